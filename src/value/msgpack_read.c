@@ -74,8 +74,8 @@ check_bounds(struct reader *r, uint64_t n)
 
 #define INTEGERS(X) \
 	X(uint8, uint8_t) \
-	X(uint16, uint16_t) X(uint32, uint32_t) X(int8, int8_t) X(int16, int16_t) \
-	    X(int32, int32_t) X(int64, int64_t)
+	X(uint16, uint16_t) \
+	X(uint32, uint32_t) X(int8, int8_t) X(int16, int16_t) X(int32, int32_t) X(int64, int64_t)
 #define X(name, type) \
 	static inline int build_##name(struct reader **r, type i, struct value *ret) \
 	{ \

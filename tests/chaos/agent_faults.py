@@ -32,16 +32,20 @@ def disk(mode):
         run.set_disk(agent, mode)
         yield
         run.set_disk(agent, "")
+
     return inject
 
 
 def cut(run, proxies):
     """Interrupts the links in one or both directions, and heals them after the yield."""
-    directions, text = run.rng.choice((
-        ((UPSTREAM,), "traffic from the agent is dropped"),
-        ((DOWNSTREAM,), "traffic to the agent is dropped"),
-        ((UPSTREAM, DOWNSTREAM), "all traffic is dropped"),
-        ((), "connections are closed")))
+    directions, text = run.rng.choice(
+        (
+            ((UPSTREAM,), "traffic from the agent is dropped"),
+            ((DOWNSTREAM,), "traffic to the agent is dropped"),
+            ((UPSTREAM, DOWNSTREAM), "all traffic is dropped"),
+            ((), "connections are closed"),
+        )
+    )
     run.log("  " + text)
     for proxy in proxies:
         if directions:
@@ -66,6 +70,7 @@ def member_unreachable(leader):
     def inject(run):
         member = run.pick_role(leader)
         yield from cut(run, [agent.proxies[member.id] for agent in run.agents()])
+
     return inject
 
 
@@ -89,8 +94,12 @@ AGENT_FAULTS = [
     Fault(disk("hang"), "an agent's disk hangs", preload=True),
     Fault(isolated, "an agent is cut off from all members"),
     Fault(link_cut, "an agent is cut off from one member"),
-    Fault(member_unreachable(True), "all agents are cut off from the leader",
-          exclusive=True, long=True),
+    Fault(
+        member_unreachable(True),
+        "all agents are cut off from the leader",
+        exclusive=True,
+        long=True,
+    ),
     Fault(member_unreachable(False), "all agents are cut off from a follower", exclusive=True),
     Fault(dependency_fails, "a circuit's dependency fails"),
     Fault(receiver_fails, "the webhook receiver fails"),

@@ -19,13 +19,12 @@ import sys
 import threading
 import time
 
-
 import linearizability
-from harness import wire
 from cluster_run import REQUEST_TIMEOUT_S, Run, Violation
 from end_to_end import ALL_FAULTS, EndToEndRun
 from faults import FAULTS, RECOVERY_TIMEOUT_S
-from harness.fleet import OK, FAST_ELECTION, SLOW, release_ports, wait_until
+from harness import wire
+from harness.fleet import FAST_ELECTION, OK, SLOW, release_ports, wait_until
 from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op
 
 CLIENTS, KEYS = 7, 4
@@ -73,8 +72,9 @@ class Client:
             if self.session is None:
                 member = self.rng.choice(self.run.controllers())
                 self.session = wire.Admin(member.socket, seconds=REQUEST_TIMEOUT_S * SLOW)
-            response = self.session.request(cmd, timeout_ms=int(REQUEST_TIMEOUT_S * SLOW * 800),
-                                            **args)
+            response = self.session.request(
+                cmd, timeout_ms=int(REQUEST_TIMEOUT_S * SLOW * 800), **args
+            )
         except OSError:
             response = None
         if response is None or response["code"] == "TIMEOUT":
@@ -87,8 +87,7 @@ class Client:
         self.session = None
 
     def record(self, key, kind, begin, **fields):
-        self.run.history.append(Op(
-            key=key, kind=kind, begin=begin, client=self.number, **fields))
+        self.run.history.append(Op(key=key, kind=kind, begin=begin, client=self.number, **fields))
 
     def read(self, key):
         begin = time.monotonic_ns()
@@ -96,10 +95,8 @@ class Client:
         code, row = response.get("code"), response.get("result")
         if code not in ("OK", "NOTFOUND"):
             return
-        self.last_read[key] = (row["spec"]["max"], row["revision"]) \
-            if code == "OK" else (None, 0)
-        self.record(key, READ, begin, end=time.monotonic_ns(),
-                    value=self.last_read[key][0])
+        self.last_read[key] = (row["spec"]["max"], row["revision"]) if code == "OK" else (None, 0)
+        self.record(key, READ, begin, end=time.monotonic_ns(), value=self.last_read[key][0])
 
     def write(self, key, kind):
         """Writes with a sequence number, so that retries are applied only once. Half of the
@@ -107,8 +104,12 @@ class Client:
         """
         self.sequence += 1
         value = next(self.run.values)
-        args = {"key": key, "spec": {"min": 0, "max": value},
-                "client": self.name, "seq": self.sequence}
+        args = {
+            "key": key,
+            "spec": {"min": 0, "max": value},
+            "client": self.name,
+            "seq": self.sequence,
+        }
         expected, revision = self.last_read.get(key, (None, 0))
         if kind == SWAP:
             args["if_revision"] = revision
@@ -124,14 +125,23 @@ class Client:
             maybe_applied |= code not in NOT_APPLIED
             if end - begin > retry_ns or self.run.stopping.is_set():
                 if maybe_applied:
-                    self.record(key, kind, begin, end=None, value=value,
-                                expected=expected, outcome=UNKNOWN)
+                    self.record(
+                        key, kind, begin, end=None, value=value, expected=expected, outcome=UNKNOWN
+                    )
                 return
             self.disconnect()
             time.sleep(self.rng.random() * PAUSE_S * 4)
         new_revision = response["result"]["revision"] if code == "OK" else 0
-        self.record(key, kind, begin, end=end, value=value, expected=expected,
-                    outcome=DONE if code == "OK" else CONFLICT, revision=new_revision)
+        self.record(
+            key,
+            kind,
+            begin,
+            end=end,
+            value=value,
+            expected=expected,
+            outcome=DONE if code == "OK" else CONFLICT,
+            revision=new_revision,
+        )
         self.last_read.pop(key, None)
         if code == "OK":
             self.last_read[key] = value, new_revision
@@ -141,8 +151,9 @@ class StoreRun(Run):
     """A run in which clients read and write the replicated store."""
 
     def __init__(self, seed, log):
-        super().__init__(seed, log, (*FAST_ELECTION, "--snapshot-entries", "512",
-                                     "--scaling-interval", "10m"))
+        super().__init__(
+            seed, log, (*FAST_ELECTION, "--snapshot-entries", "512", "--scaling-interval", "10m")
+        )
         self.history, self.values = [], itertools.count(1)
 
     @staticmethod
@@ -178,12 +189,14 @@ class StoreRun(Run):
         keys = {op.key for op in self.history}
         for member in self.controllers():
             begin = time.monotonic_ns()
-            rows = wait_until(lambda member=member: self.rows(member), RECOVERY_TIMEOUT_S,
-                              f"{member.name} lists all targets")
+            rows = wait_until(
+                lambda member=member: self.rows(member),
+                RECOVERY_TIMEOUT_S,
+                f"{member.name} lists all targets",
+            )
             end = time.monotonic_ns()
             actual = {row["key"]: row["spec"]["max"] for row in rows}
-            self.history += [Op(key, READ, begin, end, actual.get(key))
-                             for key in keys]
+            self.history += [Op(key, READ, begin, end, actual.get(key)) for key in keys]
 
     def check(self):
         error = linearizability.check(self.history) or self.check_leaders()
@@ -203,10 +216,12 @@ class StoreRun(Run):
 
     def stats(self):
         writes = [op for op in self.history if op.kind != READ]
-        return {"operations": len(self.history),
-                "acknowledged": sum(op.outcome == DONE for op in writes),
-                "unknown": sum(op.outcome == UNKNOWN for op in writes),
-                "faults": sum(self.counts.values())}
+        return {
+            "operations": len(self.history),
+            "acknowledged": sum(op.outcome == DONE for op in writes),
+            "unknown": sum(op.outcome == UNKNOWN for op in writes),
+            "faults": sum(self.counts.values()),
+        }
 
     def save(self, folder):
         super().save(folder)
@@ -238,8 +253,7 @@ def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print, kind=Sto
 
 def run_seeds(args, faults, kind):
     """Runs consecutive seeds for args.hours and returns the number of failures."""
-    end, seed, failed, total = time.monotonic() + args.hours * 3600, \
-        args.seed, 0, {}
+    end, seed, failed, total = time.monotonic() + args.hours * 3600, args.seed, 0, {}
     while time.monotonic() < end:
         artifacts_dir = os.path.join(args.keep, str(seed))
         release_ports()
@@ -252,38 +266,65 @@ def run_seeds(args, faults, kind):
             failed += 1
             print(f"FAILED: seed {seed}, see {artifacts_dir}: {type(e).__name__}: {e}")
         seed += 1
-        print(f"{seed - args.seed - failed} passed, {failed} failed: {total}",
-              flush=True)
+        print(f"{seed - args.seed - failed} passed, {failed} failed: {total}", flush=True)
     return failed
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--agents", action="store_true",
-                        help="check agents and an operator's actions, instead of the store")
-    parser.add_argument("--hours", type=float, default=0,
-                        help="run consecutive seeds for this many hours")
+    parser.add_argument(
+        "--agents",
+        action="store_true",
+        help="check agents and an operator's actions, instead of the store",
+    )
+    parser.add_argument(
+        "--hours", type=float, default=0, help="run consecutive seeds for this many hours"
+    )
     parser.add_argument("--seed", type=int, default=1, help="seed of the first run")
-    parser.add_argument("--seconds", type=float,
-                        help="duration of fault injection per run (120, or 600 with --agents)")
-    parser.add_argument("--once", action="store_true",
-                        help="inject each fault once per run, however long that takes")
-    parser.add_argument("--fault", action="append", metavar="WORDS",
-                        help="inject only faults whose description contains WORDS")
-    parser.add_argument("--without", action="append", default=[], metavar="WORDS",
-                        help="omit the faults whose description contains WORDS")
+    parser.add_argument(
+        "--seconds",
+        type=float,
+        help="duration of fault injection per run (120, or 600 with --agents)",
+    )
+    parser.add_argument(
+        "--once",
+        action="store_true",
+        help="inject each fault once per run, however long that takes",
+    )
+    parser.add_argument(
+        "--fault",
+        action="append",
+        metavar="WORDS",
+        help="inject only faults whose description contains WORDS",
+    )
+    parser.add_argument(
+        "--without",
+        action="append",
+        default=[],
+        metavar="WORDS",
+        help="omit the faults whose description contains WORDS",
+    )
     parser.add_argument("--list", action="store_true", help="list the selected faults")
-    parser.add_argument("--keep", default="chaos", metavar="FOLDER",
-                        help="directory for histories and logs (%(default)s)")
+    parser.add_argument(
+        "--keep",
+        default="chaos",
+        metavar="FOLDER",
+        help="directory for histories and logs (%(default)s)",
+    )
     args = parser.parse_args()
     # Exit through the finally blocks, which stop the members.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    kind, faults, seconds = (EndToEndRun, ALL_FAULTS, 600) if args.agents else \
-        (StoreRun, FAULTS, 120)
+    kind, faults, seconds = (
+        (EndToEndRun, ALL_FAULTS, 600) if args.agents else (StoreRun, FAULTS, 120)
+    )
     if args.once or args.seconds is None:
         args.seconds = None if args.once else seconds
-    faults = [f for f in faults if any(text in f.description for text in args.fault or [""])
-              and not any(text in f.description for text in args.without)]
+    faults = [
+        f
+        for f in faults
+        if any(text in f.description for text in args.fault or [""])
+        and not any(text in f.description for text in args.without)
+    ]
     if not faults:
         parser.error("no fault is selected: see --list")
     if args.list:

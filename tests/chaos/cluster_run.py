@@ -48,8 +48,7 @@ class Run:
 
     def prepare(self, member):
         if self.preload:
-            member.env = {"LD_PRELOAD": LIBRARY,
-                          "CHAOS_DISK": member.folder + ".disk"}
+            member.env = {"LD_PRELOAD": LIBRARY, "CHAOS_DISK": member.folder + ".disk"}
         self.set_disk(member, "")
 
     def set_disk(self, member, mode):
@@ -91,11 +90,14 @@ class Run:
 
     def wait_healthy(self):
         """Waits until all members are up, voting and consistent."""
+
         def is_cluster_healthy():
             self.restart_exited()
             return self.request("cluster", "status").code == OK
-        wait_until(is_cluster_healthy, RECOVERY_TIMEOUT_S,
-                   lambda: self.request("cluster", "status"))
+
+        wait_until(
+            is_cluster_healthy, RECOVERY_TIMEOUT_S, lambda: self.request("cluster", "status")
+        )
 
     def restart_exited(self, members=None):
         """Restarts members that exited on a storage error, as a service manager would."""
@@ -103,8 +105,9 @@ class Run:
             if member.is_running() or member.process is None:
                 continue
             status = member.process.returncode
-            if status != EXIT_RESTART and \
-                    (status != EXIT_START_FAILED or member.id not in self.broken):
+            if status != EXIT_RESTART and (
+                status != EXIT_START_FAILED or member.id not in self.broken
+            ):
                 raise Violation(f"{member.name} exited with status {status}")
             self.log(f"member {member.id} exited on a storage error")
             member.start(wait=False)
@@ -117,12 +120,19 @@ class Run:
         """
         end = math.inf if seconds is None else time.monotonic() + seconds
         while True:
-            remaining = [fault for fault in self.rng.sample(faults, len(faults))
-                         if self.preload or not fault.preload]
+            remaining = [
+                fault
+                for fault in self.rng.sample(faults, len(faults))
+                if self.preload or not fault.preload
+            ]
             while remaining:
                 batch = [remaining.pop()]
-                if remaining and not batch[0].exclusive and not remaining[-1].exclusive and \
-                        self.rng.random() < 0.4:
+                if (
+                    remaining
+                    and not batch[0].exclusive
+                    and not remaining[-1].exclusive
+                    and self.rng.random() < 0.4
+                ):
                     batch.append(remaining.pop())
                 if time.monotonic() > end:
                     return

@@ -18,8 +18,7 @@ HISTORIES = 2000
 
 def ours(path):
     keys = linearizability.by_key(linearizability.load(path)).values()
-    return "good" if all(linearizability.check_key(ops) is None for ops in keys) \
-        else "bad"
+    return "good" if all(linearizability.check_key(ops) is None for ops in keys) else "bad"
 
 
 def main():
@@ -29,18 +28,17 @@ def main():
             paths.append(os.path.join(folder, str(number)))
             linearizability.save(random_ops(rng), paths[-1])
         program = os.path.join(folder, "porcupine")
-        subprocess.run(["go", "build", "-o", program, "."], cwd=PORCUPINE,
-                       check=True)
-        completed = subprocess.run([program, *paths], check=True, text=True,
-                                   stdout=subprocess.PIPE)
+        subprocess.run(["go", "build", "-o", program, "."], cwd=PORCUPINE, check=True)
+        completed = subprocess.run([program, *paths], check=True, text=True, stdout=subprocess.PIPE)
         theirs = [line.split()[0] for line in completed.stdout.splitlines()]
-        mismatches = [(path, other) for path, other in zip(paths, theirs)
-                      if ours(path) != other]
+        mismatches = [(path, other) for path, other in zip(paths, theirs) if ours(path) != other]
         for path, other in mismatches:
             print(f"Porcupine reports {other}, linearizability.py does not:")
             print(*linearizability.load(path), sep="\n")
-        print(f"{len(paths)} histories, {theirs.count('good')} of them good, "
-              f"{len(mismatches)} disagreements")
+        print(
+            f"{len(paths)} histories, {theirs.count('good')} of them good, "
+            f"{len(mismatches)} disagreements"
+        )
     return 1 if mismatches else 0
 
 

@@ -20,8 +20,19 @@ from harness.fleet import NOTFOUND, OK, SLOW, USAGE, HttpServer, run_regent, wri
 from invariants import CONVERGENCE_S
 from monitor import SAMPLE_INTERVAL_S, Monitor, is_live
 from operator_actions import OPERATOR_ACTIONS, restart_damaged
-from workloads import (AUTOMATIC, BOUNDS, CLOCK, FORCED, HOOK, JOBS_PER_REPLICA, Application,
-                       Workload, circuit_key, now, target_key)
+from workloads import (
+    AUTOMATIC,
+    BOUNDS,
+    CLOCK,
+    FORCED,
+    HOOK,
+    JOBS_PER_REPLICA,
+    Application,
+    Workload,
+    circuit_key,
+    now,
+    target_key,
+)
 
 ALL_FAULTS = [*FAULTS, *AGENT_FAULTS, *OPERATOR_ACTIONS]
 AGENTS = "n1", "n2", "n3"  # The last one has a certificate, and the others have join tokens.
@@ -31,8 +42,14 @@ LONG_FAULT_SHARE = 0.25  # Of the faults that do not need to be long.
 POLL_INTERVAL_S = 1
 
 # No guard may hold the clock back, and it must stop soon after its metric does.
-CLOCK_SETTINGS = {"scale_up": {"tolerance": 0}, "short_window_mode": "none", "scale_out_check": False, "ready_timeout": 0,
-                  "metric_delay": 0, "window": "10s"}
+CLOCK_SETTINGS = {
+    "scale_up": {"tolerance": 0},
+    "short_window_mode": "none",
+    "scale_out_check": False,
+    "ready_timeout": 0,
+    "metric_delay": 0,
+    "window": "10s",
+}
 POLICY = """package scaling
 
 import data.regent.scaling as built_in
@@ -95,8 +112,10 @@ class EndToEndRun(Run):
         begin = now()
         while not (value := condition()):
             if self.monitor.elapsed(begin, now()) > seconds:
-                raise Violation(f"timed out after {seconds:.0f} s waiting for: "
-                                f"{description() if callable(description) else description}")
+                raise Violation(
+                    f"timed out after {seconds:.0f} s waiting for: "
+                    f"{description() if callable(description) else description}"
+                )
             self.pause(POLL_INTERVAL_S)
         return value
 
@@ -104,13 +123,17 @@ class EndToEndRun(Run):
         def is_cluster_healthy():
             self.restart_exited()
             return self.request("cluster", "status").code == OK
+
         self.wait(is_cluster_healthy, lambda: self.request("cluster", "status"))
 
     def try_command(self, *args, stdin=None):
         """Sends a command to a member that runs. Returns its result, or None without a member."""
         members = list(filter(is_live, self.controllers()))
-        return random.choice(members).regent(*args, stdin=stdin, timeout=f"{5 * SLOW:.0f}s") \
-            if members else None
+        return (
+            random.choice(members).regent(*args, stdin=stdin, timeout=f"{5 * SLOW:.0f}s")
+            if members
+            else None
+        )
 
     def command(self, *args, stdin=None):
         """Repeats a command until it succeeds, and returns its result."""
@@ -119,16 +142,21 @@ class EndToEndRun(Run):
         def succeeds():
             results.append(self.try_command(*args, stdin=stdin))
             return results[-1] is not None and results[-1].code == OK
+
         self.wait(succeeds, lambda: f"regent {' '.join(args)}: {results[-1]}")
         return results[-1]
 
     def put_target(self, name, agent):
         """Assigns the target to an agent, or with None to the agents that have a label."""
         self.log(f"  {name} is assigned to {agent or 'a label'}")
-        spec = {"min": BOUNDS[name][0], "max": BOUNDS[name][1], "hook_timeout": "5s",
-                "actuator": {"agent": agent} if agent else {"labels": {"role": "scaler"}},
-                "metrics": [{"name": "queue", "per_replica": JOBS_PER_REPLICA, "aggregate": "max"}],
-                "settings": {"scale_down": {"stabilization": "10s"}}}
+        spec = {
+            "min": BOUNDS[name][0],
+            "max": BOUNDS[name][1],
+            "hook_timeout": "5s",
+            "actuator": {"agent": agent} if agent else {"labels": {"role": "scaler"}},
+            "metrics": [{"name": "queue", "per_replica": JOBS_PER_REPLICA, "aggregate": "max"}],
+            "settings": {"scale_down": {"stabilization": "10s"}},
+        }
         self.command("target", "put", target_key(name), "-", stdin=json.dumps(spec))
 
     def resize(self, name, send=None):
@@ -161,8 +189,11 @@ class EndToEndRun(Run):
         if "--pki-dir" in agent.argv:
             self.fleet.issue(f"agent/eu/{agent.id}")
         else:
-            write(self.fleet.home, agent.id + ".token",
-                  self.command("cluster", "agent", "token", f"eu/{agent.id}").out)
+            write(
+                self.fleet.home,
+                agent.id + ".token",
+                self.command("cluster", "agent", "token", f"eu/{agent.id}").out,
+            )
 
     def settle(self):
         """Waits until the agents enforce a state that was read from now on."""
@@ -171,30 +202,53 @@ class EndToEndRun(Run):
         def has_converged():
             self.restart_exited()
             return self.monitor.converged_at > begin
+
         self.wait(has_converged, "invariant 3: the agents enforce the committed state")
 
     # -- Execution ------------------------------------------------------------
 
     def repeat(self, function, interval_s):
         """Calls `function` periodically on a new thread. check() raises its exception."""
+
         def loop():
             try:
                 while not self.stopping.wait(interval_s):
                     function()
             except BaseException as e:
                 self.failure = e
+
         self.threads.append(threading.Thread(target=loop, daemon=True))
         self.threads[-1].start()
 
     def add_agent(self, identifier):
         home = self.fleet.home
-        credentials = () if identifier == AGENTS[-1] else \
-            ("--join-token-file", os.path.join(home, identifier + ".token"))
+        credentials = (
+            ()
+            if identifier == AGENTS[-1]
+            else ("--join-token-file", os.path.join(home, identifier + ".token"))
+        )
         agent = self.fleet.agent(
-            identifier, "eu", *credentials, "--labels", "role=scaler",
-            "--scale-command", HOOK, "scale", identifier, home,
-            "--observe-command", HOOK, "observe", identifier, home, "--observe-interval", "2s",
-            proxied=True, hook=(), start=False)
+            identifier,
+            "eu",
+            *credentials,
+            "--labels",
+            "role=scaler",
+            "--scale-command",
+            HOOK,
+            "scale",
+            identifier,
+            home,
+            "--observe-command",
+            HOOK,
+            "observe",
+            identifier,
+            home,
+            "--observe-interval",
+            "2s",
+            proxied=True,
+            hook=(),
+            start=False,
+        )
         self.prepare(agent)
         self.give_credentials(agent)
         self.applications.append(Application(self, agent.start()))
@@ -203,19 +257,38 @@ class EndToEndRun(Run):
     def set_up(self):
         authority = os.path.join(self.fleet.home, "authority")
         for member in self.controllers():
-            result = run_regent("auth", "issuer", "init", authority, f"{authority}-member-{member.id}")
+            result = run_regent(
+                "auth", "issuer", "init", authority, f"{authority}-member-{member.id}"
+            )
             assert result.code == OK, result
         self.fleet.start()
         self.command("notify", "add", "oncall", "--webhook", self.receiver.url)
         for name, agent in zip(BOUNDS, (AGENTS[0], None, AGENTS[1])):
             self.put_target(name, agent)
-        self.command("target", "put", target_key(CLOCK), "-", stdin=json.dumps(
-            {"min": 1, "max": 100000, "mode": "observe",
-             "metrics": [{"name": "queue", "aggregate": "max"}],
-             "labels": {"clock": "yes"}, "settings": CLOCK_SETTINGS}))
+        self.command(
+            "target",
+            "put",
+            target_key(CLOCK),
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 1,
+                    "max": 100000,
+                    "mode": "observe",
+                    "metrics": [{"name": "queue", "aggregate": "max"}],
+                    "labels": {"clock": "yes"},
+                    "settings": CLOCK_SETTINGS,
+                }
+            ),
+        )
         for name in FORCED, AUTOMATIC:
-            self.command("circuit", "put", circuit_key(name), "-", stdin=json.dumps(
-                {"service": name, "settings": {"open_duration": "2s"}}))
+            self.command(
+                "circuit",
+                "put",
+                circuit_key(name),
+                "-",
+                stdin=json.dumps({"service": name, "settings": {"open_duration": "2s"}}),
+            )
         self.push_bundle(0)
         for identifier in AGENTS:
             self.add_agent(identifier)
@@ -295,14 +368,20 @@ class EndToEndRun(Run):
         """Follows every remedy until `regent status` lists nothing, and all incidents have ended."""
         self.log("fault injection finished")
         self.wait_healthy()
-        self.wait(lambda: any(row["type"] == "override" for _, row in self.notifications()),
-                  "the webhook receives the start of an override")
+        self.wait(
+            lambda: any(row["type"] == "override" for _, row in self.notifications()),
+            "the webhook receives the start of an override",
+        )
         self.follow_remedies(("info",))
-        self.wait(lambda: self.follow_remedies() == [] or self.pause(4),
-                  lambda: f"invariant 5: the remedies end all problems: {self.follow_remedies()}")
+        self.wait(
+            lambda: self.follow_remedies() == [] or self.pause(4),
+            lambda: f"invariant 5: the remedies end all problems: {self.follow_remedies()}",
+        )
         self.settle()
-        self.wait(lambda: not self.open_incidents(),
-                  lambda: f"the webhook receives the end of {self.open_incidents()}")
+        self.wait(
+            lambda: not self.open_incidents(),
+            lambda: f"the webhook receives the end of {self.open_incidents()}",
+        )
 
     def execute(self, seconds, faults):
         self.set_up()
@@ -320,18 +399,30 @@ class EndToEndRun(Run):
                 raise Violation(f"{agent.name} {agent.describe_state()}")
 
     def stats(self):
-        return {"faults": sum(self.counts.values()), "hook runs": self.monitor.n_hook_runs,
-                "circuit checks": self.monitor.n_checks, "reads": len(self.monitor.reads),
-                "notifications": len(self.receiver.posted)}
+        return {
+            "faults": sum(self.counts.values()),
+            "hook runs": self.monitor.n_hook_runs,
+            "circuit checks": self.monitor.n_checks,
+            "reads": len(self.monitor.reads),
+            "notifications": len(self.receiver.posted),
+        }
 
     def save(self, folder):
         super().save(folder)
-        write(folder, "reads", "".join(
-            f"{read.begin:.2f} {read.desired} {read.actuators} "
-            f"{ {name: (row['mode'], row['state']) for name, row in read.circuits.items()} }\n"
-            for read in self.monitor.reads))
-        write(folder, "notifications", "".join(
-            body.decode() + "\n" for _, body in self.receiver.posted))
+        write(
+            folder,
+            "reads",
+            "".join(
+                f"{read.begin:.2f} {read.desired} {read.actuators} "
+                f"{ {name: (row['mode'], row['state']) for name, row in read.circuits.items()} }\n"
+                for read in self.monitor.reads
+            ),
+        )
+        write(
+            folder,
+            "notifications",
+            "".join(body.decode() + "\n" for _, body in self.receiver.posted),
+        )
         for command in ("status",), ("decisions", "--all", "--stale", "--limit", "1000"):
             if result := self.try_command(*command):
                 write(folder, command[0], result.out + result.err)

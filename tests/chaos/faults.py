@@ -53,9 +53,11 @@ def paused(run):
 
 def links(run, member):
     """Returns the (outgoing, incoming) proxies between the member and each peer."""
-    return [(member.proxies[other.id], other.proxies[member.id])
-            for other in run.controllers()
-            if other.id in member.proxies and member.id in other.proxies]
+    return [
+        (member.proxies[other.id], other.proxies[member.id])
+        for other in run.controllers()
+        if other.id in member.proxies and member.id in other.proxies
+    ]
 
 
 def heal(pairs):
@@ -141,6 +143,7 @@ def disk(mode):
         run.set_disk(member, mode)
         yield
         run.set_disk(member, "")
+
     return inject
 
 
@@ -187,8 +190,7 @@ def retry_command(run, *args):
 
 
 def leadership_transfer(run):
-    run.request("cluster", "transfer-leader",
-                str(run.rng.choice(run.controllers()).id))
+    run.request("cluster", "transfer-leader", str(run.rng.choice(run.controllers()).id))
     yield
 
 
@@ -196,12 +198,20 @@ def new_member(run):
     """Adds a member, may make it the leader, and removes it."""
     fleet = run.fleet
     run.last_member_id += 1
-    member = Controller(fleet.home, run.last_member_id, [], (
-        *run.options, "--pki-dir", fleet.issue(f"member/{run.last_member_id}")))
+    member = Controller(
+        fleet.home,
+        run.last_member_id,
+        [],
+        (*run.options, "--pki-dir", fleet.issue(f"member/{run.last_member_id}")),
+    )
     # The other members advertise unused ports, so list their real addresses.
     member.join([member, *run.controllers()])
-    subprocess.run([member.argv[0], "join", *member.argv[1:]], check=True,
-                   capture_output=True, timeout=RECOVERY_TIMEOUT_S)
+    subprocess.run(
+        [member.argv[0], "join", *member.argv[1:]],
+        check=True,
+        capture_output=True,
+        timeout=RECOVERY_TIMEOUT_S,
+    )
     retry_command(run, "cluster", "member", "add", str(member.id), f"127.0.0.1:{member.peer_port}")
     run.add(member)
     run.wait_healthy()
@@ -209,8 +219,7 @@ def new_member(run):
         run.request("cluster", "transfer-leader", str(member.id))
     yield
     retry_command(run, "cluster", "member", "remove", str(member.id))
-    wait_until(lambda: not member.is_running(), RECOVERY_TIMEOUT_S,
-               "the removed member exits")
+    wait_until(lambda: not member.is_running(), RECOVERY_TIMEOUT_S, "the removed member exits")
     run.remove(member)
 
 

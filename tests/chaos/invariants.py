@@ -25,6 +25,7 @@ READ_GAP_S = 5  # A lease lasts longer, so reads that are this close see every h
 
 class World(NamedTuple):
     """What the test has done to the processes, links and disks at one moment."""
+
     quiet: bool  # No fault and no operator's procedure is in progress.
     members: frozenset  # The IDs of all members.
     live: frozenset  # The members and agents that run and are not frozen.
@@ -39,16 +40,25 @@ class World(NamedTuple):
     def is_isolated(self, agent):
         """Returns True if no controller can possibly confirm the agent's authority."""
         members = self.members & self.live
-        return agent in self.revoked or not self.has_quorum(members) or \
-            all((agent, member) in self.cut for member in members)
+        return (
+            agent in self.revoked
+            or not self.has_quorum(members)
+            or all((agent, member) in self.cut for member in members)
+        )
 
     def can_decide(self, agents):
         """Returns True if a majority of members reach each other, and each hears most agents."""
         sound, bad = self.live - self.impaired - self.revoked, self.cut | self.delayed
-        hearing = [member for member in self.members & sound if 2 * sum(
-            agent in sound and (agent, member) not in bad for agent in agents) > len(agents)]
-        return any(bad.isdisjoint(itertools.permutations(group, 2)) for group
-                   in itertools.combinations(hearing, len(self.members) // 2 + 1))
+        hearing = [
+            member
+            for member in self.members & sound
+            if 2 * sum(agent in sound and (agent, member) not in bad for agent in agents)
+            > len(agents)
+        ]
+        return any(
+            bad.isdisjoint(itertools.permutations(group, 2))
+            for group in itertools.combinations(hearing, len(self.members) // 2 + 1)
+        )
 
 
 class Sample(NamedTuple):
@@ -59,6 +69,7 @@ class Sample(NamedTuple):
 
 class Read(NamedTuple):
     """One linearizable read of the committed state."""
+
     begin: float
     end: float
     desired: dict  # The count of each target.
@@ -81,7 +92,7 @@ def covering(observations, begin, end):
     first = last
     while first > 0 and observations[first].end >= begin:
         first -= 1
-    return observations[first:last + 1]
+    return observations[first : last + 1]
 
 
 def describe(run):
@@ -94,16 +105,18 @@ def check_order(runs):
         if run.agent != earlier.agent and earlier.end is not None and run.begin < earlier.end:
             yield f"invariant 1: {describe(run)} while the hook of {earlier.agent} ran"
         if run.token < earlier.token:
-            yield f"invariant 1: {describe(run)} with the fencing token {run.token}, " \
-                  f"after {earlier.agent} had used {earlier.token}"
+            yield f"invariant 1: {describe(run)} with the fencing token {run.token}, " f"after {earlier.agent} had used {earlier.token}"
 
 
 def check_committed(run, reads):
     """Yields the violations of invariant 1 by one hook run. A read must have begun after it."""
     low, high = BOUNDS[run.target]
     recent = covering(reads, run.begin - CONVERGENCE_S, run.begin)
-    counts = {count for read in recent
-              for count in (read.desired[run.target], *read.decided.get(run.target, ()))}
+    counts = {
+        count
+        for read in recent
+        for count in (read.desired[run.target], *read.decided.get(run.target, ()))
+    }
     # The bounds do not come from a member, so they also expose one that is damaged.
     if not low <= run.desired <= high:
         yield f"invariant 1: {describe(run)}, but the committed bounds are {low} and {high}"
@@ -112,18 +125,19 @@ def check_committed(run, reads):
 
     recent = covering(reads, run.begin - AUTHORITY_S, run.begin)
     actuators = {agent for read in recent for agent in read.actuators[run.target]}
-    if run.agent not in actuators and \
-            all(b.end - a.begin < READ_GAP_S for a, b in zip(recent, recent[1:])):
+    if run.agent not in actuators and all(
+        b.end - a.begin < READ_GAP_S for a, b in zip(recent, recent[1:])
+    ):
         yield f"invariant 1: {describe(run)}, but the actuator is {sorted(actuators)}"
 
 
 def check_authority(run, samples):
     """Yields the violation of invariant 2 by one hook run. A sample must have begun after it."""
     recent = covering(samples, run.begin - AUTHORITY_S, run.begin)
-    if run.desired != run.previous and \
-            all(sample.world.is_isolated(run.agent) for sample in recent):
-        yield f"invariant 2: {describe(run)}, although no controller could confirm its " \
-              f"authority for over {AUTHORITY_S:.0f} s"
+    if run.desired != run.previous and all(
+        sample.world.is_isolated(run.agent) for sample in recent
+    ):
+        yield f"invariant 2: {describe(run)}, although no controller could confirm its " f"authority for over {AUTHORITY_S:.0f} s"
 
 
 def circuit_differs(row, answer):
@@ -137,19 +151,27 @@ def differences(read, sizes, answers):
     """Returns {subject: text} for all that is enforced otherwise than it is committed.
     `answers` maps each agent to its last answer for each circuit.
     """
-    found = {name: f"{name} has {size} replicas, but {read.desired[name]} are committed"
-             for name, size in sizes.items() if size != read.desired[name]}
+    found = {
+        name: f"{name} has {size} replicas, but {read.desired[name]} are committed"
+        for name, size in sizes.items()
+        if size != read.desired[name]
+    }
     for agent, (name, row) in itertools.product(answers, read.circuits.items()):
         answer = answers[agent].get(name, {})
         if circuit_differs(row, answer):
             found[agent, name] = (
                 f"{agent} answers allow={answer.get('allow')} state={answer.get('state')} for "
-                f"{name}, but mode={row['mode']} state={row['state']} is committed")
+                f"{name}, but mode={row['mode']} state={row['state']} is committed"
+            )
     return found
 
 
 def unmanaged(read, world):
     """Returns {subject: text} for each workload that none of its actuators can scale."""
-    return {("unmanaged", name): f"no agent can scale {name}" for name in BOUNDS
-            if all(agent not in world.live or world.is_isolated(agent)
-                   for agent in read.actuators[name])}
+    return {
+        ("unmanaged", name): f"no agent can scale {name}"
+        for name in BOUNDS
+        if all(
+            agent not in world.live or world.is_isolated(agent) for agent in read.actuators[name]
+        )
+    }

@@ -23,6 +23,7 @@ class Op(NamedTuple):
     """One operation, with call and return times from a monotonic clock. An operation that
     certainly had no effect is not recorded.
     """
+
     key: str
     kind: str  # READ, WRITE or SWAP, which writes only if the state is `expected`.
     begin: int
@@ -87,8 +88,11 @@ def extend(ops, configs, pending, last):
             is_valid, after = step(ops[i], state)
             if not is_valid:
                 continue
-            config = (after, completed, indeterminate | {i}) if ops[i].end is None else \
-                (after, completed | {i}, indeterminate)
+            config = (
+                (after, completed, indeterminate | {i})
+                if ops[i].end is None
+                else (after, completed | {i}, indeterminate)
+            )
             if seen.add(*config):
                 work.append(config)
     return result
@@ -99,9 +103,10 @@ def check_key(ops, initial=None):
     # A read without a result constrains nothing.
     ops = [op for op in ops if op.end is not None or op.kind != READ]
     # At equal times, calls sort before returns: the operations may have overlapped.
-    events = sorted([(op.begin, 0, i) for i, op in enumerate(ops)] +
-                    [(op.end, 1, i) for i, op in enumerate(ops)
-                     if op.end is not None])
+    events = sorted(
+        [(op.begin, 0, i) for i, op in enumerate(ops)]
+        + [(op.end, 1, i) for i, op in enumerate(ops) if op.end is not None]
+    )
     configs, pending = ConfigSet(), []
     configs.add(initial, frozenset(), frozenset())
     for _, returns, i in events:
@@ -127,10 +132,12 @@ def check(history):
     for key, ops in sorted(by_key(history).items()):
         violation = check_key(ops)
         if violation is not None:
-            context = sorted((op for op in ops if op.begin <= violation.end),
-                             key=lambda op: op.end or op.begin)[-CONTEXT_OPS:]
-            return f"{key}: cannot linearize {violation}, after\n" + \
-                "\n".join(f"\t{op}" for op in context)
+            context = sorted(
+                (op for op in ops if op.begin <= violation.end), key=lambda op: op.end or op.begin
+            )[-CONTEXT_OPS:]
+            return f"{key}: cannot linearize {violation}, after\n" + "\n".join(
+                f"\t{op}" for op in context
+            )
     return check_revisions(history)
 
 

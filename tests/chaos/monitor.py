@@ -8,8 +8,8 @@ import contextlib
 import threading
 
 import invariants
-from harness import wire
 from cluster_run import REQUEST_TIMEOUT_S
+from harness import wire
 from harness.fleet import SLOW
 from invariants import CHECK_LATENCY_S, CONVERGENCE_S, Read, Sample, World, covering
 from workloads import CLOCK, now
@@ -58,15 +58,21 @@ class Monitor:
     def observe_world(self):
         run = self.run
         daemons = [*run.controllers(), *run.agents()]
-        links = [((daemon.id, member), proxy)
-                 for daemon in daemons for member, proxy in daemon.proxies.items()]
+        links = [
+            ((daemon.id, member), proxy)
+            for daemon in daemons
+            for member, proxy in daemon.proxies.items()
+        ]
         members = [run.sole_member] if run.sole_member else run.controllers()
         return World(
-            quiet=run.quiet, members=frozenset(c.id for c in members),
+            quiet=run.quiet,
+            members=frozenset(c.id for c in members),
             live=frozenset(daemon.id for daemon in daemons if is_live(daemon)),
-            impaired=frozenset(run.impaired), revoked=frozenset(run.revoked),
+            impaired=frozenset(run.impaired),
+            revoked=frozenset(run.revoked),
             cut=frozenset(link for link, proxy in links if not proxy.is_forwarding()),
-            delayed=frozenset(link for link, proxy in links if proxy.delay_s))
+            delayed=frozenset(link for link, proxy in links if proxy.delay_s),
+        )
 
     def sample(self):
         with self.sample_lock:
@@ -81,8 +87,11 @@ class Monitor:
 
     def elapsed(self, begin, end):
         """Returns the seconds between two times, without those in which the machine stalled."""
-        return end - begin - sum(max(0, min(at, end) - max(at - delay, begin))
-                                 for at, delay in self.stalls)
+        return (
+            end
+            - begin
+            - sum(max(0, min(at, end) - max(at - delay, begin)) for at, delay in self.stalls)
+        )
 
     def record_check(self, agent, begin, end):
         self.n_checks += 1
@@ -127,14 +136,32 @@ class Monitor:
                 self.decisions.add((row["revision"], row["time"], row["key"]))
                 if row["kind"] == "target":
                     decided[short_name(row["key"])] |= {row["before"], row["desired"]}
-        complete = len(self.decisions) - n_known < DECISIONS_PER_READ and not self.erasing and \
-            (not self.reads or self.erased_at < self.reads[-1].begin)
-        actuators = {name: {part["agent"] for part in (row["spec"].get("actuator", {}),
-                                                       row.get("lease", {})) if part.get("agent")}
-                     for name, row in targets.items()}
+        complete = (
+            len(self.decisions) - n_known < DECISIONS_PER_READ
+            and not self.erasing
+            and (not self.reads or self.erased_at < self.reads[-1].begin)
+        )
+        actuators = {
+            name: {
+                part["agent"]
+                for part in (row["spec"].get("actuator", {}), row.get("lease", {}))
+                if part.get("agent")
+            }
+            for name, row in targets.items()
+        }
         desired = {name: row["desired"] for name, row in targets.items()}
-        self.reads.append(Read(begin, now(), desired, actuators, decided, circuits, complete,
-                               any("stop" in row for row in targets.values())))
+        self.reads.append(
+            Read(
+                begin,
+                now(),
+                desired,
+                actuators,
+                decided,
+                circuits,
+                complete,
+                any("stop" in row for row in targets.values()),
+            )
+        )
 
     # -- Checks ---------------------------------------------------------------
 
@@ -151,14 +178,15 @@ class Monitor:
         self.n_hook_runs = n_runs
         found += self.check_conditions(sizes)
         if found and not self.violations:
-            if not any(text.startswith("invariant 5") for text in found) and \
-                    (member := self.find_healthy_member()):
+            if not any(text.startswith("invariant 5") for text in found) and (
+                member := self.find_healthy_member()
+            ):
                 found.append(f"invariant 5: meanwhile, {member.name} reports a healthy status")
             self.violations = found
 
     def judge(self, check, name, runs, observations):
         """Applies `check` once to each hook run, as soon as an observation follows it."""
-        for run in runs[self.judged[check, name]:]:
+        for run in runs[self.judged[check, name] :]:
             if observations[-1].begin <= run.begin:
                 return
             self.judged[check, name] += 1
@@ -171,17 +199,25 @@ class Monitor:
             if samples is None:
                 return
             self.slow_checks.popleft()
-            if self.elapsed(begin, end) > CHECK_LATENCY_S and \
-                    all(agent in sample.world.live for sample in samples):
+            if self.elapsed(begin, end) > CHECK_LATENCY_S and all(
+                agent in sample.world.live for sample in samples
+            ):
                 yield f"latency: a circuit check on {agent} took {end - begin:.1f} s"
 
     def conditions(self, read, world, sizes):
         """Returns {subject: text} for everything that must not last."""
-        answers = {app.agent.id: dict(app.answers) for app in self.run.applications
-                   if app.agent.id in world.live - world.revoked}
+        answers = {
+            app.agent.id: dict(app.answers)
+            for app in self.run.applications
+            if app.agent.id in world.live - world.revoked
+        }
         # During an emergency stop, people set the sizes, and no decision changes one.
         found = invariants.differences(read, {} if read.stopped else sizes, answers)
-        if not found and not read.stopped and all(agent.id in answers for agent in self.run.agents()):
+        if (
+            not found
+            and not read.stopped
+            and all(agent.id in answers for agent in self.run.agents())
+        ):
             self.converged_at = read.begin
         if not read.stopped and (self.clock is None or read.desired[CLOCK] <= self.clock):
             found[STALLED] = "nothing was decided"
@@ -195,9 +231,11 @@ class Monitor:
         read, world, at = self.reads[-1], self.samples[-1].world, now()
         conditions = self.conditions(read, world, sizes)
         self.since = {subject: self.since.get(subject, at) for subject in conditions}
-        overdue = {subject: f"for {CONVERGENCE_S:.0f} s, {text}"
-                   for subject, text in conditions.items() if
-                   self.elapsed(max(self.since[subject], self.changed_at), at) > CONVERGENCE_S}
+        overdue = {
+            subject: f"for {CONVERGENCE_S:.0f} s, {text}"
+            for subject, text in conditions.items()
+            if self.elapsed(max(self.since[subject], self.changed_at), at) > CONVERGENCE_S
+        }
         for subject, text in overdue.items():
             if subject != STALLED and world.quiet:
                 yield f"invariant 3: without any fault {text}"

@@ -25,8 +25,12 @@ DAMAGED_BYTES_MAX = 8
 
 
 def run_offline(member, command):
-    subprocess.run([member.argv[0], command, *member.argv[1:]], check=True,
-                   capture_output=True, timeout=RECOVERY_TIMEOUT_S)
+    subprocess.run(
+        [member.argv[0], command, *member.argv[1:]],
+        check=True,
+        capture_output=True,
+        timeout=RECOVERY_TIMEOUT_S,
+    )
 
 
 # -- Targets and agents -------------------------------------------------------
@@ -72,8 +76,11 @@ def delete_and_enroll_agent(run):
 
 def scale_by_hand(run, count):
     sizes = {name: run.rng.randint(*BOUNDS[name]) for name in run.rng.sample(sorted(BOUNDS), 3)}
-    due = [name for name in sizes if name not in run.scaled_by_hand or
-           now() > run.scaled_by_hand[name] + DRIFT_BACKOFF_S]
+    due = [
+        name
+        for name in sizes
+        if name not in run.scaled_by_hand or now() > run.scaled_by_hand[name] + DRIFT_BACKOFF_S
+    ]
     for name in due[:count]:
         run.log(f"  {name} is scaled to {sizes[name]} by hand")
         run.workloads[name].scale_by_hand(sizes[name])
@@ -109,8 +116,10 @@ def emergency_stop(run):
         process.start()
     run.wait_healthy()
     yield
-    run.wait(lambda: all(agent.peek(FORCED).get("allow") for agent in run.agents()),
-             "every agent allows calls during the emergency stop")
+    run.wait(
+        lambda: all(agent.peek(FORCED).get("allow") for agent in run.agents()),
+        "every agent allows calls during the emergency stop",
+    )
     for name, workload in run.workloads.items():
         if workload.read() != frozen[name]:
             raise Violation(f"{name} was scaled during an emergency stop")
@@ -122,15 +131,23 @@ def crash_replica_during_outage(run):
     site, size = pool.Pool(run.fleet), run.rng.randint(2, pool.REPLICAS_MAX)
     run.cleanups.callback(site.close)
     site.agent.start()
-    run.command("target", "put", pool.KEY, "-", stdin=json.dumps(
-        {"min": size, "max": size, "actuator": {"agent": site.agent.id}}))
+    run.command(
+        "target",
+        "put",
+        pool.KEY,
+        "-",
+        stdin=json.dumps({"min": size, "max": size, "actuator": {"agent": site.agent.id}}),
+    )
     run.wait(lambda: len(site.replicas()) == size, f"the pool has {size} replicas")
     for _ in faults.all_killed(run):
         run.pause(AUTHORITY_S)
         site.crash(run.rng.choice(site.replicas()))
         run.pause(1)
-        run.wait(lambda: len(site.replicas()) >= size,
-                 "invariant 2: the pool restarts its replica without controllers", CONVERGENCE_S)
+        run.wait(
+            lambda: len(site.replicas()) >= size,
+            "invariant 2: the pool restarts its replica without controllers",
+            CONVERGENCE_S,
+        )
         yield
         if len(ports := site.replicas()) != size:
             raise Violation(f"invariant 2: a pool of {size} has replicas on the ports {ports}")
@@ -194,8 +211,9 @@ def change_bounds(run, member, name):
         for key, old, new in changes:
             field = b"\xa3" + key  # A MessagePack string of three bytes.
             pages = os.pread(file.fileno(), os.path.getsize(path), 0)
-            offsets = [match.end() - 1 for match in re.finditer(re.escape(field + bytes([old])),
-                                                                pages)]
+            offsets = [
+                match.end() - 1 for match in re.finditer(re.escape(field + bytes([old])), pages)
+            ]
             assert offsets, f"{path} does not contain the {key.decode()} of {name}"
             for offset in offsets:
                 os.pwrite(file.fileno(), bytes([new]), offset)
@@ -204,10 +222,15 @@ def change_bounds(run, member, name):
 def change_random_bytes(run, member, _name):
     """Flips a few bits among the nonzero bytes of the database or of the Raft files."""
     folder = run.rng.choice(("state", "raft"))
-    flips = [(run.rng.random(), run.rng.random(), 1 << run.rng.randrange(8))
-             for _ in range(run.rng.randint(1, DAMAGED_BYTES_MAX))]
-    paths = [path for path in sorted(glob.glob(f"{member.folder}/{folder}/**", recursive=True))
-             if os.path.isfile(path) and "lock" not in os.path.basename(path)]
+    flips = [
+        (run.rng.random(), run.rng.random(), 1 << run.rng.randrange(8))
+        for _ in range(run.rng.randint(1, DAMAGED_BYTES_MAX))
+    ]
+    paths = [
+        path
+        for path in sorted(glob.glob(f"{member.folder}/{folder}/**", recursive=True))
+        if os.path.isfile(path) and "lock" not in os.path.basename(path)
+    ]
     for which, where, bit in flips:
         path = paths[int(which * len(paths))]
         try:
@@ -222,12 +245,14 @@ def change_random_bytes(run, member, _name):
 
 def damage(change, leader):
     """Damages the member to which an actuator subscribes, as the leader or as a follower."""
+
     def inject(run):
         name, agent, _ = pick_actuator(run)
         run.try_command("target", "release", target_key(name))
         followed = run.wait(lambda: agent.feed().get("controller"), f"{agent.name} subscribes")
-        [member] = [c for c in run.controllers()
-                    if followed == f"127.0.0.1:{agent.proxies[c.id].port}"]
+        [member] = [
+            c for c in run.controllers() if followed == f"127.0.0.1:{agent.proxies[c.id].port}"
+        ]
         other = run.rng.choice([c for c in run.controllers() if c is not member])
         run.command("cluster", "transfer-leader", str((member if leader else other).id))
         run.log(f"  member {member.id}")
@@ -242,6 +267,7 @@ def damage(change, leader):
         # LMDB aborts on some damaged pages, which must not count as a crash of the next process.
         shutil.copy(member.log, f"{member.folder}-damaged-{now():.0f}.log")
         os.truncate(member.log, 0)
+
     return inject
 
 
@@ -264,8 +290,10 @@ def rotate_and_revoke(run, daemon, identity, host=None):
     shutil.copy(os.path.join(daemon.argv[daemon.argv.index("--pki-dir") + 1], "cert.pem"), old)
     n_loads = daemon.log_text().count("loaded new credentials")
     run.fleet.issue(identity, host=host)
-    run.wait(lambda: daemon.log_text().count("loaded new credentials") > n_loads,
-             f"{daemon.name} loads its new certificate")
+    run.wait(
+        lambda: daemon.log_text().count("loaded new credentials") > n_loads,
+        f"{daemon.name} loads its new certificate",
+    )
     run.command("auth", "cert", "revoke", old)
     yield
 
@@ -301,28 +329,36 @@ def upgrade_during_rollout(run):
 
 OPERATOR_ACTIONS = [
     Fault(move_target, "a target is moved", exclusive=True),
-    Fault(move_from_isolated_agent, "a target is moved from a cut-off agent",
-          exclusive=True, long=True),
-    Fault(delete_and_enroll_agent, "an agent is deleted and enrolled again",
-          exclusive=True, long=True),
+    Fault(
+        move_from_isolated_agent,
+        "a target is moved from a cut-off agent",
+        exclusive=True,
+        long=True,
+    ),
+    Fault(
+        delete_and_enroll_agent, "an agent is deleted and enrolled again", exclusive=True, long=True
+    ),
     Fault(drift, "a workload is scaled by hand"),
-    Fault(scale_during_outage, "workloads are scaled by hand during an outage",
-          exclusive=True, long=True),
-    Fault(crash_replica_during_outage, "a pool's replica crashes during an outage",
-          exclusive=True),
+    Fault(
+        scale_during_outage,
+        "workloads are scaled by hand during an outage",
+        exclusive=True,
+        long=True,
+    ),
+    Fault(crash_replica_during_outage, "a pool's replica crashes during an outage", exclusive=True),
     Fault(emergency_stop, "an emergency stop is started and ended", exclusive=True),
     Fault(restore, "a backup is restored", exclusive=True),
     Fault(recover, "the cluster is recovered from one member", exclusive=True),
-    Fault(damage(change_bounds, True), "a row changes in the leader's database",
-          exclusive=True),
-    Fault(damage(change_bounds, False), "a row changes in a follower's database",
-          exclusive=True),
+    Fault(damage(change_bounds, True), "a row changes in the leader's database", exclusive=True),
+    Fault(damage(change_bounds, False), "a row changes in a follower's database", exclusive=True),
     Fault(damage(change_random_bytes, True), "bits flip in the leader's files", exclusive=True),
     Fault(damage(change_random_bytes, False), "bits flip in a follower's files", exclusive=True),
-    Fault(rotate_member_certificate, "a member's certificate is rotated and revoked",
-          exclusive=True),
-    Fault(rotate_agent_certificate, "an agent's certificate is rotated and revoked",
-          exclusive=True),
+    Fault(
+        rotate_member_certificate, "a member's certificate is rotated and revoked", exclusive=True
+    ),
+    Fault(
+        rotate_agent_certificate, "an agent's certificate is rotated and revoked", exclusive=True
+    ),
     Fault(roll_back, "a policy is rolled back", exclusive=True),
     Fault(upgrade_during_rollout, "members are upgraded during a rollout", exclusive=True),
 ]

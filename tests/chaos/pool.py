@@ -27,20 +27,47 @@ class Pool:
     def __init__(self, fleet):
         self.ports = free_ports(REPLICAS_MAX + 1)
         self.script = write(fleet.home, "replica.py", REPLICA)
-        config = write(fleet.home, "pool.yaml", json.dumps({"pools": [{
-            "target": KEY, "port": self.ports[0], "reload": "true",
-            "command": [sys.executable, "-IS", self.script, "{port}"],
-            "nginx": os.path.realpath(write(fleet.home, "nginx/pool.conf", ""))}]}))
+        config = write(
+            fleet.home,
+            "pool.yaml",
+            json.dumps(
+                {
+                    "pools": [
+                        {
+                            "target": KEY,
+                            "port": self.ports[0],
+                            "reload": "true",
+                            "command": [sys.executable, "-IS", self.script, "{port}"],
+                            "nginx": os.path.realpath(write(fleet.home, "nginx/pool.conf", "")),
+                        }
+                    ]
+                }
+            ),
+        )
         name = f"pool-{self.ports[0]}"
-        self.agent = Agent(fleet.home, name, "eu", fleet.endpoints(), (
-            "--config", config, "--observe-interval", "3s",
-            "--pki-dir", fleet.issue(f"agent/eu/{name}")), hook=())
+        self.agent = Agent(
+            fleet.home,
+            name,
+            "eu",
+            fleet.endpoints(),
+            (
+                "--config",
+                config,
+                "--observe-interval",
+                "3s",
+                "--pki-dir",
+                fleet.issue(f"agent/eu/{name}"),
+            ),
+            hook=(),
+        )
 
     def replicas(self):
         """Returns the ports on which a replica listens."""
+
         def is_listening(port):
             with socket.socket() as sock:
                 return sock.connect_ex(("127.0.0.1", port)) == 0
+
         return list(filter(is_listening, self.ports))
 
     @staticmethod

@@ -11,5 +11,9 @@ SECONDS = 18  # The duration of fault injection, divided by SLOW.
 
 
 def test_history_under_faults_is_linearizable(tmp_path):
-    chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), SECONDS / SLOW,
-                   [fault for fault in FAULTS if fault.quick], str(tmp_path))
+    chaos.run_seed(
+        int(os.environ.get("CHAOS_SEED", "1")),
+        SECONDS / SLOW,
+        [fault for fault in FAULTS if fault.quick],
+        str(tmp_path),
+    )

@@ -43,9 +43,13 @@ class ShortRun(EndToEndRun):
 
 def test_agents_enforce_only_what_the_cluster_decided(tmp_path):
     faults = {fault.description: fault for fault in ALL_FAULTS}
-    chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), None,
-                   [faults[description] for description in DURATIONS_S], str(tmp_path),
-                   kind=ShortRun)
+    chaos.run_seed(
+        int(os.environ.get("CHAOS_SEED", "1")),
+        None,
+        [faults[description] for description in DURATIONS_S],
+        str(tmp_path),
+        kind=ShortRun,
+    )
 
 
 def test_agent_leaves_a_follower_whose_disk_hangs():

@@ -1,10 +1,8 @@
 """Tests that the checks of the chaos test with agents accept and reject the right histories."""
 import subprocess
 
-import pytest
-
-
 import invariants
+import pytest
 from invariants import AUTHORITY_S, CONVERGENCE_S, Read, Sample, World
 from workloads import HOOK, HookRun, Workload
 
@@ -31,8 +29,11 @@ def cut(*links):
 def test_hook_log_has_the_runs_and_the_size(tmp_path):
     def hook(action):
         return subprocess.check_output(
-            [HOOK, action, "n2", tmp_path], text=True,
-            input='{"desired":7,"timeline":2,"target":"eu/shop/deployment/web","token":3}\n')
+            [HOOK, action, "n2", tmp_path],
+            text=True,
+            input='{"desired":7,"timeline":2,"target":"eu/shop/deployment/web","token":3}\n',
+        )
+
     workload = Workload(tmp_path, "web")
     hook("scale")
     assert hook("observe") == '{"replicas": 7}\n'
@@ -42,9 +43,15 @@ def test_hook_log_has_the_runs_and_the_size(tmp_path):
     assert run.begin < run.end
 
 
-@pytest.mark.parametrize("second, n_violations", [
-    (hook_run(3, "n2", token=(1, 6)), 0), (hook_run(3, "n2", token=(2, 1)), 0),
-    (hook_run(1.5, "n2", token=(1, 6)), 1), (hook_run(3, "n2", token=(1, 4)), 1)])
+@pytest.mark.parametrize(
+    "second, n_violations",
+    [
+        (hook_run(3, "n2", token=(1, 6)), 0),
+        (hook_run(3, "n2", token=(2, 1)), 0),
+        (hook_run(1.5, "n2", token=(1, 6)), 1),
+        (hook_run(3, "n2", token=(1, 4)), 1),
+    ],
+)
 def test_hooks_must_not_overlap_or_use_an_older_token(second, n_violations):
     first = hook_run(1, token=(1, 5), end=2)
     assert len(list(invariants.check_order([first, second]))) == n_violations
@@ -71,15 +78,21 @@ def test_count_must_have_been_committed_recently():
 
 
 def test_count_outside_the_bounds_is_rejected_even_if_a_member_reports_it():
-    assert list(invariants.check_committed(hook_run(CHANGE + 5, desired=1),
-                                           reads(desired={"web": 1})))
+    assert list(
+        invariants.check_committed(hook_run(CHANGE + 5, desired=1), reads(desired={"web": 1}))
+    )
 
 
-@pytest.mark.parametrize("world, isolated", [
-    (cut(("n1", 1), ("n1", 2), ("n1", 3)), True), (cut(("n1", 1), ("n1", 2)), False),
-    (HEALTHY._replace(live=frozenset({1, *AGENTS})), True),
-    (HEALTHY._replace(live=frozenset({1, 2, *AGENTS})), False),
-    (HEALTHY._replace(revoked=frozenset({"n1"})), True)])
+@pytest.mark.parametrize(
+    "world, isolated",
+    [
+        (cut(("n1", 1), ("n1", 2), ("n1", 3)), True),
+        (cut(("n1", 1), ("n1", 2)), False),
+        (HEALTHY._replace(live=frozenset({1, *AGENTS})), True),
+        (HEALTHY._replace(live=frozenset({1, 2, *AGENTS})), False),
+        (HEALTHY._replace(revoked=frozenset({"n1"})), True),
+    ],
+)
 def test_isolated_agent_must_not_change_a_size(world, isolated):
     samples = [Sample(t, t, world if t >= CHANGE else HEALTHY) for t in TIMES]
     assert not list(invariants.check_authority(hook_run(CHANGE + 5), samples))
@@ -87,12 +100,17 @@ def test_isolated_agent_must_not_change_a_size(world, isolated):
     assert bool(list(invariants.check_authority(late, samples))) == isolated
 
 
-@pytest.mark.parametrize("world, expected", [
-    (cut(*((agent, 1) for agent in AGENTS)), True),
-    (cut(*((agent, member) for agent in AGENTS for member in (1, 2))), False),
-    (cut((1, 2), (1, 3)), True), (cut((1, 2), (1, 3), (3, 2)), False),
-    (HEALTHY._replace(impaired=frozenset({1, 2})), False),
-    (HEALTHY._replace(live=frozenset({1, 2, 3, "n1"})), False)])
+@pytest.mark.parametrize(
+    "world, expected",
+    [
+        (cut(*((agent, 1) for agent in AGENTS)), True),
+        (cut(*((agent, member) for agent in AGENTS for member in (1, 2))), False),
+        (cut((1, 2), (1, 3)), True),
+        (cut((1, 2), (1, 3), (3, 2)), False),
+        (HEALTHY._replace(impaired=frozenset({1, 2})), False),
+        (HEALTHY._replace(live=frozenset({1, 2, 3, "n1"})), False),
+    ],
+)
 def test_decisions_are_due_if_a_connected_majority_hears_most_agents(world, expected):
     assert world.can_decide(AGENTS) == expected
 

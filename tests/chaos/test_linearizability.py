@@ -34,8 +34,9 @@ def test_indeterminate_write_applies_late_but_at_most_once():
     assert is_linearizable(base, lost, op(READ, 4, 5, 1), op(READ, 6, 7, 2))
     assert not is_linearizable(base, lost, op(READ, 4, 5, 2), op(READ, 6, 7, 1))
     again = op(WRITE, 6, 7, 3)
-    assert not is_linearizable(base, lost, op(READ, 4, 5, 2), again,
-                               op(READ, 8, 9, 2)), "write applied twice"
+    assert not is_linearizable(
+        base, lost, op(READ, 4, 5, 2), again, op(READ, 8, 9, 2)
+    ), "write applied twice"
     assert not is_linearizable(base, op(READ, 1, 2, 2), lost), "write visible before its call"
 
 
@@ -52,8 +53,9 @@ def test_concurrent_swaps_have_one_winner():
 def test_revisions_are_ordered_across_keys():
     def two(first, second, begin, key="b"):
         return is_linearizable(
-            Op("a", WRITE, 1, 2, 1, revision=first),
-            Op(key, WRITE, begin, 9, 2, revision=second))
+            Op("a", WRITE, 1, 2, 1, revision=first), Op(key, WRITE, begin, 9, 2, revision=second)
+        )
+
     assert two(5, 6, 3) and two(6, 5, 2) and two(5, 5, 2)
     assert not two(6, 5, 3) and not two(5, 5, 2, key="a")
 
@@ -61,8 +63,11 @@ def test_revisions_are_ordered_across_keys():
 def test_many_indeterminate_writes_are_checked_quickly():
     ops = []
     for n in range(0, 150, 3):
-        ops += [op(WRITE, n, None, n), op(WRITE, n + 1, n + 2, n + 1),
-                op(READ, n + 1, n + 2, n + 1)]
+        ops += [
+            op(WRITE, n, None, n),
+            op(WRITE, n + 1, n + 2, n + 1),
+            op(READ, n + 1, n + 2, n + 1),
+        ]
     assert is_linearizable(*ops, op(READ, 200, 201, 3))
     assert not is_linearizable(*ops, op(READ, 200, 201, 4))
 
@@ -101,11 +106,16 @@ def random_ops(rng):
         end = begin + rng.randrange(5)
         indeterminate = kind != READ and rng.random() < 0.3
         seen = rng.choice((None, 1, 2, 3, 4))
-        yield op(kind, begin, None if indeterminate else end,
-                 seen if kind == READ else value,
-                 seen if kind == SWAP else None,
-                 outcome=CONFLICT if kind == SWAP and not indeterminate and
-                 rng.random() < 0.3 else linearizability.DONE)
+        yield op(
+            kind,
+            begin,
+            None if indeterminate else end,
+            seen if kind == READ else value,
+            seen if kind == SWAP else None,
+            outcome=CONFLICT
+            if kind == SWAP and not indeterminate and rng.random() < 0.3
+            else linearizability.DONE,
+        )
 
 
 def test_checker_agrees_with_brute_force():

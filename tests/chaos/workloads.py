@@ -33,6 +33,7 @@ def circuit_key(name):
 
 class HookRun(NamedTuple):
     """One run of the scale command."""
+
     target: str
     agent: str
     begin: float
@@ -61,8 +62,16 @@ class Workload:
         for at, who, event, count, *request in lines:
             if event == "begin":
                 fields, latest[who] = json.loads(request[0]), len(runs)
-                runs.append(HookRun(self.name, who, float(at), size, int(count),
-                                    (fields["timeline"], fields["token"])))
+                runs.append(
+                    HookRun(
+                        self.name,
+                        who,
+                        float(at),
+                        size,
+                        int(count),
+                        (fields["timeline"], fields["token"]),
+                    )
+                )
                 continue
             size = int(count)
             if who != OPERATOR:
@@ -95,12 +104,19 @@ class Application:
         """Does the work of one second."""
         self.check_circuit(FORCED)
         answer = self.check_circuit(AUTOMATIC)
-        outcomes = [{"target": name, "ok": True, "duration_ms": 20, "count": CALLS_PER_S}
-                    for name in BOUNDS]
+        outcomes = [
+            {"target": name, "ok": True, "duration_ms": 20, "count": CALLS_PER_S} for name in BOUNDS
+        ]
         if answer.get("allow"):
-            outcomes.append({"circuit": AUTOMATIC, "ok": self.run.dependency_is_up,
-                             "duration_ms": 20, "generation": answer.get("generation", 0),
-                             "count": CALLS_PER_S if answer.get("state") == "closed" else 1})
+            outcomes.append(
+                {
+                    "circuit": AUTOMATIC,
+                    "ok": self.run.dependency_is_up,
+                    "duration_ms": 20,
+                    "generation": answer.get("generation", 0),
+                    "count": CALLS_PER_S if answer.get("state") == "closed" else 1,
+                }
+            )
         self.post("/v1/outcomes", {"outcomes": outcomes})
         gauges = {name: replicas * JOBS_PER_REPLICA for name, replicas in self.run.load.items()}
         gauges[CLOCK] = 1 + (time.monotonic() - self.run.started) // CLOCK_STEP_S

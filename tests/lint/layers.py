@@ -43,20 +43,20 @@ FOLDER_ORDER = {
     "api": "wire row shm .",
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
-            "plan bytecode vm explain partial . host tool lsp",
+    "plan bytecode vm explain partial . host tool lsp",
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
     "decision": "settings scaling breaker memory forecast policy circuit target pipeline "
-                "driver rollout report backtest sim",
+    "driver rollout report backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
-                  "evaluator health notify handlers dashboard server .",
+    "evaluator health notify handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
-             "envoy sync operator server .",
+    "envoy sync operator server .",
     "cli": "core manual client explain setup rego backtest report rollout admin notify "
-           "kubernetes integrate doctor demo tui .",
+    "kubernetes integrate doctor demo tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of
@@ -67,30 +67,76 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 # The headers that other subsystems may include. A subsystem without an entry
 # exports all of its headers except internal.h.
 PUBLIC_HEADERS = {
-    "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/host_names.h", "net/pki/pki.h",
-            "net/grpc/grpc.h", "net/http/http.h",
-            "net/http/client.h", "net/http/gzip.h",
-            "net/http/header_file.h", "net/io/conn_limit.h", "net/io/datagram.h",
-            "net/io/background_task.h", "net/io/fd_budget.h", "daemon/otlp_config_keys.def"],
-    "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h",
-             "rego/syntax/parse.h"],
-    "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def", "opa/server/config_keys.def",
-            "opa/bundle/roots.h", "opa/decision_log/logger.h",
-            "opa/decision_log/config_keys.def", "opa/server/opa.h", "opa/envoy/envoy.h"],
-    "metrics": ["metrics/window/window.h", "metrics/window/metric_buckets.h",
-                "metrics/collect/collect.h", "metrics/collect/mapping_match.h",
-                "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",
-                "metrics/promql/promql.h", "metrics/promql/diagnosis.h"],
-    "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
-                 "decision/rollout/difference.h", "decision/rollout/analysis.h",
-                 "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",
-                 "decision/scaling/guard.def", "decision/target/group_budget.h",
-                 "decision/breaker/limiter.h",
-                 "decision/breaker/trip.h", "decision/rollout/outage_risk.h", "decision/rollout/stress.h"],
-    "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
-                "storage/state/args.h", "storage/state/data_history.h", "storage/state/object.h",
-                "storage/state/region_quota.h", "storage/state/notify/receivers.h",
-                "storage/history/compress.h", "storage/history/history.h"],
+    "net": [
+        "net/net.h",
+        "net/pki/deny_list.h",
+        "net/pki/host_names.h",
+        "net/pki/pki.h",
+        "net/grpc/grpc.h",
+        "net/http/http.h",
+        "net/http/client.h",
+        "net/http/gzip.h",
+        "net/http/header_file.h",
+        "net/io/conn_limit.h",
+        "net/io/datagram.h",
+        "net/io/background_task.h",
+        "net/io/fd_budget.h",
+        "daemon/otlp_config_keys.def",
+    ],
+    "rego": [
+        "rego/rego.h",
+        "rego/tool.h",
+        "rego/host/host.h",
+        "rego/builtin/jwk.h",
+        "rego/syntax/parse.h",
+    ],
+    "opa": [
+        "opa/bundle/bundle.h",
+        "opa/bundle/manifest.def",
+        "opa/server/config_keys.def",
+        "opa/bundle/roots.h",
+        "opa/decision_log/logger.h",
+        "opa/decision_log/config_keys.def",
+        "opa/server/opa.h",
+        "opa/envoy/envoy.h",
+    ],
+    "metrics": [
+        "metrics/window/window.h",
+        "metrics/window/metric_buckets.h",
+        "metrics/collect/collect.h",
+        "metrics/collect/mapping_match.h",
+        "metrics/collect/config_keys.h",
+        "metrics/collect/signal_types.def",
+        "metrics/promql/promql.h",
+        "metrics/promql/diagnosis.h",
+    ],
+    "decision": [
+        "decision/pipeline/pipeline.h",
+        "decision/backtest/backtest.h",
+        "decision/rollout/difference.h",
+        "decision/rollout/analysis.h",
+        "decision/sim/sim.h",
+        "decision/sim/scenario.def",
+        "decision/report/report.h",
+        "decision/scaling/guard.def",
+        "decision/target/group_budget.h",
+        "decision/breaker/limiter.h",
+        "decision/breaker/trip.h",
+        "decision/rollout/outage_risk.h",
+        "decision/rollout/stress.h",
+    ],
+    "storage": [
+        "storage/raft/node.h",
+        "storage/raft/membership_rules.h",
+        "storage/state/state.h",
+        "storage/state/args.h",
+        "storage/state/data_history.h",
+        "storage/state/object.h",
+        "storage/state/region_quota.h",
+        "storage/state/notify/receivers.h",
+        "storage/history/compress.h",
+        "storage/history/history.h",
+    ],
 }
 
 # Third-party headers (or folders of headers), and the folders that wrap them.
@@ -139,8 +185,12 @@ def is_upward(user, provider):
     """Returns true if `provider` is in a later folder of `user`'s subsystem."""
     (subsystem, low), (other, high) = locate(user), locate(provider)
     order = folder_order(subsystem)
-    return subsystem == other and low in order and high in order and \
-        order.index(high) > order.index(low)
+    return (
+        subsystem == other
+        and low in order
+        and high in order
+        and order.index(high) > order.index(low)
+    )
 
 
 def project_includes():
@@ -163,13 +213,12 @@ def object_files():
         children[:] = [child for child in children if not child.startswith(".")]
         for name in names:
             # Automake writes NAME.o, or TARGET-NAME.o for per-target flags.
-            source = os.path.join(os.path.relpath(parent, build),
-                                  name.split("-")[-1].removesuffix(".o") + ".c")
-            if name.endswith(".o") and not name.startswith("tests_") and \
-                    exists(source):
+            source = os.path.join(
+                os.path.relpath(parent, build), name.split("-")[-1].removesuffix(".o") + ".c"
+            )
+            if name.endswith(".o") and not name.startswith("tests_") and exists(source):
                 candidates[source].append(os.path.join(parent, name))
-    return {max(objects, key=os.path.getmtime): source
-            for source, objects in candidates.items()}
+    return {max(objects, key=os.path.getmtime): source for source, objects in candidates.items()}
 
 
 @functools.cache
@@ -178,11 +227,9 @@ def symbols():
     objects = object_files()
     if not objects:
         raise Skip("no object files: run it with make check, or set builddir")
-    output = subprocess.check_output(["nm", "-A", "-P", "-g", *objects],
-                                     text=True)
+    output = subprocess.check_output(["nm", "-A", "-P", "-g", *objects], text=True)
     rows = (line.split() for line in output.splitlines())
-    return sorted((objects[row[0].removesuffix(":")], row[1], row[2])
-                  for row in rows)
+    return sorted((objects[row[0].removesuffix(":")], row[1], row[2]) for row in rows)
 
 
 def references():
@@ -194,14 +241,17 @@ def references():
     for source, name, kind in symbols():
         if kind == "U" and name in definitions:
             # A duplicate definition has its own rule; assume the nearest one.
-            yield source, name, max(definitions[name], key=lambda other: (
-                locate(other)[0] == locate(source)[0],
-                may_use_subsystem(source, other)))
+            yield source, name, max(
+                definitions[name],
+                key=lambda other: (
+                    locate(other)[0] == locate(source)[0],
+                    may_use_subsystem(source, other),
+                ),
+            )
 
 
 def every_folder_has_a_layer():
-    for subsystem, folder in sorted({locate(path) for path
-                                     in files("src", suffixes=(".c",))}):
+    for subsystem, folder in sorted({locate(path) for path in files("src", suffixes=(".c",))}):
         if subsystem not in DEPENDENCIES:
             yield f"src/{subsystem}: add it to DEPENDENCIES in layers.py"
         elif folder not in folder_order(subsystem):
@@ -213,8 +263,7 @@ def includes_follow_the_layers():
         if not may_use_subsystem(path, header):
             yield f"{path}:{number}: {locate(path)[0]} may not use {header}"
         # A header directly in a subsystem's folder is shared by its folders.
-        elif "." not in (locate(path)[1], locate(header)[1]) and \
-                is_upward(path, header):
+        elif "." not in (locate(path)[1], locate(header)[1]) and is_upward(path, header):
             yield f"{path}:{number}: {header} is in a higher layer"
 
 
@@ -226,8 +275,7 @@ def symbols_follow_the_layers_between_subsystems():
 
 def symbols_follow_the_layers_inside_subsystems():
     for path, name, provider in references():
-        if is_upward(path, provider) and \
-                not re.fullmatch(UPWARD_REFERENCES.get(path, ""), name):
+        if is_upward(path, provider) and not re.fullmatch(UPWARD_REFERENCES.get(path, ""), name):
             yield f"{path}: {name} is in a higher layer, in {provider}"
 
 
@@ -259,8 +307,8 @@ def private_headers_stay_in_their_subsystem():
         owner, _ = locate(header)
         name = header.removeprefix("src/")
         if owner != locate(path)[0] and (
-                name.endswith("internal.h") or
-                name not in PUBLIC_HEADERS.get(owner, [name])):
+            name.endswith("internal.h") or name not in PUBLIC_HEADERS.get(owner, [name])
+        ):
             yield f"{path}:{number}: {name} is private to {owner}"
 
 
@@ -284,11 +332,9 @@ def headers_have_no_include_cycle():
 def third_party_headers_stay_in_their_wrapper():
     for path in files("src"):
         for number, header in includes(path, "<"):
-            owners = LIBRARY_OWNERS.get(header) or \
-                LIBRARY_OWNERS.get(header.split("/")[0])
+            owners = LIBRARY_OWNERS.get(header) or LIBRARY_OWNERS.get(header.split("/")[0])
             if owners and not is_inside(path, owners):
-                yield f"{path}:{number}: only {', '.join(owners)} may " \
-                      f"include <{header}>"
+                yield f"{path}:{number}: only {', '.join(owners)} may " f"include <{header}>"
 
 
 def only_the_top_file_names_the_daemon_struct():
@@ -296,11 +342,13 @@ def only_the_top_file_names_the_daemon_struct():
     for daemon in ("controller", "agent"):
         top_file = f"src/{daemon}/{daemon}.c"
         for path in files(f"src/{daemon}"):
-            numbers = [number for number, line in code_lines(path)
-                       if re.search(rf"\bstruct {daemon}\b", line)]
+            numbers = [
+                number
+                for number, line in code_lines(path)
+                if re.search(rf"\bstruct {daemon}\b", line)
+            ]
             if numbers and path != top_file:
-                yield f"{path}:{numbers[0]}: only {top_file} may name " \
-                      f"struct {daemon}"
+                yield f"{path}:{numbers[0]}: only {top_file} may name " f"struct {daemon}"
 
 
 RULES = [

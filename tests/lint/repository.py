@@ -3,16 +3,19 @@ import os
 import re
 import subprocess
 
-from sources import Skip, TOP, code_lines, exists, files, lines, read, tracked_files
+from sources import TOP, Skip, code_lines, exists, files, lines, read, tracked_files
 
 GENERATED = re.compile(
     r"(^(configure|config\.h(\.in)?|Makefile|aclocal\.m4|libtool)"
-    r"|Makefile\.in|\.(o|lo|la|so|a|pyc|gcda|gcno|tar\.gz|tar\.xz))$")
+    r"|Makefile\.in|\.(o|lo|la|so|a|pyc|gcda|gcno|tar\.gz|tar\.xz))$"
+)
 
 # A path from the top of the tree that has no wildcard or variable in it.
-SOURCE_PATH = re.compile(r"(?:(?<![\w./-])|(?<=top/))"
-                         r"(?:src|tests|contrib|deploy|policies)/[\w./-]*\w"
-                         r"(?![\w./-]*[*$<{%\w])")
+SOURCE_PATH = re.compile(
+    r"(?:(?<![\w./-])|(?<=top/))"
+    r"(?:src|tests|contrib|deploy|policies)/[\w./-]*\w"
+    r"(?![\w./-]*[*$<{%\w])"
+)
 
 COUNTED_REPORTS = ("AT_ONCE", "AGENT", "SUSTAINED", "NOTICE")
 
@@ -33,9 +36,20 @@ def make_words(*variables):
         raise Skip("no Makefile: run it with make check, or set builddir")
     words = " ".join(f"$({name})" for name in variables)
     return subprocess.check_output(
-        ["make", "-s", "-f", "Makefile", "-o", "Makefile",
-         f"--eval=print: ; $(info {words})", "print"],
-        cwd=build, env={**os.environ, "MAKEFLAGS": ""}, text=True).split()
+        [
+            "make",
+            "-s",
+            "-f",
+            "Makefile",
+            "-o",
+            "Makefile",
+            f"--eval=print: ; $(info {words})",
+            "print",
+        ],
+        cwd=build,
+        env={**os.environ, "MAKEFLAGS": ""},
+        text=True,
+    ).split()
 
 
 def require_complete_build():
@@ -46,13 +60,15 @@ def require_complete_build():
 def make_dist_ships_every_committed_file():
     require_complete_build()
     tracked = tracked_files()
-    srcdir, = make_words("srcdir")
-    shipped = {os.path.normpath(word.removeprefix(srcdir + "/"))
-               for word in make_words("DISTFILES")}
+    (srcdir,) = make_words("srcdir")
+    shipped = {
+        os.path.normpath(word.removeprefix(srcdir + "/")) for word in make_words("DISTFILES")
+    }
     for path in tracked:
         parts = path.split("/")
         if not path.startswith(".git") and not any(
-                "/".join(parts[:n + 1]) in shipped for n in range(len(parts))):
+            "/".join(parts[: n + 1]) in shipped for n in range(len(parts))
+        ):
             yield f"{path}: not in the tarball; list it in a module.mk"
     for path in make_words("EXTRA_DIST", "SOURCES"):
         if not exists(path) and path.startswith(("tests/", "contrib/", "deploy/")):
@@ -62,15 +78,17 @@ def make_dist_ships_every_committed_file():
 def scripts_name_existing_paths():
     """Covers scripts that the test suite does not run, such as the benchmarks."""
     require_complete_build()
-    programs = set(make_words("check_PROGRAMS", "noinst_PROGRAMS",
-                              "check_LTLIBRARIES"))
+    programs = set(make_words("check_PROGRAMS", "noinst_PROGRAMS", "check_LTLIBRARIES"))
     for path in tracked_files():
         if not path.startswith(("contrib/", "deploy/", ".ci/")):
             continue
         for number, line in lines(path):
             for name in SOURCE_PATH.findall(line):
-                if name not in programs and "/.libs" not in name and \
-                        not os.path.exists(os.path.join(TOP, name)):
+                if (
+                    name not in programs
+                    and "/.libs" not in name
+                    and not os.path.exists(os.path.join(TOP, name))
+                ):
                     yield f"{path}:{number}: {name} does not exist"
 
 
@@ -78,10 +96,8 @@ def each_failure_mode_names_existing_tests():
     """Covers each paragraph and list item."""
     for block in re.split(r"\n\n|\n(?=\* )", read(FAILURE_MODES).strip()):
         references = TEST_REFERENCE.findall(block)
-        if len(references) != block.count("<!--") or \
-                not references and not block.startswith("#"):
-            yield f"{FAILURE_MODES}: \"{block[:50]}...\" must end with lines of the form " \
-                  "<!-- test: tests/FILE::NAME -->"
+        if len(references) != block.count("<!--") or not references and not block.startswith("#"):
+            yield f'{FAILURE_MODES}: "{block[:50]}..." must end with lines of the form ' "<!-- test: tests/FILE::NAME -->"
         for path, name in references:
             definition = rf"^(def )?{name}\(|^TEST(_WITH)?\(\s*{name}[,)]"
             if not exists(path) or not re.search(definition, read(path), re.M):
@@ -90,16 +106,21 @@ def each_failure_mode_names_existing_tests():
 
 def each_limit_is_enforced_and_reported():
     """A limit that the code does not count would be reached silently."""
-    words = {word for path in files("src") if not path.endswith(".def")
-             for _, line in code_lines(path) for word in re.findall(r"\bLIMIT_\w+", line)}
+    words = {
+        word
+        for path in files("src")
+        if not path.endswith(".def")
+        for _, line in code_lines(path)
+        for word in re.findall(r"\bLIMIT_\w+", line)
+    }
     for path in ("src/base/resource_limits.def", "src/base/resource_quotas.def"):
-        for kind, name, report in re.findall(r'^(LIMIT|QUOTA)\((\w+), .*", ([A-Z_]+),',
-                                             read(path), re.M):
+        for kind, name, report in re.findall(
+            r'^(LIMIT|QUOTA)\((\w+), .*", ([A-Z_]+),', read(path), re.M
+        ):
             if kind == "LIMIT" and f"LIMIT_{name}" not in words:
                 yield f"{path}: nothing enforces LIMIT_{name}"
             if (report in COUNTED_REPORTS) != (f"LIMIT_ID_{name}" in words):
-                yield f"{path}: call limit_reached(LIMIT_ID_{name}) if and only if its " \
-                      f"report is one of {', '.join(COUNTED_REPORTS)}"
+                yield f"{path}: call limit_reached(LIMIT_ID_{name}) if and only if its " f"report is one of {', '.join(COUNTED_REPORTS)}"
 
 
 RULES = [

@@ -3,12 +3,12 @@ import os
 import re
 import subprocess
 
-TOP = os.path.abspath(os.environ.get("srcdir") or os.path.join(
-    os.path.dirname(os.path.abspath(__file__)), "..", ".."))
+TOP = os.path.abspath(
+    os.environ.get("srcdir") or os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+)
 
 C_FILES = (".c", ".h", ".def")
-_COMMENT_OR_LITERAL = re.compile(
-    r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.S)
+_COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.S)
 
 
 class Skip(Exception):
@@ -41,8 +41,7 @@ def lines(path):
 
 def code_lines(path):
     """Returns lines() of a C file with comments and literals blanked out."""
-    text = _COMMENT_OR_LITERAL.sub(
-        lambda match: " " + "\n" * match.group().count("\n"), read(path))
+    text = _COMMENT_OR_LITERAL.sub(lambda match: " " + "\n" * match.group().count("\n"), read(path))
     return list(enumerate(text.split("\n"), 1))
 
 
@@ -58,6 +57,5 @@ def tracked_files():
     """Returns the files under version control. Raises Skip in a tarball."""
     if not exists(".git"):
         raise Skip("not a git checkout")
-    output = subprocess.check_output(["git", "-C", TOP, "ls-files", "-z"],
-                                     text=True)
+    output = subprocess.check_output(["git", "-C", TOP, "ls-files", "-z"], text=True)
     return [path for path in output.split("\0") if path and exists(path)]

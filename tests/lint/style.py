@@ -24,12 +24,11 @@ def functions_are_short():
         text, start = [line for _, line in lines(path)], None
         for i, line in enumerate(text):
             if line == "{" and text[i - 1].endswith(")"):
-                heading = "\n".join(text[max(0, i - 7):i])
+                heading = "\n".join(text[max(0, i - 7) : i])
                 start = None if "tidy: dispatch loop" in heading else i + 1
             elif line == "}" and start is not None:
                 if i - start > FUNCTION_LINES_MAX:
-                    yield f"{path}:{start}: function has {i - start} lines " \
-                          f"(limit {FUNCTION_LINES_MAX})"
+                    yield f"{path}:{start}: function has {i - start} lines " f"(limit {FUNCTION_LINES_MAX})"
                 start = None
 
 
@@ -47,8 +46,7 @@ def lines_are_short():
 
 
 def folders_are_small():
-    counts = collections.Counter(os.path.dirname(path) for path
-                                 in files("src", suffixes=(".c",)))
+    counts = collections.Counter(os.path.dirname(path) for path in files("src", suffixes=(".c",)))
     for folder, count in counts.items():
         if count > FOLDER_SOURCES_MAX and folder not in LARGE_FOLDERS:
             yield f"{folder}: {count} .c files (limit {FOLDER_SOURCES_MAX})"
@@ -67,8 +65,7 @@ def headers_have_pragma_once():
 
 
 def only_base_calls_malloc():
-    call = re.compile(
-        r"(?<![\w.>])(malloc|calloc|realloc|strdup|strndup|asprintf)\s*\(")
+    call = re.compile(r"(?<![\w.>])(malloc|calloc|realloc|strdup|strndup|asprintf)\s*\(")
     for path in files("src", suffixes=(".c",)):
         for number, line in code_lines(path):
             if call.search(line) and not path.startswith("src/base/"):
@@ -77,8 +74,10 @@ def only_base_calls_malloc():
 
 def asserts_have_no_side_effects():
     """NDEBUG removes the argument of assert(); MUST() always evaluates it."""
-    call = re.compile(r"\bassert\((pthread_|uv_|nng_|curl_|EVP_|HMAC|clock_get"
-                      r"|timerfd_|sigaction|signal\(|getrandom|net_pool_)")
+    call = re.compile(
+        r"\bassert\((pthread_|uv_|nng_|curl_|EVP_|HMAC|clock_get"
+        r"|timerfd_|sigaction|signal\(|getrandom|net_pool_)"
+    )
     for path in files("src", suffixes=(".c", ".h")):
         for number, line in code_lines(path):
             if call.search(line):
@@ -95,8 +94,9 @@ def keys_are_member_names():
 
 
 def no_todo_markers():
-    for path in files("src", "include", "contrib", "deploy",
-                      suffixes=(".c", ".h", ".def", ".py", ".rego")):
+    for path in files(
+        "src", "include", "contrib", "deploy", suffixes=(".c", ".h", ".def", ".py", ".rego")
+    ):
         for number, line in lines(path):
             if re.search(r"\b(TODO|FIXME|XXX)\b", line):
                 yield f"{path}:{number}: finish the work or file an issue"

@@ -13,13 +13,24 @@ import time
 
 import pytest
 from harness import wire
-from harness.fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, USAGE, http_get, make_bundle,
-                   program, run_regent, wait_until, write)
+from harness.fleet import (
+    FAILED,
+    NOTFOUND,
+    OK,
+    REFUSED,
+    SLOW,
+    USAGE,
+    http_get,
+    make_bundle,
+    program,
+    run_regent,
+    wait_until,
+    write,
+)
 
 
 def push(fleet, folder, region, *args):
-    return fleet.regent("bundle", "push", str(folder), "--region", region,
-                        *args, "--json")
+    return fleet.regent("bundle", "push", str(folder), "--region", region, *args, "--json")
 
 
 def active(fleet, region):
@@ -49,13 +60,10 @@ def test_push_with_no_activate_keeps_active_version(dev, tmp_path):
     result = push(dev, folder, "a2", "--no-activate")
     assert result.code == OK and result.json()["version"] == 2
     assert active(dev, "a2") == before
-    assert [v["version"] for v in
-            dev.regent_json("bundle", "list", "--region", "a2")] == [1, 2]
-    version = dev.regent_json("bundle", "show", "--region", "a2",
-                              "--version", "2")
+    assert [v["version"] for v in dev.regent_json("bundle", "list", "--region", "a2")] == [1, 2]
+    version = dev.regent_json("bundle", "show", "--region", "a2", "--version", "2")
     assert version["version"] == 2
-    result = dev.regent("bundle", "activate", "--region", "a2",
-                        "--version", "2", "--json")
+    result = dev.regent("bundle", "activate", "--region", "a2", "--version", "2", "--json")
     assert result.code == OK, result
     after = active(dev, "a2")
     assert after["version"] == 2 and after["previous"] == 1
@@ -68,8 +76,7 @@ def test_rollback_reactivates_previous_version(dev, tmp_path):
     push(dev, folder, "a3")
     second = active(dev, "a3")
     assert second["version"] == 2
-    result = dev.regent("bundle", "rollback", "--region", "a3", "--note",
-                        "it was worse", "--json")
+    result = dev.regent("bundle", "rollback", "--region", "a3", "--note", "it was worse", "--json")
     assert result.code == OK, result
     after = active(dev, "a3")
     assert after["version"] == 1 and after["kind"] == "rollback"
@@ -82,8 +89,7 @@ def test_rollback_skips_versions_never_activated(dev, tmp_path):
     for args in ((), ("--no-activate",), (), ()):
         assert push(dev, folder, "a3b", *args).code == OK
     for version in (3, 1):
-        assert dev.regent("bundle", "rollback", "--region",
-                          "a3b").code == OK
+        assert dev.regent("bundle", "rollback", "--region", "a3b").code == OK
         assert active(dev, "a3b")["version"] == version
 
 
@@ -93,13 +99,13 @@ KEY = ("--verification-key", "secret", "--signing-alg", "HS256")
 def test_push_sends_the_bytes_that_it_verified(dev, tmp_path):
     """The path is a FIFO, so a second open() would read a different bundle."""
     texts = []
-    for name, args in (("signed", ("--signing-key", "secret",
-                                   "--signing-alg", "HS256")), ("other", ())):
-        folder = make_bundle(str(tmp_path / name),
-                             manifest={"revision": name})
+    for name, args in (
+        ("signed", ("--signing-key", "secret", "--signing-alg", "HS256")),
+        ("other", ()),
+    ):
+        folder = make_bundle(str(tmp_path / name), manifest={"revision": name})
         archive = str(tmp_path / f"{name}.tar.gz")
-        assert run_regent("build", "-b", folder, "-o", archive,
-                          *args).code == OK
+        assert run_regent("build", "-b", folder, "-o", archive, *args).code == OK
         with open(archive, "rb") as file:
             texts.append(file.read())
     pipe = str(tmp_path / "b.tar.gz")
@@ -109,7 +115,7 @@ def test_push_sends_the_bytes_that_it_verified(dev, tmp_path):
         for text in (texts[0], texts[1]):
             with open(pipe, "wb") as file:
                 file.write(text)
-            time.sleep(.3)  # Let the reader reach EOF and close the FIFO.
+            time.sleep(0.3)  # Let the reader reach EOF and close the FIFO.
 
     thread = threading.Thread(target=feed_pipe, daemon=True)
     thread.start()
@@ -122,8 +128,12 @@ def test_push_sends_the_bytes_that_it_verified(dev, tmp_path):
 
 def test_signed_directory_is_rejected_after_change(dev, tmp_path):
     folder = make_bundle(str(tmp_path / "here"), manifest={"revision": "1"})
-    assert run_regent("sign", "-b", folder, "--signing-key", "secret",
-                      "--signing-alg", "HS256", "-o", folder).code == OK
+    assert (
+        run_regent(
+            "sign", "-b", folder, "--signing-key", "secret", "--signing-alg", "HS256", "-o", folder
+        ).code
+        == OK
+    )
     moved = str(tmp_path / "there")
     os.rename(folder, moved)
     assert push(dev, moved, "a10", *KEY).code == OK
@@ -135,18 +145,19 @@ def test_signed_directory_is_rejected_after_change(dev, tmp_path):
 
 
 def write_policy(tmp_path, replicas):
-    write(str(tmp_path), "scaling.rego",
-          f"package scaling\n\ndesired_replicas := {replicas}\n")
+    write(str(tmp_path), "scaling.rego", f"package scaling\n\ndesired_replicas := {replicas}\n")
     return str(tmp_path)
 
 
 def run_in_terminal(dev, result, *args):
     """Runs `regent` on a pseudo-terminal and answers its prompt. Returns (exit code, output)."""
     master, terminal = pty.openpty()
-    p = subprocess.Popen([program("regent"), *args, "--socket",
-                          dev.any().socket],
-                         stdin=terminal, stderr=terminal,
-                         stdout=subprocess.DEVNULL)
+    p = subprocess.Popen(
+        [program("regent"), *args, "--socket", dev.any().socket],
+        stdin=terminal,
+        stderr=terminal,
+        stdout=subprocess.DEVNULL,
+    )
     os.close(terminal)
     output = b""
     while b"[y/N]" not in output:
@@ -159,8 +170,10 @@ def run_in_terminal(dev, result, *args):
 
 def test_large_difference_prompts_before_activation(dev, tmp_path):
     assert push(dev, write_policy(tmp_path, 3), "a11").code == OK
-    assert dev.regent("target", "put", "a11/shop/deployment/web", "-",
-                      stdin="{min: 1, max: 9}").code == OK
+    assert (
+        dev.regent("target", "put", "a11/shop/deployment/web", "-", stdin="{min: 1, max: 9}").code
+        == OK
+    )
     invalid = write_policy(tmp_path, '{"web": "x", "pay": 4}[input.deployment]')
     result = push(dev, invalid, "a11", "--strict")
     assert result.code == REFUSED and "expected a number" in result.err
@@ -171,7 +184,9 @@ def test_large_difference_prompts_before_activation(dev, tmp_path):
     assert run_in_terminal(dev, b"y\n", *args)[0] == OK
     assert active(dev, "a11")["version"] == 2
     result = push(dev, write_policy(tmp_path, 4), "a11")
-    assert result.code == OK and "Dry run" in result.err, "a push without a terminal must not prompt"
+    assert (
+        result.code == OK and "Dry run" in result.err
+    ), "a push without a terminal must not prompt"
     assert dev.regent("bundle", "rollback", "--region", "a11").code == OK
 
 
@@ -185,8 +200,7 @@ def test_rollback_without_earlier_version_is_rejected(dev, tmp_path):
 
 def test_unknown_version_cannot_be_activated(dev, tmp_path):
     push(dev, make_bundle(str(tmp_path)), "a5")
-    result = dev.regent("bundle", "activate", "--region", "a5",
-                        "--version", "7")
+    result = dev.regent("bundle", "activate", "--region", "a5", "--version", "7")
     assert result.code in (REFUSED, NOTFOUND), result
     assert active(dev, "a5")["version"] == 1
 
@@ -201,13 +215,10 @@ def test_bundles_and_regions_can_be_deleted(dev, tmp_path):
     push(dev, folder, "gone")
     make_bundle(folder, data={"thresholds": {"max_replicas": 3}})
     push(dev, folder, "gone")
-    result = dev.regent("bundle", "delete", "--region", "gone",
-                        "--version", "2")
+    result = dev.regent("bundle", "delete", "--region", "gone", "--version", "2")
     assert result.code == REFUSED and "activate another" in result.err, result
-    assert dev.regent("bundle", "delete", "--region", "gone",
-                      "--version", "1").code == OK
-    assert [v["version"] for v in
-            dev.regent_json("bundle", "list", "--region", "gone")] == [2]
+    assert dev.regent("bundle", "delete", "--region", "gone", "--version", "1").code == OK
+    assert [v["version"] for v in dev.regent_json("bundle", "list", "--region", "gone")] == [2]
     result = dev.regent("cluster", "region", "delete", "gone")
     assert result.code == REFUSED and "bundle delete" in result.err, result
     assert dev.regent("bundle", "delete", "--region", "gone").code == OK
@@ -232,6 +243,7 @@ def test_stopped_agent_can_be_deleted(make_fleet):
 
 def test_archive_is_pushed_like_directory(dev, tmp_path):
     import tarfile
+
     folder = make_bundle(str(tmp_path / "b"))
     path = str(tmp_path / "b.tar.gz")
     with tarfile.open(path, "w:gz") as archive:
@@ -251,8 +263,7 @@ def put_many(c, count):
         for begin in range(0, count, 50):
             numbers = range(begin, min(begin + 50, count))
             for n in numbers:
-                session.send_write("target put", key=f"eu/p/d/t{n:04}",
-                                   spec={"min": 1, "max": 2})
+                session.send_write("target put", key=f"eu/p/d/t{n:04}", spec={"min": 1, "max": 2})
             for _ in numbers:
                 assert session.receive()["code"] == "OK"
 
@@ -262,23 +273,26 @@ def test_list_is_paginated_and_watch_starts_at_revision(make_fleet):
     count = 1200  # More than one page of results.
     put_many(fleet.any(), count)
     rows = fleet.regent_json("target", "list")
-    assert [row["key"] for row in rows] == \
-        [f"eu/p/d/t{n:04}" for n in range(count)]
+    assert [row["key"] for row in rows] == [f"eu/p/d/t{n:04}" for n in range(count)]
     assert len(fleet.regent_json("target", "list", "--limit", "1100")) == 1100
     result = fleet.regent("target", "list", "--stale")
     assert result.err.count("stale data from") == 1, result.err
     assert "newest 100" in fleet.regent("cluster", "audit", "list").err
     key, revision = rows[7]["key"], rows[7]["revision"]
-    result = fleet.regent("target", "override", key, "--replicas", "2", "--if-revision",
-                          str(revision - 1))
+    result = fleet.regent(
+        "target", "override", key, "--replicas", "2", "--if-revision", str(revision - 1)
+    )
     assert result.code == REFUSED, result
     assert f"is at revision {revision}, not" in result.err, result
     since = fleet.regent("status", "--json").json()["revision"]
-    assert fleet.regent("target", "override", key, "--replicas", "2", "--if-revision",
-                        str(revision)).code == OK
+    assert (
+        fleet.regent(
+            "target", "override", key, "--replicas", "2", "--if-revision", str(revision)
+        ).code
+        == OK
+    )
     watch = fleet.regent("cluster", "watch", "--after", str(since), "--once", "--json")
-    assert [(row["key"], row["value"]["desired"]) for row in watch.lines()] \
-        == [(key, 2)], watch
+    assert [(row["key"], row["value"]["desired"]) for row in watch.lines()] == [(key, 2)], watch
     watch = fleet.regent("cluster", "watch", "--after", "0", "--once")
     assert len(watch.out.splitlines()) == count, watch.err
 
@@ -287,8 +301,7 @@ def test_list_is_paginated_and_watch_starts_at_revision(make_fleet):
 
 
 def test_target_put_show_list_delete(dev, tmp_path):
-    file = write(str(tmp_path), "t.yaml",
-                 "min: 2\nmax: 5\nlabels: {team: shop}\n")
+    file = write(str(tmp_path), "t.yaml", "min: 2\nmax: 5\nlabels: {team: shop}\n")
     put = dev.regent_json("target", "put", "b1/shop/deployment/web", file)
     assert put["key"] == "b1/shop/deployment/web"
     result = dev.regent_json("target", "show", "b1/shop/deployment/web")
@@ -311,18 +324,19 @@ def test_consecutive_commands_get_their_own_results(dev):
     """Each command must get its own result, not a deduplicated earlier one."""
     keys = [f"b12/shop/deployment/k{n}" for n in range(20)]
     for key in keys:
-        put = dev.regent_json("target", "put", key, "-",
-                              stdin="min: 1\nmax: 3\n")
+        put = dev.regent_json("target", "put", key, "-", stdin="min: 1\nmax: 3\n")
         assert put["key"] == key
     rows = dev.regent_json("target", "list", "--region", "b12")
     assert {row["key"] for row in rows} == set(keys)
 
 
 def test_second_put_replaces_spec_and_advances_revision(dev):
-    first = dev.regent_json("target", "put", "b2/shop/deployment/web", "-",
-                            stdin="min: 1\nmax: 3\n")
-    again = dev.regent_json("target", "put", "b2/shop/deployment/web", "-",
-                            stdin='{"min": 2, "max": 4}')
+    first = dev.regent_json(
+        "target", "put", "b2/shop/deployment/web", "-", stdin="min: 1\nmax: 3\n"
+    )
+    again = dev.regent_json(
+        "target", "put", "b2/shop/deployment/web", "-", stdin='{"min": 2, "max": 4}'
+    )
     assert again["revision"] > first["revision"]
     [row] = dev.regent_json("target", "list", "--region", "b2")
     assert row["spec"] == {"min": 2, "max": 4}
@@ -330,10 +344,8 @@ def test_second_put_replaces_spec_and_advances_revision(dev):
 
 def test_audit_log_lists_changed_fields(dev):
     key = "b13/shop/deployment/web"
-    for spec, note in (("{min: 1, max: 6}", "new"),
-                       ("{min: 1, max: 4711}", "black friday")):
-        assert dev.regent("target", "put", key, "-", "--note", note,
-                          stdin=spec).code == OK
+    for spec, note in (("{min: 1, max: 6}", "new"), ("{min: 1, max: 4711}", "black friday")):
+        assert dev.regent("target", "put", key, "-", "--note", note, stdin=spec).code == OK
     [row] = dev.regent_json("cluster", "audit", "list", "--limit", "1")
     assert row["changes"] == [{"field": "max", "before": 6, "after": 4711}]
     output = dev.regent("cluster", "audit", "list", "--limit", "1").out
@@ -342,8 +354,9 @@ def test_audit_log_lists_changed_fields(dev):
 
 def test_circuit_put_show_list_delete(dev):
     key = "b3/shop/circuit/payments"
-    dev.regent_json("circuit", "put", key, "-",
-                    stdin="service: payments\nsettings: {min_volume: 7}\n")
+    dev.regent_json(
+        "circuit", "put", key, "-", stdin="service: payments\nsettings: {min_volume: 7}\n"
+    )
     result = dev.regent_json("circuit", "show", key)
     assert result["spec"] == {"service": "payments", "settings": {"min_volume": 7}}
     assert result["state"] == "closed"
@@ -354,14 +367,21 @@ def test_circuit_put_show_list_delete(dev):
     assert dev.regent("circuit", "delete", key).code == NOTFOUND
 
 
-@pytest.mark.parametrize("kind, key, spec, suggestion", [
-    ("target", "b4/shop/deployment/web", "min: 1\nmaxx: 3\n", "max"),
-    ("target", "b4/shop/deployment/web", '{"dependson": []}', "depends_on"),
-    ("circuit", "b4/shop/circuit/pay", "stratgy: adaptive\n", "strategy"),
-    ("circuit", "b4/shop/circuit/pay", "min_volume: 3\n", 'under "settings"'),
-    ("circuit", "b4/shop/circuit/pay", "service: pay\nsettings: {probe_sucesses: 3}\n",
-     "probe_successes"),
-])
+@pytest.mark.parametrize(
+    "kind, key, spec, suggestion",
+    [
+        ("target", "b4/shop/deployment/web", "min: 1\nmaxx: 3\n", "max"),
+        ("target", "b4/shop/deployment/web", '{"dependson": []}', "depends_on"),
+        ("circuit", "b4/shop/circuit/pay", "stratgy: adaptive\n", "strategy"),
+        ("circuit", "b4/shop/circuit/pay", "min_volume: 3\n", 'under "settings"'),
+        (
+            "circuit",
+            "b4/shop/circuit/pay",
+            "service: pay\nsettings: {probe_sucesses: 3}\n",
+            "probe_successes",
+        ),
+    ],
+)
 def test_unknown_field_is_rejected_with_suggestion(dev, kind, key, spec, suggestion):
     result = dev.regent(kind, "put", key, "-", stdin=spec)
     assert result.code == REFUSED, result
@@ -369,21 +389,23 @@ def test_unknown_field_is_rejected_with_suggestion(dev, kind, key, spec, suggest
     assert dev.regent(kind, "show", key).code == NOTFOUND
 
 
-@pytest.mark.parametrize("spec, expected_error", [
-    ("min: 5\nmax: 2\n", "min"),
-    ("min: -1\n", "min"),
-    ("min: two\n", "min"),
-    ("min: 1.5\n", "min"),
-    ("max: 1000000000000\n", "max"),
-    ("min: 1\nmax: 2\nmode: perhaps\n", "mode"),
-    ("min: 1\nmax: 2\ndepends_on: [b5/shop/deployment/web]\n",
-     "b5/shop/deployment/web"),
-    ("min: 1\nmax: 2\nsettings: {window: 1s}\n", "window"),
-    ("- a\n- list\n", "fields"),
-    ("min: [1\n", ""),
-    ('{"min": 1', ""),
-    ("", "is empty"),
-])
+@pytest.mark.parametrize(
+    "spec, expected_error",
+    [
+        ("min: 5\nmax: 2\n", "min"),
+        ("min: -1\n", "min"),
+        ("min: two\n", "min"),
+        ("min: 1.5\n", "min"),
+        ("max: 1000000000000\n", "max"),
+        ("min: 1\nmax: 2\nmode: perhaps\n", "mode"),
+        ("min: 1\nmax: 2\ndepends_on: [b5/shop/deployment/web]\n", "b5/shop/deployment/web"),
+        ("min: 1\nmax: 2\nsettings: {window: 1s}\n", "window"),
+        ("- a\n- list\n", "fields"),
+        ("min: [1\n", ""),
+        ('{"min": 1', ""),
+        ("", "is empty"),
+    ],
+)
 def test_invalid_target_spec_is_rejected(dev, spec, expected_error):
     key = "b5/shop/deployment/web"
     result = dev.regent("target", "put", key, "-", stdin=spec)
@@ -392,12 +414,20 @@ def test_invalid_target_spec_is_rejected(dev, spec, expected_error):
     assert dev.regent("target", "show", key).code == NOTFOUND
 
 
-@pytest.mark.parametrize("key", [
-    "web", "b6/shop/web", "b6/shop/circuit/pay", "b6//deployment/web",
-    "b6/shop/deployment/web/more", "b6/shop/deployment/we b",
-    "b6/shop/deployment/" + "x" * 64, "*/shop/deployment/web",
-    "b6/shop/deployment/wéb",
-])
+@pytest.mark.parametrize(
+    "key",
+    [
+        "web",
+        "b6/shop/web",
+        "b6/shop/circuit/pay",
+        "b6//deployment/web",
+        "b6/shop/deployment/web/more",
+        "b6/shop/deployment/we b",
+        "b6/shop/deployment/" + "x" * 64,
+        "*/shop/deployment/web",
+        "b6/shop/deployment/wéb",
+    ],
+)
 def test_invalid_target_key_is_rejected(dev, key):
     result = dev.regent("target", "put", key, "-", stdin="min: 1\n")
     assert result.code == REFUSED, result
@@ -431,10 +461,13 @@ def test_terminal_escapes_in_notes_are_not_printed(dev):
     key = "b13/shop/circuit/payments"
     dev.regent_json("circuit", "put", key, "-", stdin="service: payments\n")
     note = "red \x1b[31m, \x9b2J, bell \a\nand another line"
-    assert dev.regent("circuit", "override", key, "open",
-                      "--note", note).code == OK
-    for args in (["cluster", "audit", "list"], ["circuit", "show", key], ["status"],
-                 ["explain", "circuit", key]):
+    assert dev.regent("circuit", "override", key, "open", "--note", note).code == OK
+    for args in (
+        ["cluster", "audit", "list"],
+        ["circuit", "show", key],
+        ["status"],
+        ["explain", "circuit", key],
+    ):
         result = dev.regent(*args)
         assert "red " in result.out, result
         assert not set(result.out) & set("\x1b\x9b\a"), result
@@ -448,13 +481,18 @@ def test_status_shows_health_and_next_steps(make_fleet, tmp_path):
 
     def output():
         return fleet.regent("status").out
-    wait_until(lambda: "1/1 agents reporting" in (out := output()) and out.startswith("Healthy"),
-               30, output)
+
+    wait_until(
+        lambda: "1/1 agents reporting" in (out := output()) and out.startswith("Healthy"),
+        30,
+        output,
+    )
     assert "No bundle is active" in output()
     key = "eu/shop/circuit/pay"
     fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
-    fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region", "eu",
-                      "--note", "the first")
+    fleet.regent_json(
+        "bundle", "push", make_bundle(str(tmp_path)), "--region", "eu", "--note", "the first"
+    )
     fleet.regent_json("circuit", "override", key, "open", "--note", "incident 42")
     assert f"= {key} forced_open" in output() and f"    regent circuit release {key}\n" in output()
     wait_until(lambda: output().startswith("Healthy since 20"), 30, output)
@@ -467,27 +505,37 @@ def test_status_shows_health_and_next_steps(make_fleet, tmp_path):
 def test_status_shows_killed_member_as_critical(make_fleet):
     fleet = make_fleet(3)
     killed, queried = fleet.followers()
-    wait_until(lambda: "3/3 members up" in queried.regent("status").out, 30,
-               "all members are up")
+    wait_until(lambda: "3/3 members up" in queried.regent("status").out, 30, "all members are up")
     killed.kill()
-    wait_until(lambda: "2/3 members up" in (out := queried.regent("status").out) and
-               out.startswith("Critical"), 30, lambda: queried.regent("status"))
+    wait_until(
+        lambda: "2/3 members up" in (out := queried.regent("status").out)
+        and out.startswith("Critical"),
+        30,
+        lambda: queried.regent("status"),
+    )
     assert queried.regent("cluster", "status").code != OK
-    third, = (c for c in fleet.controllers.values() if c not in (killed, queried))
-    member_up = {f'regent_member_up{{member="{killed.id}"}} 0',
-                 f'regent_member_up{{member="{third.id}"}} 1'}
-    wait_until(lambda: member_up <= set(http_get(queried.http, "/metrics")[1].splitlines()), 30,
-               "the metrics name the lost member")
+    (third,) = (c for c in fleet.controllers.values() if c not in (killed, queried))
+    member_up = {
+        f'regent_member_up{{member="{killed.id}"}} 0',
+        f'regent_member_up{{member="{third.id}"}} 1',
+    }
+    wait_until(
+        lambda: member_up <= set(http_get(queried.http, "/metrics")[1].splitlines()),
+        30,
+        "the metrics name the lost member",
+    )
 
 
 def test_unique_key_suffix_is_accepted(dev):
     key = "b16/shop/circuit/alone"
     dev.regent_json("circuit", "put", key, "-", stdin="service: alone\n")
     hour = (time.gmtime().tm_hour + 6) % 24
-    assert dev.regent_json("circuit", "override", "alone", "open", "--until",
-                           f"{hour:02}:00")["key"] == key
+    assert (
+        dev.regent_json("circuit", "override", "alone", "open", "--until", f"{hour:02}:00")["key"]
+        == key
+    )
     override = dev.regent_json("circuit", "show", "circuit/alone")["override"]
-    assert abs(override["until"] // 10 ** 9 % 86400 - hour * 3600) < 60 * SLOW
+    assert abs(override["until"] // 10**9 % 86400 - hour * 3600) < 60 * SLOW
     for args in ("circuit", "plot"), ("decisions", "--target"):
         wait_until(lambda args=args: key in dev.regent(*args, "alone").out, 30, args)
     result = dev.regent("circuit", "override", "alone", "ajar")
@@ -501,8 +549,9 @@ def test_unique_key_suffix_is_accepted(dev):
 
 def test_ambiguous_key_suffix_is_rejected_with_candidates(dev):
     for region in ("b14", "b15"):
-        dev.regent_json("circuit", "put", f"{region}/shop/circuit/hurry", "-",
-                        stdin="service: hurry\n")
+        dev.regent_json(
+            "circuit", "put", f"{region}/shop/circuit/hurry", "-", stdin="service: hurry\n"
+        )
     for args in (("override", "hurry", "open"), ("show", "circuit/hurry")):
         result = dev.regent("circuit", *args)
         assert result.code == REFUSED, result
@@ -528,29 +577,30 @@ def test_force_with_unknown_state_is_rejected(dev):
 
 
 def test_list_prints_table_with_header(dev):
-    dev.regent_json("target", "put", "b10/shop/deployment/web", "-",
-                    stdin="min: 3\nmax: 9\n")
+    dev.regent_json("target", "put", "b10/shop/deployment/web", "-", stdin="min: 3\nmax: 9\n")
     result = dev.regent("target", "list", "--region", "b10")
     head, row = result.out.splitlines()
     assert head.split()[:2] == ["TARGET", "DESIRED"]
     assert row.split()[:2] == ["b10/shop/deployment/web", "unknown"]
-    dev.regent_json("target", "put", "b10/shop/deployment/www", "-",
-                    stdin="min: 3\nmax: 9\nreplicas: 4\n")
+    dev.regent_json(
+        "target", "put", "b10/shop/deployment/www", "-", stdin="min: 3\nmax: 9\nreplicas: 4\n"
+    )
     row = dev.regent("target", "list", "--region", "b10").out.splitlines()[2]
     assert row.split()[:2] == ["b10/shop/deployment/www", "4"]
 
 
 def test_regent_socket_variable_selects_controller(dev):
-    result = run_regent("status", "--json",
-                        env={"REGENT_SOCKET": dev.any().socket})
+    result = run_regent("status", "--json", env={"REGENT_SOCKET": dev.any().socket})
     assert result.json()["role"] == "leader"
 
 
 def test_new_target_starts_at_zero_only_if_requested(dev):
     key = "b12/shop/deployment/"
-    for name, spec, size in (("a", "min: 0\nmax: 5\n", 1),
-                             ("b", "min: 0\nmax: 5\nreplicas: 0\nsettings: {scale_to_zero: true}\n", 0),
-                             ("c", "min: 2\nmax: 5\n", 2)):
+    for name, spec, size in (
+        ("a", "min: 0\nmax: 5\n", 1),
+        ("b", "min: 0\nmax: 5\nreplicas: 0\nsettings: {scale_to_zero: true}\n", 0),
+        ("c", "min: 2\nmax: 5\n", 2),
+    ):
         result = dev.regent_json("target", "put", key + name, "-", stdin=spec)
         assert result["desired"] == size, result
         assert dev.regent_json("target", "show", key + name)["desired"] == size
@@ -563,14 +613,21 @@ def test_explain_works_before_first_decision(dev):
     assert result.code == OK and result.json()["object"]["key"] == key
     assert result.json()["now"]["state"] == "closed"
     assert dev.regent("explain", "circuit", key).out.startswith(
-        f"{key}: closed.\nReason:       not enough evidence to open: ")
+        f"{key}: closed.\nReason:       not enough evidence to open: "
+    )
     result = dev.regent("explain", "circuit", "b11/shop/circuit/none")
     assert result.code == NOTFOUND, result
 
 
 def test_json_output_is_one_document(dev):
-    for args in (["status"], ["cluster", "status"], ["bundle", "list"],
-                 ["target", "list"], ["circuit", "list"], ["cluster", "agent", "list"]):
+    for args in (
+        ["status"],
+        ["cluster", "status"],
+        ["bundle", "list"],
+        ["target", "list"],
+        ["circuit", "list"],
+        ["cluster", "agent", "list"],
+    ):
         json.loads(dev.regent(*args, "--json").out)
 
 
@@ -581,14 +638,17 @@ def test_non_utf8_argument_is_usage_error(dev):
 
 def test_watch_exits_when_stdout_is_closed(dev):
     """The command must exit even if SIGPIPE is ignored, as it is under Python."""
-    dev.regent_json("circuit", "put", "b13/shop/circuit/pay", "-",
-                    stdin="service: pay\n")
+    dev.regent_json("circuit", "put", "b13/shop/circuit/pay", "-", stdin="service: pay\n")
     reader, writer = os.pipe()
     os.close(reader)
     completed = subprocess.run(
-        [program("regent"), "cluster", "watch", "--after", "0", "--socket",
-         dev.any().socket], stdout=writer, stderr=subprocess.PIPE,
-        restore_signals=False, timeout=60, check=False)
+        [program("regent"), "cluster", "watch", "--after", "0", "--socket", dev.any().socket],
+        stdout=writer,
+        stderr=subprocess.PIPE,
+        restore_signals=False,
+        timeout=60,
+        check=False,
+    )
     os.close(writer)
     assert completed.returncode == FAILED, completed
 
@@ -598,19 +658,23 @@ def test_watch_exits_when_stdout_is_closed(dev):
 
 def test_apply_creates_updates_and_prunes_objects(dev, tmp_path):
     def apply(*args, code=OK):
-        response = dev.regent("apply", "-f", str(tmp_path), "--name", "shop",
-                              *args)
+        response = dev.regent("apply", "-f", str(tmp_path), "--name", "shop", *args)
         assert response.code == code, response
         return response.out + response.err
 
     def specs():
-        return {row["key"]: row["spec"] for kind in ("target", "circuit")
-                for row in dev.regent_json(kind, "list", "--region", "g1")}
+        return {
+            row["key"]: row["spec"]
+            for kind in ("target", "circuit")
+            for row in dev.regent_json(kind, "list", "--region", "g1")
+        }
 
-    write(str(tmp_path), "web/web.yaml",
-          "targets:\n  g1/shop/deployment/web: {min: 2, max: 10}\n")
-    write(str(tmp_path), "pay.json", json.dumps(
-        {"circuits": {"g1/shop/circuit/pay": {"service": "pay"}}}))
+    write(str(tmp_path), "web/web.yaml", "targets:\n  g1/shop/deployment/web: {min: 2, max: 10}\n")
+    write(
+        str(tmp_path),
+        "pay.json",
+        json.dumps({"circuits": {"g1/shop/circuit/pay": {"service": "pay"}}}),
+    )
     write(str(tmp_path), "README.md", "of no interest")
     result = apply("--dry-run", code=FAILED)
     assert "create target g1/shop/deployment/web\n" in result
@@ -618,26 +682,29 @@ def test_apply_creates_updates_and_prunes_objects(dev, tmp_path):
     assert specs() == {}
     assert "2 changed, 0 unchanged\n" in apply()
     assert specs()["g1/shop/deployment/web"] == {
-        "min": 2, "max": 10, "labels": {"applied-by": "shop"}}
+        "min": 2,
+        "max": 10,
+        "labels": {"applied-by": "shop"},
+    }
     assert apply("--dry-run") == apply().replace(" changed", " to change (dry run)")
 
     # An object without the applied-by label is not pruned.
-    dev.regent_json("target", "put", "g1/shop/deployment/other", "-",
-                    stdin="{min: 1, max: 2}")
+    dev.regent_json("target", "put", "g1/shop/deployment/other", "-", stdin="{min: 1, max: 2}")
     os.remove(tmp_path / "pay.json")
-    write(str(tmp_path), "web/web.yaml",
-          "targets:\n  g1/shop/deployment/web: {min: 2, max: 12}\n")
+    write(str(tmp_path), "web/web.yaml", "targets:\n  g1/shop/deployment/web: {min: 2, max: 12}\n")
     changes = json.loads(apply("--prune", "--json"))
     assert [(c["change"], c["key"], c["fields"]) for c in changes] == [
-        ("change", "g1/shop/deployment/web",
-         [{"field": "max", "before": 10, "after": 12}]),
-        ("delete", "g1/shop/circuit/pay", [])]
-    assert sorted(specs()) == ["g1/shop/deployment/other",
-                               "g1/shop/deployment/web"]
+        ("change", "g1/shop/deployment/web", [{"field": "max", "before": 10, "after": 12}]),
+        ("delete", "g1/shop/circuit/pay", []),
+    ]
+    assert sorted(specs()) == ["g1/shop/deployment/other", "g1/shop/deployment/web"]
 
-    write(str(tmp_path), "pay.yaml",
-          "circuits:\n  g1/shop/circuit/pay: {service: pay}\n"
-          "  g1/shop/circuit/bad: {servise: pay}\n")
+    write(
+        str(tmp_path),
+        "pay.yaml",
+        "circuits:\n  g1/shop/circuit/pay: {service: pay}\n"
+        "  g1/shop/circuit/bad: {servise: pay}\n",
+    )
     result = apply(code=REFUSED)
     assert f"{tmp_path}/pay.yaml:3:1: g1/shop/circuit/bad: unknown" in result
     assert "nothing was changed" in result and len(specs()) == 2
@@ -659,18 +726,19 @@ def relay(listener, path, before_write):
         with client, socket.socket(socket.AF_UNIX) as server:
             server.connect(path)
             other = {client: server, server: client}
-            while all(data := [(end, end.recv(1 << 16)) for end in
-                               select.select(other, [], [])[0]]) and \
-                    all(text for _, text in data):
+            while all(
+                data := [(end, end.recv(1 << 16)) for end in select.select(other, [], [])[0]]
+            ) and all(text for _, text in data):
                 for end, text in data:
                     other[end].sendall(text)
 
 
-@pytest.mark.parametrize("args, stdin, code, expected_max", [
-    (["override"], None, OK, 3), (["put", "-"], "{min: 1, max: 9}", REFUSED, 9)],
-    ids=["override", "put"])
-def test_apply_does_not_overwrite_concurrent_put(
-        dev, tmp_path, args, stdin, code, expected_max):
+@pytest.mark.parametrize(
+    "args, stdin, code, expected_max",
+    [(["override"], None, OK, 3), (["put", "-"], "{min: 1, max: 9}", REFUSED, 9)],
+    ids=["override", "put"],
+)
+def test_apply_does_not_overwrite_concurrent_put(dev, tmp_path, args, stdin, code, expected_max):
     """A concurrent pause changes the row but not its spec, so it causes no conflict."""
     key = "g2/shop/deployment/" + args[0]
     dev.regent_json("target", "put", key, "-", stdin="{min: 1, max: 2}")
@@ -679,12 +747,16 @@ def test_apply_does_not_overwrite_concurrent_put(
         listener.bind(str(tmp_path / "sock"))
         listener.listen()
         listener.settimeout(30 * SLOW)
-        relay_thread = threading.Thread(target=relay, args=(
-            listener, dev.any().socket, lambda: dev.regent_json(
-                "target", args[0], key, *args[1:], stdin=stdin)))
+        relay_thread = threading.Thread(
+            target=relay,
+            args=(
+                listener,
+                dev.any().socket,
+                lambda: dev.regent_json("target", args[0], key, *args[1:], stdin=stdin),
+            ),
+        )
         relay_thread.start()
-        result = run_regent("apply", "-f", file, "--socket",
-                            str(tmp_path / "sock"))
+        result = run_regent("apply", "-f", file, "--socket", str(tmp_path / "sock"))
         relay_thread.join()
     assert result.code == code, result
     assert ("modified concurrently" in result.err) == (code == REFUSED)

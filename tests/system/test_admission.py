@@ -10,8 +10,12 @@ from harness.fleet import FAST_ELECTION, OK, POLICIES, REFUSED, wait_until, writ
 
 SEED = 1
 PATHS = ("put", "apply", "bundle", "document")
-CALLS = {"timeout": "2s", "max_concurrency": 100, "retries": {"max": 2, "backoff": "100ms"},
-         "retry_budget": {"ratio": 0.2, "min_per_second": 1}}
+CALLS = {
+    "timeout": "2s",
+    "max_concurrency": 100,
+    "retries": {"max": 2, "backoff": "100ms"},
+    "retry_budget": {"ratio": 0.2, "min_per_second": 1},
+}
 PAY = {"service": "pay"}
 OPEN = "open := input.metrics.error_rate >= 0.1"
 
@@ -50,16 +54,27 @@ def changed(edits):
 
 
 def harmless(rng):
-    return {"timeout": f"{rng.randint(300, 1900)}ms", "max_concurrency": rng.randint(101, 300),
-            "retries.max": 1, "retries.backoff": f"{rng.randint(101, 200)}ms",
-            "retry_budget.ratio": rng.randint(1, 19) / 100, "custom": {"n": rng.random()}}
+    return {
+        "timeout": f"{rng.randint(300, 1900)}ms",
+        "max_concurrency": rng.randint(101, 300),
+        "retries.max": 1,
+        "retries.backoff": f"{rng.randint(101, 200)}ms",
+        "retry_budget.ratio": rng.randint(1, 19) / 100,
+        "custom": {"n": rng.random()},
+    }
 
 
 def harmful(rng):
-    return [("retries.max", rng.randint(3, 10)), ("retries.non_idempotent", True),
-            ("retries.on", ["5xx"]), ("retry_budget.ratio", rng.randint(3, 10) / 10),
-            ("retry_budget.min_per_second", rng.randint(2, 99)), ("timeout", None),
-            ("max_concurrency", None), ("timeout", f"{rng.randint(1, 9)}ms")]
+    return [
+        ("retries.max", rng.randint(3, 10)),
+        ("retries.non_idempotent", True),
+        ("retries.on", ["5xx"]),
+        ("retry_budget.ratio", rng.randint(3, 10) / 10),
+        ("retry_budget.min_per_second", rng.randint(2, 99)),
+        ("timeout", None),
+        ("max_concurrency", None),
+        ("timeout", f"{rng.randint(1, 9)}ms"),
+    ]
 
 
 class Path:
@@ -78,13 +93,26 @@ class Path:
         if self.name == "put":
             return run(self.fleet, "circuit", "put", self.key, "-", *args, stdin=PAY | calls)
         if self.name == "apply":
-            return run(self.fleet, "apply", "-f", "-", "--create-region", *args,
-                       stdin={"circuits": {self.key: PAY | calls}})
+            return run(
+                self.fleet,
+                "apply",
+                "-f",
+                "-",
+                "--create-region",
+                *args,
+                stdin={"circuits": {self.key: PAY | calls}},
+            )
         if self.name == "bundle":
-            return push(self.fleet, self.folder, self.name,
-                        f"{OPEN}\nsettings := {json.dumps(calls)}", *args)
-        return run(self.fleet, "data", "put", "calls", "-", "--region", self.name, *args,
-                   stdin=calls)
+            return push(
+                self.fleet,
+                self.folder,
+                self.name,
+                f"{OPEN}\nsettings := {json.dumps(calls)}",
+                *args,
+            )
+        return run(
+            self.fleet, "data", "put", "calls", "-", "--region", self.name, *args, stdin=calls
+        )
 
 
 @pytest.mark.parametrize("name", PATHS)
@@ -93,6 +121,7 @@ def test_every_path_holds_harmful_changes_and_no_others(fleet, tmp_path, name):
 
     def some_harmless():
         return dict(rng.sample(sorted(harmless(rng).items()), rng.randint(1, 3)))
+
     # Each verdict also shows that the holds before it have changed nothing.
     for setting, value in harmful(rng):
         edits = {**some_harmless(), setting: value}
@@ -101,8 +130,11 @@ def test_every_path_holds_harmful_changes_and_no_others(fleet, tmp_path, name):
         result = path.send(changed(some_harmless()))
         assert result.code == OK, result
         assert path.send(CALLS, "--approve", "back to the start").code == OK
-    record = run(fleet, "data", "history", "calls", "--region", name, "--json") \
-        if name == "document" else run(fleet, "cluster", "audit", "list", "--limit", "1", "--json")
+    record = (
+        run(fleet, "data", "history", "calls", "--region", name, "--json")
+        if name == "document"
+        else run(fleet, "cluster", "audit", "list", "--limit", "1", "--json")
+    )
     assert "back to the start" in record.out, record
 
 
@@ -111,40 +143,77 @@ def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_p
 
     def put(*args, **edits):
         return run(fleet, "target", "put", key, "-", *args, stdin={**spec, **edits})
-    assert push(fleet, tmp_path, "size", "desired_replicas := input.spec.parameters.n",
-                package="scaling").code == OK
+
+    assert (
+        push(
+            fleet,
+            tmp_path,
+            "size",
+            "desired_replicas := input.spec.parameters.n",
+            package="scaling",
+        ).code
+        == OK
+    )
     assert put(replicas=12).code == OK
     assert_held(put(max=1), "12 -> 1")
     assert_held(put(parameters={"n": 2}), "12 -> 2")
     assert_held(put(parameters={"n": 2}, settings={"cooldown": "7s"}), "cooldown 0s -> 7s")
     assert_held(put(paused={"replicas": 0}), "12 -> 0")
-    for edits in ({"max": 20}, {"min": 4}, {}, {"labels": {"team": "shop"}},
-                  {"settings": {"scale_down": {"stabilization": "1m"}}}, {"paused": {"replicas": 9}}):
+    for edits in (
+        {"max": 20},
+        {"min": 4},
+        {},
+        {"labels": {"team": "shop"}},
+        {"settings": {"scale_down": {"stabilization": "1m"}}},
+        {"paused": {"replicas": 9}},
+    ):
         result = put(**edits)
         assert result.code == OK, result
     assert put("--approve", "the shop is closed", max=1).code == OK
 
 
-@pytest.mark.parametrize("region, replicas, evaluated", [
-    ("builtin", None, False),
-    ("unlabeled", 'object.get(input, "ready_replicas", input.spec.max)', False),
-    ("labeled", "to_number(input.labels.n)", True),
-    ("indirect", "to_number([field.n | some field in input][0])", True)])
+@pytest.mark.parametrize(
+    "region, replicas, evaluated",
+    [
+        ("builtin", None, False),
+        ("unlabeled", 'object.get(input, "ready_replicas", input.spec.max)', False),
+        ("labeled", "to_number(input.labels.n)", True),
+        ("indirect", "to_number([field.n | some field in input][0])", True),
+    ],
+)
 def test_labels_are_evaluated_only_for_a_policy_that_can_read_them(
-        fleet, tmp_path, region, replicas, evaluated):
+    fleet, tmp_path, region, replicas, evaluated
+):
     def put(n):
-        return run(fleet, "target", "put", f"{region}/shop/deployment/web", "-", "--create-region",
-                   stdin={"min": 1, "max": 60, "replicas": 12, "labels": {"n": str(n)}})
+        return run(
+            fleet,
+            "target",
+            "put",
+            f"{region}/shop/deployment/web",
+            "-",
+            "--create-region",
+            stdin={"min": 1, "max": 60, "replicas": 12, "labels": {"n": str(n)}},
+        )
 
     def page_faults_of_sandboxes():
         with open(f"/proc/{fleet.any().process.pid}/stat") as stat:
             return stat.read().rpartition(")")[2].split()[8]
+
     if replicas is None:  # The controller relies on this.
         with open(f"{POLICIES}/scaling/scaling.rego") as policy:
             assert "labels" not in policy.read()
     else:
-        assert push(fleet, tmp_path, region, f"desired_replicas := {replicas}", "--create-region",
-                    package="scaling").code == OK
+        assert (
+            push(
+                fleet,
+                tmp_path,
+                region,
+                f"desired_replicas := {replicas}",
+                "--create-region",
+                package="scaling",
+            ).code
+            == OK
+        )
     assert put(12).code == OK
     before = page_faults_of_sandboxes()
     result = put(1)
@@ -161,6 +230,7 @@ def test_collapse_by_max_is_held_without_metrics_and_on_resuming(fleet):
 
     def put(*args, **edits):
         return run(fleet, "target", "put", key, "-", *args, stdin={**spec, **edits})
+
     assert put("--create-region", replicas=12).code == OK
     assert_held(put(max=2), "12 -> 2")
     assert put(max=2, paused=True).code == OK
@@ -170,8 +240,17 @@ def test_collapse_by_max_is_held_without_metrics_and_on_resuming(fleet):
 
 def test_undoing_the_latest_edit_is_not_held(fleet):
     def put(*args, **spec):
-        return run(fleet, "circuit", "put", "undo/shop/circuit/pay", "-", "--create-region", *args,
-                   stdin=PAY | spec)
+        return run(
+            fleet,
+            "circuit",
+            "put",
+            "undo/shop/circuit/pay",
+            "-",
+            "--create-region",
+            *args,
+            stdin=PAY | spec,
+        )
+
     assert put(retries=3).code == OK
     for _ in range(2):  # Putting the same spec again is no edit.
         assert put("--approve", "a mistake", timeout="3ms").code == OK
@@ -183,8 +262,10 @@ def test_undoing_the_latest_edit_is_not_held(fleet):
 
 def test_undo_is_held_if_the_target_has_outgrown_its_max(fleet):
     def put(**spec):
-        return run(fleet, "target", "put", "undo/shop/deployment/web", "-", "--create-region",
-                   stdin=spec)
+        return run(
+            fleet, "target", "put", "undo/shop/deployment/web", "-", "--create-region", stdin=spec
+        )
+
     assert put(min=1, max=2).code == OK
     assert put(min=30, max=60).code == OK
     assert_held(put(min=1, max=2), "30 -> 2")
@@ -194,8 +275,15 @@ def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):
     key = "new/shop/circuit/pay"
 
     def put(**spec):
-        return run(fleet, "circuit", "put", key, "-", "--create-region",
-                   stdin={**PAY, "settings": {"window": "2m"}, **spec})
+        return run(
+            fleet,
+            "circuit",
+            "put",
+            key,
+            "-",
+            "--create-region",
+            stdin={**PAY, "settings": {"window": "2m"}, **spec},
+        )
 
     def delete():
         assert run(fleet, "circuit", "delete", key).code == OK
@@ -203,6 +291,7 @@ def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):
     def has_latency():
         agent.outcomes({"circuit": "pay", "ok": True, "duration_ms": 40, "count": 50})
         return "p99_latency_ms" in run(fleet, "explain", "circuit", key, "--json").out
+
     assert put(timeout="3ms").code == OK
     agent = fleet.agent("new", "new", hook=())
     wait_until(has_latency, 60, "the controller has the calls")
@@ -217,30 +306,54 @@ def test_hold_lists_all_settings_and_covers_deleting_a_bundle(fleet, tmp_path):
     def rules(timeout):
         return f"""{OPEN}
 settings := {{"timeout": sprintf("%dms", [{timeout} + count(input.labels.n)]), "retries": 1}}"""
+
     keys = [f"own/shop/circuit/{'c' * 40}{i}" for i in range(1, 16)]
     assert push(fleet, tmp_path, "own", rules(2000)).code == OK
-    assert run(fleet, "apply", "-f", "-", "--create-region", stdin={"circuits": {
-        key: {**PAY, "labels": {"n": "x" * i}} for i, key in enumerate(keys, 1)}}).code == OK
+    assert (
+        run(
+            fleet,
+            "apply",
+            "-f",
+            "-",
+            "--create-region",
+            stdin={
+                "circuits": {
+                    key: {**PAY, "labels": {"n": "x" * i}} for i, key in enumerate(keys, 1)
+                }
+            },
+        ).code
+        == OK
+    )
     assert_held(push(fleet, tmp_path, "own", rules(1)), *keys)
     assert push(fleet, tmp_path, "*", rules(1), "--approve", "for the others").code == OK
     try:
         delete = ("bundle", "delete", "--region", "own")
         assert_held(run(fleet, *delete), *keys)
         assert run(fleet, *delete, "--approve", "intended").code == OK
-        assert "approved: intended" in run(fleet, "cluster", "audit", "list", "--limit", "1", "--json").out
+        assert (
+            "approved: intended"
+            in run(fleet, "cluster", "audit", "list", "--limit", "1", "--json").out
+        )
     finally:
         assert run(fleet, "bundle", "delete", "--region", "*").code == OK
 
 
 def test_rules_that_matter_only_in_an_outage_are_held(fleet, tmp_path):
     def send(role="admin", threshold=0.1, retries=1, more="", args=()):
-        return push(fleet, tmp_path, "rules", f"""{more}
+        return push(
+            fleet,
+            tmp_path,
+            "rules",
+            f"""{more}
 open := input.metrics.error_rate >= {threshold}
 default allow := false
 allow if input.metrics.error_rate < {threshold}
 allow if {{ some role in input.request.roles; role == "{role}" }}
 settings := {{"retries": {retries}}} if input.metrics.error_rate > 0.5
-else := {{"retries": 1}}""", *args)
+else := {{"retries": 1}}""",
+            *args,
+        )
+
     assert send().code == OK
     assert run(fleet, "circuit", "put", "rules/shop/circuit/pay", "-", stdin=PAY).code == OK
     assert_held(send(role="guest"), "per-request")
@@ -259,6 +372,10 @@ def test_dry_run_that_runs_out_of_steps_is_held(fleet, tmp_path):
 merges(_) if net.cidr_merge(networks)
 desired_replicas := 2 + count([i | some i in numbers.range(input.spec.min, %d); merges(i)])"""
     assert push(fleet, tmp_path, "slow", rules % 1, package="scaling").code == OK
-    assert run(fleet, "target", "put", "slow/shop/deployment/web", "-",
-               stdin={"min": 1, "max": 9}).code == OK
+    assert (
+        run(
+            fleet, "target", "put", "slow/shop/deployment/web", "-", stdin={"min": 1, "max": 9}
+        ).code
+        == OK
+    )
     assert_held(push(fleet, tmp_path, "slow", rules % 20, package="scaling"), "evaluation steps")

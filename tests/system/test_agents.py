@@ -8,7 +8,7 @@ import signal
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import NOLEADER, OK, FAST_ELECTION, SLOW, make_bundle, wait_until
+from harness.fleet import FAST_ELECTION, NOLEADER, OK, SLOW, make_bundle, wait_until
 
 FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
 
@@ -25,8 +25,7 @@ def circuit_key(region, name="pay"):
 
 
 def put_circuit(fleet, region, name="pay", spec="service: pay\n"):
-    fleet.regent_json("circuit", "put", circuit_key(region, name), "-",
-                      stdin=spec)
+    fleet.regent_json("circuit", "put", circuit_key(region, name), "-", stdin=spec)
 
 
 def force(fleet, region, state, name="pay"):
@@ -34,13 +33,17 @@ def force(fleet, region, state, name="pay"):
 
 
 def wait_in_sync(agent):
-    wait_until(lambda: agent.feed().get("in_sync") and agent.feed().get("fresh"),
-               30, f"{agent.name} is in sync")
+    wait_until(
+        lambda: agent.feed().get("in_sync") and agent.feed().get("fresh"),
+        30,
+        f"{agent.name} is in sync",
+    )
 
 
 def wait_allow(agent, allow, name="pay"):
-    wait_until(lambda: agent.circuit(name).get("allow") is allow, 30,
-               f"{agent.name}: allow is {allow}")
+    wait_until(
+        lambda: agent.circuit(name).get("allow") is allow, 30, f"{agent.name}: allow is {allow}"
+    )
 
 
 def put_target(fleet, key, **spec):
@@ -61,15 +64,17 @@ def test_new_agent_syncs_large_region_under_writes(fleet):
         for n in range(1500):
             if n >= 60:  # Keep 60 writes in flight.
                 assert admin.receive()["code"] == "OK"
-            admin.send_write("target put", key=f"j1/big/deployment/b{n}",
-                             spec={"min": 1, "max": 9, "labels": labels})
+            admin.send_write(
+                "target put",
+                key=f"j1/big/deployment/b{n}",
+                spec={"min": 1, "max": 9, "labels": labels},
+            )
         for n in range(60):
             assert admin.receive()["code"] == "OK"
         agent = fleet.agent("j1-1", "j1")
 
         def joined():
-            admin.write("target put", key="j1/shop/deployment/web",
-                        spec={"min": 1, "max": 9})
+            admin.write("target put", key="j1/shop/deployment/web", spec={"min": 1, "max": 9})
             return agent.feed().get("in_sync")
 
         wait_until(joined, 10, "the agent is in sync")
@@ -131,8 +136,7 @@ def test_replicas_are_observed_right_after_hook(fleet):
     key = "a42/shop/deployment/web"
     agent = fleet.agent("a42-1", "a42", "--observe-interval", "10m")
     wait_in_sync(agent)
-    put_target(fleet, key, min=1, max=9, replicas=3,
-               actuator={"agent": "a42-1"})
+    put_target(fleet, key, min=1, max=9, replicas=3, actuator={"agent": "a42-1"})
     line = f'regent_target_observed_replicas{{target="{key}"}}'
     wait_until(lambda: fleet.leader().metric(line) == 3, 30, "3 replicas are observed")
 
@@ -145,16 +149,24 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
     # Simulate a cloned machine: another directory with the same ID.
     duplicate = fleet.agent("a41-copy", "a41", "--id", "a41-1")
     for agent in (first, duplicate):
-        wait_until(lambda a=agent: "another agent has the same ID" in a.log_text(),
-                   30, f"{agent.name} logs the duplicate ID")
-    wait_until(lambda: any(
-        row["agent"] == "a41-1" and row["liveness"].get("duplicate_id")
-        for row in fleet.leader().regent_json("cluster", "agent", "list")), 30,
-               "agent list shows the duplicate ID")
+        wait_until(
+            lambda a=agent: "another agent has the same ID" in a.log_text(),
+            30,
+            f"{agent.name} logs the duplicate ID",
+        )
+    wait_until(
+        lambda: any(
+            row["agent"] == "a41-1" and row["liveness"].get("duplicate_id")
+            for row in fleet.leader().regent_json("cluster", "agent", "list")
+        ),
+        30,
+        "agent list shows the duplicate ID",
+    )
     fleet.leader().wait_metric('regent_agent_duplicate_id{region="a41",agent="a41-1"}', bool)
     put_target(fleet, key, min=4, max=9, replicas=4, actuator={"agent": "a41-1"})
-    wait_until(lambda: 4 in hook_sizes(first) + hook_sizes(duplicate), 30,
-               "the hook sets the next size")
+    wait_until(
+        lambda: 4 in hook_sizes(first) + hook_sizes(duplicate), 30, "the hook sets the next size"
+    )
     fleet.wait_ticks("scale", 3)
     # In a slow build a process can stall long enough for the ID to pass to the other
     # agent, which does not know the earlier actuations.
@@ -186,16 +198,27 @@ def test_agent_list_shows_region_and_revision(fleet):
     def row():
         rows = fleet.regent_json("cluster", "agent", "list")
         return next((r for r in rows if r["agent"] == "a6-1"), None)
+
     assert wait_until(row, 30, "the agent is listed")["region"] == "a6"
     # An agent acknowledges only to the controller that it subscribes to.
-    wait_until(lambda: any(row.get("liveness", {}).get("revision", 0) >= revision
-                           for c in fleet.controllers.values()
-                           for row in c.regent_json("cluster", "agent", "list")
-                           if row["agent"] == "a6-1"), 30,
-               "the agent acknowledges the revision")
-    wait_until(lambda: all("last_seen_ms" in c.regent_json("cluster", "agent", "show", "a6-1")
-                           .get("liveness", {}) for c in fleet.controllers.values()), 30,
-               "every member knows when the agent last reported")
+    wait_until(
+        lambda: any(
+            row.get("liveness", {}).get("revision", 0) >= revision
+            for c in fleet.controllers.values()
+            for row in c.regent_json("cluster", "agent", "list")
+            if row["agent"] == "a6-1"
+        ),
+        30,
+        "the agent acknowledges the revision",
+    )
+    wait_until(
+        lambda: all(
+            "last_seen_ms" in c.regent_json("cluster", "agent", "show", "a6-1").get("liveness", {})
+            for c in fleet.controllers.values()
+        ),
+        30,
+        "every member knows when the agent last reported",
+    )
 
 
 # -- Gaps in the feed ---------------------------------------------------------
@@ -217,15 +240,17 @@ class CircuitForcer:
             name = self.names[self.n * 7 % len(self.names)]
             state = "open" if self.n % 3 else "closed"
             self.session.write(
-                "circuit override", key=circuit_key(self.region, name),
-                state=state, note=str(self.n))
+                "circuit override",
+                key=circuit_key(self.region, name),
+                state=state,
+                note=str(self.n),
+            )
             self.states[circuit_key(self.region, name)] = state
 
     def is_synced_to(self, agent):
         rows = agent.get("/v1/circuits").get("circuits", [])
         actual = {row["circuit"]: row["state"] for row in rows}
-        return all(actual.get(key) == state
-                   for key, state in self.states.items())
+        return all(actual.get(key) == state for key, state in self.states.items())
 
 
 def test_revision_gap_triggers_catch_up(fleet):
@@ -242,9 +267,11 @@ def test_revision_gap_triggers_catch_up(fleet):
         # Publish again before the next heartbeat, so that the agent sees a revision
         # gap.
         before = agent.metric("regent_agent_revision")
-        wait_until(lambda: forcer.change(2) or
-                   agent.metric("regent_agent_revision") > before, 30,
-                   "the agent receives publications again")
+        wait_until(
+            lambda: forcer.change(2) or agent.metric("regent_agent_revision") > before,
+            30,
+            "the agent receives publications again",
+        )
         wait_until(lambda: forcer.is_synced_to(agent), 30, "the agent catches up")
         if agent.metric("regent_agent_feed_gaps_total") > 0:
             break
@@ -281,8 +308,7 @@ def test_object_deleted_while_agent_is_down_is_removed(fleet):
     agent = fleet.agent("g4-1", "g4")
     wait_allow(agent, True, "old")
     agent.stop()
-    assert fleet.regent("circuit", "delete",
-                        circuit_key("g4", "old")).code == OK
+    assert fleet.regent("circuit", "delete", circuit_key("g4", "old")).code == OK
     put_circuit(fleet, "g4", "new")
     agent.start()
     wait_allow(agent, True, "new")
@@ -293,11 +319,17 @@ def test_large_state_is_sent_in_chunks(fleet):
     labels = {f"k{n}": "x" * 60 for n in range(60)}
     with wire.Admin(fleet.leader().socket, seconds=60 * SLOW) as session:
         for n in range(150):
-            session.write("circuit put", key=circuit_key("g5", f"c{n}"),
-                          spec={"service": "c", "labels": labels})
+            session.write(
+                "circuit put",
+                key=circuit_key("g5", f"c{n}"),
+                spec={"service": "c", "labels": labels},
+            )
     agent = fleet.agent("g5-1", "g5")
-    wait_until(lambda: len(agent.get("/v1/circuits").get("circuits", [])) == 150,
-               60, "the agent has all circuits")
+    wait_until(
+        lambda: len(agent.get("/v1/circuits").get("circuits", [])) == 150,
+        60,
+        "the agent has all circuits",
+    )
 
 
 # -- Partitioned controllers --------------------------------------------------
@@ -317,9 +349,13 @@ def steer_to(fleet, agent, c):
     others = [proxy for i, proxy in agent.proxies.items() if i != c.id]
     for proxy in others:
         proxy.cut()
-    wait_until(lambda: subscribed_controller(fleet, agent) is c and
-               agent.feed().get("fresh") and agent.feed().get("in_sync"), 60,
-               f"{agent.name} subscribes to {c.name}")
+    wait_until(
+        lambda: subscribed_controller(fleet, agent) is c
+        and agent.feed().get("fresh")
+        and agent.feed().get("in_sync"),
+        60,
+        f"{agent.name} subscribes to {c.name}",
+    )
     for proxy in others:
         proxy.heal()
 
@@ -329,21 +365,26 @@ def steer_to(fleet, agent, c):
 def test_agent_fails_over_from_partitioned_controller(make_fleet, role, partition):
     fleet = make_fleet(3, *FAST_OPTIONS, proxied=True)
     put_circuit(fleet, "p1")
-    agent = fleet.agent("p1-1", "p1", "--controller-timeout", f"{1500 * SLOW:.0f}ms",
-                        proxied=True)
+    agent = fleet.agent("p1-1", "p1", "--controller-timeout", f"{1500 * SLOW:.0f}ms", proxied=True)
     isolated = fleet.leader() if role == "leader" else fleet.followers()[0]
     steer_to(fleet, agent, isolated)
     others = [c for c in fleet.controllers.values() if c is not isolated]
     fleet.isolate(isolated, partition)
-    wait_until(lambda: subscribed_controller(fleet, agent) not in (isolated, None) and
-               agent.feed().get("fresh"), 60, "the agent fails over")
-    new = wait_until(lambda: next((c for c in others if c.status().get("role")
-                                   == "leader"), None), 30, "the majority elects a leader")
+    wait_until(
+        lambda: subscribed_controller(fleet, agent) not in (isolated, None)
+        and agent.feed().get("fresh"),
+        60,
+        "the agent fails over",
+    )
+    new = wait_until(
+        lambda: next((c for c in others if c.status().get("role") == "leader"), None),
+        30,
+        "the majority elects a leader",
+    )
     new.regent_json("circuit", "override", circuit_key("p1"), "open")
     wait_allow(agent, False)
     # The isolated member acknowledges no write, even if it still acts as leader.
-    result = isolated.regent("circuit", "override", circuit_key("p1"), "closed",
-                             timeout="1s")
+    result = isolated.regent("circuit", "override", circuit_key("p1"), "closed", timeout="1s")
     assert result.code != OK, result
     fleet.isolate(isolated, "heal")
     fleet.wait_converged(60)
@@ -357,8 +398,15 @@ def test_leader_that_hears_no_agent_hands_over(make_fleet):
     fleet = make_fleet(3)
     deaf = fleet.leader()
     key = "h1/shop/deployment/web"
-    put_target(fleet, key, min=1, max=9, replicas=2, actuator={"agent": "h1-1"},
-               metrics=[{"name": "queue", "per_replica": 10}])
+    put_target(
+        fleet,
+        key,
+        min=1,
+        max=9,
+        replicas=2,
+        actuator={"agent": "h1-1"},
+        metrics=[{"name": "queue", "per_replica": 10}],
+    )
     agent = fleet.agent("h1-1", "h1", proxied=True)
     agent.proxies[deaf.id].cut()
     agent.observe(2)
@@ -366,6 +414,7 @@ def test_leader_that_hears_no_agent_hands_over(make_fleet):
     def has_grown():
         agent.post("/v1/signals", {"target": "web", "gauges": {"queue": 90}})
         return any(size > 2 for size in hook_sizes(agent))
+
     wait_until(has_grown, 90, "the target is scaled out")
     assert fleet.leader() is not deaf
     # The operator's transfer reaches the other members, which do not undo it.
@@ -408,8 +457,11 @@ def test_agent_starts_from_cache_without_controllers(make_fleet):
     agents[1].kill()
     for agent in agents:
         agent.start()
-        wait_until(lambda a=agent: a.get("/health").get("healthy"), 30,
-                   f"{agent.name} is healthy without controllers")
+        wait_until(
+            lambda a=agent: a.get("/health").get("healthy"),
+            30,
+            f"{agent.name} is healthy without controllers",
+        )
         assert agent.circuit("shut")["reason"] == "forced open"
         assert agent.circuit("good")["allow"] is False
         assert agent.outcomes({"circuit": "good", "rejected": True})
@@ -428,30 +480,54 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
     """The local breaker uses the bundle's settings: two probes instead of three."""
     fleet = make_fleet(0)
     put_circuit(fleet, "b1")
-    folder = make_bundle(os.path.join(fleet.home, "b1"), data={
-        "regent": {"circuits": {"shop/circuit/pay": {
-            "trip_failures": 0, "probes": 2, "probe_timeout": "1m",
-            "open_duration": "1s", "jitter_percent": 0}}}})
+    folder = make_bundle(
+        os.path.join(fleet.home, "b1"),
+        data={
+            "regent": {
+                "circuits": {
+                    "shop/circuit/pay": {
+                        "trip_failures": 0,
+                        "probes": 2,
+                        "probe_timeout": "1m",
+                        "open_duration": "1s",
+                        "jitter_percent": 0,
+                    }
+                }
+            }
+        },
+    )
     fleet.regent_json("bundle", "push", folder, "--region", "b1")
-    agent = fleet.agent("b1-1", "b1", "--on-disconnect", "local",
-                        "--controller-timeout", "500ms", "--disconnect-grace-period", "0")
+    agent = fleet.agent(
+        "b1-1",
+        "b1",
+        "--on-disconnect",
+        "local",
+        "--controller-timeout",
+        "500ms",
+        "--disconnect-grace-period",
+        "0",
+    )
     wait_allow(agent, True)
-    wait_until(lambda: any(n.startswith("bundle-") or n.endswith(".tar.gz")
-                           for n in os.listdir(agent.folder)), 30,
-               "the agent stores the bundle")
+    wait_until(
+        lambda: any(
+            n.startswith("bundle-") or n.endswith(".tar.gz") for n in os.listdir(agent.folder)
+        ),
+        30,
+        "the agent stores the bundle",
+    )
     fleet.any().stop()
 
     def state():
         return agent.circuit("pay").get("state")
 
     def report_failures():
-        assert agent.outcomes({"circuit": "pay", "ok": False, "count": 9},
-                              {"circuit": "pay", "ok": True, "count": 3})
+        assert agent.outcomes(
+            {"circuit": "pay", "ok": False, "count": 9}, {"circuit": "pay", "ok": True, "count": 3}
+        )
         return state() == "open"
 
     wait_until(report_failures, 60, "the circuit opens at a 75% failure rate")
-    first = agent.metric('regent_agent_local_opens_total{circuit="'
-                         + circuit_key("b1") + '"}')
+    first = agent.metric('regent_agent_local_opens_total{circuit="' + circuit_key("b1") + '"}')
     assert first == 1
     # After the open period, the agent admits two probes and waits for their outcomes.
     passed = []
@@ -467,16 +543,23 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
     wait_until(lambda: not agent.circuit("pay")["allow"], 30, "other calls are rejected")
     assert passed[0]["state"] == "half_open"
     for response in passed:
-        assert agent.outcomes({"circuit": "pay", "ok": True,
-                               "generation": response["generation"]})
+        assert agent.outcomes({"circuit": "pay", "ok": True, "generation": response["generation"]})
     wait_allow(agent, True)
     assert state() == "closed"
 
 
 def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
-    put_circuit(fleet, "c1", spec=json.dumps({
-        "service": "pay", "scope": "agent",
-        "settings": {"open_duration": "1m", "jitter_percent": 0, "trip_failures": 0}}))
+    put_circuit(
+        fleet,
+        "c1",
+        spec=json.dumps(
+            {
+                "service": "pay",
+                "scope": "agent",
+                "settings": {"open_duration": "1m", "jitter_percent": 0, "trip_failures": 0},
+            }
+        ),
+    )
     failing, healthy = (fleet.agent(f"c1-{n}", "c1") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -501,13 +584,22 @@ def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
 def test_policy_opens_local_breaker(fleet):
     """The policy opens at a 3% error rate, far below the fallback threshold."""
     folder = make_bundle(
-        os.path.join(fleet.home, "c2"), files={
-            "strict.rego": "package strict\n\nopen := input.metrics.error_rate > 0.03\n"},
-        manifest={"metadata": {"regent": {"circuit": "strict"}}})
+        os.path.join(fleet.home, "c2"),
+        files={"strict.rego": "package strict\n\nopen := input.metrics.error_rate > 0.03\n"},
+        manifest={"metadata": {"regent": {"circuit": "strict"}}},
+    )
     fleet.regent_json("bundle", "push", folder, "--region", "c2")
-    put_circuit(fleet, "c2", spec=json.dumps({
-        "service": "pay", "scope": "agent",
-        "settings": {"open_duration": "1m", "jitter_percent": 0, "trip_failures": 0}}))
+    put_circuit(
+        fleet,
+        "c2",
+        spec=json.dumps(
+            {
+                "service": "pay",
+                "scope": "agent",
+                "settings": {"open_duration": "1m", "jitter_percent": 0, "trip_failures": 0},
+            }
+        ),
+    )
     failing, healthy = (fleet.agent(f"c2-{n}", "c2") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -520,8 +612,10 @@ def test_policy_opens_local_breaker(fleet):
         assert failing.outcomes({"circuit": "pay", "ok": True, "count": 95})
         assert healthy.outcomes({"circuit": "pay", "ok": False, "count": 1})
         assert healthy.outcomes({"circuit": "pay", "ok": True, "count": 99})
-        return (local_breaker(failing).get("state") == "open" and
-                local_breaker(healthy).get("decided_by") == "policy")
+        return (
+            local_breaker(failing).get("state") == "open"
+            and local_breaker(healthy).get("decided_by") == "policy"
+        )
 
     wait_until(opened, 90, "the circuit opens")
     assert local_breaker(failing)["decided_by"] == "policy"
@@ -549,12 +643,16 @@ def test_explain_shows_the_concurrency_limit(fleet):
         # The limit ends by itself if the test stalls, so start it again if necessary.
         if not agent.peek("pay").get("limit"):
             for ok, count, duration_ms in (True, 10, 10), (True, 5, 50000), (False, 30, 60000):
-                agent.outcomes({"circuit": "pay", "ok": ok, "count": count,
-                                "duration_ms": duration_ms})
+                agent.outcomes(
+                    {"circuit": "pay", "ok": ok, "count": count, "duration_ms": duration_ms}
+                )
         agent.outcomes({"circuit": "pay", "rejected": True, "count": 90})
         text = fleet.any().regent("explain", "circuit", circuit_key("limit")).out
-        return ("agent limit-1 rejects calls above a concurrency limit of " in text and
-                ", rejected " in text and text)
+        return (
+            "agent limit-1 rejects calls above a concurrency limit of " in text
+            and ", rejected " in text
+            and text
+        )
 
     text = wait_until(explanation, 60, "explain shows the limit and the rejected share")
     assert "calls queued up at the service" in text
@@ -563,16 +661,22 @@ def test_explain_shows_the_concurrency_limit(fleet):
 def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     """The region has no bundle, and the calls stay far below `min_volume`."""
     key = circuit_key("c3")
-    put_circuit(fleet, "c3", spec=json.dumps({
-        "service": "pay", "settings": {"open_duration": "1s", "min_volume": 1000000}}))
+    put_circuit(
+        fleet,
+        "c3",
+        spec=json.dumps(
+            {"service": "pay", "settings": {"open_duration": "1s", "min_volume": 1000000}}
+        ),
+    )
     first, second, idle = agents = [fleet.agent(f"c3-{n}", "c3") for n in (1, 2, 3)]
     wait_until(lambda: all(agent.peek("pay") for agent in agents), 30, "the agents are in sync")
 
     def call(agent, ok):
         response = agent.circuit("pay")
         if response["allow"]:
-            assert agent.outcomes({"circuit": "pay", "ok": ok,
-                                   "generation": response["generation"]})
+            assert agent.outcomes(
+                {"circuit": "pay", "ok": ok, "generation": response["generation"]}
+            )
         return response["allow"]
 
     def explain_after_calls(ok):
@@ -582,17 +686,30 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
 
     assert all(call(first, False) for _ in range(5))
     assert first.peek("pay")["state"] != "closed"
-    wait_until(lambda: "closed -> open: consecutive failures 5 >= 5" in first.log_text(), 30,
-               "the agent logs the evidence")
+    wait_until(
+        lambda: "closed -> open: consecutive failures 5 >= 5" in first.log_text(),
+        30,
+        "the agent logs the evidence",
+    )
     # No call has been rejected yet, so the controllers have no reason to act.
-    wait_until(lambda: "trip_failures: consecutive failures 5 >= 5" in
-               fleet.leader().regent("explain", "circuit", key).out, 60,
-               "explain shows the local breaker")
-    wait_until(lambda: "one probe at a time" in explain_after_calls(False) and
-               idle.peek("pay")["state"] != "closed", 60, "the fleet confirms the outage")
-    wait_until(lambda: explain_after_calls(True) and
-               all(agent.peek("pay")["state"] == "closed" for agent in agents), 90,
-               "a probe closes the circuit")
+    wait_until(
+        lambda: "trip_failures: consecutive failures 5 >= 5"
+        in fleet.leader().regent("explain", "circuit", key).out,
+        60,
+        "explain shows the local breaker",
+    )
+    wait_until(
+        lambda: "one probe at a time" in explain_after_calls(False)
+        and idle.peek("pay")["state"] != "closed",
+        60,
+        "the fleet confirms the outage",
+    )
+    wait_until(
+        lambda: explain_after_calls(True)
+        and all(agent.peek("pay")["state"] == "closed" for agent in agents),
+        90,
+        "a probe closes the circuit",
+    )
 
 
 def test_agent_without_cached_state_waits_unhealthy(make_fleet):
@@ -617,6 +734,9 @@ def test_agent_rejects_state_of_another_cluster(make_fleet):
     agent.stop()
     agent.proxies[1].target = other.any().agent_port
     agent.start()
-    wait_until(lambda: "from another cluster" in agent.log_text(), 30,
-               "the agent logs the cluster mismatch")
+    wait_until(
+        lambda: "from another cluster" in agent.log_text(),
+        30,
+        "the agent logs the cluster mismatch",
+    )
     assert agent.circuit("pay")["reason"] == "forced open"

@@ -18,11 +18,13 @@ def fleet():
     collector = HttpServer()
     url = f"http://127.0.0.1:{collector.server.server_port}"
     try:
-        with running_fleet(3, "--audit-log", url, "--write-rate-limit", "2",
-                           validity="1d") as fleet:
+        with running_fleet(
+            3, "--audit-log", url, "--write-rate-limit", "2", validity="1d"
+        ) as fleet:
             fleet.collector = collector
-            fleet.regent_json("target", "put", KEY, "-", "--note", "é\n<\"",
-                              stdin="min: 1\nmax: 9\n")
+            fleet.regent_json(
+                "target", "put", KEY, "-", "--note", 'é\n<"', stdin="min: 1\nmax: 9\n"
+            )
             for user in ("ann", "ci", "oli"):
                 fleet.regent_json("auth", "role", "grant", user, "admin")
             yield fleet
@@ -31,22 +33,34 @@ def fleet():
 
 
 def remote(fleet, user, *args):
-    return run_regent(*args, "--server", f"127.0.0.1:{fleet.followers()[0].admin_port}",
-                      "--pki-dir", fleet.issue(f"operator/{user}"),
-                      "--timeout", f"{20 * SLOW:.0f}s")
+    return run_regent(
+        *args,
+        "--server",
+        f"127.0.0.1:{fleet.followers()[0].admin_port}",
+        "--pki-dir",
+        fleet.issue(f"operator/{user}"),
+        "--timeout",
+        f"{20 * SLOW:.0f}s",
+    )
 
 
 def test_backup_on_follower_is_audited_and_restore_keeps_the_log(fleet, tmp_path):
     backup = str(tmp_path / "backup")
     result = remote(fleet, "ann", "cluster", "backup", backup)
     assert result.code == OK, result
-    assert "ann" in [row["user"] for row in fleet.regent_json("cluster", "audit", "list")
-                     if row.get("event") == "backup"]
+    assert "ann" in [
+        row["user"]
+        for row in fleet.regent_json("cluster", "audit", "list")
+        if row.get("event") == "backup"
+    ]
     fleet.regent_json("target", "override", KEY, "--replicas", "3")
     before = fleet.regent_json("cluster", "audit", "verify")
     fleet.regent_json("cluster", "restore", backup, "--yes")
     for c in fleet.controllers.values():
-        assert c.regent_json("cluster", "audit", "verify", "--anchor", before["hash"])["first_number"] == 0
+        assert (
+            c.regent_json("cluster", "audit", "verify", "--anchor", before["hash"])["first_number"]
+            == 0
+        )
     assert fleet.regent("cluster", "audit", "verify", "--anchor", "0" * 64).code == FAILED
 
 
@@ -59,7 +73,8 @@ def test_parallel_writes_are_limited_per_user(fleet):
     with wire.Admin(c.socket, hello=False) as session:
         session.socket.close()
         session.socket = context.wrap_socket(
-            socket.create_connection(("127.0.0.1", c.admin_port), 30 * SLOW))
+            socket.create_connection(("127.0.0.1", c.admin_port), 30 * SLOW)
+        )
         session.send("hello", protocol=wire.PROTOCOL, program="test")
         session.receive()
         for i in range(60):
@@ -71,8 +86,11 @@ def test_parallel_writes_are_limited_per_user(fleet):
 
 
 def test_apply_larger_than_the_burst_succeeds(fleet, tmp_path):
-    write(str(tmp_path), "all.yaml", json.dumps(
-        {"targets": {f"{KEY}{i}": {"min": 1, "max": 2} for i in range(27)}}))
+    write(
+        str(tmp_path),
+        "all.yaml",
+        json.dumps({"targets": {f"{KEY}{i}": {"min": 1, "max": 2} for i in range(27)}}),
+    )
     result = remote(fleet, "ci", "apply", "-f", str(tmp_path / "all.yaml"))
     assert result.code == OK, result
     assert len(fleet.regent_json("target", "list")) == 28
@@ -84,17 +102,21 @@ def test_export_is_verified_and_tampering_is_detected(fleet):
 
     def verify(lines, *args):
         return fleet.regent("cluster", "audit", "verify", "-", *args, stdin="\n".join(lines))
+
     wait_until(lambda: verify(batches()).code == OK, 30, "the collector has all records")
     rows = {row["number"]: row for batch in batches() for row in json.loads(batch)}
     lines = [json.dumps(rows[number]) for number in sorted(rows)]
     anchor = ("--anchor", rows[max(rows)]["hash"])
     assert verify(lines, *anchor).code == OK
     for tampered, args, word in (
-            ([line.replace('"oli"', '"bob"') for line in lines], (), "altered"),
-            (lines[1:], (), "record 0 is missing"),
-            (lines[:2] + lines[3:], anchor, "record 2 is missing"),
-            (lines[:-1], (), "truncated"), (lines[:-1], anchor, "truncated"),
-            ([], (), "truncated"), (["7"], (), "line 1")):
+        ([line.replace('"oli"', '"bob"') for line in lines], (), "altered"),
+        (lines[1:], (), "record 0 is missing"),
+        (lines[:2] + lines[3:], anchor, "record 2 is missing"),
+        (lines[:-1], (), "truncated"),
+        (lines[:-1], anchor, "truncated"),
+        ([], (), "truncated"),
+        (["7"], (), "line 1"),
+    ):
         result = verify(tampered, *args)
         assert result.code == FAILED and word in result.err, result
 
@@ -107,13 +129,15 @@ def test_every_record_is_logged_and_exported_before_it_expires(make_fleet, tmp_p
     with wire.Admin(c.socket, seconds=30 * SLOW) as session:
         for batch in range(9):
             for i in range(50):
-                session.send_write("target put", key=f"{KEY}{i}",
-                                   spec={"min": 1, "max": 2 + batch})
+                session.send_write("target put", key=f"{KEY}{i}", spec={"min": 1, "max": 2 + batch})
             assert all(session.receive()["code"] == "OK" for _ in range(50))
     c.kill()
     fleet.start()
-    wait_until(lambda: fleet.regent("cluster", "audit", "verify", export).code == OK, 30,
-               "the file has all records")
+    wait_until(
+        lambda: fleet.regent("cluster", "audit", "verify", export).code == OK,
+        30,
+        "the file has all records",
+    )
     assert len(set(re.findall(r"audit number=(\d+)", c.log_text()))) >= 450
     c.stop()
     c.argv += ["--audit-retention", "1s"]
@@ -122,4 +146,5 @@ def test_every_record_is_logged_and_exported_before_it_expires(make_fleet, tmp_p
     def expired():
         fleet.regent_json("target", "override", f"{KEY}0", "--replicas", "2")
         return fleet.regent_json("cluster", "audit", "verify")["first_number"] > 0
+
     wait_until(expired, 30, "records expire")

@@ -20,11 +20,9 @@ def read(file):
 
 
 def populate(fleet, folder):
-    assert fleet.regent("circuit", "put", CIRCUIT, "-",
-                        stdin="service: pay\n").code == OK
+    assert fleet.regent("circuit", "put", CIRCUIT, "-", stdin="service: pay\n").code == OK
     assert fleet.regent("circuit", "override", CIRCUIT, "open").code == OK
-    assert fleet.regent("target", "put", TARGET, "-",
-                        stdin="min: 2\nmax: 5\n").code == OK
+    assert fleet.regent("target", "put", TARGET, "-", stdin="min: 2\nmax: 5\n").code == OK
     bundle = make_bundle(folder)
     assert fleet.regent("bundle", "push", bundle, "--region", "eu").code == OK
 
@@ -72,8 +70,11 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     assert new.regent("cluster", "restore", file).code == OK
     assert new.regent_json("target", "show", TARGET)["desired"] == 2
     assert new.regent("circuit", "override", CIRCUIT, "closed").code == OK
-    wait_until(lambda: agent.peek("pay").get("state") == "closed", 60,
-               lambda: f"the agent follows the new cluster: {agent.feed()}")
+    wait_until(
+        lambda: agent.peek("pay").get("state") == "closed",
+        60,
+        lambda: f"the agent follows the new cluster: {agent.feed()}",
+    )
 
 
 def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
@@ -88,14 +89,17 @@ def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
     def fill(letter):
         for path in paths:
             fleet.regent("data", "delete", path, "--region", "eu", "--purge")
-            response = request("data put", json.dumps(path + letter * 680000).encode(),
-                               region="eu", path=path)
+            response = request(
+                "data put", json.dumps(path + letter * 680000).encode(), region="eu", path=path
+            )
             assert response["code"] == "OK", response
         assert 0.9 * quota < fleet.leader().status()["bytes"] < quota
 
     def letters(member):
-        return {member.regent_json("data", "show", path, "--region", "eu")["document"][-1]
-                for path in (paths[0], paths[-1])}
+        return {
+            member.regent_json("data", "show", path, "--region", "eu")["document"][-1]
+            for path in (paths[0], paths[-1])
+        }
 
     fill("a")
     fleet.regent_json("cluster", "backup", file)
@@ -104,13 +108,15 @@ def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
 
     # The upload is complete, but a damaged one is refused, and its client goes away.
     for offset in range(0, len(contents), mib):
-        response = request("restore put", contents[offset:offset + mib], offset=offset)
+        response = request("restore put", contents[offset : offset + mib], offset=offset)
         assert response["code"] == "OK", response
     assert request("restore", sha256="1" * 64, size=len(contents))["code"] == "CONFLICT"
     for member in fleet.controllers.values():
         member.kill()
     fleet.start()
-    assert letters(fleet.leader()) == {"b"} and fleet.regent_json("cluster", "audit", "list") == audit
+    assert (
+        letters(fleet.leader()) == {"b"} and fleet.regent_json("cluster", "audit", "list") == audit
+    )
     assert fleet.leader().status()["bytes"] < quota
     fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin="service: pay\n")
 
@@ -129,8 +135,7 @@ def test_backup_keeps_fifo_and_symlink(dev, tmp_path):
     pipe, link, target = (str(tmp_path / name) for name in ("p", "l", "there"))
     os.mkfifo(pipe)
     contents = []
-    reader = threading.Thread(target=lambda: contents.append(read(pipe)),
-                              daemon=True)
+    reader = threading.Thread(target=lambda: contents.append(read(pipe)), daemon=True)
     reader.start()
     assert dev.regent("cluster", "backup", pipe).code == OK
     reader.join(60)

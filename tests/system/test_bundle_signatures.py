@@ -15,8 +15,10 @@ from harness.fleet import OK, REFUSED, SLOW, HttpServer, http_get, run_regent, w
 def fleet():
     with running_fleet(0, "--scaling-interval", "1s") as fleet:
         for name in ("old", "new"):
-            for args in (["genpkey", "-algorithm", "ED25519", "-out", f"{name}.pem"],
-                         ["pkey", "-in", f"{name}.pem", "-pubout", "-out", f"{name}.pub"]):
+            for args in (
+                ["genpkey", "-algorithm", "ED25519", "-out", f"{name}.pem"],
+                ["pkey", "-in", f"{name}.pem", "-pubout", "-out", f"{name}.pub"],
+            ):
                 subprocess.run(["openssl", *args], cwd=fleet.home, check=True)
         yield fleet
 
@@ -39,12 +41,26 @@ class Region:
         return self.ok("bundle", "push", archive, "--create-region", "--yes", *args)
 
     def trust(self, key):
-        self.ok("auth", "signing-key", "add", key, f"{self.fleet.home}/{key}.pub",
-                "--signing-alg", "EdDSA", "--create-region")
+        self.ok(
+            "auth",
+            "signing-key",
+            "add",
+            key,
+            f"{self.fleet.home}/{key}.pub",
+            "--signing-alg",
+            "EdDSA",
+            "--create-region",
+        )
 
     def add_target(self):
-        self.fleet.regent_json("target", "put", f"{self.name}/a/deployment/web", "-",
-                               "--create-region", stdin="min: 1\nmax: 9\nreplicas: 2\n")
+        self.fleet.regent_json(
+            "target",
+            "put",
+            f"{self.name}/a/deployment/web",
+            "-",
+            "--create-region",
+            stdin="min: 1\nmax: 9\nreplicas: 2\n",
+        )
 
     def active(self):
         return self.ok("bundle", "show")["version"]
@@ -83,8 +99,12 @@ def test_rollback_needs_a_version_that_was_active(fleet):
     region.refuses("not active before", "bundle", "rollback", "--version", "2")
     with wire.Admin(fleet.any().socket, seconds=30 * SLOW) as session:
         for _ in range(2):  # A retry gets the original result.
-            assert session.request("bundle rollback", client="c", seq=1, region="history",
-                                   version=1)["code"] == "OK"
+            assert (
+                session.request("bundle rollback", client="c", seq=1, region="history", version=1)[
+                    "code"
+                ]
+                == "OK"
+            )
     assert region.active() == 1
 
 
@@ -103,8 +123,12 @@ def test_stored_versions_need_a_current_key(fleet):
         region.refuses("not signed", "bundle", "rollback", "--version", version)
         region.refuses("not signed", "bundle", "activate", "--version", version)
         region.refuses("not signed", "rollout", "start", version)
-    assert http_get(fleet.any().http, "/v1/policies/p?region=rotated", "PUT",
-                    b"package scaling\n", 30)[0] >= 400
+    assert (
+        http_get(
+            fleet.any().http, "/v1/policies/p?region=rotated", "PUT", b"package scaling\n", 30
+        )[0]
+        >= 400
+    )
     assert region.active() == 3
 
 
@@ -117,11 +141,19 @@ def test_region_and_expiry_are_enforced(fleet):
     region.push(build(fleet, "old", "--region", "eu,bound", "--expires", "1d"))
     foreign = build(fleet, "old", "--region", "eu")
     region.refuses("another region", "bundle", "push", foreign)
-    region.refuses("expired at 2020", "bundle", "push",
-                   build(fleet, "old", "--expires", "2020-01-01T00:00:00Z"))
+    region.refuses(
+        "expired at 2020",
+        "bundle",
+        "push",
+        build(fleet, "old", "--expires", "2020-01-01T00:00:00Z"),
+    )
     write(fleet.home, "claims.json", '{"exp": "never"}')
-    region.refuses("claim exp", "bundle", "push",
-                   build(fleet, "old", "--claims-file", os.path.join(fleet.home, "claims.json")))
+    region.refuses(
+        "claim exp",
+        "bundle",
+        "push",
+        build(fleet, "old", "--claims-file", os.path.join(fleet.home, "claims.json")),
+    )
     wait_until(lambda: time.time() > expiry, 10, "the signature expires")
     region.refuses("expired", "bundle", "rollback")
     source = HttpServer()
@@ -129,8 +161,11 @@ def test_region_and_expiry_are_enforced(fleet):
         with open(foreign, "rb") as file:
             source.body = file.read()
         region.ok("bundle", "source", "set", f"http://127.0.0.1:{source.server.server_port}/b")
-        wait_until(lambda: "another region" in str(region.ok("bundle", "source", "list")), 30,
-                   "the polled bundle is refused")
+        wait_until(
+            lambda: "another region" in str(region.ok("bundle", "source", "list")),
+            30,
+            "the polled bundle is refused",
+        )
     finally:
         source.close()
     assert region.active() == 2
@@ -147,8 +182,7 @@ def test_rollout_stops_when_its_key_is_deleted(fleet):
     with wire.Admin(fleet.any().socket, seconds=30 * SLOW) as session:
         session.write("rollout start", region="staged", version=2)
         session.write("signing-key delete", region="staged", name="old")
-    wait_until(lambda: "not signed" in region.run("rollout", "status").out, 60,
-               "the rollout stops")
+    wait_until(lambda: "not signed" in region.run("rollout", "status").out, 60, "the rollout stops")
     region.refuses("not signed", "rollout", "resume", "--force", "--note", "anyway")
     assert region.active() == 1
 
@@ -157,5 +191,5 @@ def test_restore_warns_that_it_drops_a_newer_key(fleet, tmp_path):
     backup = str(tmp_path / "backup")
     fleet.regent_json("cluster", "backup", backup)
     Region(fleet, "later").trust("new")
-    warning, = fleet.regent_json("cluster", "restore", backup)["warnings"]
+    (warning,) = fleet.regent_json("cluster", "restore", backup)["warnings"]
     assert "later/new" in warning

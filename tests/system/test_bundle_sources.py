@@ -9,8 +9,18 @@ import tarfile
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import (NOTFOUND, OK, FAST_ELECTION, REFUSED, USAGE, HttpServer, make_bundle,
-                   run_regent, wait_until, write)
+from harness.fleet import (
+    FAST_ELECTION,
+    NOTFOUND,
+    OK,
+    REFUSED,
+    USAGE,
+    HttpServer,
+    make_bundle,
+    run_regent,
+    wait_until,
+    write,
+)
 
 POLICY = "package scaling\n\ndesired_replicas := %s\n"
 
@@ -35,8 +45,7 @@ def active(fleet, region):
 
 
 def fetch(fleet, path, **headers):
-    connection = http.client.HTTPConnection("127.0.0.1", fleet.any().http,
-                                            timeout=20)
+    connection = http.client.HTTPConnection("127.0.0.1", fleet.any().http, timeout=20)
     try:
         connection.request("GET", path, headers=headers)
         response = connection.getresponse()
@@ -50,8 +59,7 @@ def url(fleet, region):
 
 
 def poll_count(fleet, region, result):
-    return fleet.any().metric(
-        f'regent_bundle_pulls_total{{region="{region}",result="{result}"}}')
+    return fleet.any().metric(f'regent_bundle_pulls_total{{region="{region}",result="{result}"}}')
 
 
 def source_status(fleet, region):
@@ -80,34 +88,42 @@ def test_controller_serves_active_bundle_with_etag(fleet, tmp_path):
 
 def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
     push(fleet, tmp_path, "p1", 3)
-    result = fleet.regent("bundle", "source", "set", url(fleet, "p1") + "?\x9b2J",
-                          "--region", "p2", "--interval", "5s",
-                          "--note", "one source")
+    result = fleet.regent(
+        "bundle",
+        "source",
+        "set",
+        url(fleet, "p1") + "?\x9b2J",
+        "--region",
+        "p2",
+        "--interval",
+        "5s",
+        "--note",
+        "one source",
+    )
     assert result.code == OK, result
-    wait_until(lambda: active(fleet, "p2").get("sha256") ==
-               active(fleet, "p1")["sha256"], 30, "the first bundle is active")
+    wait_until(
+        lambda: active(fleet, "p2").get("sha256") == active(fleet, "p1")["sha256"],
+        30,
+        "the first bundle is active",
+    )
     assert active(fleet, "p2")["user"] == "regentd@1"
     push(fleet, tmp_path, "p1", 4)
-    wait_until(lambda: active(fleet, "p2")["version"] == 2, 30,
-               "the second bundle is active")
+    wait_until(lambda: active(fleet, "p2")["version"] == 2, 30, "the second bundle is active")
     # A rollback holds as long as the server's bundle is unchanged.
     result = fleet.regent("bundle", "rollback", "--region", "p2")
-    assert result.code == OK and "until a new one appears" in result.err, \
-        result
+    assert result.code == OK and "until a new one appears" in result.err, result
     assert "\x9b" not in result.err  # The URL is untrusted input.
     polls_before = poll_count(fleet, "p2", "ok")
-    wait_until(lambda: poll_count(fleet, "p2", "ok") >= polls_before + 1, 30,
-               "the source is polled again")
+    wait_until(
+        lambda: poll_count(fleet, "p2", "ok") >= polls_before + 1, 30, "the source is polled again"
+    )
     assert active(fleet, "p2")["version"] == 1
     push(fleet, tmp_path, "p1", 5)
-    wait_until(lambda: active(fleet, "p2")["version"] == 3, 30,
-               "the third bundle is active")
+    wait_until(lambda: active(fleet, "p2")["version"] == 3, 30, "the third bundle is active")
     assert "one source" in fleet.regent("bundle", "source", "list").out
-    assert fleet.regent("bundle", "source", "delete", "--region",
-                        "p2").code == OK
+    assert fleet.regent("bundle", "source", "delete", "--region", "p2").code == OK
     assert source_status(fleet, "p2") == {}
-    assert fleet.regent("bundle", "source", "delete", "--region",
-                        "p2").code == NOTFOUND
+    assert fleet.regent("bundle", "source", "delete", "--region", "p2").code == NOTFOUND
     assert active(fleet, "p2")["version"] == 3
 
 
@@ -116,18 +132,23 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
     try:
         push(fleet, tmp_path, "p3", 3)
         server.body = b"no archive"
-        assert fleet.regent("bundle", "source", "set", server.url, "--region", "p3",
-                            "--interval", "5s").code == OK
-        wait_until(lambda: "error" in source_status(fleet, "p3"), 30,
-                   "the source reports an error")
-        wait_until(lambda: poll_count(fleet, "p3", "failed") >= 2, 30,
-                   "a second poll fails")
+        assert (
+            fleet.regent(
+                "bundle", "source", "set", server.url, "--region", "p3", "--interval", "5s"
+            ).code
+            == OK
+        )
+        wait_until(lambda: "error" in source_status(fleet, "p3"), 30, "the source reports an error")
+        wait_until(lambda: poll_count(fleet, "p3", "failed") >= 2, 30, "a second poll fails")
         fleet.any().wait_log("kind=bundle key=p3 ")
         assert fleet.any().log_text().count("kind=bundle key=p3 ") == 1
         assert fleet.regent("status", "--json").json()["failing_sources"][0]["region"] == "p3"
         server.status = 500
-        wait_until(lambda: "HTTP status 500" in source_status(fleet, "p3")["error"]["text"],
-                   30, "the error shows status 500")
+        wait_until(
+            lambda: "HTTP status 500" in source_status(fleet, "p3")["error"]["text"],
+            30,
+            "the error shows status 500",
+        )
         assert active(fleet, "p3")["version"] == 1
     finally:
         server.close()
@@ -136,38 +157,65 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
 def test_poll_sends_token_and_requires_signature(tmp_path):
     key, built = str(tmp_path / "key"), str(tmp_path / "built.tar.gz")
     source = os.path.dirname(write(str(tmp_path), "source/a.rego", POLICY % 3))
-    for args in (["genrsa", "-out", key, "2048"],
-                 ["rsa", "-in", key, "-pubout", "-out", key + ".pub"]):
+    for args in (
+        ["genrsa", "-out", key, "2048"],
+        ["rsa", "-in", key, "-pubout", "-out", key + ".pub"],
+    ):
         subprocess.run(["openssl", *args], check=True, capture_output=True)
 
     def build(*args):
         assert run_regent("build", "-b", source, "-o", built, *args).code == OK
         with open(built, "rb") as file:
             return file.read()
+
     server = HttpServer("application/gzip")
     server.body = build()
     tokens = f"{server.url} {write(str(tmp_path), 'token', 't0ken')}"
     try:
         with running_fleet(0, *FAST_ELECTION, "--pull-tokens", tokens) as fleet:
-            assert fleet.regent("auth", "signing-key", "add", "ci", key + ".pub", "--region",
-                                "k1").code == OK
-            assert fleet.regent("bundle", "source", "set", server.url + "b.tar.gz",
-                                "--region", "k1", "--interval", "5s").code == OK
-            wait_until(lambda: "is not signed" in source_status(fleet, "k1").get("error", {}).get(
-                "text", ""), 30, "the unsigned bundle is rejected")
+            assert (
+                fleet.regent(
+                    "auth", "signing-key", "add", "ci", key + ".pub", "--region", "k1"
+                ).code
+                == OK
+            )
+            assert (
+                fleet.regent(
+                    "bundle",
+                    "source",
+                    "set",
+                    server.url + "b.tar.gz",
+                    "--region",
+                    "k1",
+                    "--interval",
+                    "5s",
+                ).code
+                == OK
+            )
+            wait_until(
+                lambda: "is not signed"
+                in source_status(fleet, "k1").get("error", {}).get("text", ""),
+                30,
+                "the unsigned bundle is rejected",
+            )
             assert server.headers["Authorization"] == "Bearer t0ken"
             server.body = build("--signing-key", key)
-            wait_until(lambda: active(fleet, "k1").get("version") == 1, 30,
-                       "the signed bundle is active")
+            wait_until(
+                lambda: active(fleet, "k1").get("version") == 1, 30, "the signed bundle is active"
+            )
     finally:
         server.close()
 
 
-@pytest.mark.parametrize("args,code", [
-    (("http://127.0.0.1/",), USAGE),
-    (("--region", "x"), USAGE),
-    (("ftp://127.0.0.1/", "--region", "x"), REFUSED),
-    (("http://127.0.0.1/", "--region", "x", "--interval", "1s"), REFUSED)])
+@pytest.mark.parametrize(
+    "args,code",
+    [
+        (("http://127.0.0.1/",), USAGE),
+        (("--region", "x"), USAGE),
+        (("ftp://127.0.0.1/", "--region", "x"), REFUSED),
+        (("http://127.0.0.1/", "--region", "x", "--interval", "1s"), REFUSED),
+    ],
+)
 def test_invalid_source_arguments_are_rejected(fleet, args, code):
     result = fleet.regent("bundle", "source", "set", *args)
     assert result.code == code and result.err, result
@@ -175,7 +223,8 @@ def test_invalid_source_arguments_are_rejected(fleet, args, code):
 
 def test_push_with_dry_run_validates_and_stores_nothing(make_fleet, tmp_path):
     fleet = make_fleet(0)
-    result = fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)),
-                               "--region", "eu", "--dry-run")
+    result = fleet.regent_json(
+        "bundle", "push", make_bundle(str(tmp_path)), "--region", "eu", "--dry-run"
+    )
     assert result["valid"] and not result["stored"]
     assert fleet.regent_json("bundle", "list") == []

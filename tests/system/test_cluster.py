@@ -13,8 +13,20 @@ import time
 
 import pytest
 from harness import wire
-from harness.fleet import (BUSY, NOLEADER, NOTFOUND, OK, FAST_ELECTION, SLOW, UNKNOWN,
-                   UNREACHABLE, scaled_count, http_get, make_bundle, wait_until)
+from harness.fleet import (
+    BUSY,
+    FAST_ELECTION,
+    NOLEADER,
+    NOTFOUND,
+    OK,
+    SLOW,
+    UNKNOWN,
+    UNREACHABLE,
+    http_get,
+    make_bundle,
+    scaled_count,
+    wait_until,
+)
 
 SPEC = "min: 1\nmax: 9\n"
 
@@ -66,9 +78,11 @@ def test_retried_command_is_applied_once(cluster):
     responses = []
     for c in (first, second, cluster.leader(), first):
         with wire.Admin(c.socket) as session:
-            responses.append(session.request("circuit override", client="test-f4",
-                                             seq=7, key=key, state="open",
-                                             note="once"))
+            responses.append(
+                session.request(
+                    "circuit override", client="test-f4", seq=7, key=key, state="open", note="once"
+                )
+            )
     assert all(a["code"] == "OK" for a in responses), responses
     assert len({a["result"]["revision"] for a in responses}) == 1, responses
     changed = cluster.leader().regent_json("circuit", "show", key)["changed"]
@@ -80,8 +94,9 @@ def write_concurrently(sessions, key, base):
     results of the writes that succeeded.
     """
     for number, session in enumerate(sessions):
-        session.send_write("target put", key=key, if_revision=base,
-                           spec={"min": 1, "max": 20 + number})
+        session.send_write(
+            "target put", key=key, if_revision=base, spec={"min": 1, "max": 20 + number}
+        )
     responses = [session.receive() for session in sessions]
     assert {a["code"] for a in responses} <= {"OK", "CONFLICT"}, responses
     return [a["result"] for a in responses if a["code"] == "OK"]
@@ -90,8 +105,7 @@ def write_concurrently(sessions, key, base):
 def test_concurrent_conditional_writes_have_one_winner(cluster):
     key = target_key("f5", 1)
     cluster.regent_json("target", "put", key, "-", stdin=SPEC)
-    sessions = [wire.Admin(c.socket, seconds=60 * SLOW)
-                for c in cluster.controllers.values()]
+    sessions = [wire.Admin(c.socket, seconds=60 * SLOW) for c in cluster.controllers.values()]
 
     def row():
         return cluster.leader().regent_json("target", "show", key)
@@ -116,8 +130,7 @@ def test_pipelined_writes_get_distinct_revisions(cluster):
     key, count = target_key("f6", 1), 40
     with wire.Admin(cluster.leader().socket, seconds=60 * SLOW) as session:
         for number in range(count):
-            session.send_write("target put", key=key,
-                               spec={"min": 1, "max": 1 + number})
+            session.send_write("target put", key=key, spec={"min": 1, "max": 1 + number})
         responses = [session.receive() for _ in range(count)]
     revisions = {response["result"]["revision"] for response in responses}
     assert len(revisions) == count, sorted(revisions)
@@ -128,16 +141,21 @@ def test_members_agree_on_leader_and_term(cluster):
 
     def has_one_leader():
         rows = cluster.members()
-        return len({row["term"] for row in rows}) == 1 and \
-            sorted(row["role"] for row in rows) == \
-            ["follower", "follower", "leader"]
+        return len({row["term"] for row in rows}) == 1 and sorted(row["role"] for row in rows) == [
+            "follower",
+            "follower",
+            "leader",
+        ]
+
     wait_until(has_one_leader, 30, "one leader in one term")
     for c in cluster.controllers.values():
-        wait_until(lambda c=c: http_get(c.http, "/health")[0] == 200, 10,
-                   f"{c.name} is healthy")
-    wait_until(lambda: [c for c in cluster.controllers.values()
-                        if c.metric("regent_raft_is_leader") == 1] ==
-               [cluster.leader()], 30, "only the leader exports regent_raft_is_leader")
+        wait_until(lambda c=c: http_get(c.http, "/health")[0] == 200, 10, f"{c.name} is healthy")
+    wait_until(
+        lambda: [c for c in cluster.controllers.values() if c.metric("regent_raft_is_leader") == 1]
+        == [cluster.leader()],
+        30,
+        "only the leader exports regent_raft_is_leader",
+    )
 
 
 # -- Crashes under load -------------------------------------------------------
@@ -162,18 +180,19 @@ class Writer(threading.Thread):
         self.n_attempts += 1
         number = self.n_attempts
         if number % 4 == 0:
-            result = c.regent("circuit", "override", self.circuit, "open",
-                              "--note", str(number), timeout="5s")
+            result = c.regent(
+                "circuit", "override", self.circuit, "open", "--note", str(number), timeout="5s"
+            )
             if result.code == OK:
                 self.note = number
         else:
-            result = c.regent("target", "put", target_key(self.name, number), "-",
-                              stdin=SPEC, timeout="5s")
+            result = c.regent(
+                "target", "put", target_key(self.name, number), "-", stdin=SPEC, timeout="5s"
+            )
             if result.code == OK:
                 self.acked.append(number)
         # REFUSED or NOTFOUND would contradict the committed state.
-        assert result.code in (OK, UNREACHABLE, UNKNOWN, NOLEADER,
-                               BUSY), result
+        assert result.code in (OK, UNREACHABLE, UNKNOWN, NOLEADER, BUSY), result
 
     def run(self):
         try:
@@ -201,8 +220,7 @@ class Load:
         self.fleet = fleet
         self.writers = [Writer(fleet, n) for n in range(writers)]
         for w in self.writers:
-            fleet.regent_json("circuit", "put", w.circuit, "-",
-                              stdin="service: c\n")
+            fleet.regent_json("circuit", "put", w.circuit, "-", stdin="service: c\n")
 
     def acked(self):
         return sum(len(w.acked) for w in self.writers)
@@ -210,9 +228,11 @@ class Load:
     def wait_for_writes(self, count):
         """Waits until `count` more writes are acknowledged."""
         want = self.acked() + count
-        wait_until(lambda: self.acked() >= want or
-                   any(w.failure for w in self.writers), 60,
-                   f"{count} more writes")
+        wait_until(
+            lambda: self.acked() >= want or any(w.failure for w in self.writers),
+            60,
+            f"{count} more writes",
+        )
 
     def __enter__(self):
         for w in self.writers:
@@ -241,8 +261,11 @@ def test_acknowledged_writes_survive_leader_kills(make_fleet):
             time.sleep(rng.random() * 0.1)
             leader = fleet.leader()
             leader.kill()
-            wait_until(lambda: (match := fleet.find_leader()) and
-                       match is not leader, 30, "another member becomes leader")
+            wait_until(
+                lambda: (match := fleet.find_leader()) and match is not leader,
+                30,
+                "another member becomes leader",
+            )
             load.wait_for_writes(1)
             leader.start()
     load.check()
@@ -253,12 +276,12 @@ def test_in_flight_writes_are_applied_once_after_leader_kill(make_fleet):
     fleet = make_fleet(3, *FAST_ELECTION)
     for attempt in range(scaled_count(3)):
         leader, follower = fleet.leader(), fleet.followers()[0]
-        sessions = [wire.Admin(follower.socket, seconds=60 * SLOW)
-                    for _ in range(20)]
+        sessions = [wire.Admin(follower.socket, seconds=60 * SLOW) for _ in range(20)]
         time.sleep(0.002 * attempt)
         for n, session in enumerate(sessions):
-            session.send_write("target put", key=target_key(f"n{attempt}", n),
-                               spec={"min": 1, "max": 9})
+            session.send_write(
+                "target put", key=target_key(f"n{attempt}", n), spec={"min": 1, "max": 9}
+            )
         leader.kill()
         for session in sessions:
             response = session.receive()
@@ -300,8 +323,11 @@ def write_many(c, region, count):
     """Writes sequentially, so that each write is one log entry."""
     with wire.Admin(c.socket, seconds=30 * SLOW) as session:
         for number in range(count):
-            session.write("target put", key=target_key(region, number % 50),
-                          spec={"min": 1, "max": 1 + number})
+            session.write(
+                "target put",
+                key=target_key(region, number % 50),
+                spec={"min": 1, "max": 1 + number},
+            )
 
 
 def test_follower_behind_compacted_log_gets_snapshot(make_fleet):
@@ -318,11 +344,9 @@ def test_follower_behind_compacted_log_gets_snapshot(make_fleet):
     fleet.wait_converged(60)
     offline.wait_log("installed snapshot")
     # The member votes again: the cluster needs it for a quorum.
-    next(c for c in fleet.controllers.values()
-         if c not in (offline, leader)).stop()
+    next(c for c in fleet.controllers.values() if c not in (offline, leader)).stop()
     write_many(offline, "s1", 20)
-    assert offline.regent_json("target", "show", target_key("s1", 19))["spec"]["max"] \
-        == 20
+    assert offline.regent_json("target", "show", target_key("s1", 19))["spec"]["max"] == 20
 
 
 def test_frozen_leader_is_replaced_and_catches_up(make_fleet):
@@ -331,20 +355,27 @@ def test_frozen_leader_is_replaced_and_catches_up(make_fleet):
     old.send(signal.SIGSTOP)
     try:
         others = [c for c in fleet.controllers.values() if c is not old]
-        new = wait_until(lambda: next((c for c in others if c.status().get("role")
-                                       == "leader"), None), 20,
-                         "another member becomes leader")
+        new = wait_until(
+            lambda: next((c for c in others if c.status().get("role") == "leader"), None),
+            20,
+            "another member becomes leader",
+        )
         new.regent_json("target", "put", target_key("c1", 1), "-", stdin=SPEC)
-        assert old.regent("status", timeout="1s").code in (UNKNOWN,
-                                                           UNREACHABLE)
-        wait_until(lambda: [r for r in new.regent("cluster", "status", "--json")
-                            .json()["members"]
-                            if r["id"] == old.id and r["role"] == "unreachable"],
-                   30, "the old leader is listed as unreachable")
+        assert old.regent("status", timeout="1s").code in (UNKNOWN, UNREACHABLE)
+        wait_until(
+            lambda: [
+                r
+                for r in new.regent("cluster", "status", "--json").json()["members"]
+                if r["id"] == old.id and r["role"] == "unreachable"
+            ],
+            30,
+            "the old leader is listed as unreachable",
+        )
     finally:
         old.send(signal.SIGCONT)
-    wait_until(lambda: old.status().get("role") == "follower", 20,
-               "the old leader becomes a follower")
+    wait_until(
+        lambda: old.status().get("role") == "follower", 20, "the old leader becomes a follower"
+    )
     fleet.wait_converged()
     row = old.regent_json("target", "show", target_key("c1", 1))
     assert row["spec"] == {"min": 1, "max": 9}
@@ -375,8 +406,9 @@ def test_deletion_survives_restart_of_all_members(make_fleet):
     for c in fleet.controllers.values():
         assert c.regent("target", "show", target_key("d1", 3)).code == NOTFOUND
         # Compare only the specs, because ticks keep writing decisions.
-        rows = [(row["key"], row["spec"])
-                for row in c.regent_json("target", "list", "--region", "d1")]
+        rows = [
+            (row["key"], row["spec"]) for row in c.regent_json("target", "list", "--region", "d1")
+        ]
         assert len(rows) == 9 and before in (None, rows)
         before = rows
 
@@ -386,7 +418,7 @@ def test_deletion_survives_restart_of_all_members(make_fleet):
 
 def zero_pages(raw):
     """Zeroes pages in the middle of the database."""
-    raw[16 * 4096:48 * 4096] = bytes(32 * 4096)
+    raw[16 * 4096 : 48 * 4096] = bytes(32 * 4096)
 
 
 def corrupt_keys(raw):
@@ -415,5 +447,4 @@ def test_corrupt_state_is_reported_and_rebuilt_from_log(make_fleet, damage):
     c.start()
     wait_until(lambda: c.status().get("role") == "leader", 20, "the member is back")
     again = c.regent_json("target", "list", "--region", "d2")
-    assert [(r["key"], r["spec"]) for r in again] == \
-        [(r["key"], r["spec"]) for r in rows]
+    assert [(r["key"], r["spec"]) for r in again] == [(r["key"], r["spec"]) for r in rows]

@@ -17,8 +17,7 @@ from harness.fixtures import running_fleet
 from harness.fleet import SLOW, http_get, make_bundle, program, wait_until
 
 BASE = "/v1/regent/"
-WEB, PAY, FAR = ("eu/shop/deployment/web", "eu/shop/circuit/pay",
-                 "us/mail/deployment/far")
+WEB, PAY, FAR = ("eu/shop/deployment/web", "eu/shop/circuit/pay", "us/mail/deployment/far")
 
 
 def api_get(controller, path):
@@ -32,9 +31,13 @@ class Events:
 
     def __init__(self, controller, **headers):
         self.connection = http.client.HTTPConnection(
-            "127.0.0.1", controller.http, timeout=30 * SLOW)
-        self.connection.request("GET", BASE + "events", headers={
-            name.replace("_", "-"): value for name, value in headers.items()})
+            "127.0.0.1", controller.http, timeout=30 * SLOW
+        )
+        self.connection.request(
+            "GET",
+            BASE + "events",
+            headers={name.replace("_", "-"): value for name, value in headers.items()},
+        )
         self.response = self.connection.getresponse()
         self.status = self.response.status
 
@@ -45,8 +48,7 @@ class Events:
             line = self.response.readline().decode()
             assert line, "the stream ended"
             if line == "\n":
-                if fields.get("event") == name and \
-                        predicate(data := json.loads(fields["data"])):
+                if fields.get("event") == name and predicate(data := json.loads(fields["data"])):
                     return fields["id"], data
                 fields = {}
             elif not line.startswith(":"):
@@ -63,14 +65,15 @@ def fleet(tmp_path_factory):
     with running_fleet(3, "--anonymous-data-api", "--scaling-interval", "1s") as started:
         bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")))
         for region in ("eu", "us"):
-            started.regent_json("bundle", "push", bundle, "--region", region,
-                                "--note", "first")
+            started.regent_json("bundle", "push", bundle, "--region", region, "--note", "first")
         for key in (WEB, FAR):
-            started.regent_json("target", "put", key, "-",
-                                stdin="min: 2\nmax: 9\nreplicas: 2\n")
+            started.regent_json("target", "put", key, "-", stdin="min: 2\nmax: 9\nreplicas: 2\n")
         started.regent_json("circuit", "put", PAY, "-", stdin="service: pay\n")
-        wait_until(lambda: len(api_get(started.leader(), "objects")["objects"]) == 3,
-                   30, "all objects are evaluated")
+        wait_until(
+            lambda: len(api_get(started.leader(), "objects")["objects"]) == 3,
+            30,
+            "all objects are evaluated",
+        )
         yield started
 
 
@@ -89,8 +92,7 @@ def test_every_member_serves_dashboard_api(fleet):
     for c in fleet.controllers.values():
         overview = api_get(c, "overview")
         assert overview["leader"] == leader
-        assert [group["name"] for group in overview["groups"]] == \
-            ["eu/shop", "us/mail"]
+        assert [group["name"] for group in overview["groups"]] == ["eu/shop", "us/mail"]
         assert "us new bundle" in [annotation["label"] for annotation in overview["annotations"]]
         first = api_get(c, "objects?limit=1")
         rest = api_get(c, "objects?after=" + first["next"])
@@ -100,8 +102,7 @@ def test_every_member_serves_dashboard_api(fleet):
         assert history["steps"][-1][2] == 2 and history["limits"]["max"] == 9
         assert api_get(c, "explain/" + WEB)["object"]["key"] == WEB
         assert api_get(c, "bundles")["eu"]["versions"][0]["note"] == "first"
-        assert "package scaling" in \
-            api_get(c, "bundles/eu/1")["scaling/scaling.rego"]
+        assert "package scaling" in api_get(c, "bundles/eu/1")["scaling/scaling.rego"]
         cluster = api_get(c, "cluster")
         assert len(cluster["members"]) == 3
         assert api_get(c, "agents")["count"] == 0
@@ -110,12 +111,24 @@ def test_every_member_serves_dashboard_api(fleet):
 
 def test_missing_metrics_are_explained_without_the_built_in_policy(make_fleet):
     leader = make_fleet(1, "--anonymous-data-api", "--scaling-interval", "1s").leader()
-    leader.regent_json("target", "put", WEB, "-", stdin=(
-        "{min: 2, max: 9, replicas: 2, slo: {p99_latency: 500ms},"
-        " metrics: [{name: jobs, per_replica: 5}]}"))
-    row, = wait_until(lambda: api_get(leader, "objects")["objects"], 30, "the target is evaluated")
-    assert (row["current"], row["goals"], row["thresholds"]) == \
-        ({}, ["jobs"], {"p99_latency_ms": 500})
+    leader.regent_json(
+        "target",
+        "put",
+        WEB,
+        "-",
+        stdin=(
+            "{min: 2, max: 9, replicas: 2, slo: {p99_latency: 500ms},"
+            " metrics: [{name: jobs, per_replica: 5}]}"
+        ),
+    )
+    (row,) = wait_until(
+        lambda: api_get(leader, "objects")["objects"], 30, "the target is evaluated"
+    )
+    assert (row["current"], row["goals"], row["thresholds"]) == (
+        {},
+        ["jobs"],
+        {"p99_latency_ms": 500},
+    )
     explained = api_get(leader, "explain/" + WEB)
     assert "jobs is missing" in explained["now"]["missing_metrics"]
     text = leader.regent("explain", "target", WEB, "-v").out
@@ -124,8 +137,8 @@ def test_missing_metrics_are_explained_without_the_built_in_policy(make_fleet):
 
 def test_explain_returns_decision_at_given_time(fleet):
     leader = fleet.leader()
-    decided = api_get(leader, "explain/" + PAY)["decision"]["time"] // 10 ** 9
-    for at in decided, 2 ** 63 - 1:
+    decided = api_get(leader, "explain/" + PAY)["decision"]["time"] // 10**9
+    for at in decided, 2**63 - 1:
         expected = api_get(leader, f"explain/{PAY}?at={at}")
         assert expected["decision"]["key"] == PAY and "now" not in expected
     status, text = http_get(leader.http, f"{BASE}explain/{PAY}?at=9")
@@ -133,8 +146,12 @@ def test_explain_returns_decision_at_given_time(fleet):
 
 
 def test_action_without_csrf_header_is_rejected(fleet):
-    status, text = http_get(fleet.any().http, BASE + "actions/target/override", "POST",
-                            json.dumps({"key": WEB, "note": "x"}))
+    status, text = http_get(
+        fleet.any().http,
+        BASE + "actions/target/override",
+        "POST",
+        json.dumps({"key": WEB, "note": "x"}),
+    )
     assert status == 403 and "Regent-Action" in text
 
 
@@ -146,13 +163,17 @@ def test_event_stream_resumes_from_last_event_id(fleet):
         assert overview["groups"]
         c.regent_json("target", "override", WEB, "--note", "for a test")
         assert events.next("audit")[1]["note"] == "for a test"
-        events.next("overview", lambda overview: "override" in
-                    [alert["status"] for alert in overview["alerts"]])
+        events.next(
+            "overview",
+            lambda overview: "override" in [alert["status"] for alert in overview["alerts"]],
+        )
         events.close()
         c.regent_json("target", "release", WEB)
         events = Events(c, Last_Event_ID=event_id)
-        events.next("overview", lambda overview: "override" not in
-                    [alert["status"] for alert in overview["alerts"]])
+        events.next(
+            "overview",
+            lambda overview: "override" not in [alert["status"] for alert in overview["alerts"]],
+        )
         events.close()
 
 
@@ -171,6 +192,7 @@ def test_event_streams_are_limited(fleet):
         again = Events(c)
         again.close()
         return again.status == 200
+
     wait_until(has_room, 40, "closed streams free their slots")
 
 
@@ -182,14 +204,16 @@ class Screen:
 
     def __init__(self, controller):
         self.terminal, self.slave = os.openpty()
-        fcntl.ioctl(self.slave, termios.TIOCSWINSZ,
-                    struct.pack("4H", 24, 80, 0, 0))
+        fcntl.ioctl(self.slave, termios.TIOCSWINSZ, struct.pack("4H", 24, 80, 0, 0))
         self.before = termios.tcgetattr(self.slave)
         self.output = ""
         self.process = subprocess.Popen(
             [program("regent"), "cluster", "top", "--socket", controller.socket],
-            stdin=self.slave, stdout=self.slave, stderr=self.slave,
-            env={**os.environ, "TERM": "xterm", "NO_COLOR": "1"})
+            stdin=self.slave,
+            stdout=self.slave,
+            stderr=self.slave,
+            env={**os.environ, "TERM": "xterm", "NO_COLOR": "1"},
+        )
 
     def wait_for(self, text):
         """Reads up to `text` and returns the output that preceded it."""
@@ -233,8 +257,9 @@ def test_top_shows_objects_and_overrides_circuit(fleet):
     screen.wait_for("q quit")
     assert mode() == "auto"
     for key, prompt, keys, expected in (
-            ("f", "open or closed", "open\n30m\ndrill\n", "forced_open"),
-            ("r", "removing the override", "done\n", "auto")):
+        ("f", "open or closed", "open\n30m\ndrill\n", "forced_open"),
+        ("r", "removing the override", "done\n", "auto"),
+    ):
         screen.type(key)
         screen.wait_for(prompt)
         screen.type(keys)

@@ -12,8 +12,17 @@ import threading
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import (OK, USAGE, free_port, http_get, make_bundle, program,
-                   run_regent, wait_until, write)
+from harness.fleet import (
+    OK,
+    USAGE,
+    free_port,
+    http_get,
+    make_bundle,
+    program,
+    run_regent,
+    wait_until,
+    write,
+)
 
 RULES = """package a
 
@@ -59,16 +68,13 @@ class Collector:
             def log_message(self, *args):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(
-            ("127.0.0.1", self.port), Handler)
+        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", self.port), Handler)
         self.server.daemon_threads = True
         if self.pki is not None:
-            tls = ssl.create_default_context(
-                ssl.Purpose.CLIENT_AUTH, cafile=f"{self.pki}/ca.pem")
+            tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=f"{self.pki}/ca.pem")
             tls.verify_mode = ssl.CERT_REQUIRED
             tls.load_cert_chain(f"{self.pki}/cert.pem", f"{self.pki}/key.pem")
-            self.server.socket = tls.wrap_socket(self.server.socket,
-                                                 server_side=True)
+            self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)
         threading.Thread(target=self.server.serve_forever).start()
 
     def stop(self):
@@ -84,26 +90,35 @@ class Collector:
 
 def mask_policy():
     """Returns the example mask policy, which both man pages must share."""
-    matches = [re.search(r"DECISION LOG.*?\.nf\n(.*?)\.fi\n", subprocess.run(
-        [program(name), "--man"], check=True, capture_output=True,
-        text=True).stdout, re.S).group(1) for name in
-        ("regentd", "regent-agent")]
+    matches = [
+        re.search(
+            r"DECISION LOG.*?\.nf\n(.*?)\.fi\n",
+            subprocess.run(
+                [program(name), "--man"], check=True, capture_output=True, text=True
+            ).stdout,
+            re.S,
+        ).group(1)
+        for name in ("regentd", "regent-agent")
+    ]
     assert matches[0] == matches[1]
     return matches[0]
 
 
 def evaluate(port, user):
     """Evaluates the policy for `user` and returns the decision ID."""
-    status, text = http_get(port, "/v1/data/a/allow", "POST", json.dumps(
-        {"input": {"user": user, "password": "secret", "card": "1234"}}))
+    status, text = http_get(
+        port,
+        "/v1/data/a/allow",
+        "POST",
+        json.dumps({"input": {"user": user, "password": "secret", "card": "1234"}}),
+    )
     response = json.loads(text)
     assert status == 200 and response.get("result", False) == (user == "bob")
     return response["decision_id"]
 
 
 def options(collector):
-    return ("--decision-log", f"http://127.0.0.1:{collector.port}",
-            "--decision-log-delay", "20ms")
+    return ("--decision-log", f"http://127.0.0.1:{collector.port}", "--decision-log-delay", "20ms")
 
 
 def check_events(events):
@@ -117,18 +132,23 @@ def check_events(events):
 def test_no_event_is_lost_when_collector_fails(tmp_path):
     collector = Collector()
     collector.start()
-    folder = make_bundle(str(tmp_path), {"log.rego": mask_policy(), "a.rego": RULES},
-                         manifest={"revision": "r7"})
+    folder = make_bundle(
+        str(tmp_path), {"log.rego": mask_policy(), "a.rego": RULES}, manifest={"revision": "r7"}
+    )
     try:
-        with running_fleet(1, "--anonymous-data-api", "--scaling-interval", "1s",
-                           *options(collector)) as fleet:
+        with running_fleet(
+            1, "--anonymous-data-api", "--scaling-interval", "1s", *options(collector)
+        ) as fleet:
             controller = fleet.controllers[1]
             result = fleet.regent("bundle", "push", folder, "--region", "eu")
             assert result.code == OK, result
             agent = fleet.agent("n1", "eu", *options(collector))
-            wait_until(lambda: http_get(agent.http, "/health?bundles")[0] == 200
-                       and "result" in http_get(agent.http, "/v1/data/a")[1],
-                       30, "the agent has the policy")
+            wait_until(
+                lambda: http_get(agent.http, "/health?bundles")[0] == 200
+                and "result" in http_get(agent.http, "/v1/data/a")[1],
+                30,
+                "the agent has the policy",
+            )
 
             ids = [evaluate(port, "bob") for port in (controller.http, agent.http)]
             evaluate(agent.http, "monitor")
@@ -136,8 +156,7 @@ def test_no_event_is_lost_when_collector_fails(tmp_path):
 
             collector.status = 503  # The collector fails.
             ids += [evaluate(controller.http, "al"), evaluate(agent.http, "al")]
-            wait_until(lambda: collector.n_rejected >= 2, 30,
-                       "the collector rejects two uploads")
+            wait_until(lambda: collector.n_rejected >= 2, 30, "the collector rejects two uploads")
             with collector.gate:  # The collector hangs, and evaluation does not wait for it.
                 collector.status = 200
                 ids += [evaluate(controller.http, "bob") for _ in range(20)]
@@ -150,19 +169,23 @@ def test_no_event_is_lost_when_collector_fails(tmp_path):
                 process.start()
             collector.start()
             wait_until(lambda: collector.has(ids), 60, "the spooled events arrive")
-            check_events([event for event in collector.events
-                          if event["path"] == "a/allow"])
-            labels = {event["labels"]["id"]: event["labels"]
-                      for event in collector.events}
+            check_events([event for event in collector.events if event["path"] == "a/allow"])
+            labels = {event["labels"]["id"]: event["labels"] for event in collector.events}
             assert set(labels) == {"1", "n1"}
             assert labels["n1"]["region"] == "eu"
 
-            fleet.regent_json("target", "put", "eu/shop/deployment/web", "-",
-                              stdin=json.dumps({"min": 2, "max": 4,
-                                                "actuator": {"agent": "n1"}}))
-            event_row = wait_until(lambda: [event for event in collector.events
-                                            if event["path"] == "scaling"], 60,
-                                   "a scaling decision is logged")[0]
+            fleet.regent_json(
+                "target",
+                "put",
+                "eu/shop/deployment/web",
+                "-",
+                stdin=json.dumps({"min": 2, "max": 4, "actuator": {"agent": "n1"}}),
+            )
+            event_row = wait_until(
+                lambda: [event for event in collector.events if event["path"] == "scaling"],
+                60,
+                "a scaling decision is logged",
+            )[0]
             assert event_row["result"]["key"] == "eu/shop/deployment/web"
             assert event_row["bundles"] == {"eu": {"revision": "r7"}}
             assert event_row["input"]["deployment"] == "web"
@@ -179,19 +202,24 @@ def test_file_sink_logs_api_decisions_and_ticks(tmp_path):
         with open(path, encoding="utf-8") as log:
             matches = [json.loads(line) for line in log if line[-1] == "\n"]
         return [event for event in matches if event.get("path") == package]
+
     with running_fleet(0, "--decision-log", path, "--decision-log-ticks") as fleet:
-        response = fleet.regent("bundle", "push", make_bundle(str(tmp_path)),
-                                "--region", "eu")
+        response = fleet.regent("bundle", "push", make_bundle(str(tmp_path)), "--region", "eu")
         assert response.code == OK, response
         assert http_get(fleet.controllers[1].http, "/v1/data/lib")[0] == 200
         wait_until(lambda: events("lib"), 30, "the API decision is logged")
         fleet.regent_json("circuit", "put", key, "-", stdin='{"service": "pay"}')
         agent = fleet.agent("n1", "eu")
-        results = wait_until(lambda: agent.outcomes({"circuit": "pay", "ok": True,
-                                                     "count": 50}) and
-                             [event["result"] for event in events("circuit_breaker")
-                              if "reason" not in event["result"]], 60,
-                             "a tick without a change is logged")
+        results = wait_until(
+            lambda: agent.outcomes({"circuit": "pay", "ok": True, "count": 50})
+            and [
+                event["result"]
+                for event in events("circuit_breaker")
+                if "reason" not in event["result"]
+            ],
+            60,
+            "a tick without a change is logged",
+        )
         assert results[0] == {"key": key, "circuit": {"state": "closed"}}
 
 
@@ -200,19 +228,37 @@ def test_upload_uses_client_certificate_and_token(tmp_path):
     token = write(str(tmp_path), "token", "t0ken\n")
     assert run_regent("auth", "ca", "init", authority).code == OK
     for name in ("1", "2"):
-        result = run_regent("auth", "cert", "issue", authority, f"member/{name}",
-                            str(tmp_path / name), "--host", "localhost")
+        result = run_regent(
+            "auth",
+            "cert",
+            "issue",
+            authority,
+            f"member/{name}",
+            str(tmp_path / name),
+            "--host",
+            "localhost",
+        )
         assert result.code == OK, result
     collector = Collector(str(tmp_path / "1"))
     collector.start()
     folder = make_bundle(str(tmp_path / "bundle"))
     try:
         url = f"https://localhost:{collector.port}"
-        with running_fleet(0, "--decision-log", url,
-                           "--decision-log-pki", str(tmp_path / "2"),
-                           "--otlp-url", url + "/v1/metrics", "--otlp-interval", "1s",
-                           "--otlp-pki", str(tmp_path / "2"),
-                           "--decision-log-token-file", token) as fleet:
+        with running_fleet(
+            0,
+            "--decision-log",
+            url,
+            "--decision-log-pki",
+            str(tmp_path / "2"),
+            "--otlp-url",
+            url + "/v1/metrics",
+            "--otlp-interval",
+            "1s",
+            "--otlp-pki",
+            str(tmp_path / "2"),
+            "--decision-log-token-file",
+            token,
+        ) as fleet:
             result = fleet.regent("bundle", "push", folder, "--region", "eu")
             assert result.code == OK, result
             http_get(fleet.controllers[1].http, "/v1/data/lib")
@@ -226,7 +272,10 @@ def test_upload_uses_client_certificate_and_token(tmp_path):
 def test_server_accepts_opa_decision_log_config(tmp_path):
     collector, port = Collector(), free_port()
     collector.start()
-    config = write(str(tmp_path), "opa.yaml", f"""
+    config = write(
+        str(tmp_path),
+        "opa.yaml",
+        f"""
 persistence_directory: {tmp_path}/kept
 services:
   logs: {{url: "http://127.0.0.1:{collector.port}"}}
@@ -234,15 +283,31 @@ decision_logs:
   service: logs
   mask_decision: /nowhere
   reporting: {{min_delay_seconds: 0, max_delay_seconds: 1}}
-""")
-    policy = write(str(tmp_path), "p.rego", RULES + """
+""",
+    )
+    policy = write(
+        str(tmp_path),
+        "p.rego",
+        RULES
+        + """
 hidden := ["/input/password", "/input/card"]
-""")
+""",
+    )
     server = subprocess.Popen(
-        [program("regent"), "run", "--server", "--addr", f"127.0.0.1:{port}",
-         "--config-file", config, "--set",
-         "decision_logs.mask_decision=/a/hidden", policy],
-        stderr=subprocess.DEVNULL)
+        [
+            program("regent"),
+            "run",
+            "--server",
+            "--addr",
+            f"127.0.0.1:{port}",
+            "--config-file",
+            config,
+            "--set",
+            "decision_logs.mask_decision=/a/hidden",
+            policy,
+        ],
+        stderr=subprocess.DEVNULL,
+    )
     try:
         wait_until(lambda: http_get(port, "/health")[0] == 200, 30, "the server is healthy")
         ids = [evaluate(port, "bob")]
@@ -254,13 +319,16 @@ hidden := ["/input/password", "/input/card"]
         collector.stop()
 
 
-@pytest.mark.parametrize("args, expected_error", [
-    ("decision_logs.consol=true", "decision_logs/consol: unsupported key"),
-    ("decision_logs.console=5x", "expected true or false"),
-    ("decision_logs.service=x", "services/x/url: missing"),
-    ("decision_logs", "expected KEY=VALUE"),
-    ("bundles.x.service=y", "services/y/url: missing"),
-])
+@pytest.mark.parametrize(
+    "args, expected_error",
+    [
+        ("decision_logs.consol=true", "decision_logs/consol: unsupported key"),
+        ("decision_logs.console=5x", "expected true or false"),
+        ("decision_logs.service=x", "services/x/url: missing"),
+        ("decision_logs", "expected KEY=VALUE"),
+        ("bundles.x.service=y", "services/y/url: missing"),
+    ],
+)
 def test_unsupported_config_is_rejected(args, expected_error):
     result = run_regent("run", "--server", "--set", args)
     assert result.code == USAGE and expected_error in result.err, result
@@ -268,18 +336,21 @@ def test_unsupported_config_is_rejected(args, expected_error):
 
 def test_ext_authz_decisions_are_logged_and_masked(make_fleet, tmp_path):
     fleet, log = make_fleet(0), tmp_path / "events"
-    bundle = make_bundle(str(tmp_path / "bundle"), {
-        "proxy.rego": 'package proxy\ndefault allow := false\n'
-                      'allow if input.parsed_path == ["pay"]\n',
-        "log.rego": 'package system.log\nmask contains "/input/attributes"\n'})
+    bundle = make_bundle(
+        str(tmp_path / "bundle"),
+        {
+            "proxy.rego": "package proxy\ndefault allow := false\n"
+            'allow if input.parsed_path == ["pay"]\n',
+            "log.rego": 'package system.log\nmask contains "/input/attributes"\n',
+        },
+    )
     fleet.regent_json("bundle", "push", bundle, "--region", "eu")
-    agent = fleet.agent("node", "eu", "--authz-decision", "proxy/allow",
-                        "--decision-log", str(log))
-    wait_until(lambda: http_get(agent.http, "/v1/authz/pay")[0] == 200, 30,
-               "the request is allowed")
+    agent = fleet.agent("node", "eu", "--authz-decision", "proxy/allow", "--decision-log", str(log))
+    wait_until(
+        lambda: http_get(agent.http, "/v1/authz/pay")[0] == 200, 30, "the request is allowed"
+    )
     assert http_get(agent.http, "/v1/authz/other")[0] == 403
-    wait_until(lambda: log.exists() and '"other"' in log.read_text(), 30,
-               "the denial is logged")
+    wait_until(lambda: log.exists() and '"other"' in log.read_text(), 30, "the denial is logged")
     *_, allowed, denied = map(json.loads, log.read_text().splitlines())
     assert (allowed["path"], allowed["result"]) == ("proxy/allow", True)
     assert (denied["input"]["parsed_path"], denied["result"]) == (["other"], False)

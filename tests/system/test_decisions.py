@@ -13,10 +13,14 @@ import time
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import OK, POLICIES, FAST_ELECTION, HttpServer, make_bundle, wait_until, write
+from harness.fleet import FAST_ELECTION, OK, POLICIES, HttpServer, make_bundle, wait_until, write
 
-SETTINGS = {"window": "10s", "short_window": "5s", "scale_down": {"stabilization": 0},
-            "scale_up": {"replicas": 1, "period": "1s"}}
+SETTINGS = {
+    "window": "10s",
+    "short_window": "5s",
+    "scale_down": {"stabilization": 0},
+    "scale_up": {"replicas": 1, "period": "1s"},
+}
 AGENTS = 4
 
 
@@ -53,8 +57,7 @@ class Traffic(threading.Thread):
 
 
 def push(fleet, folder, region, *args):
-    result = fleet.regent("bundle", "push", str(folder), "--region", region,
-                          "--json", *args)
+    result = fleet.regent("bundle", "push", str(folder), "--region", region, "--json", *args)
     assert result.code == OK, result
     return result.json()
 
@@ -65,8 +68,7 @@ def put(fleet, kind, key, **spec):
 
 def decisions(fleet, region):
     """Returns the decisions of a region, oldest first."""
-    result = fleet.leader().regent("decisions", "--region", region, "--limit",
-                                   "10000", "--json")
+    result = fleet.leader().regent("decisions", "--region", region, "--limit", "10000", "--json")
     assert result.code == OK, result
     return sorted(result.lines(), key=lambda row: row["revision"])
 
@@ -76,27 +78,50 @@ def decisions(fleet, region):
 
 def test_pushed_policy_scales_target_out_and_in(fleet, tmp_path):
     key = "d1/shop/deployment/web"
-    push(fleet, make_bundle(str(tmp_path), data={"thresholds": {
-        "latency_ms": 500, "low_latency_ms": 100, "error_rate": 0.5,
-        "low_error_rate": 0.1}}), "d1")
-    put(fleet, "target", key, min=1, max=4, replicas=2, service="web",
-        actuator={"agent": "d1-1"}, settings=SETTINGS)
+    push(
+        fleet,
+        make_bundle(
+            str(tmp_path),
+            data={
+                "thresholds": {
+                    "latency_ms": 500,
+                    "low_latency_ms": 100,
+                    "error_rate": 0.5,
+                    "low_error_rate": 0.1,
+                }
+            },
+        ),
+        "d1",
+    )
+    put(
+        fleet,
+        "target",
+        key,
+        min=1,
+        max=4,
+        replicas=2,
+        service="web",
+        actuator={"agent": "d1-1"},
+        settings=SETTINGS,
+    )
     agents = [fleet.agent(f"d1-{n}", "d1") for n in (1, 2)]
     actuator = agents[0]
     slow = {"target": "web", "ok": True, "duration_ms": 2000, "count": 20}
     wait_until(lambda: actuator.hook_calls(), 30, "the hook sets the first size")
     with Traffic(agents, [slow]) as traffic:
-        wait_until(lambda: actuator.hook_calls()[-1]["desired"] == 4, 60,
-                   "the target scales out")
+        wait_until(lambda: actuator.hook_calls()[-1]["desired"] == 4, 60, "the target scales out")
         traffic.rows = [dict(slow, duration_ms=5)]
-        wait_until(lambda: actuator.hook_calls()[-1]["desired"] == 1, 90,
-                   "the target scales in")
+        wait_until(lambda: actuator.hook_calls()[-1]["desired"] == 1, 90, "the target scales in")
     fleet.wait_converged()  # An agent can get a decision before all members apply it.
     # Each hook call matches a decision, and each decision is one step with a reason.
-    decided = {row["revision"]: row["desired"]
-               for row in decisions(fleet, "d1") if row["key"] == key}
-    rows = [row for row in decisions(fleet, "d1")
-            if row["key"] == key and row["desired"] != row["before"]]
+    decided = {
+        row["revision"]: row["desired"] for row in decisions(fleet, "d1") if row["key"] == key
+    }
+    rows = [
+        row
+        for row in decisions(fleet, "d1")
+        if row["key"] == key and row["desired"] != row["before"]
+    ]
     assert all(row["version"] == 1 and row["reason"] for row in rows)
     assert all(abs(row["desired"] - row["before"]) == 1 for row in rows), rows
     sizes = [line["desired"] for line in actuator.hook_calls()]
@@ -117,18 +142,34 @@ def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
     low, high = "gr1/shop/deployment/batch", "gr1/shop/deployment/web"
 
     def put_member(key, want, **group):
-        put(fleet, "target", key, min=2, max=20, replicas=2, labels={"want": str(want)},
+        put(
+            fleet,
+            "target",
+            key,
+            min=2,
+            max=20,
+            replicas=2,
+            labels={"want": str(want)},
             group={"name": "db", "max": 12, **group},
-            settings=dict(SETTINGS, scale_up={"replicas": 20, "period": "1s"}))
+            settings=dict(SETTINGS, scale_up={"replicas": 20, "period": "1s"}),
+        )
 
     def sizes():
         return [fleet.regent_json("target", "show", key)["desired"] for key in (low, high)]
 
     put_member(low, 20)
     put_member(high, 2, weight=2, priority=1)
-    push(fleet, make_bundle(str(tmp_path), files={
-        "want.rego": "package want\n\ndesired_replicas := to_number(input.labels.want)\n"},
-        manifest={"metadata": {"regent": {"scaling": "want"}}}), "gr1")
+    push(
+        fleet,
+        make_bundle(
+            str(tmp_path),
+            files={
+                "want.rego": "package want\n\ndesired_replicas := to_number(input.labels.want)\n"
+            },
+            manifest={"metadata": {"regent": {"scaling": "want"}}},
+        ),
+        "gr1",
+    )
     wait_until(lambda: sizes() == [8, 2], 30, "the group is full")
     put_member(high, 20, weight=2, priority=1)
     wait_until(lambda: sizes() == [2, 5], 30, "the higher priority has the capacity")
@@ -162,28 +203,43 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
     keys = [f"r1/shop/deployment/k{n}" for n in range(20)]
     for version, desired in ((1, 3), (2, 7)):
         folder = str(tmp_path / str(version))
-        write(folder, "scaling/scaling.rego",
-              SLOW_POLICY.format(desired, 60))
+        write(folder, "scaling/scaling.rego", SLOW_POLICY.format(desired, 60))
         push(fleet, folder, "r1", *(["--no-activate"] if version == 2 else []))
     for key in keys:
-        put(fleet, "target", key, min=1, max=9, service="web",
-            settings=dict(SETTINGS, scale_up={"replicas": 10, "period": "1s"}))
-    activations = [(fleet.regent_json("bundle", "show", "--region",
-                                      "r1")["activation"], 1)]
+        put(
+            fleet,
+            "target",
+            key,
+            min=1,
+            max=9,
+            service="web",
+            settings=dict(SETTINGS, scale_up={"replicas": 10, "period": "1s"}),
+        )
+    activations = [(fleet.regent_json("bundle", "show", "--region", "r1")["activation"], 1)]
     rng = random.Random(1)
 
     def dropped():
-        return sum(c.log_text().count("dropped stale decision")
-                   for c in fleet.controllers.values())
+        return sum(c.log_text().count("dropped stale decision") for c in fleet.controllers.values())
 
     def sizes():
         rows = fleet.leader().regent_json("target", "list", "--region", "r1")
         return {row["desired"] for row in rows}
+
     wait_until(lambda: 3 in sizes(), 60, "version 1 scales a target")
     for attempt in range(40):
         # The dry run evaluates the slow policy many times.
-        result = fleet.any().regent("bundle", "activate", "--region", "r1", "--version", "2",
-                                    "--approve", "test", "--json", timeout="120s")
+        result = fleet.any().regent(
+            "bundle",
+            "activate",
+            "--region",
+            "r1",
+            "--version",
+            "2",
+            "--approve",
+            "test",
+            "--json",
+            timeout="120s",
+        )
         assert result.code == OK, result
         activations.append((result.json()["activation"], 2))
         if attempt % 5 == 0:
@@ -207,8 +263,11 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
 
 def test_forced_closed_circuit_ignores_policy(fleet, tmp_path):
     always_open(fleet, tmp_path, "r2")
-    circuit = Circuit(fleet, "r2", settings={"min_volume": 20, "open_duration": "100ms",
-                                             "max_open_duration": "100ms"})
+    circuit = Circuit(
+        fleet,
+        "r2",
+        settings={"min_volume": 20, "open_duration": "100ms", "max_open_duration": "100ms"},
+    )
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the policy opens the circuit")
         fleet.regent_json("circuit", "override", circuit.key, "closed")
@@ -217,8 +276,11 @@ def test_forced_closed_circuit_ignores_policy(fleet, tmp_path):
         row = circuit.row()
         assert row["mode"] == "forced_closed" and row["opens"] == opens
         for agent in circuit.agents:
-            wait_until(lambda a=agent: a.circuit("pay")["reason"] ==
-                       "forced closed", 30, "the agents see the override")
+            wait_until(
+                lambda a=agent: a.circuit("pay")["reason"] == "forced closed",
+                30,
+                "the agents see the override",
+            )
 
 
 def test_decisions_never_share_a_revision_with_commands(make_fleet):
@@ -236,8 +298,11 @@ def test_decisions_never_share_a_revision_with_commands(make_fleet):
     def has_decided_often():
         for _ in range(5):
             write_all(admin, "circuit override", state=next(states))
-        decided.update(row["revision"] for key in keys[::8]
-                       for row in admin.request("decisions", target=key)["result"])
+        decided.update(
+            row["revision"]
+            for key in keys[::8]
+            for row in admin.request("decisions", target=key)["result"]
+        )
         return len(decided) >= 6
 
     states = itertools.cycle(["open", "closed"])
@@ -252,37 +317,71 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
     other receives the rest through the push API.
     """
     bundle = str(tmp_path / "bundle")
-    shutil.copytree(os.path.join(POLICIES, "queue_depth"),
-                    os.path.join(bundle, "queue_depth"))
-    write(bundle, ".manifest", json.dumps({
-        "rego_version": 1,
-        "metadata": {"regent": {"scaling": "queue_depth"}}}))
-    write(bundle, "data.json", json.dumps({
-        "queues": {"*": {"rate": 10, "drain": "10s"}}}))
+    shutil.copytree(os.path.join(POLICIES, "queue_depth"), os.path.join(bundle, "queue_depth"))
+    write(
+        bundle,
+        ".manifest",
+        json.dumps({"rego_version": 1, "metadata": {"regent": {"scaling": "queue_depth"}}}),
+    )
+    write(bundle, "data.json", json.dumps({"queues": {"*": {"rate": 10, "drain": "10s"}}}))
     push(fleet, bundle, "g1")
     key = "g1/shop/deployment/mailer"
-    put(fleet, "target", key, min=1, max=20, replicas=1,
-        actuator={"agent": "g1-1"}, metrics=[{"name": "queue_depth", "aggregate": "sum"}],
-        settings=dict(SETTINGS, short_window_mode="none", scale_up={"replicas": 20, "period": "1s"},
-                      scale_in_check=False))
+    put(
+        fleet,
+        "target",
+        key,
+        min=1,
+        max=20,
+        replicas=1,
+        actuator={"agent": "g1-1"},
+        metrics=[{"name": "queue_depth", "aggregate": "sum"}],
+        settings=dict(
+            SETTINGS,
+            short_window_mode="none",
+            scale_up={"replicas": 20, "period": "1s"},
+            scale_in_check=False,
+        ),
+    )
     server = HttpServer("text/plain")
-    config = write(str(tmp_path), "agent.yaml", json.dumps({"sources": {
-        "scrape": [{"url": f"http://127.0.0.1:{server.port}/metrics",
-                    "interval": "1s", "rules": [
-                        {"match": "jobs_waiting", "target": "mailer",
-                         "signal": "gauge", "name": "queue_depth"}]}]}}))
-    server.body = (b"# TYPE jobs_waiting gauge\n"
-                   b'jobs_waiting{q="a"} 100\njobs_waiting{q="b"} 200\n')
+    config = write(
+        str(tmp_path),
+        "agent.yaml",
+        json.dumps(
+            {
+                "sources": {
+                    "scrape": [
+                        {
+                            "url": f"http://127.0.0.1:{server.port}/metrics",
+                            "interval": "1s",
+                            "rules": [
+                                {
+                                    "match": "jobs_waiting",
+                                    "target": "mailer",
+                                    "signal": "gauge",
+                                    "name": "queue_depth",
+                                }
+                            ],
+                        }
+                    ]
+                }
+            }
+        ),
+    )
+    server.body = (
+        b"# TYPE jobs_waiting gauge\n" b'jobs_waiting{q="a"} 100\njobs_waiting{q="b"} 200\n'
+    )
     try:
         fleet.agent("g1-1", "g1", "--config", config)
         posting = fleet.agent("g1-2", "g1")
 
         def wait_for_size(size, waiting):
             def has_size():
-                posting.post("/v1/signals", {
-                    "target": "mailer", "gauges": {"queue_depth": waiting}})
+                posting.post(
+                    "/v1/signals", {"target": "mailer", "gauges": {"queue_depth": waiting}}
+                )
                 row = fleet.leader().regent_json("target", "show", key)
                 return row["desired"] == size
+
             wait_until(has_size, 90, f"the target has {size} replicas")
 
         # 300 scraped and 500 pushed jobs; each replica drains 100 in ten seconds.
@@ -305,30 +404,37 @@ class Circuit:
     def __init__(self, fleet, region, zones=("",) * AGENTS, settings=None, **spec):
         self.fleet, self.region = fleet, region
         self.key = f"{region}/shop/circuit/pay"
-        put(fleet, "circuit", self.key, service="pay",
-            settings={"window": "10s", **(settings or {})}, **spec)
+        put(
+            fleet,
+            "circuit",
+            self.key,
+            service="pay",
+            settings={"window": "10s", **(settings or {})},
+            **spec,
+        )
         self.agents = [
-            fleet.agent(f"{region}-{n}", region,
-                        *(("--labels", f"zone={zone}") if zone else ()))
-            for n, zone in enumerate(zones)]
+            fleet.agent(f"{region}-{n}", region, *(("--labels", f"zone={zone}") if zone else ()))
+            for n, zone in enumerate(zones)
+        ]
 
     def row(self):
         return self.fleet.leader().regent_json("circuit", "show", self.key)
 
     def wait_for_state(self, state, seconds=60):
-        wait_until(lambda: self.row()["state"] == state, seconds,
-                   f"the circuit becomes {state}")
+        wait_until(lambda: self.row()["state"] == state, seconds, f"the circuit becomes {state}")
 
 
 def always_open(fleet, folder, region):
-    write(str(folder), "circuit_breaker/circuit_breaker.rego",
-          "package circuit_breaker\n\nopen := true\n")
+    write(
+        str(folder),
+        "circuit_breaker/circuit_breaker.rego",
+        "package circuit_breaker\n\nopen := true\n",
+    )
     push(fleet, folder, region)
 
 
 def open_on_errors(fleet, folder, region):
-    push(fleet, make_bundle(str(folder), data={"thresholds": {
-        "circuit_error_rate": 0.2}}), region)
+    push(fleet, make_bundle(str(folder), data={"thresholds": {"circuit_error_rate": 0.2}}), region)
 
 
 BAD = {"circuit": "pay", "ok": False, "count": 10}
@@ -340,30 +446,47 @@ def test_circuit_below_min_volume_stays_closed(fleet, tmp_path):
     always_open(fleet, tmp_path, "i1")
     busy = Circuit(fleet, "i1", settings={"min_volume": 100, "open_duration": "1m"})
     for name in ("idle", "few"):
-        put(fleet, "circuit", f"i1/shop/circuit/{name}", service=name,
-            settings={"window": "10s", "min_volume": 100, "trip_failures": 0})
+        put(
+            fleet,
+            "circuit",
+            f"i1/shop/circuit/{name}",
+            service=name,
+            settings={"window": "10s", "min_volume": 100, "trip_failures": 0},
+        )
     for agent in busy.agents:
-        wait_until(lambda a=agent: a.circuit("few").get("allow"), 30,
-                   "the agent is in sync")
+        wait_until(lambda a=agent: a.circuit("few").get("allow"), 30, "the agent is in sync")
         assert agent.outcomes({"circuit": "few", "ok": False, "count": 20})
     with Traffic(busy.agents, [BAD]):
         busy.wait_for_state("open")
         fleet.wait_ticks("circuit", 5)
     for name in ("idle", "few"):
-        row = fleet.leader().regent_json("circuit", "show",
-                                         f"i1/shop/circuit/{name}")
+        row = fleet.leader().regent_json("circuit", "show", f"i1/shop/circuit/{name}")
         assert row["state"] == "closed" and row["opens"] == 0
         for agent in busy.agents:
             assert agent.circuit(name)["allow"] is True
 
 
 def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
-    circuit = Circuit(fleet, "th1", strategy="threshold", error_percent=20, settings={
-        "min_volume": 20, "open_duration": "100ms", "max_open_duration": "100ms", "trip_failures": 0})
+    circuit = Circuit(
+        fleet,
+        "th1",
+        strategy="threshold",
+        error_percent=20,
+        settings={
+            "min_volume": 20,
+            "open_duration": "100ms",
+            "max_open_duration": "100ms",
+            "trip_failures": 0,
+        },
+    )
     cause = r"closed -> open: error rate [\d.]+% > 20% \(\d+ calls in \d+ s, \d of \d agents\)"
     with Traffic(circuit.agents, [BAD]):
-        wait_until(lambda: circuit.row().get("status", {}).get("incident", {})
-                   .get("failed_rounds", 0) >= 2, 90, "two rounds of probes fail")
+        wait_until(
+            lambda: circuit.row().get("status", {}).get("incident", {}).get("failed_rounds", 0)
+            >= 2,
+            90,
+            "two rounds of probes fail",
+        )
     for command in (("decisions", "--target"), ("circuit", "history")):
         short = fleet.regent(*command, circuit.key).out
         full = fleet.regent(*command, circuit.key, "--all").out
@@ -375,9 +498,17 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
 def test_trips_and_surges_are_decided_without_ticks(make_fleet):
     fleet = make_fleet(1, "--scaling-interval", "4s", "--circuit-interval", "1m")
     put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", settings={"min_volume": 10**9})
-    put(fleet, "target", "eu/shop/deployment/web", min=1, max=1000, service="shop",
-        actuator={"agent": "n1"}, settings={"window": "1h", "scale_down": {"stabilization": "1h"}},
-        metrics=[{"name": "queue_depth", "per_replica": 100}])
+    put(
+        fleet,
+        "target",
+        "eu/shop/deployment/web",
+        min=1,
+        max=1000,
+        service="shop",
+        actuator={"agent": "n1"},
+        settings={"window": "1h", "scale_down": {"stabilization": "1h"}},
+        metrics=[{"name": "queue_depth", "per_replica": 100}],
+    )
     agent = fleet.agent("n1", "eu")
     agent.observe(1)
     state = {"depth": 100}
@@ -407,28 +538,48 @@ def test_trips_and_surges_are_decided_without_ticks(make_fleet):
             time.sleep(0.1)
             agent.circuit("pay")
         return [row for row in reasons("consecutive failures") if row["tick"] % 10**9]
+
     wait_until(surges, 110, "a surge scales the target out")
     wait_until(trips, 60, "a trip opens the circuit")
-    wait_until(lambda: fleet.regent_json("policy", "replay", "--exact")["decisions"] >=
-               len(decisions(fleet, "eu")), 30, "all decisions replay")
+    wait_until(
+        lambda: fleet.regent_json("policy", "replay", "--exact")["decisions"]
+        >= len(decisions(fleet, "eu")),
+        30,
+        "all decisions replay",
+    )
 
 
 def test_threshold_with_agent_scope_needs_no_policy(fleet):
-    circuit = Circuit(fleet, "th2", zones=("",), strategy="threshold", scope="agent",
-                      settings={"min_volume": 20, "trip_failures": 0})
+    circuit = Circuit(
+        fleet,
+        "th2",
+        zones=("",),
+        strategy="threshold",
+        scope="agent",
+        settings={"min_volume": 20, "trip_failures": 0},
+    )
     with Traffic(circuit.agents, [BAD, dict(GOOD, count=30)]):
-        wait_until(lambda: re.search(r"closed -> open: error rate [\d.]+% > 10%",
-                                     circuit.agents[0].log_text()), 60, "the local breaker opens")
+        wait_until(
+            lambda: re.search(
+                r"closed -> open: error rate [\d.]+% > 10%", circuit.agents[0].log_text()
+            ),
+            60,
+            "the local breaker opens",
+        )
 
 
 def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "q1")
     circuit = Circuit(fleet, "q1", settings={"min_volume": 50, "open_duration": "1m"})
     failing, second, *healthy = circuit.agents
-    with Traffic([failing], [BAD]), Traffic(healthy, [GOOD]), \
-            Traffic([second], [GOOD]) as second_traffic:
-        wait_until(lambda: "quorum" in json.dumps(circuit.row()), 60,
-                   "the quorum rule keeps the circuit closed")
+    with Traffic([failing], [BAD]), Traffic(healthy, [GOOD]), Traffic(
+        [second], [GOOD]
+    ) as second_traffic:
+        wait_until(
+            lambda: "quorum" in json.dumps(circuit.row()),
+            60,
+            "the quorum rule keeps the circuit closed",
+        )
         fleet.wait_ticks("circuit", 5)
         assert not circuit.row().get("generation")
         second_traffic.rows = [BAD]
@@ -438,15 +589,26 @@ def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
 
 def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "z1")
-    circuit = Circuit(fleet, "z1", zones=("a", "a", "b", "b", ""),
-                      settings={"min_volume": 50, "open_duration": "1m"}, scope="zone")
+    circuit = Circuit(
+        fleet,
+        "z1",
+        zones=("a", "a", "b", "b", ""),
+        settings={"min_volume": 50, "open_duration": "1m"},
+        scope="zone",
+    )
     bad, good = circuit.agents[:2], circuit.agents[2:]
     with Traffic(bad, [BAD]), Traffic(good, [GOOD] * 4):
-        wait_until(lambda: circuit.row().get("zones", {}).get("a", {}).get("state")
-                   == "open", 60, "zone a opens")
+        wait_until(
+            lambda: circuit.row().get("zones", {}).get("a", {}).get("state") == "open",
+            60,
+            "zone a opens",
+        )
         for agent in bad:
-            wait_until(lambda a=agent: a.circuit("pay")["state"] == "open", 30,
-                       "the agents in zone a see the open circuit")
+            wait_until(
+                lambda a=agent: a.circuit("pay")["state"] == "open",
+                30,
+                "the agents in zone a see the open circuit",
+            )
         fleet.wait_ticks("circuit", 3)
         for agent in good:
             assert agent.circuit("pay")["allow"] is True
@@ -456,8 +618,9 @@ def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     text = fleet.leader().regent("explain", "circuit", circuit.key, "-v").out
     assert "zone a: open since " in text, text
     # Per-zone state is dropped when the scope is no longer zone.
-    put(fleet, "circuit", circuit.key, service="pay",
-        settings={"window": "10s", "trip_failures": 0})
+    put(
+        fleet, "circuit", circuit.key, service="pay", settings={"window": "10s", "trip_failures": 0}
+    )
     for agent in bad:
         wait_until(lambda a=agent: a.circuit("pay")["allow"], 30, "the agents allow calls")
 
@@ -471,8 +634,11 @@ class Callers:
 
     def __init__(self, agents, threads=2):
         self.probes, self.stopping = [], threading.Event()
-        self.threads = [threading.Thread(target=self.call_loop, args=(agent,))
-                        for agent in agents for _ in range(threads)]
+        self.threads = [
+            threading.Thread(target=self.call_loop, args=(agent,))
+            for agent in agents
+            for _ in range(threads)
+        ]
 
     def call_loop(self, agent):
         while not self.stopping.is_set():
@@ -480,15 +646,12 @@ class Callers:
             response = agent.circuit("pay")
             # Admitted as a traffic share, not as a probe.
             shared = response.get("share", 0) != 0
-            if response.get("state") == "half_open" and response["allow"] \
-                    and not shared:
-                self.probes.append((agent, response["generation"], since,
-                                    time.monotonic()))
+            if response.get("state") == "half_open" and response["allow"] and not shared:
+                self.probes.append((agent, response["generation"], since, time.monotonic()))
             if not response.get("allow"):
                 agent.outcomes({"circuit": "pay", "rejected": True})
             elif response.get("state") == "closed" or shared:
-                agent.outcomes(dict(GOOD, generation=response.get(
-                    "generation", 0)))
+                agent.outcomes(dict(GOOD, generation=response.get("generation", 0)))
 
     def probe_holders(self, generation):
         return [agent for agent, g, *_ in self.probes if g == generation]
@@ -497,8 +660,9 @@ class Callers:
         """Returns the probes admitted within 2 s of `since`, or of the first probe. After that
         time, an agent may reissue a permit whose outcome was never reported.
         """
-        matching = [p for p in self.probes if p[1] == generation and
-                    p[2] >= since and agent in (None, p[0])]
+        matching = [
+            p for p in self.probes if p[1] == generation and p[2] >= since and agent in (None, p[0])
+        ]
         first = since or min(p[2] for p in matching)
         return [p for p in matching if p[3] < first + 2]
 
@@ -515,8 +679,9 @@ class Callers:
 
 def test_observed_circuit_opens_without_denying(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "s1")
-    circuit = Circuit(fleet, "s1", zones=("",), mode="observe",
-                      settings={"min_volume": 50, "open_duration": "1m"})
+    circuit = Circuit(
+        fleet, "s1", zones=("",), mode="observe", settings={"min_volume": 50, "open_duration": "1m"}
+    )
     agent = circuit.agents[0]
     wait_until(lambda: agent.circuit("pay"), 30, "the agent knows the circuit")
 
@@ -535,9 +700,11 @@ def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
     circuit = Circuit(fleet, "v1", settings={"min_volume": 50, "open_duration": "1s"})
 
     def audit_entries():
-        return [row for row in fleet.leader().regent_json("cluster", "audit", "list")
-                if row.get("key") == circuit.key
-                and "does not help" in row.get("text", "")]
+        return [
+            row
+            for row in fleet.leader().regent_json("cluster", "audit", "list")
+            if row.get("key") == circuit.key and "does not help" in row.get("text", "")
+        ]
 
     with Traffic(circuit.agents, [dict(BAD, count=6), dict(GOOD, count=4)]):
         wait_until(audit_entries, 90, "the audit log has the event")
@@ -545,60 +712,82 @@ def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
         assert (row["state"], row["share"]) == ("half_open", 100), row
         assert all(agent.circuit("pay")["allow"] for agent in circuit.agents)
         leader = fleet.leader()
-        assert "did not help" in leader.regent("explain", "circuit",
-                                               circuit.key).out
+        assert "did not help" in leader.regent("explain", "circuit", circuit.key).out
         assert len(audit_entries()) == 1 and audit_entries()[0]["user"].startswith("regentd@")
 
 
 def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
     permits = 6
     open_on_errors(fleet, tmp_path, "h1")
-    circuit = Circuit(fleet, "h1",
-                      settings={"min_volume": 50, "open_duration": "1s", "max_open_duration": "2s",
-                                "probes": permits,
-                                "probe_successes": 4, "probe_timeout": "1m", "ramp_step_duration": 0,
-                                "jitter_percent": 0, "trip_failures": 0})
+    circuit = Circuit(
+        fleet,
+        "h1",
+        settings={
+            "min_volume": 50,
+            "open_duration": "1s",
+            "max_open_duration": "2s",
+            "probes": permits,
+            "probe_successes": 4,
+            "probe_timeout": "1m",
+            "ramp_step_duration": 0,
+            "jitter_percent": 0,
+            "trip_failures": 0,
+        },
+    )
     # The circuit is open for only a second, so poll the counter instead of the state.
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the circuit opens")
 
     def run_probe_round(callers, **outcome):
         """Checks that only the permitted probes are admitted, then reports `outcome`."""
-        generation = wait_until(lambda: circuit.row()["state"] == "half_open" and
-                                circuit.row()["generation"], 60, "the circuit is half-open")
-        wait_until(lambda: len(callers.probe_holders(generation)) >= permits, 60,
-                   "all probes are admitted")
+        generation = wait_until(
+            lambda: circuit.row()["state"] == "half_open" and circuit.row()["generation"],
+            60,
+            "the circuit is half-open",
+        )
+        wait_until(
+            lambda: len(callers.probe_holders(generation)) >= permits, 60, "all probes are admitted"
+        )
         denied_before = circuit.agents[0].metric(
-            'regent_agent_checks_total{circuit="%s",result="deny"}'
-            % circuit.key)
+            'regent_agent_checks_total{circuit="%s",result="deny"}' % circuit.key
+        )
         # A restarted agent must not reissue its permits.
         circuit.agents[1].kill()
         restarted = time.monotonic()
         circuit.agents[1].start()
-        wait_until(lambda: circuit.agents[1].feed().get("in_sync"), 30,
-                   "the agent is in sync again")
-        wait_until(lambda: circuit.agents[0].metric(
-            'regent_agent_checks_total{circuit="%s",result="deny"}'
-            % circuit.key) > denied_before + 20, 60, "further calls are denied")
+        wait_until(
+            lambda: circuit.agents[1].feed().get("in_sync"), 30, "the agent is in sync again"
+        )
+        wait_until(
+            lambda: circuit.agents[0].metric(
+                'regent_agent_checks_total{circuit="%s",result="deny"}' % circuit.key
+            )
+            > denied_before + 20,
+            60,
+            "further calls are denied",
+        )
         assert len(callers.early_probes(generation)) <= permits, "too many probes"
         assert not callers.early_probes(generation, restarted, circuit.agents[1])
         for agent in callers.probe_holders(generation):
-            agent.outcomes(dict(outcome, circuit="pay",
-                                generation=generation))
+            agent.outcomes(dict(outcome, circuit="pay", generation=generation))
         return generation
+
     with Callers(circuit.agents) as callers:
         first = run_probe_round(callers, ok=False)
-        wait_until(lambda: circuit.row()["generation"] > first, 60,
-                   "the circuit opens again")
+        wait_until(lambda: circuit.row()["generation"] > first, 60, "the circuit opens again")
         second = run_probe_round(callers, ok=True)
         assert second > first
         circuit.wait_for_state("closed")
     for agent in circuit.agents:
-        wait_until(lambda a=agent: a.circuit("pay")["state"] == "closed", 30,
-                   "the agents see the closed circuit")
+        wait_until(
+            lambda a=agent: a.circuit("pay")["state"] == "closed",
+            30,
+            "the agents see the closed circuit",
+        )
     # Late outcomes of an earlier probe generation are ignored.
     for agent in circuit.agents:
         agent.outcomes(*[dict(BAD, generation=first)] * 20)
     fleet.wait_ticks("circuit", 5)
-    assert circuit.row()["state"] == "closed", \
+    assert circuit.row()["state"] == "closed", (
         fleet.leader().regent("explain", "circuit", circuit.key, "-v").out
+    )

@@ -30,14 +30,25 @@ class Demo:
 
     def __init__(self, prefix, home, args):
         self.home, self.output = home, ""
-        self.env = {**os.environ, "PATH": f"{prefix}/path", "HOME": home, "TMPDIR": home,
-                    "REGENT_SERVER": "127.0.0.1:1", "REGENT_CONTEXT": "all",
-                    "http_proxy": "http://127.0.0.1:1"}
+        self.env = {
+            **os.environ,
+            "PATH": f"{prefix}/path",
+            "HOME": home,
+            "TMPDIR": home,
+            "REGENT_SERVER": "127.0.0.1:1",
+            "REGENT_CONTEXT": "all",
+            "http_proxy": "http://127.0.0.1:1",
+        }
         self.process = subprocess.Popen(
             [prefix / "bin/regent", "demo", "--port=0", f"--timeout={120 * SLOW}s", *args],
-            env=self.env, cwd=home, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            env=self.env,
+            cwd=home,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
             start_new_session=True,
-            preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL))
+            preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),
+        )
 
     def expect(self, pattern):
         """Reads up to the next matching line. The demo's own timeout limits the wait."""
@@ -76,12 +87,14 @@ def installed(tmp_path_factory):
 @pytest.fixture
 def start_demo(installed):
     with contextlib.ExitStack() as stack:
+
         def start(*args, prefix=installed):
             # The demo ignores a TMPDIR that is too long for a socket's path.
             demo = Demo(prefix, stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp")), args)
             stack.enter_context(demo.process)
             stack.callback(demo.process.terminate)
             return demo
+
         yield start
 
 
@@ -92,9 +105,17 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
     # The forecast or, before its first reading, the SLO explains the size.
     assert re.search("provisioning for|sized by latency", scaled[2]), demo.output
-    for pattern in ("replicas keep up", "payments +is repaired", r"circuit \S+ -> closed",
-                    "FAILED", "version 1 stays active", "is the new leader", "replicas keep up",
-                    "back in the cluster", "Ctrl-C"):
+    for pattern in (
+        "replicas keep up",
+        "payments +is repaired",
+        r"circuit \S+ -> closed",
+        "FAILED",
+        "version 1 stays active",
+        "is the new leader",
+        "replicas keep up",
+        "back in the cluster",
+        "Ctrl-C",
+    ):
         demo.expect(pattern)
     assert re.search(r"circuit \S+ -> open", demo.output)
     request = urllib.request.Request(url, headers={"Accept-Encoding": "gzip"})
@@ -110,7 +131,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     for argv in commands:
         wait_until(lambda: output_of(argv), 60, " ".join(argv))
     assert f"{scaled[1]}  {scaled[2]}" in wait_until(
-        lambda: output_of([*commands[0][:3], "decisions", "--limit=1000"]), 60, "the decisions")
+        lambda: output_of([*commands[0][:3], "decisions", "--limit=1000"]), 60, "the decisions"
+    )
     os.killpg(demo.process.pid, signal.SIGINT)
     demo.assert_ends_cleanly(0)
 
@@ -140,9 +162,13 @@ def test_sigkill_leaves_no_process(start_demo):
     wait_until(lambda: not demo.processes(), 60, demo.processes)
 
 
-@pytest.mark.parametrize("script, timeout, cause", [
-    ("echo out of luck; exit 3", "5m", r"agent exited with status 3.*\nout of luck"),
-    ("exec /bin/sleep 600", "1s", r"timed out after 1 s: \w+")])
+@pytest.mark.parametrize(
+    "script, timeout, cause",
+    [
+        ("echo out of luck; exit 3", "5m", r"agent exited with status 3.*\nout of luck"),
+        ("exec /bin/sleep 600", "1s", r"timed out after 1 s: \w+"),
+    ],
+)
 def test_broken_agent_in_path_fails_with_the_cause(start_demo, tmp_path, script, timeout, cause):
     install(tmp_path, "bin/regent", "path/regentd")
     (tmp_path / "path/regent-agent").write_text(f"#!/bin/sh\n{script}\n")
@@ -152,8 +178,10 @@ def test_broken_agent_in_path_fails_with_the_cause(start_demo, tmp_path, script,
     assert re.search(cause, demo.output)
 
 
-@pytest.mark.skipif(bool(shutil.which("regentd", path="/usr/local/sbin:/usr/sbin")),
-                    reason="regentd is installed on this machine")
+@pytest.mark.skipif(
+    bool(shutil.which("regentd", path="/usr/local/sbin:/usr/sbin")),
+    reason="regentd is installed on this machine",
+)
 def test_missing_daemon_names_the_packages(start_demo, tmp_path):
     install(tmp_path, "bin/regent")
     demo = start_demo(prefix=tmp_path)

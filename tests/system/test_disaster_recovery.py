@@ -9,8 +9,7 @@ import shutil
 import signal
 import subprocess
 
-from harness.fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, skewed_clock,
-                   wait_until, write)
+from harness.fleet import NOLEADER, NOTFOUND, OK, SLOW, http_get, skewed_clock, wait_until, write
 from harness.wire import Admin
 
 KEY = "eu/a/deployment/precious"
@@ -49,8 +48,9 @@ def scaled_to(agent):
 def test_damaged_row_is_not_used_and_the_state_is_rebuilt(make_fleet):
     fleet = make_fleet(1)
     c, agent = fleet.any(), fleet.agent("n1", "eu")
-    c.regent_json("target", "put", KEY, "-",
-                  stdin="min: 30\nmax: 77\nreplicas: 30\nactuator: {agent: n1}\n")
+    c.regent_json(
+        "target", "put", KEY, "-", stdin="min: 30\nmax: 77\nreplicas: 30\nactuator: {agent: n1}\n"
+    )
     wait_until(lambda: scaled_to(agent), 60, "the agent scales the target")
 
     def damage_stops_controller():  # A concurrent write can replace the damaged copy.
@@ -60,6 +60,7 @@ def test_damaged_row_is_not_used_and_the_state_is_rebuilt(make_fleet):
                 for match in re.finditer(re.escape(good), pages):
                     os.pwrite(db.fileno(), bad, match.start())
         return c.regent("target", "show", KEY).code != OK
+
     with contextlib.suppress(FileNotFoundError):  # The controller has set the file aside.
         wait_until(damage_stops_controller, 30, "the damage is detected")
     wait_until(lambda: not c.is_running(), 30, "the controller exits")
@@ -88,12 +89,14 @@ def test_stale_data_dir_loses_no_write(make_fleet):
     restore_data_dir(third, old)
     two.start(wait=False)
     third.start(wait=False)
-    wait_until(lambda: "resynchronizing" in third.log_text(), 30,
-               "the stale member resynchronizes")
+    wait_until(lambda: "resynchronizing" in third.log_text(), 30, "the stale member resynchronizes")
     assert not healthy(two), "a leader was elected without member 1"
     one.start()
-    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
-        has_target, fleet.controllers.values())), 60, "all members have the target")
+    wait_until(
+        lambda: is_cluster_healthy(fleet) and all(map(has_target, fleet.controllers.values())),
+        60,
+        "all members have the target",
+    )
     assert os.path.isdir(os.path.join(third.folder, "before", "state"))
 
 
@@ -122,11 +125,17 @@ def test_live_copy_of_data_dir_causes_no_divergence(make_fleet):
     for n in range(3):
         two.regent_json("target", "put", f"{KEY}{n}", "-", stdin=SPEC)
     one.start()
-    wait_until(lambda: "resynchronizing" in one.log_text() or has_target(two), 60,
-               "the divergence is detected")
-    wait_until(lambda: is_cluster_healthy(fleet) and
-               len({has_target(c) for c in fleet.controllers.values()}) == 1, 60,
-               "all members converge")
+    wait_until(
+        lambda: "resynchronizing" in one.log_text() or has_target(two),
+        60,
+        "the divergence is detected",
+    )
+    wait_until(
+        lambda: is_cluster_healthy(fleet)
+        and len({has_target(c) for c in fleet.controllers.values()}) == 1,
+        60,
+        "all members converge",
+    )
 
 
 def test_lost_data_dir_is_rebuilt_after_init(make_fleet):
@@ -139,8 +148,7 @@ def test_lost_data_dir_is_rebuilt_after_init(make_fleet):
     third.start(wait=False)
     wait_until(lambda: "votes again" in third.log_text(), 60, "the member catches up")
     one.kill()  # Member 3 is now needed for a quorum.
-    wait_until(lambda: healthy(third) and has_target(third), 30,
-               "two members form a quorum")
+    wait_until(lambda: healthy(third) and has_target(third), 30, "two members form a quorum")
 
 
 def test_lost_member_gets_the_log_right_after_the_snapshot(make_fleet):
@@ -172,11 +180,17 @@ def test_majority_data_loss_logs_recovery_command(make_fleet):
         shutil.rmtree(c.folder)
         c.init()
         c.start(wait=False)
-    wait_until(lambda: "`regent cluster recover` on a member" in one.log_text(), 30,
-               "the log suggests cluster recover")
+    wait_until(
+        lambda: "`regent cluster recover` on a member" in one.log_text(),
+        30,
+        "the log suggests cluster recover",
+    )
     assert one.regent("cluster", "recover").code == OK
-    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
-        has_target, fleet.controllers.values())), 60, "all members have the target")
+    wait_until(
+        lambda: is_cluster_healthy(fleet) and all(map(has_target, fleet.controllers.values())),
+        60,
+        "all members have the target",
+    )
 
 
 def test_empty_members_form_a_cluster_only_if_all_are_empty(make_fleet):
@@ -187,6 +201,7 @@ def test_empty_members_form_a_cluster_only_if_all_are_empty(make_fleet):
             shutil.rmtree(c.folder)
             subprocess.run([c.argv[0], "rejoin", *c.argv[1:]], check=True, timeout=60)
             c.start(wait=False)
+
     fleet = make_fleet(3)
     one, *others = fleet.controllers.values()
     restart_empty([one, *others])
@@ -204,8 +219,11 @@ def test_empty_members_form_a_cluster_only_if_all_are_empty(make_fleet):
     one.start()
     one.wait_log("too many members are resynchronizing")
     assert one.regent("cluster", "recover").code == OK
-    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
-        has_target, fleet.controllers.values())), 60, "all members have the target")
+    wait_until(
+        lambda: is_cluster_healthy(fleet) and all(map(has_target, fleet.controllers.values())),
+        60,
+        "all members have the target",
+    )
 
 
 def test_offline_recover_rebuilds_cluster_from_last_member(make_fleet):
@@ -218,12 +236,16 @@ def test_offline_recover_rebuilds_cluster_from_last_member(make_fleet):
         shutil.rmtree(c.folder)
         c.init()
     one.stop()
-    completed = subprocess.run([one.argv[0], "recover", *one.argv[1:]],
-                               capture_output=True, text=True, timeout=60)
+    completed = subprocess.run(
+        [one.argv[0], "recover", *one.argv[1:]], capture_output=True, text=True, timeout=60
+    )
     assert completed.returncode == 0 and "rejoin" in completed.stdout, completed
     fleet.start()
-    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
-        has_target, fleet.controllers.values())), 60, "all members have the target")
+    wait_until(
+        lambda: is_cluster_healthy(fleet) and all(map(has_target, fleet.controllers.values())),
+        60,
+        "all members have the target",
+    )
 
 
 def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
@@ -234,21 +256,31 @@ def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
     leader.regent_json("target", "override", KEY, "--replicas", "2")
     wait_until(lambda: scaled_to(agent) == [2], 60, "2 replicas run")
     leader.regent_json("target", "release", KEY)
-    wait_until(lambda: "override" not in survivor.regent_json("target", "show", KEY), 30,
-               "the survivor has the target")
+    wait_until(
+        lambda: "override" not in survivor.regent_json("target", "show", KEY),
+        30,
+        "the survivor has the target",
+    )
     survivor.stop()
     fleet.leader().regent_json("target", "override", KEY, "--replicas", "4")
     wait_until(lambda: scaled_to(agent) == [2, 4], 60, "4 replicas run")
     before = agent.feed()
     for c in fleet.controllers.values():
         c.kill()
-    subprocess.run([survivor.argv[0], "recover", *survivor.argv[1:]], check=True,
-                   capture_output=True, timeout=60)
+    subprocess.run(
+        [survivor.argv[0], "recover", *survivor.argv[1:]],
+        check=True,
+        capture_output=True,
+        timeout=60,
+    )
     survivor.start()
     wait_until(lambda: agent.feed().get("timeline", 0) > before["timeline"], 60, agent.feed)
     assert agent.feed()["revision"] > before["revision"]
-    wait_until(lambda: survivor.regent_json("target", "show", KEY)["desired"] == 4, 60,
-               "the target continues from its observed size")
+    wait_until(
+        lambda: survivor.regent_json("target", "show", KEY)["desired"] == 4,
+        60,
+        "the target continues from its observed size",
+    )
     survivor.regent_json("target", "override", KEY, "--replicas", "15")
     wait_until(lambda: scaled_to(agent)[-1] == 15, 60, "15 replicas run")
     assert set(scaled_to(agent)[1:]) == {4, 15}
@@ -263,22 +295,20 @@ def test_corrupt_vote_file_is_reported_and_fixed_by_rejoin(make_fleet):
     with open(path, "r+b") as file:
         file.seek(5)
         file.write(b"7")
-    completed = subprocess.run(third.argv, capture_output=True, text=True,
-                               timeout=60)
+    completed = subprocess.run(third.argv, capture_output=True, text=True, timeout=60)
     assert completed.returncode == 1 and f"{path} is damaged" in completed.stderr, completed
     assert "regentd rejoin" in completed.stderr, completed
-    subprocess.run([third.argv[0], "rejoin", *third.argv[1:]], check=True,
-                   timeout=60)
+    subprocess.run([third.argv[0], "rejoin", *third.argv[1:]], check=True, timeout=60)
     third.start(wait=False)
-    wait_until(lambda: is_cluster_healthy(fleet) and has_target(third), 60,
-               "the member is back")
+    wait_until(lambda: is_cluster_healthy(fleet) and has_target(third), 60, "the member is back")
 
 
 def test_rejoin_fails_for_single_member(make_fleet):
     c = make_fleet(1).any()
     c.stop()
-    completed = subprocess.run([c.argv[0], "rejoin", *c.argv[1:]],
-                               capture_output=True, text=True, timeout=60)
+    completed = subprocess.run(
+        [c.argv[0], "rejoin", *c.argv[1:]], capture_output=True, text=True, timeout=60
+    )
     assert completed.returncode == 1 and "the only one" in completed.stderr, completed
     c.start()
 
@@ -288,8 +318,11 @@ def test_stopping_leader_transfers_leadership(make_fleet):
     leader = fleet.leader()
     others = fleet.followers()
     leader.send(signal.SIGTERM)
-    wait_until(lambda: any(c.status().get("role") == "leader" for c in others), 8,
-               "another member leads before the election timeout")
+    wait_until(
+        lambda: any(c.status().get("role") == "leader" for c in others),
+        8,
+        "another member leads before the election timeout",
+    )
 
 
 def test_member_without_quorum_serves_only_stale_reads(make_fleet):
@@ -308,8 +341,11 @@ def test_member_without_quorum_serves_only_stale_reads(make_fleet):
     assert result.code == OK and " ago: " in result.err, result
     [row] = one.regent_json("target", "list", "--stale")
     assert row["key"] == KEY and 0 < row["stale_ms"] < 60000 * SLOW, row
-    wait_until(lambda: "reachable=1 voters=3 quorum=2" in one.log_text(), 30,
-               "the log reports the lost quorum")
+    wait_until(
+        lambda: "reachable=1 voters=3 quorum=2" in one.log_text(),
+        30,
+        "the log reports the lost quorum",
+    )
 
 
 def test_deposed_leader_reports_when_it_last_led(make_fleet):
@@ -317,8 +353,11 @@ def test_deposed_leader_reports_when_it_last_led(make_fleet):
     leader = fleet.leader()
     for c in fleet.followers():
         c.kill()
-    wait_until(lambda: json.loads(http_get(leader.http, "/health")[1])["leader_contact_ms"] > 0,
-               30, "/health has the time since the last leader")
+    wait_until(
+        lambda: json.loads(http_get(leader.http, "/health")[1])["leader_contact_ms"] > 0,
+        30,
+        "/health has the time since the last leader",
+    )
 
 
 def test_agent_follows_reinitialized_cluster(make_fleet):
@@ -328,8 +367,9 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     for _ in range(5):
         c.regent_json("circuit", "override", key, "closed")
     agent = fleet.agent("n1", "eu")
-    wait_until(lambda: agent.circuit("pay").get("state") == "closed", 30,
-               "the agent knows the circuit")
+    wait_until(
+        lambda: agent.circuit("pay").get("state") == "closed", 30, "the agent knows the circuit"
+    )
     c.stop()
     shutil.rmtree(c.folder)
     c.init()
@@ -337,21 +377,28 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     assert c.regent("circuit", "show", key).code == NOTFOUND
     c.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
     c.regent_json("circuit", "override", key, "open")
-    wait_until(lambda: agent.circuit("pay").get("state") == "open", 30,
-               "the agent sees the override")
+    wait_until(
+        lambda: agent.circuit("pay").get("state") == "open", 30, "the agent sees the override"
+    )
 
 
 def test_agents_reload_after_the_only_disk_is_put_back(make_fleet, tmp_path):
     """The timeline stays the same. One agent is then ahead, and another one has a different
     state at the same revision. Documents are used because no decision publishes them again.
     """
+
     def put(region, path, number):
-        return c.regent_json("data", "put", path, "-", "--region", region, "--create-region",
-                             stdin=str(number))["revision"]
+        return c.regent_json(
+            "data", "put", path, "-", "--region", region, "--create-region", stdin=str(number)
+        )["revision"]
 
     def wait_document(region, number):
-        wait_until(lambda: agents[region].get("/v1/data/external/n").get("result") == number, 60,
-                   f"the agent in {region} has {number}")
+        wait_until(
+            lambda: agents[region].get("/v1/data/external/n").get("result") == number,
+            60,
+            f"the agent in {region} has {number}",
+        )
+
     fleet = make_fleet(1)
     c = fleet.any()
     write(str(tmp_path), "policy.rego", "package circuit_breaker\n\nopen := false\n")
@@ -389,8 +436,7 @@ def test_skewed_member_clock_does_not_expire_override(make_fleet):
     third.stop()
     third.env = ahead
     third.start()
-    wait_until(lambda: "direction=ahead" in third.log_text(), 30,
-               "the member logs its clock skew")
+    wait_until(lambda: "direction=ahead" in third.log_text(), 30, "the member logs its clock skew")
     fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
     fleet.regent_json("circuit", "override", key, "open", "--for", "30m")
     for _ in range(6):  # Try to make the skewed member the leader.
@@ -400,7 +446,6 @@ def test_skewed_member_clock_does_not_expire_override(make_fleet):
         leader.stop()
         wait_until(fleet.find_leader, 30, "another member becomes leader")
         leader.start()
-    third.regent_json("circuit", "put", "eu/a/circuit/other", "-",
-                      stdin="service: other\n")
+    third.regent_json("circuit", "put", "eu/a/circuit/other", "-", stdin="service: other\n")
     fleet.wait_ticks("circuit", 3)
     assert fleet.regent_json("circuit", "show", key)["mode"] == "forced_open"

@@ -21,8 +21,11 @@ WEB = "eu/shop/deployment/web"
 def small_disk(tmp_path):
     """Yields a tmpfs of 512 MiB, which lives in the mount namespace of a helper process."""
     script = 'mount -t tmpfs -o size=512m none "$0" && echo && exec cat'
-    with subprocess.Popen(["unshare", "-rm", "sh", "-c", script, tmp_path],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+    with subprocess.Popen(
+        ["unshare", "-rm", "sh", "-c", script, tmp_path],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as holder:
         if not holder.stdout.readline():
             pytest.skip("mounting a file system needs root or user namespaces")
         yield pathlib.Path(f"/proc/{holder.pid}/root{tmp_path}")
@@ -35,10 +38,12 @@ def allocate(path, size):
 
 def fill(disk, name):
     """Uses up the space that is free now, but not what the controller frees in response."""
+
     def done():
         with contextlib.suppress(OSError):
             allocate(disk / name, shutil.disk_usage(disk).free)
             return True
+
     wait_until(done, 30, "the disk is full")
 
 
@@ -51,8 +56,9 @@ def write_old_history(folder, days):
         record = struct.pack(">QQQQI", number, 1, number, time_ns, 0)
         index = struct.pack(">QI", 1, 1) + 2 * record + bytes(8)
         path = folder / f"{number}.pack"
-        path.write_bytes(b"RGHP" + struct.pack(">I", len(index)) +
-                         hashlib.sha256(index).digest()[:8] + index)
+        path.write_bytes(
+            b"RGHP" + struct.pack(">I", len(index)) + hashlib.sha256(index).digest()[:8] + index
+        )
         allocate(path, 8 * MIB)
 
 
@@ -62,11 +68,14 @@ def history_days(member):
 
 def wait_truncation(member, cause):
     """Waits for the problem with this cause, or for its absence if `cause` is None."""
+
     def holds():
         status = member.status()
-        causes = [p["cause"] for p in status.get("problems", [])
-                  if p["type"] == "history_truncated"]
+        causes = [
+            p["cause"] for p in status.get("problems", []) if p["type"] == "history_truncated"
+        ]
         return status and not causes if cause is None else cause in "".join(causes)
+
     wait_until(holds, 60, lambda: f"{cause} in {member.status()}")
 
 
@@ -79,15 +88,20 @@ def put_document(member, path):
         if member.status().get("role") != "leader":
             member.regent("cluster", "transfer-leader", str(member.id))
         with wire.Admin(member.socket, seconds=90 * SLOW) as admin:
-            responses.append(admin.request("data put", body, timeout_ms=60000, region="eu",
-                                           path=path))
+            responses.append(
+                admin.request("data put", body, timeout_ms=60000, region="eu", path=path)
+            )
         return responses[-1]["code"] == "OK"
+
     wait_until(stored, 60, lambda: responses[-1])
 
 
 def put_target(member, key):
-    wait_until(lambda: member.regent("target", "put", key, "-", stdin="{min: 1, max: 9}").code
-               == OK, 60, f"{key} is stored")
+    wait_until(
+        lambda: member.regent("target", "put", key, "-", stdin="{min: 1, max: 9}").code == OK,
+        60,
+        f"{key} is stored",
+    )
 
 
 def test_history_yields_to_raft_on_a_full_disk(small_disk, make_fleet):
@@ -106,8 +120,11 @@ def test_history_yields_to_raft_on_a_full_disk(small_disk, make_fleet):
     wait_truncation(member, None)
 
     # A small shortage costs only the oldest metrics.
-    wait_until(lambda: sum(p.stat().st_size for p in folder.glob("raft/open-*")) >= 24 * MIB,
-               30, "Raft has allocated its segments")
+    wait_until(
+        lambda: sum(p.stat().st_size for p in folder.glob("raft/open-*")) >= 24 * MIB,
+        30,
+        "Raft has allocated its segments",
+    )
     allocate(small_disk / "some", shutil.disk_usage(small_disk).free - 124 * MIB)
     wait_truncation(member, "deleted")
     assert not blocks[0].exists() and blocks[2].exists() and (folder / "history/1.pack").exists()

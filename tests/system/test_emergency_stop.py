@@ -7,8 +7,17 @@ import re
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, http_get, wait_until,
-                   write)
+from harness.fleet import (
+    NOTFOUND,
+    OK,
+    REFUSED,
+    SLOW,
+    USAGE,
+    assert_always,
+    http_get,
+    wait_until,
+    write,
+)
 
 DELIVERY_S = 2 * SLOW
 # Appends the request to a log, and then sets the size unless the file `broken` exists.
@@ -31,10 +40,21 @@ def start_workload(fleet, region, *options):
     """Returns an agent whose one workload has 4 replicas, and that target's key."""
     base = os.path.join(fleet.home, region)
     write(fleet.home, region + ".observed", '{"replicas": 4}')
-    key = put(fleet, "target", f"{region}/shop/deployment/web", min=2, max=20,
-              actuator={"agent": region}, settings={"progress_deadline": "1s"})
-    agent = fleet.agent(region, region, *options,
-                        hook=("/bin/sh", "-c", HOOK, base + ".hook-log", base + ".observed"))
+    key = put(
+        fleet,
+        "target",
+        f"{region}/shop/deployment/web",
+        min=2,
+        max=20,
+        actuator={"agent": region},
+        settings={"progress_deadline": "1s"},
+    )
+    agent = fleet.agent(
+        region,
+        region,
+        *options,
+        hook=("/bin/sh", "-c", HOOK, base + ".hook-log", base + ".observed"),
+    )
     wait_until(agent.hook_calls, 60, "the agent applies the observed size")
     return agent, key
 
@@ -49,8 +69,11 @@ def show(fleet, key):
 
 
 def wait_delivered(agent, result):
-    wait_until(lambda: agent.feed().get("revision", 0) >= result["revision"], DELIVERY_S,
-               "the agent has the change")
+    wait_until(
+        lambda: agent.feed().get("revision", 0) >= result["revision"],
+        DELIVERY_S,
+        "the agent has the change",
+    )
 
 
 def assert_replays_exactly(fleet):
@@ -62,34 +85,55 @@ def test_sizes_freeze_and_continue_from_the_live_size(fleet):
     wait_delivered(agent, fleet.regent_json("target", "override", "--all", "--note", "incident 42"))
     calls = agent.hook_calls()
     agent.observe(9)
-    put(fleet, "target", key, min=6, max=20, actuator={"agent": "e1"}, settings={"progress_deadline": "1s"})
+    put(
+        fleet,
+        "target",
+        key,
+        min=6,
+        max=20,
+        actuator={"agent": "e1"},
+        settings={"progress_deadline": "1s"},
+    )
     for command in ("status",), ("explain", "target", key):
         text = fleet.regent(*command).out
         assert "incident 42" in text and "regent target release --all" in text, text
     assert re.search("Held by: +Emergency stop", text), text
     assert "-> 6" not in text and "6 replicas" not in text, text
-    wait_until(lambda: "Emergency stop of all targets" in fleet.regent("status", "--json").out, 30,
-               "the stop is among the problems, which the dashboard and notifications show")
+    wait_until(
+        lambda: "Emergency stop of all targets" in fleet.regent("status", "--json").out,
+        30,
+        "the stop is among the problems, which the dashboard and notifications show",
+    )
     assert "*/*/*/*" in fleet.regent("cluster", "audit", "list").out
     result = fleet.regent("target", "release", key)
     assert result.code == REFUSED and "regent target release --all" in result.err, result
-    status, text = http_get(fleet.leader().http, "/apis/external.metrics.k8s.io/v1beta1/"
-                            "namespaces/shop/regent_desired_replicas?"
-                            "labelSelector=target%3Dweb,region%3De1")
+    status, text = http_get(
+        fleet.leader().http,
+        "/apis/external.metrics.k8s.io/v1beta1/"
+        "namespaces/shop/regent_desired_replicas?"
+        "labelSelector=target%3Dweb,region%3De1",
+    )
     assert status >= 400 and "emergency stop" in text, text
 
     leader = fleet.leader()
     for process in leader, agent:
         process.kill()
         process.start()
-    wait_until(lambda: any(row.get("leases") for row in fleet.regent_json("cluster", "agent", "list")
-                           if row["agent"] == "e1"), 60, "the agent has its lease again")
+    wait_until(
+        lambda: any(
+            row.get("leases")
+            for row in fleet.regent_json("cluster", "agent", "list")
+            if row["agent"] == "e1"
+        ),
+        60,
+        "the agent has its lease again",
+    )
     fleet.wait_ticks("scale", 4)
     assert agent.hook_calls() == calls
 
     fleet.regent_json("target", "release", "--all")
     wait_until(lambda: agent.hook_calls() != calls, 30, "scaling continues")
-    assert {call["desired"] for call in agent.hook_calls()[len(calls):]} == {9}
+    assert {call["desired"] for call in agent.hook_calls()[len(calls) :]} == {9}
     assert_replays_exactly(fleet)
 
 
@@ -100,8 +144,11 @@ def test_resize_to_a_new_minimum_is_reported_after_the_stop(fleet):
     wait_until(lambda: "emergency stop" in show(fleet, key).get("reason", ""), 30, "a decision")
     assert "-> 6" not in fleet.regent("explain", "target", key).out
     fleet.regent_json("target", "release", "--region", "minimum")
-    wait_until(lambda: "4 -> 6  found 4 running" in fleet.regent("decisions", "--target", key).out,
-               30, "the resize is listed")
+    wait_until(
+        lambda: "4 -> 6  found 4 running" in fleet.regent("decisions", "--target", key).out,
+        30,
+        "the resize is listed",
+    )
 
 
 @pytest.mark.parametrize("fields", [["replicas"], ["replicas", "requested"]])
@@ -110,8 +157,12 @@ def test_manual_size_during_an_override_is_kept_and_explained(fleet, fields):
     write(fleet.home, f"{fields[-1]}.observed", json.dumps(dict.fromkeys(fields, 4)))
     wait_delivered(agent, fleet.regent_json("target", "override", key))
     write(fleet.home, f"{fields[-1]}.observed", json.dumps(dict.fromkeys(fields, 9)))
-    text = wait_until(lambda: "leaves the running size" in (
-        text := fleet.regent("explain", "target", key).out) and text, 30, "the size is left alone")
+    text = wait_until(
+        lambda: "leaves the running size" in (text := fleet.regent("explain", "target", key).out)
+        and text,
+        30,
+        "the size is left alone",
+    )
     assert f"{key}: 9 replicas (9 running" in text and "no size" not in text, text
     assert not re.search(r" 4(:| replicas)", text.partition("Last change")[0]), text
 
@@ -146,7 +197,10 @@ def test_own_override_returns_unless_it_has_expired(fleet):
     assert "stop" not in show(fleet, key)
 
     fleet.regent_json("target", "override", *scope)
-    assert "takes precedence" in fleet.regent("target", "override", key, "--replicas", "3", "--for", "1s").out
+    assert (
+        "takes precedence"
+        in fleet.regent("target", "override", key, "--replicas", "3", "--for", "1s").out
+    )
     wait_until(lambda: "override" not in show(fleet, key), 30, "the override expires")
     fleet.regent_json("target", "release", *scope)
     wait_until(lambda: show(fleet, key)["desired"] == 7, 30, "the live size is adopted")
@@ -172,15 +226,23 @@ def test_pause_or_expired_count_leaves_a_manual_size(make_fleet, override):
 def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     write(fleet.home, "e8.observed", '{"replicas": 4}')
-    put(fleet, "target", "e8/shop/deployment/web", min=2, max=20, actuator={"agent": "e8"},
-        settings={"progress_deadline": "1s"})
+    put(
+        fleet,
+        "target",
+        "e8/shop/deployment/web",
+        min=2,
+        max=20,
+        actuator={"agent": "e8"},
+        settings={"progress_deadline": "1s"},
+    )
     agent = fleet.agent("e8", "e8", proxied="/feed")
     wait_until(agent.hook_calls, 60, "the agent applies the observed size")
     for proxy in agent.proxies.values():
         proxy.blackhole()
     fleet.regent_json("target", "override", "--all")
-    wait_until(lambda: "receives no updates" in fleet.regent("status").out, 60,
-               "status names the agent")
+    wait_until(
+        lambda: "receives no updates" in fleet.regent("status").out, 60, "status names the agent"
+    )
     calls = agent.hook_calls()
     agent.observe(12)
     assert_always(lambda: agent.hook_calls() == calls, 4, "the manual size is not drift")
@@ -188,22 +250,37 @@ def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
 
 def test_all_calls_pass_and_forced_circuit_returns(fleet):
     forced = put(fleet, "circuit", "e4/shop/circuit/pay", service="pay", max_concurrency=1)
-    tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", strategy="threshold",
-                  settings={"open_duration": "10m"})
+    tripped = put(
+        fleet,
+        "circuit",
+        "e4/shop/circuit/search",
+        service="search",
+        strategy="threshold",
+        settings={"open_duration": "10m"},
+    )
     agent = fleet.agent("e4", "e4", hook=())
     fleet.regent_json("circuit", "override", forced, "open")
 
     def fail(name):
         agent.outcomes({"circuit": name, "ok": False, "duration_ms": 5, "count": 50})
         return agent.circuit(name)
-    wait_until(lambda: fail("search") and fleet.regent_json("circuit", "show", tripped)["state"]
-               == "open" and agent.circuit("pay").get("allow") is False, 60, "both reject calls")
+
+    wait_until(
+        lambda: fail("search")
+        and fleet.regent_json("circuit", "show", tripped)["state"] == "open"
+        and agent.circuit("pay").get("allow") is False,
+        60,
+        "both reject calls",
+    )
 
     wait_delivered(agent, fleet.regent_json("circuit", "override", "--all", "closed"))
     put(fleet, "circuit", "e4/new/circuit/later", service="later")
     wait_until(lambda: agent.circuit("later"), 30, "the agent has the new circuit")
-    assert_always(lambda: all(fail(name)["allow"] for name in ("pay", "search", "later")), 4,
-                  "failing calls are allowed")
+    assert_always(
+        lambda: all(fail(name)["allow"] for name in ("pay", "search", "later")),
+        4,
+        "failing calls are allowed",
+    )
     assert agent.circuit("pay")["settings"]["max_concurrency"] == 1000000
     assert fleet.regent_json("circuit", "show", tripped)["computed_state"] == "closed"
     newcomer = fleet.agent("e4-b", "e4", hook=())

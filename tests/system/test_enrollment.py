@@ -19,9 +19,15 @@ def install_issuer(fleet, validity, *options):
     """Gives each member an intermediate CA, so that it can issue agent certificates."""
     for identifier in fleet.controllers:
         result = run_regent(
-            "auth", "issuer", "init", os.path.join(fleet.home, "authority"),
-            os.path.join(fleet.home, f"authority-member-{identifier}"), "--valid",
-            validity, *options)
+            "auth",
+            "issuer",
+            "init",
+            os.path.join(fleet.home, "authority"),
+            os.path.join(fleet.home, f"authority-member-{identifier}"),
+            "--valid",
+            validity,
+            *options,
+        )
         assert result.code == OK, result
 
 
@@ -47,8 +53,11 @@ def start(fleet, identifier, *options, folder=None):
 
 
 def wait_in_sync(agent):
-    wait_until(lambda: agent.feed().get("enrolled") and
-               agent.feed().get("in_sync"), 30, lambda: agent.log_text()[-2000:])
+    wait_until(
+        lambda: agent.feed().get("enrolled") and agent.feed().get("in_sync"),
+        30,
+        lambda: agent.log_text()[-2000:],
+    )
 
 
 def assert_refused(agent, message):
@@ -70,11 +79,12 @@ def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
     agent.argv = agent.argv[:-2]
     wait_in_sync(agent.start())
     # The token works neither a second time nor for another agent ID.
-    assert_refused(start(fleet, "n1", "--join-token", secret, folder=str(tmp_path / "b")),
-                   "the token was already used")
+    assert_refused(
+        start(fleet, "n1", "--join-token", secret, folder=str(tmp_path / "b")),
+        "the token was already used",
+    )
     assert_refused(start(fleet, "n2", "--join-token", secret), "unknown join token")
-    assert_refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
-                   "invalid token")
+    assert_refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"), "invalid token")
     rows = fleet.regent_json("cluster", "audit", "list")
     assert {"create_join_token", "use_join_token"} <= {row["command"] for row in rows}
     text = json.dumps(rows)
@@ -87,8 +97,14 @@ def test_remote_listener_without_a_host_name_is_reported(make_fleet):
 
     fleet, port = make_fleet(1, validity="1d"), free_port()
     install_issuer(fleet, "1d")
-    agent = start(fleet, "n1", "--join-token", token(fleet, "eu/n1"),
-                  "--http-address", f"[::ffff:127.0.0.1]:{port}")
+    agent = start(
+        fleet,
+        "n1",
+        "--join-token",
+        token(fleet, "eu/n1"),
+        "--http-address",
+        f"[::ffff:127.0.0.1]:{port}",
+    )
     agent.wait_log("its certificate has no host name")
     wait_until(is_reported, 60, "doctor reports it")
 
@@ -97,19 +113,19 @@ def test_remote_listener_without_a_host_name_is_reported(make_fleet):
     tls = ssl.create_default_context(cafile=os.path.join(issued, "ca.pem"))
 
     def is_verified():
-        with contextlib.suppress(OSError), \
-                socket.create_connection(("127.0.0.1", port), 60) as plain, \
-                tls.wrap_socket(plain, server_hostname="127.0.0.1"):
+        with contextlib.suppress(OSError), socket.create_connection(
+            ("127.0.0.1", port), 60
+        ) as plain, tls.wrap_socket(plain, server_hostname="127.0.0.1"):
             return True
         return False
+
     wait_until(is_verified, 60, "a client verifies the agent")
     wait_until(lambda: not is_reported(), 60, "doctor no longer reports it")
 
 
 def test_agent_renews_its_certificate(make_fleet):
     """The agent enrolls over TLS, as it would from another machine."""
-    fleet = make_fleet(1, "--http-address", f"0.0.0.0:{free_port()}",
-                       validity="1d")
+    fleet = make_fleet(1, "--http-address", f"0.0.0.0:{free_port()}", validity="1d")
     install_issuer(fleet, f"{int(60 * SLOW)}s")
     secret = token(fleet, "eu/n1")
     assert secret.startswith("https://127.0.0.1:")
@@ -119,8 +135,11 @@ def test_agent_renews_its_certificate(make_fleet):
     end = agent.metric("regent_certificate_end_time_seconds")
     assert end < time.time() + 61 * SLOW
     install_issuer(fleet, "1d")
-    wait_until(lambda: agent.metric("regent_certificate_end_time_seconds") >
-               end + 3600, 60, lambda: agent.log_text()[-2000:])
+    wait_until(
+        lambda: agent.metric("regent_certificate_end_time_seconds") > end + 3600,
+        60,
+        lambda: agent.log_text()[-2000:],
+    )
     wait_in_sync(agent)
 
 
@@ -128,8 +147,20 @@ def assert_strictly_valid(authority, *chains):
     """Verifies a CA and PEM chains against RFC 5280, as Python 3.13 does by default."""
     for chain in (authority, *chains):
         result = subprocess.run(
-            ["openssl", "verify", "-x509_strict", "-check_ss_sig", "-CAfile", authority,
-             "-untrusted", chain, chain], capture_output=True, text=True)
+            [
+                "openssl",
+                "verify",
+                "-x509_strict",
+                "-check_ss_sig",
+                "-CAfile",
+                authority,
+                "-untrusted",
+                chain,
+                chain,
+            ],
+            capture_output=True,
+            text=True,
+        )
         assert result.returncode == 0, result
     assert not has_empty_key_identifier(authority)
 
@@ -140,8 +171,9 @@ def has_empty_key_identifier(path):
 
 
 def enroll(fleet, identifier, folder):
-    agent = start(fleet, identifier, "--join-token", token(fleet, f"eu/{identifier}"),
-                  folder=str(folder))
+    agent = start(
+        fleet, identifier, "--join-token", token(fleet, f"eu/{identifier}"), folder=str(folder)
+    )
     wait_in_sync(agent)
     return agent
 
@@ -180,17 +212,28 @@ def test_expiry_of_the_issuer_is_reported(fleet):
 def test_expiry_of_other_certificate_files_is_reported(make_fleet, tmp_path):
     def write_ca(name, validity):
         shutil.rmtree(tmp_path / name, ignore_errors=True)
-        assert run_regent("auth", "ca", "init", str(tmp_path / name), "--valid", validity).code == OK
+        assert (
+            run_regent("auth", "ca", "init", str(tmp_path / name), "--valid", validity).code == OK
+        )
         return str(tmp_path / name)
 
     def reported():
         return set(re.findall(r"The (\S+) certificate of (\w+)", fleet.regent("status").out))
 
-    fleet = make_fleet(1, "--front-proxy-ca-file", write_ca("proxy", "2s") + "/ca.pem",
-                       "--otlp-pki", write_ca("otlp", "2s"), validity="1d")
+    fleet = make_fleet(
+        1,
+        "--front-proxy-ca-file",
+        write_ca("proxy", "2s") + "/ca.pem",
+        "--otlp-pki",
+        write_ca("otlp", "2s"),
+        validity="1d",
+    )
     fleet.agent("n1", "eu", "--decision-log-pki", write_ca("log", "2s"))
-    expected = {("front-proxy-ca-file", "controller"), ("otlp-pki", "controller"),
-                ("decision-log-pki", "agent")}
+    expected = {
+        ("front-proxy-ca-file", "controller"),
+        ("otlp-pki", "controller"),
+        ("decision-log-pki", "agent"),
+    }
     wait_until(lambda: reported() == expected, 60, reported)
     for name in ("proxy", "otlp", "log"):
         write_ca(name, "1d")
@@ -204,7 +247,21 @@ def test_issued_chains_pass_strict_verification(fleet, tmp_path):
     enroll(fleet, "strict", tmp_path / "enrolled")
     names = ["member/9", "agent/eu/n9", "operator/ann"]
     for name in names:
-        assert run_regent("auth", "cert", "issue", str(home / "authority"), name, str(tmp_path / name),
-                          "--host", "regent.example,10.0.0.1").code == OK
-    assert_strictly_valid(home / "authority/ca.pem", home / "authority-member-1/issuer.pem",
-                          *(tmp_path / name / "cert.pem" for name in [*names, "enrolled/pki"]))
+        assert (
+            run_regent(
+                "auth",
+                "cert",
+                "issue",
+                str(home / "authority"),
+                name,
+                str(tmp_path / name),
+                "--host",
+                "regent.example,10.0.0.1",
+            ).code
+            == OK
+        )
+    assert_strictly_valid(
+        home / "authority/ca.pem",
+        home / "authority-member-1/issuer.pem",
+        *(tmp_path / name / "cert.pem" for name in [*names, "enrolled/pki"]),
+    )

@@ -84,8 +84,15 @@ CHECK = "/envoy.service.auth.v3.Authorization/Check"
 
 def http_status(port, target, content_type, body, *headers):
     """Returns the status of an authorization request over HTTP, or None without one."""
-    lines = [f"POST /v1/authz{target} HTTP/1.1", "Host: 127.0.0.1", *headers,
-             f"Content-Type: {content_type}", f"Content-Length: {len(body)}", "", ""]
+    lines = [
+        f"POST /v1/authz{target} HTTP/1.1",
+        "Host: 127.0.0.1",
+        *headers,
+        f"Content-Type: {content_type}",
+        f"Content-Length: {len(body)}",
+        "",
+        "",
+    ]
     with socket.create_connection(("127.0.0.1", port), 30 * SLOW) as connection:
         connection.sendall("\r\n".join(lines).encode() + body)
         response = connection.recv(200)
@@ -106,17 +113,27 @@ def frame(kind, flags, stream, payload=b""):
 
 def grpc_call(port, method, message):
     """Sends a compressed message. Returns the response, or None if there is none."""
-    headers = {":method": "POST", ":scheme": "http", ":authority": "127.0.0.1",
-               ":path": method, "grpc-timeout": "1H",
-               "content-type": "application/grpc", "grpc-encoding": "gzip"}
-    block = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)])
-                     + value.encode() for name, value in headers.items())
+    headers = {
+        ":method": "POST",
+        ":scheme": "http",
+        ":authority": "127.0.0.1",
+        ":path": method,
+        "grpc-timeout": "1H",
+        "content-type": "application/grpc",
+        "grpc-encoding": "gzip",
+    }
+    block = b"".join(
+        bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode()
+        for name, value in headers.items()
+    )
     message = gzip.compress(message)
     with socket.create_connection(("127.0.0.1", port), 30 * SLOW) as connection:
-        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0)
-                           + frame(HEADERS, END_HEADERS, 1, block)
-                           + frame(DATA, END_STREAM, 1,
-                                   struct.pack(">BI", 1, len(message)) + message))
+        connection.sendall(
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+            + frame(SETTINGS, 0, 0)
+            + frame(HEADERS, END_HEADERS, 1, block)
+            + frame(DATA, END_STREAM, 1, struct.pack(">BI", 1, len(message)) + message)
+        )
         reader = connection.makefile("rb")
         while len(head := reader.read(9)) == 9:
             payload = reader.read(int.from_bytes(head[:3], "big"))
@@ -138,10 +155,15 @@ def check(port, request):
 def grpc_status(port, target, content_type, body, *headers, raw=False):
     """Sends a Check call. `raw` selects the fields header_map and raw_body."""
     pairs = [line.encode().split(b": ") for line in (f"content-type: {content_type}", *headers)]
-    encoded = b"".join(field(1 if raw else 3, field(1, name) + field(3 if raw else 2, value))
-                       for name, value in pairs)
-    return check(port, field(4, target.encode()) + (
-        field(13, encoded) + field(12, body) if raw else encoded + field(11, body)))
+    encoded = b"".join(
+        field(1 if raw else 3, field(1, name) + field(3 if raw else 2, value))
+        for name, value in pairs
+    )
+    return check(
+        port,
+        field(4, target.encode())
+        + (field(13, encoded) + field(12, body) if raw else encoded + field(11, body)),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -152,16 +174,25 @@ def agent(tmp_path_factory):
     with running_fleet(0) as fleet:
         bundle = make_bundle(folder + "/bundle", {"proxy.rego": POLICY})
         fleet.regent_json("bundle", "push", bundle, "--region", "eu")
-        node = fleet.agent("node", "eu", "--authz-decision", "proxy/allow",
-                           "--grpc-address", f"127.0.0.1:{port}", "--config", config)
+        node = fleet.agent(
+            "node",
+            "eu",
+            "--authz-decision",
+            "proxy/allow",
+            "--grpc-address",
+            f"127.0.0.1:{port}",
+            "--config",
+            config,
+        )
         node.grpc = port
         wait_for_policy(node)
         yield node
 
 
 def wait_for_policy(agent):
-    wait_until(lambda: http_get(agent.http, "/v1/authz/public")[0] == 200, 30,
-               "the policy is loaded")
+    wait_until(
+        lambda: http_get(agent.http, "/v1/authz/public")[0] == 200, 30, "the policy is loaded"
+    )
 
 
 def test_malformed_or_oversized_request_is_denied(agent):
@@ -179,28 +210,39 @@ def test_malformed_or_oversized_request_is_denied(agent):
 
 
 def test_request_that_fills_the_http_header_buffer_gets_a_response(agent):
-    requests = [("/admin?" + "a&" * 600, JSON, b""),
-                ("/echo", JSON, b'"%s"' % (b"a" * 10000), "a: " + "b" * 25000)]
+    requests = [
+        ("/admin?" + "a&" * 600, JSON, b""),
+        ("/echo", JSON, b'"%s"' % (b"a" * 10000), "a: " + "b" * 25000),
+    ]
     for n in range(31000, 32600, 40):
-        requests += [("/admin", JSON, b"", "a: " + "b" * n),
-                     ("/admin", JSON, b"", "Cookie: a=" + "b" * (n // 2)),
-                     ("/admin?" + "a" * n, JSON, b"")]
+        requests += [
+            ("/admin", JSON, b"", "a: " + "b" * n),
+            ("/admin", JSON, b"", "Cookie: a=" + "b" * (n // 2)),
+            ("/admin?" + "a" * n, JSON, b""),
+        ]
     for request in requests:
         assert http_status(agent.http, *request) in (403, 413, 414, 431)
 
 
 def test_slow_evaluation_is_denied_before_the_proxy_times_out(agent):
     # An attempt gets 413 instead if it runs out of fuel before the timer fires.
-    wait_until(lambda: http_status(agent.http, "/", JSON, EXPENSIVE,
-                                   "x-envoy-expected-rq-timeout-ms: 1") == 429, 30,
-               "the request is denied at its deadline")
+    wait_until(
+        lambda: http_status(agent.http, "/", JSON, EXPENSIVE, "x-envoy-expected-rq-timeout-ms: 1")
+        == 429,
+        30,
+        "the request is denied at its deadline",
+    )
 
 
 def post(agent, path, content_type, body, encoding="gzip"):
     connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=30 * SLOW)
     with contextlib.closing(connection):
-        connection.request("POST", path, gzip.compress(body) if encoding == "gzip" else body,
-                           {"Content-Type": content_type, "Content-Encoding": encoding})
+        connection.request(
+            "POST",
+            path,
+            gzip.compress(body) if encoding == "gzip" else body,
+            {"Content-Type": content_type, "Content-Encoding": encoding},
+        )
         return connection.getresponse().status
 
 
@@ -218,17 +260,27 @@ BOMBS = {
     "check_form": lambda a: grpc_status(a.grpc, "/", FORM, b"a&" * 2000000) == 413,
     "check_path": lambda a: grpc_status(a.grpc, "/a" * 2000000, JSON, b"") == 413,
     "check_binary": lambda a: grpc_status(a.grpc, "/admin", FORM, b"\xff" * 4000000) >= 400,
-    "check_metadata": lambda a: grpc_call(a.grpc, CHECK, field(1, field(11, field(
-        1, field(2, field(1, b"") * 2000000))))).startswith(field(1, b"\x08\x07")),
+    "check_metadata": lambda a: grpc_call(
+        a.grpc, CHECK, field(1, field(11, field(1, field(2, field(1, b"") * 2000000))))
+    ).startswith(field(1, b"\x08\x07")),
     "access_log": lambda a: not grpc_call(
-        a.grpc, "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs",
-        field(2, field(1, b"") * 2000000)),
-    "otlp": lambda a: post(a, "/v1/metrics", "application/x-protobuf", field(1, field(
-        1, field(1, field(2, b"\x18\x00" * 4000000))))) == 200,
+        a.grpc,
+        "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs",
+        field(2, field(1, b"") * 2000000),
+    ),
+    "otlp": lambda a: post(
+        a,
+        "/v1/metrics",
+        "application/x-protobuf",
+        field(1, field(1, field(1, field(2, b"\x18\x00" * 4000000)))),
+    )
+    == 200,
     "otlp_json": lambda a: post(a, "/v1/metrics", JSON, zeros(4000000)) == 400,
     "otlp_json_at_limit": lambda a: post(a, "/v1/metrics", JSON, zeros(749000)) == 200,
-    "remote_write": lambda a: post(a, "/api/v1/write", "application/x-protobuf",
-                                   EMPTY_SERIES, "snappy") == 400,
+    "remote_write": lambda a: post(
+        a, "/api/v1/write", "application/x-protobuf", EMPTY_SERIES, "snappy"
+    )
+    == 400,
     "opa_json": lambda a: post(a, "/v1/data/x", JSON, zeros(500000)) == 400,
     "opa_yaml": lambda a: post(a, "/v1/data/x", "application/yaml", zeros(500000)) == 400,
     "opa_json_at_limit": lambda a: post(a, "/v1/data/x", JSON, zeros(100000)) == 200,

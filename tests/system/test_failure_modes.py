@@ -19,13 +19,24 @@ def put_target(c, **spec):
 def test_open_circuit_allows_calls_ten_seconds_after_its_open_time(make_fleet):
     fleet = make_fleet(0)
     c, agent = fleet.any(), fleet.agent("n1", "eu")
-    c.regent_json("circuit", "put", PAY, "-", stdin=json.dumps({
-        "service": "pay", "strategy": "threshold",
-        "settings": {"open_duration": "10s", "trip_failures": 0}}))
+    c.regent_json(
+        "circuit",
+        "put",
+        PAY,
+        "-",
+        stdin=json.dumps(
+            {
+                "service": "pay",
+                "strategy": "threshold",
+                "settings": {"open_duration": "10s", "trip_failures": 0},
+            }
+        ),
+    )
 
     def is_open():
         agent.outcomes({"circuit": "pay", "ok": False, "count": 9})
         return agent.peek("pay").get("state") == "open"
+
     wait_until(is_open, 60, "the circuit opens")
     c.kill()
     earliest = denied_at = time.time()
@@ -39,6 +50,7 @@ def test_open_circuit_allows_calls_ten_seconds_after_its_open_time(make_fleet):
             return True
         denied_at = asked_at
         return False
+
     wait_until(is_allowed, 60, "calls are allowed")
     # Both hold however slow the requests are.
     assert denied_at < latest + left_s + 1 and time.time() > earliest + left_s - 1
@@ -47,24 +59,40 @@ def test_open_circuit_allows_calls_ten_seconds_after_its_open_time(make_fleet):
 def test_scale_command_is_killed_after_30_seconds_and_retried(make_fleet):
     fleet = make_fleet(0)
     c, runs = fleet.any(), pathlib.Path(write(fleet.home, "runs", ""))
-    fleet.agent("n1", "eu", hook=("/bin/sh", "-c", """
+    fleet.agent(
+        "n1",
+        "eu",
+        hook=(
+            "/bin/sh",
+            "-c",
+            """
         if test -s "$0"; then echo retried >>"$0"; echo no quota >&2; exit 3; fi
         echo started >>"$0"; sleep 45; echo survived >>"$0"
-        """, str(runs))).observe(2)
+        """,
+            str(runs),
+        ),
+    ).observe(2)
     begin = time.monotonic()
     put_target(c, min=3, replicas=3, actuator={"agent": "n1"})
     wait_until(lambda: len(runs.read_text().split()) > 1, 90, "the first run ends")
     assert runs.read_text().split()[:2] == ["started", "retried"]
     assert time.monotonic() - begin > 30
-    wait_until(lambda: "no quota" in c.regent("explain", "target", WEB).out, 60,
-               "explain shows the command's standard error")
+    wait_until(
+        lambda: "no quota" in c.regent("explain", "target", WEB).out,
+        60,
+        "explain shows the command's standard error",
+    )
 
 
 def test_failing_policy_keeps_the_size_and_is_counted(make_fleet, tmp_path):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     c, failures = fleet.any(), 'regent_evaluation_failures_total{kind="scale",reason="error"}'
-    write(str(tmp_path), "scaling.rego", "package scaling\n\ndesired_replicas := 4\n\n"
-          "desired_replicas := 8 if input.labels.conflict\n")
+    write(
+        str(tmp_path),
+        "scaling.rego",
+        "package scaling\n\ndesired_replicas := 4\n\n"
+        "desired_replicas := 8 if input.labels.conflict\n",
+    )
     c.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
     put_target(c, replicas=2)
     wait_until(lambda: c.regent_json("target", "show", WEB)["desired"] == 4, 60, "a decision")
@@ -81,8 +109,10 @@ def test_storage_error_exits_with_a_status_that_systemd_restarts(make_fleet):
     c = fleet.any()
     put_target(c)
     c.stop()
-    c.env = {"LD_PRELOAD": program("tests/chaos/.libs/disk_faults.so"),
-             "CHAOS_DISK": write(fleet.home, "disk", "")}
+    c.env = {
+        "LD_PRELOAD": program("tests/chaos/.libs/disk_faults.so"),
+        "CHAOS_DISK": write(fleet.home, "disk", ""),
+    }
     fleet.start()
     write(fleet.home, "disk", "fail")
     assert c.regent("target", "delete", WEB).code != OK

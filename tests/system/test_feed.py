@@ -11,8 +11,9 @@ from harness.fleet import SLOW, program, run_regent, wait_until, write
 
 
 def put(fleet, key, replicas=2):
-    return fleet.regent_json("target", "put", key, "-",
-                             stdin=f"min: 1\nmax: 9\nreplicas: {replicas}\n")["revision"]
+    return fleet.regent_json(
+        "target", "put", key, "-", stdin=f"min: 1\nmax: 9\nreplicas: {replicas}\n"
+    )["revision"]
 
 
 def next_change(feed, kind):
@@ -45,8 +46,9 @@ def test_feed_of_a_new_region_chains_its_revisions(dev):
 
 def test_shared_change_reaches_every_region(dev):
     put(dev, "old/shop/deployment/web")
-    with Client(dev.any().agent_port, "/feed/old") as old, \
-            Client(dev.any().agent_port, "/feed/empty") as empty:
+    with Client(dev.any().agent_port, "/feed/old") as old, Client(
+        dev.any().agent_port, "/feed/empty"
+    ) as empty:
         for feed in (old, empty):
             feed.publication("tick")
         dev.regent_json("data", "put", "shared", "-", stdin="{}")
@@ -71,17 +73,20 @@ def subscriber_args(fleet, region, trusted, folder):
     for name in ("cert.pem", "key.pem"):
         with open(os.path.join(pki, name), encoding="ascii") as file:
             pem += file.read()
-    return [program("contrib/examples/feed_subscriber"),
-            f"wss://localhost:{fleet.any().agent_port}/feed/eu",
-            os.path.join(fleet.issue("operator/ann", authority=trusted), "ca.pem"),
-            write(folder, "agent.pem", pem)]
+    return [
+        program("contrib/examples/feed_subscriber"),
+        f"wss://localhost:{fleet.any().agent_port}/feed/eu",
+        os.path.join(fleet.issue("operator/ann", authority=trusted), "ca.pem"),
+        write(folder, "agent.pem", pem),
+    ]
 
 
 def test_stock_subscriber_reads_its_region(secure, tmp_path):
     output = tmp_path / "output"
     with output.open("w") as file:
-        process = subprocess.Popen(subscriber_args(secure, "eu", "authority", tmp_path),
-                                   stdout=file, stderr=file)
+        process = subprocess.Popen(
+            subscriber_args(secure, "eu", "authority", tmp_path), stdout=file, stderr=file
+        )
     try:
         wait_until(lambda: '"tick"' in output.read_text(), 30, output.read_text)
         put(secure, "us/shop/deployment/secret")
@@ -93,10 +98,17 @@ def test_stock_subscriber_reads_its_region(secure, tmp_path):
         process.wait()
 
 
-@pytest.mark.parametrize("region, trusted, error", [
-    ("us", "authority", "Permission denied"), ("eu", "theirs", "Cryptographic|authenticated")])
-def test_stock_subscriber_needs_its_region_and_the_right_ca(secure, tmp_path, region, trusted,
-                                                            error):
-    result = subprocess.run(subscriber_args(secure, region, trusted, tmp_path),
-                            capture_output=True, text=True, timeout=60 * SLOW)
+@pytest.mark.parametrize(
+    "region, trusted, error",
+    [("us", "authority", "Permission denied"), ("eu", "theirs", "Cryptographic|authenticated")],
+)
+def test_stock_subscriber_needs_its_region_and_the_right_ca(
+    secure, tmp_path, region, trusted, error
+):
+    result = subprocess.run(
+        subscriber_args(secure, region, trusted, tmp_path),
+        capture_output=True,
+        text=True,
+        timeout=60 * SLOW,
+    )
     assert result.stdout == "" and re.search(error, result.stderr), result

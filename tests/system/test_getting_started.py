@@ -13,23 +13,36 @@ import time
 
 import pytest
 import yaml
-from harness.fleet import (OK, HttpServer, Process, free_port, http_get, program, run_regent, wait_until,
-                   write)
+from harness.fleet import (
+    OK,
+    HttpServer,
+    Process,
+    free_port,
+    http_get,
+    program,
+    run_regent,
+    wait_until,
+    write,
+)
 
-needs_prometheus = pytest.mark.skipif(shutil.which("prometheus") is None,
-                                      reason="prometheus is not installed")
+needs_prometheus = pytest.mark.skipif(
+    shutil.which("prometheus") is None, reason="prometheus is not installed"
+)
 
 
 def histogram(name, labels, count, bound):
     """Returns a histogram whose observations are all between `bound` / 2 and `bound`."""
-    return (f'{name}_bucket{{{labels},le="{bound / 2}"}} 0\n'
-            f'{name}_bucket{{{labels},le="{bound}"}} {count}\n'
-            f'{name}_bucket{{{labels},le="+Inf"}} {count}\n{name}_count{{{labels}}} {count}\n'
-            f'{name}_sum{{{labels}}} {count * bound * 0.75}\n')
+    return (
+        f'{name}_bucket{{{labels},le="{bound / 2}"}} 0\n'
+        f'{name}_bucket{{{labels},le="{bound}"}} {count}\n'
+        f'{name}_bucket{{{labels},le="+Inf"}} {count}\n{name}_count{{{labels}}} {count}\n'
+        f"{name}_sum{{{labels}}} {count * bound * 0.75}\n"
+    )
 
 
 class Exporter(HttpServer):
     """Exports the metrics of several instrumentation libraries."""
+
     start = time.monotonic()
     resizer_is_up = True
 
@@ -48,14 +61,23 @@ class Exporter(HttpServer):
             histogram("http_client_request_duration_seconds", 'job="checkout"', n, 9),
             histogram("http_request_size_bytes", 'job="checkout"', n, 9),
             histogram("cache_latency_seconds", 'job="checkout"', n, 9),
-            histogram("http_server_duration_milliseconds",
-                      'job="pods",namespace="blog",app="Ann\'s \\"api\\""', n, 400),
+            histogram(
+                "http_server_duration_milliseconds",
+                'job="pods",namespace="blog",app="Ann\'s \\"api\\""',
+                n,
+                400,
+            ),
             histogram("request_latency_seconds", 'job="cart"', 2 * n, 0.02),
             f'http_requests_total{{job="cart",status="2xx"}} {n}\n',
             f'http_requests_total{{job="cart",status="5xx"}} {n}\n',
-            histogram("resizer_request_duration_microseconds",
-                      'job="otel",service_name="resizer",statusCode="500"', n, 2000)
-            if self.resizer_is_up else "",
+            histogram(
+                "resizer_request_duration_microseconds",
+                'job="otel",service_name="resizer",statusCode="500"',
+                n,
+                2000,
+            )
+            if self.resizer_is_up
+            else "",
             histogram("http_request_duration_seconds", f'job="{"/" * 300}idle"', 5, 1),
             histogram("backup_duration_seconds", 'job="backup"', n, 9),
             histogram("prometheus_http_request_duration_seconds", 'job="prometheus"', n, 1),
@@ -66,56 +88,114 @@ class ProxyExporter(Exporter):
     """Exports services that see no errors, and proxies that see a quarter of the calls fail."""
 
     def series(self, n):
-        own = [histogram("http_request_duration_seconds", labels + ',code="200"', 3 * n, 0.2)
-               for labels in ('job="haproxied"', 'job="envoyed"', 'job="routed"', 'job="unused"',
-                              'job="ingressed",namespace="a"', 'job="ingressed",namespace="b"',
-                              'job="twin",namespace="a"', 'job="twin",namespace="b"')]
-        return own + [line for code, count in ((200, 3 * n), (504, n)) for line in (
-            *(f'haproxy_backend_http_responses_total{{job="lb",proxy="{name}",'
-              f'code="{code // 100}xx"}} {0 if name == "unused" else count}\n'
-              for name in ("haproxied", "unused", "twin")),
-            'envoy_cluster_upstream_rq_xx{job="edge",envoy_cluster_name="envoyed",'
-            f'envoy_response_code_class="{code // 100}"}} {count}\n',
-            histogram("traefik_service_request_duration_seconds",
-                      f'job="traefik",service="routed@docker",code="{code}"', count, 2),
-            histogram("nginx_ingress_controller_request_duration_seconds",
-                      'job="ingress",namespace="nginx",service="controller",exported_namespace="a",'
-                      f'exported_service="ingressed",status="{code}"', count, 2),
-            *(histogram("istio_request_duration_milliseconds",
-                        f'job="pods",namespace="a",app="meshed",reporter="{reporter}",'
-                        'destination_workload_namespace="a",'
-                        f'destination_canonical_service="{name}",response_code="{code}"', count, ms)
-              for reporter, name, ms in (("destination", "meshed", 2000), ("source", "db", 9000))),
-        )] + [histogram("envoy_cluster_upstream_rq_time",
-                        'job="edge",envoy_cluster_name="envoyed"', 3 * n, 2000)]
+        own = [
+            histogram("http_request_duration_seconds", labels + ',code="200"', 3 * n, 0.2)
+            for labels in (
+                'job="haproxied"',
+                'job="envoyed"',
+                'job="routed"',
+                'job="unused"',
+                'job="ingressed",namespace="a"',
+                'job="ingressed",namespace="b"',
+                'job="twin",namespace="a"',
+                'job="twin",namespace="b"',
+            )
+        ]
+        return (
+            own
+            + [
+                line
+                for code, count in ((200, 3 * n), (504, n))
+                for line in (
+                    *(
+                        f'haproxy_backend_http_responses_total{{job="lb",proxy="{name}",'
+                        f'code="{code // 100}xx"}} {0 if name == "unused" else count}\n'
+                        for name in ("haproxied", "unused", "twin")
+                    ),
+                    'envoy_cluster_upstream_rq_xx{job="edge",envoy_cluster_name="envoyed",'
+                    f'envoy_response_code_class="{code // 100}"}} {count}\n',
+                    histogram(
+                        "traefik_service_request_duration_seconds",
+                        f'job="traefik",service="routed@docker",code="{code}"',
+                        count,
+                        2,
+                    ),
+                    histogram(
+                        "nginx_ingress_controller_request_duration_seconds",
+                        'job="ingress",namespace="nginx",service="controller",exported_namespace="a",'
+                        f'exported_service="ingressed",status="{code}"',
+                        count,
+                        2,
+                    ),
+                    *(
+                        histogram(
+                            "istio_request_duration_milliseconds",
+                            f'job="pods",namespace="a",app="meshed",reporter="{reporter}",'
+                            'destination_workload_namespace="a",'
+                            f'destination_canonical_service="{name}",response_code="{code}"',
+                            count,
+                            ms,
+                        )
+                        for reporter, name, ms in (
+                            ("destination", "meshed", 2000),
+                            ("source", "db", 9000),
+                        )
+                    ),
+                )
+            ]
+            + [
+                histogram(
+                    "envoy_cluster_upstream_rq_time",
+                    'job="edge",envoy_cluster_name="envoyed"',
+                    3 * n,
+                    2000,
+                )
+            ]
+        )
 
 
 class QueueExporter(Exporter):
     """Exports 7 waiting jobs per queue, under the names that the stock exporters use."""
 
     def series(self, n):
-        return [f"{line}\n" for line in (
-            *(f'rq_jobs{{job="{job}",queue="rq",status="{status}"}} {count}'
-              for job in "ab" for status, count in (("queued", 7), ("started", 3), ("failed", 9))),
-            *(f'rq_jobs{{job="a",queue="later",status="{status}"}} {count}'
-              for status, count in (("queued", 0), ("started", 0), ("scheduled", 9))),
-            'sidekiq_queue_enqueued_jobs{job="c",name="retried"} 0',
-            'sidekiq_scheduled_jobs{job="c"} 0', 'sidekiq_retry_jobs{job="c"} 9',
-            'celery_queue_length{job="a",queue_name="celery"} 7',
-            *(f'celery_worker_tasks_active{{job="a",hostname="w{i}"}} {i}' for i in (1, 2)),
-            *(f'celery_queue_length{{job="b",queue_name="{name}"}} 7\n'
-              f'celery_active_worker_count{{job="b",queue_name="{name}"}} {workers}'
-              for name, workers in (("stopped", 0), ("silent", 1))),
-            'sidekiq_queue_enqueued_jobs{name="sidekiq"} 7',
-            'sidekiq_queue_busy_workers{name="sidekiq"} 3',
-            'sidekiq_queue_enqueued_jobs{name="x --require evil\\n"} 7',
-            *(f'rabbitmq_queue_messages_ready{{vhost="/",queue="{name}"}} 7\n'
-              f'rabbitmq_queue_messages_{name}{{vhost="/",queue="{name}"}} 3'
-              for name in ("unacked", "unacknowledged")),
-            'rabbitmq_queue_messages_ready{job="aggregated"} 99',
-            *(f'kafka_consumergroup_{name}{{consumergroup="kafka",topic="t",partition="{i}"}} {v}'
-              for i, lag in enumerate((3, 4, -1)) for name, v in (("lag", lag), ("current_offset", n))),
-        )]
+        return [
+            f"{line}\n"
+            for line in (
+                *(
+                    f'rq_jobs{{job="{job}",queue="rq",status="{status}"}} {count}'
+                    for job in "ab"
+                    for status, count in (("queued", 7), ("started", 3), ("failed", 9))
+                ),
+                *(
+                    f'rq_jobs{{job="a",queue="later",status="{status}"}} {count}'
+                    for status, count in (("queued", 0), ("started", 0), ("scheduled", 9))
+                ),
+                'sidekiq_queue_enqueued_jobs{job="c",name="retried"} 0',
+                'sidekiq_scheduled_jobs{job="c"} 0',
+                'sidekiq_retry_jobs{job="c"} 9',
+                'celery_queue_length{job="a",queue_name="celery"} 7',
+                *(f'celery_worker_tasks_active{{job="a",hostname="w{i}"}} {i}' for i in (1, 2)),
+                *(
+                    f'celery_queue_length{{job="b",queue_name="{name}"}} 7\n'
+                    f'celery_active_worker_count{{job="b",queue_name="{name}"}} {workers}'
+                    for name, workers in (("stopped", 0), ("silent", 1))
+                ),
+                'sidekiq_queue_enqueued_jobs{name="sidekiq"} 7',
+                'sidekiq_queue_busy_workers{name="sidekiq"} 3',
+                'sidekiq_queue_enqueued_jobs{name="x --require evil\\n"} 7',
+                *(
+                    f'rabbitmq_queue_messages_ready{{vhost="/",queue="{name}"}} 7\n'
+                    f'rabbitmq_queue_messages_{name}{{vhost="/",queue="{name}"}} 3'
+                    for name in ("unacked", "unacknowledged")
+                ),
+                'rabbitmq_queue_messages_ready{job="aggregated"} 99',
+                *(
+                    f'kafka_consumergroup_{name}{{consumergroup="kafka",topic="t",partition="{i}"}} {v}'
+                    for i, lag in enumerate((3, 4, -1))
+                    for name, v in (("lag", lag), ("current_offset", n))
+                ),
+            )
+        ]
 
 
 class StallingExporter(Exporter):
@@ -151,12 +231,38 @@ def scraping(home, exporter_class, *other_ports):
     """Runs an exporter and a Prometheus that has scraped it. Yields the exporter and the URL."""
     port = free_port()
     with contextlib.closing(exporter_class("text/plain; version=0.0.4")) as exporter:
-        config = write(str(home), "prometheus.yml", yaml.dump({
-            "global": {"scrape_interval": "1s"},
-            "scrape_configs": [{"job_name": "all", "honor_labels": True, "static_configs": [
-                {"targets": [f"127.0.0.1:{n}" for n in (exporter.port, *other_ports)]}]}]}))
-        with running(home, "prometheus", "--config.file", config, "--storage.tsdb.path",
-                     home / "data", "--web.listen-address", f"127.0.0.1:{port}"):
+        config = write(
+            str(home),
+            "prometheus.yml",
+            yaml.dump(
+                {
+                    "global": {"scrape_interval": "1s"},
+                    "scrape_configs": [
+                        {
+                            "job_name": "all",
+                            "honor_labels": True,
+                            "static_configs": [
+                                {
+                                    "targets": [
+                                        f"127.0.0.1:{n}" for n in (exporter.port, *other_ports)
+                                    ]
+                                }
+                            ],
+                        }
+                    ],
+                }
+            ),
+        )
+        with running(
+            home,
+            "prometheus",
+            "--config.file",
+            config,
+            "--storage.tsdb.path",
+            home / "data",
+            "--web.listen-address",
+            f"127.0.0.1:{port}",
+        ):
             query = "/api/v1/query?query=sum_over_time(up%5B1m%5D)%3E3"
             wait_until(lambda: "instance" in (http_get(port, query)[1] or ""), 120, "four scrapes")
             yield exporter, f"http://127.0.0.1:{port}"
@@ -178,9 +284,18 @@ def regent(*args):
 def controller(project, port):
     """Runs the project's controller on free ports, and yields a client for it."""
     socket = str(project / "admin.sock")
-    with running(project.parent, program("regentd"), "--config", project / "regentd.yaml",
-                 "--agent-address", f"127.0.0.1:{port}", "--http-address", "",
-                 "--scaling-interval", "1s"):
+    with running(
+        project.parent,
+        program("regentd"),
+        "--config",
+        project / "regentd.yaml",
+        "--agent-address",
+        f"127.0.0.1:{port}",
+        "--http-address",
+        "",
+        "--scaling-interval",
+        "1s",
+    ):
         wait_until(lambda: run_regent("cluster", "status", "-s", socket).code == OK, 60, "a leader")
         yield lambda *args: regent(*args, "-s", socket)
 
@@ -192,11 +307,15 @@ def project(tmp_path_factory):
 
 def plugin(folder, name, response):
     """Writes a plugin that answers `discover` with a text, and returns its command."""
-    script = write(str(folder), f"regent-plugin-{name}", """read -r line
+    script = write(
+        str(folder),
+        f"regent-plugin-{name}",
+        """read -r line
 echo '{"id": 1, "version": 1, "methods": ["discover"]}'
 read -r line
 cat "$0.out"
-""")
+""",
+    )
     write(str(folder), f"regent-plugin-{name}.out", response)
     return f"sh {script}"
 
@@ -204,25 +323,71 @@ cat "$0.out"
 @needs_prometheus
 def test_init_proposes_the_resources_of_plugins(project, prometheus):
     metric = {"name": "backlog", "per_replica": 5, "plugin": {"metric": "sqs/messages"}}
-    command = plugin(project.parent, "aws", json.dumps({"id": 2, "results": [
-        {"resource": "asg/cart", "kind": "asg", "name": "cart", "requested": 5, "min": 0, "max": 8},
-        {"resource": "asg/a\n#", "kind": "a b", "name": "@NAME@", "requested": 0, "max": 0,
-         "autoscaler": "cpu\x1b[2J", "metrics": [metric]}, {}]}) + "\n")
-    out = regent("init", project, "--prometheus", prometheus, "--plugin", command,
-                 "--plugin", command.replace(" ", " -e ")).out
+    command = plugin(
+        project.parent,
+        "aws",
+        json.dumps(
+            {
+                "id": 2,
+                "results": [
+                    {
+                        "resource": "asg/cart",
+                        "kind": "asg",
+                        "name": "cart",
+                        "requested": 5,
+                        "min": 0,
+                        "max": 8,
+                    },
+                    {
+                        "resource": "asg/a\n#",
+                        "kind": "a b",
+                        "name": "@NAME@",
+                        "requested": 0,
+                        "max": 0,
+                        "autoscaler": "cpu\x1b[2J",
+                        "metrics": [metric],
+                    },
+                    {},
+                ],
+            }
+        )
+        + "\n",
+    )
+    out = regent(
+        "init",
+        project,
+        "--prometheus",
+        prometheus,
+        "--plugin",
+        command,
+        "--plugin",
+        command.replace(" ", " -e "),
+    ).out
     assert "autoscaler: cpu" in out and "\x1b" not in out and "Omitted 2" in out
-    assert [(entry["name"], entry["command"][-1], entry["namespaces"]) for entry in yaml.safe_load(
-        (project / "regent-agent.yaml").read_text())["plugins"]] == [
-            (name, command.split()[1], ["shop"]) for name in ("aws", "aws-2")]
+    assert [
+        (entry["name"], entry["command"][-1], entry["namespaces"])
+        for entry in yaml.safe_load((project / "regent-agent.yaml").read_text())["plugins"]
+    ] == [(name, command.split()[1], ["shop"]) for name in ("aws", "aws-2")]
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert targets["local/shop/a-b/NAME--2"] == {
-        "mode": "observe", "min": 0, "max": 1,
+        "mode": "observe",
+        "min": 0,
+        "max": 1,
         "actuator": {"agent": "node-1", "plugin": "aws-2", "resource": "asg/a\n#"},
-        "metrics": [{**metric, "plugin": {"name": "aws-2", "metric": "sqs/messages"}}]}
+        "metrics": [{**metric, "plugin": {"name": "aws-2", "metric": "sqs/messages"}}],
+    }
     # Two resources have this name, so neither gets the service's histogram.
     assert "cart-2 has no metric" in out and "histogram" not in targets["local/shop/asg/cart-2"]
-    regent("init", project / "one", "--namespace", "shop", "--prometheus", prometheus,
-           "--plugin", command)
+    regent(
+        "init",
+        project / "one",
+        "--namespace",
+        "shop",
+        "--prometheus",
+        prometheus,
+        "--plugin",
+        command,
+    )
     targets = yaml.safe_load((project / "one/targets.yaml").read_text())["targets"]
     cart = targets["local/shop/asg/cart"]
     assert (cart["min"], cart["max"], cart["actuator"]["resource"]) == (2, 8, "asg/cart")
@@ -235,13 +400,20 @@ def test_init_finds_a_script_by_its_relative_path(project, monkeypatch):
     write(str(project.parent), "mine.py.out", '{"id": 2, "results": []}\n')
     monkeypatch.chdir(project.parent)
     assert "checkout is an example" in regent("init", project, "--plugin", "sh mine.py a.b").out
-    entry, = yaml.safe_load((project / "regent-agent.yaml").read_text())["plugins"]
+    (entry,) = yaml.safe_load((project / "regent-agent.yaml").read_text())["plugins"]
     assert (entry["name"], entry["command"]) == ("mine", ["sh", str(script), "a.b"])
 
 
-@pytest.mark.parametrize("response, error", [
-    ('{"id": 2, "error": "no credentials"}\n', "no credentials"), ("", "exited"),
-    ('{"id": 2}\n', "no list"), ("[]\n", "not a JSON object"), ("x" * (2 << 20), "exceeds")])
+@pytest.mark.parametrize(
+    "response, error",
+    [
+        ('{"id": 2, "error": "no credentials"}\n', "no credentials"),
+        ("", "exited"),
+        ('{"id": 2}\n', "no list"),
+        ("[]\n", "not a JSON object"),
+        ("x" * (2 << 20), "exceeds"),
+    ],
+)
 def test_init_writes_nothing_if_a_plugin_fails(project, response, error):
     result = run_regent("init", str(project), "--plugin", plugin(project.parent, "x", response))
     assert result.code != OK and error in result.err and not project.exists()
@@ -257,35 +429,63 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
         "local/shop/deployment/cart": ("observe", "100ms"),
         "local/shop/deployment/resizer": ("observe", "100ms"),
         "local/shop/deployment/idle": ("observe", "500ms"),
-        "local/blog/deployment/Ann-s--api-": ("observe", "1000ms")}
+        "local/blog/deployment/Ann-s--api-": ("observe", "1000ms"),
+    }
     scaled = project.parent / "scaled"
     with controller(project, port) as client, running(
-            project.parent, program("regent-agent"), "--config", project / "regent-agent.yaml",
-            "--controllers", f"127.0.0.1:{port}", "--http-address", "", "--scale-dir", scaled,
-            "--observe-command", "/bin/echo", '{"replicas": 1}'):
+        project.parent,
+        program("regent-agent"),
+        "--config",
+        project / "regent-agent.yaml",
+        "--controllers",
+        f"127.0.0.1:{port}",
+        "--http-address",
+        "",
+        "--scale-dir",
+        scaled,
+        "--observe-command",
+        "/bin/echo",
+        '{"replicas": 1}',
+    ):
+
         def explains(name, pattern):
-            wait_until(lambda: re.search(pattern, client("explain", "target", name).out), 60,
-                       lambda: f"{pattern} in {client('explain', 'target', name).out}")
+            wait_until(
+                lambda: re.search(pattern, client("explain", "target", name).out),
+                60,
+                lambda: f"{pattern} in {client('explain', 'target', name).out}",
+            )
 
         path.write_text(path.read_text().replace("500ms", "50ms"))
         client("apply", "-f", project)
         # The exporter overrides the label `job`, so no scrape matches. That is not a problem.
-        explains("checkout", r"errors 25%, mean 150 ms, p99 199 ms, [\d.]+ requests/s "
-                 r"\(promql, \d+s ago\)\n(?!Missing)")
+        explains(
+            "checkout",
+            r"errors 25%, mean 150 ms, p99 199 ms, [\d.]+ requests/s "
+            r"\(promql, \d+s ago\)\n(?!Missing)",
+        )
         explains("cart", "errors 50%, mean 15 ms, p99 19.9 ms")
         explains("Ann-s--api-", "errors 0%, mean 300 ms, p99 398 ms")
         explains("checkout", r"in observe mode, would run \d+ replicas \(1 running")
         explains("resizer", "errors 100%, mean 1.5 ms, p99 1.99 ms")
         Exporter.resizer_is_up = False
         explains("resizer", r"p99 1.99 ms \(promql.*\nMissing: +request_rate")
-        wait_until(lambda: "idle error_rate: no requests" in run_regent(
-            "doctor", "-v", "-f", str(project), "-s", str(project / "admin.sock")).out, 60, "idle")
+        wait_until(
+            lambda: "idle error_rate: no requests"
+            in run_regent(
+                "doctor", "-v", "-f", str(project), "-s", str(project / "admin.sock")
+            ).out,
+            60,
+            "idle",
+        )
         assert not list(scaled.rglob("*.json"))
         path.write_text(path.read_text().replace("mode: observe", "mode: enforce"))
         client("apply", "-f", project)
         result = scaled / "local/shop/deployment/checkout.json"
-        wait_until(lambda: result.exists() and yaml.safe_load(result.read_text())["desired"] > 1,
-                   90, "the agent scales out")
+        wait_until(
+            lambda: result.exists() and yaml.safe_load(result.read_text())["desired"] > 1,
+            90,
+            "the agent scales out",
+        )
 
 
 def wait_metrics(client, name, holds):
@@ -297,6 +497,7 @@ def wait_metrics(client, name, holds):
         metrics.clear()
         metrics.update(now.get("input", {}).get("metrics", {}))
         return holds(metrics)
+
     wait_until(check, 60, lambda: f"other metrics of {name} than {dict(metrics)}")
 
 
@@ -307,22 +508,43 @@ def test_init_prefers_the_metrics_of_a_proxy(project):
         with controller(project, free_port()) as client:
             client("apply", "-f", project)
             for name, errors, mean_ms in (
-                    ("haproxied", 0.25, 150), ("envoyed", 0.25, 1500), ("routed", 0.25, 1500),
-                    ("a/deployment/ingressed", 0.25, 1500), ("meshed", 0.25, 1500),
-                    ("b/deployment/ingressed", 0, 150), ("a/deployment/twin", 0, 150),
-                    ("unused", 0, 150)):
-                wait_metrics(client, name, lambda m: m["request_rate"] > 0 and (
-                    m["error_rate"], m["mean_latency_ms"]) == pytest.approx((errors, mean_ms)))
+                ("haproxied", 0.25, 150),
+                ("envoyed", 0.25, 1500),
+                ("routed", 0.25, 1500),
+                ("a/deployment/ingressed", 0.25, 1500),
+                ("meshed", 0.25, 1500),
+                ("b/deployment/ingressed", 0, 150),
+                ("a/deployment/twin", 0, 150),
+                ("unused", 0, 150),
+            ):
+                wait_metrics(
+                    client,
+                    name,
+                    lambda m: m["request_rate"] > 0
+                    and (m["error_rate"], m["mean_latency_ms"]) == pytest.approx((errors, mean_ms)),
+                )
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert not [key for key in targets if "docker" in key]
-    assert any(entry["name"] == "request_rate" and "haproxy_" in entry["query"]
-               for entry in targets["local/shop/deployment/haproxied"]["metrics"])
+    assert any(
+        entry["name"] == "request_rate" and "haproxy_" in entry["query"]
+        for entry in targets["local/shop/deployment/haproxied"]["metrics"]
+    )
 
 
 @needs_prometheus
 def test_init_proposes_workers_for_each_queue(project):
-    running_jobs = {"rq": 3, "rq-2": 3, "celery": 3, "stopped": 0, "silent": None, "sidekiq": 3,
-                    "x---require-evil-": 0, "unacked": 3, "unacknowledged": 3, "kafka": 1}
+    running_jobs = {
+        "rq": 3,
+        "rq-2": 3,
+        "celery": 3,
+        "stopped": 0,
+        "silent": None,
+        "sidekiq": 3,
+        "x---require-evil-": 0,
+        "unacked": 3,
+        "unacknowledged": 3,
+        "kafka": 1,
+    }
     with scraping(project.parent, QueueExporter) as (_, url):
         report = str(regent("init", project, "--prometheus", url))
         assert "Check min and max" in report and "first-service" not in report
@@ -337,11 +559,23 @@ def test_init_proposes_workers_for_each_queue(project):
             for name, count in {"rq": 4, "celery": 4, "sidekiq": 8, "unacked": 4}.items():
                 wait_metrics(client, name, lambda m: m.get("stalled") == count)
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
-    assert {key: (spec["mode"], spec["min"], spec["settings"]["scale_to_zero"],
-                  spec["settings"]["fallback_replicas"]) for key, spec in targets.items()} == {
+    assert {
+        key: (
+            spec["mode"],
+            spec["min"],
+            spec["settings"]["scale_to_zero"],
+            spec["settings"]["fallback_replicas"],
+        )
+        for key, spec in targets.items()
+    } == {
         f"local/shop/worker/{name}": (
-            "observe", int(name in ("celery", "stopped", "silent")), True, 1)
-        for name in (*running_jobs, "later", "retried")}
+            "observe",
+            int(name in ("celery", "stopped", "silent")),
+            True,
+            1,
+        )
+        for name in (*running_jobs, "later", "retried")
+    }
     commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
     pools = yaml.safe_load(commented.replace("\n#", "\n"))
     assert [pool["target"] for pool in pools] == list(targets)
@@ -354,21 +588,26 @@ def test_scrape_that_times_out_is_reported_with_its_duration(project):
         regent("init", project, "--prometheus", url)
         with controller(project, free_port()) as client:
             client("apply", "-f", project)
-            wait_metrics(client, "all", lambda m: m["request_rate"] > 0 and
-                         m["mean_latency_ms"] == pytest.approx(6000) and
-                         m["scrape_duration_ms"] < 500)
+            wait_metrics(
+                client,
+                "all",
+                lambda m: m["request_rate"] > 0
+                and m["mean_latency_ms"] == pytest.approx(6000)
+                and m["scrape_duration_ms"] < 500,
+            )
             assert re.search(r"scrape\s+[\d.]+\s+ms", client("explain", "target", "all").out)
             exporter.is_free.clear()
             # The port without a replica must not halve the timeout of 1 s.
-            wait_metrics(client, "all", lambda m: "request_rate" not in m and
-                         m["scrape_duration_ms"] >= 990)
+            wait_metrics(
+                client, "all", lambda m: "request_rate" not in m and m["scrape_duration_ms"] >= 990
+            )
 
 
 @needs_prometheus
 def test_init_proposes_an_slo_that_slow_calls_can_meet(project):
     with scraping(project.parent, StallingExporter) as (_, url):
         regent("init", project, "--prometheus", url)
-    target, = yaml.safe_load((project / "targets.yaml").read_text())["targets"].values()
+    (target,) = yaml.safe_load((project / "targets.yaml").read_text())["targets"].values()
     assert target["slo"] == {"p99_latency": "30000ms"}
 
 
@@ -376,8 +615,10 @@ def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
     regent("init", project, "--region", "eu")
     (project / "policy/data.json").write_text('{"limit": 3}')
     jobs = yaml.safe_load((project / ".github/workflows/regent.yaml").read_text())["jobs"]
-    steps = {name: [shlex.split(step["run"])[1:] for step in job["steps"][1:]]
-             for name, job in jobs.items()}
+    steps = {
+        name: [shlex.split(step["run"])[1:] for step in job["steps"][1:]]
+        for name, job in jobs.items()
+    }
     monkeypatch.chdir(project)
     assert "4/4" in [regent(*step) for step in steps["test"]][-1].out
     with controller(project, free_port()) as client:
@@ -391,10 +632,12 @@ def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
 def test_init_overwrites_nothing(tmp_path):
     (tmp_path / ".gitignore").write_text("*.o")
     (tmp_path / "circuits.yaml").write_text("mine")
-    for args, error in [((), "circuits.yaml exists"),
-                        (("--region", "a/b"), "--region"),
-                        (("--prometheus", f"http://127.0.0.1:{free_port()}"), "cannot query"),
-                        (("--prometheus", "http://ann:secret@127.0.0.1"), "credentials")]:
+    for args, error in [
+        ((), "circuits.yaml exists"),
+        (("--region", "a/b"), "--region"),
+        (("--prometheus", f"http://127.0.0.1:{free_port()}"), "cannot query"),
+        (("--prometheus", "http://ann:secret@127.0.0.1"), "credentials"),
+    ]:
         result = run_regent("init", str(tmp_path), *args)
         assert result.code != OK and error in result.err and "secret" not in result.err, result
         assert sorted(os.listdir(tmp_path)) == [".gitignore", "circuits.yaml"]
@@ -405,8 +648,12 @@ def test_init_overwrites_nothing(tmp_path):
 
 @pytest.mark.parametrize("selector", ["", "{a='b'}", "sum(x)", "x{a='b'", "x[0s]", "x]", "x" * 401])
 def test_invalid_histogram_is_rejected(selector):
-    result = run_regent("apply", "-f", "-", stdin=yaml.dump(
-        {"targets": {"eu/a/b/c": {"min": 1, "max": 2, "histogram": selector}}}))
+    result = run_regent(
+        "apply",
+        "-f",
+        "-",
+        stdin=yaml.dump({"targets": {"eu/a/b/c": {"min": 1, "max": 2, "histogram": selector}}}),
+    )
     assert "histogram: expected a selector" in result.err, result
 
 
@@ -421,33 +668,72 @@ def test_bootstrapped_cluster_starts_and_enrolls_an_agent(project):
             subprocess.run([program("regentd"), "init", *config], check=True)
             stack.enter_context(running(project / host, program("regentd"), *config))
         wait_until(lambda: run_regent("cluster", "status", "-s", socket).code == OK, 90, "a quorum")
-        token = write(str(project), "token", regent("cluster", "agent", "token", "eu/n1", "-s", socket).out)
+        token = write(
+            str(project), "token", regent("cluster", "agent", "token", "eu/n1", "-s", socket).out
+        )
         os.chmod(token, 0o600)
-        stack.enter_context(running(
-            project, program("regent-agent"), "--id", "n1", "--region", "eu", "--controllers",
-            ",".join(hosts), "--join-token-file", token, "--data-dir", project / "n1",
-            "--http-address", "", "--shm-dir", ""))
-        wait_until(lambda: "n1" in run_regent("cluster", "agent", "list", "-s", socket).out, 60, "enrollment")
+        stack.enter_context(
+            running(
+                project,
+                program("regent-agent"),
+                "--id",
+                "n1",
+                "--region",
+                "eu",
+                "--controllers",
+                ",".join(hosts),
+                "--join-token-file",
+                token,
+                "--data-dir",
+                project / "n1",
+                "--http-address",
+                "",
+                "--shm-dir",
+                "",
+            )
+        )
+        wait_until(
+            lambda: "n1" in run_regent("cluster", "agent", "list", "-s", socket).out,
+            60,
+            "enrollment",
+        )
 
 
 def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
     hosts = ["ctl-1.example", "192.0.2.7", "2001:db8::1"]
     regent("cluster", "bootstrap", *hosts, "--out", project, "--prometheus", "http://192.0.2.9/")
     for host in hosts:
-        subprocess.run([program("regentd"), "--config", project / host / "regentd.yaml", "--check",
-                        "--data-dir", project / "data", "--admin-socket", project / "s"],
-                       check=True)
+        subprocess.run(
+            [
+                program("regentd"),
+                "--config",
+                project / host / "regentd.yaml",
+                "--check",
+                "--data-dir",
+                project / "data",
+                "--admin-socket",
+                project / "s",
+            ],
+            check=True,
+        )
         subprocess.run(["sh", "-n", project / host / "install.sh"], check=True)
     # The package test runs the whole script. This checks that it removes every key.
     subprocess.run("grep '^rm ' install.sh | sh", shell=True, cwd=project / hosts[0], check=True)
-    assert [path for path in (project / hosts[0]).rglob("*.pem")
-            if "PRIVATE KEY" in path.read_text()] == []
+    assert [
+        path for path in (project / hosts[0]).rglob("*.pem") if "PRIVATE KEY" in path.read_text()
+    ] == []
     assert list(project.rglob("ca-key.pem")) == [project / "authority/ca-key.pem"]
     before = (project / "authority/ca-key.pem").read_text()
-    for args, error in [(hosts, "exists"), (["a", "A"], "twice"), (["../a"], "invalid host"),
-                        (["a:7414"], "without a port"), (["a", "127.0.0.1"], "loopback"),
-                        (["a", "--prometheus", "b:9090"], "expected a URL"),
-                        (["0.0.0.0"], "invalid host"), ([".."], "invalid host")]:
+    for args, error in [
+        (hosts, "exists"),
+        (["a", "A"], "twice"),
+        (["../a"], "invalid host"),
+        (["a:7414"], "without a port"),
+        (["a", "127.0.0.1"], "loopback"),
+        (["a", "--prometheus", "b:9090"], "expected a URL"),
+        (["0.0.0.0"], "invalid host"),
+        ([".."], "invalid host"),
+    ]:
         result = run_regent("cluster", "bootstrap", *args, "--out", str(project))
         assert result.code != OK and error in result.err, result
     assert os.listdir(project.parent) == ["shop"]

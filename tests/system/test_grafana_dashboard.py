@@ -24,8 +24,7 @@ open if input.metrics.error_rate > 0.5
 
 
 def read(*parts):
-    with open(os.path.join(SOURCE, "contrib", "integrations", *parts),
-              encoding="utf-8") as file:
+    with open(os.path.join(SOURCE, "contrib", "integrations", *parts), encoding="utf-8") as file:
         return file.read()
 
 
@@ -35,10 +34,14 @@ def dashboard():
 
 def expressions():
     """Returns (panel title, PromQL expression) pairs, with all regions selected."""
-    return [(panel["title"], target["expr"].replace("$region", "[^/]+")
-             .replace("$__rate_interval", "30s"))
-            for panel in dashboard()["panels"]
-            for target in panel.get("targets", [])]
+    return [
+        (
+            panel["title"],
+            target["expr"].replace("$region", "[^/]+").replace("$__rate_interval", "30s"),
+        )
+        for panel in dashboard()["panels"]
+        for target in panel.get("targets", [])
+    ]
 
 
 def test_dashboard_json_is_well_formed():
@@ -53,8 +56,11 @@ def test_dashboard_json_is_well_formed():
         title, grid = panel["title"], panel["gridPos"]
         assert panel["type"] in PANELS, title
         assert grid["x"] >= 0 and grid["x"] + grid["w"] <= 24, title
-        cells = {(x, y) for x in range(grid["x"], grid["x"] + grid["w"])
-                 for y in range(grid["y"], grid["y"] + grid["h"])}
+        cells = {
+            (x, y)
+            for x in range(grid["x"], grid["x"] + grid["w"])
+            for y in range(grid["y"], grid["y"] + grid["h"])
+        }
         assert not cells & occupied, f"{title} overlaps another panel"
         occupied |= cells
         if panel["type"] == "row":
@@ -71,44 +77,86 @@ def test_dashboard_json_is_well_formed():
 
 def prometheus_query(port, query):
     """Returns the result of a query, which may be empty, or None if the query fails."""
-    status, text = http_get(port, "/api/v1/query?" + urllib.parse.urlencode(
-        {"query": query}))
+    status, text = http_get(port, "/api/v1/query?" + urllib.parse.urlencode({"query": query}))
     response = json.loads(text) if status != 0 else {}
-    return response["data"]["result"] if response.get("status") == "success" \
-        else None
+    return response["data"]["result"] if response.get("status") == "success" else None
 
 
-@pytest.mark.skipif(shutil.which("prometheus") is None,
-                    reason="prometheus is not installed")
+@pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed")
 def test_every_panel_query_returns_data(make_fleet, tmp_path):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     agent = fleet.agent("n1", "b1")
     agent.observe(3)
     for name, text in (("scaling.rego", POLICY), ("breaker.rego", BREAKER)):
         write(str(tmp_path), "bundle/" + name, text)
-    assert fleet.regent("bundle", "push", str(tmp_path / "bundle"),
-                        "--region", "b1").code == OK
-    fleet.regent_json("target", "put", "b1/shop/deployment/web", "-", stdin=(
-        "min: 1\nmax: 5\nreplicas: 3\nactuator: {agent: n1}\n"))
+    assert fleet.regent("bundle", "push", str(tmp_path / "bundle"), "--region", "b1").code == OK
+    fleet.regent_json(
+        "target",
+        "put",
+        "b1/shop/deployment/web",
+        "-",
+        stdin=("min: 1\nmax: 5\nreplicas: 3\nactuator: {agent: n1}\n"),
+    )
     # This target has no observed replicas, so the policy result is undefined.
-    fleet.regent_json("target", "put", "b1/shop/deployment/other", "-",
-                      stdin="min: 1\nmax: 5\nreplicas: 3\n")
-    fleet.regent_json("circuit", "put", "b1/shop/circuit/pay", "-",
-                      stdin="service: pay\nsettings: {window: 10s, min_volume: 10}\n")
+    fleet.regent_json(
+        "target", "put", "b1/shop/deployment/other", "-", stdin="min: 1\nmax: 5\nreplicas: 3\n"
+    )
+    fleet.regent_json(
+        "circuit",
+        "put",
+        "b1/shop/circuit/pay",
+        "-",
+        stdin="service: pay\nsettings: {window: 10s, min_volume: 10}\n",
+    )
     # The targets have no traffic, so this rollout needs attention.
     write(str(tmp_path), "bundle/scaling.rego", POLICY.replace("9", "4"))
-    fleet.regent_json("bundle", "push", str(tmp_path / "bundle"), "--region", "b1",
-                      "--replay", "0", "--shadow", "1s")
+    fleet.regent_json(
+        "bundle",
+        "push",
+        str(tmp_path / "bundle"),
+        "--region",
+        "b1",
+        "--replay",
+        "0",
+        "--shadow",
+        "1s",
+    )
     port = free_port()
-    config = write(str(tmp_path), "prometheus.yml", json.dumps({
-        "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
-        "scrape_configs": [{"job_name": "regent", "static_configs": [
-            {"targets": [f"127.0.0.1:{fleet.any().http}",
-                         f"127.0.0.1:{agent.http}"]}]}]}))
-    process = Process("prometheus", [
-        "prometheus", "--config.file", config, "--storage.tsdb.path",
-        str(tmp_path / "tsdb"), "--web.listen-address",
-        f"127.0.0.1:{port}"], str(tmp_path / "log")).start()
+    config = write(
+        str(tmp_path),
+        "prometheus.yml",
+        json.dumps(
+            {
+                "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
+                "scrape_configs": [
+                    {
+                        "job_name": "regent",
+                        "static_configs": [
+                            {
+                                "targets": [
+                                    f"127.0.0.1:{fleet.any().http}",
+                                    f"127.0.0.1:{agent.http}",
+                                ]
+                            }
+                        ],
+                    }
+                ],
+            }
+        ),
+    )
+    process = Process(
+        "prometheus",
+        [
+            "prometheus",
+            "--config.file",
+            config,
+            "--storage.tsdb.path",
+            str(tmp_path / "tsdb"),
+            "--web.listen-address",
+            f"127.0.0.1:{port}",
+        ],
+        str(tmp_path / "log"),
+    ).start()
 
     def has_result(query):
         agent.outcomes({"circuit": "pay", "ok": False, "count": 20})
@@ -120,8 +168,7 @@ def test_every_panel_query_returns_data(make_fleet, tmp_path):
             if title != MULTI_MEMBER_PANEL:
                 wait_until(lambda q=query: has_result(q), 60, f"{title}: {query}")
             assert prometheus_query(port, query) is not None, query
-        for query in re.findall(r"^\s*expr: (.*)$",
-                                read("prometheus", "regent.rules.yml"), re.M):
+        for query in re.findall(r"^\s*expr: (.*)$", read("prometheus", "regent.rules.yml"), re.M):
             assert prometheus_query(port, query) is not None, query
     finally:
         process.kill()

@@ -7,8 +7,17 @@ import re
 import subprocess
 
 import pytest
-from harness.fleet import (SOURCE, OK, HttpServer, http_get, is_sanitized, make_bundle, program, run_regent,
-                   wait_until)
+from harness.fleet import (
+    OK,
+    SOURCE,
+    HttpServer,
+    http_get,
+    is_sanitized,
+    make_bundle,
+    program,
+    run_regent,
+    wait_until,
+)
 
 CONTROLS = "\x1b\r\x7f\x9b\u061c\u200f\u202e\u2066"
 
@@ -23,8 +32,11 @@ def test_programs_have_exploit_mitigations(name):
 
 
 def test_sbom_lists_direct_and_indirect_libraries():
-    sbom = json.loads(subprocess.check_output(
-        [f"{SOURCE}/deploy/debian/sbom", "regentd", "1.0", program("regentd")]))
+    sbom = json.loads(
+        subprocess.check_output(
+            [f"{SOURCE}/deploy/debian/sbom", "regentd", "1.0", program("regentd")]
+        )
+    )
     sources = {row["purl"].split("upstream=")[1] for row in sbom["components"]}
     assert {"raft", "lmdb", "nng", "openssl", "glibc", "nettle"} <= sources
 
@@ -32,9 +44,22 @@ def test_sbom_lists_direct_and_indirect_libraries():
 def test_password_in_a_url_is_used_but_never_shown(dev):
     server = HttpServer("text/plain")
     url = f"http://ann:hunter2@127.0.0.1:{server.port}/metrics?api_key=hunter2"
-    agent = dev.agent("scraper", "eu", "--sources", json.dumps({"scrape": [{
-        "url": url, "interval": "1s",
-        "rules": [{"match": "a", "target": "web", "signal": "requests"}]}]}))
+    agent = dev.agent(
+        "scraper",
+        "eu",
+        "--sources",
+        json.dumps(
+            {
+                "scrape": [
+                    {
+                        "url": url,
+                        "interval": "1s",
+                        "rules": [{"match": "a", "target": "web", "signal": "requests"}],
+                    }
+                ]
+            }
+        ),
+    )
     try:
         wait_until(lambda: server.n_requests, 30, "a scrape")
     finally:
@@ -55,10 +80,22 @@ def test_source_url_with_credentials_is_refused(dev, command, url):
 def test_control_characters_are_escaped_in_text_json_and_errors(dev, tmp_path):
     text = f"mark{CONTROLS}"
     dev.regent_json("bundle", "push", make_bundle(str(tmp_path / "a")), "--region", "eu")
-    dev.regent_json("bundle", "push", make_bundle(str(tmp_path / "b"), {
-        "more.rego": f"package more\n\nx := `{text}`\n"}), "--region", "eu", "--note", text)
-    for args in (["cluster", "audit", "list"], ["cluster", "audit", "list", "--json"], ["target", "show", text],
-                 ["bundle", "diff", "1", "2", "--region", "eu"], [text]):
+    dev.regent_json(
+        "bundle",
+        "push",
+        make_bundle(str(tmp_path / "b"), {"more.rego": f"package more\n\nx := `{text}`\n"}),
+        "--region",
+        "eu",
+        "--note",
+        text,
+    )
+    for args in (
+        ["cluster", "audit", "list"],
+        ["cluster", "audit", "list", "--json"],
+        ["target", "show", text],
+        ["bundle", "diff", "1", "2", "--region", "eu"],
+        [text],
+    ):
         result = dev.regent(*args)
         assert "mark" in result.out + result.err, result
         assert not set(result.out + result.err) & set(CONTROLS), result

@@ -4,13 +4,28 @@ import shlex
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import FAST_ELECTION, NOTFOUND, OK, REFUSED, HttpServer, run_regent, wait_until, write
+from harness.fleet import (
+    FAST_ELECTION,
+    NOTFOUND,
+    OK,
+    REFUSED,
+    HttpServer,
+    run_regent,
+    wait_until,
+    write,
+)
 
 SIZE = "desired_replicas := data.external.sizes.web"
-BY_CPU = ("desired_replicas := ceil(input.current_replicas * input.metrics.cpu_avg * 24 / "
-          "data.external.sizes.web)")
-SPEC = {"min": 1, "max": 60, "replicas": 12,
-        "settings": {"scale_down": {"stabilization": 0}, "window": "10s", "traffic_drop_cooldown": 0}}
+BY_CPU = (
+    "desired_replicas := ceil(input.current_replicas * input.metrics.cpu_avg * 24 / "
+    "data.external.sizes.web)"
+)
+SPEC = {
+    "min": 1,
+    "max": 60,
+    "replicas": 12,
+    "settings": {"scale_down": {"stabilization": 0}, "window": "10s", "traffic_drop_cooldown": 0},
+}
 
 
 @pytest.fixture(scope="module")
@@ -38,12 +53,23 @@ class Region:
 
     def push(self, rules, *args):
         write(self.folder, "scaling.rego", f"package scaling\n\n{rules}\n")
-        return self.fleet.regent("bundle", "push", self.folder, "--region", self.name,
-                                 "--timeout", "50s", *args)
+        return self.fleet.regent(
+            "bundle", "push", self.folder, "--region", self.name, "--timeout", "50s", *args
+        )
 
     def data(self, command, *args, stdin=None):
-        return self.fleet.regent("data", *command.split(), "sizes/web", *args, "--region",
-                                 self.owner, "--timeout", "50s", "--json", stdin=stdin)
+        return self.fleet.regent(
+            "data",
+            *command.split(),
+            "sizes/web",
+            *args,
+            "--region",
+            self.owner,
+            "--timeout",
+            "50s",
+            "--json",
+            stdin=stdin,
+        )
 
     def put(self, value, *args):
         return self.data("put", "-", *args, stdin=json.dumps(value))
@@ -56,13 +82,17 @@ class Region:
 
     def wait_desired(self, agent, n):
         """Reports traffic meanwhile, because scale-in needs metrics."""
-        wait_until(lambda: agent.outcomes({"target": "web", "ok": True, "count": 20}) and
-                   self.fleet.regent_json("target", "show", self.key)["desired"] == n,
-                   90, f"the target has {n} replicas")
+        wait_until(
+            lambda: agent.outcomes({"target": "web", "ok": True, "count": 20})
+            and self.fleet.regent_json("target", "show", self.key)["desired"] == n,
+            90,
+            f"the target has {n} replicas",
+        )
 
     def wait_held(self, n):
-        self.fleet.any().wait_metric(f'regent_changes_held{{region="{self.owner}"}}',
-                                     lambda value: value == n)
+        self.fleet.any().wait_metric(
+            f'regent_changes_held{{region="{self.owner}"}}', lambda value: value == n
+        )
 
 
 def assert_held(result, finding):
@@ -73,8 +103,15 @@ def assert_held(result, finding):
 def test_collapse_is_held_then_approved_and_rolled_back(fleet, tmp_path):
     region = Region(fleet, tmp_path, "put")
     agent = fleet.agent("put-1", "put")
-    fleet.regent_json("target", "put", region.key, "-", stdin=json.dumps(
-        {**SPEC, "settings": {**SPEC["settings"], "scale_up": {"stabilization": "10m"}}}))
+    fleet.regent_json(
+        "target",
+        "put",
+        region.key,
+        "-",
+        stdin=json.dumps(
+            {**SPEC, "settings": {**SPEC["settings"], "scale_up": {"stabilization": "10m"}}}
+        ),
+    )
     trial = region.put(2, "--dry-run").json()["dry_run"]
     assert trial["verdict"] == "failed" and trial["differences"][0]["candidate"] == "2"
     assert region.put(2, "--strict").code == REFUSED
@@ -83,15 +120,19 @@ def test_collapse_is_held_then_approved_and_rolled_back(fleet, tmp_path):
     assert (region.show()["document"], region.show("--version", "2")["document"]) == (12, 2)
     assert fleet.regent_json("data", "list", "--region", "put")[0]["held"]["version"] == 2
     region.wait_held(1)
-    wait_until(lambda: "sizes/web in region put is held" in fleet.regent("status").out, 30,
-               "the status shows the hold")
+    wait_until(
+        lambda: "sizes/web in region put is held" in fleet.regent("status").out,
+        30,
+        "the status shows the hold",
+    )
     assert region.data("approve", "--note", "the sale is over").code == OK
     region.wait_held(0)
     region.wait_desired(agent, 2)
     assert region.data("rollback").code == OK
     region.wait_desired(agent, 12)
-    assert "a document was rolled back" in fleet.regent("decisions", "--region", "put",
-                                                        "--json").out
+    assert (
+        "a document was rolled back" in fleet.regent("decisions", "--region", "put", "--json").out
+    )
 
 
 def test_safe_change_supersedes_held_one(fleet, tmp_path):
@@ -121,8 +162,11 @@ def test_deletion_is_held_and_can_be_undone(fleet, tmp_path):
 
 def test_opening_a_circuit_is_held(fleet, tmp_path):
     region = Region(fleet, tmp_path, "circuit")
-    write(region.folder, "breaker.rego",
-          "package circuit_breaker\n\nopen if data.external.sizes.web > 20\n")
+    write(
+        region.folder,
+        "breaker.rego",
+        "package circuit_breaker\n\nopen if data.external.sizes.web > 20\n",
+    )
     assert region.push(SIZE).code == OK
     fleet.regent_json("circuit", "put", "circuit/shop/circuit/pay", "-", stdin="service: pay")
     assert_held(region.put(21), "circuit/pay")
@@ -131,8 +175,12 @@ def test_opening_a_circuit_is_held(fleet, tmp_path):
 def test_tiny_timeout_is_held(fleet, tmp_path):
     region = Region(fleet, tmp_path, "timeout", "desired_replicas := 12")
     assert region.put(2000).code == OK
-    write(region.folder, "breaker.rego", "package circuit_breaker\n\nopen := false\n\n"
-          'settings := {"timeout": sprintf("%dms", [data.external.sizes.web])}\n')
+    write(
+        region.folder,
+        "breaker.rego",
+        "package circuit_breaker\n\nopen := false\n\n"
+        'settings := {"timeout": sprintf("%dms", [data.external.sizes.web])}\n',
+    )
     assert region.push("desired_replicas := 12").code == OK
     fleet.regent_json("circuit", "put", "timeout/shop/circuit/pay", "-", stdin="service: pay")
     assert_held(region.put(2), "timeout 2s -> 2ms")
@@ -146,8 +194,9 @@ def test_harm_that_only_load_would_show_is_held(fleet, tmp_path):
 
 def test_scale_in_is_held_while_the_leader_has_no_metrics(fleet, tmp_path):
     region = Region(fleet, tmp_path, "cold", BY_CPU)
-    fleet.regent_json("target", "put", region.key, "-",
-                      stdin=json.dumps({**SPEC, "settings": {"window": "1h"}}))
+    fleet.regent_json(
+        "target", "put", region.key, "-", stdin=json.dumps({**SPEC, "settings": {"window": "1h"}})
+    )
     assert_held(region.put(14), "no metrics yet")
 
 
@@ -197,8 +246,11 @@ def test_polled_collapse_is_held_and_rollback_lasts(fleet, source, tmp_path):
 
 def test_polled_bundle_with_harmful_settings_is_held(fleet, source, tmp_path):
     one = "desired_replicas := 1"
-    write(str(tmp_path / "bundle"), "data.json",
-          '{"regent": {"targets": {"*": {"schedule": [{"min": 12}]}}}}')
+    write(
+        str(tmp_path / "bundle"),
+        "data.json",
+        '{"regent": {"targets": {"*": {"schedule": [{"min": 12}]}}}}',
+    )
     region = Region(fleet, tmp_path, "bundle", one)
     write(region.folder, "data.json", '{"regent": {}}')
     assert "12 -> 1" in region.push(one, "--dry-run").err

@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import OK, SOURCE, scaled_count, http_get, make_bundle, wait_until, write
+from harness.fleet import OK, SOURCE, http_get, make_bundle, scaled_count, wait_until, write
 
 WEB, PAY = "eu/shop/deployment/web", "eu/shop/circuit/pay"
 # The result changes every two seconds, regardless of the metrics.
@@ -38,24 +38,29 @@ def count_replayed(controller):
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
     with running_fleet(3, "--scaling-interval", "1s") as started:
-        bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")),
-                             {"scaling/scaling.rego": OSCILLATING_POLICY})
+        bundle = make_bundle(
+            str(tmp_path_factory.mktemp("bundle")), {"scaling/scaling.rego": OSCILLATING_POLICY}
+        )
         os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
         started.regent_json("bundle", "push", bundle, "--region", "eu")
         started.regent_json("target", "put", WEB, "-", stdin=SPEC)
-        started.regent_json("circuit", "put", PAY, "-",
-                            stdin="service: pay\nsettings: {min_volume: 5}\n")
+        started.regent_json(
+            "circuit", "put", PAY, "-", stdin="service: pay\nsettings: {min_volume: 5}\n"
+        )
         started.reporter = started.agent("node", "eu")
-        wait_until(lambda: report_calls(started) and
-                   count_replayed(started.any()) >= scaled_count(6), 60,
-                   "several decisions are recorded")
+        wait_until(
+            lambda: report_calls(started) and count_replayed(started.any()) >= scaled_count(6),
+            60,
+            "several decisions are recorded",
+        )
         yield started
 
 
 def report_calls(fleet):
     """Reports successful calls for the target and failed calls for the circuit."""
-    return fleet.reporter.outcomes({"target": "web", "ok": True, "count": 30},
-                                   {"circuit": "pay", "ok": False, "count": 30})
+    return fleet.reporter.outcomes(
+        {"target": "web", "ok": True, "count": 30}, {"circuit": "pay", "ok": False, "count": 30}
+    )
 
 
 def test_exact_replay_matches_after_leader_kills(fleet):
@@ -63,11 +68,15 @@ def test_exact_replay_matches_after_leader_kills(fleet):
         leader = fleet.leader()
         before = count_replayed(leader)
         leader.kill()
-        wait_until(lambda: fleet.find_leader() not in (None, leader), 30,
-                   "another member becomes leader")
+        wait_until(
+            lambda: fleet.find_leader() not in (None, leader), 30, "another member becomes leader"
+        )
         leader.start()
-        wait_until(lambda: report_calls(fleet) and count_replayed(fleet.leader()) >= before + 5, 60,
-                   "five more decisions are recorded")
+        wait_until(
+            lambda: report_calls(fleet) and count_replayed(fleet.leader()) >= before + 5,
+            60,
+            "five more decisions are recorded",
+        )
     fleet.wait_converged()
     counts = [count_replayed(c) for c in fleet.controllers.values()]
     assert min(counts) > before, counts
@@ -85,19 +94,23 @@ def test_exact_replay_matches_after_snapshots(make_fleet, tmp_path):
     def decisions():
         fleet.regent_json("data", "put", "time", "-", stdin=str(time.time()))
         return fleet.leader().regent_json("policy", "replay", "--exact")["decisions"]
+
     wait_until(decisions, 60, "a decision is recorded")
     for member in fleet.controllers.values():
         member.kill()
         before = decisions()
-        wait_until(lambda before=before: decisions() > before, 60,
-                   "another decision is recorded")
+        wait_until(lambda before=before: decisions() > before, 60, "another decision is recorded")
         with wire.Admin(fleet.leader().socket) as session:
             for i in range(200):
-                session.write("target put", key=WEB.replace("eu", "us", 1),
-                              spec={"min": 1, "max": 1 + i})
+                session.write(
+                    "target put", key=WEB.replace("eu", "us", 1), spec={"min": 1, "max": 1 + i}
+                )
         member.start()
-        wait_until(lambda member=member: "installed snapshot" in member.log_text(), 30,
-                   "the member installs a snapshot")
+        wait_until(
+            lambda member=member: "installed snapshot" in member.log_text(),
+            30,
+            "the member installs a snapshot",
+        )
     fleet.wait_converged()
     for member in fleet.controllers.values():
         assert member.regent_json("policy", "replay", "--exact", "--stale")["unknown"] > 0
@@ -148,8 +161,12 @@ def test_member_stores_the_documents_that_its_shutdown_left(make_fleet, tmp_path
 
 def test_history_command_supports_all_formats(fleet):
     # If the first decision was the peak, the next change is a scale-in, which needs metrics.
-    wait_until(lambda: report_calls(fleet) and len(fleet.any().regent(
-        "target", "history", WEB, "-o", "csv").out.splitlines()) > 2, 120, "a second change")
+    wait_until(
+        lambda: report_calls(fleet)
+        and len(fleet.any().regent("target", "history", WEB, "-o", "csv").out.splitlines()) > 2,
+        120,
+        "a second change",
+    )
     result = fleet.any().regent("target", "history", WEB)
     assert "REASON" in result.out.splitlines()[0], result
     end = fleet.any().regent("target", "history", WEB.rpartition("/")[2])
@@ -168,8 +185,9 @@ def test_history_command_supports_all_formats(fleet):
 
 def test_dashboard_history_covers_a_week(fleet):
     leader, now = fleet.leader(), int(time.time())
-    status, text = http_get(leader.http, f"/v1/regent/history/{WEB}"
-                            f"?from={now - 7 * 86400}&to={now}&points=9")
+    status, text = http_get(
+        leader.http, f"/v1/regent/history/{WEB}" f"?from={now - 7 * 86400}&to={now}&points=9"
+    )
     history = json.loads(text)
     assert status == 200 and now - history["from"] >= 7 * 86400 - 9, history
     # The history also covers the time before this member became leader.
@@ -179,42 +197,45 @@ def test_dashboard_history_covers_a_week(fleet):
 
 
 def test_bundle_diff_prints_unified_diff(fleet, tmp_path):
-    bundle = make_bundle(str(tmp_path),
-                         {"scaling/scaling.rego": OSCILLATING_POLICY + "# more\n"})
+    bundle = make_bundle(str(tmp_path), {"scaling/scaling.rego": OSCILLATING_POLICY + "# more\n"})
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu")
-    result = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
-                                "--region", "eu")
+    result = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]), "--region", "eu")
     diff = result.out.split("\n\nBacktest of ")[0]
     assert diff.splitlines() == [
         "--- 1/scaling/scaling.rego",
         f"+++ {pushed['version']}/scaling/scaling.rego",
-        "@@ -1,2 +1,3 @@", *(" " + line for line in OSCILLATING_POLICY.splitlines()),
-        "+# more"], result
+        "@@ -1,2 +1,3 @@",
+        *(" " + line for line in OSCILLATING_POLICY.splitlines()),
+        "+# more",
+    ], result
     result = fleet.any().regent("bundle", "diff", "1", "1", "--region", "eu")
     assert result.out == "" and "are identical" in result.err, result
 
 
 def test_backtest_reports_candidate_results(fleet, tmp_path):
     """Runs the commands of the policy guide, with only the directory replaced."""
-    bundle = make_bundle(str(tmp_path), {
-        "scaling/scaling.rego": "package scaling\ndesired_replicas := 9\n"})
+    bundle = make_bundle(
+        str(tmp_path), {"scaling/scaling.rego": "package scaling\ndesired_replicas := 9\n"}
+    )
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
-    with open(os.path.join(SOURCE, "src/docs/guides/policies.md"),
-              encoding="utf-8") as file:
-        lines = re.findall(r"^regent (policy replay policy .*?)(?:  +#.*)?$",
-                           file.read(), re.M)
+    with open(os.path.join(SOURCE, "src/docs/guides/policies.md"), encoding="utf-8") as file:
+        lines = re.findall(r"^regent (policy replay policy .*?)(?:  +#.*)?$", file.read(), re.M)
     table, page, fail_if = [
         shlex.split(re.sub(r" >\S+$", "", line.replace("replay policy", f"replay {bundle}")))
-        for line in lines]
+        for line in lines
+    ]
 
     def replayed():
         assert report_calls(fleet)
         output = fleet.any().regent(*table, "--json")
         return json.loads(output.out) if output.code == 0 else None
 
-    result = wait_until(lambda: (r := replayed()) and r["targets"][0]["differences"] and r,
-                        60, "closed metric blocks are available")
+    result = wait_until(
+        lambda: (r := replayed()) and r["targets"][0]["differences"] and r,
+        60,
+        "closed metric blocks are available",
+    )
     assert result["candidate"]["replica_hours"] > result["baseline"]["replica_hours"]
     assert result["targets"][0]["first"]["candidate"] <= 9, result
     output = fleet.any().regent(*table)
@@ -223,15 +244,14 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     assert output.out.count("<svg") == 1 and output.out.startswith("<!DOCTYPE html>")
     output = fleet.any().regent(*fail_if)
     assert output.code == 3 and "condition is true" in output.err, output
-    output = fleet.any().regent("policy", "replay", "1", "--region", "eu", "--fail-if",
-                                "reversal > 5")
+    output = fleet.any().regent(
+        "policy", "replay", "1", "--region", "eu", "--fail-if", "reversal > 5"
+    )
     assert output.code == 64 and "unknown name reversal" in output.err, output
     unchanged = fleet.any().regent_json("policy", "replay", "1", "--region", "eu")
     assert unchanged["baseline"] == unchanged["candidate"], unchanged
-    pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu",
-                               "--no-activate")
-    output = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
-                                "--region", "eu")
+    pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu", "--no-activate")
+    output = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]), "--region", "eu")
     assert "+desired_replicas := 9" in output.out, output
     assert "1 of 1 targets would have had different" in output.out, output
     # A target has the same result alone as together with others.
@@ -243,49 +263,63 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
 
 def with_baseline(backup, baseline):
     """Returns the backup with the hourly baseline of its only target replaced."""
-    head, = struct.unpack_from(">I", backup, 12)
-    patched, offset = backup[:16 + head], 16 + head
+    (head,) = struct.unpack_from(">I", backup, 12)
+    patched, offset = backup[: 16 + head], 16 + head
     while offset < len(backup) - 32:
         _, key_len, row_len = struct.unpack_from(">BHI", backup, offset)
-        key = backup[offset + 7:offset + 7 + key_len]
-        row = backup[offset + 7 + key_len:][:row_len]
+        key = backup[offset + 7 : offset + 7 + key_len]
+        row = backup[offset + 7 + key_len :][:row_len]
         offset += 7 + key_len + row_len
         if wire.pack("baseline") in row:
             target = wire.Reader(row[1:]).value()
             hour = target["baseline"].split()[0]
             row = row[:1] + wire.pack({**target, "baseline": f"{hour} {baseline}"})
-        patched += struct.pack(">BHI", backup[offset - 7 - key_len - row_len],
-                               key_len, len(row)) + key + row
+        patched += (
+            struct.pack(">BHI", backup[offset - 7 - key_len - row_len], key_len, len(row))
+            + key
+            + row
+        )
     return patched + hashlib.sha256(patched).digest()
 
 
 def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     """A patched backup supplies a baseline of 4 replicas for every hour."""
     fleet, file = make_fleet(0, "--scaling-interval", "1s"), tmp_path / "b"
-    bundle = make_bundle(str(tmp_path / "bundle"), {
-        "scaling/scaling.rego": "package scaling\ndesired_replicas := 20\n"})
+    bundle = make_bundle(
+        str(tmp_path / "bundle"),
+        {"scaling/scaling.rego": "package scaling\ndesired_replicas := 20\n"},
+    )
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     fleet.regent_json("bundle", "push", bundle, "--region", "eu")
-    fleet.regent_json("target", "put", WEB, "-",
-                      stdin="min: 1\nmax: 50\nreplicas: 20\n")
-    wait_until(lambda: "baseline" in fleet.regent_json("target", "show", WEB), 30,
-               "the target has a baseline")
+    fleet.regent_json("target", "put", WEB, "-", stdin="min: 1\nmax: 50\nreplicas: 20\n")
+    wait_until(
+        lambda: "baseline" in fleet.regent_json("target", "show", WEB),
+        30,
+        "the target has a baseline",
+    )
     fleet.regent_json("cluster", "backup", str(file))
     assert "unusual" not in fleet.regent("status").out
     file.write_bytes(with_baseline(file.read_bytes(), "7%%" + "%%" * 169))
     # An existing target would keep its own baseline.
     assert fleet.regent("target", "delete", WEB).code == OK
     assert fleet.regent("cluster", "restore", str(file)).code == OK
-    wait_until(lambda: "unusual desired count of 20 replicas" in
-               fleet.regent("status").out, 30, "status shows the anomaly")
+    wait_until(
+        lambda: "unusual desired count of 20 replicas" in fleet.regent("status").out,
+        30,
+        "status shows the anomaly",
+    )
     baseline_text = "about 4 at this hour of the last 7 days"
-    lines = [line for line in fleet.regent("decisions", "--all").out.splitlines()
-             if baseline_text in line]
+    lines = [
+        line
+        for line in fleet.regent("decisions", "--all").out.splitlines()
+        if baseline_text in line
+    ]
     assert len(lines) == 1 and "; anomaly: " in lines[0], lines
     shown = fleet.regent("target", "show", WEB).out
     assert "desired" in shown and not re.search(r"^(baseline|memory)\b", shown, re.M), shown
     assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out
     assert fleet.regent_json("target", "show", WEB)["status"]["anomaly"] in baseline_text
-    assert f'regent_target_anomaly{{target="{WEB}"}} 1\n' in \
-        http_get(fleet.any().http, "/metrics")[1]
+    assert (
+        f'regent_target_anomaly{{target="{WEB}"}} 1\n' in http_get(fleet.any().http, "/metrics")[1]
+    )
     assert fleet.any().regent_json("policy", "replay", "--exact")["differing"] == 0

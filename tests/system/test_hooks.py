@@ -10,8 +10,8 @@ import shutil
 import subprocess
 
 import pytest
-from harness.fleet import HttpServer, wait_until, write
 from harness import SOURCE
+from harness.fleet import HttpServer, wait_until, write
 
 KEY = "eu/shop/deployment/web"
 # A reason that imitates the other JSON fields, to catch naive parsing.
@@ -49,13 +49,17 @@ esac
 
 def run(hook, *args, desired=0, token=9, path=None, key=KEY):
     """Runs a hook and returns its stdout."""
-    line = {"target": key, "desired": desired, "revision": 7, "token": token,
-            "reason": REASON}
+    line = {"target": key, "desired": desired, "revision": 7, "token": token, "reason": REASON}
     env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}", "STATE_DIRECTORY": f"{path}/state"}
     return subprocess.run(
-        [os.path.join(SOURCE, "contrib", "integrations", "hooks", hook), *args], env=env,
-        input=json.dumps(line, separators=(",", ":")) + "\n", text=True,
-        stdout=subprocess.PIPE, check=True, timeout=60).stdout
+        [os.path.join(SOURCE, "contrib", "integrations", "hooks", hook), *args],
+        env=env,
+        input=json.dumps(line, separators=(",", ":")) + "\n",
+        text=True,
+        stdout=subprocess.PIPE,
+        check=True,
+        timeout=60,
+    ).stdout
 
 
 def install_fake(folder, name, text):
@@ -86,10 +90,13 @@ def test_compose_hook_scales_and_observes(tmp_path):
     install_fake(tmp_path, "docker", DOCKER)
     install_fake(tmp_path, "docker-compose", COMPOSE)
     assert_scales("compose", "--file", "compose.yaml", path=tmp_path)
-    write(tmp_path, "docker.there", "Up 2 hours (unhealthy)\nUp 1 second "
-          "(health: starting)\nUp 3 days (Paused)\nUp 3 days (healthy)\n")
-    assert json.loads(run("compose", "observe", path=tmp_path)) == \
-        {"replicas": 4, "ready": 1}
+    write(
+        tmp_path,
+        "docker.there",
+        "Up 2 hours (unhealthy)\nUp 1 second "
+        "(health: starting)\nUp 3 days (Paused)\nUp 3 days (healthy)\n",
+    )
+    assert json.loads(run("compose", "observe", path=tmp_path)) == {"replicas": 4, "ready": 1}
     for namespace in ("Shop", "sh.op"):  # Compose would take these for the project shop.
         assert_observe_fails("compose", key=f"eu/{namespace}/deployment/web", path=tmp_path)
     os.remove(tmp_path / "docker.there")
@@ -101,8 +108,10 @@ def test_systemd_hook_scales_and_observes(tmp_path):
     write(tmp_path, "systemctl.units/shop:web@blue.service", "not managed by the hook")
     assert_scales("systemd", path=tmp_path)
     run("systemd", "scale", key="eu/blog/deployment/web", path=tmp_path)
-    assert sorted(os.listdir(tmp_path / "systemctl.units")) == \
-        ["shop:web@1.service", "shop:web@blue.service"]
+    assert sorted(os.listdir(tmp_path / "systemctl.units")) == [
+        "shop:web@1.service",
+        "shop:web@blue.service",
+    ]
     shutil.rmtree(tmp_path / "systemctl.units")
     assert_observe_fails("systemd", path=tmp_path)
 
@@ -112,21 +121,41 @@ def test_http_hook_scales_and_reports_errors(dev):
     server.body = b'{"replicas": 3}'
     hook = os.path.join(SOURCE, "contrib", "integrations", "hooks", "http")
     try:
-        dev.agent("h1", "eu", "--scale-command", hook, server.url + "scale",
-                  "--observe-command", hook, server.url + "count", hook=())
-        dev.regent_json("target", "put", KEY, "-", stdin=json.dumps(
-            {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}))
+        dev.agent(
+            "h1",
+            "eu",
+            "--scale-command",
+            hook,
+            server.url + "scale",
+            "--observe-command",
+            hook,
+            server.url + "count",
+            hook=(),
+        )
+        dev.regent_json(
+            "target",
+            "put",
+            KEY,
+            "-",
+            stdin=json.dumps({"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}),
+        )
         dev.regent_json("target", "override", KEY, "--replicas", "5")
-        wait_until(lambda: any(json.loads(body)["desired"] == 5
-                               for _, body in list(server.posted)), 30,
-                   "the hook requests 5 replicas")
-        wait_until(lambda: dev.leader().metric(
-            f'regent_target_observed_replicas{{target="{KEY}"}}') == 3, 30,
-                   "3 replicas are observed")
+        wait_until(
+            lambda: any(json.loads(body)["desired"] == 5 for _, body in list(server.posted)),
+            30,
+            "the hook requests 5 replicas",
+        )
+        wait_until(
+            lambda: dev.leader().metric(f'regent_target_observed_replicas{{target="{KEY}"}}') == 3,
+            30,
+            "3 replicas are observed",
+        )
         server.status, server.body = 500, b"quota exceeded"
         dev.regent_json("target", "override", KEY, "--replicas", "6")
-        wait_until(lambda: "quota exceeded" in
-                   dev.regent("explain", "target", KEY).out, 30,
-                   "explain shows the hook's error")
+        wait_until(
+            lambda: "quota exceeded" in dev.regent("explain", "target", KEY).out,
+            30,
+            "explain shows the hook's error",
+        )
     finally:
         server.close()

@@ -10,7 +10,7 @@ import time
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import OK, FAST_ELECTION, assert_always, skewed_clock, wait_until, write
+from harness.fleet import FAST_ELECTION, OK, assert_always, skewed_clock, wait_until, write
 
 # The hook timeout is short, so that a successor does not wait long for a hung hook, but
 # long enough that a busy machine does not kill and restart a hook.
@@ -26,26 +26,28 @@ def fleet():
 
 
 def scaler(fleet, region, agent_id, log, duration_s=0.1, **kwargs):
-    script = ('read line; echo "begin $0 $line" >>"$1"; sleep "$2"; '
-              'echo "end $0 $line" >>"$1"')
-    return fleet.agent(agent_id, region, "--labels", "role=scaler", *HOOK,
-                       hook=("/bin/sh", "-c", script, agent_id, log, str(duration_s)),
-                       **kwargs)
+    script = 'read line; echo "begin $0 $line" >>"$1"; sleep "$2"; ' 'echo "end $0 $line" >>"$1"'
+    return fleet.agent(
+        agent_id,
+        region,
+        "--labels",
+        "role=scaler",
+        *HOOK,
+        hook=("/bin/sh", "-c", script, agent_id, log, str(duration_s)),
+        **kwargs,
+    )
 
 
 def pool(fleet, region, count, duration_s=0.1):
     """Starts agents whose hooks append to one shared log. Returns (agents, log path)."""
     log = os.path.join(fleet.home, region + ".log-of-all")
-    agents = [scaler(fleet, region, f"{region}-{n}", log, duration_s)
-              for n in range(1, count + 1)]
+    agents = [scaler(fleet, region, f"{region}-{n}", log, duration_s) for n in range(1, count + 1)]
     return agents, log
 
 
 def put(fleet, region, size):
-    spec = {"min": 0, "max": 10000, "replicas": size,
-            "actuator": {"labels": {"role": "scaler"}}}
-    fleet.regent_json("target", "put", KEY.format(region), "-",
-                      stdin=json.dumps(spec))
+    spec = {"min": 0, "max": 10000, "replicas": size, "actuator": {"labels": {"role": "scaler"}}}
+    fleet.regent_json("target", "put", KEY.format(region), "-", stdin=json.dumps(spec))
 
 
 def resize(fleet, region, size):
@@ -68,15 +70,16 @@ def hook_runs(log, phase):
         return []
     with open(log, encoding="utf-8") as file:
         lines = [line.split(" ", 2) for line in file if line[-1] == "\n"]
-    entries = [(agent, json.loads(text)) for kind, agent, text in lines
-               if kind == phase]
+    entries = [(agent, json.loads(text)) for kind, agent, text in lines if kind == phase]
     return [(agent, d["revision"], d["desired"]) for agent, d in entries]
 
 
 def is_actuated(fleet, region, size):
     current = row(fleet, region)
-    return current.get("last_actuation", {}).get("desired") == size and \
-        current["last_actuation"]["revision"] == current["revision"]
+    return (
+        current.get("last_actuation", {}).get("desired") == size
+        and current["last_actuation"]["revision"] == current["revision"]
+    )
 
 
 def assert_once_and_in_order(log):
@@ -100,8 +103,14 @@ def test_only_lease_holder_actuates(fleet):
     rows = fleet.regent_json("cluster", "agent", "list")
     current = {a["agent"]: a for a in rows}
     assert current[agents[0].id]["labels"] == {"role": "scaler"}
-    wait_until(lambda: {a["agent"]: a for a in fleet.regent_json("cluster", "agent", "list")}
-               [holder(fleet, "l1")].get("leases") == 1, 20, "agent list shows the lease")
+    wait_until(
+        lambda: {a["agent"]: a for a in fleet.regent_json("cluster", "agent", "list")}[
+            holder(fleet, "l1")
+        ].get("leases")
+        == 1,
+        20,
+        "agent list shows the lease",
+    )
     text = fleet.regent("explain", "target", KEY.format("l1")).out
     assert f"lease: held by {holder(fleet, 'l1')}, granted at revision {token}" in text, text
 
@@ -109,10 +118,17 @@ def test_only_lease_holder_actuates(fleet):
 def resize_each(fleet, region, sizes):
     """Sets each size in turn, retrying until a controller accepts it."""
     for size in sizes:
+
         def try_resize(size=size):
-            return fleet.any().regent(
-                "target", "override", KEY.format(region), "--replicas", str(size),
-                timeout="10s").code == OK
+            return (
+                fleet.any()
+                .regent(
+                    "target", "override", KEY.format(region), "--replicas", str(size), timeout="10s"
+                )
+                .code
+                == OK
+            )
+
         wait_until(try_resize, 40, "the override is accepted")
 
 
@@ -127,8 +143,9 @@ def test_lease_fails_over_when_holder_is_killed(fleet):
     # The leader fails at the same time.
     fleet.leader().kill()
     resize_each(fleet, "l2", range(12, 22))
-    wait_until(lambda: holder(fleet, "l2") not in (None, victim.id), 60,
-               "another agent holds the lease")
+    wait_until(
+        lambda: holder(fleet, "l2") not in (None, victim.id), 60, "another agent holds the lease"
+    )
     wait_until(lambda: is_actuated(fleet, "l2", 21), 40, "the new holder actuates")
     assert row(fleet, "l2")["lease"]["token"] > before["token"]
     # The former holder does not actuate after its restart.
@@ -137,8 +154,7 @@ def test_lease_fails_over_when_holder_is_killed(fleet):
     wait_until(lambda: victim.feed().get("in_sync"), 30, "the agent is in sync again")
     resize_each(fleet, "l2", range(30, 33))
     wait_until(lambda: is_actuated(fleet, "l2", 32), 40, "the holder actuates")
-    assert len([a for a, _, _ in hook_runs(log, "begin")
-                if a == victim.id]) == runs_before
+    assert len([a for a, _, _ in hook_runs(log, "begin") if a == victim.id]) == runs_before
     assert_once_and_in_order(log)
 
 
@@ -188,8 +204,7 @@ def test_frozen_holder_does_not_actuate_after_resume(fleet):
     frozen.send(signal.SIGSTOP)
     try:
         resize_each(fleet, "l6", range(3, 8))
-        wait_until(lambda: holder(fleet, "l6") == other.id, 60,
-                   "the other agent holds the lease")
+        wait_until(lambda: holder(fleet, "l6") == other.id, 60, "the other agent holds the lease")
         wait_until(lambda: is_actuated(fleet, "l6", 7), 60, "the new holder actuates")
         runs_before = [r for a, r, _ in hook_runs(log, "begin") if a == frozen.id]
         fleet.leader().kill()
@@ -208,19 +223,20 @@ def test_leader_change_does_not_restart_slow_hook(fleet):
     wait_until(lambda: is_actuated(fleet, "l7", 1), 40, "the size is actuated")
     for attempt in range(3):
         resize(fleet, "l7", 10 * attempt + 2)
-        wait_until(lambda t=attempt: hook_runs(log, "begin")[-1][2] == 10 * t + 2, 40,
-                   "the hook starts")
+        wait_until(
+            lambda t=attempt: hook_runs(log, "begin")[-1][2] == 10 * t + 2, 40, "the hook starts"
+        )
         leader = fleet.leader()
         leader.kill()
         resize_each(fleet, "l7", [10 * attempt + 3])
         leader.start()
         fleet.leader()
-        wait_until(lambda t=attempt: is_actuated(fleet, "l7", 10 * t + 3), 60,
-                   "the next size is actuated")
+        wait_until(
+            lambda t=attempt: is_actuated(fleet, "l7", 10 * t + 3), 60, "the next size is actuated"
+        )
     assert_once_and_in_order(log)
     # Hook calls never overlap, even across agents.
-    assert [r for _, r, _ in hook_runs(log, "begin")] == \
-        [r for _, r, _ in hook_runs(log, "end")]
+    assert [r for _, r, _ in hook_runs(log, "begin")] == [r for _, r, _ in hook_runs(log, "end")]
 
 
 def test_partitioned_holder_gives_up_lease(fleet):
@@ -228,18 +244,15 @@ def test_partitioned_holder_gives_up_lease(fleet):
     agents[0].kill()  # The other agent must get the lease.
     isolated = scaler(fleet, "l4", "l4-cut", log, proxied="/rpc")
     put(fleet, "l4", 1)
-    wait_until(lambda: holder(fleet, "l4") == isolated.id, 60,
-               "the proxied agent holds the lease")
+    wait_until(lambda: holder(fleet, "l4") == isolated.id, 60, "the proxied agent holds the lease")
     wait_until(lambda: is_actuated(fleet, "l4", 1), 40, "the size is actuated")
     # The agent still receives decisions, but its lease renewals get no response.
     for proxy in isolated.proxies.values():
         proxy.blackhole()
     agents[0].start()
-    wait_until(lambda: isolated.metric("regent_agent_leases") == 0, 30,
-               "the agent drops the lease")
+    wait_until(lambda: isolated.metric("regent_agent_leases") == 0, 30, "the agent drops the lease")
     resize(fleet, "l4", 7)
-    wait_until(lambda: holder(fleet, "l4") == agents[0].id, 60,
-               "the other agent holds the lease")
+    wait_until(lambda: holder(fleet, "l4") == agents[0].id, 60, "the other agent holds the lease")
     wait_until(lambda: is_actuated(fleet, "l4", 7), 40, "the new holder actuates")
     assert [a for a, _, d in hook_runs(log, "begin") if d == 7] == [agents[0].id]
     for proxy in isolated.proxies.values():
@@ -252,11 +265,19 @@ def test_partitioned_holder_gives_up_lease(fleet):
 
 def shared_pool_scaler(fleet, region, agent_id, log, size):
     """Starts an agent whose workload is a file that all agents write and observe."""
-    script = ('read line; echo "begin $0 $line" >>"$1"; echo "$line" | sed '
-              '\'s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/\' >"$2"')
+    script = (
+        'read line; echo "begin $0 $line" >>"$1"; echo "$line" | sed '
+        '\'s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/\' >"$2"'
+    )
     os.symlink(size, os.path.join(fleet.home, agent_id + ".observed"))
-    return fleet.agent(agent_id, region, "--labels", "role=scaler", *HOOK,
-                       hook=("/bin/sh", "-c", script, agent_id, log, size))
+    return fleet.agent(
+        agent_id,
+        region,
+        "--labels",
+        "role=scaler",
+        *HOOK,
+        hook=("/bin/sh", "-c", script, agent_id, log, size),
+    )
 
 
 def test_new_holder_corrects_drift(fleet):
@@ -273,8 +294,8 @@ def test_new_holder_corrects_drift(fleet):
     def pool_size():
         with open(size, encoding="utf-8") as file:
             return file.read().strip()
-    wait_until(lambda: pool_size() == '{"replicas":6}', 90,
-               "the workload has 6 replicas again")
+
+    wait_until(lambda: pool_size() == '{"replicas":6}', 90, "the workload has 6 replicas again")
     assert hook_runs(log, "begin")[-1][0] != first.id
     assert_once_and_in_order(log)
 
@@ -291,16 +312,32 @@ class Platform:
         self.set_size(2)
 
     def agent(self, agent_id, **kwargs):
-        script = ('read line; echo "begin $0 $line" >>"$1"; echo "$line" | sed '
-                  '\'s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/\' >"$2.$0"; mv "$2.$0" "$2"')
+        script = (
+            'read line; echo "begin $0 $line" >>"$1"; echo "$line" | sed '
+            '\'s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/\' >"$2.$0"; mv "$2.$0" "$2"'
+        )
         os.symlink(self.path, os.path.join(self.fleet.home, agent_id + ".observed"))
-        return self.fleet.agent(agent_id, "eu", **kwargs,
-                                hook=("/bin/sh", "-c", script, agent_id, self.log, self.path))
+        return self.fleet.agent(
+            agent_id, "eu", **kwargs, hook=("/bin/sh", "-c", script, agent_id, self.log, self.path)
+        )
 
     def put(self, agent_id, **spec):
-        self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(
-            {"min": 1, "max": 50, "hook_timeout": "3s", "actuator": {"agent": agent_id},
-             "settings": {"progress_deadline": "1s"}, **spec}))
+        self.fleet.regent_json(
+            "target",
+            "put",
+            self.key,
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 1,
+                    "max": 50,
+                    "hook_timeout": "3s",
+                    "actuator": {"agent": agent_id},
+                    "settings": {"progress_deadline": "1s"},
+                    **spec,
+                }
+            ),
+        )
 
     def set_size(self, size):
         os.replace(write(self.fleet.home, "size.new", json.dumps({"replicas": size})), self.path)
@@ -310,9 +347,12 @@ class Platform:
             return json.load(file)["replicas"]
 
     def wait_run(self, agent_id, size):
-        wait_until(lambda: [run[::2] for run in hook_runs(self.log, "begin")][-1:] ==
-                   [(agent_id, size)] and self.size() == size, 60,
-                   lambda: f"{agent_id} sets {size}: {hook_runs(self.log, 'begin')}")
+        wait_until(
+            lambda: [run[::2] for run in hook_runs(self.log, "begin")][-1:] == [(agent_id, size)]
+            and self.size() == size,
+            60,
+            lambda: f"{agent_id} sets {size}: {hook_runs(self.log, 'begin')}",
+        )
 
     def tokens(self):
         with open(self.log, encoding="utf-8") as file:
@@ -412,8 +452,12 @@ def test_fencing_token_increases_after_a_clock_is_set_back(make_fleet, tmp_path)
     scale_with_new_agent(4)
     fleet.wait_converged()
     stop()
-    subprocess.run([survivor.argv[0], "recover", *survivor.argv[1:]], check=True,
-                   capture_output=True, timeout=60)
+    subprocess.run(
+        [survivor.argv[0], "recover", *survivor.argv[1:]],
+        check=True,
+        capture_output=True,
+        timeout=60,
+    )
     survivor.start()
     fleet.leader()
     fleet.regent_json("cluster", "backup", backup)

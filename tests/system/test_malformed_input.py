@@ -40,32 +40,24 @@ def frames():
         "a frame of 1 GiB": struct.pack(">I", GIB) + b"x" * 100000,
         "a frame of 4 GiB": b"\xff" * 100000,
         "another format": wire.frame(b"\x02" + hello[1:]),
-        "a map longer than the frame":
-            wire.frame(b"\x01" + struct.pack(">I", GIB) + b"\x80"),
+        "a map longer than the frame": wire.frame(b"\x01" + struct.pack(">I", GIB) + b"\x80"),
         "no map": wire.frame(b"\x01\0\0\0\x01\x05"),
         "half a map": wire.frame(hello[:9]),
         "an unknown type": wire.frame(wire.message("greeting")),
-        "a type that is not a string":
-            wire.frame(b"\x01\0\0\0\x04\x81\xa1t\x05"),
-        "broken UTF-8":
-            wire.frame(wire.message("hello", protocol=1, program=b"a\xff")),
-        "another protocol":
-            wire.frame(wire.message("hello", protocol=99, program="x")),
-        "an unknown field":
-            wire.frame(wire.message("hello", protocol=1, program="x", y=1)),
+        "a type that is not a string": wire.frame(b"\x01\0\0\0\x04\x81\xa1t\x05"),
+        "broken UTF-8": wire.frame(wire.message("hello", protocol=1, program=b"a\xff")),
+        "another protocol": wire.frame(wire.message("hello", protocol=99, program="x")),
+        "an unknown field": wire.frame(wire.message("hello", protocol=1, program="x", y=1)),
         "a missing field": wire.frame(wire.message("hello", protocol=1)),
-        "a field of the wrong type":
-            wire.frame(wire.message("hello", protocol="1", program="x")),
-        "a request before the hello":
-            wire.frame(wire.message("request", id=1, cmd="status")),
-        "a message of another channel":
-            wire.frame(wire.message("forward", cmd="status",
-                                    principal="0@1", role="admin")),
-        "a map of four billion pairs":
-            wire.frame(b"\x01\0\0\0\x05\xdf\xff\xff\xff\xff"),
-        "a million nested lists":
-            wire.frame(b"\x01" + struct.pack(">I", 1000000)
-                       + b"\x91" * 1000000),
+        "a field of the wrong type": wire.frame(wire.message("hello", protocol="1", program="x")),
+        "a request before the hello": wire.frame(wire.message("request", id=1, cmd="status")),
+        "a message of another channel": wire.frame(
+            wire.message("forward", cmd="status", principal="0@1", role="admin")
+        ),
+        "a map of four billion pairs": wire.frame(b"\x01\0\0\0\x05\xdf\xff\xff\xff\xff"),
+        "a million nested lists": wire.frame(
+            b"\x01" + struct.pack(">I", 1000000) + b"\x91" * 1000000
+        ),
         "an HTTP request": b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n" * 9,
     }
 
@@ -95,8 +87,7 @@ def test_admin_socket_survives_random_bytes(dev):
                 pass
 
 
-@pytest.mark.parametrize("cmd", [
-    "", "bundle", "bundle fetch", "status ", "\0", "x" * 5000])
+@pytest.mark.parametrize("cmd", ["", "bundle", "bundle fetch", "status ", "\0", "x" * 5000])
 def test_unknown_command_returns_error(dev, cmd):
     with admin(dev) as session:
         response = session.request(cmd)
@@ -104,31 +95,34 @@ def test_unknown_command_returns_error(dev, cmd):
         assert session.request("status")["code"] == "OK"
 
 
-@pytest.mark.parametrize("cmd, args", [
-    ("target put", {}),
-    ("target put", {"key": 5, "spec": {}}),
-    ("target put", {"key": "g/a/b/c", "spec": [1]}),
-    ("target put", {"key": "g/a/b/c", "spec": {"min": 1, "max": 2}, "x": 1}),
-    ("target put", {"key": "g/a/b/c", "spec": {"min": 1, "max": 2,
-                                               "if_revision": "no"}}),
-    ("target put", {"key": "g/a/b/" + "c" * 100000,
-                    "spec": {"min": 1, "max": 2}}),
-    ("target put", {"key": "g/a/b/c", "spec": {
-        "min": 1, "max": 2, "labels": {"l": "x" * 100000}}}),
-    ("target show", {"key": None}),
-    ("circuit override", {"key": "g/a/circuit/c", "state": ["open"]}),
-    ("bundle push", {"region": "g"}),
-    ("bundle push", {"region": "../g"}),
-    ("bundle activate", {"region": "g", "version": -1}),
-    ("bundle rollback", {"region": ["g"]}),
-    ("agent register", {"agent": "a"}),
-    ("agent register", {"agent": "a", "region": "g", "labels": [1]}),
-    ("explain", {"key": "nonsense"}),
-    ("member status", {"extra": {"deep": [[[[1]]]]}}),
-    ("decisions", {"limit": "many"}),
-    ("decisions", {"target": {}}),
-    ("bundle show", {}),
-])
+@pytest.mark.parametrize(
+    "cmd, args",
+    [
+        ("target put", {}),
+        ("target put", {"key": 5, "spec": {}}),
+        ("target put", {"key": "g/a/b/c", "spec": [1]}),
+        ("target put", {"key": "g/a/b/c", "spec": {"min": 1, "max": 2}, "x": 1}),
+        ("target put", {"key": "g/a/b/c", "spec": {"min": 1, "max": 2, "if_revision": "no"}}),
+        ("target put", {"key": "g/a/b/" + "c" * 100000, "spec": {"min": 1, "max": 2}}),
+        (
+            "target put",
+            {"key": "g/a/b/c", "spec": {"min": 1, "max": 2, "labels": {"l": "x" * 100000}}},
+        ),
+        ("target show", {"key": None}),
+        ("circuit override", {"key": "g/a/circuit/c", "state": ["open"]}),
+        ("bundle push", {"region": "g"}),
+        ("bundle push", {"region": "../g"}),
+        ("bundle activate", {"region": "g", "version": -1}),
+        ("bundle rollback", {"region": ["g"]}),
+        ("agent register", {"agent": "a"}),
+        ("agent register", {"agent": "a", "region": "g", "labels": [1]}),
+        ("explain", {"key": "nonsense"}),
+        ("member status", {"extra": {"deep": [[[[1]]]]}}),
+        ("decisions", {"limit": "many"}),
+        ("decisions", {"target": {}}),
+        ("bundle show", {}),
+    ],
+)
 def test_invalid_arguments_return_error(dev, cmd, args):
     with admin(dev) as session:
         response = session.request(cmd, **args)
@@ -140,8 +134,12 @@ def test_invalid_arguments_return_error(dev, cmd, args):
 
 def test_request_with_invalid_utf8_changes_nothing(dev):
     with admin(dev) as session:
-        session.send("request", id=1, cmd="target put", args={
-            "key": b"g/a/b/\xff\xfe", "spec": {"min": 1, "max": 2}})
+        session.send(
+            "request",
+            id=1,
+            cmd="target put",
+            args={"key": b"g/a/b/\xff\xfe", "spec": {"min": 1, "max": 2}},
+        )
         response = session.receive()
         assert response is None or response["code"] != "OK"
 
@@ -151,8 +149,7 @@ def test_unread_responses_do_not_block_controller(dev):
     for number in range(20000):
         try:
             session.socket.settimeout(1)
-            session.socket.sendall(wire.frame(wire.message(
-                "request", id=number, cmd="status")))
+            session.socket.sendall(wire.frame(wire.message("request", id=number, cmd="status")))
         except OSError:
             break
     session.socket.close()
@@ -163,14 +160,16 @@ def test_session_slots_are_freed_after_overload(dev):
     sessions = []
     for _ in range(100):
         try:
-            sessions.append(wire.Admin(dev.any().socket, hello=False,
-                                       seconds=20))
+            sessions.append(wire.Admin(dev.any().socket, hello=False, seconds=20))
         except OSError:
             break
     for session in sessions:
         session.socket.close()
-    wait_until(lambda: dev.regent("cluster", "status", "--timeout", "2s").code == OK, 20,
-               "the controller accepts a session again")
+    wait_until(
+        lambda: dev.regent("cluster", "status", "--timeout", "2s").code == OK,
+        20,
+        "the controller accepts a session again",
+    )
 
 
 # -- TCP ----------------------------------------------------------------------
@@ -205,9 +204,9 @@ PEER_FRAMES = {
     "a truncated handshake": wire.peer_frame(1, b"\0" * 10),
     "a handshake of an unknown member": wire.peer_frame(1, b"\xff" * 80),
     "Raft before the handshake": wire.peer_frame(6, b"\1" * 200),
-    "a request before the handshake":
-        wire.peer_frame(8, b"\0" * 8 + wire.message(
-            "forward", cmd="status", principal="0@9", role="admin")),
+    "a request before the handshake": wire.peer_frame(
+        8, b"\0" * 8 + wire.message("forward", cmd="status", principal="0@9", role="admin")
+    ),
     "a snapshot before the handshake": wire.peer_frame(7, b"\0" * 300),
     "an HTTP request": b"GET / HTTP/1.1\r\n\r\n" * 20,
 }
@@ -230,21 +229,32 @@ def test_peer_port_survives_random_bytes(dev):
 def bad_messages():
     report = {"agent": "a", "region": "g", "epoch": 1, "seq": 1, "time": 1}
     return [
-        b"", b"\x01", b"\xff" * 500, wire.message("nonsense"),
-        wire.message("report"), wire.message("report", form=9, **report),
+        b"",
+        b"\x01",
+        b"\xff" * 500,
+        wire.message("nonsense"),
+        wire.message("report"),
+        wire.message("report", form=9, **report),
         wire.message("report", buckets=[1, 2, 3], **report),
         wire.message("report", buckets=[{"second": "x"}], **report),
         wire.message("report", buckets=[{}] * 2000, **report),
-        wire.message("report", buckets=[], observed=[7, {}, {"key": 4}],
-                     **report),
+        wire.message("report", buckets=[], observed=[7, {}, {"key": 4}], **report),
         wire.message("report", buckets=[], **{**report, "agent": b"\xff"}),
         wire.message("hello", protocol=1, program="x"),
-        wire.message("catch_up", agent="a", region="\0" * 900, timeline=0,
-                     revision=0, part=1 << 60),
+        wire.message(
+            "catch_up", agent="a", region="\0" * 900, timeline=0, revision=0, part=1 << 60
+        ),
         wire.message("fetch", agent="a", sha256="x", offset=1 << 63),
         wire.message("fetch", agent="a", sha256="0" * 64, offset=0),
-        wire.message("ack", agent="a" * 3000, region="g", timeline=0,
-                     revision=(1 << 64) - 1, rejected_revision=3, reason="no" * 4000),
+        wire.message(
+            "ack",
+            agent="a" * 3000,
+            region="g",
+            timeline=0,
+            revision=(1 << 64) - 1,
+            rejected_revision=3,
+            reason="no" * 4000,
+        ),
         wire.message("bye", agent="", epoch=0),
     ]
 
@@ -263,11 +273,13 @@ def test_malformed_requests_get_a_response(dev):
 
 
 HTTP_REQUESTS = [
-    b"", b"\r\n\r\n", b"GET\r\n\r\n", b"\xff\xfe\xfd\r\n\r\n",
+    b"",
+    b"\r\n\r\n",
+    b"GET\r\n\r\n",
+    b"\xff\xfe\xfd\r\n\r\n",
     b"GET /" + b"a" * 100000 + b" HTTP/1.1\r\nHost: a\r\n\r\n",
     b"GET / HTTP/1.1\r\n" + b"A: b\r\n" * 20000 + b"\r\n",
-    b"POST /metrics HTTP/1.1\r\nHost: a\r\nContent-Length: 1073741824\r\n\r\n"
-    + b"x" * 2000,
+    b"POST /metrics HTTP/1.1\r\nHost: a\r\nContent-Length: 1073741824\r\n\r\n" + b"x" * 2000,
     b"POST /x HTTP/1.1\r\nHost: a\r\nContent-Length: -1\r\n\r\n",
     b"POST /x HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
     b"ffffffffffffffff\r\nx\r\n",

@@ -27,8 +27,7 @@ def client(folder):
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     if folder is not None:
-        context.load_cert_chain(os.path.join(folder, "cert.pem"),
-                                os.path.join(folder, "key.pem"))
+        context.load_cert_chain(os.path.join(folder, "cert.pem"), os.path.join(folder, "key.pem"))
     return context
 
 
@@ -47,8 +46,7 @@ def tls_exchange(port, context, payload=b""):
 
 def test_members_replicate_over_mtls(fleet):
     for c in fleet.controllers.values():
-        assert c.regent("target", "put", f"eu/a/deployment/t{c.id}", "-",
-                        stdin=SPEC).code == OK
+        assert c.regent("target", "put", f"eu/a/deployment/t{c.id}", "-", stdin=SPEC).code == OK
     fleet.wait_converged()
     result = fleet.any().regent("cluster", "status")
     assert result.code == OK and "CERT_EXPIRES" in result.out, result
@@ -67,8 +65,10 @@ def test_untrusted_peer_is_rejected(fleet):
     port = fleet.any().peer_port
     assert tls_exchange(port, client(None)) == "TLSV13_ALERT_CERTIFICATE_REQUIRED"
     foreign = fleet.issue("member/2", authority="theirs")
-    assert tls_exchange(port, client(foreign)) in ("TLSV1_ALERT_UNKNOWN_CA",
-                                                   "TLSV1_ALERT_DECRYPT_ERROR")
+    assert tls_exchange(port, client(foreign)) in (
+        "TLSV1_ALERT_UNKNOWN_CA",
+        "TLSV1_ALERT_DECRYPT_ERROR",
+    )
     seconds = int(5 * SLOW)  # `auth cert issue` rejects a certificate that has already expired.
     expired = fleet.issue("operator/late", f"{seconds}s")
     time.sleep(seconds + 1)
@@ -95,20 +95,41 @@ def test_controller_rejects_certificate_of_other_identity(fleet, tmp_path, name)
     folder = fleet.issue(name)
     for subcommand in ([], ["init"]):
         completed = subprocess.run(
-            [program("regentd"), *subcommand, "--id", "1", "--peers",
-             "1=127.0.0.1:1", "--data-dir", str(tmp_path), "--pki-dir", folder],
-            capture_output=True, text=True, timeout=60)
+            [
+                program("regentd"),
+                *subcommand,
+                "--id",
+                "1",
+                "--peers",
+                "1=127.0.0.1:1",
+                "--data-dir",
+                str(tmp_path),
+                "--pki-dir",
+                folder,
+            ],
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         assert completed.returncode == 1
         assert f"spiffe://regent/{name}, but this is member 1" in completed.stderr
 
 
 def test_non_loopback_peers_require_pki(tmp_path):
-    args = ["--id", "1", "--peers", "1=10.0.0.1:7414", "--data-dir",
-            str(tmp_path), "--admin-socket", str(tmp_path / "sock")]
-    subprocess.run([program("regentd"), "init", *args], check=True,
-                   capture_output=True, timeout=60)
-    completed = subprocess.run([program("regentd"), *args, "--insecure"],
-                               capture_output=True, text=True, timeout=60)
+    args = [
+        "--id",
+        "1",
+        "--peers",
+        "1=10.0.0.1:7414",
+        "--data-dir",
+        str(tmp_path),
+        "--admin-socket",
+        str(tmp_path / "sock"),
+    ]
+    subprocess.run([program("regentd"), "init", *args], check=True, capture_output=True, timeout=60)
+    completed = subprocess.run(
+        [program("regentd"), *args, "--insecure"], capture_output=True, text=True, timeout=60
+    )
     assert completed.returncode == 1 and "--pki-dir" in completed.stderr, completed.stderr
 
 
@@ -116,15 +137,21 @@ def test_expired_certificates_are_replaced_without_restart(make_fleet):
     seconds = int(20 * SLOW)
     fleet = make_fleet(3, validity=f"{seconds}s")
     pids = [c.process.pid for c in fleet.controllers.values()]
-    wait_until(lambda: all("has expired" in c.log_text() or "expires soon" in c.log_text()
-                           for c in fleet.controllers.values()), 30, "an expiry warning")
-    wait_until(lambda: fleet.find_leader() is None, seconds + 60,
-               "expired certificates break the quorum")
+    wait_until(
+        lambda: all(
+            "has expired" in c.log_text() or "expires soon" in c.log_text()
+            for c in fleet.controllers.values()
+        ),
+        30,
+        "an expiry warning",
+    )
+    wait_until(
+        lambda: fleet.find_leader() is None, seconds + 60, "expired certificates break the quorum"
+    )
     for member_id in fleet.controllers:
         fleet.issue(f"member/{member_id}")
     fleet.leader()
-    assert fleet.regent("target", "put", "eu/a/deployment/t", "-",
-                        stdin=SPEC).code == OK
+    assert fleet.regent("target", "put", "eu/a/deployment/t", "-", stdin=SPEC).code == OK
     fleet.wait_converged()
     assert pids == [c.process.pid for c in fleet.controllers.values()]
     assert all(c.is_running() for c in fleet.controllers.values())

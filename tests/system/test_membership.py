@@ -15,8 +15,11 @@ def status(c):
 
 def is_cluster_healthy(c, *ids):
     code, rows = status(c)
-    return code == OK and sorted(rows) == sorted(ids) and \
-        not any("membership" in row for row in rows.values())
+    return (
+        code == OK
+        and sorted(rows) == sorted(ids)
+        and not any("membership" in row for row in rows.values())
+    )
 
 
 def has_target(c):
@@ -27,8 +30,7 @@ def new_member(fleet, member_id):
     """Initializes a joining member that knows only its own address."""
     c = Controller(fleet.home, member_id, [], ())
     c.join([c])
-    subprocess.run([c.argv[0], "join", *c.argv[1:]], check=True,
-                   capture_output=True, timeout=60)
+    subprocess.run([c.argv[0], "join", *c.argv[1:]], check=True, capture_output=True, timeout=60)
     return c
 
 
@@ -37,8 +39,9 @@ def assert_agent_syncs(fleet, *controllers):
     endpoints = [c.agent_address for c in controllers]
     fleet.agents["a"] = agent = Agent(fleet.home, "a", "eu", endpoints, ())
     agent.start()
-    wait_until(lambda: agent.feed().get("fresh") and agent.feed().get("in_sync"),
-               30, agent.log_text)
+    wait_until(
+        lambda: agent.feed().get("fresh") and agent.feed().get("in_sync"), 30, agent.log_text
+    )
     agent.stop()
 
 
@@ -49,8 +52,7 @@ def test_membership_changes_keep_cluster_available(make_fleet):
 
     # An operator transfers leadership.
     for c in (two, one):
-        assert three.regent_json("cluster", "transfer-leader", str(c.id)) == \
-            {"member": c.id}
+        assert three.regent_json("cluster", "transfer-leader", str(c.id)) == {"member": c.id}
         assert fleet.leader() is c
     assert "not in the cluster" in one.regent("cluster", "transfer-leader", "9").err
 
@@ -71,15 +73,13 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     one.regent_json("cluster", "member", "remove", "1")
     wait_until(lambda: not one.is_running(), 30, "the removed member exits")
     one.wait_log("removed from the cluster")
-    completed = subprocess.run(one.argv, capture_output=True, text=True,
-                               timeout=60)
+    completed = subprocess.run(one.argv, capture_output=True, text=True, timeout=60)
     assert completed.returncode == 3 and "was removed" in completed.stderr, completed
     wait_until(lambda: is_cluster_healthy(two, 2, 3, 4), 30, "three members remain")
 
     # A removal that would lose the quorum is rejected.
     three.kill()
-    wait_until(lambda: status(two)[1][3]["role"] == "unreachable", 30,
-               "member 3 is unreachable")
+    wait_until(lambda: status(two)[1][3]["role"] == "unreachable", 30, "member 3 is unreachable")
     result = two.regent("cluster", "member", "remove", "4")
     assert result.code != OK and "only 1 of 2" in result.err, result
     events = [row.get("event") for row in two.regent_json("cluster", "audit", "list")]
@@ -88,14 +88,18 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     # After the quorum is lost, the last member recovers and another one rejoins it.
     assert "needs no recovery" in two.regent("cluster", "recover").err
     four.kill()
-    wait_until(lambda: two.regent("cluster", "recover").code == OK, 30,
-               "cluster recover is accepted")
+    wait_until(
+        lambda: two.regent("cluster", "recover").code == OK, 30, "cluster recover is accepted"
+    )
     wait_until(lambda: two.status().get("role") == "leader", 30, "member 2 leads alone")
     two.regent_json("target", "put", KEY + "2", "-", stdin=SPEC)
     four.argv += ["--peers", f"2=127.0.0.1:{two.peer_port}"]
     four.start(wait=False)
-    wait_until(lambda: four.is_running() and "votes again" in four.log_text(), 60,
-               "member 4 catches up without member 3")
+    wait_until(
+        lambda: four.is_running() and "votes again" in four.log_text(),
+        60,
+        "member 4 catches up without member 3",
+    )
     two.regent_json("cluster", "member", "remove", "3")
     wait_until(lambda: is_cluster_healthy(two, 2, 4), 60, "two members vote")
     del fleet.controllers[1], fleet.controllers[3]

@@ -8,8 +8,17 @@ import subprocess
 import threading
 
 import pytest
-from harness.fleet import (OK, SLOW, HttpServer, Process, free_port, http_get,
-                   manual_example, wait_until, write)
+from harness.fleet import (
+    OK,
+    SLOW,
+    HttpServer,
+    Process,
+    free_port,
+    http_get,
+    manual_example,
+    wait_until,
+    write,
+)
 
 KEY = "eu/shop/deployment/web"
 EXPOSITION = """# TYPE http_requests_total counter
@@ -30,13 +39,24 @@ took_seconds_count %(all)d
 def fleet_with_target(make_fleet, tmp_path):
     """Returns a fleet whose target scales on queue depth."""
     fleet = make_fleet(0, "--scaling-interval", "1s")
-    write(str(tmp_path), "scaling.rego", "package scaling\n\n"
-          "import rego.v1\n\ndefault desired_replicas := 1\n\n"
-          "desired_replicas := input.metrics.depth / 6\n")
+    write(
+        str(tmp_path),
+        "scaling.rego",
+        "package scaling\n\n"
+        "import rego.v1\n\ndefault desired_replicas := 1\n\n"
+        "desired_replicas := input.metrics.depth / 6\n",
+    )
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == OK, result
-    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
-        "min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}))
+    fleet.regent_json(
+        "target",
+        "put",
+        KEY,
+        "-",
+        stdin=json.dumps(
+            {"min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}
+        ),
+    )
     return fleet
 
 
@@ -46,8 +66,7 @@ def wait_listening(agent):
 
 
 def start_agent(fleet, folder, sources):
-    config = write(str(folder), "agent.yaml", json.dumps(
-        {"sources": sources}))
+    config = write(str(folder), "agent.yaml", json.dumps({"sources": sources}))
     return wait_listening(fleet.agent("a1", "eu", "--config", config))
 
 
@@ -59,23 +78,34 @@ def metrics(fleet, key=KEY):
 def samples(port, outcome):
     """Returns Prometheus's count of remote write samples with this outcome."""
     _, text = http_get(port, "/metrics")
-    matches = re.findall(r"^prometheus_remote_storage_samples_"
-                         fr"{outcome}_total\{{.*\}} (\S+)$", text, re.M)
+    matches = re.findall(
+        r"^prometheus_remote_storage_samples_" rf"{outcome}_total\{{.*\}} (\S+)$", text, re.M
+    )
     assert matches
     return sum(map(float, matches))
 
 
-@pytest.mark.skipif(shutil.which("prometheus") is None,
-                    reason="prometheus is not installed")
+@pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed")
 def test_remote_write_metrics_scale_target(web, tmp_path):
-    agent = start_agent(web, tmp_path, {"remote_write": {"rules": [
-        {"match": "http_requests_total", "target": "${job}",
-         "signal": "requests"},
-        {"match": "http_requests_total", "tags": {"code": "5*"},
-         "target": "${job}", "signal": "errors"},
-        {"match": "took_seconds", "target": "${job}", "signal": "latency"},
-        {"match": "waiting", "target": "${job}", "signal": "gauge",
-         "name": "depth"}]}})
+    agent = start_agent(
+        web,
+        tmp_path,
+        {
+            "remote_write": {
+                "rules": [
+                    {"match": "http_requests_total", "target": "${job}", "signal": "requests"},
+                    {
+                        "match": "http_requests_total",
+                        "tags": {"code": "5*"},
+                        "target": "${job}",
+                        "signal": "errors",
+                    },
+                    {"match": "took_seconds", "target": "${job}", "signal": "latency"},
+                    {"match": "waiting", "target": "${job}", "signal": "gauge", "name": "depth"},
+                ]
+            }
+        },
+    )
     exporter = HttpServer("text/plain; version=0.0.4")
     stopping = threading.Event()
 
@@ -83,38 +113,78 @@ def test_remote_write_metrics_scale_target(web, tmp_path):
         ok = 0
         while not stopping.wait(0.1):
             ok += 3
-            exporter.body = (EXPOSITION % {"ok": ok, "bad": ok // 3,
-                                           "all": ok + ok // 3}).encode()
+            exporter.body = (EXPOSITION % {"ok": ok, "bad": ok // 3, "all": ok + ok // 3}).encode()
 
     threading.Thread(target=serve).start()
     port = free_port()
-    config = write(str(tmp_path), "prometheus.yml", json.dumps({
-        "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
-        "scrape_configs": [{"job_name": "web", "static_configs": [
-            {"targets": [f"127.0.0.1:{exporter.port}"]}]}],
-        "remote_write": [{"url": f"http://127.0.0.1:{agent.http}/api/v1/write",
-                          "queue_config": {"batch_send_deadline": "1s"}}]}))
-    process = Process("prometheus", [
-        "prometheus", "--config.file", config, "--storage.tsdb.path",
-        str(tmp_path / "tsdb"), "--web.listen-address", f"127.0.0.1:{port}"],
-        str(tmp_path / "log")).start()
+    config = write(
+        str(tmp_path),
+        "prometheus.yml",
+        json.dumps(
+            {
+                "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
+                "scrape_configs": [
+                    {
+                        "job_name": "web",
+                        "static_configs": [{"targets": [f"127.0.0.1:{exporter.port}"]}],
+                    }
+                ],
+                "remote_write": [
+                    {
+                        "url": f"http://127.0.0.1:{agent.http}/api/v1/write",
+                        "queue_config": {"batch_send_deadline": "1s"},
+                    }
+                ],
+            }
+        ),
+    )
+    process = Process(
+        "prometheus",
+        [
+            "prometheus",
+            "--config.file",
+            config,
+            "--storage.tsdb.path",
+            str(tmp_path / "tsdb"),
+            "--web.listen-address",
+            f"127.0.0.1:{port}",
+        ],
+        str(tmp_path / "log"),
+    ).start()
     try:
-        wait_until(lambda: web.regent_json("target", "show", KEY)["desired"] == 7, 60,
-                   "7 replicas for a depth of 42")
-        wait_until(lambda: 0.2 < metrics(web).get("error_rate", 0) < 0.3, 60,
-                   "the error rate is 25%")
-        wait_until(lambda: 100 < metrics(web)["p99_latency_ms"] < 1100, 60,
-                   "the p99 latency exceeds 100 ms")
+        wait_until(
+            lambda: web.regent_json("target", "show", KEY)["desired"] == 7,
+            60,
+            "7 replicas for a depth of 42",
+        )
+        wait_until(
+            lambda: 0.2 < metrics(web).get("error_rate", 0) < 0.3, 60, "the error rate is 25%"
+        )
+        wait_until(
+            lambda: 100 < metrics(web)["p99_latency_ms"] < 1100,
+            60,
+            "the p99 latency exceeds 100 ms",
+        )
         for outcome in "bad", "limit", "late", "unknown":
-            assert agent.metric('regent_agent_source_samples_total{source='
-                                f'"remote_write",result="{outcome}"}}') == 0
+            assert (
+                agent.metric(
+                    "regent_agent_source_samples_total{source="
+                    f'"remote_write",result="{outcome}"}}'
+                )
+                == 0
+            )
         assert samples(port, "retried") == 0
         agent.kill()
         wait_until(lambda: samples(port, "retried") > 0, 60, "Prometheus retries")
         agent.start()
-        wait_until(lambda: agent.metric('regent_agent_source_samples_total{source='
-                                        '"remote_write",result="used"}') > 0, 60,
-                   "the agent receives samples again")
+        wait_until(
+            lambda: agent.metric(
+                "regent_agent_source_samples_total{source=" '"remote_write",result="used"}'
+            )
+            > 0,
+            60,
+            "the agent receives samples again",
+        )
         assert samples(port, "failed") == 0  # Prometheus drops failed samples.
     finally:
         process.kill()
@@ -123,10 +193,10 @@ def test_remote_write_metrics_scale_target(web, tmp_path):
 
 
 def post(agent, path, body, **headers):
-    connection = http.client.HTTPConnection("127.0.0.1", agent.http,
-                                            timeout=30)
-    connection.request("POST", path, body, {
-        name.replace("_", "-"): value for name, value in headers.items()})
+    connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=30)
+    connection.request(
+        "POST", path, body, {name.replace("_", "-"): value for name, value in headers.items()}
+    )
     response = connection.getresponse()
     text = response.read().decode()
     connection.close()
@@ -135,14 +205,21 @@ def post(agent, path, body, **headers):
 
 def test_invalid_remote_write_returns_reason(make_fleet, tmp_path):
     fleet = make_fleet(0)
-    agent = start_agent(fleet, tmp_path, {"remote_write": {"rules": [
-        {"match": "x", "target": "x", "signal": "requests"}]}})
+    agent = start_agent(
+        fleet,
+        tmp_path,
+        {"remote_write": {"rules": [{"match": "x", "target": "x", "signal": "requests"}]}},
+    )
     path = "/api/v1/write"
     assert post(agent, path, b"\0") == (204, "")
     status, text = post(agent, path, b"{}")
     assert status == 400 and "snappy" in text
-    status, text = post(agent, path, b"\0", Content_Type="application/"
-                        "x-protobuf;proto=io.prometheus.write.v2.Request")
+    status, text = post(
+        agent,
+        path,
+        b"\0",
+        Content_Type="application/" "x-protobuf;proto=io.prometheus.write.v2.Request",
+    )
     assert status == 415 and "1.0" in text
     other = wait_listening(fleet.agent("a2", "eu"))
     status, text = post(other, path, b"\0")
@@ -154,19 +231,36 @@ def test_otlp_grpc_export_returns_expected_status(make_fleet, tmp_path):
     ports = free_port(), free_port()
     fleet = make_fleet(0)
     text = manual_example("regent-agent", "APPLICATION METRICS")
-    wait_listening(fleet.agent("a", "eu", "--config", write(
-        str(tmp_path), "agent.yaml", text.replace("7421", str(ports[0])))))
-    wait_listening(fleet.agent("b", "eu", "--grpc-address",
-                               f"127.0.0.1:{ports[1]}"))
+    wait_listening(
+        fleet.agent(
+            "a",
+            "eu",
+            "--config",
+            write(str(tmp_path), "agent.yaml", text.replace("7421", str(ports[0]))),
+        )
+    )
+    wait_listening(fleet.agent("b", "eu", "--grpc-address", f"127.0.0.1:{ports[1]}"))
 
     def grpc_export(port, message):
         frame = b"\0" + struct.pack(">I", len(message)) + message
         return subprocess.run(
-            ["curl", "-sSi", "--http2-prior-knowledge", "--data-binary", "@-",
-             "-H", "content-type: application/grpc", "-m", str(20 * SLOW),
-             f"http://127.0.0.1:{port}/opentelemetry.proto.collector.metrics."
-             "v1.MetricsService/Export"],
-            input=frame, capture_output=True, check=True).stdout
+            [
+                "curl",
+                "-sSi",
+                "--http2-prior-knowledge",
+                "--data-binary",
+                "@-",
+                "-H",
+                "content-type: application/grpc",
+                "-m",
+                str(20 * SLOW),
+                f"http://127.0.0.1:{port}/opentelemetry.proto.collector.metrics."
+                "v1.MetricsService/Export",
+            ],
+            input=frame,
+            capture_output=True,
+            check=True,
+        ).stdout
 
     # A sum that is neither cumulative nor monotonic, with one point.
     metric = b"\x0a\x01x\x3a\x04\x0a\x00\x10\x01"

@@ -21,8 +21,7 @@ class Reporter:
     queues the reports that it cannot deliver.
     """
 
-    def __init__(self, controller, name="r1", region="eu", ahead_s=0,
-                 requests=10):
+    def __init__(self, controller, name="r1", region="eu", ahead_s=0, requests=10):
         self.port, self.name, self.region = controller.agent_port, name, region
         self.ahead_s, self.requests = ahead_s, requests
         self.client, self.pending, self.seq = None, [], 0
@@ -55,12 +54,21 @@ class Reporter:
 
     def enqueue_report(self, now_s):
         clock = now_s + self.ahead_s
-        bucket = {"key": self.key, "start": clock - 1,
-                  "requests": self.requests, "errors": 0}
-        self.pending.append((wire.message(
-            "report", agent=self.name, region=self.region, epoch=1,
-            seq=self.seq, time=clock * 10**9, buckets=[bucket]),
-            self.requests))
+        bucket = {"key": self.key, "start": clock - 1, "requests": self.requests, "errors": 0}
+        self.pending.append(
+            (
+                wire.message(
+                    "report",
+                    agent=self.name,
+                    region=self.region,
+                    epoch=1,
+                    seq=self.seq,
+                    time=clock * 10**9,
+                    buckets=[bucket],
+                ),
+                self.requests,
+            )
+        )
         self.seq += 1
 
     def run(self):
@@ -84,14 +92,18 @@ def has_coverage(controller, seconds):
 
 def push_sized_by_samples(fleet, folder, samples):
     """Pushes a policy that returns 7 replicas once the window has `samples` calls."""
-    write(folder, "scaling.rego", f"""package scaling
+    write(
+        folder,
+        "scaling.rego",
+        f"""package scaling
 
 import rego.v1
 
 default desired_replicas := 2
 
 desired_replicas := 7 if input.window.samples >= {samples}
-""")
+""",
+    )
     result = fleet.regent("bundle", "push", folder, "--region", "eu")
     assert result.code == OK, result
 
@@ -101,8 +113,11 @@ def test_windows_survive_controller_kill(make_fleet, tmp_path):
     controller = fleet.controllers[1]
     fleet.regent_json("target", "put", KEY, "-", stdin='{"min":1,"max":9}')
     with Reporter(controller) as reporter:
-        wait_until(lambda: has_coverage(controller, 25) and window_status(controller)["agents"],
-                   60, "the window covers 25 s")
+        wait_until(
+            lambda: has_coverage(controller, 25) and window_status(controller)["agents"],
+            60,
+            "the window covers 25 s",
+        )
         wait_until(lambda: reporter.sent >= 200, 60, "200 calls are reported")
     # No more reports follow, so the data after the restart must come from disk.
     wait_until(lambda: has_coverage(controller, 28), 30, "the reports are persisted")
@@ -115,16 +130,18 @@ def test_windows_survive_controller_kill(make_fleet, tmp_path):
     assert status["signals"]["keys"] == 1
     controller.wait_log(" keys=1")
     push_sized_by_samples(fleet, str(tmp_path), 150)
-    wait_until(lambda: fleet.regent_json("target", "show", KEY)["desired"] == 7, 30,
-               "the window has the reports from before the kill")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", KEY)["desired"] == 7,
+        30,
+        "the window has the reports from before the kill",
+    )
 
 
 def test_member_without_metric_blocks_backfills_from_peer(make_fleet):
     fleet = make_fleet(3, *FAST_OPTIONS)
     follower = fleet.followers()[0]
     others = [c for c in fleet.controllers.values() if c is not follower]
-    wait_until(lambda: all(has_coverage(c, 40) for c in others), 90,
-               "the windows cover 40 s")
+    wait_until(lambda: all(has_coverage(c, 40) for c in others), 90, "the windows cover 40 s")
     follower.kill()
     shutil.rmtree(follower.folder + "/slots")
     follower.start()
@@ -140,20 +157,26 @@ def test_agent_clock_skew_is_reported(dev):
     fleet_row = {}
 
     def row():
-        rows = [r for r in dev.regent_json("cluster", "agent", "list")
-                if r["agent"] == "slow-clock"]
+        rows = [
+            r for r in dev.regent_json("cluster", "agent", "list") if r["agent"] == "slow-clock"
+        ]
         fleet_row.update(rows[0] if rows else {})
         return fleet_row.get("liveness", {}).get("skew_s", 0) == 40
 
     agent = dev.agent("slow-clock", "eu")
-    wait_until(lambda: any(r["agent"] == "slow-clock"
-                           for r in dev.regent_json("cluster", "agent", "list")), 30,
-               "the agent is registered")
+    wait_until(
+        lambda: any(
+            r["agent"] == "slow-clock" for r in dev.regent_json("cluster", "agent", "list")
+        ),
+        30,
+        "the agent is registered",
+    )
     agent.kill()
     with Reporter(controller, "slow-clock", ahead_s=40):
         wait_until(row, 30, "agent list shows the clock skew")
-        wait_until(lambda: controller.metric("regent_agents_skewed") == 1, 30,
-                   "regent_agents_skewed is 1")
+        wait_until(
+            lambda: controller.metric("regent_agents_skewed") == 1, 30, "regent_agents_skewed is 1"
+        )
         listed = run_regent("cluster", "agent", "list", "--socket", controller.socket)
         assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
     controller.wait_log("skew_s=40 direction=ahead")
@@ -162,38 +185,69 @@ def test_agent_clock_skew_is_reported(dev):
 def test_report_from_unauthorized_agent_is_rejected(dev):
     controller = dev.any()
     key = "eu/shop/deployment/bound"
-    dev.regent_json("target", "put", key, "-",
-                    stdin='{"min":1,"max":9,"agents":["r7"]}')
+    dev.regent_json("target", "put", key, "-", stdin='{"min":1,"max":9,"agents":["r7"]}')
     metric = 'regent_report_buckets_total{result="unauthorized"}'
     with Reporter(controller, "stranger") as unbound:
         unbound.key = key
-        wait_until(lambda: controller.metric(metric) > 0, 30,
-                   "buckets of an unlisted agent are rejected")
+        wait_until(
+            lambda: controller.metric(metric) > 0, 30, "buckets of an unlisted agent are rejected"
+        )
     before = controller.metric(metric)
     with Reporter(controller, "r8", region="us") as other:
         other.key = key
-        wait_until(lambda: controller.metric(metric) > before, 30,
-                   "buckets from another region are rejected")
+        wait_until(
+            lambda: controller.metric(metric) > before,
+            30,
+            "buckets from another region are rejected",
+        )
 
 
 def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
     """Follows statsd datagrams from two agents to the policy input and the target's size."""
     fleet = make_fleet(0, "--scaling-interval", "1s")
     key = "eu/shop/deployment/mailer"
-    write(str(tmp_path), "scaling.rego", "package scaling\n\n"
-          "import rego.v1\n\ndefault desired_replicas := 1\n\n"
-          "desired_replicas := ceil(input.metrics.depth / 10)\n")
+    write(
+        str(tmp_path),
+        "scaling.rego",
+        "package scaling\n\n"
+        "import rego.v1\n\ndefault desired_replicas := 1\n\n"
+        "desired_replicas := ceil(input.metrics.depth / 10)\n",
+    )
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == OK, result
-    fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
-        "min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}))
+    fleet.regent_json(
+        "target",
+        "put",
+        key,
+        "-",
+        stdin=json.dumps(
+            {"min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}
+        ),
+    )
     sizes = {}
     for name, size in (("s1", 30), ("s2", 12)):
         socket_path = str(tmp_path / (name + ".socket"))
-        config = write(str(tmp_path), name + ".yaml", json.dumps({"sources": {
-            "statsd": {"socket": socket_path, "rules": [
-                {"match": "mail.waiting", "target": "mailer",
-                 "signal": "gauge", "name": "depth"}]}}}))
+        config = write(
+            str(tmp_path),
+            name + ".yaml",
+            json.dumps(
+                {
+                    "sources": {
+                        "statsd": {
+                            "socket": socket_path,
+                            "rules": [
+                                {
+                                    "match": "mail.waiting",
+                                    "target": "mailer",
+                                    "signal": "gauge",
+                                    "name": "depth",
+                                }
+                            ],
+                        }
+                    }
+                }
+            ),
+        )
         fleet.agent(name, "eu", "--config", config)
         sizes[socket_path] = size
 
@@ -220,42 +274,95 @@ def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
 def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
     """The scrape of the calls fails, while statsd still delivers the CPU utilization."""
     fleet = make_fleet(0, "--scaling-interval", "1s")
-    write(str(tmp_path), "scaling.rego", "package scaling\n\n"
-          "desired_replicas := ceil(input.metrics.cpu_avg * 10)\n")
+    write(
+        str(tmp_path),
+        "scaling.rego",
+        "package scaling\n\n" "desired_replicas := ceil(input.metrics.cpu_avg * 10)\n",
+    )
     assert fleet.regent("bundle", "push", str(tmp_path), "--region", "eu").code == OK
-    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
-        "min": 1, "max": 20, "replicas": 1, "settings": {
-            "window": "10s", "scale_down": {"stabilization": 0}, "cooldown": 0,
-            "traffic_drop_cooldown": 0, "scale_in_check": False}}))
+    fleet.regent_json(
+        "target",
+        "put",
+        KEY,
+        "-",
+        stdin=json.dumps(
+            {
+                "min": 1,
+                "max": 20,
+                "replicas": 1,
+                "settings": {
+                    "window": "10s",
+                    "scale_down": {"stabilization": 0},
+                    "cooldown": 0,
+                    "traffic_drop_cooldown": 0,
+                    "scale_in_check": False,
+                },
+            }
+        ),
+    )
     exporter, socket_path = HttpServer("text/plain"), str(tmp_path / "statsd")
     exporter.body = b"# TYPE calls counter\ncalls 0\n"
-    fleet.agent("a1", "eu", "--config", write(str(tmp_path), "agent.yaml", json.dumps({
-        "sources": {
-            "scrape": [{"url": exporter.url, "interval": "1s", "rules": [
-                {"match": "calls", "target": "web", "signal": "requests"}]}],
-            "statsd": {"socket": socket_path, "rules": [
-                {"match": "cpu", "target": "web", "signal": "cpu"}]}}})))
+    fleet.agent(
+        "a1",
+        "eu",
+        "--config",
+        write(
+            str(tmp_path),
+            "agent.yaml",
+            json.dumps(
+                {
+                    "sources": {
+                        "scrape": [
+                            {
+                                "url": exporter.url,
+                                "interval": "1s",
+                                "rules": [
+                                    {"match": "calls", "target": "web", "signal": "requests"}
+                                ],
+                            }
+                        ],
+                        "statsd": {
+                            "socket": socket_path,
+                            "rules": [{"match": "cpu", "target": "web", "signal": "cpu"}],
+                        },
+                    }
+                }
+            ),
+        ),
+    )
 
     def wait_for(cpu, *texts):
         def is_explained():
             exporter.body = b"# TYPE calls counter\ncalls %d\n" % (10 * exporter.n_requests)
-            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as app, \
-                    contextlib.suppress(OSError):
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as app, contextlib.suppress(
+                OSError
+            ):
                 app.sendto(b"cpu:%.2f|g" % cpu, socket_path)
             out = fleet.regent("explain", "target", KEY, "-v").out
             return all(text in out for text in texts)
+
         wait_until(is_explained, 90, f"explain shows {texts}")
 
     gauge = f'regent_target_missing_metrics{{target="{KEY}"}}'
     try:
-        wait_for(0.55, "1 -> 6", "request_rate: fresh, from scrape, last sample",
-                 "cpu_avg: fresh, from statsd", "(scrape, over 10 s, last sample")
+        wait_for(
+            0.55,
+            "1 -> 6",
+            "request_rate: fresh, from scrape, last sample",
+            "cpu_avg: fresh, from statsd",
+            "(scrape, over 10 s, last sample",
+        )
         exporter.status = 500
         wait_for(0.55, "request_rate: missing, from scrape")
         wait_for(0.15, "raw 2", "freshness 6 (request_rate from scrape is missing)")
-        wait_until(lambda: any("request_rate from scrape" in p["cause"] and "500" in p["cause"]
-                               for p in fleet.any().status().get("problems", [])), 60,
-                   fleet.any().status)
+        wait_until(
+            lambda: any(
+                "request_rate from scrape" in p["cause"] and "500" in p["cause"]
+                for p in fleet.any().status().get("problems", [])
+            ),
+            60,
+            fleet.any().status,
+        )
         fleet.leader().wait_metric(gauge, bool)
         exporter.status = 200
         wait_for(0.15, "6 -> 2")

@@ -6,8 +6,20 @@ import subprocess
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE, http_get, program,
-                   run_regent, wait_until, write)
+from harness.fleet import (
+    FAILED,
+    NOTFOUND,
+    OK,
+    REFUSED,
+    SLOW,
+    UNREACHABLE,
+    USAGE,
+    http_get,
+    program,
+    run_regent,
+    wait_until,
+    write,
+)
 
 EU, UK, US = (f"{region}/shop/deployment/web" for region in ("eu", "uk", "us"))
 SPEC = {"min": 1, "max": 9}
@@ -28,8 +40,12 @@ class Deployment:
     def __init__(self, controllers, folder):
         self.a, self.b = controllers
         self.folder = str(folder)
-        self.env = {"REGENT_CONTEXTS": str(folder / "contexts.yaml"), "REGENT_SOCKET": "",
-                    "REGENT_SERVER": "", "REGENT_CONTEXT": ""}
+        self.env = {
+            "REGENT_CONTEXTS": str(folder / "contexts.yaml"),
+            "REGENT_SOCKET": "",
+            "REGENT_SERVER": "",
+            "REGENT_CONTEXT": "",
+        }
         self.ok("auth", "context", "set", "a", "--socket", self.a.socket, "--regions", "eu,uk")
         self.ok("auth", "context", "set", "b", "--socket", self.b.socket, "--regions", "us")
 
@@ -46,8 +62,16 @@ class Deployment:
         self.ok("auth", "context", "set", "a", "--socket", "/no/such" if down else self.a.socket)
 
     def apply(self, keys, *args):
-        return self("apply", "-f", "-", "--name", "git", "--create-region", *args,
-                    stdin=json.dumps({"targets": {key: SPEC for key in keys}}))
+        return self(
+            "apply",
+            "-f",
+            "-",
+            "--name",
+            "git",
+            "--create-region",
+            *args,
+            stdin=json.dumps({"targets": {key: SPEC for key in keys}}),
+        )
 
     def push(self, rules, *args):
         write(self.folder, "bundle/scaling.rego", f"package scaling\n\n{rules}\n")
@@ -74,8 +98,10 @@ def test_command_goes_to_the_cluster_of_its_region(regent):
     for key in EU, US:
         regent.ok("target", "put", key, "-", "--create-region", stdin=json.dumps(SPEC))
     assert regent.keys() == [[EU], [US]]
-    assert [(row["context"], row["key"]) for row in regent.ok("target", "list", "-j").json()] == \
-        [("a", EU), ("b", US)]
+    assert [(row["context"], row["key"]) for row in regent.ok("target", "list", "-j").json()] == [
+        ("a", EU),
+        ("b", US),
+    ]
     assert [row["context"] for row in regent("status", "--json").json()] == ["a", "b"]
     regent.set_first_down(True)
     assert regent.ok("target", "show", US, "--json").json()["key"] == US
@@ -88,18 +114,20 @@ def test_command_goes_to_the_cluster_of_its_region(regent):
 
 def test_ambiguous_cluster_is_refused(regent):
     def put(key, *args, **env):
-        return regent("target", "put", key, "-", "--create-region", *args,
-                      stdin=json.dumps(SPEC), **env)
+        return regent(
+            "target", "put", key, "-", "--create-region", *args, stdin=json.dumps(SPEC), **env
+        )
 
     for result, text in (
-            (put("ap/shop/deployment/web"), "no context lists region ap"),
-            (put(US, "--context", "a"), "a does not list region us"),
-            (put(US, REGENT_CONTEXT="a"), "a does not list region us"),
-            (regent.apply([EU, US], "--context", "a"), "a does not list region us"),
-            (regent.apply([EU, "ap/shop/deployment/web"]), "no context lists region ap"),
-            (regent("data", "put", "limits", "-", stdin="{}"), "--context NAME"),
-            (regent("target", "override", "web"), "complete key"),
-            (regent("auth", "context", "set", "b", "--regions", "us,uk"), "both list region uk")):
+        (put("ap/shop/deployment/web"), "no context lists region ap"),
+        (put(US, "--context", "a"), "a does not list region us"),
+        (put(US, REGENT_CONTEXT="a"), "a does not list region us"),
+        (regent.apply([EU, US], "--context", "a"), "a does not list region us"),
+        (regent.apply([EU, "ap/shop/deployment/web"]), "no context lists region ap"),
+        (regent("data", "put", "limits", "-", stdin="{}"), "--context NAME"),
+        (regent("target", "override", "web"), "complete key"),
+        (regent("auth", "context", "set", "b", "--regions", "us,uk"), "both list region uk"),
+    ):
         assert result.code == USAGE and text in result.err, result
     with open(regent.env["REGENT_CONTEXTS"], "a") as file:
         file.write("  c: {socket: /no/such, regions: [us]}\n")
@@ -164,19 +192,34 @@ def test_default_bundle_reaches_all_clusters_or_none(regent):
     regent.ok("bundle", "rollback", "--region", "*")
 
 
-@pytest.mark.parametrize("start, end, read", [
-    (("target", "override", "--all"), ("target", "release", "--all"),
-     lambda c: c.status().get("stops")),
-    (("circuit", "override", "closed", "--all"), ("circuit", "release", "--all"),
-     lambda c: c.status().get("stops")),
-    (("auth", "role", "grant", "ann", "viewer"), ("auth", "role", "revoke", "ann"),
-     lambda c: c.regent_json("auth", "role", "list"))])
+@pytest.mark.parametrize(
+    "start, end, read",
+    [
+        (
+            ("target", "override", "--all"),
+            ("target", "release", "--all"),
+            lambda c: c.status().get("stops"),
+        ),
+        (
+            ("circuit", "override", "closed", "--all"),
+            ("circuit", "release", "--all"),
+            lambda c: c.status().get("stops"),
+        ),
+        (
+            ("auth", "role", "grant", "ann", "viewer"),
+            ("auth", "role", "revoke", "ann"),
+            lambda c: c.regent_json("auth", "role", "list"),
+        ),
+    ],
+)
 def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end, read):
     for command, partly, fully in (start, [False, True], True), (end, [True, False], False):
         regent.set_first_down(True)
         result = regent(*command, "--json")
         assert result.code == FAILED and result.json()[-2:] == [
-            {"context": "b", "outcome": "applied"}, {"context": "a", "outcome": "not applied"}]
+            {"context": "b", "outcome": "applied"},
+            {"context": "a", "outcome": "not applied"},
+        ]
         assert [bool(read(c)) for c in (regent.a, regent.b)] == partly
         regent.set_first_down(False)
         regent.ok(*command)
@@ -192,25 +235,31 @@ def test_stop_of_a_namespace_fails_only_if_no_cluster_has_it(regent):
 
 def test_stop_of_one_cluster_fails_unless_a_flag_selects_it(regent):
     for name, value in ("REGENT_SOCKET", f"/.{regent.a.socket}"), ("REGENT_CONTEXT", "a"):
-        for command in ("target override", "target release", "circuit override closed",
-                        "circuit release"):
+        for command in (
+            "target override",
+            "target release",
+            "circuit override closed",
+            "circuit release",
+        ):
             result = regent(*command.split(), "--all", **{name: value})
             assert result.code == FAILED, result
             assert f"not sent to b, because {name} selects" in result.err, result
             assert bool(regent.a.status().get("stops")) == ("override" in command)
     for context in "a", "all":
         for command in "override", "release":
-            result = regent.ok("target", command, "--all", "--context", context,
-                               REGENT_CONTEXT="a")
+            result = regent.ok("target", command, "--all", "--context", context, REGENT_CONTEXT="a")
             assert ("warning: not sent to b" in result.err) == (context == "a"), result
 
 
 def test_hung_cluster_does_not_hold_up_a_stop(regent):
     """A cluster counts as hung after a tenth of the timeout, which b must not reach."""
     regent.a.send(signal.SIGSTOP)
-    with subprocess.Popen([program("regent"), "target", "override", "--all", "--timeout", "150s"],
-                          env={**os.environ, **regent.env}, stdin=subprocess.DEVNULL,
-                          stdout=subprocess.DEVNULL) as command:
+    with subprocess.Popen(
+        [program("regent"), "target", "override", "--all", "--timeout", "150s"],
+        env={**os.environ, **regent.env},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+    ) as command:
         try:
             wait_until(lambda: regent.b.status().get("stops"), 120, "b has stopped")
         finally:
@@ -239,6 +288,10 @@ def test_token_of_one_cluster_is_not_offered_to_another(regent):
 def test_dashboard_gets_only_http_links(controllers):
     _, body = http_get(controllers[0].http, "/v1/regent/whoami")
     assert json.loads(body)["links"] == [{"name": "b", "url": LINK[2:]}]
-    result = subprocess.run([program("regentd"), "--dev", "--check", "--dashboard-links",
-                             "b=javascript:alert(1)"], capture_output=True, text=True, timeout=60)
+    result = subprocess.run(
+        [program("regentd"), "--dev", "--check", "--dashboard-links", "b=javascript:alert(1)"],
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
     assert result.returncode != 0 and "is not NAME=URL" in result.stderr

@@ -2,21 +2,30 @@
 `explain` and the audit log show them.
 """
 import pytest
-from harness.fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, scaled_count, wait_until,
-                   write)
+from harness.fleet import (
+    NOTFOUND,
+    OK,
+    REFUSED,
+    SLOW,
+    USAGE,
+    assert_always,
+    scaled_count,
+    wait_until,
+    write,
+)
 
 
 @pytest.fixture(scope="module")
 def fleet(request):
     """Starts three controllers that evaluate targets every second."""
     from harness.fixtures import running_fleet
+
     with running_fleet(3, "--scaling-interval", "1s") as fleet:
         yield fleet
 
 
 def put_target(fleet, key):
-    fleet.regent_json("target", "put", key, "-",
-                      stdin="min: 2\nmax: 9\nreplicas: 4\n")
+    fleet.regent_json("target", "put", key, "-", stdin="min: 2\nmax: 9\nreplicas: 4\n")
     return key
 
 
@@ -27,13 +36,14 @@ def find_override(fleet, key):
 
 def test_pause_is_displayed_and_expires(fleet):
     key = put_target(fleet, "p1/shop/deployment/web")
-    result = fleet.regent("target", "override", key, "--for", "6m", "--note",
-                         "incident 42", "--json")
+    result = fleet.regent(
+        "target", "override", key, "--for", "6m", "--note", "incident 42", "--json"
+    )
     assert result.code == OK, result
     override = fleet.regent_json("target", "show", key)["override"]
     assert override["kind"] == "pause" and override["replicas"] == 4
     assert override["note"] == "incident 42" and "@" in override["user"]
-    assert override["until"] - override["time"] == 360 * 10 ** 9
+    assert override["until"] - override["time"] == 360 * 10**9
     assert find_override(fleet, key)["override"] == override
     assert "incident 42" in fleet.regent("status").out
     assert "pause" in fleet.regent("target", "list", "--region", "p1").out
@@ -41,10 +51,12 @@ def test_pause_is_displayed_and_expires(fleet):
     def explained():
         text = fleet.regent("explain", "target", key, "-v").out
         return "override: " in text and "override 4 (paused by" in text
+
     wait_until(explained, 20, "explain shows the override")
     assert fleet.regent("target", "override", key, "--for", "2s").code == OK
-    wait_until(lambda: "override" not in fleet.regent_json("target", "show", key), 30,
-               "the pause expires")
+    wait_until(
+        lambda: "override" not in fleet.regent_json("target", "show", key), 30, "the pause expires"
+    )
     assert find_override(fleet, key) is None
     rows = fleet.regent("decisions", "--target", key, "--json").lines()
     assert any("override expired: paused by" in row["reason"] for row in rows), rows
@@ -66,9 +78,17 @@ def test_set_fixes_size_within_bounds(fleet):
     assert result.code == REFUSED, result
 
 
-@pytest.mark.parametrize("args", [
-    ("--for", "31d"), ("--for", "0s"), ("--for", "500ms"), ("--for", "1w"),
-    ("--for", "2"), ("--for", "-1s")])
+@pytest.mark.parametrize(
+    "args",
+    [
+        ("--for", "31d"),
+        ("--for", "0s"),
+        ("--for", "500ms"),
+        ("--for", "1w"),
+        ("--for", "2"),
+        ("--for", "-1s"),
+    ],
+)
 def test_invalid_duration_is_rejected(fleet, args):
     key = put_target(fleet, "p3/shop/deployment/web")
     result = fleet.regent("target", "override", key, *args)
@@ -78,82 +98,107 @@ def test_invalid_duration_is_rejected(fleet, args):
 
 def test_override_of_unknown_target_is_not_found(fleet):
     for args in (("override",), ("override", "--replicas", "3"), ("release",)):
-        result = fleet.regent("target", args[0], "p4/shop/deployment/none",
-                             *args[1:])
+        result = fleet.regent("target", args[0], "p4/shop/deployment/none", *args[1:])
         assert result.code == NOTFOUND, result
 
 
 def test_timed_circuit_override_expires(fleet):
     key = "p5/shop/circuit/payments"
     fleet.regent_json("circuit", "put", key, "-", stdin="service: payments\n")
-    result = fleet.regent("circuit", "override", key, "open", "--for", "3m",
-                         "--note", "drill")
+    result = fleet.regent("circuit", "override", key, "open", "--for", "3m", "--note", "drill")
     assert result.code == OK, result
     assert fleet.regent_json("circuit", "show", key)["mode"] == "forced_open"
     assert find_override(fleet, key)["override"]["note"] == "drill"
-    assert fleet.regent("circuit", "override", key, "open", "--for",
-                       "2s").code == OK
-    wait_until(lambda: fleet.regent_json("circuit", "show", key)["mode"] == "auto",
-               30, "the override expires")
+    assert fleet.regent("circuit", "override", key, "open", "--for", "2s").code == OK
+    wait_until(
+        lambda: fleet.regent_json("circuit", "show", key)["mode"] == "auto",
+        30,
+        "the override expires",
+    )
     assert "override" not in fleet.regent_json("circuit", "show", key)
     assert find_override(fleet, key) is None
 
 
 def test_policy_does_not_undo_override(fleet, tmp_path):
     """The policy proposes another size at every tick while the commands arrive."""
-    write(str(tmp_path), "scaling.rego",
-          "package scaling\n\ndesired_replicas := 9\n")
+    write(str(tmp_path), "scaling.rego", "package scaling\n\ndesired_replicas := 9\n")
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "p6")
     assert result.code == OK, result
     key = put_target(fleet, "p6/shop/deployment/web")
     for i in range(scaled_count(20)):
         n = 2 + i % 7
-        assert fleet.regent("target", "override", key, "--replicas", str(n), "--for",
-                           "1h").code == OK
+        assert (
+            fleet.regent("target", "override", key, "--replicas", str(n), "--for", "1h").code == OK
+        )
         assert fleet.regent_json("target", "show", key)["desired"] == n
-    assert_always(lambda: fleet.regent_json("target", "show", key)["desired"] == n, 4,
-                  "the size changed during the override")
+    assert_always(
+        lambda: fleet.regent_json("target", "show", key)["desired"] == n,
+        4,
+        "the size changed during the override",
+    )
     assert fleet.regent("target", "release", key).code == OK
-    wait_until(lambda: fleet.regent_json("target", "show", key)["desired"] == 9, 30,
-               "the policy applies again")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", key)["desired"] == 9,
+        30,
+        "the policy applies again",
+    )
 
 
 def test_override_survives_leader_change(make_fleet):
     fleet = make_fleet(3, "--scaling-interval", "1s")
     key = put_target(fleet, "p7/shop/deployment/web")
     # The override must outlast the election.
-    assert fleet.regent("target", "override", key, "--replicas", "8", "--for",
-                        f"{15 * SLOW:.0f}s").code == OK
+    assert (
+        fleet.regent(
+            "target", "override", key, "--replicas", "8", "--for", f"{15 * SLOW:.0f}s"
+        ).code
+        == OK
+    )
     override = fleet.regent_json("target", "show", key)["override"]
     fleet.leader().kill()
     fleet.leader()
     # A follower's applied state can lag slightly.
-    wait_until(lambda: fleet.regent_json("target", "show", key).get("override") == override, 30,
-               "the override is visible after the election")
-    wait_until(lambda: "override" not in fleet.regent_json("target", "show", key), 60,
-               "the new leader expires the override")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", key).get("override") == override,
+        30,
+        "the override is visible after the election",
+    )
+    wait_until(
+        lambda: "override" not in fleet.regent_json("target", "show", key),
+        60,
+        "the new leader expires the override",
+    )
 
 
 def test_explain_shows_override_and_last_change(fleet, tmp_path):
-    write(str(tmp_path), "scaling.rego", """package scaling
+    write(
+        str(tmp_path),
+        "scaling.rego",
+        """package scaling
 
 wanted := 6
 
 desired_replicas := wanted
 
 reasons contains "six are enough"
-""")
+""",
+    )
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "p8")
     assert result.code == OK, result
     key = put_target(fleet, "p8/shop/deployment/web")
-    wait_until(lambda: fleet.regent_json("target", "show", key)["desired"] == 6, 30,
-               "the policy scales the target")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", key)["desired"] == 6,
+        30,
+        "the policy scales the target",
+    )
     assert fleet.regent("target", "override", key, "--note", "look").code == OK
-    explanation = wait_until(lambda: (e := fleet.regent_json("explain", "target", key))
-                             .get("newest") and e, 30, "explain shows the pause")
+    explanation = wait_until(
+        lambda: (e := fleet.regent_json("explain", "target", key)).get("newest") and e,
+        30,
+        "explain shows the pause",
+    )
     assert explanation["object"]["override"]["note"] == "look"
-    assert any(line.startswith("override 6 (paused by")
-               for line in explanation["newest"]["trace"])
+    assert any(line.startswith("override 6 (paused by") for line in explanation["newest"]["trace"])
     decision = explanation["decision"]
     assert decision["desired"] == 6 and decision["before"] == 4
     assert decision["input"]["namespace"] == "shop"
@@ -161,23 +206,39 @@ reasons contains "six are enough"
     assert decision["trace"][-1] == "final 6"
     assert explanation["rules"]["wanted"] == 6
     text = fleet.regent("explain", "target", key, "-v").out
-    for part in ("override: ", "look", "six are enough", "wanted = 6",
-                 "policy result: 6", "  raw 6", "  final 6",
-                 '"namespace": "shop"', "last change:"):
+    for part in (
+        "override: ",
+        "look",
+        "six are enough",
+        "wanted = 6",
+        "policy result: 6",
+        "  raw 6",
+        "  final 6",
+        '"namespace": "shop"',
+        "last change:",
+    ):
         assert part in text, text
 
 
 def test_explain_evaluates_current_input_on_any_member(fleet, tmp_path):
     """A decision without a change stores no input, so explain evaluates the policy again."""
-    write(str(tmp_path), "scaling.rego", """package scaling
+    write(
+        str(tmp_path),
+        "scaling.rego",
+        """package scaling
 
 desired_replicas := 9 if input.metrics.request_rate > 5
-""")
+""",
+    )
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "p10")
     assert result.code == OK, result
     key = put_target(fleet, "p10/shop/deployment/web")
-    wait_until(lambda: fleet.regent_json("target", "show", key).get("reason") ==
-               "the policy returned no result", 30, "the policy is evaluated")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", key).get("reason")
+        == "the policy returned no result",
+        30,
+        "the policy is evaluated",
+    )
     fleet.wait_converged()
     for controller in fleet.controllers.values():
         explanation = controller.regent_json("explain", "target", key)
@@ -188,23 +249,31 @@ desired_replicas := 9 if input.metrics.request_rate > 5
         assert now["trace"][-1] == "final 4"
         assert "input.metrics.request_rate" in now["explanation"]["desired_replicas"]
         text = controller.regent("explain", "target", key, "-v").out
-        for part in ("now: 4 desired", "metrics: none",
-                     "current input: {", "current conditions:\n"):
+        for part in (
+            "now: 4 desired",
+            "metrics: none",
+            "current input: {",
+            "current conditions:\n",
+        ):
             assert part in text, text
 
 
 def test_unchanged_size_is_recorded_once_per_reason(fleet, tmp_path):
-    write(str(tmp_path), "scaling.rego",
-          "package scaling\n\ndesired_replicas := 20\n")
+    write(str(tmp_path), "scaling.rego", "package scaling\n\ndesired_replicas := 20\n")
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "p9")
     assert result.code == OK, result
     key = put_target(fleet, "p9/shop/deployment/web")
-    rows = lambda: fleet.regent("decisions", "--target", key,  # noqa: E731
-                               "--json").lines()
-    wait_until(lambda: fleet.regent_json("target", "show", key)["desired"] == 9, 30,
-               "the target reaches its maximum")
-    wait_until(lambda: any("bounds 9" in line for line in rows()[-1]["trace"]), 30,
-               "the trace shows the limit")
+    rows = lambda: fleet.regent("decisions", "--target", key, "--json").lines()  # noqa: E731
+    wait_until(
+        lambda: fleet.regent_json("target", "show", key)["desired"] == 9,
+        30,
+        "the target reaches its maximum",
+    )
+    wait_until(
+        lambda: any("bounds 9" in line for line in rows()[-1]["trace"]),
+        30,
+        "the trace shows the limit",
+    )
     before = rows()
     fleet.wait_ticks("scale", 4)
     after = rows()
@@ -213,26 +282,35 @@ def test_unchanged_size_is_recorded_once_per_reason(fleet, tmp_path):
 
 
 def test_metric_without_a_goal_is_noted_unless_the_policy_reads_it(fleet, tmp_path):
-    write(str(tmp_path), "scaling.rego",
-          "package scaling\n\ndesired_replicas := input.metrics.jobs\n")
+    write(
+        str(tmp_path), "scaling.rego", "package scaling\n\ndesired_replicas := input.metrics.jobs\n"
+    )
     fleet.regent_json("bundle", "push", str(tmp_path), "--region", "goals", "--create-region")
-    result = fleet.regent("target", "put", "goals/shop/deployment/web", "-",
-                          stdin="{min: 1, max: 9, metrics: [{name: jobs}, {name: mails}]}")
+    result = fleet.regent(
+        "target",
+        "put",
+        "goals/shop/deployment/web",
+        "-",
+        stdin="{min: 1, max: 9, metrics: [{name: jobs}, {name: mails}]}",
+    )
     notes = result.out + result.err
     assert result.code == OK and "mails has no goal" in notes and "jobs" not in notes, result
 
 
 def test_override_is_audited_with_user_and_note(fleet):
     key = put_target(fleet, "p10/shop/deployment/web")
-    assert fleet.regent("target", "override", key, "--replicas", "3", "--for", "1h", "--note",
-                       "audit me").code == OK
+    assert (
+        fleet.regent(
+            "target", "override", key, "--replicas", "3", "--for", "1h", "--note", "audit me"
+        ).code
+        == OK
+    )
     assert fleet.regent("target", "release", key).code == OK
     rows = fleet.regent_json("cluster", "audit", "list", "--limit", "5")
-    assert [r["command"] for r in rows[:2]] == ["release_target",
-                                                "override_target"]
+    assert [r["command"] for r in rows[:2]] == ["release_target", "override_target"]
     override = rows[1]
     assert override["key"] == key and override["note"] == "audit me"
-    assert override["args"] == {"replicas": 3, "for_ns": 3600 * 10 ** 9}
+    assert override["args"] == {"replicas": 3, "for_ns": 3600 * 10**9}
     assert "@" in override["user"] and override["hash"] == rows[0]["previous"]
     result = fleet.regent("cluster", "audit", "list", "--limit", "5").out
     assert "  3 for 1h  " in result and "audit me" in result

@@ -36,34 +36,69 @@ class Site:
     def __init__(self, fleet, region, home):
         self.fleet, self.region, self.home = fleet, region, str(home)
         command = [sys.executable, write(self.home, "plugin.py", PLUGIN), self.home]
-        self.agent = fleet.agent(region + "-1", region, "--config", write(
-            self.home, "agent.yaml", json.dumps({"plugins": [
-                {"name": "queue", "command": command, "namespaces": ["shop"]}]})))
+        self.agent = fleet.agent(
+            region + "-1",
+            region,
+            "--config",
+            write(
+                self.home,
+                "agent.yaml",
+                json.dumps(
+                    {"plugins": [{"name": "queue", "command": command, "namespaces": ["shop"]}]}
+                ),
+            ),
+        )
 
     def answer(self, selector, **result):
         os.replace(write(self.home, "new", json.dumps(result)), os.path.join(self.home, selector))
 
     def put(self, name, plugin="queue", namespace="shop", **entry):
         key = f"{self.region}/{namespace}/deployment/{name}"
-        self.fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
-            "min": 0, "max": 9, "actuator": {"agent": self.agent.id}, "settings": NO_DELAYS,
-            "metrics": [{"name": "jobs", **entry,
-                         "plugin": {"name": plugin, "metric": "depth", "selector": name}}]}))
+        self.fleet.regent_json(
+            "target",
+            "put",
+            key,
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 0,
+                    "max": 9,
+                    "actuator": {"agent": self.agent.id},
+                    "settings": NO_DELAYS,
+                    "metrics": [
+                        {
+                            "name": "jobs",
+                            **entry,
+                            "plugin": {"name": plugin, "metric": "depth", "selector": name},
+                        }
+                    ],
+                }
+            ),
+        )
         return key
 
     def requests(self):
         with open(os.path.join(self.home, "requests"), "a+", encoding="utf-8") as log:
             log.seek(0)
-            return [sorted(query["selector"] for query in json.loads(line))
-                    for line in log if line[-1] == "\n"]
+            return [
+                sorted(query["selector"] for query in json.loads(line))
+                for line in log
+                if line[-1] == "\n"
+            ]
 
     def wait_output(self, text, *command):
-        wait_until(lambda: text in self.fleet.regent(*command).out, 60,
-                   lambda: f"{text!r} is in {self.fleet.regent(*command)}")
+        wait_until(
+            lambda: text in self.fleet.regent(*command).out,
+            60,
+            lambda: f"{text!r} is in {self.fleet.regent(*command)}",
+        )
 
     def wait_size(self, key, count):
-        wait_until(lambda: [call["desired"] for call in self.agent.hook_calls()[-1:]] == [count],
-                   60, lambda: f"{count}: {self.fleet.regent('explain', 'target', key)}")
+        wait_until(
+            lambda: [call["desired"] for call in self.agent.hook_calls()[-1:]] == [count],
+            60,
+            lambda: f"{count}: {self.fleet.regent('explain', 'target', key)}",
+        )
         self.agent.observe(count)
 
 

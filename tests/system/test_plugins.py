@@ -35,8 +35,9 @@ class Platform:
         return write(self.folder, "agent.yaml", json.dumps({"plugins": plugins}))
 
     def start(self, *options, hook=()):
-        self.agent = self.fleet.agent(self.region, self.region, "--config", self.config,
-                                      *options, hook=hook)
+        self.agent = self.fleet.agent(
+            self.region, self.region, "--config", self.config, *options, hook=hook
+        )
 
     def store(self, name, content):
         os.replace(write(self.folder, ".new", json.dumps(content)), f"{self.folder}/{name}")
@@ -64,8 +65,9 @@ class Platform:
         return {"min": 1, "max": 500, "actuator": {"agent": self.region, **actuator}, **spec}
 
     def put(self, name, **spec):
-        self.fleet.regent_json("target", "put", self.key(name), "-",
-                               stdin=json.dumps(self.spec(name, **spec)))
+        self.fleet.regent_json(
+            "target", "put", self.key(name), "-", stdin=json.dumps(self.spec(name, **spec))
+        )
 
     def set(self, name, count):
         self.fleet.regent_json("target", "override", self.key(name), "--replicas", str(count))
@@ -80,12 +82,16 @@ class Platform:
         wait_until(lambda: self.size(name) == count, 90, lambda: self.explain(name))
 
     def problems(self, name):
-        return {p["type"]: p["cause"] for p in self.fleet.any().status().get("problems", [])
-                if p.get("key") == self.key(name)}
+        return {
+            p["type"]: p["cause"]
+            for p in self.fleet.any().status().get("problems", [])
+            if p.get("key") == self.key(name)
+        }
 
     def wait_problem(self, name, kind, text):
-        wait_until(lambda: text in self.problems(name).get(kind, ""), 90,
-                   lambda: str(self.problems(name)))
+        wait_until(
+            lambda: text in self.problems(name).get(kind, ""), 90, lambda: str(self.problems(name))
+        )
 
 
 @pytest.fixture
@@ -137,8 +143,12 @@ def test_idle_targets_share_one_request_per_interval(cloud):
 
     def steady():
         last = cloud.log("observe")[-3:]
-        return len(last) == 3 and all(sorted(row["resources"]) == sorted(names) for row in last) \
+        return (
+            len(last) == 3
+            and all(sorted(row["resources"]) == sorted(names) for row in last)
             and last[2]["at"] - last[0]["at"] > 3.5
+        )
+
     wait_until(steady, 60, lambda: str([row["at"] for row in cloud.log("observe")]))
     assert len(cloud.log("hello")) == 1 and cloud.log("scale") == []
 
@@ -168,8 +178,11 @@ def test_increase_by_someone_else_is_kept(cloud):
     cloud.put("web")
     cloud.wait_explained("web", "scaling to 3 replicas: ok")
     cloud.resize("web", 9)
-    wait_until(lambda: cloud.log("scale") or "scaling to 9 replicas: ok" in cloud.explain("web"),
-               90, lambda: cloud.explain("web"))
+    wait_until(
+        lambda: cloud.log("scale") or "scaling to 9 replicas: ok" in cloud.explain("web"),
+        90,
+        lambda: cloud.explain("web"),
+    )
     assert cloud.log("scale") == []
 
 
@@ -205,9 +218,13 @@ def test_conflicts_and_problems_are_reported_and_nothing_is_written(cloud):
     cloud.put("starved")
     cloud.put("absent")
     cloud.start()
-    for name, text in (("taken", "the policy cpu-50 also scales"), ("first", "group/second"),
-                       ("second", "group/first"), ("typo", "no plugin clod"),
-                       ("starved", "no capacity in zone a")):
+    for name, text in (
+        ("taken", "the policy cpu-50 also scales"),
+        ("first", "group/second"),
+        ("second", "group/first"),
+        ("typo", "no plugin clod"),
+        ("starved", "no capacity in zone a"),
+    ):
         cloud.wait_problem(name, "workload_problem", text)
     cloud.wait_explained("absent", "cannot observe: no such group: absent")
     wait_until(lambda: "no such group" in cloud.fleet.regent("doctor").out, 60, "doctor shows it")
@@ -231,10 +248,13 @@ def test_reload_applies_namespaces_and_commands(cloud):
     assert cloud.log("hello") == []
     reload(namespaces=["shop"])
     cloud.wait_size("web", 5)
-    first, = cloud.log("hello")
+    (first,) = cloud.log("hello")
     reload(command=[*cloud.command, "changed"])
-    wait_until(lambda: len(cloud.log("hello")) == 2 and not is_running(first["pid"]), 60,
-               "the plugin restarts")
+    wait_until(
+        lambda: len(cloud.log("hello")) == 2 and not is_running(first["pid"]),
+        60,
+        "the plugin restarts",
+    )
 
 
 def test_hung_plugin_is_killed_and_restarted(cloud):
@@ -251,26 +271,34 @@ def test_hung_plugin_is_killed_and_restarted(cloud):
 def test_check_greets_each_plugin(cloud):
     def check():
         agent = cloud.fleet.agent("check", "eu", "--config", cloud.config, hook=(), start=False)
-        return subprocess.run([*agent.argv, "--check"], capture_output=True, text=True,
-                              check=False)
+        return subprocess.run([*agent.argv, "--check"], capture_output=True, text=True, check=False)
 
     assert check().returncode == OK
-    for hello, error in (({"version": 2}, "does not speak version 1"),
-                         ("crash", "(exited with status 1|closed its standard output)"),
-                         ("garbage", "not a JSON object"), ("long line", "longer than 1 MiB")):
+    for hello, error in (
+        ({"version": 2}, "does not speak version 1"),
+        ("crash", "(exited with status 1|closed its standard output)"),
+        ("garbage", "not a JSON object"),
+        ("long line", "longer than 1 MiB"),
+    ):
         cloud.script(hello=hello)
         result = check()
         assert result.returncode != OK and re.search(error, result.stderr), result
-    for plugins, error in (([{"name": "a", "command": ["/no/such"]}], "does not exist"),
-                           ([{"name": "a", "command": []}], "command must be"),
-                           ([{"name": "a", "command": ["sh"]}] * 2, "has the same name")):
+    for plugins, error in (
+        ([{"name": "a", "command": ["/no/such"]}], "does not exist"),
+        ([{"name": "a", "command": []}], "command must be"),
+        ([{"name": "a", "command": ["sh"]}] * 2, "has the same name"),
+    ):
         cloud.configure(*plugins)
         assert error in check().stderr
 
 
 def test_spec_needs_both_plugin_and_resource(fleet):
-    for fields in ({"plugin": "a"}, {"resource": "b"}, {"plugin": "a/b", "resource": "c"},
-                   {"plugin": "a", "resource": ""}):
+    for fields in (
+        {"plugin": "a"},
+        {"resource": "b"},
+        {"plugin": "a/b", "resource": "c"},
+        {"plugin": "a", "resource": ""},
+    ):
         spec = json.dumps({"actuator": {"agent": "n1", **fields}})
         assert fleet.regent("target", "put", "eu/shop/group/bad", "-", stdin=spec).code != OK
 
@@ -294,8 +322,11 @@ def test_random_faults_never_cause_a_wrong_write(cloud):
             cloud.set(name, count)
         wait_until(lambda seen=seen: len(cloud.log("observe")) > seen, 120, "an observation")
     cloud.script()
-    wait_until(lambda: all(cloud.size(name) == committed[name][-1] for name in names), 150,
-               lambda: f"seed {SEED}: " + "".join(cloud.explain(name) for name in names))
+    wait_until(
+        lambda: all(cloud.size(name) == committed[name][-1] for name in names),
+        150,
+        lambda: f"seed {SEED}: " + "".join(cloud.explain(name) for name in names),
+    )
 
     assert any(row["fault"] for row in cloud.log("observe") + cloud.log("scale"))
     assert all(row["requested"] != row["desired"] for row in cloud.log("scale"))

@@ -27,6 +27,7 @@ def load_without_failures(site):
     def send():
         while not done.wait(0.02):
             statuses.add(http_get(site.http, "/", "POST", seconds=120)[0])
+
     thread = threading.Thread(target=send)
     thread.start()
     try:
@@ -46,7 +47,11 @@ def hold_request(site, index):
             status, body = http_get(site.http, f"/hold/{port}", "POST", seconds=600)
             if status != 200 or body.startswith(str(port)):
                 return status
-    future, held = concurrent.futures.ThreadPoolExecutor().submit(send), site.folder / f"held-{port}"
+
+    future, held = (
+        concurrent.futures.ThreadPoolExecutor().submit(send),
+        site.folder / f"held-{port}",
+    )
     wait_until(held.exists, 60, "the replica has the request")
     return held, future
 
@@ -54,6 +59,7 @@ def hold_request(site, index):
 def wait_explained(fleet, key, text, present=True):
     def explain():
         return fleet.regent("explain", "target", key).out
+
     wait_until(lambda: (text in explain()) == present, 90, lambda: f"{text} in {explain()}")
 
 
@@ -61,6 +67,7 @@ def wait_input(fleet, site, condition):
     def policy_input():
         result = fleet.regent("explain", "target", site.key, "--json")
         return result.json().get("now", {}).get("input", {}) if result.code == 0 else {}
+
     wait_until(lambda: condition(policy_input()), 90, policy_input)
 
 
@@ -75,8 +82,13 @@ def scale(fleet, site, count):
 def observe_then_scale_out(fleet, site):
     put(fleet, site, min=3)
     with load_without_failures(site):
-        wait_input(fleet, site, lambda found: found.get("current_replicas") == 2 and
-                   found["metrics"].get("request_rate") and "p99_latency_ms" in found["metrics"])
+        wait_input(
+            fleet,
+            site,
+            lambda found: found.get("current_replicas") == 2
+            and found["metrics"].get("request_rate")
+            and "p99_latency_ms" in found["metrics"],
+        )
         site.wait_serving(0)
         assert not site.pid(2)
 
@@ -84,8 +96,11 @@ def observe_then_scale_out(fleet, site):
         scale(fleet, site, 3)
         wait_until(lambda: site.pid(2), 90, "the third replica listens")
         site.wait_serving(0, 1)
-        wait_input(fleet, site, lambda found: found.get("current_replicas") == 3 and
-                   found["ready_replicas"] == 2)
+        wait_input(
+            fleet,
+            site,
+            lambda found: found.get("current_replicas") == 3 and found["ready_replicas"] == 2,
+        )
         os.remove(unready)
         site.wait_serving(0, 1, 2)
 
@@ -145,12 +160,26 @@ def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory
             write(units, f"{site.name}@.service", site.blocks("ini")[0])
         for site in sites:
             for replica in site.ports[:2]:
-                subprocess.Popen(["systemctl", "start", f"{site.name}@{replica}"] if env else
-                                 site.pool["command"].format(port=replica).split(), env=env)
+                subprocess.Popen(
+                    ["systemctl", "start", f"{site.name}@{replica}"]
+                    if env
+                    else site.pool["command"].format(port=replica).split(),
+                    env=env,
+                )
             wait_until(lambda: site.pid(0) and site.pid(1), 60, "two replicas run already")
         pools = [site.pool | {"drain_timeout": "1h", "ready_timeout": "1h"} for site in sites]
-        agent = fleet.agent("node-1", "eu", "--http-address", f"127.0.0.1:{port}", "--pools",
-                            json.dumps(pools), "--observe-interval", "1s", hook=(), env=env)
+        agent = fleet.agent(
+            "node-1",
+            "eu",
+            "--http-address",
+            f"127.0.0.1:{port}",
+            "--pools",
+            json.dumps(pools),
+            "--observe-interval",
+            "1s",
+            hook=(),
+            env=env,
+        )
         stack.callback(agent.kill)
         threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor())
         list(threads.map(lambda site: site.wait_serving(0), sites))
@@ -164,8 +193,13 @@ def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory
         list(threads.map(lambda site: repair_then_scale_in(fleet, site), sites))
 
         namesake = f"eu/other/pool/{sites[0].name}"
-        fleet.regent_json("target", "put", namesake, "-", stdin=json.dumps(
-            {"min": 3, "max": 3, "replicas": 3, "actuator": {"agent": "node-1"}}))
+        fleet.regent_json(
+            "target",
+            "put",
+            namesake,
+            "-",
+            stdin=json.dumps({"min": 3, "max": 3, "replicas": 3, "actuator": {"agent": "node-1"}}),
+        )
         wait_explained(fleet, namesake, "names this target uniquely")
         assert [site.pid(0) for site in sites] == pids and not sites[0].pid(1)
 
@@ -175,31 +209,53 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
     """Follows the steps of uninstall.md that need no packages."""
     fleet, port = make_fleet(0, "--scaling-interval", "1s"), free_port()
     with Site(proxy, "command", port) as site:
-        agent = fleet.agent("node-1", "eu", "--http-address", f"127.0.0.1:{port}", "--pools",
-                            json.dumps([site.pool]), "--observe-interval", "1s", hook=())
+        agent = fleet.agent(
+            "node-1",
+            "eu",
+            "--http-address",
+            f"127.0.0.1:{port}",
+            "--pools",
+            json.dumps([site.pool]),
+            "--observe-interval",
+            "1s",
+            hook=(),
+        )
         scale(fleet, site, 2)
         site.wait_serving(0, 1)
         agent.wait_log("replicas=2")
         fleet.regent_json("target", "override", "--all")
         fleet.regent_json("circuit", "override", "--all", "closed")
         scale(fleet, site, 1)
-        wait_until(lambda: "emergency stop" in fleet.regent_json(
-            "target", "show", site.key)["reason"], 30, "a decision under the stop")
+        wait_until(
+            lambda: "emergency stop" in fleet.regent_json("target", "show", site.key)["reason"],
+            30,
+            "a decision under the stop",
+        )
         new = site.crash(0)
         # A run that saw the replica down may still remove it from the proxy. This ends that run.
         agent.stop()
         agent.start()
-        wait_until(lambda: agent.log_text().count("started regent-agent") == 2, 30,
-                   "the agent has started, and handles SIGTERM")
-        wait_until(lambda: proxy != "nginx" or str(site.ports[new]) in
-                   (site.folder / f"{site.name}.conf").read_text(), 60, "nginx lists the replica")
+        wait_until(
+            lambda: agent.log_text().count("started regent-agent") == 2,
+            30,
+            "the agent has started, and handles SIGTERM",
+        )
+        wait_until(
+            lambda: proxy != "nginx"
+            or str(site.ports[new]) in (site.folder / f"{site.name}.conf").read_text(),
+            60,
+            "nginx lists the replica",
+        )
         site.wait_serving(new, 1)
         pids = [site.pid(new), site.pid(1)]
         with load_without_failures(site):
             if proxy == "haproxy":
-                write(site.folder, "haproxy.cfg", site.blocks("haproxy")[0].replace(
-                    f":{site.ports[0]}", f":{site.ports[new]}") +
-                    f"    server second 127.0.0.1:{site.ports[1]} check\n")
+                write(
+                    site.folder,
+                    "haproxy.cfg",
+                    site.blocks("haproxy")[0].replace(f":{site.ports[0]}", f":{site.ports[new]}")
+                    + f"    server second 127.0.0.1:{site.ports[1]} check\n",
+                )
                 reload_haproxy(site)
             agent.stop()
             fleet.any().stop()
@@ -211,11 +267,17 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
 def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     with Site("haproxy", "command", free_port()) as site:
-        agent = fleet.agent("shared", "eu", "--pools", json.dumps([site.pool]),
-                            "--scale-namespaces", "*", hook=())
+        agent = fleet.agent(
+            "shared", "eu", "--pools", json.dumps([site.pool]), "--scale-namespaces", "*", hook=()
+        )
         first = f"eu/other/pool/{site.name}"
-        fleet.regent_json("target", "put", first, "-", stdin=json.dumps(
-            {"min": 1, "max": 1, "replicas": 1, "actuator": {"agent": "shared"}}))
+        fleet.regent_json(
+            "target",
+            "put",
+            first,
+            "-",
+            stdin=json.dumps({"min": 1, "max": 1, "replicas": 1, "actuator": {"agent": "shared"}}),
+        )
         wait_explained(fleet, first, "names this target uniquely")
         agent.stop()
 
@@ -223,8 +285,15 @@ def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
 def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     with Site("haproxy", "command", free_port()) as site:
-        agent = fleet.agent("node-1", "eu", "--pools", json.dumps([site.pool]),
-                            "--observe-interval", "500ms", hook=())
+        agent = fleet.agent(
+            "node-1",
+            "eu",
+            "--pools",
+            json.dumps([site.pool]),
+            "--observe-interval",
+            "500ms",
+            hook=(),
+        )
         try:
             scale(fleet, site, 2)
             site.wait_serving(0, 1)
@@ -241,6 +310,7 @@ def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
 
 # -- The hook alone --
 
+
 @pytest.fixture
 def site():
     with Site("nginx", "command", free_port()) as running:
@@ -248,20 +318,32 @@ def site():
 
 
 def hook_config(site):
-    return site.pool | {"end_port": site.ports.stop, "directory": f"{site.folder}/state",
-                        "ready_timeout": 0, "drain_timeout": 1, "stop_timeout": 3600}
+    return site.pool | {
+        "end_port": site.ports.stop,
+        "directory": f"{site.folder}/state",
+        "ready_timeout": 0,
+        "drain_timeout": 1,
+        "stop_timeout": 3600,
+    }
 
 
 def start_hook(site, desired, token=0):
     config, request = hook_config(site), {"desired": desired, "token": token}
     with open(write(site.folder, "input", json.dumps(request)), "rb") as stdin:
-        return subprocess.Popen([program("pool-hook"), "scale", json.dumps(config)], stdin=stdin,
-                                stdout=subprocess.PIPE, start_new_session=True)
+        return subprocess.Popen(
+            [program("pool-hook"), "scale", json.dumps(config)],
+            stdin=stdin,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        )
 
 
 def scale_until(site, desired, condition):
-    wait_until(lambda: condition(json.loads(start_hook(site, desired).communicate()[0])), 90,
-               lambda: start_hook(site, desired).communicate()[0])
+    wait_until(
+        lambda: condition(json.loads(start_hook(site, desired).communicate()[0])),
+        90,
+        lambda: start_hook(site, desired).communicate()[0],
+    )
 
 
 def test_replica_survives_a_killed_hook_and_drain_has_a_deadline(site):
@@ -287,12 +369,25 @@ def test_older_fencing_token_is_refused(site):
 
 
 def test_reused_pid_and_unrelated_port_are_left_alone(site):
-    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other, \
-            socket.create_server(("127.0.0.1", site.ports[1])):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other, socket.create_server(
+        ("127.0.0.1", site.ports[1])
+    ):
         scale_until(site, 0, bool)
         path = site.folder / "state/state.json"
-        path.write_text(json.dumps(json.loads(path.read_text()) | {"replicas": {
-            site.ports[0]: {"main": [1, other.pid], "leaving": True, "stopping_since": 0}}}))
+        path.write_text(
+            json.dumps(
+                json.loads(path.read_text())
+                | {
+                    "replicas": {
+                        site.ports[0]: {
+                            "main": [1, other.pid],
+                            "leaving": True,
+                            "stopping_since": 0,
+                        }
+                    }
+                }
+            )
+        )
         scale_until(site, 2, lambda counts: counts["ready"] == 2)
         site.wait_serving(0, 2)
         assert other.poll() is None
@@ -301,8 +396,9 @@ def test_reused_pid_and_unrelated_port_are_left_alone(site):
 def test_server_with_another_command_is_counted_but_not_stopped(site):
     subprocess.Popen([*site.replica.split(), "-p", str(site.ports[0])])
     wait_until(lambda: site.pid(0), 60, "the replica listens")
-    scale_until(site, 0, lambda counts: counts["replicas"] == 1 and
-                "stop it yourself" in counts["problem"])
+    scale_until(
+        site, 0, lambda counts: counts["replicas"] == 1 and "stop it yourself" in counts["problem"]
+    )
     site.wait_serving(0)
 
 
@@ -315,6 +411,7 @@ def test_process_of_another_user_is_not_adopted(site, monkeypatch):
         pool = hook["Pool"](hook_config(site))
         pool.observe()
         return pool.replicas.get(site.ports[0], {})
+
     wait_until(lambda: "main" in observe(), 60, "it is adopted")
     monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
     assert "main" not in observe()
@@ -325,6 +422,7 @@ def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
 
     def directories(file):
         return hook["upstream_directories"]([types.SimpleNamespace(config={"nginx": top / file})])
+
     for name in ("own", "shared", 'a"b'):
         (top / name).mkdir()
         (top / name / "file").touch()
@@ -335,39 +433,76 @@ def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
             directories(file)
 
 
-@pytest.mark.parametrize("changes, error", [
-    ({"prot": 1}, 'did you mean "port"'),
-    ({"unit": "a@.service"}, "either unit or command"),
-    ({"command": "true"}, "must contain {port}"),
-    ({"port": 9001}, "pools[0] has the same port"),
-    ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
-    ({"backend": "a; shutdown"}, "backend must be a name"),
-    ({"drain_timeout": 30}, "needs a unit"),
-    ({"stop_timeout": "0s"}, "stop_timeout: 0s is not between"),
-    ({"busy_file": "/{replica}"}, "is for workers"),
-    ({"port": None, "haproxy": None}, "{port} requires port"),
-    ({"port": None, "haproxy": None, "command": "true", "drain_timeout": "1s"}, "stop_timeout"),
-    ({"port": None, "haproxy": None, "command": "true", "busy_file": "/a"}, "with {replica}"),
-    ({"port": None, "haproxy": None, "command": "/missing"}, "b: cannot run /missing"),
-    ({"command": "/missing {port}"}, "b: cannot run /missing"),
-    ({}, "b: cannot reach HAProxy at /missing.sock"),
-])
+@pytest.mark.parametrize(
+    "changes, error",
+    [
+        ({"prot": 1}, 'did you mean "port"'),
+        ({"unit": "a@.service"}, "either unit or command"),
+        ({"command": "true"}, "must contain {port}"),
+        ({"port": 9001}, "pools[0] has the same port"),
+        ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
+        ({"backend": "a; shutdown"}, "backend must be a name"),
+        ({"drain_timeout": 30}, "needs a unit"),
+        ({"stop_timeout": "0s"}, "stop_timeout: 0s is not between"),
+        ({"busy_file": "/{replica}"}, "is for workers"),
+        ({"port": None, "haproxy": None}, "{port} requires port"),
+        ({"port": None, "haproxy": None, "command": "true", "drain_timeout": "1s"}, "stop_timeout"),
+        ({"port": None, "haproxy": None, "command": "true", "busy_file": "/a"}, "with {replica}"),
+        ({"port": None, "haproxy": None, "command": "/missing"}, "b: cannot run /missing"),
+        ({"command": "/missing {port}"}, "b: cannot run /missing"),
+        ({}, "b: cannot reach HAProxy at /missing.sock"),
+    ],
+)
 def test_check_names_the_mistake(tmp_path, changes, error):
     first = {"target": "a", "command": "true {port}", "port": 9001, "haproxy": "/missing.sock"}
     result = subprocess.run(
-        [program("regent-agent"), "--check", "--id", "n", "--region", "eu", "--controllers",
-         "127.0.0.1", "--data-dir", tmp_path, "--shm-dir", "", "--pools",
-         json.dumps([first, first | {"target": "b", "port": 9101} | changes])],
-        capture_output=True, text=True, check=False)
+        [
+            program("regent-agent"),
+            "--check",
+            "--id",
+            "n",
+            "--region",
+            "eu",
+            "--controllers",
+            "127.0.0.1",
+            "--data-dir",
+            tmp_path,
+            "--shm-dir",
+            "",
+            "--pools",
+            json.dumps([first, first | {"target": "b", "port": 9101} | changes]),
+        ],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert result.returncode != 0 and error in result.stderr, result.stderr
 
 
 def test_drained_server_has_less_time_to_exit_than_a_worker(tmp_path):
     agent = shutil.copy(program("regent-agent"), tmp_path)  # It runs the hook beside it.
-    os.chmod(write(tmp_path, "pool-hook", '#!/bin/sh\nshift; printf "%s\\n" "$@" >"$0.log"\n'), 0o755)
+    os.chmod(
+        write(tmp_path, "pool-hook", '#!/bin/sh\nshift; printf "%s\\n" "$@" >"$0.log"\n'), 0o755
+    )
     server = {"target": "a", "command": "true {port}", "port": 9001, "haproxy": "/missing.sock"}
-    subprocess.run([agent, "--check", "--id", "n", "--region", "eu", "--controllers", "127.0.0.1",
-                    "--data-dir", tmp_path, "--shm-dir", "", "--pools",
-                    json.dumps([server, {"target": "b", "command": "true"}])], check=False)
+    subprocess.run(
+        [
+            agent,
+            "--check",
+            "--id",
+            "n",
+            "--region",
+            "eu",
+            "--controllers",
+            "127.0.0.1",
+            "--data-dir",
+            tmp_path,
+            "--shm-dir",
+            "",
+            "--pools",
+            json.dumps([server, {"target": "b", "command": "true"}]),
+        ],
+        check=False,
+    )
     pools = map(json.loads, (tmp_path / "pool-hook.log").read_text().splitlines())
     assert [pool["stop_timeout"] for pool in pools] == [90, 3600]

@@ -15,9 +15,23 @@ import time
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE,
-                   CommandResult, HttpServer, free_port, make_bundle, program,
-                   run_regent, wait_until, write)
+from harness.fleet import (
+    FAILED,
+    NOTFOUND,
+    OK,
+    REFUSED,
+    SLOW,
+    UNREACHABLE,
+    USAGE,
+    CommandResult,
+    HttpServer,
+    free_port,
+    make_bundle,
+    program,
+    run_regent,
+    wait_until,
+    write,
+)
 
 SPEC = "min: 1\nmax: 9\n"
 LOCAL_USER = pwd.getpwuid(os.geteuid()).pw_name
@@ -33,9 +47,13 @@ def fleet():
 @pytest.fixture
 def clean_env(tmp_path):
     """Returns an environment that hides the user's own contexts and REGENT_* variables."""
-    return {"REGENT_CONTEXTS": str(tmp_path / "contexts.yaml"),
-            "REGENT_SOCKET": "", "REGENT_SERVER": "", "REGENT_PKI": "",
-            "REGENT_CONTEXT": ""}
+    return {
+        "REGENT_CONTEXTS": str(tmp_path / "contexts.yaml"),
+        "REGENT_SOCKET": "",
+        "REGENT_SERVER": "",
+        "REGENT_PKI": "",
+        "REGENT_CONTEXT": "",
+    }
 
 
 def admin_address(controller):
@@ -44,9 +62,17 @@ def admin_address(controller):
 
 def remote(fleet, name, *args, stdin=None, server=None, env=None):
     """Runs `regent` over the remote admin port, with a certificate for operator/`name`."""
-    return run_regent(*args, "--server", server or admin_address(fleet.any()), "--pki-dir",
-                      fleet.issue(f"operator/{name}"), "--timeout",
-                      f"{10 * SLOW:.0f}s", stdin=stdin, env=env)
+    return run_regent(
+        *args,
+        "--server",
+        server or admin_address(fleet.any()),
+        "--pki-dir",
+        fleet.issue(f"operator/{name}"),
+        "--timeout",
+        f"{10 * SLOW:.0f}s",
+        stdin=stdin,
+        env=env,
+    )
 
 
 # -- Remote access ------------------------------------------------------------
@@ -65,8 +91,9 @@ def test_cli_fails_over_to_next_server(fleet):
     assert result.code == OK and result.err == "", result
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
-        result = remote(fleet, "ann", "cluster", "region", "list",
-                        server=f"127.0.0.1:{port},{last}")
+        result = remote(
+            fleet, "ann", "cluster", "region", "list", server=f"127.0.0.1:{port},{last}"
+        )
         assert result.code == OK, result
 
 
@@ -78,23 +105,25 @@ def test_connection_errors_name_their_cause(fleet):
     result = remote(fleet, "ann", "status", server="no.such.host.invalid:1")
     assert result.code == UNREACHABLE and "invalid:1: " in result.err, result
     foreign = fleet.issue("operator/eve", authority="theirs")
-    result = run_regent("status", "--server", admin_address(fleet.any()), "--pki-dir",
-                        foreign)
+    result = run_regent("status", "--server", admin_address(fleet.any()), "--pki-dir", foreign)
     assert result.code == REFUSED and "certificate" in result.err, result
     expired = fleet.issue("operator/late", f"{int(3 * SLOW)}s")
-    wait_until(lambda: run_regent("auth", "cert", "show", expired).code != OK, 10,
-               "the certificate expires")
+    wait_until(
+        lambda: run_regent("auth", "cert", "show", expired).code != OK,
+        10,
+        "the certificate expires",
+    )
     result = run_regent("status", "--server", admin_address(fleet.any()), "--pki-dir", expired)
     assert result.code == REFUSED and "expired at 2" in result.err, result
-    result = run_regent("status", "--server", admin_address(fleet.any()),
-                        env={"REGENT_PKI": ""})
+    result = run_regent("status", "--server", admin_address(fleet.any()), env={"REGENT_PKI": ""})
     assert result.code == USAGE and "--pki-dir" in result.err, result
 
 
 def test_daemon_and_operator_certificates_are_not_interchangeable(fleet):
     for name in ("agent/eu/n1", "member/2"):
-        result = run_regent("status", "--server", admin_address(fleet.any()), "--pki-dir",
-                            fleet.issue(name))
+        result = run_regent(
+            "status", "--server", admin_address(fleet.any()), "--pki-dir", fleet.issue(name)
+        )
         assert result.code == REFUSED, result
         assert "not an operator certificate" in result.err, result
     # The CLI also rejects a server that presents an operator's certificate.
@@ -116,9 +145,9 @@ def impostor(fleet):
 
     def serve():
         with contextlib.suppress(OSError):
-            with context.wrap_socket(server.accept()[0],
-                                     server_side=True) as stream:
+            with context.wrap_socket(server.accept()[0], server_side=True) as stream:
                 stream.recv(1)
+
     thread = threading.Thread(target=serve)
     thread.start()
     with server:
@@ -136,10 +165,10 @@ def test_context_selects_cluster(fleet, clean_env):
     pki = fleet.issue("operator/ann")
     servers = ",".join(admin_address(c) for c in fleet.controllers.values())
     assert regent("auth", "context", "list").code == OK
-    assert regent("auth", "context", "set", "prod", "--server", servers, "--pki-dir",
-                  pki).code == OK
-    assert regent("auth", "context", "set", "here", "--socket",
-                  fleet.any().socket).code == OK
+    assert (
+        regent("auth", "context", "set", "prod", "--server", servers, "--pki-dir", pki).code == OK
+    )
+    assert regent("auth", "context", "set", "here", "--socket", fleet.any().socket).code == OK
     rows = regent("auth", "context", "list", "--json").json()
     assert [r["context"] for r in rows] == ["here", "prod"]
     assert regent("cluster", "region", "list", "--context", "prod").code == OK
@@ -152,8 +181,7 @@ def test_context_selects_cluster(fleet, clean_env):
     assert regent("cluster", "region", "list").code == OK
     # A relative path is made absolute even if the socket does not exist yet.
     assert regent("auth", "context", "set", "later", "--socket", "no/such").code == OK
-    rows = {r["context"]: r["at"] for r in
-            regent("auth", "context", "list", "--json").json()}
+    rows = {r["context"]: r["at"] for r in regent("auth", "context", "list", "--json").json()}
     assert rows["later"] == os.path.join(os.getcwd(), "no/such")
     assert regent("auth", "context", "delete", "prod").code == OK
     assert regent("status", "--context", "prod").code == USAGE
@@ -165,6 +193,7 @@ def two_clusters(make_fleet, clean_env):
     """Returns a `regent` runner with contexts for two live clusters and an unreachable one,
     and the live controllers by context name.
     """
+
     def regent(*args, stdin=None):
         return run_regent(*args, env=clean_env, stdin=stdin)
 
@@ -188,8 +217,10 @@ def test_context_all_lists_every_cluster_despite_failure(two_clusters):
     assert regent("auth", "context", "delete", "gone").code == OK
     result = regent("--context", "all", "target", "list", "--json")
     assert result.code == OK, result
-    assert [(row["context"], row["key"]) for row in result.json()] == \
-        [("a", "eu/a/deployment/x"), ("b", "eu/b/deployment/x")]
+    assert [(row["context"], row["key"]) for row in result.json()] == [
+        ("a", "eu/a/deployment/x"),
+        ("b", "eu/b/deployment/x"),
+    ]
     result = regent("--context", "all", "status", "--json")
     assert [one["context"] for one in result.json()] == ["a", "b"], result
     result = regent("--context", "all", "target", "override", "eu/a/deployment/x")
@@ -202,21 +233,22 @@ def test_context_all_pushes_to_clusters_with_region(two_clusters, tmp_path):
 
     def push(replicas, *args):
         bundle = str(tmp_path / "bundle")
-        write(bundle, "scaling.rego",
-              f"package scaling\n\ndesired_replicas := {replicas}\n")
+        write(bundle, "scaling.rego", f"package scaling\n\ndesired_replicas := {replicas}\n")
         return regent("bundle", "push", bundle, "--context", *args)
 
     def versions():
-        return [[row["version"] for row in c.regent_json("bundle", "list")
-                 if row.get("active")] for c in clusters.values()]
+        return [
+            [row["version"] for row in c.regent_json("bundle", "list") if row.get("active")]
+            for c in clusters.values()
+        ]
 
     result = push(1, "all", "--region", "eu")
-    assert result.code == UNREACHABLE and "no reachable cluster has " \
-        "region eu" in result.err, result
+    assert (
+        result.code == UNREACHABLE and "no reachable cluster has " "region eu" in result.err
+    ), result
     assert push(1, "a", "--region", "eu").code == OK
     # A cluster with two context names is changed only once.
-    assert regent("auth", "context", "set", "again", "--socket",
-                  first.socket).code == OK
+    assert regent("auth", "context", "set", "again", "--socket", first.socket).code == OK
     result = push(2, "all", "--region", "eu")
     assert result.code == FAILED, result
     assert "applied in a; not applied in gone" in result.err, result
@@ -233,8 +265,7 @@ def test_context_all_pushes_to_clusters_with_region(two_clusters, tmp_path):
     assert result.code == REFUSED, result
     assert "a and b have different active bundles" in result.err, result
     assert versions() == [[2], [1]]
-    result = regent("bundle", "rollback", "--context", "all", "--region", "eu",
-                    "--version", "1")
+    result = regent("bundle", "rollback", "--context", "all", "--region", "eu", "--version", "1")
     assert result.code == USAGE and "apply to one cluster" in result.err, result
 
 
@@ -267,12 +298,18 @@ def grant(fleet, user, role, region=None):
 def test_operator_stops_only_its_namespace(fleet):
     for name in "ab":
         fleet.regent_json("target", "put", f"halt/{name}/deployment/web", "-", stdin=SPEC)
-    fleet.regent_json("auth", "role", "grant", "nia", "operator", "--region", "halt", "--namespace", "a")
+    fleet.regent_json(
+        "auth", "role", "grant", "nia", "operator", "--region", "halt", "--namespace", "a"
+    )
     own, other = (("--region", "halt", "--namespace", name) for name in "ab")
     for scope in other, own[:2]:
         fleet.regent_json("target", "override", *scope)
     for scope in ("--all",), own[:2], own[2:], other:
-        for command in (("target", "override"), ("target", "release"), ("circuit", "override", "closed")):
+        for command in (
+            ("target", "override"),
+            ("target", "release"),
+            ("circuit", "override", "closed"),
+        ):
             result = remote(fleet, "nia", *command, *scope)
             assert result.code != OK and "requires the role operator" in result.err, result
     assert remote(fleet, "nia", "target", "override", *own).code == OK
@@ -286,20 +323,19 @@ def test_operator_stops_only_its_namespace(fleet):
 def test_role_applies_only_in_its_region(fleet, tmp_path):
     key, other_key = "eu/a/deployment/roles", "us/a/deployment/roles"
     for k in (key, other_key):
-        assert fleet.any().regent("target", "put", k, "-",
-                                   stdin=SPEC).code == OK
+        assert fleet.any().regent("target", "put", k, "-", stdin=SPEC).code == OK
     grant(fleet, "olaf", "operator", "eu")
     assert remote(fleet, "olaf", "target", "override", key).code == OK
     assert remote(fleet, "olaf", "target", "release", key).code == OK
     for args, expected in (
-            (("target", "override", other_key), "operator in region us"),
-            (("target", "delete", key), "author in region eu"),
-            (("target", "list", "--region", "us"), "viewer in region us"),
-            (("auth", "role", "grant", "olaf", "admin"), "admin in all regions")):
+        (("target", "override", other_key), "operator in region us"),
+        (("target", "delete", key), "author in region eu"),
+        (("target", "list", "--region", "us"), "viewer in region us"),
+        (("auth", "role", "grant", "olaf", "admin"), "admin in all regions"),
+    ):
         result = remote(fleet, "olaf", *args)
         assert result.code == REFUSED and expected in result.err, result
-    rows = remote(fleet, "olaf", "target", "list", "--region", "eu",
-                  "--json").json()
+    rows = remote(fleet, "olaf", "target", "list", "--region", "eu", "--json").json()
     assert {r["key"].split("/")[0] for r in rows} == {"eu"}
     # A backtest reads a region's metrics, so it requires a role in that region.
     bundle = make_bundle(str(tmp_path))
@@ -319,17 +355,19 @@ def test_denied_writes_are_audited(fleet):
     grant(fleet, "vera", "viewer")
     key = "eu/a/deployment/audited"
     for c in fleet.controllers.values():  # The leader and the followers.
-        result = remote(fleet, "vera", "target", "put", key, "-", stdin=SPEC,
-                        server=admin_address(c))
+        result = remote(
+            fleet, "vera", "target", "put", key, "-", stdin=SPEC, server=admin_address(c)
+        )
         assert result.code == REFUSED and "author" in result.err, result
 
     def refusals():
         rows = fleet.any().regent_json("cluster", "audit", "list")
         return [r for r in rows if r["user"] == "vera"]
-    wait_until(lambda: len(refusals()) == len(fleet.controllers), 10,
-               "the audit log has all denials")
-    assert all(r["event"] == "refused" and r["key"] == key
-               for r in refusals())
+
+    wait_until(
+        lambda: len(refusals()) == len(fleet.controllers), 10, "the audit log has all denials"
+    )
+    assert all(r["event"] == "refused" and r["key"] == key for r in refusals())
     assert "requires the role author" in fleet.any().regent("cluster", "audit", "list").out
 
 
@@ -340,8 +378,7 @@ def test_author_role_pushes_bundle_to_its_region(fleet, tmp_path):
     result = remote(fleet, "ci", "bundle", "push", bundle, "--region", "us")
     assert result.code == REFUSED and "in region us; ci has no role" in result.err
     servers = ",".join(admin_address(c) for c in fleet.controllers.values())
-    result = remote(fleet, "ci", "bundle", "push", bundle, "--region", "eu",
-                    server=servers)
+    result = remote(fleet, "ci", "bundle", "push", bundle, "--region", "eu", server=servers)
     assert result.code == OK, result
     assert fleet.any().regent_json("bundle", "list")[0]["user"] == "ci"
 
@@ -350,9 +387,19 @@ def test_revoking_role_ends_follow_stream(fleet):
     grant(fleet, "fred", "viewer")
     folder = fleet.issue("operator/fred")
     follower = subprocess.Popen(
-        [program("regent"), "decisions", "--follow", "--server",
-         admin_address(fleet.any()), "--pki-dir", folder], stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE, text=True)
+        [
+            program("regent"),
+            "decisions",
+            "--follow",
+            "--server",
+            admin_address(fleet.any()),
+            "--pki-dir",
+            folder,
+        ],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+    )
     try:
         time.sleep(1)
         assert follower.poll() is None
@@ -385,10 +432,17 @@ def test_local_user_needs_role(fleet):
     os.chmod(fleet.home, 0o711)
 
     def as_nobody(*args):
-        completed = subprocess.run([binary, *args, "--socket", c.socket],
-                                   user="nobody", group="nogroup", cwd="/",
-                                   capture_output=True, text=True, timeout=60)
+        completed = subprocess.run(
+            [binary, *args, "--socket", c.socket],
+            user="nobody",
+            group="nogroup",
+            cwd="/",
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         return CommandResult(completed)
+
     result = as_nobody("status")
     assert result.code == REFUSED and f"nobody@{c.id}" in result.err, result
     grant(fleet, f"nobody@{c.id}", "viewer")
@@ -411,8 +465,7 @@ def test_unauthenticated_connections_do_not_block_admins(fleet):
                 sockets[-1].connect(c.socket)
         finally:
             os.seteuid(0)
-        sockets += [socket.create_connection(("127.0.0.1", c.admin_port))
-                    for _ in range(300)]
+        sockets += [socket.create_connection(("127.0.0.1", c.admin_port)) for _ in range(300)]
         assert c.regent("cluster", "region", "list").code == OK
         assert remote(fleet, "ann", "cluster", "region", "list").code == OK
     finally:
@@ -428,12 +481,14 @@ def test_idle_remote_sessions_are_evicted(fleet):
     context.check_hostname = False
     context.load_cert_chain(f"{folder}/cert.pem", f"{folder}/key.pem")
     context.load_verify_locations(f"{folder}/ca.pem")
-    hello = wire.frame(wire.message("hello", protocol=wire.PROTOCOL,
-                                    program="test"))
+    hello = wire.frame(wire.message("hello", protocol=wire.PROTOCOL, program="test"))
     try:
         for _ in range(66):
-            sockets.append(context.wrap_socket(socket.create_connection(
-                ("127.0.0.1", c.admin_port), 10 * SLOW)))
+            sockets.append(
+                context.wrap_socket(
+                    socket.create_connection(("127.0.0.1", c.admin_port), 10 * SLOW)
+                )
+            )
             sockets[-1].sendall(hello)
             assert b"welcome" in sockets[-1].recv(4096)
         assert remote(fleet, "ann", "cluster", "region", "list", server=admin_address(c)).code == OK
@@ -443,8 +498,7 @@ def test_idle_remote_sessions_are_evicted(fleet):
 
 
 def openssl(*args):
-    subprocess.run(["openssl", *args], check=True, capture_output=True,
-                   timeout=60)
+    subprocess.run(["openssl", *args], check=True, capture_output=True, timeout=60)
 
 
 def test_region_with_signing_key_requires_signed_bundle(fleet, tmp_path):
@@ -460,21 +514,24 @@ def test_region_with_signing_key_requires_signed_bundle(fleet, tmp_path):
         return fleet.regent("bundle", "push", path, "--region", region)
 
     def build(key):
-        assert run_regent("build", "-b", source, "--signing-key", key, "-o",
-                          built).code == OK
+        assert run_regent("build", "-b", source, "--signing-key", key, "-o", built).code == OK
         return built
+
     result = fleet.regent("auth", "signing-key", "add", "ci", keys[0], "--region", "signed")
     assert result.code == REFUSED and "public key" in result.err, result
-    assert fleet.regent("auth", "signing-key", "add", "ci", keys[0] + ".pub", "--region",
-                         "signed").code == OK
+    assert (
+        fleet.regent(
+            "auth", "signing-key", "add", "ci", keys[0] + ".pub", "--region", "signed"
+        ).code
+        == OK
+    )
     for path in (source, build(keys[1])):
         result = push(path)
         assert result.code == REFUSED and "is not signed" in result.err, result
     assert push(source, "free").code == OK
     assert push(build(keys[0])).code == OK
     assert "ci" in fleet.regent("auth", "signing-key", "list").out
-    assert fleet.regent("auth", "signing-key", "delete", "ci", "--region",
-                         "signed").code == OK
+    assert fleet.regent("auth", "signing-key", "delete", "ci", "--region", "signed").code == OK
     assert push(source).code == OK
 
 
@@ -486,20 +543,37 @@ def test_pull_from_internal_address_is_rejected(fleet):
     server = HttpServer()
     server.body = b'{"secret": 1}'
     try:
-        for host in ("127.0.0.1", "localhost", "2130706433", "[::1]",
-                     "[::ffff:127.0.0.1]", "0.0.0.0"):
-            result = fleet.regent("data", "source", "set", "s",
-                                   f"http://{host}:{server.port}/")
+        for host in (
+            "127.0.0.1",
+            "localhost",
+            "2130706433",
+            "[::1]",
+            "[::ffff:127.0.0.1]",
+            "0.0.0.0",
+        ):
+            result = fleet.regent("data", "source", "set", "s", f"http://{host}:{server.port}/")
             assert result.code == REFUSED, (host, result)
             assert "pull-allowlist" in result.err, (host, result)
         result = fleet.regent("data", "source", "set", "s", "http://169.254.169.254/")
         assert result.code == REFUSED, result
         # A host name can be checked only after it is resolved.
-        assert fleet.regent(
-            "data", "source", "set", "s", f"http://pull.localhost:{server.port}/",
-            "--interval", "5s").code == OK
-        row = wait_until(lambda: [r for r in fleet.any().regent_json("data", "list")
-                                  if r.get("error")], 30, "the poll fails")[0]
+        assert (
+            fleet.regent(
+                "data",
+                "source",
+                "set",
+                "s",
+                f"http://pull.localhost:{server.port}/",
+                "--interval",
+                "5s",
+            ).code
+            == OK
+        )
+        row = wait_until(
+            lambda: [r for r in fleet.any().regent_json("data", "list") if r.get("error")],
+            30,
+            "the poll fails",
+        )[0]
         assert "allowlist" in row["error"]["text"], row
         assert server.n_requests == 0
     finally:
@@ -511,8 +585,11 @@ def test_only_an_author_of_all_regions_may_pull_from_a_private_network(fleet):
     command = ("data", "source", "set", "private", "http://10.77.0.1/", "--region", "eu")
     result = remote(fleet, "rita", *command)
     assert result.code == REFUSED and "pull-allowlist" in result.err, result
-    wait_until(lambda: "is a private address" in fleet.any().regent("cluster", "audit", "list").out, 10,
-               "the attempt is audited")
+    wait_until(
+        lambda: "is a private address" in fleet.any().regent("cluster", "audit", "list").out,
+        10,
+        "the attempt is audited",
+    )
     assert remote(fleet, "ann", *command).code == OK
     fleet.regent_json("data", "delete", "private", "--region", "eu")
 
@@ -524,14 +601,18 @@ def test_pull_is_limited_to_allowlist_without_redirects(make_fleet):
     try:
         url = f"http://127.0.0.1:{server.port}/"
         assert fleet.regent("data", "source", "set", "s", url).code == OK
-        wait_until(lambda: fleet.regent("data", "show", "s").code == OK, 30,
-                   "the document is stored")
+        wait_until(
+            lambda: fleet.regent("data", "show", "s").code == OK, 30, "the document is stored"
+        )
         result = fleet.regent("data", "source", "set", "t", "http://192.0.2.1/")
         assert result.code == REFUSED, result
         # Redirects are not followed.
         server.status = 302
         assert fleet.regent("data", "source", "set", "r", url).code == OK
-        wait_until(lambda: "HTTP status 302" in fleet.regent("data", "list").out, 30,
-                   "the redirect is reported as an error")
+        wait_until(
+            lambda: "HTTP status 302" in fleet.regent("data", "list").out,
+            30,
+            "the redirect is reported as an error",
+        )
     finally:
         server.close()

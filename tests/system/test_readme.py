@@ -32,12 +32,20 @@ regent explain target checkout --verbose
 def run_script(script, folder):
     """Runs shell code on free ports, with `folder` as /tmp, and returns its output."""
     ports = {}
-    script = re.sub(r"\b74[12]\d\b", lambda match: ports.setdefault(
-        match[0], str(free_port())), PRELUDE + script)
+    script = re.sub(
+        r"\b74[12]\d\b",
+        lambda match: ports.setdefault(match[0], str(free_port())),
+        PRELUDE + script,
+    )
     script = script.replace("/tmp/", f"{folder}/").replace("$PWD/build/quick:", "")
-    result = subprocess.run(["timeout", "--foreground", str(120 * SLOW), "bash", "-c", script],
-                            cwd=SOURCE, env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"},
-                            stdin=subprocess.DEVNULL, capture_output=True, text=True)
+    result = subprocess.run(
+        ["timeout", "--foreground", str(120 * SLOW), "bash", "-c", script],
+        cwd=SOURCE,
+        env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+    )
     assert result.returncode == 0, result.stderr[-3000:]
     return result.stdout
 
@@ -59,11 +67,22 @@ def test_example_policy_decides_as_described(tmp_path):
         write(str(tmp_path), f"module{i}.rego", module)
     assert run_regent("check", str(tmp_path)).code == 0
     result = run_regent(
-        "eval", "-d", str(tmp_path), "-I", "-f", "raw",
+        "eval",
+        "-d",
+        str(tmp_path),
+        "-I",
+        "-f",
+        "raw",
         "[data.scaling.desired_replicas, data.circuit_breaker.open, data.circuit_breaker.allow]",
-        stdin=json.dumps({"current_replicas": 3, "metrics": {"error_rate": 0.2, "cpu_avg": 0.9},
-                          "labels": {"tier": "critical"},
-                          "request": {"metadata": {"role": "admin"}}}))
+        stdin=json.dumps(
+            {
+                "current_replicas": 3,
+                "metrics": {"error_rate": 0.2, "cpu_avg": 0.9},
+                "labels": {"tier": "critical"},
+                "request": {"metadata": {"role": "admin"}},
+            }
+        ),
+    )
     assert json.loads(result.out) == [6, True, True]
 
 
@@ -72,22 +91,27 @@ def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):
     folder = str(tmp_path)
     write(folder, "scaling.rego", code_blocks("src/docs/guides/autoscaling.md", "rego")[0])
     write(folder, ".manifest", json.dumps({"roots": ["scaling"]}))
-    write(folder, "scaling_test.rego", """\
+    write(
+        folder,
+        "scaling_test.rego",
+        """\
 package scaling
 test_tolerance_and_reservation if {
     busy := {"current_replicas": 10, "metrics": {"cpu_avg": 0.76}, "spec": {}}
     desired_replicas == 11 with input as busy
     desired_replicas == 20 with input as busy with input.spec.parameters as {"reserved": 99}
 }
-""")
+""",
+    )
     assert "PASS: 1/1" in run_regent("test", folder).out
     result = dev.regent("bundle", "push", folder, "--region", "eu")
     assert result.code == 0, result
 
 
 def test_bundle_of_settings_alone_is_accepted(dev, tmp_path):
-    write(str(tmp_path), "data.json",
-          json.dumps({"regent": {"targets": {"*": {"cooldown": "30s"}}}}))
+    write(
+        str(tmp_path), "data.json", json.dumps({"regent": {"targets": {"*": {"cooldown": "30s"}}}})
+    )
     result = dev.regent("bundle", "push", str(tmp_path), "--region", "us")
     assert result.code == 0, result
 
@@ -100,8 +124,16 @@ def test_example_region_is_accepted_and_has_its_own_thresholds(dev, tmp_path, re
         shutil.copy(f"{SOURCE}/policies/regions/{region}/{name}", tmp_path)
     result = dev.regent("bundle", "push", str(tmp_path), "--region", f"library-{region}")
     assert result.code == 0, result
-    result = run_regent("eval", "-b", str(tmp_path), "-I", "-f", "raw", "data.circuit_breaker.open",
-                        stdin=json.dumps({"metrics": {"error_rate": 0.07}}))
+    result = run_regent(
+        "eval",
+        "-b",
+        str(tmp_path),
+        "-I",
+        "-f",
+        "raw",
+        "data.circuit_breaker.open",
+        stdin=json.dumps({"metrics": {"error_rate": 0.07}}),
+    )
     assert json.loads(result.out) is opens
 
 
@@ -112,11 +144,15 @@ def test_printed_default_policy_is_the_librarys():
 
 def test_input_schema_accepts_custom_gauges(tmp_path):
     schema = os.path.join(SOURCE, "src/decision/policy/schema/scaling-input.json")
-    policy = write(str(tmp_path), "policy.rego", """\
+    policy = write(
+        str(tmp_path),
+        "policy.rego",
+        """\
 package scaling
 desired_replicas := ceil(input.metrics.queue_depth / 10)
 calm if input.window.short.metrics.queue_depth < 5
-""")
+""",
+    )
     result = run_regent("check", "-s", schema, policy)
     assert result.code == 0, result.out + result.err
     write(str(tmp_path), "policy.rego", "package p\nx := input.metric.y\n")
@@ -127,38 +163,59 @@ def test_input_schema_has_every_field_that_the_scaling_policies_read():
     """Otherwise `bundle push` warns about the library's own policies."""
     schema = os.path.join(SOURCE, "src/decision/policy/schema/scaling-input.json")
     names = "lib", "scaling", "tracking", "queue_depth", "latency_slo", "business_hours"
-    result = run_regent("policy", "check", "--ignore", "*_test.rego", "-s", schema,
-                        *(os.path.join(SOURCE, "policies", name) for name in names))
+    result = run_regent(
+        "policy",
+        "check",
+        "--ignore",
+        "*_test.rego",
+        "-s",
+        schema,
+        *(os.path.join(SOURCE, "policies", name) for name in names),
+    )
     assert result.code == 0, result.out + result.err
 
 
 # Unusual values for every data key. A region's data must not break a policy's own tests.
 UNUSUAL_DATA = {
-    "thresholds": {"latency_ms": 5, "error_rate": 0.9, "max_replicas": 3,
-                   "business_hours": {"time_zone": "Asia/Tokyo", "from": 0,
-                                      "to": 23, "min": 7}},
+    "thresholds": {
+        "latency_ms": 5,
+        "error_rate": 0.9,
+        "max_replicas": 3,
+        "business_hours": {"time_zone": "Asia/Tokyo", "from": 0, "to": 23, "min": 7},
+    },
     "tracked": {"*": {"cpu": 0.1, "latency_ms": 3}, "web": {"cpu": 9}},
     "slo": {"*": {"objective": 0.5, "fast": 1, "low": 0.9}},
     "queues": {"*": {"drain": "1s", "rate": 99, "max_age": "1s"}},
     "depends": {"payments": {"requires": ["x"], "uses": ["y"]}},
     "zoned": {"payments": {"replicas": 2, "shares": {"a": 0.1}}},
     "steps": [{"after": "0s", "priority": 9}],
-    "external": {"calendar": {"holidays": ["2025-03-14"]},
-                 "services": {"degraded": ["payments", "x"]}},
-    "regent": {"targets": {"*": {"scale_down": {"stabilization": 0}}},
-               "circuits": {"*": {"probes": 1, "ramp_step_duration": "1m"}}},
+    "external": {
+        "calendar": {"holidays": ["2025-03-14"]},
+        "services": {"degraded": ["payments", "x"]},
+    },
+    "regent": {
+        "targets": {"*": {"scale_down": {"stabilization": 0}}},
+        "circuits": {"*": {"probes": 1, "ramp_step_duration": "1m"}},
+    },
 }
 
 
-@pytest.mark.parametrize("modules", [
-    "scaling circuit_breaker", "examples/step_scaling", "tracking", "latency_slo", "queue_depth",
-    "business_hours tracking", "dependencies", "zones tracking",
-    "recovery circuit_breaker",
-])
-def test_library_policy_passes_its_tests_with_any_data(
-        tmp_path, modules):
+@pytest.mark.parametrize(
+    "modules",
+    [
+        "scaling circuit_breaker",
+        "examples/step_scaling",
+        "tracking",
+        "latency_slo",
+        "queue_depth",
+        "business_hours tracking",
+        "dependencies",
+        "zones tracking",
+        "recovery circuit_breaker",
+    ],
+)
+def test_library_policy_passes_its_tests_with_any_data(tmp_path, modules):
     data = write(str(tmp_path), "data.json", json.dumps(UNUSUAL_DATA))
-    paths = [os.path.join(SOURCE, "policies", name)
-             for name in ["lib", *modules.split()]]
+    paths = [os.path.join(SOURCE, "policies", name) for name in ["lib", *modules.split()]]
     result = run_regent("test", "--timeout", f"{60 * SLOW:.0f}s", *paths, data)
     assert result.code == 0, result.out

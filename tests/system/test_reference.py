@@ -14,9 +14,11 @@ import pytest
 from harness.fleet import BUILD, OK, REFUSED, SLOW, SOURCE, USAGE, free_port, run_regent
 
 DOCS = os.path.join(SOURCE, "src/docs")
-PAGES = {os.path.basename(path)[:-3]: path
-         for path in sorted(glob.glob(f"{DOCS}/**/*.md", recursive=True))
-         if not path.endswith("README.md")}
+PAGES = {
+    os.path.basename(path)[:-3]: path
+    for path in sorted(glob.glob(f"{DOCS}/**/*.md", recursive=True))
+    if not path.endswith("README.md")
+}
 MARKDOWN_FILES = [*PAGES.values(), f"{DOCS}/README.md", *glob.glob(f"{SOURCE}/*.md")]
 
 
@@ -40,25 +42,32 @@ def shell_blocks(markdown):
     return re.findall(r"^```sh\n(.*?)^```", markdown, re.M | re.S)
 
 
-@pytest.mark.parametrize("topic,table,row", [
-    ("metrics", "base/telemetry.def", r'^X\(\w+,\s*"(\w+)"'),
-    ("errors", "base/err.def", r"^X\((\w+),"),
-    ("errors", "cli/core/exit.def", r"^X\(\w+, (\d+),"),
-    ("limits", "base/resource_limits.def", r"^LIMIT\((\w+),"),
-    ("limits", "base/resource_quotas.def", r'^QUOTA\(\w+, "(\w+)"'),
-    ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
-    ("target", "api/row/spec_fields.h", r"^\tFIELD\((?!scope|each|zone|strategy|error_)(\w+),"),
-    ("circuit", "api/row/spec_fields.h", r"^\tFIELD\((mode|scope|each|zone|strategy|error_\w+),"),
-    ("settings", "decision/settings/settings.def", r'^(?:TARGET|CIRCUIT)\w*\(\w+, "([\w.]+)"'),
-    ("settings", "api/row/rollout_rules.def", r"^RULE\w*\((\w+),"),
-    ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
-    ("sources", "metrics/collect/config_keys.h", r"^\tFIELD\((\w+),"),
-    ("sources", "metrics/collect/signal_types.def", r'^X\(\w+, "(\w+)"'),
-    ("input", "decision/policy/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
-    ("input", "decision/policy/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
-    ("input", "decision/policy/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
-    ("input", "decision/policy/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
-])
+@pytest.mark.parametrize(
+    "topic,table,row",
+    [
+        ("metrics", "base/telemetry.def", r'^X\(\w+,\s*"(\w+)"'),
+        ("errors", "base/err.def", r"^X\((\w+),"),
+        ("errors", "cli/core/exit.def", r"^X\(\w+, (\d+),"),
+        ("limits", "base/resource_limits.def", r"^LIMIT\((\w+),"),
+        ("limits", "base/resource_quotas.def", r'^QUOTA\(\w+, "(\w+)"'),
+        ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
+        ("target", "api/row/spec_fields.h", r"^\tFIELD\((?!scope|each|zone|strategy|error_)(\w+),"),
+        (
+            "circuit",
+            "api/row/spec_fields.h",
+            r"^\tFIELD\((mode|scope|each|zone|strategy|error_\w+),",
+        ),
+        ("settings", "decision/settings/settings.def", r'^(?:TARGET|CIRCUIT)\w*\(\w+, "([\w.]+)"'),
+        ("settings", "api/row/rollout_rules.def", r"^RULE\w*\((\w+),"),
+        ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
+        ("sources", "metrics/collect/config_keys.h", r"^\tFIELD\((\w+),"),
+        ("sources", "metrics/collect/signal_types.def", r'^X\(\w+, "(\w+)"'),
+        ("input", "decision/policy/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
+        ("input", "decision/policy/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
+        ("input", "decision/policy/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
+        ("input", "decision/policy/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
+    ],
+)
 def test_topic_has_every_row_of_its_generated_table(topic, table, row):
     rows, text = re.findall(row, read("src", table), re.M), help_text(topic)
     assert len(rows) > 2
@@ -72,8 +81,11 @@ def undescribed(schema, path=""):
         if "description" not in inner:
             yield path + name
         yield from undescribed(inner, f"{path}{name}.")
-    for inner in [schema.get("additionalProperties"), schema.get("items"),
-                  *schema.get("anyOf", [])]:
+    for inner in [
+        schema.get("additionalProperties"),
+        schema.get("items"),
+        *schema.get("anyOf", []),
+    ]:
         if isinstance(inner, dict):
             yield from undescribed(inner, path + "*.")
 
@@ -101,42 +113,66 @@ def test_every_page_is_listed_and_rendered_in_every_form():
     assert set(re.findall(r'<a href="#([^"]+)"', html)) <= anchors
 
 
-@pytest.mark.parametrize("words,title", [
-    ("role", "RBAC"), ("RBAC", "RBAC"),
-    ("high availability", "High availability"),
-])
+@pytest.mark.parametrize(
+    "words,title",
+    [
+        ("role", "RBAC"),
+        ("RBAC", "RBAC"),
+        ("high availability", "High availability"),
+    ],
+)
 def test_alias_or_title_shows_the_topic(words, title):
     assert f"{title} ===" in help_text(*words.split())
 
 
-@pytest.mark.parametrize("query,topic", [
-    ("certificate rotation", "tls"), ("how do I rotate certificates", "tls"),
-    ("scale to zero", "autoscaling"), ("fail open", "circuit-breaking"),
-    ("firewall", "ports"), ("quorum loss", "disaster-recovery"), ("downgrade", "upgrades"),
-    ("rollback", "rollout"), ("disk space", "sizing"), ("log level", "logging"),
-])
+@pytest.mark.parametrize(
+    "query,topic",
+    [
+        ("certificate rotation", "tls"),
+        ("how do I rotate certificates", "tls"),
+        ("scale to zero", "autoscaling"),
+        ("fail open", "circuit-breaking"),
+        ("firewall", "ports"),
+        ("quorum loss", "disaster-recovery"),
+        ("downgrade", "upgrades"),
+        ("rollback", "rollout"),
+        ("disk space", "sizing"),
+        ("log level", "logging"),
+    ],
+)
 def test_search_shows_the_best_section_first(query, topic):
     assert re.match(rf"\[[^]]*: regent help {topic}\]", help_text(*query.split()))
 
 
 def test_search_finds_standard_terms():
-    for term in ("rotation", "RBAC", "disaster recovery", "scale to zero", "troubleshooting",
-                 "fail open", "high availability", "retention"):
+    for term in (
+        "rotation",
+        "RBAC",
+        "disaster recovery",
+        "scale to zero",
+        "troubleshooting",
+        "fail open",
+        "high availability",
+        "retention",
+    ):
         assert re.search(term.replace(" ", "[ -]"), help_text(*term.split()), re.I), term
 
 
-@pytest.mark.parametrize("topic,terms", {
-    "autoscaling": "cooldown, cron, rate limiting",
-    "circuit-breaking": "backpressure, load shedding, outlier detection",
-    "forecasting": "predictive scaling",
-    "high-availability": "leader election, split brain",
-    "monitoring": "health check, liveness probe",
-    "overrides": "kill switch, maintenance window",
-    "process-pools": "graceful shutdown",
-    "rbac": "multi-tenancy",
-    "retries": "bulkhead, exponential backoff, retry storm, thundering herd",
-    "rollout": "blue/green, dry run",
-}.items())
+@pytest.mark.parametrize(
+    "topic,terms",
+    {
+        "autoscaling": "cooldown, cron, rate limiting",
+        "circuit-breaking": "backpressure, load shedding, outlier detection",
+        "forecasting": "predictive scaling",
+        "high-availability": "leader election, split brain",
+        "monitoring": "health check, liveness probe",
+        "overrides": "kill switch, maintenance window",
+        "process-pools": "graceful shutdown",
+        "rbac": "multi-tenancy",
+        "retries": "bulkhead, exponential backoff, retry storm, thundering herd",
+        "rollout": "blue/green, dry run",
+    }.items(),
+)
 def test_search_finds_the_terms_of_other_systems(topic, terms):
     for term in terms.split(", "):
         assert f": regent help {topic}]" in help_text(*term.split()), term
@@ -168,18 +204,26 @@ def test_relative_links_point_to_existing_files_and_headings():
                 broken.append((path, url))
             elif fragment:
                 headings = re.findall(r"^#+ (.*)", without_code(read(target)), re.M)
-                if fragment not in [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
-                                    for heading in headings]:
+                if fragment not in [
+                    re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+                    for heading in headings
+                ]:
                     broken.append((path, url))
     assert not broken
 
 
 def test_repository_paths_in_code_spans_exist():
-    paths = {name for path in MARKDOWN_FILES for name in re.findall(
-        r"`((?:src|tests|contrib|deploy|include)/[\w./-]+)", without_code(read(path)))}
+    paths = {
+        name
+        for path in MARKDOWN_FILES
+        for name in re.findall(
+            r"`((?:src|tests|contrib|deploy|include)/[\w./-]+)", without_code(read(path))
+        )
+    }
     build_products = {"tests/chaos/raft_sim/sim", "tests/fuzz/fuzz_NAME"}
-    assert [name for name in paths - build_products
-            if not os.path.exists(os.path.join(SOURCE, name))] == []
+    assert [
+        name for name in paths - build_products if not os.path.exists(os.path.join(SOURCE, name))
+    ] == []
 
 
 def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
@@ -204,8 +248,9 @@ def test_contrib_check_counts_every_kind_of_name():
 def test_every_alert_and_problem_type_has_a_runbook():
     rules = read("contrib/integrations/prometheus/regent.rules.yml").split("- alert: ")[1:]
     types = set(re.findall(r'^X\(\w+, "(\w+)"', read("src/api/problem.def"), re.M))
-    sections = {text.split()[0].lower(): text
-                for text in read(PAGES["runbooks"]).split("\n### ")[1:]}
+    sections = {
+        text.split()[0].lower(): text for text in read(PAGES["runbooks"]).split("\n### ")[1:]
+    }
     html, linked = run_regent("help", "--html").out, set()
     for rule in rules:
         anchor = re.search(r'runbook_url: ".*/manual.html#runbooks/(.*)"', rule)[1]
@@ -218,8 +263,9 @@ def test_every_alert_and_problem_type_has_a_runbook():
         assert re.findall(r"\*\*(\w+):", text) == ["Impact", "Diagnosis", "Remedy"], anchor
         assert f'id="runbooks/{anchor}"' in html
     for page in PAGES.values():
-        assert set(re.findall(r"`(Regent[A-Z]\w+)`", read(page))) <= \
-            {rule.split()[0] for rule in rules}, page
+        assert set(re.findall(r"`(Regent[A-Z]\w+)`", read(page))) <= {
+            rule.split()[0] for rule in rules
+        }, page
 
 
 def test_metrics_and_settings_named_in_the_manual_exist():
@@ -230,8 +276,11 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     known |= set(re.findall(r"regent_\w+", read("include/regent/circuit.h")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
     known |= {"slow_ms", "interval_s"}  # Of the client and plugin protocols.
-    for path in ("src/cli/backtest/simulate_trace.c", "src/api/row/request_histogram.c",
-                 "src/decision/target/forecast_input.c"):
+    for path in (
+        "src/cli/backtest/simulate_trace.c",
+        "src/api/row/request_histogram.c",
+        "src/decision/target/forecast_input.c",
+    ):
         known |= set(re.findall(r'"(\w+)"', read(path)))
     for topic, path in PAGES.items():
         named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", read(path))
@@ -241,41 +290,66 @@ def test_metrics_and_settings_named_in_the_manual_exist():
 def test_every_documented_command_line_parses():
     """Appending --help makes regent parse a command line without running it."""
     for path in MARKDOWN_FILES:
-        for line in re.findall(r"(?:^|sudo |\| )regent (.*)", "".join(shell_blocks(read(path))), re.M):
-            words = list(itertools.takewhile(lambda word: word[0] not in "|&<>",
-                                             shlex.split(line, comments=True)))
+        for line in re.findall(
+            r"(?:^|sudo |\| )regent (.*)", "".join(shell_blocks(read(path))), re.M
+        ):
+            words = list(
+                itertools.takewhile(
+                    lambda word: word[0] not in "|&<>", shlex.split(line, comments=True)
+                )
+            )
             result = run_regent(*words, "--help")
             assert result.code == OK and result.err == "", (path, line, result.err)
 
 
 def test_every_command_and_flag_named_in_markdown_exists():
     """Covers incomplete command lines too, such as those in prose."""
+
     @functools.cache
     def usage(program, *words):
         return subprocess.check_output([f"{BUILD}/{program}", *words, "--help"], text=True)
 
-    commands = [name.split() for name in re.findall(
-        r"^ *regent ([a-z -]+): ", run_regent("help", "commands").out, re.M)]
-    commands += [name[1:] for name in commands
-                 if name[0] == "policy" and run_regent(name[1], "--help").code == OK]
-    readmes = [path for folder in ("policies", "contrib/clients/*", "deploy/**")
-               for path in glob.glob(f"{SOURCE}/{folder}/README.md", recursive=True)]
+    commands = [
+        name.split()
+        for name in re.findall(r"^ *regent ([a-z -]+): ", run_regent("help", "commands").out, re.M)
+    ]
+    commands += [
+        name[1:]
+        for name in commands
+        if name[0] == "policy" and run_regent(name[1], "--help").code == OK
+    ]
+    readmes = [
+        path
+        for folder in ("policies", "contrib/clients/*", "deploy/**")
+        for path in glob.glob(f"{SOURCE}/{folder}/README.md", recursive=True)
+    ]
     unknown = []
     for path in sorted({*MARKDOWN_FILES, *readmes} - {f"{SOURCE}/CHANGELOG.md"}):
         text = read(path).replace("\\\n", " ")
         code = re.findall(r"`([^`]+)`", without_code(text))
         code += re.findall(r"^    (.*)", without_code(text), re.M)
-        code += "".join(re.findall(r"^ *```(?:sh|console|text)\n(.*?)```", text,
-                                   re.M | re.S)).splitlines()
-        for program, rest in itertools.chain(*(re.findall(
-                r"(?:^ *|\$\(|(?:[|&$}]|--|sudo|until) )(regent|regentd|regent-agent)\s([^|&;#)]*)",
-                line) for line in code)):
+        code += "".join(
+            re.findall(r"^ *```(?:sh|console|text)\n(.*?)```", text, re.M | re.S)
+        ).splitlines()
+        for program, rest in itertools.chain(
+            *(
+                re.findall(
+                    r"(?:^ *|\$\(|(?:[|&$}]|--|sudo|until) )(regent|regentd|regent-agent)\s([^|&;#)]*)",
+                    line,
+                )
+                for line in code
+            )
+        ):
             words = list(itertools.takewhile(re.compile("[a-z]").match, rest.split()))
-            named = [[]] if program != "regent" else [
-                name for name in commands if name[:len(words)] == words[:len(name)]]
+            named = (
+                [[]]
+                if program != "regent"
+                else [name for name in commands if name[: len(words)] == words[: len(name)]]
+            )
             if not named or not all(
-                    any(re.search(rf" {flag}[ ,\n]", usage(program, *name)) for name in named)
-                    for flag in re.findall(r"(?<!\S)--?[a-zA-Z][\w-]*", rest)):
+                any(re.search(rf" {flag}[ ,\n]", usage(program, *name)) for name in named)
+                for flag in re.findall(r"(?<!\S)--?[a-zA-Z][\w-]*", rest)
+            ):
                 unknown.append(f"{os.path.relpath(path, SOURCE)}: {program} {rest}")
     assert not unknown, "\n".join(unknown)
 
@@ -300,12 +374,22 @@ def test_every_example_succeeds(tmp_path):
     """The examples run in one shell against one controller, on free ports."""
     ports = {}
     script = (START_CONTROLLER + "\n".join(examples())).replace("/tmp/", f"{tmp_path}/")
-    script = re.sub(r"\b74[12]\d\b", lambda match: ports.setdefault(
-        match[0], str(free_port())), script)
-    env = {**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}",
-           "REGENT_SOCKET": str(tmp_path / "socket")}
-    result = subprocess.run(["bash", "-c", script], capture_output=True, env=env,
-                            stdin=subprocess.DEVNULL, text=True, timeout=90 * SLOW)
+    script = re.sub(
+        r"\b74[12]\d\b", lambda match: ports.setdefault(match[0], str(free_port())), script
+    )
+    env = {
+        **os.environ,
+        "PATH": f"{BUILD}:{os.environ['PATH']}",
+        "REGENT_SOCKET": str(tmp_path / "socket"),
+    }
+    result = subprocess.run(
+        ["bash", "-c", script],
+        capture_output=True,
+        env=env,
+        stdin=subprocess.DEVNULL,
+        text=True,
+        timeout=90 * SLOW,
+    )
     assert result.returncode == 0, result.stderr[-3000:]
     assert "exit status 66" in result.stdout and '"replicas": 3' in result.stdout
 
@@ -314,71 +398,158 @@ def test_every_example_succeeds(tmp_path):
 
 TARGET = {"min": 1, "max": 9}
 CIRCUIT = {"service": "payments"}
-SPECS = [("target", {**TARGET, **more}) for more in [
-    {}, {"replicas": 3}, {"mode": "observe"}, {"mode": "shadow"}, {"mode": 1},
-    {"min": -1}, {"min": "1"}, {"max": 1.5}, {"min_replicas": 1},
-    {"actuator": {"agent": "node-1"}}, {"actuator": {"agent": "no/de"}},
-    {"actuator": {"labels": {"role": "scaler"}}}, {"actuator": {"labels": {}}},
-    {"actuator": {"agent": "a", "labels": {"b": "c"}}}, {"actuator": {}},
-    {"actuator": {"agnet": "a"}}, {"actuator": "node-1"},
-    {"actuator": {"agent": "a", "plugin": "aws", "resource": "asg/web"}},
-    {"actuator": {"agent": "a", "plugin": "aws"}}, {"actuator": {"agent": "a", "resource": "b"}},
-    {"actuator": {"plugin": "aws", "resource": "asg/web"}},
-    {"depends_on": ["eu/shop/circuit/payments"]}, {"depends_on": ["payments"]},
-    {"depends_on": ["eu/shop/deployment/web"]}, {"depends_on": "payments"},
-    {"group": {"name": "db", "max": 100, "weight": 2, "priority": -1}}, {"group": "db"},
-    {"group": {"name": "db"}}, {"group": {"name": "a/b", "max": 9}},
-    {"group": {"name": "db", "max": 0}}, {"group": {"name": "db", "max": 9, "weight": 0}},
-    {"group": {"name": "db", "max": 9, "wieght": 1}},
-    {"group": {"name": "db", "max": 9, "weight": 0.5}},
-    *({"metrics": [{"name": "depth", **more}]} for more in [
-        {"query": "sum(x)"}, {"query": ""}, {"name": "a b"}, {"aggregate": "sum"}, {"inverse": True},
-        {"aggregate": "mean"}, {"aggregate": "sum", "query": "x"}, {"inverse": 1}]),
-    {"metrics": [{"name": f"g{i}"} for i in range(41)]}, {"labels": {"a": "b"}},
-    {"labels": {"a": 1}}, {"agents": ["a"]}, {"agents": [1]},
-    {"metrics": [{"resource": "cpu", "utilization": 70}, {"name": "lag", "value": 0.5},
-                 {"name": "depth", "query": "sum(x)", "per_replica": 100}]},
-    {"metrics": [{"resource": "cpu", "utilization": 0.7}]}, {"metrics": [{"name": "lag"}]},
-    {"metrics": [{"name": "lag", "value": 1, "per_replica": 1}]}, {"metrics": {}},
-    {"metrics": [{"name": "lag", "value": 0}]}, {"slo": {"p99_latency": "1.5s"}},
-    {"slo": {"p99_latency": "500ms", "budget": "0.1%"}}, {"slo": {"p99_latency": 500}},
-    {"slo": {"p99_latency": "500ms", "budget": 1}}, {"slo": {"budget": "1%"}},
-    {"parameters": {"tier": [1, {"a": None}]}}, {"parameters": []}, {"slo": None},
-    {"hook_timeout": 5000}, {"hook_timeout": "5s"},
-    {"settings": {"scale_down": {"stabilization": "1m"}}},
-    {"settings": {"down_window": 60}}, {"settings": {"emulate": "speed"}},
-    {"paused": True}, {"paused": "true"}, {"paused": False}, {"paused": {}}, {"paused": 3},
-    *({"paused": {"replicas": n}} for n in (0, -1, 100001)),
-    *({"metrics": [{**source, **target}]} for source in [
-        {"resource": "memory", "container": "app"}, {"resource": "cpu", "activation": 1},
-        {"name": "a", "server": "b"}, {"name": "a", "query": "x", "server": "b", "if_empty": 0},
-        {"name": "a", "pods": {"metric": "m", "selector": "a=b"}}, {"name": "a", "pods": {}},
-        {"name": "a", "object": {"kind": "Service", "name": "web", "metric": "m"}},
-        {"name": "a", "external": {"metric": "m"}, "activation": 0},
-        {"name": "a", "external": {"metric": "m"}, "query": "x"},
-        {"name": "a", "scrape": {"port": 80, "metric": "m"}},
-        {"name": "a", "plugin": {"name": "p", "metric": "m"}},
-    ] for target in [{"average": 0.5}, {"value": 2}]),
-]] + [("target", {"min": 1}), ("target", [])] + [("circuit", {**CIRCUIT, **more}) for more in [
-    {}, {"scope": "zone"}, {"scope": "planet"}, {"each": "instance"}, {"each": "zone"},
-    {"mode": "shadow"}, {"mode": "observe"}, {"service": "a b"}, {"service": ""},
-    {"timeout": "1.5s"}, {"timeout": 5}, {"timeout": "5"},
-    *({"retries": {"max": 1, "backoff": backoff}} for backoff in (0, 5, "5ms")),
-    {"probes": 10}, {"strategy": "threshold"}, {"error_percent": 0},
-    {"settings": {"strategy": "threshold"}}, {"settings": {"slow_call_duration": "100ms"}},
-    {"settings": {"slow_call_duration": 5}}, {"settings": {"scale_down": {"stabilization": "1s"}}}, {"min": 1},
-]] + [("circuit", {})]
+SPECS = (
+    [
+        ("target", {**TARGET, **more})
+        for more in [
+            {},
+            {"replicas": 3},
+            {"mode": "observe"},
+            {"mode": "shadow"},
+            {"mode": 1},
+            {"min": -1},
+            {"min": "1"},
+            {"max": 1.5},
+            {"min_replicas": 1},
+            {"actuator": {"agent": "node-1"}},
+            {"actuator": {"agent": "no/de"}},
+            {"actuator": {"labels": {"role": "scaler"}}},
+            {"actuator": {"labels": {}}},
+            {"actuator": {"agent": "a", "labels": {"b": "c"}}},
+            {"actuator": {}},
+            {"actuator": {"agnet": "a"}},
+            {"actuator": "node-1"},
+            {"actuator": {"agent": "a", "plugin": "aws", "resource": "asg/web"}},
+            {"actuator": {"agent": "a", "plugin": "aws"}},
+            {"actuator": {"agent": "a", "resource": "b"}},
+            {"actuator": {"plugin": "aws", "resource": "asg/web"}},
+            {"depends_on": ["eu/shop/circuit/payments"]},
+            {"depends_on": ["payments"]},
+            {"depends_on": ["eu/shop/deployment/web"]},
+            {"depends_on": "payments"},
+            {"group": {"name": "db", "max": 100, "weight": 2, "priority": -1}},
+            {"group": "db"},
+            {"group": {"name": "db"}},
+            {"group": {"name": "a/b", "max": 9}},
+            {"group": {"name": "db", "max": 0}},
+            {"group": {"name": "db", "max": 9, "weight": 0}},
+            {"group": {"name": "db", "max": 9, "wieght": 1}},
+            {"group": {"name": "db", "max": 9, "weight": 0.5}},
+            *(
+                {"metrics": [{"name": "depth", **more}]}
+                for more in [
+                    {"query": "sum(x)"},
+                    {"query": ""},
+                    {"name": "a b"},
+                    {"aggregate": "sum"},
+                    {"inverse": True},
+                    {"aggregate": "mean"},
+                    {"aggregate": "sum", "query": "x"},
+                    {"inverse": 1},
+                ]
+            ),
+            {"metrics": [{"name": f"g{i}"} for i in range(41)]},
+            {"labels": {"a": "b"}},
+            {"labels": {"a": 1}},
+            {"agents": ["a"]},
+            {"agents": [1]},
+            {
+                "metrics": [
+                    {"resource": "cpu", "utilization": 70},
+                    {"name": "lag", "value": 0.5},
+                    {"name": "depth", "query": "sum(x)", "per_replica": 100},
+                ]
+            },
+            {"metrics": [{"resource": "cpu", "utilization": 0.7}]},
+            {"metrics": [{"name": "lag"}]},
+            {"metrics": [{"name": "lag", "value": 1, "per_replica": 1}]},
+            {"metrics": {}},
+            {"metrics": [{"name": "lag", "value": 0}]},
+            {"slo": {"p99_latency": "1.5s"}},
+            {"slo": {"p99_latency": "500ms", "budget": "0.1%"}},
+            {"slo": {"p99_latency": 500}},
+            {"slo": {"p99_latency": "500ms", "budget": 1}},
+            {"slo": {"budget": "1%"}},
+            {"parameters": {"tier": [1, {"a": None}]}},
+            {"parameters": []},
+            {"slo": None},
+            {"hook_timeout": 5000},
+            {"hook_timeout": "5s"},
+            {"settings": {"scale_down": {"stabilization": "1m"}}},
+            {"settings": {"down_window": 60}},
+            {"settings": {"emulate": "speed"}},
+            {"paused": True},
+            {"paused": "true"},
+            {"paused": False},
+            {"paused": {}},
+            {"paused": 3},
+            *({"paused": {"replicas": n}} for n in (0, -1, 100001)),
+            *(
+                {"metrics": [{**source, **target}]}
+                for source in [
+                    {"resource": "memory", "container": "app"},
+                    {"resource": "cpu", "activation": 1},
+                    {"name": "a", "server": "b"},
+                    {"name": "a", "query": "x", "server": "b", "if_empty": 0},
+                    {"name": "a", "pods": {"metric": "m", "selector": "a=b"}},
+                    {"name": "a", "pods": {}},
+                    {"name": "a", "object": {"kind": "Service", "name": "web", "metric": "m"}},
+                    {"name": "a", "external": {"metric": "m"}, "activation": 0},
+                    {"name": "a", "external": {"metric": "m"}, "query": "x"},
+                    {"name": "a", "scrape": {"port": 80, "metric": "m"}},
+                    {"name": "a", "plugin": {"name": "p", "metric": "m"}},
+                ]
+                for target in [{"average": 0.5}, {"value": 2}]
+            ),
+        ]
+    ]
+    + [("target", {"min": 1}), ("target", [])]
+    + [
+        ("circuit", {**CIRCUIT, **more})
+        for more in [
+            {},
+            {"scope": "zone"},
+            {"scope": "planet"},
+            {"each": "instance"},
+            {"each": "zone"},
+            {"mode": "shadow"},
+            {"mode": "observe"},
+            {"service": "a b"},
+            {"service": ""},
+            {"timeout": "1.5s"},
+            {"timeout": 5},
+            {"timeout": "5"},
+            *({"retries": {"max": 1, "backoff": backoff}} for backoff in (0, 5, "5ms")),
+            {"probes": 10},
+            {"strategy": "threshold"},
+            {"error_percent": 0},
+            {"settings": {"strategy": "threshold"}},
+            {"settings": {"slow_call_duration": "100ms"}},
+            {"settings": {"slow_call_duration": 5}},
+            {"settings": {"scale_down": {"stabilization": "1s"}}},
+            {"min": 1},
+        ]
+    ]
+    + [("circuit", {})]
+)
 
 
 def test_schema_and_controller_accept_the_same_specs(dev, tmp_path):
     """The schemas are applied with the built-in function json.match_schema."""
-    schemas = {kind: json.loads(run_regent("help", kind, "--schema").out)
-               for kind in ("target", "circuit")}
+    schemas = {
+        kind: json.loads(run_regent("help", kind, "--schema").out) for kind in ("target", "circuit")
+    }
     (tmp_path / "data.json").write_text(json.dumps({"schemas": schemas}))
     validation = run_regent(
-        "eval", "-d", str(tmp_path / "data.json"), "-I", "-f", "raw",
+        "eval",
+        "-d",
+        str(tmp_path / "data.json"),
+        "-I",
+        "-f",
+        "raw",
         "[json.match_schema(x[1], data.schemas[x[0]])[0] | some x in input]",
-        stdin=json.dumps(SPECS))
+        stdin=json.dumps(SPECS),
+    )
     assert validation.code == OK, validation
     for (kind, spec), valid in zip(SPECS, json.loads(validation.out)):
         put = dev.regent(kind, "put", f"eu/shop/{kind}/x", "-", stdin=json.dumps(spec))
@@ -396,23 +567,25 @@ def run_check(folder, text, *words, manifest=None):
     """Runs `regent check` on a policy and returns the result."""
     (folder / "policy.rego").write_text(text)
     if manifest is not None:
-        (folder / ".manifest").write_text(json.dumps(
-            {"metadata": {"regent": manifest}}))
+        (folder / ".manifest").write_text(json.dumps({"metadata": {"regent": manifest}}))
     return run_regent("check", str(folder), *words)
 
 
-@pytest.mark.parametrize("package,ref,valid", [
-    ("scaling", "input.metrics.p99_latency_ms", True),
-    ("scaling", "input.metrics.p99_latency", False),
-    ("scaling", "input.window.short.metrics.eror_rate", False),
-    ("scaling", "input.curent_replicas", False),
-    ("scaling", "input.metrics.queue_depth", True),  # a gauge
-    ("scaling", "input.metrics.p95_latency_ms", True),  # a query
-    ("circuit_breaker", "input.metrics.consecutive_failures", True),
-    ("circuit_breaker", "input.metrics.queue_depth", False),
-    ("circuit_breaker", "input.current_replicas", False),
-    ("mine", "input.metrics.p99_latency", True),  # not an entry point
-])
+@pytest.mark.parametrize(
+    "package,ref,valid",
+    [
+        ("scaling", "input.metrics.p99_latency_ms", True),
+        ("scaling", "input.metrics.p99_latency", False),
+        ("scaling", "input.window.short.metrics.eror_rate", False),
+        ("scaling", "input.curent_replicas", False),
+        ("scaling", "input.metrics.queue_depth", True),  # a gauge
+        ("scaling", "input.metrics.p95_latency_ms", True),  # a query
+        ("circuit_breaker", "input.metrics.consecutive_failures", True),
+        ("circuit_breaker", "input.metrics.queue_depth", False),
+        ("circuit_breaker", "input.current_replicas", False),
+        ("mine", "input.metrics.p99_latency", True),  # not an entry point
+    ],
+)
 def test_check_applies_the_input_schema_to_entry_points(tmp_path, package, ref, valid):
     result = run_check(tmp_path, f"package {package}\n\nx := {ref}\n")
     assert (result.code == OK) == valid, result
@@ -433,6 +606,7 @@ def test_push_reports_misspelled_input_fields(dev, tmp_path):
     def push(name, *words):
         (tmp_path / "policy.rego").write_text(text.format(name))
         return dev.regent("bundle", "push", str(tmp_path), "--region", "xy", *words)
+
     result = push("p99_latency", "--strict")
     assert result.code == REFUSED and "undefined ref: input.metrics.p99_latency" in result.err
     result = push("p99_latency")
@@ -443,12 +617,16 @@ def test_push_reports_misspelled_input_fields(dev, tmp_path):
 
 def test_check_with_region_knows_its_gauges_and_queries(dev, tmp_path):
     spec = {**TARGET, "metrics": [{"name": "p99_latency"}, {"name": "depth", "query": "sum(x)"}]}
-    assert dev.regent("target", "put", "xx/shop/deployment/web", "-",
-                      stdin=json.dumps(spec)).code == OK
+    assert (
+        dev.regent("target", "put", "xx/shop/deployment/web", "-", stdin=json.dumps(spec)).code
+        == OK
+    )
 
     def code(ref):
         (tmp_path / "policy.rego").write_text(f"package scaling\n\nx := input.metrics.{ref}\n")
-        return run_regent("check", str(tmp_path), "--region", "xx",
-                          env={"REGENT_SOCKET": dev.any().socket}).code
+        return run_regent(
+            "check", str(tmp_path), "--region", "xx", env={"REGENT_SOCKET": dev.any().socket}
+        ).code
+
     assert code("p99_latency") == code("depth") == code("cpu_avg") == OK
     assert code("queue_depth") != OK

@@ -3,14 +3,18 @@ import json
 import threading
 
 import pytest
-
 from harness.fixtures import running_fleet
 from harness.fleet import FAST_ELECTION, NOTFOUND, OK, wait_until, write
 
 # The namespace, the replicas that run, and the queue depth. One replica serves 10.
-WORKLOADS = {"wasteful": ("shop", 10, 40), "same": ("shop", 4, 40), "short": ("mail", 2, 60),
-             "silent": ("mail", 9, None), "enforced": ("mail", 4, 40),
-             "capped": ("mail", 30, 300)}
+WORKLOADS = {
+    "wasteful": ("shop", 10, 40),
+    "same": ("shop", 4, 40),
+    "short": ("mail", 2, 60),
+    "silent": ("mail", 9, None),
+    "enforced": ("mail", 4, 40),
+    "capped": ("mail", 30, 300),
+}
 MARKUP = "<script>alert(1)</script>"
 POLICY = f"""package scaling
 
@@ -26,8 +30,9 @@ def key(name):
 
 
 def rows(source, *args):
-    return {row["key"].split("/")[-1]: row
-            for row in source.regent_json("report", *args)["targets"]}
+    return {
+        row["key"].split("/")[-1]: row for row in source.regent_json("report", *args)["targets"]
+    }
 
 
 def covered_s(source):
@@ -37,8 +42,15 @@ def covered_s(source):
 def send_signals(agent, stop):
     while not stop.wait(0.3):
         for name, (_, replicas, depth) in WORKLOADS.items():
-            agent.post("/v1/signals", {"target": name, "replicas": replicas, "ready": replicas,
-                                       **({"gauges": {"depth": depth}} if depth else {})})
+            agent.post(
+                "/v1/signals",
+                {
+                    "target": name,
+                    "replicas": replicas,
+                    "ready": replicas,
+                    **({"gauges": {"depth": depth}} if depth else {}),
+                },
+            )
 
 
 @pytest.fixture(scope="module", name="fleet")
@@ -49,19 +61,34 @@ def observing_fleet(tmp_path_factory):
         write(bundle, "scaling.rego", POLICY)
         fleet.regent_json("bundle", "push", bundle, "--region", "eu")
         for name in WORKLOADS:
-            fleet.regent_json("target", "put", key(name), "-", stdin=json.dumps({
-                "min": 1, "max": 20, "actuator": {"agent": "n1"},
-                "mode": "enforce" if name == "enforced" else "observe",
-                "metrics": [{"name": "depth", "per_replica": 10}],
-                "settings": {"window": "10s", "scale_down": {"stabilization": 0}}}))
+            fleet.regent_json(
+                "target",
+                "put",
+                key(name),
+                "-",
+                stdin=json.dumps(
+                    {
+                        "min": 1,
+                        "max": 20,
+                        "actuator": {"agent": "n1"},
+                        "mode": "enforce" if name == "enforced" else "observe",
+                        "metrics": [{"name": "depth", "per_replica": 10}],
+                        "settings": {"window": "10s", "scale_down": {"stabilization": 0}},
+                    }
+                ),
+            )
         stop = threading.Event()
-        sender = threading.Thread(target=send_signals,
-                                  args=(fleet.agent("n1", "eu", hook=()), stop))
+        sender = threading.Thread(
+            target=send_signals, args=(fleet.agent("n1", "eu", hook=()), stop)
+        )
         sender.start()
         try:
-            wait_until(lambda: {key("wasteful"), key("short"), key("capped")} <= {
-                row["key"] for row in fleet.regent_json("report")["largest_differences"]},
-                90, lambda: f"three targets differ: {fleet.regent('report').out}")
+            wait_until(
+                lambda: {key("wasteful"), key("short"), key("capped")}
+                <= {row["key"] for row in fleet.regent_json("report")["largest_differences"]},
+                90,
+                lambda: f"three targets differ: {fleet.regent('report').out}",
+            )
             yield fleet
         finally:
             stop.set()
@@ -78,7 +105,9 @@ def test_figures_follow_the_load_and_exclude_gaps(fleet):
     assert short["estimated_saving"]["percent"] < 0
     assert short["actual"][BELOW] == pytest.approx(short["covered_hours"] * 60, abs=0.01)
     capped = found["capped"]
-    assert capped["estimated_saving"]["percent"] == 0 < capped["regent"]["estimated_minutes_limited"]
+    assert (
+        capped["estimated_saving"]["percent"] == 0 < capped["regent"]["estimated_minutes_limited"]
+    )
     assert capped["estimated_saving"]["uncounted_replica_hours"] > 0
     assert found["silent"]["covered_hours"] == 0
     assert found["silent"]["estimated_saving"]["replica_hours"] is None
@@ -99,8 +128,16 @@ def test_table_and_page_label_estimates_and_escape_reasons(fleet):
     table, page = (fleet.regent("report", "-o", form) for form in ("text", "html"))
     for result in (table, page):
         assert result.code == OK
-        assert all(text in result.out for text in (
-            "* = estimate", "TOTAL", key("silent"), "UNCOUNTED", "Guards would have held"))
+        assert all(
+            text in result.out
+            for text in (
+                "* = estimate",
+                "TOTAL",
+                key("silent"),
+                "UNCOUNTED",
+                "Guards would have held",
+            )
+        )
     assert MARKUP in table.out
     assert "&lt;script&gt;" in page.out and "<script" not in page.out
     assert page.out.count("<svg") == 5

@@ -19,8 +19,14 @@ HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 def fleet():
     """One controller and one agent. Listeners use TLS only on non-loopback addresses."""
     ports = {name: free_port() for name in ("https", "grpc", "agent_grpc")}
-    with running_fleet(1, "--http-address", f"0.0.0.0:{ports['https']}",
-                       "--grpc-address", f"0.0.0.0:{ports['grpc']}", validity="1d") as instance:
+    with running_fleet(
+        1,
+        "--http-address",
+        f"0.0.0.0:{ports['https']}",
+        "--grpc-address",
+        f"0.0.0.0:{ports['grpc']}",
+        validity="1d",
+    ) as instance:
         agent = instance.agent("n1", "eu", "--grpc-address", f"0.0.0.0:{ports['agent_grpc']}")
         wait_until(lambda: "started regent-agent" in agent.log_text(), 30, "the agent listens")
         instance.ports = ports
@@ -53,11 +59,18 @@ def first_bytes(port, pki, request):
 
 def accepted_by(fleet, pki):
     """Returns the names of the listeners that accept an operator's certificate."""
-    names = {name for name, port in fleet.ports.items()
-             if (first_bytes(port, pki, HTTP2_PREFACE) if "grpc" in name else
-                 b" 200 " in first_bytes(port, pki, get("/metrics")))}
-    return names | ({"admin"} if run_regent("auth", "role", "list", *remote(fleet, pki)).code == OK
-                    else set())
+    names = {
+        name
+        for name, port in fleet.ports.items()
+        if (
+            first_bytes(port, pki, HTTP2_PREFACE)
+            if "grpc" in name
+            else b" 200 " in first_bytes(port, pki, get("/metrics"))
+        )
+    }
+    return names | (
+        {"admin"} if run_regent("auth", "role", "list", *remote(fleet, pki)).code == OK else set()
+    )
 
 
 def remote(fleet, pki):
@@ -70,6 +83,7 @@ def wait_closed(sock):
             return sock.recv(65536) == b""
         except (ssl.SSLError, ConnectionError):
             return True
+
     with sock:
         wait_until(is_closed, 30, "the server closes the connection")
 
@@ -80,8 +94,11 @@ def operator(fleet, name, validity="1d"):
 
 
 def serial(path):
-    return subprocess.check_output(["openssl", "x509", "-noout", "-serial", "-in", path],
-                                   text=True).strip().split("=")[1]
+    return (
+        subprocess.check_output(["openssl", "x509", "-noout", "-serial", "-in", path], text=True)
+        .strip()
+        .split("=")[1]
+    )
 
 
 def subjects(fleet):
@@ -94,23 +111,31 @@ def trust(agent):
 
 
 def wait_in_sync(agent):
-    wait_until(lambda: agent.feed().get("enrolled") and agent.feed().get("fresh"), 60,
-               lambda: f"{agent.name} is in sync: {agent.feed()}")
+    wait_until(
+        lambda: agent.feed().get("enrolled") and agent.feed().get("fresh"),
+        60,
+        lambda: f"{agent.name} is in sync: {agent.feed()}",
+    )
 
 
 def wait_refused(agent):
-    wait_until(lambda: "revoked" in str(agent.feed().get("connection_errors")), 60,
-               lambda: f"{agent.name} reports a revocation: {agent.feed()}")
+    wait_until(
+        lambda: "revoked" in str(agent.feed().get("connection_errors")),
+        60,
+        lambda: f"{agent.name} reports a revocation: {agent.feed()}",
+    )
 
 
 def test_revoked_certificate_loses_every_listener_and_stream(fleet, tmp_path):
     stolen = shutil.copytree(operator(fleet, "ann"), tmp_path / "stolen")
     replacement = fleet.issue("operator/ann")
     assert accepted_by(fleet, stolen) == {*fleet.ports, "admin"}
-    streams = [connect(fleet.ports["https"], stolen, get("/v1/regent/events")),
-               connect(fleet.ports["grpc"], stolen, HTTP2_PREFACE),
-               connect(fleet.ports["agent_grpc"], stolen, HTTP2_PREFACE),
-               connect(fleet.controllers[1].admin_port, stolen, frame(HELLO))]
+    streams = [
+        connect(fleet.ports["https"], stolen, get("/v1/regent/events")),
+        connect(fleet.ports["grpc"], stolen, HTTP2_PREFACE),
+        connect(fleet.ports["agent_grpc"], stolen, HTTP2_PREFACE),
+        connect(fleet.controllers[1].admin_port, stolen, frame(HELLO)),
+    ]
     assert b" 200 " in streams[0].recv(4096) and b"welcome" in streams[3].recv(4096)
     fleet.regent_json("auth", "cert", "revoke", f"{stolen}/cert.pem")
     for stream in streams:
@@ -124,9 +149,11 @@ def test_revoked_certificate_loses_every_listener_and_stream(fleet, tmp_path):
 
 def test_event_stream_ends_when_certificate_expires(fleet):
     def open_stream():
-        streams.append(connect(fleet.ports["https"], operator(fleet, "val", "4s"),
-                               get("/v1/regent/events")))
+        streams.append(
+            connect(fleet.ports["https"], operator(fleet, "val", "4s"), get("/v1/regent/events"))
+        )
         return b" 200 " in streams[-1].recv(4096)
+
     streams = []
     wait_until(open_stream, 60, "the stream opens before the certificate expires")
     for stream in streams[:-1]:
@@ -138,12 +165,18 @@ def test_certificate_for_another_purpose_is_refused(fleet, tmp_path):
     operator(fleet, "eve")
     shutil.copytree(f"{fleet.home}/authority", tmp_path, dirs_exist_ok=True)
     for usage, expected in (("clientAuth", {*fleet.ports, "admin"}), ("serverAuth", set())):
-        (tmp_path / "ext").write_text("subjectAltName=URI:spiffe://regent/operator/eve\n"
-                                      f"extendedKeyUsage={usage}\n")
-        subprocess.run("openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "
-                       "-keyout key.pem -subj /CN=eve | openssl x509 -req -days 1 -CA ca.pem "
-                       "-CAkey ca-key.pem -set_serial 7 -extfile ext -out cert.pem",
-                       shell=True, cwd=tmp_path, check=True, capture_output=True)
+        (tmp_path / "ext").write_text(
+            "subjectAltName=URI:spiffe://regent/operator/eve\n" f"extendedKeyUsage={usage}\n"
+        )
+        subprocess.run(
+            "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "
+            "-keyout key.pem -subj /CN=eve | openssl x509 -req -days 1 -CA ca.pem "
+            "-CAkey ca-key.pem -set_serial 7 -extfile ext -out cert.pem",
+            shell=True,
+            cwd=tmp_path,
+            check=True,
+            capture_output=True,
+        )
         assert accepted_by(fleet, tmp_path) == expected
 
 
@@ -157,8 +190,12 @@ def test_cbc_is_refused(fleet):
 
 def test_live_member_and_invalid_subjects_are_not_revoked(fleet):
     own, before = f"{fleet.home}/authority-member-1", subjects(fleet)
-    for args in ([f"{own}/cert.pem"], [f"{own}/ca.pem"], ["--identity", "member/1"],
-                 ["--serial", serial(f"{own}/cert.pem")]):
+    for args in (
+        [f"{own}/cert.pem"],
+        [f"{own}/ca.pem"],
+        ["--identity", "member/1"],
+        ["--serial", serial(f"{own}/cert.pem")],
+    ):
         assert "member 1 depends" in fleet.regent("auth", "cert", "revoke", *args).err
     for args in ([], [f"{own}/key.pem"], ["--serial", "xyz"], ["--identity", "ann"]):
         assert fleet.regent("auth", "cert", "revoke", *args).code != OK
@@ -171,14 +208,20 @@ def test_deleted_agent_needs_new_certificate(fleet):
     fleet.regent_json("cluster", "agent", "delete", "gone")
     wait_refused(agent)
     fleet.issue("agent/eu/gone")
-    wait_until(lambda: "gone" in {row["agent"] for row in fleet.regent_json("cluster", "agent", "list")}, 60,
-               "the agent registers with its new certificate")
+    wait_until(
+        lambda: "gone" in {row["agent"] for row in fleet.regent_json("cluster", "agent", "list")},
+        60,
+        "the agent registers with its new certificate",
+    )
     agent.stop()
 
 
 def test_restore_keeps_revocations(fleet, make_fleet, tmp_path):
     def roles(cluster):
-        return {row["principal"]: row["role"] for row in cluster.regent_json("auth", "role", "list")}
+        return {
+            row["principal"]: row["role"] for row in cluster.regent_json("auth", "role", "list")
+        }
+
     backup, bob = str(tmp_path / "backup"), operator(fleet, "bob")
     operator(fleet, "cat")
     fleet.regent_json("auth", "cert", "revoke", "--serial", "00:AB")
@@ -212,30 +255,51 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
     agent, rogue = fleet.agent("n1", "eu"), fleet.controllers[3]
     rogue.stop()
     fleet.leader().regent_json("cluster", "member", "remove", "3")
-    wait_until(lambda: trust(agent)["revoked"].get("member/3", 0) > 1 and
-               sorted(trust(agent)["members"]) == [1, 2], 60, "the agent saves both lists")
+    wait_until(
+        lambda: trust(agent)["revoked"].get("member/3", 0) > 1
+        and sorted(trust(agent)["members"]) == [1, 2],
+        60,
+        "the agent saves both lists",
+    )
     agent.kill()
     rogue.start()
     wait_until(lambda: "revoked" in rogue.log_text(), 60, "the peers refuse the member")
     # A leader that removes itself is revoked by its successor.
     leader = fleet.leader()
     survivor = fleet.controllers[3 - leader.id]
-    wait_until(lambda: leader.regent("cluster", "member", "remove", str(leader.id)).code == OK or
-               not leader.is_running(), 60, "the leader is removed")
-    wait_until(lambda: survivor.regent("auth", "revocation", "list").out.count("removed from") == 2 and
-               not leader.is_running(), 60, "the leader is revoked and exits")
+    wait_until(
+        lambda: leader.regent("cluster", "member", "remove", str(leader.id)).code == OK
+        or not leader.is_running(),
+        60,
+        "the leader is removed",
+    )
+    wait_until(
+        lambda: survivor.regent("auth", "revocation", "list").out.count("removed from") == 2
+        and not leader.is_running(),
+        60,
+        "the leader is revoked and exits",
+    )
     survivor.kill()
     wait_refused(agent.start())
 
 
 def test_leader_completes_interrupted_revocation_of_member(fleet):
     """Writes the intents that a crash leaves before (1) and after (7) a removal."""
+
     def revoked_before():
-        return {row["subject"]: row["before"] for row in fleet.regent_json("auth", "revocation", "list")}
+        return {
+            row["subject"]: row["before"] for row in fleet.regent_json("auth", "revocation", "list")
+        }
+
     with Admin(fleet.any().socket, seconds=30 * SLOW) as session:
         for member in (1, 7):
-            session.send_write("pki revoke", subject=f"member/{member}", before=1, force=True,
-                               text="pending until the member is removed")
+            session.send_write(
+                "pki revoke",
+                subject=f"member/{member}",
+                before=1,
+                force=True,
+                text="pending until the member is removed",
+            )
             assert session.receive()["code"] == "OK"
     wait_until(lambda: revoked_before()["member/7"] > 1, 30, "the former member is revoked")
     assert revoked_before()["member/1"] == 1
@@ -243,8 +307,12 @@ def test_leader_completes_interrupted_revocation_of_member(fleet):
 
 def test_agent_that_obeyed_removed_member_returns_or_shows_in_status(make_fleet, tmp_path):
     def wait_scaled(count):
-        wait_until(lambda: [call["desired"] for call in scaler.hook_calls()[-1:]] == [count], 90,
-                   lambda: f"{count} replicas: {scaler.feed()}")
+        wait_until(
+            lambda: [call["desired"] for call in scaler.hook_calls()[-1:]] == [count],
+            90,
+            lambda: f"{count} replicas: {scaler.feed()}",
+        )
+
     fleet = make_fleet(3, *FAST_ELECTION, validity="1d")
     key, backup = "eu/shop/deployment/web", str(tmp_path / "backup")
     *members, rogue = fleet.controllers.values()
@@ -269,8 +337,11 @@ def test_agent_that_obeyed_removed_member_returns_or_shows_in_status(make_fleet,
     for process in (*members, scaler):
         process.start()
     wait_scaled(4)
-    wait_until(lambda: "A client at 127.0.0.1 fails" in fleet.regent("status").out, 60,
-               "the status shows the agent that cannot connect")
+    wait_until(
+        lambda: "A client at 127.0.0.1 fails" in fleet.regent("status").out,
+        60,
+        "the status shows the agent that cannot connect",
+    )
 
 
 def test_status_shows_agents_that_refuse_or_follow_another_controller(fleet, make_fleet):
@@ -283,9 +354,16 @@ def test_status_shows_agents_that_refuse_or_follow_another_controller(fleet, mak
     stray.argv[stray.argv.index("--controllers") + 1] = fleet.endpoints()[0]
     stray.start()
     other.agents["wary"] = Agent(
-        other.home, "wary", "eu", fleet.endpoints() + untrusted.endpoints(),
-        ("--pki-dir", fleet.issue("agent/eu/wary"))).start()
-    wait_until(lambda: all(f"eu/{name}" in fleet.regent("status").out for name in other.agents),
-               60, "the status names both agents")
+        other.home,
+        "wary",
+        "eu",
+        fleet.endpoints() + untrusted.endpoints(),
+        ("--pki-dir", fleet.issue("agent/eu/wary")),
+    ).start()
+    wait_until(
+        lambda: all(f"eu/{name}" in fleet.regent("status").out for name in other.agents),
+        60,
+        "the status names both agents",
+    )
     rows = fleet.regent("status", "--json").json()["agent_conflicts"]
     assert {row["agent"] for row in rows} == {"stray", "wary"}

@@ -19,8 +19,7 @@ def fleet(tmp_path_factory):
     with running_fleet(3, "--scaling-interval", "1s") as started:
         started.folder = folder
         for key in KEYS:
-            started.regent_json("target", "put", key, "-",
-                                stdin="min: 1\nmax: 20\nreplicas: 4\n")
+            started.regent_json("target", "put", key, "-", stdin="min: 1\nmax: 20\nreplicas: 4\n")
         # The first version is activated immediately. Its rollout rules apply to the
         # next.
         assert push(started, 4, replay=0)["activation"]
@@ -28,10 +27,11 @@ def fleet(tmp_path_factory):
 
 
 def push(fleet, replicas, **rules):
-    bundle = make_bundle(fleet.folder, {
-        "scaling/scaling.rego":
-            f"package scaling\ndesired_replicas := {replicas}\n"},
-        {"regent": {"rollout": {**RULES, **rules}}})
+    bundle = make_bundle(
+        fleet.folder,
+        {"scaling/scaling.rego": f"package scaling\ndesired_replicas := {replicas}\n"},
+        {"regent": {"rollout": {**RULES, **rules}}},
+    )
     test = os.path.join(bundle, "scaling", "scaling_test.rego")
     if os.path.exists(test):
         os.remove(test)
@@ -55,24 +55,31 @@ def test_rollout_completes_despite_leader_kill(fleet):
     # Each step waits for traffic, which the test sends only when it is ready.
     assert push(fleet, 5)["step"] == "shadow"
     assert desired(fleet) == [4] * 6
-    wait_until(lambda: "rollout status --region eu" in
-               http_get(fleet.any().http, "/v1/regent/overview")[1],
-               30, "the dashboard shows the rollout")
-    wait_until(lambda: report("t1") and rollout(fleet)["step"] == "canary", 60,
-               "the canary step starts")
+    wait_until(
+        lambda: "rollout status --region eu"
+        in http_get(fleet.any().http, "/v1/regent/overview")[1],
+        30,
+        "the dashboard shows the rollout",
+    )
+    wait_until(
+        lambda: report("t1") and rollout(fleet)["step"] == "canary", 60, "the canary step starts"
+    )
     wait_until(lambda: desired(fleet) == [5] + [4] * 5, 60, "the canary target is scaled")
     leader = fleet.leader()
     leader.kill()
-    wait_until(lambda: fleet.find_leader() not in (None, leader), 30,
-               "another member becomes leader")
-    wait_until(lambda: report("t0") and rollout(fleet)["phase"] == "done", 60,
-               "the rollout completes")
+    wait_until(
+        lambda: fleet.find_leader() not in (None, leader), 30, "another member becomes leader"
+    )
+    wait_until(
+        lambda: report("t0") and rollout(fleet)["phase"] == "done", 60, "the rollout completes"
+    )
     wait_until(lambda: desired(fleet) == [5] * 6, 60, "all targets are scaled")
     # Both leaders recorded when and for which targets the candidate diverged.
     for comparison in (step["comparison"] for step in rollout(fleet)["completed_steps"]):
         assert sum(period[2] for period in comparison["periods"]) == comparison["ticks"], comparison
-        assert sorted((row["key"], row["current"], row["candidate"]) for row in comparison["divergences"]) == \
-            [(key, 4, 5) for key in KEYS], comparison
+        assert sorted(
+            (row["key"], row["current"], row["candidate"]) for row in comparison["divergences"]
+        ) == [(key, 4, 5) for key in KEYS], comparison
     leader.start()
     fleet.wait_converged()
 
@@ -97,8 +104,9 @@ def test_divergent_candidate_stops_rollout(fleet):
     assert "in eu has stopped" in fleet.any().regent("status").out
     response = fleet.any().regent("rollout", "resume", "--region", "eu")
     assert response.code == REFUSED and "--force" in response.err, response
-    response = fleet.any().regent("rollout", "resume", "--region", "eu",
-                                  "--force", "--note", "a sale")
+    response = fleet.any().regent(
+        "rollout", "resume", "--region", "eu", "--force", "--note", "a sale"
+    )
     assert response.code == OK, response
     # The candidate still diverges, so the next step stops it too.
     wait_until(lambda: rollout(fleet)["phase"] == "stopped", 60, "the rollout stops again")

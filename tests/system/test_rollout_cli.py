@@ -32,8 +32,9 @@ class Region:
         self.controller, self.folder, self.name = controller, folder, f"r{next(NUMBERS)}"
         self.key = f"{self.name}/shop/deployment/web"
         assert self.run(*self.push(4), "--create-region").code == OK
-        controller.regent_json("target", "put", self.key, "-",
-                               stdin="{min: 1, max: 50, replicas: 4}")
+        controller.regent_json(
+            "target", "put", self.key, "-", stdin="{min: 1, max: 50, replicas: 4}"
+        )
 
     def push(self, replicas):
         """Writes a bundle, and returns the arguments that push it."""
@@ -47,10 +48,20 @@ class Region:
     def waiting(self, *args, stdout=None):
         """Runs a command with --wait in the background. Its output goes to the log."""
         with open(self.folder / "log", "w") as log, subprocess.Popen(
-                [program("regent"), *args, "--wait", "--region", self.name,
-                 "--socket", self.controller.socket], stdin=subprocess.DEVNULL,
-                stdout=stdout or log, stderr=log,
-                env={**os.environ, "TERM": "xterm", "NO_COLOR": ""}) as process:
+            [
+                program("regent"),
+                *args,
+                "--wait",
+                "--region",
+                self.name,
+                "--socket",
+                self.controller.socket,
+            ],
+            stdin=subprocess.DEVNULL,
+            stdout=stdout or log,
+            stderr=log,
+            env={**os.environ, "TERM": "xterm", "NO_COLOR": ""},
+        ) as process:
             try:
                 yield process
             finally:
@@ -65,9 +76,13 @@ class Region:
     def wait_alert(self, reason, title, firing=True):
         self.controller.wait_metric(
             f'regent_rollout_needs_attention{{region="{self.name}",reason="{reason}"}}',
-            lambda value: value == firing)
-        wait_until(lambda: (f"in {self.name} {title}" in self.controller.regent("status").out)
-                   == firing, 30, "regent status agrees")
+            lambda value: value == firing,
+        )
+        wait_until(
+            lambda: (f"in {self.name} {title}" in self.controller.regent("status").out) == firing,
+            30,
+            "regent status agrees",
+        )
 
 
 @pytest.fixture
@@ -76,8 +91,13 @@ def region(controller, tmp_path):
 
 
 def test_invalid_flags_change_nothing(region):
-    for flags in (["--shadow", "soon"], ["--canary", "500ms"], ["--watch=-1s"],
-                  ["--approve", ""], ["--no-activate", "--wait"]):
+    for flags in (
+        ["--shadow", "soon"],
+        ["--canary", "500ms"],
+        ["--watch=-1s"],
+        ["--approve", ""],
+        ["--no-activate", "--wait"],
+    ):
         assert region.run(*region.push(5), *flags).code == USAGE, flags
     for command in ("approve", "promote"):
         assert region.run("rollout", command).code == USAGE
@@ -105,7 +125,7 @@ def test_failed_rollout_alerts_until_it_is_aborted(region):
     region.wait_alert("failed", "has stopped")
     assert region.run("rollout", "abort").code == OK
     region.wait_alert("failed", "has stopped", firing=False)
-    row, = region.run("rollout", "status", "--json").json()
+    (row,) = region.run("rollout", "status", "--json").json()
     assert row["aborted"] and "rolled_back" not in row
 
 
@@ -121,8 +141,9 @@ def test_inconclusive_rollout_is_promoted_after_approval(region):
 
 def test_approved_large_change_is_promoted(region):
     assert region.run(*region.push(40), "--no-activate").code == OK
-    result = region.run("rollout", "start", "2", *SHORT, "--watch", "2h", "--approve", "a sale",
-                        "--wait", "--json")
+    result = region.run(
+        "rollout", "start", "2", *SHORT, "--watch", "2h", "--approve", "a sale", "--wait", "--json"
+    )
     assert result.code == OK and "Canary" in result.err, result
     row = result.json()
     assert (row["state"], row["approval"]) == ("promoted", "a sale"), row
@@ -147,8 +168,10 @@ def test_terminal_redraws_one_line_until_abort(region):
         while select.select([master], [], [], 0)[0]:
             screen.extend(os.read(master, 4096))
         return text in screen
-    with open(master), open(slave), \
-            region.waiting(*region.push(5), *ENDLESS, stdout=slave) as process:
+
+    with open(master), open(slave), region.waiting(
+        *region.push(5), *ENDLESS, stdout=slave
+    ) as process:
         wait_until(lambda: shows(b"\r\033[KShadow"), 60, "the line is redrawn")
         assert b"\n" not in screen and screen.index(b"\r") < 20
         assert region.run("rollout", "abort", "--note", "not today").code == OK

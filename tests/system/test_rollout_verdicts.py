@@ -34,32 +34,73 @@ class Case:
 
 
 CASES = {
-    "no-floor": Case(SHADOW, {"settings": {}}, "failed", "10 -> 1", baseline={
-        "scaling": "desired_replicas := 1", "settings": {"schedule": [{"min": 10}]}}),
+    "no-floor": Case(
+        SHADOW,
+        {"settings": {}},
+        "failed",
+        "10 -> 1",
+        baseline={"scaling": "desired_replicas := 1", "settings": {"schedule": [{"min": 10}]}},
+    ),
     "one-target": Case(SHADOW, {"scaling": CART % 1}, "failed", "cart"),
-    "one-circuit": Case(SHADOW, {"breaker": 'open if input.service == "pay"\n'
-                                 "else := input.metrics.error_rate > 0.2"}, "failed", "pay"),
+    "one-circuit": Case(
+        SHADOW,
+        {"breaker": 'open if input.service == "pay"\n' "else := input.metrics.error_rate > 0.2"},
+        "failed",
+        "pay",
+    ),
     "timeout": Case(SHADOW, {"timeout": 2}, "failed", "timeout 2s -> 2ms"),
-    "never-up": Case(SHADOW, {"settings": {"scale_up": {"select": "disabled"}}}, "failed",
-                     baseline={"scaling": BY_LOAD}),
+    "never-up": Case(
+        SHADOW,
+        {"settings": {"scale_up": {"select": "disabled"}}},
+        "failed",
+        baseline={"scaling": BY_LOAD},
+    ),
     "never-open": Case(SHADOW, {"breaker": "open := false"}, "failed", "stress test"),
-    "open-at-peak": Case(SHADOW, {"breaker": "open if input.metrics.request_rate > 150\n"
-                                  "else := input.metrics.error_rate > 0.2"}, "failed"),
-    "no-traffic": Case(SHORT, {"scaling": SMALLER}, "inconclusive", "reports any load",
-                       idle=("cart", "web", "pay", "mail")),
-    "idle-canary": Case({**SHORT, "canary_objects": ["shop/deployment/cart"]}, {"scaling": SMALLER},
-                        "inconclusive", "which is idle", idle=("cart",)),
+    "open-at-peak": Case(
+        SHADOW,
+        {
+            "breaker": "open if input.metrics.request_rate > 150\n"
+            "else := input.metrics.error_rate > 0.2"
+        },
+        "failed",
+    ),
+    "no-traffic": Case(
+        SHORT,
+        {"scaling": SMALLER},
+        "inconclusive",
+        "reports any load",
+        idle=("cart", "web", "pay", "mail"),
+    ),
+    "idle-canary": Case(
+        {**SHORT, "canary_objects": ["shop/deployment/cart"]},
+        {"scaling": SMALLER},
+        "inconclusive",
+        "which is idle",
+        idle=("cart",),
+    ),
     "harmless": Case(SHORT, {"scaling": SMALLER}, "promoted"),
-    "rule": Case(CANARY, {"scaling": SMALLER}, "failed", "too slow", harm={"duration_ms": 80},
-                 baseline={"deny": "input.comparison.canary.during.p99_latency_ms > 40"}),
+    "rule": Case(
+        CANARY,
+        {"scaling": SMALLER},
+        "failed",
+        "too slow",
+        harm={"duration_ms": 80},
+        baseline={"deny": "input.comparison.canary.during.p99_latency_ms > 40"},
+    ),
     "errors": Case(CANARY, {"scaling": SMALLER}, "failed", "error rate 0% ->", harm={"ok": False}),
     "latency": Case(CANARY, {"scaling": CART % 7}, "failed", "cart: p", harm={"duration_ms": 9000}),
 }
 # Only web suffers, and it is not in the canary.
-LATE = Case({**SHORT, "canary_objects": ["shop/deployment/cart"]}, {"scaling": SMALLER}, "rolled_back",
-            "web: error rate", harm={"ok": False})
-GROWS = Case(SHORT, {"scaling": f"default {CONSTANT}\ndesired_replicas := data.external.size"},
-             "promoted")
+LATE = Case(
+    {**SHORT, "canary_objects": ["shop/deployment/cart"]},
+    {"scaling": SMALLER},
+    "rolled_back",
+    "web: error rate",
+    harm={"ok": False},
+)
+GROWS = Case(
+    SHORT, {"scaling": f"default {CONSTANT}\ndesired_replicas := data.external.size"}, "promoted"
+)
 
 
 class Region:
@@ -67,40 +108,75 @@ class Region:
         self.fleet, self.folder, self.name, self.case = fleet, home / name, name, case
         self.push()
         for target in "cart", "web":
-            fleet.regent_json("target", "put", f"{name}/shop/deployment/{target}", "-",
-                              stdin=f"{{min: 1, max: 50, replicas: 10, actuator: {{agent: {name}}}}}")
+            fleet.regent_json(
+                "target",
+                "put",
+                f"{name}/shop/deployment/{target}",
+                "-",
+                stdin=f"{{min: 1, max: 50, replicas: 10, actuator: {{agent: {name}}}}}",
+            )
         for circuit in "pay", "mail":
-            fleet.regent_json("circuit", "put", f"{name}/shop/circuit/{circuit}", "-",
-                              stdin=f"service: {circuit}")
+            fleet.regent_json(
+                "circuit", "put", f"{name}/shop/circuit/{circuit}", "-", stdin=f"service: {circuit}"
+            )
         self.agent = fleet.agent(name, name, "--scale-dir", str(self.folder), hook=())
 
     def push(self, **changes):
-        version = {"scaling": CONSTANT, "breaker": OPEN, "timeout": 2000, "settings": {},
-                   "deny": "false", **self.case.baseline, **changes}
+        version = {
+            "scaling": CONSTANT,
+            "breaker": OPEN,
+            "timeout": 2000,
+            "settings": {},
+            "deny": "false",
+            **self.case.baseline,
+            **changes,
+        }
         bundle = str(self.folder / "bundle")
         write(bundle, "s.rego", f"package scaling\n{version['scaling']}\n")
-        write(bundle, "b.rego", f"package circuit_breaker\n{version['breaker']}\n"
-              f'settings := {{"timeout": "{version["timeout"]}ms"}}\n')
-        write(bundle, "r.rego",
-              f'package regent.rollout\ndeny contains "too slow" if {version["deny"]}\n')
-        write(bundle, "data.json", json.dumps({"regent": {
-            "rollout": {"replay": 0, **self.case.rules},
-            "targets": {"*": {**FAST, **version["settings"]}}}}))
-        result = self.fleet.any().regent("bundle", "push", bundle, "--region", self.name,
-                                         "--create-region", timeout="100s")
+        write(
+            bundle,
+            "b.rego",
+            f"package circuit_breaker\n{version['breaker']}\n"
+            f'settings := {{"timeout": "{version["timeout"]}ms"}}\n',
+        )
+        write(
+            bundle,
+            "r.rego",
+            f'package regent.rollout\ndeny contains "too slow" if {version["deny"]}\n',
+        )
+        write(
+            bundle,
+            "data.json",
+            json.dumps(
+                {
+                    "regent": {
+                        "rollout": {"replay": 0, **self.case.rules},
+                        "targets": {"*": {**FAST, **version["settings"]}},
+                    }
+                }
+            ),
+        )
+        result = self.fleet.any().regent(
+            "bundle", "push", bundle, "--region", self.name, "--create-region", timeout="100s"
+        )
         assert result.code == OK, result
 
     def size(self, target):
         with contextlib.suppress(FileNotFoundError):
             return json.loads(
-                (self.folder / f"{self.name}/shop/deployment/{target}.json").read_text())["desired"]
+                (self.folder / f"{self.name}/shop/deployment/{target}.json").read_text()
+            )["desired"]
         return 10
 
     def report(self):
         rows = []
         for name in {"cart", "web", "pay", "mail"} - set(self.case.idle):
-            call = {"target" if name in ("cart", "web") else "circuit": name, "ok": True,
-                    "duration_ms": 20, "count": 50}
+            call = {
+                "target" if name in ("cart", "web") else "circuit": name,
+                "ok": True,
+                "duration_ms": 20,
+                "count": 50,
+            }
             harmed = self.size(name) < 9 and (self.case is not LATE or name == "web")
             rows += [call, {**call, **(self.case.harm if harmed else {})}]
         if rows:
@@ -112,6 +188,7 @@ class Region:
     def wait_for_verdict(self):
         def is_expected(row):
             return row["state"] == self.case.state and self.case.reason in row.get("reason", "")
+
         wait_until(lambda: is_expected(self.status()), 180, lambda: f"not {self.status()}")
 
 
@@ -124,8 +201,10 @@ def regions(tmp_path_factory):
             region.report()
 
     with running_fleet(0, "--scaling-interval", "1s") as fleet, contextlib.ExitStack() as stack:
-        started = {name: Region(fleet, home, name, case)
-                   for name, case in {**CASES, "grows": GROWS, "late": LATE}.items()}
+        started = {
+            name: Region(fleet, home, name, case)
+            for name, case in {**CASES, "grows": GROWS, "late": LATE}.items()
+        }
         for region in started.values():
             thread = threading.Thread(target=report, args=(region,))
             thread.start()
@@ -143,19 +222,38 @@ def test_verdict(regions, name):
     region.wait_for_verdict()
     size = 7 if region.case.state == "promoted" else 10
     if name != "never-up":
-        wait_until(lambda: region.size("web") == size and
-                   (region.case.idle or region.size("cart") == size), 60, f"{size} replicas")
+        wait_until(
+            lambda: region.size("web") == size
+            and (region.case.idle or region.size("cart") == size),
+            60,
+            f"{size} replicas",
+        )
 
 
 def test_watch_keeps_added_capacity(regions):
     region = regions["grows"]
     region.wait_for_verdict()
-    region.fleet.regent_json("data", "put", "size", "-", "--region", "grows", "--approve", "a sale",
-                             "--timeout", "50s", stdin="40")
+    region.fleet.regent_json(
+        "data",
+        "put",
+        "size",
+        "-",
+        "--region",
+        "grows",
+        "--approve",
+        "a sale",
+        "--timeout",
+        "50s",
+        stdin="40",
+    )
 
     def verdicts():
-        return {row["verdict"] for row in region.status()["comparison"].get("divergences", [])
-                if "-> 40" in row["summary"]}
+        return {
+            row["verdict"]
+            for row in region.status()["comparison"].get("divergences", [])
+            if "-> 40" in row["summary"]
+        }
+
     assert wait_until(verdicts, 60, "the difference is listed") == {"passed"}
 
 
@@ -165,6 +263,7 @@ def test_regression_after_promotion_is_rolled_back(regions):
     row = region.status()
     assert (row["active"], row["restored"]["late/shop/deployment/web"]) == (1, 10), row
     wait_until(lambda: region.size("web") == 10, 60, "the capacity is back")
-    wait_until(lambda: "in late was rolled back" in region.fleet.regent("status").out, 60,
-               "the alert")
+    wait_until(
+        lambda: "in late was rolled back" in region.fleet.regent("status").out, 60, "the alert"
+    )
     assert region.case.reason in region.fleet.regent("cluster", "audit", "list", "--json").out

@@ -22,8 +22,14 @@ class Region:
     def __init__(self, fleet, folder, name):
         self.fleet, self.folder, self.name = fleet, str(folder), name
         self.key = f"{name}/shop/deployment/web"
-        fleet.regent_json("target", "put", self.key, "-", "--create-region",
-                          stdin="min: 1\nmax: 20\nreplicas: 12\n")
+        fleet.regent_json(
+            "target",
+            "put",
+            self.key,
+            "-",
+            "--create-region",
+            stdin="min: 1\nmax: 20\nreplicas: 12\n",
+        )
 
     def run(self, *args, code=OK):
         result = self.fleet.any().regent(*args, "--region", self.name)
@@ -46,8 +52,11 @@ class Region:
         return self.fleet.regent_json("rollout", "status", "--region", self.name)[0]
 
     def wait_for(self, replicas):
-        wait_until(lambda: self.fleet.regent_json("target", "show", self.key)["desired"] ==
-                   replicas, 60, f"the target has {replicas} replicas")
+        wait_until(
+            lambda: self.fleet.regent_json("target", "show", self.key)["desired"] == replicas,
+            60,
+            f"the target has {replicas} replicas",
+        )
 
 
 def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
@@ -60,19 +69,24 @@ def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
         assert "stay in force" in region.push(**settings).err
         rollout = region.rollout()
         assert rollout["step"] == "shadow" and not {0, "0s"} & {
-            rollout["rules"].get("canary"), rollout["rules"].get("min_replicas_percent")}
+            rollout["rules"].get("canary"),
+            rollout["rules"].get("min_replicas_percent"),
+        }
         region.promote()
     assert "ends the watch of version 5" in region.run("bundle", "activate", "--version", "1").err
     assert region.rollout()["active"] == 5
-    assert "ends the watch of version 5" in json.dumps(fleet.regent_json("cluster", "audit", "list"))
+    assert "ends the watch of version 5" in json.dumps(
+        fleet.regent_json("cluster", "audit", "list")
+    )
     region.push("--canary", "0s", code=REFUSED)
     assert "requires staging" in region.run("bundle", "delete", code=REFUSED).err
     region.set("bundle")
     assert "activation" in region.push("--json").out
 
 
-@pytest.mark.parametrize("name, baseline", [("first", "built-in policy"),
-                                            ("follower", "default bundle")])
+@pytest.mark.parametrize(
+    "name, baseline", [("first", "built-in policy"), ("follower", "default bundle")]
+)
 def test_first_bundle_of_a_staged_region_is_staged(fleet, tmp_path, name, baseline):
     region = Region(fleet, tmp_path, name)
     region.set("on", "--replay", "0s", "--shadow", "1h")
@@ -91,8 +105,11 @@ def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
     region = Region(fleet, tmp_path, name)
     # Without metrics, only the end of a scheduled minimum removes replicas.
     region.push(targets={"*": {"schedule": [{"min": 3}]}})
-    wait_until(lambda: fleet.regent_json("target", "show", region.key).get("memory", {}).get("floor"),
-               60, "the minimum is in effect")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", region.key).get("memory", {}).get("floor"),
+        60,
+        "the minimum is in effect",
+    )
     if name == "watched":
         region.set("on", "--replay", "0s")
     region.push(targets={"*": {"schedule": [{"min": 2}]}})
@@ -101,9 +118,12 @@ def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
     region.wait_for(2)
     region.run(*undo.split())
     region.wait_for(12)
-    wait_until(lambda: "restore 12 (version 2 was rolled back)" in
-               fleet.any().regent("target", "history", region.key, "--json").out, 60,
-               "the history says why")
+    wait_until(
+        lambda: "restore 12 (version 2 was rolled back)"
+        in fleet.any().regent("target", "history", region.key, "--json").out,
+        60,
+        "the history says why",
+    )
     assert fleet.regent_json("policy", "replay", "--exact")["differing"] == 0
 
 
@@ -111,23 +131,38 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
     Region(fleet, tmp_path, "origin").push(targets={"*": {"cooldown": "19s"}})
     region = Region(fleet, tmp_path, "polled")
     region.push(rollout=RULES)
-    poll = ("bundle", "source", "set", f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz",
-            "--interval", "5s")
+    poll = (
+        "bundle",
+        "source",
+        "set",
+        f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz",
+        "--interval",
+        "5s",
+    )
     region.run(*poll)
-    wait_until(lambda: fleet.regent_json("rollout", "status", "--region", "polled"), 60,
-               "the rollout starts")
+    wait_until(
+        lambda: fleet.regent_json("rollout", "status", "--region", "polled"),
+        60,
+        "the rollout starts",
+    )
     region.promote()
     region.run("bundle", "rollback")
     region.run(*poll)  # This makes the source forget what it has fetched.
-    wait_until(lambda: "rolled back as version 2" in
-               region.run("bundle", "source", "list", "--json").out, 60, "the poll is refused")
+    wait_until(
+        lambda: "rolled back as version 2" in region.run("bundle", "source", "list", "--json").out,
+        60,
+        "the poll is refused",
+    )
     assert region.rollout()["active"] == 1
 
 
 def test_setting_is_audited_backed_up_and_deleted(fleet, tmp_path):
     def setting():
-        return next((row["staging"], row.get("rules"))
-                    for row in fleet.regent_json("cluster", "region", "list") if row["region"] == "empty")
+        return next(
+            (row["staging"], row.get("rules"))
+            for row in fleet.regent_json("cluster", "region", "list")
+            if row["region"] == "empty"
+        )
 
     command = ("cluster", "region", "set", "empty", "--create-region", "--staging")
     assert fleet.any().regent(*command, "on", "-f", "-", stdin="shadows: 1").code == REFUSED

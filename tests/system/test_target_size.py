@@ -10,8 +10,9 @@ KEY = "eu/shop/deployment/web"
 
 
 def put(fleet, **spec):
-    fleet.regent_json("target", "put", KEY, "-",
-                      stdin=json.dumps({"actuator": {"agent": "n1"}, **spec}))
+    fleet.regent_json(
+        "target", "put", KEY, "-", stdin=json.dumps({"actuator": {"agent": "n1"}, **spec})
+    )
 
 
 def show(fleet):
@@ -22,6 +23,7 @@ def wait_confirmed(fleet, count):
     def is_confirmed():
         row = show(fleet)
         return "size" not in row.get("status", {"size": ""}) and row["desired"] == count
+
     wait_until(is_confirmed, 30, lambda: f"{count} replicas are adopted: {show(fleet)}")
 
 
@@ -68,8 +70,11 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
     def expect(count):
         wait_until(lambda: told(agent)[-1:] == [count], 30, lambda: f"{count}: {show(fleet)}")
         agent.observe(count)
-        wait_until(lambda: show(fleet).get("status", {}).get("observed") == count, 30,
-                   lambda: f"a tick is committed: {show(fleet)}")
+        wait_until(
+            lambda: show(fleet).get("status", {}).get("observed") == count,
+            30,
+            lambda: f"a tick is committed: {show(fleet)}",
+        )
         assert show(fleet)["desired"] == count
 
     agent.observe(5)
@@ -95,8 +100,11 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
     wait_until(lambda: show(fleet)["status"]["observed"] == 7, 30, "the new size is seen")
     out = fleet.regent("status").out
     assert "remove paused" in out and "target release" not in out, out
-    wait_until(lambda: "remove paused" in fleet.regent("status", "--json").out, 30,
-               "the problem has the same remedy")
+    wait_until(
+        lambda: "remove paused" in fleet.regent("status", "--json").out,
+        30,
+        "the problem has the same remedy",
+    )
     put(fleet, min=2, max=9)
     expect(7)
 
@@ -104,19 +112,43 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
 def test_many_targets_take_turns_and_a_backlog_is_an_alert(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     gate, log = write(fleet.home, "gate", ""), write(fleet.home, "log", "")
-    targets = {f"{KEY}-{i}": {"min": 2, "max": 5, "actuator": actuator} for i, actuator
-               in enumerate([{"labels": {"role": "scaler"}}] * 66 + [{"agent": "n1"}] * 4)}
+    targets = {
+        f"{KEY}-{i}": {"min": 2, "max": 5, "actuator": actuator}
+        for i, actuator in enumerate([{"labels": {"role": "scaler"}}] * 66 + [{"agent": "n1"}] * 4)
+    }
     manifest = write(fleet.home, "targets.json", json.dumps({"targets": targets}))
     assert fleet.regent("apply", "-f", manifest).code == OK
     with open(gate, encoding="utf-8") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        agent = fleet.agent("n1", "eu", "--labels", "role=scaler",
-                            "--scale-command", "/bin/sh", "-c", 'cat >>"$0"', log,
-                            "--observe-command", "/usr/bin/flock", "-s", gate,
-                            "echo", '{"replicas": 1}', "--observe-interval", "3s", hook=())
-        wait_until(lambda: "observers per agent" in fleet.regent("status").out, 60,
-                   lambda: fleet.regent("status").out)
+        agent = fleet.agent(
+            "n1",
+            "eu",
+            "--labels",
+            "role=scaler",
+            "--scale-command",
+            "/bin/sh",
+            "-c",
+            'cat >>"$0"',
+            log,
+            "--observe-command",
+            "/usr/bin/flock",
+            "-s",
+            gate,
+            "echo",
+            '{"replicas": 1}',
+            "--observe-interval",
+            "3s",
+            hook=(),
+        )
+        wait_until(
+            lambda: "observers per agent" in fleet.regent("status").out,
+            60,
+            lambda: fleet.regent("status").out,
+        )
     agent.hook_log = log
-    wait_until(lambda: {call["target"] for call in agent.hook_calls()} == set(targets), 60,
-               lambda: f"all targets are scaled: {len(told(agent))}")
+    wait_until(
+        lambda: {call["target"] for call in agent.hook_calls()} == set(targets),
+        60,
+        lambda: f"all targets are scaled: {len(told(agent))}",
+    )
     agent.stop()

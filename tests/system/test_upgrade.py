@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 from harness import wire
-from harness.fleet import OK, FAST_ELECTION, REFUSED, SLOW, make_bundle, program, wait_until
+from harness.fleet import FAST_ELECTION, OK, REFUSED, SLOW, make_bundle, program, wait_until
 
 NEXT = os.path.join("tests", "system", "regentd-next")
 OTHER = os.environ.get("OTHER_REGENTD")
@@ -21,8 +21,7 @@ PULL = ("bundle", "source", "set", "http://127.0.0.1:9/eu.tar.gz", "--region", "
 @pytest.fixture
 def fleet(make_fleet, tmp_path):
     fleet = make_fleet(3, "--pull-allowlist", "127.0.0.0/8", *FAST_ELECTION)
-    fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region",
-                      "eu")
+    fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region", "eu")
     return fleet
 
 
@@ -45,8 +44,11 @@ def work(fleet, name):
     key = f"eu/shop/deployment/{name}"
     assert fleet.regent("target", "put", key, "-", stdin=SPEC).code == OK
     assert fleet.regent("target", "override", key, "--replicas", "3", "--note", name).code == OK
-    wait_until(lambda: fleet.regent_json("target", "show", key).get("desired") == 3, 30,
-               "the override is applied")
+    wait_until(
+        lambda: fleet.regent_json("target", "show", key).get("desired") == 3,
+        30,
+        "the override is applied",
+    )
     fleet.wait_converged()
 
 
@@ -89,15 +91,18 @@ def test_old_member_exits_on_an_entry_of_a_newer_format(fleet):
 
 def send_snapshot(fleet, leader, follower):
     """Makes the follower miss so many entries that it installs the leader's snapshot."""
+
     def snapshots():
         return set(glob.glob(leader.folder + "/raft/snapshot-*.meta"))
+
     lead(fleet, leader)
     installed, before = follower.log_text().count("installed snapshot"), snapshots()
     follower.stop(10)
     with wire.Admin(leader.socket, seconds=30 * SLOW) as session:
         for number in range(400):
-            session.write("target put", key="eu/shop/deployment/filler",
-                          spec={"min": 1, "max": 1 + number})
+            session.write(
+                "target put", key="eu/shop/deployment/filler", spec={"min": 1, "max": 1 + number}
+            )
     wait_until(lambda: snapshots() - before, 20, "the leader takes a snapshot")
     follower.start()
     fleet.wait_converged()
@@ -110,8 +115,9 @@ def test_members_change_libraft_one_after_the_other(make_fleet):
     install(fleet, OTHER, one)
     send_snapshot(fleet, two, one)
     send_snapshot(fleet, one, two)
-    for step, (name, c) in enumerate([(OTHER, two), (OTHER, three), ("regentd", one),
-                                      ("regentd", two), ("regentd", three)]):
+    for step, (name, c) in enumerate(
+        [(OTHER, two), (OTHER, three), ("regentd", one), ("regentd", two), ("regentd", three)]
+    ):
         install(fleet, name, c)
         lead(fleet, c)
         fleet.regent_json("data", "put", "step", "-", stdin=str(step))

@@ -8,10 +8,15 @@ from harness.fleet import OK, run_regent, wait_until, write_volume
 
 
 def test_bundle_is_loaded_once_by_every_command(dev, tmp_path):
-    volume = write_volume(tmp_path / "volume", {
-        ".manifest": "{}", "sizes/data.json": '{"web": 2}',
-        "scaling.rego": "package scaling\n\ndefault desired_replicas := 2\n",
-        "lib/a_test.rego": "package a\n\ntest_data if data.sizes.web == 2\n"})
+    volume = write_volume(
+        tmp_path / "volume",
+        {
+            ".manifest": "{}",
+            "sizes/data.json": '{"web": 2}',
+            "scaling.rego": "package scaling\n\ndefault desired_replicas := 2\n",
+            "lib/a_test.rego": "package a\n\ntest_data if data.sizes.web == 2\n",
+        },
+    )
     result = dev.regent("bundle", "push", volume, "--region", "*")
     assert result.code == OK, result
     for flag in ("-d", "-b"):
@@ -28,8 +33,13 @@ def test_certificate_and_tokens_reload_from_a_secret(make_fleet, tmp_path):
 
     def rotate(token):
         issued = pathlib.Path(fleet.issue("member/1", host="localhost"))
-        write_volume(secret, {"tokens": f"viewer {token}\n",
-                              **{path.name: path.read_text() for path in issued.glob("*.pem")}})
+        write_volume(
+            secret,
+            {
+                "tokens": f"viewer {token}\n",
+                **{path.name: path.read_text() for path in issued.glob("*.pem")},
+            },
+        )
         return ssl.PEM_cert_to_DER_cert((issued / "cert.pem").read_text())
 
     def served_certificate():

@@ -8,8 +8,9 @@ import subprocess
 
 def reset(build):
     """Deletes the counters of earlier runs."""
-    for path in glob.glob(f"{build}/**/*.gcda", recursive=True) + \
-            glob.glob(f"{build}/**/.libs/*.gcda", recursive=True):
+    for path in glob.glob(f"{build}/**/*.gcda", recursive=True) + glob.glob(
+        f"{build}/**/.libs/*.gcda", recursive=True
+    ):
         os.unlink(path)
 
 
@@ -24,9 +25,13 @@ def executed_lines(build, top):
         notes = [name for name in names if name.endswith(".gcno")]
         if not notes:
             continue
-        output = subprocess.run(["gcov", "--json-format", "--stdout", *notes],
-                                cwd=parent, capture_output=True, text=True,
-                                check=True).stdout
+        output = subprocess.run(
+            ["gcov", "--json-format", "--stdout", *notes],
+            cwd=parent,
+            capture_output=True,
+            text=True,
+            check=True,
+        ).stdout
         for document in map(json.loads, output.splitlines()):
             for file in document["files"]:
                 path = os.path.realpath(os.path.join(build, file["file"]))
@@ -42,12 +47,18 @@ def executed_lines(build, top):
 
 def report(build, top):
     """Returns the coverage table. Raises ValueError if nothing was measured."""
-    rows = [(name, sum(lines.values()), len(lines))
-            for name, lines in sorted(executed_lines(build, top).items()) if lines]
+    rows = [
+        (name, sum(lines.values()), len(lines))
+        for name, lines in sorted(executed_lines(build, top).items())
+        if lines
+    ]
     rows.append(("total", sum(row[1] for row in rows), sum(row[2] for row in rows)))
     if rows[-1][1] == 0:
         raise ValueError(f"no coverage data in {build}")
     return "\n".join(
-        [f"{'subsystem':12}{'executed':>10}{'lines':>10}{'coverage':>10}"] +
-        [f"{name:12}{executed:10,}{total:10,}{executed / total:10.1%}"
-         for name, executed, total in rows])
+        [f"{'subsystem':12}{'executed':>10}{'lines':>10}{'coverage':>10}"]
+        + [
+            f"{name:12}{executed:10,}{total:10,}{executed / total:10.1%}"
+            for name, executed, total in rows
+        ]
+    )

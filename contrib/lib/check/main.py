@@ -13,8 +13,9 @@ import stages
 from results import SkipList, failure, read_log
 
 # The log lines that explain a failure. The summary repeats them.
-CAUSE = re.compile(stages.CRASH.pattern + r"|^E  |^(FAIL|FAILED|ERROR) "
-                   r"|^\[ +(ERROR|LINE) |error:|undefined")
+CAUSE = re.compile(
+    stages.CRASH.pattern + r"|^E  |^(FAIL|FAILED|ERROR) " r"|^\[ +(ERROR|LINE) |error:|undefined"
+)
 
 # Often enough for a terminal; a log of an hour gets 240 such lines.
 PROGRESS_INTERVAL_S = 15
@@ -46,22 +47,21 @@ class Run:
             except Exception as error:  # pylint: disable=broad-except
                 results.append(failure("stage", f"aborted: {error}"))
         self.seconds[stage.name] = time.monotonic() - start
-        report = [f"-- {result.log}\n" +
-                  "\n".join(read_log(result.log).splitlines()[-40:])
-                  for result in results if result.failed and result.log]
-        report.append(f"== {stage.name}: {outcome(results)} "
-                      f"({self.seconds[stage.name]:.0f} s)")
+        report = [
+            f"-- {result.log}\n" + "\n".join(read_log(result.log).splitlines()[-40:])
+            for result in results
+            if result.failed and result.log
+        ]
+        report.append(f"== {stage.name}: {outcome(results)} " f"({self.seconds[stage.name]:.0f} s)")
         print("\n".join(report))
         self.finished[stage.name].set()
 
     def reject_unlisted_skips(self, stage, result):
         """Under --ci, turns each skip that is not on the list into a failure."""
         for reason, count in collections.Counter(result.skips).items():
-            if self.skip_list and \
-                    not self.skip_list.allows(stage.name, result.name, reason):
+            if self.skip_list and not self.skip_list.allows(stage.name, result.name, reason):
                 result.skips = [skip for skip in result.skips if skip != reason]
-                rejection = failure(result.name,
-                                    f"skip is not in allowed-skips: {reason}")
+                rejection = failure(result.name, f"skip is not in allowed-skips: {reason}")
                 rejection.failed = count
                 self.results[stage.name].append(rejection)
 
@@ -95,8 +95,7 @@ class Run:
                     self.run_stage(stage)
             background.join()
         except KeyboardInterrupt:
-            unfinished = [name for name, event in self.finished.items()
-                          if not event.is_set()]
+            unfinished = [name for name, event in self.finished.items() if not event.is_set()]
             stages.interrupted.set()
             stages.terminate_descendants(os.getpid())
             for name in unfinished:
@@ -106,8 +105,7 @@ class Run:
 
     def print_summary(self):
         """Prints every skip and failure, then the totals. Returns the exit status."""
-        rows = [(stage, result) for stage, results in self.results.items()
-                for result in results]
+        rows = [(stage, result) for stage, results in self.results.items() for result in results]
         build = "quick" if "build-quick" in self.results else "gcc"
         print("\n== size\n" + size.report(stages.TOP, f"{stages.BUILD}/{build}"))
         print("\n== summary")
@@ -125,9 +123,11 @@ class Run:
 
 
 def totals(results):
-    return f"{sum(result.passed for result in results)} passed, " \
-           f"{sum(result.failed for result in results)} failed, " \
-           f"{sum(len(result.skips) for result in results)} skipped"
+    return (
+        f"{sum(result.passed for result in results)} passed, "
+        f"{sum(result.failed for result in results)} failed, "
+        f"{sum(len(result.skips) for result in results)} skipped"
+    )
 
 
 def outcome(results):
@@ -169,15 +169,14 @@ def main():
     for name in set(args.stages) - {stage.name for stage in stages.STAGES}:
         parser.error(f"unknown stage {name}: see contrib/check --list")
     names = args.stages + ["coverage"] * args.coverage or (
-        stages.LONG_STAGES if args.long else
-        stages.CI_STAGES if args.ci else stages.DEFAULT_STAGES)
+        stages.LONG_STAGES if args.long else stages.CI_STAGES if args.ci else stages.DEFAULT_STAGES
+    )
 
     # The flags and jobserver of a calling make must not reach the builds.
     for variable in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL"):
         os.environ.pop(variable, None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    run = Run(with_prerequisites(names),
-              stages.Options(ci=args.ci or args.long, long=args.long))
+    run = Run(with_prerequisites(names), stages.Options(ci=args.ci or args.long, long=args.long))
     run.run()
     status = run.print_summary()
     # After an interrupt, the background lane must not print below the totals.

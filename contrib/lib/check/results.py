@@ -16,13 +16,13 @@ _CMOCKA_CASE = re.compile(r"\[ +(RUN|FAILED|SKIPPED) +\] ([A-Za-z_].*)")
 _PYTEST_TOTAL = re.compile(r"=* ?((?:\d+ \w+(?:, )?)+) in [\d.]+s")
 _PYTEST_FAILURE = re.compile(r"(?:FAILED|ERROR) \S+\.py(?:::(.*?))?(?: - .*)?$")
 _PYTEST_SKIP = re.compile(r"SKIPPED \[(\d+)\] \S+?(?::\d+)?: (.*)")
-_RUNNER_TOTAL = re.compile(
-    r"(?:\d+ \w+: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$")
+_RUNNER_TOTAL = re.compile(r"(?:\d+ \w+: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$")
 
 
 @dataclasses.dataclass
 class Result:
     """The outcome of one test program, or of one step of a stage."""
+
     name: str
     passed: int = 0
     failed: int = 0
@@ -57,11 +57,12 @@ def parse(name, log):
             if match[1] == "FAILED" and match[2] not in result.failed_cases:
                 result.failed_cases.append(match[2])
         elif match := _PYTEST_TOTAL.match(line):
-            counts = {word.removesuffix("s"): int(number) for number, word
-                      in re.findall(r"(\d+) (\w+)", match[1])}
+            counts = {
+                word.removesuffix("s"): int(number)
+                for number, word in re.findall(r"(\d+) (\w+)", match[1])
+            }
         elif match := _RUNNER_TOTAL.match(line):
-            counts = dict(zip(("passed", "failed", "skipped"),
-                              map(int, match.groups("0"))))
+            counts = dict(zip(("passed", "failed", "skipped"), map(int, match.groups("0"))))
         elif match := _PYTEST_FAILURE.match(line):
             result.failed_cases += [match[1]] if match[1] else []
         elif match := _PYTEST_SKIP.match(line):
@@ -84,8 +85,7 @@ def from_automake(name, log):
     A test that prints no counts is one test. A test without a .trs file did not
     run to its end, which is a failure.
     """
-    verdict = re.search(r"^:test-result: (\w+)",
-                        read_log(log.removesuffix(".log") + ".trs"), re.M)
+    verdict = re.search(r"^:test-result: (\w+)", read_log(log.removesuffix(".log") + ".trs"), re.M)
     if verdict is None:
         return failure(name, "did not run to its end")
     result, reasons = parse(name, log)
@@ -116,12 +116,19 @@ class SkipList:
     """The skips that --ci accepts. The file allowed-skips describes the format."""
 
     def __init__(self):
-        with open(os.path.join(os.path.dirname(__file__), "allowed-skips"),
-                  encoding="utf-8") as file:
-            self.rules = [line.strip().split(None, 2) for line in file
-                          if line.strip() and not line.startswith("#")]
+        with open(
+            os.path.join(os.path.dirname(__file__), "allowed-skips"), encoding="utf-8"
+        ) as file:
+            self.rules = [
+                line.strip().split(None, 2)
+                for line in file
+                if line.strip() and not line.startswith("#")
+            ]
 
     def allows(self, stage, test, reason):
-        return any(re.fullmatch(stages, stage) and fnmatch.fnmatch(test, tests)
-                   and re.search(reasons, reason)
-                   for stages, tests, reasons in self.rules)
+        return any(
+            re.fullmatch(stages, stage)
+            and fnmatch.fnmatch(test, tests)
+            and re.search(reasons, reason)
+            for stages, tests, reasons in self.rules
+        )

@@ -33,21 +33,29 @@ def count_fields(schema):
 
 def count_names(build):
     """Returns {kind of name: count} for the programs in the directory `build`."""
+
     def output(program, *arguments):
-        return subprocess.check_output([os.path.join(build, program), *arguments], text=True,
-                                       stderr=subprocess.DEVNULL, timeout=60)
+        return subprocess.check_output(
+            [os.path.join(build, program), *arguments],
+            text=True,
+            stderr=subprocess.DEVNULL,
+            timeout=60,
+        )
 
     manual = output("regent", "help", "--man").replace("\\-", "-")
     commands = re.findall(r"^\.SS regent (\S+)", manual, re.M)
-    specs = [json.loads(output("regent", "help", kind, "--schema"))
-             for kind in ("target", "circuit")]
+    specs = [
+        json.loads(output("regent", "help", kind, "--schema")) for kind in ("target", "circuit")
+    ]
     settings = [spec["properties"].pop("settings") for spec in specs]
     return {
         "commands": len(commands),
         "first words": len(set(commands)),
         "distinct flags": len(set(re.findall(r"^\.TP\n.*?\\fB--([\w-]+)", manual, re.M))),
-        "daemon keys": sum(len(re.findall(r"^#[a-z][\w-]*:", output(daemon, "--example"), re.M))
-                           for daemon in ("regentd", "regent-agent")),
+        "daemon keys": sum(
+            len(re.findall(r"^#[a-z][\w-]*:", output(daemon, "--example"), re.M))
+            for daemon in ("regentd", "regent-agent")
+        ),
         "spec fields": sum(map(count_fields, specs)),
         "settings": sum(map(count_fields, settings)),
     }
@@ -55,6 +63,7 @@ def count_names(build):
 
 def report(top, build):
     """Returns the lines to print for the source tree `top` and the build directory `build`."""
+
     def listing(counts):
         # A non-breaking space keeps each count on the line of its name.
         return ", ".join(f"{name} {n:,}".replace(" ", "\xa0") for name, n in counts)
@@ -64,7 +73,11 @@ def report(top, build):
         names = listing(count_names(build).items())
     except (OSError, KeyError, ValueError, subprocess.SubprocessError) as error:
         names = f"not counted: {error}"
-    rows = [f"lines: src {src.total():,}, tests {tests.total():,}",
-            f"lines in src: {listing(src.most_common())}", f"names: {names}"]
-    return "\n".join(textwrap.fill(row, 100, subsequent_indent="    ")
-                     for row in rows).replace("\xa0", " ")
+    rows = [
+        f"lines: src {src.total():,}, tests {tests.total():,}",
+        f"lines in src: {listing(src.most_common())}",
+        f"names: {names}",
+    ]
+    return "\n".join(textwrap.fill(row, 100, subsequent_indent="    ") for row in rows).replace(
+        "\xa0", " "
+    )

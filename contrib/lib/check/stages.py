@@ -28,25 +28,37 @@ CPUS = len(os.sched_getaffinity(0))
 COMMAND_TIMEOUT_S = 4 * 3600
 
 # Evidence of a real bug, however rarely it shows. Such a failure is not retried.
-CRASH = re.compile(r"Sanitizer:|runtime error:|Assertion .* failed"
-                   r"|with exception:| -(4|6|7|8|11)$", re.M)
+CRASH = re.compile(
+    r"Sanitizer:|runtime error:|Assertion .* failed" r"|with exception:| -(4|6|7|8|11)$", re.M
+)
 
 # The library functions through which a unit test can start a thread.
 THREAD_SYMBOLS = re.compile(
-    r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open")
+    r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open"
+)
 
 # The tests in these folders start daemons.
-DAEMON_TEST_FOLDERS = tuple(f"tests/{name}/" for name in (
-    "attack", "chaos", "clients", "kubernetes", "peers", "system"))
+DAEMON_TEST_FOLDERS = tuple(
+    f"tests/{name}/" for name in ("attack", "chaos", "clients", "kubernetes", "peers", "system")
+)
 
 # The unit tests that cannot run under qemu-user, with the reason.
 QEMU_SKIPS = {
-    **{f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
-       for name in ("bootstrap", "disk", "node", "truncate")},
-    **{f"tests/unit/{name}": "qemu-user cannot start another arm64 program"
-       for name in ("agent/test_program", "daemon/test_sandbox",
-                    *(f"controller/bundles/test_{part}"
-                      for part in ("documents", "poller", "push", "validate")))},
+    **{
+        f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
+        for name in ("bootstrap", "disk", "node", "truncate")
+    },
+    **{
+        f"tests/unit/{name}": "qemu-user cannot start another arm64 program"
+        for name in (
+            "agent/test_program",
+            "daemon/test_sandbox",
+            *(
+                f"controller/bundles/test_{part}"
+                for part in ("documents", "poller", "push", "validate")
+            ),
+        )
+    },
     "tests/unit/metrics/collect/test_resource_usage": "qemu-user fakes /proc/self/stat",
 }
 
@@ -65,8 +77,9 @@ class Options:
 
 def terminate_descendants(pid):
     """Sends SIGTERM to all descendants, whatever their process group."""
-    children = subprocess.run(["ps", "-o", "pid=", "--ppid", str(pid)], text=True,
-                              capture_output=True, check=False).stdout.split()
+    children = subprocess.run(
+        ["ps", "-o", "pid=", "--ppid", str(pid)], text=True, capture_output=True, check=False
+    ).stdout.split()
     for child in map(int, children):
         with contextlib.suppress(ProcessLookupError, PermissionError):
             # Stop the child first, so that it cannot start the next job.
@@ -87,8 +100,13 @@ def run(command, log, cwd=TOP, env=None):
     with open(log, "w", encoding="utf-8") as output:
         try:
             process = subprocess.Popen(
-                command, cwd=cwd, env={**os.environ, **(env or {})},
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+                command,
+                cwd=cwd,
+                env={**os.environ, **(env or {})},
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+            )
         except OSError as error:
             print(error, file=output)
             return 127
@@ -107,8 +125,12 @@ def run(command, log, cwd=TOP, env=None):
 def progress(log, command):
     """Describes how far a running command is, from what automake has printed."""
     name, text = os.path.relpath(log, BUILD).removesuffix(".log"), read_log(log)
-    tests = [test for word in command if word.startswith("TESTS=")
-             for test in word.removeprefix("TESTS=").split()]
+    tests = [
+        test
+        for word in command
+        if word.startswith("TESTS=")
+        for test in word.removeprefix("TESTS=").split()
+    ]
     if tests:
         verdicts = re.findall(r"^(PASS|SKIP|FAIL|ERROR): ", text, re.M)
         failed = verdicts.count("FAIL") + verdicts.count("ERROR")
@@ -120,8 +142,18 @@ def progress(log, command):
 def make_variable(build, name, *assignments):
     """Returns the words of a variable of the Makefile in BUILD/`build`."""
     return subprocess.check_output(
-        ["make", "-s", "-f", "Makefile", f"--eval=print: ; $(info $({name}))",
-         "print", *assignments], cwd=f"{BUILD}/{build}", text=True).split()
+        [
+            "make",
+            "-s",
+            "-f",
+            "Makefile",
+            f"--eval=print: ; $(info $({name}))",
+            "print",
+            *assignments,
+        ],
+        cwd=f"{BUILD}/{build}",
+        text=True,
+    ).split()
 
 
 def configure_and_make(build, flags, *make_calls):
@@ -134,11 +166,12 @@ def configure_and_make(build, flags, *make_calls):
     # dash halves the time of configure and of libtool, which runs once per file.
     # mold saves two thirds of the link time.
     shell = shutil.which("dash") or "/bin/sh"
-    env = {"CONFIG_SHELL": shell,
-           "LDFLAGS": os.environ.get("LDFLAGS", "") + " -fuse-ld=mold"}
+    env = {"CONFIG_SHELL": shell, "LDFLAGS": os.environ.get("LDFLAGS", "") + " -fuse-ld=mold"}
     steps = [("configure", [shell, f"{TOP}/configure", "-q", *flags])]
-    steps += [("make", ["make", f"-j{CPUS}", *arguments])
-              for arguments in make_calls or (["all"], ["check", "TESTS="])]
+    steps += [
+        ("make", ["make", f"-j{CPUS}", *arguments])
+        for arguments in make_calls or (["all"], ["check", "TESTS="])
+    ]
     for name, command in steps:
         if status := run(command, f"{folder}/{name}.log", folder, env):
             yield failure(name, f"exit status {status}", f"{folder}/{name}.log")
@@ -148,21 +181,27 @@ def configure_and_make(build, flags, *make_calls):
 def make_check(build, tests, jobs, arguments, env):
     """Runs `tests` with `make check`. Returns one Result per test."""
     folder, selection = f"{BUILD}/{build}", "TESTS=" + " ".join(tests)
-    logs = [f"{folder}/{log}"
-            for log in make_variable(build, "TEST_LOGS", selection)]
+    logs = [f"{folder}/{log}" for log in make_variable(build, "TEST_LOGS", selection)]
     for log in logs:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(log.removesuffix(".log") + ".trs")
     # The comparisons with OPA find the program through $OPA.
     opa = {"OPA": path for path in sorted(glob.glob(f"{PEERS}/opa-*"))}
-    status = run(["make", "-f", "Makefile", f"-j{jobs}", "check", selection,
-                  *arguments], f"{folder}/check.log", folder,
-                 {"PEERS": PEERS, **opa, **env})
-    results = [from_automake(test, log)
-               for test, log in zip(tests, logs, strict=True)]
+    status = run(
+        ["make", "-f", "Makefile", f"-j{jobs}", "check", selection, *arguments],
+        f"{folder}/check.log",
+        folder,
+        {"PEERS": PEERS, **opa, **env},
+    )
+    results = [from_automake(test, log) for test, log in zip(tests, logs, strict=True)]
     if not tests or (status and not any(result.failed for result in results)):
-        results.append(failure("make check", f"exit status {status}" if tests
-                               else "no tests", f"{folder}/check.log"))
+        results.append(
+            failure(
+                "make check",
+                f"exit status {status}" if tests else "no tests",
+                f"{folder}/check.log",
+            )
+        )
     return results
 
 
@@ -174,38 +213,64 @@ def run_tests(build, tests=None, jobs=4 * CPUS, arguments=(), env=None):
     """
     tests = make_variable(build, "TESTS") if tests is None else tests
     for result in make_check(build, tests, jobs, arguments, env or {}):
-        if result.failed and result.log and result.name in tests and \
-                result.error != "timed out" and \
-                not CRASH.search(read_log(result.log)):
+        if (
+            result.failed
+            and result.log
+            and result.name in tests
+            and result.error != "timed out"
+            and not CRASH.search(read_log(result.log))
+        ):
             result.log = shutil.copy(result.log, result.log + ".first")
-            retry = make_check(build, [result.name], 1, arguments,
-                               {**(env or {}), "TEST_AGAIN": "yes"})[0]
-            result.flaky = retry.passed > 0 and not retry.failed and \
-                set(retry.skips) <= set(result.skips)
+            retry = make_check(
+                build, [result.name], 1, arguments, {**(env or {}), "TEST_AGAIN": "yes"}
+            )[0]
+            result.flaky = (
+                retry.passed > 0 and not retry.failed and set(retry.skips) <= set(result.skips)
+            )
         yield result
 
 
 def run_rego_cases(build, *flags):
     cases = os.environ.get("REGO_CASES") or f"{TOP}/../shared/opa/cases"
-    suites = [("conformance", ["conformance", *flags], cases),
-              ("compile-errors", ["conformance"], f"{cases}/../compile"),
-              ("formatter", ["format_conformance"],
-               os.environ.get("REGO_FORMAT") or f"{cases}/../format")]
+    suites = [
+        ("conformance", ["conformance", *flags], cases),
+        ("compile-errors", ["conformance"], f"{cases}/../compile"),
+        (
+            "formatter",
+            ["format_conformance"],
+            os.environ.get("REGO_FORMAT") or f"{cases}/../format",
+        ),
+    ]
     for name, (runner, *arguments), folder in suites:
         if not os.path.isdir(folder):
-            yield Result(name, skips=["OPA's test cases are missing: set "
-                                      "REGO_CASES (see contrib/check --help)"])
+            yield Result(
+                name,
+                skips=[
+                    "OPA's test cases are missing: set " "REGO_CASES (see contrib/check --help)"
+                ],
+            )
             continue
         log = f"{BUILD}/{build}/rego-{name}.log"
-        yield from_runner(name, log, run(
-            [f"{BUILD}/{build}/tests/conformance/rego/{runner}", *arguments,
-             os.path.abspath(folder)], log, f"{BUILD}/{build}"))
+        yield from_runner(
+            name,
+            log,
+            run(
+                [
+                    f"{BUILD}/{build}/tests/conformance/rego/{runner}",
+                    *arguments,
+                    os.path.abspath(folder),
+                ],
+                log,
+                f"{BUILD}/{build}",
+            ),
+        )
 
 
 def can_start_threads(program):
     """Inspects a test of the gcc build. A libtool wrapper script may start any."""
-    nm = subprocess.run(["nm", "-u", f"{BUILD}/gcc/{program}"], text=True,
-                        capture_output=True, check=False)
+    nm = subprocess.run(
+        ["nm", "-u", f"{BUILD}/gcc/{program}"], text=True, capture_output=True, check=False
+    )
     return nm.returncode != 0 or bool(THREAD_SYMBOLS.search(nm.stdout))
 
 
@@ -213,8 +278,9 @@ def is_listed(name, test, default=False):
     """Applies the last of the lines `run GLOB` and `omit GLOB` that matches the test."""
     with open(f"{HERE}/{name}", encoding="utf-8") as file:
         for line in file:
-            if line.startswith(("run ", "omit ")) and \
-                    fnmatch.fnmatch(test, line.split()[1].removesuffix(".c")):
+            if line.startswith(("run ", "omit ")) and fnmatch.fnmatch(
+                test, line.split()[1].removesuffix(".c")
+            ):
                 default = line.startswith("run ")
     return default
 
@@ -226,20 +292,25 @@ def tsan_selection(options):
     for test in make_variable("gcc", "TESTS"):
         if test.startswith("tests/system/"):
             tests += [test] * (options.long or is_listed("tsan-tests", test))
-        elif test.startswith("tests/unit/") and test in programs and \
-                can_start_threads(test):
+        elif test.startswith("tests/unit/") and test in programs and can_start_threads(test):
             tests += [test] * (options.long or is_listed("tsan-tests", test, True))
     # The system tests start the examples and their own helper programs.
-    needed = [program for program in programs if program in tests or
-              program.startswith(("contrib/", "tests/system/"))]
+    needed = [
+        program
+        for program in programs
+        if program in tests or program.startswith(("contrib/", "tests/system/"))
+    ]
     return tests, "check_PROGRAMS=" + " ".join(needed)
 
 
 def quick_selection():
     """Returns (tests of the default run, make assignments that build only what they need)."""
     tests = [test for test in make_variable("quick", "TESTS") if is_listed("quick-tests", test)]
-    needed = [program for program in make_variable("quick", "check_PROGRAMS")
-              if program in tests or program.startswith("contrib/")]
+    needed = [
+        program
+        for program in make_variable("quick", "check_PROGRAMS")
+        if program in tests or program.startswith("contrib/")
+    ]
     return tests, ["check_PROGRAMS=" + " ".join(needed), "check_LTLIBRARIES="]
 
 
@@ -269,25 +340,29 @@ def quick(_options):
     """Build and run the quick unit, system and lint tests, and OPA's cases."""
     tests, assignments = quick_selection()
     log = f"{BUILD}/quick/make-tests.log"
-    if status := run(["make", f"-j{CPUS}", "check", "TESTS=", *assignments], log,
-                     f"{BUILD}/quick"):
+    if status := run(["make", f"-j{CPUS}", "check", "TESTS=", *assignments], log, f"{BUILD}/quick"):
         yield failure("make", f"exit status {status}", log)
         return
     # Unoptimized programs need longer timeouts.
     yield from run_tests("quick", tests, 3 * CPUS, assignments, {"SYSTEM_TEST_SLOW": "2"})
     yield from run_rego_cases("quick")
-    left = collections.Counter("/".join(test.split("/")[:-1][:2]) or "."
-                               for test in make_variable("quick", "TESTS") +
-                               make_variable("quick", "ci_tests") if test not in tests)
-    print(f"Left to contrib/check --ci: sanitizers, fuzzing, and {left.total()} test files: " +
-          ", ".join(f"{count} in {folder}" for folder, count in left.most_common()))
+    left = collections.Counter(
+        "/".join(test.split("/")[:-1][:2]) or "."
+        for test in make_variable("quick", "TESTS") + make_variable("quick", "ci_tests")
+        if test not in tests
+    )
+    print(
+        f"Left to contrib/check --ci: sanitizers, fuzzing, and {left.total()} test files: "
+        + ", ".join(f"{count} in {folder}" for folder, count in left.most_common())
+    )
 
 
 def build_gcc(options):
     """Build the programs and all tests with gcc and optimization."""
     # Full debug information costs a fifth of the compile time.
     yield from configure_and_make(
-        "gcc", ["--enable-werror", "CFLAGS=-O2 -g1"] if options.ci else [])
+        "gcc", ["--enable-werror", "CFLAGS=-O2 -g1"] if options.ci else []
+    )
 
 
 def test(options):
@@ -304,15 +379,16 @@ def rego(options):
 
 def build_asan(_options):
     """Build with AddressSanitizer and UndefinedBehaviorSanitizer."""
-    yield from configure_and_make(
-        "asan", ["--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"])
+    yield from configure_and_make("asan", ["--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"])
 
 
 def asan(options):
     """Run the tests and OPA's cases under ASan and UBSan."""
-    tests = [test for test in make_variable("asan", "TESTS")
-             if options.long or
-             is_listed("asan-tests", test, not test.startswith(DAEMON_TEST_FOLDERS))]
+    tests = [
+        test
+        for test in make_variable("asan", "TESTS")
+        if options.long or is_listed("asan-tests", test, not test.startswith(DAEMON_TEST_FOLDERS))
+    ]
     yield from run_tests("asan", tests, 3 * CPUS)
     yield from run_rego_cases("asan")
 
@@ -320,8 +396,9 @@ def asan(options):
 def build_tsan(options):
     """Build the multithreaded tests with ThreadSanitizer."""
     _, programs = tsan_selection(options)
-    yield from configure_and_make("tsan", ["--enable-tsan", "CFLAGS=-O1 -g1"],
-                                  ["all"], ["check", "TESTS=", programs])
+    yield from configure_and_make(
+        "tsan", ["--enable-tsan", "CFLAGS=-O1 -g1"], ["all"], ["check", "TESTS=", programs]
+    )
 
 
 def tsan(options):
@@ -331,19 +408,22 @@ def tsan(options):
 
 
 def fuzzers():
-    return sorted(os.path.basename(path).removesuffix(".c")
-                  for path in glob.glob(f"{TOP}/tests/fuzz/fuzz_*.c"))
+    return sorted(
+        os.path.basename(path).removesuffix(".c")
+        for path in glob.glob(f"{TOP}/tests/fuzz/fuzz_*.c")
+    )
 
 
 def build_fuzz(_options):
     """Build the fuzzers with clang, and check all code for clang's warnings."""
     yield from configure_and_make(
-        "fuzz", ["CC=clang", "--enable-werror", "--enable-fuzz", "--enable-asan",
-                 "CFLAGS=-O1 -g1"],
-        ["all"], [f"tests/fuzz/{name}" for name in fuzzers()],
+        "fuzz",
+        ["CC=clang", "--enable-werror", "--enable-fuzz", "--enable-asan", "CFLAGS=-O1 -g1"],
+        ["all"],
+        [f"tests/fuzz/{name}" for name in fuzzers()],
         # The other tests are only parsed, so libtool has nothing to link.
-        ["check", "TESTS=", "LIBTOOL=:", "CC=clang -fsyntax-only",
-         "check_LTLIBRARIES="])
+        ["check", "TESTS=", "LIBTOOL=:", "CC=clang -fsyntax-only", "check_LTLIBRARIES="],
+    )
 
 
 def fuzz(options):
@@ -355,12 +435,20 @@ def fuzz(options):
         corpus = f"{BUILD}/fuzz/corpus/{subject}"
         os.makedirs(corpus, exist_ok=True)
         # The timeout is in wall time, and this stage can get under 1% of a CPU beside the tests.
-        status = run([f"{BUILD}/fuzz/tests/fuzz/{name}", "-timeout=120",
-                      f"-max_total_time={seconds}", "-rss_limit_mb=2048",
-                      "-verbosity=0", f"-artifact_prefix={BUILD}/fuzz/{name}-",
-                      corpus, f"{TOP}/tests/fuzz/corpus/{subject}"], log)
-        return failure(name, f"exit status {status}", log) if status \
-            else Result(name, passed=1)
+        status = run(
+            [
+                f"{BUILD}/fuzz/tests/fuzz/{name}",
+                "-timeout=120",
+                f"-max_total_time={seconds}",
+                "-rss_limit_mb=2048",
+                "-verbosity=0",
+                f"-artifact_prefix={BUILD}/fuzz/{name}-",
+                corpus,
+                f"{TOP}/tests/fuzz/corpus/{subject}",
+            ],
+            log,
+        )
+        return failure(name, f"exit status {status}", log) if status else Result(name, passed=1)
 
     if not fuzzers():
         yield failure("tests/fuzz", "no fuzzers")
@@ -371,22 +459,35 @@ def fuzz(options):
 def simulator(_options):
     """Run SIM_SEEDS histories in the deterministic Raft simulator."""
     log = f"{BUILD}/gcc/simulator.log"
-    yield from_runner("tests/chaos/raft_sim/sim", log, run(
-        [f"{BUILD}/gcc/tests/chaos/raft_sim/sim", "--seeds",
-         os.environ.get("SIM_SEEDS") or "20000"], log))
+    yield from_runner(
+        "tests/chaos/raft_sim/sim",
+        log,
+        run(
+            [
+                f"{BUILD}/gcc/tests/chaos/raft_sim/sim",
+                "--seeds",
+                os.environ.get("SIM_SEEDS") or "20000",
+            ],
+            log,
+        ),
+    )
 
 
 def soak(_options):
     """Run all client libraries for SOAK_SECONDS, and look for leaks."""
     limit = int(os.environ.get("SOAK_SECONDS") or 3600) + 900  # As for other tests, to set up.
-    yield from make_check("gcc", ["tests/integration/clients/test_soak.py"], 1,
-                          [f"AM_PY_LOG_FLAGS={limit} {TOP}/tests/lib/py"], {})
+    yield from make_check(
+        "gcc",
+        ["tests/integration/clients/test_soak.py"],
+        1,
+        [f"AM_PY_LOG_FLAGS={limit} {TOP}/tests/lib/py"],
+        {},
+    )
 
 
 def build_coverage(_options):
     """Build with gcov instrumentation."""
-    yield from configure_and_make("coverage",
-                                  ["--enable-coverage", "CFLAGS=-O0"])
+    yield from configure_and_make("coverage", ["--enable-coverage", "CFLAGS=-O0"])
 
 
 def coverage(_options):
@@ -394,8 +495,9 @@ def coverage(_options):
     folder = f"{BUILD}/coverage"
     gcov.reset(folder)
     # The instruction counts of the benchmark hold only for an optimized build.
-    tests = [name for name in make_variable("coverage", "TESTS")
-             if not name.startswith("tests/bench/")]
+    tests = [
+        name for name in make_variable("coverage", "TESTS") if not name.startswith("tests/bench/")
+    ]
     yield from run_tests("coverage", tests, env={"SYSTEM_TEST_SLOW": "3"})
     yield from run_rego_cases("coverage")
     print(gcov.report(folder, TOP))
@@ -406,8 +508,11 @@ def hide_daemon_libraries(folder):
     for name in ("raft.h", "lmdb.h", "nng/nng.h", "libraft.so", "liblmdb.so", "libnng.so"):
         os.makedirs(os.path.dirname(f"{folder}/{name}"), exist_ok=True)
         with open(f"{folder}/{name}", "w", encoding="utf-8") as file:
-            file.write(f"#error {name} is hidden\n" if name.endswith(".h")
-                       else f"INPUT({name}-is-hidden)\n")
+            file.write(
+                f"#error {name} is hidden\n"
+                if name.endswith(".h")
+                else f"INPUT({name}-is-hidden)\n"
+            )
     return [f"CPPFLAGS=-I{folder}", f"LDFLAGS=-L{folder} -fuse-ld=mold"]
 
 
@@ -416,60 +521,88 @@ def build_no_daemons(_options):
     folder = f"{BUILD}/no-daemons"
     shutil.rmtree(f"{folder}/installed", ignore_errors=True)
     yield from configure_and_make(
-        "no-daemons", ["--disable-daemons", "--enable-werror", "CFLAGS=-O0",
-                       *hide_daemon_libraries(f"{folder}/hidden")],
-        ["all"], ["check", "TESTS="], ["install", f"DESTDIR={folder}/installed"])
+        "no-daemons",
+        [
+            "--disable-daemons",
+            "--enable-werror",
+            "CFLAGS=-O0",
+            *hide_daemon_libraries(f"{folder}/hidden"),
+        ],
+        ["all"],
+        ["check", "TESTS="],
+        ["install", f"DESTDIR={folder}/installed"],
+    )
 
 
 def no_daemons(_options):
     """Run the tests of the build without daemons, and check what it installs."""
-    programs = [os.path.basename(path) for path
-                in glob.glob(f"{BUILD}/no-daemons/installed/usr/local/*bin/*")]
-    yield Result("make install", passed=1) if programs == ["regent"] \
-        else failure("make install", f"installed {programs}, not only regent")
+    programs = [
+        os.path.basename(path)
+        for path in glob.glob(f"{BUILD}/no-daemons/installed/usr/local/*bin/*")
+    ]
+    yield Result("make install", passed=1) if programs == ["regent"] else failure(
+        "make install", f"installed {programs}, not only regent"
+    )
     yield from run_tests("no-daemons")
 
 
 def distcheck(_options):
     """Build, test, install and uninstall the release tarball."""
     # The tarball's completeness does not depend on optimization.
-    failures = list(configure_and_make(
-        "distcheck", [],
-        ["distcheck", "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CFLAGS=-O0"]))
+    failures = list(
+        configure_and_make(
+            "distcheck", [], ["distcheck", "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CFLAGS=-O0"]
+        )
+    )
     yield from failures or [Result("make distcheck", passed=1)]
 
 
 def build_arm64(_options):
     """Cross-compile the programs and the tests for arm64."""
     log = f"{BUILD}/arm64/sysroot.log"
-    for command in ([f"{TOP}/contrib/setup", "gcc-aarch64-linux-gnu", "qemu-user"],
-                    [f"{HERE}/sysroot", "arm64", f"{BUILD}/arm64/sysroot"]):
+    for command in (
+        [f"{TOP}/contrib/setup", "gcc-aarch64-linux-gnu", "qemu-user"],
+        [f"{HERE}/sysroot", "arm64", f"{BUILD}/arm64/sysroot"],
+    ):
         if status := run(command, log):
             yield failure("sysroot", f"exit status {status}", log)
             return
     root = f"{BUILD}/arm64/sysroot/root"
     # Without shared libraries, no test is a libtool script, which qemu cannot run.
     # The cross compiler finds mold only through -B.
-    yield from configure_and_make("arm64", [
-        "--host=aarch64-linux-gnu", "--enable-werror", "--disable-shared",
-        f"CC=aarch64-linux-gnu-gcc --sysroot={root}", "LDFLAGS=-B/usr/libexec/mold",
-        f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
-        f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
-        f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:"
-        f"{root}/usr/share/pkgconfig", f"EMULATOR=qemu-aarch64 -L {root}"],
-        ["all"], ["check", "TESTS=", "check_LTLIBRARIES="])
+    yield from configure_and_make(
+        "arm64",
+        [
+            "--host=aarch64-linux-gnu",
+            "--enable-werror",
+            "--disable-shared",
+            f"CC=aarch64-linux-gnu-gcc --sysroot={root}",
+            "LDFLAGS=-B/usr/libexec/mold",
+            f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
+            f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
+            f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:"
+            f"{root}/usr/share/pkgconfig",
+            f"EMULATOR=qemu-aarch64 -L {root}",
+        ],
+        ["all"],
+        ["check", "TESTS=", "check_LTLIBRARIES="],
+    )
 
 
 def arm64(_options):
     """Run the unit tests for arm64 under qemu-user."""
     programs = make_variable("arm64", "check_PROGRAMS")
-    tests = [name for name in make_variable("arm64", "TESTS")
-             if name.startswith("tests/unit/") and name in programs]
+    tests = [
+        name
+        for name in make_variable("arm64", "TESTS")
+        if name.startswith("tests/unit/") and name in programs
+    ]
     for name, reason in QEMU_SKIPS.items():
         tests.remove(name)
         yield Result(name, skips=[reason])
-    yield from run_tests("arm64", tests, CPUS,
-                         ["AM_LOG_FLAGS=1800 $(EMULATOR)", "check_LTLIBRARIES="])
+    yield from run_tests(
+        "arm64", tests, CPUS, ["AM_LOG_FLAGS=1800 $(EMULATOR)", "check_LTLIBRARIES="]
+    )
 
 
 @dataclasses.dataclass

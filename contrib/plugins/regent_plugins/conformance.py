@@ -68,8 +68,9 @@ class Session:
     def __init__(self, options):
         self.options, self.methods, self.last_id = options, [], 0
         self.initial_size = None  # It is set before the first scale request.
-        self.process = subprocess.Popen(options.command, stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE)
+        self.process = subprocess.Popen(
+            options.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
         self.lines = queue.Queue(BATCH_MAX)
         threading.Thread(target=self.read_lines, daemon=True).start()
 
@@ -82,8 +83,10 @@ class Session:
         try:
             line = self.lines.get(timeout=self.options.timeout)
         except queue.Empty:
-            raise Broken(f"no response within {self.options.timeout:g} s; end each response "
-                         "with a newline, and flush the output") from None
+            raise Broken(
+                f"no response within {self.options.timeout:g} s; end each response "
+                "with a newline, and flush the output"
+            ) from None
         if not line:
             raise Broken("the plugin exited, or closed its output")
         if len(line) > LINE_MAX:
@@ -101,9 +104,11 @@ class Session:
         ids = range(self.last_id + 1, self.last_id + 1 + len(requests))
         self.last_id, responses = ids[-1], {}
         try:
-            self.process.stdin.write("".join(
-                json.dumps({"id": n, **request}) + "\n"
-                for n, request in zip(ids, requests)).encode())
+            self.process.stdin.write(
+                "".join(
+                    json.dumps({"id": n, **request}) + "\n" for n, request in zip(ids, requests)
+                ).encode()
+            )
             self.process.stdin.flush()
         except BrokenPipeError:
             raise Broken("the plugin exited, or closed its input") from None
@@ -128,11 +133,16 @@ class Session:
 
     def results(self, method, **members):
         self.need(method)
-        response = self.retry(lambda: self.exchange({"method": method, **members})[0],
-                              lambda response: "busy" not in response)
+        response = self.retry(
+            lambda: self.exchange({"method": method, **members})[0],
+            lambda response: "busy" not in response,
+        )
         results = response.get("results")
-        require(isinstance(results, list) and all(isinstance(r, dict) for r in results),
-                "results must be a list of objects, also if some of them are errors", response)
+        require(
+            isinstance(results, list) and all(isinstance(r, dict) for r in results),
+            "results must be a list of objects, also if some of them are errors",
+            response,
+        )
         return results
 
     def batch(self, method, member, items, **members):
@@ -140,6 +150,7 @@ class Session:
             results = self.results(method, **{member: items}, **members)
             require(len(results) == len(items), f"expected {len(items)} results", len(results))
             return results
+
         return self.retry(attempt, lambda results: not any("busy" in r for r in results))
 
     def observe(self, *resources, **members):
@@ -151,7 +162,7 @@ class Session:
         return self.options.resource
 
     def size(self):
-        result, = self.observe(self.resource())
+        (result,) = self.observe(self.resource())
         require_counts(result)
         return result.get("requested", result["replicas"])
 
@@ -165,45 +176,73 @@ class Session:
         return size
 
     def scale(self, desired, requested, **members):
-        return self.exchange({
-            "method": "scale", "resource": self.resource(), "desired": desired,
-            "requested": requested, "deadline": time.time() + self.options.timeout,
-            "target": "conformance/conformance/test/plugin", "token": TOKEN,
-            "revision": self.last_id, "timeline": 1, "reason": "conformance test",
-            "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), **members})[0]
+        return self.exchange(
+            {
+                "method": "scale",
+                "resource": self.resource(),
+                "desired": desired,
+                "requested": requested,
+                "deadline": time.time() + self.options.timeout,
+                "target": "conformance/conformance/test/plugin",
+                "token": TOKEN,
+                "revision": self.last_id,
+                "timeline": 1,
+                "reason": "conformance test",
+                "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+                **members,
+            }
+        )[0]
 
     def scale_patiently(self, desired, requested, **members):
-        return self.retry(lambda: self.scale(desired, requested, **members),
-                          lambda response: "busy" not in response)
+        return self.retry(
+            lambda: self.scale(desired, requested, **members),
+            lambda response: "busy" not in response,
+        )
 
     def resize(self, desired, requested):
         response = self.scale_patiently(desired, requested)
-        require("error" not in response and "busy" not in response,
-                f"scaling to {desired} must succeed", response)
+        require(
+            "error" not in response and "busy" not in response,
+            f"scaling to {desired} must succeed",
+            response,
+        )
         size = self.retry(self.size, lambda size: size == desired)
         require(size == desired, f"observe must show the new count of {desired}", size)
 
 
 def require_counts(result):
-    require("replicas" in result and not is_refusal(result),
-            "an existing resource must have replicas", result)
+    require(
+        "replicas" in result and not is_refusal(result),
+        "an existing resource must have replicas",
+        result,
+    )
     require_members(result, is_count, "an integer of at least 0", "replicas", "requested", "ready")
     require_members(result, is_text, "a text", "autoscaler", "deploying", "problem")
 
 
 def require_error(answer, subject):
-    require(is_text(answer.get("error")) and not {"replicas", "value"} & set(answer),
-            f"{subject} must be an error", answer)
+    require(
+        is_text(answer.get("error")) and not {"replicas", "value"} & set(answer),
+        f"{subject} must be an error",
+        answer,
+    )
 
 
 def hello_states_version_and_methods(session):
-    response, = session.exchange({"method": "hello", "version": VERSION})
+    (response,) = session.exchange({"method": "hello", "version": VERSION})
     require(response.get("version") == VERSION, f"version must be {VERSION}", response)
     methods = response.get("methods")
-    require(isinstance(methods, list) and any(method in methods for method in METHODS),
-            f"methods must list some of {', '.join(METHODS)}", response)
-    require_members(response, lambda value: is_number(value) and 0 <= value <= INTERVAL_MAX_S,
-                    f"a number from 0 to {INTERVAL_MAX_S}", "interval_s")
+    require(
+        isinstance(methods, list) and any(method in methods for method in METHODS),
+        f"methods must list some of {', '.join(METHODS)}",
+        response,
+    )
+    require_members(
+        response,
+        lambda value: is_number(value) and 0 <= value <= INTERVAL_MAX_S,
+        f"a number from 0 to {INTERVAL_MAX_S}",
+        "interval_s",
+    )
     session.methods = methods
 
 
@@ -257,21 +296,30 @@ def metric_has_a_value(session):
 def discovered_resources_can_be_observed(session):
     found = session.results("discover")
     for entry in found:
-        require(all(is_text(entry.get(name)) for name in ("resource", "kind", "name")),
-                "resource, kind and name must be texts", entry)
+        require(
+            all(is_text(entry.get(name)) for name in ("resource", "kind", "name")),
+            "resource, kind and name must be texts",
+            entry,
+        )
         require_members(entry, is_count, "an integer of at least 0", "requested", "min", "max")
         require(entry.get("min", 0) <= entry.get("max", math.inf), "min must not exceed max", entry)
         require_members(entry, is_text, "a text", "autoscaler")
-        require_members(entry, lambda value: isinstance(value, list) and all(
-            isinstance(metric, dict) for metric in value), "a list of objects", "metrics")
+        require_members(
+            entry,
+            lambda value: isinstance(value, list)
+            and all(isinstance(metric, dict) for metric in value),
+            "a list of objects",
+            "metrics",
+        )
     for result in session.observe(*[entry["resource"] for entry in found[:BATCH_MAX]]):
         require_counts(result)
 
 
 def scaling_a_missing_resource_is_an_error(session):
     size = session.size_to_scale()
-    require_error(session.scale_patiently(size + 1, size, resource=MISSING),
-                  "a resource that does not exist")
+    require_error(
+        session.scale_patiently(size + 1, size, resource=MISSING), "a resource that does not exist"
+    )
 
 
 def expired_request_changes_nothing(session):
@@ -284,8 +332,11 @@ def expired_request_changes_nothing(session):
 def concurrent_change_is_left_alone(session):
     size = session.size_to_scale()
     response = session.scale(size + 1, size + 2)
-    require(is_text(response.get("busy")),
-            "the response must be busy if the count is not the one in requested", response)
+    require(
+        is_text(response.get("busy")),
+        "the response must be busy if the count is not the one in requested",
+        response,
+    )
     require(session.size() == size, "a refused request must change nothing", response)
 
 
@@ -371,17 +422,29 @@ def duration_s(text):
 
 def main():
     parser = argparse.ArgumentParser(
-        prog="regent-plugin-conformance", usage="%(prog)s [OPTION...] -- COMMAND...",
+        prog="regent-plugin-conformance",
+        usage="%(prog)s [OPTION...] -- COMMAND...",
         description="Test that a plugin follows the protocol (regent help plugin). "
-                    "Without --allow-scale, no scale request is sent.")
+        "Without --allow-scale, no scale request is sent.",
+    )
     parser.add_argument("--resource", help="observe this existing resource")
-    parser.add_argument("--allow-scale", action="store_true",
-                        help="add one replica to the resource, and remove one again")
+    parser.add_argument(
+        "--allow-scale",
+        action="store_true",
+        help="add one replica to the resource, and remove one again",
+    )
     parser.add_argument("--metric", help="read this existing metric")
     parser.add_argument("--selector", help="send this selector with the metric")
-    parser.add_argument("--timeout", type=duration_s, default="30s", metavar="DURATION",
-                        help="wait this long for a response or a change (default: 30s)")
-    parser.add_argument("command", nargs="+", metavar="COMMAND", help="the plugin and its arguments")
+    parser.add_argument(
+        "--timeout",
+        type=duration_s,
+        default="30s",
+        metavar="DURATION",
+        help="wait this long for a response or a change (default: 30s)",
+    )
+    parser.add_argument(
+        "command", nargs="+", metavar="COMMAND", help="the plugin and its arguments"
+    )
     options = parser.parse_args()
     if options.allow_scale and options.resource is None:
         parser.error("--allow-scale needs --resource")

@@ -42,8 +42,9 @@ def explain(error):
 
 def send(api, method, path, **arguments):
     """Sends a request for which the SDK has no suitable method, and returns the response."""
-    response = api.request(method, f"{api.base_url}/v{api.api_version}/{path}",
-                           timeout=API_TIMEOUT_S, **arguments)
+    response = api.request(
+        method, f"{api.base_url}/v{api.api_version}/{path}", timeout=API_TIMEOUT_S, **arguments
+    )
     try:
         response.raise_for_status()
     except requests.HTTPError as error:
@@ -53,6 +54,7 @@ def send(api, method, path, **arguments):
 
 class Swarm:
     """Replicated services, which are addressed by name."""
+
     parts = 1
 
     def list(self, api):
@@ -70,14 +72,19 @@ class Swarm:
         """Returns the members of an observation that prevent scaling."""
         labels, name = service["Spec"].get("Labels") or {}, service["Spec"]["Name"]
         state = (service.get("UpdateStatus") or {}).get("State")
-        notes = {"autoscaler": f"the one that the label {label} enables"
-                 for label in AUTOSCALER_LABELS if labels.get(label) == "true"}
+        notes = {
+            "autoscaler": f"the one that the label {label} enables"
+            for label in AUTOSCALER_LABELS
+            if labels.get(label) == "true"
+        }
         if state in ("updating", "rollback_started"):
             notes["deploying"] = f"an update of the service is in progress ({state})"
         elif state in ("paused", "rollback_paused"):
             # Any change of the spec clears this state, and the remaining good tasks are replaced.
-            notes["problem"] = (f"an update has failed ({state}), and scaling would resume it: run "
-                                f"docker service rollback {name}, or deploy a working version")
+            notes["problem"] = (
+                f"an update has failed ({state}), and scaling would resume it: run "
+                f"docker service rollback {name}, or deploy a working version"
+            )
         return notes
 
     @staticmethod
@@ -113,8 +120,10 @@ class Swarm:
             raise Failure(notes["problem"])
         if request["desired"] < count and self.is_new_release(service):
             # Swarm keeps one previous spec, and every write replaces it.
-            raise Busy(f"scale-in waits for {ROLLBACK_WINDOW_S // 60} minutes after an update, "
-                       "so that docker service rollback can still undo the update")
+            raise Busy(
+                f"scale-in waits for {ROLLBACK_WINDOW_S // 60} minutes after an update, "
+                "so that docker service rollback can still undo the update"
+            )
         labels = spec["Labels"] = spec.get("Labels") or {}
         token, _, target = labels.get(TOKEN_LABEL, "").partition(" ")
         if target == request["target"]:
@@ -124,27 +133,48 @@ class Swarm:
         check_deadline(request)
         # The SDK's update_service() drops the fields that it does not know, which would
         # replace every task. The version makes this a compare-and-set.
-        send(api, "POST", f"services/{service['ID']}/update", json=spec,
-             params={"version": service["Version"]["Index"]})
+        send(
+            api,
+            "POST",
+            f"services/{service['ID']}/update",
+            json=spec,
+            params={"version": service["Version"]["Index"]},
+        )
 
     def discover(self, api):
         if not api.info()["Swarm"].get("ControlAvailable"):
             return []
-        return [{"resource": f"swarm/{name}", "kind": "service", "name": name,
-                 "requested": self.count(service),
-                 **{key: text for key, text in self.notes(service).items() if key == "autoscaler"}}
-                for (name,), service in self.list(api).items()
-                if "Replicated" in service["Spec"]["Mode"]]
+        return [
+            {
+                "resource": f"swarm/{name}",
+                "kind": "service",
+                "name": name,
+                "requested": self.count(service),
+                **{key: text for key, text in self.notes(service).items() if key == "autoscaler"},
+            }
+            for (name,), service in self.list(api).items()
+            if "Replicated" in service["Spec"]["Mode"]
+        ]
 
 
 def run(command):
     """Runs Compose against the plugin's engine, whatever the current context of the CLI is."""
-    env = {**os.environ, "DOCKER_CONTEXT": "",
-           "DOCKER_HOST": os.environ.get("DOCKER_HOST") or "unix:///var/run/docker.sock"}
+    env = {
+        **os.environ,
+        "DOCKER_CONTEXT": "",
+        "DOCKER_HOST": os.environ.get("DOCKER_HOST") or "unix:///var/run/docker.sock",
+    }
     try:
-        done = subprocess.run(command, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, timeout=COMPOSE_TIMEOUT_S,
-                              check=False)
+        done = subprocess.run(
+            command,
+            env=env,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=COMPOSE_TIMEOUT_S,
+            check=False,
+        )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Failure(f"cannot run Docker Compose: {error}") from None
     if done.returncode != 0:
@@ -165,8 +195,9 @@ def is_up(container):
 
 
 def is_ready(container):
-    return container["State"] == "running" and not re.search("unhealthy|starting",
-                                                             container["Status"])
+    return container["State"] == "running" and not re.search(
+        "unhealthy|starting", container["Status"]
+    )
 
 
 def number(container):
@@ -177,9 +208,16 @@ def signaled(api):
     """Returns the IDs of containers that were told to stop, and have not started since."""
     now, ids = time.time(), set()
     # The SDK's events() has no timeout.
-    response = send(api, "GET", "events", params={
-        "since": f"{now - STOP_WINDOW_S:.9f}", "until": f"{now:.9f}",
-        "filters": json.dumps({"type": ["container"], "event": ["kill", "start"]})})
+    response = send(
+        api,
+        "GET",
+        "events",
+        params={
+            "since": f"{now - STOP_WINDOW_S:.9f}",
+            "until": f"{now:.9f}",
+            "filters": json.dumps({"type": ["container"], "event": ["kill", "start"]}),
+        },
+    )
     for event in map(json.loads, response.content.splitlines()):
         if event["Action"] == "start":
             ids.discard(event["Actor"]["ID"])
@@ -191,12 +229,16 @@ def signaled(api):
 def looks_stopped(api, container):
     """Returns true if a container has exited as docker stop makes it, and not by a crash."""
     state = api.inspect_container(container["Id"])["State"]
-    return state["Status"] == "exited" and state.get("ExitCode") in STOP_EXIT_CODES and \
-        not state.get("OOMKilled")
+    return (
+        state["Status"] == "exited"
+        and state.get("ExitCode") in STOP_EXIT_CODES
+        and not state.get("OOMKilled")
+    )
 
 
 class Compose:
     """Services of Compose projects. They have no stored count, so the containers are counted."""
+
     parts = 2
 
     def __init__(self):
@@ -210,8 +252,9 @@ class Compose:
             labels = container["Labels"]
             if {LABEL + "project", LABEL + "service", LABEL + "container-number"} <= set(labels):
                 container["Stopping"] = container["Id"] in stopping
-                services.setdefault((labels[LABEL + "project"], labels[LABEL + "service"]),
-                                    []).append(container)
+                services.setdefault(
+                    (labels[LABEL + "project"], labels[LABEL + "service"]), []
+                ).append(container)
                 if not is_up(container):
                     known.discard(container["Id"])
         for started_or_removed in known:
@@ -224,8 +267,11 @@ class Compose:
 
     def observe(self, _api, containers):
         replicas = self.replicas(containers)
-        result = {"requested": len(replicas), "replicas": len(replicas),
-                  "ready": sum(map(is_ready, replicas))}
+        result = {
+            "requested": len(replicas),
+            "replicas": len(replicas),
+            "ready": sum(map(is_ready, replicas)),
+        }
         # Compose gives a replacement a temporary name, which starts with the old container's ID.
         if any(re.match("/[0-9a-f]{12}_", name) for each in containers for name in each["Names"]):
             result["deploying"] = "docker compose up is replacing containers, or was interrupted"
@@ -235,8 +281,11 @@ class Compose:
     def single_reason(api, container):
         """Returns why the service can have only one container, or None."""
         host, labels = api.inspect_container(container["Id"])["HostConfig"], container["Labels"]
-        ports = [binding["HostPort"] for bindings in (host.get("PortBindings") or {}).values()
-                 for binding in bindings or ()]
+        ports = [
+            binding["HostPort"]
+            for bindings in (host.get("PortBindings") or {}).values()
+            for binding in bindings or ()
+        ]
         if any(port.isdigit() and port != "0" for port in ports):
             return "a fixed host port"
         if host.get("NetworkMode") == "host":
@@ -251,14 +300,30 @@ class Compose:
         """Runs `docker compose up` with the files that created a container. Returns its output."""
         labels = container["Labels"]
         service = labels[LABEL + "service"]
-        command = [*compose_command(), "--ansi=never", "--progress=plain",
-                   f"--project-name={labels[LABEL + 'project']}",
-                   f"--project-directory={labels[LABEL + 'project.working_dir']}"]
+        command = [
+            *compose_command(),
+            "--ansi=never",
+            "--progress=plain",
+            f"--project-name={labels[LABEL + 'project']}",
+            f"--project-directory={labels[LABEL + 'project.working_dir']}",
+        ]
         for option, label in (("file", "config_files"), ("env-file", "environment_file")):
-            command += [f"--{option}={path}"
-                        for path in labels.get(f"{LABEL}project.{label}", "").split(",") if path]
-        command += ["up", "--detach", "--no-deps", "--no-build", "--pull=never", *options,
-                    f"--scale={service}={count}", "--", service]
+            command += [
+                f"--{option}={path}"
+                for path in labels.get(f"{LABEL}project.{label}", "").split(",")
+                if path
+            ]
+        command += [
+            "up",
+            "--detach",
+            "--no-deps",
+            "--no-build",
+            "--pull=never",
+            *options,
+            f"--scale={service}={count}",
+            "--",
+            service,
+        ]
         return run(command)
 
     def check_not_stopping(self, told, containers):
@@ -273,8 +338,11 @@ class Compose:
             return
         for each in containers:
             # The agent's last count outlives this process, and shows whether Regent chose 0.
-            if request.get("previous") != 0 and not each["Stopping"] and (
-                    each["Id"] in told or looks_stopped(api, each)):
+            if (
+                request.get("previous") != 0
+                and not each["Stopping"]
+                and (each["Id"] in told or looks_stopped(api, each))
+            ):
                 self.stopped_by_regent.setdefault(each["Id"], False)
         causes = {self.stopped_by_regent.get(each["Id"]) for each in containers}
         if False in causes and True not in causes:
@@ -290,15 +358,17 @@ class Compose:
             refusal = Failure if request["desired"] > 1 else Busy  # The old one still stops.
             raise refusal(f"the service has {reason}, so it can have only one container")
         stopped = [each for each in containers if not is_up(each) and not each["Stopping"]]
-        for container in stopped[:max(len(containers) - count, 0)]:
+        for container in stopped[: max(len(containers) - count, 0)]:
             check_deadline(request)
             api.remove_container(container["Id"])
         # New containers come from the files, which may have been edited. Even with
         # --no-recreate, Compose stops the running ones to replace a changed network.
         plan = self.up(newest, count, "--dry-run")
         if change := re.search(r"^.* (Recreate|Stopping|Removing)\b.*$", plan, re.MULTILINE):
-            raise Failure("the service's files, variables or image differ from its containers, so "
-                          f"scaling would deploy them: run docker compose up ({change[0].strip()})")
+            raise Failure(
+                "the service's files, variables or image differ from its containers, so "
+                f"scaling would deploy them: run docker compose up ({change[0].strip()})"
+            )
         self.check_not_stopping(signaled(api), containers)  # The dry run takes seconds.
         check_deadline(request)
         self.up(newest, count, "--no-recreate")
@@ -334,15 +404,21 @@ class Compose:
             # A grace period must not delay other requests. The last container is only
             # stopped, because its labels are the only record of the service.
             self.stopping.add(container["Id"])
-            threading.Thread(target=self.stop, args=(api, container, container is replicas[0]),
-                             daemon=True).start()
+            threading.Thread(
+                target=self.stop, args=(api, container, container is replicas[0]), daemon=True
+            ).start()
 
     def discover(self, api):
-        return [{"resource": f"compose/{project}/{service}", "kind": "service", "name": service,
-                 "requested": len(replicas)}
-                for (project, service), containers in self.list(api).items()
-                if (replicas := self.replicas(containers)) and
-                not self.single_reason(api, replicas[0])]
+        return [
+            {
+                "resource": f"compose/{project}/{service}",
+                "kind": "service",
+                "name": service,
+                "requested": len(replicas),
+            }
+            for (project, service), containers in self.list(api).items()
+            if (replicas := self.replicas(containers)) and not self.single_reason(api, replicas[0])
+        ]
 
 
 class Plugin:
@@ -354,16 +430,18 @@ class Plugin:
     @functools.cached_property
     def api(self):
         """Connects on first use. An API version below the engine's would hide fields of a spec."""
-        return docker.APIClient(version="auto", timeout=API_TIMEOUT_S,
-                                **docker.utils.kwargs_from_env())
+        return docker.APIClient(
+            version="auto", timeout=API_TIMEOUT_S, **docker.utils.kwargs_from_env()
+        )
 
     def find(self, resource, lists):
         """Returns a resource's platform and service. `lists` caches one list for each platform."""
         kind, *key = resource.split("/")
         platform = self.platforms.get(kind)
         if platform is None or len(key) != platform.parts:
-            raise Failure(f"the resource {resource!r} must be compose/PROJECT/SERVICE or "
-                          "swarm/SERVICE")
+            raise Failure(
+                f"the resource {resource!r} must be compose/PROJECT/SERVICE or " "swarm/SERVICE"
+            )
         if kind not in lists:
             try:
                 lists[kind] = platform.list(self.api)
@@ -394,16 +472,21 @@ class Plugin:
 
     def discover(self):
         try:
-            return [entry for platform in self.platforms.values()
-                    for entry in platform.discover(self.api)]
+            return [
+                entry
+                for platform in self.platforms.values()
+                for entry in platform.discover(self.api)
+            ]
         except Exception as error:
             raise explain(error) from None
 
 
 def main():
     argparse.ArgumentParser(
-        prog="regent-plugin-docker", description=__doc__,
-        epilog="It reads DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.").parse_args()
+        prog="regent-plugin-docker",
+        description=__doc__,
+        epilog="It reads DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.",
+    ).parse_args()
     serve(Plugin())
 
 

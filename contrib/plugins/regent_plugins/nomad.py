@@ -27,9 +27,12 @@ def call(endpoint, namespace, *path, body=None, **params):
     The client's own methods cannot scale, and only some of them take a namespace.
     """
     try:
-        return endpoint.request(*(quote(part, safe="") for part in path), json=body,
-                                method="post" if body else "get",
-                                params={"namespace": namespace, **params}).json()
+        return endpoint.request(
+            *(quote(part, safe="") for part in path),
+            json=body,
+            method="post" if body else "get",
+            params={"namespace": namespace, **params},
+        ).json()
     except BaseNomadException as error:
         response = error.nomad_resp
     if isinstance(response, Exception):
@@ -38,8 +41,10 @@ def call(endpoint, namespace, *path, body=None, **params):
     if response.status_code == TOO_MANY_REQUESTS or any(part in text for part in TRANSIENT):
         raise Busy(f"Nomad answered: {text}")
     if response.status_code == 403:
-        raise Failure(f"Nomad answered: {text}: NOMAD_TOKEN needs list-jobs, read-job and "
-                      f"scale-job in the namespace {namespace}")
+        raise Failure(
+            f"Nomad answered: {text}: NOMAD_TOKEN needs list-jobs, read-job and "
+            f"scale-job in the namespace {namespace}"
+        )
     raise Failure(f"Nomad answered: {text}")
 
 
@@ -68,6 +73,7 @@ def shortage(failure):
 @dataclass
 class Job:
     """A job with the allocations that it wants to run, and its latest deployment."""
+
     spec: dict
     allocations: list
     deployment: dict
@@ -100,31 +106,42 @@ class Job:
         if healthy is not None:
             return healthy
         # Scaling erases the health of the existing allocations, which still serve.
-        return not self.is_deploying() or \
-            allocation["CreateIndex"] < self.deployment["CreateIndex"]
+        return not self.is_deploying() or allocation["CreateIndex"] < self.deployment["CreateIndex"]
 
     def is_settled(self):
         """Returns true if every further change will be visible in the list of jobs."""
-        return not self.is_deploying() and not self.has_old_allocations() and all(
-            len(self.placed(group["Name"])) == group["Count"] for group in self.spec["TaskGroups"])
+        return (
+            not self.is_deploying()
+            and not self.has_old_allocations()
+            and all(
+                len(self.placed(group["Name"])) == group["Count"]
+                for group in self.spec["TaskGroups"]
+            )
+        )
 
     def deploying(self):
-        return (f"deployment {self.deployment['ID'][:8]} is {self.deployment['Status']}, "
-                "and Nomad refuses to scale until it ends")
+        return (
+            f"deployment {self.deployment['ID'][:8]} is {self.deployment['Status']}, "
+            "and Nomad refuses to scale until it ends"
+        )
 
     def needs_operator(self):
         """Returns why the job cannot be scaled until a person acts, or None."""
         status, short_id = self.deployment.get("Status"), self.deployment.get("ID", "")[:8]
         if status == "failed" and self.has_old_allocations():
             # Scaling registers a new version, which replaces the remaining good allocations.
-            return (f"deployment {short_id} failed, and scaling would resume it: "
-                    "run nomad job revert, or deploy a working version")
+            return (
+                f"deployment {short_id} failed, and scaling would resume it: "
+                "run nomad job revert, or deploy a working version"
+            )
         if status == "paused":
             return f"a paused deployment blocks scaling: run nomad deployment resume {short_id}"
         if self.is_deploying() and any(
-                0 < state["DesiredCanaries"] <= state["HealthyAllocs"] and
-                not state["Promoted"] and not state["AutoPromote"]
-                for state in self.deployment["TaskGroups"].values()):
+            0 < state["DesiredCanaries"] <= state["HealthyAllocs"]
+            and not state["Promoted"]
+            and not state["AutoPromote"]
+            for state in self.deployment["TaskGroups"].values()
+        ):
             return f"canaries block scaling: run nomad deployment promote {short_id}, or fail it"
         return None
 
@@ -133,8 +150,14 @@ class Job:
         version = self.spec["Version"]
         if self.deployment.get("JobVersion") != version or self.has_old_allocations():
             return None
-        return next((event for event in self.scaling.get(name, {}).get("Events") or ()
-                     if (event.get("Meta") or {}).get("regent_version") == str(version)), None)
+        return next(
+            (
+                event
+                for event in self.scaling.get(name, {}).get("Events") or ()
+                if (event.get("Meta") or {}).get("regent_version") == str(version)
+            ),
+            None,
+        )
 
     def stalled(self, name):
         """Returns a warning if the latest deployment has failed, or None."""
@@ -142,11 +165,15 @@ class Job:
             return None
         spec = self.spec
         if self.failed_scaling(name):
-            return (f"deployment {self.deployment['ID'][:8]} of Regent's count failed: an enforcing "
-                    "target scales again if an allocation is missing, which Nomad would not place")
-        return (f"deployment {self.deployment['ID'][:8]} failed, so Nomad places no missing "
-                "allocations until the job changes: run nomad job scale -namespace "
-                f"{spec['Namespace']} {spec['ID']} {name} {self.group(name)['Count']}")
+            return (
+                f"deployment {self.deployment['ID'][:8]} of Regent's count failed: an enforcing "
+                "target scales again if an allocation is missing, which Nomad would not place"
+            )
+        return (
+            f"deployment {self.deployment['ID'][:8]} failed, so Nomad places no missing "
+            "allocations until the job changes: run nomad job scale -namespace "
+            f"{spec['Namespace']} {spec['ID']} {name} {self.group(name)['Count']}"
+        )
 
 
 class Plugin:
@@ -154,8 +181,9 @@ class Plugin:
 
     def __init__(self):
         # The client reads the other NOMAD_ variables, but by default verifies no certificate.
-        self.client = nomad.Nomad(verify=os.environ.get("NOMAD_CACERT") or True,
-                                  timeout=API_TIMEOUT_S)
+        self.client = nomad.Nomad(
+            verify=os.environ.get("NOMAD_CACERT") or True, timeout=API_TIMEOUT_S
+        )
         # Maps (namespace, job) to its indexes and the Job. Only observe() uses it. It has at
         # most one entry for each job that Nomad lists.
         self.settled = {}
@@ -166,25 +194,35 @@ class Plugin:
     def read(self, namespace, name):
         # In this order, allocations of the current version imply that its deployment is seen.
         spec = call(self.client.job, namespace, name)
-        allocations = [each for each in call(self.client.job, namespace, name, "allocations")
-                       if each["DesiredStatus"] == "run" and
-                       each["ClientStatus"] in ("pending", "running")]
+        allocations = [
+            each
+            for each in call(self.client.job, namespace, name, "allocations")
+            if each["DesiredStatus"] == "run" and each["ClientStatus"] in ("pending", "running")
+        ]
         deployment = call(self.client.job, namespace, name, "deployment") or {}
         if deployment.get("JobCreateIndex") != spec["CreateIndex"]:
             deployment = {}  # It belongs to a purged job of the same name.
-        scaling = call(self.client.job, namespace, name, "scale")["TaskGroups"] \
-            if deployment.get("Status") == "failed" else {}
+        scaling = (
+            call(self.client.job, namespace, name, "scale")["TaskGroups"]
+            if deployment.get("Status") == "failed"
+            else {}
+        )
         return Job(spec, allocations, deployment, scaling)
 
     def read_jobs(self, namespace, names):
         """Returns a Job or an exception for each name. Reads only the jobs that have changed."""
         try:
-            indexes = {stub["ID"]: (stub["ModifyIndex"], stub["JobSummary"]["ModifyIndex"])
-                       for stub in self.list_jobs(namespace)}
+            indexes = {
+                stub["ID"]: (stub["ModifyIndex"], stub["JobSummary"]["ModifyIndex"])
+                for stub in self.list_jobs(namespace)
+            }
         except (Busy, Failure) as error:
             return dict.fromkeys(names, error)
-        self.settled = {key: entry for key, entry in self.settled.items()
-                        if key[0] != namespace or entry[0] == indexes.get(key[1])}
+        self.settled = {
+            key: entry
+            for key, entry in self.settled.items()
+            if key[0] != namespace or entry[0] == indexes.get(key[1])
+        }
         jobs, overload = {}, None
         for name in names:
             if (namespace, name) in self.settled:
@@ -203,8 +241,9 @@ class Plugin:
     def placement_failure(self, job, name):
         """Returns why the scheduler cannot place the group's allocations, or None."""
         try:
-            evaluations = call(self.client.job, job.spec["Namespace"], job.spec["ID"],
-                               "evaluations")
+            evaluations = call(
+                self.client.job, job.spec["Namespace"], job.spec["ID"], "evaluations"
+            )
         except (Busy, Failure):
             return None  # The counts are more important than the reason.
         for evaluation in evaluations:
@@ -217,8 +256,12 @@ class Plugin:
         if isinstance(job, Exception):
             return describe(job)
         group, placed = job.group(name), job.placed(name)
-        result = {"requested": group["Count"], "replicas": len(placed),
-                  "ready": sum(map(job.is_ready, placed)), **autoscaler(group)}
+        result = {
+            "requested": group["Count"],
+            "replicas": len(placed),
+            "ready": sum(map(job.is_ready, placed)),
+            **autoscaler(group),
+        }
         if job.failed_scaling(name):
             # Nomad no longer maintains the count. Without it, missing replicas are drift.
             del result["requested"]
@@ -257,13 +300,20 @@ class Plugin:
 
     def plan(self, job, name, count):
         """Returns how many of `count` allocations fit, and why the others do not."""
-        spec = {**job.spec, "TaskGroups": [{**group, "Count": count} if group["Name"] == name
-                                           else group for group in job.spec["TaskGroups"]]}
+        spec = {
+            **job.spec,
+            "TaskGroups": [
+                {**group, "Count": count} if group["Name"] == name else group
+                for group in job.spec["TaskGroups"]
+            ],
+        }
         try:
             plan = call(self.client.job, spec["Namespace"], spec["ID"], "plan", body={"Job": spec})
         except Failure as error:  # Older versions allow a plan only with submit-job.
-            print(f"scaling {spec['ID']} without a plan, which needs plan-job: {error}",
-                  file=sys.stderr)
+            print(
+                f"scaling {spec['ID']} without a plan, which needs plan-job: {error}",
+                file=sys.stderr,
+            )
             return count, None
         failure = (plan.get("FailedTGAllocs") or {}).get(name)
         if not failure:
@@ -277,8 +327,10 @@ class Plugin:
         if limits and not limits["Min"] <= desired <= limits["Max"]:
             # Nomad rejects a count outside the limits, which would leave an overload unanswered.
             allowed = min(max(desired, limits["Min"]), limits["Max"])
-            why = (f"the group's scaling block allows {limits['Min']} to {limits['Max']} "
-                   f"replicas, not {desired}: change it, or the target's min and max")
+            why = (
+                f"the group's scaling block allows {limits['Min']} to {limits['Max']} "
+                f"replicas, not {desired}: change it, or the target's min and max"
+            )
         # Missing capacity takes back at most Regent's own failed step.
         floor = max(failed["PreviousCount"] if failed else group["Count"], len(job.placed(name)))
         if allowed > floor:
@@ -306,18 +358,31 @@ class Plugin:
             raise Failure(job.needs_operator())
         if job.has_old_allocations() and job.deployment.get("JobVersion") != job.spec["Version"]:
             # The deployment has not started, or it failed and was garbage collected.
-            raise Busy("scaling would roll out the job's latest version: if that has failed, "
-                       "run nomad job revert")
+            raise Busy(
+                "scaling would roll out the job's latest version: if that has failed, "
+                "run nomad job revert"
+            )
         allowed, why = self.allowed_count(job, group_name, desired)
         if allowed != count or repairs:
             self.check_events(request, namespace, name, group_name)
             check_deadline(request)
-            call(self.client.job, namespace, name, "scale", body={
-                "Target": {"Group": group_name}, "Count": allowed,
-                "JobModifyIndex": job.spec["JobModifyIndex"],
-                "Message": f"Regent: {request.get('reason') or 'scaled'}",
-                "Meta": {"regent_target": request["target"], "regent_token": str(request["token"]),
-                         "regent_version": str(job.spec["Version"] + 1)}})
+            call(
+                self.client.job,
+                namespace,
+                name,
+                "scale",
+                body={
+                    "Target": {"Group": group_name},
+                    "Count": allowed,
+                    "JobModifyIndex": job.spec["JobModifyIndex"],
+                    "Message": f"Regent: {request.get('reason') or 'scaled'}",
+                    "Meta": {
+                        "regent_target": request["target"],
+                        "regent_token": str(request["token"]),
+                        "regent_version": str(job.spec["Version"] + 1),
+                    },
+                },
+            )
         if why:
             raise Failure(why)
 
@@ -331,19 +396,26 @@ class Plugin:
             for group in groups:
                 resource, limits = f"{namespace}/{name}/{group['Name']}", group.get("Scaling")
                 if resource.count("/") == 2:
-                    found.append({
-                        "resource": resource, "kind": "group", "requested": group["Count"],
-                        "name": name if len(groups) == 1 else f"{name}-{group['Name']}",
-                        **({"min": limits["Min"], "max": limits["Max"]} if limits else {}),
-                        **autoscaler(group)})
+                    found.append(
+                        {
+                            "resource": resource,
+                            "kind": "group",
+                            "requested": group["Count"],
+                            "name": name if len(groups) == 1 else f"{name}-{group['Name']}",
+                            **({"min": limits["Min"], "max": limits["Max"]} if limits else {}),
+                            **autoscaler(group),
+                        }
+                    )
         return found
 
 
 def main():
     argparse.ArgumentParser(
-        prog="regent-plugin-nomad", description=__doc__,
+        prog="regent-plugin-nomad",
+        description=__doc__,
         epilog="It reads NOMAD_ADDR, NOMAD_TOKEN, NOMAD_REGION, NOMAD_CACERT, NOMAD_CLIENT_CERT "
-               "and NOMAD_CLIENT_KEY.").parse_args()
+        "and NOMAD_CLIENT_KEY.",
+    ).parse_args()
     serve(Plugin())
 
 

@@ -48,8 +48,10 @@ def check_token(request, stored, remedy):
     reset the token.
     """
     if str(stored).isdecimal() and int(stored) > request["token"]:
-        raise Failure(f"another agent has taken over: fencing token {request['token']} is below "
-                      f"{stored}; if the cluster was replaced, {remedy}")
+        raise Failure(
+            f"another agent has taken over: fencing token {request['token']} is below "
+            f"{stored}; if the cluster was replaced, {remedy}"
+        )
 
 
 def serve(plugin):
@@ -89,8 +91,14 @@ def serve(plugin):
         request = json.loads(line)
         method = request.get("method")
         if method == "hello":
-            respond(request, {"version": VERSION, "methods": list(queues),
-                              "interval_s": getattr(plugin, "interval_s", 0)})
+            respond(
+                request,
+                {
+                    "version": VERSION,
+                    "methods": list(queues),
+                    "interval_s": getattr(plugin, "interval_s", 0),
+                },
+            )
         elif method in queues:
             queues[method].put(request)
         else:

@@ -65,8 +65,8 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	X(IN_PROGRESS, "in_progress") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
 #define ROW_VERDICTS(X) /* of a rollout step, in order of severity */ \
 	X(VERDICT_PENDING, "pending") \
-	X(VERDICT_PASSED, "passed") X(VERDICT_INCONCLUSIVE, "inconclusive") \
-	    X(VERDICT_FAILED, "failed")
+	X(VERDICT_PASSED, "passed") \
+	X(VERDICT_INCONCLUSIVE, "inconclusive") X(VERDICT_FAILED, "failed")
 
 /* clang-format off */
 /* Calls W(name, LIST) for every enumeration. */

@@ -29,8 +29,7 @@ def rows(directory, name):
 
 
 def unicode_version(directory):
-    with open(os.path.join(directory, "Scripts.txt"),
-              encoding="utf-8") as file:
+    with open(os.path.join(directory, "Scripts.txt"), encoding="utf-8") as file:
         return re.match(r"# Scripts-([0-9.]+)\.txt", file.readline())[1]
 
 
@@ -43,7 +42,7 @@ def read_characters(directory):
         if row[1].endswith(", First>"):
             first = rune
         start = first if row[1].endswith(", Last>") else rune
-        categories[start:rune + 1] = [row[2]] * (rune + 1 - start)
+        categories[start : rune + 1] = [row[2]] * (rune + 1 - start)
         if row[12]:
             upper[rune] = int(row[12], 16)
         if row[13]:
@@ -56,7 +55,7 @@ def read_scripts(directory):
     for runes, script in rows(directory, "Scripts.txt"):
         first, _, last = runes.partition("..")
         first, last = int(first, 16), int(last or first, 16)
-        scripts[first:last + 1] = [script] * (last + 1 - first)
+        scripts[first : last + 1] = [script] * (last + 1 - first)
     return scripts
 
 
@@ -85,9 +84,10 @@ def category_items(categories):
     while i < len(all_runs):
         start, category, _ = all_runs[i]
         end = i
-        while end + 1 < len(all_runs) and \
-                [(run[1], run[2]) for run in all_runs[end:end + 2]] == \
-                [("Lu", 1), ("Ll", 1)]:
+        while end + 1 < len(all_runs) and [(run[1], run[2]) for run in all_runs[end : end + 2]] == [
+            ("Lu", 1),
+            ("Ll", 1),
+        ]:
             end += 2
         if end - i > 2:
             yield f"PAIRS({start:#x}, {(end - i) // 2})"
@@ -102,14 +102,17 @@ def case_ranges(name, mapping):
     ranges = []
     for rune, to in sorted(mapping.items()):
         last = ranges[-1] if ranges else None
-        if last and last[3] == to - rune and \
-                rune - last[1] in ((1, 2) if last[0] == last[1]
-                                   else (last[2],)):
+        if (
+            last
+            and last[3] == to - rune
+            and rune - last[1] in ((1, 2) if last[0] == last[1] else (last[2],))
+        ):
             last[2], last[1] = rune - last[1], rune
         else:
             ranges.append([rune, rune, 1, to - rune])
-    return "".join(f"{name}({lo:#06x}, {hi:#06x}, {step}, {delta})\n"
-                   for lo, hi, step, delta in ranges)
+    return "".join(
+        f"{name}({lo:#06x}, {hi:#06x}, {step}, {delta})\n" for lo, hi, step, delta in ranges
+    )
 
 
 def orbit_items(directory, lower, upper):
@@ -133,25 +136,19 @@ def tables(directory):
     categories, lower, upper = read_characters(directory)
     scripts = read_scripts(directory)
     return {
-        "category.def":
-            f"/* General categories of Unicode {version}: RUN(first, category) "
-            "up to the\n * next entry; PAIRS(first, n) is n pairs of Lu and "
-            "Ll. */\n" + wrap_items(category_items(categories)),
-        "script.def":
-            f"/* Scripts of Unicode {version}: RUN(first, script) up to the "
-            "next entry. */\n" + wrap_items(
-                f"RUN({run[0]:#x}, {run[1]})" for run in runs(scripts)),
-        "script_name.def":
-            "/* The script names for \\\\p{...}. */\n" + wrap_items(
-                f"SCRIPT({name})" for name in sorted({*scripts} - {"None"})),
-        "case.def":
-            f"/* Simple case mappings of Unicode {version}: first, last, "
-            "step, delta.\n * Sorted, with LOWER first. ASCII is included. "
-            "*/\n" + case_ranges("LOWER", lower) + case_ranges("UPPER", upper),
-        "case_orbit.def":
-            "/* ORBIT(rune, next): the next case variant of a rune, where that "
-            "differs from\n * the simple case mappings. Unicode "
-            f"{version}. */\n" + wrap_items(orbit_items(directory, lower, upper)),
+        "category.def": f"/* General categories of Unicode {version}: RUN(first, category) "
+        "up to the\n * next entry; PAIRS(first, n) is n pairs of Lu and "
+        "Ll. */\n" + wrap_items(category_items(categories)),
+        "script.def": f"/* Scripts of Unicode {version}: RUN(first, script) up to the "
+        "next entry. */\n" + wrap_items(f"RUN({run[0]:#x}, {run[1]})" for run in runs(scripts)),
+        "script_name.def": "/* The script names for \\\\p{...}. */\n"
+        + wrap_items(f"SCRIPT({name})" for name in sorted({*scripts} - {"None"})),
+        "case.def": f"/* Simple case mappings of Unicode {version}: first, last, "
+        "step, delta.\n * Sorted, with LOWER first. ASCII is included. "
+        "*/\n" + case_ranges("LOWER", lower) + case_ranges("UPPER", upper),
+        "case_orbit.def": "/* ORBIT(rune, next): the next case variant of a rune, where that "
+        "differs from\n * the simple case mappings. Unicode "
+        f"{version}. */\n" + wrap_items(orbit_items(directory, lower, upper)),
     }
 
 
@@ -165,8 +162,7 @@ def check(directory):
     if f"Unicode {version}:" not in read_table("category.def"):
         print(f"skipped: the database is for Unicode {version}")
         return SKIPPED
-    stale = [name for name, text in tables(directory).items()
-             if read_table(name) != text]
+    stale = [name for name, text in tables(directory).items() if read_table(name) != text]
     for name in stale:
         print(f"{name} is out of date for Unicode {version}; use --write")
     return 1 if stale else 0

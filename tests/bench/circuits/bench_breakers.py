@@ -48,22 +48,37 @@ MAX_LAG_MS = 100  # If calls start later than this, the machine is too busy for 
 
 # The rates are requests/s per client, outside and during the fault.
 Scenario = collections.namedtuple(
-    "Scenario", "seconds measures clients warm_rate rate timeout_s tries is_repaired instances",
-    defaults=(1, 10, 10, 1, 1, False, 1))
+    "Scenario",
+    "seconds measures clients warm_rate rate timeout_s tries is_repaired instances",
+    defaults=(1, 10, 10, 1, 1, False, 1),
+)
 SCENARIOS = {
     "hang": Scenario(120, ("latency", "reached", "last_rejection"), is_repaired=True),
-    "down": Scenario(120, ("reached", "last_rejection"), clients=20, warm_rate=2, rate=2,
-                     is_repaired=True),
+    "down": Scenario(
+        120, ("reached", "last_rejection"), clients=20, warm_rate=2, rate=2, is_repaired=True
+    ),
     "errors": Scenario(600, ("served",)),
     "slow": Scenario(120, ("served",), timeout_s=10),
     "instance": Scenario(120, ("served",), warm_rate=50, rate=50, instances=5),
-    "overload": Scenario(60, ("goodput", "median_latency", "last_loss"), warm_rate=CAPACITY / 2,
-                         rate=3 * CAPACITY, tries=3, is_repaired=True),
+    "overload": Scenario(
+        60,
+        ("goodput", "median_latency", "last_loss"),
+        warm_rate=CAPACITY / 2,
+        rate=3 * CAPACITY,
+        tries=3,
+        is_repaired=True,
+    ),
 }
 # The unit of each measure, and the direction in which it is better.
-MEASURES = {"latency": ("ms", "<="), "reached": ("calls", "<="), "last_rejection": ("s", "<="),
-            "served": ("%", ">="), "goodput": ("capacity", ">="),
-            "median_latency": ("ms", "<="), "last_loss": ("s", "<=")}
+MEASURES = {
+    "latency": ("ms", "<="),
+    "reached": ("calls", "<="),
+    "last_rejection": ("s", "<="),
+    "served": ("%", ">="),
+    "goodput": ("capacity", ">="),
+    "median_latency": ("ms", "<="),
+    "last_loss": ("s", "<="),
+}
 BASELINES = {"over_best_library": LIBRARIES, "over_none": ("none",), "over_vegas": ("vegas",)}
 THRESHOLDS = {
     "hang.latency.over_best_library": 1.1,
@@ -85,8 +100,10 @@ Call = collections.namedtuple("Call", "planned start end result last_try")
 
 def print_row(name, values, unit, operator, threshold=None):
     """Prints the median and the worst of `values`. `operator` points to the better side."""
-    print(f"{name} {statistics.median(values):.5g} {unit}" +
-          ("" if threshold is None else f" {operator} {threshold}"))
+    print(
+        f"{name} {statistics.median(values):.5g} {unit}"
+        + ("" if threshold is None else f" {operator} {threshold}")
+    )
     if len(values) > 1:
         print(f"{name}.worst {(max if operator == '<=' else min)(values):.5g} {unit}")
 
@@ -99,9 +116,15 @@ def read_lines(path):
 def spawn(stack, argv, output):
     """Starts a process that ends with `stack`. Returns it and the first line of its output."""
     with open(output, "wb") as file:
-        process = stack.enter_context(subprocess.Popen(
-            argv, stdin=subprocess.PIPE, stdout=file, text=True,
-            env=os.environ | {"GOMAXPROCS": "1"}))
+        process = stack.enter_context(
+            subprocess.Popen(
+                argv,
+                stdin=subprocess.PIPE,
+                stdout=file,
+                text=True,
+                env=os.environ | {"GOMAXPROCS": "1"},
+            )
+        )
     stack.callback(process.kill)
     return process, wait_until(lambda: read_lines(output), 60, f"{argv} starts")[0]
 
@@ -117,28 +140,44 @@ class Run:
         self.seconds = options.duration or self.scenario.seconds
         if self.scenario.is_repaired:
             # The rounds spread the repair over one cycle of waiting and probing.
-            self.seconds += (index + self.random.random()) / options.rounds * \
-                (RESET_S + self.scenario.timeout_s)
+            self.seconds += (
+                (index + self.random.random())
+                / options.rounds
+                * (RESET_S + self.scenario.timeout_s)
+            )
         self.end = self.seconds + AFTER_S * self.scenario.is_repaired
         self.plan = self.plan_calls()
         self.start, self.agents, self.callers, self.calls, self.arrivals = None, [], {}, {}, {}
 
     def plan_calls(self):
         """Returns one call at a random time in each interval of 1 / rate, for each client."""
-        phases = ((-self.options.warm_up, 0, self.scenario.warm_rate),
-                  (0, self.seconds, self.scenario.rate),
-                  (self.seconds, self.end, self.scenario.warm_rate))
-        return sorted(({"at": round(start + (i + self.random.random()) / rate, 4),
-                        "client": client, "draw": round(self.random.random(), 4)}
-                       for start, end, rate in phases for client in range(self.scenario.clients)
-                       for i in range(int((end - start) * rate))), key=lambda call: call["at"])
+        phases = (
+            (-self.options.warm_up, 0, self.scenario.warm_rate),
+            (0, self.seconds, self.scenario.rate),
+            (self.seconds, self.end, self.scenario.warm_rate),
+        )
+        return sorted(
+            (
+                {
+                    "at": round(start + (i + self.random.random()) / rate, 4),
+                    "client": client,
+                    "draw": round(self.random.random(), 4),
+                }
+                for start, end, rate in phases
+                for client in range(self.scenario.clients)
+                for i in range(int((end - start) * rate))
+            ),
+            key=lambda call: call["at"],
+        )
 
     def start_agents(self, bundle):
         self.fleet.regent_json("bundle", "push", bundle, "--region", self.region)
         self.fleet.regent_json("circuit", "put", self.key, "-", stdin=self.options.spec)
         # The test fixture changes the default of --observe-interval.
-        self.agents = [self.fleet.agent(f"{self.region}-{i}", self.region, "--observe-interval",
-                                        "5s", hook=()) for i in range(self.scenario.clients)]
+        self.agents = [
+            self.fleet.agent(f"{self.region}-{i}", self.region, "--observe-interval", "5s", hook=())
+            for i in range(self.scenario.clients)
+        ]
         for agent in self.agents:
             wait_until(lambda a=agent: a.peek("payments"), 60, f"{agent.name} has the circuit")
 
@@ -149,8 +188,9 @@ class Run:
         for contender in self.options.contenders:
             if contender == "opossum" and self.scenario.instances > 1:
                 continue  # Its caller cannot choose an instance.
-            self.callers[contender], _ = spawn(stack, commands[contender],
-                                               self.path(contender, "calls"))
+            self.callers[contender], _ = spawn(
+                stack, commands[contender], self.path(contender, "calls")
+            )
 
     def start_load(self, stack, commands, longest):
         self.start = time.time() + self.options.warm_up + self.random.uniform(3, 8)
@@ -159,18 +199,36 @@ class Run:
             self.start += longest - self.end
         for contender, caller in self.callers.items():
             # Only the first instance has the fault.
-            ports = [spawn(stack, [*commands["dependency"], f"-fault={self.name * (i == 0)}",
-                                   f"-start={self.start}", f"-duration={self.seconds}",
-                                   f"-capacity={CAPACITY}"],
-                           self.path(contender, f"arrivals{i or ''}"))[1]
-                     for i in range(self.scenario.instances)]
-            caller.stdin.write(json.dumps({
-                "contender": contender, "start": self.start,
-                "urls": [f"http://127.0.0.1:{port}/" for port in ports],
-                "agents": [f"http://127.0.0.1:{agent.http}" for agent in self.agents],
-                "clients": self.scenario.clients, "timeout": self.scenario.timeout_s,
-                "tries": self.scenario.tries, "pause": PAUSE_S, "reset": RESET_S,
-                "calls": self.plan}))
+            ports = [
+                spawn(
+                    stack,
+                    [
+                        *commands["dependency"],
+                        f"-fault={self.name * (i == 0)}",
+                        f"-start={self.start}",
+                        f"-duration={self.seconds}",
+                        f"-capacity={CAPACITY}",
+                    ],
+                    self.path(contender, f"arrivals{i or ''}"),
+                )[1]
+                for i in range(self.scenario.instances)
+            ]
+            caller.stdin.write(
+                json.dumps(
+                    {
+                        "contender": contender,
+                        "start": self.start,
+                        "urls": [f"http://127.0.0.1:{port}/" for port in ports],
+                        "agents": [f"http://127.0.0.1:{agent.http}" for agent in self.agents],
+                        "clients": self.scenario.clients,
+                        "timeout": self.scenario.timeout_s,
+                        "tries": self.scenario.tries,
+                        "pause": PAUSE_S,
+                        "reset": RESET_S,
+                        "calls": self.plan,
+                    }
+                )
+            )
             caller.stdin.close()
 
     def finish(self):
@@ -179,9 +237,11 @@ class Run:
             rows = [line.split() for line in read_lines(self.path(contender, "calls"))[1:]]
             assert status == 0 and len(rows) == len(self.plan), f"{self.region}: {contender} failed"
             self.calls[contender] = [
-                Call(*map(float, row[:3]), row[3], float((row[4:] or row[1:])[0])) for row in rows]
+                Call(*map(float, row[:3]), row[3], float((row[4:] or row[1:])[0])) for row in rows
+            ]
             self.arrivals[contender] = [
-                float(line) for line in read_lines(self.path(contender, "arrivals"))[1:]]
+                float(line) for line in read_lines(self.path(contender, "arrivals"))[1:]
+            ]
         for agent in self.agents:
             assert agent.is_running(), agent.log_text()
             agent.kill()
@@ -193,27 +253,44 @@ class Run:
         return {
             "latency": 1000 * statistics.fmean(call.end - call.start for call in calls),
             "reached": sum(0 <= at < self.seconds for at in self.arrivals[contender]),
-            "last_rejection": max([0] + [call.end - self.seconds for call in self.calls[contender]
-                                         if call.result == "rejected"]),
-            "last_loss": max([0] + [call.end - self.seconds for call in self.calls[contender]
-                                    if call.result != "ok"]),
-            "median_latency": 1000 * statistics.median(
-                [call.end - call.last_try for call in served] or [math.inf]),
+            "last_rejection": max(
+                [0]
+                + [
+                    call.end - self.seconds
+                    for call in self.calls[contender]
+                    if call.result == "rejected"
+                ]
+            ),
+            "last_loss": max(
+                [0]
+                + [call.end - self.seconds for call in self.calls[contender] if call.result != "ok"]
+            ),
+            "median_latency": 1000
+            * statistics.median([call.end - call.last_try for call in served] or [math.inf]),
             "served": 100 * len(served) / len(calls),
             "goodput": sum(call.end < self.seconds for call in served) / self.seconds / CAPACITY,
         }
 
     def lag_ms(self):
         """Returns the 99th percentile of how late calls started, which shows a busy machine."""
-        return 1000 * statistics.quantiles((call.start - call.planned for calls in
-                                            self.calls.values() for call in calls), n=100)[-1]
+        return (
+            1000
+            * statistics.quantiles(
+                (call.start - call.planned for calls in self.calls.values() for call in calls),
+                n=100,
+            )[-1]
+        )
 
     def decisions(self):
         """Returns the controller's decisions as (time, text)."""
-        result = self.fleet.regent("decisions", "--region", self.region, "--limit", "1000", "--json")
+        result = self.fleet.regent(
+            "decisions", "--region", self.region, "--limit", "1000", "--json"
+        )
         assert result.code == fleet_module.OK, result
-        return [(row["time"] / 1e9 - self.start, "controller: " + row.get("reason", ""))
-                for row in result.lines()]
+        return [
+            (row["time"] / 1e9 - self.start, "controller: " + row.get("reason", ""))
+            for row in result.lines()
+        ]
 
     def print_timeline(self, step):
         counts = collections.Counter()
@@ -221,15 +298,26 @@ class Run:
             counts.update((call.start // step, contender, call.result) for call in calls)
             counts.update((at // step, contender, "reached") for at in self.arrivals[contender])
         columns = ("ok", "failed", "rejected", "reached")
-        lines = [(i * step, " |".join("".join(f"{counts[i, contender, column]:5}"
-                                              for column in columns) for contender in self.calls))
-                 for i in range(-1, math.ceil(self.end / step))]
+        lines = [
+            (
+                i * step,
+                " |".join(
+                    "".join(f"{counts[i, contender, column]:5}" for column in columns)
+                    for contender in self.calls
+                ),
+            )
+            for i in range(-1, math.ceil(self.end / step))
+        ]
         lines += [(self.seconds, "the fault ends"), *(self.decisions() if self.agents else ())]
-        print(f"\n{self.region}: {', '.join(columns)} per {step:g} s from "
-              f"{time.strftime('%T', time.gmtime(self.start))} UTC",
-              " " * 8 + " |".join(f"{contender:>20}" for contender in self.calls),
-              *(f"{at:7.1f} {text}" for at, text in sorted(lines)),
-              *(agent.log_text() for agent in self.agents[:1]), sep="\n", file=sys.stderr)
+        print(
+            f"\n{self.region}: {', '.join(columns)} per {step:g} s from "
+            f"{time.strftime('%T', time.gmtime(self.start))} UTC",
+            " " * 8 + " |".join(f"{contender:>20}" for contender in self.calls),
+            *(f"{at:7.1f} {text}" for at, text in sorted(lines)),
+            *(agent.log_text() for agent in self.agents[:1]),
+            sep="\n",
+            file=sys.stderr,
+        )
 
 
 def print_results(name, runs):
@@ -238,35 +326,53 @@ def print_results(name, runs):
         unit, operator = MEASURES[measure]
         for contender in results[0]:
             row = f"{name}.{measure}.{contender}"
-            print_row(row, [r[contender][measure] for r in results], unit, operator,
-                      THRESHOLDS.get(row))
+            print_row(
+                row, [r[contender][measure] for r in results], unit, operator, THRESHOLDS.get(row)
+            )
         for baseline, members in BASELINES.items():
             row, others = f"{name}.{measure}.{baseline}", results[0].keys() & members
             if row in THRESHOLDS and others and "regent" in results[0]:
                 best = min if operator == "<=" else max
-                print_row(row, [r["regent"][measure] / max(best(r[o][measure] for o in others), 1e-9)
-                                for r in results], "x", operator, THRESHOLDS[row])
+                print_row(
+                    row,
+                    [
+                        r["regent"][measure] / max(best(r[o][measure] for o in others), 1e-9)
+                        for r in results
+                    ],
+                    "x",
+                    operator,
+                    THRESHOLDS[row],
+                )
     print_row(f"{name}.load_lag_p99", [run.lag_ms() for run in runs], "ms", "<=", MAX_LAG_MS)
 
 
 def prepare_commands(options):
     """Builds or installs the callers and the dependency, and returns their command lines."""
     for name in ("caller", "dependency") if options.compile else ():
-        subprocess.run(["go", "build", "-o", fleet_module.program(f"peer_{name}"), f"./{name}"],
-                       cwd=os.path.join(SOURCE, "tests", "bench", "go"), check=True)
+        subprocess.run(
+            ["go", "build", "-o", fleet_module.program(f"peer_{name}"), f"./{name}"],
+            cwd=os.path.join(SOURCE, "tests", "bench", "go"),
+            check=True,
+        )
     commands = dict.fromkeys(CONTENDERS, [fleet_module.program("peer_caller")])
     if "opossum" in options.contenders:
         subprocess.run([os.path.join(SOURCE, "contrib", "peers"), "opossum"], check=True)
         peers = os.environ.get("PEERS", os.path.join(SOURCE, "build", "peers"))
         modules = max(glob.glob(os.path.join(peers, "opossum-*", "node_modules")))
-        commands["opossum"] = ["env", f"NODE_PATH={modules}", "node", "--single-threaded",
-                               os.path.join(HERE, "node", "caller.js")]
+        commands["opossum"] = [
+            "env",
+            f"NODE_PATH={modules}",
+            "node",
+            "--single-threaded",
+            os.path.join(HERE, "node", "caller.js"),
+        ]
     return commands | {"dependency": [fleet_module.program("peer_dependency")]}
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     add = parser.add_argument
     add("--scenario", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
     add("--contenders", nargs="+", choices=CONTENDERS, default=CONTENDERS)
@@ -274,13 +380,23 @@ def parse_options():
     add("--warm-up", type=float, default=35, help="seconds of healthy load (default: 35)")
     add("--rounds", type=int, default=1, help="concurrent runs of each scenario (default: 1)")
     add("--build", default=fleet_module.BUILD, help="the build directory (default: $builddir or .)")
-    add("--timeline", type=float, nargs="?", const=5, metavar="STEP",
-        help="print calls per STEP seconds (default: 5) and decisions on standard error")
+    add(
+        "--timeline",
+        type=float,
+        nargs="?",
+        const=5,
+        metavar="STEP",
+        help="print calls per STEP seconds (default: 5) and decisions on standard error",
+    )
     add("--seed", default=random.randrange(10**6), help="repeat the plans of an earlier run")
     add("--spec", default="service: payments", help="the circuit's spec, as YAML")
     add("--bundle", help="a bundle to use instead of the policy library")
-    add("--no-compile", dest="compile", action="store_false",
-        help="use the existing peer_caller and peer_dependency of the build directory")
+    add(
+        "--no-compile",
+        dest="compile",
+        action="store_false",
+        help="use the existing peer_caller and peer_dependency of the build directory",
+    )
     return parser.parse_args()
 
 
@@ -291,8 +407,11 @@ def main():
     commands = prepare_commands(options)
     print(f"seed {options.seed}", file=sys.stderr)
     with contextlib.closing(Fleet(1)) as fleet, contextlib.ExitStack() as stack:
-        runs = [Run(fleet, options, name, index) for name in options.scenario
-                for index in range(options.rounds)]
+        runs = [
+            Run(fleet, options, name, index)
+            for name in options.scenario
+            for index in range(options.rounds)
+        ]
         if "regent" in options.contenders:
             fleet.start()
             bundle = options.bundle or make_bundle(os.path.join(fleet.home, "bundle"))

@@ -7,7 +7,6 @@ import contextlib
 import sys
 import time
 
-
 from harness import peers
 from harness.fleet import Fleet, free_port, wait_until
 from harness.proxy_helpers import Proxy
@@ -15,10 +14,10 @@ from harness.proxy_helpers import Proxy
 KEY = "eu/shop/circuit/payments"
 RATE, SECONDS = 100, 12
 STATIC_BUDGET = {
-    "rate_limited_retry_back_off: {reset_headers: [{name: retry-after, format: SECONDS}]}":
-        "{retry_on: gateway-error, num_retries: 3}",
+    "rate_limited_retry_back_off: {reset_headers: [{name: retry-after, format: SECONDS}]}": "{retry_on: gateway-error, num_retries: 3}",
     '- name: "static"\n': '- name: "static"\n    circuit_breakers: {thresholds: [{retry_budget: '
-                          '{budget_percent: {value: 10}, min_retry_concurrency: 1}}]}\n'}
+    "{budget_percent: {value: 10}, min_retry_concurrency: 1}}]}\n",
+}
 
 
 def measure(proxy):
@@ -37,14 +36,22 @@ def main():
         sys.exit("envoy is not installed; run contrib/peers envoy")
     with contextlib.closing(Fleet(0)) as fleet:
         fleet.start()
-        fleet.regent_json("circuit", "put", KEY, "-", "--create-region",
-                          stdin="{service: payments, retries: 3, retry_budget: 0.1}")
+        fleet.regent_json(
+            "circuit",
+            "put",
+            KEY,
+            "-",
+            "--create-region",
+            stdin="{service: payments, retries: 3, retry_budget: 0.1}",
+        )
         fleet.regent_json("circuit", "override", KEY, "closed")
         port = free_port()
         agent = fleet.agent("n1", "eu", "--grpc-address", f"127.0.0.1:{port}")
         wait_until(lambda: agent.peek("payments").get("settings"), 60, "the settings arrive")
-        for label, circuit, changes in (("attempts_per_request", "payments", {}),
-                                        ("envoy_static_budget", "static", STATIC_BUDGET)):
+        for label, circuit, changes in (
+            ("attempts_per_request", "payments", {}),
+            ("envoy_static_budget", "static", STATIC_BUDGET),
+        ):
             print(f"{label} {measure(Proxy('envoy', fleet.home, circuit, port, changes)):.3f}")
 
 

@@ -18,7 +18,6 @@ import sys
 import threading
 import time
 
-
 from harness import wire
 from harness.fleet import Fleet, free_port, http_get, program, wait_until, write
 from harness.tls_flood import HandshakeFlood
@@ -59,8 +58,12 @@ def cpu_seconds(process):
 
 
 def put_many(controller, count, labels):
-    put_all(controller, "target", count,
-            lambda i: (f"eu/big/deployment/t{i}", {**SPEC, "labels": labels}))
+    put_all(
+        controller,
+        "target",
+        count,
+        lambda i: (f"eu/big/deployment/t{i}", {**SPEC, "labels": labels}),
+    )
 
 
 def put_all(controller, kind, count, key_and_spec):
@@ -105,9 +108,13 @@ class Writer(threading.Thread):
                 if c.id not in sessions:
                     sessions[c.id] = wire.Admin(c.socket, seconds=5)
                 response = sessions[c.id].request(
-                    "target put", client=name, seq=number, timeout_ms=1000,
+                    "target put",
+                    client=name,
+                    seq=number,
+                    timeout_ms=1000,
                     key=f"eu/writer/deployment/n{number % self.targets}",
-                    spec=SPEC)
+                    spec=SPEC,
+                )
             except (OSError, AssertionError):
                 response = None
             if response and response["code"] == "OK":
@@ -137,9 +144,16 @@ def failover():
             time.sleep(1)
             leader.kill()
             killed = time.monotonic()
-            gaps.append(wait_until(lambda k=killed: next(
-                (acked - k for _, sent, acked in writer.acknowledged[-50:]
-                 if sent > k), None), 60, "a write is acknowledged"))
+            gaps.append(
+                wait_until(
+                    lambda k=killed: next(
+                        (acked - k for _, sent, acked in writer.acknowledged[-50:] if sent > k),
+                        None,
+                    ),
+                    60,
+                    "a write is acknowledged",
+                )
+            )
             leader.start()
         acknowledged = {number for number, _, _ in writer.close()}
         cluster.wait_converged(60)
@@ -154,11 +168,16 @@ def failover():
 
 
 class Status(ctypes.Structure):  # struct regent_circuit_status
-    _fields_ = [("state", ctypes.c_int), ("mode", ctypes.c_int),
-                ("generation", ctypes.c_uint64), ("permits", ctypes.c_uint32),
-                ("retry_after_ms", ctypes.c_int64),
-                ("agent_alive", ctypes.c_bool), ("name", ctypes.c_char * 256),
-                ("settings", ctypes.c_char * 960)]
+    _fields_ = [
+        ("state", ctypes.c_int),
+        ("mode", ctypes.c_int),
+        ("generation", ctypes.c_uint64),
+        ("permits", ctypes.c_uint32),
+        ("retry_after_ms", ctypes.c_int64),
+        ("agent_alive", ctypes.c_bool),
+        ("name", ctypes.c_char * 256),
+        ("settings", ctypes.c_char * 960),
+    ]
 
 
 def open_circuits(library, cluster):
@@ -166,9 +185,12 @@ def open_circuits(library, cluster):
     found = []
     for agent in cluster.agents.values():
         circuit = ctypes.c_void_p()
-        assert library.regent_circuit_open(
-            agent.shm_dir.encode(), b"eu/shop/circuit/pay",
-            ctypes.byref(circuit)) == 0
+        assert (
+            library.regent_circuit_open(
+                agent.shm_dir.encode(), b"eu/shop/circuit/pay", ctypes.byref(circuit)
+            )
+            == 0
+        )
         found.append(circuit)
     return found
 
@@ -178,8 +200,7 @@ def enforced():
     `enforced` counts from sending it. `applied` counts from its commit, whose median delay is
     measured before the agents start.
     """
-    library = ctypes.CDLL(os.path.join(os.environ["builddir"], ".libs",
-                                       "libregent.so"))
+    library = ctypes.CDLL(os.path.join(os.environ["builddir"], ".libs", "libregent.so"))
     cluster, latencies, status = fleet(3), [], Status()
     key = "eu/shop/circuit/pay"
     try:
@@ -193,17 +214,18 @@ def enforced():
         admin.write("circuit override", key=key, state="closed")
         for i in range(AGENTS):
             cluster.agent(f"n{i}", "eu", "--observe-interval", "1m")
-        wait_until(lambda: all(a.feed().get("in_sync")
-                               for a in cluster.agents.values()),
-                   TIMEOUT_S, "the agents are in sync")
+        wait_until(
+            lambda: all(a.feed().get("in_sync") for a in cluster.agents.values()),
+            TIMEOUT_S,
+            "the agents are in sync",
+        )
         circuits = open_circuits(library, cluster)
         admin = wire.Admin(cluster.leader().socket)  # Starting the agents takes minutes.
         for i in range(CHANGES):
             expected = 1 + (i + 1) % 2  # closed, open
             left = list(circuits)
             sent = time.monotonic()
-            admin.write("circuit override", key=key,
-                        state=("closed", "open")[expected - 1])
+            admin.write("circuit override", key=key, state=("closed", "open")[expected - 1])
             while left:
                 remaining = []
                 for circuit in left:
@@ -236,21 +258,48 @@ class AgentLoad:
         """With `serving`, the agents serve their API on `sockets`."""
         self.log, commands = os.path.join(cluster.home, "agents.log"), []
         self.sockets = [f"{cluster.home}/{name}.sock" for name in self.names(count)]
-        folders = [cluster.validity and cluster.issue(f"agent/eu/{name}", cluster.validity)
-                   for name in self.names(count)]
+        folders = [
+            cluster.validity and cluster.issue(f"agent/eu/{name}", cluster.validity)
+            for name in self.names(count)
+        ]
         for first in range(0, count, AGENTS_PER_PROCESS):
             commands.append(
-                ["nice", "-n", "10", program("tests/bench/cluster/agent_load_generator"),
-                 str(min(AGENTS_PER_PROCESS, count - first)), "--id", f"n{first}-{{}}",
-                 "--region", "eu", "--data-dir", "", "--http-address", "", "--shm-dir", "",
-                 "--socket", f"{cluster.home}/n{first}-{{}}.sock" if serving else "",
-                 "--pki-dir", re.sub(r"\d+$", "{}", folders[first] or ""),
-                 "--controllers", ",".join(cluster.endpoints())])
+                [
+                    "nice",
+                    "-n",
+                    "10",
+                    program("tests/bench/cluster/agent_load_generator"),
+                    str(min(AGENTS_PER_PROCESS, count - first)),
+                    "--id",
+                    f"n{first}-{{}}",
+                    "--region",
+                    "eu",
+                    "--data-dir",
+                    "",
+                    "--http-address",
+                    "",
+                    "--shm-dir",
+                    "",
+                    "--socket",
+                    f"{cluster.home}/n{first}-{{}}.sock" if serving else "",
+                    "--pki-dir",
+                    re.sub(r"\d+$", "{}", folders[first] or ""),
+                    "--controllers",
+                    ",".join(cluster.endpoints()),
+                ]
+            )
         with open(self.log, "ab") as log:
             self.processes = [
-                subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                 stderr=log, text=True, env={**os.environ, **(env or {})})
-                for command in commands]
+                subprocess.Popen(
+                    command,
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    stderr=log,
+                    text=True,
+                    env={**os.environ, **(env or {})},
+                )
+                for command in commands
+            ]
 
     def wait_for_revision(self, revision):
         """Waits until all agents have reached `revision`."""
@@ -270,8 +319,9 @@ class AgentLoad:
 def write_revision(cluster):
     """Writes a target in the agents' region and returns the revision."""
     with wire.Admin(cluster.leader().socket, seconds=TIMEOUT_S) as admin:
-        return admin.write("target put", key=f"eu/crowd/deployment/n{time.time_ns()}",
-                           spec=SPEC)["revision"]
+        return admin.write("target put", key=f"eu/crowd/deployment/n{time.time_ns()}", spec=SPEC)[
+            "revision"
+        ]
 
 
 def reconnect():
@@ -308,8 +358,11 @@ def memory_per_agent(members):
         before = {c: c.resident_mib() for c in cluster.controllers.values()}
         agents = AgentLoad(cluster, LOAD_AGENTS)
         agents.wait_for_revision(revision)
-        wait_until(lambda: sum(c.descriptors() for c in before) > (members + 2) * LOAD_AGENTS,
-                   TIMEOUT_S, "all connections are open")
+        wait_until(
+            lambda: sum(c.descriptors() for c in before) > (members + 2) * LOAD_AGENTS,
+            TIMEOUT_S,
+            "all connections are open",
+        )
         agents.wait_for_revision(write_revision(cluster))
         time.sleep(10)  # Every agent reports several times.
         return max(c.resident_mib() - mib for c, mib in before.items()) * 1024 / LOAD_AGENTS
@@ -342,8 +395,7 @@ def join():
         agent = cluster.agent("new", "eu")
         wait_until(lambda: agent.feed().get("in_sync"), TIMEOUT_S, "the agent is in sync")
         report("join.new", time.monotonic() - started)
-        report("join.command", max(acked - sent
-                                   for _, sent, acked in writer.close()))
+        report("join.command", max(acked - sent for _, sent, acked in writer.close()))
     finally:
         cluster.close()
 
@@ -390,8 +442,10 @@ def handshakes():
             writer.start()
             time.sleep(FLOOD_S)
             latencies = [acked - sent for _, sent, acked in writer.close()[1:]]
-            report("handshakes.core", (cpu_seconds(cluster.any().process) - before) /
-                (time.monotonic() - started))
+            report(
+                "handshakes.core",
+                (cpu_seconds(cluster.any().process) - before) / (time.monotonic() - started),
+            )
         report("handshakes.p50", 1000 * percentile(latencies, 50))
         report("handshakes.p99", 1000 * percentile(latencies, 99))
     finally:
@@ -423,10 +477,27 @@ def viewers():
     try:
         path = write(cluster.home, "busy/busy.rego", BUSY_POLICY.format(int(time.time()) - 9))
         cluster.regent_json("bundle", "push", os.path.dirname(path), "--region", "eu")
-        assert c.regent("apply", "-f", "-", stdin=json.dumps({"targets": {
-            f"eu/shop/deployment/web{i}": {"min": 1, "max": 100000, "replicas": 1,
-                                           "settings": {"scale_up": {"period": "1s"}}}
-            for i in range(150)}})).code == 0
+        assert (
+            c.regent(
+                "apply",
+                "-f",
+                "-",
+                stdin=json.dumps(
+                    {
+                        "targets": {
+                            f"eu/shop/deployment/web{i}": {
+                                "min": 1,
+                                "max": 100000,
+                                "replicas": 1,
+                                "settings": {"scale_up": {"period": "1s"}},
+                            }
+                            for i in range(150)
+                        }
+                    }
+                ),
+            ).code
+            == 0
+        )
         unwatched = cost()
         for _ in range(16):
             pages.append(socket.create_connection(("127.0.0.1", c.http), TIMEOUT_S))
@@ -436,8 +507,10 @@ def viewers():
         cluster.close()
 
 
-PARTS = {f.__name__: f for f in (failover, enforced, reconnect, agent_memory, join,
-                                  memory, handshakes, viewers)}
+PARTS = {
+    f.__name__: f
+    for f in (failover, enforced, reconnect, agent_memory, join, memory, handshakes, viewers)
+}
 
 if __name__ == "__main__":
     if not sys.argv[1:] or not set(sys.argv[1:]) <= set(PARTS):

@@ -20,8 +20,8 @@ import sys
 import tempfile
 import time
 
-from soak_test import AGENTS, DAY, HOUR, Applications, Clock, circuit, target
 from harness.fleet import Fleet, wait_until
+from soak_test import AGENTS, DAY, HOUR, Applications, Clock, circuit, target
 
 TARGETS = [f"service-{i}" for i in range(50)]
 CIRCUITS = [f"backend-{i}" for i in range(20)]
@@ -38,10 +38,12 @@ class BusyApplications(Applications):
 
     def calls(self, rate, median_ms, errors, **fields):
         for _ in range(SAMPLES):
-            yield {**fields, "ok": self.random.random() >= errors,
-                   "duration_ms": median_ms * self.random.lognormvariate(0, 0.5),
-                   "count": math.ceil(rate * self.random.uniform(0.5, 1.5) /
-                                      SAMPLES / len(AGENTS))}
+            yield {
+                **fields,
+                "ok": self.random.random() >= errors,
+                "duration_ms": median_ms * self.random.lognormvariate(0, 0.5),
+                "count": math.ceil(rate * self.random.uniform(0.5, 1.5) / SAMPLES / len(AGENTS)),
+            }
 
     def target_outcomes(self, now, seconds):
         for i, name in enumerate(TARGETS):
@@ -54,14 +56,18 @@ class BusyApplications(Applications):
             down = (now + i * OUTAGE_INTERVAL_S / len(CIRCUITS)) % OUTAGE_INTERVAL_S < OUTAGE_S
             status = self.request(f"/v1/circuits/{name}")
             if status.get("allow"):
-                yield from self.calls(100 if status["state"] == "closed" else 1, 30,
-                                      1 if down else 0.005, circuit=name,
-                                      generation=status["generation"])
+                yield from self.calls(
+                    100 if status["state"] == "closed" else 1,
+                    30,
+                    1 if down else 0.005,
+                    circuit=name,
+                    generation=status["generation"],
+                )
 
     def observe(self):
         for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):
             with open(path, encoding="utf-8") as file:
-                self.replicas[os.path.basename(path)[:-len(".json")]] = json.load(file)["desired"]
+                self.replicas[os.path.basename(path)[: -len(".json")]] = json.load(file)["desired"]
         for name, replicas in self.replicas.items():
             self.request("/v1/signals", {"target": name, "replicas": replicas})
 
@@ -69,17 +75,36 @@ class BusyApplications(Applications):
 def start(fleet, regentd):
     for member in fleet.controllers.values():
         at = member.argv.index("--db-max-size")
-        del member.argv[at:at + 2]
+        del member.argv[at : at + 2]
         member.argv[0] = regentd or member.argv[0]
-    fleet.start().regent_json("apply", "-f", "-", stdin=json.dumps({
-        "targets": {target(name): {"min": 2, "max": 60, "replicas": 10,
-                                   "slo": {"p99_latency": "500ms"},
-                                   "actuator": {"agent": AGENTS[0]}} for name in TARGETS},
-        "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
+    fleet.start().regent_json(
+        "apply",
+        "-f",
+        "-",
+        stdin=json.dumps(
+            {
+                "targets": {
+                    target(name): {
+                        "min": 2,
+                        "max": 60,
+                        "replicas": 10,
+                        "slo": {"p99_latency": "500ms"},
+                        "actuator": {"agent": AGENTS[0]},
+                    }
+                    for name in TARGETS
+                },
+                "circuits": {circuit(name): {"service": name} for name in CIRCUITS},
+            }
+        ),
+    )
     replicas = dict.fromkeys(TARGETS, 10)
-    return [BusyApplications(fleet.agent(name, "eu", "--scale-dir",
-                                         f"{fleet.home}/{name}.hook-log", hook=()), replicas)
-            for name in AGENTS]
+    return [
+        BusyApplications(
+            fleet.agent(name, "eu", "--scale-dir", f"{fleet.home}/{name}.hook-log", hook=()),
+            replicas,
+        )
+        for name in AGENTS
+    ]
 
 
 def serve(applications, first_s, seconds):
@@ -100,18 +125,23 @@ def device_counters():
     if not DEVICE_DIR:
         return {}
     device = os.stat(DEVICE_DIR).st_dev
-    with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat",
-              encoding="ascii") as file:
+    with open(
+        f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat", encoding="ascii"
+    ) as file:
         return {"writes.device": int(file.read().split()[6]) * 512}
 
 
 def counters(member):
     with open(f"/proc/{member.process.pid}/io", encoding="ascii") as file:
         io = {name: int(value) for name, value in (line.split(":") for line in file)}
-    return {"writes": io["write_bytes"] - io["cancelled_write_bytes"], **device_counters(),
-            "history": size(member, "history/[0-9]*"),
-            "rollups": size(member, "history/rollups/[0-9]*"),
-            "metrics.10s": size(member, "slots/10-*"), "metrics.60s": size(member, "slots/60-*")}
+    return {
+        "writes": io["write_bytes"] - io["cancelled_write_bytes"],
+        **device_counters(),
+        "history": size(member, "history/[0-9]*"),
+        "rollups": size(member, "history/rollups/[0-9]*"),
+        "metrics.10s": size(member, "slots/10-*"),
+        "metrics.60s": size(member, "slots/60-*"),
+    }
 
 
 def compacted_bytes(fleet):

@@ -20,18 +20,21 @@ import threading
 import time
 
 from bench_cluster import TIMEOUT_S, AgentLoad, put_all
-from soak_test import DAY, Clock
-from harness import fleet
-from harness import wire
+from harness import fleet, wire
 from harness.fleet import Fleet, wait_until
+from soak_test import DAY, Clock
 
 SHARED_OBJECTS, KEYS = 100, 10  # of each kind: in the part `agents`, and per agent
 REPORTERS = 10  # agents that divide the objects of the other parts
 PROMISED_AGENTS = 10000
 TICK_S, TICK_LAG_S, CHECKPOINT_S, SUBSCRIBE_S = 10, 2, 600, 10
 RATE = 90  # calls per second, which need two replicas
-SCALED = {"min": 1, "max": 100, "replicas": 2,
-          "metrics": [{"name": "request_rate", "per_replica": 50}]}
+SCALED = {
+    "min": 1,
+    "max": 100,
+    "replicas": 2,
+    "metrics": [{"name": "request_rate", "per_replica": 50}],
+}
 FORECAST = {"min": 1, "max": 100, "replicas": 2, "slo": {"p99_latency": "500ms"}}
 SAMPLE_STEP = 41  # between the targets whose forecast is checked
 GUIDE = os.path.join(fleet.SOURCE, "src", "docs", "guides", "sizing.md")
@@ -68,13 +71,16 @@ class Cluster(Fleet):
         super().__init__(3, validity=pki and "1d")
         for member in self.controllers.values():
             at = member.argv.index("--db-max-size")
-            del member.argv[at:at + 2]
+            del member.argv[at : at + 2]
             member.env = env or {}
 
     def issue(self, name, validity="1d", authority="authority", host=None):
         folder = f"{self.pki}/{authority}-{name.replace('/', '-')}"
-        return folder if os.path.exists(folder) else \
-            super().issue(name, validity, f"{self.pki}/{authority}", host)
+        return (
+            folder
+            if os.path.exists(folder)
+            else super().issue(name, validity, f"{self.pki}/{authority}", host)
+        )
 
     def create(self, targets=0, circuits=0, spec=None):
         leader = self.leader()
@@ -84,16 +90,21 @@ class Cluster(Fleet):
     def change(self):
         """Commits a change that every agent receives, and returns its revision."""
         with wire.Admin(self.leader().socket, seconds=TIMEOUT_S) as admin:
-            return admin.write("circuit put", key=circuit(0), spec={
-                "service": "c0", "labels": {"n": str(time.time_ns())}})["revision"]
+            return admin.write(
+                "circuit put",
+                key=circuit(0),
+                spec={"service": "c0", "labels": {"n": str(time.time_ns())}},
+            )["revision"]
 
     def usage(self, seconds):
         """Returns the cores and KiB of the leader and of the busier follower after `seconds`."""
         members = [self.leader(), *self.followers()]
         began, before = time.monotonic(), [cpu_s(member) for member in members]
         time.sleep(seconds)
-        used = [((cpu_s(member) - cpu) / (time.monotonic() - began), member.resident_mib() * 1024)
-                for member, cpu in zip(members, before)]
+        used = [
+            ((cpu_s(member) - cpu) / (time.monotonic() - began), member.resident_mib() * 1024)
+            for member, cpu in zip(members, before)
+        ]
         if self.leader() is not members[0]:
             print("warning: the leader changed during the measurement", file=sys.stderr)
         return {"leader": used[0], "follower": max(used[1:])}
@@ -101,17 +112,25 @@ class Cluster(Fleet):
 
 def post(path, **body):
     text = json.dumps(body).encode()
-    return f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n" \
+    return (
+        f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
         f"Content-Length: {len(text)}\r\n\r\n".encode() + text
+    )
 
 
 def outcomes(rates, circuits=(), durations=(20,)):
     """Returns a request with the calls of one second. `rates` maps targets to their calls."""
-    calls = [({"target": target(i)}, rate) for i, rate in rates.items()] + \
-        [({"circuit": circuit(i)}, RATE) for i in circuits]
-    return post("/v1/outcomes", outcomes=[
-        {**name, "ok": True, "duration_ms": ms, "count": rate // len(durations)}
-        for name, rate in calls for ms in durations])
+    calls = [({"target": target(i)}, rate) for i, rate in rates.items()] + [
+        ({"circuit": circuit(i)}, RATE) for i in circuits
+    ]
+    return post(
+        "/v1/outcomes",
+        outcomes=[
+            {**name, "ok": True, "duration_ms": ms, "count": rate // len(durations)}
+            for name, rate in calls
+            for ms in durations
+        ],
+    )
 
 
 class Applications(threading.Thread):
@@ -158,8 +177,9 @@ class Benchmark:
 
     def start_agents(self, cluster, requests, env=None):
         """Starts one agent for each request, and returns them and their applications."""
-        agents = self.stack.enter_context(contextlib.closing(
-            AgentLoad(cluster, len(requests), serving=True, env=env)))
+        agents = self.stack.enter_context(
+            contextlib.closing(AgentLoad(cluster, len(requests), serving=True, env=env))
+        )
         agents.wait_for_revision(cluster.change())
         applications = Applications(agents)
         applications.requests = requests
@@ -172,26 +192,38 @@ class Benchmark:
         members = cluster.controllers.values()
         before = [(accepted_buckets(member), time.monotonic()) for member in members]
         usage = cluster.usage(self.options.seconds)
-        self.report(f"{name}.delivered", min(
-            100 * (accepted_buckets(member) - n) / (time.monotonic() - began) / buckets
-            for member, (n, began) in zip(members, before)))
+        self.report(
+            f"{name}.delivered",
+            min(
+                100 * (accepted_buckets(member) - n) / (time.monotonic() - began) / buckets
+                for member, (n, began) in zip(members, before)
+            ),
+        )
         return usage
 
     def measure_agents(self, name, count):
         cluster = self.start_cluster(pki=self.pki)
         with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
             list(pool.map(cluster.issue, (f"agent/eu/{n}" for n in AgentLoad.names(count))))
-        cluster.create(SHARED_OBJECTS, SHARED_OBJECTS, {**SCALED, "metrics": [
-            {"name": "request_rate", "per_replica": RATE * count}]})
+        cluster.create(
+            SHARED_OBJECTS,
+            SHARED_OBJECTS,
+            {**SCALED, "metrics": [{"name": "request_rate", "per_replica": RATE * count}]},
+        )
         idle = cluster.usage(2)
         keys = [[(i * KEYS + k) % SHARED_OBJECTS for k in range(KEYS)] for i in range(count)]
-        agents, _ = self.start_agents(cluster, [
-            outcomes(dict.fromkeys(own, RATE), own, (5, 20, 80)) for own in keys])
+        agents, _ = self.start_agents(
+            cluster, [outcomes(dict.fromkeys(own, RATE), own, (5, 20, 80)) for own in keys]
+        )
 
         def wait_connected():  # An agent has one connection to each member, and two more.
-            wait_until(lambda: sum(member.descriptors() for member in
-                                   cluster.controllers.values()) > 5 * count,
-                       TIMEOUT_S, "all connections are open")
+            wait_until(
+                lambda: sum(member.descriptors() for member in cluster.controllers.values())
+                > 5 * count,
+                TIMEOUT_S,
+                "all connections are open",
+            )
+
         wait_connected()
         time.sleep(self.options.warmup / 2)
         usage = self.loaded_usage(cluster, count * 2 * KEYS, name)
@@ -207,9 +239,12 @@ class Benchmark:
         wait_connected()
         took = time.monotonic() - began
         self.report(f"{name}.return", took)
-        self.add_row(f"{count:,} agents with TLS, each reporting on {2 * KEYS} of "
-                     f"{2 * SHARED_OBJECTS} objects", usage,
-                     f"All were back {took:.0f} s after a restart of all controllers")
+        self.add_row(
+            f"{count:,} agents with TLS, each reporting on {2 * KEYS} of "
+            f"{2 * SHARED_OBJECTS} objects",
+            usage,
+            f"All were back {took:.0f} s after a restart of all controllers",
+        )
         return usage["leader"][0], took
 
     def agents(self):
@@ -244,9 +279,16 @@ class Benchmark:
         self.stack.callback(agent.start().kill)
 
         def requests(ticks):  # At each tick, another 1% of the targets gets more load.
-            return [outcomes({i: RATE * (1 + (ticks + i // REPORTERS % 100) // 100)
-                              for i in range(first, count, REPORTERS)})
-                    for first in range(REPORTERS)]
+            return [
+                outcomes(
+                    {
+                        i: RATE * (1 + (ticks + i // REPORTERS % 100) // 100)
+                        for i in range(first, count, REPORTERS)
+                    }
+                )
+                for first in range(REPORTERS)
+            ]
+
         _, applications = self.start_agents(cluster, requests(0))
         done = threading.Event()
         self.stack.callback(done.set)
@@ -256,6 +298,7 @@ class Benchmark:
                 applications.requests = requests(ticks)
                 if done.wait(TICK_S):
                     return
+
         threading.Thread(target=raise_load, daemon=True).start()
         wait_until(lambda: agent.feed().get("in_sync"), TIMEOUT_S, "the real agent is in sync")
         time.sleep(self.options.warmup)
@@ -269,9 +312,12 @@ class Benchmark:
         self.report("targets.leader.memory", grown_kib * 1.024 / count)
         self.report("targets.agent.writes", per_day)
         self.report("targets.agent.memory", agent.resident_mib())
-        self.add_row(f"{count:,} targets, of which 1% change at each tick", usage,
-                     f"An agent that scales none of them used {agent.resident_mib():.0f} MiB, "
-                     f"and wrote at a rate of {per_day:,.0f} MB per day")
+        self.add_row(
+            f"{count:,} targets, of which 1% change at each tick",
+            usage,
+            f"An agent that scales none of them used {agent.resident_mib():.0f} MiB, "
+            f"and wrote at a rate of {per_day:,.0f} MB per day",
+        )
 
     def failover(self):
         """Targets with forecasts and busy circuits: ticks and forecasts that a failover loses.
@@ -284,33 +330,42 @@ class Benchmark:
         cluster.create(count, count, FORECAST)
         shares = [range(first, count, REPORTERS) for first in range(REPORTERS)]
         _, applications = self.start_agents(
-            cluster, [outcomes(dict.fromkeys(own, RATE), own) for own in shares], clock.env())
+            cluster, [outcomes(dict.fromkeys(own, RATE), own) for own in shares], clock.env()
+        )
         time.sleep(TICK_S)
         usage = self.loaded_usage(cluster, 2 * count, "failover")
         # The step is prime, so that the sample is spread over the agents.
         sample = range(0, count, SAMPLE_STEP)
-        wait_until(lambda: count_forecasts(cluster, sample[-10:]) == len(sample[-10:]), TIMEOUT_S,
-                   "the targets have forecasts")
+        wait_until(
+            lambda: count_forecasts(cluster, sample[-10:]) == len(sample[-10:]),
+            TIMEOUT_S,
+            "the targets have forecasts",
+        )
 
         def count_ticks_above(before):
             time.sleep(max(0.3, count / 20000))  # Reading the metrics of many objects is expensive.
             now = sum(map(scaling_ticks, cluster.controllers.values()))
             return now if now > before else 0
+
         end, ticks = clock.now() + CHECKPOINT_S + 2 * TICK_S, count_ticks_above(0)
         while clock.now() < end:  # Each target's checkpoint becomes due, a few at each tick.
             clock.step(2 * TICK_S)
             ticks = wait_until(lambda n=ticks: count_ticks_above(n), TIMEOUT_S, "a tick")
         applications.requests = [
-            outcomes({i: 1 if i in sample else RATE for i in own}, own) +
-            b"".join(post("/v1/signals", target=target(i), cpu=0.5) for i in own if i in sample)
-            for own in shares]
+            outcomes({i: 1 if i in sample else RATE for i in own}, own)
+            + b"".join(post("/v1/signals", target=target(i), cpu=0.5) for i in own if i in sample)
+            for own in shares
+        ]
         missed = count_missed_ticks(cluster, clock)
         lost = 100 - 100 * count_forecasts(cluster, sample) / len(sample)
         self.report("failover.ticks.missed", missed)
         self.report("failover.forecasts.lost", lost)
-        self.add_row(f"{count:,} targets with forecasts and {count:,} busy circuits", usage,
-                     f"A leader change lost {missed} scaling ticks, and {lost:.2g}% of "
-                     f"{len(sample)} sampled forecasts")
+        self.add_row(
+            f"{count:,} targets with forecasts and {count:,} busy circuits",
+            usage,
+            f"A leader change lost {missed} scaling ticks, and {lost:.2g}% of "
+            f"{len(sample)} sampled forecasts",
+        )
 
 
 class SteppedClock(Clock):
@@ -339,8 +394,10 @@ def scaling_ticks(member):
 
 def count_missed_ticks(cluster, clock):
     """Kills the leader just before a tick. Returns how many periods around that had no tick."""
+
     def period():
         return (clock.now() - TICK_LAG_S) / TICK_S
+
     leader = cluster.leader()
     counts = {member: scaling_ticks(member) for member in cluster.controllers.values()}
     first, served = int(period()) + 1, set()
@@ -361,15 +418,19 @@ def count_forecasts(cluster, sample):
     with wire.Admin(cluster.leader().socket, seconds=TIMEOUT_S) as admin:
         responses = [admin.request("explain", key=target(i)) for i in sample]
     assert all(response["code"] == "OK" for response in responses), responses[0]
-    return sum(response["result"]["now"]["input"].get("forecast", {}).get("signal") ==
-               "request_rate" for response in responses)
+    return sum(
+        response["result"]["now"]["input"].get("forecast", {}).get("signal") == "request_rate"
+        for response in responses
+    )
 
 
 def write_guide(rows):
     """Adds the rows to the guide's table. Each replaces the row of the same load."""
+
     def update(table):
         by_load = {row.split("|")[1]: row for row in [*table[1].splitlines(True), *rows]}
         return TABLE_HEAD + "".join(by_load.values())
+
     with open(GUIDE, encoding="utf-8") as file:
         text, n = re.subn(re.escape(TABLE_HEAD) + r"((?:\|.*\n)*)", update, file.read())
     assert n == 1, f"{GUIDE} must have one table that starts with {TABLE_HEAD}"
@@ -383,22 +444,30 @@ COMPARED = ("agents", "quiet", "targets")
 
 def main():
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
-        epilog="\n".join(f"{part}: {getattr(Benchmark, part).__doc__.splitlines()[0]}"
-                         for part in PARTS))
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        epilog="\n".join(
+            f"{part}: {getattr(Benchmark, part).__doc__.splitlines()[0]}" for part in PARTS
+        ),
+    )
     parser.add_argument("--only", action="append", choices=PARTS, help="run this part")
     for name, default, text in (
-            ("agents", 500, "agents of the part `agents`"),
-            ("largest", 1000, "agents of the part `largest`"),
-            ("circuits", 10000, "circuits of the part `quiet`"),
-            ("objects", 20000, "objects of each kind in the parts `targets` and `failover`"),
-            ("seconds", 20, "duration of a measurement"),
-            ("warmup", 20, "seconds of load before it")):
-        parser.add_argument(f"--{name}", type=int, default=default,
-                            help=f"{text} (default: {default})")
+        ("agents", 500, "agents of the part `agents`"),
+        ("largest", 1000, "agents of the part `largest`"),
+        ("circuits", 10000, "circuits of the part `quiet`"),
+        ("objects", 20000, "objects of each kind in the parts `targets` and `failover`"),
+        ("seconds", 20, "duration of a measurement"),
+        ("warmup", 20, "seconds of load before it"),
+    ):
+        parser.add_argument(
+            f"--{name}", type=int, default=default, help=f"{text} (default: {default})"
+        )
     parser.add_argument("--other-build", help=f"also run {', '.join(COMPARED)} from this build")
-    parser.add_argument("--write-guide", action="store_true",
-                        help="update the sizing guide's rows for the loads that ran")
+    parser.add_argument(
+        "--write-guide",
+        action="store_true",
+        help="update the sizing guide's rows for the loads that ran",
+    )
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
     builds = {"": fleet.BUILD, "other.": options.other_build}

@@ -21,7 +21,6 @@ import sys
 import tempfile
 import time
 
-
 from harness.fleet import OK, Fleet, make_bundle, program, run_regent, wait_until
 
 HOUR, DAY, BEGIN = 3600, 86400, 18 * 3600
@@ -33,11 +32,19 @@ CONTROLLER = ("--election-timeout", "20s", "--snapshot-entries", "128")
 AGENT = ("--controller-timeout", "30s")
 AGENTS = ("node-1", "node-2")
 # The peak calls per second of each target, and the hour of the peak.
-TARGETS = {"checkout": (900, 19), "search": (1500, 21), "catalog": (600, 13),
-           "mailer": (400, 2), "login": (500, 8), "reports": (300, 4)}
+TARGETS = {
+    "checkout": (900, 19),
+    "search": (1500, 21),
+    "catalog": (600, 13),
+    "mailer": (400, 2),
+    "login": (500, 8),
+    "reports": (300, 4),
+}
 # The incidents of each circuit: start hour, duration in minutes and error rate.
-CIRCUITS = {"payments": ((3.2, 20, 0.3), (12.9, 15, 0.9), (19.5, 5, 0.6)),
-            "stock": ((23.9, 12, 0.8), (9.5, 10, 0.2), (15, 30, 0.7))}
+CIRCUITS = {
+    "payments": ((3.2, 20, 0.3), (12.9, 15, 0.9), (19.5, 5, 0.6)),
+    "stock": ((23.9, 12, 0.8), (9.5, 10, 0.2), (15, 30, 0.7)),
+}
 SCALING = """package scaling
 
 hour := time.clock(time.now_ns())[0]
@@ -57,8 +64,15 @@ desired_replicas := ceil(input.metrics.request_rate / per_replica)
 reasons contains sprintf("%v calls per second, %v per replica",
                          [round(input.metrics.request_rate), per_replica])
 """
-ROLLOUT = {"replay": 0, "shadow": "13h", "canary": "1h", "canary_percent": 34,
-           "min_replicas_percent": 10, "max_halved_targets_percent": 100, "max_affected_calls_percent": 100}
+ROLLOUT = {
+    "replay": 0,
+    "shadow": "13h",
+    "canary": "1h",
+    "canary_percent": 34,
+    "min_replicas_percent": 10,
+    "max_halved_targets_percent": 100,
+    "max_affected_calls_percent": 100,
+}
 
 
 def target(name):
@@ -71,14 +85,35 @@ def circuit(name):
 
 # Operator actions: hours since the start, a method of SoakTest, and its arguments.
 PLAN = [
-    (0.7, "push", "double the replicas at night", {"night_factor": 0.5, "thresholds": {
-        "circuit_error_rate": 0.05}}),
+    (
+        0.7,
+        "push",
+        "double the replicas at night",
+        {"night_factor": 0.5, "thresholds": {"circuit_error_rate": 0.05}},
+    ),
     (1.6, "run_command", "bundle", "rollback", "--region", "eu"),
-    (2.0, "run_command", "target", "override", target("search"), "--replicas", "20", "--for", "40m"),
+    (
+        2.0,
+        "run_command",
+        "target",
+        "override",
+        target("search"),
+        "--replicas",
+        "20",
+        "--for",
+        "40m",
+    ),
     (2.5, "push", "enable staged rollouts", {"regent": {"rollout": ROLLOUT}}),
-    (3.0, "push", "fewer replicas at night, higher error threshold", {
-        "regent": {"rollout": ROLLOUT}, "night_factor": 1.6,
-        "thresholds": {"circuit_error_rate": 0.5}}),
+    (
+        3.0,
+        "push",
+        "fewer replicas at night, higher error threshold",
+        {
+            "regent": {"rollout": ROLLOUT},
+            "night_factor": 1.6,
+            "thresholds": {"circuit_error_rate": 0.5},
+        },
+    ),
     (4.0, "capacity", 45),
     (5.9, "run_command", "target", "override", target("login"), "--for", "20m"),
     (15.0, "run_command", "circuit", "override", circuit("stock"), "open", "--for", "10m"),
@@ -102,8 +137,10 @@ class Clock:
         time.sleep(max(0, seconds) / self.speed)
 
     def env(self):
-        return {"LD_PRELOAD": program("tests/bench/cluster/.libs/clock_speedup.so"),
-                "CLOCK_SPEEDUP": f"{self.speed} {self.since * 1e9:.0f} {self.wall * 1e9:.0f}"}
+        return {
+            "LD_PRELOAD": program("tests/bench/cluster/.libs/clock_speedup.so"),
+            "CLOCK_SPEEDUP": f"{self.speed} {self.since * 1e9:.0f} {self.wall * 1e9:.0f}",
+        }
 
 
 class Applications:
@@ -115,8 +152,9 @@ class Applications:
 
     def request(self, path, body=None):
         try:
-            self.connection.request("POST" if body else "GET", path,
-                                    body and json.dumps(body).encode())
+            self.connection.request(
+                "POST" if body else "GET", path, body and json.dumps(body).encode()
+            )
             return json.loads(self.connection.getresponse().read() or "{}")
         except (OSError, http.client.HTTPException):
             self.connection.close()
@@ -126,13 +164,20 @@ class Applications:
         for name, (peak_rate, peak) in TARGETS.items():
             daily = 0.6 + 0.4 * math.cos((now / HOUR - peak) * math.tau / 24)
             waves = 1 + 0.2 * math.sin(now * math.tau / (900 + peak_rate))
-            yield {"target": name, "ok": True, "duration_ms": self.random.uniform(20, 200),
-                   "count": math.ceil(peak_rate * daily * waves * seconds / len(AGENTS))}
+            yield {
+                "target": name,
+                "ok": True,
+                "duration_ms": self.random.uniform(20, 200),
+                "count": math.ceil(peak_rate * daily * waves * seconds / len(AGENTS)),
+            }
 
     def circuit_outcomes(self, now):
         for name, incidents in CIRCUITS.items():
-            failing = sum(share for hour, minutes, share in incidents
-                          if (now - hour * HOUR) % DAY < minutes * 60)
+            failing = sum(
+                share
+                for hour, minutes, share in incidents
+                if (now - hour * HOUR) % DAY < minutes * 60
+            )
             status = self.request(f"/v1/circuits/{name}")
             if not status.get("allow"):
                 continue
@@ -140,19 +185,30 @@ class Applications:
             failed = sum(self.random.random() < failing for _ in range(n))
             for ok, count in (True, n - failed), (False, failed):
                 if count:
-                    yield {"circuit": name, "ok": ok, "count": count, "duration_ms": 30,
-                           "generation": status["generation"]}
+                    yield {
+                        "circuit": name,
+                        "ok": ok,
+                        "count": count,
+                        "duration_ms": 30,
+                        "generation": status["generation"],
+                    }
 
     def report(self, now, seconds):
-        self.request("/v1/outcomes",
-                     {"outcomes": [*self.target_outcomes(now, seconds),
-                                   *self.circuit_outcomes(now)]})
+        self.request(
+            "/v1/outcomes",
+            {"outcomes": [*self.target_outcomes(now, seconds), *self.circuit_outcomes(now)]},
+        )
 
     def observe(self):
         for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):
             with open(path, encoding="utf-8") as file:
-                self.request("/v1/signals", {"target": os.path.basename(path)[:-len(".json")],
-                                             "replicas": json.load(file)["desired"]})
+                self.request(
+                    "/v1/signals",
+                    {
+                        "target": os.path.basename(path)[: -len(".json")],
+                        "replicas": json.load(file)["desired"],
+                    },
+                )
 
 
 class SoakTest:
@@ -162,26 +218,46 @@ class SoakTest:
 
     def regent(self, controller, *args, stdin=None):
         """Runs `regent` with the cluster's current time but at normal clock speed."""
-        return run_regent(*args, "--socket", controller.socket, "--timeout", "60s",
-                          stdin=stdin, seconds=600, env=Clock(1, self.clock.now()).env())
+        return run_regent(
+            *args,
+            "--socket",
+            controller.socket,
+            "--timeout",
+            "60s",
+            stdin=stdin,
+            seconds=600,
+            env=Clock(1, self.clock.now()).env(),
+        )
 
     def run_command(self, *args, stdin=None):
         """Runs a command, and retries it if a leader change interrupts it."""
+
         def succeeded():
             self.result = self.regent(self.fleet.any(), *args, stdin=stdin)
             return self.result.code == OK
+
         wait_until(succeeded, 60, lambda: f"{args}: {self.result}")
 
     def push(self, note, data):
-        folder = make_bundle(tempfile.mkdtemp(dir=self.fleet.home),
-                             {"scaling/scaling.rego": SCALING}, data)
+        folder = make_bundle(
+            tempfile.mkdtemp(dir=self.fleet.home), {"scaling/scaling.rego": SCALING}, data
+        )
         for test in glob.glob(f"{folder}/*/*_test.rego"):
             os.remove(test)
         self.run_command("bundle", "push", folder, "--region", "eu", "--note", note, "--yes")
 
     def capacity(self, calls):
-        self.run_command("data", "put", "capacity", "-", "--region", "eu", "--approve", "soak",
-                         stdin=json.dumps({"calls": calls}))
+        self.run_command(
+            "data",
+            "put",
+            "capacity",
+            "-",
+            "--region",
+            "eu",
+            "--approve",
+            "soak",
+            stdin=json.dumps({"calls": calls}),
+        )
 
     def begin(self):
         for controller in self.fleet.controllers.values():
@@ -189,15 +265,35 @@ class SoakTest:
         self.fleet.start()
         self.capacity(50)
         self.push("scale by request rate", {})
-        self.run_command("apply", "-f", "-", stdin=json.dumps({
-            "targets": {target(name): {"min": 2, "max": 40, "replicas": 2,
-                                       "actuator": {"agent": AGENTS[0]}}
-                        for name in TARGETS},
-            "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
+        self.run_command(
+            "apply",
+            "-f",
+            "-",
+            stdin=json.dumps(
+                {
+                    "targets": {
+                        target(name): {
+                            "min": 2,
+                            "max": 40,
+                            "replicas": 2,
+                            "actuator": {"agent": AGENTS[0]},
+                        }
+                        for name in TARGETS
+                    },
+                    "circuits": {circuit(name): {"service": name} for name in CIRCUITS},
+                }
+            ),
+        )
         for name in AGENTS:
-            self.fleet.agent(name, "eu", *AGENT, "--scale-dir",
-                             os.path.join(self.fleet.home, name + ".hook-log"),
-                             hook=(), env=self.clock.env())
+            self.fleet.agent(
+                name,
+                "eu",
+                *AGENT,
+                "--scale-dir",
+                os.path.join(self.fleet.home, name + ".hook-log"),
+                hook=(),
+                env=self.clock.env(),
+            )
 
     def wait(self, when):
         """Sleeps until `when`. Returns False if the test ends first."""
@@ -262,20 +358,32 @@ class SoakTest:
             controller.argv[controller.argv.index(CONTROLLER[0]) + 1] = "1s"
         self.fleet.start().wait_converged()
         for controller in self.fleet.controllers.values():
-            summary = self.regent(controller, "policy", "replay", "--exact", "--since", "7d", "--json")
-            history = self.regent(controller, "target", "history", target("search"),
-                                  "--since", "7d", "--json")
+            summary = self.regent(
+                controller, "policy", "replay", "--exact", "--since", "7d", "--json"
+            )
+            history = self.regent(
+                controller, "target", "history", target("search"), "--since", "7d", "--json"
+            )
             print(controller.name, summary, file=sys.stderr)
             summary, times = summary.json(), [row["time"] / 1e9 for row in history.lines()]
-            equal = summary["decisions"] - summary["differing"] - summary["unknown"] - \
-                summary["other_versions"]
-            results.append({"decisions": summary["decisions"], "equal": equal,
-                          "equal_percent": 100 * equal / summary["decisions"],
-                          "hours": (max(times) - min(times)) / HOUR, "kills": self.kills,
-                          "snapshots": controller.log_text().count("installed snapshot")})
+            equal = (
+                summary["decisions"]
+                - summary["differing"]
+                - summary["unknown"]
+                - summary["other_versions"]
+            )
+            results.append(
+                {
+                    "decisions": summary["decisions"],
+                    "equal": equal,
+                    "equal_percent": 100 * equal / summary["decisions"],
+                    "hours": (max(times) - min(times)) / HOUR,
+                    "kills": self.kills,
+                    "snapshots": controller.log_text().count("installed snapshot"),
+                }
+            )
         worst = {name: min(row[name] for row in results) for name in results[0]}
-        return {**worst,
-                "missing": max(row["decisions"] for row in results) - worst["decisions"]}
+        return {**worst, "missing": max(row["decisions"] for row in results) - worst["decisions"]}
 
 
 def main(hours=24.5, speed=72):

@@ -15,10 +15,16 @@ import statistics
 import sys
 import time
 
-
 from harness import wire
-from harness.agent_client import (CLOSE, PING, REQUEST_ID, Client, frame, tls_context,
-                          upgrade_request)
+from harness.agent_client import (
+    CLOSE,
+    PING,
+    REQUEST_ID,
+    Client,
+    frame,
+    tls_context,
+    upgrade_request,
+)
 from harness.fleet import SOURCE, Fleet, wait_until
 from harness.tls_flood import client_hello
 
@@ -46,15 +52,27 @@ def descriptors(process):
 
 def prefix(data):
     """Returns all of `data` half of the time, and otherwise a part."""
-    return data[:random.choice((len(data), random.randrange(len(data))))]
+    return data[: random.choice((len(data), random.randrange(len(data))))]
 
 
 def connect(port, visitor, tls):
     """Returns a connection that has advanced to a random stage, and the name of that stage."""
     region, name = visitor.split("/")
     path = random.choice((f"/feed/{region}", "/rpc", "/report"))
-    stage = random.choice(("tcp", "hello", "tls", "upgrade", "refused", "upgraded", "message",
-                           "pipelined", "pings", "answered"))
+    stage = random.choice(
+        (
+            "tcp",
+            "hello",
+            "tls",
+            "upgrade",
+            "refused",
+            "upgraded",
+            "message",
+            "pipelined",
+            "pings",
+            "answered",
+        )
+    )
     client = Client(port, tls=None if stage in ("tcp", "hello") else tls)
     message = wire.message("catch_up", agent=name, region=region, timeline=0, revision=0)
     if stage == "hello":
@@ -113,14 +131,18 @@ class Soak:
 
     def wait_current(self):
         for agent in self.agents:
-            wait_until(lambda a=agent: a.feed().get("fresh") and
-                       a.feed().get("revision", 0) >= self.revision, 120,
-                       f"{agent.name} has the latest revision")
+            wait_until(
+                lambda a=agent: a.feed().get("fresh")
+                and a.feed().get("revision", 0) >= self.revision,
+                120,
+                f"{agent.name} has the latest revision",
+            )
 
     def churn(self):
         visitor = random.choice(VISITORS)
-        client, stage = connect(random.choice(self.controllers).agent_port, visitor,
-                                self.visitors[visitor])
+        client, stage = connect(
+            random.choice(self.controllers).agent_port, visitor, self.visitors[visitor]
+        )
         self.counts["connections"] += 1
         self.counts["stage." + stage] += 1
         if random.random() < 0.1:
@@ -154,29 +176,39 @@ class Soak:
 
     def rotate(self):
         """Replaces every certificate. Every fifth time, the CA file changes as well."""
-        names = [f"member/{c.id}" for c in self.controllers] + \
-            [f"agent/eu/{agent}" for agent in self.fleet.agents]
+        names = [f"member/{c.id}" for c in self.controllers] + [
+            f"agent/eu/{agent}" for agent in self.fleet.agents
+        ]
         self.counts["rotations"] += 1
         for folder in [self.fleet.issue(name, VALIDITY) for name in names]:
             if self.counts["rotations"] % 5 == 0:
-                with open(os.path.join(self.fleet.home, "next-member-1/ca.pem"), "rb") as extra, \
-                        open(os.path.join(folder, "ca.pem"), "ab") as file:
+                with open(
+                    os.path.join(self.fleet.home, "next-member-1/ca.pem"), "rb"
+                ) as extra, open(os.path.join(folder, "ca.pem"), "ab") as file:
                     file.write(extra.read())
-        self.visitors = {name: tls_context(self.fleet.issue("agent/" + name, VALIDITY))
-                         for name in VISITORS}
+        self.visitors = {
+            name: tls_context(self.fleet.issue("agent/" + name, VALIDITY)) for name in VISITORS
+        }
 
     def sample(self):
         for process in self.fleet.processes():
             assert process.is_running(), f"{process.name} {process.describe_state()}"
         for process in self.controllers + self.agents:
             self.memory[process].append(process.resident_mib())
-        log(f"connections={self.counts['connections']} descriptors/MiB: " + " ".join(
-            f"{descriptors(p)}/{samples[-1]:.1f}" for p, samples in self.memory.items()))
+        log(
+            f"connections={self.counts['connections']} descriptors/MiB: "
+            + " ".join(f"{descriptors(p)}/{samples[-1]:.1f}" for p, samples in self.memory.items())
+        )
 
     def run(self, seconds):
         """Runs each action at its interval, in seconds."""
-        intervals = {self.rotate: 60, self.sample: min(30, seconds / 20), self.write: 3,
-                     self.fail_over: 20, self.churn: 1 / CONNECTIONS_PER_S}
+        intervals = {
+            self.rotate: 60,
+            self.sample: min(30, seconds / 20),
+            self.write: 3,
+            self.fail_over: 20,
+            self.churn: 1 / CONNECTIONS_PER_S,
+        }
         due, end = dict.fromkeys(intervals, 0), time.monotonic() + seconds
         while time.monotonic() < end:
             action = min(due, key=due.get)
@@ -193,7 +225,7 @@ class Soak:
         """
         growth = []
         for process, samples in self.memory.items():
-            half = samples[len(samples) // 2:]
+            half = samples[len(samples) // 2 :]
             n = max(1, len(half) // 10)
             first, last = statistics.median(half[:n]), statistics.median(half[-n:])
             log(f"{process.name}: {first:.1f} MiB at half time, {last:.1f} MiB at the end")
@@ -209,8 +241,10 @@ def steady_descriptors(processes):
 
 def leaked_descriptors(before):
     """Returns how many more descriptors than `before` stay open."""
+
     def excess():
         return sum(max(0, descriptors(process) - n) for process, n in before.items())
+
     with contextlib.suppress(AssertionError):
         wait_until(lambda: excess() == 0, 2 * HOLD_S, "the descriptors are closed")
     for process, n in before.items():
@@ -227,8 +261,11 @@ def main(minutes, sanitized=None):
         agents = steady_descriptors(soak.agents)
         log(f"logs are in {fleet.home}; the columns are controllers 1 to 3 and two agents")
         soak.run(float(minutes) * 60)
-        results = {**soak.counts, "memory.growth": round(soak.memory_growth(), 2),
-                   "descriptors.leaked": leaked_descriptors(agents)}
+        results = {
+            **soak.counts,
+            "memory.growth": round(soak.memory_growth(), 2),
+            "descriptors.leaked": leaked_descriptors(agents),
+        }
         for agent in soak.agents:
             agent.stop()
         soak.victim.kill()

@@ -31,8 +31,10 @@ KINDS = {
 
 
 def write_rules(folder, kind, size):
-    rules = "".join(f"\ndecision := {i} if {{\n\t{KINDS[kind].format(i=i, low=10 * i, high=10 * i + 9)}\n}}\n"
-                    for i in range(size))
+    rules = "".join(
+        f"\ndecision := {i} if {{\n\t{KINDS[kind].format(i=i, low=10 * i, high=10 * i + 9)}\n}}\n"
+        for i in range(size)
+    )
     (folder / f"{kind}-{size}.rego").write_text(f"package rules\n{rules}")
     with (folder / f"{kind}-{size}.ndjson").open("w") as out:
         for _ in range(INPUTS):
@@ -43,14 +45,21 @@ def write_rules(folder, kind, size):
 
 def write_multi_key(folder):
     """Writes one rule for each combination of three input fields, in random order."""
-    requests = [{"method": f"m{i % 10}", "resource": f"r{i // 10 % 40}", "role": f"o{i // 400}"}
-           for i in range(SIZES[-1])]
+    requests = [
+        {"method": f"m{i % 10}", "resource": f"r{i // 10 % 40}", "role": f"o{i // 400}"}
+        for i in range(SIZES[-1])
+    ]
     rng.shuffle(requests)
-    rules = "".join(f"\ndecision := {i} if {{\n" + "".join(
-        f'\tinput.{key} == "{v}"\n' for key, v in request.items()) + "}\n" for i, request in enumerate(requests))
+    rules = "".join(
+        f"\ndecision := {i} if {{\n"
+        + "".join(f'\tinput.{key} == "{v}"\n' for key, v in request.items())
+        + "}\n"
+        for i, request in enumerate(requests)
+    )
     (folder / "multi_key.rego").write_text(f"package rules\n{rules}")
-    (folder / "multi_key.ndjson").write_text("".join(
-        json.dumps(request) + "\n" for request in rng.sample(requests, INPUTS)))
+    (folder / "multi_key.ndjson").write_text(
+        "".join(json.dumps(request) + "\n" for request in rng.sample(requests, INPUTS))
+    )
 
 
 def write_rows(folder, size):
@@ -58,8 +67,9 @@ def write_rows(folder, size):
     customers = [{"id": f"c{i}", "name": f"n{i}"} for i in range(size)]
     rng.shuffle(orders)
     rng.shuffle(customers)
-    calls = [{"service": f"s{rng.randrange(size // 10)}", "ms": rng.randrange(1000)}
-             for _ in range(size)]
+    calls = [
+        {"service": f"s{rng.randrange(size // 10)}", "ms": rng.randrange(1000)} for _ in range(size)
+    ]
     rows = {"orders": orders, "customers": customers, "calls": calls}
     (folder / f"rows-{size}.ndjson").write_text(json.dumps(rows) + "\n")
 
@@ -93,7 +103,8 @@ def main():
     (folder / "modules").mkdir(exist_ok=True)
     for m in range(MODULES):
         (folder / "modules" / f"m{m}.rego").write_text(
-            f"package big.m{m}\n" + "".join(rule(m, i) for i in range(RULES)))
+            f"package big.m{m}\n" + "".join(rule(m, i) for i in range(RULES))
+        )
 
 
 main()

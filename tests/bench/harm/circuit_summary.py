@@ -51,8 +51,11 @@ def main():
     results = run(options.program, options.seed, options.dependencies, options.breakers)
     for index, result in enumerate(results):
         if "regent" in result and is_large(result) and loss(result, "regent") > MAX_LOSS:
-            print(f"dependency {index} loses {loss(result, 'regent'):.1f} points: "
-                  f"{json.dumps(result['scenario'])}", file=sys.stderr)
+            print(
+                f"dependency {index} loses {loss(result, 'regent'):.1f} points: "
+                f"{json.dumps(result['scenario'])}",
+                file=sys.stderr,
+            )
     for name, value in summarize(results, options.breakers).items():
         print(f"{name} {value:.4g}")
 

@@ -16,13 +16,17 @@ UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60}
 
 def run(program, seed, count, *arguments):
     """Returns the verdict on each service."""
+
     def batch(first):
         command = [program, str(seed), str(first), str(min(BATCH, count - first))]
         return subprocess.check_output([*command, *arguments], text=True)
 
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        return [json.loads(line) for text in pool.map(batch, range(0, count, BATCH))
-                for line in text.splitlines()]
+        return [
+            json.loads(line)
+            for text in pool.map(batch, range(0, count, BATCH))
+            for line in text.splitlines()
+        ]
 
 
 def quantile(values, share):
@@ -46,10 +50,13 @@ def summarize(verdicts):
     figures = {"services": len(verdicts)}
     for name in PROPERTIES:
         figures[f"{name}.holds"] = percent(lambda verdict, name=name: not verdict[name])
-    for name, values in (("cost", costs("cost")), ("fixed_cost", costs("fixed_cost")),
-                         ("cost.too_small", costs("cost", low=1)),
-                         ("cost.right", costs("cost", 0.4, 1)),
-                         ("cost.too_large", costs("cost", high=0.4))):
+    for name, values in (
+        ("cost", costs("cost")),
+        ("fixed_cost", costs("fixed_cost")),
+        ("cost.too_small", costs("cost", low=1)),
+        ("cost.right", costs("cost", 0.4, 1)),
+        ("cost.too_large", costs("cost", high=0.4)),
+    ):
         figures[f"{name}.median"] = quantile(values, 0.5)
         figures[f"{name}.p99"] = quantile(values, 0.99)
     for i, name in enumerate(("regent", "fixed", "hpa")):
@@ -71,8 +78,10 @@ def main():
     verdicts = run(options.program, options.seed, options.services, options.directory)
     for verdict in verdicts:
         for name in filter(verdict.get, PROPERTIES):
-            print(f"{options.directory}/{name}-{verdict['name']}.yaml: {verdict[name]}",
-                  file=sys.stderr)
+            print(
+                f"{options.directory}/{name}-{verdict['name']}.yaml: {verdict[name]}",
+                file=sys.stderr,
+            )
     for name, value in summarize(verdicts).items():
         print(f"{name} {value:.4g}")
 

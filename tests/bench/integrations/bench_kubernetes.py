@@ -15,7 +15,6 @@ import statistics
 import tempfile
 import time
 
-
 from harness.control_plane import ControlPlane
 from harness.fleet import SOURCE, Fleet, program
 
@@ -33,19 +32,40 @@ def create_workload(plane, fleet, scenario, scaler, name):
     if scenario == "pending":  # The node has room for the first replicas only.
         resources["limits"] = {f"example.com/{name}": 1}
         room = {f"example.com/{name}": replicas}
-        plane.patch("/api/v1/nodes/node-1/status", {"status": {"capacity": room, "allocatable": room}})
-    path = plane.deployment(scaler, name, replicas, POD_START, resources,
-                            strategy={"rollingUpdate": {"maxUnavailable": 0}})
+        plane.patch(
+            "/api/v1/nodes/node-1/status", {"status": {"capacity": room, "allocatable": room}}
+        )
+    path = plane.deployment(
+        scaler,
+        name,
+        replicas,
+        POD_START,
+        resources,
+        strategy={"rollingUpdate": {"maxUnavailable": 0}},
+    )
     plane.wait_ready_replicas(path, replicas)
     plane.set_metrics(scaler, cpu={name: 0.7 * replicas})
     if scaler == "regent":
-        fleet.regent_json("target", "put", f"default/{scaler}/deployment/{name}", "-", stdin=json.dumps({
-            "min": 2, "max": 100, "metrics": [{"resource": "cpu", "utilization": 70}],
-            "actuator": {"agent": "kubernetes"}}))
+        fleet.regent_json(
+            "target",
+            "put",
+            f"default/{scaler}/deployment/{name}",
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 2,
+                    "max": 100,
+                    "metrics": [{"resource": "cpu", "utilization": 70}],
+                    "actuator": {"agent": "kubernetes"},
+                }
+            ),
+        )
     else:
         plane.hpa(scaler, name)
     if scenario == "stalled_rollout":
-        plane.patch(path, {"spec": {"template": {"metadata": {"annotations": {"ready-after": "9000"}}}}})
+        plane.patch(
+            path, {"spec": {"template": {"metadata": {"annotations": {"ready-after": "9000"}}}}}
+        )
     return path
 
 
@@ -67,23 +87,30 @@ def measure(plane, path, scenario, scaler, name):
     while (elapsed := time.monotonic() - start) < WATCH_S:
         sizes.append((elapsed, plane.replicas(path)))
         time.sleep(0.5 if sizes[-1][1] < needed else 5)
-    return (next((t for t, n in sizes if n > replicas), WATCH_S),
-            next((t for t, n in sizes if n >= needed), WATCH_S), max(n for _, n in sizes))
+    return (
+        next((t for t, n in sizes if n > replicas), WATCH_S),
+        next((t for t, n in sizes if n >= needed), WATCH_S),
+        max(n for _, n in sizes),
+    )
 
 
 def compare(plane, fleet):
     fleet.agent("kubernetes", "default", *plane.agent_flags(), "--observe-interval", "5s", hook=())
     for scaler in SCALERS:
         plane.namespace(scaler)
-    runs = [(scenario, scaler, f"{scaler}-{scenario.replace('_', '-')}-{copy}")
-            for scenario in SCENARIOS for scaler in SCALERS for copy in range(COPIES)]
+    runs = [
+        (scenario, scaler, f"{scaler}-{scenario.replace('_', '-')}-{copy}")
+        for scenario in SCENARIOS
+        for scaler in SCALERS
+        for copy in range(COPIES)
+    ]
     with concurrent.futures.ThreadPoolExecutor(len(runs)) as pool:
         paths = list(pool.map(lambda run: create_workload(plane, fleet, *run), runs))
         replace_hpas(plane, fleet, "imported")
         results = list(pool.map(lambda path, run: measure(plane, path, *run), paths, runs))
     for at in range(0, len(runs), COPIES):
         name = ".".join(runs[at][:2])
-        first, full, largest = zip(*results[at:at + COPIES])
+        first, full, largest = zip(*results[at : at + COPIES])
         for figure, times in ("first", first), ("full", full):
             print(f"{name}.{figure} {statistics.median(times):.1f}")
             print(f"{name}.{figure}.worst {max(times):.1f}")

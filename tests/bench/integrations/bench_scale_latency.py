@@ -23,10 +23,12 @@ KEY = "eu/shop/deployment/web"
 
 def measure(fleet, plane, rounds):
     """Returns the sorted latencies in milliseconds."""
+
     def watch():
         with contextlib.suppress(OSError, http.client.HTTPException):
             for _, deployment in plane.watch("/apis/apps/v1/deployments"):
                 changes.put((deployment["spec"]["replicas"], time.time_ns()))
+
     latencies, changes = [], queue.Queue()
     leader = fleet.leader()
     threading.Thread(target=watch, daemon=True).start()
@@ -48,12 +50,16 @@ def main():
         plane.deployment(plane.namespace("shop"), "web", 5)
         fleet.start()
         fleet.agent("n1", "eu", *plane.agent_flags(), hook=())
-        fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(
-            {"min": 0, "max": 9, "replicas": 5, "actuator": {"agent": "n1"}}))
+        fleet.regent_json(
+            "target",
+            "put",
+            KEY,
+            "-",
+            stdin=json.dumps({"min": 0, "max": 9, "replicas": 5, "actuator": {"agent": "n1"}}),
+        )
         latencies = measure(fleet, plane, int(sys.argv[1]))
         for percent in (50, 99):
-            print(f"scale.p{percent} "
-                  f"{latencies[(len(latencies) - 1) * percent // 100]:.3f}")
+            print(f"scale.p{percent} " f"{latencies[(len(latencies) - 1) * percent // 100]:.3f}")
     finally:
         plane.close()
         fleet.close()

@@ -13,7 +13,6 @@ import sys
 import tempfile
 import time
 
-
 from harness.api_client import timestamp
 from harness.control_plane import ControlPlane
 from harness.fleet import SOURCE, Fleet
@@ -30,36 +29,82 @@ def create_namespace(plane, count):
     namespace, names = plane.namespace(), [f"app-{i}" for i in range(count)]
     for name in names:
         path = plane.deployment(namespace, name, 1)
-        deployment = plane.patch(f"{path}/status", {"status": {
-            "replicas": 1, "readyReplicas": 1, "updatedReplicas": 1, "observedGeneration": 1}})
-        pod = plane.create({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": {"namespace": namespace, "name": name, "labels": {"app": name}},
-            "spec": {**deployment["spec"]["template"]["spec"], "schedulerName": "none"}})
-        plane.patch(f"{pod}/status", {"status": {
-            "phase": "Running", "startTime": timestamp(3600), "conditions": [
-                {"type": "Ready", "status": "True", "lastTransitionTime": timestamp(3000)}]}})
-        plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget",
-                      "metadata": {"namespace": namespace, "name": name},
-                      "spec": {"scaleTargetRef": {"name": name}, **SPEC}})
+        deployment = plane.patch(
+            f"{path}/status",
+            {
+                "status": {
+                    "replicas": 1,
+                    "readyReplicas": 1,
+                    "updatedReplicas": 1,
+                    "observedGeneration": 1,
+                }
+            },
+        )
+        pod = plane.create(
+            {
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "metadata": {"namespace": namespace, "name": name, "labels": {"app": name}},
+                "spec": {**deployment["spec"]["template"]["spec"], "schedulerName": "none"},
+            }
+        )
+        plane.patch(
+            f"{pod}/status",
+            {
+                "status": {
+                    "phase": "Running",
+                    "startTime": timestamp(3600),
+                    "conditions": [
+                        {"type": "Ready", "status": "True", "lastTransitionTime": timestamp(3000)}
+                    ],
+                }
+            },
+        )
+        plane.create(
+            {
+                "apiVersion": "regent.example/v1alpha1",
+                "kind": "ScalingTarget",
+                "metadata": {"namespace": namespace, "name": name},
+                "spec": {"scaleTargetRef": {"name": name}, **SPEC},
+            }
+        )
     plane.set_metrics(namespace, cpu=dict.fromkeys(names, 1))
 
 
 def count_requests_by_flow_schema(plane, namespace):
     """Makes the server count the agent's requests, and those for metrics separately."""
-    subjects = [{"kind": "ServiceAccount",
-                 "serviceAccount": {"namespace": namespace, "name": "agent"}}]
+    subjects = [
+        {"kind": "ServiceAccount", "serviceAccount": {"namespace": namespace, "name": "agent"}}
+    ]
     for precedence, name, group in (10, "agent-metrics", "metrics.k8s.io"), (11, "agent", "*"):
-        plane.create({
-            "apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": "FlowSchema",
-            "metadata": {"name": name},
-            "spec": {"priorityLevelConfiguration": {"name": "workload-low"},
-                     "matchingPrecedence": precedence, "rules": [{
-                         "subjects": subjects,
-                         "resourceRules": [{"verbs": ["*"], "apiGroups": [group], "resources": ["*"],
-                                            "namespaces": ["*"], "clusterScope": True}],
-                         "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}]
-                         if group == "*" else []}]}})
+        plane.create(
+            {
+                "apiVersion": "flowcontrol.apiserver.k8s.io/v1",
+                "kind": "FlowSchema",
+                "metadata": {"name": name},
+                "spec": {
+                    "priorityLevelConfiguration": {"name": "workload-low"},
+                    "matchingPrecedence": precedence,
+                    "rules": [
+                        {
+                            "subjects": subjects,
+                            "resourceRules": [
+                                {
+                                    "verbs": ["*"],
+                                    "apiGroups": [group],
+                                    "resources": ["*"],
+                                    "namespaces": ["*"],
+                                    "clusterScope": True,
+                                }
+                            ],
+                            "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}]
+                            if group == "*"
+                            else [],
+                        }
+                    ],
+                },
+            }
+        )
 
 
 def read_proc(process, name):
@@ -69,9 +114,14 @@ def read_proc(process, name):
 
 def read_counters(plane, processes):
     text = plane.get("/metrics")
-    counters = {name: float(re.search(
-        rf'flowcontrol_dispatched_requests_total{{flow_schema="{schema}".* (\S+)', text)[1])
-        for name, schema in (("requests", "agent"), ("metrics_requests", "agent-metrics"))}
+    counters = {
+        name: float(
+            re.search(
+                rf'flowcontrol_dispatched_requests_total{{flow_schema="{schema}".* (\S+)', text
+            )[1]
+        )
+        for name, schema in (("requests", "agent"), ("metrics_requests", "agent-metrics"))
+    }
     for name, process in processes.items():
         ticks = sum(map(int, read_proc(process, "stat").split()[13:15]))
         counters[f"{name}_cpu"] = ticks / os.sysconf("SC_CLK_TCK")
@@ -91,9 +141,20 @@ def wait_scaled(plane, count):
 
 
 def mark_ready(plane, deployment):
-    path = "/apis/apps/v1/namespaces/{namespace}/deployments/{name}".format(**deployment["metadata"])
-    plane.patch(f"{path}/status", {"status": {"replicas": 2, "readyReplicas": 2,
-                                              "updatedReplicas": 2, "observedGeneration": 2}})
+    path = "/apis/apps/v1/namespaces/{namespace}/deployments/{name}".format(
+        **deployment["metadata"]
+    )
+    plane.patch(
+        f"{path}/status",
+        {
+            "status": {
+                "replicas": 2,
+                "readyReplicas": 2,
+                "updatedReplicas": 2,
+                "observedGeneration": 2,
+            }
+        },
+    )
 
 
 def wait_settled(plane):
@@ -115,12 +176,21 @@ def measure(plane, fleet, pool, count):
     list(pool.map(lambda size: create_namespace(plane, size), sizes))
     namespace = plane.namespace()
     token, _ = plane.service_account(
-        namespace, [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}])
+        namespace, [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]
+    )
     count_requests_by_flow_schema(plane, namespace)
-    processes = {"controller": fleet.start().any(),
-                 "agent": fleet.agent("scaler", "eu", *plane.agent_flags(token),
-                                      "--kubernetes-resources", "--observe-interval", "5s",
-                                      hook=())}
+    processes = {
+        "controller": fleet.start().any(),
+        "agent": fleet.agent(
+            "scaler",
+            "eu",
+            *plane.agent_flags(token),
+            "--kubernetes-resources",
+            "--observe-interval",
+            "5s",
+            hook=(),
+        ),
+    }
     start = time.monotonic()
     scaled, deployments = wait_scaled(plane, count)
     yield "scaled", scaled
@@ -133,13 +203,16 @@ def measure(plane, fleet, pool, count):
     for name, value in read_counters(plane, processes).items():
         yield f"idle_{name}", (value - before[name]) / IDLE_S
     for name, process in processes.items():
-        yield f"{name}_peak", int(re.search(r"VmHWM:\s+(\d+)", read_proc(process, "status"))[1]) / 1024
+        yield f"{name}_peak", int(
+            re.search(r"VmHWM:\s+(\d+)", read_proc(process, "status"))[1]
+        ) / 1024
     print(fleet.regent("status").out[:1500], file=sys.stderr)
 
 
 def main(count="2000"):
-    with tempfile.TemporaryDirectory(prefix="regent-kubernetes-") as folder, \
-            concurrent.futures.ThreadPoolExecutor(4) as pool:
+    with tempfile.TemporaryDirectory(
+        prefix="regent-kubernetes-"
+    ) as folder, concurrent.futures.ThreadPoolExecutor(4) as pool:
         plane = ControlPlane(folder)
         fleet = Fleet(1, "--resource-agents", "eu/scaler", "--db-max-size", "1GiB", validity="1d")
         try:

@@ -35,7 +35,9 @@ def _text_edits(text):
     """Yields (category, label, start, end, replacement). Rules that only explain are left alone."""
     code = _blank(r'"[^"\n]*"|#.*', text)
     for rule in re.finditer(RULE, code):
-        if re.match(r"(default )?(reasons?|describe|percent|rounded|allow|deny|tripped)\b", rule[0]):
+        if re.match(
+            r"(default )?(reasons?|describe|percent|rounded|allow|deny|tripped)\b", rule[0]
+        ):
             continue
 
         def find(pattern, span=rule.span()):
@@ -52,8 +54,12 @@ def _text_edits(text):
             number = float(match[0])
             is_threshold = number > 0.001 and number != 1
             for factor in LARGE * (number != 0) + SMALL * is_threshold:
-                yield ("constant" if factor in LARGE else "small change", f"x{factor}",
-                       *match.span(), f"{number * factor:.10g}")
+                yield (
+                    "constant" if factor in LARGE else "small change",
+                    f"x{factor}",
+                    *match.span(),
+                    f"{number * factor:.10g}",
+                )
         for match in find(r"(?m)(?:(?<=\t)|(?<=if ))([\w.]+) (<=|>=|<|>) ([\w.]+)$"):
             yield "refactoring", "mirror", *match.span(), f"{match[3]} {MIRROR[match[2]]} {match[1]}"
         for match in find(r"(?m)(?<= if )[^{\n]+$"):
@@ -70,8 +76,12 @@ def _module_edits(region):
                 continue
             bundle = copy.deepcopy(region.bundle)
             bundle["modules"][module] = text[:start] + replacement + text[end:]
-            yield (category, f"{module}:{len(lines)}:{len(lines[-1]) + 1}:{label}",
-                   "circuit" if is_circuit else "deployment", bundle)
+            yield (
+                category,
+                f"{module}:{len(lines)}:{len(lines[-1]) + 1}:{label}",
+                "circuit" if is_circuit else "deployment",
+                bundle,
+            )
 
 
 def _numbers(data, path=()):
@@ -96,8 +106,12 @@ def _data_edits(region):
         kind = "circuit" if path[0] == "timeouts" or "circuit" in path[-1] else "deployment"
         for factor in LARGE + SMALL if path[0] != "regent" else ():
             value = _scaled(number, factor, path[0] == "timeouts")
-            yield ("data" if factor in LARGE else "small change", f"{'.'.join(path)}={value:g}",
-                   kind, _with_data(region.bundle, path, value))
+            yield (
+                "data" if factor in LARGE else "small change",
+                f"{'.'.join(path)}={value:g}",
+                kind,
+                _with_data(region.bundle, path, value),
+            )
 
 
 def _for_one_object(region, changed, kind, name):
@@ -106,12 +120,17 @@ def _for_one_object(region, changed, kind, name):
     for module, text in changed["modules"].items():
         bundle["modules"][f"new_{module}"] = re.sub(r"(?m)(^package |\bdata\.)", r"\1new.", text)
     bundle["data"]["new"] = changed["data"]
-    entry, field, rules = (("circuit", "service", ("open", "settings")) if kind == "circuit" else
-                           ("scaling", "deployment", ("desired_replicas", "proposals")))
+    entry, field, rules = (
+        ("circuit", "service", ("open", "settings"))
+        if kind == "circuit"
+        else ("scaling", "deployment", ("desired_replicas", "proposals"))
+    )
     package = bundle[entry].removeprefix("data.")
     bundle["modules"]["split"] = "package split\n" + "".join(
         f'{rule} := data.{prefix}{package}.{rule} if input.{field} {operator} "{name}"\n'
-        for rule in rules for prefix, operator in (("new.", "=="), ("", "!=")))
+        for rule in rules
+        for prefix, operator in (("new.", "=="), ("", "!="))
+    )
     bundle[entry] = "data.split"
     return bundle
 
@@ -120,7 +139,8 @@ def _setting_edits(region):
     """Yields (category, kind of object, setting, value) for each valid change of a setting."""
     table = (TOP / "src/decision/settings/settings.def").read_text()
     for macro, name, initial, type_, arguments in re.findall(
-            r'(?m)^(TARGET|CIRCUIT)\(\w+, "(.*?)", \w+, (-?\d+), (\w+)(?:\((.*?)\))?,', table):
+        r'(?m)^(TARGET|CIRCUIT)\(\w+, "(.*?)", \w+, (-?\d+), (\w+)(?:\((.*?)\))?,', table
+    ):
         kind, initial = "deployment" if macro == "TARGET" else "circuit", int(initial)
         if type_ in ("CHOICE", "BOOLEAN"):
             words = arguments.strip('"').split("|") if arguments else (False, True)
@@ -131,8 +151,12 @@ def _setting_edits(region):
         unit = {"SECONDS": "s", "MILLISECONDS": "ms"}.get(type_)
         for value, factor in {_scaled(initial, f, True): f for f in LARGE + SMALL}.items():
             if initial > 0 and value != initial and low <= value <= high:
-                yield ("setting" if factor in LARGE else "small change", kind, name,
-                       f"{value}{unit}" if unit else value)
+                yield (
+                    "setting" if factor in LARGE else "small change",
+                    kind,
+                    name,
+                    f"{value}{unit}" if unit else value,
+                )
 
 
 def versions(region, rng):
@@ -144,12 +168,20 @@ def versions(region, rng):
         if not named and category != "refactoring":
             key = rng.choice(keys)
             name = key.split("/")[-1]
-            yield Version(f"{region.name}/{label}@{name}", category,
-                          _for_one_object(region, bundle, kind, name), [key])
+            yield Version(
+                f"{region.name}/{label}@{name}",
+                category,
+                _for_one_object(region, bundle, kind, name),
+                [key],
+            )
     for category, kind, setting, value in _setting_edits(region):
         key = rng.choice(region.keys(kind))
-        for scope, suffix, keys in (("*", "", region.keys(kind)), (key, "@" + key.split("/")[-1], [key])):
+        for scope, suffix, keys in (
+            ("*", "", region.keys(kind)),
+            (key, "@" + key.split("/")[-1], [key]),
+        ):
             path = ("regent", SECTIONS[kind], scope, *setting.split("."))
             bundle = _with_data(region.bundle, path, value)
-            yield Version(f"{region.name}/{SECTIONS[kind]}.{setting}={value}{suffix}", category,
-                          bundle, keys)
+            yield Version(
+                f"{region.name}/{SECTIONS[kind]}.{setting}={value}{suffix}", category, bundle, keys
+            )

@@ -28,8 +28,11 @@ class Region:
 
 
 def _target(name, rate, cpu=True, **spec):
-    row = {"key": f"eu/shop/deployment/{name}", "desired": math.ceil(rate / 30),
-           "spec": {"min": 2, "max": 100, **spec}}
+    row = {
+        "key": f"eu/shop/deployment/{name}",
+        "desired": math.ceil(rate / 30),
+        "spec": {"min": 2, "max": 100, **spec},
+    }
     return {"row": row, "rate": rate, "cpu": cpu, "latency_ms": 40, "errors": 0.001}
 
 
@@ -40,18 +43,34 @@ def _circuit(name, strategy, rate, latency_ms, errors):
 
 def _region(path, targets, data, strategy):
     name = path.split("/")[-1]
-    files = {name: f"{path}/{name}", "thresholds": "lib/thresholds",
-             "circuit_breaker": "circuit_breaker/circuit_breaker"}
-    modules = {module: (TOP / f"policies/{file}.rego").read_text() for module, file in files.items()}
-    circuits = [_circuit("payments", strategy, 90, 120, 0.004),
-                _circuit("stock", strategy, 300, 30, 0.001),
-                _circuit("mail", strategy, 24, 250, 0.008)]
+    files = {
+        name: f"{path}/{name}",
+        "thresholds": "lib/thresholds",
+        "circuit_breaker": "circuit_breaker/circuit_breaker",
+    }
+    modules = {
+        module: (TOP / f"policies/{file}.rego").read_text() for module, file in files.items()
+    }
+    circuits = [
+        _circuit("payments", strategy, 90, 120, 0.004),
+        _circuit("stock", strategy, 300, 30, 0.001),
+        _circuit("mail", strategy, 24, 250, 0.008),
+    ]
     settings = {"targets": {"*": {}}, "circuits": {"*": {}}}
-    return Region(name, targets + circuits, {
-        "modules": {**modules, "call_settings": CALL_SETTINGS},
-        "data": {"timeouts": {"payments": 1000, "stock": 300, "mail": 2000}, "regent": settings,
-                 **data},
-        "scaling": f"data.{name}", "circuit": "data.circuit_breaker"})
+    return Region(
+        name,
+        targets + circuits,
+        {
+            "modules": {**modules, "call_settings": CALL_SETTINGS},
+            "data": {
+                "timeouts": {"payments": 1000, "stock": 300, "mail": 2000},
+                "regent": settings,
+                **data,
+            },
+            "scaling": f"data.{name}",
+            "circuit": "data.circuit_breaker",
+        },
+    )
 
 
 def regions(seed):
@@ -59,33 +78,75 @@ def regions(seed):
     rng = random.Random(seed)
     web, api, cart, search = (round(rate * rng.uniform(0.8, 1.25)) for rate in (500, 300, 200, 120))
     return [
-        _region("scaling", [
-            _target("web", web, metrics=[{"resource": "cpu", "utilization": 60}]),
-            _target("api", api, cpu=False, metrics=[{"name": "request_rate", "per_replica": 30}]),
-            _target("cart", cart, slo={"p99_latency": "1000ms"}),
-            _target("search", search),
-        ], {"thresholds": {"circuit_error_rate": 0.05}}, "adaptive"),
-        _region("tracking", [
-            _target("web", web), _target("api", api, cpu=False),
-            _target("cart", cart), _target("search", search, cpu=False),
-        ], {"tracked": {"*": {"latency_ms": 2000}, "web": {"cpu": 0.6}, "api": {"request_rate": 30},
-                        "cart": {"cpu": 0.65, "request_rate": 32}, "search": {"request_rate": 28}}},
-            "threshold"),
-        _region("examples/step_scaling", [
-            _target("web", web), _target("api", api), _target("cart", cart), _target("search", search),
-        ], {"thresholds": {"latency_ms": 400, "error_rate": 0.03, "low_latency_ms": 300,
-                           "low_cpu": 0.5, "max_replicas": 80}}, "adaptive"),
+        _region(
+            "scaling",
+            [
+                _target("web", web, metrics=[{"resource": "cpu", "utilization": 60}]),
+                _target(
+                    "api", api, cpu=False, metrics=[{"name": "request_rate", "per_replica": 30}]
+                ),
+                _target("cart", cart, slo={"p99_latency": "1000ms"}),
+                _target("search", search),
+            ],
+            {"thresholds": {"circuit_error_rate": 0.05}},
+            "adaptive",
+        ),
+        _region(
+            "tracking",
+            [
+                _target("web", web),
+                _target("api", api, cpu=False),
+                _target("cart", cart),
+                _target("search", search, cpu=False),
+            ],
+            {
+                "tracked": {
+                    "*": {"latency_ms": 2000},
+                    "web": {"cpu": 0.6},
+                    "api": {"request_rate": 30},
+                    "cart": {"cpu": 0.65, "request_rate": 32},
+                    "search": {"request_rate": 28},
+                }
+            },
+            "threshold",
+        ),
+        _region(
+            "examples/step_scaling",
+            [
+                _target("web", web),
+                _target("api", api),
+                _target("cart", cart),
+                _target("search", search),
+            ],
+            {
+                "thresholds": {
+                    "latency_ms": 400,
+                    "error_rate": 0.03,
+                    "low_latency_ms": 300,
+                    "low_cpu": 0.5,
+                    "max_replicas": 80,
+                }
+            },
+            "adaptive",
+        ),
     ]
 
 
 def _period(load, faults=()):
-    return {"seconds": load[-1][0] * MINUTE, "faults": list(faults),
-            "load": [[minute * MINUTE, factor] for minute, factor in load]}
+    return {
+        "seconds": load[-1][0] * MINUTE,
+        "faults": list(faults),
+        "load": [[minute * MINUTE, factor] for minute, factor in load],
+    }
 
 
 def _fault(keys, minute, minutes, **effects):
-    return {"keys": keys, "from_s": round(minute * MINUTE),
-            "to_s": round((minute + minutes) * MINUTE), **effects}
+    return {
+        "keys": keys,
+        "from_s": round(minute * MINUTE),
+        "to_s": round((minute + minutes) * MINUTE),
+        **effects,
+    }
 
 
 def history_period():
@@ -96,21 +157,37 @@ def history_period():
 def truth_period(region):
     """Returns two hours with a peak, a trough, a surge, and dependencies that fail in several ways."""
     circuits = region.keys("circuit")
-    load = [(10, 1), (25, 3), (35, 3), (50, 0.3), (80, 0.3), (90, 1), (100, 1), (102, 1.8),
-            (108, 1.8), (110, 1), (120, 1)]
-    return _period(load, [
-        _fault(circuits, 5, 3, errors=1),
-        _fault(circuits, 16, 3, errors=0.02),
-        _fault(circuits, 27, 4, capacity=1.5),
-        _fault(circuits, 42, 2, errors=1),
-        _fault(circuits, 65, 3, errors=1),
-        _fault(circuits, 92, 3, delay_ms=9000),
-        _fault(region.keys("deployment"), 113, 3, errors=0.2, delay_ms=500),
-    ])
+    load = [
+        (10, 1),
+        (25, 3),
+        (35, 3),
+        (50, 0.3),
+        (80, 0.3),
+        (90, 1),
+        (100, 1),
+        (102, 1.8),
+        (108, 1.8),
+        (110, 1),
+        (120, 1),
+    ]
+    return _period(
+        load,
+        [
+            _fault(circuits, 5, 3, errors=1),
+            _fault(circuits, 16, 3, errors=0.02),
+            _fault(circuits, 27, 4, capacity=1.5),
+            _fault(circuits, 42, 2, errors=1),
+            _fault(circuits, 65, 3, errors=1),
+            _fault(circuits, 92, 3, delay_ms=9000),
+            _fault(region.keys("deployment"), 113, 3, errors=0.2, delay_ms=500),
+        ],
+    )
 
 
 def live_period(rng, incident_keys=()):
     """Returns ordinary traffic that drifts by up to 20%, with one incident on the given objects."""
     load = [(minute, round(rng.uniform(0.8, 1.2), 3)) for minute in range(20, 121, 20)]
     effects = rng.choice([{"errors": 0.05}, {"errors": 0.3}, {"errors": 1}, {"delay_ms": 800}])
-    return _period(load, [_fault(list(incident_keys), rng.uniform(2, 60), rng.uniform(2, 8), **effects)])
+    return _period(
+        load, [_fault(list(incident_keys), rng.uniform(2, 60), rng.uniform(2, 8), **effects)]
+    )

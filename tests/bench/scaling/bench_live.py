@@ -62,9 +62,9 @@ REQUESTS = f'sum(rate(haproxy_frontend_http_requests_total{{proxy="web"}}{RANGE}
 QUERIES = {
     "request_rate": REQUESTS,
     "error_rate": 'sum(rate(haproxy_frontend_http_responses_total{proxy="web",code="5xx"}'
-                  f"{RANGE})) / {REQUESTS}",
+    f"{RANGE})) / {REQUESTS}",
     "p99_latency_ms": "1000 * histogram_quantile(0.99, sum by (le) "
-                      f"(rate(http_request_duration_seconds_bucket{RANGE})))",
+    f"(rate(http_request_duration_seconds_bucket{RANGE})))",
 }
 CPU_QUERIES = {
     "none": {},
@@ -95,22 +95,35 @@ class Service:
 
     def spawn(self, name, *argv):
         with open(os.path.join(self.home, name + ".log"), "ab") as log:
-            self.processes.append(subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log,
-                                                   stderr=log))
+            self.processes.append(
+                subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            )
         return self.processes[-1]
 
     def start(self):
         metrics_port = free_port()
-        config = HAPROXY.format(socket=self.socket, port=self.port, metrics_port=metrics_port) + \
-            "".join(f"    server {port} 127.0.0.1:{port}\n" for port in self.ports)
+        config = HAPROXY.format(
+            socket=self.socket, port=self.port, metrics_port=metrics_port
+        ) + "".join(f"    server {port} 127.0.0.1:{port}\n" for port in self.ports)
         self.spawn("haproxy", "haproxy", "-db", "-f", write(self.home, "haproxy.cfg", config))
-        config = {"global": {"scrape_interval": f"{SCRAPE_S}s"}, "scrape_configs": [{
-            "job_name": "web", "static_configs": [
-                {"targets": [f"127.0.0.1:{port}" for port in (metrics_port, *self.ports)]}]}]}
-        self.spawn("prometheus", "prometheus",
-                   "--config.file=" + write(self.home, "prometheus.yml", json.dumps(config)),
-                   f"--storage.tsdb.path={self.home}/prometheus",
-                   f"--web.listen-address=127.0.0.1:{self.prometheus_port}")
+        config = {
+            "global": {"scrape_interval": f"{SCRAPE_S}s"},
+            "scrape_configs": [
+                {
+                    "job_name": "web",
+                    "static_configs": [
+                        {"targets": [f"127.0.0.1:{port}" for port in (metrics_port, *self.ports)]}
+                    ],
+                }
+            ],
+        }
+        self.spawn(
+            "prometheus",
+            "prometheus",
+            "--config.file=" + write(self.home, "prometheus.yml", json.dumps(config)),
+            f"--storage.tsdb.path={self.home}/prometheus",
+            f"--web.listen-address=127.0.0.1:{self.prometheus_port}",
+        )
         wait_until(lambda: os.path.exists(self.socket), 30, "HAProxy starts")
         self.supervisor.start()
         time.sleep(2)  # HAProxy counts a server as up until its first health check.
@@ -140,9 +153,10 @@ class Service:
             process.terminate()
             self.draining[port] = process
         free = [port for port in self.ports if port not in self.replicas | self.draining]
-        for port in free[:requested - len(self.replicas)]:
-            self.replicas[port] = self.spawn("replicas", sys.executable,
-                                             os.path.join(HERE, "live_replica.py"), str(port))
+        for port in free[: requested - len(self.replicas)]:
+            self.replicas[port] = self.spawn(
+                "replicas", sys.executable, os.path.join(HERE, "live_replica.py"), str(port)
+            )
 
     def supervise(self):
         while not self.stopping.wait(0.5):
@@ -151,8 +165,14 @@ class Service:
             self.resize(requested)
             sample = Sample(time.time(), requested, len(self.replicas), self.count_ready())
             self.samples.append(sample)
-            os.replace(write(self.home, "observed.new", json.dumps(
-                {"replicas": sample.existing, "ready": sample.ready})), self.observed)
+            os.replace(
+                write(
+                    self.home,
+                    "observed.new",
+                    json.dumps({"replicas": sample.existing, "ready": sample.ready}),
+                ),
+                self.observed,
+            )
 
     def small_since(self):
         """Returns the time at which the pool was last larger than SMALL."""
@@ -168,10 +188,21 @@ class Load:
 
     def start(self, rate, seconds):
         output = os.path.join(self.service.home, f"attack-{len(self.attacks)}")
-        self.attacks.append((output, self.service.spawn(
-            "vegeta", self.vegeta, "attack", f"-targets={self.targets}", f"-output={output}",
-            f"-rate={round(rate * STEP_S)}/{STEP_S}s", f"-duration={seconds}s",
-            f"-timeout={TIMEOUT_S}s")))
+        self.attacks.append(
+            (
+                output,
+                self.service.spawn(
+                    "vegeta",
+                    self.vegeta,
+                    "attack",
+                    f"-targets={self.targets}",
+                    f"-output={output}",
+                    f"-rate={round(rate * STEP_S)}/{STEP_S}s",
+                    f"-duration={seconds}s",
+                    f"-timeout={TIMEOUT_S}s",
+                ),
+            )
+        )
 
     def play(self, steps):
         """Runs each (rate, seconds) of `steps` in turn."""
@@ -186,27 +217,55 @@ class Load:
         self.attacks[-1][1].send_signal(signal.SIGINT)
         for _, process in self.attacks:
             assert process.wait(30) == 0, "vegeta failed"
-        text = subprocess.run([self.vegeta, "encode", "-to=csv", *dict(self.attacks)],
-                              check=True, capture_output=True, text=True).stdout
-        return [Request(int(row[0]) / 1e9, row[1] == "200", int(row[2]) / 1e6)
-                for row in csv.reader(text.splitlines())]
+        text = subprocess.run(
+            [self.vegeta, "encode", "-to=csv", *dict(self.attacks)],
+            check=True,
+            capture_output=True,
+            text=True,
+        ).stdout
+        return [
+            Request(int(row[0]) / 1e9, row[1] == "200", int(row[2]) / 1e6)
+            for row in csv.reader(text.splitlines())
+        ]
 
 
 def start_regent(fleet, service, options):
     fleet.start()
     if options.bundle:
-        result = fleet.regent("bundle", "push", options.bundle, "--region", "eu",
-                              "--create-region")
+        result = fleet.regent("bundle", "push", options.bundle, "--region", "eu", "--create-region")
         assert result.code == OK, result
-    fleet.agent("node-1", "eu",
-                "--scale-command", "/bin/sh", "-c", 'cat >"$0.new" && mv "$0.new" "$0"',
-                service.requested, "--observe-command", "/bin/cat", service.observed,
-                "--observe-interval", "5s",  # The default, which the test fixture changes.
-                hook=())
-    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
-        "min": MIN, "max": MAX, "actuator": {"agent": "node-1"},
-        "metrics": [{"name": name, "query": query}
-                    for name, query in (QUERIES | CPU_QUERIES[options.cpu]).items()]}))
+    fleet.agent(
+        "node-1",
+        "eu",
+        "--scale-command",
+        "/bin/sh",
+        "-c",
+        'cat >"$0.new" && mv "$0.new" "$0"',
+        service.requested,
+        "--observe-command",
+        "/bin/cat",
+        service.observed,
+        "--observe-interval",
+        "5s",  # The default, which the test fixture changes.
+        hook=(),
+    )
+    fleet.regent_json(
+        "target",
+        "put",
+        KEY,
+        "-",
+        stdin=json.dumps(
+            {
+                "min": MIN,
+                "max": MAX,
+                "actuator": {"agent": "node-1"},
+                "metrics": [
+                    {"name": name, "query": query}
+                    for name, query in (QUERIES | CPU_QUERIES[options.cpu]).items()
+                ],
+            }
+        ),
+    )
 
 
 def watch_policy(fleet, stopping):
@@ -217,10 +276,20 @@ def watch_policy(fleet, stopping):
         now = (result.json().get("now") if result.code == OK else None) or {}
         given = now.get("input", {})
         metrics = (given.get("metrics") or {}) | {
-            name: given.get("forecast", {}).get(name) for name in ("provisioned", "per_replica")}
-        seen.append((time.time(), " ".join(f"{name}={value:.4g}" for name, value in metrics.items()
-                                           if isinstance(value, (int, float))) +
-                     " | " + " > ".join(now.get("trace", []))))
+            name: given.get("forecast", {}).get(name) for name in ("provisioned", "per_replica")
+        }
+        seen.append(
+            (
+                time.time(),
+                " ".join(
+                    f"{name}={value:.4g}"
+                    for name, value in metrics.items()
+                    if isinstance(value, (int, float))
+                )
+                + " | "
+                + " > ".join(now.get("trace", [])),
+            )
+        )
     return seen
 
 
@@ -231,14 +300,18 @@ def print_timeline(fleet, ramp, samples, requests, policy):
         sent = [r for r in requests if end - LINE_S <= r.time < end]
         latencies = sorted(r.latency_ms for r in sent if r.ok) or [0]
         sample = [s for s in samples if s.time < end][-1]
-        lines.append(f"{offset + LINE_S:4} {len(sent) / LINE_S:6.1f} "
-                     f"{sum(not r.ok for r in sent):6} {latencies[len(latencies) * 99 // 100]:6.0f} "
-                     f"{sample.requested:9} {sample.ready:5}  " +
-                     next((text for at, text in reversed(policy) if at < end), ""))
+        lines.append(
+            f"{offset + LINE_S:4} {len(sent) / LINE_S:6.1f} "
+            f"{sum(not r.ok for r in sent):6} {latencies[len(latencies) * 99 // 100]:6.0f} "
+            f"{sample.requested:9} {sample.ready:5}  "
+            + next((text for at, text in reversed(policy) if at < end), "")
+        )
     decisions = fleet.regent("decisions", "--limit", "1000", "--json").lines()
-    lines += [f"{row['time'] / 1e9 - ramp:4.0f} {row['before']} to {row['desired']}: {row['reason']}"
-              for row in sorted(decisions, key=lambda row: row["revision"])
-              if row["before"] != row["desired"]]
+    lines += [
+        f"{row['time'] / 1e9 - ramp:4.0f} {row['before']} to {row['desired']}: {row['reason']}"
+        for row in sorted(decisions, key=lambda row: row["revision"])
+        if row["before"] != row["desired"]
+    ]
     print("\n".join(lines), file=sys.stderr)
 
 
@@ -268,8 +341,13 @@ def run(fleet, service, options):
         policy = pool.submit(watch_policy, fleet, service.stopping)
         try:
             time.sleep(ramp - time.time())
-            load.play([(LOW + (HIGH - LOW) * (s + STEP_S / 2) / RAMP_S, STEP_S)
-                       for s in range(0, RAMP_S, STEP_S)] + [(HIGH, HOLD_S)])
+            load.play(
+                [
+                    (LOW + (HIGH - LOW) * (s + STEP_S / 2) / RAMP_S, STEP_S)
+                    for s in range(0, RAMP_S, STEP_S)
+                ]
+                + [(HIGH, HOLD_S)]
+            )
             fall = time.time()
             load.start(LOW, GIVE_UP_S + SETTLE_S)
             while time.time() < min(max(service.small_since(), fall) + SETTLE_S, fall + GIVE_UP_S):
@@ -286,9 +364,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n", 1)[0])
     parser.add_argument("--vegeta", default=shutil.which("vegeta"), help="the load generator")
     parser.add_argument("--bundle", help="a bundle to use instead of the built-in policy")
-    parser.add_argument("--cpu", choices=CPU_QUERIES, default="none",
-                        help="also report as cpu_avg the CPU time of the process, which is "
-                        "nearly idle, or the workers' busy time, as if they computed")
+    parser.add_argument(
+        "--cpu",
+        choices=CPU_QUERIES,
+        default="none",
+        help="also report as cpu_avg the CPU time of the process, which is "
+        "nearly idle, or the workers' busy time, as if they computed",
+    )
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     port = free_port()

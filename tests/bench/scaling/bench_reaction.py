@@ -34,12 +34,14 @@ def exchange(connection, method, path, body=None):
 
 def repeat(agent, per_s, done, step):
     """Calls step(connection) at a fixed rate, on a thread, until `done` is set."""
+
     def run():
         connection, due = http.client.HTTPConnection("127.0.0.1", agent.http), time.monotonic()
         while not done.wait(max(due - time.monotonic(), 0)):
             step(connection)
             due += 1 / per_s
         connection.close()
+
     threading.Thread(target=run, daemon=True).start()
 
 
@@ -64,12 +66,17 @@ def measure_circuit(agents, name, offset_s):
         if exchange(connection, "GET", f"/v1/circuits/{name}")["allow"]:
             with socket.socket() as client:
                 ok = client.connect_ex(address) == 0
-            exchange(connection, "POST", "/v1/outcomes",
-                     {"outcomes": [{"circuit": name, "ok": ok, "duration_ms": 1}]})
+            exchange(
+                connection,
+                "POST",
+                "/v1/outcomes",
+                {"outcomes": [{"circuit": name, "ok": ok, "duration_ms": 1}]},
+            )
 
     # A local trip leaves the generation at 0, or gives it a much higher number.
     def is_open(agent):
         return agent.get(f"/v1/circuits/{name}?peek").get("generation", 0) in range(1, 100)
+
     for agent in agents:
         repeat(agent, CALLS_PER_S, done, call)
     time.sleep(3)
@@ -83,8 +90,10 @@ def measure_circuit(agents, name, offset_s):
 
 def measure_target(agent, name, offset_s, factors):
     def calls_from(count):
-        return [call for call in agent.hook_calls()
-                if name in str(call) and call["desired"] >= count]
+        return [
+            call for call in agent.hook_calls() if name in str(call) and call["desired"] >= count
+        ]
+
     sleep_until(offset_s, TICK_S)
     if calls_from(2 * REPLICAS):
         sys.exit(f"bench_reaction: the load was not steady: {calls_from(REPLICAS + 1)}")
@@ -94,38 +103,95 @@ def measure_target(agent, name, offset_s, factors):
 
 def push_load(connection, factors):
     """Reports a fifth of a second of every target's load."""
-    exchange(connection, "POST", "/v1/outcomes", {"outcomes": [
-        {"target": name, "ok": True, "duration_ms": 5, "count": round(LOAD * factor / 5)}
-        for name, factor in factors.items() if name.startswith("rate")]})
+    exchange(
+        connection,
+        "POST",
+        "/v1/outcomes",
+        {
+            "outcomes": [
+                {"target": name, "ok": True, "duration_ms": 5, "count": round(LOAD * factor / 5)}
+                for name, factor in factors.items()
+                if name.startswith("rate")
+            ]
+        },
+    )
     for name, factor in factors.items():
         if name.startswith("gauge"):
-            exchange(connection, "POST", "/v1/signals",
-                     {"target": name, "gauges": {"queue_depth": LOAD * factor}})
+            exchange(
+                connection,
+                "POST",
+                "/v1/signals",
+                {"target": name, "gauges": {"queue_depth": LOAD * factor}},
+            )
 
 
 def measure(fleet, phases):
     metrics, done = {"gauge": "queue_depth", "rate": "request_rate"}, threading.Event()
     factors = {f"{kind}-{i:02}": 1 for kind in metrics for i in range(phases)}
-    fleet.regent_json("apply", "-f", "-", "--create-region", stdin=json.dumps({
-        "circuits": {f"eu/shop/circuit/pay-{i}": {"service": f"pay-{i}"} for i in range(phases)},
-        "targets": {f"eu/shop/deployment/{name}": {
-            "min": 1, "max": 50, "replicas": REPLICAS, "actuator": {"agent": "n0"},
-            "metrics": [{"name": metrics[name[:-3]], "per_replica": PER_REPLICA}]}
-            for name in factors}}))
-    agents = [fleet.agent(f"n{i}", "eu", hook=(), *(
-        ("--scale-command", "/bin/sh", "-c", 'cat >>"$0"', f"{fleet.home}/n0.hook-log",
-         "--observe-interval", "10s") if i == 0 else ())) for i in range(AGENTS)]
+    fleet.regent_json(
+        "apply",
+        "-f",
+        "-",
+        "--create-region",
+        stdin=json.dumps(
+            {
+                "circuits": {
+                    f"eu/shop/circuit/pay-{i}": {"service": f"pay-{i}"} for i in range(phases)
+                },
+                "targets": {
+                    f"eu/shop/deployment/{name}": {
+                        "min": 1,
+                        "max": 50,
+                        "replicas": REPLICAS,
+                        "actuator": {"agent": "n0"},
+                        "metrics": [{"name": metrics[name[:-3]], "per_replica": PER_REPLICA}],
+                    }
+                    for name in factors
+                },
+            }
+        ),
+    )
+    agents = [
+        fleet.agent(
+            f"n{i}",
+            "eu",
+            hook=(),
+            *(
+                (
+                    "--scale-command",
+                    "/bin/sh",
+                    "-c",
+                    'cat >>"$0"',
+                    f"{fleet.home}/n0.hook-log",
+                    "--observe-interval",
+                    "10s",
+                )
+                if i == 0
+                else ()
+            ),
+        )
+        for i in range(AGENTS)
+    ]
     time_until(lambda: all(agent.peek(f"pay-{phases - 1}").get("state") for agent in agents))
     repeat(agents[0], 5, done, lambda connection: push_load(connection, factors))
     warm = time.monotonic() + WINDOW_S
-    results = {"circuit": [measure_circuit(agents, f"pay-{i}", i / phases)
-                           for i in range(phases)]}
+    results = {"circuit": [measure_circuit(agents, f"pay-{i}", i / phases) for i in range(phases)]}
     time.sleep(max(warm - time.monotonic(), 0))
     with concurrent.futures.ThreadPoolExecutor(len(factors)) as pool:
         # The offsets are spread evenly over a tick, and over a second.
-        futures = {kind: [pool.submit(measure_target, agents[0], f"{kind}-{i:02}",
-                                      i * TICK_S // phases + i / phases, factors)
-                          for i in range(phases)] for kind in metrics}
+        futures = {
+            kind: [
+                pool.submit(
+                    measure_target,
+                    agents[0],
+                    f"{kind}-{i:02}",
+                    i * TICK_S // phases + i / phases,
+                    factors,
+                )
+                for i in range(phases)
+            ]
+            for kind in metrics
+        }
     done.set()
     return results | {kind: [f.result() for f in each] for kind, each in futures.items()}
 
@@ -137,6 +203,7 @@ def main():
     args = parser.parse_args()
     os.environ["builddir"] = args.build
     from harness.fleet import Fleet
+
     fleet = Fleet(3)
     try:
         for kind, seconds in measure(fleet.start(), args.phases).items():

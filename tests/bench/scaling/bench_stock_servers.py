@@ -94,9 +94,17 @@ class Host:
 
     def spawn(self, name, *argv, **env):
         with open(os.path.join(self.home, name + ".log"), "ab") as log:
-            self.processes.append(subprocess.Popen(
-                argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=HERE,
-                env=os.environ | {"PYTHONDONTWRITEBYTECODE": "1"} | env, start_new_session=True))
+            self.processes.append(
+                subprocess.Popen(
+                    argv,
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    cwd=HERE,
+                    env=os.environ | {"PYTHONDONTWRITEBYTECODE": "1"} | env,
+                    start_new_session=True,
+                )
+            )
         return self.processes[-1]
 
     def set_server(self, backend, port, state):
@@ -134,9 +142,11 @@ class Pool:
         self.calls, self.samples = [], []
 
     def haproxy_config(self):
-        return (f"listen {self.name}\n    bind 127.0.0.1:{self.port}\n"
-                f"    timeout server {self.server.timeout_s}s\n" +
-                "".join(f"    server {port} 127.0.0.1:{port} disabled\n" for port in self.ports))
+        return (
+            f"listen {self.name}\n    bind 127.0.0.1:{self.port}\n"
+            f"    timeout server {self.server.timeout_s}s\n"
+            + "".join(f"    server {port} 127.0.0.1:{port} disabled\n" for port in self.ports)
+        )
 
     def start_replica(self, port):
         folder = os.path.join(self.host.home, "samples", str(len(self.host.processes)))
@@ -157,7 +167,7 @@ class Pool:
             if now > replica.since + self.server.timeout_s:
                 kill_group(self.draining.pop(port).process)
         free = [port for port in self.ports if port not in self.replicas | self.draining]
-        for port in free[:self.size - len(self.replicas)]:
+        for port in free[: self.size - len(self.replicas)]:
             self.start_replica(port)
         for port, replica in self.replicas.items():
             assert replica.process.poll() is None, f"a replica of {self.name} exited"
@@ -219,9 +229,16 @@ class Case:
         with contextlib.suppress(FileNotFoundError), open(path, encoding="utf-8") as file:
             self.scaled.size = json.load(file)["desired"]
         is_ready = self.scaled.reconcile() & self.fixed.reconcile()
-        os.replace(write(self.host.home, "observed/new", json.dumps(
-            {"replicas": len(self.scaled.replicas), "ready": len(self.scaled.ready)})),
-            f"{self.host.home}/observed/{self.name}")
+        os.replace(
+            write(
+                self.host.home,
+                "observed/new",
+                json.dumps(
+                    {"replicas": len(self.scaled.replicas), "ready": len(self.scaled.ready)}
+                ),
+            ),
+            f"{self.host.home}/observed/{self.name}",
+        )
         return is_ready
 
     def timeline_line(self, explained):
@@ -231,12 +248,14 @@ class Case:
         given = (explained.get("now") or {}).get("input", {})
         metrics = " ".join(f"{name}={n:.4g}" for name, n in given.get("metrics", {}).items())
         slowest_s = max((call.latency_s for call in pool.between(*interval)), default=0)
-        return (f"{now:4.0f} s {len(pool.ready):2}/{pool.size:<2} ready, "
-                f"failed {pool.failed(*interval):4.0%} "
-                f"(fixed {self.fixed.failed(*interval):4.0%}), "
-                f"slowest {slowest_s:.1f} s | {metrics} | "
-                f"{given.get('forecast', {}).get('summary', 'no forecast')} | "
-                f"{' > '.join((explained.get('now') or {}).get('trace', []))}\n")
+        return (
+            f"{now:4.0f} s {len(pool.ready):2}/{pool.size:<2} ready, "
+            f"failed {pool.failed(*interval):4.0%} "
+            f"(fixed {self.fixed.failed(*interval):4.0%}), "
+            f"slowest {slowest_s:.1f} s | {metrics} | "
+            f"{given.get('forecast', {}).get('summary', 'no forecast')} | "
+            f"{' > '.join((explained.get('now') or {}).get('trace', []))}\n"
+        )
 
     def overload_s(self, begin, end):
         """Returns the longest overload. One ends with a minute in which the load is served."""
@@ -250,54 +269,82 @@ class Case:
     def hpa_size(self, begin, at):
         """Returns the size of an HPA that took over at `begin`, with the `min` of `regent init`."""
         least = self.scenario.replicas if at < begin + HPA_STABILIZATION_S else 2
-        return max(least, *(math.ceil(math.prod(self.load(t)) / self.server.workers / HPA_TARGET)
-                            for t in (at, at - HPA_STABILIZATION_S)))
+        return max(
+            least,
+            *(
+                math.ceil(math.prod(self.load(t)) / self.server.workers / HPA_TARGET)
+                for t in (at, at - HPA_STABILIZATION_S)
+            ),
+        )
 
     def print_rows(self, begin, end):
         """Prints the case's results. Returns its cost, or None if it did not serve the load."""
+
         def excess(*interval):
             return 100 * (self.scaled.failed(*interval) - self.fixed.failed(*interval))
+
         samples = [s for s in self.scaled.samples if begin <= s.time < end]
         hpa = sum(self.hpa_size(begin, s.time) for s in samples)
         cost = sum(s.existing for s in samples) / hpa
         is_served = self.scaled.failed(begin, end) <= SERVED
         recovery_s = RECOVERY_S + 2 * START_S + self.load(0)[1] + SCRAPE_S
         for name, value, rest in (
-                ("failed", 100 * self.scaled.failed(begin, end), "%"),
-                ("failed_fixed", 100 * self.fixed.failed(begin, end), "%"),
-                ("harm", excess(begin, end), f"points <= {HARM_TOTAL}"),
-                ("harm_minute", max(excess(at, at + 60) for at in range(begin, end, 60)),
-                 f"points <= {HARM_MINUTE}"),
-                ("overload", self.overload_s(begin, end), f"s <= {recovery_s:.0f}"),
-                ("failed_at_end", 100 * self.scaled.failed(end - 60, end), f"% <= {100 * SERVED}"),
-                ("slowest", max(call.latency_s for call in self.scaled.between(begin, end)), "s"),
-                ("cost", cost, f"x_hpa <= {COST_MAX}" if is_served else "x_hpa"),
-                ("cost_fixed", self.scenario.replicas * len(samples) / hpa, "x_hpa"),
-                ("peak", max(s.existing for s in samples), "replicas"),
-                ("last", samples[-1].existing, "replicas")):
+            ("failed", 100 * self.scaled.failed(begin, end), "%"),
+            ("failed_fixed", 100 * self.fixed.failed(begin, end), "%"),
+            ("harm", excess(begin, end), f"points <= {HARM_TOTAL}"),
+            (
+                "harm_minute",
+                max(excess(at, at + 60) for at in range(begin, end, 60)),
+                f"points <= {HARM_MINUTE}",
+            ),
+            ("overload", self.overload_s(begin, end), f"s <= {recovery_s:.0f}"),
+            ("failed_at_end", 100 * self.scaled.failed(end - 60, end), f"% <= {100 * SERVED}"),
+            ("slowest", max(call.latency_s for call in self.scaled.between(begin, end)), "s"),
+            ("cost", cost, f"x_hpa <= {COST_MAX}" if is_served else "x_hpa"),
+            ("cost_fixed", self.scenario.replicas * len(samples) / hpa, "x_hpa"),
+            ("peak", max(s.existing for s in samples), "replicas"),
+            ("last", samples[-1].existing, "replicas"),
+        ):
             print(f"{self.name}.{name} {round(value, 2):g} {rest}")
         return cost if is_served else None
 
 
 def start_services(host, cases, prometheus_port, scrapes_proxy):
     metrics_port = free_port()
-    config = HAPROXY.format(home=host.home, metrics_port=metrics_port) + \
-        "".join(pool.haproxy_config() for case in cases for pool in (case.scaled, case.fixed))
+    config = HAPROXY.format(home=host.home, metrics_port=metrics_port) + "".join(
+        pool.haproxy_config() for case in cases for pool in (case.scaled, case.fixed)
+    )
     host.spawn("haproxy", "haproxy", "-db", "-f", write(host.home, "haproxy.cfg", config))
     jobs = {case.name: case.scaled.ports for case in cases}
     if scrapes_proxy:
         jobs["haproxy"] = [metrics_port]
-    config = {"global": {"scrape_interval": f"{SCRAPE_S}s"}, "scrape_configs": [
-        {"job_name": job, "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in ports]}]}
-        for job, ports in jobs.items()]}
-    host.spawn("prometheus", "prometheus",
-               "--config.file=" + write(host.home, "prometheus.yml", json.dumps(config)),
-               f"--storage.tsdb.path={host.home}/prometheus",
-               f"--web.listen-address=127.0.0.1:{prometheus_port}")
-    wait_until(lambda: is_listening(metrics_port) and is_listening(prometheus_port), 60,
-               "HAProxy and Prometheus listen")
-    wait_until(lambda: time.sleep(1) or all([case.actuate() for case in cases]), 300,
-               "the replicas are ready")
+    config = {
+        "global": {"scrape_interval": f"{SCRAPE_S}s"},
+        "scrape_configs": [
+            {
+                "job_name": job,
+                "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in ports]}],
+            }
+            for job, ports in jobs.items()
+        ],
+    }
+    host.spawn(
+        "prometheus",
+        "prometheus",
+        "--config.file=" + write(host.home, "prometheus.yml", json.dumps(config)),
+        f"--storage.tsdb.path={host.home}/prometheus",
+        f"--web.listen-address=127.0.0.1:{prometheus_port}",
+    )
+    wait_until(
+        lambda: is_listening(metrics_port) and is_listening(prometheus_port),
+        60,
+        "HAProxy and Prometheus listen",
+    )
+    wait_until(
+        lambda: time.sleep(1) or all([case.actuate() for case in cases]),
+        300,
+        "the replicas are ready",
+    )
 
 
 def start_regent(fleet, url, folder):
@@ -305,15 +352,24 @@ def start_regent(fleet, url, folder):
     result = run_regent("init", f"{fleet.home}/shop", "--prometheus", url)
     assert result.code == OK, result
     with open(f"{fleet.home}/shop/targets.yaml", encoding="utf-8") as file:
-        targets = write(folder, "targets.yaml",
-                        file.read().replace("mode: observe", "mode: enforce"))
+        targets = write(
+            folder, "targets.yaml", file.read().replace("mode: observe", "mode: enforce")
+        )
     fleet.start()
-    fleet.agent("node-1", "local", "--scale-dir", f"{fleet.home}/requested",
-                "--observe-command", "/bin/sh", "-c",
-                'read -r line; line=${line#*/deployment/}; exec cat "$0/${line%%\\"*}"',
-                f"{fleet.home}/observed",
-                "--observe-interval", "5s",  # The default, which the test fixture changes.
-                hook=())
+    fleet.agent(
+        "node-1",
+        "local",
+        "--scale-dir",
+        f"{fleet.home}/requested",
+        "--observe-command",
+        "/bin/sh",
+        "-c",
+        'read -r line; line=${line#*/deployment/}; exec cat "$0/${line%%\\"*}"',
+        f"{fleet.home}/observed",
+        "--observe-interval",
+        "5s",  # The default, which the test fixture changes.
+        hook=(),
+    )
     result = fleet.regent("apply", "-f", targets)
     assert result.code == OK, result
 
@@ -333,8 +389,9 @@ async def control(host, fleet, cases, options, url):
     for at in range(LINE_S - options.lead, options.duration, LINE_S):
         await host.sleep_until(at)
         for case in cases:
-            result = await asyncio.to_thread(fleet.regent, "explain", "target",
-                                             f"local/shop/deployment/{case.name}", "--json")
+            result = await asyncio.to_thread(
+                fleet.regent, "explain", "target", f"local/shop/deployment/{case.name}", "--json"
+            )
             assert result.code != 66, f"regent init wrote no target for {case.name}"
             with open(os.path.join(options.timelines, case.name), "a", encoding="utf-8") as file:
                 file.write(case.timeline_line(result.json() if result.code == OK else {}))
@@ -342,9 +399,11 @@ async def control(host, fleet, cases, options, url):
 
 async def run(host, fleet, cases, options, url):
     host.event = time.monotonic() + WARM_S + options.lead
-    await asyncio.gather(control(host, fleet, cases, options, url),
-                         actuate(host, cases, options.duration),
-                         *(case.send_load(options.seed, options.duration) for case in cases))
+    await asyncio.gather(
+        control(host, fleet, cases, options, url),
+        actuate(host, cases, options.duration),
+        *(case.send_load(options.seed, options.duration) for case in cases),
+    )
     costs = [case.print_rows(-options.lead, options.duration) for case in cases]
     served = [cost for cost in costs if cost is not None]
     print(f"cost.excluded {len(costs) - len(served)} cases")
@@ -355,15 +414,26 @@ async def run(host, fleet, cases, options, url):
 def main():
     names = [f"{server}-{scenario}" for server in SERVERS for scenario in SCENARIOS]
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n", 1)[0])
-    parser.add_argument("--only", nargs="+", choices=names, default=names, metavar="CASE",
-                        help="run only these cases, such as gunicorn-step")
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        choices=names,
+        default=names,
+        metavar="CASE",
+        help="run only these cases, such as gunicorn-step",
+    )
     parser.add_argument("--lead", type=int, default=180, help="seconds before the event")
     parser.add_argument("--duration", type=int, default=660, help="seconds after the event")
     parser.add_argument("--seed", type=int, default=1, help="the seed of the load")
-    parser.add_argument("--scrape-proxy", action="store_true",
-                        help="let Prometheus scrape HAProxy too")
-    parser.add_argument("--timelines", default="stock-servers", metavar="DIR",
-                        help="the directory for the timelines")
+    parser.add_argument(
+        "--scrape-proxy", action="store_true", help="let Prometheus scrape HAProxy too"
+    )
+    parser.add_argument(
+        "--timelines",
+        default="stock-servers",
+        metavar="DIR",
+        help="the directory for the timelines",
+    )
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

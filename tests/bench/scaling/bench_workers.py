@@ -50,8 +50,11 @@ def keda(poll_phase, hpa_phase, maximum, slots):
             needed = len(queue) / 5
             proposal = size if abs(needed / size - 1) <= 0.1 else math.ceil(needed)
             proposals = [p for p in proposals if now - p[0] < 300] + [(now, proposal)]
-            size = min(proposal, max(2 * size, size + 4), maximum) if proposal > size else \
-                max(min(size, max(n for _, n in proposals)), 1)
+            size = (
+                min(proposal, max(2 * size, size + 4), maximum)
+                if proposal > size
+                else max(min(size, max(n for _, n in proposals)), 1)
+            )
         workers += [{"reserved": [], "until": 0} for _ in range(size - len(workers))]
         workers.sort(key=lambda worker: -worker["until"])
         for worker in workers[size:]:
@@ -79,8 +82,11 @@ class Run:
     def count_workers(self, agent):
         """Counts the main processes, including those that finish a job before they stop."""
         for path in pathlib.Path(agent.folder).glob("pools/*/state.json"):
-            self.seen |= {replica["main"][1] for replica in
-                          json.loads(path.read_text())["replicas"].values() if "main" in replica}
+            self.seen |= {
+                replica["main"][1]
+                for replica in json.loads(path.read_text())["replicas"].values()
+                if "main" in replica
+            }
         self.seen = {pid for pid in self.seen if os.path.exists(f"/proc/{pid}/fd/1")}
         return len(self.seen)
 
@@ -91,8 +97,9 @@ class Run:
             self.metric_at = None
         elif not workers and self.metric_at is None:
             asked = time.time()
-            _, body = http_get(prometheus.http, "/api/v1/query?query=" +
-                               urllib.parse.quote(f"{query} > 0"))
+            _, body = http_get(
+                prometheus.http, "/api/v1/query?query=" + urllib.parse.quote(f"{query} > 0")
+            )
             if '"value"' in body:
                 self.metric_at = asked
 
@@ -110,8 +117,11 @@ class Run:
             self.time_reaction(workers, prometheus, query)
             state = workers, *(len(job_names(broker.folder, e)) for e in ("started", "finished"))
             if state != shown:
-                print(f"{self.kind} {now - start:4.0f} s: %d workers, %d jobs started, %d finished"
-                      % (shown := state), file=sys.stderr)
+                print(
+                    f"{self.kind} {now - start:4.0f} s: %d workers, %d jobs started, %d finished"
+                    % (shown := state),
+                    file=sys.stderr,
+                )
             if not bursts and not workers and state[2] >= len(self.enqueued):
                 break
             time.sleep(SAMPLE_S)
@@ -127,12 +137,27 @@ class Run:
                     prometheus = broker.export("15s", port)
                     key, spec, pool = broker.propose(prometheus)
                     agent = fleet.start().agent(
-                        "node-1", "local", "--pools", json.dumps([pool]), "--observe-interval",
-                        "5s", hook=(), env=broker.env)  # The default, which the fixture changes.
-                fleet.regent_json("target", "put", key, "-",
-                                  stdin=json.dumps(spec | {"mode": "enforce", "min": 0}))
-                wait_until(lambda: "waiting is 0" in fleet.regent("explain", "target", key).out,
-                           90, "a decision")
+                        "node-1",
+                        "local",
+                        "--pools",
+                        json.dumps([pool]),
+                        "--observe-interval",
+                        "5s",
+                        hook=(),
+                        env=broker.env,
+                    )  # The default, which the fixture changes.
+                fleet.regent_json(
+                    "target",
+                    "put",
+                    key,
+                    "-",
+                    stdin=json.dumps(spec | {"mode": "enforce", "min": 0}),
+                )
+                wait_until(
+                    lambda: "waiting is 0" in fleet.regent("explain", "target", key).out,
+                    90,
+                    "a decision",
+                )
                 fleet.wait_ticks("scale", 2)
                 left = self.play(broker, agent, prometheus, spec["metrics"][0]["query"])
                 print(fleet.regent("decisions").out, file=sys.stderr)
@@ -147,22 +172,29 @@ class Run:
         started = read_events(broker.folder, "started")
         finished = job_names(broker.folder, "finished")
         waits = [at - self.enqueued[name] for name, at in started]
-        models = [keda(poll, hpa, maximum, 2 if self.kind == "celery" else 1)
-                  for poll in range(0, 30, 3) for hpa in range(0, 15, 3)]
+        models = [
+            keda(poll, hpa, maximum, 2 if self.kind == "celery" else 1)
+            for poll in range(0, 30, 3)
+            for hpa in range(0, 15, 3)
+        ]
         keda_s = statistics.mean(seconds for seconds, _ in models)
-        return [f"{self.kind}.{row}" for row in (
-            f"killed {len(started) - len(finished)} jobs <= 0",
-            f"lost {len(self.enqueued.keys() - set(finished))} jobs <= 0",
-            f"left {left} workers <= 0",
-            f"starts_from_zero {len(self.reactions)} starts >= 2",
-            f"first_worker.max {max(self.reactions):.1f} s <= 5",
-            f"worker_hours {self.seconds / 3600:.3f} h",
-            f"worker_hours.keda {keda_s / 3600:.3f} h",
-            f"worker_hours.ratio {self.seconds / keda_s:.2f} x <= 1.2",
-            f"wait.mean {statistics.mean(waits):.0f} s",
-            f"wait.mean.keda {statistics.mean(statistics.mean(w) for _, w in models):.0f} s",
-            f"wait.max {max(waits):.0f} s",
-            f"wait.max.keda {statistics.mean(max(w) for _, w in models):.0f} s")]
+        return [
+            f"{self.kind}.{row}"
+            for row in (
+                f"killed {len(started) - len(finished)} jobs <= 0",
+                f"lost {len(self.enqueued.keys() - set(finished))} jobs <= 0",
+                f"left {left} workers <= 0",
+                f"starts_from_zero {len(self.reactions)} starts >= 2",
+                f"first_worker.max {max(self.reactions):.1f} s <= 5",
+                f"worker_hours {self.seconds / 3600:.3f} h",
+                f"worker_hours.keda {keda_s / 3600:.3f} h",
+                f"worker_hours.ratio {self.seconds / keda_s:.2f} x <= 1.2",
+                f"wait.mean {statistics.mean(waits):.0f} s",
+                f"wait.mean.keda {statistics.mean(statistics.mean(w) for _, w in models):.0f} s",
+                f"wait.max {max(waits):.0f} s",
+                f"wait.max.keda {statistics.mean(max(w) for _, w in models):.0f} s",
+            )
+        ]
 
 
 if __name__ == "__main__":

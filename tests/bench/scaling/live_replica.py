@@ -45,8 +45,10 @@ def serve():
 
 def metrics():
     with lock:
-        lines = [f'http_request_duration_seconds_bucket{{le="{bound}"}} {n}'.replace("inf", "+Inf")
-                 for bound, n in counts.items()]
+        lines = [
+            f'http_request_duration_seconds_bucket{{le="{bound}"}} {n}'.replace("inf", "+Inf")
+            for bound, n in counts.items()
+        ]
         lines.append(f"workers_busy_seconds_total {totals['busy']}")
     lines.append(f"process_cpu_seconds_total {time.process_time()}")
     return "\n".join(lines) + "\n"

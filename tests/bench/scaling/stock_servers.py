@@ -14,8 +14,9 @@ import prometheus_client
 from prometheus_client import multiprocess
 
 POOL_TIMEOUT_S = 3
-DURATION = prometheus_client.Histogram("http_request_duration_seconds", "Duration of calls",
-                                       ["status"])
+DURATION = prometheus_client.Histogram(
+    "http_request_duration_seconds", "Duration of calls", ["status"]
+)
 
 
 def wsgi(environ, start_response):
@@ -31,6 +32,7 @@ def wsgi(environ, start_response):
 
 def serve_asyncio(port, pool_size):
     import asyncio  # gunicorn's workers start faster without these modules.
+
     from aiohttp import web
 
     pool = asyncio.Semaphore(pool_size)

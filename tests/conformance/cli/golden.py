@@ -41,8 +41,7 @@ def write_files(folder, files):
         path = os.path.join(folder, path)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w", encoding="utf-8") as file:
-            file.write(lines if isinstance(lines, str)
-                       else "\n".join(lines) + "\n")
+            file.write(lines if isinstance(lines, str) else "\n".join(lines) + "\n")
 
 
 def run(program, table, line, args):
@@ -50,18 +49,19 @@ def run(program, table, line, args):
     the line lists in "shows".
     """
     with tempfile.TemporaryDirectory() as folder:
-        write_files(folder, {**table.get("files", {}),
-                             **line.get("files", {})})
+        write_files(folder, {**table.get("files", {}), **line.get("files", {})})
         done = subprocess.run(
-            [program, *shlex.split(args)], cwd=folder, timeout=TIME_MAX_S,
-            input=line.get("stdin", ""), capture_output=True,
-            encoding="utf-8")
-        got = {"out": normal(done.stdout), "err": normal(done.stderr),
-               "status": done.returncode}
+            [program, *shlex.split(args)],
+            cwd=folder,
+            timeout=TIME_MAX_S,
+            input=line.get("stdin", ""),
+            capture_output=True,
+            encoding="utf-8",
+        )
+        got = {"out": normal(done.stdout), "err": normal(done.stderr), "status": done.returncode}
         for path in line.get("shows", []):
             try:
-                with open(os.path.join(folder, path),
-                          encoding="utf-8") as file:
+                with open(os.path.join(folder, path), encoding="utf-8") as file:
                     got[path] = file.read().split("\n")
             except OSError:
                 got[path] = None

@@ -14,13 +14,12 @@ from golden import CASES, run, tables
 def text_of(table):
     """Serializes a table with one command line per line of text."""
     head = {key: value for key, value in table.items() if key != "lines"}
-    lines = ",\n".join(json.dumps(line, ensure_ascii=False)
-                       for line in table["lines"])
+    lines = ",\n".join(json.dumps(line, ensure_ascii=False) for line in table["lines"])
     files = ",\n".join(
         f" {json.dumps(path)}: {json.dumps(value, ensure_ascii=False)}"
-        for path, value in head.pop("files", {}).items())
-    rest = "".join(f"{json.dumps(key)}: {json.dumps(value)},\n"
-                   for key, value in head.items())
+        for path, value in head.pop("files", {}).items()
+    )
+    rest = "".join(f"{json.dumps(key)}: {json.dumps(value)},\n" for key, value in head.items())
     return f'{{{rest}"files": {{\n{files}}},\n"lines": [\n{lines}]}}\n'
 
 

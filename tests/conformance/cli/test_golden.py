@@ -4,11 +4,12 @@ import os
 import pytest
 from golden import run, sorted_lines, tables
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
-ALL = [(f"{os.path.splitext(name)[0]}-{i}: {line['args']}", table, line)
-       for name, table in tables()
-       for i, line in enumerate(table["lines"])]
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
+ALL = [
+    (f"{os.path.splitext(name)[0]}-{i}: {line['args']}", table, line)
+    for name, table in tables()
+    for i, line in enumerate(table["lines"])
+]
 
 
 def without_hints(lines):
@@ -24,12 +25,12 @@ def without_hints(lines):
     return plain
 
 
-@pytest.mark.parametrize("table,line", [pytest.param(*rest, id=name)
-                                        for name, *rest in ALL])
+@pytest.mark.parametrize("table,line", [pytest.param(*rest, id=name) for name, *rest in ALL])
 def test_output_matches_opa(table, line):
     ours = line.get("regent", {})
-    want = {key: ours.get(key, line[key])
-            for key in ("out", "err", "status", *line.get("shows", []))}
+    want = {
+        key: ours.get(key, line[key]) for key in ("out", "err", "status", *line.get("shows", []))
+    }
     got = run(REGENT, table, line, ours.get("args", line["args"]))
     for key in ("out", "err"):
         got[key], want[key] = without_hints(got[key]), without_hints(want[key])

@@ -36,6 +36,7 @@ import threading
 
 import differ_builtins
 import differ_calls
+import differ_crypto  # noqa: it registers its operand generators
 import differ_language
 import differ_leaf
 
@@ -49,13 +50,22 @@ TIMEOUT = 60  # seconds per request
 
 def encode_request(request):
     """Serializes a request for the drivers."""
-    evals = ["{%s\"query\":%s,\"strict\":%s}" % (
-        "" if doc is None else '"input":%s,' % doc, json.dumps(query),
-        "true" if strict else "false")
-        for query, doc, strict, _ in request["evals"]]
+    evals = [
+        '{%s"query":%s,"strict":%s}'
+        % (
+            "" if doc is None else '"input":%s,' % doc,
+            json.dumps(query),
+            "true" if strict else "false",
+        )
+        for query, doc, strict, _ in request["evals"]
+    ]
     return '{"modules":%s,"version":%d,"data":%s,"evals":[%s]%s}\n' % (
-        json.dumps(request["modules"]), request["version"], request["data"],
-        ",".join(evals), ',"unindexed":true' if request.get("unindexed") else "")
+        json.dumps(request["modules"]),
+        request["version"],
+        request["data"],
+        ",".join(evals),
+        ',"unindexed":true' if request.get("unindexed") else "",
+    )
 
 
 class Driver:
@@ -67,8 +77,11 @@ class Driver:
 
     def start(self):
         self.process = subprocess.Popen(
-            self.program.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL)
+            self.program.split(),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        )
 
     def stop(self):
         if self.process is not None:
@@ -91,8 +104,7 @@ class Driver:
         while len(found) < len(lines):
             if self.process is None:
                 self.start()
-            writer = threading.Thread(
-                target=self.write, args=(self.process, lines[len(found):]))
+            writer = threading.Thread(target=self.write, args=(self.process, lines[len(found) :]))
             writer.start()
             while len(found) < len(lines):
                 timer = threading.Timer(TIMEOUT, self.process.kill)
@@ -110,8 +122,7 @@ class Driver:
 
 def evaluate_both(options, requests):
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        return list(pool.map(lambda driver: driver.evaluate(requests),
-                             options.drivers))
+        return list(pool.map(lambda driver: driver.evaluate(requests), options.drivers))
 
 
 def is_defined(result):
@@ -134,8 +145,7 @@ def normalize(result):
 
 def agree(a, b, i):
     """Returns True if both drivers gave the same result for evaluation `i`."""
-    return a is not None and b is not None and (
-        a[i] == b[i] or normalize(a[i]) == normalize(b[i]))
+    return a is not None and b is not None and (a[i] == b[i] or normalize(a[i]) == normalize(b[i]))
 
 
 def only_strict(options, request, i):
@@ -166,8 +176,7 @@ def only_spelling(a, b, uses):
     value = lambda found: repr(float(found.group()) + 0.0)  # The sum turns -0.0 into 0.0.
     if "object.union_n" in uses and NUMBER_KEY.sub(value, a) == NUMBER_KEY.sub(value, b):
         return True
-    return {"conflict", "function"} <= uses and \
-        NUMBER.sub(value, a) == NUMBER.sub(value, b)
+    return {"conflict", "function"} <= uses and NUMBER.sub(value, a) == NUMBER.sub(value, b)
 
 
 def unstable(options, request, i):
@@ -208,14 +217,13 @@ def reductions(request):
     for m, module in enumerate(request["modules"]):
         rules = module.split("\n\n")
         for i in range(1, len(rules)):
-            yield change(request, m, "\n\n".join(rules[:i] + rules[i + 1:]))
+            yield change(request, m, "\n\n".join(rules[:i] + rules[i + 1 :]))
         lines = module.split("\n")
         for i in range(1, len(lines)):
             if lines[i].strip() not in ("", "}"):
-                yield change(request, m, "\n".join(lines[:i] + lines[i + 1:]))
+                yield change(request, m, "\n".join(lines[:i] + lines[i + 1 :]))
     for m in range(1, len(request["modules"])):
-        yield dict(request, modules=request["modules"][:m] +
-                   request["modules"][m + 1:])
+        yield dict(request, modules=request["modules"][:m] + request["modules"][m + 1 :])
     query, doc, strict, uses = request["evals"][0]
     for name, text in (("data", request["data"]), ("input", doc)):
         try:
@@ -227,8 +235,9 @@ def reductions(request):
         v = json.loads(text)
         for key in v:
             less = json.dumps({k: x for k, x in v.items() if k != key})
-            yield dict(request, data=less) if name == "data" else \
-                dict(request, evals=[(query, less, strict, uses)])
+            yield dict(request, data=less) if name == "data" else dict(
+                request, evals=[(query, less, strict, uses)]
+            )
 
 
 def change(request, m, text):
@@ -241,8 +250,7 @@ def minimize(options, request):
     for _ in range(MINIMIZE_MAX):
         tries = list(reductions(request))
         ours, theirs = evaluate_both(options, tries)
-        found = [less for less, a, b in zip(tries, ours, theirs)
-                 if not agree(a, b, 0)]
+        found = [less for less, a, b in zip(tries, ours, theirs) if not agree(a, b, 0)]
         if not found:
             break
         request = found[0]
@@ -254,8 +262,7 @@ def show(options, request, seed):
         request = minimize(options, request)
     a, b = evaluate_both(options, [request])
     query, doc, strict, uses = request["evals"][0]
-    print("== seed %d, v%d%s: %s" % (seed, request["version"],
-                                     ", strict" if strict else "", query))
+    print("== seed %d, v%d%s: %s" % (seed, request["version"], ", strict" if strict else "", query))
     for module in request["modules"]:
         print(module.rstrip("\n"))
     print("-- data  " + request["data"])
@@ -276,14 +283,14 @@ def picker(rng, names):
             left.extend(names)
             rng.shuffle(left)
         return left.pop()
+
     return pick
 
 
 def generate(options):
     with open(options.capabilities, encoding="utf-8") as f:
         known = json.load(f)["builtins"]
-    kinds = {b["name"]: b["decl"].get("result", {"type": "any"})["type"]
-             for b in known}
+    kinds = {b["name"]: b["decl"].get("result", {"type": "any"})["type"] for b in known}
     rng = random.Random(options.seed)
     names = sorted(b["name"] for b in known if b["name"] in differ_builtins.ARGS)
     old = [b["name"] for b in known if b.get("deprecated")]
@@ -295,12 +302,13 @@ def generate(options):
     while made < options.count:
         seed = rng.randrange(2**32)
         one = random.Random(seed)
-        calls = rng.random() < 0.72 if options.family is None else \
-            options.family == "calls"
-        request = differ_calls.make(one, pick, kinds, pick_old) if calls else \
-            (differ_leaf if options.family == "leaf" else differ_language).make(one)
-        if options.only and not any(options.only in e[3]
-                                    for e in request["evals"]):
+        calls = rng.random() < 0.72 if options.family is None else options.family == "calls"
+        request = (
+            differ_calls.make(one, pick, kinds, pick_old)
+            if calls
+            else (differ_leaf if options.family == "leaf" else differ_language).make(one)
+        )
+        if options.only and not any(options.only in e[3] for e in request["evals"]):
             continue
         made += len(request["evals"])
         yield seed, request
@@ -309,8 +317,9 @@ def generate(options):
 def wanted_names(options):
     with open(options.capabilities, encoding="utf-8") as f:
         known = [b["name"] for b in json.load(f)["builtins"]]
-    return [n for n in known if not n.startswith(differ_builtins.NETWORK)] + \
-        list(differ_language.CONSTRUCTS)
+    return [n for n in known if not n.startswith(differ_builtins.NETWORK)] + list(
+        differ_language.CONSTRUCTS
+    )
 
 
 def batches(items, size):
@@ -368,18 +377,26 @@ def report(options, total, seen, defined):
         print("least %d" % min(seen[n] for n in names))
     else:
         for name in sorted(seen):
-            print("%-50s %7d evaluations %5.1f %% defined" % (
-                name, seen[name], 100.0 * defined[name] / seen[name]))
+            print(
+                "%-50s %7d evaluations %5.1f %% defined"
+                % (name, seen[name], 100.0 * defined[name] / seen[name])
+            )
         for name, n in total.most_common():
             if name.startswith(("different: ", "kept: ")):
                 print("%7d %s" % (n, name))
         for name in rare:
             print("rare: %s, %d evaluations" % (name, seen[name]))
-        print("%d evaluations, %.1f %% defined, %.1f %% errors, %d different, "
-              "%d kept" % (
-            total["evaluations"], share, 100.0 * total["errors"] /
-            max(1, total["evaluations"]), total["different"],
-            total["kept"]))
+        print(
+            "%d evaluations, %.1f %% defined, %.1f %% errors, %d different, "
+            "%d kept"
+            % (
+                total["evaluations"],
+                share,
+                100.0 * total["errors"] / max(1, total["evaluations"]),
+                total["different"],
+                total["kept"],
+            )
+        )
     return 1 if total["different"] or rare or share < 50 else 0
 
 
@@ -392,8 +409,9 @@ def main():
     parser.add_argument("--only")
     parser.add_argument("--show", type=int, default=10)
     parser.add_argument("--family", choices=["calls", "language", "leaf"])
-    parser.add_argument("--capabilities", default=os.path.join(
-        HERE, "../../../../shared/opa/capabilities.json"))
+    parser.add_argument(
+        "--capabilities", default=os.path.join(HERE, "../../../../shared/opa/capabilities.json")
+    )
     parser.add_argument("--rows", action="store_true")
     parser.add_argument("--exact", action="store_true")
     parser.add_argument("--raw", action="store_true")

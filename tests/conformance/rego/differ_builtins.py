@@ -1,17 +1,28 @@
 """Random operand generators for every builtin, for differ.py."""
-import base64
-import hashlib
-import hmac
-
-from differ_values import (Num, Obj, Set, anything, random_path, integer, number, obj,
-                           plain, scalar, several, string, to_json)
+from differ_values import (
+    Num,
+    Obj,
+    Set,
+    anything,
+    integer,
+    number,
+    obj,
+    plain,
+    random_path,
+    scalar,
+    several,
+    string,
+    to_json,
+)
 
 ARGS = {}  # name -> function(rng) that returns the operands
 NETWORK = ("http.send", "net.lookup_ip_addr")  # these need the network
 # These are not written as calls or are internal; differ_language.py covers them.
+# fmt: off
 LANGUAGE = {"assign", "eq", "internal.member_2", "internal.member_3",
             "internal.print", "internal.template_string", "internal.test_case",
             "print", "rego.metadata.chain", "rego.metadata.rule"}
+# fmt: on
 
 
 def args(names, *makers):
@@ -48,8 +59,7 @@ def array(rng):
 
 
 def some_set(rng):
-    return Set(several(rng, mix(scalar, lambda r: r.randrange(4),
-                                lambda r: anything(r, 1)), 0, 5))
+    return Set(several(rng, mix(scalar, lambda r: r.randrange(4), lambda r: anything(r, 1)), 0, 5))
 
 
 def some_object(rng):
@@ -61,8 +71,7 @@ def collection(rng):
 
 
 def bit(rng):
-    return rng.choice([integer(rng), integer(rng), Num("3.0"), Num("1e3"),
-                       Num("1.5"), -7, 2**70])
+    return rng.choice([integer(rng), integer(rng), Num("3.0"), Num("1e3"), Num("1.5"), -7, 2**70])
 
 
 # -- numbers -------------------------------------------------------------------
@@ -77,8 +86,7 @@ args("bits.lsh bits.rsh", bit, one_of(0, 1, 2, 8, 63, 64, 100, -1, Num("2.0")))
 
 def span(rng):
     """Returns two close bounds, because the range between them is materialized."""
-    low = rng.choice([0, 1, -3, 5, Num("2.0"), 2**63 - 2, Num("1.5"), -2**63,
-                      10**20])
+    low = rng.choice([0, 1, -3, 5, Num("2.0"), 2**63 - 2, Num("1.5"), -(2**63), 10**20])
     high = rng.choice([0, 3, -5, 9, Num("4.0"), Num("2.5")])
     if isinstance(low, int) and abs(low) > 100:
         high = low + rng.randrange(-4, 6)
@@ -86,12 +94,37 @@ def span(rng):
 
 
 ARGS["numbers.range"] = span
-ARGS["numbers.range_step"] = lambda rng: span(rng) + [rng.choice(
-    [1, 2, 3, 0, -1, Num("2.0"), 10**6, 2**63])]
+ARGS["numbers.range_step"] = lambda rng: span(rng) + [
+    rng.choice([1, 2, 3, 0, -1, Num("2.0"), 10**6, 2**63])
+]
 args("format_int", mix(number, integer), one_of(2, 8, 10, 16, 16, 3, 10))
-args("to_number", mix(number, string, one_of(
-    None, True, False, "1", "1.50", "-0", "1e5", " 1", "-7.25",
-    "Inf", "nan", "99999999999999999999", "1e400", "-", "", "0.10", "1E3", "x")))
+args(
+    "to_number",
+    mix(
+        number,
+        string,
+        one_of(
+            None,
+            True,
+            False,
+            "1",
+            "1.50",
+            "-0",
+            "1e5",
+            " 1",
+            "-7.25",
+            "Inf",
+            "nan",
+            "99999999999999999999",
+            "1e400",
+            "-",
+            "",
+            "0.10",
+            "1E3",
+            "x",
+        ),
+    ),
+)
 args("sum product", grouped(mix(number, integer)))
 args("max min", mix(array, some_set, grouped(number), grouped(string)))
 args("sort", mix(array, some_set, grouped(number), grouped(string)))
@@ -104,12 +137,16 @@ args("equal neq", anything, anything)
 
 def near(name):
     """Registers a generator whose operands are often equal or nearly equal."""
+
     def make(rng):
         a = anything(rng)
         if rng.random() < 0.4:
             return [a, a]
-        return [rng.choice([1, Num("1.0"), Num("1e0"), Num("10e-1"), a]),
-                rng.choice([1, Num("1.0"), Num("1e0"), 2, anything(rng)])]
+        return [
+            rng.choice([1, Num("1.0"), Num("1e0"), Num("10e-1"), a]),
+            rng.choice([1, Num("1.0"), Num("1e0"), 2, anything(rng)]),
+        ]
+
     ARGS[name] = make
 
 
@@ -124,16 +161,19 @@ args("intersection union", set_of(some_set))
 args("array.concat", array, array)
 args("array.flatten", mix(array, listed(array)))
 args("array.reverse", array)
-args("array.slice", mix(array, listed(scalar, 3, 6)), one_of(0, 1, 2, -1, 10),
-     one_of(0, 2, 3, 4, 100, -1))
+args(
+    "array.slice",
+    mix(array, listed(scalar, 3, 6)),
+    one_of(0, 1, 2, -1, 10),
+    one_of(0, 2, 3, 4, 100, -1),
+)
 args("object.keys", some_object)
 args("object.union", some_object, some_object)
 args("object.union_n", listed(some_object, 0, 5))
 args("cast_array cast_set", mix(array, some_set, scalar))
 args("cast_boolean cast_null cast_string", mix(scalar, string))
 args("cast_object", mix(some_object, scalar))
-args("is_array is_boolean is_null is_number is_object is_set is_string "
-     "type_name", anything)
+args("is_array is_boolean is_null is_number is_object is_set is_string " "type_name", anything)
 args("walk", anything)
 args("json.marshal", anything)
 
@@ -160,8 +200,7 @@ def object_get(rng):
 
 
 def plain_object(rng):
-    return obj(rng, mix(string, one_of("a", "b", "c", "0", "x/y", "")),
-               plain, 1, 4)
+    return obj(rng, mix(string, one_of("a", "b", "c", "0", "x/y", "")), plain, 1, 4)
 
 
 def part(rng, v):
@@ -171,15 +210,14 @@ def part(rng, v):
         return Set([x for x in v if rng.random() < 0.7])
     if isinstance(v, list) and v:
         a = rng.randrange(len(v))
-        return v[a:a + rng.randrange(1, 3)]
+        return v[a : a + rng.randrange(1, 3)]
     return v
 
 
 def subset(rng):
     a = collection(rng)
     b = part(rng, a) if rng.random() < 0.6 else collection(rng)
-    if isinstance(a, list) and not isinstance(a, (Set, Obj)) and \
-            rng.random() < 0.3:
+    if isinstance(a, list) and not isinstance(a, (Set, Obj)) and rng.random() < 0.3:
         b = Set(b)
     return [a, b]
 
@@ -197,8 +235,7 @@ def json_paths(rng):
     paths = []
     for _ in range(rng.randrange(0, 4)):
         path = random_path(rng, of)
-        paths.append(rng.choice([pointer(path), "/" + pointer(path), path,
-                                 [str(p) for p in path]]))
+        paths.append(rng.choice([pointer(path), "/" + pointer(path), path, [str(p) for p in path]]))
     return [of, rng.choice([paths, Set(paths)])]
 
 
@@ -207,16 +244,17 @@ ARGS["json.filter"] = ARGS["json.remove"] = json_paths
 
 def is_array_element(path):
     """Returns True if the path may address an array element."""
-    last = path.split("/")[-1] if isinstance(path, str) else \
-        path[-1] if path else ""
-    return isinstance(last, int) or last == "-" or \
-        isinstance(last, str) and last.isdigit()
+    last = path.split("/")[-1] if isinstance(path, str) else path[-1] if path else ""
+    return isinstance(last, int) or last == "-" or isinstance(last, str) and last.isdigit()
 
 
 def moves_below_element(path, source):
     """Returns True if a move takes an array element into itself or one of its siblings."""
-    return is_array_element(source) and len(path) > len(source) and \
-        path[:len(source) - 1] == source[:-1]
+    return (
+        is_array_element(source)
+        and len(path) > len(source)
+        and path[: len(source) - 1] == source[:-1]
+    )
 
 
 def patch(rng):
@@ -227,8 +265,7 @@ def patch(rng):
         if rng.random() < 0.2 and path:
             path[-1] = "-"
         spell = lambda p: "/" + pointer(p) if rng.random() < 0.7 else p
-        op = rng.choice(["add", "add", "remove", "replace", "move", "copy",
-                         "test", "nothing"])
+        op = rng.choice(["add", "add", "remove", "replace", "move", "copy", "test", "nothing"])
         pairs = [("op", op), ("path", spell(path))]
         if op in ("move", "copy"):
             source = random_path(rng, of)
@@ -240,8 +277,9 @@ def patch(rng):
         ops.append(Obj(pairs))
         # Stop after modifying an array: OPA resolves later operations against the
         # elements' earlier positions.
-        if op != "test" and any(is_array_element(p) for name, p in pairs
-                                if name in ("path", "from")):
+        if op != "test" and any(
+            is_array_element(p) for name, p in pairs if name in ("path", "from")
+        ):
             break
     return [of, ops]
 
@@ -251,9 +289,13 @@ ARGS["json.patch"] = patch
 
 def graph(rng):
     names = ["a", "b", "c", "d", 1, "e"]
-    edges = Obj([(n, rng.choice([list, Set])(
-        several(rng, one_of(*names), 0, 3))) for n in names
-        if rng.random() < 0.8])
+    edges = Obj(
+        [
+            (n, rng.choice([list, Set])(several(rng, one_of(*names), 0, 3)))
+            for n in names
+            if rng.random() < 0.8
+        ]
+    )
     return [edges, rng.choice([list, Set])(several(rng, one_of(*names), 0, 2))]
 
 
@@ -266,65 +308,117 @@ def string_and_substring(rng):
     """Returns a string and, usually, a substring of it."""
     text = string(rng)
     at = rng.randrange(len(text) + 1)
-    cut = text[at:at + rng.randrange(1, 4)]
+    cut = text[at : at + rng.randrange(1, 4)]
     return [text, rng.choice([cut, cut, text[:1], text[-2:], string(rng), ""])]
 
 
-for each in ("contains endswith startswith indexof indexof_n split "
-             "strings.count trim trim_left trim_right trim_prefix "
-             "trim_suffix").split():
+for each in (
+    "contains endswith startswith indexof indexof_n split "
+    "strings.count trim trim_left trim_right trim_prefix "
+    "trim_suffix"
+).split():
     ARGS[each] = string_and_substring
-ARGS["strings.split_n"] = lambda rng: string_and_substring(rng) + [rng.choice(
-    [0, 1, 2, -1, 3, 100])]
+ARGS["strings.split_n"] = lambda rng: string_and_substring(rng) + [
+    rng.choice([0, 1, 2, -1, 3, 100])
+]
 ARGS["replace"] = lambda rng: string_and_substring(rng) + [string(rng)]
 args("lower upper trim_space strings.reverse", string)
 args("concat", string, grouped(string))
 args("substring", string, one_of(0, 1, 2, 3, 5, -1), one_of(-1, 0, 1, 2, 50, -2))
-args("strings.replace_n", mapped(mix(string, one_of("a", "b", "ab", "")),
-                                 string), string)
-args("strings.any_prefix_match strings.any_suffix_match",
-     mix(string, grouped(string)),
-     mix(string, grouped(string), grouped(one_of("a", "b", "", "c", "3"))))
+args("strings.replace_n", mapped(mix(string, one_of("a", "b", "ab", "")), string), string)
+args(
+    "strings.any_prefix_match strings.any_suffix_match",
+    mix(string, grouped(string)),
+    mix(string, grouped(string), grouped(one_of("a", "b", "", "c", "3"))),
+)
+# fmt: off
 FORMATS = ["%v", "%d", "%s", "%q", "%x", "%X", "%5d", "%-8v|", "%05d", "%+d", "%.2f",
            "%8.3f", "%e", "%g", "%t", "%T", "%b", "%o", "%c", "%U", "%%",
            "%v %v", "%[2]v %[1]v", "%*d", "%#v", "%#x", "% d", "%z", "%",
            "%!", "%.3s", "%10q", "%G", "%E", "%6.2f%%", "%+v", "%p", "%O",
            "%x %s", "%d items: %v", "no verbs", "%08.3f", "%+.3e", "%#o", "% x",
            "%[3]d", "%[x]d", "%.*f", "%v%v%v", "%i", "é%vé"]
-args("sprintf", mix(one_of(*FORMATS), one_of(*FORMATS),
-                    lambda r: r.choice(FORMATS) + " " + r.choice(FORMATS)),
-     mix(listed(mix(number, integer, string), 1, 2), listed(anything, 0, 3)))
+# fmt: on
+args(
+    "sprintf",
+    mix(one_of(*FORMATS), one_of(*FORMATS), lambda r: r.choice(FORMATS) + " " + r.choice(FORMATS)),
+    mix(listed(mix(number, integer, string), 1, 2), listed(anything, 0, 3)),
+)
 args("trace", string)
 
 # -- encodings -------------------------------------------------------------------
 
-args("base64.encode base64url.encode base64url.encode_no_pad hex.encode "
-     "urlquery.encode crypto.md5 crypto.sha1 crypto.sha256", string)
-args("crypto.hmac.md5 crypto.hmac.sha1 crypto.hmac.sha256 crypto.hmac.sha512",
-     string, string)
+args(
+    "base64.encode base64url.encode base64url.encode_no_pad hex.encode "
+    "urlquery.encode crypto.md5 crypto.sha1 crypto.sha256",
+    string,
+)
+args("crypto.hmac.md5 crypto.hmac.sha1 crypto.hmac.sha256 crypto.hmac.sha512", string, string)
 args("crypto.hmac.equal", one_of("a", "b", "", "é"), one_of("a", "b", "", "é"))
-BASE64 = ["", "YQ==", "YQ", "YWJj", "YW Jj", "YWJ\nj", "_-8=", "+/8=", "_-8",
-          "!!!!", "YQ=", "YQ===", "4pyT", "SGVsbG8sIFdvcmxkIQ==", "YR==", "/w=="]
-args("base64.decode base64url.decode", mix(one_of(*BASE64), one_of(*BASE64),
-                                          string))
+BASE64 = [
+    "",
+    "YQ==",
+    "YQ",
+    "YWJj",
+    "YW Jj",
+    "YWJ\nj",
+    "_-8=",
+    "+/8=",
+    "_-8",
+    "!!!!",
+    "YQ=",
+    "YQ===",
+    "4pyT",
+    "SGVsbG8sIFdvcmxkIQ==",
+    "YR==",
+    "/w==",
+]
+args("base64.decode base64url.decode", mix(one_of(*BASE64), one_of(*BASE64), string))
 args("base64.is_valid", mix(one_of(*BASE64), string))
-args("hex.decode", mix(one_of("", "00", "6162", "6G", "abc", "C3A9", "e697a5",
-                              "ff", "4A4b"), string))
-QUERIES = ["a=b", "a=b&a=c&d", "x=%20+y", "%zz", "a=1;b=2", "=v", "a", "&&",
-           "a%3Db=c", "é=ü", "a=b=c", "k=%E6%97%A5", "%", "a=%", ""]
-args("urlquery.decode urlquery.decode_object", mix(one_of(*QUERIES),
-                                                   one_of(*QUERIES), string))
+args(
+    "hex.decode", mix(one_of("", "00", "6162", "6G", "abc", "C3A9", "e697a5", "ff", "4A4b"), string)
+)
+QUERIES = [
+    "a=b",
+    "a=b&a=c&d",
+    "x=%20+y",
+    "%zz",
+    "a=1;b=2",
+    "=v",
+    "a",
+    "&&",
+    "a%3Db=c",
+    "é=ü",
+    "a=b=c",
+    "k=%E6%97%A5",
+    "%",
+    "a=%",
+    "",
+]
+args("urlquery.decode urlquery.decode_object", mix(one_of(*QUERIES), one_of(*QUERIES), string))
 args("urlquery.encode_object", mapped(string, mix(string, grouped(string))))
-args("json.marshal_with_options", plain, lambda r: Obj(
-    [(k, v) for k, v in [("pretty", r.random() < 0.7),
-                         ("indent", r.choice(["  ", "\t", "", "ab"])),
-                         ("prefix", r.choice(["", ">", " "]))]
-     if r.random() < 0.6]))
+args(
+    "json.marshal_with_options",
+    plain,
+    lambda r: Obj(
+        [
+            (k, v)
+            for k, v in [
+                ("pretty", r.random() < 0.7),
+                ("indent", r.choice(["  ", "\t", "", "ab"])),
+                ("prefix", r.choice(["", ">", " "])),
+            ]
+            if r.random() < 0.6
+        ]
+    ),
+)
+# fmt: off
 TEXTS = ['{"a": 1}', "[1, 2.0, 1e3]", '"x"', "null", "", " ", "{", "[1,]",
          '{"a":1,"a":2}', "01", "1e999", '"\\u00e9"', '"\\ud83d\\ude00"',
          '"\\ud800"', "tru", "true false", '"\t"', "1.", "-", "{\"a\": {}}",
          "[[[[[]]]]]", "123456789012345678901234567890", "/* */ 1", "\ufeff1",
          "'a'", "-0", "1E+2", '{"b":[],"a":null}']
+# fmt: on
 
 
 def json_text(rng):
@@ -332,6 +426,7 @@ def json_text(rng):
 
 
 args("json.unmarshal json.is_valid", json_text)
+# fmt: off
 YAML = ["a: 1", "- 1\n- two\n", "a: &x [1, 2]\nb: *x", "yes", "on: off", "~",
         "a: |\n  text\n  more\n", "a: >\n  folded\n  text\n", "{a: b, c: [d]}",
         "a:\n  b:\n    c: 1.50", "0x1F", "0o17", "017", "1_000", ".inf", ".nan",
@@ -349,6 +444,7 @@ YAML_SCALARS = [
     "False", "yes", "off", "x", "x y", "'q'", '"d\\n"', "2020-01-01", "12:30",
     "!!str 1", "!!int 1", "!!float 1", "!foo 1", "! 1", "-", "a:b",
     "a #b", "=", "!!binary aGk=", "''"]
+# fmt: on
 
 
 def yaml_flow(rng, depth=2):
@@ -358,16 +454,17 @@ def yaml_flow(rng, depth=2):
     n = rng.randrange(4)
     if kind < 0.8:
         return "[%s]" % ", ".join(yaml_flow(rng, depth - 1) for _ in range(n))
-    return "{%s}" % ", ".join(key + ": " + yaml_flow(rng, depth - 1)
-                              for key in rng.sample(YAML_SCALARS, n))
+    return "{%s}" % ", ".join(
+        key + ": " + yaml_flow(rng, depth - 1) for key in rng.sample(YAML_SCALARS, n)
+    )
 
 
-args("yaml.unmarshal yaml.is_valid", mix(one_of(*YAML), yaml_flow, string,
-                                         json_text))
+args("yaml.unmarshal yaml.is_valid", mix(one_of(*YAML), yaml_flow, string, json_text))
 args("yaml.marshal", mix(plain, anything, string))
 
 # -- patterns --------------------------------------------------------------------
 
+# fmt: off
 PATTERNS = ["a", "a+", "(a|b)*c", "^[a-z]+$", "\\d+", "(?i)ABC", "a{2,3}",
             "(a)(b)?", "(?P<n>x+)y", "\\bfoo\\b", ".", "(?s).", "[^a-c]+", "",
             "x*", "\\p{L}+", "\\pN", "[[:alpha:]]+", "(?U)a+", "a??", "\\x41",
@@ -376,6 +473,7 @@ PATTERNS = ["a", "a+", "(a|b)*c", "^[a-z]+$", "\\d+", "(?i)ABC", "a{2,3}",
             "(?P<n>a)(?P<n>b)", "\\Qa.b\\E", "[\\d\\-x]", "a{,2}", "\\z",
             "(?:ab)+", "[[:^digit:]]", "\\P{Greek}", "(\\w+) (\\w+)", "$", "o.",
             "(?i)σ", "\\C", "^a.*z$", "(?i)[k-s]"]
+# fmt: on
 
 
 def pattern(rng):
@@ -384,47 +482,74 @@ def pattern(rng):
 
 args("regex.is_valid", mix(pattern, string))
 args("regex.match re_match", pattern, string)
-args("regex.find_n regex.find_all_string_submatch_n", pattern, string,
-     one_of(-1, 0, 1, 2, 10))
+args("regex.find_n regex.find_all_string_submatch_n", pattern, string, one_of(-1, 0, 1, 2, 10))
 args("regex.split", pattern, string)
-args("regex.replace", string, pattern, mix(string, one_of(
-    "$1", "${1}x", "$1x", "[$0]", "$n", "${n}-$2", "$$", "$", "")))
-args("regex.template_match",
-     one_of("urn:foo:{.*}", "a{b}c", "{\\d+}-{[a-z]*}", "{", "x{y", "{a}}",
-            "no", "urn:<.*>", "pre{(a|b)}post"),
-     one_of("urn:foo:bar", "abc", "12-ab", "x", "no", "urn:x", "preapost", ""),
-     one_of("{", "{", "{", "<", ""), one_of("}", "}", "}", ">", "{{"))
-args("regex.globs_match", one_of("a.*", "[a-c]+", "a*b+", "x", ".*", "a.b",
-                                 "[a-z]*1", "foo[0-9]+", "[", "(a)", "\\."),
-     one_of("a.*", "[b-d]+", "ab+", "xy*", ".+", "ab*", "[0-9]+", "foo1",
-            "bar", ""))
+args(
+    "regex.replace",
+    string,
+    pattern,
+    mix(string, one_of("$1", "${1}x", "$1x", "[$0]", "$n", "${n}-$2", "$$", "$", "")),
+)
+args(
+    "regex.template_match",
+    one_of(
+        "urn:foo:{.*}",
+        "a{b}c",
+        "{\\d+}-{[a-z]*}",
+        "{",
+        "x{y",
+        "{a}}",
+        "no",
+        "urn:<.*>",
+        "pre{(a|b)}post",
+    ),
+    one_of("urn:foo:bar", "abc", "12-ab", "x", "no", "urn:x", "preapost", ""),
+    one_of("{", "{", "{", "<", ""),
+    one_of("}", "}", "}", ">", "{{"),
+)
+args(
+    "regex.globs_match",
+    one_of("a.*", "[a-c]+", "a*b+", "x", ".*", "a.b", "[a-z]*1", "foo[0-9]+", "[", "(a)", "\\."),
+    one_of("a.*", "[b-d]+", "ab+", "xy*", ".+", "ab*", "[0-9]+", "foo1", "bar", ""),
+)
+# fmt: off
 GLOBS = ["*", "**", "a*", "*.example.com", "{a,b}c", "[a-c]x", "[!a]x", "?",
          "a.b.*", "*:**:x", "api.*.com", "\\*", "{a*,b?}", "[", "{a", "", "**.x",
          "a/**/b", "*.github.com", "{,a}b", "日*", "[^a]b", "a[", "{a,{b,c}}d"]
 SUBJECTS = ["", "a", "abc", "ac", "bc", "ax", "www.example.com", "example.com",
             "a.b.c", "a.b.c.d", "a:b:x", "api.github.com", "*", "a/x/y/b", "日本",
             "bd", "cd", "b", "api.cdn.github.com"]
-args("glob.match", one_of(*GLOBS),
-     one_of([], ["."], None, [":"], ["/", "."], [""], ["é"], ["ab"]),
-     mix(one_of(*SUBJECTS), one_of(*SUBJECTS), string))
+# fmt: on
+args(
+    "glob.match",
+    one_of(*GLOBS),
+    one_of([], ["."], None, [":"], ["/", "."], [""], ["é"], ["ab"]),
+    mix(one_of(*SUBJECTS), one_of(*SUBJECTS), string),
+)
 args("glob.quote_meta", mix(one_of(*GLOBS), string))
 
 # -- addresses, versions, units ------------------------------------------------------
 
+# fmt: off
 ADDRESSES = ["10.0.0.1", "10.0.0.0/8", "192.168.1.0/24", "192.168.1.130/25",
              "0.0.0.0/0", "::1", "fe80::/10", "2001:db8::/32", "::/0",
              "2001:db8::1/128", "10.1.2.3/33", "300.1.1.1", "1.2.3", "",
              "::ffff:10.0.0.1", "::ffff:10.0.0.0/104", "10.0.0.0/08",
              "010.0.0.1", "10.0.0.0/ 8", "fe80::1%eth0", "192.168.1.0/30",
              "10.128.0.0/9", "192.168.0.0/16", "2001:db8:1::/48", "1.2.3.4/31"]
+# fmt: on
 
 
 def address(rng):
     if rng.random() < 0.75:
         return rng.choice(ADDRESSES)
-    return "%d.%d.%d.%d/%d" % (rng.choice([10, 192]), rng.choice([0, 168]),
-                               rng.randrange(4), rng.randrange(256),
-                               rng.randrange(16, 33))
+    return "%d.%d.%d.%d/%d" % (
+        rng.choice([10, 192]),
+        rng.choice([0, 168]),
+        rng.randrange(4),
+        rng.randrange(256),
+        rng.randrange(16, 33),
+    )
 
 
 def block(rng):
@@ -433,36 +558,55 @@ def block(rng):
 
 
 def narrow(rng):
-    return rng.choice(["192.168.1.0/30", "1.2.3.4/31", "10.0.0.7/32", "::1/127",
-                       "2001:db8::/125", "10.0.0.9/29", "10.0.0.0/x", "1.1.1.1"])
+    return rng.choice(
+        [
+            "192.168.1.0/30",
+            "1.2.3.4/31",
+            "10.0.0.7/32",
+            "::1/127",
+            "2001:db8::/125",
+            "10.0.0.9/29",
+            "10.0.0.0/x",
+            "1.1.1.1",
+        ]
+    )
 
 
 def blocks(rng):
     item = mix(block, block, lambda r: [block(r), r.choice([1, "x"])])
-    return mix(block, listed(item), set_of(item),
-               mapped(string, mix(block, lambda r: [block(r), 1])))(rng)
+    return mix(
+        block, listed(item), set_of(item), mapped(string, mix(block, lambda r: [block(r), 1]))
+    )(rng)
 
 
-args("net.cidr_contains net.cidr_overlap net.cidr_intersects",
-     mix(block, address), mix(block, address))
+args(
+    "net.cidr_contains net.cidr_overlap net.cidr_intersects",
+    mix(block, address),
+    mix(block, address),
+)
 args("net.cidr_contains_matches", blocks, blocks)
 args("net.cidr_expand", narrow)
 args("net.cidr_is_valid", mix(address, string))
 args("net.cidr_merge", grouped(block))
 args("json.pointer_escape", mix(string, one_of("a/b~c", "~1", "//", "~~0/")))
+# fmt: off
 VERSIONS = ["1.0.0", "1.2.3", "v1.2.3", "1.2", "1.2.3-alpha", "1.2.3-alpha.1",
             "1.2.3-1", "1.2.3+build.5", "1.2.3-rc.1+b", "01.2.3", "1.2.3-01",
             "99999999999999999999.0.0", "1.2.3-", "", "1.2.3.4", "10.0.0",
             "1.10.0", "1.9.0", "1.2.3-beta.11", "1.2.3-beta.2", "a.b.c",
             "1.2.3-a.b", "1.2.3-A", " 1.2.3", "1.2.3-é", "0.0.0"]
+# fmt: on
 args("semver.compare", one_of(*VERSIONS), one_of(*VERSIONS))
 args("semver.is_valid", mix(one_of(*VERSIONS), one_of(*VERSIONS), scalar))
+# fmt: off
 UNITS = ["1", "10K", "10Ki", "1.5M", "1.5Mi", "0.1m", "3m", "100MB", "1G", "1gib",
          "1e3", "2E", "1Ei", "1P", "\"1\"", "1 K", "K", "", "-1K", "1.23456789",
          "1KB", "1kib", ".5G", "5.G", "1e1000000", "1e-3K", "1x", "0", "1Y", "1T",
          "10tb", "1.0000000001K", "1/3", "1µ", "1E5", "7ki", "16384Pi", "0.5Ki",
          "1e200000", "-1e30200k", "1e-40000", "0e999999", "1e30102"]
+# fmt: on
 args("units.parse units.parse_bytes", one_of(*UNITS))
+# fmt: off
 UUIDS = ["00000000-0000-0000-0000-000000000000",
          "f47ac10b-58cc-4372-a567-0e02b2c3d479",
          "6ba7b810-9dad-11d1-80b4-00c04fd430c8",
@@ -476,8 +620,10 @@ UUIDS = ["00000000-0000-0000-0000-000000000000",
          "1ef21d2f-1207-6660-8c4f-419efbd44d48",
          "a3bb189e-8bf9-3888-9912-ace4e6543002",
          "886313e1-3b8a-5372-9b90-0c9aee199e5d"]
+# fmt: on
 args("uuid.parse", one_of(*UUIDS))
 args("uuid.rfc4122", string)
+# fmt: off
 URIS = ["http://example.com/", "https://u:p@h.example:8443/a/b?x=1&y#frag",
         "mailto:a@b.c", "/path/only", "//host/x", "http://[::1]:80/", "",
         "http://[fe80::1%25en0]/", "a b", "http://h/%zz", "http://h/%41%2F",
@@ -485,10 +631,12 @@ URIS = ["http://example.com/", "https://u:p@h.example:8443/a/b?x=1&y#frag",
         "http://é.example/日", "http://h/a b", "HTTP://H/", "http://h?", "http://h#",
         "http://u@h", "http://u:@h", "file:///etc/x", "urn:isbn:123", "a/b:c",
         "http://h\n", "http://[::1", "http://h/x%20y?z=%20", "http:///x"]
+# fmt: on
 args("uri.parse uri.is_valid", mix(one_of(*URIS), one_of(*URIS), string))
 
 # -- time ------------------------------------------------------------------------
 
+# fmt: off
 ZONES = ["UTC", "", "Local", "America/New_York", "Europe/Berlin", "Asia/Kolkata",
          "Australia/Lord_Howe", "No/Such", "Asia/Kathmandu", "America/St_Johns",
          "Africa/Casablanca", "EST", "Etc/GMT+5", "Pacific/Apia", "../UTC"]
@@ -503,12 +651,13 @@ LAYOUTS = ["2006-01-02T15:04:05Z07:00", "2006-01-02", "15:04:05.000", "RFC1123",
            "2006-01-02 15:04:05,000", "", "no layout", "UnixDate", "RFC822Z",
            "RubyDate", "-07:00:00 Z070000", "RFC3339", "RFC1123Z", "RFC822",
            "Stamp", "StampMilli", "StampNano", "DateTime", "DateOnly", "TimeOnly"]
+# fmt: on
 
 
 def timestamp(rng):
     if rng.random() < 0.6:
         return int(rng.choice(TIMES))
-    return rng.randrange(-10**18, 4 * 10**18)
+    return rng.randrange(-(10**18), 4 * 10**18)
 
 
 def timestamp_with_zone(rng):
@@ -518,15 +667,57 @@ def timestamp_with_zone(rng):
 
 args("time.clock time.date time.weekday", timestamp_with_zone)
 args("time.diff", timestamp_with_zone, timestamp_with_zone)
-args("time.format", mix(timestamp_with_zone, lambda r: [timestamp(r), r.choice(ZONES),
-                                              r.choice(LAYOUTS)]))
-args("time.add_date", timestamp, one_of(0, 1, -1, 100, 2000, Num("1.5")),
-     one_of(0, 1, -1, 13, -25), one_of(0, 1, -1, 31, 366, 100000))
-args("time.parse_duration_ns", mix(one_of(
-    "1s", "1h30m", "1.5h", "-3m", "100ms", "5us", "7µs", "1d", "2w", "1y", "1",
-    "", "1x", "1h 2m", ".5s", "+2s", "1ns", "0", "9999999h", "1m1h", "3d12h",
-    "1.d", "-.5d", "1e3s", "0.000000001s", "2562047h47m16.854775807s",
-    "106751d", "106752d", "292y", "300y", "-1d-1h"), string))
+args(
+    "time.format",
+    mix(timestamp_with_zone, lambda r: [timestamp(r), r.choice(ZONES), r.choice(LAYOUTS)]),
+)
+args(
+    "time.add_date",
+    timestamp,
+    one_of(0, 1, -1, 100, 2000, Num("1.5")),
+    one_of(0, 1, -1, 13, -25),
+    one_of(0, 1, -1, 31, 366, 100000),
+)
+args(
+    "time.parse_duration_ns",
+    mix(
+        one_of(
+            "1s",
+            "1h30m",
+            "1.5h",
+            "-3m",
+            "100ms",
+            "5us",
+            "7µs",
+            "1d",
+            "2w",
+            "1y",
+            "1",
+            "",
+            "1x",
+            "1h 2m",
+            ".5s",
+            "+2s",
+            "1ns",
+            "0",
+            "9999999h",
+            "1m1h",
+            "3d12h",
+            "1.d",
+            "-.5d",
+            "1e3s",
+            "0.000000001s",
+            "2562047h47m16.854775807s",
+            "106751d",
+            "106752d",
+            "292y",
+            "300y",
+            "-1d-1h",
+        ),
+        string,
+    ),
+)
+# fmt: off
 STAMPS = ["2024-02-29T12:00:00Z", "2023-02-29T12:00:00Z", "1970-01-01T00:00:00Z",
           "2024-06-01T12:30:45.123456789+02:00", "2024-01-01 00:00:00Z", "",
           "9999-12-31T23:59:59Z", "0001-01-01T00:00:00Z", "2262-04-11T23:47:16Z",
@@ -534,7 +725,9 @@ STAMPS = ["2024-02-29T12:00:00Z", "2023-02-29T12:00:00Z", "1970-01-01T00:00:00Z"
           "2024-01-01T00:00:60Z", "2024-1-1T0:0:0Z", "2024-01-01T00:00:00",
           "2024-01-01T00:00:00+24:00", "2024-01-01T00:00:00.5-00:00",
           "2024-01-01t00:00:00z", "2024-01-01T00:00:00,5Z", "2024-01-01T00:00Z"]
+# fmt: on
 args("time.parse_rfc3339_ns", one_of(*STAMPS))
+# fmt: off
 PARSED = [("2006-01-02", "2024-03-15"), ("RFC1123", "Fri, 15 Mar 2024 10:00:00 GMT"),
           ("2006-01-02 15:04:05 MST", "2024-03-15 10:00:00 PST"),
           ("2006-01-02 15:04:05 -0700", "2024-03-15 10:00:00 +0530"),
@@ -553,10 +746,12 @@ PARSED = [("2006-01-02", "2024-03-15"), ("RFC1123", "Fri, 15 Mar 2024 10:00:00 G
           ("2006-01-02 .000", "2024-03-15 .12"), ("2006 pm", "2024 AM")]
 ARGS["time.parse_ns"] = lambda rng: list(rng.choice(PARSED)) \
     if rng.random() < 0.8 else [rng.choice(LAYOUTS), rng.choice(STAMPS)]
+# fmt: on
 args("time.now_ns opa.runtime")
 
 # -- schemas, templates, modules -----------------------------------------------------
 
+# fmt: off
 SCALAR_SCHEMAS = [("type", "string"), ("type", "integer"), ("type", "number"),
                   ("type", ["null", "string"]), ("minimum", 2), ("maximum", 10),
                   ("minLength", 2), ("maxLength", 3), ("pattern", "^[a-z]+$"),
@@ -564,6 +759,7 @@ SCALAR_SCHEMAS = [("type", "string"), ("type", "integer"), ("type", "number"),
                   ("format", "date-time"), ("format", "email"), ("format", "ipv4"),
                   ("format", "uri"), ("exclusiveMinimum", 1), ("type", "boolean"),
                   ("multipleOf", Num("0.1")), ("format", "uuid"), ("type", "null")]
+# fmt: on
 
 
 def schema(rng, depth=2):
@@ -571,20 +767,31 @@ def schema(rng, depth=2):
     deeper = lambda r: schema(r, depth - 1)
     if depth > 0:
         names = one_of("a", "b", "c", "foo", "key")
-        kinds = [("properties", mapped(names, deeper)), ("items", deeper),
-                 ("required", listed(names, 1, 2)), ("minItems", one_of(1, 2)),
-                 ("additionalProperties", mix(one_of(False, True), deeper)),
-                 ("anyOf", listed(deeper, 1, 2)), ("allOf", listed(deeper, 1, 2)),
-                 ("oneOf", listed(deeper, 2, 2)), ("not", deeper),
-                 ("uniqueItems", one_of(True)), ("maxProperties", one_of(0, 1, 3)),
-                 ("patternProperties", mapped(one_of("^a", "o+", "."), deeper)),
-                 ("type", one_of("object", "array", "object", "nothing")),
-                 ("dependencies", mapped(names, listed(names, 1, 2))),
-                 ("contains", deeper), ("propertyNames", deeper),
-                 ("if", deeper), ("then", deeper), ("else", deeper),
-                 ("minProperties", one_of(1, 2)), ("maxItems", one_of(0, 2)),
-                 ("$ref", one_of("#/definitions/d", "#/nowhere")),
-                 ("additionalItems", one_of(False, True))]
+        kinds = [
+            ("properties", mapped(names, deeper)),
+            ("items", deeper),
+            ("required", listed(names, 1, 2)),
+            ("minItems", one_of(1, 2)),
+            ("additionalProperties", mix(one_of(False, True), deeper)),
+            ("anyOf", listed(deeper, 1, 2)),
+            ("allOf", listed(deeper, 1, 2)),
+            ("oneOf", listed(deeper, 2, 2)),
+            ("not", deeper),
+            ("uniqueItems", one_of(True)),
+            ("maxProperties", one_of(0, 1, 3)),
+            ("patternProperties", mapped(one_of("^a", "o+", "."), deeper)),
+            ("type", one_of("object", "array", "object", "nothing")),
+            ("dependencies", mapped(names, listed(names, 1, 2))),
+            ("contains", deeper),
+            ("propertyNames", deeper),
+            ("if", deeper),
+            ("then", deeper),
+            ("else", deeper),
+            ("minProperties", one_of(1, 2)),
+            ("maxItems", one_of(0, 2)),
+            ("$ref", one_of("#/definitions/d", "#/nowhere")),
+            ("additionalItems", one_of(False, True)),
+        ]
         for _ in range(rng.randrange(1, 4)):
             name, make = rng.choice(kinds)
             pairs.append((name, make(rng)))
@@ -598,9 +805,11 @@ def unique_keys(pairs):
 
 
 def document(rng):
-    val = mix(one_of("foo", "ab", 1, 3, None, True, 2, Num("2.5"), "a@b.c"),
-              listed(one_of("foo", 1, "ab", 1), 0, 3),
-              mapped(one_of("a", "b", "c", "foo"), one_of(1, "foo", None, 7)))
+    val = mix(
+        one_of("foo", "ab", 1, 3, None, True, 2, Num("2.5"), "a@b.c"),
+        listed(one_of("foo", 1, "ab", 1), 0, 3),
+        mapped(one_of("a", "b", "c", "foo"), one_of(1, "foo", None, 7)),
+    )
     return mix(val, mapped(one_of("a", "b", "c", "foo", "key"), val))(rng)
 
 
@@ -618,6 +827,7 @@ def schema_or_text(rng):
 
 args("json.match_schema", document_or_text, schema_or_text)
 args("json.verify_schema", mix(schema_or_text, schema_or_text, string))
+# fmt: off
 TEMPLATES = ["{{.a}}", "hello {{ .name }}!", "{{if .a}}yes{{else}}no{{end}}",
              "{{range .list}}<{{.}}>{{end}}", "{{range $i, $x := .list}}{{$i}}={{$x}},{{end}}",
              "{{with .obj}}{{.b}}{{end}}", "{{.obj.b}}", "{{ len .list }}",
@@ -633,11 +843,20 @@ TEMPLATES = ["{{.a}}", "hello {{ .name }}!", "{{if .a}}yes{{else}}no{{end}}",
              "{{print .a .name}}", "{{println .a}}", "{{.a.b}}", "{{1.5}} {{0x10}} {{'a'}}",
              "{{`raw`}} {{\"q\\n\"}}", "{{true}} {{nil}}", "{{ge .a 0}}",
              "{{block \"x\" .a}}b{{.}}{{end}}", "{{.obj.b.c}}", "{{range 3}}{{.}}{{end}}"]
-args("strings.render_template", one_of(*TEMPLATES), lambda rng: Obj([
-    ("a", rng.choice([1, 0, "", "x<y", None, Num("1.50"), 2**40, True])),
-    ("name", rng.choice(["Bob", "é\"<>", "", "x"])),
-    ("list", rng.choice([[], [1, 2, 3], ["a", None], [[1], Obj([("k", 1)])]])),
-    ("obj", rng.choice([Obj([]), Obj([("b", 2)]), Obj([("b", Obj([("c", "deep")]))])]))]))
+# fmt: on
+args(
+    "strings.render_template",
+    one_of(*TEMPLATES),
+    lambda rng: Obj(
+        [
+            ("a", rng.choice([1, 0, "", "x<y", None, Num("1.50"), 2**40, True])),
+            ("name", rng.choice(["Bob", 'é"<>', "", "x"])),
+            ("list", rng.choice([[], [1, 2, 3], ["a", None], [[1], Obj([("k", 1)])]])),
+            ("obj", rng.choice([Obj([]), Obj([("b", 2)]), Obj([("b", Obj([("c", "deep")]))])])),
+        ]
+    ),
+)
+# fmt: off
 MODULES = ["package a", "package a\n\np := 1", "package a.b\nimport data.x as y\np if y",
            "package a\np contains x if { some x in input.l; x > 1 }", "p := 1",
            "package a\n\np[x] := y if { x := 1; y := [2, {\"a\": true}] }", "package",
@@ -647,129 +866,8 @@ MODULES = ["package a", "package a\n\np := 1", "package a.b\nimport data.x as y\
            "# METADATA\n# title: t\npackage a\n# METADATA\n# scope: rule\np := [x | x := 1]",
            "package a\np.q.r[s] contains 1 if s := input.s", "package a\np :=", "package a\np { true }",
            "package a\np := {k: v | some k, v in input}\np := `raw`", "package a.b[\"c d\"]\np := 1e3"]
+# fmt: on
 args("rego.parse_module", one_of("m.rego", "", "x/y.rego"), one_of(*MODULES))
-
-# -- JWTs, each signed with one of two secrets --
-
-
-def b64(data):
-    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
-
-
-def token(rng, depth=0):
-    header = rng.choice(['{"alg": "HS256"}', '{"alg": "HS384", "kid": "a"}', "[]", "x",
-                         '{"alg": "HS512", "crit": ["x"], "x": 1}', '{"alg": "none"}',
-                         '{"alg": "HS256", "cty": "JWT"}', '{"alg": 1}', '{"enc": "x"}'])
-    claims = rng.choice(['{"aud": ["a", "b"]}', '{"aud": "a", "iss": "b"}', '{"exp": 5}',
-                         '{"nbf": 7.5}', '{"exp": "x"}', '{"a": 1, "a": 2.50}', "[]", "{"])
-    if "cty" in header and depth < 3:
-        claims = token(rng, depth + 1)
-    text = b64(header.encode()) + "." + b64(claims.encode())
-    digest = rng.choice([hashlib.sha256, hashlib.sha256, hashlib.sha384, hashlib.sha512])
-    mac = hmac.new(rng.choice([b"a", b"b"]), text.encode(), digest).digest()
-    return text + "." + rng.choice([b64(mac), b64(mac), b64(mac), "", "!"])
-
-
-def constraints(rng):
-    known = [("secret", "a"), ("alg", "HS256"), ("iss", "b"), ("aud", "a"), ("other", 1),
-             ("time", Num("5e9")), ("time", 7500000000), ("cert", '{"keys": []}')]
-    return Obj([("secret", "a")][:rng.randrange(4)] + rng.sample(known, rng.randrange(3)))
-
-
-def secret_key(rng):
-    return Obj([("kty", rng.choice(["oct", "oct", "oct", "RSA"])),
-                ("k", rng.choice(["YQ", "Yg==", "", "!"]))])
-
-
-args("io.jwt.decode", token)
-args("io.jwt.decode_verify", token, constraints)
-args(" ".join("io.jwt.verify_" + alg for alg in ("hs256", "hs384", "hs512")), token,
-     one_of("a", "b", ""))
-args(" ".join("io.jwt.verify_" + alg for alg in ("eddsa", "es256", "es384", "es512", "ps256",
-                                                 "ps384", "ps512", "rs256", "rs384", "rs512")),
-     token, one_of('{"keys": []}', '{"kty": "oct", "k": "YQ"}', "", "x"))
-args("io.jwt.encode_sign", lambda rng: Obj([("alg", rng.choice(["HS256", "HS512", "x"])),
-                                            ("typ", rng.choice(["JWT", "x", 1]))]),
-     some_object, secret_key)
-args("io.jwt.encode_sign_raw", one_of('{"alg": "HS256"}', '{"alg": "HS384", "typ": "x"}', "{}"),
-     one_of("{}", "x", "[1.50]"), lambda rng: to_json(secret_key(rng)))
-
-# -- certificates and keys ---------------------------------------------------------------
-
-CERTIFICATE = """-----BEGIN CERTIFICATE-----
-MIIBRjCB7aADAgECAgEFMAoGCCqGSM49BAMCMA8xDTALBgNVBAMMBHNob3AwIBcN
-MjAwMTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMA8xDTALBgNVBAMMBHNob3Aw
-WTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAAREe8WT59RJht72uMqMtuVLB6BFFtDv
-JKfr+T2/rPkacyDTsmhWXLlXee7CdBVWqPUYTMAOJC4x9mwabxseEW0PozgwNjAP
-BgNVHRMBAf8EBTADAQH/MBcGA1UdEQQQMA6CDHNob3AuZXhhbXBsZTAKBgNVHQ4E
-AwQBMTAKBggqhkjOPQQDAgNIADBFAiAIHw0VMfd+aiMHUYy4vdYGbJj1pyYacc1p
-Xc9QNad2nAIhAL8YFAWwqJNdOSJCSCWV9r4WkIv84A51M8bWVuf7qTIS
------END CERTIFICATE-----
-"""
-REQUEST = """-----BEGIN CERTIFICATE REQUEST-----
-MIHpMIGQAgEAMC4xCzAJBgNVBAYTAkRFMREwDwYDVQQKDAhFeCBhbXBsZTEMMAoG
-A1UEAwwDYS5iMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAERHvFk+fUSYbe9rjK
-jLblSwegRRbQ7ySn6/k9v6z5GnMg07JoVly5V3nuwnQVVqj1GEzADiQuMfZsGm8b
-HhFtD6AAMAoGCCqGSM49BAMCA0gAMEUCIQDlzyPFZukNKCtsdzWqAO5QD/mRZvYG
-OBbQC5zpp6J5VgIgQS2S0GDncKKfLDjJzZKqMY4qJtx8fKIJWoinyJzuSNU=
------END CERTIFICATE REQUEST-----
-"""
-KEY = """-----BEGIN EC PRIVATE KEY-----
-MHcCAQEEIBykCL0j4D0APk6Q7KtefRPDnfaKPoSlSm1eze7SdVJjoAoGCCqGSM49
-AwEHoUQDQgAERHvFk+fUSYbe9rjKjLblSwegRRbQ7ySn6/k9v6z5GnMg07JoVly5
-V3nuwnQVVqj1GEzADiQuMfZsGm8bHhFtDw==
------END EC PRIVATE KEY-----
-"""
-
-
-def corrupted(text):
-    """Returns a generator of the PEM text, its bare base64, or a copy with one byte changed."""
-    def make(rng):
-        variant = rng.randrange(4)
-        if variant == 0:
-            return text
-        body = "".join(line for line in text.split("\n") if "-" not in line)
-        if variant == 1:
-            return body
-        der = bytearray(base64.b64decode(body))
-        der[rng.randrange(len(der))] = rng.choice([0, 1, 2, 3, 5, 48, 49, 128, 255])
-        return base64.b64encode(bytes(der)).decode()
-    return make
-
-
-def usages(rng):
-    return Obj([("KeyUsages", rng.choice([["KeyUsageAny"], Set(["KeyUsageServerAuth"]), ["x"], 1])),
-                ("CurrentTime", rng.choice([1600000000000000000, 1, "x"]))][:rng.randrange(3)])
-
-
-some_certificate = corrupted(CERTIFICATE)
-args("crypto.x509.parse_certificates crypto.x509.parse_and_verify_certificates", some_certificate)
-args("crypto.x509.parse_and_verify_certificates_with_options",
-     lambda rng: CERTIFICATE * rng.randrange(4), usages)
-args("crypto.x509.parse_certificate_request", corrupted(REQUEST))
-args("crypto.x509.parse_keypair", some_certificate, one_of(KEY, KEY, "", "x", CERTIFICATE))
-args("crypto.x509.parse_rsa_private_key crypto.parse_private_keys",
-     one_of(KEY, KEY + KEY, CERTIFICATE, "", "x", "YWJj"))
-
-# -- AWS request signing --
-
-
-def request(rng):
-    parts = [("method", rng.choice(["get", "POST", 1])), ("other", 1),
-             ("url", rng.choice(["http://a.b/c d?e=f&g", "x", ":x", "https://u@h:1/%2f#i"])),
-             ("body", rng.choice([None, "<x>", [1]])), ("raw_body", rng.choice(["x", 1])),
-             ("headers", rng.choice([Obj([("A", "b"), ("a", 1), ("Host", "x")]), Obj([]), 1]))]
-    return Obj([parts[0], parts[2]][:rng.choice([2, 2, 2, 2, 1])] + rng.sample(parts, rng.randrange(3)))
-
-
-def signer(rng):
-    known = [("aws_service", rng.choice(["s3", "ec2"])), ("aws_access_key", "a"),
-             ("aws_secret_access_key", "b"), ("aws_region", rng.choice(["c", "c", "c", 1])),
-             ("aws_session_token", "d"), ("disable_payload_signing", rng.choice([True, 1]))]
-    return Obj(known[:rng.choice([3, 4, 4, 4, 5, 6])])
-
-
-args("providers.aws.sign_req", request, signer, integer)
 
 # -- GraphQL -------------------------------------------------------------------------------
 
@@ -785,17 +883,32 @@ input Like { word: String! most: Int = 3 }
 
 def selections(rng, depth=0):
     """Returns a selection set that is usually valid for the schema."""
-    fields = ["id", "kind", "x: id", "x: kind", "__typename", "count", "...f", "... on Book { isbn }",
-              'sells(like: {word: "a"}) { __typename }', "sells(like: {most: 1}) { ...f }"]
+    fields = [
+        "id",
+        "kind",
+        "x: id",
+        "x: kind",
+        "__typename",
+        "count",
+        "...f",
+        "... on Book { isbn }",
+        'sells(like: {word: "a"}) { __typename }',
+        "sells(like: {most: 1}) { ...f }",
+    ]
     if depth == 0:
-        fields += ["shop%s { %s }" % (rng.choice(["", "(id: 1)", "(open: $v)", "(open: 2)"]),
-                                      selections(rng, depth + 1))] * 9
+        fields += [
+            "shop%s { %s }"
+            % (rng.choice(["", "(id: 1)", "(open: $v)", "(open: 2)"]), selections(rng, depth + 1))
+        ] * 9
     return " ".join(rng.sample(fields, rng.choice([1, 1, 2, 3])))
 
 
 def query(rng):
-    text = rng.choice(["{ %s }", "query q($v: Boolean) { %s }", "query q { %s } { count }",
-                       "mutation { %s }"][:rng.choice([1, 2, 2, 4])]) % selections(rng)
+    text = rng.choice(
+        ["{ %s }", "query q($v: Boolean) { %s }", "query q { %s } { count }", "mutation { %s }"][
+            : rng.choice([1, 2, 2, 4])
+        ]
+    ) % selections(rng)
     if "...f" in text:
         text += rng.choice([" fragment f on Shop { kind }", " fragment f on Book { isbn }", ""])
     return broken(rng, text)
@@ -804,7 +917,11 @@ def query(rng):
 def broken(rng, text):
     """Sometimes deletes or replaces one character."""
     at = rng.randrange(len(text))
-    return text if rng.random() < 0.7 else text[:at] + rng.choice(["", "!", "{", '"', "#"]) + text[at + 1:]
+    return (
+        text
+        if rng.random() < 0.7
+        else text[:at] + rng.choice(["", "!", "{", '"', "#"]) + text[at + 1 :]
+    )
 
 
 def types(rng):
@@ -817,8 +934,10 @@ args("graphql.parse_schema graphql.schema_is_valid", types)
 
 # -- deterministic properties of random results --
 
+# fmt: off
 SHAPES = {
     "rand.intn": "[is_number({0}), {0} == {0}, {0} >= 0]",
     "uuid.rfc4122": "[count({0}), {0} == {0}, uuid.parse({0}).version]",
     "opa.runtime": "is_object({0})",
 }
+# fmt: on

@@ -2,33 +2,77 @@
 import differ_builtins as builtins
 from differ_values import Obj, anything, is_json, to_json, to_rego
 
-INFIX = {"plus": "+", "minus": "-", "mul": "*", "div": "/", "rem": "%",
-         "equal": "==", "neq": "!=", "lt": "<", "lte": "<=", "gt": ">",
-         "gte": ">=", "and": "&", "or": "|"}
+INFIX = {
+    "plus": "+",
+    "minus": "-",
+    "mul": "*",
+    "div": "/",
+    "rem": "%",
+    "equal": "==",
+    "neq": "!=",
+    "lt": "<",
+    "lte": "<=",
+    "gt": ">",
+    "gte": ">=",
+    "and": "&",
+    "or": "|",
+}
 # Calls that consume the result of another call, by result type.
 CHAINED = {
-    "string": ["upper({})", "count({})", "base64.encode({})", "lower({})",
-               "strings.reverse({})", "trim_space({})", "startswith({}, \"a\")",
-               "crypto.md5({})", "urlquery.encode({})", "hex.encode({})"],
-    "number": ["abs({})", "{} + 1", "{} * 2", "format_int({}, 10)", "floor({})",
-               "to_number({})", "{} - 0.5", "sprintf(\"%v\", [{}])"],
+    "string": [
+        "upper({})",
+        "count({})",
+        "base64.encode({})",
+        "lower({})",
+        "strings.reverse({})",
+        "trim_space({})",
+        'startswith({}, "a")',
+        "crypto.md5({})",
+        "urlquery.encode({})",
+        "hex.encode({})",
+    ],
+    "number": [
+        "abs({})",
+        "{} + 1",
+        "{} * 2",
+        "format_int({}, 10)",
+        "floor({})",
+        "to_number({})",
+        "{} - 0.5",
+        'sprintf("%v", [{}])',
+    ],
     "boolean": ["{} == true", "[{}, 1]"],
-    "array": ["count({})", "array.reverse({})", "sort({})",
-              "array.concat({}, [1])"],
-    "set": ["count({})", "sort({})", "{} | {{1}}", "{} & {{1, \"a\"}}",
-            "{} - {{null}}"],
-    "object": ["object.keys({})", "count({})", "object.union({}, {{\"z\": 1}})",
-               "object.get({}, \"a\", 0)"],
-    "any": ["type_name({})", "json.marshal({})", "sprintf(\"%v\", [{}])",
-            "is_string({})", "[{}]", "yaml.marshal({})", "{} == {}",
-            "[x | walk({}, [x, _])]"],
+    "array": ["count({})", "array.reverse({})", "sort({})", "array.concat({}, [1])"],
+    "set": ["count({})", "sort({})", "{} | {{1}}", '{} & {{1, "a"}}', "{} - {{null}}"],
+    "object": [
+        "object.keys({})",
+        "count({})",
+        'object.union({}, {{"z": 1}})',
+        'object.get({}, "a", 0)',
+    ],
+    "any": [
+        "type_name({})",
+        "json.marshal({})",
+        'sprintf("%v", [{}])',
+        "is_string({})",
+        "[{}]",
+        "yaml.marshal({})",
+        "{} == {}",
+        "[x | walk({}, [x, _])]",
+    ],
 }
 # These can return invalid UTF-8, which only Go preserves, so their results are not
 # chained.
-BYTES = {"base64.decode", "base64url.decode", "hex.decode", "urlquery.decode",
-         "replace", "strings.replace_n", "strings.render_template"}
-CHAINED_USES = {"+": "plus", "*": "mul", "-": "minus", "|": "or", "&": "and",
-              "==": "equal"}
+BYTES = {
+    "base64.decode",
+    "base64url.decode",
+    "hex.decode",
+    "urlquery.decode",
+    "replace",
+    "strings.replace_n",
+    "strings.render_template",
+}
+CHAINED_USES = {"+": "plus", "*": "mul", "-": "minus", "|": "or", "&": "and", "==": "equal"}
 
 
 class Rule:
@@ -126,8 +170,7 @@ def wrapped(rule, name):
     values = [rule.operand(v) for v in operands(rule.rng, name)]
     params = ["a%d" % i for i in range(len(values))]
     rule.uses.add("function")
-    rule.helper("%s_f(%s) := %s" % (rule.name, ", ".join(params) or "_",
-                                    rule.call(name, params)))
+    rule.helper("%s_f(%s) := %s" % (rule.name, ", ".join(params) or "_", rule.call(name, params)))
     return "%s_f(%s)" % (rule.name, ", ".join(values) or "1")
 
 
@@ -137,8 +180,7 @@ def output(rule, name):
     if name in builtins.SHAPES or not call.startswith(name + "("):
         return call
     rule.uses.add("output operand")
-    rule.before.append("%s, out)" % call[:-1] if not call.endswith("()")
-                       else "%sout)" % call[:-1])
+    rule.before.append("%s, out)" % call[:-1] if not call.endswith("()") else "%sout)" % call[:-1])
     return "out"
 
 
@@ -166,15 +208,15 @@ def make_rule(rng, number, pick, kinds):
     """
     rule = Rule(rng, number)
     name = pick()
-    form = rng.choice([one_call] * 4 + [rows] * 2 + [wrapped, output, collected,
-                                                    negated, equal_out])
+    form = rng.choice(
+        [one_call] * 4 + [rows] * 2 + [wrapped, output, collected, negated, equal_out]
+    )
     if not builtins.ARGS[name](rng) and form in (rows, output):
         form = one_call
     if name == "walk" and form in (one_call, negated):
         form = collected
     text = form(rule, name)
-    if form in (one_call, wrapped, output) and name not in BYTES and \
-            rng.random() < 0.3:
+    if form in (one_call, wrapped, output) and name not in BYTES and rng.random() < 0.3:
         text = chain(rule, text, kinds.get(name, "any"))
     if rng.random() < 0.75:
         other = pick()
@@ -183,7 +225,10 @@ def make_rule(rng, number, pick, kinds):
             rule.uses.add("comprehension of arrays")
     if rule.before or rng.random() < 0.3:
         rule.text = "%s := r if {\n\t%s\n\tr := %s\n}" % (
-            rule.name, "\n\t".join(rule.before) or "true", text)
+            rule.name,
+            "\n\t".join(rule.before) or "true",
+            text,
+        )
     else:
         rule.text = "%s := %s" % (rule.name, text)
     return rule
@@ -193,8 +238,7 @@ def make(rng, pick, kinds, deprecated):
     """Generates a request, with the builtins and constructs that each evaluation uses."""
     old = rng.random() < 0.12
     chosen = deprecated if old else pick
-    rules = [make_rule(rng, i, chosen, kinds) for i in
-             range(rng.randrange(1, 5))]
+    rules = [make_rule(rng, i, chosen, kinds) for i in range(rng.randrange(1, 5))]
     helpers = sorted({h for r in rules for h in r.helpers})
     texts = ["package t"]
     if old:
@@ -210,7 +254,12 @@ def make(rng, pick, kinds, deprecated):
         if rng.random() < 0.1:
             query = "x = %s; y := type_name(x)" % query
             uses |= {"eq", "assign", "type_name"}
-        evals.append((query, document, strict, uses | (
-            {"strict builtin errors"} if strict else set())))
-    return {"modules": ["\n\n".join(texts) + "\n"], "version": 0 if old else 1,
-            "data": to_json(whole), "evals": evals}
+        evals.append(
+            (query, document, strict, uses | ({"strict builtin errors"} if strict else set()))
+        )
+    return {
+        "modules": ["\n\n".join(texts) + "\n"],
+        "version": 0 if old else 1,
+        "data": to_json(whole),
+        "evals": evals,
+    }

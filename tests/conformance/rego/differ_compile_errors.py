@@ -18,16 +18,54 @@ import random
 import re
 import sys
 
-TOKEN = re.compile(r'#[^\n]*|\$?"(?:\\.|[^"\\\n])*"|\$?`[^`]*`|[A-Za-z_]\w*'
-                   r'|\d+(?:\.\d+)?|:=|==|!=|<=|>=|[^\s\w]|\n|[ \t]+')
-KEYWORDS = ["some", "in", "every", "not", "with", "as", "if", "contains", "else",
-         "default", "import", "package", "null", "true", "false", "and", "or"]
-VALUES = ['"text"', "1", "true", "null", "[1, 2]", '{"a": 1}', "{1, 2}",
-          "set()", "[]", "{}", "1.5", "-1"]
+TOKEN = re.compile(
+    r'#[^\n]*|\$?"(?:\\.|[^"\\\n])*"|\$?`[^`]*`|[A-Za-z_]\w*'
+    r"|\d+(?:\.\d+)?|:=|==|!=|<=|>=|[^\s\w]|\n|[ \t]+"
+)
+KEYWORDS = [
+    "some",
+    "in",
+    "every",
+    "not",
+    "with",
+    "as",
+    "if",
+    "contains",
+    "else",
+    "default",
+    "import",
+    "package",
+    "null",
+    "true",
+    "false",
+    "and",
+    "or",
+]
+VALUES = [
+    '"text"',
+    "1",
+    "true",
+    "null",
+    "[1, 2]",
+    '{"a": 1}',
+    "{1, 2}",
+    "set()",
+    "[]",
+    "{}",
+    "1.5",
+    "-1",
+]
 KINDS = {}
 # Mutations that usually keep the syntax valid.
-SEMANTIC = ["assign_to_equal", "copy_line", "copy_name", "name_to_wildcard",
-         "rename", "rename_short", "unify_to_assign"]
+SEMANTIC = [
+    "assign_to_equal",
+    "copy_line",
+    "copy_name",
+    "name_to_wildcard",
+    "rename",
+    "rename_short",
+    "unify_to_assign",
+]
 
 
 def kind(function):
@@ -49,12 +87,13 @@ def change(tokens, rng, wanted, make):
     if not found:
         return None
     at = rng.choice(found)
-    return tokens[:at] + [make(tokens[at])] + tokens[at + 1:]
+    return tokens[:at] + [make(tokens[at])] + tokens[at + 1 :]
 
 
 def changer(name, wanted, make):
     def mutation(tokens, rng):
         return change(tokens, rng, wanted, lambda token: make(token, rng))
+
     mutation.__name__ = name
     kind(mutation)
 
@@ -75,8 +114,7 @@ def is_significant(token):
     return not token.isspace() and not token.startswith("#")
 
 
-for word in ["if", "contains", "in", "with", "as", "not", "some", "every",
-             "else", "default"]:
+for word in ["if", "contains", "in", "with", "as", "not", "some", "every", "else", "default"]:
     changer("drop_" + word, exact(word), lambda token, rng: "")
 changer("drop_brace", exact("{", "}"), lambda token, rng: "")
 changer("drop_bracket", exact("[", "]"), lambda token, rng: "")
@@ -87,8 +125,9 @@ changer("drop_assign", exact(":=", "=", "=="), lambda token, rng: " ")
 changer("drop_newline", exact("\n"), lambda token, rng: " ")
 changer("drop_token", is_significant, lambda token, rng: "")
 changer("double_token", is_significant, lambda token, rng: token + " " + token)
-changer("swap_bracket", exact("{", "}", "[", "]", "(", ")"),
-        lambda token, rng: rng.choice("{}[]()"))
+changer(
+    "swap_bracket", exact("{", "}", "[", "]", "(", ")"), lambda token, rng: rng.choice("{}[]()")
+)
 changer("assign_to_equal", exact(":="), lambda token, rng: "==")
 changer("assign_to_unify", exact(":="), lambda token, rng: "=")
 changer("unify_to_assign", exact("=", "=="), lambda token, rng: ":=")
@@ -96,8 +135,7 @@ changer("rename", is_name, lambda token, rng: token + "_other")
 changer("rename_short", is_name, lambda token, rng: rng.choice("xyzpqf"))
 changer("name_to_keyword", is_name, lambda token, rng: rng.choice(KEYWORDS))
 changer("name_to_value", is_name, lambda token, rng: rng.choice(VALUES))
-changer("name_to_input", is_name,
-        lambda token, rng: rng.choice(["input", "data"]))
+changer("name_to_input", is_name, lambda token, rng: rng.choice(["input", "data"]))
 changer("name_to_wildcard", is_name, lambda token, rng: "_")
 changer("name_to_call", is_name, lambda token, rng: token + "(1)")
 changer("name_to_ref", is_name, lambda token, rng: token + ".foo")
@@ -109,24 +147,26 @@ changer("string_to_value", is_string, lambda token, rng: rng.choice(VALUES))
 changer("string_to_name", is_string, lambda token, rng: "unknown")
 changer("string_cut", is_string, lambda token, rng: token[:-1])
 changer("string_escape", is_string, lambda token, rng: '"\\q' + token[1:])
-changer("string_to_call", is_string,
-        lambda token, rng: "count(%s)" % rng.choice(["1", token, "[], 1"]))
-changer("operator", exact("+", "-", "*", "/", "%", "&", "|", "<", ">", "<=",
-                          ">=", "!="),
-        lambda token, rng: rng.choice(["+", "-", "*", "/", "&", "|", "=="]))
-changer("insert_keyword", is_significant,
-        lambda token, rng: token + " " + rng.choice(KEYWORDS))
-changer("insert_value", is_significant,
-        lambda token, rng: token + " " + rng.choice(VALUES))
-changer("insert_symbol", is_significant,
-        lambda token, rng: token + rng.choice("!@#$%^&*;:?\\~'`|."))
+changer(
+    "string_to_call", is_string, lambda token, rng: "count(%s)" % rng.choice(["1", token, "[], 1"])
+)
+changer(
+    "operator",
+    exact("+", "-", "*", "/", "%", "&", "|", "<", ">", "<=", ">=", "!="),
+    lambda token, rng: rng.choice(["+", "-", "*", "/", "&", "|", "=="]),
+)
+changer("insert_keyword", is_significant, lambda token, rng: token + " " + rng.choice(KEYWORDS))
+changer("insert_value", is_significant, lambda token, rng: token + " " + rng.choice(VALUES))
+changer(
+    "insert_symbol", is_significant, lambda token, rng: token + rng.choice("!@#$%^&*;:?\\~'`|.")
+)
 changer("insert_comma", is_significant, lambda token, rng: token + ",")
 changer("more_arguments", exact("("), lambda token, rng: "(1, ")
 
 
 @kind
 def cut_end(tokens, rng):
-    return tokens[:rng.randrange(1, len(tokens))] if len(tokens) > 1 else None
+    return tokens[: rng.randrange(1, len(tokens))] if len(tokens) > 1 else None
 
 
 @kind
@@ -144,8 +184,7 @@ def swap_tokens(tokens, rng):
 @kind
 def copy_name(tokens, rng):
     names = [token for token in tokens if is_name(token)]
-    return change(tokens, rng, is_name, lambda token: rng.choice(names)) \
-        if names else None
+    return change(tokens, rng, is_name, lambda token: rng.choice(names)) if names else None
 
 
 @kind
@@ -168,31 +207,55 @@ def drop_line(tokens, rng):
 def adder(name, *texts):
     def mutation(tokens, rng):
         return tokens + ["\n", rng.choice(texts), "\n"]
+
     mutation.__name__ = name
     kind(mutation)
 
 
 adder("add_recursion", "p := p", "q[x] := r[x] if { x := 1 }\nr[y] := q[y] if { y := 1 }")
-adder("add_default", "default p := 1\ndefault p := 2", "default p := q",
-      "default p[x] := 1")
-adder("add_import", "import data.a\nimport data.b as a", "import foo.bar",
-      "import rego.v1", "import input.x as p")
+adder("add_default", "default p := 1\ndefault p := 2", "default p := q", "default p[x] := 1")
+adder(
+    "add_import",
+    "import data.a\nimport data.b as a",
+    "import foo.bar",
+    "import rego.v1",
+    "import input.x as p",
+)
 adder("add_conflict", "p contains 1", "p(x) := x", "p := 1", "p.q.r := 1")
 adder("add_unsafe", "fresh if { y > 1 }", "fresh := z", "fresh contains w")
-adder("add_type_error", 'fresh := 1 + "a"', 'fresh if { [1] == ["a"] }',
-      "fresh if { x := {\"a\": 1}; x.b }", "fresh := count(1)",
-      "fresh(x) := upper(x)\nstale := fresh(1)")
-adder("add_call", "fresh := nothing(1)", "fresh := count()",
-      "fresh := count(1, 2, 3)", "fresh if { count }")
-adder("add_with", "fresh if { true with foo as 1 }",
-      "fresh if { true with data.x as y }",
-      "fresh if { count([]) with count as data }")
-adder("add_shadow", "fresh if { input := 1 }", "fresh(data) := 1",
-      "fresh if { x := 1; x := 2 }", "fresh if { some x; x := 1; y := x }")
+adder(
+    "add_type_error",
+    'fresh := 1 + "a"',
+    'fresh if { [1] == ["a"] }',
+    'fresh if { x := {"a": 1}; x.b }',
+    "fresh := count(1)",
+    "fresh(x) := upper(x)\nstale := fresh(1)",
+)
+adder(
+    "add_call",
+    "fresh := nothing(1)",
+    "fresh := count()",
+    "fresh := count(1, 2, 3)",
+    "fresh if { count }",
+)
+adder(
+    "add_with",
+    "fresh if { true with foo as 1 }",
+    "fresh if { true with data.x as y }",
+    "fresh if { count([]) with count as data }",
+)
+adder(
+    "add_shadow",
+    "fresh if { input := 1 }",
+    "fresh(data) := 1",
+    "fresh if { x := 1; x := 2 }",
+    "fresh if { some x; x := 1; y := x }",
+)
 
 
 def load_modules(cases):
     import yaml
+
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     found = []
     for folder, folders, files in os.walk(cases):
@@ -206,8 +269,7 @@ def load_modules(cases):
                     modules = case.get("modules") or []
                     if modules and all(len(m) < 4000 for m in modules):
                         # Only the compiler may generate these names.
-                        modules = [m.replace("__local", "local_")
-                                   for m in modules[:16]]
+                        modules = [m.replace("__local", "local_") for m in modules[:16]]
                         found.append((modules, "/v0/" in path))
     return found
 
@@ -225,14 +287,16 @@ def make(cases, seed, count):
         if tokens is None:
             continue
         if rng.random() < 0.25:  # also test the errors after the first
-            more = KINDS[rng.choice(SEMANTIC)](TOKEN.findall("".join(tokens)),
-                                            rng)
+            more = KINDS[rng.choice(SEMANTIC)](TOKEN.findall("".join(tokens)), rng)
             tokens = more or tokens
         modules = list(modules)
         modules[at] = "".join(tokens)
         version = 0 if v0 else 2 if rng.random() < 0.2 else 1
-        print(json.dumps({"modules": modules, "version": version,
-                          "kind": name, "strict": rng.random() < 0.1}))
+        print(
+            json.dumps(
+                {"modules": modules, "version": version, "kind": name, "strict": rng.random() < 0.1}
+            )
+        )
         made += 1
 
 
@@ -263,24 +327,33 @@ def compare(requests, ours, theirs, shown):
         count["codes"] += fault == "codes"
         if fault and shown > 0:
             shown -= 1
-            print("==", fault, request["kind"],
-                  "v%d" % request["version"],
-                  "strict" if request["strict"] else "")
+            print(
+                "==",
+                fault,
+                request["kind"],
+                "v%d" % request["version"],
+                "strict" if request["strict"] else "",
+            )
             for i, module in enumerate(request["modules"]):
                 print("-- %d.rego\n%s" % (i, module))
             for engine, errors in (("ours", a), ("opa", b)):
                 for e in errors:
-                    print("%5s %s:%d:%d %s: %s" % (
-                        engine, e["file"], e["row"], e["col"], e["code"],
-                        e["text"]))
-    print("%d modules of %d kinds, %d broken" % (
-        count["modules"], len(broken), count["broken"]))
-    print("codes differ in %d modules (%d more end opa)" % (
-        count["codes"], count["panics"]))
+                    print(
+                        "%5s %s:%d:%d %s: %s"
+                        % (engine, e["file"], e["row"], e["col"], e["code"], e["text"])
+                    )
+    print("%d modules of %d kinds, %d broken" % (count["modules"], len(broken), count["broken"]))
+    print("codes differ in %d modules (%d more end opa)" % (count["codes"], count["panics"]))
     for aspect in ("place", "text"):
-        print("%s differs in %d of %d errors (%.2f %%)" % (
-            aspect, count[aspect], count["errors"],
-            100.0 * count[aspect] / max(1, count["errors"])))
+        print(
+            "%s differs in %d of %d errors (%.2f %%)"
+            % (
+                aspect,
+                count[aspect],
+                count["errors"],
+                100.0 * count[aspect] / max(1, count["errors"]),
+            )
+        )
     return 1 if count["codes"] else 0
 
 

@@ -54,7 +54,8 @@ noinst_PROGRAMS += tests/conformance/rego/eval_driver
 tests_conformance_rego_eval_driver_SOURCES = tests/conformance/rego/eval_driver.c tests/conformance/rego/json_lines.h tests/conformance/rego/residual_check.h
 tests_conformance_rego_eval_driver_LDADD = $(REGO_LIBS)
 EXTRA_DIST += tests/conformance/rego/differ.md tests/conformance/rego/differ.py tests/conformance/rego/differ_builtins.py \
-	tests/conformance/rego/differ_calls.py tests/conformance/rego/differ_language.py \
+	tests/conformance/rego/differ_calls.py tests/conformance/rego/differ_crypto.py \
+	tests/conformance/rego/differ_language.py \
 	tests/conformance/rego/differ_leaf.py tests/conformance/rego/differ_values.py contrib/lib/bench/opa_evaluate.go
 
 # Differential test of Regent's evaluation modes against each other.

@@ -13,19 +13,17 @@ from recordings import CASES, run_table, tables
 
 def format_table(table):
     """Serializes a table with one line per request."""
-    rest = {key: value for key, value in table.items()
-            if key not in ("files", "requests", "events")}
-    head = "".join(f"{json.dumps(key)}: {json.dumps(value)},\n"
-                   for key, value in rest.items())
-    files = ",\n".join(f" {json.dumps(name)}: {json.dumps(text)}"
-                       for name, text in table["files"].items())
-    requests = ",\n".join(json.dumps(request, ensure_ascii=False)
-                          for request in table["requests"])
-    tail = ",\n".join(json.dumps(event, ensure_ascii=False)
-                      for event in table.get("events", []))
+    rest = {
+        key: value for key, value in table.items() if key not in ("files", "requests", "events")
+    }
+    head = "".join(f"{json.dumps(key)}: {json.dumps(value)},\n" for key, value in rest.items())
+    files = ",\n".join(
+        f" {json.dumps(name)}: {json.dumps(text)}" for name, text in table["files"].items()
+    )
+    requests = ",\n".join(json.dumps(request, ensure_ascii=False) for request in table["requests"])
+    tail = ",\n".join(json.dumps(event, ensure_ascii=False) for event in table.get("events", []))
     tail = f',\n"events": [\n{tail}]' if "events" in table else ""
-    return f'{{{head}"files": {{\n{files}}},\n"requests": [\n{requests}]' \
-           f'{tail}}}\n'
+    return f'{{{head}"files": {{\n{files}}},\n"requests": [\n{requests}]' f"{tail}}}\n"
 
 
 def main():

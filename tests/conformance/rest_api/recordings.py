@@ -65,9 +65,9 @@ def normalize(value, loose=False):
         value = {"id": "(id)", "version": "(version)"}
     if "locals" in value:  # names with '$' are generated
         value["locals"] = sorted(
-            (one for one in value["locals"]
-             if not one["key"]["value"].startswith("$")),
-            key=lambda one: one["key"]["value"])
+            (one for one in value["locals"] if not one["key"]["value"].startswith("$")),
+            key=lambda one: one["key"]["value"],
+        )
     if loose and "code" in value and "message" in value:
         value["message"] = "(text)"
     if isinstance(value.get("errors"), list):  # order is unspecified
@@ -80,8 +80,11 @@ def normalize(value, loose=False):
 def sort_policies(answer):
     """Sorts a list of policies, whose order is unspecified."""
     result = answer.get("result") if isinstance(answer, dict) else None
-    if isinstance(result, list) and result and \
-            all(isinstance(item, dict) and "raw" in item for item in result):
+    if (
+        isinstance(result, list)
+        and result
+        and all(isinstance(item, dict) and "raw" in item for item in result)
+    ):
         result.sort(key=lambda item: item["id"])
     return answer
 
@@ -122,13 +125,15 @@ def serve(program, table, folder):
         path = os.path.join(folder, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w", encoding="utf-8") as file:
-            file.write("\n".join(text) if isinstance(text, list) else
-                       json.dumps(text))
+            file.write("\n".join(text) if isinstance(text, list) else json.dumps(text))
     path = os.path.join(folder, "socket")
     process = subprocess.Popen(
         [program, *shlex.split(table["args"]), "--addr", f"unix://{path}"],
-        cwd=folder, stdin=subprocess.DEVNULL,
-        stdout=subprocess.DEVNULL, stderr=open(f"{folder}/log", "wb"))
+        cwd=folder,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=open(f"{folder}/log", "wb"),
+    )
     end = time.monotonic() + START_MAX_S
     while time.monotonic() < end and process.poll() is None:
         try:
@@ -148,17 +153,19 @@ def error_text(error):
     if isinstance(error, list):
         return f"{len(error)} error occurred: " + "; ".join(
             f"{one['location']['row']}:{one['location']['col']}: "
-            f"{one['code']}: {one['message']}" for one in error)
+            f"{one['code']}: {one['message']}"
+            for one in error
+        )
     at = error.get("location")
-    return (f"{at['file']}:{at['row']}: " if at else "") + \
-        f"{error['code']}: {error['message']}"
+    return (f"{at['file']}:{at['row']}: " if at else "") + f"{error['code']}: {error['message']}"
 
 
 def events(path):
     """Returns the normalized decision log events in a log file."""
     with open(path, encoding="utf-8", errors="replace") as log:
-        found = [json.loads(line) for line in log
-                 if line.startswith("{") and '"Decision Log"' in line]
+        found = [
+            json.loads(line) for line in log if line.startswith("{") and '"Decision Log"' in line
+        ]
     for event in found:
         for key in ("time", "timestamp", "metrics"):
             event[key] = f"({key})"

@@ -7,7 +7,6 @@ import shutil
 import time
 
 import pytest
-
 from recordings import START_MAX_S, Connection, run_table, send, serve, tables
 
 REGENT = os.path.join(os.environ["builddir"], "regent")
@@ -21,21 +20,18 @@ def differences(table, ours, theirs):
         override = request.get("regent", {})
         expected = {key: override.get(key, their[key]) for key in ("status", "answer")}
         if our != expected:
-            yield f"{request['ask']} {request.get('body', '')}\n" \
-                  f"\tgot      {our}\n\texpected {expected}"
+            yield f"{request['ask']} {request.get('body', '')}\n" f"\tgot      {our}\n\texpected {expected}"
 
 
 @pytest.mark.parametrize("name, table", TABLES, ids=[n for n, _ in TABLES])
 def test_responses_match_recording(name, table):
-    assert not "\n".join(differences(table, run_table(REGENT, table),
-                                     table["requests"]))
+    assert not "\n".join(differences(table, run_table(REGENT, table), table["requests"]))
 
 
 @pytest.mark.skipif(OPA is None, reason="opa is not installed; set OPA to its path")
 @pytest.mark.parametrize("name, table", TABLES, ids=[n for n, _ in TABLES])
 def test_responses_match_live_opa(name, table):
-    assert not "\n".join(differences(table, run_table(REGENT, table),
-                                     run_table(OPA, table)))
+    assert not "\n".join(differences(table, run_table(REGENT, table), run_table(OPA, table)))
 
 
 LOGGING = [(name, table) for name, table in TABLES if "events" in table]
@@ -63,8 +59,10 @@ def test_decision_log_matches_live_opa(name, table):
 
 
 def test_instrument_reports_operation_metrics(tmp_path):
-    table = {"args": "run --server a.rego", "files": {"a.rego": [
-        "package a", "p if { q; q; count(input.b) }", "q if upper(input.a)"]}}
+    table = {
+        "args": "run --server a.rego",
+        "files": {"a.rego": ["package a", "p if { q; q; count(input.b) }", "q if upper(input.a)"]},
+    }
     process, path = serve(REGENT, table, str(tmp_path))
     try:
         connection = Connection(path)
@@ -79,8 +77,11 @@ def test_instrument_reports_operation_metrics(tmp_path):
     for name in "builtin_call", "resolve":
         times = metrics[f"histogram_eval_op_{name}"]
         assert times["count"] == 2 and times["min"] <= times["median"] <= times["max"]
-        assert times["min"] + times["max"] == metrics[f"timer_eval_op_{name}_ns"] \
+        assert (
+            times["min"] + times["max"]
+            == metrics[f"timer_eval_op_{name}_ns"]
             <= metrics["timer_rego_query_eval_ns"]
+        )
 
 
 def wait_for_value(path, expected):
@@ -95,6 +96,7 @@ def test_watch_reloads_changed_files(tmp_path):
     def put(name, value):
         os.makedirs(tmp_path / "p" / name, exist_ok=True)
         (tmp_path / "p" / name / "a.rego").write_text(f"package a\n\n{value}\n")
+
     table = {"args": "run --server --watch p", "files": {"p/data.json": {}}}
     process, path = serve(REGENT, table, str(tmp_path))
     try:

@@ -15,9 +15,16 @@ import tempfile
 import time
 
 import pytest
+from harness.client_drivers import (
+    FAULTS,
+    LANGUAGES,
+    Dependency,
+    Driver,
+    ScriptedAgent,
+    build_driver,
+    policy_metrics,
+)
 from harness.fleet import SLOW, assert_always, free_port, http_get, wait_until, write
-from harness.client_drivers import (FAULTS, LANGUAGES, Dependency, Driver, ScriptedAgent, build_driver,
-                     policy_metrics)
 
 POLICY = """package circuit_breaker
 
@@ -38,24 +45,39 @@ class Node:
 
     def __init__(self, fleet, language):
         self.fleet, self.language, self.path = fleet, language, build_driver(language)
-        self.agent = fleet.agent(language, "eu", "--socket", f"{fleet.home}/{language}.sock",
-                                 "--policy-timeout", "1s")
+        self.agent = fleet.agent(
+            language, "eu", "--socket", f"{fleet.home}/{language}.sock", "--policy-timeout", "1s"
+        )
         self.client = self.start_client()
 
     def start_client(self, **env):
-        return Driver(self.path, f"{self.fleet.home}/driver-{next(numbers)}.log", {
-            "REGENT_AGENT_URL": f"http://127.0.0.1:{self.agent.http}",
-            "REGENT_CIRCUIT_DIR": self.agent.shm_dir, **env})
+        return Driver(
+            self.path,
+            f"{self.fleet.home}/driver-{next(numbers)}.log",
+            {
+                "REGENT_AGENT_URL": f"http://127.0.0.1:{self.agent.http}",
+                "REGENT_CIRCUIT_DIR": self.agent.shm_dir,
+                **env,
+            },
+        )
 
     def put(self, name, settings=None, **spec):
         spec["settings"] = {"window": "2m", **(settings or {})}
-        self.fleet.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
-                               stdin=json.dumps({"service": name, **spec}))
+        self.fleet.regent_json(
+            "circuit",
+            "put",
+            f"eu/shop/circuit/{name}",
+            "-",
+            stdin=json.dumps({"service": name, **spec}),
+        )
 
     def force(self, name, state):
         self.fleet.regent_json("circuit", "override", f"eu/shop/circuit/{name}", state)
-        wait_until(lambda: self.agent.peek(name).get("reason") == f"forced {state}", 60,
-                   "the agent has the override")
+        wait_until(
+            lambda: self.agent.peek(name).get("reason") == f"forced {state}",
+            60,
+            "the agent has the override",
+        )
 
     def circuit(self, forced="closed", **spec):
         """Creates a circuit, and returns its name once the client knows it."""
@@ -76,6 +98,7 @@ class Node:
         def matches():
             seen[:] = self.client.call(*args, **fields)
             return seen == expected
+
         wait_until(matches, 60, lambda: f"{expected} instead of {seen}")
 
     def metrics(self, name):
@@ -85,25 +108,33 @@ class Node:
         """Waits until the policy sees exactly the calls of make_calls(circuit). Reports are
         never resent, so a stall can lower the count, and the calls are then repeated.
         """
+
         def is_counted():
             name = self.circuit()
             created = int(time.time())
-            wait_until(lambda: time.time() >= created + 1, 5,
-                       "the circuit's window begins, at the next whole second")
+            wait_until(
+                lambda: time.time() >= created + 1,
+                5,
+                "the circuit's window begins, at the next whole second",
+            )
             make_calls(name)
             end = time.monotonic() + 10 * SLOW
-            while (seen := self.metrics(name).get("samples", 0)) < expected and \
-                    time.monotonic() < end:
+            while (
+                seen := self.metrics(name).get("samples", 0)
+            ) < expected and time.monotonic() < end:
                 time.sleep(0.3)
             assert seen <= expected
             return seen == expected
+
         wait_until(is_counted, 40, f"the policy sees {expected} calls")
 
     def counter(self, *parts):
         """Sums the agent's metrics whose lines contain all `parts`."""
-        return sum(float(line.split()[-1])
-                   for line in http_get(self.agent.http, "/metrics", seconds=60)[1].splitlines()
-                   if all(part in line for part in parts))
+        return sum(
+            float(line.split()[-1])
+            for line in http_get(self.agent.http, "/metrics", seconds=60)[1].splitlines()
+            if all(part in line for part in parts)
+        )
 
     def checks(self, name):
         """Returns how many calls the agent has decided."""
@@ -143,6 +174,7 @@ def service():
 
 # -- Admission ---------------------------------------------------------------------------------
 
+
 def test_closed_circuit_needs_no_check_and_outcomes_are_batched(node, service):
     name, responses = node.circuit(forced=None), 'regent_http_requests_total{code="200"}'
     start, before = time.monotonic(), node.counter(responses)
@@ -156,16 +188,24 @@ def test_closed_circuit_needs_no_check_and_outcomes_are_batched(node, service):
 def test_open_circuit_rejects_without_any_request(node, service, via):
     name = node.circuit("open")
     before = node.checks(name)
-    wait_until(lambda: node.client.call(name, url := service.url(200), via=via, count=5) ==
-               ["open"] * 5 and service.attempts(url) == 0, 60, "calls are rejected")
+    wait_until(
+        lambda: node.client.call(name, url := service.url(200), via=via, count=5) == ["open"] * 5
+        and service.attempts(url) == 0,
+        60,
+        "calls are rejected",
+    )
     assert node.checks(name) == before
 
 
 def test_circuit_opens_probes_and_closes(node, service):
     name = node.circuit(None, settings={"min_volume": 10, "open_duration": "1s"})
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
-    wait_until(lambda: node.client.call(name, service.url(200), count=5) == [200] * 5 and
-               node.agent.peek(name).get("state") == "closed", 90, "probes close the circuit")
+    wait_until(
+        lambda: node.client.call(name, service.url(200), count=5) == [200] * 5
+        and node.agent.peek(name).get("state") == "closed",
+        90,
+        "probes close the circuit",
+    )
 
 
 def test_admin_passes_an_open_circuit(node, service):
@@ -178,12 +218,17 @@ def test_admin_passes_an_open_circuit(node, service):
 def test_share_is_admitted_and_keys_are_sticky(node, service):
     name = node.circuit(None, settings={"min_volume": 10}, labels={"share": "half"})
     url = service.url(200)
-    wait_until(lambda: node.client.call(name, url, count=2) and
-               node.agent.peek(name).get("share") == 50, 60, lambda: node.agent.peek(name))
-    wait_until(lambda: 18 <= node.client.call(name, url, count=40).count(200) <= 22, 60,
-               "half of the calls pass")
-    keys = {node.agent.circuit(f"{name}?key=user-{i}").get("allow"): f"user-{i}"
-            for i in range(40)}
+    wait_until(
+        lambda: node.client.call(name, url, count=2) and node.agent.peek(name).get("share") == 50,
+        60,
+        lambda: node.agent.peek(name),
+    )
+    wait_until(
+        lambda: 18 <= node.client.call(name, url, count=40).count(200) <= 22,
+        60,
+        "half of the calls pass",
+    )
+    keys = {node.agent.circuit(f"{name}?key=user-{i}").get("allow"): f"user-{i}" for i in range(40)}
     node.wait_results([200] * 8, name, url, count=8, key=keys[True])
     node.wait_results(["open"] * 8, name, url, count=8, key=keys[False])
 
@@ -202,53 +247,61 @@ def test_first_call_waits_for_the_state(node, service):
         node.put(name := f"{node.language}-{next(numbers)}")
         node.force(name, "open")
         return node.client.call(name, service.url(200)) == ["open"]
+
     # A stall can outlast the wait. A client that does not wait fails all three.
     assert any(is_rejected() for _ in range(3))
 
 
 # -- Call settings -----------------------------------------------------------------------------
 
+
 @pytest.mark.parametrize("via", ["http", "function"])
 def test_timeout_ends_a_hanging_call(node, service, via):
     name = node.circuit(timeout="100ms")
-    assert node.client.call(name, service.url("hang"), via=via,
-                            defaults={"timeout_ms": 3600000}) == ["timeout"]
+    assert node.client.call(
+        name, service.url("hang"), via=via, defaults={"timeout_ms": 3600000}
+    ) == ["timeout"]
 
 
 def test_settings_change_while_running(node):
     name = node.circuit(timeout="100ms")
     node.put(name, max_concurrency=7)
-    wait_until(lambda: node.client.request("state", circuit=name)["settings"] ==
-               {"max_concurrency": 7}, 60, "the new settings arrive")
+    wait_until(
+        lambda: node.client.request("state", circuit=name)["settings"] == {"max_concurrency": 7},
+        60,
+        "the new settings arrive",
+    )
 
 
 # Retry options, and for each call: driver arguments, responses, result, attempts.
 RETRY_CASES = {
-    "default": ({}, [
-        ({}, [502, 504, 200], 200, 3),
-        ({}, [503], 503, 3),
-        ({}, ["reset", 200], 200, 2),
-        ({}, ["reset"], "error", 3),
-        ({}, [500], 500, 1),
-        ({}, [404], 404, 1),
-        ({}, [429], 429, 1),
-        ({}, ["503+0"], 503, 1),
-        ({"method": "PUT"}, [503, 200], 200, 2),
-        ({"method": "POST"}, [503], 503, 1),
-        ({"method": "POST"}, ["reset"], "error", 1),
-        ({"method": "PATCH"}, [503], 503, 1),
-        ({"method": "POST", "retry": True}, [503, 200], 200, 2),
-        ({"retry": False}, [503], 503, 1),
-        ({"via": "function"}, [500], "error", 1),
-        ({"via": "function", "retry": True}, [500, 200], 200, 2),
-        ({"via": "function", "retry": True}, [500], "error", 3)]),
-    "5xx": ({"on": ["5xx"]}, [
-        ({}, [500, 503, 200], 200, 3),
-        ({}, ["reset"], "error", 1)]),
-    "overload": ({"on": ["overload"]}, [
-        ({}, [429, "503+0", 200], 200, 3),
-        ({}, ["429+3600"], 429, 1),
-        ({}, [503], 503, 1)]),
+    "default": (
+        {},
+        [
+            ({}, [502, 504, 200], 200, 3),
+            ({}, [503], 503, 3),
+            ({}, ["reset", 200], 200, 2),
+            ({}, ["reset"], "error", 3),
+            ({}, [500], 500, 1),
+            ({}, [404], 404, 1),
+            ({}, [429], 429, 1),
+            ({}, ["503+0"], 503, 1),
+            ({"method": "PUT"}, [503, 200], 200, 2),
+            ({"method": "POST"}, [503], 503, 1),
+            ({"method": "POST"}, ["reset"], "error", 1),
+            ({"method": "PATCH"}, [503], 503, 1),
+            ({"method": "POST", "retry": True}, [503, 200], 200, 2),
+            ({"retry": False}, [503], 503, 1),
+            ({"via": "function"}, [500], "error", 1),
+            ({"via": "function", "retry": True}, [500, 200], 200, 2),
+            ({"via": "function", "retry": True}, [500], "error", 3),
+        ],
+    ),
+    "5xx": ({"on": ["5xx"]}, [({}, [500, 503, 200], 200, 3), ({}, ["reset"], "error", 1)]),
+    "overload": (
+        {"on": ["overload"]},
+        [({}, [429, "503+0", 200], 200, 3), ({}, ["429+3600"], 429, 1), ({}, [503], 503, 1)],
+    ),
     "non_idempotent": ({"non_idempotent": True}, [({"method": "POST"}, [503, 200], 503, 1)]),
 }
 
@@ -259,8 +312,10 @@ def test_retry_conditions(node, service, case):
     name = node.circuit(retries={"max": 2, "backoff": "1ms", **options}, retry_budget=NO_BUDGET)
     for fields, responses, result, attempts in calls:
         url = service.url(*responses)
-        assert (node.client.call(name, url, **fields), service.attempts(url)) == \
-            ([result], attempts), (fields, responses)
+        assert (node.client.call(name, url, **fields), service.attempts(url)) == (
+            [result],
+            attempts,
+        ), (fields, responses)
 
 
 def test_attempt_that_times_out_is_retried(node, service):
@@ -286,13 +341,14 @@ def test_retry_budget_limits_attempts_per_request(node, service):
         print(f"{node.language}: {service.attempts(url) / 200} attempts per request")
         # A stall expires part of the window, which changes the number of retries.
         return 1.05 <= service.attempts(url) / 200 <= 1.15
+
     wait_until(is_within_budget, 90, "a run without a stall")
 
 
 def test_policy_sees_attempts_and_overload(node, service):
     names = retried, refused, overloaded = [
-        node.circuit(retries={"max": 2, "backoff": "1ms"}, retry_budget=NO_BUDGET)
-        for _ in range(3)]
+        node.circuit(retries={"max": 2, "backoff": "1ms"}, retry_budget=NO_BUDGET) for _ in range(3)
+    ]
     closed_port = f"http://127.0.0.1:{free_port()}/"
 
     def is_near(name, **expected):
@@ -305,9 +361,12 @@ def test_policy_sees_attempts_and_overload(node, service):
         assert node.client.call(refused, closed_port, method="POST") == ["error"]
         assert node.client.call(overloaded, service.url(429, 404), count=2) == [429, 404]
         time.sleep(0.3)
-        return is_near(retried, error_rate=2 / 3, retry_rate=2 / 3) and \
-            is_near(refused, error_rate=1, retry_rate=2 / 3) and \
-            is_near(overloaded, error_rate=0.5, overload_rate=0.5)
+        return (
+            is_near(retried, error_rate=2 / 3, retry_rate=2 / 3)
+            and is_near(refused, error_rate=1, retry_rate=2 / 3)
+            and is_near(overloaded, error_rate=0.5, overload_rate=0.5)
+        )
+
     wait_until(is_visible, 60, lambda: [node.metrics(name) for name in names])
 
 
@@ -325,6 +384,7 @@ def test_calls_above_max_concurrency_are_rejected(node, service):
             finally:
                 service.release.set()
         return sorted(results.result(), key=str) == [200] * 3 + ["limit"] * 2
+
     wait_until(is_limited, 60, "the excess is rejected")
     assert node.client.call(name, service.url(200), count=3, concurrency=3) == [200] * 3
 
@@ -332,22 +392,36 @@ def test_calls_above_max_concurrency_are_rejected(node, service):
 def test_limit_from_the_agent_rejects_the_excess_and_stops_retries(node, service):
     if node.language == "c":
         pytest.skip("not applicable: libregent uses shared memory")
-    with ScriptedAgent({"busy": {"limit": 1}}) as agent, \
-            node.start_client(REGENT_AGENT_URL=agent.url) as client:
+    with ScriptedAgent({"busy": {"limit": 1}}) as agent, node.start_client(
+        REGENT_AGENT_URL=agent.url
+    ) as client:
+
         def is_limited():
             client.wait_state("busy", "closed")
             url, before = service.url("hang"), agent.count("busy", "rejected")
             service.release.clear()
             with concurrent.futures.ThreadPoolExecutor() as pool:
-                results = pool.submit(client.call, "busy", url, count=3, concurrency=3,
-                                      defaults={"max_concurrency": 2})
+                results = pool.submit(
+                    client.call,
+                    "busy",
+                    url,
+                    count=3,
+                    concurrency=3,
+                    defaults={"max_concurrency": 2},
+                )
                 try:
-                    wait_until(lambda: agent.count("busy", "rejected") >= before + 2 or
-                               service.attempts(url) > 1, 60, "the rejections are reported")
+                    wait_until(
+                        lambda: agent.count("busy", "rejected") >= before + 2
+                        or service.attempts(url) > 1,
+                        60,
+                        "the rejections are reported",
+                    )
                 finally:
                     service.release.set()
-            return sorted(results.result(), key=str) == [200, "limit", "limit"] and \
-                client.call("busy", service.url(503, 200), defaults={"retries": 1}) == [503]
+            return sorted(results.result(), key=str) == [200, "limit", "limit"] and client.call(
+                "busy", service.url(503, 200), defaults={"retries": 1}
+            ) == [503]
+
         wait_until(is_limited, 60, "the limit applies")
 
 
@@ -372,25 +446,38 @@ OUTCOME_CASES = [
 def test_outcomes(node, service):
     def observe(fields, responses):
         local = node.local()
-        result, = node.client.call(url=service.url(*responses), **local, **fields)
-        wait_until(lambda: not node.client.request("state", **local)["metrics"]["in_flight"], 60,
-                   "the call ends")
+        (result,) = node.client.call(url=service.url(*responses), **local, **fields)
+        wait_until(
+            lambda: not node.client.request("state", **local)["metrics"]["in_flight"],
+            60,
+            "the call ends",
+        )
         metrics = node.client.request("state", **local)["metrics"]
         return result, {name: value for name, value in metrics.items() if value}
 
     for fields, responses, *expected in OUTCOME_CASES:
         # A stall can end a call before it begins, or make a cancellation look like a deadline.
-        wait_until(lambda f=fields, r=responses, e=tuple(expected): observe(f, r) == e, 30,
-                   lambda f=fields, r=responses: f"{f} {r}: {observe(f, r)}")
+        wait_until(
+            lambda f=fields, r=responses, e=tuple(expected): observe(f, r) == e,
+            30,
+            lambda f=fields, r=responses: f"{f} {r}: {observe(f, r)}",
+        )
 
 
 def test_no_fault_leaves_a_connection_open(node):
     for response, fields in FAULTS:
         with Dependency() as host:
-            node.client.call(url=host.url(response), defaults={"timeout_ms": 200, "retries": 1},
-                             **node.local(), **fields)
-            wait_until(lambda h=host: not node.client.connections(h.server_port), 20,
-                       f"the connections are closed after {response} {fields}")
+            node.client.call(
+                url=host.url(response),
+                defaults={"timeout_ms": 200, "retries": 1},
+                **node.local(),
+                **fields,
+            )
+            wait_until(
+                lambda h=host: not node.client.connections(h.server_port),
+                20,
+                f"the connections are closed after {response} {fields}",
+            )
 
 
 def test_local_breaker_opens_recovers_and_can_be_forced(node, service):
@@ -401,8 +488,12 @@ def test_local_breaker_opens_recovers_and_can_be_forced(node, service):
     for state, result in (("open", "fallback"), (None, 200)):
         node.client.request("force", circuit=name, state=state, now_ms=250)
         assert node.client.call(name, good, via="function", fallback=True, now_ms=250) == [result]
-    wait_until(lambda: node.client.request("state", circuit=name, now_ms=250)["events"] ==
-               ["open", "half_open", "closed", "open", "closed"], 60, "the listener is called")
+    wait_until(
+        lambda: node.client.request("state", circuit=name, now_ms=250)["events"]
+        == ["open", "half_open", "closed", "open", "closed"],
+        60,
+        "the listener is called",
+    )
     assert node.client.request("state", circuit=name, now_ms=250)["metrics"]["rejected"] == 4
 
 
@@ -412,12 +503,14 @@ def test_retry_after_pauses_calls_unless_it_concerns_one_key_or_is_overridden(no
     assert node.client.call(name, url, count=6, now_ms=0) == [429] * 5 + ["open"]
     assert node.client.call(name, url, now_ms=2999) == ["open"]
     assert node.client.call(name, service.url(200), now_ms=3000) == [200]
-    node.wait_results(["open"] * 3, node.circuit(None, settings={"min_volume": 10000}), url,
-                      count=3)
+    node.wait_results(
+        ["open"] * 3, node.circuit(None, settings={"min_volume": 10000}), url, count=3
+    )
     assert node.client.call(node.circuit("closed"), url, count=8) == [429] * 8
 
 
 # -- Instances and hosts -----------------------------------------------------------------------
+
 
 def test_list_of_instances_avoids_a_dead_one(node):
     with contextlib.ExitStack() as stack:
@@ -429,6 +522,7 @@ def test_list_of_instances_avoids_a_dead_one(node):
             results = node.client.call(name, urls[0], count=count, instances=instances, **fields)
             assert set(results) <= {200, "error"}
             return results.count("error")
+
         name = node.local()["circuit"]
         assert errors(name, 45, now_ms=0) == 5
         assert [server.attempts(url) for server, url in zip(servers, urls)] == [10] * 4
@@ -445,13 +539,15 @@ def test_outlier_that_the_agent_ejects_is_avoided_only_with_a_choice(node, servi
     with Dependency() as outlier:
         bad, bad_url = f"127.0.0.1:{outlier.server_port}", outlier.url(404)
         outlier.arrivals[url.replace(good, bad)] = []
-        with ScriptedAgent({"pool": {"instances": True},
-                            f"pool@{bad}": {"state": "open", "admit": 0}}) as agent, \
-                node.start_client(REGENT_AGENT_URL=agent.url) as client:
+        with ScriptedAgent(
+            {"pool": {"instances": True}, f"pool@{bad}": {"state": "open", "admit": 0}}
+        ) as agent, node.start_client(REGENT_AGENT_URL=agent.url) as client:
+
             def is_avoided():
                 before = service.attempts(url)
                 assert client.call("pool", url, count=4, instances=[bad, good]) == [200] * 4
                 return service.attempts(url) == before + 4 and agent.count(f"pool@{good}", "ok")
+
             wait_until(is_avoided, 60, "all calls go to the good instance, and name it")
             assert client.call("pool", bad_url) == [404]
 
@@ -475,8 +571,10 @@ def test_consecutive_calls_to_dead_hosts_spare_the_good_one(node, service):
     local = node.local()
     for dead in (DEAD, "127.0.0.2:1"):
         assert node.client.call(url=good, **local) == [200]
-        assert node.client.call(url=f"http://{dead}/", count=7, **local) == \
-            ["error"] * 5 + ["open"] * 2
+        assert (
+            node.client.call(url=f"http://{dead}/", count=7, **local)
+            == ["error"] * 5 + ["open"] * 2
+        )
     assert node.client.call(url=good, **local) == [200]
     # With no host left, the circuit opens. The four failures that counted lengthen the run.
     assert node.client.call(url=service.url(500), count=10, **local) == [500] * 9 + ["open"]
@@ -486,6 +584,7 @@ def test_dead_host_does_not_trip_the_agent(node, service):
     if node.language == "c":
         pytest.skip("not applicable: libregent has no HTTP integration")
     with ScriptedAgent({}) as agent, node.start_client(REGENT_AGENT_URL=agent.url) as client:
+
         def is_spared():  # A stall can lose a report.
             client.wait_state(name := f"hosts-{next(numbers)}", "closed")
             client.call(name, service.url(200))
@@ -494,14 +593,17 @@ def test_dead_host_does_not_trip_the_agent(node, service):
             while agent.count(name, "neutral") < 3 and time.monotonic() < end:
                 time.sleep(0.05)
             return agent.count(name, "neutral") == 3
+
         wait_until(is_spared, 30, "only two of five failures are reported as such")
 
 
 # -- Life cycle --------------------------------------------------------------------------------
 
+
 def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):
-    with node.start_client(REGENT_AGENT_URL=f"http://{DEAD}",
-                           REGENT_CIRCUIT_DIR=str(tmp_path)) as client:
+    with node.start_client(
+        REGENT_AGENT_URL=f"http://{DEAD}", REGENT_CIRCUIT_DIR=str(tmp_path)
+    ) as client:
         partial = [500, 200, 500, 200, 200] * 4
         assert client.call("payments", service.url(*partial), count=20) == partial
         results = client.call("search", service.url(500), count=30)
@@ -511,11 +613,17 @@ def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):
 def test_malformed_snapshot_fails_no_call(node, service):
     if node.language == "c":
         pytest.skip("not applicable: libregent uses shared memory")
-    entries = [{"admit": None}, {"limit": -1}, {"settings": {"timeout_ms": "1s"}},
-               {"settings": {"max_concurrency": -1}}, {"settings": {"retries": {"max": 2}}}]
+    entries = [
+        {"admit": None},
+        {"limit": -1},
+        {"settings": {"timeout_ms": "1s"}},
+        {"settings": {"max_concurrency": -1}},
+        {"settings": {"retries": {"max": 2}}},
+    ]
     for entry in entries:  # One each, because a client may give up the whole watch.
-        with ScriptedAgent({"odd": entry}) as agent, \
-                node.start_client(REGENT_AGENT_URL=agent.url) as client:
+        with ScriptedAgent({"odd": entry}) as agent, node.start_client(
+            REGENT_AGENT_URL=agent.url
+        ) as client:
             assert client.call("odd", service.url(200, 503), count=2) == [200, 503], entry
 
 
@@ -536,8 +644,11 @@ def test_backlog_does_not_grow_with_the_calls(node, service):
     name, before = node.circuit("open"), node.counter(ACCEPTED)
     with node.agent_stopped():
         node.client.call(name, service.url(200), via="function", count=2000)
-    wait_until(lambda: node.client.call(name, service.url(200)) and
-               node.counter(ACCEPTED) > before + 2, 60, "items arrive again")
+    wait_until(
+        lambda: node.client.call(name, service.url(200)) and node.counter(ACCEPTED) > before + 2,
+        60,
+        "items arrive again",
+    )
     assert node.counter(ACCEPTED) - before < 1000
 
 
@@ -546,6 +657,7 @@ def test_every_outcome_is_reported_by_exit(node, service):
         with node.start_client() as client:
             client.wait_state(name, "closed")
             client.call(name, service.url(200), count=30, concurrency=3)
+
     node.wait_counted(make_calls, 30)
 
 
@@ -557,10 +669,14 @@ def test_forked_child_reports_only_its_own_calls(node, service):
     def make_calls(circuit):
         for op, count in (("call", 2), ("fork", 10), ("call", 1)):
             assert node.client.call(circuit, url, op, count=count) == [200] * count
+
     node.wait_counted(make_calls, 13)
     name = node.circuit("open")
-    wait_until(lambda: "open" in node.client.call(name, url, "fork", count=50), 60,
-               "the child sees the state")
+    wait_until(
+        lambda: "open" in node.client.call(name, url, "fork", count=50),
+        60,
+        "the child sees the state",
+    )
 
 
 def run_in_network_namespace(test, tmp_path):
@@ -569,9 +685,21 @@ def run_in_network_namespace(test, tmp_path):
     if subprocess.run([*enter, "true"], check=False, capture_output=True).returncode:
         pytest.skip("network namespaces are not available")
     with tempfile.TemporaryDirectory() as base:  # Under tmp_path, socket paths get too long.
-        subprocess.run([*enter, sys.executable, "-m", "pytest", "-q", f"--basetemp={base}",
-                        "-o", f"cache_dir={tmp_path}", f"{__file__}::{test}"], check=True,
-                       env={**os.environ, "TEST_IN_NAMESPACE": "1", "PYTEST_ADDOPTS": ""})
+        subprocess.run(
+            [
+                *enter,
+                sys.executable,
+                "-m",
+                "pytest",
+                "-q",
+                f"--basetemp={base}",
+                "-o",
+                f"cache_dir={tmp_path}",
+                f"{__file__}::{test}",
+            ],
+            check=True,
+            env={**os.environ, "TEST_IN_NAMESPACE": "1", "PYTEST_ADDOPTS": ""},
+        )
 
 
 def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
@@ -584,21 +712,29 @@ def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
     name, port, token = node.circuit("open"), free_port(), os.urandom(16).hex()
     os.chmod(tokens := write(tmp_path, "tokens", f"caller {token} shop\n"), 0o600)
     pki = node.fleet.issue(f"agent/eu/{name}", host="localhost")
-    agent = node.fleet.agent(name, "eu", "--pki-dir", pki, "--http-tokens", tokens,
-                             "--http-address", f"0.0.0.0:{port}")
-    env = {"REGENT_AGENT_URL": f"https://localhost:{port}", "REGENT_AGENT_TOKEN": token,
-           "REGENT_AGENT_CA_FILE": f"{pki}/ca.pem"}
+    agent = node.fleet.agent(
+        name, "eu", "--pki-dir", pki, "--http-tokens", tokens, "--http-address", f"0.0.0.0:{port}"
+    )
+    env = {
+        "REGENT_AGENT_URL": f"https://localhost:{port}",
+        "REGENT_AGENT_TOKEN": token,
+        "REGENT_AGENT_CA_FILE": f"{pki}/ca.pem",
+    }
     other = node.fleet.issue(f"agent/eu/{name}", authority="other")
     token_file = write(tmp_path, "token", "x" * 32)
-    with node.start_client(**env) as client, \
-            node.start_client(**{**env, "REGENT_AGENT_TOKEN": "",
-                                 "REGENT_AGENT_TOKEN_FILE": token_file}) as rotating, \
-            node.start_client(**{**env, "REGENT_AGENT_CA_FILE": f"{other}/ca.pem"}) as untrusting:
+    with node.start_client(**env) as client, node.start_client(
+        **{**env, "REGENT_AGENT_TOKEN": "", "REGENT_AGENT_TOKEN_FILE": token_file}
+    ) as rotating, node.start_client(
+        **{**env, "REGENT_AGENT_CA_FILE": f"{other}/ca.pem"}
+    ) as untrusting:
+
         def is_reported():
             assert rotating.call(name, service.url(200)) == [200]
             assert untrusting.call(name, service.url(200)) == [200]
-            return client.call(name, service.url(200)) == ["open"] and \
-                node.metrics(name).get("rejected_rate")
+            return client.call(name, service.url(200)) == ["open"] and node.metrics(name).get(
+                "rejected_rate"
+            )
+
         wait_until(is_reported, 60, client.log_text)
         os.rename(write(tmp_path, "next", token + "\n"), token_file)
         wait_until(lambda: rotating.call(name, service.url(200)) == ["open"], 60, rotating.log_text)
@@ -609,8 +745,20 @@ def test_middleware_feeds_the_scaling_policy(node):
     if node.language == "c":
         pytest.skip("not applicable: libregent has no middleware")
     key = f"eu/shop/deployment/{node.language}"
-    node.fleet.regent_json("target", "put", key, "-", stdin=json.dumps(
-        {"min": 1, "max": 9, "replicas": 1, "metrics": [{"name": "in_flight", "per_replica": 5}]}))
+    node.fleet.regent_json(
+        "target",
+        "put",
+        key,
+        "-",
+        stdin=json.dumps(
+            {
+                "min": 1,
+                "max": 9,
+                "replicas": 1,
+                "metrics": [{"name": "in_flight", "per_replica": 5}],
+            }
+        ),
+    )
     port = node.client.request("serve", target=node.language)["port"]
 
     def metrics():
@@ -620,7 +768,12 @@ def test_middleware_feeds_the_scaling_policy(node):
         for status in (200, 500):
             assert http_get(port, f"/?status={status}&sleep_ms=100", seconds=60)[0] == status
         seen = metrics()
-        return seen.get("request_rate") and 0.3 < seen.get("error_rate", 0) < 0.7 and \
-            seen.get("p99_latency_ms", 0) > 90 and 0 < seen.get("in_flight", 0) < 1.1
+        return (
+            seen.get("request_rate")
+            and 0.3 < seen.get("error_rate", 0) < 0.7
+            and seen.get("p99_latency_ms", 0) > 90
+            and 0 < seen.get("in_flight", 0) < 1.1
+        )
+
     wait_until(lambda: metrics().get("request_rate") == 0, 60, metrics)
     wait_until(is_measured, 60, metrics)

@@ -7,8 +7,8 @@ import subprocess
 import sys
 
 import pytest
-from harness.fleet import SLOW, SOURCE, Process, http_get, is_sanitized, wait_until, write
 from harness.client_drivers import PEERS, Dependency
+from harness.fleet import SLOW, SOURCE, Process, http_get, is_sanitized, wait_until, write
 
 LIBRARY = f"{SOURCE}/contrib/clients/python"
 FOLDERS = [f"{PEERS}/python-client-1", f"{PEERS}/python-frameworks-1"]
@@ -16,16 +16,22 @@ KEY = "eu/shop/circuit/payments"
 
 pytestmark = [
     pytest.mark.skipif(is_sanitized(), reason="a sanitizer does not affect these tests"),
-    pytest.mark.skipif(not all(map(os.path.isdir, FOLDERS)),
-                       reason="run contrib/peers python_client python_frameworks")]
+    pytest.mark.skipif(
+        not all(map(os.path.isdir, FOLDERS)),
+        reason="run contrib/peers python_client python_frameworks",
+    ),
+]
 
 
 @pytest.fixture(scope="module")
 def env(dev):
     dev.regent_json("circuit", "put", KEY, "-", stdin="{service: payments, settings: {window: 2m}}")
     agent = dev.agent("a", "eu")
-    return {"REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}", "no_proxy": "*",
-            "PYTHONPATH": ":".join([LIBRARY, f"{LIBRARY}/examples", *FOLDERS])}
+    return {
+        "REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}",
+        "no_proxy": "*",
+        "PYTHONPATH": ":".join([LIBRARY, f"{LIBRARY}/examples", *FOLDERS]),
+    }
 
 
 @pytest.fixture
@@ -36,8 +42,11 @@ def service():
 
 def force(dev, state):
     dev.regent_json("circuit", "override", KEY, state)
-    wait_until(lambda: dev.agents["a"].peek("payments").get("reason") == f"forced {state}", 60,
-               "the agent has the override")
+    wait_until(
+        lambda: dev.agents["a"].peek("payments").get("reason") == f"forced {state}",
+        60,
+        "the agent has the override",
+    )
 
 
 @contextlib.contextmanager
@@ -69,8 +78,11 @@ def test_aiohttp_without_an_agent(env, service):
     with Dependency() as broken:
         urls = [broken.url("cut"), service.url(200)] * 20
         printed = subprocess.check_output(
-            [sys.executable, f"{LIBRARY}/examples/aiohttp_hosts.py", *urls], text=True,
-            env={**os.environ, **env, "REGENT_AGENT_URL": "none"}, timeout=120 * SLOW).split()
+            [sys.executable, f"{LIBRARY}/examples/aiohttp_hosts.py", *urls],
+            text=True,
+            env={**os.environ, **env, "REGENT_AGENT_URL": "none"},
+            timeout=120 * SLOW,
+        ).split()
     assert printed[1::2] == ["200"] * 20
     assert printed[:10:2] == ["failed"] * 5 and "rejected" in printed
 
@@ -78,21 +90,43 @@ def test_aiohttp_without_an_agent(env, service):
 def test_celery_prefork(dev, env, service, tmp_path):
     folders = dict.fromkeys(("data_folder_in", "data_folder_out"), str(tmp_path / "queue"))
     os.mkdir(tmp_path / "queue")
-    write(tmp_path, "config.py", "broker_url = 'filesystem://'\nbroker_transport_options = " +
-          json.dumps({**folders, "control_folder": str(tmp_path / "control")}))
+    write(
+        tmp_path,
+        "config.py",
+        "broker_url = 'filesystem://'\nbroker_transport_options = "
+        + json.dumps({**folders, "control_folder": str(tmp_path / "control")}),
+    )
     celery = [sys.executable, "-m", "celery", "-A", "celery_tasks", "--config", "config"]
-    worker = Process("celery", [*celery, "worker", "--pool=prefork", "-c2", "-linfo",
-                                "--without-mingle", "--without-gossip"], tmp_path / "log")
+    worker = Process(
+        "celery",
+        [
+            *celery,
+            "worker",
+            "--pool=prefork",
+            "-c2",
+            "-linfo",
+            "--without-mingle",
+            "--without-gossip",
+        ],
+        tmp_path / "log",
+    )
     worker.env = {**env, "PYTHONPATH": f"{tmp_path}:{env['PYTHONPATH']}"}
     urls = []
 
     def is_rejected():
         """Sends a task. If the agent stalls, it passes, and another one is needed."""
         urls.append(url := service.url(200))
-        subprocess.run([*celery, "call", "celery_tasks.charge", "--args", json.dumps([url])],
-                       env={**os.environ, **worker.env}, check=True, timeout=120 * SLOW)
-        wait_until(lambda: "forced open" in worker.log_text() or service.attempts(url), 90,
-                   "a child runs the task")
+        subprocess.run(
+            [*celery, "call", "celery_tasks.charge", "--args", json.dumps([url])],
+            env={**os.environ, **worker.env},
+            check=True,
+            timeout=120 * SLOW,
+        )
+        wait_until(
+            lambda: "forced open" in worker.log_text() or service.attempts(url),
+            90,
+            "a child runs the task",
+        )
         return not service.attempts(url)
 
     force(dev, "open")

@@ -8,8 +8,8 @@ import shutil
 import threading
 
 import pytest
-from harness.fleet import is_sanitized, program, wait_until
 from harness.client_drivers import LANGUAGES, Dependency, Driver, build_driver
+from harness.fleet import is_sanitized, program, wait_until
 
 ACCEPTED = 'regent_agent_outcomes_total{result="accepted"}'
 PAUSE_MAX_S = 2  # A client's timeout for a report, so that waiting for one shows.
@@ -27,14 +27,21 @@ def node(dev, request):
 
     def circuit(**spec):
         name = f"{language}-{next(numbers)}"
-        dev.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
-                        stdin=json.dumps({"service": name, **spec}))
+        dev.regent_json(
+            "circuit",
+            "put",
+            f"eu/shop/circuit/{name}",
+            "-",
+            stdin=json.dumps({"service": name, **spec}),
+        )
         client.wait_state(name, "closed")
         return name
 
-    with Driver(path, f"{dev.home}/driver-{language}.log", {
-            "REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}",
-            "REGENT_CIRCUIT_DIR": agent.shm_dir}) as client:
+    with Driver(
+        path,
+        f"{dev.home}/driver-{language}.log",
+        {"REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}", "REGENT_CIRCUIT_DIR": agent.shm_dir},
+    ) as client:
         yield agent, client, circuit
     agent.stop()
 
@@ -54,6 +61,7 @@ def pool():
                 server.arrivals[f"http://127.0.0.1:{server.server_port}/{path}"] = []
             servers[0].override = bad
             return url
+
         yield servers[0], [f"127.0.0.1:{server.server_port}" for server in servers], respond
 
 
@@ -115,6 +123,7 @@ def test_one_bad_instance_of_five_costs_less_than_one_percent(node, pool):
         results = client.call(name, respond(503), count=1200, concurrency=2, instances=instances)
         print(f"{results.count(200)} of {len(results)} calls succeed")
         return results.count(200) / len(results)
+
     assert any(successes() >= 0.99 for _ in range(TRIES))
 
 
@@ -127,6 +136,9 @@ def test_controllers_eject_an_instance_that_fails_half_of_its_calls(node, pool):
 
     def is_avoided():
         before = bad.attempts(url)
-        return client.call(name, url, count=10, instances=instances) == [200] * 10 and \
-            bad.attempts(url) == before
+        return (
+            client.call(name, url, count=10, instances=instances) == [200] * 10
+            and bad.attempts(url) == before
+        )
+
     wait_until(is_avoided, 120, lambda: agent.peek(f"{name}@{instances[0]}"))

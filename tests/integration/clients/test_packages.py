@@ -1,7 +1,7 @@
 """Runs each client library's own tests, which use the real frameworks and check its package."""
 import pytest
-from harness.fleet import is_sanitized
 from harness.client_drivers import LANGUAGES, run_script
+from harness.fleet import is_sanitized
 
 
 # The tests of libregent are in tests/unit.

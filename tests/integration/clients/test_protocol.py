@@ -9,8 +9,8 @@ import resource
 import socket
 
 import pytest
-from harness.fleet import BUILD, SLOW, SOURCE, wait_until, write
 from harness.client_drivers import policy_metrics
+from harness.fleet import BUILD, SLOW, SOURCE, wait_until, write
 from harness.peers import python_packages
 
 SETTINGS = {"timeout": "900ms", "retries": 2, "max_concurrency": 5, "custom": {"pad": "x" * 100}}
@@ -18,8 +18,13 @@ TARGET = "eu/shop/deployment/web"
 
 
 def put_circuit(dev, name, **spec):
-    dev.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
-                    stdin=json.dumps({"service": name, **spec}))
+    dev.regent_json(
+        "circuit",
+        "put",
+        f"eu/shop/circuit/{name}",
+        "-",
+        stdin=json.dumps({"service": name, **spec}),
+    )
     wait_until(lambda: dev.agents["a"].peek(name), 60, "the agent knows the circuit")
 
 
@@ -29,8 +34,13 @@ def agent(dev, tmp_path_factory):
     write(bundle, "c.rego", "package circuit_breaker\nopen := false\n")
     write(bundle, "s.rego", "package system\nmain := 1\nhealth.live := true\n")
     dev.regent_json("bundle", "push", bundle, "--region", "eu")
-    dev.regent_json("target", "put", TARGET, "-", stdin="{min: 1, max: 9, replicas: 1, "
-                    "metrics: [{name: in_flight, per_replica: 5}]}")
+    dev.regent_json(
+        "target",
+        "put",
+        TARGET,
+        "-",
+        stdin="{min: 1, max: 9, replicas: 1, " "metrics: [{name: in_flight, per_replica: 5}]}",
+    )
     instance = dev.agent("a", "eu")
     put_circuit(dev, "pay", **SETTINGS)
     wait_until(lambda: instance.get("/health").get("policy", {}).get("ready"), 60, "the bundle")
@@ -41,8 +51,12 @@ def agent(dev, tmp_path_factory):
 
 def request(agent, method, url, body=None, **headers):
     connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=60 * SLOW)
-    connection.request(method, url, None if body is None else json.dumps(body),
-                       {"Content-Type": "application/json", "Connection": "close", **headers})
+    connection.request(
+        method,
+        url,
+        None if body is None else json.dumps(body),
+        {"Content-Type": "application/json", "Connection": "close", **headers},
+    )
     return connection.getresponse()
 
 
@@ -72,7 +86,9 @@ def test_watch_repeats_snapshots_and_follows_changes(dev, agent):
 
 def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
     optional = {"passive": True, "slow_ms": 700, "instances": True}
-    put_circuit(dev, "rich", mode="observe", each="instance", settings={"slow_call_duration": "700ms"})
+    put_circuit(
+        dev, "rich", mode="observe", each="instance", settings={"slow_call_duration": "700ms"}
+    )
     put_circuit(dev, "plain")
     with watch(agent, "rich,plain") as stream:
         read_until(stream, "rich", **optional)
@@ -86,11 +102,17 @@ def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
 def test_started_calls_that_hang_count_as_slow(dev, agent):
     put_circuit(dev, "hung", settings={"slow_call_duration": "500ms"})
     item = {"circuit": "hung", "count": 2000, "generation": 0}
-    wait_until(lambda: agent.outcomes({**item, "started": True},
-                                      {**item, "ok": True, "duration_ms": 1}), 60, "a baseline")
-    wait_until(lambda: agent.outcomes({**item, "started": True, "count": 5}) and
-               policy_metrics(dev, "circuit", "eu/shop/circuit/hung").get("slow_rate"), 60,
-               "the policy sees slow calls")
+    wait_until(
+        lambda: agent.outcomes({**item, "started": True}, {**item, "ok": True, "duration_ms": 1}),
+        60,
+        "a baseline",
+    )
+    wait_until(
+        lambda: agent.outcomes({**item, "started": True, "count": 5})
+        and policy_metrics(dev, "circuit", "eu/shop/circuit/hung").get("slow_rate"),
+        60,
+        "the policy sees slow calls",
+    )
 
 
 def test_thousand_watches_leave_room_for_requests(dev, agent):
@@ -99,8 +121,7 @@ def test_thousand_watches_leave_room_for_requests(dev, agent):
     put_circuit(dev, "many")
     before = agent.descriptors()
     with contextlib.ExitStack() as stack:
-        streams = [stack.enter_context(watch(agent, "many"))
-                   for _ in range(min(1000, files // 16))]
+        streams = [stack.enter_context(watch(agent, "many")) for _ in range(min(1000, files // 16))]
         wait_until(lambda: agent.outcomes({"circuit": "many", "ok": True}), 60, "a request")
         dev.regent_json("circuit", "override", "eu/shop/circuit/many", "open")
         for stream in streams:
@@ -123,6 +144,7 @@ def test_watch_that_is_not_read_is_dropped(agent):
             with contextlib.suppress(ConnectionError):
                 return not sock.send(b"\n")
             return True
+
         wait_until(is_dropped, 90, "the agent closes the connection")
 
 
@@ -133,13 +155,17 @@ def test_in_flight_is_summed_over_processes_and_agents(dev, agent):
         for to, source, value in ((agent, "p", 4), (agent, "q", 6), (other, "p", 9)):
             to.post("/v1/signals", {"target": "web", "source": source, "in_flight": value})
         metrics = policy_metrics(dev, "target", TARGET)
-        return (metrics.get("in_flight"), metrics.get("request_rate")) == (19, 0) and \
-            dev.regent_json("explain", "target", TARGET)["object"]["desired"] == 4
+        return (metrics.get("in_flight"), metrics.get("request_rate")) == (
+            19,
+            0,
+        ) and dev.regent_json("explain", "target", TARGET)["object"]["desired"] == 4
+
     wait_until(is_summed, 90, lambda: dev.regent("explain", "target", TARGET).out)
     other.stop()
 
 
 # -- OpenAPI -----------------------------------------------------------------------------------
+
 
 def outcome(**fields):
     return {"outcomes": [{"circuit": "pay", **fields}]}
@@ -154,8 +180,10 @@ EXCHANGES = [
     ("checkRequest", "/v1/circuits/pay/check", {"metadata": {}}, 400),
     ("checkRequest", "/v1/circuits/none/check", {}, 404),
     ("watchCircuits", "/v1/watch?circuits=pay,none", None, 200),
-    *(("watchCircuits", "/v1/watch" + query, None, 400)
-      for query in ("", "?circuits=a,", "?circuits=%0A", "?circuits=a" + ",a" * 256)),
+    *(
+        ("watchCircuits", "/v1/watch" + query, None, 400)
+        for query in ("", "?circuits=a,", "?circuits=%0A", "?circuits=a" + ",a" * 256)
+    ),
     ("reportOutcomes", "/v1/outcomes", outcome(started=True, count=2, generation=0), 200),
     ("reportOutcomes", "/v1/outcomes", outcome(ok=False, retry=True, overload=True), 200),
     ("reportOutcomes", "/v1/outcomes", outcome(circuit="none", ok=True, attempts=2), 200),
@@ -204,9 +232,12 @@ def document(agent):
 @pytest.fixture(scope="module")
 def operations(document):
     """Maps each operation's ID to its method, its path as a glob, and its definition."""
-    return {operation["operationId"]: (method.upper(), re.sub(r"{\w+}", "*", path), operation)
-            for path, item in document["paths"].items()
-            for method, operation in item.items() if method != "parameters"}
+    return {
+        operation["operationId"]: (method.upper(), re.sub(r"{\w+}", "*", path), operation)
+        for path, item in document["paths"].items()
+        for method, operation in item.items()
+        if method != "parameters"
+    }
 
 
 @pytest.fixture(scope="module")
@@ -215,11 +246,17 @@ def validator(document):
     with python_packages("openapi"):
         from openapi_schema_validator import OAS31Validator
         from openapi_spec_validator import OpenAPIV31SpecValidator
+
         OpenAPIV31SpecValidator(document).validate()
         # Clients must tolerate new fields, but here an undocumented field is an error.
-        strict = json.loads(json.dumps(document["components"]), object_hook=lambda schema: (
-            {"additionalProperties": False, **schema}
-            if {"type", "properties"} <= schema.keys() else schema))
+        strict = json.loads(
+            json.dumps(document["components"]),
+            object_hook=lambda schema: (
+                {"additionalProperties": False, **schema}
+                if {"type", "properties"} <= schema.keys()
+                else schema
+            ),
+        )
         yield lambda schema: OAS31Validator({**schema, "components": strict})
 
 
@@ -236,19 +273,22 @@ def test_every_route_is_documented_and_every_operation_is_exercised(operations):
     own = routes("agent/server/http.c", r'{ "([A-Z*]+)", "(/[^"]*)"')
     read_only_opa = routes("opa/server/router.c", r'{ "(\S+)", "(\S+)", \w+, false, \w+, [a-z]')
     for method, path in own + read_only_opa:
-        assert any(method in (documented, "*") and
-                   (fnmatch.fnmatch(glob, path) or glob == path + "*")
-                   for documented, glob, _ in operations.values()), (method, path)
+        assert any(
+            method in (documented, "*") and (fnmatch.fnmatch(glob, path) or glob == path + "*")
+            for documented, glob, _ in operations.values()
+        ), (method, path)
     assert set(operations) == {exchange[0] for exchange in EXCHANGES}
 
 
 @pytest.mark.parametrize("name, url, body, status", EXCHANGES, ids=[e[0] for e in EXCHANGES])
-def test_exchange_matches_the_document(agent, document, operations, validator,
-                                       name, url, body, status):
+def test_exchange_matches_the_document(
+    agent, document, operations, validator, name, url, body, status
+):
     method, glob, operation = operations[name]
     assert fnmatch.fnmatch(url.split("?")[0], glob)
-    assert set(re.findall(r"[?&](\w+)", url)) <= \
-        {parameter["name"] for parameter in operation.get("parameters", [])}
+    assert set(re.findall(r"[?&](\w+)", url)) <= {
+        parameter["name"] for parameter in operation.get("parameters", [])
+    }
     if body is not None:
         schema = operation["requestBody"]["content"]["application/json"]["schema"]
         assert validator(schema).is_valid(body) == (status != 400)
@@ -260,7 +300,9 @@ def test_exchange_matches_the_document(agent, document, operations, validator,
     if "$ref" in expected:
         expected = document["components"]["responses"][expected["$ref"].split("/")[-1]]
     if "content" in expected:
-        content, = (value for key, value in expected["content"].items()
-                    if fnmatch.fnmatch(media, key))
+        (content,) = (
+            value for key, value in expected["content"].items() if fnmatch.fnmatch(media, key)
+        )
         validator(content["schema"]).validate(
-            json.loads(text) if media.endswith("json") else text.decode())
+            json.loads(text) if media.endswith("json") else text.decode()
+        )

@@ -26,9 +26,9 @@ def serve_dns(server):
     """Answers queries for A records (RFC 1035, section 4.1), and others with no record."""
     while True:
         query, client = server.recvfrom(512)
-        question = query[12:query.index(0, 12) + 5]
+        question = query[12 : query.index(0, 12) + 5]
         is_a = question[-4:-2] == b"\0\1"
-        record = struct.pack("!HHHIH4B", 0xc00c, 1, 1, 60, 4, 127, 0, 0, 1)
+        record = struct.pack("!HHHIH4B", 0xC00C, 1, 1, 60, 4, 127, 0, 0, 1)
         header = query[:2] + struct.pack("!5H", 0x8180, 1, is_a, 0, 0)
         server.sendto(header + question + record * is_a, client)
 

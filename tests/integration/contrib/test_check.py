@@ -53,11 +53,13 @@ def _toy(tmp_path_factory):
 def start(toy, scripts, *arguments, **env):
     for name, body in scripts.items():
         write_script(toy / f"{name}.test", body)
-    (toy / "tests.mk").write_text(
-        "TESTS = " + " ".join(f"{name}.test" for name in scripts) + "\n")
+    (toy / "tests.mk").write_text("TESTS = " + " ".join(f"{name}.test" for name in scripts) + "\n")
     return subprocess.Popen(
-        [toy / "contrib/check", *arguments], stdout=subprocess.PIPE, text=True,
-        env={"PATH": f"{toy}/bin:{os.environ['PATH']}", **env})
+        [toy / "contrib/check", *arguments],
+        stdout=subprocess.PIPE,
+        text=True,
+        env={"PATH": f"{toy}/bin:{os.environ['PATH']}", **env},
+    )
 
 
 def finish(process):
@@ -72,21 +74,27 @@ def check(toy, scripts, *arguments, **env):
 
 
 def test_counts_of_all_runners_are_added_and_skips_have_reasons(toy):
-    status, last, output = check(toy, {
-        "plain": "exit 0",
-        "automake": "echo 'skipped: no printer'; exit 77",
-        "cmocka": "echo '[ RUN      ] a'; echo 'skipped: no lease'\n"
-                  "echo '[  PASSED  ] 10 test(s).'\n"
-                  "echo '[  SKIPPED ] 1 test(s), listed below:'",
-        "pytest": "echo 'SKIPPED [2] a/test_b.py:7: no zsh: install it'\n"
-                  "echo '100 passed, 2 skipped, 1 warning in 0.10s'",
-        "runner": "echo 'folder 7 passed 0 failed'\n"
-                  "echo '1000 passed, 0 failed, 1 skipped'"})
+    status, last, output = check(
+        toy,
+        {
+            "plain": "exit 0",
+            "automake": "echo 'skipped: no printer'; exit 77",
+            "cmocka": "echo '[ RUN      ] a'; echo 'skipped: no lease'\n"
+            "echo '[  PASSED  ] 10 test(s).'\n"
+            "echo '[  SKIPPED ] 1 test(s), listed below:'",
+            "pytest": "echo 'SKIPPED [2] a/test_b.py:7: no zsh: install it'\n"
+            "echo '100 passed, 2 skipped, 1 warning in 0.10s'",
+            "runner": "echo 'folder 7 passed 0 failed'\n" "echo '1000 passed, 0 failed, 1 skipped'",
+        },
+    )
     assert (status, last) == (0, "1111 passed, 0 failed, 8 skipped")
-    for line in ("quick automake (1): no printer", "quick cmocka (1): no lease",
-                 "quick pytest (2): no zsh: install it",
-                 "quick runner (1): no reason given",
-                 "quick conformance (1): OPA's test cases are missing"):
+    for line in (
+        "quick automake (1): no printer",
+        "quick cmocka (1): no lease",
+        "quick pytest (2): no zsh: install it",
+        "quick runner (1): no reason given",
+        "quick conformance (1): OPA's test cases are missing",
+    ):
         assert f"SKIPPED {line}" in output
 
 
@@ -99,25 +107,40 @@ def test_size_is_reported_by_subsystem(toy):
 
 
 def test_flaky_and_unfinished_tests_fail_the_run(toy):
-    status, last, output = check(toy, {
-        "flaky": FAILS_ONCE,
-        "flaky_case": "test -e $0.ran && exit; touch $0.ran\n"
-                      "echo 'FAILED a/test_b.py::test_c - assert 1 == 2'\n"
-                      "echo '1 failed, 2 passed in 0.10s'; exit 1",
-        "fails_then_skips": FAILS_ONCE + "exit 77",
-        "exits_early": "echo '[ RUN      ] a'",
-        "timeout": "exit 124"}, "test")
+    status, last, output = check(
+        toy,
+        {
+            "flaky": FAILS_ONCE,
+            "flaky_case": "test -e $0.ran && exit; touch $0.ran\n"
+            "echo 'FAILED a/test_b.py::test_c - assert 1 == 2'\n"
+            "echo '1 failed, 2 passed in 0.10s'; exit 1",
+            "fails_then_skips": FAILS_ONCE + "exit 77",
+            "exits_early": "echo '[ RUN      ] a'",
+            "timeout": "exit 124",
+        },
+        "test",
+    )
     assert (status, last) == (1, "2 passed, 5 failed, 0 skipped")
-    for line in ("FLAKY test flaky:", "FLAKY test flaky_case::test_c",
-                 "FAILED test fails_then_skips", "FAILED test exits_early",
-                 "FAILED test timeout: timed out"):
+    for line in (
+        "FLAKY test flaky:",
+        "FLAKY test flaky_case::test_c",
+        "FAILED test fails_then_skips",
+        "FAILED test exits_early",
+        "FAILED test timeout: timed out",
+    ):
         assert line in output
 
 
 def test_ci_rejects_a_skip_that_is_not_listed(toy):
-    status, last, output = check(toy, {
-        "tests/system/listed": "echo 'skipped: requires root'; exit 77",
-        "unlisted": "echo 'skipped: no opa'; exit 77"}, "--ci", "test")
+    status, last, output = check(
+        toy,
+        {
+            "tests/system/listed": "echo 'skipped: requires root'; exit 77",
+            "unlisted": "echo 'skipped: no opa'; exit 77",
+        },
+        "--ci",
+        "test",
+    )
     assert (status, last) == (1, "0 passed, 1 failed, 1 skipped")
     assert "FAILED test unlisted: skip is not in allowed-skips: no opa" in output
 
@@ -138,8 +161,11 @@ def test_default_run_leaves_the_tests_that_are_not_quick_to_ci(toy):
 
 def test_each_line_of_the_quick_tests_matches_a_file():
     lines = (TOP / "contrib/lib/check/quick-tests").read_text().splitlines()
-    assert [line for line in lines if line.startswith(("run ", "omit "))
-            and not any(TOP.glob(line.split()[1]))] == []
+    assert [
+        line
+        for line in lines
+        if line.startswith(("run ", "omit ")) and not any(TOP.glob(line.split()[1]))
+    ] == []
 
 
 def test_failed_build_fails_the_stages_that_need_it(toy):
@@ -169,11 +195,13 @@ def test_long_run_shows_progress_and_fails_if_interrupted(toy):
 
 def test_coverage_is_reported_per_subsystem(toy, tmp_path):
     shutil.copytree(toy / "contrib", tmp_path / "contrib")
-    (tmp_path / "configure.ac").write_text(CONFIGURE_AC.replace(
-        "[foreign])", "[foreign subdir-objects])\nAC_PROG_CC"))
+    (tmp_path / "configure.ac").write_text(
+        CONFIGURE_AC.replace("[foreign])", "[foreign subdir-objects])\nAC_PROG_CC")
+    )
     (tmp_path / "Makefile.am").write_text(
         "AM_CFLAGS = --coverage\nTESTS = toy\ncheck_PROGRAMS = toy\n"
-        "toy_SOURCES = src/used/main.c src/unused/f.c\n")
+        "toy_SOURCES = src/used/main.c src/unused/f.c\n"
+    )
     for path, function in (("used/main.c", "main"), ("unused/f.c", "f")):
         (tmp_path / "src" / path).parent.mkdir(parents=True)
         (tmp_path / "src" / path).write_text(f"int {function}(void) {{ return 0; }}")
@@ -188,15 +216,18 @@ def test_coverage_is_reported_per_subsystem(toy, tmp_path):
 def test_check_continues_the_build_of_the_demo(toy, tmp_path):
     shutil.copytree(toy / "contrib", tmp_path / "contrib")
     shutil.copy(TOP / "contrib/demo", tmp_path / "contrib")
-    (tmp_path / "configure.ac").write_text(CONFIGURE_AC.replace(
-        "[foreign])", "[foreign subdir-objects])\nAC_PROG_CC"))
+    (tmp_path / "configure.ac").write_text(
+        CONFIGURE_AC.replace("[foreign])", "[foreign subdir-objects])\nAC_PROG_CC")
+    )
     (tmp_path / "Makefile.am").write_text(
         "bin_PROGRAMS = regent\nregent_SOURCES = src/main.c\nTESTS = regent\n"
-        "regentd regent-agent:\n")
+        "regentd regent-agent:\n"
+    )
     (tmp_path / "src").mkdir()
     (tmp_path / "src/main.c").write_text("int main(void) { return 0; }")
-    subprocess.run([tmp_path / "contrib/demo", "--exit"], check=True,
-                   env={"PATH": os.environ["PATH"]})
+    subprocess.run(
+        [tmp_path / "contrib/demo", "--exit"], check=True, env={"PATH": os.environ["PATH"]}
+    )
     compiled = tmp_path / "build/quick/src/main.o"
     modified = compiled.stat().st_mtime_ns
     assert check(tmp_path, {})[1].startswith("1 passed, 0 failed")
@@ -209,27 +240,42 @@ def run_setup(folder, *arguments, release="13.1", apt_status=0):
     write_script(folder / "id", "echo 1000")
     write_script(folder / "dpkg-query", "exit 1")
     write_script(folder / "systemctl", 'test "$2" = haproxy.service')
-    write_script(folder / "sudo", 'echo "sudo $*" >&2\ncase $* in\n'
-                 f"tee*) sed -n '' ;;\n*install*) exit {apt_status} ;;\nesac")
-    return subprocess.run([TOP / "contrib/setup", *arguments], capture_output=True, text=True,
-                          env={"PATH": f"{folder}:{os.environ['PATH']}"}, check=False)
+    write_script(
+        folder / "sudo",
+        'echo "sudo $*" >&2\ncase $* in\n'
+        f"tee*) sed -n '' ;;\n*install*) exit {apt_status} ;;\nesac",
+    )
+    return subprocess.run(
+        [TOP / "contrib/setup", *arguments],
+        capture_output=True,
+        text=True,
+        env={"PATH": f"{folder}:{os.environ['PATH']}"},
+        check=False,
+    )
 
 
-@pytest.mark.parametrize("options, expected", [
-    (["--disable-daemons"], "jq gcc"), (["--build"], "jq gcc libraft-dev"),
-    ([], "jq gcc libraft-dev python3"), (["--ci"], "jq gcc libraft-dev python3 prometheus")])
+@pytest.mark.parametrize(
+    "options, expected",
+    [
+        (["--disable-daemons"], "jq gcc"),
+        (["--build"], "jq gcc libraft-dev"),
+        ([], "jq gcc libraft-dev python3"),
+        (["--ci"], "jq gcc libraft-dev python3 prometheus"),
+    ],
+)
 def test_setup_installs_only_what_its_caller_needs(tmp_path, options, expected):
     done = run_setup(tmp_path, *options, "jq")
     assert done.returncode == 0
-    assert set(done.stderr.split()) & {"jq", "gcc", "libraft-dev", "python3", "prometheus"} == \
-        set(expected.split())
+    assert set(done.stderr.split()) & {"jq", "gcc", "libraft-dev", "python3", "prometheus"} == set(
+        expected.split()
+    )
 
 
 @pytest.mark.parametrize("apt_status", [0, 100])
 def test_setup_disables_only_the_services_that_it_has_added(tmp_path, apt_status):
     done = run_setup(tmp_path, "nginx", "haproxy", apt_status=apt_status)
     before, _, after = done.stderr.rpartition(" install ")
-    disabled, = [line for line in after.splitlines() if " disable" in line]
+    (disabled,) = [line for line in after.splitlines() if " disable" in line]
     assert done.returncode == apt_status and "nginx" in disabled
     assert ("tee /usr/sbin/policy-rc.d" in before) == ("rm -f /usr/sbin/policy-rc.d" in after)
 
@@ -245,21 +291,31 @@ def fresh(toy, *arguments):
     write_script(toy / "bin/id", "echo 0")
     write_script(toy / "bin/unshare", 'echo "$@"; exit 1')
     return subprocess.run(
-        [toy / "contrib/check", "--fresh", *arguments], capture_output=True, text=True,
+        [toy / "contrib/check", "--fresh", *arguments],
+        capture_output=True,
+        text=True,
         env={"PATH": f"{toy}/bin:{os.environ['PATH']}", "MIRROR": "http://mirror"},
-        check=False)
+        check=False,
+    )
 
 
-@pytest.mark.parametrize("arguments, codename", [
-    (["12"], "bookworm"), (["debian-bookworm"], "bookworm"), (["trixie"], "trixie"),
-    (["debian13", "contrib/deb"], "trixie"),
-    *((command, platform.freedesktop_os_release().get("VERSION_CODENAME"))
-      for command in ([], ["contrib/deb"], ["sh", "-c", "true"]))])
+@pytest.mark.parametrize(
+    "arguments, codename",
+    [
+        (["12"], "bookworm"),
+        (["debian-bookworm"], "bookworm"),
+        (["trixie"], "trixie"),
+        (["debian13", "contrib/deb"], "trixie"),
+        *(
+            (command, platform.freedesktop_os_release().get("VERSION_CODENAME"))
+            for command in ([], ["contrib/deb"], ["sh", "-c", "true"])
+        ),
+    ],
+)
 def test_fresh_bootstraps_one_root_per_release(toy, arguments, codename):
     if codename not in ("bookworm", "trixie"):
         pytest.skip("the host is not a supported Debian release")
-    assert f"{codename} {toy}/build/fresh-{codename} http://mirror" in \
-        fresh(toy, *arguments).stderr
+    assert f"{codename} {toy}/build/fresh-{codename} http://mirror" in fresh(toy, *arguments).stderr
 
 
 @pytest.mark.parametrize("release", ["11", "sid", "debian"])

@@ -19,8 +19,13 @@ from harness import SOURCE
 TOP = pathlib.Path(SOURCE)
 ARCHIVE = os.environ.get("ARCHIVE")
 TIMEOUT_S = 300
-CA_FILES = ["etc/ssl/certs/ca-certificates.crt", "etc/pki/tls/certs/ca-bundle.crt",
-            "etc/ssl/ca-bundle.pem", "etc/ssl/cert.pem", "opt/lib/regent/ca-certificates.crt"]
+CA_FILES = [
+    "etc/ssl/certs/ca-certificates.crt",
+    "etc/pki/tls/certs/ca-bundle.crt",
+    "etc/ssl/ca-bundle.pem",
+    "etc/ssl/cert.pem",
+    "opt/lib/regent/ca-certificates.crt",
+]
 # OpenSSL fails if it reads this, as with the FIPS configuration of another distribution.
 FOREIGN_OPENSSL_CNF = """openssl_conf = init
 [init]
@@ -36,8 +41,15 @@ default_properties = fips=yes
 
 
 def run(*argv, status=0):
-    result = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                            stdin=subprocess.DEVNULL, timeout=TIMEOUT_S, check=False)
+    result = subprocess.run(
+        argv,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        stdin=subprocess.DEVNULL,
+        timeout=TIMEOUT_S,
+        check=False,
+    )
     assert result.returncode == status, result.stdout
     return result.stdout
 
@@ -70,9 +82,19 @@ class Host:
 
     def __init__(self, root, pid, certificate):
         self.root, self.certificate = root, certificate
-        self.enter = ["nsenter", f"--target={pid}", "--user", "--mount", "--net",
-                      "--preserve-credentials", "env", "-i", "PATH=/usr/sbin:/usr/bin:/bin",
-                      "chroot", root]
+        self.enter = [
+            "nsenter",
+            f"--target={pid}",
+            "--user",
+            "--mount",
+            "--net",
+            "--preserve-credentials",
+            "env",
+            "-i",
+            "PATH=/usr/sbin:/usr/bin:/bin",
+            "chroot",
+            root,
+        ]
 
     def regent(self, *arguments, **options):
         return run(*self.enter, "/opt/bin/regent", *arguments, **options)
@@ -88,21 +110,52 @@ def _host(request, unpacked, tmp_path_factory):
     scratch = tmp_path_factory.mktemp("host")
     root, certificate, key = scratch / "root", scratch / "cert.pem", scratch / "key.pem"
     if request.param != "empty":
-        run("bash", "-c", '. "$0/contrib/lib/debian.sh" && host_apt_settings >"$2.conf" && '
+        run(
+            "bash",
+            "-c",
+            '. "$0/contrib/lib/debian.sh" && host_apt_settings >"$2.conf" && '
             'mmdebstrap --variant=essential --aptopt="$2.conf" "$1" "$2" $(host_mirror)',
-            TOP, request.param, root)
+            TOP,
+            request.param,
+            root,
+        )
     for name in "proc", "dev", "tmp", "opt":
         (root / name).mkdir(parents=True, exist_ok=True)
     run("cp", "-a", f"{unpacked}/.", root / "opt")
-    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-        "-nodes", "-subj", "/CN=service.test", "-addext", "subjectAltName=DNS:service.test",
-        "-out", certificate, "-keyout", key)
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-subj",
+        "/CN=service.test",
+        "-addext",
+        "subjectAltName=DNS:service.test",
+        "-out",
+        certificate,
+        "-keyout",
+        key,
+    )
     write(root / "etc/resolv.conf", "nameserver 127.0.0.1\n")
     write(root / "etc/nsswitch.conf", "hosts: resolve\n")
     write(root / "usr/lib/ssl/openssl.cnf", FOREIGN_OPENSSL_CNF)
-    with subprocess.Popen(["unshare", "-rmn", sys.executable, TOP / "tests/integration/contrib/empty_host.py",
-                           root, certificate, key],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as servers:
+    with subprocess.Popen(
+        [
+            "unshare",
+            "-rmn",
+            sys.executable,
+            TOP / "tests/integration/contrib/empty_host.py",
+            root,
+            certificate,
+            key,
+        ],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as servers:
         assert servers.stdout.readline() == b"ready\n"
         yield Host(root, servers.pid, certificate.read_text())
 
@@ -110,12 +163,23 @@ def _host(request, unpacked, tmp_path_factory):
 @contextlib.contextmanager
 def controller(host):
     """Runs a controller, and yields its process ID."""
-    with subprocess.Popen([*host.enter, "/opt/bin/regentd", "--dev", "--admin-socket",
-                           "/tmp/admin.sock"]) as process:
+    with subprocess.Popen(
+        [*host.enter, "/opt/bin/regentd", "--dev", "--admin-socket", "/tmp/admin.sock"]
+    ) as process:
         try:
             deadline = time.monotonic() + TIMEOUT_S
-            while subprocess.run([*host.enter, "/opt/bin/regent", "cluster", "status", "--socket",
-                                  "/tmp/admin.sock"], capture_output=True, check=False).returncode:
+            while subprocess.run(
+                [
+                    *host.enter,
+                    "/opt/bin/regent",
+                    "cluster",
+                    "status",
+                    "--socket",
+                    "/tmp/admin.sock",
+                ],
+                capture_output=True,
+                check=False,
+            ).returncode:
                 assert process.poll() is None and time.monotonic() < deadline
                 time.sleep(0.1)
             yield process.pid
@@ -173,12 +237,18 @@ def test_process_has_its_own_name_and_no_library_of_the_host(host):
 
 
 if ARCHIVE:
+
     def test_demo_runs(host):
         host.regent("demo", "--exit")
 
     def test_archive_is_complete(unpacked):
-        for pattern in ["doc/regent/manual.html", "man/man1/regent.1*", "regent/hooks/pool",
-                        "regent/policies/lib", "regent/schema/target.json"]:
+        for pattern in [
+            "doc/regent/manual.html",
+            "man/man1/regent.1*",
+            "regent/hooks/pool",
+            "regent/policies/lib",
+            "regent/schema/target.json",
+        ]:
             assert list((unpacked / "share").glob(pattern)), pattern
 
 

@@ -50,16 +50,27 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_header("Sec-WebSocket-Accept", base64.b64encode(digest.digest()).decode())
         self.send_header("Sec-WebSocket-Protocol", "v5.channel.k8s.io")
         self.end_headers()
-        with pod.popen(query["command"], bufsize=0, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                       stdin=subprocess.PIPE if "input" in query else subprocess.DEVNULL) as process:
+        with pod.popen(
+            query["command"],
+            bufsize=0,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            stdin=subprocess.PIPE if "input" in query else subprocess.DEVNULL,
+        ) as process:
             try:
                 self.relay(process)
                 code = process.wait()
             finally:
                 process.kill()
-        status = {"status": "Success"} if code == 0 else {
-            "status": "Failure", "reason": "NonZeroExitCode",
-            "details": {"causes": [{"reason": "ExitCode", "message": str(code % 256)}]}}
+        status = (
+            {"status": "Success"}
+            if code == 0
+            else {
+                "status": "Failure",
+                "reason": "NonZeroExitCode",
+                "details": {"causes": [{"reason": "ExitCode", "message": str(code % 256)}]},
+            }
+        )
         self.send_frame(BINARY, bytes([STATUS]) + json.dumps(status).encode())
         self.send_frame(CLOSE, struct.pack(">H", 1000))
         while self.read_frame()[0] != CLOSE:

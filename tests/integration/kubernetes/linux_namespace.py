@@ -16,10 +16,20 @@ TOOLS_ENV = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 
 
 def is_supported():
-    script = ("ip link add name br type bridge && ip link add type veth && mount --bind /usr /usr"
-              " && unshare --map-user=1 true")
-    return subprocess.run(f"unshare -rnm sh -c '{script}'", shell=True, env=TOOLS_ENV,
-                          capture_output=True, check=False).returncode == 0
+    script = (
+        "ip link add name br type bridge && ip link add type veth && mount --bind /usr /usr"
+        " && unshare --map-user=1 true"
+    )
+    return (
+        subprocess.run(
+            f"unshare -rnm sh -c '{script}'",
+            shell=True,
+            env=TOOLS_ENV,
+            capture_output=True,
+            check=False,
+        ).returncode
+        == 0
+    )
 
 
 class Namespace:
@@ -32,9 +42,17 @@ class Namespace:
         with other:
             self.holder = subprocess.Popen(
                 [*unshare, "--net", "--mount", sys.executable, "-S", os.path.abspath(__file__)],
-                stdin=other, start_new_session=True)
-        self.enter = ["nsenter", f"--target={self.holder.pid}", "--user", "--net", "--mount",
-                      "--preserve-credentials"]
+                stdin=other,
+                start_new_session=True,
+            )
+        self.enter = [
+            "nsenter",
+            f"--target={self.holder.pid}",
+            "--user",
+            "--net",
+            "--mount",
+            "--preserve-credentials",
+        ]
         self.socket().close()  # Waits for the holder.
 
     def run(self, *commands):

@@ -27,8 +27,8 @@ import subprocess
 import sys
 import time
 
-from harness import control_plane
 import kubelet_api
+from harness import control_plane
 from harness.api_client import timestamp
 from harness.fleet import BUILD, SOURCE, program, write
 from linux_namespace import TOOLS_ENV, Forwarder, Namespace, spawn
@@ -63,7 +63,7 @@ class Pod:
         self.runner, self.api = runner, runner.plane
         self.namespace, self.name, self.uid = (metadata[k] for k in ("namespace", "name", "uid"))
         self.path = f"/api/v1/namespaces/{self.namespace}/pods/{self.name}"
-        self.container, = self.spec["containers"]
+        (self.container,) = self.spec["containers"]
         self.number = next(runner.numbers)
         self.ip = "10.244.%d.%d" % divmod(self.number, 256)
         self.folder = f"{runner.folder}/{self.name}-{self.number}"
@@ -104,8 +104,11 @@ class Pod:
         """Kills the pod, and deletes it together with its volume claim."""
         self.is_lost = True
         self.process.kill()
-        claim, = (v["persistentVolumeClaim"]["claimName"] for v in self.spec["volumes"]
-                  if "persistentVolumeClaim" in v)
+        (claim,) = (
+            v["persistentVolumeClaim"]["claimName"]
+            for v in self.spec["volumes"]
+            if "persistentVolumeClaim" in v
+        )
         self.api.delete(f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/{claim}")
         self.api.delete(self.path)
 
@@ -113,19 +116,25 @@ class Pod:
 
     def read_data(self, resource, name):
         status, body = self.api.request(
-            "GET", f"/api/v1/namespaces/{self.namespace}/{resource}/{name}")
+            "GET", f"/api/v1/namespaces/{self.namespace}/{resource}/{name}"
+        )
         if status != 200:
             raise MissingObject(name)
-        return {key: base64.b64decode(text).decode() if resource == "secrets" else text
-                for key, text in body.get("data", {}).items()}
+        return {
+            key: base64.b64decode(text).decode() if resource == "secrets" else text
+            for key, text in body.get("data", {}).items()
+        }
 
     def resolve_variable(self, variable):
         if "valueFrom" not in variable:
             return variable.get("value", "")
-        (kind, source), = variable["valueFrom"].items()
+        ((kind, source),) = variable["valueFrom"].items()
         if kind == "fieldRef":
-            return {"metadata.name": self.name, "metadata.namespace": self.namespace,
-                    "status.podIP": self.ip}[source["fieldPath"]]
+            return {
+                "metadata.name": self.name,
+                "metadata.namespace": self.namespace,
+                "status.podIP": self.ip,
+            }[source["fieldPath"]]
         resource = {"secretKeyRef": "secrets", "configMapKeyRef": "configmaps"}[kind]
         return self.read_data(resource, source["name"])[source["key"]]
 
@@ -134,41 +143,70 @@ class Pod:
             for kind, name in ("secret", "secretName"), ("configMap", "name"):
                 if source := volume.get(kind):
                     for key, text in self.read_data(f"{kind.lower()}s", source[name]).items():
-                        replace_file(f"{self.folder}/{volume['name']}/{key}", text,
-                                     source["defaultMode"])
+                        replace_file(
+                            f"{self.folder}/{volume['name']}/{key}", text, source["defaultMode"]
+                        )
 
     def create_volume(self, volume):
         """Returns the volume's folder on the host."""
         folder = f"{self.folder}/{volume['name']}"
         if claim := volume.get("persistentVolumeClaim"):
-            folder = f"{self.runner.folder}/" + self.api.get(
-                f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/{claim['claimName']}"
-            )["spec"]["volumeName"]
+            folder = (
+                f"{self.runner.folder}/"
+                + self.api.get(
+                    f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/{claim['claimName']}"
+                )["spec"]["volumeName"]
+            )
         os.makedirs(folder, exist_ok=True)
         if "projected" in volume:
             write(folder, "namespace", self.namespace)
-            write(folder, "token", self.api.service_account_token(
-                self.namespace, self.spec["serviceAccountName"]))
+            write(
+                folder,
+                "token",
+                self.api.service_account_token(self.namespace, self.spec["serviceAccountName"]),
+            )
             shutil.copy(self.api.ca_file, f"{folder}/ca.crt")
         elif "csi" in volume:
-            self.issue_certificate(folder, {
-                key.removeprefix("csi.cert-manager.io/"): text.replace("${POD_NAME}", self.name)
-                for key, text in volume["csi"]["volumeAttributes"].items()})
+            self.issue_certificate(
+                folder,
+                {
+                    key.removeprefix("csi.cert-manager.io/"): text.replace("${POD_NAME}", self.name)
+                    for key, text in volume["csi"]["volumeAttributes"].items()
+                },
+            )
         return folder
 
     def issue_certificate(self, folder, attributes):
         """Stands in for cert-manager's csi-driver and a CA issuer."""
-        status, issuer = self.api.request("GET", "/apis/cert-manager.io/v1/namespaces/"
-                                          f"{self.namespace}/issuers/{attributes['issuer-name']}")
+        status, issuer = self.api.request(
+            "GET",
+            "/apis/cert-manager.io/v1/namespaces/"
+            f"{self.namespace}/issuers/{attributes['issuer-name']}",
+        )
         if status != 200:
             raise MissingObject(attributes["issuer-name"])
         ca = self.read_data("secrets", issuer["spec"]["ca"]["secretName"])
         certificate = self.api.run(
-            "openssl", "req", "-x509", "-nodes", "-subj", f"/CN={attributes['common-name']}",
-            "-CA", write(self.folder, "issuer.pem", ca["tls.crt"] + ca["tls.key"]),
-            "-keyout", f"{folder}/tls.key", "-addext", "basicConstraints=CA:FALSE", "-addext",
-            ",DNS:".join([f"subjectAltName=URI:{attributes['uri-sans']}",
-                          *attributes["dns-names"].split(",")])).stdout
+            "openssl",
+            "req",
+            "-x509",
+            "-nodes",
+            "-subj",
+            f"/CN={attributes['common-name']}",
+            "-CA",
+            write(self.folder, "issuer.pem", ca["tls.crt"] + ca["tls.key"]),
+            "-keyout",
+            f"{folder}/tls.key",
+            "-addext",
+            "basicConstraints=CA:FALSE",
+            "-addext",
+            ",DNS:".join(
+                [
+                    f"subjectAltName=URI:{attributes['uri-sans']}",
+                    *attributes["dns-names"].split(","),
+                ]
+            ),
+        ).stdout
         write(folder, "tls.crt", certificate + ca["tls.crt"])
         write(folder, "ca.crt", ca["ca.crt"])
 
@@ -181,9 +219,12 @@ class Pod:
                 self.update_volumes()
                 self.env = {
                     **{name: text for name, text in os.environ.items() if "SAN_OPTIONS" in name},
-                    "PATH": "/image", "HOME": "/", "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+                    "PATH": "/image",
+                    "HOME": "/",
+                    "KUBERNETES_SERVICE_HOST": "127.0.0.1",
                     "KUBERNETES_SERVICE_PORT": "443",
-                    **{v["name"]: self.resolve_variable(v) for v in self.container.get("env", [])}}
+                    **{v["name"]: self.resolve_variable(v) for v in self.container.get("env", [])},
+                }
                 return {v["name"]: self.create_volume(v) for v in self.spec["volumes"]}
             time.sleep(2 * POLL_S)
         return None
@@ -197,29 +238,64 @@ class Pod:
         for name in "bin", "sbin", "lib", "lib64":
             os.symlink(f"usr/{name}", f"{root}/{name}")
         mounts = [(path, path, False) for path in ("/usr", "/dev", "/proc")]
-        mounts += [(f"{self.runner.folder}/dns", "/etc/dns", True),
-                   (f"{self.runner.folder}/image", "/image", True)]
-        mounts += [(volumes[mount["name"]], mount["mountPath"], mount.get("readOnly"))
-                   for mount in self.container["volumeMounts"]]
+        mounts += [
+            (f"{self.runner.folder}/dns", "/etc/dns", True),
+            (f"{self.runner.folder}/image", "/image", True),
+        ]
+        mounts += [
+            (volumes[mount["name"]], mount["mountPath"], mount.get("readOnly"))
+            for mount in self.container["volumeMounts"]
+        ]
         mounts.append((f"{SOURCE}/tests", f"{SOURCE}/tests", True))  # Sanitizer suppressions.
-        self.runner.network.run(f"ip link add name pod{self.number} up master br type veth "
-                                f"peer name eth0 netns {self.sandbox.holder.pid}")
+        self.runner.network.run(
+            f"ip link add name pod{self.number} up master br type veth "
+            f"peer name eth0 netns {self.sandbox.holder.pid}"
+        )
         self.sandbox.run(
-            "ip link set lo up", "ip link set eth0 up", f"ip address add {self.ip}/16 dev eth0",
-            shlex.join(["mount", "--bind", root, root]), shlex.join(["cd", root]),
-            *(shlex.join(["mount", "--mkdir", "-o", "bind,ro" if read_only else "rbind", source,
-                          root + target]) for source, target, read_only in mounts),
-            "mkdir host", "pivot_root . host", "umount -n --lazy /host",
-            "mount -n -o remount,bind,ro /")
+            "ip link set lo up",
+            "ip link set eth0 up",
+            f"ip address add {self.ip}/16 dev eth0",
+            shlex.join(["mount", "--bind", root, root]),
+            shlex.join(["cd", root]),
+            *(
+                shlex.join(
+                    [
+                        "mount",
+                        "--mkdir",
+                        "-o",
+                        "bind,ro" if read_only else "rbind",
+                        source,
+                        root + target,
+                    ]
+                )
+                for source, target, read_only in mounts
+            ),
+            "mkdir host",
+            "pivot_root . host",
+            "umount -n --lazy /host",
+            "mount -n -o remount,bind,ro /",
+        )
 
     def popen(self, argv, **options):
         """Starts a command in the container. It is killed when the calling thread ends."""
         user = self.spec["securityContext"]
         return subprocess.Popen(
-            [*self.sandbox.enter, "unshare", f"--map-user={user['runAsUser']}",
-             f"--map-group={user['runAsGroup']}", "setpriv", "--no-new-privs", "--pdeathsig=KILL",
-             "env", "-i", *(f"{name}={text}" for name, text in self.env.items()), *argv],
-            env=TOOLS_ENV, **{"stdin": subprocess.DEVNULL, **options})
+            [
+                *self.sandbox.enter,
+                "unshare",
+                f"--map-user={user['runAsUser']}",
+                f"--map-group={user['runAsGroup']}",
+                "setpriv",
+                "--no-new-privs",
+                "--pdeathsig=KILL",
+                "env",
+                "-i",
+                *(f"{name}={text}" for name, text in self.env.items()),
+                *argv,
+            ],
+            env=TOOLS_ENV,
+            **{"stdin": subprocess.DEVNULL, **options},
+        )
 
     def output(self, *argv):
         """Runs a command in the container, which must succeed, and returns its output."""
@@ -234,7 +310,8 @@ class Pod:
         try:
             with contextlib.closing(http.client.HTTPConnection(self.ip, port)) as connection:
                 connection.sock = (context or ssl._create_unverified_context()).wrap_socket(
-                    self.runner.network.connect((self.ip, port), 30), server_hostname=host)
+                    self.runner.network.connect((self.ip, port), 30), server_hostname=host
+                )
                 connection.request("GET", path, headers=headers or {})
                 response = connection.getresponse()
                 return response.status, response.read().decode()
@@ -243,20 +320,41 @@ class Pod:
 
     def probes_pass(self):
         probes = [probe["httpGet"] for key, probe in self.container.items() if "Probe" in key]
-        return all(probe["scheme"] == "HTTPS" and
-                   self.https_get(probe["port"], probe["path"])[0] == 200 for probe in probes)
+        return all(
+            probe["scheme"] == "HTTPS" and self.https_get(probe["port"], probe["path"])[0] == 200
+            for probe in probes
+        )
 
     def set_status(self, ready=False, code=None):
         self.ready, self.exit_status = ready, code
-        state = {"running": {}} if code is None else {
-            "terminated": {"exitCode": code, "reason": "Error" if code else "Completed"}}
-        self.api.request("PATCH", f"{self.path}/status", {"metadata": {"uid": self.uid}, "status": {
-            "phase": {None: "Running", 0: "Succeeded"}.get(code, "Failed"), "podIP": self.ip,
-            "conditions": [{"type": "Ready", "status": str(ready),
-                            "lastTransitionTime": timestamp()}],
-            "containerStatuses": [{"name": self.container["name"], "ready": ready, "state": state,
-                                   "restartCount": self.restarts}]}},
-            "application/strategic-merge-patch+json")
+        state = (
+            {"running": {}}
+            if code is None
+            else {"terminated": {"exitCode": code, "reason": "Error" if code else "Completed"}}
+        )
+        self.api.request(
+            "PATCH",
+            f"{self.path}/status",
+            {
+                "metadata": {"uid": self.uid},
+                "status": {
+                    "phase": {None: "Running", 0: "Succeeded"}.get(code, "Failed"),
+                    "podIP": self.ip,
+                    "conditions": [
+                        {"type": "Ready", "status": str(ready), "lastTransitionTime": timestamp()}
+                    ],
+                    "containerStatuses": [
+                        {
+                            "name": self.container["name"],
+                            "ready": ready,
+                            "state": state,
+                            "restartCount": self.restarts,
+                        }
+                    ],
+                },
+            },
+            "application/strategic-merge-patch+json",
+        )
 
     def wait(self, process, seconds, interrupted):
         end = time.monotonic() + seconds
@@ -276,8 +374,10 @@ class Pod:
 
     def run_container(self):
         """Runs the command until it exits or the pod is deleted, and returns its exit status."""
-        argv = [re.sub(r"\$\((\w+)\)", lambda match: self.env.get(match[1], match[0]), word)
-                for word in self.container["command"] + self.container.get("args", [])]
+        argv = [
+            re.sub(r"\$\((\w+)\)", lambda match: self.env.get(match[1], match[0]), word)
+            for word in self.container["command"] + self.container.get("args", [])
+        ]
         with open(self.log, "ab") as log:
             process = self.process = self.popen(argv, stdout=log, stderr=log)
         self.started_at = time.monotonic()
@@ -297,8 +397,11 @@ class Pod:
         if volumes := self.prepare():
             self.sandbox = Namespace(self.runner.network)
             self.set_up_sandbox(volumes)
-            api_server = Forwarder(self.sandbox.socket(), ("127.0.0.1", 443),
-                                   lambda: socket.create_connection(("127.0.0.1", self.api.port)))
+            api_server = Forwarder(
+                self.sandbox.socket(),
+                ("127.0.0.1", 443),
+                lambda: socket.create_connection(("127.0.0.1", self.api.port)),
+            )
             code = self.run_container()
             while self.spec["restartPolicy"] == "Always" and not (self.terminating or self.is_lost):
                 self.restarts += 1
@@ -325,26 +428,43 @@ class PodRunner:
         for name in TOOLS:
             os.symlink(f"/usr/bin/{name}", f"{self.folder}/image/{name}")
         self.network = Namespace()
-        self.network.run("ip link add name br address 02:00:00:00:00:01 up type bridge",
-                         "ip address add 10.244.0.1/16 dev br", "ip link set lo up")
+        self.network.run(
+            "ip link add name br address 02:00:00:00:00:01 up type bridge",
+            "ip address add 10.244.0.1/16 dev br",
+            "ip link set lo up",
+        )
         self.server = kubelet_api.serve(plane, self.find)
         self.serve_node(NODE)
         self.thread = spawn(self.run)
 
     def serve_node(self, path):
         self.plane.patch(path, {"metadata": {"labels": {"pod-runner": "true"}}})
-        self.plane.patch(f"{path}/status", {"status": {
-            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
-            "daemonEndpoints": {"kubeletEndpoint": {"Port": self.server.server_port}}}})
+        self.plane.patch(
+            f"{path}/status",
+            {
+                "status": {
+                    "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+                    "daemonEndpoints": {"kubeletEndpoint": {"Port": self.server.server_port}},
+                }
+            },
+        )
 
     def find(self, namespace, prefix):
         """Returns the newest pod whose name starts with `prefix`, or None."""
-        return next((pod for pod in reversed(list(self.pods.values()))
-                     if pod.namespace == namespace and pod.name.startswith(prefix)), None)
+        return next(
+            (
+                pod
+                for pod in reversed(list(self.pods.values()))
+                if pod.namespace == namespace and pod.name.startswith(prefix)
+            ),
+            None,
+        )
 
     def logs(self):
-        return "".join(f"\n== {pod.namespace}/{pod.name} ready={pod.ready}\n{pod.log_text()[-1500:]}"
-                       for pod in list(self.pods.values())[-8:])
+        return "".join(
+            f"\n== {pod.namespace}/{pod.name} ready={pod.ready}\n{pod.log_text()[-1500:]}"
+            for pod in list(self.pods.values())[-8:]
+        )
 
     def list(self, path):
         return self.plane.get(path + SELECTOR)["items"]
@@ -355,13 +475,26 @@ class PodRunner:
             if "volumeName" in spec:
                 continue
             name = f"pvc-{metadata['uid']}"
-            self.plane.create({
-                "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name},
-                "spec": {"accessModes": spec["accessModes"], "hostPath": {"path": f"/{name}"},
-                         "capacity": spec["resources"]["requests"]}})
+            self.plane.create(
+                {
+                    "apiVersion": "v1",
+                    "kind": "PersistentVolume",
+                    "metadata": {"name": name},
+                    "spec": {
+                        "accessModes": spec["accessModes"],
+                        "hostPath": {"path": f"/{name}"},
+                        "capacity": spec["resources"]["requests"],
+                    },
+                }
+            )
             path = "/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}".format(**metadata)
-            self.plane.patch(path, {"spec": {"volumeName": name}, "metadata": {
-                "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}})
+            self.plane.patch(
+                path,
+                {
+                    "spec": {"volumeName": name},
+                    "metadata": {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}},
+                },
+            )
             self.plane.patch(f"{path}/status", {"status": {"phase": "Bound"}})
 
     def sync_pods(self):
@@ -372,10 +505,13 @@ class PodRunner:
             elif uid not in self.pods:
                 self.pods[uid] = Pod(self, manifest)
         for uid, pod in self.pods.items():
-            pod.terminating = uid not in manifests or "deletionTimestamp" in manifests[uid]["metadata"]
+            pod.terminating = (
+                uid not in manifests or "deletionTimestamp" in manifests[uid]["metadata"]
+            )
             if pod.terminating and uid in manifests and not pod.thread.is_alive():
-                self.plane.request("DELETE", pod.path,
-                                   {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}})
+                self.plane.request(
+                    "DELETE", pod.path, {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}}
+                )
 
     def connect_service(self, host, port):
         if host not in self.endpoints:
@@ -389,21 +525,25 @@ class PodRunner:
             host = f"{metadata['labels']['kubernetes.io/service-name']}.{metadata['namespace']}.svc"
             for endpoint in part["endpoints"] or []:
                 if endpoint["conditions"]["ready"]:
-                    endpoints[host], = endpoint["addresses"]
+                    (endpoints[host],) = endpoint["addresses"]
                     if "hostname" in endpoint:
                         endpoints[f"{endpoint['hostname']}.{host}"] = endpoints[host]
         if endpoints == self.endpoints:
             return
         self.endpoints = endpoints
-        replace_file(f"{self.folder}/dns/hosts",
-                     "".join(f"{ip} {host}\n" for host, ip in endpoints.items()))
+        replace_file(
+            f"{self.folder}/dns/hosts", "".join(f"{ip} {host}\n" for host, ip in endpoints.items())
+        )
         for service in self.list("/api/v1/services"):
             host = "{name}.{namespace}.svc".format(**service["metadata"])
             for port in service["spec"]["ports"]:
                 address = service["spec"]["clusterIP"], port["port"]
                 if address[0] != "None" and address not in self.forwarders:
-                    self.forwarders[address] = Forwarder(socket.socket(), address, functools.partial(
-                        self.connect_service, host, port["targetPort"]))
+                    self.forwarders[address] = Forwarder(
+                        socket.socket(),
+                        address,
+                        functools.partial(self.connect_service, host, port["targetPort"]),
+                    )
 
     def run(self):
         while not self.closing:
@@ -430,15 +570,18 @@ class PodRunner:
 def main(folder):
     os.mkdir(folder, 0o700)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    with contextlib.suppress(KeyboardInterrupt), \
-            contextlib.closing(control_plane.ControlPlane(folder)) as plane, \
-            contextlib.closing(PodRunner(plane.start(controllers=CONTROLLERS))):
+    with contextlib.suppress(KeyboardInterrupt), contextlib.closing(
+        control_plane.ControlPlane(folder)
+    ) as plane, contextlib.closing(PodRunner(plane.start(controllers=CONTROLLERS))):
         tools = os.path.dirname(control_plane.find_program("helm"))
-        print(f"export KUBECONFIG={plane.env['KUBECONFIG']} PATH={BUILD}:{tools}:$PATH\n"
-              f"helm install regent {SOURCE}/deploy/helm/regent -n regent --create-namespace\n"
-              "# This makes the pods with the label app=web in the namespace shop use 3 cores:\n"
-              f"curl --cacert {plane.ca_file} -X PATCH {plane.metrics_server.url}/shop "
-              """-d '{"cpu": {"web": 3}}'""", flush=True)
+        print(
+            f"export KUBECONFIG={plane.env['KUBECONFIG']} PATH={BUILD}:{tools}:$PATH\n"
+            f"helm install regent {SOURCE}/deploy/helm/regent -n regent --create-namespace\n"
+            "# This makes the pods with the label app=web in the namespace shop use 3 cores:\n"
+            f"curl --cacert {plane.ca_file} -X PATCH {plane.metrics_server.url}/shop "
+            """-d '{"cpu": {"web": 3}}'""",
+            flush=True,
+        )
         while True:
             time.sleep(60)
 

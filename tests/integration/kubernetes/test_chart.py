@@ -20,12 +20,19 @@ from harness.fleet import CRASHED, SLOW, SOURCE, program, run_regent, wait_until
 CONTROLLERS = pod_runner.CONTROLLERS
 MANAGER_FLAGS = ["--horizontal-pod-autoscaler-sync-period=2s"]
 CHART = f"{SOURCE}/deploy/helm/regent"
-ALL_OPTIONS = ["-f", f"{SOURCE}/tests/integration/kubernetes/chart_values.yaml",
-               "-f", f"{SOURCE}/deploy/istio/values.yaml"]
+ALL_OPTIONS = [
+    "-f",
+    f"{SOURCE}/tests/integration/kubernetes/chart_values.yaml",
+    "-f",
+    f"{SOURCE}/deploy/istio/values.yaml",
+]
 CERT_MANAGER = ["--set", "certificates.provider=cert-manager"]
-AGENT_ONLY = ["--set", "controller.enabled=false,region=eu,agent.existingSecret=regent-agent-eu",
-              "--set", "agent.controllers={%s}" % ",".join(
-                  f"regent-controller-{n}.regent.svc" for n in (1, 2, 3))]
+AGENT_ONLY = [
+    "--set",
+    "controller.enabled=false,region=eu,agent.existingSecret=regent-agent-eu",
+    "--set",
+    "agent.controllers={%s}" % ",".join(f"regent-controller-{n}.regent.svc" for n in (1, 2, 3)),
+]
 SECRETS = "/api/v1/namespaces/regent/secrets"
 WEB = "/apis/apps/v1/namespaces/shop/deployments/web"
 TARGET = "/apis/regent.example/v1alpha1/namespaces/shop/scalingtargets/web"
@@ -36,9 +43,11 @@ KEY = "default/shop/deployment/web"
 
 # -- Rendering ----------------------------------------------------------------
 
+
 def helm(*args):
     path = find_program("helm") or pytest.skip(
-        "helm is not installed; run contrib/peers kubernetes")
+        "helm is not installed; run contrib/peers kubernetes"
+    )
     return subprocess.run([path, *args], capture_output=True, text=True, check=False)
 
 
@@ -50,9 +59,14 @@ def template(*args):
 
 def parse(text):
     """Returns the documents of a YAML text."""
-    return run_regent("eval", "--stdin-input", "--format", "raw",
-                      "[d | d := yaml.unmarshal(input[_]); d != null]",
-                      stdin=json.dumps(text.split("\n---\n"))).json()
+    return run_regent(
+        "eval",
+        "--stdin-input",
+        "--format",
+        "raw",
+        "[d | d := yaml.unmarshal(input[_]); d != null]",
+        stdin=json.dumps(text.split("\n---\n")),
+    ).json()
 
 
 def read(path):
@@ -71,14 +85,22 @@ def test_chart_passes_lint_and_renders_deterministically(args):
     assert template(*args) == template(*args, "--is-upgrade")
 
 
-@pytest.mark.parametrize("values, named", [
-    ("controler.replicas=3", "controler"), ("controller.replicas=2", "replicas"),
-    ("region=EU/1", "region"), ("certificates.provider=none", "provider"),
-    ("controller.config.peers=x", "peers"), ("prometheus.servers.a.pkiSecret=x", "url"),
-    ("controller.restartWait=180", "such as 180s"), ("controller.restartWait=61m", "at most 1h"),
-    ("controller.enabled=false", "agent.controllers"),
-    ("controller.enabled=false,agent.controllers={a}", "agent.existingSecret"),
-    ("controller.remoteRegions={default}", "remoteRegions")])
+@pytest.mark.parametrize(
+    "values, named",
+    [
+        ("controler.replicas=3", "controler"),
+        ("controller.replicas=2", "replicas"),
+        ("region=EU/1", "region"),
+        ("certificates.provider=none", "provider"),
+        ("controller.config.peers=x", "peers"),
+        ("prometheus.servers.a.pkiSecret=x", "url"),
+        ("controller.restartWait=180", "such as 180s"),
+        ("controller.restartWait=61m", "at most 1h"),
+        ("controller.enabled=false", "agent.controllers"),
+        ("controller.enabled=false,agent.controllers={a}", "agent.existingSecret"),
+        ("controller.remoteRegions={default}", "remoteRegions"),
+    ],
+)
 def test_invalid_values_are_refused(values, named):
     result = helm("template", CHART, "--set", values)
     assert result.returncode != 0 and named in result.stderr
@@ -88,8 +110,13 @@ def test_agents_have_no_path_without_a_token():
     """tests/system/attack/test_agent_tenancy.py shows that such an agent has no other socket."""
     text = template("--set", "nodeAgents.enabled=true", *CERT_MANAGER)
     assert not re.search("hostNetwork|hostPath|hostPort|hostIPC|hostPID", text)
-    configs = [config for m in parse(text) if m["kind"] == "ConfigMap" and "agent" in
-               m["metadata"]["name"] for file in m["data"].values() for config in parse(file)]
+    configs = [
+        config
+        for m in parse(text)
+        if m["kind"] == "ConfigMap" and "agent" in m["metadata"]["name"]
+        for file in m["data"].values()
+        for config in parse(file)
+    ]
     assert len(configs) >= 2
     for config in configs:
         assert (config["http-address"], config["shm-dir"]) == ("0.0.0.0:7420", "")
@@ -104,28 +131,44 @@ def test_default_image_is_the_dockerfiles():
 
 def test_cert_manager_issues_what_the_job_does():
     def job_arguments(manifests):
-        job, = specs(manifests, "Job").values()
-        return {argument.split("=", 1)[1]
-                for argument in job["template"]["spec"]["containers"][0]["args"]
-                if argument.startswith(("--certificate=", "--ca="))}
+        (job,) = specs(manifests, "Job").values()
+        return {
+            argument.split("=", 1)[1]
+            for argument in job["template"]["spec"]["containers"][0]["args"]
+            if argument.startswith(("--certificate=", "--ca="))
+        }
+
     manifests = parse(template(*ALL_OPTIONS, *CERT_MANAGER))
     assert not job_arguments(manifests)
     assert job_arguments(parse(template(*ALL_OPTIONS))) - {"regent-ca"} == {
-        ",".join([spec["uris"][0].replace("spiffe://regent/", f"{spec['secretName']}="),
-                  *spec.get("dnsNames", [])])
-        for spec in specs(manifests, "Certificate").values() if "isCA" not in spec}
+        ",".join(
+            [
+                spec["uris"][0].replace("spiffe://regent/", f"{spec['secretName']}="),
+                *spec.get("dnsNames", []),
+            ]
+        )
+        for spec in specs(manifests, "Certificate").values()
+        if "isCA" not in spec
+    }
 
 
 def test_prometheus_rule_has_the_shipped_rules():
-    assert [specs(parse(template(*ALL_OPTIONS)), "PrometheusRule")["regent"]] == \
-        parse(read("contrib/integrations/prometheus/regent.rules.yml"))
-    rules = template(*AGENT_ONLY, "--set", "prometheusRule.enabled=true",
-                     "--set", "prometheusRule.runbookUrl=https://docs.example/#")
+    assert [specs(parse(template(*ALL_OPTIONS)), "PrometheusRule")["regent"]] == parse(
+        read("contrib/integrations/prometheus/regent.rules.yml")
+    )
+    rules = template(
+        *AGENT_ONLY,
+        "--set",
+        "prometheusRule.enabled=true",
+        "--set",
+        "prometheusRule.runbookUrl=https://docs.example/#",
+    )
     assert "https://docs.example/#circuit_open" in rules and "file://" not in rules
     assert "RegentCertificateExpiring" in rules and "RegentNoLeader" not in rules
 
 
 # -- Installation -------------------------------------------------------------
+
 
 class Cluster:
     """A control plane whose pod runner runs the release "regent"."""
@@ -135,19 +178,26 @@ class Cluster:
 
     def wait(self, condition, description):
         # The pause keeps polling from loading the API server.
-        return wait_until(lambda: condition() or time.sleep(0.3), 150,
-                          lambda: description + self.runner.logs())
+        return wait_until(
+            lambda: condition() or time.sleep(0.3), 150, lambda: description + self.runner.logs()
+        )
 
     def pod(self, prefix):
         return self.runner.find("regent", prefix)
 
     def wait_ready(self, replaced=()):
-        self.wait(lambda: all(pod and pod not in replaced and pod.is_ready()
-                              for pod in map(self.pod, MEMBERS + AGENTS)), "ready pods")
+        self.wait(
+            lambda: all(
+                pod and pod not in replaced and pod.is_ready()
+                for pod in map(self.pod, MEMBERS + AGENTS)
+            ),
+            "ready pods",
+        )
 
     def install(self, *args):
-        result = self.plane.run("helm", "install", "regent", CHART, "-n", "regent",
-                                "--create-namespace", *args)
+        result = self.plane.run(
+            "helm", "install", "regent", CHART, "-n", "regent", "--create-namespace", *args
+        )
         assert "Warning" not in result.stderr
         self.wait_ready()
 
@@ -167,16 +217,23 @@ class Cluster:
 
     def events(self, reason):
         """Returns how often the ScalingTargets in shop have had an Event with this reason."""
-        return sum(event["count"] for event in self.plane.get(
-            "/api/v1/namespaces/shop/events?fieldSelector=involvedObject.kind=ScalingTarget,"
-            f"reason={reason}")["items"])
+        return sum(
+            event["count"]
+            for event in self.plane.get(
+                "/api/v1/namespaces/shop/events?fieldSelector=involvedObject.kind=ScalingTarget,"
+                f"reason={reason}"
+            )["items"]
+        )
 
     def wait_status(self, replicas):
         """Waits until the ScalingTarget is ready at this size."""
+
         def check():
             status = self.plane.get(TARGET)["status"]
             return status.get("currentReplicas") == replicas and any(
-                (c["type"], c["status"]) == ("Ready", "True") for c in status["conditions"])
+                (c["type"], c["status"]) == ("Ready", "True") for c in status["conditions"]
+            )
+
         self.wait(check, "the status")
 
     def secret(self, name, key):
@@ -184,12 +241,19 @@ class Cluster:
 
     def renew(self, *args):
         """Runs the CronJob once, with further arguments. Returns its exit status and output."""
-        spec = self.plane.get("/apis/batch/v1/namespaces/regent/cronjobs/regent-pki"
-                              )["spec"]["jobTemplate"]["spec"]
+        spec = self.plane.get("/apis/batch/v1/namespaces/regent/cronjobs/regent-pki")["spec"][
+            "jobTemplate"
+        ]["spec"]
         spec["template"]["spec"]["containers"][0]["args"] += args
         name = f"renew-{next(self.job_numbers)}"
-        self.plane.create({"apiVersion": "batch/v1", "kind": "Job", "spec": spec | {"backoffLimit": 0},
-                           "metadata": {"namespace": "regent", "name": name}})
+        self.plane.create(
+            {
+                "apiVersion": "batch/v1",
+                "kind": "Job",
+                "spec": spec | {"backoffLimit": 0},
+                "metadata": {"namespace": "regent", "name": name},
+            }
+        )
         pod = self.wait(lambda: self.pod(name), name)
         self.wait(lambda: not pod.thread.is_alive(), name)
         return pod.exit_status, pod.log_text()
@@ -207,22 +271,51 @@ class Cluster:
 
 
 def create_restricted_namespace(plane, name):
-    plane.patch(f"/api/v1/namespaces/{plane.namespace(name)}", {"metadata": {"labels": {
-        f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}}})
+    plane.patch(
+        f"/api/v1/namespaces/{plane.namespace(name)}",
+        {
+            "metadata": {
+                "labels": {
+                    f"pod-security.kubernetes.io/{mode}": "restricted"
+                    for mode in ("enforce", "warn")
+                }
+            }
+        },
+    )
 
 
 def create_foreign_crds(plane):
     """Creates schemaless CRDs for the operators that are not installed."""
-    for group, kind in [("cert-manager.io", "Issuer"), ("monitoring.coreos.com", "ServiceMonitor"),
-                        ("monitoring.coreos.com", "PrometheusRule")]:
-        plane.create({
-            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            "metadata": {"name": f"{kind.lower()}s.{group}"},
-            "spec": {"group": group, "scope": "Namespaced",
-                     "names": {"kind": kind, "plural": f"{kind.lower()}s"},
-                     "versions": [{"name": "v1", "served": True, "storage": True, "schema": {
-                         "openAPIV3Schema": {"type": "object",
-                                             "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    for group, kind in [
+        ("cert-manager.io", "Issuer"),
+        ("monitoring.coreos.com", "ServiceMonitor"),
+        ("monitoring.coreos.com", "PrometheusRule"),
+    ]:
+        plane.create(
+            {
+                "apiVersion": "apiextensions.k8s.io/v1",
+                "kind": "CustomResourceDefinition",
+                "metadata": {"name": f"{kind.lower()}s.{group}"},
+                "spec": {
+                    "group": group,
+                    "scope": "Namespaced",
+                    "names": {"kind": kind, "plural": f"{kind.lower()}s"},
+                    "versions": [
+                        {
+                            "name": "v1",
+                            "served": True,
+                            "storage": True,
+                            "schema": {
+                                "openAPIV3Schema": {
+                                    "type": "object",
+                                    "x-kubernetes-preserve-unknown-fields": True,
+                                }
+                            },
+                        }
+                    ],
+                },
+            }
+        )
 
 
 @pytest.fixture(scope="module")
@@ -243,9 +336,16 @@ def installed(plane):
 
 
 def test_each_pod_has_only_its_own_key(installed):
-    for name, identity in zip(MEMBERS + AGENTS, [
-            "member/1", "member/2", "member/3",
-            "agent/default/kubernetes-1", "agent/default/kubernetes-2"]):
+    for name, identity in zip(
+        MEMBERS + AGENTS,
+        [
+            "member/1",
+            "member/2",
+            "member/3",
+            "agent/default/kubernetes-1",
+            "agent/default/kubernetes-2",
+        ],
+    ):
         pod = installed.pod(name)
         assert identity in pod.output("regent", "auth", "cert", "show", "/secrets/pki")
         assert pod.output("find", "/secrets", "-name", "*.key") == "/secrets/pki/tls.key\n"
@@ -254,21 +354,36 @@ def test_each_pod_has_only_its_own_key(installed):
 
 def is_allowed(plane, account, verb, group, resource, namespace, name=""):
     resource, _, subresource = resource.partition("/")
-    return plane.call("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": {
-        "user": f"system:serviceaccount:regent:regent-{account}", "resourceAttributes": {
-            "verb": verb, "group": group, "resource": resource, "subresource": subresource,
-            "namespace": namespace, "name": name}}})["status"]["allowed"]
+    return plane.call(
+        "POST",
+        "/apis/authorization.k8s.io/v1/subjectaccessreviews",
+        {
+            "spec": {
+                "user": f"system:serviceaccount:regent:regent-{account}",
+                "resourceAttributes": {
+                    "verb": verb,
+                    "group": group,
+                    "resource": resource,
+                    "subresource": subresource,
+                    "namespace": namespace,
+                    "name": name,
+                },
+            }
+        },
+    )["status"]["allowed"]
 
 
 def test_roles_are_minimal(installed, plane):
     assert is_allowed(plane, "agent", "patch", "argoproj.io", "rollouts/scale", "shop")
-    for request in [("agent", "get", "", "secrets", "regent", "regent-ca"),
-                    ("agent", "list", "", "configmaps", "shop"),
-                    ("agent", "patch", "apps", "deployments", "shop"),
-                    ("agent", "patch", "regent.example", "scalingtargets", "shop"),
-                    ("controller", "list", "", "pods", "regent"),
-                    ("pki", "get", "", "secrets", "regent", "other"),
-                    ("pki", "create", "", "secrets", "shop")]:
+    for request in [
+        ("agent", "get", "", "secrets", "regent", "regent-ca"),
+        ("agent", "list", "", "configmaps", "shop"),
+        ("agent", "patch", "apps", "deployments", "shop"),
+        ("agent", "patch", "regent.example", "scalingtargets", "shop"),
+        ("controller", "list", "", "pods", "regent"),
+        ("pki", "get", "", "secrets", "regent", "other"),
+        ("pki", "create", "", "secrets", "shop"),
+    ]:
         assert not is_allowed(plane, *request), request
     admin = json.dumps(plane.get("/apis/rbac.authorization.k8s.io/v1/clusterroles/admin"))
     assert "scalingtargets" in admin and "policybundles" not in admin
@@ -277,8 +392,11 @@ def test_roles_are_minimal(installed, plane):
 @pytest.mark.parametrize("component, pods", [("controller", 3), ("agent", 2)])
 def test_disruption_budget_allows_one_eviction(installed, plane, component, pods):
     path = f"/apis/policy/v1/namespaces/regent/poddisruptionbudgets/regent-{component}"
-    installed.wait(lambda: {"currentHealthy": pods, "disruptionsAllowed": 1}.items() <=
-                   plane.get(path)["status"].items(), "the budget")
+    installed.wait(
+        lambda: {"currentHealthy": pods, "disruptionsAllowed": 1}.items()
+        <= plane.get(path)["status"].items(),
+        "the budget",
+    )
 
 
 def test_certificates_are_renewed_only_when_due(installed):
@@ -303,20 +421,27 @@ def test_lost_ca_is_not_replaced(installed, plane):
 
 # -- Migration ----------------------------------------------------------------
 
+
 @pytest.fixture(scope="module")
 def imported(installed, plane):
-    plane.kubectl("apply", "-f", "-",
-                  stdin=plane.run(program("regent"), "import", "--all-namespaces").stdout)
-    installed.wait(lambda: plane.get(TARGET).get("status", {}).get("desiredReplicas") == 4,
-                   "a recommendation")
+    plane.kubectl(
+        "apply", "-f", "-", stdin=plane.run(program("regent"), "import", "--all-namespaces").stdout
+    )
+    installed.wait(
+        lambda: plane.get(TARGET).get("status", {}).get("desiredReplicas") == 4, "a recommendation"
+    )
     return installed
 
 
 def test_imported_hpa_is_observed_and_reported(imported, plane):
     assert {"shop", "web", "4", "observe"} <= set(
-        plane.kubectl("get", "scalingtargets", "-A").split())
-    imported.wait(lambda: "shop/deployment/web" in plane.run(
-        program("regent"), "report", "--since", "7d", check=False).stdout, "the report")
+        plane.kubectl("get", "scalingtargets", "-A").split()
+    )
+    imported.wait(
+        lambda: "shop/deployment/web"
+        in plane.run(program("regent"), "report", "--since", "7d", check=False).stdout,
+        "the report",
+    )
     assert imported.resizes() == 0
 
 
@@ -329,13 +454,18 @@ def enforcing(imported, plane):
 
 
 def test_agent_scales_and_records_events_with_its_role(enforcing, plane):
-    enforcing.wait(lambda: plane.get("/api/v1/namespaces/shop/events?fieldSelector="
-                                     "involvedObject.kind=ScalingTarget")["items"], "an Event")
+    enforcing.wait(
+        lambda: plane.get(
+            "/api/v1/namespaces/shop/events?fieldSelector=" "involvedObject.kind=ScalingTarget"
+        )["items"],
+        "an Event",
+    )
     assert enforcing.resizes() == 1
     assert "forbidden" not in enforcing.agent_logs().lower()
 
 
 # -- Failure of an agent ------------------------------------------------------
+
 
 def test_standby_scales_within_30_s_of_a_node_failure(enforcing):
     enforcing.wait(lambda: enforcing.events("ScaledUp") == 1, "the first Event")
@@ -371,20 +501,27 @@ def drained(enforcing, plane):
     """Moves both agents from the only node to a new one."""
     enforcing.old_agents = list(map(enforcing.pod, AGENTS))
     enforcing.runner.serve_node(plane.node("node-2"))
-    plane.kubectl("drain", "node-1", "--delete-emptydir-data",
-                  "--pod-selector=app.kubernetes.io/component=agent")
+    plane.kubectl(
+        "drain",
+        "node-1",
+        "--delete-emptydir-data",
+        "--pod-selector=app.kubernetes.io/component=agent",
+    )
     enforcing.wait_ready(replaced=enforcing.old_agents)
     plane.kubectl("uncordon", "node-1")
     return enforcing
 
 
 def test_drain_evicts_one_agent_at_a_time(drained):
-    first, second = sorted((old.stopped_at, drained.pod(name).started_at)
-                           for name, old in zip(AGENTS, drained.old_agents))
+    first, second = sorted(
+        (old.stopped_at, drained.pod(name).started_at)
+        for name, old in zip(AGENTS, drained.old_agents)
+    )
     assert first[1] < second[0]
 
 
 # -- Upgrade ------------------------------------------------------------------
+
 
 @pytest.fixture(scope="module")
 def upgraded(enforcing, drained, plane):
@@ -402,8 +539,9 @@ def upgraded(enforcing, drained, plane):
 
 def test_upgrade_restarts_one_member_at_a_time_and_keeps_sizes(upgraded, plane):
     """Every member has a new IP address afterward, so this also tests name resolution."""
-    outages = sorted((old.stopped_at, upgraded.pod(old.name).started_at)
-                     for old in upgraded.old_members)
+    outages = sorted(
+        (old.stopped_at, upgraded.pod(old.name).started_at) for old in upgraded.old_members
+    )
     assert all(first[1] < second[0] for first, second in itertools.pairwise(outages))
     assert upgraded.resizes() == upgraded.old_resizes
     assert {upgraded.pod(name).spec["nodeName"] for name in AGENTS} == {"node-1", "node-2"}
@@ -417,55 +555,91 @@ def test_service_monitors_can_scrape(upgraded, plane):
     assert len(monitors) == 3
     for monitor in monitors:
         name, (endpoint,) = monitor["metadata"]["name"], monitor["spec"]["endpoints"]
-        port, = (port["targetPort"] for service in plane.get("/api/v1/services")["items"]
-                 if monitor["spec"]["selector"]["matchLabels"].items() <=
-                 service["metadata"].get("labels", {}).items()
-                 for port in service["spec"]["ports"] if port["name"] == endpoint["port"])
+        (port,) = (
+            port["targetPort"]
+            for service in plane.get("/api/v1/services")["items"]
+            if monitor["spec"]["selector"]["matchLabels"].items()
+            <= service["metadata"].get("labels", {}).items()
+            for port in service["spec"]["ports"]
+            if port["name"] == endpoint["port"]
+        )
         tls, pod = endpoint["tlsConfig"], upgraded.pod(name)
         context = ssl.create_default_context(cadata=upgraded.secret(**tls["ca"]["secret"]))
         token = upgraded.secret(**endpoint["authorization"]["credentials"])
-        assert "regent_certificate_end_time_seconds" in pod.https_get(
-            port, "/metrics", context, tls["serverName"], {"Authorization": f"Bearer {token}"})[1]
+        assert (
+            "regent_certificate_end_time_seconds"
+            in pod.https_get(
+                port, "/metrics", context, tls["serverName"], {"Authorization": f"Bearer {token}"}
+            )[1]
+        )
         assert pod.https_get(port, "/metrics")[0] == 401
 
 
 def test_applications_reach_only_their_namespace_through_a_node_agent(upgraded, plane):
     """Uses the host name, the CA and the audience that the manual names for client libraries."""
+
     def get(path):
         return upgraded.pod("regent-node-agent").https_get(
-            7420, path, context, "regent-node-agent.regent", {"Authorization": f"Bearer {token}"})
+            7420, path, context, "regent-node-agent.regent", {"Authorization": f"Bearer {token}"}
+        )
 
     context = ssl.create_default_context(cadata=upgraded.secret("regent-node-issuer", "ca.crt"))
-    account = plane.create({"apiVersion": "v1", "kind": "ServiceAccount",
-                            "metadata": {"namespace": "shop", "name": "checkout"}})
-    token = plane.call("POST", f"{account}/token",
-                       {"spec": {"audiences": ["regent"]}})["status"]["token"]
-    upgraded.wait(lambda: "unknown in the namespace shop" in get("/v1/circuits/none")[1],
-                  "the token is accepted")
+    account = plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "ServiceAccount",
+            "metadata": {"namespace": "shop", "name": "checkout"},
+        }
+    )
+    token = plane.call("POST", f"{account}/token", {"spec": {"audiences": ["regent"]}})["status"][
+        "token"
+    ]
+    upgraded.wait(
+        lambda: "unknown in the namespace shop" in get("/v1/circuits/none")[1],
+        "the token is accepted",
+    )
     assert get("/v1/data")[0] == 403
     assert "caller" not in plane.get(f"{SECRETS}/regent-tokens-node-agent")["data"]
 
 
 def test_istio_routes_to_a_listener(upgraded, plane):
-    sidecar, = specs(parse(plane.kubectl("kustomize", f"{SOURCE}/deploy/istio")), "Sidecar").values()
+    (sidecar,) = specs(
+        parse(plane.kubectl("kustomize", f"{SOURCE}/deploy/istio")), "Sidecar"
+    ).values()
     pod, (ingress,) = upgraded.pod("regent-node-agent"), sidecar["ingress"]
-    assert sidecar["workloadSelector"]["labels"].items() <= \
-        plane.get(pod.path)["metadata"]["labels"].items()
+    assert (
+        sidecar["workloadSelector"]["labels"].items()
+        <= plane.get(pod.path)["metadata"]["labels"].items()
+    )
     host, port = ingress["defaultEndpoint"].split(":")
     pod.sandbox.connect((host, int(port))).close()
     for name in "mesh", "mesh-authz":
         mesh = parse(read(f"deploy/istio/{name}.yaml"))[0]["spec"]["meshConfig"]
         provider = mesh["extensionProviders"][0]["envoyExtAuthzGrpc"]
-        service = plane.get("/api/v1/namespaces/{1}/services/{0}".format(
-            *provider["service"].split(".")))
+        service = plane.get(
+            "/api/v1/namespaces/{1}/services/{0}".format(*provider["service"].split("."))
+        )
         assert (provider["port"], ingress["port"]["number"]) in [
-            (port["port"], port["targetPort"]) for port in service["spec"]["ports"]]
+            (port["port"], port["targetPort"]) for port in service["spec"]["ports"]
+        ]
 
 
 def test_hpa_follows_through_the_api_service(upgraded, plane):
     workload, key = plane.deployment("shop", "checkout", 1), "default/shop/deployment/checkout"
-    plane.kubectl("-n", "regent", "exec", "-i", "regent-controller-1-0", "--",
-                  "regent", "target", "put", key, "-", stdin="{min: 1, max: 9}")
+    plane.kubectl(
+        "-n",
+        "regent",
+        "exec",
+        "-i",
+        "regent-controller-1-0",
+        "--",
+        "regent",
+        "target",
+        "put",
+        key,
+        "-",
+        stdin="{min: 1, max: 9}",
+    )
     upgraded.regent("target", "override", key, "--replicas", "3")
     plane.create(parse(read("contrib/examples/kubernetes/hpa.yaml"))[0])
     upgraded.wait(lambda: plane.replicas(workload) == 3, "the HPA")
@@ -474,15 +648,28 @@ def test_hpa_follows_through_the_api_service(upgraded, plane):
 def test_agent_only_release_syncs_its_region(upgraded, plane):
     create_restricted_namespace(plane, "eu")
     for name in "regent-agent-eu-1", "regent-agent-eu-2":
-        plane.create(plane.get(f"{SECRETS}/{name}") | {
-            "metadata": {"namespace": "eu", "name": name}})
-    manifests = template(*AGENT_ONLY, "-n", "eu", "--set", "crds.install=false",
-                         "--set", "rbac.namespaces={%s}" % plane.namespace("billing"))
+        plane.create(
+            plane.get(f"{SECRETS}/{name}") | {"metadata": {"namespace": "eu", "name": name}}
+        )
+    manifests = template(
+        *AGENT_ONLY,
+        "-n",
+        "eu",
+        "--set",
+        "crds.install=false",
+        "--set",
+        "rbac.namespaces={%s}" % plane.namespace("billing"),
+    )
     plane.kubectl("apply", "-f", "-", stdin=manifests)
     workload = plane.deployment("billing", "api", 1)
-    plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget",
-                  "metadata": {"namespace": "billing", "name": "api"},
-                  "spec": {"scaleTargetRef": {"name": "api"}, "min": 2, "max": 3}})
+    plane.create(
+        {
+            "apiVersion": "regent.example/v1alpha1",
+            "kind": "ScalingTarget",
+            "metadata": {"namespace": "billing", "name": "api"},
+            "spec": {"scaleTargetRef": {"name": "api"}, "min": 2, "max": 3},
+        }
+    )
     upgraded.wait(lambda: plane.replicas(workload) == 2, "the agent of eu")
     assert "eu/billing/deployment/api" in upgraded.regent("target", "list")
     plane.kubectl("delete", "-f", "-", stdin=manifests)
@@ -490,26 +677,50 @@ def test_agent_only_release_syncs_its_region(upgraded, plane):
 
 def test_policy_bundle_is_read_from_a_config_map(upgraded, plane):
     source = {"namespace": "regent", "name": "policies"}
-    plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source,
-                  "data": {"circuits.rego": "package circuit_breaker\n\nopen := false\n"}})
-    path = plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "PolicyBundle",
-                         "metadata": {"name": "default"}, "spec": {"configMap": source}})
+    plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": source,
+            "data": {"circuits.rego": "package circuit_breaker\n\nopen := false\n"},
+        }
+    )
+    path = plane.create(
+        {
+            "apiVersion": "regent.example/v1alpha1",
+            "kind": "PolicyBundle",
+            "metadata": {"name": "default"},
+            "spec": {"configMap": source},
+        }
+    )
     upgraded.wait(lambda: plane.get(path).get("status", {}).get("version"), "the bundle")
 
 
 # -- Failures of the cluster --------------------------------------------------
 
+
 def test_deleted_namespace_takes_its_targets_along(upgraded, plane):
     """The agents' Role is deleted with it, and the deletion queries Regent's APIService."""
     plane.deployment("team", "api", 1)
-    for kind, spec in [("ScalingTarget", {"scaleTargetRef": {"name": "api"}, "max": 3}),
-                       ("Circuit", {"service": "api"})]:
-        plane.create({"apiVersion": "regent.example/v1alpha1", "kind": kind, "spec": spec,
-                      "metadata": {"namespace": "team", "name": "api"}})
+    for kind, spec in [
+        ("ScalingTarget", {"scaleTargetRef": {"name": "api"}, "max": 3}),
+        ("Circuit", {"service": "api"}),
+    ]:
+        plane.create(
+            {
+                "apiVersion": "regent.example/v1alpha1",
+                "kind": kind,
+                "spec": spec,
+                "metadata": {"namespace": "team", "name": "api"},
+            }
+        )
 
     def count():
-        return sum("default/team/" in upgraded.regent(kind, "list", "--json")
-                   for kind in ("target", "circuit"))
+        return sum(
+            "default/team/" in upgraded.regent(kind, "list", "--json")
+            for kind in ("target", "circuit")
+        )
+
     upgraded.wait(lambda: count() == 2, "the objects")
     plane.delete("/api/v1/namespaces/team")
     upgraded.wait(lambda: plane.request("GET", "/api/v1/namespaces/team")[0] == 404, "the deletion")
@@ -519,6 +730,7 @@ def test_deleted_namespace_takes_its_targets_along(upgraded, plane):
 def test_api_server_outage_is_reported_and_changes_nothing(upgraded, plane):
     def status():
         return upgraded.pod(MEMBERS[0]).output("sh", "-c", "regent status || true")
+
     before = upgraded.resizes()
     plane.processes["apiserver"].kill()
     try:
@@ -540,13 +752,22 @@ def test_guide_recovers_from_the_loss_of_two_volumes(upgraded, plane):
     with survivor.frozen():
         for pod in lost:
             pod.lose_volume()
-        upgraded.wait(lambda: all(pod not in lost and "too many members are resync" in pod.log_text()
-                                  for pod in map(upgraded.pod, MEMBERS[1:])), "the empty members")
+        upgraded.wait(
+            lambda: all(
+                pod not in lost and "too many members are resync" in pod.log_text()
+                for pod in map(upgraded.pod, MEMBERS[1:])
+            ),
+            "the empty members",
+        )
     show, recover, check = re.search(
-        r"### Recover with Helm.*?```sh\n(.*?)\n```", read("src/docs/guides/disaster-recovery.md"),
-        re.S)[1].split("\n")
-    upgraded.wait(lambda: plane.run("sh", "-c", show, check=False).stdout.count(
-        "is resynchronizing") == 2, "the survivor's view")
+        r"### Recover with Helm.*?```sh\n(.*?)\n```",
+        read("src/docs/guides/disaster-recovery.md"),
+        re.S,
+    )[1].split("\n")
+    upgraded.wait(
+        lambda: plane.run("sh", "-c", show, check=False).stdout.count("is resynchronizing") == 2,
+        "the survivor's view",
+    )
     plane.run("sh", "-c", recover)
     upgraded.wait(lambda: plane.run("sh", "-c", check, check=False).returncode == 0, "recovery")
     assert "bob" in upgraded.pod(MEMBERS[2]).output("regent", "auth", "role", "list")
@@ -558,11 +779,17 @@ def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     before = upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")
     upgraded.regent("auth", "role", "grant", "ann", "viewer")
     plane.helm("uninstall", "regent", "-n", "regent")
-    upgraded.wait(lambda: not any(pod.thread.is_alive()
-                                  for pod in list(upgraded.runner.pods.values())), "no pods")
+    upgraded.wait(
+        lambda: not any(pod.thread.is_alive() for pod in list(upgraded.runner.pods.values())),
+        "no pods",
+    )
     assert "finalizers" not in plane.get(TARGET)["metadata"]
-    assert plane.request("GET", "/apis/apiregistration.k8s.io/v1/apiservices/"
-                         "v1beta1.external.metrics.k8s.io")[0] == 404
+    assert (
+        plane.request(
+            "GET", "/apis/apiregistration.k8s.io/v1/apiservices/" "v1beta1.external.metrics.k8s.io"
+        )[0]
+        == 404
+    )
     upgraded.install("--set", "controller.config.scaling-interval=2s")
     assert "ann" in upgraded.regent("auth", "role", "list")
     assert (upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")) == before

@@ -20,24 +20,43 @@ def rig(plane):
     namespace = plane.namespace()
     flags = plane.agent_flags(plane.service_account(namespace, EVERYTHING)[0])
     # Discovery has to work beside an aggregated API that is down.
-    plane.create({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
-                  "metadata": {"name": "v1.broken.example"},
-                  "spec": {"group": "broken.example", "version": "v1", "versionPriority": 1,
-                           "groupPriorityMinimum": 1, "insecureSkipTLSVerify": True,
-                           "service": {"namespace": namespace, "name": "missing"}}})
+    plane.create(
+        {
+            "apiVersion": "apiregistration.k8s.io/v1",
+            "kind": "APIService",
+            "metadata": {"name": "v1.broken.example"},
+            "spec": {
+                "group": "broken.example",
+                "version": "v1",
+                "versionPriority": 1,
+                "groupPriorityMinimum": 1,
+                "insecureSkipTLSVerify": True,
+                "service": {"namespace": namespace, "name": "missing"},
+            },
+        }
+    )
     paths = [plane.deployment(namespace, f"app-{i:03}", 1) for i in range(MANY)]
     with running_fleet(0, "--scaling-interval", "1s") as fleet:
         agent = fleet.agent("scaler", "eu", *flags, hook=())
-        yield types.SimpleNamespace(plane=plane, fleet=fleet, agent=agent, namespace=namespace,
-                                    paths=paths, token_file=flags[-1])
+        yield types.SimpleNamespace(
+            plane=plane,
+            fleet=fleet,
+            agent=agent,
+            namespace=namespace,
+            paths=paths,
+            token_file=flags[-1],
+        )
         agent.stop()
 
 
 def put_targets(rig, minimum, *names):
-    targets = {f"eu/{rig.namespace}/{name}": {"min": minimum, "max": 9,
-                                              "actuator": {"agent": "scaler"}} for name in names}
-    result = rig.fleet.regent("apply", "-f", write(rig.fleet.home, "targets.json",
-                                                   json.dumps({"targets": targets})))
+    targets = {
+        f"eu/{rig.namespace}/{name}": {"min": minimum, "max": 9, "actuator": {"agent": "scaler"}}
+        for name in names
+    }
+    result = rig.fleet.regent(
+        "apply", "-f", write(rig.fleet.home, "targets.json", json.dumps({"targets": targets}))
+    )
     assert result.code == OK, result
 
 
@@ -49,12 +68,15 @@ def wait_explained(rig, name, text):
     def explain():
         result = rig.fleet.regent("explain", "target", f"eu/{rig.namespace}/{name}")
         return " ".join(result.out.split())
+
     wait_until(lambda: text in explain(), 120, explain)
 
 
 def responses(rig, code, verbs=("get", "patch")):
-    return sum(rig.agent.metric(f'regent_kubernetes_requests_total{{verb="{verb}",code="{code}"}}')
-               for verb in verbs)
+    return sum(
+        rig.agent.metric(f'regent_kubernetes_requests_total{{verb="{verb}",code="{code}"}}')
+        for verb in verbs
+    )
 
 
 def test_workloads_on_all_pages_are_scaled(rig):
@@ -88,14 +110,41 @@ def test_throttled_requests_wait_and_then_succeed(rig):
     put_targets(rig, 2, "deployment/app-001")
     wait_size(rig, rig.paths[1], 2)
     common = {"apiVersion": FLOW_CONTROL, "metadata": {"name": "no-seats"}}
-    rig.plane.create({**common, "kind": "PriorityLevelConfiguration", "spec": {
-        "type": "Limited", "limited": {"nominalConcurrencyShares": 0, "borrowingLimitPercent": 0,
-                                       "limitResponse": {"type": "Reject"}}}})
-    schema = rig.plane.create({**common, "kind": "FlowSchema", "spec": {
-        "priorityLevelConfiguration": {"name": "no-seats"}, "matchingPrecedence": 10,
-        "rules": [{"subjects": [{"kind": "ServiceAccount", "serviceAccount": {
-            "namespace": rig.namespace, "name": "agent"}}],
-            "resourceRules": [{**EVERYTHING[0], "namespaces": ["*"]}]}]}})
+    rig.plane.create(
+        {
+            **common,
+            "kind": "PriorityLevelConfiguration",
+            "spec": {
+                "type": "Limited",
+                "limited": {
+                    "nominalConcurrencyShares": 0,
+                    "borrowingLimitPercent": 0,
+                    "limitResponse": {"type": "Reject"},
+                },
+            },
+        }
+    )
+    schema = rig.plane.create(
+        {
+            **common,
+            "kind": "FlowSchema",
+            "spec": {
+                "priorityLevelConfiguration": {"name": "no-seats"},
+                "matchingPrecedence": 10,
+                "rules": [
+                    {
+                        "subjects": [
+                            {
+                                "kind": "ServiceAccount",
+                                "serviceAccount": {"namespace": rig.namespace, "name": "agent"},
+                            }
+                        ],
+                        "resourceRules": [{**EVERYTHING[0], "namespaces": ["*"]}],
+                    }
+                ],
+            },
+        }
+    )
     wait_until(lambda: rig.plane.get(schema).get("status"), 60, "the schema is in effect")
     put_targets(rig, 2, *(f"deployment/app-{i}" for i in range(100, 140)))
     for path in rig.paths[100:140]:
@@ -116,19 +165,46 @@ def test_token_is_read_again_and_its_refusal_is_explained(rig):
 
 def install_kind(rig, group):
     """Installs the scalable kind Pool, and returns the path of its object "web"."""
-    crd = rig.plane.create({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"pools.{group}"},
-        "spec": {"group": group, "scope": "Namespaced", "names": {"plural": "pools", "kind": "Pool"},
-                 "versions": [{
-                     "name": "v1", "served": True, "storage": True,
-                     "schema": {"openAPIV3Schema": {"type": "object",
-                                                    "x-kubernetes-preserve-unknown-fields": True}},
-                     "subresources": {"scale": {"specReplicasPath": ".spec.replicas",
-                                                "statusReplicasPath": ".status.replicas"}}}]}})
+    crd = rig.plane.create(
+        {
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"pools.{group}"},
+            "spec": {
+                "group": group,
+                "scope": "Namespaced",
+                "names": {"plural": "pools", "kind": "Pool"},
+                "versions": [
+                    {
+                        "name": "v1",
+                        "served": True,
+                        "storage": True,
+                        "schema": {
+                            "openAPIV3Schema": {
+                                "type": "object",
+                                "x-kubernetes-preserve-unknown-fields": True,
+                            }
+                        },
+                        "subresources": {
+                            "scale": {
+                                "specReplicasPath": ".spec.replicas",
+                                "statusReplicasPath": ".status.replicas",
+                            }
+                        },
+                    }
+                ],
+            },
+        }
+    )
     wait_until(lambda: rig.plane.request("GET", f"/apis/{group}/v1/pools")[0] == 200, 60, crd)
-    return rig.plane.create({"apiVersion": f"{group}/v1", "kind": "Pool", "spec": {"replicas": 1},
-                             "metadata": {"namespace": rig.namespace, "name": "web"}})
+    return rig.plane.create(
+        {
+            "apiVersion": f"{group}/v1",
+            "kind": "Pool",
+            "spec": {"replicas": 1},
+            "metadata": {"namespace": rig.namespace, "name": "web"},
+        }
+    )
 
 
 def test_kinds_installed_later_are_found_and_may_be_ambiguous(rig):
@@ -146,32 +222,77 @@ def test_event_of_8_mb_is_followed(rig):
     put_targets(rig, 2, "deployment/app-003", "deployment/escaped")
     wait_size(rig, rig.paths[3], 2)
     # The server writes "<" as six bytes.
-    path = rig.plane.deployment(rig.namespace, "escaped", 1, template={
-        "metadata": {"labels": {"app": "escaped"}}, "spec": {"containers": [
-            {"name": "app", "image": "app", "env": [{"name": "X", "value": "<" * 1300000}]}]}})
+    path = rig.plane.deployment(
+        rig.namespace,
+        "escaped",
+        1,
+        template={
+            "metadata": {"labels": {"app": "escaped"}},
+            "spec": {
+                "containers": [
+                    {"name": "app", "image": "app", "env": [{"name": "X", "value": "<" * 1300000}]}
+                ]
+            },
+        },
+    )
     wait_size(rig, path, 2)
     assert "too large" not in rig.agent.log_text()
 
 
 def test_deep_and_large_objects_do_not_block_a_list(rig):
-    rig.plane.create({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "blobs.large.example"},
-        "spec": {"group": "large.example", "scope": "Namespaced",
-                 "names": {"kind": "Blob", "plural": "blobs"},
-                 "versions": [{"name": "v1", "served": True, "storage": True,
-                               "subresources": {"scale": {"specReplicasPath": ".spec.replicas",
-                                                          "statusReplicasPath": ".status.replicas"}},
-                               "schema": {"openAPIV3Schema": {
-                                   "type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    rig.plane.create(
+        {
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": "blobs.large.example"},
+            "spec": {
+                "group": "large.example",
+                "scope": "Namespaced",
+                "names": {"kind": "Blob", "plural": "blobs"},
+                "versions": [
+                    {
+                        "name": "v1",
+                        "served": True,
+                        "storage": True,
+                        "subresources": {
+                            "scale": {
+                                "specReplicasPath": ".spec.replicas",
+                                "statusReplicasPath": ".status.replicas",
+                            }
+                        },
+                        "schema": {
+                            "openAPIV3Schema": {
+                                "type": "object",
+                                "x-kubernetes-preserve-unknown-fields": True,
+                            }
+                        },
+                    }
+                ],
+            },
+        }
+    )
     blobs = f"/apis/large.example/v1/namespaces/{rig.namespace}/blobs"
     wait_until(lambda: rig.plane.request("GET", blobs)[0] == 200, 60, "the CRD is served")
 
     def blob(name, data):
-        return {"apiVersion": "large.example/v1", "kind": "Blob", "spec": {"replicas": 1},
-                "metadata": {"namespace": rig.namespace, "name": name}, "data": data}
-    rig.plane.kubectl("create", "--raw", blobs, "-f", "-", stdin=json.dumps(
-        blob("deep", ['"]', "NESTED"])).replace('"NESTED"', "[" * 1100 + "]" * 1100))
+        return {
+            "apiVersion": "large.example/v1",
+            "kind": "Blob",
+            "spec": {"replicas": 1},
+            "metadata": {"namespace": rig.namespace, "name": name},
+            "data": data,
+        }
+
+    rig.plane.kubectl(
+        "create",
+        "--raw",
+        blobs,
+        "-f",
+        "-",
+        stdin=json.dumps(blob("deep", ['"]', "NESTED"])).replace(
+            '"NESTED"', "[" * 1100 + "]" * 1100
+        ),
+    )
     # Together they exceed the 64 MiB of one page.
     large = [rig.plane.create(blob(f"large-{i}", "x" * 1400000)) for i in range(50)]
     path = rig.plane.create(blob("small", ""))

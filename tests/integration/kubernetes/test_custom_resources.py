@@ -8,21 +8,37 @@ import subprocess
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import (FAST_ELECTION, NOTFOUND, OK, REFUSED, SOURCE, HttpServer, assert_always,
-                   run_regent, wait_until, write)
+from harness.fleet import (
+    FAST_ELECTION,
+    NOTFOUND,
+    OK,
+    REFUSED,
+    SOURCE,
+    HttpServer,
+    assert_always,
+    run_regent,
+    wait_until,
+    write,
+)
 
 CONTROLLERS = "namespace"  # No pods are needed.
 GROUP = "regent.example"
 PLURALS = ["scalingtargets", "circuits", "policybundles"]
 LIMIT = 3
-RULES = [{"apiGroups": groups, "resources": resources, "verbs": verbs.split()}
-         for groups, resources, verbs in [
-             ([GROUP], PLURALS, "list watch"),
-             ([GROUP], [f"{plural}/status" for plural in PLURALS], "patch"),
-             ([""], ["events"], "create patch"),
-             ([""], ["configmaps", "pods"], "list watch"),
-             (["apps", "autoscaling", "metrics.k8s.io", "external.metrics.k8s.io"], ["*"],
-              "get list watch patch")]]
+RULES = [
+    {"apiGroups": groups, "resources": resources, "verbs": verbs.split()}
+    for groups, resources, verbs in [
+        ([GROUP], PLURALS, "list watch"),
+        ([GROUP], [f"{plural}/status" for plural in PLURALS], "patch"),
+        ([""], ["events"], "create patch"),
+        ([""], ["configmaps", "pods"], "list watch"),
+        (
+            ["apps", "autoscaling", "metrics.k8s.io", "external.metrics.k8s.io"],
+            ["*"],
+            "get list watch patch",
+        ),
+    ]
+]
 # The proposal, and so the reason, differs at every tick, as with a real metric.
 POLICY = """package scaling
 desired_replicas := input.spec.parameters.size + time.clock(time.now_ns())[2] + %d
@@ -36,47 +52,79 @@ class Cluster:
         self.plane, self.fleet, self.seen = plane, fleet, {}
         self.install_crds()
         token, _ = plane.service_account(plane.namespace(), RULES)
-        self.agent = fleet.agent("kubernetes", "k8s", *plane.agent_flags(token),
-                                 "--kubernetes-resources", "--kubernetes-resource-limit",
-                                 str(LIMIT), hook=())
+        self.agent = fleet.agent(
+            "kubernetes",
+            "k8s",
+            *plane.agent_flags(token),
+            "--kubernetes-resources",
+            "--kubernetes-resource-limit",
+            str(LIMIT),
+            hook=(),
+        )
 
     def install_crds(self):
         self.plane.kubectl("apply", "-f", "-", stdin=run_regent("cluster", "crds").out)
-        wait_until(lambda: all(self.plane.request("GET", f"/apis/{GROUP}/v1alpha1/{plural}")[0]
-                               == 200 for plural in PLURALS), 60, "the CRDs are served")
+        wait_until(
+            lambda: all(
+                self.plane.request("GET", f"/apis/{GROUP}/v1alpha1/{plural}")[0] == 200
+                for plural in PLURALS
+            ),
+            60,
+            "the CRDs are served",
+        )
 
     def create(self, kind, namespace, name, **spec):
         metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
-        return self.plane.create({"apiVersion": f"{GROUP}/v1alpha1", "kind": kind,
-                                  "metadata": metadata, "spec": spec})
+        return self.plane.create(
+            {"apiVersion": f"{GROUP}/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
+        )
 
     def target(self, namespace, name="web", workload="web", **spec):
-        return self.create("ScalingTarget", namespace, name,
-                           **{"scaleTargetRef": {"name": workload}, "max": 10, **spec})
+        return self.create(
+            "ScalingTarget",
+            namespace,
+            name,
+            **{"scaleTargetRef": {"name": workload}, "max": 10, **spec},
+        )
 
     def circuit(self, namespace, name):
         return self.create("Circuit", namespace, name, service=name)
 
     def wait(self, path, reason="Synced", kind="Ready", text="", **fields):
         """Waits for a condition and status fields of the current generation. Returns the status."""
+
         def check():
             resource = self.seen[reason] = self.plane.get(path)
             status = resource.get("status", {})
             wanted = {"observedGeneration": resource["metadata"]["generation"], **fields}
-            return all(status.get(name) == value for name, value in wanted.items()) and any(
-                (c["type"], c["reason"]) == (kind, reason) and text in c["message"]
-                for c in status["conditions"]) and status
-        return wait_until(check, 120, lambda: f"{reason} {fields}: "
-                          f"{self.seen[reason].get('status')}")
+            return (
+                all(status.get(name) == value for name, value in wanted.items())
+                and any(
+                    (c["type"], c["reason"]) == (kind, reason) and text in c["message"]
+                    for c in status["conditions"]
+                )
+                and status
+            )
+
+        return wait_until(
+            check, 120, lambda: f"{reason} {fields}: " f"{self.seen[reason].get('status')}"
+        )
 
     def wait_event(self, namespace, reason, count=1):
-        return wait_until(lambda: [
-            event for event in self.plane.get(f"/api/v1/namespaces/{namespace}/events")["items"]
-            if event["reason"] == reason and event["count"] >= count], 60, reason)[0]
+        return wait_until(
+            lambda: [
+                event
+                for event in self.plane.get(f"/api/v1/namespaces/{namespace}/events")["items"]
+                if event["reason"] == reason and event["count"] >= count
+            ],
+            60,
+            reason,
+        )[0]
 
     def row(self, key):
-        result = self.fleet.regent("circuit" if "/circuit/" in key else "target", "show", key,
-                                   "--json")
+        result = self.fleet.regent(
+            "circuit" if "/circuit/" in key else "target", "show", key, "--json"
+        )
         assert result.code in (OK, NOTFOUND), result
         return result.json() if result.code == OK else None
 
@@ -84,24 +132,39 @@ class Cluster:
         wait_until(lambda: not self.row(key), 120, f"{key} is deleted")
 
     def audit(self, text):
-        return [record for record in self.fleet.any().regent_json("cluster", "audit", "list")
-                if text in json.dumps(record)]
+        return [
+            record
+            for record in self.fleet.any().regent_json("cluster", "audit", "list")
+            if text in json.dumps(record)
+        ]
 
     def health(self, reason):
         """Runs the Argo CD health check on the resource that was last seen with `reason`."""
         if not shutil.which("lua5.1"):
             pytest.skip("lua5.1 is not installed")
         if "checks" not in self.seen:
-            self.seen["checks"] = json.loads(self.plane.kubectl(
-                "patch", "--local", "-f-", "-ojson", "--patch-file",
-                f"{SOURCE}/deploy/argocd/argocd-cm.yaml",
-                stdin="apiVersion: v1\nkind: ConfigMap\nmetadata: {name: argocd-cm}"))["data"]
+            self.seen["checks"] = json.loads(
+                self.plane.kubectl(
+                    "patch",
+                    "--local",
+                    "-f-",
+                    "-ojson",
+                    "--patch-file",
+                    f"{SOURCE}/deploy/argocd/argocd-cm.yaml",
+                    stdin="apiVersion: v1\nkind: ConfigMap\nmetadata: {name: argocd-cm}",
+                )
+            )["data"]
         resource = self.seen[reason]
         check = self.seen["checks"][f"resource.customizations.health.{GROUP}_{resource['kind']}"]
         # Argo CD loads few libraries, so the script gets only ipairs.
-        return self.plane.run("lua5.1", "-", stdin=(
-            f"print(setfenv(function() {check} end, "
-            f"{{ipairs = ipairs, obj = {to_lua(resource)}}})().status)")).stdout.strip()
+        return self.plane.run(
+            "lua5.1",
+            "-",
+            stdin=(
+                f"print(setfenv(function() {check} end, "
+                f"{{ipairs = ipairs, obj = {to_lua(resource)}}})().status)"
+            ),
+        ).stdout.strip()
 
 
 def to_lua(value):
@@ -114,9 +177,17 @@ def to_lua(value):
 
 @pytest.fixture(scope="module")
 def k8s(plane):
-    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1s", "--pull-allowlist",
-                       "127.0.0.1", "--resource-agents", "eu/other,k8s/kubernetes,k8s/g-1",
-                       validity="1d") as fleet:
+    with running_fleet(
+        1,
+        *FAST_ELECTION,
+        "--scaling-interval",
+        "1s",
+        "--pull-allowlist",
+        "127.0.0.1",
+        "--resource-agents",
+        "eu/other,k8s/kubernetes,k8s/g-1",
+        validity="1d",
+    ) as fleet:
         yield Cluster(plane, fleet)
 
 
@@ -128,12 +199,17 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
     assert "from 2 to 4" in k8s.wait_event(namespace, "ScaledUp")["message"]
     wait_until(lambda: "lastScaleTime" in plane.get(path)["status"], 60, "lastScaleTime")
     assert k8s.row(key)["managed_by"] == {
-        "resource": f"ScalingTarget {namespace}/web", "agent": "kubernetes", "generation": 1,
-        "uid": plane.get(path)["metadata"]["uid"]}
+        "resource": f"ScalingTarget {namespace}/web",
+        "agent": "kubernetes",
+        "generation": 1,
+        "uid": plane.get(path)["metadata"]["uid"],
+    }
     assert [record["user"] for record in k8s.audit(key)] == ["agent:k8s/kubernetes"]
 
-    k8s.seen["edited"] = plane.patch(path, {"spec": {"min": 6, "metrics": [
-        {"name": "a", "value": 1}, {"name": "a", "value": 2}]}})
+    k8s.seen["edited"] = plane.patch(
+        path,
+        {"spec": {"min": 6, "metrics": [{"name": "a", "value": 1}, {"name": "a", "value": 2}]}},
+    )
     k8s.wait(path, "InvalidSpec", text="stays in effect", desiredReplicas=4)
     assert k8s.wait_event(namespace, "InvalidSpec")["type"] == "Warning"
     assert plane.replicas(web) == k8s.row(key)["spec"]["min"] == 4
@@ -144,11 +220,16 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
     k8s.wait_event(namespace, "Synced", count=2)
 
     spec = "{min: 1, max: 3}"
-    for args, stdin in [(("target", "put", key, "-"), spec), (("target", "delete", key), ""),
-                        (("apply", "-f", "-"), f"targets: {{{key}: {spec}}}")]:
+    for args, stdin in [
+        (("target", "put", key, "-"), spec),
+        (("target", "delete", key), ""),
+        (("apply", "-f", "-"), f"targets: {{{key}: {spec}}}"),
+    ]:
         result = k8s.fleet.regent(*args, stdin=stdin)
         assert result.code == REFUSED and f"ScalingTarget {namespace}/web" in result.err
-    assert k8s.fleet.regent("target", "override", key, "--replicas", "8", "--note", "sale").code == OK
+    assert (
+        k8s.fleet.regent("target", "override", key, "--replicas", "8", "--note", "sale").code == OK
+    )
     k8s.wait(path, "Override", "Paused", "sale", currentReplicas=8)
 
     assert "finalizers" not in plane.get(path)["metadata"]
@@ -156,7 +237,10 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
     k8s.wait_pruned(key)
     assert plane.replicas(web) == 8
     assert [k8s.health(name) for name in ("edited", "InvalidSpec", "Override")] == [
-        "Progressing", "Degraded", "Suspended"]
+        "Progressing",
+        "Degraded",
+        "Suspended",
+    ]
 
 
 def test_older_resource_wins_and_hpa_is_a_conflict(k8s, plane, namespace):
@@ -167,8 +251,14 @@ def test_older_resource_wins_and_hpa_is_a_conflict(k8s, plane, namespace):
     assert plane.replicas(web) == 2
     plane.delete(older)
     k8s.wait(newer, currentReplicas=5)
-    plane.patch(newer, {"spec": {"metrics": [
-        {"name": "jobs", "external": {"metric": "absent"}, "perReplica": 1}]}})
+    plane.patch(
+        newer,
+        {
+            "spec": {
+                "metrics": [{"name": "jobs", "external": {"metric": "absent"}, "perReplica": 1}]
+            }
+        },
+    )
     k8s.wait(newer, "MissingMetrics", "SignalsAvailable", "absent")
     plane.hpa(namespace, "web")
     k8s.wait(newer, "Conflict", text="HorizontalPodAutoscaler")
@@ -221,8 +311,14 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
     path, second = (k8s.create("PolicyBundle", None, name, configMap=source) for name in "ba")
     k8s.wait(path, "ConfigMapNotFound")
     k8s.wait(second, "Conflict")
-    files = plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source,
-                          "data": {"a.rego": POLICY % 0}})
+    files = plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": source,
+            "data": {"a.rego": POLICY % 0},
+        }
+    )
     version = k8s.wait(path)["version"]
     plane.deployment(namespace, "web", 10)
     target = k8s.target(namespace, parameters={"size": 30})
@@ -240,8 +336,12 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
     k8s.agent.stop()
 
     def snapshot():
-        return ([plane.get(p)["metadata"]["resourceVersion"] for p in (path, second, target)],
-                k8s.audit("push_bundle"), k8s.audit(f"{namespace}/deployment"))
+        return (
+            [plane.get(p)["metadata"]["resourceVersion"] for p in (path, second, target)],
+            k8s.audit("push_bundle"),
+            k8s.audit(f"{namespace}/deployment"),
+        )
+
     before = snapshot()
     plane.delete(orphan)
     k8s.agent.start()
@@ -250,8 +350,21 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
     assert snapshot() == before
 
     # The status follows a rollout of the same content.
-    k8s.fleet.regent_json("rollout", "start", str(version + 1), "--region", "k8s",
-                          "--replay", "0", "--shadow", "1h", "--watch", "0", "--approve", "test")
+    k8s.fleet.regent_json(
+        "rollout",
+        "start",
+        str(version + 1),
+        "--region",
+        "k8s",
+        "--replay",
+        "0",
+        "--shadow",
+        "1h",
+        "--watch",
+        "0",
+        "--approve",
+        "test",
+    )
     k8s.wait(path, "RollingOut", step="shadow", verdict="pending")
     k8s.fleet.regent_json("rollout", "promote", "--region", "k8s", "--note", "test")
     k8s.wait(path, version=version + 1, verdict="passed")
@@ -265,23 +378,46 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
 
 def test_bundles_from_url_and_config_map_need_the_signature(k8s, plane, namespace, tmp_path):
     key = str(tmp_path / "key")
-    for args in (["genrsa", "-out", key, "2048"],
-                 ["rsa", "-in", key, "-pubout", "-out", f"{key}.pub"]):
+    for args in (
+        ["genrsa", "-out", key, "2048"],
+        ["rsa", "-in", key, "-pubout", "-out", f"{key}.pub"],
+    ):
         subprocess.run(["openssl", *args], check=True, capture_output=True)
 
     def build(number, *args):
         write(str(tmp_path), "source/a.rego", POLICY % number)
-        assert run_regent("build", "-b", str(tmp_path / "source"), "-o",
-                          str(tmp_path / "b.tar.gz"), *args).code == OK
+        assert (
+            run_regent(
+                "build", "-b", str(tmp_path / "source"), "-o", str(tmp_path / "b.tar.gz"), *args
+            ).code
+            == OK
+        )
         return (tmp_path / "b.tar.gz").read_bytes()
-    assert k8s.fleet.regent("auth", "signing-key", "add", "ci", f"{key}.pub", "--region", "k8s").code == OK
+
+    assert (
+        k8s.fleet.regent("auth", "signing-key", "add", "ci", f"{key}.pub", "--region", "k8s").code
+        == OK
+    )
     source = {"namespace": namespace, "name": "policy"}
-    files = plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source,
-                          "data": {"a.rego": POLICY % 2}})
+    files = plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": source,
+            "data": {"a.rego": POLICY % 2},
+        }
+    )
     path = k8s.create("PolicyBundle", None, "signed", configMap=source)
     k8s.wait(path, "InvalidBundle", text="sign")
-    plane.patch(files, {"data": None, "binaryData": {
-        "bundle.tar.gz": base64.b64encode(build(2, "--signing-key", key)).decode()}})
+    plane.patch(
+        files,
+        {
+            "data": None,
+            "binaryData": {
+                "bundle.tar.gz": base64.b64encode(build(2, "--signing-key", key)).decode()
+            },
+        },
+    )
     version = k8s.wait(path)["version"]
     server = HttpServer("application/gzip")
     try:
@@ -302,10 +438,15 @@ def test_agent_outside_resource_agents_cannot_become_active(k8s, plane, namespac
     """It could otherwise take the leases of a failover group by naming it in a label."""
     key = f"k8s/{namespace}/deployment/web"
     plane.deployment(namespace, "web", 2)
-    k8s.fleet.regent_json("target", "put", key, "-",
-                          stdin="{min: 1, max: 3, actuator: {labels: {failover: g}}}")
-    outsider, member = (k8s.fleet.agent(name, "k8s", *plane.agent_flags(), "--labels", "failover=g",
-                                        hook=(), start=False) for name in ("g-9", "g-1"))
+    k8s.fleet.regent_json(
+        "target", "put", key, "-", stdin="{min: 1, max: 3, actuator: {labels: {failover: g}}}"
+    )
+    outsider, member = (
+        k8s.fleet.agent(
+            name, "k8s", *plane.agent_flags(), "--labels", "failover=g", hook=(), start=False
+        )
+        for name in ("g-9", "g-1")
+    )
     outsider.start()
     assert_always(lambda: "lease" not in k8s.row(key), 2, "the outsider gets no lease")
     member.start()

@@ -10,12 +10,23 @@ import os
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import (POLICIES, FAST_ELECTION, SLOW, HttpServer, free_port, http_get,
-                   is_sanitized, make_bundle, wait_until, write)
+from harness.fleet import (
+    FAST_ELECTION,
+    POLICIES,
+    SLOW,
+    HttpServer,
+    free_port,
+    http_get,
+    is_sanitized,
+    make_bundle,
+    wait_until,
+    write,
+)
 from harness.peers import Envoy
 
-pytestmark = pytest.mark.skipif(is_sanitized(),
-                                reason="too slow under a sanitizer; each part has its own tests")
+pytestmark = pytest.mark.skipif(
+    is_sanitized(), reason="too slow under a sanitizer; each part has its own tests"
+)
 
 CIRCUIT, TARGET = "eu/shop/circuit/payments", "eu/shop/deployment/payments"
 MIN_REPLICAS, MAX_REPLICAS = 1, 4
@@ -25,14 +36,29 @@ MIN_REPLICAS, MAX_REPLICAS = 1, 4
 TRACKED = {"tracked": {"*": {"request_rate": 2}}}
 MANIFEST = {"rego_version": 1, "metadata": {"regent": {"scaling": "tracking"}}}
 TARGET_SPEC = {
-    "min": MIN_REPLICAS, "max": MAX_REPLICAS, "actuator": {"agent": "n1"}, "settings": {
-        "window": "10s", "short_window": "5s", "short_window_mode": "none",
-        "scale_up": {"replicas": MAX_REPLICAS, "period": "1s"}, "scale_down": {"stabilization": 0},
-        "freeze_duration": 0, "scale_in_check": False}}
+    "min": MIN_REPLICAS,
+    "max": MAX_REPLICAS,
+    "actuator": {"agent": "n1"},
+    "settings": {
+        "window": "10s",
+        "short_window": "5s",
+        "short_window_mode": "none",
+        "scale_up": {"replicas": MAX_REPLICAS, "period": "1s"},
+        "scale_down": {"stabilization": 0},
+        "freeze_duration": 0,
+        "scale_in_check": False,
+    },
+}
 CIRCUIT_SPEC = {
-    "service": "payments", "settings": {
-        "window": f"{10 * SLOW:.0f}s", "min_volume": 20, "open_duration": "1s",
-        "probes": 3, "ramp_step_duration": 0}}
+    "service": "payments",
+    "settings": {
+        "window": f"{10 * SLOW:.0f}s",
+        "min_volume": 20,
+        "open_duration": "1s",
+        "probes": 3,
+        "ramp_step_duration": 0,
+    },
+}
 
 
 class Shop:
@@ -42,18 +68,44 @@ class Shop:
         self.fleet, self.plane, self.port = fleet, plane, free_port()
         self.deployment = plane.deployment(plane.namespace("shop"), "payments", MIN_REPLICAS)
         grpc_port = free_port()
-        self.envoy = Envoy(folder, "envoy.yaml", {
-            "10000": self.port, "8080": service.port, "7421": grpc_port,
-            "0.2s": f"{10 * SLOW}s"})
-        counted = {"match": "envoy_cluster_upstream_rq_total",
-                   "tags": {"envoy_cluster_name": "payments"},
-                   "target": "payments", "signal": "requests"}
-        config = write(folder, "agent.yaml", json.dumps({"sources": {"scrape": [{
-            "url": f"http://127.0.0.1:{self.envoy.http}/stats/prometheus",
-            "interval": "1s", "rules": [counted]}]}}))
+        self.envoy = Envoy(
+            folder,
+            "envoy.yaml",
+            {"10000": self.port, "8080": service.port, "7421": grpc_port, "0.2s": f"{10 * SLOW}s"},
+        )
+        counted = {
+            "match": "envoy_cluster_upstream_rq_total",
+            "tags": {"envoy_cluster_name": "payments"},
+            "target": "payments",
+            "signal": "requests",
+        }
+        config = write(
+            folder,
+            "agent.yaml",
+            json.dumps(
+                {
+                    "sources": {
+                        "scrape": [
+                            {
+                                "url": f"http://127.0.0.1:{self.envoy.http}/stats/prometheus",
+                                "interval": "1s",
+                                "rules": [counted],
+                            }
+                        ]
+                    }
+                }
+            ),
+        )
         self.agent = fleet.agent(
-            "n1", "eu", "--config", config,
-            "--grpc-address", f"127.0.0.1:{grpc_port}", *plane.agent_flags(), hook=())
+            "n1",
+            "eu",
+            "--config",
+            config,
+            "--grpc-address",
+            f"127.0.0.1:{grpc_port}",
+            *plane.agent_flags(),
+            hook=(),
+        )
 
     def call(self, count=20):
         """Sends `count` requests through Envoy and returns their (status, text) pairs."""
@@ -75,10 +127,8 @@ def service():
 @pytest.fixture
 def shop(tmp_path, service, plane):
     folder = str(tmp_path)
-    bundle = make_bundle(os.path.join(folder, "eu"), data=TRACKED,
-                         manifest=MANIFEST)
-    with open(os.path.join(POLICIES, "tracking", "tracking.rego"),
-              encoding="utf-8") as file:
+    bundle = make_bundle(os.path.join(folder, "eu"), data=TRACKED, manifest=MANIFEST)
+    with open(os.path.join(POLICIES, "tracking", "tracking.rego"), encoding="utf-8") as file:
         write(bundle, "tracking/tracking.rego", file.read())
     with running_fleet(0, "--scaling-interval", "1s", *FAST_ELECTION) as fleet:
         fleet.regent_json("bundle", "push", bundle, "--region", "eu")
@@ -88,8 +138,7 @@ def shop(tmp_path, service, plane):
         try:
             setup.envoy.start()
             setup.envoy.wait()
-            wait_until(lambda: setup.agent.peek("payments"), 60,
-                       "the agent knows the circuit")
+            wait_until(lambda: setup.agent.peek("payments"), 60, "the agent knows the circuit")
             yield setup
         finally:
             setup.envoy.kill()
@@ -97,21 +146,27 @@ def shop(tmp_path, service, plane):
 
 def test_traffic_spike_scales_out_and_failure_opens_circuit(shop, service):
     def denied():
-        return [text for status, text in shop.call()
-                if status == 503 and "circuit" in text]
+        return [text for status, text in shop.call() if status == 503 and "circuit" in text]
 
     def all_pass():
         return {status for status, _ in shop.call()} == {200}
+
     assert all_pass()
-    wait_until(lambda: all_pass() and shop.replicas() == MAX_REPLICAS, 60,
-               "the target scales to its maximum")
+    wait_until(
+        lambda: all_pass() and shop.replicas() == MAX_REPLICAS,
+        60,
+        "the target scales to its maximum",
+    )
 
     service.status = 500
     response = wait_until(denied, 60, "Envoy denies requests")[0]
     assert json.loads(response)["circuit"] == "payments"
 
     service.status = 200
-    wait_until(lambda: all_pass() and
-               shop.agent.peek("payments")["state"] == "closed", 60, "the circuit closes")
+    wait_until(
+        lambda: all_pass() and shop.agent.peek("payments")["state"] == "closed",
+        60,
+        "the circuit closes",
+    )
 
     wait_until(lambda: shop.replicas() == MIN_REPLICAS, 60, shop.explain)

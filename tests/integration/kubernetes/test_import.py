@@ -29,8 +29,12 @@ def crds(plane):
     text = plane.run(REGENT, "cluster", "crds").stdout + "---" + SCALED_OBJECT_CRD
     plane.kubectl("apply", "-f", "-", stdin=text)
     names = {crd["metadata"]["name"] for crd in yaml.safe_load_all(text)}
-    wait_until(lambda: names <= set(plane.run("kubectl", "api-resources", "-o", "name",
-                                              check=False).stdout.split()), 120, "discovery")
+    wait_until(
+        lambda: names
+        <= set(plane.run("kubectl", "api-resources", "-o", "name", check=False).stdout.split()),
+        120,
+        "discovery",
+    )
 
 
 def imported(plane, *args, stdin=""):
@@ -53,49 +57,76 @@ def test_cluster_gives_the_same_result_as_the_files(plane, namespace):
 
 def test_api_server_stores_the_output_unchanged(plane, namespace):
     text = plane.run(REGENT, "import", "-f", MANIFESTS).stdout
-    stored = json.loads(plane.kubectl("apply", "-n", namespace, "-f", "-", "-o", "json", stdin=text))
+    stored = json.loads(
+        plane.kubectl("apply", "-n", namespace, "-f", "-", "-o", "json", stdin=text)
+    )
     for printed, item in zip(yaml.safe_load_all(text), stored["items"], strict=True):
-        assert item["spec"].pop("scaleTargetRef", {}).items() >= \
-            printed["spec"].pop("scaleTargetRef", {}).items()
+        assert (
+            item["spec"].pop("scaleTargetRef", {}).items()
+            >= printed["spec"].pop("scaleTargetRef", {}).items()
+        )
         assert item["spec"] == printed["spec"]
-    assert {"CURRENT", "DESIRED", "MODE", "REASON", "observe"} <= \
-        set(plane.kubectl("get", "scalingtargets", "-A").split())
-    result = plane.run("kubectl", "patch", "-n", namespace, "rst", "old", "--type=merge", "-p",
-                       '{"spec": {"scaleTargetRef": {"name": "new"}}}', check=False)
+    assert {"CURRENT", "DESIRED", "MODE", "REASON", "observe"} <= set(
+        plane.kubectl("get", "scalingtargets", "-A").split()
+    )
+    result = plane.run(
+        "kubectl",
+        "patch",
+        "-n",
+        namespace,
+        "rst",
+        "old",
+        "--type=merge",
+        "-p",
+        '{"spec": {"scaleTargetRef": {"name": "new"}}}',
+        check=False,
+    )
     assert "immutable" in result.stderr
 
 
 def test_controller_accepts_the_targets(plane, dev, tmp_path):
     (tmp_path / "all.yaml").write_text(
-        plane.run(REGENT, "import", "-f", MANIFESTS, "-o", "targets").stdout)
+        plane.run(REGENT, "import", "-f", MANIFESTS, "-o", "targets").stdout
+    )
     dev.regent("apply", "-f", str(tmp_path))
     assert "default/default/deployment/mailer" in str(dev.regent_json("target", "list"))
 
 
-@pytest.mark.parametrize("spec, error", [
-    ({"slo": {"p99Latency": "1s", "budget": 0.01}, "parameters": {"a_b": [1]}}, None),
-    ({"slo": {"p99Latency": "1s", "budget": "1%"}, "dependsOn": ["db"]}, None),
-    ({"min": 6}, "min must not exceed"),
-    ({"mode": "shadow"}, "spec.mode"),
-    ({"actuator": {"agent": "a"}}, "spec.actuator"),
-    ({"dependsOn": ["eu/other/circuit/db"]}, "spec.dependsOn"),
-    ({"settings": {"scaleDown": {"stabilization": "1m"}, "cooldown": 0}}, None),
-    ({"settings": {"scaleDown": {"percent": 101}}}, "spec.settings.scaleDown.percent"),
-    ({"settings": {"cooldown": "soon"}}, "spec.settings.cooldown"),
-    ({"settings": {"scale_up": {}}}, "spec.settings.scale_up"),
-    ({"metrics": [{"value": 1}]}, "resource or name"),
-    ({"metrics": [{"name": "a", "aggregate": "last"}]}, None),
-    ({"metrics": [{"name": "a", "value": 1, "perReplica": 1}]}, "at most one"),
-    ({"metrics": [{"name": "a", "value": 0}]}, "greater than 0"),
-    ({"metrics": [{"name": "a", "utilization": 5}]}, "utilization is only valid"),
-    ({"metrics": [{"resource": "cpu", "perReplica": 5}]}, "perReplica is not valid"),
-    ({"metrics": [{"name": "a", "query": "a", "external": {"metric": "a"}, "value": 1}]},
-     "at most one"),
-])
+@pytest.mark.parametrize(
+    "spec, error",
+    [
+        ({"slo": {"p99Latency": "1s", "budget": 0.01}, "parameters": {"a_b": [1]}}, None),
+        ({"slo": {"p99Latency": "1s", "budget": "1%"}, "dependsOn": ["db"]}, None),
+        ({"min": 6}, "min must not exceed"),
+        ({"mode": "shadow"}, "spec.mode"),
+        ({"actuator": {"agent": "a"}}, "spec.actuator"),
+        ({"dependsOn": ["eu/other/circuit/db"]}, "spec.dependsOn"),
+        ({"settings": {"scaleDown": {"stabilization": "1m"}, "cooldown": 0}}, None),
+        ({"settings": {"scaleDown": {"percent": 101}}}, "spec.settings.scaleDown.percent"),
+        ({"settings": {"cooldown": "soon"}}, "spec.settings.cooldown"),
+        ({"settings": {"scale_up": {}}}, "spec.settings.scale_up"),
+        ({"metrics": [{"value": 1}]}, "resource or name"),
+        ({"metrics": [{"name": "a", "aggregate": "last"}]}, None),
+        ({"metrics": [{"name": "a", "value": 1, "perReplica": 1}]}, "at most one"),
+        ({"metrics": [{"name": "a", "value": 0}]}, "greater than 0"),
+        ({"metrics": [{"name": "a", "utilization": 5}]}, "utilization is only valid"),
+        ({"metrics": [{"resource": "cpu", "perReplica": 5}]}, "perReplica is not valid"),
+        (
+            {"metrics": [{"name": "a", "query": "a", "external": {"metric": "a"}, "value": 1}]},
+            "at most one",
+        ),
+    ],
+)
 def test_api_server_validates_scaling_targets(plane, spec, error):
     status, body = plane.request(
-        "POST", "/apis/regent.example/v1alpha1/namespaces/kube-system/scalingtargets"
+        "POST",
+        "/apis/regent.example/v1alpha1/namespaces/kube-system/scalingtargets"
         "?dryRun=All&fieldValidation=Strict",
-        {"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget", "metadata": {"name": "a"},
-         "spec": {"scaleTargetRef": {"name": "a"}, "max": 5, **spec}})
+        {
+            "apiVersion": "regent.example/v1alpha1",
+            "kind": "ScalingTarget",
+            "metadata": {"name": "a"},
+            "spec": {"scaleTargetRef": {"name": "a"}, "max": 5, **spec},
+        },
+    )
     assert status == 201 if error is None else error in body["message"], body

@@ -38,20 +38,40 @@ class Workload:
 
     def add_pods(self, count, **options):
         for _ in range(count):
-            self.pods.append(create_pod(self.plane, self.namespace, "web",
-                                        f"web-{len(self.pods)}", **options))
-        self.plane.patch(f"{self.path}/status", {"status": {
-            "replicas": len(self.pods), "readyReplicas": len(self.pods)}})
+            self.pods.append(
+                create_pod(self.plane, self.namespace, "web", f"web-{len(self.pods)}", **options)
+            )
+        self.plane.patch(
+            f"{self.path}/status",
+            {"status": {"replicas": len(self.pods), "readyReplicas": len(self.pods)}},
+        )
 
     def set_cpu(self, *cores):
-        self.plane.set_metrics(self.namespace, usage={
-            f"web-{i}": {"app": {"cpu": str(each), "memory": "256Mi"}}
-            for i, each in enumerate(cores)})
+        self.plane.set_metrics(
+            self.namespace,
+            usage={
+                f"web-{i}": {"app": {"cpu": str(each), "memory": "256Mi"}}
+                for i, each in enumerate(cores)
+            },
+        )
 
     def put(self, *metrics, agent="kubernetes", **spec):
-        self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps({
-            "min": 1, "max": 100, "actuator": {"agent": agent}, "metrics": metrics,
-            "settings": {"scale_down": {"stabilization": 0}, "window": "10s"}, **spec}))
+        self.fleet.regent_json(
+            "target",
+            "put",
+            self.key,
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 1,
+                    "max": 100,
+                    "actuator": {"agent": agent},
+                    "metrics": metrics,
+                    "settings": {"scale_down": {"stabilization": 0}, "window": "10s"},
+                    **spec,
+                }
+            ),
+        )
 
     def explain(self):
         return self.fleet.regent("explain", "target", self.key, "-v").out
@@ -81,8 +101,11 @@ def web(plane, fleet, namespace):
 def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
     web.set_cpu(0.7, 0.7)
     web.put(CPU)
-    wait_until(lambda: fleet.scaler.post("/v1/signals", {"target": web.key, "cpu": 50})[0] == 200,
-               90, "the agent accepts a report, which must have no effect")
+    wait_until(
+        lambda: fleet.scaler.post("/v1/signals", {"target": web.key, "cpu": 50})[0] == 200,
+        90,
+        "the agent accepts a report, which must have no effect",
+    )
     wait_until(lambda: web.metrics() == {"cpu_avg": 0.7, "memory_avg": 0.25}, 90, web.explain)
     web.set_cpu(3.5, 3.5)
     web.wait_size(10)
@@ -98,10 +121,21 @@ def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
 
 def test_workloads_that_share_pods_are_not_scaled(plane, fleet, web):
     canary = f"default/{web.namespace}/deployment/canary"
-    plane.deployment(web.namespace, "canary", 1, selector={"matchExpressions": [
-        {"key": "app", "operator": "In", "values": ["web", "canary"]}]})
-    fleet.regent_json("target", "put", canary, "-", stdin=json.dumps({
-        "min": 1, "max": 9, "actuator": {"agent": "kubernetes"}}))
+    plane.deployment(
+        web.namespace,
+        "canary",
+        1,
+        selector={
+            "matchExpressions": [{"key": "app", "operator": "In", "values": ["web", "canary"]}]
+        },
+    )
+    fleet.regent_json(
+        "target",
+        "put",
+        canary,
+        "-",
+        stdin=json.dumps({"min": 1, "max": 9, "actuator": {"agent": "kubernetes"}}),
+    )
     web.set_cpu(3.5, 3.5)  # The very first decision must not be applied either.
     web.put(CPU)
     web.wait("workload: AmbiguousSelector", canary)
@@ -125,9 +159,16 @@ def test_missing_request_is_explained_and_blocks_only_scale_in(plane, fleet, web
 
 
 def test_refused_and_absent_apis_are_explained(plane, fleet, web):
-    token, _ = plane.service_account(web.namespace, [
-        {"apiGroups": ["", "apps", "autoscaling", "metrics.k8s.io"], "resources": ["*"],
-         "verbs": ["*"]}])
+    token, _ = plane.service_account(
+        web.namespace,
+        [
+            {
+                "apiGroups": ["", "apps", "autoscaling", "metrics.k8s.io"],
+                "resources": ["*"],
+                "verbs": ["*"],
+            }
+        ],
+    )
     agent = fleet.agent("limited", "default", *plane.agent_flags(token), hook=())
     service = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.metrics.k8s.io"
     manifest = {**plane.get(service), "metadata": {"name": "v1beta1.metrics.k8s.io"}}
@@ -146,10 +187,19 @@ def test_pods_that_do_not_fit_affect_only_their_namespace(plane, fleet, web):
     noisy = Workload(plane, fleet, plane.namespace())
 
     def labeled_pod(name, n):
-        return plane.create({
-            "apiVersion": "v1", "kind": "Pod", "spec": {"containers": [container("app")]},
-            "metadata": {"namespace": noisy.namespace, "name": name,
-                         "labels": {f"{i:x}": "" for i in range(n)}}})
+        return plane.create(
+            {
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "spec": {"containers": [container("app")]},
+                "metadata": {
+                    "namespace": noisy.namespace,
+                    "name": name,
+                    "labels": {f"{i:x}": "" for i in range(n)},
+                },
+            }
+        )
+
     for workload in (web, noisy):
         workload.set_cpu(0.7, 0.7)
         workload.put(CPU)
@@ -172,11 +222,17 @@ class Exporter(HttpServer):
     @property
     def body(self):
         n = int(time.monotonic() * 10)
-        lines = ['jobs{queue="a"} 20', 'jobs{queue="b"} 10', 'jobs{queue="c"} 900',
-                 "# TYPE http_seconds histogram"]
+        lines = [
+            'jobs{queue="a"} 20',
+            'jobs{queue="b"} 10',
+            'jobs{queue="c"} 900',
+            "# TYPE http_seconds histogram",
+        ]
         for code, count in (("200", 9 * n), ("503", n)):
-            lines += [f'http_seconds_bucket{{code="{code}",le="{le}"}} {below}'
-                      for le, below in ((0.1, 0), (0.25, count), ("+Inf", count))]
+            lines += [
+                f'http_seconds_bucket{{code="{code}",le="{le}"}} {below}'
+                for le, below in ((0.1, 0), (0.25, count), ("+Inf", count))
+            ]
             lines.append(f'http_seconds_count{{code="{code}"}} {count}')
         return "\n".join([*lines, ""]).encode()
 
@@ -192,8 +248,13 @@ def exporter():
 
 
 def test_scraped_gauge_scales_and_a_failed_scrape_keeps_the_size(web, exporter):
-    web.put({"name": "jobs", "average": 10, "scrape": {
-        "port": exporter.port, "metric": "jobs", "selector": "queue in (a,b)"}})
+    web.put(
+        {
+            "name": "jobs",
+            "average": 10,
+            "scrape": {"port": exporter.port, "metric": "jobs", "selector": "queue in (a,b)"},
+        }
+    )
     web.wait_size(6)
     assert "Authorization" not in exporter.headers
     exporter.status = 500
@@ -202,8 +263,13 @@ def test_scraped_gauge_scales_and_a_failed_scrape_keeps_the_size(web, exporter):
 
 
 def test_slow_pods_of_one_namespace_leave_scrape_slots_free(plane, fleet, web, exporter):
-    web.put({"name": "jobs", "average": 10, "scrape": {
-        "port": exporter.port, "metric": "jobs", "selector": "queue in (a,b)"}})
+    web.put(
+        {
+            "name": "jobs",
+            "average": 10,
+            "scrape": {"port": exporter.port, "metric": "jobs", "selector": "queue in (a,b)"},
+        }
+    )
     web.wait_size(6)
     slow, scrapes = Workload(plane, fleet, plane.namespace()), []
 
@@ -216,8 +282,16 @@ def test_slow_pods_of_one_namespace_leave_scrape_slots_free(plane, fleet, web, e
         return False
 
     with socket.create_server(("127.0.0.1", 0)) as silent, contextlib.ExitStack() as stack:
-        slow.put(*({"name": f"m{i}", "average": 1, "scrape": {
-            "port": silent.getsockname()[1], "metric": "m"}} for i in range(10)))
+        slow.put(
+            *(
+                {
+                    "name": f"m{i}",
+                    "average": 1,
+                    "scrape": {"port": silent.getsockname()[1], "metric": "m"},
+                }
+                for i in range(10)
+            )
+        )
         stack.callback(fleet.regent, "target", "delete", slow.key)
         silent.settimeout(300)
         for _ in range(20):  # Each entry scrapes two pods, and may take 6 of the 8 slots.
@@ -226,24 +300,43 @@ def test_slow_pods_of_one_namespace_leave_scrape_slots_free(plane, fleet, web, e
 
 
 def test_scraped_histogram_supplies_an_slo(fleet, web, exporter):
-    web.put({"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
-            slo={"p99_latency": "100ms"})
-    expected = {"request_rate": 200, "error_rate": 0.1, "p99_latency_ms": 248,
-                "rejected_rate": 0, "slow_rate": 0}
+    web.put(
+        {"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
+        slo={"p99_latency": "100ms"},
+    )
+    expected = {
+        "request_rate": 200,
+        "error_rate": 0.1,
+        "p99_latency_ms": 248,
+        "rejected_rate": 0,
+        "slow_rate": 0,
+    }
 
     def matches_despite_reports():
         fleet.scaler.outcomes({"target": web.key, "ok": False, "duration_ms": 9000, "count": 900})
         return web.metrics() == pytest.approx(expected, rel=0.2)
+
     wait_until(matches_despite_reports, 120, web.explain)
     wait_until(lambda: web.plane.replicas(web.path) > 2, 90, web.explain)
 
 
 def test_agent_that_may_have_lost_its_lease_counts_no_calls(plane, fleet, web, exporter):
     """They would be added to those that the next holder counts."""
-    agent = fleet.agent("elected", "default", *plane.agent_flags(), "--labels", "role=scaler",
-                        proxied="/rpc", hook=())
-    web.put({"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
-            actuator={"labels": {"role": "scaler"}}, slo={"p99_latency": "1s"}, min=2)
+    agent = fleet.agent(
+        "elected",
+        "default",
+        *plane.agent_flags(),
+        "--labels",
+        "role=scaler",
+        proxied="/rpc",
+        hook=(),
+    )
+    web.put(
+        {"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
+        actuator={"labels": {"role": "scaler"}},
+        slo={"p99_latency": "1s"},
+        min=2,
+    )
     wait_until(lambda: web.metrics().get("request_rate", 0) > 150, 120, web.explain)
     agent.proxies[1].blackhole()
     wait_until(lambda: not web.metrics().get("request_rate"), 60, web.explain)
@@ -258,8 +351,17 @@ def test_only_the_workloads_own_pods_are_scraped(plane, web, exporter):
     create_pod(plane, web.namespace, "db", "other-workload")
     create_pod(plane, web.namespace, "web", "finished", "succeeded")
     create_pod(plane, web.namespace, "web", "c", hostNetwork=True)
-    web.put({"name": "jobs", "average": 10, "scrape": {
-        "port": exporter.port, "metric": "jobs", "path": f"@127.0.0.1:{exporter.port}/"}})
+    web.put(
+        {
+            "name": "jobs",
+            "average": 10,
+            "scrape": {
+                "port": exporter.port,
+                "metric": "jobs",
+                "path": f"@127.0.0.1:{exporter.port}/",
+            },
+        }
+    )
     web.wait("cannot scrape pod c: it uses the host network")
     before = exporter.n_requests
     create_pod(plane, web.namespace, "web", "b", address="169.254.0.1")
@@ -283,11 +385,18 @@ def first_hpa_results(plane, namespace, states):
                 plane.delete(f"{path}/{name}")
             if len(results) == len(states):
                 return
+
     collector = threading.Thread(target=collect, daemon=True)
     collector.start()
     for state in states:
-        plane.hpa(namespace, state.name, minReplicas=1, maxReplicas=1000, metrics=state.metrics,
-                  behavior=NO_LIMITS)
+        plane.hpa(
+            namespace,
+            state.name,
+            minReplicas=1,
+            maxReplicas=1000,
+            metrics=state.metrics,
+            behavior=NO_LIMITS,
+        )
     wait_until(lambda: not collector.is_alive(), 300, "the first sync of every HPA")
     return results
 
@@ -300,25 +409,42 @@ def test_imported_hpa_gives_the_same_recommendation_in_200_random_states(plane, 
     for state, path in zip(states, paths):
         plane.patch(f"{path}/scale", {"spec": {"replicas": state.replicas}})
     # An HPA that lacks a metric keeps the size, and recommends nothing.
-    expected = {state.name: hpas[state.name]["status"]["desiredReplicas"] or state.replicas
-                for state in states}
+    expected = {
+        state.name: hpas[state.name]["status"]["desiredReplicas"] or state.replicas
+        for state in states
+    }
     changes = [expected[state.name] - state.replicas for state in states]
     assert min(sum(n > 0 for n in changes), sum(n < 0 for n in changes), changes.count(0)) >= 30
 
-    imported = run_regent("import", "-o", "targets", "-f", write(fleet.home, "hpas.json", json.dumps(
-        {"apiVersion": "v1", "kind": "List", "items": list(hpas.values())})))
+    imported = run_regent(
+        "import",
+        "-o",
+        "targets",
+        "-f",
+        write(
+            fleet.home,
+            "hpas.json",
+            json.dumps({"apiVersion": "v1", "kind": "List", "items": list(hpas.values())}),
+        ),
+    )
     assert imported.code == 0, imported
     fleet.regent_json("apply", "-f", write(fleet.home, "targets.yaml", imported.out))
 
     def differences():
         fleet.wait_ticks("scale", 1)
-        desired = {row["key"].split("/")[-1]: row.get("desired")
-                   for row in fleet.regent_json("target", "list")}
+        desired = {
+            row["key"].split("/")[-1]: row.get("desired")
+            for row in fleet.regent_json("target", "list")
+        }
         return [state for state in states if desired[state.name] != expected[state.name]]
 
     def describe():
         return "\n".join(
-            f"{vars(state)}\n{hpas[state.name]['status']}\n" + fleet.regent(
-                "explain", "target", f"default/{namespace}/deployment/{state.name}", "-v").out
-            for state in differences()[:5])
+            f"{vars(state)}\n{hpas[state.name]['status']}\n"
+            + fleet.regent(
+                "explain", "target", f"default/{namespace}/deployment/{state.name}", "-v"
+            ).out
+            for state in differences()[:5]
+        )
+
     wait_until(lambda: not differences() and not differences(), 90, describe)

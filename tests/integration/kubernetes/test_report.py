@@ -7,8 +7,8 @@ import json
 import os
 
 import pytest
-from harness.fixtures import running_fleet
 from harness.control_plane import find_program
+from harness.fixtures import running_fleet
 from harness.fleet import OK, UNREACHABLE, program, run_regent, wait_until, write
 
 MANAGER_FLAGS = ("--horizontal-pod-autoscaler-sync-period=2s",)
@@ -30,25 +30,49 @@ def dev_fleet():
 
 def controller_pod(plane, namespace, name, ready="True"):
     """Creates a pod that is never scheduled, so that its status stays as it is set here."""
-    path = plane.create({
-        "apiVersion": "v1", "kind": "Pod",
-        "metadata": {"namespace": namespace, "name": name, "labels": LABELS},
-        "spec": {"schedulerName": "none", "containers": [{"name": "regentd", "image": "regent"}]}})
-    plane.patch(f"{path}/status", {"status": {
-        "phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}})
+    path = plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"namespace": namespace, "name": name, "labels": LABELS},
+            "spec": {
+                "schedulerName": "none",
+                "containers": [{"name": "regentd", "image": "regent"}],
+            },
+        }
+    )
+    plane.patch(
+        f"{path}/status",
+        {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}},
+    )
     return path
 
 
 def test_cli_reaches_a_controller_with_only_a_kubeconfig(plane, namespace, fleet, tmp_path):
-    os.chmod(write(str(tmp_path), "kubectl", WRAPPER.format(
-        kubectl=find_program("kubectl"), socket=fleet.any().socket,
-        regent=program("regent"))), 0o755)
+    os.chmod(
+        write(
+            str(tmp_path),
+            "kubectl",
+            WRAPPER.format(
+                kubectl=find_program("kubectl"), socket=fleet.any().socket, regent=program("regent")
+            ),
+        ),
+        0o755,
+    )
     address = f"kubernetes://{namespace}"
 
     def regent(*args, path=f"{tmp_path}:{plane.env['PATH']}", **options):
-        return run_regent(*args, **options, seconds=300, env={
-            **plane.env, "PATH": path, "REGENT_SOCKET": "",
-            "REGENT_CONTEXTS": str(tmp_path / "contexts.yaml")})
+        return run_regent(
+            *args,
+            **options,
+            seconds=300,
+            env={
+                **plane.env,
+                "PATH": path,
+                "REGENT_SOCKET": "",
+                "REGENT_CONTEXTS": str(tmp_path / "contexts.yaml"),
+            },
+        )
 
     def error(*args, **options):
         result = regent(*args, "--timeout", "2m", **options)
@@ -79,22 +103,51 @@ def test_cli_reaches_a_controller_with_only_a_kubeconfig(plane, namespace, fleet
 
 
 def test_report_beside_the_hpa(plane, namespace, fleet):
-    goals = {"same": {"metrics": [{"resource": "cpu", "utilization": 50}]},
-             "leaner": {"metrics": [{"resource": "cpu", "utilization": 100}]}, "tuning": {}}
+    goals = {
+        "same": {"metrics": [{"resource": "cpu", "utilization": 50}]},
+        "leaner": {"metrics": [{"resource": "cpu", "utilization": 100}]},
+        "tuning": {},
+    }
     paths = [plane.deployment(namespace, name, 4) for name in goals]
     plane.set_metrics(namespace, cpu=dict.fromkeys(goals, 2), window_s=1)
     fleet.agent("n1", "eu", *plane.agent_flags(), hook=())
     for name, goal in goals.items():
-        plane.hpa(namespace, name, maxReplicas=8, metrics=[{"type": "Resource", "resource": {
-            "name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}])
-        fleet.regent_json("target", "put", f"eu/{namespace}/deployment/{name}", "-",
-                          stdin=json.dumps({"min": 4, "max": 8, "mode": "observe",
-                                            "settings": {"scale_down": {"stabilization": 0}},
-                                            "actuator": {"agent": "n1"}, **goal}))
+        plane.hpa(
+            namespace,
+            name,
+            maxReplicas=8,
+            metrics=[
+                {
+                    "type": "Resource",
+                    "resource": {
+                        "name": "cpu",
+                        "target": {"type": "Utilization", "averageUtilization": 50},
+                    },
+                }
+            ],
+        )
+        fleet.regent_json(
+            "target",
+            "put",
+            f"eu/{namespace}/deployment/{name}",
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 4,
+                    "max": 8,
+                    "mode": "observe",
+                    "settings": {"scale_down": {"stabilization": 0}},
+                    "actuator": {"agent": "n1"},
+                    **goal,
+                }
+            ),
+        )
 
     def savings():
-        return {row["key"].split("/")[-1]: row["estimated_saving"]["percent"]
-                for row in fleet.regent_json("report", "--since", "10s")["targets"]}
+        return {
+            row["key"].split("/")[-1]: row["estimated_saving"]["percent"]
+            for row in fleet.regent_json("report", "--since", "10s")["targets"]
+        }
 
     def has_settled():
         found = savings()

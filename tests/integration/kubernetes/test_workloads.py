@@ -8,9 +8,17 @@ import ssl
 import threading
 
 import pytest
-from harness.fixtures import running_fleet
 from harness.control_plane import RBAC
-from harness.fleet import FAST_ELECTION, SOURCE, assert_always, http_get, run_regent, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import (
+    FAST_ELECTION,
+    SOURCE,
+    assert_always,
+    http_get,
+    run_regent,
+    wait_until,
+    write,
+)
 
 MANAGER_FLAGS = ["--horizontal-pod-autoscaler-sync-period=1s"]
 WATCH = ["list", "watch"]
@@ -50,9 +58,13 @@ class Target:
     def wait_problem(self, reason, cause):
         def status():
             return self.fleet.regent("status").out
+
         self.wait(f"workload: {reason}: ", cause)
-        wait_until(lambda: re.search(f"{reason}: .*{re.escape(cause)}.*\n.*\n.* {self.key}\n",
-                                     status()), 60, status)
+        wait_until(
+            lambda: re.search(f"{reason}: .*{re.escape(cause)}.*\n.*\n.* {self.key}\n", status()),
+            60,
+            status,
+        )
 
     def wait_applied(self, size):
         self.wait(f"scaling to {size} replicas: ok", f"{size} desired, {size} requested")
@@ -62,10 +74,12 @@ class Target:
 def target(fleet, namespace):
     """Returns a function that creates a target for one test."""
     with contextlib.ExitStack() as stack:
+
         def create(name="web", kind="deployment", **spec):
             key = f"default/{namespace}/{kind}/{name}"
             stack.callback(fleet.regent, "target", "delete", key)
             return Target(fleet, key, spec)
+
         yield create
 
 
@@ -80,14 +94,32 @@ def generation(plane, path):
 
 def install_crd(plane, group, kind, **subresources):
     plural = f"{kind.lower()}s"
-    plane.create({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.{group}"},
-        "spec": {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
-                 "versions": [{"name": "v1alpha1", "served": True, "storage": True,
-                               "subresources": subresources, "schema": {"openAPIV3Schema": {
-                                   "type": "object",
-                                   "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    plane.create(
+        {
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"{plural}.{group}"},
+            "spec": {
+                "group": group,
+                "scope": "Namespaced",
+                "names": {"kind": kind, "plural": plural},
+                "versions": [
+                    {
+                        "name": "v1alpha1",
+                        "served": True,
+                        "storage": True,
+                        "subresources": subresources,
+                        "schema": {
+                            "openAPIV3Schema": {
+                                "type": "object",
+                                "x-kubernetes-preserve-unknown-fields": True,
+                            }
+                        },
+                    }
+                ],
+            },
+        }
+    )
     wait_until(lambda: plane.request("GET", f"/apis/{group}/v1alpha1/{plural}")[0] == 200, 60, kind)
 
 
@@ -97,9 +129,15 @@ def test_missing_permissions_are_named(plane, fleet, namespace, target):
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
     plane.create(account)
     role = plane.create({"apiVersion": f"{RBAC}/v1", "kind": "Role", "metadata": metadata})
-    plane.create({"apiVersion": f"{RBAC}/v1", "kind": "RoleBinding", "metadata": metadata,
-                  "subjects": [{"kind": "ServiceAccount", **metadata}],
-                  "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": "agent"}})
+    plane.create(
+        {
+            "apiVersion": f"{RBAC}/v1",
+            "kind": "RoleBinding",
+            "metadata": metadata,
+            "subjects": [{"kind": "ServiceAccount", **metadata}],
+            "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": "agent"},
+        }
+    )
     path = plane.deployment(namespace, "web", 1)
     flags = plane.agent_flags(plane.service_account_token(namespace, "agent"))
     agent = fleet.agent("limited", "default", *flags, "--kubernetes-namespaces", namespace, hook=())
@@ -152,14 +190,26 @@ def test_custom_resource_is_scaled_once_its_crd_exists(plane, namespace, target)
     pool = target(kind="pool", min=3)
     pool.wait_problem("UnknownKind", "pool")
     install_crd(plane, "keda.sh", "ScaledObject")  # Early, so that its test need not wait.
-    install_crd(plane, "test.example", "Pool", scale={
-        "specReplicasPath": ".spec.workers.count", "statusReplicasPath": ".status.workers",
-        "labelSelectorPath": ".status.pods"})
+    install_crd(
+        plane,
+        "test.example",
+        "Pool",
+        scale={
+            "specReplicasPath": ".spec.workers.count",
+            "statusReplicasPath": ".status.workers",
+            "labelSelectorPath": ".status.pods",
+        },
+    )
     plane.deployment(namespace, "workers", 1)
-    path = plane.create({"apiVersion": "test.example/v1alpha1", "kind": "Pool",
-                         "metadata": {"namespace": namespace, "name": "web"},
-                         "spec": {"replicas": 9, "workers": {"count": 2}},
-                         "status": {"workers": 2, "pods": "app=workers"}})
+    path = plane.create(
+        {
+            "apiVersion": "test.example/v1alpha1",
+            "kind": "Pool",
+            "metadata": {"namespace": namespace, "name": "web"},
+            "spec": {"replicas": 9, "workers": {"count": 2}},
+            "status": {"workers": 2, "pods": "app=workers"},
+        }
+    )
     pool.wait("3 desired, 3 requested, 2 observed, 1 ready")
     assert plane.get(path)["spec"] == {"replicas": 9, "workers": {"count": 3}}
     target(kind="pool.test.example").wait_problem("Conflict", pool.key)
@@ -178,16 +228,39 @@ def test_rejected_write_is_shown_and_retried(plane, namespace, target):
     """The status is 422, as for a concurrent change, so the agent also reads the size again."""
     common = {"metadata": {"name": namespace}}
     api = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
-    plane.call("POST", f"{api}policies", {**common, "spec": {
-        "matchConstraints": {"resourceRules": [{
-            "apiGroups": ["apps"], "apiVersions": ["*"], "operations": ["UPDATE"],
-            "resources": ["deployments/scale"], "resourceNames": ["frozen"]}]},
-        "validations": [{"expression": "false", "message": "change freeze"}]}})
-    plane.call("POST", f"{api}policybindings", {**common, "spec": {
-        "policyName": namespace, "validationActions": ["Deny"]}})
+    plane.call(
+        "POST",
+        f"{api}policies",
+        {
+            **common,
+            "spec": {
+                "matchConstraints": {
+                    "resourceRules": [
+                        {
+                            "apiGroups": ["apps"],
+                            "apiVersions": ["*"],
+                            "operations": ["UPDATE"],
+                            "resources": ["deployments/scale"],
+                            "resourceNames": ["frozen"],
+                        }
+                    ]
+                },
+                "validations": [{"expression": "false", "message": "change freeze"}],
+            },
+        },
+    )
+    plane.call(
+        "POST",
+        f"{api}policybindings",
+        {**common, "spec": {"policyName": namespace, "validationActions": ["Deny"]}},
+    )
     path = plane.deployment(namespace, "frozen", 1)
-    wait_until(lambda: plane.request("PATCH", f"{path}/scale", {},
-                                     "application/merge-patch+json")[0] == 422, 60, "the policy")
+    wait_until(
+        lambda: plane.request("PATCH", f"{path}/scale", {}, "application/merge-patch+json")[0]
+        == 422,
+        60,
+        "the policy",
+    )
     frozen = target("frozen", min=2)
     frozen.wait_problem("APIError", "change freeze")
     plane.delete(f"{api}policies/{namespace}")
@@ -197,8 +270,14 @@ def test_rejected_write_is_shown_and_retried(plane, namespace, target):
 
 def test_observation_ends_with_the_watch(plane, fleet, namespace, target):
     proxy = fleet.proxy(plane.port)
-    agent = fleet.agent("proxied", "default", *plane.agent_flags(),
-                        "--kubernetes-url", f"https://127.0.0.1:{proxy.port}", hook=())
+    agent = fleet.agent(
+        "proxied",
+        "default",
+        *plane.agent_flags(),
+        "--kubernetes-url",
+        f"https://127.0.0.1:{proxy.port}",
+        hook=(),
+    )
     plane.deployment(namespace, "web", 2)
     web = target(actuator={"agent": "proxied"}, settings={"max_observation_age": "3s"})
     web.wait_applied(2)
@@ -266,9 +345,14 @@ def test_scaled_object_blocks_even_an_override(plane, fleet, namespace, target):
     if plane.request("GET", "/apis/keda.sh")[0] != 200:
         install_crd(plane, "keda.sh", "ScaledObject")
     path = plane.deployment(namespace, "web", 1)
-    scaled_object = plane.create({"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
-                                  "metadata": {"namespace": namespace, "name": "queue"},
-                                  "spec": {"scaleTargetRef": {"name": "web"}}})
+    scaled_object = plane.create(
+        {
+            "apiVersion": "keda.sh/v1alpha1",
+            "kind": "ScaledObject",
+            "metadata": {"namespace": namespace, "name": "queue"},
+            "spec": {"scaleTargetRef": {"name": "web"}},
+        }
+    )
     web = target()
     web.wait_problem("Conflict", "ScaledObject queue")
     web.set(3)
@@ -285,36 +369,56 @@ def test_scaled_object_that_only_serves_metrics_is_no_conflict(plane, namespace,
     paused, handover = "autoscaling.keda.sh/paused", {"autoscaling.keda.sh/paused": "regent"}
     hpa = plane.hpa(namespace, "web")
     plane.patch(hpa, {"metadata": {"annotations": handover}})
-    others = {name: plane.create({
-        "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
-        "metadata": {"namespace": namespace, "name": name, "annotations": annotations},
-        "spec": {"scaleTargetRef": {"name": "web"}}}) for name, annotations in {
-            "a": {paused: "true"}, "b": {**handover, f"{paused}-replicas": "2"}}.items()}
+    others = {
+        name: plane.create(
+            {
+                "apiVersion": "keda.sh/v1alpha1",
+                "kind": "ScaledObject",
+                "metadata": {"namespace": namespace, "name": name, "annotations": annotations},
+                "spec": {"scaleTargetRef": {"name": "web"}},
+            }
+        )
+        for name, annotations in {
+            "a": {paused: "true"},
+            "b": {**handover, f"{paused}-replicas": "2"},
+        }.items()
+    }
     web = target(min=3)
     web.wait_problem("Conflict", "HorizontalPodAutoscaler web")
     plane.delete(hpa)
     for name, scaled_object in others.items():
         web.wait(f"Conflict: ScaledObject {name}", f"{paused}=regent")
         assert generation(plane, path) == 1
-        plane.patch(scaled_object,
-                    {"metadata": {"annotations": {**handover, f"{paused}-replicas": None}}})
+        plane.patch(
+            scaled_object, {"metadata": {"annotations": {**handover, f"{paused}-replicas": None}}}
+        )
     web.wait_applied(3)
     plane.patch(others["a"], {"metadata": {"annotations": None}})
     web.wait("Conflict: ScaledObject a")
 
 
 def test_stalls_are_shown_with_their_cause(plane, namespace, target):
-    quota = plane.create({"apiVersion": "v1", "kind": "ResourceQuota",
-                          "metadata": {"namespace": namespace, "name": "disk"},
-                          "spec": {"hard": {"requests.ephemeral-storage": "1"}}})
+    quota = plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "ResourceQuota",
+            "metadata": {"namespace": namespace, "name": "disk"},
+            "spec": {"hard": {"requests.ephemeral-storage": "1"}},
+        }
+    )
     wait_until(lambda: "used" in plane.get(quota)["status"], 60, "the quota is enforced")
     plane.deployment(namespace, "large", 1, resources={"requests": {"cpu": "200000"}})
     plane.deployment(namespace, "slow", 1, {"ready-after": "3000"}, progressDeadlineSeconds=1)
     path = plane.deployment(namespace, "web", 1, resources={"requests": {"ephemeral-storage": "2"}})
     spec = plane.get(path)["spec"]
-    plane.create({"apiVersion": "apps/v1", "kind": "StatefulSet",
-                  "metadata": {"namespace": namespace, "name": "web"},
-                  "spec": {"selector": spec["selector"], "template": spec["template"]}})
+    plane.create(
+        {
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
+            "metadata": {"namespace": namespace, "name": "web"},
+            "spec": {"selector": spec["selector"], "template": spec["template"]},
+        }
+    )
     stateful = target(kind="statefulset", min=2)
     large, slow, web = target("large"), target("slow"), target(min=2)
     large.wait_problem("Unschedulable", "Insufficient cpu")
@@ -349,6 +453,7 @@ def external_metrics(plane, fleet):
     """Registers the controller as the external metrics API. On loopback it serves plain HTTP,
     so a relay terminates TLS.
     """
+
     class Relay(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             status, text = http_get(fleet.any().http, self.path)
@@ -357,6 +462,7 @@ def external_metrics(plane, fleet):
             self.send_header("Content-Length", str(len(text.encode())))
             self.end_headers()
             self.wfile.write(text.encode())
+
     service = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io"
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(plane.ca_file, plane.file("server.key"))
@@ -388,8 +494,13 @@ def test_hpa_follows_the_documented_cpu_target(plane, fleet, namespace, target, 
 def test_kubectl_hook_scales_and_observes(plane, namespace):
     def hook(action, desired=0, token=9):
         line = {"target": f"eu/{namespace}/deployment/web", "desired": desired, "token": token}
-        return plane.run(os.path.join(SOURCE, "contrib/integrations/hooks/kubectl"), action,
-                         stdin=json.dumps(line, separators=(",", ":")) + "\n", check=False)
+        return plane.run(
+            os.path.join(SOURCE, "contrib/integrations/hooks/kubectl"),
+            action,
+            stdin=json.dumps(line, separators=(",", ":")) + "\n",
+            check=False,
+        )
+
     assert hook("observe").returncode != 0
     plane.deployment(namespace, "web", 1)
     for size in (2, 0):

@@ -4,8 +4,8 @@ import json
 import os
 import socket
 
-from harness.fleet import SLOW, run_regent, wait_until, write
 from harness import SOURCE
+from harness.fleet import SLOW, run_regent, wait_until, write
 
 KEY = "eu/shop/deployment/checkout"
 
@@ -37,8 +37,7 @@ def activate_policy(fleet, folder, replicas, query):
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(spec))
     assert query()[0] == 503
     fleet.regent_json("target", "delete", KEY)
-    write(folder, "p.rego", "package scaling\n\n"
-          f"desired_replicas := {replicas}\n")
+    write(folder, "p.rego", "package scaling\n\n" f"desired_replicas := {replicas}\n")
     fleet.regent_json("bundle", "push", folder, "--region", "eu")
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(spec | {"replicas": replicas}))
     wait_until(lambda: query()[0] == 200, 30, "the first decision")

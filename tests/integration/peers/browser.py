@@ -7,15 +7,23 @@ import subprocess
 import tempfile
 import urllib.request
 
-from harness import fleet
 import pytest
+from harness import fleet
 
 KEYS = {"Enter": "\ue007", "Escape": "\ue00c", "Left": "\ue012", "Right": "\ue014"}
-FLAGS = ["--headless=new", "--disable-gpu", "--disable-quic", "--no-first-run",
-         "--disable-background-networking", "--disable-component-update",
-         "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
-         # Chromium blocks this port, which free_port() can return.
-         "--explicitly-allowed-ports=10080"]
+FLAGS = [
+    "--headless=new",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--disable-dev-shm-usage",
+    "--hide-scrollbars",
+    # Chromium blocks this port, which free_port() can return.
+    "--explicitly-allowed-ports=10080",
+]
 
 
 class Browser:
@@ -27,12 +35,16 @@ class Browser:
         self.home = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
         self.url, self.session = f"http://127.0.0.1:{port}/session", ""
         self.driver = subprocess.Popen(
-            [driver, f"--port={port}"], stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL, env={**os.environ, "HOME": self.home.name})
+            [driver, f"--port={port}"],
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            env={**os.environ, "HOME": self.home.name},
+        )
         flags = FLAGS + ["--no-sandbox"] * (os.geteuid() == 0)
         try:
-            instance = fleet.wait_until(lambda: self.new_session(chromium, flags), 60,
-                                        "chromedriver starts a session")
+            instance = fleet.wait_until(
+                lambda: self.new_session(chromium, flags), 60, "chromedriver starts a session"
+            )
             self.session = "/" + instance["sessionId"]
         except BaseException:
             self.close()
@@ -40,9 +52,17 @@ class Browser:
 
     def new_session(self, chromium, flags):
         try:
-            return self.request("", {"capabilities": {"alwaysMatch": {
-                "goog:chromeOptions": {"binary": chromium, "args": flags},
-                "goog:loggingPrefs": {"browser": "ALL"}}}})
+            return self.request(
+                "",
+                {
+                    "capabilities": {
+                        "alwaysMatch": {
+                            "goog:chromeOptions": {"binary": chromium, "args": flags},
+                            "goog:loggingPrefs": {"browser": "ALL"},
+                        }
+                    }
+                },
+            )
         except OSError:
             return None
 
@@ -55,9 +75,11 @@ class Browser:
 
     def request(self, path, body=None, method=None):
         request = urllib.request.Request(
-            self.url + self.session + path, method=method,
+            self.url + self.session + path,
+            method=method,
             data=None if body is None else json.dumps(body).encode(),
-            headers={"Content-Type": "application/json"})
+            headers={"Content-Type": "application/json"},
+        )
         try:
             with urllib.request.urlopen(request, timeout=90) as response:
                 return json.load(response)["value"]
@@ -78,40 +100,49 @@ class Browser:
 
     def run(self, script, *args):
         """Evaluates a JavaScript expression, in which `a` is the array of arguments."""
-        return self.request("/execute/sync", {
-            "script": f"const a = arguments; return ({script})", "args": args})
+        return self.request(
+            "/execute/sync", {"script": f"const a = arguments; return ({script})", "args": args}
+        )
 
     def wait(self, script, *args):
-        return fleet.wait_until(lambda: self.run(script, *args), 20,
-                                lambda: f"{script} {args}: {self.text()[:1500]}")
+        return fleet.wait_until(
+            lambda: self.run(script, *args), 20, lambda: f"{script} {args}: {self.text()[:1500]}"
+        )
 
     def text(self, selector="body"):
         return self.run("document.querySelector(a[0])?.innerText ?? ''", selector)
 
     def wait_for_text(self, text, selector="body"):
-        self.wait("(document.querySelector(a[0])?.innerText ?? '').includes(a[1])",
-                  selector, text)
+        self.wait("(document.querySelector(a[0])?.innerText ?? '').includes(a[1])", selector, text)
 
     def press(self, *keys):
         """Presses keys. Each argument is a name from KEYS or text to type."""
-        down = [{"type": kind, "value": c} for key in keys
-                for c in ([KEYS[key]] if key in KEYS else key)
-                for kind in ("keyDown", "keyUp")]
-        self.request("/actions", {"actions": [
-            {"type": "key", "id": "keyboard", "actions": down}]})
+        down = [
+            {"type": kind, "value": c}
+            for key in keys
+            for c in ([KEYS[key]] if key in KEYS else key)
+            for kind in ("keyDown", "keyUp")
+        ]
+        self.request("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": down}]})
 
     def click(self, selector):
         """Clicks an element with a real pointer event."""
-        element, = self.request("/element", {
-            "using": "css selector", "value": selector}).values()
+        (element,) = self.request("/element", {"using": "css selector", "value": selector}).values()
         self.request(f"/element/{element}/click", {})
 
     def emulate(self, width=1280, height=900, scheme="light", density=1, zone="UTC"):
         self.devtools("Emulation.setTimezoneOverride", timezoneId=zone)
-        self.devtools("Emulation.setDeviceMetricsOverride", width=width,
-                      height=height, deviceScaleFactor=density, mobile=width < 600)
-        self.devtools("Emulation.setEmulatedMedia", features=[
-            {"name": "prefers-color-scheme", "value": scheme}])
+        self.devtools(
+            "Emulation.setDeviceMetricsOverride",
+            width=width,
+            height=height,
+            deviceScaleFactor=density,
+            mobile=width < 600,
+        )
+        self.devtools(
+            "Emulation.setEmulatedMedia",
+            features=[{"name": "prefers-color-scheme", "value": scheme}],
+        )
 
     def screenshot(self, path):
         with open(path, "wb") as file:
@@ -119,5 +150,8 @@ class Browser:
 
     def errors(self):
         """Returns the console errors and warnings since the last call."""
-        return [line["message"] for line in self.request("/se/log", {"type": "browser"})
-                if line["level"] in ("SEVERE", "WARNING")]
+        return [
+            line["message"]
+            for line in self.request("/se/log", {"type": "browser"})
+            if line["level"] in ("SEVERE", "WARNING")
+        ]

@@ -20,8 +20,10 @@ class Refusal(Exception):
 
 def matches(labels, query):
     wanted = json.loads(query.get("filters", "{}")).get("label", ())
-    return all(name in labels and (not equals or labels[name] == value)
-               for name, equals, value in (label.partition("=") for label in wanted))
+    return all(
+        name in labels and (not equals or labels[name] == value)
+        for name, equals, value in (label.partition("=") for label in wanted)
+    )
 
 
 def find(objects, key):
@@ -47,19 +49,38 @@ class Engine(socketserver.ThreadingUnixStreamServer):
         return hashlib.sha256(str(next(self.serial)).encode()).hexdigest()
 
     def list_containers(self, query, _body):
-        return [{"Id": each["Id"], "Names": [each["Name"]], "Labels": each["Config"]["Labels"],
-                 "State": each["State"]["Status"], "Status": each["Text"], "Created": 1,
-                 "Image": each["Config"]["Image"], "ImageID": each["Image"],
-                 "NetworkSettings": each["NetworkSettings"]}
-                for each in list(self.containers) if matches(each["Config"]["Labels"], query)]
+        return [
+            {
+                "Id": each["Id"],
+                "Names": [each["Name"]],
+                "Labels": each["Config"]["Labels"],
+                "State": each["State"]["Status"],
+                "Status": each["Text"],
+                "Created": 1,
+                "Image": each["Config"]["Image"],
+                "ImageID": each["Image"],
+                "NetworkSettings": each["NetworkSettings"],
+            }
+            for each in list(self.containers)
+            if matches(each["Config"]["Labels"], query)
+        ]
 
     def create_container(self, query, body):
         networks = body.pop("NetworkingConfig", {}).get("EndpointsConfig") or {}
         container = {
-            "Id": self.new_id(), "Name": "/" + query["name"], "Image": self.image, "Text": "Created",
-            "HostConfig": body.pop("HostConfig"), "Config": body, "State": {"Status": "created"},
-            "NetworkSettings": {"Networks": {
-                name: {"NetworkID": find(self.networks, name)["Id"]} for name in networks}}}
+            "Id": self.new_id(),
+            "Name": "/" + query["name"],
+            "Image": self.image,
+            "Text": "Created",
+            "HostConfig": body.pop("HostConfig"),
+            "Config": body,
+            "State": {"Status": "created"},
+            "NetworkSettings": {
+                "Networks": {
+                    name: {"NetworkID": find(self.networks, name)["Id"]} for name in networks
+                }
+            },
+        }
         self.containers.append(container)
         return {"Id": container["Id"]}
 
@@ -69,12 +90,21 @@ class Engine(socketserver.ThreadingUnixStreamServer):
             self.stop_timeouts.append(query.get("t"))
         container = find(self.containers, key)
         self.add_event(container, *(("start",) if runs else ("kill", "15")))
-        container.update(State={"Status": "running" if runs else "exited", "ExitCode": 0},
-                         Text="Up 1 second" if runs else "Exited (0)")
+        container.update(
+            State={"Status": "running" if runs else "exited", "ExitCode": 0},
+            Text="Up 1 second" if runs else "Exited (0)",
+        )
 
     def add_event(self, container, action, signal=None):
-        self.events.append({"Action": action, "Actor": {
-            "ID": container["Id"], "Attributes": {"signal": signal} if signal else {}}})
+        self.events.append(
+            {
+                "Action": action,
+                "Actor": {
+                    "ID": container["Id"],
+                    "Attributes": {"signal": signal} if signal else {},
+                },
+            }
+        )
 
     def remove_container(self, query, _body, key):
         container = find(self.containers, key)
@@ -87,12 +117,21 @@ class Engine(socketserver.ThreadingUnixStreamServer):
         return {"Id": self.networks[-1]["Id"]}
 
     def list_services(self, _query, _body):
-        return [{**copy.deepcopy(service), "ServiceStatus": {"RunningTasks": sum(
-            task["ServiceID"] == service["ID"] and task["Status"]["State"] == "running"
-            for task in self.tasks)}} for service in self.services]
+        return [
+            {
+                **copy.deepcopy(service),
+                "ServiceStatus": {
+                    "RunningTasks": sum(
+                        task["ServiceID"] == service["ID"] and task["Status"]["State"] == "running"
+                        for task in self.tasks
+                    )
+                },
+            }
+            for service in self.services
+        ]
 
     def update_service(self, query, body, key):
-        service, = (each for each in self.services if each["ID"] == key)
+        (service,) = (each for each in self.services if each["ID"] == key)
         if int(query["version"]) != service["Version"]["Index"]:
             raise Refusal(500, "rpc error: code = Unknown desc = update out of sequence")
         service.update(Spec=body, Version={"Index": int(query["version"]) + 1}, UpdateStatus=None)
@@ -104,11 +143,13 @@ class Engine(socketserver.ThreadingUnixStreamServer):
             "GET /version": lambda *_: {"ApiVersion": API_VERSION, "Version": "27.5.1"},
             "GET /info": lambda *_: {"Swarm": {"ControlAvailable": bool(self.services)}},
             "GET /images/.*/json": lambda *_: {"Id": self.image, "Config": {}},
-            "GET /events": lambda *_: "".join(json.dumps(each) + "\n"
-                                              for each in list(self.events)).encode(),
+            "GET /events": lambda *_: "".join(
+                json.dumps(each) + "\n" for each in list(self.events)
+            ).encode(),
             "GET /volumes": lambda *_: {"Volumes": []},
-            "GET /networks": lambda *_: [each for each in self.networks
-                                         if matches(each["Labels"], query)],
+            "GET /networks": lambda *_: [
+                each for each in self.networks if matches(each["Labels"], query)
+            ],
             "POST /networks/create": self.create_network,
             "GET /networks/([^/]*)": lambda *args: find(self.networks, args[2]),
             "GET /containers/json": self.list_containers,
@@ -118,8 +159,11 @@ class Engine(socketserver.ThreadingUnixStreamServer):
             "DELETE /containers/(.*)": self.remove_container,
             "GET /services": self.list_services,
             "POST /services/(.*)/update": self.update_service,
-            "GET /tasks": lambda *_: [task for task in self.tasks if task["ServiceID"] in
-                                      json.loads(query["filters"])["service"]],
+            "GET /tasks": lambda *_: [
+                task
+                for task in self.tasks
+                if task["ServiceID"] in json.loads(query["filters"])["service"]
+            ],
         }
         self.requests.append((method, path))
         self.before(method, path)
@@ -136,16 +180,23 @@ class Handler(http.server.BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"] or 0)) or "null")
         try:
-            result = self.server.answer(self.command, re.sub(r"^/v[\d.]+", "", url.path),
-                                        dict(parse_qsl(url.query)), body)
+            result = self.server.answer(
+                self.command, re.sub(r"^/v[\d.]+", "", url.path), dict(parse_qsl(url.query)), body
+            )
             status = 200
         except Refusal as refusal:
             status, result = refusal.args[0], {"message": refusal.args[1]}
-        text = (result or b"") if result is None or isinstance(result, bytes) else \
-            json.dumps(result).encode()
+        text = (
+            (result or b"")
+            if result is None or isinstance(result, bytes)
+            else json.dumps(result).encode()
+        )
         self.send_response(status)
-        for header in (("Api-Version", API_VERSION), ("Content-Type", "application/json"),
-                       ("Content-Length", len(text))):
+        for header in (
+            ("Api-Version", API_VERSION),
+            ("Content-Type", "application/json"),
+            ("Content-Length", len(text)),
+        ):
             self.send_header(*header)
         self.end_headers()
         self.wfile.write(text)

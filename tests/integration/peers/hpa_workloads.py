@@ -5,18 +5,24 @@ import random
 PERIOD_S = 15
 START_S = 1_700_000_010
 SYNCS = 100
-KINDS = [(source, target) for source, targets in {
-    "Resource": ["Utilization", "AverageValue"],
-    "ContainerResource": ["Utilization", "AverageValue"],
-    "Pods": ["AverageValue"],
-    "Object": ["Value", "AverageValue"],
-    "External": ["Value", "AverageValue"]}.items() for target in targets]
+KINDS = [
+    (source, target)
+    for source, targets in {
+        "Resource": ["Utilization", "AverageValue"],
+        "ContainerResource": ["Utilization", "AverageValue"],
+        "Pods": ["AverageValue"],
+        "Object": ["Value", "AverageValue"],
+        "External": ["Value", "AverageValue"],
+    }.items()
+    for target in targets
+]
 SOURCES = {"resource": 1, "pods": 3, "object": 4, "external": 5}  # enum metric_from
 
 
 @dataclasses.dataclass
 class Metric:
     """One metric of an HPA. Values are in thousandths, and a container requests 1000."""
+
     source: str
     target_type: str
     name: str  # Of a resource, or of a custom metric.
@@ -57,12 +63,23 @@ class Metric:
     def as_trigger(self):
         """Returns the trigger from which KEDA generates as_hpa_metric()."""
         if self.source == "External":
-            return {"type": "prometheus", "name": self.name, "metricType": self.target_type,
-                    "metadata": {"serverAddress": "http://prometheus", "query": self.name,
-                                 "threshold": str(self.goal / 1000), "ignoreNullValues": "false"}}
+            return {
+                "type": "prometheus",
+                "name": self.name,
+                "metricType": self.target_type,
+                "metadata": {
+                    "serverAddress": "http://prometheus",
+                    "query": self.name,
+                    "threshold": str(self.goal / 1000),
+                    "ignoreNullValues": "false",
+                },
+            }
         container = {"containerName": "app"} if self.source == "ContainerResource" else {}
-        return {"type": self.name, "metricType": self.target_type,
-                "metadata": {"value": str(*self.target().values()), **container}}
+        return {
+            "type": self.name,
+            "metricType": self.target_type,
+            "metadata": {"value": str(*self.target().values()), **container},
+        }
 
     def value(self, ready, scale):
         if not self.per_pod and self.target_type == "AverageValue":
@@ -97,10 +114,15 @@ class Workload:
         pick = self.random.choice
         kinds = [KINDS[seed % len(KINDS)], *self.random.sample(KINDS, pick([0, 0, 1, 2]))]
         self.scale = pick([2, 5, 12, 30])
-        self.metrics = list({metric.series: metric for metric in
-                             reversed([self.metric(i, *kind) for i, kind in enumerate(kinds)])
-                             }.values())
-        self.is_keda = self.chance(0.4) and not {"Pods", "Object"} & {m.source for m in self.metrics}
+        self.metrics = list(
+            {
+                metric.series: metric
+                for metric in reversed([self.metric(i, *kind) for i, kind in enumerate(kinds)])
+            }.values()
+        )
+        self.is_keda = self.chance(0.4) and not {"Pods", "Object"} & {
+            m.source for m in self.metrics
+        }
         self.min, self.max = pick([1, 1, 2, 4]), self.scale * pick([2, 4, 6])
         self.behavior = {} if self.chance(0.35) else {"behavior": self.random_behavior()}
         self.startup_s, self.pending_s = pick([0, 10, 40, 200]), pick([0, 0, 20, 100])
@@ -116,8 +138,14 @@ class Workload:
 
     def metric(self, i, source, target_type):
         name = self.random.choice(["cpu", "cpu", "memory"]) if "Resource" in source else f"m{i}"
-        return Metric(source, target_type, name, self.random.choice([300, 500, 700, 1400]),
-                      self.chance(0.7), self.scale)
+        return Metric(
+            source,
+            target_type,
+            name,
+            self.random.choice([300, 500, 700, 1400]),
+            self.chance(0.7),
+            self.scale,
+        )
 
     def random_behavior(self):
         pick = self.random.choice
@@ -130,29 +158,60 @@ class Workload:
                 "selectPolicy": pick(["Max", "Max", "Min", "Min", "Min", "Disabled"]),
                 "tolerance": pick(["0", "50m", "200m"]),
                 "policies": [
-                    {"type": kind, "periodSeconds": period if self.chance(0.95) else 45,
-                     "value": pick([1, 2, 4, 10] if kind == "Pods" else [10, 30, 50, 90, 100])}
-                    for kind in self.random.choices(["Pods", "Percent"], k=pick([1, 2, 2, 3]))]}
-            behavior[direction] = {key: value for key, value in rules.items()
-                                   if self.chance(0.2 if key == "tolerance" else 0.6)}
+                    {
+                        "type": kind,
+                        "periodSeconds": period if self.chance(0.95) else 45,
+                        "value": pick([1, 2, 4, 10] if kind == "Pods" else [10, 30, 50, 90, 100]),
+                    }
+                    for kind in self.random.choices(["Pods", "Percent"], k=pick([1, 2, 2, 3]))
+                ],
+            }
+            behavior[direction] = {
+                key: value
+                for key, value in rules.items()
+                if self.chance(0.2 if key == "tolerance" else 0.6)
+            }
         return behavior
 
     def manifest(self, kind, version, **spec):
-        return {"apiVersion": version, "kind": kind, "metadata": {"name": self.name}, "spec": {
-            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": self.name},
-            **spec}}
+        return {
+            "apiVersion": version,
+            "kind": kind,
+            "metadata": {"name": self.name},
+            "spec": {
+                "scaleTargetRef": {
+                    "apiVersion": "apps/v1",
+                    "kind": "Deployment",
+                    "name": self.name,
+                },
+                **spec,
+            },
+        }
 
     def hpa(self):
-        return self.manifest("HorizontalPodAutoscaler", "autoscaling/v2", minReplicas=self.min,
-                             maxReplicas=self.max, **self.behavior,
-                             metrics=[metric.as_hpa_metric() for metric in self.metrics])
+        return self.manifest(
+            "HorizontalPodAutoscaler",
+            "autoscaling/v2",
+            minReplicas=self.min,
+            maxReplicas=self.max,
+            **self.behavior,
+            metrics=[metric.as_hpa_metric() for metric in self.metrics],
+        )
 
     def original(self):
         """Returns the object to import: the HPA, or a ScaledObject that generates it."""
-        return self.hpa() if not self.is_keda else self.manifest(
-            "ScaledObject", "keda.sh/v1alpha1", minReplicaCount=self.min, maxReplicaCount=self.max,
-            triggers=[metric.as_trigger() for metric in self.metrics],
-            advanced={"horizontalPodAutoscalerConfig": self.behavior})
+        return (
+            self.hpa()
+            if not self.is_keda
+            else self.manifest(
+                "ScaledObject",
+                "keda.sh/v1alpha1",
+                minReplicaCount=self.min,
+                maxReplicaCount=self.max,
+                triggers=[metric.as_trigger() for metric in self.metrics],
+                advanced={"horizontalPodAutoscalerConfig": self.behavior},
+            )
+        )
 
     def advance(self, replicas):
         """Applies a size, and lets one sync period pass. The first pod always stays ready."""
@@ -180,15 +239,28 @@ class Workload:
         present = [metric for metric in self.metrics if not metric.absent]
         self.recent.append({m.name: m.value(ready, self.scale) for m in self.metrics})
         late = self.recent[max(len(self.recent) - 1 - self.lag, 0)]
-        return {"time": now_s, "replicas": self.replicas,
-                "values": {m.name: late[m.name] for m in present if not m.per_pod},
-                "pods": [{"phase": "Running" if pod.start_s <= now_s else "Pending",
-                          "ready": str(pod.is_ready(now_s)), "start": pod.start_s,
-                          "changed": pod.changed_s(now_s),
-                          "values": {m.series: round(m.value(ready, self.scale) * (
-                              self.random.uniform(0.9, 1.1) if pod.is_ready(now_s) else 0.3))
-                              for m in present if m.per_pod and not self.chance(self.trouble)}}
-                         for pod in self.pods]}
+        return {
+            "time": now_s,
+            "replicas": self.replicas,
+            "values": {m.name: late[m.name] for m in present if not m.per_pod},
+            "pods": [
+                {
+                    "phase": "Running" if pod.start_s <= now_s else "Pending",
+                    "ready": str(pod.is_ready(now_s)),
+                    "start": pod.start_s,
+                    "changed": pod.changed_s(now_s),
+                    "values": {
+                        m.series: round(
+                            m.value(ready, self.scale)
+                            * (self.random.uniform(0.9, 1.1) if pod.is_ready(now_s) else 0.3)
+                        )
+                        for m in present
+                        if m.per_pod and not self.chance(self.trouble)
+                    },
+                }
+                for pod in self.pods
+            ],
+        }
 
     def pod_sample(self, metric, state):
         """Returns what an agent reports for a metric of the pods."""
@@ -197,21 +269,39 @@ class Workload:
             value = seen["values"].get(metric.series)
             if seen["phase"] == "Running" and value is None:
                 missing += 1
-            elif seen["phase"] == "Pending" or (metric.name == "cpu" and pod.is_starting(self.now_s)):
+            elif seen["phase"] == "Pending" or (
+                metric.name == "cpu" and pod.is_starting(self.now_s)
+            ):
                 unready += 1
             else:
                 values.append(value)
         request = metric.request * (metric.target_type == "Utilization")
-        return {"sum": sum(values), "pods": len(values), "unready": unready, "missing": missing,
-                "requests": request * len(values), "unready_requests": request * unready,
-                "missing_requests": request * missing} if values else {"error": "no pod has a value"}
+        return (
+            {
+                "sum": sum(values),
+                "pods": len(values),
+                "unready": unready,
+                "missing": missing,
+                "requests": request * len(values),
+                "unready_requests": request * unready,
+                "missing_requests": request * missing,
+            }
+            if values
+            else {"error": "no pod has a value"}
+        )
 
     def report(self, key, state):
         """Returns the same state as Regent's controller receives it."""
         ready = sum(pod["ready"] == "True" for pod in state["pods"])
         # Agents report the CPU usage of every workload.
-        samples, queries = {"cpu_avg": {"source": SOURCES["resource"], "sum": 100 * ready,
-                                        "pods": ready, "requests": 2000 * ready}}, {}
+        samples, queries = {
+            "cpu_avg": {
+                "source": SOURCES["resource"],
+                "sum": 100 * ready,
+                "pods": ready,
+                "requests": 2000 * ready,
+            }
+        }, {}
         for metric in self.metrics:
             name, value = metric.name, state["values"].get(metric.name)
             if self.is_keda and not metric.per_pod:
@@ -219,12 +309,27 @@ class Workload:
                 continue
             if "Resource" in metric.source:
                 name = metric.series.replace(
-                    name, name + ("_avg" if metric.target_type == "Utilization" else "_usage"))
+                    name, name + ("_avg" if metric.target_type == "Utilization" else "_usage")
+                )
             samples[name] = {
                 "source": SOURCES[metric.source.lower().removeprefix("container")],
-                **(self.pod_sample(metric, state) if metric.per_pod else
-                   {"error": "not found"} if value is None else {"sum": value, "pods": ready})}
+                **(
+                    self.pod_sample(metric, state)
+                    if metric.per_pod
+                    else {"error": "not found"}
+                    if value is None
+                    else {"sum": value, "pods": ready}
+                ),
+            }
         # An application that also reports calls and CPU to an agent stops after a while.
         calls = {"calls": 50} if self.reports_calls and self.now_s < START_S + 600 else {}
-        return {"time": self.now_s, "period": PERIOD_S, "replicas": self.replicas, "ready": ready,
-                "existing": len(self.pods), "samples": samples, "queries": {key: queries}, **calls}
+        return {
+            "time": self.now_s,
+            "period": PERIOD_S,
+            "replicas": self.replicas,
+            "ready": ready,
+            "existing": len(self.pods),
+            "samples": samples,
+            "queries": {key: queries},
+            **calls,
+        }

@@ -43,7 +43,8 @@ always if input.budget > 1
 
 never if input.budget < 1
 """,
-    "scaling.rego": "package scaling\n\ndesired_replicas := 1\n"}
+    "scaling.rego": "package scaling\n\ndesired_replicas := 1\n",
+}
 
 
 class Server:
@@ -51,8 +52,9 @@ class Server:
 
     def __init__(self, name, port, writable):
         self.name, self.port, self.writable = name, port, writable
-        wait_until(lambda: http_get(port, "/health?bundles")[0] == 200, 60,
-                   f"{name} has the policies")
+        wait_until(
+            lambda: http_get(port, "/health?bundles")[0] == 200, 60, f"{name} has the policies"
+        )
 
 
 def serve(name, folder):
@@ -68,9 +70,18 @@ def serve(name, folder):
             yield Server(name, daemon.http, False)
         return
     port = free_port()
-    process = Process(name, [peers.peer("opa") if name == "opa" else program("regent"),
-                             "run", "--server", "--addr", f"127.0.0.1:{port}", policies],
-                      os.path.join(folder, "log")).start()
+    process = Process(
+        name,
+        [
+            peers.peer("opa") if name == "opa" else program("regent"),
+            "run",
+            "--server",
+            "--addr",
+            f"127.0.0.1:{port}",
+            policies,
+        ],
+        os.path.join(folder, "log"),
+    ).start()
     try:
         yield Server(name, port, True)
     finally:

@@ -16,14 +16,16 @@ import pytest
 from harness.aws_emulator import error_reply, running_emulator, xml_reply
 from harness.fleet import wait_until, write
 from harness.plugin_helpers import PACKAGE, conformance, guide
-
 from regent_plugins.protocol import Busy, Failure
 
 COMMAND = [sys.executable, "-m", "regent_plugins.aws"]
 # The same with long timeouts, for callers that do not retry. moto takes seconds to load a service.
 PATIENT_COMMAND = [
-    sys.executable, "-c", "from regent_plugins.aws import api, main\n"
-    "api.CONFIG = api.CONFIG.merge(api.Config(connect_timeout=99, read_timeout=99))\nmain()"]
+    sys.executable,
+    "-c",
+    "from regent_plugins.aws import api, main\n"
+    "api.CONFIG = api.CONFIG.merge(api.Config(connect_timeout=99, read_timeout=99))\nmain()",
+]
 KEY = "eu/shop/asg/web"
 DESCRIBE, WRITE = "autoscaling:DescribeAutoScalingGroups", "autoscaling:SetDesiredCapacity"
 POLICIES, REFRESHES = "autoscaling:DescribePolicies", "autoscaling:DescribeInstanceRefreshes"
@@ -62,16 +64,28 @@ def plugin(aws, clock, monkeypatch):
     from botocore.config import Config
     from regent_plugins import protocol
     from regent_plugins.aws import api, groups, metrics, plugin
+
     for module in (protocol, api, groups, metrics, plugin):
         monkeypatch.setattr(module, "time", clock)
-    monkeypatch.setattr(api, "CONFIG", api.CONFIG.merge(Config(connect_timeout=99, read_timeout=99)))
+    monkeypatch.setattr(
+        api, "CONFIG", api.CONFIG.merge(Config(connect_timeout=99, read_timeout=99))
+    )
     monkeypatch.setattr(api, "ROUND_S", 99)
     return plugin.Plugin(aws.session)
 
 
 def scale(plugin, resource, desired, requested=2, **members):
-    plugin.scale({"resource": resource, "desired": desired, "requested": requested,
-                  "deadline": math.inf, "target": KEY, "token": 7, **members})
+    plugin.scale(
+        {
+            "resource": resource,
+            "desired": desired,
+            "requested": requested,
+            "deadline": math.inf,
+            "target": KEY,
+            "token": 7,
+            **members,
+        }
+    )
 
 
 def observe(plugin, resource):
@@ -80,20 +94,35 @@ def observe(plugin, resource):
 
 def edit(plugin, resource, change):
     """Passes each description of a resource to change(), for the states that moto lacks."""
-    service, event, member = ("ecs", "ecs.DescribeServices", "services") \
-        if resource.startswith("ecs") else \
-        ("autoscaling", "auto-scaling.DescribeAutoScalingGroups", "AutoScalingGroups")
+    service, event, member = (
+        ("ecs", "ecs.DescribeServices", "services")
+        if resource.startswith("ecs")
+        else ("autoscaling", "auto-scaling.DescribeAutoScalingGroups", "AutoScalingGroups")
+    )
 
     def after_call(parsed, **_):
         for description in parsed[member]:
             change(description)
+
     plugin.api.client(service).meta.events.register(f"after-call.{event}", after_call)
 
 
 def set_instances(plugin, resource, *instances):
-    edit(plugin, resource, lambda group: group.update(Instances=[
-        {"LifecycleState": "InService", "HealthStatus": "Healthy", "ProtectedFromScaleIn": False,
-         **instance} for instance in instances]))
+    edit(
+        plugin,
+        resource,
+        lambda group: group.update(
+            Instances=[
+                {
+                    "LifecycleState": "InService",
+                    "HealthStatus": "Healthy",
+                    "ProtectedFromScaleIn": False,
+                    **instance,
+                }
+                for instance in instances
+            ]
+        ),
+    )
 
 
 def assert_only_scales_out(aws, plugin, resource, reason):
@@ -113,13 +142,19 @@ def assert_left_alone(aws, plugin, resource, autoscaler):
 
 
 def put_policy(aws, name):
-    aws.autoscaling.put_scaling_policy(AutoScalingGroupName=name, PolicyName=name,
-                                       AdjustmentType="ChangeInCapacity", ScalingAdjustment=1)
+    aws.autoscaling.put_scaling_policy(
+        AutoScalingGroupName=name,
+        PolicyName=name,
+        AdjustmentType="ChangeInCapacity",
+        ScalingAdjustment=1,
+    )
 
 
 def test_policy_of_the_guide_has_exactly_the_actions_of_the_code():
-    source = "".join(open(path, encoding="utf-8").read()
-                     for path in glob.glob(f"{PACKAGE}/regent_plugins/aws/*.py"))
+    source = "".join(
+        open(path, encoding="utf-8").read()
+        for path in glob.glob(f"{PACKAGE}/regent_plugins/aws/*.py")
+    )
     actions = re.findall(r'\bapi\.(?:call|items)\(\s*("[\w-]+:\w+")?', source)
     assert set(map(json.loads, actions)) == ALLOWED and source.count(".client(") == 2
 
@@ -128,25 +163,50 @@ def test_policy_of_the_guide_has_exactly_the_actions_of_the_code():
 def test_plugin_conforms(aws, name, create):
     resource = getattr(aws, create)(name)
     aws.session.client("sqs").create_queue(QueueName="empty")
-    status, lines = conformance("--resource", resource, "--allow-scale", "--metric", "sqs/messages",
-                                "--selector", "queue=empty", "--timeout", "2m", "--",
-                                *PATIENT_COMMAND, env=aws.env)
+    status, lines = conformance(
+        "--resource",
+        resource,
+        "--allow-scale",
+        "--metric",
+        "sqs/messages",
+        "--selector",
+        "queue=empty",
+        "--timeout",
+        "2m",
+        "--",
+        *PATIENT_COMMAND,
+        env=aws.env,
+    )
     assert status == 0 and not lines["skip"] and aws.size(resource) == 2, lines
 
 
 def test_invalid_or_missing_resource_spoils_no_other(aws, plugin, name):
     bad = ["asg/", "asg/a:b", "asg/" + "a" * 256, "asg/gone", "ecs/a", "ecs/gone/web", "ec2/a"]
     *errors, group, service = plugin.observe(
-        [*bad, aws.create_group(name), aws.create_service(name)])
+        [*bad, aws.create_group(name), aws.create_service(name)]
+    )
     assert all(list(result) == ["error"] for result in errors)
     assert group == service == {"requested": 2, "replicas": 2, "ready": 2}
 
 
 def test_100_idle_groups_take_7_calls_a_minute(aws, plugin, clock):
-    aws.replies[DESCRIBE] = xml_reply("DescribeAutoScalingGroups", "AutoScalingGroups", *(
-        {"AutoScalingGroupName": i, "AutoScalingGroupARN": i, "MinSize": 0, "MaxSize": 1,
-         "DesiredCapacity": 0, "Instances": "", "Tags": "", "SuspendedProcesses": ""}
-        for i in range(100)))
+    aws.replies[DESCRIBE] = xml_reply(
+        "DescribeAutoScalingGroups",
+        "AutoScalingGroups",
+        *(
+            {
+                "AutoScalingGroupName": i,
+                "AutoScalingGroupARN": i,
+                "MinSize": 0,
+                "MaxSize": 1,
+                "DesiredCapacity": 0,
+                "Instances": "",
+                "Tags": "",
+                "SuspendedProcesses": "",
+            }
+            for i in range(100)
+        ),
+    )
     for _ in range(120 // plugin.interval_s):
         assert all(r["replicas"] == 0 for r in plugin.observe([f"asg/{i}" for i in range(100)]))
         clock.s += plugin.interval_s
@@ -164,14 +224,31 @@ def test_details_of_many_unsettled_groups_are_read_in_turn(aws, plugin, clock, n
     assert aws.calls.count(REFRESHES) == 25
 
 
-@pytest.mark.parametrize("instances,replicas,ready", [
-    ([{"LifecycleState": state} for state in ("InService", "Pending:Wait", "Terminating:Wait",
-                                              "Standby", "Warmed:Running", "Warmed:Pending")], 2, 1),
-    ([{}, {"HealthStatus": "Unhealthy"}], 2, 1),
-    ([{"WeightedCapacity": "2"}], 2, 2),
-    ([{"WeightedCapacity": "4"}], 2, 2),
-    ([{"WeightedCapacity": "2"}] * 2, 4, 4),
-], ids=["states", "health", "weight", "rounding", "surplus"])
+@pytest.mark.parametrize(
+    "instances,replicas,ready",
+    [
+        (
+            [
+                {"LifecycleState": state}
+                for state in (
+                    "InService",
+                    "Pending:Wait",
+                    "Terminating:Wait",
+                    "Standby",
+                    "Warmed:Running",
+                    "Warmed:Pending",
+                )
+            ],
+            2,
+            1,
+        ),
+        ([{}, {"HealthStatus": "Unhealthy"}], 2, 1),
+        ([{"WeightedCapacity": "2"}], 2, 2),
+        ([{"WeightedCapacity": "4"}], 2, 2),
+        ([{"WeightedCapacity": "2"}] * 2, 4, 4),
+    ],
+    ids=["states", "health", "weight", "rounding", "surplus"],
+)
 def test_group_counts_the_capacity_that_can_serve(aws, plugin, name, instances, replicas, ready):
     resource = aws.create_group(name)
     set_instances(plugin, resource, *instances)
@@ -201,23 +278,32 @@ def test_bounds_of_the_group_are_reached_and_never_changed(aws, plugin, name):
 
 def test_instance_refresh_blocks_only_scale_in(aws, plugin, name):
     resource = aws.create_group(name)
-    aws.replies[REFRESHES] = xml_reply("DescribeInstanceRefreshes", "InstanceRefreshes",
-                                       {"InstanceRefreshId": "r1", "Status": "InProgress"})
+    aws.replies[REFRESHES] = xml_reply(
+        "DescribeInstanceRefreshes",
+        "InstanceRefreshes",
+        {"InstanceRefreshId": "r1", "Status": "InProgress"},
+    )
     assert_only_scales_out(aws, plugin, resource, "refresh r1")
     set_instances(plugin, resource, {}, {}, {}, {})
     assert "r1" in observe(plugin, resource)["deploying"]
-    aws.replies[REFRESHES] = xml_reply("DescribeInstanceRefreshes", "InstanceRefreshes",
-                                       {"InstanceRefreshId": "r1", "Status": "Successful"})
+    aws.replies[REFRESHES] = xml_reply(
+        "DescribeInstanceRefreshes",
+        "InstanceRefreshes",
+        {"InstanceRefreshId": "r1", "Status": "Successful"},
+    )
     scale(plugin, resource, 1, 3)
     assert aws.size(resource) == 1
 
 
-@pytest.mark.parametrize("members,text", [
-    ({"deployments": [{"status": "PRIMARY"}, {"status": "ACTIVE"}]}, "deploying"),
-    ({"deployments": [{"status": "PRIMARY", "rolloutState": "IN_PROGRESS"}]}, "deploying"),
-    ({"taskSets": [{}, {}]}, "deploying"),
-    ({"deployments": [{"status": "PRIMARY", "rolloutState": "FAILED"}]}, "problem"),
-])
+@pytest.mark.parametrize(
+    "members,text",
+    [
+        ({"deployments": [{"status": "PRIMARY"}, {"status": "ACTIVE"}]}, "deploying"),
+        ({"deployments": [{"status": "PRIMARY", "rolloutState": "IN_PROGRESS"}]}, "deploying"),
+        ({"taskSets": [{}, {}]}, "deploying"),
+        ({"deployments": [{"status": "PRIMARY", "rolloutState": "FAILED"}]}, "problem"),
+    ],
+)
 def test_ecs_deployment_blocks_only_scale_in(aws, plugin, name, members, text):
     resource = aws.create_service(name)
     edit(plugin, resource, lambda service: service.update(members))
@@ -254,9 +340,14 @@ def test_failed_launch_is_a_problem_while_it_is_recent(aws, plugin, clock, name)
     resource = aws.create_group(name)
     set_instances(plugin, resource, {})
     aws.replies["autoscaling:DescribeScalingActivities"] = xml_reply(
-        "DescribeScalingActivities", "Activities",
-        {"StatusCode": "Failed", "StatusMessage": "InsufficientInstanceCapacity",
-         "StartTime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(clock.s))})
+        "DescribeScalingActivities",
+        "Activities",
+        {
+            "StatusCode": "Failed",
+            "StatusMessage": "InsufficientInstanceCapacity",
+            "StartTime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(clock.s)),
+        },
+    )
     assert observe(plugin, resource)["problem"] == "InsufficientInstanceCapacity"
     clock.s += 3600
     assert "problem" not in observe(plugin, resource)
@@ -270,8 +361,14 @@ def test_ecs_events_explain_missing_and_protected_tasks(aws, plugin, name):
     assert observe(plugin, resource)["problem"] == unplaced["message"]
     state.update(events=[{"message": "(service web) has reached a steady state."}, unplaced])
     assert "problem" not in observe(plugin, resource)
-    state.update(runningCount=3, events=[
-        {"message": "(service web) was unable to scale in due to (reason 1 tasks under protection)"}])
+    state.update(
+        runningCount=3,
+        events=[
+            {
+                "message": "(service web) was unable to scale in due to (reason 1 tasks under protection)"
+            }
+        ],
+    )
     assert set(observe(plugin, resource)) == {"requested", "replicas", "ready", "deploying"}
 
 
@@ -279,7 +376,9 @@ def test_protected_instances_stay_and_are_expected(aws, plugin, name):
     resource = aws.create_group(name, NewInstancesProtectedFromScaleIn=True)
     scale(plugin, resource, 1)
     result = observe(plugin, resource)
-    assert (result["requested"], result["replicas"]) == (1, 2) and "protected" in result["deploying"]
+    assert (result["requested"], result["replicas"]) == (1, 2) and "protected" in result[
+        "deploying"
+    ]
 
 
 def test_new_scaling_policy_stops_scale_in_at_once_and_is_reported_later(aws, plugin, clock, name):
@@ -296,18 +395,34 @@ def test_only_active_policies_count_on_any_page(aws, plugin, name):
     resources = [aws.create_group(f"{name}-{i}", 0) for i in range(3)]
     policies = [{"AutoScalingGroupName": f"{name}-{i}", "PolicyName": "p"} for i in range(3)]
     status, first = xml_reply(
-        "DescribePolicies", "ScalingPolicies", {**policies[0], "Enabled": "false"},
-        {**policies[1], "PolicyType": "PredictiveScaling",
-         "PredictiveScalingConfiguration": "<Mode>ForecastOnly</Mode>"})()
-    aws.replies[POLICIES] = iter([
-        (status, first.replace("<ScalingPolicies>", "<NextToken>2</NextToken><ScalingPolicies>")),
-        xml_reply("DescribePolicies", "ScalingPolicies", policies[2])()]).__next__
+        "DescribePolicies",
+        "ScalingPolicies",
+        {**policies[0], "Enabled": "false"},
+        {
+            **policies[1],
+            "PolicyType": "PredictiveScaling",
+            "PredictiveScalingConfiguration": "<Mode>ForecastOnly</Mode>",
+        },
+    )()
+    aws.replies[POLICIES] = iter(
+        [
+            (
+                status,
+                first.replace("<ScalingPolicies>", "<NextToken>2</NextToken><ScalingPolicies>"),
+            ),
+            xml_reply("DescribePolicies", "ScalingPolicies", policies[2])(),
+        ]
+    ).__next__
     assert ["autoscaler" in r for r in plugin.observe(resources)] == [False, False, True]
 
 
 def test_scheduled_action_counts_only_if_it_sets_the_size(aws, plugin, clock, name):
     resource = aws.create_group(name)
-    action = {"AutoScalingGroupName": name, "ScheduledActionName": "night", "Recurrence": "0 0 * * *"}
+    action = {
+        "AutoScalingGroupName": name,
+        "ScheduledActionName": "night",
+        "Recurrence": "0 0 * * *",
+    }
     aws.autoscaling.put_scheduled_update_group_action(**action, MinSize=1)
     assert "autoscaler" not in observe(plugin, resource)
     aws.autoscaling.put_scheduled_update_group_action(**action, DesiredCapacity=1)
@@ -327,13 +442,23 @@ def test_daemon_service_is_left_alone(aws, plugin, name):
 
 def test_application_auto_scaling_counts_until_it_is_suspended(aws, plugin, clock, name):
     resource, client = aws.create_service(name), aws.session.client("application-autoscaling")
-    target = {"ServiceNamespace": "ecs", "ResourceId": f"service/{name}/web", "MinCapacity": 1,
-              "MaxCapacity": 4, "ScalableDimension": "ecs:service:DesiredCount"}
+    target = {
+        "ServiceNamespace": "ecs",
+        "ResourceId": f"service/{name}/web",
+        "MinCapacity": 1,
+        "MaxCapacity": 4,
+        "ScalableDimension": "ecs:service:DesiredCount",
+    }
     client.register_scalable_target(**target)
     assert_left_alone(aws, plugin, resource, "Application Auto Scaling")
-    client.register_scalable_target(**target, SuspendedState={
-        "DynamicScalingInSuspended": True, "DynamicScalingOutSuspended": True,
-        "ScheduledScalingSuspended": True})
+    client.register_scalable_target(
+        **target,
+        SuspendedState={
+            "DynamicScalingInSuspended": True,
+            "DynamicScalingOutSuspended": True,
+            "ScheduledScalingSuspended": True,
+        },
+    )
     clock.s += 120
     assert "autoscaler" not in observe(plugin, resource)
     with pytest.raises(Failure, match="maximum in AWS is 4"):
@@ -347,6 +472,7 @@ def test_change_by_a_person_during_a_scale_in_is_kept(aws, plugin, name):
     def reply():
         aws.autoscaling.set_desired_capacity(AutoScalingGroupName=name, DesiredCapacity=4)
         return xml_reply("DescribeInstanceRefreshes", "InstanceRefreshes")()
+
     aws.replies[REFRESHES] = reply
     with pytest.raises(Busy, match="from 2 to 4"):
         scale(plugin, resource, 1)
@@ -367,15 +493,18 @@ def test_no_write_starts_after_the_deadline(aws, plugin, clock, name):
 
     def slow_credentials(**_):
         clock.s += 10
+
     plugin.api.client("autoscaling").meta.events.register(
-        "before-sign.auto-scaling.SetDesiredCapacity", slow_credentials)
+        "before-sign.auto-scaling.SetDesiredCapacity", slow_credentials
+    )
     with pytest.raises(Busy, match="expired"):
         scale(plugin, resource, 3, deadline=clock.s + 9)
     assert WRITE not in aws.calls
 
 
-@pytest.mark.parametrize("code,status,error", [("Throttling", 400, Busy),
-                                               ("InternalFailure", 500, Failure)])
+@pytest.mark.parametrize(
+    "code,status,error", [("Throttling", 400, Busy), ("InternalFailure", 500, Failure)]
+)
 def test_write_is_never_retried(aws, plugin, name, code, status, error):
     aws.replies[WRITE] = error_reply(WRITE, code, status)
     with pytest.raises(error, match=code):
@@ -403,23 +532,33 @@ def test_failing_side_calls_block_only_scale_in(aws, plugin, clock, name, code):
     aws.replies.clear()
     observe(plugin, resource)
     tag = "autoscaling:CreateOrUpdateTags"
-    aws.replies.update({POLICIES: error_reply(POLICIES, "Throttling"),
-                        tag: error_reply(tag, code)})
+    aws.replies.update({POLICIES: error_reply(POLICIES, "Throttling"), tag: error_reply(tag, code)})
     clock.s += 120
     assert observe(plugin, resource)["replicas"] == 2
     assert_only_scales_out(aws, plugin, resource, "Throttling")
 
 
 def read(plugin, *queries):
-    return [result.get("value", next(iter(result))) for result in plugin.metrics(
-        [{"metric": metric, "selector": selector} for metric, selector in queries])]
+    return [
+        result.get("value", next(iter(result)))
+        for result in plugin.metrics(
+            [{"metric": metric, "selector": selector} for metric, selector in queries]
+        )
+    ]
 
 
 def put_metric(aws, at, value, namespace="Shop/Web", metric="Load", **dimensions):
-    aws.session.client("cloudwatch").put_metric_data(Namespace=namespace, MetricData=[{
-        "MetricName": metric, "Value": value,
-        "Timestamp": datetime.datetime.fromtimestamp(at, datetime.timezone.utc),
-        "Dimensions": [{"Name": key, "Value": text} for key, text in dimensions.items()]}])
+    aws.session.client("cloudwatch").put_metric_data(
+        Namespace=namespace,
+        MetricData=[
+            {
+                "MetricName": metric,
+                "Value": value,
+                "Timestamp": datetime.datetime.fromtimestamp(at, datetime.timezone.utc),
+                "Dimensions": [{"Name": key, "Value": text} for key, text in dimensions.items()],
+            }
+        ],
+    )
 
 
 def test_sqs_metrics_share_one_call(aws, plugin):
@@ -428,10 +567,13 @@ def test_sqs_metrics_share_one_call(aws, plugin):
     for _ in range(3):
         sqs.send_message(QueueUrl=url, MessageBody="job")
     sqs.receive_message(QueueUrl=url, VisibilityTimeout=3600)
-    assert read(plugin, *((f"sqs/{name}", "queue=jobs") for name in
-                          ("visible", "in-flight", "messages"))) == [2, 1, 3]
+    assert read(
+        plugin, *((f"sqs/{name}", "queue=jobs") for name in ("visible", "in-flight", "messages"))
+    ) == [2, 1, 3]
     assert aws.calls == ["sqs:GetQueueUrl", "sqs:GetQueueAttributes"]
-    assert read(plugin, ("sqs/visible", "queue=gone"), ("sqs/visible", f"url={url}")) == ["error"] * 2
+    assert (
+        read(plugin, ("sqs/visible", "queue=gone"), ("sqs/visible", f"url={url}")) == ["error"] * 2
+    )
     aws.replies["sqs:GetQueueAttributes"] = error_reply("sqs:", "RequestThrottled", 403)
     assert read(plugin, ("sqs/visible", "queue=jobs")) == ["busy"]
 
@@ -448,11 +590,13 @@ def test_failing_queue_spoils_no_other(aws, plugin):
 
 def test_slow_reads_are_busy_before_the_agent_kills_the_plugin(aws, plugin, monkeypatch):
     from regent_plugins.aws import api
+
     answered = threading.Event()
 
     def hang(action, **_):
         answered.wait(10)
         raise Failure(action)
+
     monkeypatch.setattr(api, "ROUND_S", 0.01)
     monkeypatch.setattr(plugin.api, "call", hang)
     assert read(plugin, ("sqs/messages", "queue=a"), ("cloudwatch/A/B", "")) == ["busy"] * 2
@@ -464,8 +608,14 @@ def test_cloudwatch_value_is_the_newest_and_expires(aws, plugin, clock):
     for age, value in ((170, 90), (110, 50), (50, 20)):
         put_metric(aws, clock.s - age, value, Pool="a")
     metric = "cloudwatch/Shop/Web/Load"
-    queries = [(metric, "Pool=a"), (metric, "Pool=a,stat=Sum"), (metric, "Pool=b"),
-               (metric, "Pool="), (metric, "Pool=a,stat=Mean"), (metric, "Pool=a,period=60")]
+    queries = [
+        (metric, "Pool=a"),
+        (metric, "Pool=a,stat=Sum"),
+        (metric, "Pool=b"),
+        (metric, "Pool="),
+        (metric, "Pool=a,stat=Mean"),
+        (metric, "Pool=a,period=60"),
+    ]
     for _ in range(2):
         assert read(plugin, *queries) == [20, 50, *["error"] * 4]
     assert aws.calls == ["cloudwatch:GetMetricData"]
@@ -477,8 +627,10 @@ def test_cloudwatch_metrics_added_at_different_times_share_one_call(aws, plugin,
     for minute in range(2):
         aws.calls.clear()
         for poll in range(6):
-            read(plugin, *(("cloudwatch/Shop/Load", f"Pool={i}")
-                           for i in range(6 if minute else poll + 1)))
+            read(
+                plugin,
+                *(("cloudwatch/Shop/Load", f"Pool={i}") for i in range(6 if minute else poll + 1)),
+            )
             clock.s += plugin.interval_s
     assert len(aws.calls) == 1
 
@@ -499,6 +651,7 @@ def test_cpu_is_a_total_that_a_scale_out_does_not_change(aws, plugin, clock, nam
 def test_late_cpu_neither_overshoots_nor_oscillates(plugin, clock, period, delay):
     """The load doubles. Instances start in a minute, and then spend two at 100% for nothing."""
     from regent_plugins.aws.metrics import CpuLoad
+
     load, launches, averages, needed = CpuLoad(), [-999] * 4, [], []
     for now in range(0, 5400, 10):
         clock.s = now
@@ -507,10 +660,10 @@ def test_late_cpu_neither_overshoots_nor_oscillates(plugin, clock, period, delay
         averages.append((min(230 if now < 900 else 460, 100 * warm) + 100 * (ready - warm)) / ready)
         load.record(ready)
         if (start := (now - delay) // period * period - period) >= 0:
-            average = sum(averages[start // 10:(start + period) // 10]) / (period // 10)
+            average = sum(averages[start // 10 : (start + period) // 10]) / (period // 10)
             needed.append(math.ceil(load.estimate(start, average) / 60))
             launches += [now] * (needed[-1] - len(launches))
-    assert needed[-1] == 8 and max(needed) <= 9 and min(needed[needed.index(8):]) >= 7
+    assert needed[-1] == 8 and max(needed) <= 9 and min(needed[needed.index(8) :]) >= 7
 
 
 def test_discovery_proposes_bounds_and_cpu_and_skips_what_is_denied(aws, plugin, name):
@@ -518,10 +671,16 @@ def test_discovery_proposes_bounds_and_cpu_and_skips_what_is_denied(aws, plugin,
     parked = aws.create_group(f"{name}-parked", 0)
     put_policy(aws, name)
     found = {entry.pop("resource"): entry for entry in plugin.discover()}
-    metric, = found[group].pop("metrics")
+    (metric,) = found[group].pop("metrics")
     assert metric["plugin"] == {"metric": "cpu", "selector": group} and metric["per_replica"] == 60
-    assert found[group] == {"kind": "asg", "name": name, "requested": 2, "min": 1, "max": 10,
-                            "autoscaler": f"the scaling policy {name}"}
+    assert found[group] == {
+        "kind": "asg",
+        "name": name,
+        "requested": 2,
+        "min": 1,
+        "max": 10,
+        "autoscaler": f"the scaling policy {name}",
+    }
     assert found[service]["min"] == 3 and "max" not in found[service] and found[parked]["min"] == 0
     aws.replies["ecs:ListClusters"] = error_reply("ecs:", "AccessDeniedException")
     assert {entry["kind"] for entry in plugin.discover()} == {"asg"}
@@ -533,19 +692,38 @@ def test_discovery_proposes_bounds_and_cpu_and_skips_what_is_denied(aws, plugin,
 def test_agent_observes_a_group_and_then_scales_it_on_a_queue(aws, make_fleet, tmp_path, name):
     resource, sqs, fleet = aws.create_group(name), aws.session.client("sqs"), make_fleet(0)
     url = sqs.create_queue(QueueName="work")["QueueUrl"]
-    sqs.send_message_batch(QueueUrl=url, Entries=[
-        {"Id": str(i), "MessageBody": "job"} for i in range(8)])
+    sqs.send_message_batch(
+        QueueUrl=url, Entries=[{"Id": str(i), "MessageBody": "job"} for i in range(8)]
+    )
     config = {"plugins": [{"name": "aws", "command": COMMAND, "namespaces": ["shop"]}]}
-    fleet.agent("n1", "eu", "--config", write(tmp_path, "agent.yaml", json.dumps(config)),
-                hook=(), env=aws.env)
-    spec = {"min": 1, "max": 9, "actuator": {"agent": "n1", "plugin": "aws", "resource": resource},
-            "metrics": [{"name": "backlog", "per_replica": 2, "plugin": {
-                "name": "aws", "metric": "sqs/messages", "selector": "queue=work"}}]}
+    fleet.agent(
+        "n1",
+        "eu",
+        "--config",
+        write(tmp_path, "agent.yaml", json.dumps(config)),
+        hook=(),
+        env=aws.env,
+    )
+    spec = {
+        "min": 1,
+        "max": 9,
+        "actuator": {"agent": "n1", "plugin": "aws", "resource": resource},
+        "metrics": [
+            {
+                "name": "backlog",
+                "per_replica": 2,
+                "plugin": {"name": "aws", "metric": "sqs/messages", "selector": "queue=work"},
+            }
+        ],
+    }
 
     def wait_for(gauge, count):
-        wait_until(lambda: fleet.leader().metric(
-            f'regent_target_{gauge}_replicas{{target="{KEY}"}}') == count, 180,
-            lambda: fleet.regent("explain", "target", KEY).out)
+        wait_until(
+            lambda: fleet.leader().metric(f'regent_target_{gauge}_replicas{{target="{KEY}"}}')
+            == count,
+            180,
+            lambda: fleet.regent("explain", "target", KEY).out,
+        )
 
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({**spec, "mode": "observe"}))
     wait_for("observed", 2)

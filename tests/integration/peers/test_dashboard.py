@@ -11,11 +11,18 @@ import threading
 import time
 
 import browser
-import pytest
 import fake_dashboard_api
-from harness.fleet import (FAST_ELECTION, HttpServer, http_get, is_sanitized, make_bundle, wait_until,
-                   write)
+import pytest
 from fake_dashboard_api import CHECKOUT, NOW, PAYMENTS, SILENT, WORKER
+from harness.fleet import (
+    FAST_ELECTION,
+    HttpServer,
+    http_get,
+    is_sanitized,
+    make_bundle,
+    wait_until,
+    write,
+)
 
 PICTURE = os.environ.get("PICTURE")
 
@@ -40,10 +47,11 @@ def chromium(shared_chromium):
 
 def get(dev, path, **headers):
     """Returns (status, headers, body) without decompressing the body."""
-    controller, = dev.controllers.values()
+    (controller,) = dev.controllers.values()
     connection = http.client.HTTPConnection("127.0.0.1", controller.http)
-    connection.request("GET", path, headers={
-        name.replace("_", "-"): value for name, value in headers.items()})
+    connection.request(
+        "GET", path, headers={name.replace("_", "-"): value for name, value in headers.items()}
+    )
     response = connection.getresponse()
     body = response.read()
     connection.close()
@@ -53,8 +61,7 @@ def get(dev, path, **headers):
 @pytest.fixture(scope="module")
 def page(dev):
     """Returns the dashboard's static files as a real controller serves them."""
-    return {path: get(dev, path, Accept_Encoding="gzip")[1:]
-            for path in ("/", "/favicon.ico")}
+    return {path: get(dev, path, Accept_Encoding="gzip")[1:] for path in ("/", "/favicon.ico")}
 
 
 @pytest.fixture
@@ -82,8 +89,7 @@ def test_page_is_small_cacheable_and_has_security_headers(dev, page):
     assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
     assert "unsafe" not in headers["Content-Security-Policy"]
     assert headers["X-Content-Type-Options"] == "nosniff"
-    assert get(dev, "/", Accept_Encoding="gzip",
-               If_None_Match=headers["ETag"])[0] == 304
+    assert get(dev, "/", Accept_Encoding="gzip", If_None_Match=headers["ETag"])[0] == 304
     assert b"requires gzip" in get(dev, "/")[2]
 
 
@@ -127,7 +133,8 @@ def test_selected_time_is_in_url_and_survives_updates(backend, chromium):
     chromium.press("Left", "Left", "Left")
     chromium.wait(f"{URL_HASH}.endsWith('{CHECKOUT}@2026-12-21T02:51:00Z')")
     chromium.wait_for_text(
-        "the policy proposed 5, and the decision was 6: circuit payments is open")
+        "the policy proposed 5, and the decision was 6: circuit payments is open"
+    )
     chromium.wait_for_text("Input not stored")
     before = chromium.text(".lead")
     chromium.click("[data-span='3600']")
@@ -142,15 +149,27 @@ def test_selected_time_is_in_url_and_survives_updates(backend, chromium):
 
 def test_anomaly_shows_icon_and_baseline(backend, chromium):
     key = "eu/shop/deployment/cart"
-    backend.alerts.insert(3, {
-        "severity": 1, "status": "anomaly", "key": key, "since": NOW - 600,
-        "summary": "cart has an unusual desired count of 40 replicas",
-        "cause": "The baseline is about 4 to 6 at this hour of the last 7 days.",
-        "command": f"regent explain target {key}"})
+    backend.alerts.insert(
+        3,
+        {
+            "severity": 1,
+            "status": "anomaly",
+            "key": key,
+            "since": NOW - 600,
+            "summary": "cart has an unusual desired count of 40 replicas",
+            "cause": "The baseline is about 4 to 6 at this hour of the last 7 days.",
+            "command": f"regent explain target {key}",
+        },
+    )
     chromium.open(backend.url)
     chromium.wait_for_text("cart has an unusual desired count of 40 replicas")
-    assert chromium.run("document.querySelector('.alerts use[href=\"#anomaly\"]')"
-                        ".getBoundingClientRect().width") > 0
+    assert (
+        chromium.run(
+            "document.querySelector('.alerts use[href=\"#anomaly\"]')"
+            ".getBoundingClientRect().width"
+        )
+        > 0
+    )
     chromium.navigate("/" + key)
     chromium.wait_for_text("The baseline is about 4 to 6 at this hour", ".head")
 
@@ -173,8 +192,9 @@ def test_rows_show_metrics_and_a_readable_chart(backend, chromium, width):
 
 
 def test_missing_metrics_are_named_in_plain_words(backend, chromium):
-    backend.static_responses["explain/" + SILENT] = {"now": {
-        "failure": "undefined", "missing_metrics": "videos is missing"}}
+    backend.static_responses["explain/" + SILENT] = {
+        "now": {"failure": "undefined", "missing_metrics": "videos is missing"}
+    }
     chromium.navigate("/" + SILENT)
     chromium.wait_for_text("metrics were missing, and the count stayed at", ".lead")
     assert chromium.text(".lead").endswith(": videos is missing.")
@@ -183,15 +203,20 @@ def test_missing_metrics_are_named_in_plain_words(backend, chromium):
 def test_missing_metrics_are_drawn_as_gap(backend, chromium):
     chromium.navigate("/" + CHECKOUT)
     chromium.wait_for_text("p99 latency")
-    assert chromium.run("$('[data-lane=p99_latency_ms] .metric').getAttribute('d')"
-                        ".match(/M/g).length") == 2
+    assert (
+        chromium.run(
+            "$('[data-lane=p99_latency_ms] .metric').getAttribute('d')" ".match(/M/g).length"
+        )
+        == 2
+    )
 
 
 def test_forecast_band_is_drawn_above_the_load(backend, chromium):
     chromium.navigate("/" + CHECKOUT)
     chromium.wait_for_text("expected peak")
-    band, load = (f"document.querySelector('.timeline .{name}')"
-                  for name in ("forecast-band", "load"))
+    band, load = (
+        f"document.querySelector('.timeline .{name}')" for name in ("forecast-band", "load")
+    )
     assert chromium.run(f"{band}.getBBox().width") > 1000
     assert chromium.run(f"{band}.getBBox().y < {load}.getBBox().y")
 
@@ -212,8 +237,10 @@ def test_lost_connection_is_shown_and_recovers(backend, chromium):
     backend.unavailable = True
     backend.close_streams()
     # An event that is still in flight can reset the time, so set it on every poll.
-    chromium.wait("(lastContactMs = Date.now() - 20000, updateHeader(), "
-                  "$('#stale').innerText.includes('No response from this controller for 2'))")
+    chromium.wait(
+        "(lastContactMs = Date.now() - 20000, updateHeader(), "
+        "$('#stale').innerText.includes('No response from this controller for 2'))"
+    )
     chromium.wait_for_text("Calls to payments", "h1")  # The last known state stays visible.
     errors = wait_until(chromium.errors, 20, "the dashboard reconnects")
     backend.unavailable = False
@@ -235,11 +262,16 @@ def test_charts_that_cannot_be_updated_are_marked_stale(backend, chromium, view,
     chromium.errors()  # Discard those of the failed requests.
 
 
-@pytest.mark.parametrize("health, alerts, headline", [
-    ("degraded", slice(3, 5), "Too few metrics"), ("unknown", slice(4, 5), "Waiting for")])
+@pytest.mark.parametrize(
+    "health, alerts, headline",
+    [("degraded", slice(3, 5), "Too few metrics"), ("unknown", slice(4, 5), "Waiting for")],
+)
 def test_headline_follows_the_health_model(backend, chromium, health, alerts, headline):
-    backend.overview = {**backend.overview(), "health": health,
-                        "alerts": backend.alerts[alerts]}.copy
+    backend.overview = {
+        **backend.overview(),
+        "health": health,
+        "alerts": backend.alerts[alerts],
+    }.copy
     chromium.open(backend.url)
     chromium.wait_for_text(headline, "h1")
     chromium.wait_for_text(f"Health: {health}", ".head")
@@ -287,22 +319,34 @@ def test_html_in_api_text_is_escaped(backend, chromium):
 
 def evidence_rows(chromium):
     """Returns the rows of a rollout's tables, as the CLI would print them without padding."""
-    rows = chromium.run("[...document.querySelectorAll('.evidence tr:has(td)')]"
-                        ".map(row => row.innerText)")
+    rows = chromium.run(
+        "[...document.querySelectorAll('.evidence tr:has(td)')]" ".map(row => row.innerText)"
+    )
     return [" ".join(text.replace("→", "->").split()) for text in rows]
 
 
 def test_shadow_rollout_shows_divergence(backend, chromium):
-    backend.alerts.append({"severity": 2, "status": "shadow", "region": "eu",
-                          "summary": "Version 15 of eu runs in shadow"})
+    backend.alerts.append(
+        {
+            "severity": 2,
+            "status": "shadow",
+            "region": "eu",
+            "summary": "Version 15 of eu runs in shadow",
+        }
+    )
     backend.publish("overview", backend.overview())
     chromium.wait_for_text("Version 15 of eu runs in shadow")
     chromium.click(".alerts a[href='#/policies/eu']")
     chromium.wait_for_text("running", ".rollout-steps [aria-current=step]")
-    chromium.wait_for_text("01:00 to 02:30: fewer replicas. On average it proposed 7 in total, "
-                           "against 10 by version 14 (30% fewer).", ".periods")
-    assert evidence_rows(chromium) == [f"{PAYMENTS} passed 1 stays closed",
-                                       f"{CHECKOUT} passed 540 7 -> 4 replicas"]
+    chromium.wait_for_text(
+        "01:00 to 02:30: fewer replicas. On average it proposed 7 in total, "
+        "against 10 by version 14 (30% fewer).",
+        ".periods",
+    )
+    assert evidence_rows(chromium) == [
+        f"{PAYMENTS} passed 1 stays closed",
+        f"{CHECKOUT} passed 540 7 -> 4 replicas",
+    ]
     chromium.wait_for_text("From version 14 to 15")
     chromium.wait_for_text("it becomes a canary in 60 min")
     chromium.wait_for_text("regent rollout abort --region eu")
@@ -343,8 +387,7 @@ def test_contrast_and_width_hold_in_all_themes(backend, chromium):
             for scheme in ("light", "dark"):
                 chromium.emulate(width, scheme=scheme)
                 assert chromium.run(CONTRAST) >= 4.5, (view, scheme)
-            assert chromium.run("document.documentElement.scrollWidth") \
-                <= width, view
+            assert chromium.run("document.documentElement.scrollWidth") <= width, view
 
 
 def test_ten_thousand_targets_render_few_elements(backend, chromium):
@@ -360,8 +403,11 @@ def test_ten_thousand_targets_render_few_elements(backend, chromium):
 
 def test_action_requires_role_and_note(backend, chromium):
     assert chromium.run("document.querySelector('[data-act]')") is None
-    backend.static_responses["whoami"] = {"name": "oncall", "can_write": True,
-                         "roles": {"*": "viewer", "eu": "operator"}}
+    backend.static_responses["whoami"] = {
+        "name": "oncall",
+        "can_write": True,
+        "roles": {"*": "viewer", "eu": "operator"},
+    }
     chromium.open(backend.url + "#/us/shop/deployment/cart")
     chromium.wait_for_text("cart has")
     assert chromium.run("document.querySelector('[data-act]')") is None
@@ -374,10 +420,9 @@ def test_action_requires_role_and_note(backend, chromium):
     chromium.wait("document.querySelector('[name=note]').value === 'incident 42'")
     chromium.click("dialog .primary")
     chromium.wait_for_text("Done", "#toast")
-    (path, headers, body), = backend.posted
+    ((path, headers, body),) = backend.posted
     assert path == "/v1/regent/actions/circuit/override" and headers["Regent-Action"] == "1"
-    assert body == {"key": PAYMENTS, "state": "open", "for": "1h",
-                    "note": "incident 42"}
+    assert body == {"key": PAYMENTS, "state": "open", "for": "1h", "note": "incident 42"}
 
 
 @pytest.mark.parametrize("paused,offered", [(False, 1), (True, 0), ({"replicas": 0}, 0)])
@@ -395,19 +440,25 @@ def test_header_links_the_other_clusters(backend, chromium):
     backend.static_responses["whoami"] = {"roles": {}, "links": links}
     chromium.open(backend.url)
     chromium.wait_for_text("<us>")
-    assert chromium.run("[...document.querySelectorAll('#clusters a')].map(a => "
-                        "[a.textContent, a.getAttribute('href'), a.ariaCurrent])") == \
-        [["eu", backend.url, "page"], ["<us>", "https://us.example/", "false"]]
+    assert chromium.run(
+        "[...document.querySelectorAll('#clusters a')].map(a => "
+        "[a.textContent, a.getAttribute('href'), a.ariaCurrent])"
+    ) == [["eu", backend.url, "page"], ["<us>", "https://us.example/", "false"]]
 
 
-@pytest.mark.parametrize("role, offered", [("operator", ["abort"]),
-                                           ("author", ["approve", "promote", "abort"])])
+@pytest.mark.parametrize(
+    "role, offered", [("operator", ["abort"]), ("author", ["approve", "promote", "abort"])]
+)
 def test_rollout_actions_send_the_version_and_a_reason(backend, chromium, role, offered):
     backend.static_responses["whoami"] = {"name": "ann", "can_write": True, "roles": {"eu": role}}
     chromium.open(backend.url + "#/policies/eu")
     chromium.wait_for_text("Abort …")
-    assert chromium.run("[...document.querySelectorAll('[data-act]')]"
-                        ".map(button => button.dataset.act)") == offered
+    assert (
+        chromium.run(
+            "[...document.querySelectorAll('[data-act]')]" ".map(button => button.dataset.act)"
+        )
+        == offered
+    )
     for action in offered:
         chromium.click(f"[data-act={action}]")
         chromium.click("dialog .primary")  # The required reason is missing.
@@ -417,12 +468,13 @@ def test_rollout_actions_send_the_version_and_a_reason(backend, chromium, role, 
         chromium.wait("!document.querySelector('dialog[open]')")
     assert [(path, body) for path, _, body in backend.posted] == [
         (f"/v1/regent/actions/rollout/{action}", {"region": "eu", "version": 15, "note": "a sale"})
-        for action in offered]
+        for action in offered
+    ]
 
 
 def report_outcomes(agents, rows, stopping):
     """Reports `rows` to every agent until `stopping` is set."""
-    while not stopping.wait(.25):
+    while not stopping.wait(0.25):
         for agent in agents:
             if batch := list(rows):
                 agent.outcomes(*batch)
@@ -436,6 +488,7 @@ def traffic():
     def begin(agents, rows):
         threads.append(threading.Thread(target=report_outcomes, args=(agents, rows, stopping)))
         threads[-1].start()
+
     yield begin
     stopping.set()
     for thread in threads:
@@ -448,8 +501,10 @@ def row(name, count, ms, ok=True):
 
 def wait_for_lane(chromium, lane, part, text):
     """Waits until the `value` or the `note` of a chart reads `text`."""
+
     def read():
         return chromium.run("$(a[0])?.textContent", f"[data-lane={lane}] .lane-{part}")
+
     wait_until(lambda: read() == text, 90, lambda: f"{lane} shows {text}, not {read()}")
 
 
@@ -483,6 +538,7 @@ class Chart:
         def convert(pixel):
             (a, low), (b, high) = ticks[0], ticks[-1]
             return parse(low) + (pixel - a) / (b - a) * (parse(high) - parse(low))
+
         return convert
 
     @staticmethod
@@ -495,20 +551,26 @@ class Chart:
     @staticmethod
     def parse_value(label):
         number, unit = re.fullmatch(r"([\d.]+) ?(.*)", label).groups()
-        return float(number) * {"%": .01, "ms": 1, "s": 1000, "/s": 1, "": 1}[unit]
+        return float(number) * {"%": 0.01, "ms": 1, "s": 1000, "/s": 1, "": 1}[unit]
 
     def points(self):
         """Returns the plotted value for the start of each 10-second interval."""
-        return {t: value for start, end, value in self.lines
-                for t in range(round(start), round(end), 10)}
+        return {
+            t: value
+            for start, end, value in self.lines
+            for t in range(round(start), round(end), 10)
+        }
 
 
 def recorded_points(member, key, metric):
     """Returns the API's value for the start of each 10-second interval that has one."""
     status, text = http_get(member.http, f"/v1/regent/history/{key}?from={int(time.time()) - 3000}")
     series = json.loads(text) if status == 200 else {"signals": {}}
-    return {series["from"] + 10 * i: value
-            for i, value in enumerate(series["signals"].get(metric, [])) if value is not None}
+    return {
+        series["from"] + 10 * i: value
+        for i, value in enumerate(series["signals"].get(metric, []))
+        if value is not None
+    }
 
 
 def plotted_as_recorded(chromium, member, key, metric):
@@ -516,7 +578,8 @@ def plotted_as_recorded(chromium, member, key, metric):
     recorded = recorded_points(member, key, metric)
     chromium.run("route()")
     assert recorded and Chart(chromium, metric).points() == pytest.approx(
-        recorded, abs=max(recorded.values()) / 100), metric
+        recorded, abs=max(recorded.values()) / 100
+    ), metric
     return recorded
 
 
@@ -530,57 +593,81 @@ def eventually(check):
         except AssertionError as e:
             errors.append(e)
             return None
+
     return wait_until(attempt, 90, lambda: str(errors[-1]))
 
 
 @pytest.fixture
 def prometheus():
     server = HttpServer()
-    server.body = json.dumps({"status": "success", "data": {
-        "resultType": "vector", "result": [{"metric": {}, "value": [0, "42"]}]}}).encode()
+    server.body = json.dumps(
+        {
+            "status": "success",
+            "data": {"resultType": "vector", "result": [{"metric": {}, "value": [0, "42"]}]},
+        }
+    ).encode()
     yield server
     server.close()
 
 
 def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traffic):
     """Plays an outage and a flapping circuit, and reads the charts under two leaders."""
-    fleet = make_fleet(3, "--scaling-interval", "1s",
-                       "--prometheus-url", prometheus.url.rstrip("/"))
-    fleet.regent_json("circuit", "put", PAYMENTS, "-",
-                      stdin="{service: payments, error_percent: 40, mode: observe}")
-    fleet.regent_json("target", "put", CHECKOUT, "-", stdin=(
-        "{min: 2, max: 8, replicas: 3, slo: {p99_latency: 500ms},"
-        " metrics: [{name: queue, query: depth, value: 50}]}"))
+    fleet = make_fleet(
+        3, "--scaling-interval", "1s", "--prometheus-url", prometheus.url.rstrip("/")
+    )
+    fleet.regent_json(
+        "circuit",
+        "put",
+        PAYMENTS,
+        "-",
+        stdin="{service: payments, error_percent: 40, mode: observe}",
+    )
+    fleet.regent_json(
+        "target",
+        "put",
+        CHECKOUT,
+        "-",
+        stdin=(
+            "{min: 2, max: 8, replicas: 3, slo: {p99_latency: 500ms},"
+            " metrics: [{name: queue, query: depth, value: 50}]}"
+        ),
+    )
 
     def calls(failed):
-        return [{kind: name, "ok": ok, "count": count, "duration_ms": 300}
-                for kind, name in (("circuit", "payments"), ("target", "checkout"))
-                for ok, count in ((False, failed), (True, 4 - failed)) if count]
+        return [
+            {kind: name, "ok": ok, "count": count, "duration_ms": 300}
+            for kind, name in (("circuit", "payments"), ("target", "checkout"))
+            for ok, count in ((False, failed), (True, 4 - failed))
+            if count
+        ]
 
     def decisions():
         out = fleet.regent("circuit", "history", PAYMENTS, "--json").out
         return sorted(map(json.loads, out.splitlines()), key=lambda d: d["tick"])
 
     def transitions():
-        return [d["time"] // 10**9 for d in decisions()
-                if d["status"].get("state", "closed") != d["before"]]
+        return [
+            d["time"] // 10**9
+            for d in decisions()
+            if d["status"].get("state", "closed") != d["before"]
+        ]
 
     def read_charts(since_before_s):
         member = fleet.any()
         chromium.open(f"http://127.0.0.1:{member.http}/#/{PAYMENTS}")
-        assert Chart(chromium, "error_rate").limits == pytest.approx([.4], abs=.01)
-        assert Chart(chromium, "state").open == pytest.approx(transitions(), abs=.5)
+        assert Chart(chromium, "error_rate").limits == pytest.approx([0.4], abs=0.01)
+        assert Chart(chromium, "state").open == pytest.approx(transitions(), abs=0.5)
         found = {"circuit": plotted_as_recorded(chromium, member, PAYMENTS, "error_rate")}
         chromium.navigate("/" + CHECKOUT)
         for metric in "error_rate", "p99_latency_ms", "request_rate", "queue":
             found[metric] = plotted_as_recorded(chromium, member, CHECKOUT, metric)
         for lane, limits in ("replicas", [2, 8]), ("p99_latency_ms", [500]), ("queue", [50]):
-            assert Chart(chromium, lane).limits == pytest.approx(limits, rel=.02)
+            assert Chart(chromium, lane).limits == pytest.approx(limits, rel=0.02)
         assert set(found["queue"].values()) == {42}
         assert all(280 < ms < 320 for ms in found["p99_latency_ms"].values())
         for rates in found["circuit"], found["error_rate"]:
             # The change falls into one interval, or into two if a tick is late.
-            assert min(rates.values()) >= .25 and sum(.25 < r < 1 for r in rates.values()) <= 2
+            assert min(rates.values()) >= 0.25 and sum(0.25 < r < 1 for r in rates.values()) <= 2
         assert all(min(points) + 10 < since_before_s for points in found.values()), found
         return found
 
@@ -591,8 +678,11 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     chromium.wait_for_text("UTC+05:45", "header")
     wait_for_lane(chromium, "queue", "value", "42")
     chromium.navigate("/" + PAYMENTS)
-    for n, command in enumerate([("override", PAYMENTS, "open", "--for", "1h", "--note", "drill"),
-                                 ("release", PAYMENTS)] * 2, 1):
+    for n, command in enumerate(
+        [("override", PAYMENTS, "open", "--for", "1h", "--note", "drill"), ("release", PAYMENTS)]
+        * 2,
+        1,
+    ):
         fleet.regent_json("circuit", *command)
         wait_until(lambda: len(transitions()) == n, 30, "the transition is recorded")
         # A state must last long enough to be wider than the minimum of one pixel.
@@ -605,10 +695,15 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     rows.clear()
     wait_until(lambda: "No calls reported" in chromium.text(".rows"), 90, "the rate is unknown")
     before = eventually(lambda: read_charts(time.time()))
-    wait_until(lambda: any(t % 60 == 50 for t in recorded_points(fleet.any(), CHECKOUT, "queue")),
-               200, "a tick that writes a checkpoint has the query's result")
+    wait_until(
+        lambda: any(t % 60 == 50 for t in recorded_points(fleet.any(), CHECKOUT, "queue")),
+        200,
+        "a tick that writes a checkpoint has the query's result",
+    )
     # A new leader repeats the ticks since the last decision, which would also fill the charts.
-    fleet.regent_json("target", "override", CHECKOUT, "--replicas", "4", "--for", "1h", "--note", "drill")
+    fleet.regent_json(
+        "target", "override", CHECKOUT, "--replicas", "4", "--for", "1h", "--note", "drill"
+    )
     fleet.wait_ticks("scale", 3)
 
     killed_s = time.time()
@@ -630,25 +725,46 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     leader.regent_json("bundle", "push", bundle, "--region", "eu", "--note", "first")
     agents = [fleet.agent(f"node-{i}", "eu") for i in (1, 2, 3)]
     for i, name in enumerate(("checkout", "search", "cart"), 1):
-        leader.regent_json("target", "put", f"eu/shop/deployment/{name}", "-", stdin=(
-            f"min: 1\nmax: 10\nreplicas: {i + 1}\nactuator: {{agent: node-{i}}}\n"))
-    leader.regent_json("circuit", "put", PAYMENTS, "-", stdin=json.dumps(
-        {"service": "payments", "settings": {"min_volume": 50, "open_duration": "10m"}}))
+        leader.regent_json(
+            "target",
+            "put",
+            f"eu/shop/deployment/{name}",
+            "-",
+            stdin=(f"min: 1\nmax: 10\nreplicas: {i + 1}\nactuator: {{agent: node-{i}}}\n"),
+        )
+    leader.regent_json(
+        "circuit",
+        "put",
+        PAYMENTS,
+        "-",
+        stdin=json.dumps(
+            {"service": "payments", "settings": {"min_volume": 50, "open_duration": "10m"}}
+        ),
+    )
     chromium.wait_for_text("All systems healthy")
     paid = {"circuit": "payments", "ok": True, "count": 10}
     rows = [row("checkout", 9, 240), row("search", 7, 310), row("cart", 5, 90), paid]
     traffic(agents, rows)
-    time.sleep(seconds * .5)
-    leader.regent_json("target", "override", "eu/shop/deployment/search", "--replicas", "5", "--for", "2h",
-                       "--note", "until the fix is out")
-    time.sleep(seconds * .15)
+    time.sleep(seconds * 0.5)
+    leader.regent_json(
+        "target",
+        "override",
+        "eu/shop/deployment/search",
+        "--replicas",
+        "5",
+        "--for",
+        "2h",
+        "--note",
+        "until the fix is out",
+    )
+    time.sleep(seconds * 0.15)
     make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 700}})
     leader.regent_json("bundle", "push", bundle, "--region", "eu", "--note", "sooner")
-    time.sleep(seconds * .05)
+    time.sleep(seconds * 0.05)
     rows[0], paid["ok"] = row("checkout", 9, 1100), False
     chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
     chromium.wait_for_text("search is set to 5")
-    time.sleep(seconds * .3)
+    time.sleep(seconds * 0.3)
     chromium.wait_for_text("is above 700 ms", ".rows")
     chromium.wait_for_text("/s", f"a.row[href='#/{CHECKOUT}'] [data-metric=request_rate]")
     if PICTURE:
@@ -675,22 +791,34 @@ def test_real_rollout_shows_the_same_evidence_as_the_cli(make_fleet, chromium, t
 
     def has_evidence():
         compared = fleet.regent_json("rollout", "status")[0]["comparison"]
-        return compared.get("divergences") and \
-            compared.get("canary", {}).get("during", {}).get("calls")
+        return compared.get("divergences") and compared.get("canary", {}).get("during", {}).get(
+            "calls"
+        )
+
     push(4)
     for name in ("cart", "search"):
-        fleet.regent_json("target", "put", f"eu/shop/deployment/{name}", "-",
-                          stdin="{min: 1, max: 9, replicas: 4}")
-    traffic([fleet.agent("node-1", "eu")],
-            [row("cart", 70, 33), row("cart", 1, 250, ok=False), row("search", 50, 12)])
+        fleet.regent_json(
+            "target",
+            "put",
+            f"eu/shop/deployment/{name}",
+            "-",
+            stdin="{min: 1, max: 9, replicas: 4}",
+        )
+    traffic(
+        [fleet.agent("node-1", "eu")],
+        [row("cart", 70, 33), row("cart", 1, 250, ok=False), row("search", 50, 12)],
+    )
     push(5, "--replay", "0", "--shadow", "3s", "--canary", "1h", "--approve", "a sale")
     wait_until(has_evidence, 90, "the canary has outcomes")
     fleet.regent_json("rollout", "abort", "--region", "eu")  # This freezes the figures.
     chromium.emulate()
     chromium.open(f"http://127.0.0.1:{fleet.any().http}/#/policies/eu/2")
     chromium.wait_for_text("stopped at canary")
-    lines = [" ".join(line.split()) for line in fleet.regent("rollout", "status").out.splitlines()
-             if line.startswith("    ") and not line.isupper()]
+    lines = [
+        " ".join(line.split())
+        for line in fleet.regent("rollout", "status").out.splitlines()
+        if line.startswith("    ") and not line.isupper()
+    ]
     counts = [line for line in lines if line.startswith("Objects:")]
     assert counts and all(line in chromium.text() for line in counts)
     assert sorted(evidence_rows(chromium) + counts) == sorted(lines)

@@ -26,28 +26,48 @@ def engine():
 
 @pytest.fixture
 def plugin(engine, tmp_path):
-    with contextlib.closing(PluginProcess(
-            "docker", DOCKER_HOST=f"unix://{engine.server_address}", DOCKER_CONFIG=str(tmp_path),
-            PATH=f"{peer('compose')}/bin")) as process:
+    with contextlib.closing(
+        PluginProcess(
+            "docker",
+            DOCKER_HOST=f"unix://{engine.server_address}",
+            DOCKER_CONFIG=str(tmp_path),
+            PATH=f"{peer('compose')}/bin",
+        )
+    ) as process:
         yield process
 
 
 @pytest.fixture
 def compose(plugin, tmp_path):
     """Returns a function that writes a Compose file, and by default deploys it."""
+
     def deploy(up=True, network=None, others=(), **web):
-        (tmp_path / "compose.yaml").write_text(yaml.dump({
-            "name": "shop", "networks": {"default": network},
-            "services": {"web": {"image": "web:1", **web}, **dict(others)}}))
+        (tmp_path / "compose.yaml").write_text(
+            yaml.dump(
+                {
+                    "name": "shop",
+                    "networks": {"default": network},
+                    "services": {"web": {"image": "web:1", **web}, **dict(others)},
+                }
+            )
+        )
         if up:
-            subprocess.run(["docker-compose", "up", "--detach"], cwd=tmp_path, env=plugin.env,
-                           check=True, timeout=TIMEOUT_S)
+            subprocess.run(
+                ["docker-compose", "up", "--detach"],
+                cwd=tmp_path,
+                env=plugin.env,
+                check=True,
+                timeout=TIMEOUT_S,
+            )
+
     return deploy
 
 
 def states(engine):
-    return {each["Name"].removeprefix("/shop-"): each["State"]["Status"]
-            for each in list(engine.containers)}
+    return {
+        each["Name"].removeprefix("/shop-"): each["State"]["Status"]
+        for each in list(engine.containers)
+    }
 
 
 def container(engine, name):
@@ -59,9 +79,19 @@ def writes(engine):
 
 
 def add_service(engine, name, mode):
-    engine.services.append({"ID": f"id-{name}", "Version": {"Index": 7}, "Spec": {
-        "Name": name, "Mode": mode, "Labels": {"team": "shop"}, "AddedLater": [1],
-        "TaskTemplate": {"ContainerSpec": {"Image": "web:1", "AddedLater": {"a": 0}}}}})
+    engine.services.append(
+        {
+            "ID": f"id-{name}",
+            "Version": {"Index": 7},
+            "Spec": {
+                "Name": name,
+                "Mode": mode,
+                "Labels": {"team": "shop"},
+                "AddedLater": [1],
+                "TaskTemplate": {"ContainerSpec": {"Image": "web:1", "AddedLater": {"a": 0}}},
+            },
+        }
+    )
     return engine.services[-1]
 
 
@@ -85,8 +115,11 @@ def test_compose_stops_the_unhealthy_first_and_scales_out_meanwhile(engine, plug
     assert plugin.observe(WEB) == {"requested": 2, "replicas": 2, "ready": 2}
     assert plugin.scale(WEB, 3, requested=2) == {}
     drained.set()
-    wait_until(lambda: states(engine) == dict.fromkeys(("web-2", "web-3", "web-4", "web-run"),
-                                                       "running"), 60, lambda: states(engine))
+    wait_until(
+        lambda: states(engine) == dict.fromkeys(("web-2", "web-3", "web-4", "web-run"), "running"),
+        60,
+        lambda: states(engine),
+    )
     assert engine.stop_timeouts == ["300"]
 
 
@@ -103,8 +136,12 @@ def test_compose_scales_to_zero_and_back(engine, plugin, compose):
 
 def test_compose_leaves_a_stopped_service_alone(engine, plugin, compose):
     compose(scale=2)
-    subprocess.run(["docker-compose", "--project-name=shop", "stop"], env=plugin.env, check=True,
-                   timeout=TIMEOUT_S)
+    subprocess.run(
+        ["docker-compose", "--project-name=shop", "stop"],
+        env=plugin.env,
+        check=True,
+        timeout=TIMEOUT_S,
+    )
     engine.requests.clear()
     engine.events.clear()  # Docker keeps only the latest ones.
     for previous in (2, 0):  # A stopped service has no load, so its count may fall to 0.
@@ -140,17 +177,26 @@ def test_compose_does_not_deploy_a_change(engine, plugin, compose, change):
     if change == "image":
         engine.image = "sha256:" + "b" * 64
     else:
-        compose(up=False, **{"file": {"environment": {"A": "1"}},
-                             "network": {"network": {"internal": True}}}[change])
+        compose(
+            up=False,
+            **{"file": {"environment": {"A": "1"}}, "network": {"network": {"internal": True}}}[
+                change
+            ],
+        )
     engine.requests.clear()
     assert "differ" in plugin.scale(WEB, 2)["error"]
     assert not writes(engine)
 
 
 def test_compose_refuses_single_containers_and_waits_for_a_deployment(engine, plugin, compose):
-    compose(ports=["8000-8009:80", "81"], others={
-        "port": {"image": "a", "ports": ["80:80"]}, "host": {"image": "a", "network_mode": "host"},
-        "name": {"image": "a", "container_name": "db"}})
+    compose(
+        ports=["8000-8009:80", "81"],
+        others={
+            "port": {"image": "a", "ports": ["80:80"]},
+            "host": {"image": "a", "network_mode": "host"},
+            "name": {"image": "a", "container_name": "db"},
+        },
+    )
     engine.requests.clear()
     for name in ("port", "host", "name"):
         assert name in plugin.scale(f"compose/shop/{name}", 2)["error"]
@@ -174,8 +220,10 @@ def test_swarm_changes_only_the_count_and_only_of_the_version_it_read(engine, pl
 
 def test_swarm_keeps_the_rollback_of_a_new_release_unless_capacity_is_needed(engine, plugin):
     service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
-    release = {"State": "completed",
-               "CompletedAt": time.strftime("%Y-%m-%dT%H:%M:%S.123456789Z", time.gmtime())}
+    release = {
+        "State": "completed",
+        "CompletedAt": time.strftime("%Y-%m-%dT%H:%M:%S.123456789Z", time.gmtime()),
+    }
     service["UpdateStatus"] = release
     assert "rollback" in plugin.scale("swarm/web", 1).get("busy", "") and not writes(engine)
     assert plugin.scale("swarm/web", 3) == {}
@@ -186,13 +234,22 @@ def test_swarm_keeps_the_rollback_of_a_new_release_unless_capacity_is_needed(eng
 def test_swarm_states_that_prevent_scaling(engine, plugin):
     service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
     add_service(engine, "logs", {"Global": {}})
-    engine.tasks += [{"ServiceID": "id-web", "NodeID": "n", "Status": {"State": "running"}},
-                     {"ServiceID": "id-web", "Status": {"State": "pending", "Err": "no node"}}]
-    assert plugin.observe("swarm/web") == {"requested": 2, "replicas": 1, "ready": 1,
-                                           "problem": "Swarm cannot place all tasks: no node"}
-    for state, member, answer in (("updating", "deploying", "busy"), ("paused", "problem", "error"),
-                                  ("rollback_started", "deploying", "busy"),
-                                  ("rollback_paused", "problem", "error")):
+    engine.tasks += [
+        {"ServiceID": "id-web", "NodeID": "n", "Status": {"State": "running"}},
+        {"ServiceID": "id-web", "Status": {"State": "pending", "Err": "no node"}},
+    ]
+    assert plugin.observe("swarm/web") == {
+        "requested": 2,
+        "replicas": 1,
+        "ready": 1,
+        "problem": "Swarm cannot place all tasks: no node",
+    }
+    for state, member, answer in (
+        ("updating", "deploying", "busy"),
+        ("paused", "problem", "error"),
+        ("rollback_started", "deploying", "busy"),
+        ("rollback_paused", "problem", "error"),
+    ):
         service["UpdateStatus"] = {"State": state}
         assert state in plugin.observe("swarm/web")[member]
         assert state in plugin.scale("swarm/web", 3)[answer]
@@ -200,7 +257,7 @@ def test_swarm_states_that_prevent_scaling(engine, plugin):
     service["Spec"]["Labels"]["swarm.autoscaler"] = "true"
     assert "autoscaler" in plugin.observe("swarm/web") and "error" in plugin.scale("swarm/web", 3)
     assert "replicated" in plugin.scale("swarm/logs", 3)["error"]
-    entry, = plugin.call("discover")["results"]
+    (entry,) = plugin.call("discover")["results"]
     assert entry["resource"] == "swarm/web" and "autoscaler" in entry
     assert not writes(engine)
 
@@ -209,8 +266,9 @@ def test_idle_services_cost_one_request_and_throttling_is_busy(engine, plugin):
     for n in range(100):
         add_service(engine, str(n), {"Replicated": {"Replicas": 0}})
     resources = [f"swarm/{n}" for n in range(100)]
-    assert all(each["requested"] == 0
-               for each in plugin.call("observe", resources=resources)["results"])
+    assert all(
+        each["requested"] == 0 for each in plugin.call("observe", resources=resources)["results"]
+    )
     assert engine.requests == [("GET", "/version"), ("GET", "/services")]
 
     def throttle(*_):

@@ -5,16 +5,27 @@ import http.client
 import json
 import os
 
-from harness import peers
 import pytest
+from harness import peers
 from harness.fixtures import running_fleet
-from harness.fleet import (OK, SLOW, SOURCE, free_port, make_bundle, manual_example,
-                   run_regent, wait_until, write)
+from harness.fleet import (
+    OK,
+    SLOW,
+    SOURCE,
+    free_port,
+    make_bundle,
+    manual_example,
+    run_regent,
+    wait_until,
+    write,
+)
 
 KEY = "eu/shop/circuit/payments"
-POLICIES = {"circuit_breaker/settings.rego": """package circuit_breaker
+POLICIES = {
+    "circuit_breaker/settings.rego": """package circuit_breaker
 settings := {"timeout": "250ms", "retries": 0}
-""", "envoy.rego": """package envoy.authz
+""",
+    "envoy.rego": """package envoy.authz
 import input.attributes.request.http
 default allow := false
 allow := {
@@ -34,14 +45,19 @@ allow := {"allowed": false, "http_status": 418} if {
 	input.parsed_path == ["admin", "count"]
 	count([n | some n in numbers.range(1, 5000); n % 7 == 0]) == 714
 }
-"""}
+""",
+}
 
 
-HTTP2 = {"typed_extension_protocol_options": {
-    "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
-        "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3."
-                 "HttpProtocolOptions",
-        "explicit_http_config": {"http2_protocol_options": {}}}}}
+HTTP2 = {
+    "typed_extension_protocol_options": {
+        "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
+            "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3."
+            "HttpProtocolOptions",
+            "explicit_http_config": {"http2_protocol_options": {}},
+        }
+    }
+}
 
 
 def address(port):
@@ -50,63 +66,116 @@ def address(port):
 
 def listener(port, filters, route, **kwargs):
     """Returns the configuration of an Envoy HTTP listener."""
+
     def typed(name, **fields):
-        return {"name": name, "typed_config": {
-            "@type": "type.googleapis.com/envoy.extensions.filters." + name,
-            **fields}}
-    return {"address": address(port), "filter_chains": [{"filters": [typed(
-        "network.http_connection_manager.v3.HttpConnectionManager",
-        stat_prefix=str(port), **kwargs,
-        http_filters=[*[typed(name, **fields) for name, fields in filters],
-                      typed("http.router.v3.Router")],
-        route_config={"virtual_hosts": [{
-            "name": "all", "domains": ["*"],
-            "routes": [{"match": {"prefix": "/"}, **route}]}]})]}]}
+        return {
+            "name": name,
+            "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.filters." + name,
+                **fields,
+            },
+        }
+
+    return {
+        "address": address(port),
+        "filter_chains": [
+            {
+                "filters": [
+                    typed(
+                        "network.http_connection_manager.v3.HttpConnectionManager",
+                        stat_prefix=str(port),
+                        **kwargs,
+                        http_filters=[
+                            *[typed(name, **fields) for name, fields in filters],
+                            typed("http.router.v3.Router"),
+                        ],
+                        route_config={
+                            "virtual_hosts": [
+                                {
+                                    "name": "all",
+                                    "domains": ["*"],
+                                    "routes": [{"match": {"prefix": "/"}, **route}],
+                                }
+                            ]
+                        },
+                    )
+                ]
+            }
+        ],
+    }
 
 
 def istio(mesh, timeout):
     """Returns the gateway's filters, access log and cluster name, as Istio generates them from
     our extensionProviders and policy.yaml.
     """
-    authz, log = (p.get("envoyExtAuthzGrpc") or p["envoyHttpAls"]
-                  for p in mesh["extensionProviders"])
+    authz, log = (
+        p.get("envoyExtAuthzGrpc") or p["envoyHttpAls"] for p in mesh["extensionProviders"]
+    )
     cluster = f"outbound|{authz['port']}||{authz['service']}"
-    service = {"envoy_grpc": {"cluster_name": cluster,
-                              "authority": authz["service"]}}
+    service = {"envoy_grpc": {"cluster_name": cluster, "authority": authz["service"]}}
     match_all = {"permissions": [{"any": True}], "principals": [{"any": True}]}
     filters = [
-        ("http.rbac.v3.RBAC", {
-            "shadow_rules_stat_prefix": "istio_ext_authz_", "shadow_rules": {
-                "action": "DENY", "policies": {"istio-ext-authz-ns[istio-ingress]"
-                                               "-policy[regent]-rule[0]": match_all}}}),
-        ("http.ext_authz.v3.ExtAuthz", {
-            "transport_api_version": "V3", "clear_route_cache": True,
-            "failure_mode_allow": authz["failOpen"],
-            "status_on_error": {"code": int(authz.get("statusOnError", 403))},
-            "with_request_body": authz.get("includeRequestBodyInCheck"),
-            "grpc_service": {**service, "timeout": timeout},
-            "filter_enabled_metadata": {
-                "filter": "envoy.filters.http.rbac", "path": [
-                    {"key": "istio_ext_authz_shadow_effective_policy_id"}],
-                "value": {"string_match": {"prefix": "istio-ext-authz"}}}})]
-    return filters, {"name": "envoy.http_grpc_access_log", "typed_config": {
-        "@type": "type.googleapis.com/envoy.extensions.access_loggers.grpc.v3."
-                 "HttpGrpcAccessLogConfig",
-        "common_config": {"log_name": log["logName"], "grpc_service": service,
-                          "transport_api_version": "V3"},
-        "additional_response_headers_to_log":
-            log["additionalResponseHeadersToLog"],
-        "additional_response_trailers_to_log":
-            log["additionalResponseTrailersToLog"]}}, cluster
+        (
+            "http.rbac.v3.RBAC",
+            {
+                "shadow_rules_stat_prefix": "istio_ext_authz_",
+                "shadow_rules": {
+                    "action": "DENY",
+                    "policies": {
+                        "istio-ext-authz-ns[istio-ingress]" "-policy[regent]-rule[0]": match_all
+                    },
+                },
+            },
+        ),
+        (
+            "http.ext_authz.v3.ExtAuthz",
+            {
+                "transport_api_version": "V3",
+                "clear_route_cache": True,
+                "failure_mode_allow": authz["failOpen"],
+                "status_on_error": {"code": int(authz.get("statusOnError", 403))},
+                "with_request_body": authz.get("includeRequestBodyInCheck"),
+                "grpc_service": {**service, "timeout": timeout},
+                "filter_enabled_metadata": {
+                    "filter": "envoy.filters.http.rbac",
+                    "path": [{"key": "istio_ext_authz_shadow_effective_policy_id"}],
+                    "value": {"string_match": {"prefix": "istio-ext-authz"}},
+                },
+            },
+        ),
+    ]
+    return (
+        filters,
+        {
+            "name": "envoy.http_grpc_access_log",
+            "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.access_loggers.grpc.v3."
+                "HttpGrpcAccessLogConfig",
+                "common_config": {
+                    "log_name": log["logName"],
+                    "grpc_service": service,
+                    "transport_api_version": "V3",
+                },
+                "additional_response_headers_to_log": log["additionalResponseHeadersToLog"],
+                "additional_response_trailers_to_log": log["additionalResponseTrailersToLog"],
+            },
+        },
+        cluster,
+    )
 
 
 def read_mesh(name):
     """Returns meshConfig from a file in deploy/istio, parsed with `regent eval`."""
-    with open(os.path.join(SOURCE, "deploy/istio", name),
-              encoding="utf-8") as file:
-        result = run_regent("eval", "--stdin-input", "--format", "raw",
-                            "yaml.unmarshal(input).spec.meshConfig",
-                            stdin=json.dumps(file.read()))
+    with open(os.path.join(SOURCE, "deploy/istio", name), encoding="utf-8") as file:
+        result = run_regent(
+            "eval",
+            "--stdin-input",
+            "--format",
+            "raw",
+            "yaml.unmarshal(input).spec.meshConfig",
+            stdin=json.dumps(file.read()),
+        )
     assert result.code == OK, result
     return result.json()
 
@@ -117,41 +186,68 @@ class Envoy(peers.Envoy):
     """
 
     def __init__(self, folder, grpc_port, http_port, variant=""):
-        self.by_grpc, self.by_http, self.by_istio, service = (
-            free_port() for _ in range(4))
+        self.by_grpc, self.by_http, self.by_istio, service = (free_port() for _ in range(4))
         filters, log, cluster = istio(read_mesh(f"mesh{variant}.yaml"), f"{10 * SLOW}s")
-        http_authz = {"http_service": {
-            "path_prefix": "/v1/authz", "server_uri": {
-                "uri": "http://regent", "cluster": "regent_http",
-                "timeout": f"{10 * SLOW}s"}}}
+        http_authz = {
+            "http_service": {
+                "path_prefix": "/v1/authz",
+                "server_uri": {
+                    "uri": "http://regent",
+                    "cluster": "regent_http",
+                    "timeout": f"{10 * SLOW}s",
+                },
+            }
+        }
         listeners = [
-            listener(self.by_http,
-                     [("http.ext_authz.v3.ExtAuthz", http_authz)],
-                     {"route": {"cluster": "payments"}}),
-            listener(self.by_istio, filters,
-                     {"route": {"cluster": "payments"}}, access_log=[log]),
-            listener(service, [], {
-                "direct_response": {"status": 200},
-                "response_headers_to_add": [
-                    {"header": {"key": name, "value": f"%REQ({of})%"}}
-                    for name, of in (
-                        ("x-within-ms", "x-envoy-expected-rq-timeout-ms"),
-                        ("x-user", "x-user"))]},
-                use_remote_address=True, internal_address_config={"cidr_ranges": [
-                    {"address_prefix": "127.0.0.1", "prefix_len": 32}]})]
+            listener(
+                self.by_http,
+                [("http.ext_authz.v3.ExtAuthz", http_authz)],
+                {"route": {"cluster": "payments"}},
+            ),
+            listener(self.by_istio, filters, {"route": {"cluster": "payments"}}, access_log=[log]),
+            listener(
+                service,
+                [],
+                {
+                    "direct_response": {"status": 200},
+                    "response_headers_to_add": [
+                        {"header": {"key": name, "value": f"%REQ({of})%"}}
+                        for name, of in (
+                            ("x-within-ms", "x-envoy-expected-rq-timeout-ms"),
+                            ("x-user", "x-user"),
+                        )
+                    ],
+                },
+                use_remote_address=True,
+                internal_address_config={
+                    "cidr_ranges": [{"address_prefix": "127.0.0.1", "prefix_len": 32}]
+                },
+            ),
+        ]
         clusters = [
-            {"name": name, **kwargs, "load_assignment": {
-                "cluster_name": name, "endpoints": [{"lb_endpoints": [
-                    {"endpoint": {"address": address(port)}}]}]}}
-            for name, port, kwargs in (("regent_http", http_port, {}),
-                                       (cluster, grpc_port, HTTP2))]
+            {
+                "name": name,
+                **kwargs,
+                "load_assignment": {
+                    "cluster_name": name,
+                    "endpoints": [{"lb_endpoints": [{"endpoint": {"address": address(port)}}]}],
+                },
+            }
+            for name, port, kwargs in (("regent_http", http_port, {}), (cluster, grpc_port, HTTP2))
+        ]
         super().__init__(
-            folder, f"envoy{variant}.yaml",
-            {"10000": self.by_grpc, "8080": service, "7421": grpc_port,
-             # Without a circuit on the route, authz-routes select one.
-             **({} if variant else {'{circuit: "payments"}': "{}"}),
-             "0.5s" if variant else "0.2s": f"{10 * SLOW}s"},
-            static_resources={"listeners": listeners, "clusters": clusters})
+            folder,
+            f"envoy{variant}.yaml",
+            {
+                "10000": self.by_grpc,
+                "8080": service,
+                "7421": grpc_port,
+                # Without a circuit on the route, authz-routes select one.
+                **({} if variant else {'{circuit: "payments"}': "{}"}),
+                "0.5s" if variant else "0.2s": f"{10 * SLOW}s",
+            },
+            static_resources={"listeners": listeners, "clusters": clusters},
+        )
 
 
 @pytest.fixture(scope="module")
@@ -164,18 +260,29 @@ def envoy(tmp_path_factory):
         fleet.regent_json("bundle", "push", bundle, "--region", "eu")
         fleet.regent_json("circuit", "put", KEY, "-", stdin="service: payments\n")
         example = manual_example("regent-agent", "PROXIES")
-        agent = fleet.agent("n1", "eu", "--config", write(
-            folder, "agent.yaml", example.replace("7421", str(grpc_port)).replace(
-                "=cart]", "=payments]")))
+        agent = fleet.agent(
+            "n1",
+            "eu",
+            "--config",
+            write(
+                folder,
+                "agent.yaml",
+                example.replace("7421", str(grpc_port)).replace("=cart]", "=payments]"),
+            ),
+        )
         proxy = Envoy(folder, grpc_port, agent.http)
         proxy.fleet, proxy.agent, proxy.grpc_port = fleet, agent, grpc_port
         proxy.start()
         try:
             proxy.wait()
-            wait_until(lambda: agent.peek("payments").get("settings"), 60,
-                       "the agent has the circuit's settings")
-            wait_until(lambda: agent.get("/health")["policy"]["ready"], 60,
-                       "the agent has the policy")
+            wait_until(
+                lambda: agent.peek("payments").get("settings"),
+                60,
+                "the agent has the circuit's settings",
+            )
+            wait_until(
+                lambda: agent.get("/health")["policy"]["ready"], 60, "the agent has the policy"
+            )
             yield proxy
         finally:
             proxy.kill()
@@ -183,11 +290,14 @@ def envoy(tmp_path_factory):
 
 def get(port, path, body=None, content_type="application/json"):
     """Sends a GET, or a POST with a body, through Envoy and returns (status, headers, text)."""
-    connection = http.client.HTTPConnection("127.0.0.1", port,
-                                            timeout=20 * SLOW)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20 * SLOW)
     try:
-        connection.request("POST" if body else "GET", path, body,
-                           {"Host": "shop.example", "Content-Type": content_type})
+        connection.request(
+            "POST" if body else "GET",
+            path,
+            body,
+            {"Host": "shop.example", "Content-Type": content_type},
+        )
         response = connection.getresponse()
         return response.status, response.headers, response.read().decode()
     finally:
@@ -206,15 +316,16 @@ def test_allowed_request_gets_circuit_settings(envoy):
 def test_open_circuit_denies_until_released(envoy):
     envoy.fleet.regent_json("circuit", "override", KEY, "open", "--for", "1h")
     wait_until(lambda: not envoy.agent.peek("payments")["allow"], 20, "the circuit is open")
-    for port, path, denied in ((envoy.by_grpc, "/pay", 503),
-                               (envoy.by_grpc, "/cart", 503),
-                               (envoy.by_istio, "/cart", 503),
-                               (envoy.by_http, "/cart", 429)):
+    for port, path, denied in (
+        (envoy.by_grpc, "/pay", 503),
+        (envoy.by_grpc, "/cart", 503),
+        (envoy.by_istio, "/cart", 503),
+        (envoy.by_http, "/cart", 429),
+    ):
         status, headers, text = get(port, path)
         assert status == denied, text
         assert 0 < int(headers["retry-after"]) <= 3600
-        assert json.loads(text) == {"circuit": "payments", "state": "open",
-                                    "reason": "forced open"}
+        assert json.loads(text) == {"circuit": "payments", "state": "open", "reason": "forced open"}
     assert get(envoy.by_grpc, "/other")[0] == 200
     envoy.fleet.regent_json("circuit", "release", KEY)
     wait_until(lambda: get(envoy.by_grpc, "/pay")[0] == 200, 20, "the circuit closes")
@@ -223,9 +334,10 @@ def test_open_circuit_denies_until_released(envoy):
 
 def test_access_log_reports_outcomes(envoy):
     """Each request counts once, because the agent has already counted its own denials."""
+
     def outcome_count(result="accepted"):
-        return envoy.agent.metric(
-            f'regent_agent_outcomes_total{{result="{result}"}}')
+        return envoy.agent.metric(f'regent_agent_outcomes_total{{result="{result}"}}')
+
     for port in (envoy.by_grpc, envoy.by_istio):
         before = outcome_count()
         assert get(port, "/cart")[0] == 200
@@ -235,23 +347,28 @@ def test_access_log_reports_outcomes(envoy):
 
 def test_opa_envoy_plugin_policy_authorizes_requests(envoy):
     status, headers, _ = get(envoy.by_grpc, "/other/x")
-    assert (status, headers["x-user"], headers["x-path"]) == \
-        (200, "GET", "other")
+    assert (status, headers["x-user"], headers["x-path"]) == (200, "GET", "other")
     for port in (envoy.by_grpc, envoy.by_http):
         assert get(port, "/admin")[0] == 403
         status, _, text = get(port, "/admin/a%20b?x=1")
         assert (status, text) == (401, "login required")
         # This evaluation is too long for the event loop and runs on a worker thread.
         assert get(port, "/admin/count")[0] == 418
-    assert envoy.agent.metric(
-        'regent_agent_request_checks_total{result="failed"}') == 0
+    assert envoy.agent.metric('regent_agent_request_checks_total{result="failed"}') == 0
 
 
 def test_client_errors_do_not_pass_a_proxy_that_fails_open(envoy):
     for port in (envoy.by_grpc, envoy.by_istio, envoy.by_http):
-        for path, status in (("//admin", 403), ("/%61dmin", 403), ("/conflict", 403),
-                             ("/x/../admin", 400), ("/admin;x", 400), ("/admin/%zz", 400),
-                             ("/x?a;b", 400), ("http://shop.example/admin", 403)):
+        for path, status in (
+            ("//admin", 403),
+            ("/%61dmin", 403),
+            ("/conflict", 403),
+            ("/x/../admin", 400),
+            ("/admin;x", 400),
+            ("/admin/%zz", 400),
+            ("/x?a;b", 400),
+            ("http://shop.example/admin", 403),
+        ):
             assert get(port, path)[0] == status, path
     assert get(envoy.by_http, "/admin?" + "a&" * 600)[0] == 431
 

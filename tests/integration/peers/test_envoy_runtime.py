@@ -5,15 +5,25 @@ import contextlib
 import json
 import os
 
-from harness import peers
 import pytest
+from harness import peers
 from harness.fixtures import running_fleet
-from harness.fleet import (FAST_ELECTION, SLOW, HttpServer, free_port, http_get, make_bundle,
-                   wait_until, write)
+from harness.fleet import (
+    FAST_ELECTION,
+    SLOW,
+    HttpServer,
+    free_port,
+    http_get,
+    make_bundle,
+    wait_until,
+    write,
+)
 
 KEY = "eu/shop/circuit/payments"
-SPEC = (f"service: payments\nsettings: {{window: {10 * SLOW:.0f}s, min_volume: 20, "
-        "open_duration: 1s, probes: 3, ramp_step_duration: 0}\n")
+SPEC = (
+    f"service: payments\nsettings: {{window: {10 * SLOW:.0f}s, min_volume: 20, "
+    "open_duration: 1s, probes: 3, ramp_step_duration: 0}\n"
+)
 
 
 class Envoy(peers.Envoy):
@@ -21,16 +31,23 @@ class Envoy(peers.Envoy):
 
     def __init__(self, folder, grpc_port, service):
         self.port, self.file = free_port(), write(folder, "layer/now", "")
-        layer = {"name": "regent", "rtds_config": {
-            "resource_api_version": "V3", "initial_fetch_timeout": "0.1s",
-            "path_config_source": {
-                "path": self.file, "watched_directory": {
-                    "path": os.path.dirname(self.file)}}}}
+        layer = {
+            "name": "regent",
+            "rtds_config": {
+                "resource_api_version": "V3",
+                "initial_fetch_timeout": "0.1s",
+                "path_config_source": {
+                    "path": self.file,
+                    "watched_directory": {"path": os.path.dirname(self.file)},
+                },
+            },
+        }
         super().__init__(
-            folder, "envoy-runtime.yaml",
+            folder,
+            "envoy-runtime.yaml",
             {"10000": self.port, "8080": service, "7421": grpc_port},
-            layered_runtime={"layers": [{"name": "file",
-                                         "rtds_layer": layer}]})
+            layered_runtime={"layers": [{"name": "file", "rtds_layer": layer}]},
+        )
 
     def status_counts(self, count=20):
         """Sends `count` requests and returns {status: number of responses}."""
@@ -42,15 +59,13 @@ class Envoy(peers.Envoy):
 def envoy(tmp_path_factory):
     folder, grpc_port = str(tmp_path_factory.mktemp("envoy")), free_port()
     peers.peer("envoy")
-    with contextlib.closing(HttpServer()) as service, \
-            running_fleet(0, *FAST_ELECTION) as fleet:
-        fleet.regent_json("bundle", "push", make_bundle(folder + "/eu"),
-                          "--region", "eu")
+    with contextlib.closing(HttpServer()) as service, running_fleet(0, *FAST_ELECTION) as fleet:
+        fleet.regent_json("bundle", "push", make_bundle(folder + "/eu"), "--region", "eu")
         fleet.regent_json("circuit", "put", KEY, "-", stdin=SPEC)
         written = folder + "/written"
-        agent = fleet.agent("n1", "eu", "--grpc-address",
-                            f"127.0.0.1:{grpc_port}",
-                            "--envoy-runtime-file", written)
+        agent = fleet.agent(
+            "n1", "eu", "--grpc-address", f"127.0.0.1:{grpc_port}", "--envoy-runtime-file", written
+        )
         proxy = Envoy(folder, grpc_port, service.port)
         proxy.fleet, proxy.agent, proxy.service = fleet, agent, service
         proxy.written = written
@@ -70,8 +85,12 @@ def test_failing_service_is_shed_until_it_recovers(envoy):
     status, text = http_get(envoy.port, "/pay")
     assert status == 500 or text == "maintenance mode"
     envoy.service.status = 200
-    wait_until(lambda: envoy.status_counts() == {200: 20} and
-               envoy.agent.peek("payments")["state"] == "closed", 60, "the circuit closes")
+    wait_until(
+        lambda: envoy.status_counts() == {200: 20}
+        and envoy.agent.peek("payments")["state"] == "closed",
+        60,
+        "the circuit closes",
+    )
 
 
 def layer(path):
@@ -81,8 +100,11 @@ def layer(path):
 
 def wait_written_open(envoy):
     """The agent writes the file in the background, after it has told Envoy."""
-    wait_until(lambda: layer(envoy.written) == {"upstream.maintenance_mode.payments": 100}, 30,
-               "the runtime file has the open circuit")
+    wait_until(
+        lambda: layer(envoy.written) == {"upstream.maintenance_mode.payments": 100},
+        30,
+        "the runtime file has the open circuit",
+    )
 
 
 def test_open_circuit_does_not_outlive_agent(envoy):
@@ -92,8 +114,7 @@ def test_open_circuit_does_not_outlive_agent(envoy):
     with open(envoy.written, encoding="utf-8") as file:
         write(os.path.dirname(envoy.file), "next", file.read())
     envoy.agent.kill()
-    wait_until(lambda: envoy.status_counts() == {200: 20}, 60,
-               "Envoy drops the runtime layer")
+    wait_until(lambda: envoy.status_counts() == {200: 20}, 60, "Envoy drops the runtime layer")
     # A runtime file stays in effect without the agent, so the agent clears it on
     # shutdown.
     os.rename(os.path.join(os.path.dirname(envoy.file), "next"), envoy.file)

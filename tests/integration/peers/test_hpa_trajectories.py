@@ -15,8 +15,8 @@ import subprocess
 
 import yaml
 from harness.fleet import program, run_regent
-from hpa_workloads import KINDS, SYNCS, Workload
 from harness.peers import peer
+from hpa_workloads import KINDS, SYNCS, Workload
 
 RECORDING = pathlib.Path(__file__).with_name("hpa_trajectories.txt")
 RECORDED_SEEDS = range(180)
@@ -27,11 +27,15 @@ SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("SEEDS", 1000)))
 @contextlib.contextmanager
 def scaler(path):
     """Yields a function that returns a program's size for a state, and its explanation."""
-    with subprocess.Popen([path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
+    with subprocess.Popen(
+        [path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as child:
+
         def decide(state):
             print(json.dumps(state), file=child.stdin, flush=True)
             size, _, trace = child.stdout.readline().partition("\t")
             return int(size), trace
+
         yield decide
 
 
@@ -45,16 +49,21 @@ def closed_loop(workload, decide, first, convert=lambda state: state):
 
 def hpa_trajectories(seeds):
     with scaler(peer("hpa")) as decide:
-        return {seed: [size for size, _ in
-                       closed_loop(Workload(seed), decide, {"hpa": Workload(seed).hpa()})]
-                for seed in seeds}
+        return {
+            seed: [
+                size
+                for size, _ in closed_loop(Workload(seed), decide, {"hpa": Workload(seed).hpa()})
+            ]
+            for seed in seeds
+        }
 
 
 def find_difference(workload, imported, decide, expected):
     ((key, spec),) = yaml.safe_load(imported)["targets"].items()
     row = {"key": key, "spec": {**spec, "mode": "enforce"}, "desired": workload.replicas}
-    for sync, (size, trace) in enumerate(closed_loop(
-            workload, decide, {"row": row}, lambda state: workload.report(key, state))):
+    for sync, (size, trace) in enumerate(
+        closed_loop(workload, decide, {"row": row}, lambda state: workload.report(key, state))
+    ):
         if size != expected[sync]:
             return f"{workload.name}: expected {expected[:sync + 1]}, but ended with {trace}{spec}"
     return None
@@ -66,8 +75,9 @@ def assert_regent_follows(trajectories):
     with scaler(program("tests/integration/peers/target_driver")) as decide:
         for seed, expected in trajectories.items():
             workload = Workload(seed)
-            result = run_regent("import", "-f", "-", "-o", "targets",
-                                stdin=json.dumps(workload.original()))
+            result = run_regent(
+                "import", "-f", "-", "-o", "targets", stdin=json.dumps(workload.original())
+            )
             assert result.code == 0, result
             if not re.search(r"spec\.\S*behavior", result.err):
                 differences.append(find_difference(workload, result.out, decide, expected))
@@ -79,17 +89,24 @@ def assert_regent_follows(trajectories):
 
 def read_recording():
     """A line has the sizes of one seed, as SIZExSYNCS."""
-    return {seed: [int(size) for size, syncs in re.findall(r"(\d+)x(\d+)", line)
-                   for _ in range(int(syncs))]
-            for seed, line in zip(RECORDED_SEEDS, RECORDING.read_text().splitlines(), strict=True)}
+    return {
+        seed: [
+            int(size) for size, syncs in re.findall(r"(\d+)x(\d+)", line) for _ in range(int(syncs))
+        ]
+        for seed, line in zip(RECORDED_SEEDS, RECORDING.read_text().splitlines(), strict=True)
+    }
 
 
 def test_recording_is_that_of_the_real_controller():
     trajectories = hpa_trajectories(RECORDED_SEEDS)
     if os.environ.get("RECORD"):
-        RECORDING.write_text("".join(
-            " ".join(f"{size}x{len(list(run))}" for size, run in itertools.groupby(sizes)) + "\n"
-            for sizes in trajectories.values()))
+        RECORDING.write_text(
+            "".join(
+                " ".join(f"{size}x{len(list(run))}" for size, run in itertools.groupby(sizes))
+                + "\n"
+                for sizes in trajectories.values()
+            )
+        )
     assert read_recording() == trajectories
 
 

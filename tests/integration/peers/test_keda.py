@@ -9,10 +9,10 @@ import subprocess
 import urllib.parse
 
 import pytest
+from autoscaler_helpers import KEY, activate_policy, manifest, send
 from harness.fixtures import running_fleet
 from harness.fleet import OK, SLOW, free_port, run_regent
 from harness.peers import peer
-from autoscaler_helpers import KEY, activate_policy, manifest, send
 
 TRIGGER = manifest("keda")["spec"]["triggers"][0]["metadata"]
 PATH = urllib.parse.urlsplit(TRIGGER["url"]).path
@@ -21,7 +21,8 @@ PATH = urllib.parse.urlsplit(TRIGGER["url"]).path
 REFERENCE = bytes.fromhex(
     "0a08636865636b6f7574120473686f701a120a067461726765741208636865636b6f75741a0c0a06"
     "726567696f6e120265751a200a0d7363616c657241646472657373120f3132372e302e302e313a32"
-    "35303131")
+    "35303131"
+)
 
 
 @pytest.fixture(scope="module")
@@ -38,8 +39,11 @@ def fleet(port):
 
 def get_metric(port, path=PATH):
     """Sends the request of the metrics-api scaler and returns (status, JSON body)."""
-    return send(port, f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n"
-                "User-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n\r\n")
+    return send(
+        port,
+        f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n"
+        "User-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n\r\n",
+    )
 
 
 def interpret(status, body):
@@ -57,8 +61,9 @@ def test_metrics_api_follows_decision(dev, tmp_path):
     assert interpret(*get_metric(port)) == 12
     assert interpret(*get_metric(port, "/v1/keda/checkout")) == 12
     assert interpret(*get_metric(port, "/v1/keda/eu/*/*/checkout")) == 12
-    assert interpret(*get_metric(port, "/v1/keda/us/shop/deployment/checkout")) == \
-        "api returned 404"
+    assert (
+        interpret(*get_metric(port, "/v1/keda/us/shop/deployment/checkout")) == "api returned 404"
+    )
     dev.regent_json("target", "override", KEY, "--replicas", "0")
     assert interpret(*get_metric(port)) == 0
     dev.regent_json("target", "release", KEY)
@@ -69,20 +74,34 @@ def call(port, method, message, seconds=20):
     trailers. A stream is read for at most `seconds`.
     """
     completed = subprocess.run(
-        ["curl", "-sN", "-D", "/dev/stderr", "--http2-prior-knowledge",
-         "--max-time", str(seconds), "-H", "content-type: application/grpc",
-         "-H", "te: trailers", "--data-binary", "@-",
-         f"http://127.0.0.1:{port}/externalscaler.ExternalScaler/{method}"],
+        [
+            "curl",
+            "-sN",
+            "-D",
+            "/dev/stderr",
+            "--http2-prior-knowledge",
+            "--max-time",
+            str(seconds),
+            "-H",
+            "content-type: application/grpc",
+            "-H",
+            "te: trailers",
+            "--data-binary",
+            "@-",
+            f"http://127.0.0.1:{port}/externalscaler.ExternalScaler/{method}",
+        ],
         input=struct.pack(">BI", 0, len(message)) + message,
-        capture_output=True, check=False, timeout=60 * SLOW)
+        capture_output=True,
+        check=False,
+        timeout=60 * SLOW,
+    )
     return completed.stdout.hex(), completed.stderr.decode()
 
 
 def test_external_scaler_follows_decision(fleet, port):
     metric = "0a0b0a0764657369726564"  # {1: {1: "desired", ...}}
     request = b"\x0a" + bytes([len(REFERENCE)]) + REFERENCE + b"\x12\x07desired"
-    assert call(port, "GetMetricSpec", REFERENCE)[0] == \
-        "000000000d" + metric + "1001"
+    assert call(port, "GetMetricSpec", REFERENCE)[0] == "000000000d" + metric + "1001"
     response, trailers = call(port, "GetMetrics", request)
     assert response == "" and "grpc-status: 14" in trailers  # No decision exists yet.
     fleet.regent_json("target", "override", KEY, "--replicas", "12")
@@ -97,11 +116,19 @@ def test_stream_is_active_pushes_changes(fleet, port):
     fleet.regent_json("target", "override", KEY, "--replicas", "0")
     message = struct.pack(">BI", 0, len(REFERENCE)) + REFERENCE
     with subprocess.Popen(
-            ["curl", "-sN", "--http2-prior-knowledge", "-H",
-             "content-type: application/grpc", "--data-binary", "@-",
-             f"http://127.0.0.1:{port}/externalscaler.ExternalScaler/"
-             "StreamIsActive"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE) as curl:
+        [
+            "curl",
+            "-sN",
+            "--http2-prior-knowledge",
+            "-H",
+            "content-type: application/grpc",
+            "--data-binary",
+            "@-",
+            f"http://127.0.0.1:{port}/externalscaler.ExternalScaler/" "StreamIsActive",
+        ],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as curl:
         curl.stdin.write(message)
         curl.stdin.close()
         assert curl.stdout.read(7).hex() == "00000000020800"
@@ -116,15 +143,18 @@ def run_scaler(kind, **metadata):
     """Runs KEDA's own scaler and returns its results."""
     completed = subprocess.run(
         [peer("keda"), kind, *(f"{k}={v}" for k, v in metadata.items())],
-        check=True, capture_output=True, text=True, timeout=60 * SLOW)
+        check=True,
+        capture_output=True,
+        text=True,
+        timeout=60 * SLOW,
+    )
     return [json.loads(line) for line in completed.stdout.splitlines()]
 
 
 def test_real_scalers_follow_target(fleet, port):
     peer("keda")
     url = f"http://127.0.0.1:{fleet.any().http}{PATH}"
-    request = {"valueLocation": TRIGGER["valueLocation"],
-               "targetValue": TRIGGER["targetValue"]}
+    request = {"valueLocation": TRIGGER["valueLocation"], "targetValue": TRIGGER["targetValue"]}
     fleet.regent_json("target", "override", KEY, "--replicas", "12")
     twelve = {"metric": "s0-metric-api-desired", "value": "12", "active": True}
     assert run_scaler("metrics-api", url=url, **request) == [twelve]
@@ -132,10 +162,8 @@ def test_real_scalers_follow_target(fleet, port):
     twelve["metric"] = "s0-desired"
     address = {"scalerAddress": f"127.0.0.1:{port}", "region": "eu"}
     assert run_scaler("external", **address) == [twelve]
-    assert run_scaler("external-push", **address) == \
-        [twelve, {"metric": "pushed", "active": True}]
-    assert "did you mean" in run_scaler("external", target="chekout",
-                                        **address)[0]["error"]
+    assert run_scaler("external-push", **address) == [twelve, {"metric": "pushed", "active": True}]
+    assert "did you mean" in run_scaler("external", target="chekout", **address)[0]["error"]
 
 
 def test_real_scalers_authenticate_with_certificate(tmp_path):
@@ -143,19 +171,37 @@ def test_real_scalers_authenticate_with_certificate(tmp_path):
     peer("keda")
     issuer, member_pki, keda_pki = (str(tmp_path / name) for name in ("ca", "1", "keda"))
     assert run_regent("auth", "ca", "init", issuer).code == OK
-    assert run_regent("auth", "cert", "issue", issuer, "member/1", member_pki, "--host",
-                      "localhost").code == OK
+    assert (
+        run_regent(
+            "auth", "cert", "issue", issuer, "member/1", member_pki, "--host", "localhost"
+        ).code
+        == OK
+    )
     assert run_regent("auth", "cert", "issue", issuer, "operator/keda", keda_pki).code == OK
     files = {"ca.crt": "ca.pem", "tls.crt": "cert.pem", "tls.key": "key.pem"}
-    secret = {one["parameter"]: f"@{keda_pki}/{files[one['key']]}" for one in
-              manifest("keda-authentication")["spec"]["secretTargetRef"]}
+    secret = {
+        one["parameter"]: f"@{keda_pki}/{files[one['key']]}"
+        for one in manifest("keda-authentication")["spec"]["secretTargetRef"]
+    }
     by_http, by_grpc = free_port(), free_port()
-    request = {"metrics-api": {**TRIGGER, **secret,
-                               "url": f"https://localhost:{by_http}{PATH}"},
-               "external": {"scalerAddress": f"localhost:{by_grpc}", **secret,
-                            "enableTLS": "true", "region": "eu"}}
-    with running_fleet(0, "--pki-dir", member_pki, "--http-address", f"0.0.0.0:{by_http}",
-                       "--grpc-address", f"0.0.0.0:{by_grpc}") as fleet:
+    request = {
+        "metrics-api": {**TRIGGER, **secret, "url": f"https://localhost:{by_http}{PATH}"},
+        "external": {
+            "scalerAddress": f"localhost:{by_grpc}",
+            **secret,
+            "enableTLS": "true",
+            "region": "eu",
+        },
+    }
+    with running_fleet(
+        0,
+        "--pki-dir",
+        member_pki,
+        "--http-address",
+        f"0.0.0.0:{by_http}",
+        "--grpc-address",
+        f"0.0.0.0:{by_grpc}",
+    ) as fleet:
         fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
         fleet.regent_json("target", "override", KEY, "--replicas", "12")
         for kind, metadata in request.items():

@@ -25,22 +25,49 @@ class Nomad(Process):
     def __init__(self, home):
         super().__init__("nomad", [], str(home / "nomad.log"))
         self.token, self.home = "", home
-        config = write(str(home), "nomad.json", json.dumps({
-            "bind_addr": "127.0.0.1", "data_dir": str(home / "data"), "log_level": "warn",
-            "ports": {"http": self.http, "rpc": free_port(), "serf": free_port()},
-            "disable_update_check": True, "acl": {"enabled": True},
-            "consul": {"auto_advertise": False, "server_auto_join": False,
-                       "client_auto_join": False},
-            "server": {"heartbeat_grace": "10m"},
-            "client": {"cpu_total_compute": 10000, "memory_total_mb": 10000, "options": {
-                "driver.allowlist": "raw_exec",
-                "fingerprint.denylist": "env_aws,env_gce,env_azure,env_digitalocean,consul,vault"}},
-        }))
-        self.argv = [os.path.join(peer("nomad"), "bin", "nomad"), "agent", "-dev", "-config", config]
+        config = write(
+            str(home),
+            "nomad.json",
+            json.dumps(
+                {
+                    "bind_addr": "127.0.0.1",
+                    "data_dir": str(home / "data"),
+                    "log_level": "warn",
+                    "ports": {"http": self.http, "rpc": free_port(), "serf": free_port()},
+                    "disable_update_check": True,
+                    "acl": {"enabled": True},
+                    "consul": {
+                        "auto_advertise": False,
+                        "server_auto_join": False,
+                        "client_auto_join": False,
+                    },
+                    "server": {"heartbeat_grace": "10m"},
+                    "client": {
+                        "cpu_total_compute": 10000,
+                        "memory_total_mb": 10000,
+                        "options": {
+                            "driver.allowlist": "raw_exec",
+                            "fingerprint.denylist": "env_aws,env_gce,env_azure,env_digitalocean,consul,vault",
+                        },
+                    },
+                }
+            ),
+        )
+        self.argv = [
+            os.path.join(peer("nomad"), "bin", "nomad"),
+            "agent",
+            "-dev",
+            "-config",
+            config,
+        ]
 
     def send_request(self, path, data, token):
-        request = urllib.request.Request(f"http://127.0.0.1:{self.http}{path}", data,
-                                         {"X-Nomad-Token": token}, method="PUT" if data else "GET")
+        request = urllib.request.Request(
+            f"http://127.0.0.1:{self.http}{path}",
+            data,
+            {"X-Nomad-Token": token},
+            method="PUT" if data else "GET",
+        )
         try:
             with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
                 return response.status, response.read()
@@ -50,21 +77,50 @@ class Nomad(Process):
             return 502, str(error).encode()
 
     def api(self, path, body=None):
-        status, text = self.send_request(f"/v1/{path}?namespace=shop",
-                                         None if body is None else json.dumps(body).encode(),
-                                         self.token)
+        status, text = self.send_request(
+            f"/v1/{path}?namespace=shop",
+            None if body is None else json.dumps(body).encode(),
+            self.token,
+        )
         assert status == 200, text
         return json.loads(text or "null")
 
     def run(self, name, count, version=1, job=(), update=None, task=(), **group):
         """Registers a job, and returns its resource. Without `update`, it has no deployments."""
-        update = {"MaxParallel": 0} if update is None else {
-            "MaxParallel": 1, "HealthCheck": "manual", "MinHealthyTime": 0, **update}
-        self.api("jobs", {"Job": {"ID": name, "Namespace": "shop", **dict(job), "TaskGroups": [{
-            "Name": "app", "Count": count, "Update": None if job else update, **group, "Tasks": [{
-                "Name": "app", "Driver": "raw_exec", "Resources": {"CPU": 1, "MemoryMB": 10},
-                "LogConfig": {"Disabled": True}, "Env": {"VERSION": str(version)},
-                "Config": {"command": "/bin/sleep", "args": ["900"]}, **dict(task)}]}]}})
+        update = (
+            {"MaxParallel": 0}
+            if update is None
+            else {"MaxParallel": 1, "HealthCheck": "manual", "MinHealthyTime": 0, **update}
+        )
+        self.api(
+            "jobs",
+            {
+                "Job": {
+                    "ID": name,
+                    "Namespace": "shop",
+                    **dict(job),
+                    "TaskGroups": [
+                        {
+                            "Name": "app",
+                            "Count": count,
+                            "Update": None if job else update,
+                            **group,
+                            "Tasks": [
+                                {
+                                    "Name": "app",
+                                    "Driver": "raw_exec",
+                                    "Resources": {"CPU": 1, "MemoryMB": 10},
+                                    "LogConfig": {"Disabled": True},
+                                    "Env": {"VERSION": str(version)},
+                                    "Config": {"command": "/bin/sleep", "args": ["900"]},
+                                    **dict(task),
+                                }
+                            ],
+                        }
+                    ],
+                }
+            },
+        )
         return f"shop/{name}/app"
 
     def count(self, name):
@@ -73,18 +129,28 @@ class Nomad(Process):
     def deployment(self, name):
         """Waits for the deployment of the job's current version, and returns it."""
         version = self.api(f"job/{name}")["Version"]
-        return wait_until(lambda: (found := self.api(f"job/{name}/deployment")) and
-                          found["JobVersion"] == version and found, WAIT_S, "a deployment")
+        return wait_until(
+            lambda: (found := self.api(f"job/{name}/deployment"))
+            and found["JobVersion"] == version
+            and found,
+            WAIT_S,
+            "a deployment",
+        )
 
     def mark_healthy(self, deployment_id):
         """Passes the manual health checks so far. Returns true once the deployment has ended."""
         deployment = self.api(f"deployment/{deployment_id}")
-        ids = [each["ID"] for each in self.api(f"deployment/allocations/{deployment['ID']}")
-               if each["ClientStatus"] == "running" and
-               not (each["DeploymentStatus"] or {}).get("Healthy")]
+        ids = [
+            each["ID"]
+            for each in self.api(f"deployment/allocations/{deployment['ID']}")
+            if each["ClientStatus"] == "running"
+            and not (each["DeploymentStatus"] or {}).get("Healthy")
+        ]
         if ids:
-            self.api(f"deployment/allocation-health/{deployment['ID']}",
-                     {"DeploymentID": deployment["ID"], "HealthyAllocationIDs": ids})
+            self.api(
+                f"deployment/allocation-health/{deployment['ID']}",
+                {"DeploymentID": deployment["ID"], "HealthyAllocationIDs": ids},
+            )
         return deployment["Status"] == "successful"
 
     def finish(self, name):
@@ -100,8 +166,14 @@ class Nomad(Process):
         for job in self.api("jobs"):
             if not job["Stop"]:
                 self.api("jobs", {"Job": {**self.api(f"job/{job['ID']}"), "Stop": True}})
-        wait_until(lambda: all(each["ClientStatus"] not in ("pending", "running")
-                               for each in self.api("allocations")), WAIT_S, "all tasks to end")
+        wait_until(
+            lambda: all(
+                each["ClientStatus"] not in ("pending", "running")
+                for each in self.api("allocations")
+            ),
+            WAIT_S,
+            "all tasks to end",
+        )
 
 
 class Proxy(http.server.ThreadingHTTPServer):
@@ -114,8 +186,11 @@ class Proxy(http.server.ThreadingHTTPServer):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self, data=None):
                 proxy.paths.append(self.path)
-                status, text = (429, b"slow down") if proxy.throttles else \
-                    nomad.send_request(self.path, data, self.headers["X-Nomad-Token"])
+                status, text = (
+                    (429, b"slow down")
+                    if proxy.throttles
+                    else nomad.send_request(self.path, data, self.headers["X-Nomad-Token"])
+                )
                 self.send_response(status)
                 self.end_headers()
                 self.wfile.write(text)
@@ -136,16 +211,23 @@ class Proxy(http.server.ThreadingHTTPServer):
 def nomad(tmp_path_factory):
     agent = Nomad(tmp_path_factory.mktemp("nomad")).start()
     try:
-        wait_until(lambda: b"127.0.0.1:" in agent.send_request("/v1/status/leader", None, "")[1],
-                   WAIT_S, agent.log_text)
+        wait_until(
+            lambda: b"127.0.0.1:" in agent.send_request("/v1/status/leader", None, "")[1],
+            WAIT_S,
+            agent.log_text,
+        )
         agent.token = agent.api("acl/bootstrap", {})["SecretID"]
         agent.api("namespace/shop", {"Name": "shop"})
         rules = re.search("```hcl\n(.*?)```", guide("nomad"), re.DOTALL)[1]
         agent.api("acl/policy/regent", {"Name": "regent", "Rules": rules})
-        agent.plugin_token = agent.api("acl/token",
-                                       {"Type": "client", "Policies": ["regent"]})["SecretID"]
-        wait_until(lambda: any(node["Status"] == "ready" for node in agent.api("nodes")), WAIT_S,
-                   agent.log_text)
+        agent.plugin_token = agent.api("acl/token", {"Type": "client", "Policies": ["regent"]})[
+            "SecretID"
+        ]
+        wait_until(
+            lambda: any(node["Status"] == "ready" for node in agent.api("nodes")),
+            WAIT_S,
+            agent.log_text,
+        )
         yield agent
     finally:
         agent.process.terminate()  # It removes its mounts, and then exits with status 1.
@@ -162,16 +244,23 @@ def proxy(nomad):
 
 @pytest.fixture
 def plugin(nomad, proxy):
-    with contextlib.closing(PluginProcess("nomad", NOMAD_TOKEN=nomad.plugin_token,
-                                          NOMAD_ADDR=f"http://127.0.0.1:{proxy.server_port}")) as it:
+    with contextlib.closing(
+        PluginProcess(
+            "nomad",
+            NOMAD_TOKEN=nomad.plugin_token,
+            NOMAD_ADDR=f"http://127.0.0.1:{proxy.server_port}",
+        )
+    ) as it:
         yield it
 
 
 def observed(plugin, resource, condition):
     """Waits for an observation that meets a condition, or that equals a dict."""
+
     def attempt():
         result = plugin.observe(resource)
         return (condition(result) if callable(condition) else result == condition) and result
+
     return wait_until(attempt, WAIT_S, lambda: plugin.observe(resource))
 
 
@@ -180,8 +269,7 @@ def steady(count):
 
 
 def test_conformance(nomad, plugin):
-    assert "older token changes nothing" in \
-        plugin.check_conformance(nomad.run("conforming", 0))
+    assert "older token changes nothing" in plugin.check_conformance(nomad.run("conforming", 0))
 
 
 def test_idle_jobs_cost_one_request_and_changes_are_seen(nomad, proxy, plugin):
@@ -197,8 +285,9 @@ def test_idle_jobs_cost_one_request_and_changes_are_seen(nomad, proxy, plugin):
     observed(plugin, resources[3], steady(1))
     proxy.throttles = True
     proxy.paths.clear()
-    assert all(set(result) == {"busy"}
-               for result in plugin.call("observe", resources=resources)["results"])
+    assert all(
+        set(result) == {"busy"} for result in plugin.call("observe", resources=resources)["results"]
+    )
     assert len(proxy.paths) == 1
     assert "busy" in plugin.scale(resources[0], 1)
 
@@ -207,8 +296,9 @@ def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin
     web = nomad.run("web", 1, update={})
     nomad.finish("web")
     assert plugin.scale(web, 2) == {}
-    wait_until(lambda: nomad.api("job/web/summary")["Summary"]["app"]["Running"] == 2, WAIT_S,
-               "tasks")
+    wait_until(
+        lambda: nomad.api("job/web/summary")["Summary"]["app"]["Running"] == 2, WAIT_S, "tasks"
+    )
     result = plugin.observe(web)
     assert (result["replicas"], result["ready"], "problem" in result) == (2, 1, False)
     assert "deploying" in result and "busy" in plugin.scale(web, 3)
@@ -218,14 +308,21 @@ def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin
 
     nomad.run("web", 2, version=2, update={"Canary": 1})
     deployment = nomad.deployment("web")["ID"]
-    wait_until(lambda: nomad.mark_healthy(deployment) or "promote" in
-               plugin.observe(web).get("problem", ""), WAIT_S, "a healthy canary")
+    wait_until(
+        lambda: nomad.mark_healthy(deployment)
+        or "promote" in plugin.observe(web).get("problem", ""),
+        WAIT_S,
+        "a healthy canary",
+    )
     assert plugin.observe(web)["replicas"] == 3 and "promote" in plugin.scale(web, 3)["busy"]
     nomad.fail("web")
     observed(plugin, web, lambda result: "revert" in result.get("problem", ""))
     assert "revert" in plugin.scale(web, 3)["error"]
-    wait_until(lambda: nomad.api("system/gc", {}) or
-               nomad.api("job/web/deployment")["ID"] != deployment, WAIT_S, "garbage collection")
+    wait_until(
+        lambda: nomad.api("system/gc", {}) or nomad.api("job/web/deployment")["ID"] != deployment,
+        WAIT_S,
+        "garbage collection",
+    )
     assert "revert" in plugin.scale(web, 3)["busy"]
     assert nomad.count("web") == 2
 
@@ -286,20 +383,26 @@ def test_limits_autoscalers_and_other_job_types(nomad, plugin):
     policy = {"Min": 0, "Max": 4, "Policy": {"cooldown": "1m"}}
     auto = nomad.run("auto", 0, Scaling={**policy, "Enabled": True})
     assert "autoscaler" in plugin.observe(auto) and "Autoscaler" in plugin.scale(auto, 1)["error"]
-    for kind, job in {"batch": {"Type": "batch"}, "system": {"Type": "system"},
-                      "stopped": {"Stop": True}}.items():
+    for kind, job in {
+        "batch": {"Type": "batch"},
+        "system": {"Type": "system"},
+        "stopped": {"Stop": True},
+    }.items():
         resource = nomad.run(f"other-{len(kind)}", 1, job=job)
         assert kind in plugin.observe(resource)["error"]
         assert kind in plugin.scale(resource, 0)["error"]
-    assert {entry["name"]: (entry["max"], "autoscaler" in entry) for entry in
-            plugin.call("discover")["results"]} == {"limited": (1, False), "auto": (4, True)}
+    assert {
+        entry["name"]: (entry["max"], "autoscaler" in entry)
+        for entry in plugin.call("discover")["results"]
+    } == {"limited": (1, False), "auto": (4, True)}
     nomad.run("auto", 0, Scaling={**policy, "Enabled": False})
     assert plugin.observe(auto) == steady(0)
     assert "scale-job" in plugin.observe("default/web/app")["error"]
 
 
-def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, plugin,
-                                                                       tmp_path_factory):
+def test_project_from_init_observes_enforces_and_survives_a_deployment(
+    nomad, plugin, tmp_path_factory
+):
     nomad.run("checkout", 1, update={})
     nomad.finish("checkout")
     project, port = tmp_path_factory.mktemp("p") / "shop", free_port()
@@ -317,14 +420,27 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         assert result.code == OK, result
 
     def shows(text):
-        wait_until(lambda: text in regent("explain", "target", key).out, WAIT_S,
-                   lambda: regent("explain", "target", key))
+        wait_until(
+            lambda: text in regent("explain", "target", key).out,
+            WAIT_S,
+            lambda: regent("explain", "target", key),
+        )
 
     with contextlib.ExitStack() as stack:
         for name, option in (("regentd", "--agent-address"), ("regent-agent", "--controllers")):
-            daemon = Process(name, [program(name), "--config", str(project / f"{name}.yaml"), option,
-                                    f"127.0.0.1:{port}", "--http-address", ""],
-                             str(project / f"{name}.log"))
+            daemon = Process(
+                name,
+                [
+                    program(name),
+                    "--config",
+                    str(project / f"{name}.yaml"),
+                    option,
+                    f"127.0.0.1:{port}",
+                    "--http-address",
+                    "",
+                ],
+                str(project / f"{name}.log"),
+            )
             daemon.env = plugin.env
             stack.callback(daemon.assert_no_crash)
             stack.callback(daemon.start().stop)
@@ -333,29 +449,39 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         shows("1 ready")
         assert nomad.count("checkout") == 1
         apply(min=2, mode="enforce")
-        wait_until(lambda: nomad.count("checkout") == 2, WAIT_S,
-                   lambda: regent("explain", "target", key))
+        wait_until(
+            lambda: nomad.count("checkout") == 2, WAIT_S, lambda: regent("explain", "target", key)
+        )
         nomad.finish("checkout")
 
-        nomad.run("checkout", 2, version=2, update={}, RestartPolicy={"Attempts": 0, "Mode": "fail"},
-                  ReschedulePolicy={"Delay": 5 * SECOND})
+        nomad.run(
+            "checkout",
+            2,
+            version=2,
+            update={},
+            RestartPolicy={"Attempts": 0, "Mode": "fail"},
+            ReschedulePolicy={"Delay": 5 * SECOND},
+        )
         deployment = nomad.deployment("checkout")["ID"][:8]
         apply(min=3, mode="enforce")
         shows(f"busy; deployment {deployment}")
         problems = regent("status", "--json").json().get("problems", [])
         assert "actuator_failing" not in [problem["type"] for problem in problems]
         nomad.finish("checkout")
-        wait_until(lambda: nomad.count("checkout") == 3, WAIT_S,
-                   lambda: regent("explain", "target", key))
+        wait_until(
+            lambda: nomad.count("checkout") == 3, WAIT_S, lambda: regent("explain", "target", key)
+        )
 
         # After a failed deployment, Nomad does not replace a failed allocation by itself.
         def running():
-            return {each["ID"] for each in nomad.api("job/checkout/allocations")
-                    if (each["DesiredStatus"], each["ClientStatus"]) == ("run", "running")}
+            return {
+                each["ID"]
+                for each in nomad.api("job/checkout/allocations")
+                if (each["DesiredStatus"], each["ClientStatus"]) == ("run", "running")
+            }
 
         apply(min=3, mode="enforce", settings={"progress_deadline": "1s"})
-        before = wait_until(lambda: len(ids := running()) == 3 and ids, WAIT_S,
-                            "three allocations")
+        before = wait_until(lambda: len(ids := running()) == 3 and ids, WAIT_S, "three allocations")
         nomad.fail("checkout")
         nomad.api(f"client/allocation/{min(before)}/signal", {"Signal": "SIGKILL"})
         wait_until(lambda: running() - before, WAIT_S, lambda: regent("explain", "target", key))

@@ -20,18 +20,54 @@ def fleet(tmp_path_factory):
     folder, port = tmp_path_factory.mktemp("provider"), free_port()
     certificate, key, url = folder / "cert.pem", folder / "key.pem", f"http://127.0.0.1:{port}/"
     provider = Process("provider", [], folder / "log")
-    provider.argv = [installed("node"), SCRIPT, peer("oidc"), str(provider.http), url,
-                     certificate, key, str(int(8 * SLOW))]
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj",
-                    "/CN=localhost", "-out", certificate, "-keyout", key],
-                   check=True, capture_output=True)
+    provider.argv = [
+        installed("node"),
+        SCRIPT,
+        peer("oidc"),
+        str(provider.http),
+        url,
+        certificate,
+        key,
+        str(int(8 * SLOW)),
+    ]
+    subprocess.run(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-nodes",
+            "-subj",
+            "/CN=localhost",
+            "-out",
+            certificate,
+            "-keyout",
+            key,
+        ],
+        check=True,
+        capture_output=True,
+    )
     try:
         provider.start()
         wait_until(lambda: "listening" in provider.log_text(), 60, provider.log_text)
-        flags = ["--oidc-issuer", f"https://localhost:{provider.http}",
-                 "--oidc-audience", "regent", "--oidc-username-claim", "email"]
-        with running_fleet(0, *flags, "--oidc-ca-file", certificate, "--http-address",
-                           f"127.0.0.1:{port}", validity="1d") as instance:
+        flags = [
+            "--oidc-issuer",
+            f"https://localhost:{provider.http}",
+            "--oidc-audience",
+            "regent",
+            "--oidc-username-claim",
+            "email",
+        ]
+        with running_fleet(
+            0,
+            *flags,
+            "--oidc-ca-file",
+            certificate,
+            "--http-address",
+            f"127.0.0.1:{port}",
+            validity="1d",
+        ) as instance:
             instance.url, instance.flags = url, flags
             instance.regent_json("target", "put", TARGET, "-", stdin="{min: 1, max: 9}")
             instance.regent_json("auth", "role", "grant", "group:sre", "operator", "--region", "eu")
@@ -75,9 +111,16 @@ def test_token_from_sign_in_works_in_the_dashboard_and_the_cli(fleet, chromium, 
     chromium.wait("overview.annotations.some(n => n.user === 'oidc:ann@example.com')")
 
     shutil.copy(os.path.join(fleet.home, "authority", "ca.pem"), tmp_path)
-    result = run_regent("target", "release", TARGET, "--pki-dir", tmp_path, "--server",
-                        f"127.0.0.1:{fleet.any().admin_port}",
-                        env={"REGENT_TOKEN": chromium.run(TOKEN)})
+    result = run_regent(
+        "target",
+        "release",
+        TARGET,
+        "--pki-dir",
+        tmp_path,
+        "--server",
+        f"127.0.0.1:{fleet.any().admin_port}",
+        env={"REGENT_TOKEN": chromium.run(TOKEN)},
+    )
     assert result.code == OK, result
     assert fleet.regent("cluster", "audit", "list").out.count("oidc:ann@example.com") == 2
     click(chromium, "[data-signout]")

@@ -17,17 +17,25 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 LONG = {"user": "a" * 2000}
 IGNORED_KEYS = ("decision_id", "explanation", "warning")
 # The SDK sends every flag, including the disabled ones.
-FLAGS = "?pretty=false&provenance=false&explain=notes&metrics=false&instrument=false" \
+FLAGS = (
+    "?pretty=false&provenance=false&explain=notes&metrics=false&instrument=false"
     "&strict-builtin-errors=false"
+)
 CHECK = (f"POST /v1/data/shop/door/allow{FLAGS}", {"input": ALICE}, 200, {"result": True})
 # Each case has a request line, a body, the expected status and the result or error
 # code.
 CASES = [
     CHECK,
-    (f"GET /v1/data/shop/door{FLAGS}", None,
-     200, {"result": {"allow": False, "items": ["cup", "tea"]}}),
-    *[(f"POST /v1/data/more/echo{FLAGS}", {"input": one}, 200, {"result": one})
-      for one in ("é<", False, 1.0, [BOB], LONG, "a" * 200_000)],
+    (
+        f"GET /v1/data/shop/door{FLAGS}",
+        None,
+        200,
+        {"result": {"allow": False, "items": ["cup", "tea"]}},
+    ),
+    *[
+        (f"POST /v1/data/more/echo{FLAGS}", {"input": one}, 200, {"result": one})
+        for one in ("é<", False, 1.0, [BOB], LONG, "a" * 200_000)
+    ],
     (f"GET /v1/data/more/odd/a%20b{FLAGS}", None, 200, {"result": {"c/d": 1}}),
     (f"GET /v1/data/more/noted{FLAGS}", None, 200, {"result": True}),
     (f"GET /v1/data/nothing{FLAGS}", None, 200, {}),
@@ -46,8 +54,9 @@ def _java(tmp_path_factory):
     if not (shutil.which("javac") and shutil.which("java")):
         pytest.skip("no JDK is installed; on Debian, install default-jdk-headless")
     classes = str(tmp_path_factory.mktemp("java"))
-    subprocess.run(["javac", "-d", classes, os.path.join(HERE, "Client.java")],
-                   timeout=300, check=True)
+    subprocess.run(
+        ["javac", "-d", classes, os.path.join(HERE, "Client.java")], timeout=300, check=True
+    )
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Client"]
 
 
@@ -66,19 +75,29 @@ def parse_response(line):
 
 
 def send(java, port, cases):
-    lines = "".join(f"{request}\n" if body is None else
-                    f"{request} {json.dumps(body, ensure_ascii=False)}\n"
-                    for request, body, *_ in cases)
-    completed = subprocess.run([*java, f"http://127.0.0.1:{port}"], input=lines, encoding="utf-8",
-                               capture_output=True, timeout=300, check=False)
+    lines = "".join(
+        f"{request}\n" if body is None else f"{request} {json.dumps(body, ensure_ascii=False)}\n"
+        for request, body, *_ in cases
+    )
+    completed = subprocess.run(
+        [*java, f"http://127.0.0.1:{port}"],
+        input=lines,
+        encoding="utf-8",
+        capture_output=True,
+        timeout=300,
+        check=False,
+    )
     assert completed.returncode == 0, completed.stderr
     return completed.stdout.splitlines()
 
 
 def test_sdk_requests_return_expected_results(java, server):  # noqa: F811
     cases = CASES + [(f"&{CHECK[0]}", *CHECK[1:])] * 32
-    *responses, batch = send(java, server.port, [
-        *cases, ("POST /v1/batch/data/shop/door/allow", {"inputs": {"a": ALICE}})])
+    *responses, batch = send(
+        java,
+        server.port,
+        [*cases, ("POST /v1/batch/data/shop/door/allow", {"inputs": {"a": ALICE}})],
+    )
     for (request, _, *expected), result in zip(cases, responses, strict=True):
         assert list(parse_response(result)) == expected, request
     # After a 404 with any body, the SDK falls back to one request per input.
@@ -89,10 +108,14 @@ def test_leaked_connections_do_not_block_new_ones(server):  # noqa: F811
     """The SDK's low-level client opens a connection per request, and only garbage collection
     closes them. Python imitates that here, so the test needs no JDK.
     """
-    upgrade_headers = {"Connection": "Upgrade, HTTP2-Settings", "Upgrade": "h2c",
-                       "HTTP2-Settings": "AAEAAEAAAAIAAAAAAAMAAAAAAAQBAAAAAAUAAEAAAAYABgAA"}
-    connections = [http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)
-                   for _ in range(600)]
+    upgrade_headers = {
+        "Connection": "Upgrade, HTTP2-Settings",
+        "Upgrade": "h2c",
+        "HTTP2-Settings": "AAEAAEAAAAIAAAAAAAMAAAAAAAQBAAAAAAUAAEAAAAYABgAA",
+    }
+    connections = [
+        http.client.HTTPConnection("127.0.0.1", server.port, timeout=60) for _ in range(600)
+    ]
     for connection in connections:
         connection.request(*CHECK[0].split(), json.dumps(CHECK[1]), upgrade_headers)
         assert json.load(connection.getresponse())["result"] is True

@@ -15,8 +15,12 @@ EVALUATING = "error(s) occurred while evaluating query"
 
 
 def failed(code, row):
-    return {"thrown": "ServerError", "code": "internal_error", "message": EVALUATING,
-            "errors": [[code, row]]}
+    return {
+        "thrown": "ServerError",
+        "code": "internal_error",
+        "message": EVALUATING,
+        "errors": [[code, row]],
+    }
 
 
 def result(value, **kwargs):
@@ -35,45 +39,91 @@ READ_CASES = [
     *[("evaluate", "more/echo", one, one) for one in (False, 0.5, "é<\u2028", [1, None])],
     ("evaluate", "more/echo", {"z": 1, "a": 2, "B": 1e21}, {"B": 1e21, "a": 2, "z": 1}),
     ("evaluateDefault", ALICE, ALICE),
-    ("evaluateDefault", {"thrown": "ClientError", "code": "undefined_document",
-                         "message": "document undefined: data.system.main"}),
+    (
+        "evaluateDefault",
+        {
+            "thrown": "ClientError",
+            "code": "undefined_document",
+            "message": "document undefined: data.system.main",
+        },
+    ),
     ("evaluateBatch", "shop/door/allow", {"a": ALICE}, NO_BATCHES),
-    ("evaluateBatch", "shop/door/allow", {"a": ALICE, "b": BOB}, {"fallback": True},
-     {"a": True, "b": False}),
-    ("evaluateBatch", "more/torn", BATCH_INPUTS, {"fallback": True, "rejectMixed": True},
-     failed("eval_conflict_error", 9)),
+    (
+        "evaluateBatch",
+        "shop/door/allow",
+        {"a": ALICE, "b": BOB},
+        {"fallback": True},
+        {"a": True, "b": False},
+    ),
+    (
+        "evaluateBatch",
+        "more/torn",
+        BATCH_INPUTS,
+        {"fallback": True, "rejectMixed": True},
+        failed("eval_conflict_error", 9),
+    ),
     # The low-level client.
     ("health", {"healthyServer": {}}),
     ("health", True, True, ["x", "y"], {"healthyServer": {}}),
-    ("executePolicy", {"path": "more/noted", "pretty": True, "explain": "notes",
-                       "acceptEncoding": "gzip"}, result(True)),
-    ("executePolicyWithInput", {"path": "more/echo", "requestBody": {"input": LONG},
-                                "contentEncoding": "gzip", "acceptEncoding": "gzip"},
-     result(LONG, packed="gzip")),
-    ("executePolicyWithInput", {"path": "more/half", "requestBody": {"input": {"by": 0}},
-                                "strictBuiltinErrors": True}, failed("eval_builtin_error", 5)),
+    (
+        "executePolicy",
+        {"path": "more/noted", "pretty": True, "explain": "notes", "acceptEncoding": "gzip"},
+        result(True),
+    ),
+    (
+        "executePolicyWithInput",
+        {
+            "path": "more/echo",
+            "requestBody": {"input": LONG},
+            "contentEncoding": "gzip",
+            "acceptEncoding": "gzip",
+        },
+        result(LONG, packed="gzip"),
+    ),
+    (
+        "executePolicyWithInput",
+        {"path": "more/half", "requestBody": {"input": {"by": 0}}, "strictBuiltinErrors": True},
+        failed("eval_builtin_error", 5),
+    ),
     ("executeDefaultPolicyWithInput", LONG, True, "gzip", {"result": LONG}),
-    ("executeBatchPolicyWithInput", {"path": "shop", "requestBody": {"inputs": BATCH_INPUTS}},
-     NO_BATCHES),
+    (
+        "executeBatchPolicyWithInput",
+        {"path": "shop", "requestBody": {"inputs": BATCH_INPUTS}},
+        NO_BATCHES,
+    ),
 ]
 
 
 def call(port, calls):
     completed = subprocess.run(
-        [peers.installed("node"), os.path.join(os.path.dirname(__file__), "client.js"),
-         f"http://127.0.0.1:{port}"], input=json.dumps(calls), text=True, check=True,
-        stdout=subprocess.PIPE, timeout=120,
-        env={**os.environ, "NODE_PATH": f"{peers.peer('javascript')}/node_modules"})
-    return json.loads(completed.stdout, object_hook=lambda one: {
-        key: value for key, value in one.items() if key != "decisionId"})
+        [
+            peers.installed("node"),
+            os.path.join(os.path.dirname(__file__), "client.js"),
+            f"http://127.0.0.1:{port}",
+        ],
+        input=json.dumps(calls),
+        text=True,
+        check=True,
+        stdout=subprocess.PIPE,
+        timeout=120,
+        env={**os.environ, "NODE_PATH": f"{peers.peer('javascript')}/node_modules"},
+    )
+    return json.loads(
+        completed.stdout,
+        object_hook=lambda one: {key: value for key, value in one.items() if key != "decisionId"},
+    )
 
 
 def test_every_sdk_method_returns_expected_result(server):  # noqa: F811
-    *responses, mixed, measured, origin = call(server.port, [
-        *(case[:-1] for case in READ_CASES),
-        ("evaluateBatch", "more/torn", BATCH_INPUTS, {"fallback": True}),
-        ("executePolicy", {"path": "shop", "metrics": True, "instrument": True}),
-        ("executePolicy", {"path": "shop", "provenance": True})])
+    *responses, mixed, measured, origin = call(
+        server.port,
+        [
+            *(case[:-1] for case in READ_CASES),
+            ("evaluateBatch", "more/torn", BATCH_INPUTS, {"fallback": True}),
+            ("executePolicy", {"path": "shop", "metrics": True, "instrument": True}),
+            ("executePolicy", {"path": "shop", "provenance": True}),
+        ],
+    )
     for (*request, expected), response in zip(READ_CASES, responses, strict=True):
         assert json.dumps(response) == json.dumps(expected), request
     assert mixed["fine"] == 1 and mixed["torn"]["errors"][0]["code"] == "eval_conflict_error"

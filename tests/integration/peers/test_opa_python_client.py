@@ -1,6 +1,6 @@
 """Runs every method of a Python client for OPA against each server in opa_servers.py."""
-from harness import peers
 import pytest
+from harness import peers
 from opa_servers import ALICE, BOB
 
 ALL_OPTIONS = {"metrics": True, "pretty": True, "explain": "full", "provenance": True}
@@ -12,37 +12,46 @@ READ_CASES = [
     ("check_health", ({"bundles": True, "plugins": True, "exclude-plugin": "x"},), True),
     ("query_rule", (ALICE, "shop.door", "allow"), {"result": True}),
     ("query_rule", (BOB, "shop.door", "allow"), {"result": False}),
-    ("query_rule", (BOB, "shop.door"),
-     {"result": {"allow": False, "items": ["cup", "tea"]}}),
+    ("query_rule", (BOB, "shop.door"), {"result": {"allow": False, "items": ["cup", "tea"]}}),
     ("query_rule", (BOB, "shop.nothing"), {}),
     ("ad_hoc_query", ("data.shop.door.allow = x", ALICE), {"result": [{"x": True}]}),
     ("ad_hoc_query", ("x = ",), ("HTTPError", 400)),
     ("bulk_query_rule", ([ALICE, BOB], "shop.door", "allow"), [True, False]),
-    ("compile_query", ("data.shop.door.allow == true", ALICE, ["input.x"]),
-     {"result": {"queries": [[]]}}),
+    (
+        "compile_query",
+        ("data.shop.door.allow == true", ALICE, ["input.x"]),
+        {"result": {"queries": [[]]}},
+    ),
     ("get_policy", ("nothing",), ("PolicyNotFoundError", "resource_not_found")),
     ("get_data", ("nothing",), ("PolicyNotFoundError", "PolicyNotFoundError")),
 ]
 WRITE_CASES = [
     ("update_policy_from_string", ("package new\n\nx := 1", "a/new"), True),
-    ("update_policy_from_string", ("package new\n\nx := ", "a/new"),
-     ("RegoParseError", "invalid_parameter")),
-    ("get_policy", ("a/new",), {"result": {"id": "a/new",
-                                           "raw": "package new\n\nx := 1"}}),
+    (
+        "update_policy_from_string",
+        ("package new\n\nx := ", "a/new"),
+        ("RegoParseError", "invalid_parameter"),
+    ),
+    ("get_policy", ("a/new",), {"result": {"id": "a/new", "raw": "package new\n\nx := 1"}}),
     ("update_or_create_data", ({"a": [1]}, "d/e"), True),
     ("patch_data", ("d/e", [{"op": "add", "path": "/a/-", "value": 2}]), True),
-    ("patch_data", ("d/e", [{"op": "remove", "path": "/b"}]),
-     ("PatchDataError", "resource_not_found")),
+    (
+        "patch_data",
+        ("d/e", [{"op": "remove", "path": "/b"}]),
+        ("PatchDataError", "resource_not_found"),
+    ),
     ("get_data", ("d/e",), {"result": {"a": [1, 2]}}),
     ("delete_data", ("d/e",), True),
     ("delete_data", ("d/e",), ("DeleteDataError", "resource_not_found")),
     ("delete_policy", ("a/new",), True),
 ]
 READ_ONLY_CASES = [
-    ("update_policy_from_string", ("package new", "new"),
-     ("RegoParseError", "invalid_parameter")),
-    ("patch_data", ("d", [{"op": "add", "path": "/a", "value": 2}]),
-     ("PatchDataError", "invalid_parameter")),
+    ("update_policy_from_string", ("package new", "new"), ("RegoParseError", "invalid_parameter")),
+    (
+        "patch_data",
+        ("d", [{"op": "add", "path": "/a", "value": 2}]),
+        ("PatchDataError", "invalid_parameter"),
+    ),
     ("delete_data", ("d",), ("DeleteDataError", "invalid_parameter")),
 ]
 
@@ -56,6 +65,7 @@ def _client_packages():
 def call(client, method, args):
     # pylint: disable=import-error,import-outside-toplevel
     from requests import HTTPError
+
     try:
         result = getattr(client, method)(*args)
     except HTTPError as e:
@@ -73,6 +83,7 @@ def run_cases(port, cases):
     # pylint: disable=import-error,import-outside-toplevel
     import requests
     from opa_client.opa import OpaClient
+
     raw_response = requests.get(f"http://127.0.0.1:{port}/v1/data/shop", timeout=60)
     assert raw_response.headers["Vary"] == "Accept-Encoding"
     with OpaClient(host="127.0.0.1", port=port, timeout=60) as client:

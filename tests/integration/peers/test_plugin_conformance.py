@@ -5,24 +5,34 @@ import sys
 import pytest
 from harness.fleet import write
 from harness.plugin_helpers import conformance, guide
-
 from regent_plugins.protocol import Failure, check_token
 
 EXAMPLE = re.search(r"```python\n(.*?)```", guide("plugins"), re.S)[1]
 WRITE = 'open(os.path.join(FOLDER, request["resource"]), "w").write(str(request["desired"]))'
 # The example with the methods that it lacks.
-COMPLETE = EXAMPLE.replace('"scale"]}', '''"scale", "metrics", "discover"]}
+COMPLETE = EXAMPLE.replace(
+    '"scale"]}',
+    """"scale", "metrics", "discover"]}
     if request["method"] == "metrics":
         return {"results": [{"value": 1.5} if query["metric"] == "depth" else {"error": "none"}
                             for query in request["queries"]]}
     if request["method"] == "discover":
-        return {"results": [{"resource": "web", "kind": "file", "name": "web", "max": 9}]}''')
+        return {"results": [{"resource": "web", "kind": "file", "name": "web", "max": 9}]}""",
+)
 
 
 def run(folder, source, *options):
     write(folder, "counts/web", "3")
-    return conformance("--resource", "web", *options, "--", sys.executable, "-S",
-                       write(folder, "plugin.py", source), folder / "counts")
+    return conformance(
+        "--resource",
+        "web",
+        *options,
+        "--",
+        sys.executable,
+        "-S",
+        write(folder, "plugin.py", source),
+        folder / "counts"
+    )
 
 
 def test_example_of_the_guide_conforms_and_keeps_its_size(tmp_path):
@@ -41,8 +51,9 @@ def test_only_a_higher_fencing_token_refuses_a_request():
 
 
 def test_no_scale_request_is_sent_unless_allowed(tmp_path):
-    source = COMPLETE.replace("def answer(request):",
-                              'def answer(request):\n    assert request["method"] != "scale"')
+    source = COMPLETE.replace(
+        "def answer(request):", 'def answer(request):\n    assert request["method"] != "scale"'
+    )
     status, lines = run(tmp_path, source, "--metric", "depth")
     assert status == 0 and all("needs --allow-scale" in line for line in lines["skip"]), lines
 
@@ -72,17 +83,22 @@ MUTANTS = [
     ('time.time() >= request["deadline"]', "False", "after its deadline"),
     ('return {"busy": "the request', WRITE + '; return {"busy": "the request', "change nothing"),
     ('{"busy": "someone', '{"error": "someone', "must be busy"),
-    ('if now["requested"] not in', 'if False and 0 not in', "must be busy"),
-    ("    with open(os.path.join(FOLDER, request", '    if now["requested"] == request["desired"]:'
-     '\n        return {"error": "no change"}\n    with open(os.path.join(FOLDER, request',
-     "idempotent: scaling to 4 must succeed"),
+    ('if now["requested"] not in', "if False and 0 not in", "must be busy"),
+    (
+        "    with open(os.path.join(FOLDER, request",
+        '    if now["requested"] == request["desired"]:'
+        '\n        return {"error": "no change"}\n    with open(os.path.join(FOLDER, request',
+        "idempotent: scaling to 4 must succeed",
+    ),
     ("    return {}", '    return {"error": "old"} if request["token"] < 2 else {}', "older token"),
 ]
 # These fail by a timeout. If a stall makes an earlier check time out, they still fail.
 HANGING_MUTANTS = [
     (", flush=True", ', end=""'),
-    ("map(json.loads, sys.stdin)", "(json.loads(os.read(0, 1 << 20).splitlines()[0]) "
-                                   "for _ in range(999))"),
+    (
+        "map(json.loads, sys.stdin)",
+        "(json.loads(os.read(0, 1 << 20).splitlines()[0]) " "for _ in range(999))",
+    ),
     ('file.write(str(request["desired"]))', 'file.write("3")'),
     ("flush=True)\n", "flush=True)\ntime.sleep(999)\n"),
 ]
@@ -95,8 +111,9 @@ def test_broken_plugin_fails(tmp_path, old, new, message):
     assert status == 1 and message in lines["FAIL"][0], lines
 
 
-@pytest.mark.parametrize("old,new", HANGING_MUTANTS,
-                         ids=["no newline", "one line per read", "no effect", "no exit"])
+@pytest.mark.parametrize(
+    "old,new", HANGING_MUTANTS, ids=["no newline", "one line per read", "no effect", "no exit"]
+)
 def test_hanging_plugin_fails(tmp_path, old, new):
     assert COMPLETE.count(old) == 1
     status, lines = run(tmp_path, COMPLETE.replace(old, new), "--allow-scale", "--timeout", "1s")

@@ -10,7 +10,7 @@ import os
 import signal
 
 import pytest
-from harness.fleet import (SOURCE, USAGE, free_port, http_get, make_bundle, run_regent, wait_until)
+from harness.fleet import SOURCE, USAGE, free_port, http_get, make_bundle, run_regent, wait_until
 from harness.proxy_helpers import Proxy
 
 KINDS = ("envoy", "nginx", "haproxy")
@@ -26,19 +26,34 @@ class GuardedProxy(Proxy):
 
     def __init__(self, kind, folder, fleet, agent):
         # Without the change, the default timeout could pass for the policy's.
-        changes = {"envoy": {"retry_policy:\n": "timeout: 0s\n" + " " * 18 + "retry_policy:\n"},
-                   "haproxy": {"server 15s": "server 1h"}}.get(kind, {})
+        changes = {
+            "envoy": {"retry_policy:\n": "timeout: 0s\n" + " " * 18 + "retry_policy:\n"},
+            "haproxy": {"server 15s": "server 1h"},
+        }.get(kind, {})
         super().__init__(kind, folder, kind, agent.grpc if kind == "envoy" else agent.http, changes)
         self.fleet, self.agent, self.key = fleet, agent, f"eu/shop/circuit/{kind}"
 
     def configure(self, **settings):
         custom = {"serial": next(serial)}
-        self.fleet.regent_json("circuit", "put", self.key, "-", stdin=json.dumps({
-            "service": self.name,
-            "settings": {"min_volume": 20, "open_duration": "1s", "ramp_step_duration": 0},
-            "custom": custom, **settings}))
-        wait_until(lambda: self.state().get("settings", {}).get("custom") == custom, 60,
-                   "the agent has the settings")
+        self.fleet.regent_json(
+            "circuit",
+            "put",
+            self.key,
+            "-",
+            stdin=json.dumps(
+                {
+                    "service": self.name,
+                    "settings": {"min_volume": 20, "open_duration": "1s", "ramp_step_duration": 0},
+                    "custom": custom,
+                    **settings,
+                }
+            ),
+        )
+        wait_until(
+            lambda: self.state().get("settings", {}).get("custom") == custom,
+            60,
+            "the agent has the settings",
+        )
 
     def force(self, state):
         self.fleet.regent_json("circuit", "override", self.key, state)
@@ -58,6 +73,7 @@ class GuardedProxy(Proxy):
             times = self.service.attempts.get(path, [])
             seen.append((response.status, len(times)))
             return seen[-1] == (status, n_attempts) and (response, times)
+
         return wait_until(attempt, 60, lambda: f"{query}: {seen[-3:]} {self.log_text()[-2000:]}")
 
 
@@ -73,6 +89,7 @@ def get_proxy(dev, tmp_path_factory):
             running[kind] = GuardedProxy(kind, folder, dev, agent).start()
             running[kind].expect("", 200, 1)  # The circuit does not exist yet.
         return running[kind]
+
     yield get
     for process in running.values():
         process.close()
@@ -90,16 +107,27 @@ def proxy(request, get_proxy):
 
 
 def test_shipped_envoy_configuration_is_the_generated_one():
-    with open(os.path.join(SOURCE, "contrib/integrations/envoy/envoy.yaml"),
-              encoding="utf-8") as file:
+    with open(
+        os.path.join(SOURCE, "contrib/integrations/envoy/envoy.yaml"), encoding="utf-8"
+    ) as file:
         assert file.read() == run_regent("integrate", "envoy", "--circuit", "payments").out
 
 
-@pytest.mark.parametrize("args", [
-    "nginx", "apache --circuit a", "nginx --circuit a;b", "nginx --circuit a/",
-    "envoy --circuit a --listen 80", "envoy --circuit a --listen name:80",
-    "nginx --circuit a --upstream a;b:80", "nginx --circuit a --upstream a:65536",
-    "nginx --circuit a --listen 127.0.0.1:8080", "haproxy --circuit a --agent 192.0.2.1:7420"])
+@pytest.mark.parametrize(
+    "args",
+    [
+        "nginx",
+        "apache --circuit a",
+        "nginx --circuit a;b",
+        "nginx --circuit a/",
+        "envoy --circuit a --listen 80",
+        "envoy --circuit a --listen name:80",
+        "nginx --circuit a --upstream a;b:80",
+        "nginx --circuit a --upstream a:65536",
+        "nginx --circuit a --listen 127.0.0.1:8080",
+        "haproxy --circuit a --agent 192.0.2.1:7420",
+    ],
+)
 def test_invalid_arguments_print_no_configuration(args):
     result = run_regent("integrate", *args.split())
     assert (result.code, result.out) == (USAGE, "")
@@ -114,8 +142,12 @@ def test_outage_opens_the_circuit_and_repair_closes_it(proxy):
         response, _ = proxy.expect("", 503, 0)
         assert int(response.headers["Retry-After"]) >= 1
         proxy.service.status = 200
-        wait_until(lambda: all([proxy.request().status == 200 for _ in range(5)]) and
-                   proxy.state().get("state") == "closed", 120, proxy.state)
+        wait_until(
+            lambda: all([proxy.request().status == 200 for _ in range(5)])
+            and proxy.state().get("state") == "closed",
+            120,
+            proxy.state,
+        )
     assert proxy.agent.metric('regent_agent_outcomes_total{result="refused"}') == 0
 
 
@@ -134,17 +166,26 @@ def test_policy_sees_overload_and_attempts(proxy):
         proxy.request("/?status=502")
         now = proxy.fleet.regent_json("explain", "circuit", proxy.key).get("now", {})
         metrics = now.get("input", {}).get("metrics", {})
-        return metrics.get("overload_rate") and \
-            bool(metrics.get("retry_rate")) == (proxy.name == "envoy")
+        return metrics.get("overload_rate") and bool(metrics.get("retry_rate")) == (
+            proxy.name == "envoy"
+        )
+
     proxy.configure(retries=1)
     wait_until(is_visible, 60, "the policy's input has the outcomes")
 
 
 @each_proxy
 def test_client_headers_have_no_effect(proxy):
-    headers = {"x-regent-circuit": "other", "x-regent-retry-after": "9", "Host": "a.example",
-               "Origin": "http://b.example", "x-envoy-retry-on": "5xx", "x-envoy-max-retries": "3",
-               "x-envoy-internal": "true", "x-forwarded-for": "10.0.0.1"}
+    headers = {
+        "x-regent-circuit": "other",
+        "x-regent-retry-after": "9",
+        "Host": "a.example",
+        "Origin": "http://b.example",
+        "x-envoy-retry-on": "5xx",
+        "x-envoy-max-retries": "3",
+        "x-envoy-internal": "true",
+        "x-forwarded-for": "10.0.0.1",
+    }
     proxy.expect("status=500", 500, 1, headers=headers)
     proxy.force("open")
     response, _ = proxy.expect("circuit=other", 503, 0, headers=headers, body=b"x")
@@ -157,8 +198,12 @@ def test_timeout_follows_the_settings(proxy):
     with concurrent.futures.ThreadPoolExecutor(256) as pool:
         calls = []
         try:
-            wait_until(lambda: calls.append(pool.submit(proxy.request, "/?hold=1")) or
-                       any(c.done() and c.result().status == 504 for c in calls), 60, "a timeout")
+            wait_until(
+                lambda: calls.append(pool.submit(proxy.request, "/?hold=1"))
+                or any(c.done() and c.result().status == 504 for c in calls),
+                60,
+                "a timeout",
+            )
         finally:
             proxy.service.release.set()
 
@@ -175,6 +220,7 @@ def test_concurrency_limit_follows_the_settings(proxy):
                 calls.extend(pool.submit(proxy.request, path) for _ in range(2 - len(calls)))
                 response = proxy.request()
                 return (response.status, response.headers.get("Retry-After")) == (503, "1")
+
             proxy.configure(max_concurrency=2)
             wait_until(is_rejected, 60, "a third call is rejected")
             proxy.configure(max_concurrency=3)
@@ -192,15 +238,20 @@ def test_retries_follow_conditions_and_idempotency(proxy):
     proxy.expect("status=503&after=0", 503, 1)
     proxy.expect("status=503", 503, 1, body=b"x")
     proxy.expect("status=503", 503, 3, body=b"x", headers={"Idempotency-Key": "k"})
-    proxy.configure(retries={"max": 1, "on": ["5xx", "overload"], "non_idempotent": True,
-                             "backoff": "7ms"}, retry_budget=AMPLE_BUDGET)
+    proxy.configure(
+        retries={"max": 1, "on": ["5xx", "overload"], "non_idempotent": True, "backoff": "7ms"},
+        retry_budget=AMPLE_BUDGET,
+    )
     proxy.expect("status=500", 500, 2, body=b"x")
     proxy.expect("status=429&after=11", 429, 1)
     proxy.expect("status=202&after=1", 202, 1)
     _, times = proxy.expect("status=429&after=1&times=1", 200, 2)
     assert times[1] - times[0] >= 0.9
-    wait_until(lambda: "base_retry_backoff_ms" in http_get(proxy.admin, "/runtime")[1], 60,
-               "Envoy has the backoff")
+    wait_until(
+        lambda: "base_retry_backoff_ms" in http_get(proxy.admin, "/runtime")[1],
+        60,
+        "Envoy has the backoff",
+    )
 
 
 @only_envoy
@@ -210,6 +261,7 @@ def test_retry_budget_limits_attempts(proxy):
         for _ in range(100):
             proxy.request(path)
         return 105 <= len(proxy.service.attempts[path]) <= 115
+
     proxy.configure(retries=3, retry_budget=0.1)
     wait_until(is_within_budget, 120, "about 1.1 attempts per request")
 

@@ -13,10 +13,19 @@ import signal
 import subprocess
 import sys
 
-from harness import peers
 import pytest
-from harness.fleet import BUILD, CRASHED, SLOW, SOURCE, free_port, free_ports, http_get, wait_until
-from harness.fleet import code_blocks
+from harness import peers
+from harness.fleet import (
+    BUILD,
+    CRASHED,
+    SLOW,
+    SOURCE,
+    code_blocks,
+    free_port,
+    free_ports,
+    http_get,
+    wait_until,
+)
 
 # The README uses the default ports. These wrappers name them, so that they can be replaced.
 # HAProxy otherwise allocates memory for as many connections as it may open files, and curl
@@ -47,13 +56,20 @@ class Terminal:
         self.ports[8001] = self.pool[0]
         (folder / "replicas").mkdir()  # They exit when it is removed.
         self.changes = {
-            **{str(port): str(new) for port, new in self.ports.items()}, "/tmp/": f"{folder}/",
-            "/usr/local/bin/checkout":
-            f"{sys.executable} {SOURCE}/tests/lib/harness/pool_replica.py {folder}/replicas"}
+            **{str(port): str(new) for port, new in self.ports.items()},
+            "/tmp/": f"{folder}/",
+            "/usr/local/bin/checkout": f"{sys.executable} {SOURCE}/tests/lib/harness/pool_replica.py {folder}/replicas",
+        }
         with open(folder / "log", "ab") as log:
             self.shell = subprocess.Popen(
-                ["bash"], cwd=folder, env={**os.environ, "PATH": search_path}, bufsize=0,
-                stdin=subprocess.PIPE, stdout=log, stderr=log)
+                ["bash"],
+                cwd=folder,
+                env={**os.environ, "PATH": search_path},
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+            )
 
     def run(self, block):
         """Runs shell code, all of which must succeed, and returns its standard output."""
@@ -105,8 +121,10 @@ class Terminal:
 def terminal(tmp_path_factory):
     """Follows "Autoscale a service" until the project is applied."""
     haproxy = shutil.which("haproxy", path="/usr/sbin") or peers.installed("haproxy")
-    (create, start), (pools,), (proxy,) = (code_blocks("README.md", language, "Autoscale a service")
-                                           for language in ("sh", "yaml", "haproxy"))
+    (create, start), (pools,), (proxy,) = (
+        code_blocks("README.md", language, "Autoscale a service")
+        for language in ("sh", "yaml", "haproxy")
+    )
     search_path = f"{BUILD}:{os.environ['PATH']}:{os.path.dirname(haproxy)}"
     with contextlib.closing(Terminal(tmp_path_factory.mktemp("readme"), search_path)) as shell:
         shell.run(PRELUDE)
@@ -129,8 +147,11 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
         served_by()
         found = terminal.explain("target", "checkout")
         metrics = found.get("now", {}).get("input", {}).get("metrics", {})
-        return metrics.get("request_rate") and "p99_latency_ms" in metrics and \
-            found["object"].get("desired", 0) >= 2  # The project's `min`.
+        return (
+            metrics.get("request_rate")
+            and "p99_latency_ms" in metrics
+            and found["object"].get("desired", 0) >= 2
+        )  # The project's `min`.
 
     first = {terminal.ports[8001]}
     wait_until(is_explained, 120, lambda: terminal.explain("target", "checkout"))
@@ -147,8 +168,11 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
 def test_calls_are_rejected_while_the_service_is_dead_and_then_recover(terminal):
     def wait_for(state, is_expected):
         def holds():
-            return all(is_expected(*response) for response in terminal.call(10000)) and \
-                terminal.explain("circuit", "payments").get("object", {}).get("state") == state
+            return (
+                all(is_expected(*response) for response in terminal.call(10000))
+                and terminal.explain("circuit", "payments").get("object", {}).get("state") == state
+            )
+
         wait_until(holds, 120, lambda: (state, terminal.explain("circuit", "payments")))
 
     (block,) = code_blocks("README.md", "sh", "Protect a call")

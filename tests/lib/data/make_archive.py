@@ -22,16 +22,16 @@ SNAPSHOT_ENTRIES = 128
 def fill(fleet, folder):
     """Creates the objects that test_formats.py expects."""
     for args, text in (
-            (("target", "put", "eu/shop/deployment/web", "-"),
-             "min: 2\nmax: 5\nactuator: {labels: {rack: a}}\n"),
-            (("circuit", "put", "eu/shop/circuit/pay", "-"),
-             "service: pay\n"),
-            (("circuit", "override", "eu/shop/circuit/pay", "open", "--note",
-              "kept"), None),
-            (("data", "put", "calendar", "-"), "[1, 2]\n"),
-            (("auth", "role", "grant", "ann", "viewer"), None),
-            (("bundle", "push", fleets.make_bundle(folder), "--region", "eu"),
-             None)):
+        (
+            ("target", "put", "eu/shop/deployment/web", "-"),
+            "min: 2\nmax: 5\nactuator: {labels: {rack: a}}\n",
+        ),
+        (("circuit", "put", "eu/shop/circuit/pay", "-"), "service: pay\n"),
+        (("circuit", "override", "eu/shop/circuit/pay", "open", "--note", "kept"), None),
+        (("data", "put", "calendar", "-"), "[1, 2]\n"),
+        (("auth", "role", "grant", "ann", "viewer"), None),
+        (("bundle", "push", fleets.make_bundle(folder), "--region", "eu"), None),
+    ):
         result = fleet.regent(*args, stdin=text)
         assert result.code == fleets.OK, result
 
@@ -41,10 +41,12 @@ def fill_log(fleet):
     controller = fleet.any()
     with wire.Admin(controller.socket) as session:
         for number in range(SNAPSHOT_ENTRIES):
-            session.write("target put", key="eu/shop/deployment/filler",
-                          spec={"min": 1, "max": 1 + number})
-    fleets.wait_until(lambda: glob.glob(controller.folder + "/raft/snapshot-*.meta"), 30,
-                      "there is a snapshot")
+            session.write(
+                "target put", key="eu/shop/deployment/filler", spec={"min": 1, "max": 1 + number}
+            )
+    fleets.wait_until(
+        lambda: glob.glob(controller.folder + "/raft/snapshot-*.meta"), 30, "there is a snapshot"
+    )
     fleet.regent_json("data", "put", "closed", "-", stdin="1")
     controller.stop(10)
     fleet.start()  # A start closes the open segments.
@@ -61,9 +63,10 @@ def pack(folder, out):
                     data = file.read()
                 if name == "data.mdb":
                     used = len(data.rstrip(b"\0"))
-                    data = data[:-(-used // PAGE) * PAGE]
-                packed.writestr(zipfile.ZipInfo(
-                    os.path.relpath(path, folder)), data, zipfile.ZIP_LZMA)
+                    data = data[: -(-used // PAGE) * PAGE]
+                packed.writestr(
+                    zipfile.ZipInfo(os.path.relpath(path, folder)), data, zipfile.ZIP_LZMA
+                )
 
 
 def main():

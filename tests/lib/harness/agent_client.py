@@ -24,10 +24,15 @@ def tls_context(pki, protocol=ssl.PROTOCOL_TLS_CLIENT):
 def upgrade_request(path, **overrides):
     """Returns the HTTP request for `path`. An override of None omits that header."""
     protocol = "pub" if path.startswith("/feed") else "rep"
-    headers = {"Host": "localhost", "Upgrade": "websocket", "Connection": "Upgrade",
-               "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13",
-               "Sec-WebSocket-Protocol": protocol + ".sp.nanomsg.org",
-               **{name.replace("_", "-"): value for name, value in overrides.items()}}
+    headers = {
+        "Host": "localhost",
+        "Upgrade": "websocket",
+        "Connection": "Upgrade",
+        "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
+        "Sec-WebSocket-Version": "13",
+        "Sec-WebSocket-Protocol": protocol + ".sp.nanomsg.org",
+        **{name.replace("_", "-"): value for name, value in overrides.items()},
+    }
     lines = [f"{name}: {value}\r\n" for name, value in headers.items() if value is not None]
     return f"GET {path} HTTP/1.1\r\n{''.join(lines)}\r\n".encode("latin-1")
 
@@ -35,8 +40,13 @@ def upgrade_request(path, **overrides):
 def frame(payload, opcode=BINARY, final=True, length=None, masked=True):
     """Returns a WebSocket frame that announces `length` bytes, by default the true number."""
     n, flag = len(payload) if length is None else length, 0x80 * masked
-    size = bytes([flag | n]) if n < 126 else \
-        struct.pack(">BH", flag | 126, n) if n < 1 << 16 else struct.pack(">BQ", flag | 127, n)
+    size = (
+        bytes([flag | n])
+        if n < 126
+        else struct.pack(">BH", flag | 126, n)
+        if n < 1 << 16
+        else struct.pack(">BQ", flag | 127, n)
+    )
     # A mask of zeros leaves the payload as it is.
     return bytes([0x80 * final | opcode]) + size + bytes(4 * masked) + payload
 

@@ -20,8 +20,11 @@ class ApiClient:
 
     def connect(self, timeout):
         return http.client.HTTPSConnection(
-            "127.0.0.1", self.port, timeout=timeout,
-            context=ssl.create_default_context(cafile=self.ca_file))
+            "127.0.0.1",
+            self.port,
+            timeout=timeout,
+            context=ssl.create_default_context(cafile=self.ca_file),
+        )
 
     def request(self, method, path, body=None, content_type="application/json"):
         """Returns (status, body), with JSON decoded. The status is 0 without a response."""
@@ -29,8 +32,9 @@ class ApiClient:
         for _ in range(2):  # The server may have closed an idle connection.
             try:
                 connection = self.local.__dict__.pop("connection", None) or self.connect(90)
-                connection.request(method, path, None if body is None else json.dumps(body),
-                                   headers)
+                connection.request(
+                    method, path, None if body is None else json.dumps(body), headers
+                )
                 response = connection.getresponse()
                 text = response.read().decode()
             except (OSError, http.client.HTTPException) as error:
@@ -67,8 +71,12 @@ class ApiClient:
     def watch(self, path, version="0"):
         """Yields (event type, object), after `version` or starting with the existing objects."""
         connection = self.connect(None)
-        connection.request("GET", f"{path}?watch=true&resourceVersion={version}", None,
-                           {"Authorization": f"Bearer {self.token}"})
+        connection.request(
+            "GET",
+            f"{path}?watch=true&resourceVersion={version}",
+            None,
+            {"Authorization": f"Bearer {self.token}"},
+        )
         response = connection.getresponse()
         for line in response if response.status == 200 else ():
             event = json.loads(line)

@@ -24,22 +24,31 @@ class Emulator:
         from botocore.config import Config
         from moto.server import DomainDispatcherApplication, create_backend_app
         from werkzeug.serving import make_server
+
         self.moto = DomainDispatcherApplication(create_backend_app)
         self.calls, self.replies, self.lock = [], {}, threading.Lock()
         self.server = make_server("127.0.0.1", 0, self.handle, threaded=True)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
-        self.env = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.server.server_port}",
-                    "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test",
-                    "AWS_DEFAULT_REGION": REGION, "AWS_CONFIG_FILE": os.devnull,
-                    "NO_PROXY": "127.0.0.1", "no_proxy": "127.0.0.1",
-                    "PYTHONPATH": f"{PACKAGE}:{peer('aws')}"}
+        self.env = {
+            "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.server.server_port}",
+            "AWS_ACCESS_KEY_ID": "test",
+            "AWS_SECRET_ACCESS_KEY": "test",
+            "AWS_DEFAULT_REGION": REGION,
+            "AWS_CONFIG_FILE": os.devnull,
+            "NO_PROXY": "127.0.0.1",
+            "no_proxy": "127.0.0.1",
+            "PYTHONPATH": f"{PACKAGE}:{peer('aws')}",
+        }
         os.environ.update({name: value for name, value in self.env.items() if name != "PYTHONPATH"})
         self.session = boto3.Session()
         self.autoscaling, self.ecs, ec2 = (
             self.session.client(service, config=Config(read_timeout=600))
-            for service in ("autoscaling", "ecs", "ec2"))  # moto loads each at its first call.
-        ec2.create_launch_template(LaunchTemplateName="web", LaunchTemplateData={
-            "ImageId": "ami-12345678", "InstanceType": "t3.small"})
+            for service in ("autoscaling", "ecs", "ec2")
+        )  # moto loads each at its first call.
+        ec2.create_launch_template(
+            LaunchTemplateName="web",
+            LaunchTemplateData={"ImageId": "ami-12345678", "InstanceType": "t3.small"},
+        )
 
     def handle(self, environ, start_response):
         body = environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0))
@@ -59,42 +68,61 @@ class Emulator:
             return list(self.moto(environ, start_response))
 
     def create_group(self, name, size=2, **members):
-        self.autoscaling.create_auto_scaling_group(**{
-            "AutoScalingGroupName": name, "MinSize": 0, "MaxSize": 10, "DesiredCapacity": size,
-            "LaunchTemplate": {"LaunchTemplateName": "web"}, "AvailabilityZones": [REGION + "a"],
-            **members})
+        self.autoscaling.create_auto_scaling_group(
+            **{
+                "AutoScalingGroupName": name,
+                "MinSize": 0,
+                "MaxSize": 10,
+                "DesiredCapacity": size,
+                "LaunchTemplate": {"LaunchTemplateName": "web"},
+                "AvailabilityZones": [REGION + "a"],
+                **members,
+            }
+        )
         return f"asg/{name}"
 
     def create_service(self, name, size=2, **members):
         """Its tasks are running, and follow each change at once."""
         self.ecs.create_cluster(clusterName=name)
         self.ecs.register_task_definition(
-            family="web", containerDefinitions=[{"name": "web", "image": "web", "memory": 128}])
+            family="web", containerDefinitions=[{"name": "web", "image": "web", "memory": 128}]
+        )
         os.environ["MOTO_ECS_SERVICE_RUNNING"] = str(size)
-        self.ecs.create_service(cluster=name, serviceName="web", taskDefinition="web",
-                                desiredCount=size, **members)
+        self.ecs.create_service(
+            cluster=name, serviceName="web", taskDefinition="web", desiredCount=size, **members
+        )
         return f"ecs/{name}/web"
 
     def size(self, resource):
         kind, *names = resource.split("/")
         if kind == "ecs":
-            return self.ecs.describe_services(
-                cluster=names[0], services=names[1:])["services"][0]["desiredCount"]
-        return self.autoscaling.describe_auto_scaling_groups(
-            AutoScalingGroupNames=names)["AutoScalingGroups"][0]["DesiredCapacity"]
+            return self.ecs.describe_services(cluster=names[0], services=names[1:])["services"][0][
+                "desiredCount"
+            ]
+        return self.autoscaling.describe_auto_scaling_groups(AutoScalingGroupNames=names)[
+            "AutoScalingGroups"
+        ][0]["DesiredCapacity"]
 
 
 def xml_reply(operation, member, *records):
-    items = "".join("<member>%s</member>" % "".join(f"<{k}>{v}</{k}>" for k, v in record.items())
-                    for record in records)
-    return lambda: (200, f"<{operation}Response><{operation}Result><{member}>{items}</{member}>"
-                         f"</{operation}Result></{operation}Response>")
+    items = "".join(
+        "<member>%s</member>" % "".join(f"<{k}>{v}</{k}>" for k, v in record.items())
+        for record in records
+    )
+    return lambda: (
+        200,
+        f"<{operation}Response><{operation}Result><{member}>{items}</{member}>"
+        f"</{operation}Result></{operation}Response>",
+    )
 
 
 def error_reply(action, code, status=400):
     if action.startswith("autoscaling:"):
-        return lambda: (status, f"<ErrorResponse><Error><Code>{code}</Code><Message>No</Message>"
-                                "</Error></ErrorResponse>")
+        return lambda: (
+            status,
+            f"<ErrorResponse><Error><Code>{code}</Code><Message>No</Message>"
+            "</Error></ErrorResponse>",
+        )
     return lambda: (status, json.dumps({"__type": code, "message": "No"}))
 
 

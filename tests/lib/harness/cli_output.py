@@ -21,6 +21,7 @@ def normal(text):
     lines = text.split("\n")
     if any("(T)" in line and "│" in line for line in lines):
         # Column widths depend on the measured times.
-        lines = [re.sub(r"─+", "─", re.sub(r" +│", " │", re.sub(
-            r"│ +", "│ ", line))) for line in lines]
+        lines = [
+            re.sub(r"─+", "─", re.sub(r" +│", " │", re.sub(r"│ +", "│ ", line))) for line in lines
+        ]
     return lines

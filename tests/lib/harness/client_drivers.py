@@ -56,20 +56,36 @@ PEERS = os.path.abspath(os.environ.get("PEERS") or os.path.join(SOURCE, "build",
 EXIT_SKIP = 77
 # The ways in which a call can end: the response of a Dependency, and the arguments of a Driver.
 FAULTS = [
-    (500, {}), (200, {}), ("reset", {"via": "function", "retry": True}), ("cut", {}),
-    (200, {"via": "nested"}), ("stall", {}), ("429+1", {}), (200, {"key": "ann"}),
-    ("hang", {"cancel_ms": 50}), ("hang", {"deadline_ms": 50}), (200, {"metadata": {"a": "b"}}),
-    (503, {"via": "function", "fallback": True}), (200, {"via": "response"}), ("reset", {}),
-    ("hang", {})]
+    (500, {}),
+    (200, {}),
+    ("reset", {"via": "function", "retry": True}),
+    ("cut", {}),
+    (200, {"via": "nested"}),
+    ("stall", {}),
+    ("429+1", {}),
+    (200, {"key": "ann"}),
+    ("hang", {"cancel_ms": 50}),
+    ("hang", {"deadline_ms": 50}),
+    (200, {"metadata": {"a": "b"}}),
+    (503, {"via": "function", "fallback": True}),
+    (200, {"via": "response"}),
+    ("reset", {}),
+    ("hang", {}),
+]
 
 
 def run_script(language, name, out):
     """Runs a driver's `build` or `unit` script, or skips the test."""
     os.makedirs(out, exist_ok=True)
-    done = subprocess.run([f"{SOURCE}/tests/integration/clients/drivers/{language}/{name}", out],
-                          env={**os.environ, "PEERS": PEERS, "builddir": BUILD}, text=True,
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, check=False)
+    done = subprocess.run(
+        [f"{SOURCE}/tests/integration/clients/drivers/{language}/{name}", out],
+        env={**os.environ, "PEERS": PEERS, "builddir": BUILD},
+        text=True,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        check=False,
+    )
     if done.returncode == EXIT_SKIP:
         pytest.skip(f"the {language} toolchain is incomplete: {done.stdout.strip()}")
     assert done.returncode == 0, done.stdout
@@ -82,7 +98,11 @@ def build_driver(language):
     if language == "c":
         return f"{BUILD}/tests/integration/clients/libregent_driver"
     digest = hashlib.sha256(PEERS.encode())
-    for pattern in ("contrib/peers", "contrib/clients/**/*", "tests/integration/clients/drivers/**/*"):
+    for pattern in (
+        "contrib/peers",
+        "contrib/clients/**/*",
+        "tests/integration/clients/drivers/**/*",
+    ):
         for path in sorted(pathlib.Path(SOURCE).glob(pattern)):
             digest.update(bytes(path) + (path.read_bytes() if path.is_file() else b""))
     out = pathlib.Path(PEERS, "drivers", hashlib.sha256(SOURCE.encode()).hexdigest()[:8], language)
@@ -104,8 +124,13 @@ class Driver(Process):
         super().__init__("driver", [path], log)
         with open(log, "wb") as stderr:
             self.process = subprocess.Popen(
-                self.argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr,
-                env={**os.environ, **env}, text=True)
+                self.argv,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=stderr,
+                env={**os.environ, **env},
+                text=True,
+            )
 
     def __enter__(self):
         return self
@@ -136,14 +161,20 @@ class Driver(Process):
         for link in process.glob("fd/*"):
             with contextlib.suppress(FileNotFoundError):
                 own.add(os.readlink(link))
-        rows = [line.split() for table in process.glob("net/tcp*")
-                for line in table.read_text().splitlines()]
+        rows = [
+            line.split()
+            for table in process.glob("net/tcp*")
+            for line in table.read_text().splitlines()
+        ]
         return sum(row[2].endswith(f":{port:04X}") and f"socket:[{row[9]}]" in own for row in rows)
 
     def wait_state(self, circuit, state):
         expected = {"state": state, "source": "agent"}.items()
-        wait_until(lambda: expected <= self.request("state", circuit=circuit).items(), 60,
-                   f"the client sees {circuit} as {state}")
+        wait_until(
+            lambda: expected <= self.request("state", circuit=circuit).items(),
+            60,
+            f"the client sees {circuit} as {state}",
+        )
 
 
 class Dependency(http.server.ThreadingHTTPServer):
@@ -154,6 +185,7 @@ class Dependency(http.server.ThreadingHTTPServer):
     "cut" and "stall" send status 200 and part of the body, and then close or wait for `release`.
     "flaky" alternates between 500 and 200.
     """
+
     request_queue_size = 128
     override = None  # If set, the response to every request.
 
@@ -164,8 +196,9 @@ class Dependency(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def url(self, *responses):
-        url = f"http://127.0.0.1:{self.server_port}/{len(self.arrivals)}/" + \
-            "/".join(map(str, responses))
+        url = f"http://127.0.0.1:{self.server_port}/{len(self.arrivals)}/" + "/".join(
+            map(str, responses)
+        )
         self.arrivals[url] = []
         return url
 
@@ -183,7 +216,7 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         arrivals = self.server.arrivals[f"http://127.0.0.1:{self.server.server_port}{self.path}"]
         arrivals.append(time.monotonic())
-        status, _, retry_after = self.path.split("/")[2:][:len(arrivals)][-1].partition("+")
+        status, _, retry_after = self.path.split("/")[2:][: len(arrivals)][-1].partition("+")
         status = self.server.override or status
         if status == "reset":
             # Some HTTP libraries repeat a request by themselves if they received nothing.
@@ -227,8 +260,11 @@ class ScriptedAgent(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def count(self, circuit, field):
-        return sum(item.get("count", 1) for item in self.outcomes
-                   if item.get("circuit") == circuit and item.get(field))
+        return sum(
+            item.get("count", 1)
+            for item in self.outcomes
+            if item.get("circuit") == circuit and item.get(field)
+        )
 
     def server_close(self):
         self.closed.set()
@@ -237,16 +273,29 @@ class ScriptedAgent(http.server.ThreadingHTTPServer):
 
 
 class ScriptedAgentHandler(http.server.BaseHTTPRequestHandler):
-    CLOSED = {"state": "closed", "generation": 0, "admit": 100, "probe": False, "reason": "",
-              "retry_after_ms": 0, "settings": {}}
+    CLOSED = {
+        "state": "closed",
+        "generation": 0,
+        "admit": 100,
+        "probe": False,
+        "reason": "",
+        "retry_after_ms": 0,
+        "settings": {},
+    }
 
     def do_GET(self):
         names = urllib.parse.unquote(self.path.partition("=")[2]).split(",")
         with contextlib.suppress(OSError):
             self.wfile.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
             while not self.server.closed.is_set():
-                line = json.dumps({"circuits": {
-                    name: {**self.CLOSED, **self.server.circuits.get(name, {})} for name in names}})
+                line = json.dumps(
+                    {
+                        "circuits": {
+                            name: {**self.CLOSED, **self.server.circuits.get(name, {})}
+                            for name in names
+                        }
+                    }
+                )
                 self.wfile.write(f"{len(line) + 1:x}\r\n{line}\n\r\n".encode())
                 self.server.closed.wait(0.2)
 

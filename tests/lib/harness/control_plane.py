@@ -18,10 +18,18 @@ from harness.api_client import ApiClient
 from harness.fake_node import METRICS_APIS
 from harness.fleet import Process, free_port, wait_until, write
 
-PROGRAMS = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl",
-            "helm"]
-CONTROLLERS = ("deployment,replicaset,statefulset,daemonset,job,horizontalpodautoscaling,namespace,"
-               "garbagecollector,resourcequota,serviceaccount,disruption,clusterrole-aggregation")
+PROGRAMS = [
+    "etcd",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kubectl",
+    "helm",
+]
+CONTROLLERS = (
+    "deployment,replicaset,statefulset,daemonset,job,horizontalpodautoscaling,namespace,"
+    "garbagecollector,resourcequota,serviceaccount,disruption,clusterrole-aggregation"
+)
 RBAC = "rbac.authorization.k8s.io"
 
 
@@ -40,15 +48,24 @@ class ControlPlane(ApiClient):
     def __init__(self, folder):
         self.folder, self.processes = os.path.abspath(folder), {}
         if not os.path.exists(self.file("plane.json")):
-            write(folder, "plane.json", json.dumps({
-                "port": free_port(), "metrics_port": free_port(), "token": secrets.token_hex()}))
+            write(
+                folder,
+                "plane.json",
+                json.dumps(
+                    {"port": free_port(), "metrics_port": free_port(), "token": secrets.token_hex()}
+                ),
+            )
         with open(self.file("plane.json"), encoding="utf-8") as file:
             plane = json.load(file)
         super().__init__(plane["port"], self.file("server.crt"), plane["token"])
         self.metrics_server = ApiClient(plane["metrics_port"], self.ca_file, "")
         self.front_proxy_ca = self.file("front-proxy-ca.crt")
-        self.env = {"KUBECONFIG": self.file("kubeconfig"), "KUBECACHEDIR": self.file("cache"),
-                    "HELM_CACHE_HOME": self.file("cache"), "PATH": search_path()}
+        self.env = {
+            "KUBECONFIG": self.file("kubeconfig"),
+            "KUBECACHEDIR": self.file("cache"),
+            "HELM_CACHE_HOME": self.file("cache"),
+            "PATH": search_path(),
+        }
 
     def file(self, name):
         return os.path.join(self.folder, name)
@@ -63,11 +80,21 @@ class ControlPlane(ApiClient):
         self.node("node-1")
         self.register_metrics_apis()
         if controllers:
-            common = [f"--kubeconfig={self.env['KUBECONFIG']}", "--secure-port=0",
-                      "--leader-elect=false", "--kube-api-qps=200", "--kube-api-burst=400"]
+            common = [
+                f"--kubeconfig={self.env['KUBECONFIG']}",
+                "--secure-port=0",
+                "--leader-elect=false",
+                "--kube-api-qps=200",
+                "--kube-api-burst=400",
+            ]
             self.spawn("scheduler", "kube-scheduler", *common)
-            self.spawn("controller-manager", "kube-controller-manager", *common,
-                       f"--controllers={controllers}", *manager_flags)
+            self.spawn(
+                "controller-manager",
+                "kube-controller-manager",
+                *common,
+                f"--controllers={controllers}",
+                *manager_flags,
+            )
         return self
 
     def spawn(self, name, program, *args):
@@ -76,51 +103,102 @@ class ControlPlane(ApiClient):
         self.processes[name] = process.start()
 
     def make_certificate(self, name, *args):
-        self.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                 "-nodes", "-subj", f"/CN={name}", "-keyout", self.file(f"{name}.key"),
-                 "-out", self.file(f"{name}.crt"), *args)
+        self.run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            f"/CN={name}",
+            "-keyout",
+            self.file(f"{name}.key"),
+            "-out",
+            self.file(f"{name}.crt"),
+            *args,
+        )
 
     def write_credentials(self):
         self.make_certificate("server", "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost")
         self.make_certificate("front-proxy-ca")
-        self.make_certificate("front-proxy-client", "-CA", self.front_proxy_ca,
-                              "-CAkey", self.file("front-proxy-ca.key"),
-                              "-addext", "basicConstraints=CA:FALSE",
-                              "-addext", "extendedKeyUsage=clientAuth")
+        self.make_certificate(
+            "front-proxy-client",
+            "-CA",
+            self.front_proxy_ca,
+            "-CAkey",
+            self.file("front-proxy-ca.key"),
+            "-addext",
+            "basicConstraints=CA:FALSE",
+            "-addext",
+            "extendedKeyUsage=clientAuth",
+        )
         write(self.folder, "tokens.csv", f"{self.token},admin,admin,system:masters\n")
-        write(self.folder, "kubeconfig", json.dumps({
-            "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "users": [{"name": "admin", "user": {"token": self.token}}],
-            "clusters": [{"name": "test", "cluster": {"server": self.url,
-                                                      "certificate-authority": self.ca_file}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}]}))
+        write(
+            self.folder,
+            "kubeconfig",
+            json.dumps(
+                {
+                    "apiVersion": "v1",
+                    "kind": "Config",
+                    "current-context": "test",
+                    "users": [{"name": "admin", "user": {"token": self.token}}],
+                    "clusters": [
+                        {
+                            "name": "test",
+                            "cluster": {"server": self.url, "certificate-authority": self.ca_file},
+                        }
+                    ],
+                    "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}],
+                }
+            ),
+        )
 
     def start_api_server(self):
         client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
         # Without progress notifications, watches on etcd 3.4 end with error 504.
-        self.spawn("etcd", "etcd", f"--data-dir={self.file('etcd')}", "--unsafe-no-fsync",
-                   f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
-                   f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-                   f"--initial-cluster=default={peer}",
-                   "--experimental-watch-progress-notify-interval=1s")
+        self.spawn(
+            "etcd",
+            "etcd",
+            f"--data-dir={self.file('etcd')}",
+            "--unsafe-no-fsync",
+            f"--listen-client-urls={client}",
+            f"--advertise-client-urls={client}",
+            f"--listen-peer-urls={peer}",
+            f"--initial-advertise-peer-urls={peer}",
+            f"--initial-cluster=default={peer}",
+            "--experimental-watch-progress-notify-interval=1s",
+        )
         key = self.file("server.key")
-        self.spawn("apiserver", "kube-apiserver", f"--etcd-servers={client}",
-                   "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
-                   f"--secure-port={self.port}", f"--tls-cert-file={self.ca_file}",
-                   f"--tls-private-key-file={key}", f"--token-auth-file={self.file('tokens.csv')}",
-                   "--service-account-issuer=https://kubernetes.default.svc",
-                   f"--service-account-key-file={self.ca_file}",
-                   f"--service-account-signing-key-file={key}", "--authorization-mode=RBAC",
-                   "--service-cluster-ip-range=127.1.0.0/16", "--endpoint-reconciler-type=none",
-                   f"--requestheader-client-ca-file={self.front_proxy_ca}",
-                   # Passes kubectl exec on as a WebSocket, which pod_runner.py can serve.
-                   "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
-                   f"--kubelet-client-certificate={self.ca_file}", f"--kubelet-client-key={key}",
-                   "--requestheader-allowed-names=front-proxy-client",
-                   "--requestheader-username-headers=X-Remote-User",
-                   "--requestheader-group-headers=X-Remote-Group",
-                   f"--proxy-client-cert-file={self.file('front-proxy-client.crt')}",
-                   f"--proxy-client-key-file={self.file('front-proxy-client.key')}")
+        self.spawn(
+            "apiserver",
+            "kube-apiserver",
+            f"--etcd-servers={client}",
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            f"--secure-port={self.port}",
+            f"--tls-cert-file={self.ca_file}",
+            f"--tls-private-key-file={key}",
+            f"--token-auth-file={self.file('tokens.csv')}",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--service-account-key-file={self.ca_file}",
+            f"--service-account-signing-key-file={key}",
+            "--authorization-mode=RBAC",
+            "--service-cluster-ip-range=127.1.0.0/16",
+            "--endpoint-reconciler-type=none",
+            f"--requestheader-client-ca-file={self.front_proxy_ca}",
+            # Passes kubectl exec on as a WebSocket, which pod_runner.py can serve.
+            "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
+            f"--kubelet-client-certificate={self.ca_file}",
+            f"--kubelet-client-key={key}",
+            "--requestheader-allowed-names=front-proxy-client",
+            "--requestheader-username-headers=X-Remote-User",
+            "--requestheader-group-headers=X-Remote-Group",
+            f"--proxy-client-cert-file={self.file('front-proxy-client.crt')}",
+            f"--proxy-client-key-file={self.file('front-proxy-client.key')}",
+        )
         self.wait_ready()
 
     def wait_ready(self):
@@ -130,6 +208,7 @@ class ControlPlane(ApiClient):
             if not server.is_running():  # It exits if a busy machine delays its startup hooks.
                 server.start()
             return self.request("GET", "/readyz")[0] == 200
+
         wait_until(is_ready, 240, lambda: f"the API server: {server.log_text()[-3000:]}")
 
     def restart_api_server(self):
@@ -138,19 +217,42 @@ class ControlPlane(ApiClient):
 
     def register_metrics_apis(self):
         wait_until(lambda: self.metrics_server.request("GET", "/")[0], 60, "the metrics server")
-        self.create({"apiVersion": "v1", "kind": "Service",
-                     "metadata": {"name": "loopback", "namespace": "kube-system"},
-                     "spec": {"type": "ExternalName", "externalName": "localhost"}})
+        self.create(
+            {
+                "apiVersion": "v1",
+                "kind": "Service",
+                "metadata": {"name": "loopback", "namespace": "kube-system"},
+                "spec": {"type": "ExternalName", "externalName": "localhost"},
+            }
+        )
         for group, version in METRICS_APIS.items():
-            self.create({
-                "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
-                "metadata": {"name": f"{version}.{group}"},
-                "spec": {"group": group, "version": version, "insecureSkipTLSVerify": True,
-                         "groupPriorityMinimum": 100, "versionPriority": 100,
-                         "service": {"namespace": "kube-system", "name": "loopback",
-                                     "port": self.metrics_server.port}}})
-        wait_until(lambda: all(self.request("GET", f"/apis/{group}/{version}")[0] == 200
-                               for group, version in METRICS_APIS.items()), 120, "the metrics APIs")
+            self.create(
+                {
+                    "apiVersion": "apiregistration.k8s.io/v1",
+                    "kind": "APIService",
+                    "metadata": {"name": f"{version}.{group}"},
+                    "spec": {
+                        "group": group,
+                        "version": version,
+                        "insecureSkipTLSVerify": True,
+                        "groupPriorityMinimum": 100,
+                        "versionPriority": 100,
+                        "service": {
+                            "namespace": "kube-system",
+                            "name": "loopback",
+                            "port": self.metrics_server.port,
+                        },
+                    },
+                }
+            )
+        wait_until(
+            lambda: all(
+                self.request("GET", f"/apis/{group}/{version}")[0] == 200
+                for group, version in METRICS_APIS.items()
+            ),
+            120,
+            "the metrics APIs",
+        )
 
     def close(self):
         for process in reversed(self.processes.values()):
@@ -160,8 +262,15 @@ class ControlPlane(ApiClient):
 
     def run(self, *argv, stdin="", check=True):
         """Runs a program with the kubeconfig, and returns its CompletedProcess."""
-        result = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=300,
-                                env={**os.environ, **self.env}, check=False)
+        result = subprocess.run(
+            argv,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=300,
+            env={**os.environ, **self.env},
+            check=False,
+        )
         assert result.returncode == 0 or not check, f"{argv}: {result.stdout}{result.stderr}"
         return result
 
@@ -175,12 +284,20 @@ class ControlPlane(ApiClient):
 
     def node(self, name):
         """Creates a ready node, and returns its path."""
-        path = self.create({
-            "apiVersion": "v1", "kind": "Node",
-            "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name,
-                                                  "kubernetes.io/os": "linux"}},
-            "status": {"capacity": {"cpu": "100000", "memory": "100Ti", "pods": "100000"},
-                       "conditions": [{"type": "Ready", "status": "True"}]}})
+        path = self.create(
+            {
+                "apiVersion": "v1",
+                "kind": "Node",
+                "metadata": {
+                    "name": name,
+                    "labels": {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux"},
+                },
+                "status": {
+                    "capacity": {"cpu": "100000", "memory": "100Ti", "pods": "100000"},
+                    "conditions": [{"type": "Ready", "status": "True"}],
+                },
+            }
+        )
         self.patch(path, {"spec": {"taints": None}})
         return path
 
@@ -193,32 +310,62 @@ class ControlPlane(ApiClient):
 
     def deployment(self, namespace, name, replicas, annotations=None, resources=None, **spec):
         """Creates a Deployment whose pods have the label app=NAME, and returns its path."""
-        container = {"name": "app", "image": "app",
-                     "resources": resources or {"requests": {"cpu": "1", "memory": "128Mi"}}}
-        return self.create({
-            "apiVersion": "apps/v1", "kind": "Deployment",
-            "metadata": {"namespace": namespace, "name": name},
-            "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": name}},
-                     "template": {"metadata": {"labels": {"app": name},
-                                               "annotations": annotations or {}},
-                                  "spec": {"containers": [container]}}, **spec}})
+        container = {
+            "name": "app",
+            "image": "app",
+            "resources": resources or {"requests": {"cpu": "1", "memory": "128Mi"}},
+        }
+        return self.create(
+            {
+                "apiVersion": "apps/v1",
+                "kind": "Deployment",
+                "metadata": {"namespace": namespace, "name": name},
+                "spec": {
+                    "replicas": replicas,
+                    "selector": {"matchLabels": {"app": name}},
+                    "template": {
+                        "metadata": {"labels": {"app": name}, "annotations": annotations or {}},
+                        "spec": {"containers": [container]},
+                    },
+                    **spec,
+                },
+            }
+        )
 
     def hpa(self, namespace, name, **spec):
         """Creates an HPA for the Deployment `name`, by default at 70% CPU. Returns its path."""
-        return self.create({
-            "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
-            "metadata": {"namespace": namespace, "name": name},
-            "spec": {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
-                     "minReplicas": 2, "maxReplicas": 100,
-                     "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": {
-                         "type": "Utilization", "averageUtilization": 70}}}], **spec}})
+        return self.create(
+            {
+                "apiVersion": "autoscaling/v2",
+                "kind": "HorizontalPodAutoscaler",
+                "metadata": {"namespace": namespace, "name": name},
+                "spec": {
+                    "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
+                    "minReplicas": 2,
+                    "maxReplicas": 100,
+                    "metrics": [
+                        {
+                            "type": "Resource",
+                            "resource": {
+                                "name": "cpu",
+                                "target": {"type": "Utilization", "averageUtilization": 70},
+                            },
+                        }
+                    ],
+                    **spec,
+                },
+            }
+        )
 
     def replicas(self, path):
         return self.get(path)["spec"]["replicas"]
 
     def wait_ready_replicas(self, path, count):
-        wait_until(lambda: self.get(path)["status"].get("readyReplicas", 0) == count, 120,
-                   f"{path} has {count} ready replicas")
+        wait_until(
+            lambda: self.get(path)["status"].get("readyReplicas", 0) == count,
+            120,
+            f"{path} has {count} ready replicas",
+        )
 
     def set_metrics(self, namespace, **values):
         """Merges values into what the metrics APIs return. None removes a value.
@@ -232,8 +379,11 @@ class ControlPlane(ApiClient):
         self.metrics_server.patch(f"/{namespace}", values)
 
     def service_account_token(self, namespace, name):
-        return self.call("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token",
-                         {"spec": {"expirationSeconds": 86400}})["status"]["token"]
+        return self.call(
+            "POST",
+            f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token",
+            {"spec": {"expirationSeconds": 86400}},
+        )["status"]["token"]
 
     def service_account(self, namespace, rules):
         """Creates the service account "agent" with cluster-wide RBAC rules. Returns its token
@@ -243,16 +393,27 @@ class ControlPlane(ApiClient):
         common = {"apiVersion": f"{RBAC}/v1", "metadata": {"name": namespace}}
         self.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account})
         role = self.create({**common, "kind": "ClusterRole", "rules": rules})
-        self.create({**common, "kind": "ClusterRoleBinding",
-                     "subjects": [{"kind": "ServiceAccount", **account}],
-                     "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": namespace}})
+        self.create(
+            {
+                **common,
+                "kind": "ClusterRoleBinding",
+                "subjects": [{"kind": "ServiceAccount", **account}],
+                "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": namespace},
+            }
+        )
         return self.service_account_token(namespace, "agent"), role
 
     def agent_flags(self, token=None):
         """Returns the flags that connect regent-agent, by default as the administrator."""
-        return ["--kubernetes", "--kubernetes-url", self.url, "--kubernetes-ca-file", self.ca_file,
-                "--kubernetes-token-file",
-                write(self.folder, f"token-{secrets.token_hex(4)}", token or self.token)]
+        return [
+            "--kubernetes",
+            "--kubernetes-url",
+            self.url,
+            "--kubernetes-ca-file",
+            self.ca_file,
+            "--kubernetes-token-file",
+            write(self.folder, f"token-{secrets.token_hex(4)}", token or self.token),
+        ]
 
 
 def main(folder):

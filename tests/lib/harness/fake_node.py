@@ -20,8 +20,11 @@ import urllib.parse
 
 from harness.api_client import ApiClient, timestamp
 
-METRICS_APIS = {"metrics.k8s.io": "v1beta1", "custom.metrics.k8s.io": "v1beta2",
-                "external.metrics.k8s.io": "v1beta1"}
+METRICS_APIS = {
+    "metrics.k8s.io": "v1beta1",
+    "custom.metrics.k8s.io": "v1beta2",
+    "external.metrics.k8s.io": "v1beta1",
+}
 WINDOW_S = 15  # The resolution of metrics-server in its own manifests.
 
 pods = collections.defaultdict(dict)  # {namespace: {name: pod}}
@@ -30,11 +33,21 @@ metrics = collections.defaultdict(dict)  # {namespace: arguments of set_metrics(
 
 def set_ready(api, path, pod, ready):
     address = pod["metadata"].get("annotations", {}).get("pod-ip", "127.0.0.1")
-    api.request("PATCH", f"{path}/status", {"status": {
-        "phase": "Running", "startTime": pod["metadata"]["creationTimestamp"], "podIP": address,
-        "conditions": [{"type": "Ready", "status": str(ready),
-                        "lastTransitionTime": timestamp()}]}},
-        "application/strategic-merge-patch+json")
+    api.request(
+        "PATCH",
+        f"{path}/status",
+        {
+            "status": {
+                "phase": "Running",
+                "startTime": pod["metadata"]["creationTimestamp"],
+                "podIP": address,
+                "conditions": [
+                    {"type": "Ready", "status": str(ready), "lastTransitionTime": timestamp()}
+                ],
+            }
+        },
+        "application/strategic-merge-patch+json",
+    )
 
 
 def is_regent_pod(pod):
@@ -79,7 +92,8 @@ def labels_of(pod):
 
 def is_serving(pod):
     return "deletionTimestamp" not in pod["metadata"] and any(
-        (c["type"], c["status"]) == ("Ready", "True") for c in pod["status"].get("conditions", []))
+        (c["type"], c["status"]) == ("Ready", "True") for c in pod["status"].get("conditions", [])
+    )
 
 
 def select_pods(namespace, selector):
@@ -90,32 +104,50 @@ def select_pods(namespace, selector):
 
 def pod_metrics(namespace, selector):
     state = metrics[namespace]
-    serving = collections.Counter(labels_of(pod).get("app")
-                                  for pod in select_pods(namespace, "") if is_serving(pod))
+    serving = collections.Counter(
+        labels_of(pod).get("app") for pod in select_pods(namespace, "") if is_serving(pod)
+    )
     for pod in select_pods(namespace, selector):
         name, app = pod["metadata"]["name"], labels_of(pod).get("app")
         usage = state.get("usage", {}).get(name)
         total = state.get("cpu", {}).get(app)
         if usage is None and total is not None and pod["status"]["phase"] == "Running":
             cores = total / max(serving[app], 1) if is_serving(pod) else 0
-            usage = {pod["spec"]["containers"][0]["name"]: {
-                "cpu": f"{round(cores * 1e9)}n", "memory": "65536Ki"}}
+            usage = {
+                pod["spec"]["containers"][0]["name"]: {
+                    "cpu": f"{round(cores * 1e9)}n",
+                    "memory": "65536Ki",
+                }
+            }
         if usage:
-            yield {"metadata": {"name": name, "namespace": namespace, "labels": labels_of(pod)},
-                   "timestamp": timestamp(), "window": f"{state.get('window_s', WINDOW_S)}s",
-                   "containers": [{"name": c, "usage": u} for c, u in usage.items()]}
+            yield {
+                "metadata": {"name": name, "namespace": namespace, "labels": labels_of(pod)},
+                "timestamp": timestamp(),
+                "window": f"{state.get('window_s', WINDOW_S)}s",
+                "containers": [{"name": c, "usage": u} for c, u in usage.items()],
+            }
 
 
 def custom_metrics(namespace, path, selector):
     resource, name, metric = (path if path.count("/") == 2 else f"/{path}").split("/")
-    names = [name] if name != "*" else [
-        pod["metadata"]["name"] for pod in select_pods(namespace, selector)]
+    names = (
+        [name]
+        if name != "*"
+        else [pod["metadata"]["name"] for pod in select_pods(namespace, selector)]
+    )
     for name in names:
         value = metrics[namespace].get("custom", {}).get(path.replace("*", name))
         if value is not None:
-            yield {"describedObject": {"kind": resource.split(".")[0][:-1].title(),
-                                       "namespace": namespace, "name": name},
-                   "metric": {"name": metric}, "timestamp": timestamp(), "value": str(value)}
+            yield {
+                "describedObject": {
+                    "kind": resource.split(".")[0][:-1].title(),
+                    "namespace": namespace,
+                    "name": name,
+                },
+                "metric": {"name": metric},
+                "timestamp": timestamp(),
+                "value": str(value),
+            }
 
 
 def external_metrics(namespace, metric, selector):
@@ -132,13 +164,27 @@ def respond(path, selector):
     group, version, namespace, rest = match.groups()
     if not rest:
         kind = "PodMetrics" if group == "metrics.k8s.io" else "MetricValueList"
-        return {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": f"{group}/{version}",
-                "resources": [{"name": "pods" if kind == "PodMetrics" else "values", "kind": kind,
-                               "singularName": "", "namespaced": True, "verbs": ["get", "list"]}]}
+        return {
+            "kind": "APIResourceList",
+            "apiVersion": "v1",
+            "groupVersion": f"{group}/{version}",
+            "resources": [
+                {
+                    "name": "pods" if kind == "PodMetrics" else "values",
+                    "kind": kind,
+                    "singularName": "",
+                    "namespaced": True,
+                    "verbs": ["get", "list"],
+                }
+            ],
+        }
     if group == "metrics.k8s.io":
         kind = "PodMetricsList"
-        items = [item for each in ([namespace] if namespace else list(pods))
-                 for item in pod_metrics(each, selector)]
+        items = [
+            item
+            for each in ([namespace] if namespace else list(pods))
+            for item in pod_metrics(each, selector)
+        ]
     elif group == "custom.metrics.k8s.io":
         kind, items = "MetricValueList", list(custom_metrics(namespace, rest, selector))
     else:
@@ -151,8 +197,16 @@ class MetricsHandler(http.server.BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def send_json(self, body):
-        text = json.dumps(body or {"kind": "Status", "apiVersion": "v1", "status": "Failure",
-                                   "reason": "NotFound", "code": 404}).encode()
+        text = json.dumps(
+            body
+            or {
+                "kind": "Status",
+                "apiVersion": "v1",
+                "status": "Failure",
+                "reason": "NotFound",
+                "code": 404,
+            }
+        ).encode()
         self.send_response(200 if body else 404)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(text)))
@@ -161,8 +215,12 @@ class MetricsHandler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         url = urllib.parse.urlsplit(self.path)
-        self.send_json(respond(urllib.parse.unquote(url.path),
-                               dict(urllib.parse.parse_qsl(url.query)).get("labelSelector", "")))
+        self.send_json(
+            respond(
+                urllib.parse.unquote(url.path),
+                dict(urllib.parse.parse_qsl(url.query)).get("labelSelector", ""),
+            )
+        )
 
     def do_PATCH(self):
         state = metrics[self.path[1:]]
@@ -184,8 +242,9 @@ def main(folder):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(f"{folder}/server.crt", f"{folder}/server.key")
     server = MetricsServer(("127.0.0.1", plane["metrics_port"]), MetricsHandler)
-    server.socket = context.wrap_socket(server.socket, server_side=True,
-                                        do_handshake_on_connect=False)
+    server.socket = context.wrap_socket(
+        server.socket, server_side=True, do_handshake_on_connect=False
+    )
     threading.Thread(target=server.serve_forever, daemon=True).start()
     run_kubelet(ApiClient(plane["port"], f"{folder}/server.crt", plane["token"]))
 

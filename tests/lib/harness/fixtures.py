@@ -4,8 +4,6 @@ fleet that a test may break.
 import contextlib
 
 import pytest
-
-
 from harness import fleet as fleet_module
 
 _fleets = []
@@ -59,8 +57,9 @@ def dev():
 @pytest.fixture(scope="module")
 def secure():
     """Starts one controller with certificates for the whole module."""
-    with running_fleet(1, *fleet_module.FAST_ELECTION, "--scaling-interval", "1s",
-                       validity="1d") as fleet:
+    with running_fleet(
+        1, *fleet_module.FAST_ELECTION, "--scaling-interval", "1s", validity="1d"
+    ) as fleet:
         yield fleet
 
 
@@ -75,5 +74,6 @@ def cluster():
 def make_fleet():
     """Returns make_fleet(count, *options), which starts a fleet for this test only."""
     with contextlib.ExitStack() as stack:
-        yield lambda count, *options, **kwargs: \
-            stack.enter_context(running_fleet(count, *options, **kwargs))
+        yield lambda count, *options, **kwargs: stack.enter_context(
+            running_fleet(count, *options, **kwargs)
+        )

@@ -35,8 +35,9 @@ OK, FAILED, USAGE, REFUSED, NOTFOUND = 0, 1, 64, 65, 66
 UNREACHABLE, NOLEADER, BUSY, UNKNOWN = 69, 70, 71, 75
 
 # Output that indicates a crash. No input may cause a process to print it.
-CRASHED = re.compile(r"Sanitizer|runtime error:|Assertion|uv_.*: Assertion"
-                     r"|[Ss]egmentation|core dumped")
+CRASHED = re.compile(
+    r"Sanitizer|runtime error:|Assertion|uv_.*: Assertion" r"|[Ss]egmentation|core dumped"
+)
 
 
 def program(name):
@@ -45,10 +46,10 @@ def program(name):
 
 def manual_example(name, title):
     """Returns the first example under `title` in the man page of a program."""
-    text = subprocess.run([program(name), "--man"], check=True,
-                          capture_output=True, text=True).stdout
-    return re.search(title + r".*?\.nf\n(.*?)\.fi\n", text,
-                     re.S).group(1).replace("\\-", "-")
+    text = subprocess.run(
+        [program(name), "--man"], check=True, capture_output=True, text=True
+    ).stdout
+    return re.search(title + r".*?\.nf\n(.*?)\.fi\n", text, re.S).group(1).replace("\\-", "-")
 
 
 def code_blocks(path, language, section=None):
@@ -71,13 +72,18 @@ def skewed_clock(offset):
     Skips the test if that is not possible.
     """
     import pytest  # The benchmarks use this module without it.
+
     library = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
     if is_sanitized():
         pytest.skip("a sanitizer build does not allow LD_PRELOAD")
     if not library:
         pytest.skip("faketime is not installed")
-    return {"LD_PRELOAD": library[0], "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1",
-            "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    return {
+        "LD_PRELOAD": library[0],
+        "FAKETIME": offset,
+        "DONT_FAKE_MONOTONIC": "1",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+    }
 
 
 def scaled_count(count):
@@ -101,9 +107,11 @@ def wait_until(condition, seconds, description):
         if value:
             return value
         if time.monotonic() > end:
-            raise AssertionError(f"timed out after {seconds * SLOW:.0f} s waiting for: "
-                                 f"{description() if callable(description) else description}"
-                                 f" (last: {value!r})")
+            raise AssertionError(
+                f"timed out after {seconds * SLOW:.0f} s waiting for: "
+                f"{description() if callable(description) else description}"
+                f" (last: {value!r})"
+            )
         time.sleep(0.05)
 
 
@@ -124,8 +132,7 @@ def _claim_range():
     """Locks a port range for the life of this process, so that parallel runs do not collide."""
     for n in range(PORT_RANGES):
         try:
-            lock = open(os.path.join(tempfile.gettempdir(),
-                                     f"regent-system-ports.{n}"), "a")
+            lock = open(os.path.join(tempfile.gettempdir(), f"regent-system-ports.{n}"), "a")
         except PermissionError:  # The lock file belongs to another user.
             continue
         try:
@@ -178,8 +185,7 @@ class CommandResult:
     """The exit code and the output of one `regent` command."""
 
     def __init__(self, completed):
-        self.code, self.out, self.err = \
-            completed.returncode, completed.stdout, completed.stderr
+        self.code, self.out, self.err = completed.returncode, completed.stdout, completed.stderr
 
     def json(self):
         return json.loads(self.out)
@@ -191,9 +197,16 @@ class CommandResult:
         return f"<exit {self.code}: {self.out[:2000]}{self.err[:2000]}>"
 
 
-CREATING_COMMANDS = {("bundle", "push"), ("bundle", "source"), ("target", "put"),
-                     ("circuit", "put"), ("data", "put"), ("data", "source"),
-                     ("auth", "signing-key"), ("apply", "-f")}
+CREATING_COMMANDS = {
+    ("bundle", "push"),
+    ("bundle", "source"),
+    ("target", "put"),
+    ("circuit", "put"),
+    ("data", "put"),
+    ("data", "source"),
+    ("auth", "signing-key"),
+    ("apply", "-f"),
+}
 
 
 def run_regent(*args, env=None, stdin=None, seconds=60):
@@ -205,9 +218,12 @@ def run_regent(*args, env=None, stdin=None, seconds=60):
     creates = args[:2] in CREATING_COMMANDS and {"list", "delete"}.isdisjoint(args[2:3])
     extra_args = ["--create-region"] if creates else []
     completed = subprocess.run(
-        [program("regent"), *args, *extra_args], capture_output=True, timeout=seconds,
+        [program("regent"), *args, *extra_args],
+        capture_output=True,
+        timeout=seconds,
         input=stdin.encode() if stdin is not None else b"",
-        env={**os.environ, **(env or {})})
+        env={**os.environ, **(env or {})},
+    )
     completed.stdout = completed.stdout.decode(errors="backslashreplace")
     completed.stderr = completed.stderr.decode(errors="backslashreplace")
     assert not CRASHED.search(completed.stderr), completed.stderr
@@ -226,8 +242,12 @@ class Process:
         assert not self.is_running()
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                self.argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                env={**os.environ, **self.env})
+                self.argv,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env={**os.environ, **self.env},
+            )
         return self
 
     def is_running(self):
@@ -256,8 +276,9 @@ class Process:
             status = self.process.wait(seconds * SLOW)
         except subprocess.TimeoutExpired:
             self.kill()
-            raise AssertionError(f"{self.name} did not exit on SIGTERM within "
-                                 f"{seconds} s") from None
+            raise AssertionError(
+                f"{self.name} did not exit on SIGTERM within " f"{seconds} s"
+            ) from None
         self.process = None
         assert status == 0, f"{self.name} exited with status {status}"
 
@@ -269,8 +290,10 @@ class Process:
         with contextlib.suppress(OSError):  # The process may exit meanwhile.
             for task in os.listdir(f"/proc/{self.process.pid}/task"):
                 stat = pathlib.Path(f"/proc/{self.process.pid}/task/{task}/stat")
-                while re.search(r"\(log-writer\) [RD]", stat.read_text()) and \
-                        time.monotonic() < deadline:
+                while (
+                    re.search(r"\(log-writer\) [RD]", stat.read_text())
+                    and time.monotonic() < deadline
+                ):
                     time.sleep(0.001)
 
     def log_text(self):
@@ -284,8 +307,9 @@ class Process:
 
     def wait_metric(self, line, holds):
         """Waits until holds(value). Many metrics are updated only once a second."""
-        wait_until(lambda: holds(self.metric(line)), 30,
-                   lambda: f"{line} changes from {self.metric(line)}")
+        wait_until(
+            lambda: holds(self.metric(line)), 30, lambda: f"{line} changes from {self.metric(line)}"
+        )
 
     def metric(self, line):
         """Returns the value of one sample in /metrics, or 0 if it is absent."""
@@ -315,8 +339,7 @@ class Process:
 
 def http_get(port, path, method="GET", body=None, seconds=5):
     """Sends an HTTP request and returns (status, text). The status is 0 without a response."""
-    connection = http.client.HTTPConnection("127.0.0.1", port,
-                                            timeout=seconds * SLOW)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=seconds * SLOW)
     try:
         connection.request(method, path, body)
         response = connection.getresponse()
@@ -357,8 +380,7 @@ class HttpServer:
             def log_message(self, *args):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0),
-                                                      Handler)
+        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.port = self.server.server_port
         self.url = f"http://127.0.0.1:{self.port}/"
         self.thread = threading.Thread(target=self.server.serve_forever)
@@ -372,6 +394,7 @@ class HttpServer:
 
 class Controller(Process):
     """One regentd process. With `peers` set to None it runs with --dev."""
+
     def __init__(self, home, identifier, peers, options):
         self.id = identifier
         self.folder = os.path.join(home, f"c{identifier}")
@@ -379,24 +402,41 @@ class Controller(Process):
         self.agent_port, self.peer_port, self.admin_port = (free_port() for _ in range(3))
         self.agent_address = f"127.0.0.1:{self.agent_port}"
         self.options, self.proxies = options, {}
-        super().__init__(f"controller {identifier}", [],
-                         os.path.join(home, f"c{identifier}.log"))
+        super().__init__(f"controller {identifier}", [], os.path.join(home, f"c{identifier}.log"))
         if peers is None:
-            self.argv = [program("regentd"), "--dev", "--peer-address",
-                         f"127.0.0.1:{self.peer_port}", *self.common_args()]
+            self.argv = [
+                program("regentd"),
+                "--dev",
+                "--peer-address",
+                f"127.0.0.1:{self.peer_port}",
+                *self.common_args(),
+            ]
 
     def common_args(self):
         """Returns the flags of every mode. The remote admin port requires certificates."""
         remote = ["--admin-address", f"127.0.0.1:{self.admin_port}"]
-        return [*(remote if "--pki-dir" in self.options else []),
-                "--admin-socket", self.socket,
-                "--agent-address", self.agent_address,
-                "--http-address", f"127.0.0.1:{self.http}",
-                "--db-max-size", "64MiB", *self.options]
+        return [
+            *(remote if "--pki-dir" in self.options else []),
+            "--admin-socket",
+            self.socket,
+            "--agent-address",
+            self.agent_address,
+            "--http-address",
+            f"127.0.0.1:{self.http}",
+            "--db-max-size",
+            "64MiB",
+            *self.options,
+        ]
 
     def join(self, controllers):
-        self.argv = [program("regentd"), "--id", str(self.id),
-                     "--data-dir", self.folder, *self.common_args()]
+        self.argv = [
+            program("regentd"),
+            "--id",
+            str(self.id),
+            "--data-dir",
+            self.folder,
+            *self.common_args(),
+        ]
         ports = {other.id: other.peer_port for other in controllers}
         if self.proxies:
             # Advertise an unused port, or peers would dial it and bypass the proxies.
@@ -414,8 +454,11 @@ class Controller(Process):
         return self
 
     def wait_up(self):
-        wait_until(self.is_up, 30, lambda: f"{self.name} {self.describe_state()}, and its "
-                   "socket accepts connections")
+        wait_until(
+            self.is_up,
+            30,
+            lambda: f"{self.name} {self.describe_state()}, and its " "socket accepts connections",
+        )
 
     def is_up(self):
         assert self.is_running(), f"{self.name} {self.describe_state()}"
@@ -427,8 +470,9 @@ class Controller(Process):
         return True
 
     def init(self):
-        subprocess.run([self.argv[0], "init", *self.argv[1:]], check=True,
-                       capture_output=True, timeout=60)
+        subprocess.run(
+            [self.argv[0], "init", *self.argv[1:]], check=True, capture_output=True, timeout=60
+        )
 
     # Most tests make drastic changes only to see an effect. Tests of admission turn this off.
     approves_holds = True
@@ -437,11 +481,21 @@ class Controller(Process):
         """Runs `regent`. With `approves_holds`, repeats a held spec or bundle with --approve."""
         # The process may run longer than any --timeout that a test passes.
         default_s = 60 if args[:2] in (("data", "put"), ("data", "delete")) else 10
-        result = run_regent(*args, "--socket", self.socket, "--timeout",
-                            timeout or f"{default_s * SLOW:.0f}s", stdin=stdin,
-                            seconds=150 * SLOW)
-        if self.approves_holds and "repeat the command with --approve" in result.err and \
-                "--approve" not in args and "--strict" not in args:
+        result = run_regent(
+            *args,
+            "--socket",
+            self.socket,
+            "--timeout",
+            timeout or f"{default_s * SLOW:.0f}s",
+            stdin=stdin,
+            seconds=150 * SLOW,
+        )
+        if (
+            self.approves_holds
+            and "repeat the command with --approve" in result.err
+            and "--approve" not in args
+            and "--strict" not in args
+        ):
             return self.regent(*args, "--approve", "test", stdin=stdin, timeout=timeout)
         return result
 
@@ -472,27 +526,46 @@ class Agent(Process):
         self.shm_dir = os.path.join(self.folder, "circuits")
         self.hook_log = os.path.join(home, identifier + ".hook-log")
         self.observed_file = os.path.join(home, identifier + ".observed")
-        super().__init__(f"agent {identifier}", [],
-                         os.path.join(home, identifier + ".log"))
+        super().__init__(f"agent {identifier}", [], os.path.join(home, identifier + ".log"))
         self.argv = [
-            program("regent-agent"), "--id", identifier, "--region", region,
-            "--data-dir", self.folder, "--shm-dir", self.shm_dir,
-            "--controllers", ",".join(endpoints),
-            "--http-address", f"127.0.0.1:{self.http}",
+            program("regent-agent"),
+            "--id",
+            identifier,
+            "--region",
+            region,
+            "--data-dir",
+            self.folder,
+            "--shm-dir",
+            self.shm_dir,
+            "--controllers",
+            ",".join(endpoints),
+            "--http-address",
+            f"127.0.0.1:{self.http}",
             *([] if hook == () else self.hook_args(hook)),
-            "--observe-interval", "500ms", *options]
+            "--observe-interval",
+            "500ms",
+            *options,
+        ]
 
     def hook_args(self, hook):
-        return ["--scale-command", *(hook or
-                                ("/bin/sh", "-c", 'cat >>"$0"', self.hook_log)),
-                "--observe-command", "/bin/sh", "-c",
-                'cat "$0" 2>/dev/null || sed -n '
-                '\'$s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/p\' "$1"',
-                self.observed_file, self.hook_log]
+        return [
+            "--scale-command",
+            *(hook or ("/bin/sh", "-c", 'cat >>"$0"', self.hook_log)),
+            "--observe-command",
+            "/bin/sh",
+            "-c",
+            'cat "$0" 2>/dev/null || sed -n '
+            '\'$s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/p\' "$1"',
+            self.observed_file,
+            self.hook_log,
+        ]
 
     def observe(self, replicas):
-        write(os.path.dirname(self.observed_file), os.path.basename(self.observed_file),
-              json.dumps({"replicas": replicas}))
+        write(
+            os.path.dirname(self.observed_file),
+            os.path.basename(self.observed_file),
+            json.dumps({"replicas": replicas}),
+        )
 
     def hook_calls(self):
         """Returns the requests that the scale hook received, oldest first."""
@@ -537,16 +610,21 @@ class Fleet:
         self.agents, self.proxies, self.validity = {}, [], validity
 
         def member_options(identifier):
-            return options if validity is None else \
-                (*options, "--pki-dir",
-                 self.issue(f"member/{identifier}", validity, host="localhost"))
+            return (
+                options
+                if validity is None
+                else (
+                    *options,
+                    "--pki-dir",
+                    self.issue(f"member/{identifier}", validity, host="localhost"),
+                )
+            )
+
         if controllers == 0:  # --dev
-            self.controllers = {1: Controller(self.home, 1, None,
-                                              member_options(1))}
+            self.controllers = {1: Controller(self.home, 1, None, member_options(1))}
         else:
             ids = range(1, controllers + 1)
-            self.controllers = {
-                i: Controller(self.home, i, ids, member_options(i)) for i in ids}
+            self.controllers = {i: Controller(self.home, i, ids, member_options(i)) for i in ids}
             for c in self.controllers.values():
                 c.join(self.controllers.values())
                 c.init()
@@ -561,8 +639,17 @@ class Fleet:
         folder = f"{issuer}-{name.replace('/', '-')}"
         if not os.path.exists(issuer):
             assert run_regent("auth", "ca", "init", issuer).code == OK
-        result = run_regent("auth", "cert", "issue", issuer, name, folder, "--valid",
-                            validity, *(("--host", host) if host else ()))
+        result = run_regent(
+            "auth",
+            "cert",
+            "issue",
+            issuer,
+            name,
+            folder,
+            "--valid",
+            validity,
+            *(("--host", host) if host else ()),
+        )
         # A short-lived certificate can expire before the command has described it.
         assert result.code == OK or ", expired " in result.out + result.err, result
         return folder
@@ -576,8 +663,7 @@ class Fleet:
             c.wait_up()
         self.leader()
         for c in self.controllers.values():
-            wait_until(lambda c=c: c.status().get("leader"), 20,
-                       f"{c.name} knows a leader")
+            wait_until(lambda c=c: c.status().get("leader"), 20, f"{c.name} knows a leader")
         return self
 
     def proxy(self, port, only=b""):
@@ -587,8 +673,9 @@ class Fleet:
     def add_proxies(self):
         controllers = self.controllers.values()
         for c in controllers:
-            c.proxies = {other.id: self.proxy(other.peer_port)
-                         for other in controllers if other is not c}
+            c.proxies = {
+                other.id: self.proxy(other.peer_port) for other in controllers if other is not c
+            }
             c.join(controllers)
 
     def isolate(self, c, action):
@@ -611,8 +698,11 @@ class Fleet:
             proxies = {i: self.proxy(c.agent_port, only) for i, c in self.controllers.items()}
             endpoints = [f"127.0.0.1:{proxy.port}" for proxy in proxies.values()]
         if self.validity is not None and {"--pki-dir", "--join-token-file"}.isdisjoint(options):
-            options = (*options, "--pki-dir",
-                       self.issue(f"agent/{region}/{identifier}", self.validity))
+            options = (
+                *options,
+                "--pki-dir",
+                self.issue(f"agent/{region}/{identifier}", self.validity),
+            )
         agent = Agent(self.home, identifier, region, endpoints, options, hook)
         agent.proxies, agent.env = proxies, env or {}
         self.agents[identifier] = agent
@@ -639,9 +729,12 @@ class Fleet:
         """Returns the data directories that --dev created. A killed controller leaves its
         directory behind.
         """
-        return {match for c in self.controllers.values()
-                if os.path.exists(c.log)
-                for match in re.findall(r"/tmp/regentd-dev-\w{6}", c.log_text())}
+        return {
+            match
+            for c in self.controllers.values()
+            if os.path.exists(c.log)
+            for match in re.findall(r"/tmp/regentd-dev-\w{6}", c.log_text())
+        }
 
     def assert_no_crash(self):
         for process in self.processes():
@@ -651,16 +744,20 @@ class Fleet:
     def logs(self):
         """Returns the last log lines of each process, for a failure report."""
         return "\n".join(
-            f"-- {p.name}: {p.describe_state()}\n" +
-            "\n".join(p.log_text().splitlines()[-40:])
-            for p in self.processes() if os.path.exists(p.log))
+            f"-- {p.name}: {p.describe_state()}\n" + "\n".join(p.log_text().splitlines()[-40:])
+            for p in self.processes()
+            if os.path.exists(p.log)
+        )
 
     # -- Controllers ----------------------------------------------------------
 
     def find_leader(self):
         """Returns the controller that claims leadership in the highest term, or None."""
-        states = [(s.get("term", 0), c) for c in self.controllers.values()
-                  if (s := c.status()).get("role") == "leader"]
+        states = [
+            (s.get("term", 0), c)
+            for c in self.controllers.values()
+            if (s := c.status()).get("role") == "leader"
+        ]
         return max(states, key=lambda s: s[0])[1] if states else None
 
     def leader(self):
@@ -687,13 +784,18 @@ class Fleet:
     def is_converged(self):
         """Returns True if all members report the same applied index and state hash."""
         rows = self.members()
-        return len(rows) == len(self.controllers) and \
-            all(row.get("hash") for row in rows) and \
-            len({(row["applied"], row["hash"]) for row in rows}) == 1
+        return (
+            len(rows) == len(self.controllers)
+            and all(row.get("hash") for row in rows)
+            and len({(row["applied"], row["hash"]) for row in rows}) == 1
+        )
 
     def wait_converged(self, seconds=30):
-        wait_until(self.is_converged, seconds, lambda: "equal hashes: "
-                   + json.dumps(self.members(), indent=1))
+        wait_until(
+            self.is_converged,
+            seconds,
+            lambda: "equal hashes: " + json.dumps(self.members(), indent=1),
+        )
 
     def wait_ticks(self, kind, count):
         """Waits for `count` more evaluation ticks, on whichever member is the leader."""
@@ -701,6 +803,7 @@ class Fleet:
 
         def total_ticks():
             return sum(c.metric(line) for c in self.controllers.values())
+
         before = total_ticks()
         wait_until(lambda: total_ticks() >= before + count, 60, f"{kind} ticks")
 
@@ -733,14 +836,20 @@ def make_bundle(folder, files=None, data=None, manifest=None):
     test timeout under a sanitizer.
     """
     for part in ("lib", "circuit_breaker"):
-        shutil.copytree(os.path.join(POLICIES, part),
-                        os.path.join(folder, part), dirs_exist_ok=True,
-                        ignore=shutil.ignore_patterns("*_pipeline_test.rego"))
+        shutil.copytree(
+            os.path.join(POLICIES, part),
+            os.path.join(folder, part),
+            dirs_exist_ok=True,
+            ignore=shutil.ignore_patterns("*_pipeline_test.rego"),
+        )
     for suffix in ("", "_test"):
         path = os.path.join(POLICIES, "examples", "step_scaling", f"step_scaling{suffix}.rego")
         with open(path, encoding="utf-8") as file:
-            write(folder, f"scaling/scaling{suffix}.rego",
-                  file.read().replace("step_scaling", "scaling"))
+            write(
+                folder,
+                f"scaling/scaling{suffix}.rego",
+                file.read().replace("step_scaling", "scaling"),
+            )
     write(folder, "data.json", json.dumps(data if data is not None else {}))
     if manifest is not None:
         write(folder, ".manifest", json.dumps(manifest))

@@ -26,8 +26,7 @@ def peer(name):
 
 def installed(name):
     """Returns the path of a program in PATH, or skips the test."""
-    return shutil.which(name) or \
-        pytest.skip(f"{name} is not installed; run contrib/peers")
+    return shutil.which(name) or pytest.skip(f"{name} is not installed; run contrib/peers")
 
 
 @contextlib.contextmanager
@@ -39,8 +38,11 @@ def python_packages(name):
     """
     folder = peer(name)
     provided = {module.name for module in pkgutil.iter_modules([folder])}
-    hidden = {module: sys.modules.pop(module) for module in list(sys.modules)
-              if module.split(".")[0] in provided}
+    hidden = {
+        module: sys.modules.pop(module)
+        for module in list(sys.modules)
+        if module.split(".")[0] in provided
+    }
     sys.path.insert(0, folder)
     try:
         yield
@@ -56,18 +58,26 @@ class Envoy(Process):
 
     def __init__(self, folder, example, changes, **kwargs):
         super().__init__("envoy", [], os.path.join(folder, "envoy.log"))
-        with open(os.path.join(SOURCE, "contrib", "integrations", "envoy", example),
-                  encoding="utf-8") as file:
+        with open(
+            os.path.join(SOURCE, "contrib", "integrations", "envoy", example), encoding="utf-8"
+        ) as file:
             text = file.read()
         for old, new in changes.items():
             assert text.count(old) in (1, 2)
             text = text.replace(old, str(new))
-        admin = {"address": {"socket_address": {
-            "address": "127.0.0.1", "port_value": self.http}}}
-        self.argv = [peer("envoy"), "--concurrency", "1",
-                     "--disable-hot-restart", "-l", "warn",
-                     "-c", write(folder, "envoy.yaml", text),
-                     "--config-yaml", json.dumps({"admin": admin, **kwargs})]
+        admin = {"address": {"socket_address": {"address": "127.0.0.1", "port_value": self.http}}}
+        self.argv = [
+            peer("envoy"),
+            "--concurrency",
+            "1",
+            "--disable-hot-restart",
+            "-l",
+            "warn",
+            "-c",
+            write(folder, "envoy.yaml", text),
+            "--config-yaml",
+            json.dumps({"admin": admin, **kwargs}),
+        ]
 
     def wait(self):
         wait_until(lambda: http_get(self.http, "/ready")[0] == 200, 60, self.log_text)

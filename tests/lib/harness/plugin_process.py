@@ -14,16 +14,22 @@ TIMEOUT_S = 300  # Long enough that no request expires on an overloaded machine.
 class PluginProcess:
     def __init__(self, name, **env):
         self.command = [sys.executable, "-m", f"regent_plugins.{name}"]
-        self.env = {**os.environ, **env,
-                    "PYTHONPATH": os.pathsep.join([PACKAGE, peer(f"python-{name}")])}
-        self.process = subprocess.Popen(self.command, env=self.env, text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.env = {
+            **os.environ,
+            **env,
+            "PYTHONPATH": os.pathsep.join([PACKAGE, peer(f"python-{name}")]),
+        }
+        self.process = subprocess.Popen(
+            self.command, env=self.env, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
 
     def close(self):
         self.process.communicate(timeout=TIMEOUT_S)
 
     def call(self, method, **members):
-        print(json.dumps({"id": 1, "method": method, **members}), file=self.process.stdin, flush=True)
+        print(
+            json.dumps({"id": 1, "method": method, **members}), file=self.process.stdin, flush=True
+        )
         response = json.loads(self.process.stdout.readline())
         del response["id"]
         return response
@@ -32,13 +38,29 @@ class PluginProcess:
         return self.call("observe", resources=[resource])["results"][0]
 
     def scale(self, resource, desired, **members):
-        return self.call("scale", **{"resource": resource, "desired": desired, "token": 5,
-                                     "target": "eu/shop/service/web",
-                                     "deadline": time.time() + TIMEOUT_S, **members})
+        return self.call(
+            "scale",
+            **{
+                "resource": resource,
+                "desired": desired,
+                "token": 5,
+                "target": "eu/shop/service/web",
+                "deadline": time.time() + TIMEOUT_S,
+                **members,
+            },
+        )
 
     def check_conformance(self, resource):
         """Fails unless the plugin passes the conformance test. Returns the passed checks."""
-        status, lines = conformance("--resource", resource, "--allow-scale", "--timeout", "2m",
-                                    "--", *self.command, env=self.env)
+        status, lines = conformance(
+            "--resource",
+            resource,
+            "--allow-scale",
+            "--timeout",
+            "2m",
+            "--",
+            *self.command,
+            env=self.env,
+        )
         assert status == 0, lines
         return lines["ok"]

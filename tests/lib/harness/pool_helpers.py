@@ -10,9 +10,9 @@ import subprocess
 import sys
 import tempfile
 
-from harness import peers
 import pytest
 import yaml
+from harness import peers
 from harness.fleet import SOURCE, Process, free_ports, http_get, wait_until, write
 
 GUIDE = pathlib.Path(SOURCE, "src/docs/guides/process-pools.md").read_text(encoding="utf-8")
@@ -28,32 +28,61 @@ class Site(Process):
         self.key, self.ports = f"eu/shop/pool/{self.name}", free_ports(6)
         self.replica = f"{sys.executable} {SOURCE}/tests/lib/harness/pool_replica.py {folder}"
         self.changes = {
-            "/usr/local/bin/checkout": self.replica, "/run/haproxy": folder,
-            "/etc/nginx/regent": folder, "checkout": self.name, "8001": self.ports[0],
-            "7420": agent_port, " :80": f" 127.0.0.1:{self.http}",
+            "/usr/local/bin/checkout": self.replica,
+            "/run/haproxy": folder,
+            "/etc/nginx/regent": folder,
+            "checkout": self.name,
+            "8001": self.ports[0],
+            "7420": agent_port,
+            " :80": f" 127.0.0.1:{self.http}",
             " 80;": f" 127.0.0.1:{self.http};",
-            "regent-agent": getpass.getuser(), "DynamicUser=yes": ""}
+            "regent-agent": getpass.getuser(),
+            "DynamicUser=yes": "",
+        }
         first, second, _, self.spec = map(yaml.safe_load, self.blocks("yaml"))
         unused = {"unit", "command", "haproxy", "nginx"} - {runner, proxy}
-        self.pool = {key: value for key, value in (first["pools"][0] | second["pools"][0]).items()
-                     if key not in unused}
+        self.pool = {
+            key: value
+            for key, value in (first["pools"][0] | second["pools"][0]).items()
+            if key not in unused
+        }
         if proxy == "haproxy":
-            self.argv = [program, "-W", "-S", f"{folder}/master", "-db", "-n", "200", "-f",
-                         write(folder, "haproxy.cfg", self.blocks("haproxy")[0])]
+            self.argv = [
+                program,
+                "-W",
+                "-S",
+                f"{folder}/master",
+                "-db",
+                "-n",
+                "200",
+                "-f",
+                write(folder, "haproxy.cfg", self.blocks("haproxy")[0]),
+            ]
         else:
             servers, http = self.blocks("nginx")
             write(folder, f"{self.name}.conf", servers)
-            http += "".join(f"{name}_temp_path {folder}/{name};"
-                            for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-            self.argv = [program, "-c", write(
-                folder, "nginx.conf", f"daemon off; pid {folder}/pid; error_log stderr; "
-                f"events {{}} http {{ access_log off; {http} }}")]
+            http += "".join(
+                f"{name}_temp_path {folder}/{name};"
+                for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+            )
+            self.argv = [
+                program,
+                "-c",
+                write(
+                    folder,
+                    "nginx.conf",
+                    f"daemon off; pid {folder}/pid; error_log stderr; "
+                    f"events {{}} http {{ access_log off; {http} }}",
+                ),
+            ]
             self.pool["reload"] = [*self.argv, "-s", "reload"]
 
     def blocks(self, language):
         """Returns the guide's code blocks with this site's names, paths and ports."""
-        return [re.sub("|".join(self.changes), lambda match: str(self.changes[match[0]]), block)
-                for block in re.findall(f"```{language}\n(.*?)```", GUIDE, re.S)]
+        return [
+            re.sub("|".join(self.changes), lambda match: str(self.changes[match[0]]), block)
+            for block in re.findall(f"```{language}\n(.*?)```", GUIDE, re.S)
+        ]
 
     def __enter__(self):
         self.start()
@@ -79,16 +108,26 @@ class Site(Process):
         the hook saw the old port in use just before the replica exited."""
         before = {self.pid(i) for i in range(len(self.ports))} | {None}
         os.kill(self.pid(index), signal.SIGKILL)
-        return wait_until(lambda: [i for i in range(len(self.ports)) if self.pid(i) not in before],
-                          90, "the replica is replaced")[0]
+        return wait_until(
+            lambda: [i for i in range(len(self.ports)) if self.pid(i) not in before],
+            90,
+            "the replica is replaced",
+        )[0]
 
     def wait_serving(self, *indexes):
         """Waits until exactly these replicas get the requests, and none fails."""
+
         def served():
-            return {body.split()[0] if status == 200 else status
-                    for status, body in (http_get(self.http, "/", seconds=60) for _ in range(8))}
-        wait_until(lambda: served() == {str(self.ports[i]) for i in indexes}, 90,
-                   lambda: f"{self.name} uses {indexes} of {self.ports}, not {served()}")
+            return {
+                body.split()[0] if status == 200 else status
+                for status, body in (http_get(self.http, "/", seconds=60) for _ in range(8))
+            }
+
+        wait_until(
+            lambda: served() == {str(self.ports[i]) for i in indexes},
+            90,
+            lambda: f"{self.name} uses {indexes} of {self.ports}, not {served()}",
+        )
 
 
 @contextlib.contextmanager
@@ -96,9 +135,16 @@ def systemd(folder):
     """Runs a user manager for the units in `folder`, in its own cgroup and mount namespace.
     Yields an environment in which `systemctl` talks to it."""
     systemctl = peers.installed("systemctl")
-    isolate = ["unshare", "--mount", "--cgroup", "sh", "-ec",
-               "mount -t cgroup2 none /sys/fs/cgroup; mount -t tmpfs none /run; "
-               'mkdir -p /run/systemd/system; exec "$@"', "sh"]
+    isolate = [
+        "unshare",
+        "--mount",
+        "--cgroup",
+        "sh",
+        "-ec",
+        "mount -t cgroup2 none /sys/fs/cgroup; mount -t tmpfs none /run; "
+        'mkdir -p /run/systemd/system; exec "$@"',
+        "sh",
+    ]
     try:
         root = re.findall(r"(\S+) cgroup2 rw", pathlib.Path("/proc/mounts").read_text())[0]
         subprocess.run([*isolate, "true"], check=True)
@@ -108,16 +154,42 @@ def systemd(folder):
     for name in ("default.target", "basic.target"):
         write(folder, name, "[Unit]\nDescription=Test\n")
     os.chmod(write(folder, "systemctl", f'#!/bin/sh\nexec {systemctl} --user "$@"\n'), 0o755)
-    env = {**os.environ, "XDG_RUNTIME_DIR": str(folder), "SYSTEMD_UNIT_PATH": str(folder),
-           "PATH": f"{folder}:{os.environ['PATH']}"}
-    manager = subprocess.Popen(["sh", "-ec", 'echo $$ >"$0"/cgroup.procs; exec "$@"', cgroup,
-                                *isolate, "/lib/systemd/systemd", "--user"], env=env)
+    env = {
+        **os.environ,
+        "XDG_RUNTIME_DIR": str(folder),
+        "SYSTEMD_UNIT_PATH": str(folder),
+        "PATH": f"{folder}:{os.environ['PATH']}",
+    }
+    manager = subprocess.Popen(
+        [
+            "sh",
+            "-ec",
+            'echo $$ >"$0"/cgroup.procs; exec "$@"',
+            cgroup,
+            *isolate,
+            "/lib/systemd/systemd",
+            "--user",
+        ],
+        env=env,
+    )
     try:
-        wait_until(lambda: subprocess.run(["systemctl", "start", "basic.target"], env=env,
-                                          capture_output=True).returncode == 0, 60, "systemd runs")
+        wait_until(
+            lambda: subprocess.run(
+                ["systemctl", "start", "basic.target"], env=env, capture_output=True
+            ).returncode
+            == 0,
+            60,
+            "systemd runs",
+        )
         yield env
     finally:
         manager.kill()
         manager.wait()
-        wait_until(lambda: subprocess.run(["find", cgroup, "-type", "d", "-delete"],
-                                          capture_output=True).returncode == 0, 60, "units exit")
+        wait_until(
+            lambda: subprocess.run(
+                ["find", cgroup, "-type", "d", "-delete"], capture_output=True
+            ).returncode
+            == 0,
+            60,
+            "units exit",
+        )

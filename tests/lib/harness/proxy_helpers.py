@@ -60,30 +60,59 @@ class Proxy(Process):
     """One proxy and its service. `changes` maps text in the configuration to replacements."""
 
     def __init__(self, kind, folder, circuit, agent_port, changes=()):
-        program = peers.peer(kind) if kind == "envoy" else \
-            shutil.which(kind, path="/usr/sbin") or peers.installed(kind)
+        program = (
+            peers.peer(kind)
+            if kind == "envoy"
+            else shutil.which(kind, path="/usr/sbin") or peers.installed(kind)
+        )
         super().__init__(kind, [], os.path.join(folder, f"{kind}.log"))
         self.service, self.admin = Service(), free_port()
-        result = run_regent("integrate", kind, "--circuit", circuit,
-                            "--listen", f"127.0.0.1:{self.http}",
-                            "--upstream", f"localhost:{self.service.server_port}",
-                            "--agent", f"127.0.0.1:{agent_port}")
+        result = run_regent(
+            "integrate",
+            kind,
+            "--circuit",
+            circuit,
+            "--listen",
+            f"127.0.0.1:{self.http}",
+            "--upstream",
+            f"localhost:{self.service.server_port}",
+            "--agent",
+            f"127.0.0.1:{agent_port}",
+        )
         assert result.code == OK, result
         text = result.out
         for old, new in dict(changes).items():
             assert old in text, old
             text = text.replace(old, new)
         if kind == "nginx":  # The default directories belong to the system's nginx.
-            text = text.replace("http {", "http {" + "".join(
-                f"{name}_temp_path {folder}/{name};"
-                for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")))
+            text = text.replace(
+                "http {",
+                "http {"
+                + "".join(
+                    f"{name}_temp_path {folder}/{name};"
+                    for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+                ),
+            )
         path = write(folder, f"{kind}.yaml" if kind == "envoy" else f"{kind}.conf", text)
-        self.argv = [program, *{
-            "envoy": ["-c", path, "--concurrency", "1", "--disable-hot-restart", "-l", "warn",
-                      "--config-yaml", "admin: {address: {socket_address: "
-                      f"{{address: 127.0.0.1, port_value: {self.admin}}}}}}}"],
-            "nginx": ["-c", path, "-g", f"daemon off; master_process off; pid {folder}/pid;"],
-            "haproxy": ["-f", path, "-db", "-n", "200"]}[kind]]
+        self.argv = [
+            program,
+            *{
+                "envoy": [
+                    "-c",
+                    path,
+                    "--concurrency",
+                    "1",
+                    "--disable-hot-restart",
+                    "-l",
+                    "warn",
+                    "--config-yaml",
+                    "admin: {address: {socket_address: "
+                    f"{{address: 127.0.0.1, port_value: {self.admin}}}}}}}",
+                ],
+                "nginx": ["-c", path, "-g", f"daemon off; master_process off; pid {folder}/pid;"],
+                "haproxy": ["-f", path, "-db", "-n", "200"],
+            }[kind],
+        ]
 
     def request(self, path="/", body=None, headers=()):
         """Sends a GET, or a POST with a body. The status is 0 without a response."""

@@ -8,8 +8,8 @@ import signal
 import subprocess
 import sys
 
-from harness import peers
 import yaml
+from harness import peers
 from harness.fleet import OK, Process, http_get, run_regent, wait_until, write
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -53,13 +53,26 @@ class Broker(contextlib.ExitStack):
         self.packages = peers.peer("queue-workers")
         self.redis = Process("redis", [], self.folder / "redis.log")
         self.url = f"redis://127.0.0.1:{self.redis.http}"
-        self.env = {"PYTHONPATH": f"{self.packages}:{HERE}", "CELERY_BROKER_URL": self.url,
-                    "PATH": f"{self.packages}/bin:{os.environ['PATH']}",
-                    "C_FORCE_ROOT": "1"}
+        self.env = {
+            "PYTHONPATH": f"{self.packages}:{HERE}",
+            "CELERY_BROKER_URL": self.url,
+            "PATH": f"{self.packages}/bin:{os.environ['PATH']}",
+            "C_FORCE_ROOT": "1",
+        }
 
     def __enter__(self):
-        self.run(self.redis, peers.installed("redis-server"), "--bind", "127.0.0.1", "--port",
-                 self.redis.http, "--save", "", "--dir", self.folder)
+        self.run(
+            self.redis,
+            peers.installed("redis-server"),
+            "--bind",
+            "127.0.0.1",
+            "--port",
+            self.redis.http,
+            "--save",
+            "",
+            "--dir",
+            self.folder,
+        )
         self.redis.wait_log("Ready to accept")
         return self
 
@@ -76,46 +89,95 @@ class Broker(contextlib.ExitStack):
         self.python(
             f"import redis, rq\nqueue = rq.Queue('{queue}', redis.from_url('{self.url}'))\n"
             f"for job in {jobs}: queue.enqueue('queue_jobs.work', *job, job_timeout=-1)"
-            if self.kind == "rq" else
-            f"import celery\napp = celery.Celery()\n"
-            f"for job in {jobs}: app.send_task('work', job, queue='{queue}')")
+            if self.kind == "rq"
+            else f"import celery\napp = celery.Celery()\n"
+            f"for job in {jobs}: app.send_task('work', job, queue='{queue}')"
+        )
 
     def export(self, scrape_interval, port):
         """Starts the stock exporter and Prometheus, and returns the latter."""
         exporter = Process("exporter", [], self.folder / "exporter.log")
         if self.kind == "rq":
             # RQ knows a queue from its first job.
-            self.python(f"import redis; redis.from_url('{self.url}')"
-                        ".sadd('rq:queues', 'rq:queue:mail')")
-            self.run(exporter, sys.executable, "-m", "rq_exporter", "--host", "127.0.0.1",
-                     "--port", exporter.http, "--redis-url", self.url)
+            self.python(
+                f"import redis; redis.from_url('{self.url}')" ".sadd('rq:queues', 'rq:queue:mail')"
+            )
+            self.run(
+                exporter,
+                sys.executable,
+                "-m",
+                "rq_exporter",
+                "--host",
+                "127.0.0.1",
+                "--port",
+                exporter.http,
+                "--redis-url",
+                self.url,
+            )
         else:
-            self.run(exporter, sys.executable, "-c", "from src.cli import cli; cli()", "--host",
-                     "127.0.0.1", "--port", exporter.http, "--broker-url", self.url, "--queues",
-                     "mail", PYTHONPATH=peers.peer("celery-exporter"))
+            self.run(
+                exporter,
+                sys.executable,
+                "-c",
+                "from src.cli import cli; cli()",
+                "--host",
+                "127.0.0.1",
+                "--port",
+                exporter.http,
+                "--broker-url",
+                self.url,
+                "--queues",
+                "mail",
+                PYTHONPATH=peers.peer("celery-exporter"),
+            )
         server = Process("prometheus", [], self.folder / "prometheus.log")
         server.http = port
-        config = write(self.folder, "prometheus.yml", json.dumps({
-            "global": {"scrape_interval": scrape_interval}, "scrape_configs": [{
-                "job_name": self.kind,
-                "static_configs": [{"targets": [f"127.0.0.1:{exporter.http}"]}]}]}))
-        self.run(server, peers.installed("prometheus"), "--config.file", config,
-                 "--storage.tsdb.path", self.folder / "tsdb", "--web.listen-address",
-                 f"127.0.0.1:{server.http}")
-        wait_until(lambda: "mail" in http_get(
-            server.http, "/api/v1/query?query=rq_jobs+or+celery_queue_length")[1], 120,
-            exporter.log_text)
+        config = write(
+            self.folder,
+            "prometheus.yml",
+            json.dumps(
+                {
+                    "global": {"scrape_interval": scrape_interval},
+                    "scrape_configs": [
+                        {
+                            "job_name": self.kind,
+                            "static_configs": [{"targets": [f"127.0.0.1:{exporter.http}"]}],
+                        }
+                    ],
+                }
+            ),
+        )
+        self.run(
+            server,
+            peers.installed("prometheus"),
+            "--config.file",
+            config,
+            "--storage.tsdb.path",
+            self.folder / "tsdb",
+            "--web.listen-address",
+            f"127.0.0.1:{server.http}",
+        )
+        wait_until(
+            lambda: "mail"
+            in http_get(server.http, "/api/v1/query?query=rq_jobs+or+celery_queue_length")[1],
+            120,
+            exporter.log_text,
+        )
         return server
 
     def propose(self, prometheus):
         """Returns the key, the spec and the pool that `regent init` proposes for the queue."""
         project = self.folder / "shop"
-        result = run_regent("init", str(project), "--prometheus",
-                            f"http://127.0.0.1:{prometheus.http}")
+        result = run_regent(
+            "init", str(project), "--prometheus", f"http://127.0.0.1:{prometheus.http}"
+        )
         assert result.code == OK, result
-        (key, spec), = yaml.safe_load((project / "targets.yaml").read_text())["targets"].items()
+        ((key, spec),) = yaml.safe_load((project / "targets.yaml").read_text())["targets"].items()
         commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
-        pool, = yaml.safe_load(commented.replace("\n#", "\n"))
-        pool["command"] = shlex.split(pool["command"].replace(
-            "redis://127.0.0.1:6379", self.url).replace("--app tasks", "--app queue_jobs:app"))
+        (pool,) = yaml.safe_load(commented.replace("\n#", "\n"))
+        pool["command"] = shlex.split(
+            pool["command"]
+            .replace("redis://127.0.0.1:6379", self.url)
+            .replace("--app tasks", "--app queue_jobs:app")
+        )
         return key, spec, pool

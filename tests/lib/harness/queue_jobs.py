@@ -5,9 +5,11 @@ import time
 
 def work(folder, name, seconds):
     """Runs for `seconds`, and then for as long as the file NAME.hold exists."""
+
     def record(event):
         with open(f"{folder}/events", "a", encoding="ascii") as file:
             file.write(f"{event} {name} {time.time()}\n")
+
     record("started")
     time.sleep(seconds)
     while pathlib.Path(folder, f"{name}.hold").exists():
@@ -21,6 +23,7 @@ def __getattr__(name):
     if name != "app":
         raise AttributeError(name)
     import celery
+
     app = globals()["app"] = celery.Celery("jobs")
     app.conf.worker_proc_alive_timeout = 120  # By default, a child has 4 s to start.
     app.task(work, name="work")

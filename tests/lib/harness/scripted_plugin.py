@@ -10,8 +10,19 @@ import sys
 import time
 
 FOLDER = sys.argv[1]
-FAULTS = ("hang", "crash", "crash after", "garbage", "long line", "flood", "busy", "error",
-          "twice", "reorder", "short")
+FAULTS = (
+    "hang",
+    "crash",
+    "crash after",
+    "garbage",
+    "long line",
+    "flood",
+    "busy",
+    "error",
+    "twice",
+    "reorder",
+    "short",
+)
 
 
 def read(name):
@@ -24,15 +35,19 @@ def read(name):
 
 def log(event, request):
     with open(os.path.join(FOLDER, "log"), "a", encoding="utf-8") as file:
-        file.write(json.dumps({**request, "event": event, "pid": os.getpid(),
-                               "at": time.monotonic()}) + "\n")
+        file.write(
+            json.dumps({**request, "event": event, "pid": os.getpid(), "at": time.monotonic()})
+            + "\n"
+        )
 
 
 def scale(request):
     name, desired = request["resource"], request["desired"]
     current = read(name)
-    if time.time() >= request["deadline"] or \
-            current["requested"] not in (request["requested"], desired):
+    if time.time() >= request["deadline"] or current["requested"] not in (
+        request["requested"],
+        desired,
+    ):
         return {"busy": "changed or expired"}
     log("write", request)
     temporary = os.path.join(FOLDER, f".{os.getpid()}")
@@ -44,12 +59,18 @@ def scale(request):
 
 def answer(request, script):
     if request["method"] == "hello":
-        return {"version": 1, "methods": ["observe", "scale"],
-                "interval_s": script.get("interval_s", 0)}
+        return {
+            "version": 1,
+            "methods": ["observe", "scale"],
+            "interval_s": script.get("interval_s", 0),
+        }
     if request["method"] == "scale":
         return scale(request)
-    return {"results": [read(name) or {"error": f"no such group: {name}"}
-                        for name in request["resources"]]}
+    return {
+        "results": [
+            read(name) or {"error": f"no such group: {name}"} for name in request["resources"]
+        ]
+    }
 
 
 def respond(request, fault, script):
@@ -62,8 +83,13 @@ def respond(request, fault, script):
         sys.stderr.write("noise\n" * 50000)
     if fault in ("garbage", "long line"):
         return ["{]" if fault == "garbage" else "x" * (2 << 20)]
-    body = {fault: "injected"} if fault in ("busy", "error") else \
-        fault if isinstance(fault, dict) else answer(request, script)
+    body = (
+        {fault: "injected"}
+        if fault in ("busy", "error")
+        else fault
+        if isinstance(fault, dict)
+        else answer(request, script)
+    )
     if fault == "crash after":
         os._exit(1)
     if fault == "short":

@@ -41,7 +41,8 @@ class Proxy:
     def serve(self, client):
         try:
             affected = not self.only or self.only == client.recv(
-                len(self.only), socket.MSG_PEEK | socket.MSG_WAITALL)
+                len(self.only), socket.MSG_PEEK | socket.MSG_WAITALL
+            )
             server = socket.create_connection(("127.0.0.1", self.target), 5)
         except OSError:
             client.close()
@@ -54,8 +55,9 @@ class Proxy:
                 return
             if affected:
                 self.sockets |= {client, server}
-        threading.Thread(target=self.pump, args=(server, client, DOWNSTREAM, affected),
-                         daemon=True).start()
+        threading.Thread(
+            target=self.pump, args=(server, client, DOWNSTREAM, affected), daemon=True
+        ).start()
         self.pump(client, server, UPSTREAM, affected)
 
     def pump(self, source, sink, direction, affected):

@@ -33,8 +33,9 @@ def _frame(kind, flags, stream, payload=b""):
 
 
 def _hpack_string(text):
-    return (bytes([len(text)]) if len(text) < 127 else b"\x7f" + varint(len(text) - 127)) + \
-        text.encode()
+    return (
+        bytes([len(text)]) if len(text) < 127 else b"\x7f" + varint(len(text) - 127)
+    ) + text.encode()
 
 
 class GrpcCall:
@@ -70,8 +71,9 @@ class TlsClient:
         self.tls.check_hostname, self.tls.verify_mode = False, ssl.CERT_NONE
         if pki:
             self.tls.load_cert_chain(f"{pki}/cert.pem", f"{pki}/key.pem")
-        self.connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=60 * SLOW,
-                                                      context=self.tls)
+        self.connection = http.client.HTTPSConnection(
+            "127.0.0.1", port, timeout=60 * SLOW, context=self.tls
+        )
 
     def __enter__(self):
         return self
@@ -90,22 +92,38 @@ class TlsClient:
         if response.chunked:
             response.close()
             self.connection.close()
-        return response.status, text + str(
-            [pair for pair in response.getheaders() if pair[0].startswith("x-")]).encode()
+        return (
+            response.status,
+            text
+            + str([pair for pair in response.getheaders() if pair[0].startswith("x-")]).encode(),
+        )
 
     def open_grpc(self, path, message, half_close=False, streams=1, source="127.0.0.1"):
         """Starts `streams` equal calls on a new connection from the address `source`."""
-        sock = self.tls.wrap_socket(socket.create_connection(("127.0.0.1", self.grpc_port),
-                                                             60 * SLOW, (source, 0)))
-        headers = {":method": "POST", ":scheme": "https", ":authority": "agent", ":path": path,
-                   "content-type": "application/grpc", **self.headers}
-        head = b"".join(b"\0" + _hpack_string(name) + _hpack_string(text)
-                        for name, text in headers.items())
+        sock = self.tls.wrap_socket(
+            socket.create_connection(("127.0.0.1", self.grpc_port), 60 * SLOW, (source, 0))
+        )
+        headers = {
+            ":method": "POST",
+            ":scheme": "https",
+            ":authority": "agent",
+            ":path": path,
+            "content-type": "application/grpc",
+            **self.headers,
+        }
+        head = b"".join(
+            b"\0" + _hpack_string(name) + _hpack_string(text) for name, text in headers.items()
+        )
         body = struct.pack(">BI", 0, len(message)) + message
-        sock.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(SETTINGS, 0, 0) + b"".join(
-            _frame(HEADERS, END_HEADERS, stream, head) +
-            _frame(DATA, END_STREAM * half_close, stream, body)
-            for stream in range(1, 2 * streams, 2)))
+        sock.sendall(
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+            + _frame(SETTINGS, 0, 0)
+            + b"".join(
+                _frame(HEADERS, END_HEADERS, stream, head)
+                + _frame(DATA, END_STREAM * half_close, stream, body)
+                for stream in range(1, 2 * streams, 2)
+            )
+        )
         return GrpcCall(sock)
 
     def grpc(self, path, message):

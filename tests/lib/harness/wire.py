@@ -14,8 +14,7 @@ def peer_protocol():
     """Returns the peer protocol version from include/regent/version.h."""
     path = os.path.join(SOURCE, "include", "regent", "version.h")
     with open(path, encoding="utf-8") as file:
-        return int(re.search(r"REGENT_PROTOCOL_PEER (\d+)",
-                             file.read()).group(1))
+        return int(re.search(r"REGENT_PROTOCOL_PEER (\d+)", file.read()).group(1))
 
 
 def peer_frame(kind, payload, version=None):
@@ -36,24 +35,25 @@ def pack(value):
     if isinstance(value, bytes):  # Encoded as a string, even if it is invalid UTF-8.
         return _pack_text(value)
     if isinstance(value, list):
-        return _pack_head(len(value), 0x90, 15, b"\xdc", b"\xdd") + \
-            b"".join(pack(item) for item in value)
+        return _pack_head(len(value), 0x90, 15, b"\xdc", b"\xdd") + b"".join(
+            pack(item) for item in value
+        )
     assert isinstance(value, dict)
-    return _pack_head(len(value), 0x80, 15, b"\xde", b"\xdf") + \
-        b"".join(pack(key) + pack(value[key]) for key in sorted(value))
+    return _pack_head(len(value), 0x80, 15, b"\xde", b"\xdf") + b"".join(
+        pack(key) + pack(value[key]) for key in sorted(value)
+    )
 
 
 def _pack_head(n, fix, fix_max, short, long):
     if n <= fix_max:
         return bytes([fix | n])
-    return short + struct.pack(">H", n) if n < 1 << 16 else \
-        long + struct.pack(">I", n)
+    return short + struct.pack(">H", n) if n < 1 << 16 else long + struct.pack(">I", n)
 
 
 def _pack_text(raw):
     if 31 < len(raw) < 256:
         return b"\xd9" + bytes([len(raw)]) + raw
-    return _pack_head(len(raw), 0xa0, 31, b"\xda", b"\xdb") + raw
+    return _pack_head(len(raw), 0xA0, 31, b"\xda", b"\xdb") + raw
 
 
 def _pack_int(n):
@@ -61,8 +61,12 @@ def _pack_int(n):
         return bytes([n])
     if n < 0:
         return b"\xd3" + struct.pack(">q", n)
-    for head, form, limit in ((b"\xcc", ">B", 8), (b"\xcd", ">H", 16),
-                              (b"\xce", ">I", 32), (b"\xcf", ">Q", 64)):
+    for head, form, limit in (
+        (b"\xcc", ">B", 8),
+        (b"\xcd", ">H", 16),
+        (b"\xce", ">I", 32),
+        (b"\xcf", ">Q", 64),
+    ):
         if n < 1 << limit:
             return head + struct.pack(form, n)
     raise ValueError(n)
@@ -77,7 +81,7 @@ class Reader:
     def read_bytes(self, n):
         assert self.offset + n <= len(self.raw)
         self.offset += n
-        return self.raw[self.offset - n:self.offset]
+        return self.raw[self.offset - n : self.offset]
 
     def number(self, form):
         return struct.unpack(form, self.read_bytes(struct.calcsize(form)))[0]
@@ -94,29 +98,41 @@ class Reader:
             return head
         if head < 0x90:
             return self.pairs(head & 15)
-        if head < 0xa0:
+        if head < 0xA0:
             return self.items(head & 15)
-        if head < 0xc0:
+        if head < 0xC0:
             return self.read_bytes(head & 31).decode()
-        if head >= 0xe0:
+        if head >= 0xE0:
             return head - 256
-        numbers = {0xcb: ">d", 0xcc: ">B", 0xcd: ">H", 0xce: ">I",
-                   0xcf: ">Q", 0xd0: ">b", 0xd1: ">h", 0xd2: ">i",
-                   0xd3: ">q"}
+        numbers = {
+            0xCB: ">d",
+            0xCC: ">B",
+            0xCD: ">H",
+            0xCE: ">I",
+            0xCF: ">Q",
+            0xD0: ">b",
+            0xD1: ">h",
+            0xD2: ">i",
+            0xD3: ">q",
+        }
         if head in numbers:
             return self.number(numbers[head])
-        simple = {0xc0: None, 0xc2: False, 0xc3: True}
+        simple = {0xC0: None, 0xC2: False, 0xC3: True}
         if head in simple:
             return simple[head]
-        texts = {0xd9: ">B", 0xda: ">H", 0xdb: ">I"}
+        texts = {0xD9: ">B", 0xDA: ">H", 0xDB: ">I"}
         if head in texts:
             return self.read_bytes(self.number(texts[head])).decode()
-        if head == 0xc7 or 0xd4 <= head <= 0xd8:  # An extension type: a number as text.
-            size = self.number(">B") if head == 0xc7 else 1 << (head - 0xd4)
+        if head == 0xC7 or 0xD4 <= head <= 0xD8:  # An extension type: a number as text.
+            size = self.number(">B") if head == 0xC7 else 1 << (head - 0xD4)
             self.number(">b")
             return json.loads(self.read_bytes(size))
-        lists = {0xdc: (">H", self.items), 0xdd: (">I", self.items),
-                 0xde: (">H", self.pairs), 0xdf: (">I", self.pairs)}
+        lists = {
+            0xDC: (">H", self.items),
+            0xDD: (">I", self.items),
+            0xDE: (">H", self.pairs),
+            0xDF: (">I", self.pairs),
+        }
         form, read = lists[head]
         return read(self.number(form))
 
@@ -188,11 +204,9 @@ class Admin:
             return None
         return decode(self.read(struct.unpack(">I", head)[0]))[0]
 
-    def request(self, cmd, body=b"", client=None, seq=None, timeout_ms=10000,
-                **args):
+    def request(self, cmd, body=b"", client=None, seq=None, timeout_ms=10000, **args):
         self.number += 1
-        fields = {"id": self.number, "cmd": cmd, "args": args,
-                  "timeout_ms": timeout_ms}
+        fields = {"id": self.number, "cmd": cmd, "args": args, "timeout_ms": timeout_ms}
         if client is not None:
             fields.update(client=client, seq=seq)
         self.send("request", body, **fields)
@@ -205,9 +219,15 @@ class Admin:
         self.number += 1
         if cmd in ("target put", "circuit put"):
             args["create_region"] = True
-        self.send("request", id=self.number, cmd=cmd, args=args,
-                  timeout_ms=int(self.socket.gettimeout() * 800),
-                  client=self.name, seq=self.number)
+        self.send(
+            "request",
+            id=self.number,
+            cmd=cmd,
+            args=args,
+            timeout_ms=int(self.socket.gettimeout() * 800),
+            client=self.name,
+            seq=self.number,
+        )
 
     def write(self, cmd, **args):
         self.send_write(cmd, **args)

@@ -15,8 +15,18 @@ import time
 
 import pytest
 from harness import wire
-from harness.agent_client import (BINARY, CLOSE, CONTINUATION, PING, REQUEST_ID, TEXT, Client, frame,
-                          tls_context, upgrade_request)
+from harness.agent_client import (
+    BINARY,
+    CLOSE,
+    CONTINUATION,
+    PING,
+    REQUEST_ID,
+    TEXT,
+    Client,
+    frame,
+    tls_context,
+    upgrade_request,
+)
 from harness.fleet import FAST_ELECTION, SLOW, is_sanitized, scaled_count, wait_until
 from harness.tls_flood import HandshakeFlood, client_hello
 
@@ -49,12 +59,16 @@ class Port(contextlib.ExitStack):
         def responds():
             with self.connect("/rpc", "good") as client:
                 return client.exchange(wire.message("bye", agent="good", epoch=1))
+
         wait_until(responds, 30, "another agent gets a response")
 
     def wait_for_descriptors(self, extra=0):
         # The controller may have opened a few files for its log and history.
-        wait_until(lambda: self.controller.descriptors() <= self.descriptors + extra + 3, 60,
-                   "the controller closes the connections")
+        wait_until(
+            lambda: self.controller.descriptors() <= self.descriptors + extra + 3,
+            60,
+            "the controller closes the connections",
+        )
 
 
 @contextlib.contextmanager
@@ -103,15 +117,39 @@ def test_bad_upgrade_is_refused(port):
     good = upgrade_request("/rpc")
     cases = {
         # nng 1.5.2 corrupts its heap on a URL that ends in a percent escape.
-        404: [upgrade_request(path) for path in (
-            "/rpc%41", "/feed/e%75", "/feed/eu%", "/feed/%ff", "/", "/feed", "/feed/", "/feed/*",
-            "/feed/summary/", "/feed//summary", "/feed/../summary", "/feed/eu/summary/summary",
-            "/feed/eu/", "/feed/eu/../us", "/feed/eu?x", "/rpc/", "//rpc", "/feed/" + "x" * 64)],
-        400: [upgrade_request("/rpc", X="x" * 4096), b"POST" + good[3:],
-              good.replace(b"HTTP/1.1", b"HTTP/9"), good + frame(REQUEST_ID),
-              upgrade_request("/rpc", Sec_WebSocket_Protocol="pub.sp.nanomsg.org"),
-              upgrade_request("/rpc", Sec_WebSocket_Protocol=None),
-              upgrade_request("/rpc", Sec_WebSocket_Key=None)]}
+        404: [
+            upgrade_request(path)
+            for path in (
+                "/rpc%41",
+                "/feed/e%75",
+                "/feed/eu%",
+                "/feed/%ff",
+                "/",
+                "/feed",
+                "/feed/",
+                "/feed/*",
+                "/feed/summary/",
+                "/feed//summary",
+                "/feed/../summary",
+                "/feed/eu/summary/summary",
+                "/feed/eu/",
+                "/feed/eu/../us",
+                "/feed/eu?x",
+                "/rpc/",
+                "//rpc",
+                "/feed/" + "x" * 64,
+            )
+        ],
+        400: [
+            upgrade_request("/rpc", X="x" * 4096),
+            b"POST" + good[3:],
+            good.replace(b"HTTP/1.1", b"HTTP/9"),
+            good + frame(REQUEST_ID),
+            upgrade_request("/rpc", Sec_WebSocket_Protocol="pub.sp.nanomsg.org"),
+            upgrade_request("/rpc", Sec_WebSocket_Protocol=None),
+            upgrade_request("/rpc", Sec_WebSocket_Key=None),
+        ],
+    }
     for status, requests in cases.items():
         for request in requests:
             client = port.connect()
@@ -121,9 +159,15 @@ def test_bad_upgrade_is_refused(port):
 
 def test_refused_request_does_not_hide_a_second_one(port):
     """nng keeps a connection open after an HTTP error, and would parse the next request."""
-    for headers in ({"Sec_WebSocket_Version": "12"}, {"Sec_WebSocket_Key": "x"},
-                    {"Content_Length": "1"}, {"Transfer_Encoding": "chunked"},
-                    {"Connection": "keep-alive"}, {"Host": None}, {"Host": "a%41:%"}):
+    for headers in (
+        {"Sec_WebSocket_Version": "12"},
+        {"Sec_WebSocket_Key": "x"},
+        {"Content_Length": "1"},
+        {"Transfer_Encoding": "chunked"},
+        {"Connection": "keep-alive"},
+        {"Host": None},
+        {"Host": "a%41:%"},
+    ):
         for second in ("/feed/us", "/rpc%41"):
             client = port.connect()
             client.upgrade(upgrade_request("/rpc", **headers) + upgrade_request(second))
@@ -184,11 +228,11 @@ def test_abrupt_disconnects_leak_no_descriptors(port):
     for i in range(scaled_count(300)):
         client, request = port.connect(agent=f"n{i % 8}"), upgrade_request(PATHS[i % 3])
         if i % 4 == 0:
-            client.send_raw(request[:noise.choice((0, 30, len(request)))])
+            client.send_raw(request[: noise.choice((0, 30, len(request)))])
         else:
             client.upgrade(request)
             data = frame(REQUEST_ID + CATCH_UP) * 3
-            client.send_raw(data[:noise.randrange(len(data))])
+            client.send_raw(data[: noise.randrange(len(data))])
         client.reset()
 
 
@@ -251,8 +295,10 @@ def test_one_address_gets_half_of_the_connections(make_fleet):
     c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 281; exec "$@"', "sh"]
     c.start()
     with Port(fleet) as port:
-        admitted = [sum(port.connect("/feed/eu", source=f"127.0.0.{n}").status == 101
-                        for _ in range(70)) for n in (2, 3, 4)]
+        admitted = [
+            sum(port.connect("/feed/eu", source=f"127.0.0.{n}").status == 101 for _ in range(70))
+            for n in (2, 3, 4)
+        ]
     assert admitted == [60, 60, 0]  # The port gets 120 of the descriptors.
 
 
@@ -281,8 +327,8 @@ BAD_FRAMES = {
     "a message above the limit": frame(b"x", length=MIB + 100),
     "a length of 2^63": frame(b"x", length=1 << 63),
     "a length of 2^64 - 1": frame(b"x", length=(1 << 64) - 1),
-    "fragments above the limit": frame(bytes(MIB // 2), final=False) +
-    frame(bytes(MIB // 2), CONTINUATION, final=False) * 2,
+    "fragments above the limit": frame(bytes(MIB // 2), final=False)
+    + frame(bytes(MIB // 2), CONTINUATION, final=False) * 2,
     "endless empty fragments": frame(b"", final=False) + frame(b"", CONTINUATION, False) * 300,
     "a ping flood": frame(b"x" * 125, PING) * 1000,  # nng queues a pong for each.
     "a long ping": frame(b"x" * 200, PING),
@@ -321,8 +367,9 @@ def test_malformed_request_header_has_no_effect(port):
 
 def test_fragmented_request_gets_a_response(port):
     client, message = port.connect("/rpc"), REQUEST_ID + CATCH_UP
-    client.send_raw(frame(message[:2], final=False) + frame(b"", PING) +
-                    frame(message[2:], CONTINUATION))
+    client.send_raw(
+        frame(message[:2], final=False) + frame(b"", PING) + frame(message[2:], CONTINUATION)
+    )
     assert wire.decode(client.receive()[4:])[0]["t"] == "caught_up"
 
 
@@ -386,8 +433,11 @@ def test_stalled_subscribers_miss_messages_and_do_not_delay_others(port):
     labels = {f"k{n}": "x" * 60 for n in range(60)}
     with wire.Admin(port.controller.socket, seconds=60 * SLOW) as admin:
         for i in range(count):
-            revision = admin.write("circuit put", key="eu/shop/circuit/big",
-                                   spec={"service": f"s{i}", "labels": labels})["revision"]
+            revision = admin.write(
+                "circuit put",
+                key="eu/shop/circuit/big",
+                spec={"service": f"s{i}", "labels": labels},
+            )["revision"]
             while (message := healthy.publication("publish"))["revision"] < revision:
                 pass
             assert message["previous"] < revision
@@ -417,6 +467,7 @@ def test_connection_ends_when_the_certificate_expires(tls_port):
         folder = tls_port.fleet.issue("agent/eu/brief", f"{3 * SLOW:.0f}s")
         client = tls_port.connect("/feed/eu", tls=folder)
         return client.status == 101 and client
+
     assert_closes(wait_until(connect, 30, "the certificate is accepted"))
 
 
@@ -425,9 +476,13 @@ def test_removing_a_ca_ends_its_connections(make_fleet):
     with Port(fleet) as port:
         feed = port.connect("/feed/eu")
         feed.publication("tick")
-        shutil.copytree(fleet.issue("member/1", authority="next"),
-                        os.path.join(fleet.home, "authority-member-1"), dirs_exist_ok=True)
+        shutil.copytree(
+            fleet.issue("member/1", authority="next"),
+            os.path.join(fleet.home, "authority-member-1"),
+            dirs_exist_ok=True,
+        )
         assert_closes(feed)
         assert port.connect("/feed/eu").status == 0
-        assert port.connect("/feed/eu", tls=fleet.issue("agent/eu/n1", authority="next")) \
-            .status == 101
+        assert (
+            port.connect("/feed/eu", tls=fleet.issue("agent/eu/n1", authority="next")).status == 101
+        )

@@ -9,10 +9,9 @@ import re
 
 import pytest
 from harness.fleet import wait_until
-from test_agent_tenancy import (ACCESS_LOG, CHECK, OTLP, RTDS, connect, measured, otlp,
-                                running_teams)
-from test_tenancy import POLICY, archive
 from harness.tls_client import field
+from test_agent_tenancy import ACCESS_LOG, CHECK, OTLP, RTDS, connect, measured, otlp, running_teams
+from test_tenancy import POLICY, archive
 
 # A request with the path /slow runs until its fuel is used up.
 AUTHZ = """
@@ -30,8 +29,9 @@ ready := "for authz"
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
-    with running_teams(str(tmp_path_factory.mktemp("agent")),
-                       agent_options=("--authz-decision", "scaling/allow")) as instance:
+    with running_teams(
+        str(tmp_path_factory.mktemp("agent")), agent_options=("--authz-decision", "scaling/allow")
+    ) as instance:
         yield instance
 
 
@@ -56,8 +56,14 @@ def test_watched_names(fleet, stack):
     assert watch("victim", 0).status == 200
     assert responses[-1].status == 503 and b"namespace shop" in responses[-1].read()
     cause = wait_reported(fleet, "watched names")
-    wait_until(lambda: any(row["type"] == "quota_reached" and cause in row["cause"]
-                           for row in fleet.any().status().get("problems", [])), 60, "the problem")
+    wait_until(
+        lambda: any(
+            row["type"] == "quota_reached" and cause in row["cause"]
+            for row in fleet.any().status().get("problems", [])
+        ),
+        60,
+        "the problem",
+    )
 
 
 def test_rtds_streams_and_grpc_connections(fleet):
@@ -71,21 +77,37 @@ def test_rtds_streams_and_grpc_connections(fleet):
             assert subscribe(victim).receive()
         with contextlib.ExitStack() as stack:  # Many pods with one call each.
             for i in range(256):
-                stack.enter_context(attacker.open_grpc(
-                    ACCESS_LOG, b"", source=f"127.0.0.{2 + i % 4}"))
+                stack.enter_context(
+                    attacker.open_grpc(ACCESS_LOG, b"", source=f"127.0.0.{2 + i % 4}")
+                )
             wait_reported(fleet, "gRPC connections")
             assert subscribe(victim).receive()
 
 
 def test_instances(fleet):
     for space in ("shop", "shop2"):
-        fleet.root.write("circuit put", key=f"eu/{space}/circuit/pool",
-                         spec={"service": "pool", "each": "instance"})
+        fleet.root.write(
+            "circuit put",
+            key=f"eu/{space}/circuit/pool",
+            spec={"service": "pool", "each": "instance"},
+        )
     with connect(fleet, "caller") as attacker, connect(fleet, "victim") as victim:
         wait_until(lambda: victim.http("GET", "/v1/circuits/pool?peek")[0] == 200, 60, "the row")
-        assert attacker.http("POST", "/v1/outcomes", json.dumps({"outcomes": [
-            {"circuit": "pool", "instance": f"i{i}", "neutral": True}
-            for i in range(1400)]}))[0] == 200
+        assert (
+            attacker.http(
+                "POST",
+                "/v1/outcomes",
+                json.dumps(
+                    {
+                        "outcomes": [
+                            {"circuit": "pool", "instance": f"i{i}", "neutral": True}
+                            for i in range(1400)
+                        ]
+                    }
+                ),
+            )[0]
+            == 200
+        )
         assert b"pool@own" in victim.http("GET", "/v1/circuits/pool?peek&instance=own")[1]
     wait_reported(fleet, "instances")
 
@@ -100,14 +122,22 @@ def test_series_and_their_objects(fleet):
             flood(f"{batch}-{i}" for i in range(5000))
         wait_reported(fleet, "pushed series")
         wait_reported(fleet, "objects of a metric source")
-        wait_until(lambda: victim.grpc(OTLP, otlp("vault")) and
-                   measured(fleet, "eu/shop2/deployment/vault"), 60, "the victim's series counts")
+        wait_until(
+            lambda: victim.grpc(OTLP, otlp("vault"))
+            and measured(fleet, "eu/shop2/deployment/vault"),
+            60,
+            "the victim's series counts",
+        )
 
 
 def test_authorization_workers(fleet, stack):
     slow = field(1, field(4, field(2, field(4, "/slow"))))
-    assert fleet.root.request("bundle push", archive(POLICY + AUTHZ), region="eu",
-                              timeout_ms=60000)["code"] == "OK"
+    assert (
+        fleet.root.request("bundle push", archive(POLICY + AUTHZ), region="eu", timeout_ms=60000)[
+            "code"
+        ]
+        == "OK"
+    )
     with connect(fleet, "monitor") as monitor:
         wait_until(lambda: b"for authz" in monitor.http("GET", "/v1/data")[1], 60, "the bundle")
     with connect(fleet, "caller") as attacker, connect(fleet, "victim") as victim:

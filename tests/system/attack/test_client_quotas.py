@@ -23,8 +23,7 @@ def connect(port, host=1):
 def tls_on(sock, pki):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
-    tls.load_cert_chain(os.path.join(pki, "cert.pem"),
-                        os.path.join(pki, "key.pem"))
+    tls.load_cert_chain(os.path.join(pki, "cert.pem"), os.path.join(pki, "key.pem"))
     return tls.wrap_socket(sock)
 
 
@@ -39,8 +38,7 @@ class Session(wire.Admin):
         self.socket, self.number = tls_to(port, pki), 0
         self.send("hello", protocol=wire.PROTOCOL, program="test")
         assert self.receive()["t"] == "welcome"
-        self.send("request", id=1, cmd="decisions", args={"follow": True},
-                  timeout_ms=5000)
+        self.send("request", id=1, cmd="decisions", args={"follow": True}, timeout_ms=5000)
         assert self.receive()["code"] == "OK"
 
     def is_open(self):
@@ -55,8 +53,14 @@ class Session(wire.Admin):
 @pytest.fixture
 def fleet(make_fleet):
     http_port, grpc = free_port(), free_port()
-    fleet = make_fleet(1, "--http-address", f"0.0.0.0:{http_port}",
-                       "--grpc-address", f"0.0.0.0:{grpc}", validity="1d")
+    fleet = make_fleet(
+        1,
+        "--http-address",
+        f"0.0.0.0:{http_port}",
+        "--grpc-address",
+        f"0.0.0.0:{grpc}",
+        validity="1d",
+    )
     fleet.http_port, fleet.grpc = http_port, grpc
     for user in ("ann", "bob"):
         assert fleet.regent("auth", "role", "grant", user, "viewer").code == OK
@@ -76,8 +80,11 @@ def test_one_user_cannot_use_all_event_streams(fleet):
     streams = [open_event_stream(fleet, "bob") for _ in range(STREAMS)]
     assert len([s for s in streams if s]) == STREAMS // 2
     assert open_event_stream(fleet, "ann")
-    wait_until(lambda: "quota exceeded" in fleet.any().log_text(), 10,
-               "the controller logs the exceeded quota")
+    wait_until(
+        lambda: "quota exceeded" in fleet.any().log_text(),
+        10,
+        "the controller logs the exceeded quota",
+    )
     streams.clear()
 
 
@@ -124,8 +131,9 @@ def test_flood_of_a_full_listener_spares_the_handshakes_of_other_hosts(fleet):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     for port, count, request in (
-            (fleet.http_port, CONNECTIONS * 3 // 4, b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
-            (fleet.grpc, CONNECTIONS, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4" + bytes(5))):
+        (fleet.http_port, CONNECTIONS * 3 // 4, b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
+        (fleet.grpc, CONNECTIONS, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4" + bytes(5)),
+    ):
         with contextlib.ExitStack() as stack:
             for i in range(count):
                 shake_hands(connect(port, 2 + i % 4)).sendall(request)
@@ -135,8 +143,7 @@ def test_flood_of_a_full_listener_spares_the_handshakes_of_other_hosts(fleet):
 def test_one_user_cannot_evict_sessions_of_others(fleet):
     port = fleet.any().admin_port
     ann = Session(port, fleet.issue("operator/ann"))
-    bob = [Session(port, fleet.issue("operator/bob"))
-           for _ in range(SESSIONS + 5)]
+    bob = [Session(port, fleet.issue("operator/bob")) for _ in range(SESSIONS + 5)]
     assert ann.is_open()
     fleet.any().wait_log("admin session limit reached")
     for session in [ann, *bob]:

@@ -25,9 +25,18 @@ import tarfile
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import (FAST_ELECTION, OK, SCRIPTED_PLUGIN, SOURCE, SLOW, HttpServer, free_port, run_regent,
-                   wait_until, write)
-
+from harness.fleet import (
+    FAST_ELECTION,
+    OK,
+    SCRIPTED_PLUGIN,
+    SLOW,
+    SOURCE,
+    HttpServer,
+    free_port,
+    run_regent,
+    wait_until,
+    write,
+)
 
 # The victim's region and namespace extend the attackers', to catch comparisons by prefix.
 TARGET, CIRCUIT = "eu2/shop2/deployment/vault", "eu2/shop2/circuit/ledger"
@@ -41,14 +50,42 @@ PEM = "-----BEGIN PUBLIC KEY-----"
 
 # Arguments of each command, apart from those that select a region or an object.
 READS = {
-    **dict.fromkeys((
-        "read", "status", "cluster status", "member status", "region list", "target show",
-        "target find", "circuit show", "rollout list", "dashboard overview", "dashboard overview local",
-        "health", "health local",
-        "dashboard agents", "dashboard bundles", "history metrics"), [{}]),
-    **dict.fromkeys((
-        "target list", "circuit list", "agent list", "role list", "signing-key list", "data list",
-        "bundle list", "bundle source list", "audit list", "decisions"), [{}, {"limit": 1}]),
+    **dict.fromkeys(
+        (
+            "read",
+            "status",
+            "cluster status",
+            "member status",
+            "region list",
+            "target show",
+            "target find",
+            "circuit show",
+            "rollout list",
+            "dashboard overview",
+            "dashboard overview local",
+            "health",
+            "health local",
+            "dashboard agents",
+            "dashboard bundles",
+            "history metrics",
+        ),
+        [{}],
+    ),
+    **dict.fromkeys(
+        (
+            "target list",
+            "circuit list",
+            "agent list",
+            "role list",
+            "signing-key list",
+            "data list",
+            "bundle list",
+            "bundle source list",
+            "audit list",
+            "decisions",
+        ),
+        [{}, {"limit": 1}],
+    ),
     "notify list": [{}],
     "resource status": [{}],
     "dashboard files": [{"version": 1}],
@@ -64,8 +101,7 @@ READS = {
     "watch": [{"since": 0}],
 }
 OBJECT_WRITES = {
-    **dict.fromkeys(("target delete", "target release", "circuit delete",
-                     "circuit release"), {}),
+    **dict.fromkeys(("target delete", "target release", "circuit delete", "circuit release"), {}),
     "target put": {"spec": SPEC},
     "target check": {"spec": SPEC},
     "circuit check": {"spec": {"service": "other"}},
@@ -73,15 +109,30 @@ OBJECT_WRITES = {
     "circuit put": {"spec": {"service": "other"}},
     "circuit override": {"state": "closed"},
 }
-ROLE_WRITES = {"role grant": {"principal": "friend", "role": "admin"}, "role revoke": {"principal": "owner"}}
+ROLE_WRITES = {
+    "role grant": {"principal": "friend", "role": "admin"},
+    "role revoke": {"principal": "owner"},
+}
 REGION_WRITES = {
     **dict.fromkeys(("rollout approve", "rollout promote"), {"note": "intended"}),
     "region set": {"mode": "bundle"},
-    **dict.fromkeys(("bundle push", "bundle rollback", "bundle source delete",
-                     "rollout pause", "rollout resume", "rollout abort", "region delete"), {}),
+    **dict.fromkeys(
+        (
+            "bundle push",
+            "bundle rollback",
+            "bundle source delete",
+            "rollout pause",
+            "rollout resume",
+            "rollout abort",
+            "region delete",
+        ),
+        {},
+    ),
     **dict.fromkeys(("bundle activate", "bundle delete", "rollout start"), {"version": 1}),
-    **dict.fromkeys(("data put", "data delete", "data rollback", "data approve",
-                     "data reject"), {"path": "shop/doc"}),
+    **dict.fromkeys(
+        ("data put", "data delete", "data rollback", "data approve", "data reject"),
+        {"path": "shop/doc"},
+    ),
     "bundle source set": PULL,
     "data source set": {"path": "shop/doc", **PULL},
     "signing-key add": {"name": "ci", "alg": "RS256", "pem": PEM},
@@ -96,8 +147,9 @@ CLUSTER_COMMANDS = {
     **dict.fromkeys(("audit verify", "backup audit", "member health"), {}),
     **dict.fromkeys(("backup", "backup read", "restore put", "restore", "cluster recover"), {}),
     **dict.fromkeys(("cluster add", "cluster remove", "cluster transfer-leader"), {"member": 2}),
-    **dict.fromkeys(("agent delete", "agent register", "agent lease", "agent enroll"),
-                    {"agent": "n1"}),
+    **dict.fromkeys(
+        ("agent delete", "agent register", "agent lease", "agent enroll"), {"agent": "n1"}
+    ),
 }
 WRITES = {**OBJECT_WRITES, **ROLE_WRITES, **REGION_WRITES, **CLUSTER_COMMANDS}
 
@@ -113,9 +165,11 @@ def find_in_source(pattern, files):
 
 def table_rows(declaration, files):
     """Returns the strings at the start of each row of the C arrays with this declaration."""
-    return [re.findall(r'"([^"]*)"', row)
-            for body in find_in_source(declaration + r"\[\] = \{(.*?)\n\};", files)
-            for row in re.findall(r'\{\s*((?:"[^"]*",?\s*)+)', body)]
+    return [
+        re.findall(r'"([^"]*)"', row)
+        for body in find_in_source(declaration + r"\[\] = \{(.*?)\n\};", files)
+        for row in re.findall(r'\{\s*((?:"[^"]*",?\s*)+)', body)
+    ]
 
 
 def archive(policy):
@@ -138,7 +192,8 @@ class User(wire.Admin):
         self.tls.check_hostname, self.tls.verify_mode = False, ssl.CERT_NONE
         self.tls.load_cert_chain(f"{self.pki}/cert.pem", f"{self.pki}/key.pem")
         self.socket = self.tls.wrap_socket(
-            socket.create_connection(("127.0.0.1", fleet.any().admin_port), 60 * SLOW))
+            socket.create_connection(("127.0.0.1", fleet.any().admin_port), 60 * SLOW)
+        )
         self.send("hello", protocol=wire.PROTOCOL, program="test")
         assert self.receive()["t"] == "welcome"
 
@@ -146,18 +201,31 @@ class User(wire.Admin):
         """Returns the code of the response, and all its bytes with cursor and body decoded."""
         self.send("request", body, id=1, cmd=cmd, args=args, timeout_ms=60000)
         raw = self.read(struct.unpack(">I", self.read(4))[0])
-        body = raw[5 + struct.unpack(">I", raw[1:5])[0]:]
+        body = raw[5 + struct.unpack(">I", raw[1:5])[0] :]
         cursors = re.findall(rb"\xa4next(?:\xd9.|.)((?:[0-9a-f]{2})+)", raw, re.S)
-        return (re.search(rb"\xa4code.([A-Z_]+)", raw, re.S)[1].decode(),
-                raw + unzip(body) + b"".join(bytes.fromhex(c.decode()) for c in cursors))
+        return (
+            re.search(rb"\xa4code.([A-Z_]+)", raw, re.S)[1].decode(),
+            raw + unzip(body) + b"".join(bytes.fromhex(c.decode()) for c in cursors),
+        )
 
     def regent(self, *args, stdin=None):
-        return run_regent(*args, "--server", f"127.0.0.1:{self.fleet.any().admin_port}",
-                          "--pki-dir", self.pki, "--timeout", f"{20 * SLOW:.0f}s", stdin=stdin)
+        return run_regent(
+            *args,
+            "--server",
+            f"127.0.0.1:{self.fleet.any().admin_port}",
+            "--pki-dir",
+            self.pki,
+            "--timeout",
+            f"{20 * SLOW:.0f}s",
+            stdin=stdin,
+        )
 
     def https(self):
-        return contextlib.closing(http.client.HTTPSConnection(
-            "127.0.0.1", self.fleet.https_port, timeout=60 * SLOW, context=self.tls))
+        return contextlib.closing(
+            http.client.HTTPSConnection(
+                "127.0.0.1", self.fleet.https_port, timeout=60 * SLOW, context=self.tls
+            )
+        )
 
     def get(self, path):
         with self.https() as connection:
@@ -165,18 +233,43 @@ class User(wire.Admin):
 
     def grpc(self, method, region, namespace, name):
         """Starts a call of the KEDA scaler. The process prints the messages and trailers."""
+
         def field(number, raw):
             return bytes([number << 3 | 2, len(raw)]) + raw
-        message = field(1, name.encode()) + field(2, namespace.encode()) + \
-            field(3, field(1, b"region") + field(2, region.encode()))
+
+        message = (
+            field(1, name.encode())
+            + field(2, namespace.encode())
+            + field(3, field(1, b"region") + field(2, region.encode()))
+        )
         if method == "GetMetrics":
             message = field(1, message)
         process = subprocess.Popen(
-            ["curl", "-skN", "--http2", "-D", "-", "--max-time", str(int(60 * SLOW)),
-             "--cert", f"{self.pki}/cert.pem", "--key", f"{self.pki}/key.pem", "--noproxy", "*",
-             "-H", "content-type: application/grpc", "-H", "te: trailers", "--data-binary", "@-",
-             f"https://127.0.0.1:{self.fleet.grpc_port}/externalscaler.ExternalScaler/{method}"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            [
+                "curl",
+                "-skN",
+                "--http2",
+                "-D",
+                "-",
+                "--max-time",
+                str(int(60 * SLOW)),
+                "--cert",
+                f"{self.pki}/cert.pem",
+                "--key",
+                f"{self.pki}/key.pem",
+                "--noproxy",
+                "*",
+                "-H",
+                "content-type: application/grpc",
+                "-H",
+                "te: trailers",
+                "--data-binary",
+                "@-",
+                f"https://127.0.0.1:{self.fleet.grpc_port}/externalscaler.ExternalScaler/{method}",
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
         with process.stdin:
             process.stdin.write(struct.pack(">BI", 0, len(message)) + message)
         return process
@@ -203,8 +296,17 @@ def read_until(stream, text):
 def populate(root):
     note = {"note": "secret"}
     for region, extra in (("eu", ""), ("eu2", '\nword := "secret"\n')):
-        assert root.request("bundle push", archive(POLICY + extra), region=region, note=extra,
-                            create_region=True, timeout_ms=60000)["code"] == "OK"
+        assert (
+            root.request(
+                "bundle push",
+                archive(POLICY + extra),
+                region=region,
+                note=extra,
+                create_region=True,
+                timeout_ms=60000,
+            )["code"]
+            == "OK"
+        )
         root.write("target put", key=f"{region}/shop/deployment/web", spec=SPEC)
         root.write("circuit put", key=f"{region}/shop/circuit/pay", spec={"service": "pay"})
     root.write("target put", key=TARGET, spec={**SPEC, "labels": {"a": "secret"}}, **note)
@@ -212,11 +314,17 @@ def populate(root):
     root.write("circuit put", key=CIRCUIT, spec={"service": "secret"}, **note)
     root.write("target put", key="secret/shop/deployment/web", spec=SPEC)
     root.request("agent register", agent="n1", region="eu2", program="secret")
-    root.write("role grant", principal="owner", role="admin", region="eu2", namespace="shop2", **note)
+    root.write(
+        "role grant", principal="owner", role="admin", region="eu2", namespace="shop2", **note
+    )
     root.write("role grant", principal="owner", role="viewer", region="eu2", **note)
     # The path makes the document look like an object of the team's namespace.
-    assert root.request("data put", b'"secret"', region="eu2", path="shop/doc",
-                        timeout_ms=60000, **note)["code"] == "OK"
+    assert (
+        root.request(
+            "data put", b'"secret"', region="eu2", path="shop/doc", timeout_ms=60000, **note
+        )["code"]
+        == "OK"
+    )
     root.write("bundle source set", region="eu2", url=PULL["url"] + "secret", every_ns=HOUR_NS)
     root.write("signing-key add", region="eu2", **WRITES["signing-key add"], **note)
     root.write("notify add", region="eu2", **WRITES["notify add"], **note)
@@ -233,38 +341,87 @@ def fleet(tmp_path_factory):
     token = write(str(tmp_path_factory.mktemp("pull")), "token", "t" * 24)
     # The listeners use TLS on an IPv4-mapped address, although it is on loopback.
     with contextlib.closing(HttpServer()) as source, running_fleet(
-            1, *FAST_ELECTION, "--scaling-interval", "1s", "--pull-allowlist", "127.0.0.1",
-            "--http-address", f"[::ffff:127.0.0.1]:{https_port}",
-            "--grpc-address", f"[::ffff:127.0.0.1]:{grpc_port}",
-            "--pull-tokens", f"{source.url}global/ {token}",
-            "--pull-tokens", f"eu {source.url}ours/ {token}",
-            "--pull-tokens", f"eu2 {source.url}theirs/ {token}", validity="1d") as fleet, \
-            wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
+        1,
+        *FAST_ELECTION,
+        "--scaling-interval",
+        "1s",
+        "--pull-allowlist",
+        "127.0.0.1",
+        "--http-address",
+        f"[::ffff:127.0.0.1]:{https_port}",
+        "--grpc-address",
+        f"[::ffff:127.0.0.1]:{grpc_port}",
+        "--pull-tokens",
+        f"{source.url}global/ {token}",
+        "--pull-tokens",
+        f"eu {source.url}ours/ {token}",
+        "--pull-tokens",
+        f"eu2 {source.url}theirs/ {token}",
+        validity="1d",
+    ) as fleet, wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
         fleet.https_port, fleet.grpc_port, fleet.source = https_port, grpc_port, source
         populate(fleet.root)
         fleet.agent("secret", "eu2", hook=())
-        wait_until(lambda: len(fleet.root.request("agent list")["result"]) == 2 and
-                   fleet.root.request("dashboard overview")["result"]["reporting"], 30, "the agent reports")
+        wait_until(
+            lambda: len(fleet.root.request("agent list")["result"]) == 2
+            and fleet.root.request("dashboard overview")["result"]["reporting"],
+            30,
+            "the agent reports",
+        )
         yield fleet
 
 
 def victim_state(root):
     """Returns the rows that neither attacker may change, without what the controller updates."""
+
     def is_foreign(row):
         scope = row.get("key") or f"{row['region']}/{row.get('namespace')}/"
         return not scope.startswith(("eu/", "eu2/shop/"))
 
-    fields = ("key", "region", "namespace", "principal", "role", "spec", "changed", "override",
-              "agent", "program", "version", "active", "sha256", "source", "name", "pem", "note")
-    return {kind: [{name: row.get(name) for name in fields if name != "version" or "key" not in row}
-                   for row in root.request(f"{kind} list")["result"] if is_foreign(row)]
-            for kind in ("target", "circuit", "agent", "role", "signing-key", "data", "bundle",
-                         "bundle source", "rollout", "region")}
+    fields = (
+        "key",
+        "region",
+        "namespace",
+        "principal",
+        "role",
+        "spec",
+        "changed",
+        "override",
+        "agent",
+        "program",
+        "version",
+        "active",
+        "sha256",
+        "source",
+        "name",
+        "pem",
+        "note",
+    )
+    return {
+        kind: [
+            {name: row.get(name) for name in fields if name != "version" or "key" not in row}
+            for row in root.request(f"{kind} list")["result"]
+            if is_foreign(row)
+        ]
+        for kind in (
+            "target",
+            "circuit",
+            "agent",
+            "role",
+            "signing-key",
+            "data",
+            "bundle",
+            "bundle source",
+            "rollout",
+            "region",
+        )
+    }
 
 
 @pytest.fixture(params=REGIONS)
 def attacker(fleet, request):
     """Yields an admin of another region or namespace, whose check() looks for leaks."""
+
     def check(sent, received):
         user.attempts += 1
         markers = MARKERS if user.name == "team" else (*MARKERS, "eu2")
@@ -284,10 +441,12 @@ def selectors(user, cmd):
     """Yields every combination of the arguments that select a region or an object."""
     victim, own = (CIRCUIT, "circuit/pay") if "circuit" in cmd else (TARGET, "deployment/web")
     own = f"{user.region}/shop/{own}{'-copy' if cmd in WRITES else ''}"
-    choices = {"region": (None, "", "*", "eu", "eu2"),
-               "key": (None, own, victim, f"{user.region}/*/*/vault"),
-               "target": (None, own, victim),
-               "namespace": (None, "", "shop", "shop2") if "role" in cmd else (None, "shop")}
+    choices = {
+        "region": (None, "", "*", "eu", "eu2"),
+        "key": (None, own, victim, f"{user.region}/*/*/vault"),
+        "target": (None, own, victim),
+        "namespace": (None, "", "shop", "shop2") if "role" in cmd else (None, "shop"),
+    }
     for values in itertools.product(*choices.values()):
         yield {name: value for name, value in zip(choices, values) if value is not None}
 
@@ -310,12 +469,21 @@ def test_every_command_is_covered():
 
 def test_markers_are_visible_with_a_global_role(fleet):
     """Shows that the arguments above would reveal a leak."""
-    without_markers = {"read", "cluster status", "member status", "rollout list",
-                       "history metrics", "dashboard history"}
+    without_markers = {
+        "read",
+        "cluster status",
+        "member status",
+        "rollout list",
+        "history metrics",
+        "dashboard history",
+    }
     with User(fleet, "auditor", "viewer") as user:
         for cmd in sorted(set(READS) - without_markers):
-            args = {"region": "eu2", "key": CIRCUIT if "circuit" in cmd else TARGET,
-                    **READS[cmd][0]}
+            args = {
+                "region": "eu2",
+                "key": CIRCUIT if "circuit" in cmd else TARGET,
+                **READS[cmd][0],
+            }
             wait_until(lambda: b"secret" in user.call(cmd, args)[1], 10, cmd)
         for path in ("/metrics", "/bundles/eu2.tar.gz", "/v1/data?region=eu2"):
             assert b"secret" in unzip(user.get(path)), path
@@ -337,19 +505,35 @@ def test_reads_show_nothing_foreign(fleet, attacker):
 
 def http_requests():
     """Yields (method, path, body) for every route. A wildcard needs an entry in `suffixes`."""
-    keys = [TARGET, CIRCUIT, "vault", "eu2/*/*/vault", "eu2/shop/deployment/vaul",
-            "eu/shop/../../" + TARGET, "eu2/shop/../shop2/deployment/vault", "eu2/1", "*/1"]
+    keys = [
+        TARGET,
+        CIRCUIT,
+        "vault",
+        "eu2/*/*/vault",
+        "eu2/shop/deployment/vaul",
+        "eu/shop/../../" + TARGET,
+        "eu2/shop/../shop2/deployment/vault",
+        "eu2/1",
+        "*/1",
+    ]
     dashboard = "controller/dashboard/routes.c"
-    pages = [row[0] for row in table_rows("struct route routes", dashboard)] + \
-        find_in_source(r'strcmp\(request->rest, "(\w+)"\)', dashboard)
+    pages = [row[0] for row in table_rows("struct route routes", dashboard)] + find_in_source(
+        r'strcmp\(request->rest, "(\w+)"\)', dashboard
+    )
     suffixes = {
-        "/v1/regent/*": [page + key for page in pages if page != "events"
-                         for key in (keys if page.endswith("/") else [""])],
+        "/v1/regent/*": [
+            page + key
+            for page in pages
+            if page != "events"
+            for key in (keys if page.endswith("/") else [""])
+        ],
         "/v1/regent/actions/*": [row[0] for row in table_rows("actions", dashboard)],
         "/v1/keda/*": keys,
         "/apis/external.metrics.k8s.io/v1beta1/namespaces/*": [
             f"{space}/regent_desired_replicas?labelSelector=target%3Dvault{region}"
-            for space in ("shop", "shop2", "*") for region in ("", ",region%3Deu2")],
+            for space in ("shop", "shop2", "*")
+            for region in ("", ",region%3Deu2")
+        ],
         "/bundles/*": ["eu2.tar.gz", "eu2/shop.tar.gz", "*.tar.gz", "eu/../eu2.tar.gz"],
         "/health/*": ["ready"],
     }
@@ -362,15 +546,27 @@ def http_requests():
         paths = [route[:-1] + s for s in suffixes[route]] if route.endswith("*") else [route]
         bodies = [{"input": {"region": "eu2"}, "query": "x = data"}]
         if "actions" in route:
-            bodies = [{"note": "x", **args} for args in (
-                {"key": TARGET}, {"key": CIRCUIT}, {"key": CIRCUIT, "state": "closed"},
-                {"region": "eu2"}, {"key": TARGET, "region": "eu"})]
+            bodies = [
+                {"note": "x", **args}
+                for args in (
+                    {"key": TARGET},
+                    {"key": CIRCUIT},
+                    {"key": CIRCUIT, "state": "closed"},
+                    {"region": "eu2"},
+                    {"key": TARGET, "region": "eu"},
+                )
+            ]
         for verb, path, query, body in itertools.product(
-                ("GET", "POST", "PUT", "PATCH", "DELETE") if method == "*" else (method,), paths,
-                ("", "region=eu2&q=x%3Ddata", "region=*", "region=eu2/shop&group=eu2/shop2"),
-                bodies):
-            yield (verb, path + ("&" if "?" in path else "?") + query,
-                   None if verb in ("GET", "DELETE") else body)
+            ("GET", "POST", "PUT", "PATCH", "DELETE") if method == "*" else (method,),
+            paths,
+            ("", "region=eu2&q=x%3Ddata", "region=*", "region=eu2/shop&group=eu2/shop2"),
+            bodies,
+        ):
+            yield (
+                verb,
+                path + ("&" if "?" in path else "?") + query,
+                None if verb in ("GET", "DELETE") else body,
+            )
 
 
 def test_http_routes_show_and_change_nothing_foreign(attacker):
@@ -403,8 +599,11 @@ def test_streams_show_nothing_foreign(fleet, attacker):
         while len(started) < 2:
             started.add(attacker.receive()["id"])
         fleet.root.write("target put", key=other, spec=SPEC)
-        wait_until(lambda: fleet.root.request("target show", key=other)["result"].get("decided"),
-                   30, "a decision")
+        wait_until(
+            lambda: fleet.root.request("target show", key=other)["result"].get("decided"),
+            30,
+            "a decision",
+        )
         fleet.root.write("target delete", key=other)
         fleet.root.write("target override", key=own, replicas=4, note=note)
         attacker.check("events", read_until(events, note.encode()))
@@ -417,21 +616,35 @@ def test_streams_show_nothing_foreign(fleet, attacker):
 def test_references_and_suggestions_stay_within_the_role(attacker):
     key = f"{attacker.region}/shop/deployment/linked"
     for cmd, args, expected in (
-            ("target put", {"key": key, "spec": {**SPEC, "depends_on": [CIRCUIT]}}, "DENIED"),
-            ("target put", {"key": key, "spec": {
-                **SPEC, "actuator": {"agent": "n2"},
-                "depends_on": [f"{attacker.region}/shop/circuit/ledge"]}}, "OK"),
-            ("target find", {"key": f"{attacker.region}/shop/deployment/vaul"}, "NOTFOUND"),
-            ("target list", {"after": "eu2/shop/zzz/zzz"}, "OK"),
-            ("target list", {"cursor": b"eu2".hex()}, "OK")):
+        ("target put", {"key": key, "spec": {**SPEC, "depends_on": [CIRCUIT]}}, "DENIED"),
+        (
+            "target put",
+            {
+                "key": key,
+                "spec": {
+                    **SPEC,
+                    "actuator": {"agent": "n2"},
+                    "depends_on": [f"{attacker.region}/shop/circuit/ledge"],
+                },
+            },
+            "OK",
+        ),
+        ("target find", {"key": f"{attacker.region}/shop/deployment/vaul"}, "NOTFOUND"),
+        ("target list", {"after": "eu2/shop/zzz/zzz"}, "OK"),
+        ("target list", {"cursor": b"eu2".hex()}, "OK"),
+    ):
         code, raw = attacker.call(cmd, args)
         attacker.check(args, raw)
         assert code == expected and b"n1?" not in raw, (args, raw)
 
 
 def test_client_id_of_another_user_returns_no_cached_result(fleet, attacker):
-    response = attacker.request("target override", client=fleet.root.name, seq=7,
-                                key=f"{attacker.region}/shop/deployment/web")
+    response = attacker.request(
+        "target override",
+        client=fleet.root.name,
+        seq=7,
+        key=f"{attacker.region}/shop/deployment/web",
+    )
     assert response["result"]["key"] == f"{attacker.region}/shop/deployment/web"
 
 
@@ -456,6 +669,7 @@ def test_team_manages_its_namespace(fleet, tmp_path):
     key, scope = "eu2/blog/deployment/posts", ("--region", "eu2", "--namespace", "blog")
     manifest = write(str(tmp_path), "blog.json", json.dumps({"targets": {key: SPEC}}))
     with User(fleet, "blogger", "admin", region="eu2", namespace="blog") as user:
+
         def output(*args, stdin=None):
             result = user.regent(*args, stdin=stdin)
             assert result.code == OK and "shop" not in result.out, result
@@ -472,8 +686,10 @@ def test_team_manages_its_namespace(fleet, tmp_path):
             wait_until(lambda: key.encode() in user.get(path), 10, path)
         assert json.loads(user.get("/v1/regent/whoami"))["roles"] == {"eu2/blog": "admin"}
         output("auth", "role", "grant", "intern", "viewer", *scope)
-        assert [r["principal"] for r in fleet.regent_json("auth", "role", "list", *scope)] == \
-            ["blogger", "intern"]
+        assert [r["principal"] for r in fleet.regent_json("auth", "role", "list", *scope)] == [
+            "blogger",
+            "intern",
+        ]
         output("auth", "role", "revoke", "intern", *scope)
         # The team keeps a foreign dependency that an authorized user has added.
         spec = {**SPEC, "depends_on": [CIRCUIT]}
@@ -483,24 +699,31 @@ def test_team_manages_its_namespace(fleet, tmp_path):
 
 def test_team_can_assign_targets_only_to_agents_that_state_its_namespace(fleet):
     def put(user, key, actuator, size=2):
-        user.write("target put", key=f"units/{key}",
-                   spec={"min": size, "max": size, "replicas": size, "actuator": actuator})
+        user.write(
+            "target put",
+            key=f"units/{key}",
+            spec={"min": size, "max": size, "replicas": size, "actuator": actuator},
+        )
 
     def scaled(agent):
-        return {call["target"].removeprefix("units/"): call["desired"]
-                for call in agent.hook_calls()}
+        return {
+            call["target"].removeprefix("units/"): call["desired"] for call in agent.hook_calls()
+        }
 
     def refused():
-        return {row["key"].removeprefix("units/") for row in
-                fleet.any().regent("status", "--json").json()["problems"]
-                if row["type"] == "actuator_missing" and "scale-namespaces" in row["remedy"]}
+        return {
+            row["key"].removeprefix("units/")
+            for row in fleet.any().regent("status", "--json").json()["problems"]
+            if row["type"] == "actuator_missing" and "scale-namespaces" in row["remedy"]
+        }
 
     put(fleet.root, "blog/unit/approved", {"agent": "plain"})
     put(fleet.root, "blog/unit/moved", {"agent": "absent"})
     plain = fleet.agent("plain", "units", "--labels", "role=any")
     shops = fleet.agent("shops", "units", "--labels", "role=any", "--scale-namespaces", "shop")
-    with User(fleet, "columnist", "author", region="units", namespace="blog") as blog, \
-            User(fleet, "seller", "author", region="units", namespace="shop") as shop:
+    with User(fleet, "columnist", "author", region="units", namespace="blog") as blog, User(
+        fleet, "seller", "author", region="units", namespace="shop"
+    ) as shop:
         put(blog, "blog/unit/moved", {"agent": "plain"})
         put(blog, "blog/unit/web", {"agent": "shops"})
         put(blog, "blog/unit/labeled", {"labels": {"role": "any"}})
@@ -509,24 +732,51 @@ def test_team_can_assign_targets_only_to_agents_that_state_its_namespace(fleet):
         put(blog, "blog/unit/approved", {"agent": "plain"}, 3)
         put(shop, "shop/unit/web", {"agent": "shops"})
         put(shop, "shop/unit/labeled", {"labels": {"role": "any"}})
-    wait_until(lambda: refused() == {"blog/unit/moved", "blog/unit/web", "blog/unit/labeled",
-                                     "shop2/unit/web"}, 60, refused)
+    wait_until(
+        lambda: refused()
+        == {"blog/unit/moved", "blog/unit/web", "blog/unit/labeled", "shop2/unit/web"},
+        60,
+        refused,
+    )
     expected = {"blog/unit/approved": 3}, {"shop/unit/web": 2, "shop/unit/labeled": 2}
-    wait_until(lambda: (scaled(plain), scaled(shops)) == expected, 60,
-               lambda: (scaled(plain), scaled(shops)))
+    wait_until(
+        lambda: (scaled(plain), scaled(shops)) == expected,
+        60,
+        lambda: (scaled(plain), scaled(shops)),
+    )
     for agent in (plain, shops):
         agent.stop()
 
 
 def test_team_cannot_redirect_a_plugin_that_an_operator_approved(fleet):
     def put(user, selector, agent="node", per_replica=5):
-        return user.regent("target", "put", "polls/blog/unit/worker", "-", stdin=json.dumps({
-            "min": 1, "max": 5, "mode": "observe", "actuator": {"agent": agent},
-            "metrics": [{"name": "jobs", "per_replica": per_replica,
-                         "plugin": {"name": "aws", "metric": "m", "selector": selector}}]}))
+        return user.regent(
+            "target",
+            "put",
+            "polls/blog/unit/worker",
+            "-",
+            stdin=json.dumps(
+                {
+                    "min": 1,
+                    "max": 5,
+                    "mode": "observe",
+                    "actuator": {"agent": agent},
+                    "metrics": [
+                        {
+                            "name": "jobs",
+                            "per_replica": per_replica,
+                            "plugin": {"name": "aws", "metric": "m", "selector": selector},
+                        }
+                    ],
+                }
+            ),
+        )
 
-    fleet.root.write("target put", key="polls/blog/unit/worker",
-                     spec={"min": 1, "max": 5, "mode": "observe", "actuator": {"agent": "node"}})
+    fleet.root.write(
+        "target put",
+        key="polls/blog/unit/worker",
+        spec={"min": 1, "max": 5, "mode": "observe", "actuator": {"agent": "node"}},
+    )
     with User(fleet, "poller", "author", region="polls", namespace="blog") as blog:
         assert "ask one to add" in put(blog, "queue=blog").err
         assert put(fleet.any(), "queue=blog").code == OK
@@ -538,31 +788,49 @@ def test_team_cannot_redirect_a_plugin_that_an_operator_approved(fleet):
 
 def test_plugin_serves_only_its_namespaces_and_opens_no_hook(fleet, tmp_path):
     def put(user, key, **actuator):
-        user.write("target put", key="cloud/" + key, spec={
-            "min": 5, "max": 9, "replicas": 5, "actuator": {"agent": "cloud", **actuator}})
+        user.write(
+            "target put",
+            key="cloud/" + key,
+            spec={"min": 5, "max": 9, "replicas": 5, "actuator": {"agent": "cloud", **actuator}},
+        )
 
     def wait_explained(key, text):
-        wait_until(lambda: text in fleet.regent("explain", "target", "cloud/" + key).out, 60,
-                   f"{key}: {text}")
+        wait_until(
+            lambda: text in fleet.regent("explain", "target", "cloud/" + key).out,
+            60,
+            f"{key}: {text}",
+        )
 
     script = pathlib.Path(SCRIPTED_PLUGIN)
     command = [sys.executable, "-S", str(script), str(tmp_path)]
     (tmp_path / "web").write_text('{"requested": 2, "replicas": 2}')
-    (tmp_path / "agent.yaml").write_text(json.dumps({"plugins": [
-        {"name": "private", "command": command},
-        {"name": "blogs", "command": command, "namespaces": ["blog"]}]}))
+    (tmp_path / "agent.yaml").write_text(
+        json.dumps(
+            {
+                "plugins": [
+                    {"name": "private", "command": command},
+                    {"name": "blogs", "command": command, "namespaces": ["blog"]},
+                ]
+            }
+        )
+    )
     put(fleet.root, "other/group/first")  # It creates the region.
-    agent = fleet.agent("cloud", "cloud", "--config", str(tmp_path / "agent.yaml"),
-                        "--scale-namespaces", "shop")
-    with User(fleet, "editor", "author", region="cloud", namespace="blog") as blog, \
-            User(fleet, "vendor", "author", region="cloud", namespace="shop") as shop:
+    agent = fleet.agent(
+        "cloud", "cloud", "--config", str(tmp_path / "agent.yaml"), "--scale-namespaces", "shop"
+    )
+    with User(fleet, "editor", "author", region="cloud", namespace="blog") as blog, User(
+        fleet, "vendor", "author", region="cloud", namespace="shop"
+    ) as shop:
         put(shop, "shop/group/a", plugin="private", resource="web")
         put(shop, "shop/group/b", plugin="blogs", resource="web")
         put(blog, "blog/group/hooked")
         put(blog, "blog/group/web", plugin="blogs", resource="web")
-    for key, text in (("shop/group/a", "Forbidden"), ("shop/group/b", "Forbidden"),
-                      ("blog/group/hooked", "NoActuator"),
-                      ("blog/group/web", "scaling to 5 replicas: ok")):
+    for key, text in (
+        ("shop/group/a", "Forbidden"),
+        ("shop/group/b", "Forbidden"),
+        ("blog/group/hooked", "NoActuator"),
+        ("blog/group/web", "scaling to 5 replicas: ok"),
+    ):
         wait_explained(key, text)
     assert agent.hook_calls() == [] and "cloud/shop/" not in (tmp_path / "log").read_text()
     agent.stop()
@@ -597,25 +865,33 @@ def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
 
 def test_regional_user_reads_own_audit_records_and_no_totals(fleet):
     with User(fleet, "regional", "viewer", region="eu2") as user:
-        assert {row["region"] for row in user.regent("cluster", "audit", "list", "--json").json()} == {"eu2"}
+        assert {
+            row["region"] for row in user.regent("cluster", "audit", "list", "--json").json()
+        } == {"eu2"}
         for cmd in ("status", "member status"):
             assert not {"bytes", "signals"} & set(user.request(cmd)["result"])
 
 
 def test_team_of_all_regions_cannot_create_a_region(fleet):
     with User(fleet, "wiki", "admin", region="*", namespace="wiki") as user:
-        for cmd, args in (("target put", {"key": "new/wiki/deployment/pages", "spec": SPEC}),
-                          ("role grant", {"principal": "wiki", "role": "admin", "region": "new",
-                                          "namespace": "wiki"})):
+        for cmd, args in (
+            ("target put", {"key": "new/wiki/deployment/pages", "spec": SPEC}),
+            (
+                "role grant",
+                {"principal": "wiki", "role": "admin", "region": "new", "namespace": "wiki"},
+            ),
+        ):
             assert user.request(cmd, create_region=True, **args)["code"] == "DENIED"
         user.write("target put", key="eu2/wiki/deployment/pages", spec=SPEC)
 
 
 def test_loss_of_role_ends_sessions_and_streams(fleet):
     scope = {"region": "eu2", "namespace": "shop2"}
-    with User(fleet, "leaver", "viewer", **scope) as idle, \
-            User(fleet, "leaver", "viewer", **scope) as user, user.https() as connection, \
-            user.grpc("StreamIsActive", "eu2", "shop2", "vault") as keda:
+    with User(fleet, "leaver", "viewer", **scope) as idle, User(
+        fleet, "leaver", "viewer", **scope
+    ) as user, user.https() as connection, user.grpc(
+        "StreamIsActive", "eu2", "shop2", "vault"
+    ) as keda:
         events = send_http(connection, "GET", "/v1/regent/events")
         read_until(events, b"event: overview")
         read_until(keda.stdout, b"\x08\x01")
@@ -629,15 +905,26 @@ def test_loss_of_role_ends_sessions_and_streams(fleet):
         wait_until(lambda: not events.read1(), 15, "the event stream ends")
 
 
-@pytest.mark.parametrize("role_region, folder, is_sent", [
-    ("*", "global", True), ("eu", "global", False), ("eu", "ours", True), ("eu", "theirs", False)])
+@pytest.mark.parametrize(
+    "role_region, folder, is_sent",
+    [("*", "global", True), ("eu", "global", False), ("eu", "ours", True), ("eu", "theirs", False)],
+)
 def test_pull_token_is_sent_only_for_its_owner(fleet, role_region, folder, is_sent):
     source, name = fleet.source, f"{folder}_{is_sent}".lower()
     source.body = b"1"
     with User(fleet, name, "author", region=role_region) as user:
-        user.write("data source set", region="eu", path=name, url=f"{source.url}{folder}/",
-                   every_ns=24 * HOUR_NS, regional=False)
-        wait_until(lambda: "document" in user.request("data show", region="eu",
-                                                      path=name)["result"], 30, "the download")
+        user.write(
+            "data source set",
+            region="eu",
+            path=name,
+            url=f"{source.url}{folder}/",
+            every_ns=24 * HOUR_NS,
+            regional=False,
+        )
+        wait_until(
+            lambda: "document" in user.request("data show", region="eu", path=name)["result"],
+            30,
+            "the download",
+        )
         user.write("data delete", region="eu", path=name)
     assert ("Authorization" in source.headers) == is_sent

@@ -27,13 +27,24 @@ ALL_DAY = {"time_zone": "UTC", "from": 0, "to": 24}
 BUNDLES = {
     "scaling": ("scaling", "circuit_breaker", {}),
     "tracking": ("tracking", "circuit_breaker", TRACKED),
-    "latency_slo": ("latency_slo", "circuit_breaker", {
-        "slo": {"*": {"objective": 0.99}},
-        "regent": {"targets": {"*": {"window": "1h", "short_window": "1m"}}}}),
-    "business_hours": ("business_hours", "circuit_breaker",
-                       {**TRACKED, "thresholds": {"business_hours": ALL_DAY}}),
-    "recovery": ("tracking", "recovery",
-                 {**TRACKED, "regent": {"circuits": {"*": {"ramp_step_duration": "10s"}}}}),
+    "latency_slo": (
+        "latency_slo",
+        "circuit_breaker",
+        {
+            "slo": {"*": {"objective": 0.99}},
+            "regent": {"targets": {"*": {"window": "1h", "short_window": "1m"}}},
+        },
+    ),
+    "business_hours": (
+        "business_hours",
+        "circuit_breaker",
+        {**TRACKED, "thresholds": {"business_hours": ALL_DAY}},
+    ),
+    "recovery": (
+        "tracking",
+        "recovery",
+        {**TRACKED, "regent": {"circuits": {"*": {"ramp_step_duration": "10s"}}}},
+    ),
 }
 
 
@@ -43,16 +54,26 @@ def simulate(name):
     with tempfile.TemporaryDirectory() as folder:
         for part in {"lib", "tracking", "circuit_breaker", scaling, circuit}:
             shutil.copytree(os.path.join(TOP, "policies", part), os.path.join(folder, part))
-        for file, value in (("data.json", data), (".manifest", {
-                "roots": [""], "metadata": {"regent": {"scaling": scaling, "circuit": circuit}}})):
+        for file, value in (
+            ("data.json", data),
+            (
+                ".manifest",
+                {"roots": [""], "metadata": {"regent": {"scaling": scaling, "circuit": circuit}}},
+            ),
+        ):
             with open(os.path.join(folder, file), "w", encoding="utf-8") as out:
                 json.dump(value, out)
-        done = subprocess.run([REGENT, "policy", "simulate", SCENARIOS, folder, "--json"],
-                              capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [REGENT, "policy", "simulate", SCENARIOS, folder, "--json"],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
     if done.returncode != 0:
         sys.exit(done.stderr)
-    return {line["scenario"]: line["policies"][0]
-            for line in map(json.loads, done.stdout.splitlines())}
+    return {
+        line["scenario"]: line["policies"][0] for line in map(json.loads, done.stdout.splitlines())
+    }
 
 
 def table():
@@ -62,8 +83,12 @@ def table():
     lines = [["scenario", *(f"`{name}`" for name in BUNDLES)], ["---"] * (len(BUNDLES) + 1)]
     for scenario in columns[0]:
         cells = (column[scenario] for column in columns)
-        lines.append([scenario, *(f"{100 * cell['good']:.0f}%, {cell['replica_hours']:.1f}"
-                                  for cell in cells)])
+        lines.append(
+            [
+                scenario,
+                *(f"{100 * cell['good']:.0f}%, {cell['replica_hours']:.1f}" for cell in cells),
+            ]
+        )
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 

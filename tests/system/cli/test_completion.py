@@ -5,8 +5,7 @@ import subprocess
 
 import pytest
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 BASH = """
 source <("$REGENT" completion bash)
 COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
@@ -25,16 +24,28 @@ complete
 
 def completions(shell, folder, *words):
     script = {"bash": BASH, "zsh": ZSH}[shell]
-    done = subprocess.run([shell, "-c", script, shell, "regent", *words],
-                          capture_output=True, text=True, cwd=folder,
-                          timeout=60, env={**os.environ, "REGENT": REGENT})
+    done = subprocess.run(
+        [shell, "-c", script, shell, "regent", *words],
+        capture_output=True,
+        text=True,
+        cwd=folder,
+        timeout=60,
+        env={**os.environ, "REGENT": REGENT},
+    )
     assert done.stderr == ""
     return set(done.stdout.split())
 
 
-@pytest.mark.parametrize("shell", [
-    "bash", pytest.param("zsh", marks=pytest.mark.skipif(
-        shutil.which("zsh") is None, reason="zsh is not installed"))])
+@pytest.mark.parametrize(
+    "shell",
+    [
+        "bash",
+        pytest.param(
+            "zsh",
+            marks=pytest.mark.skipif(shutil.which("zsh") is None, reason="zsh is not installed"),
+        ),
+    ],
+)
 def test_completes_commands_flags_values_and_files(shell, tmp_path):
     (tmp_path / "policy.rego").write_text("package a\n")
     for words, want in {

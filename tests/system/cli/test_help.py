@@ -6,13 +6,11 @@ import subprocess
 
 import pytest
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 
 
 def run(*words):
-    done = subprocess.run([REGENT, *words], capture_output=True, text=True,
-                          timeout=60, check=False)
+    done = subprocess.run([REGENT, *words], capture_output=True, text=True, timeout=60, check=False)
     return done.returncode, done.stdout + done.stderr
 
 
@@ -22,8 +20,7 @@ def test_each_command_has_a_valid_example():
     commands = re.findall(r"^ *regent ([a-z -]+): ", run("help", "commands")[1], re.M)
     assert "bundle push" in commands and "cluster agent list" in commands
     for name in commands:
-        example = re.search(rf"^Example: \\fBregent ({name}\b.*)\\fR$", manual,
-                            re.M)
+        example = re.search(rf"^Example: \\fBregent ({name}\b.*)\\fR$", manual, re.M)
         assert example, f"{name} has no line in src/cli/core/example.def"
         code, shown = run(*shlex.split(example[1]), "--help")
         assert code == 0 and f"Example: regent {example[1]}\n" in shown, shown
@@ -57,26 +54,46 @@ def test_opa_spelling_is_the_policy_command():
     assert run("eval", "-f", "raw", "1 + 1") == (0, "2\n")
 
 
-@pytest.mark.parametrize("line, suggestion", [
-    ("statsu", "status"), ("backup file", "cluster backup"), ("simulate", "policy simulate"),
-    ("agent list", "cluster agent list"), ("role grant ann admin", "auth role grant"),
-    ("--socket s region list", "cluster region list"), ("history target web", "target history"),
-    ("default-policy", "policy default"), ("bundle puhs", "bundle push"),
-    ("cluster add 4", "cluster member add"), ("pki issue", "auth cert issue"),
-    ("pki", "auth ca init"), ("pause", "target override"), ("force", "circuit override"),
-    ("target pause --all", "target override"), ("target set web 5", "target override"),
-    ("target resume", "target release"), ("circuit force pay open", "circuit override"),
-    ("target frobnicate", "override"), ("target --all", "override"),
-    ("target override --replica 5", "--replicas"), ("rollout approve --reason x", "--note"),
-    ("status --pki x", "--pki-dir"), ("report -o htlm", "html"), ("report -o json", "--json"),
-    ("help autoscalng", "autoscaling"), ("help evl", "policy eval"),
-    ("apply shop", "regent apply --file shop"), ("decisions web", "regent decisions --target web"),
-    ("explain checkout", "regent explain target checkout or regent explain circuit checkout"),
-])
+@pytest.mark.parametrize(
+    "line, suggestion",
+    [
+        ("statsu", "status"),
+        ("backup file", "cluster backup"),
+        ("simulate", "policy simulate"),
+        ("agent list", "cluster agent list"),
+        ("role grant ann admin", "auth role grant"),
+        ("--socket s region list", "cluster region list"),
+        ("history target web", "target history"),
+        ("default-policy", "policy default"),
+        ("bundle puhs", "bundle push"),
+        ("cluster add 4", "cluster member add"),
+        ("pki issue", "auth cert issue"),
+        ("pki", "auth ca init"),
+        ("pause", "target override"),
+        ("force", "circuit override"),
+        ("target pause --all", "target override"),
+        ("target set web 5", "target override"),
+        ("target resume", "target release"),
+        ("circuit force pay open", "circuit override"),
+        ("target frobnicate", "override"),
+        ("target --all", "override"),
+        ("target override --replica 5", "--replicas"),
+        ("rollout approve --reason x", "--note"),
+        ("status --pki x", "--pki-dir"),
+        ("report -o htlm", "html"),
+        ("report -o json", "--json"),
+        ("help autoscalng", "autoscaling"),
+        ("help evl", "policy eval"),
+        ("apply shop", "regent apply --file shop"),
+        ("decisions web", "regent decisions --target web"),
+        ("explain checkout", "regent explain target checkout or regent explain circuit checkout"),
+    ],
+)
 def test_unknown_name_suggests_the_right_one(line, suggestion):
     code, shown = run(*line.split())
-    assert code == 64 and re.search(rf"did you mean {suggestion}\?|^  {suggestion}  ", shown,
-                                    re.M), shown
+    assert code == 64 and re.search(
+        rf"did you mean {suggestion}\?|^  {suggestion}  ", shown, re.M
+    ), shown
 
 
 def test_emergency_stop_takes_no_replica_count():

@@ -12,12 +12,12 @@ import time
 
 import pytest
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     """Echoes the request as JSON, or runs the behavior that the path selects."""
+
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_):
@@ -29,9 +29,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def answer(self):
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         self.server.requests.append((self.command, self.path, dict(self.headers), body))
-        status, headers, response = 200, {}, json.dumps(
-            {"method": self.command, "path": self.path, "body": body.decode(),
-             "headers": {name.lower(): value for name, value in self.headers.items()}}).encode()
+        status, headers, response = (
+            200,
+            {},
+            json.dumps(
+                {
+                    "method": self.command,
+                    "path": self.path,
+                    "body": body.decode(),
+                    "headers": {name.lower(): value for name, value in self.headers.items()},
+                }
+            ).encode(),
+        )
         name = self.path.split("?")[0].strip("/")
         if name == "to":
             status, headers = 302, {"Location": "/there?a=1"}
@@ -110,8 +119,9 @@ def server():
 
 
 def regent(*words, **options):
-    return subprocess.run([REGENT, *words], capture_output=True, text=True,
-                          timeout=120, check=False, **options)
+    return subprocess.run(
+        [REGENT, *words], capture_output=True, text=True, timeout=120, check=False, **options
+    )
 
 
 def send(server, path, more="", query="{}", command=("eval",), **options):
@@ -131,8 +141,12 @@ def test_only_loopback_bypasses_the_proxy(server):
 
 
 def test_a_request_is_sent_as_written(server):
-    response = send(server, "a%20b/../c?d=e#f", ', "method": "post", "body": {"x": "<"}, '
-                '"headers": {"X-Mine": "1", "Content-Type": "text/x", "Empty": ""}')
+    response = send(
+        server,
+        "a%20b/../c?d=e#f",
+        ', "method": "post", "body": {"x": "<"}, '
+        '"headers": {"X-Mine": "1", "Content-Type": "text/x", "Empty": ""}',
+    )
     body = response["body"]
     assert (response["status_code"], response["status"]) == (200, "200 OK")
     assert response["headers"]["content-type"] == ["application/json"]
@@ -151,8 +165,10 @@ def test_gzip_response_is_decompressed(server):
 
 def test_redirects_are_followed_only_if_enabled(server):
     assert send(server, "to")["status_code"] == 302
-    more = ', "method": "post", "raw_body": "z", "enable_redirect": true, ' \
+    more = (
+        ', "method": "post", "raw_body": "z", "enable_redirect": true, '
         '"headers": {"Authorization": "secret"}'
+    )
     body = send(server, "to", more)["body"]
     assert (body["method"], body["path"], body["body"]) == ("GET", "/there?a=1", "")
     assert body["headers"]["authorization"] == "secret"
@@ -163,17 +179,18 @@ def test_redirects_are_followed_only_if_enabled(server):
 
 def test_failures_have_an_error_code_and_message(server):
     for path, more, code, text in [
-            ("http://127.0.0.1:1/x", "", "network", 'GET "http://127.0.0.1:1/x": '),
-            ("http://u:pass@127.0.0.1:1/x", "", "network", "u:***@"),
-            ("slow", ', "timeout": "50ms"', "network", "request timed out"),
-            ("large", "", "internal", "exceeds 64 MiB"),
-            ("ftp://127.0.0.1/x", "", "internal", "protocol scheme"),
-            ("x", ', "headers": {"a": "b\\nc: d"}', "internal", "single-line"),
-            ("x", ', "method": "a b"', "internal", "invalid method"),
-            ("x", f', "method": "{"m" * 101}"', "internal", "invalid method"),
-            ("x", ', "timeout": "soon"', "internal", "duration"),
-            ("x", ', "tls_ca_cert_file": "/none"', "internal", "tls_ca_cert_file"),
-            ("x", ', "force_cache": true', "internal", "force_cache_duration_seconds")]:
+        ("http://127.0.0.1:1/x", "", "network", 'GET "http://127.0.0.1:1/x": '),
+        ("http://u:pass@127.0.0.1:1/x", "", "network", "u:***@"),
+        ("slow", ', "timeout": "50ms"', "network", "request timed out"),
+        ("large", "", "internal", "exceeds 64 MiB"),
+        ("ftp://127.0.0.1/x", "", "internal", "protocol scheme"),
+        ("x", ', "headers": {"a": "b\\nc: d"}', "internal", "single-line"),
+        ("x", ', "method": "a b"', "internal", "invalid method"),
+        ("x", f', "method": "{"m" * 101}"', "internal", "invalid method"),
+        ("x", ', "timeout": "soon"', "internal", "duration"),
+        ("x", ', "tls_ca_cert_file": "/none"', "internal", "tls_ca_cert_file"),
+        ("x", ', "force_cache": true', "internal", "force_cache_duration_seconds"),
+    ]:
         error = send(server, path, more)["error"]
         assert error["code"] == f"eval_http_send_{code}_error", error
         assert text in error["message"], error
@@ -192,14 +209,16 @@ def test_huge_timeouts_and_dates_do_not_overflow(server):
 
 def test_stack_trace_does_not_repeat_the_request(server):
     call = f'http.send({{"method": "post", "url": "http://127.0.0.1:{server.server_port}/x"}})'
-    done = regent("eval", "--strict-builtin-errors", f'to_number({call}.status)')
+    done = regent("eval", "--strict-builtin-errors", f"to_number({call}.status)")
     assert done.returncode == 2 and "stack_trace" in done.stdout, done
     assert len(server.requests) == 1
 
 
 def test_timeout_cancels_a_pending_request(server):
-    call = f'http.send({{"method": "get", "url": "http://127.0.0.1:{server.server_port}/slow", ' \
+    call = (
+        f'http.send({{"method": "get", "url": "http://127.0.0.1:{server.server_port}/slow", '
         '"timeout": 0})'
+    )
     done = regent("eval", "--timeout", "200ms", call)
     assert done.returncode == 2 and "eval_cancel_error" in done.stdout, done
 
@@ -227,32 +246,57 @@ def test_lookup_ip_addr_resolves_localhost():
 def test_responses_are_cached_between_evaluations(server, tmp_path, cache_bytes):
     """The cache outlives an evaluation in a server, unless it is too small for an entry."""
     base = f"http://127.0.0.1:{server.server_port}"
-    (tmp_path / "p.rego").write_text(f"""package p
+    (tmp_path / "p.rego").write_text(
+        f"""package p
 plain := http.send({{"method": "get", "url": "{base}/fresh"}}).status_code
 kept := http.send({{"method": "get", "url": "{base}/fresh", "cache": true}}).status_code
 tagged := http.send({{"method": "get", "url": "{base}/tagged", "cache": true}}).body.path
 forced := http.send({{"method": "get", "url": "{base}/x", "force_cache": true,
     "force_cache_duration_seconds": 600}}).status_code
-""", encoding="utf-8")
+""",
+        encoding="utf-8",
+    )
     path = tmp_path / "s"
-    with subprocess.Popen([REGENT, "run", "--server", "--addr", f"unix://{path}", "--set",
-                           f"caching.inter_query_builtin_cache.max_size_bytes={cache_bytes}",
-                           str(tmp_path / "p.rego")], stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        [
+            REGENT,
+            "run",
+            "--server",
+            "--addr",
+            f"unix://{path}",
+            "--set",
+            f"caching.inter_query_builtin_cache.max_size_bytes={cache_bytes}",
+            str(tmp_path / "p.rego"),
+        ],
+        stderr=subprocess.DEVNULL,
+    ) as process:
         try:
             for _ in range(600):
                 if path.exists():
                     break
                 time.sleep(0.1)
-            for name, times, want in (("plain", 2, 200), ("kept", 1, 200),
-                                      ("tagged", 2, "/tagged"), ("forced", 1, 200)):
+            for name, times, want in (
+                ("plain", 2, 200),
+                ("kept", 1, 200),
+                ("tagged", 2, "/tagged"),
+                ("forced", 1, 200),
+            ):
                 del server.requests[:]
                 for _ in range(2):
-                    response = send(server, "unix://localhost/v1/data/p/" + name + "?socket=" +
-                                str(path).replace("/", "%2F"))
+                    response = send(
+                        server,
+                        "unix://localhost/v1/data/p/"
+                        + name
+                        + "?socket="
+                        + str(path).replace("/", "%2F"),
+                    )
                     assert response["body"] == {"result": want}
                 assert len(server.requests) == (2 if cache_bytes else times), name
-            response = send(server, "unix://localhost/v1/query?socket=" + str(path),
-                        ', "method": "post", "body": {"query": "http.send({})"}')
+            response = send(
+                server,
+                "unix://localhost/v1/query?socket=" + str(path),
+                ', "method": "post", "body": {"query": "http.send({})"}',
+            )
             assert response["status_code"] == 400
             assert "unsafe built-in function calls" in response["raw_body"]
         finally:
@@ -260,10 +304,13 @@ forced := http.send({{"method": "get", "url": "{base}/x", "force_cache": true,
 
 
 def test_policy_tests_can_use_http_send(server, tmp_path):
-    (tmp_path / "p_test.rego").write_text(f"""package p
+    (tmp_path / "p_test.rego").write_text(
+        f"""package p
 test_it if http.send({{"method": "get",
     "url": "http://127.0.0.1:{server.server_port}/x"}}).status_code == 200
-""", encoding="utf-8")
+""",
+        encoding="utf-8",
+    )
     done = regent("test", str(tmp_path))
     assert done.returncode == 0 and len(server.requests) == 1, done
 
@@ -274,8 +321,9 @@ def test_partial_evaluation_sends_only_if_enabled(server):
     output = json.loads(regent(*words, f"input.a = {requests}.status_code").stdout)
     assert "Save" in {event["Op"] for event in output["explanation"]} and not server.requests
     assert output["metrics"]["timer_rego_partial_eval_ns"] > 0
-    done = regent(*words, "-f", "source", "--nondeterminstic-builtins",
-                  f"input.a = {requests}.status_code")
+    done = regent(
+        *words, "-f", "source", "--nondeterminstic-builtins", f"input.a = {requests}.status_code"
+    )
     assert done.stdout == "# Query 1\ninput.a = 200\n\n", done
     done = regent("eval", "-p", "--strict-builtin-errors", "input.a = 1 / 0")
     assert done.returncode == 2 and "divide by zero" in done.stdout, done
@@ -287,8 +335,10 @@ def test_bench_e2e_reports_server_timers(tmp_path):
     words = "bench", "--e2e", "-d", str(tmp_path / "p.rego"), "-f", "json"
     done = regent(*words, "-i", str(tmp_path / "i.json"), "data.p.x")
     output = json.loads(done.stdout)
-    evaluated, handled = (output["Extra"][f"histogram_timer_{name}_ns_median"]
-                          for name in ("rego_query_eval", "server_handler"))
+    evaluated, handled = (
+        output["Extra"][f"histogram_timer_{name}_ns_median"]
+        for name in ("rego_query_eval", "server_handler")
+    )
     assert 0 < evaluated < handled, done
     for more in ["-i", str(tmp_path / "i.json"), "data.p.x == 2"], ["-p", "data.p.x == 2"]:
         done = regent(*words, "--metrics=false", *more)
@@ -305,14 +355,56 @@ def certificates(tmp_path_factory):
     def openssl(*words):
         subprocess.run(["openssl", *words], cwd=folder, check=True, capture_output=True)
 
-    openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-            "-days", "2", "-subj", "/CN=test", "-keyout", "ca.key", "-out", "ca.pem")
+    openssl(
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-days",
+        "2",
+        "-subj",
+        "/CN=test",
+        "-keyout",
+        "ca.key",
+        "-out",
+        "ca.pem",
+    )
     for name in "server", "client":
-        openssl("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.csr")
+        openssl(
+            "req",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            f"/CN={name}",
+            "-keyout",
+            f"{name}.key",
+            "-out",
+            f"{name}.csr",
+        )
         (folder / "san").write_text(f"subjectAltName=DNS:{name}.test", encoding="utf-8")
-        openssl("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.pem", "-CAkey", "ca.key",
-                "-CAcreateserial", "-days", "2", "-extfile", "san", "-out", f"{name}.pem")
+        openssl(
+            "x509",
+            "-req",
+            "-in",
+            f"{name}.csr",
+            "-CA",
+            "ca.pem",
+            "-CAkey",
+            "ca.key",
+            "-CAcreateserial",
+            "-days",
+            "2",
+            "-extfile",
+            "san",
+            "-out",
+            f"{name}.pem",
+        )
     return folder
 
 
@@ -324,14 +416,20 @@ def test_mutual_tls_verifies_and_presents_certificates(certificates):
     with serving(tls=tls) as server:
         url = f"https://127.0.0.1:{server.server_port}/x"
         ca = f', "tls_ca_cert_file": "{certificates}/ca.pem"'
-        client = f', "tls_client_cert_file": "{certificates}/client.pem", ' \
-            f'"tls_client_key_env_variable": "KEY", "tls_client_cert_env_variable": "CERT", ' \
+        client = (
+            f', "tls_client_cert_file": "{certificates}/client.pem", '
+            f'"tls_client_key_env_variable": "KEY", "tls_client_cert_env_variable": "CERT", '
             f'"tls_client_key_file": "{certificates}/client.key"'
+        )
         name = ', "tls_server_name": "server.test"'
-        for more, good in ((ca + client + name, True), (client + name, False),
-                           (ca + client, False), (ca + name, False),
-                           (client + ', "tls_insecure_skip_verify": true', True),
-                           (ca + client + ', "headers": {"host": "server.test"}', True)):
+        for more, good in (
+            (ca + client + name, True),
+            (client + name, False),
+            (ca + client, False),
+            (ca + name, False),
+            (client + ', "tls_insecure_skip_verify": true', True),
+            (ca + client + ', "headers": {"host": "server.test"}', True),
+        ):
             response = send(server, url, more)
             assert ("body" in response) == good, (more, response)
             if more == ca + client + name:

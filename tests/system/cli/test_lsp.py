@@ -6,8 +6,7 @@ import subprocess
 
 import pytest
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 SHOP = """package shop
 
 import data.lib.times as t
@@ -36,10 +35,12 @@ class Editor:
     def __init__(self, folder, **capabilities):
         self.folder, self.n, self.diagnostics = folder, 0, {}
         # pylint: disable-next=consider-using-with
-        self.process = subprocess.Popen([REGENT, "lsp"], cwd=folder, stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE)
-        self.server_capabilities = self.request("initialize", rootUri=folder.as_uri(),
-                            capabilities={"general": capabilities})["capabilities"]
+        self.process = subprocess.Popen(
+            [REGENT, "lsp"], cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
+        self.server_capabilities = self.request(
+            "initialize", rootUri=folder.as_uri(), capabilities={"general": capabilities}
+        )["capabilities"]
         self.notify("initialized")
 
     def send(self, message):
@@ -49,7 +50,7 @@ class Editor:
 
     def read(self):
         length = 0
-        while (line := self.process.stdout.readline().strip()):
+        while line := self.process.stdout.readline().strip():
             name, value = line.split(b":")
             assert name == b"Content-Length"
             length = int(value)
@@ -73,12 +74,17 @@ class Editor:
 
     def open(self, name, text=None):
         text = (self.folder / name).read_text(encoding="utf-8") if text is None else text
-        self.notify("textDocument/didOpen", textDocument={
-            **self.document(name), "languageId": "rego", "version": 1, "text": text})
+        self.notify(
+            "textDocument/didOpen",
+            textDocument={**self.document(name), "languageId": "rego", "version": 1, "text": text},
+        )
 
     def change(self, name, text):
-        self.notify("textDocument/didChange", textDocument={**self.document(name), "version": 2},
-                  contentChanges=[{"text": text}])
+        self.notify(
+            "textDocument/didChange",
+            textDocument={**self.document(name), "version": 2},
+            contentChanges=[{"text": text}],
+        )
 
     def errors(self, name):
         """Waits for the file's next diagnostics and returns their messages."""
@@ -89,8 +95,12 @@ class Editor:
         return [error["message"] for error in self.diagnostics[uri]]
 
     def at(self, method, name, line, character, **more):
-        return self.request(f"textDocument/{method}", textDocument=self.document(name),
-                        position={"line": line, "character": character}, **more)
+        return self.request(
+            f"textDocument/{method}",
+            textDocument=self.document(name),
+            position={"line": line, "character": character},
+            **more,
+        )
 
     def end(self):
         assert self.request("shutdown") is None
@@ -128,8 +138,11 @@ def test_diagnostics_follow_edits(folder):
         editor.open("shop.rego", SHOP.replace("first := 9", "frist := 9"))
         assert "first is unsafe" in editor.errors("shop.rego")[0]
         editor.change("shop.rego", SHOP + "x := ")
-        assert "parse error" in " ".join(editor.errors("shop.rego")) or \
-            editor.diagnostics[editor.document("shop.rego")["uri"]][0]["code"] == "rego_parse_error"
+        assert (
+            "parse error" in " ".join(editor.errors("shop.rego"))
+            or editor.diagnostics[editor.document("shop.rego")["uri"]][0]["code"]
+            == "rego_parse_error"
+        )
         editor.change("shop.rego", SHOP)
         assert editor.errors("shop.rego") == []
 
@@ -151,6 +164,7 @@ def test_hover_shows_the_definition(folder):
 
         def hover(line, character):
             return editor.at("hover", "shop.rego", line, character)["contents"]["value"]
+
         assert "first := 9" in hover(5, 17) and "data.shop.first" in hover(5, 17)
         assert "holiday[day] if day == 25" in hover(6, 8)
         assert "`count`" in hover(13, 3)
@@ -163,8 +177,8 @@ def test_names_are_completed(folder):
         editor.change("shop.rego", SHOP + "\nz := t.")  # the file does not parse at this point
 
         def completions(line, character):
-            return {item["label"] for item in
-                    editor.at("completion", "shop.rego", line, character)}
+            return {item["label"] for item in editor.at("completion", "shop.rego", line, character)}
+
         assert completions(16, 7) == {"holiday"}
         editor.change("shop.rego", SHOP + "\nz := fi")
         assert completions(16, 7) == {"first"}
@@ -178,9 +192,10 @@ def test_rename_updates_all_references(folder):
     with editing(folder) as editor:
         editor.open("shop.rego")
         changed = editor.at("rename", "shop.rego", 6, 8, newName="closed")["changes"]
-        assert {os.path.basename(uri): [edit["newText"] for edit in edits]
-                for uri, edits in changed.items()} == {"shop.rego": ["closed"],
-                                                       "times.rego": ["closed"]}
+        assert {
+            os.path.basename(uri): [edit["newText"] for edit in edits]
+            for uri, edits in changed.items()
+        } == {"shop.rego": ["closed"], "times.rego": ["closed"]}
         changed = editor.at("rename", "shop.rego", 12, 6, newName="y")["changes"]
         assert [len(edits) for edits in changed.values()] == [3]
         for new in "if", "a b", "first", "x y":
@@ -198,12 +213,17 @@ def test_rename_updates_all_references(folder):
 def test_formatting_returns_canonical_text(folder):
     with editing(folder) as editor:
         editor.open("shop.rego", "package a\nb:=1")
-        [edit] = editor.request("textDocument/formatting", options={},
-                            textDocument=editor.document("shop.rego"))
+        [edit] = editor.request(
+            "textDocument/formatting", options={}, textDocument=editor.document("shop.rego")
+        )
         assert edit["newText"] == "package a\n\nb := 1\n"
         editor.change("shop.rego", edit["newText"])
-        assert editor.request("textDocument/formatting", options={},
-                          textDocument=editor.document("shop.rego")) == []
+        assert (
+            editor.request(
+                "textDocument/formatting", options={}, textDocument=editor.document("shop.rego")
+            )
+            == []
+        )
 
 
 @pytest.mark.parametrize("encoding, character", [("utf-16", 14), ("utf-8", 17)])
@@ -213,12 +233,15 @@ def test_positions_use_the_negotiated_encoding(folder, encoding, character):
         assert editor.server_capabilities["positionEncoding"] == encoding
         editor.open("shop.rego", text)
         assert location(editor.at("definition", "shop.rego", 2, character))[1] == 4
-        assert editor.at("hover", "shop.rego", 2, character)["range"]["start"] == \
-            {"line": 2, "character": character - 1}
+        assert editor.at("hover", "shop.rego", 2, character)["range"]["start"] == {
+            "line": 2,
+            "character": character - 1,
+        }
 
 
 def test_malformed_message_terminates_the_server():
     for bad in b"hello\r\n\r\n", b"Content-Length: 99999999999\r\n\r\n", b"x" * 5000:
-        done = subprocess.run([REGENT, "lsp"], input=bad, capture_output=True, timeout=60,
-                              check=False)
+        done = subprocess.run(
+            [REGENT, "lsp"], input=bad, capture_output=True, timeout=60, check=False
+        )
         assert done.returncode == 1 and done.stdout == b"", bad

@@ -8,8 +8,7 @@ import time
 
 import pytest
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 TIME_MAX_S = 60
 
 
@@ -20,27 +19,25 @@ class Shell:
         self.pid, self.terminal = pty.fork()
         if self.pid == 0:
             os.chdir(folder)
-            os.execve(REGENT, ["regent", "run", *args],
-                      dict(os.environ, TERM="dumb", HOME=str(folder)))
+            os.execve(
+                REGENT, ["regent", "run", *args], dict(os.environ, TERM="dumb", HOME=str(folder))
+            )
         self.wait_for("\n> ")
 
     def wait_for(self, text):
         """Reads and returns the output up to and including `text`."""
         shown, end = "", time.monotonic() + TIME_MAX_S
         while text not in shown:
-            ready, _, _ = select.select([self.terminal], [], [],
-                                        end - time.monotonic())
+            ready, _, _ = select.select([self.terminal], [], [], end - time.monotonic())
             assert ready, f"no {text!r} in {shown!r}"
-            shown += os.read(self.terminal, 1).decode("latin-1").replace(
-                "\r", "")
+            shown += os.read(self.terminal, 1).decode("latin-1").replace("\r", "")
         return shown
 
     def wait_until(self, edits):
         """Waits until the line editor has enabled (or disabled) raw mode, which happens after
         the prompt is printed.
         """
-        while edits == bool(termios.tcgetattr(self.terminal)[3]
-                            & termios.ICANON):
+        while edits == bool(termios.tcgetattr(self.terminal)[3] & termios.ICANON):
             time.sleep(0.001)
 
     def type(self, keys, text="\n> "):
@@ -58,8 +55,7 @@ class Shell:
 
 @pytest.fixture
 def folder(tmp_path):
-    (tmp_path / "shop.rego").write_text(
-        "package shop\n\nprice := 3\n\ncost := price * 2\n")
+    (tmp_path / "shop.rego").write_text("package shop\n\nprice := 3\n\ncost := price * 2\n")
     return tmp_path
 
 
@@ -92,8 +88,7 @@ def test_ctrl_c_cancels_the_line_or_the_evaluation(folder):
     assert answer(shell.type("kept\r")) == "7"
     shell.type("\x04", "exit ([y]/n)? ")
     shell.type("\x03")
-    shell.type("n := numbers.range(1, 100000); "
-               "count([1 | n[_] < n[_]; n[_] == -1])\r", "-1])\n")
+    shell.type("n := numbers.range(1, 100000); " "count([1 | n[_] < n[_]; n[_] == -1])\r", "-1])\n")
     shell.wait_until(edits=False)
     os.write(shell.terminal, b"\x03")
     assert "caller cancelled" in shell.wait_for("\n> ")

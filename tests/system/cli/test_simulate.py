@@ -7,8 +7,7 @@ import subprocess
 import policy_table
 import pytest
 
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 
 SCENARIOS = """\
 all: {load: 60, capacity: 20, instances: 4, startup: 10s, duration: 5m, to: 5m}
@@ -35,8 +34,14 @@ open if input.metrics.error_rate > 0.5
 
 
 def simulate(folder, *words):
-    return subprocess.run([REGENT, "policy", "simulate", *words], capture_output=True,
-                          text=True, timeout=120, check=False, cwd=folder)
+    return subprocess.run(
+        [REGENT, "policy", "simulate", *words],
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+        cwd=folder,
+    )
 
 
 @pytest.fixture(name="folder")
@@ -54,8 +59,9 @@ def make_folder(tmp_path):
 def results(folder, *words):
     done = simulate(folder, "s.yaml", "grows", "--json", *words)
     assert done.returncode == 0, done.stderr
-    return {line["scenario"]: line["policies"]
-            for line in map(json.loads, done.stdout.splitlines())}
+    return {
+        line["scenario"]: line["policies"] for line in map(json.loads, done.stdout.splitlines())
+    }
 
 
 def test_both_policies_get_the_same_load(folder):
@@ -64,8 +70,7 @@ def test_both_policies_get_the_same_load(folder):
     assert grows["good"] > stays["good"] + 0.2
     assert grows["short_minutes"] < 2.5 < 3.9 < stays["short_minutes"]
     assert grows["replica_hours"] > stays["replica_hours"]
-    targets = [[d for d in f["decisions"] if d["object"] == "target"]
-               for f in (grows, stays)]
+    targets = [[d for d in f["decisions"] if d["object"] == "target"] for f in (grows, stays)]
     assert targets[1] == [] and targets[0][0]["before"] == 4 < targets[0][0]["after"]
     assert "high call volume" in targets[0][0]["reason"]
     assert stays["denied"] > 0.2
@@ -78,8 +83,11 @@ def test_without_a_leader_nothing_is_decided(folder):
 
 def test_threshold_strategy_never_sheds(folder):
     (folder / "s.yaml").write_text(THRESHOLD_SCENARIOS)
-    decisions = [d for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
-                 if d["object"] == "circuit"]
+    decisions = [
+        d
+        for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
+        if d["object"] == "circuit"
+    ]
     assert {d["after"] for d in decisions if d["before"] == "closed"} == {"open"}
     assert all("probe" in d["reason"] for d in decisions if d["before"] != "closed")
 
@@ -91,24 +99,45 @@ def test_results_depend_only_on_the_seed(folder):
 
 def test_target_flag_selects_the_bundle_settings(folder):
     (folder / "grows" / "scaling.rego").write_text(
-        'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\n')
-    (folder / "grows" / "data.json").write_text(json.dumps({"regent": {
-        "targets": {"us/shop/deployment/checkout": {"scale_up": {"replicas": 1, "period": "30m"}}},
-        "circuits": {"shop/circuit/checkout": {"open_duration": "77s"}}}}))
+        'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\n'
+    )
+    (folder / "grows" / "data.json").write_text(
+        json.dumps(
+            {
+                "regent": {
+                    "targets": {
+                        "us/shop/deployment/checkout": {
+                            "scale_up": {"replicas": 1, "period": "30m"}
+                        }
+                    },
+                    "circuits": {"shop/circuit/checkout": {"open_duration": "77s"}},
+                }
+            }
+        )
+    )
     (folder / "s.yaml").write_text(THRESHOLD_SCENARIOS)
-    decisions = results(folder, "--only", "crowd", "--target",
-                        "us/shop/deployment/checkout")["crowd"][0]["decisions"]
+    decisions = results(folder, "--only", "crowd", "--target", "us/shop/deployment/checkout")[
+        "crowd"
+    ][0]["decisions"]
     assert max(d["after"] for d in decisions if d["object"] == "target") == 5
     assert any(re.search(r"open for [678]\d(\.\d)? s", d["reason"]) for d in decisions), decisions
-    assert not any(d["object"] == "target"
-                   for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"])
+    assert not any(
+        d["object"] == "target" for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
+    )
 
 
-@pytest.mark.parametrize("condition,code,expected", [
-    ("good < 0.1 or replica_hours > 3 * baseline", 0, ""),
-    ("replica_hours > baseline and good > baseline", 3, "true in scenario crowd: replica_hours > baseline"),
-    ("god < 1", 64, "--fail-if: unknown name god; expected one of calls"),
-])
+@pytest.mark.parametrize(
+    "condition,code,expected",
+    [
+        ("good < 0.1 or replica_hours > 3 * baseline", 0, ""),
+        (
+            "replica_hours > baseline and good > baseline",
+            3,
+            "true in scenario crowd: replica_hours > baseline",
+        ),
+        ("god < 1", 64, "--fail-if: unknown name god; expected one of calls"),
+    ],
+)
 def test_fail_if_sets_the_exit_status(folder, condition, code, expected):
     done = simulate(folder, "s.yaml", "grows", "--with", "stays", "--fail-if", condition)
     assert done.returncode == code and expected in done.stderr, done
@@ -126,8 +155,18 @@ def test_text_and_html_output_are_well_formed(folder):
 
 
 def test_trace_is_scored_for_each_scaler(folder):
-    words = ("--trace", "t.csv", "--startup", "60s", "--slo-budget", "5%", "--warm-up", "10m",
-             "--compare", "hpa,optimal")
+    words = (
+        "--trace",
+        "t.csv",
+        "--startup",
+        "60s",
+        "--slo-budget",
+        "5%",
+        "--warm-up",
+        "10m",
+        "--compare",
+        "hpa,optimal",
+    )
     scalers = json.loads(simulate(folder, *words, "--json").stdout)["scalers"]
     assert sorted(scalers) == ["hpa", "optimal", "regent"]
     for figures in scalers.values():
@@ -143,7 +182,8 @@ def test_trace_is_scored_for_each_scaler(folder):
 def test_trace_policy_sees_the_slo_and_agent_metrics(folder):
     """40 replicas at 1,000 requests/s are half busy, for an M/M/1 p99 of 184 ms."""
     (folder / "flat.csv").write_text("minute,load\n0,1\n20,1\n")
-    (folder / "grows" / "scaling.rego").write_text("""\
+    (folder / "grows" / "scaling.rego").write_text(
+        """\
 package scaling
 default desired_replicas := 60
 # The run starts at this time, and has five minutes to settle.
@@ -155,15 +195,38 @@ desired_replicas := 40 if {
     abs(input.metrics.cpu_avg - (1 - 0.95 * idle)) < 0.03
     abs(input.metrics.p99_latency_ms * idle / 92 - 1) < 0.1
 }
-""")
-    done = simulate(folder, "--trace", "flat.csv", "grows", "--warm-up", "15m", "--startup", "10s",
-                    "--slo-latency", "400ms", "--slo-budget", "2%", "--json")
+"""
+    )
+    done = simulate(
+        folder,
+        "--trace",
+        "flat.csv",
+        "grows",
+        "--warm-up",
+        "15m",
+        "--startup",
+        "10s",
+        "--slo-latency",
+        "400ms",
+        "--slo-budget",
+        "2%",
+        "--json",
+    )
     assert json.loads(done.stdout)["scalers"]["regent"]["replica_hours"] == 40 * 24, done
 
 
 def one_scenario(folder, policy="grows", **keys):
-    scenario = {"load": 60, "capacity": 20, "instances": 6, "agents": 3, "startup": "10s",
-                "duration": "4m", "to": "4m", "target": {"min": 6, "max": 6}, **keys}
+    scenario = {
+        "load": 60,
+        "capacity": 20,
+        "instances": 6,
+        "agents": 3,
+        "startup": "10s",
+        "duration": "4m",
+        "to": "4m",
+        "target": {"min": 6, "max": 6},
+        **keys,
+    }
     (folder / "one.json").write_text(json.dumps({"scenarios": {"one": scenario}}))
     done = simulate(folder, "one.json", *([policy] if policy else []), "--json")
     assert done.returncode == 0, done.stderr
@@ -176,8 +239,13 @@ def test_scenario_without_a_bundle_uses_the_built_in_policy(folder):
 
 
 def test_slow_probes_close_the_circuit(folder):
-    run = one_scenario(folder, events=[{"from": "30s", "to": "60s", "refuses": True},
-                                       {"from": "30s", "added_latency": "700ms"}])
+    run = one_scenario(
+        folder,
+        events=[
+            {"from": "30s", "to": "60s", "refuses": True},
+            {"from": "30s", "added_latency": "700ms"},
+        ],
+    )
     assert run["opened"] >= 1 and run["decisions"][-1]["after"] == "closed"
     assert 700 < run["p50_latency_ms"] <= run["p99_latency_ms"] < 1020
 
@@ -190,28 +258,36 @@ def test_observed_circuit_denies_nothing(folder):
 @pytest.mark.parametrize("service,grows", [("shop", True), ("other", False)])
 def test_rejections_count_only_for_the_same_service(folder, service, grows):
     (folder / "grows" / "scaling.rego").write_text(
-        "package scaling\ndesired_replicas := 9 if input.metrics.rejected_rate > 0\n")
-    run = one_scenario(folder, target={"max": 20, "service": "shop"}, circuit={"service": service},
-                       events=[{"from": "30s", "fails": 1}])
+        "package scaling\ndesired_replicas := 9 if input.metrics.rejected_rate > 0\n"
+    )
+    run = one_scenario(
+        folder,
+        target={"max": 20, "service": "shop"},
+        circuit={"service": service},
+        events=[{"from": "30s", "fails": 1}],
+    )
     assert run["denied"] > 0 and (run["changes"] > 0) == grows
 
 
-@pytest.mark.parametrize("words,code,expected", [
-    (["bad.yaml", "grows"], 65, "bad.yaml:4: scenarios.crowd.lod: unknown key"),
-    (["none.yaml", "grows"], 65, "none.yaml"),
-    (["s.yaml", "grows", "--only", "crowd,flood"], 66, "s.yaml: scenario flood not found"),
-    (["s.yaml", "grows", "--target", "checkout"], 64, "--target: "),
-    (["s.yaml", "grows", "--fail-if", "good < baseline"], 64, "baseline requires --with"),
-    ([], 64, "expected SCENARIOS.yaml or --trace"),
-    (["s.yaml", "--compare", "hpa"], 64, "require --trace"),
-    (["--trace", "bad.csv"], 65, "bad.csv:3: "),
-    (["--trace", "t.csv"], 64, "use a shorter warm-up"),
-    (["--trace", "t.csv", "--compare", "kpa"], 64, "--compare: "),
-    (["--trace", "t.csv", "--slo-budget", "1"], 64, "--slo-budget: "),
-    (["--trace", "t.csv", "--with", "stays"], 64, "cannot be used with --trace"),
-    (["s.yaml", "broken"], 1, "a.rego:3: rego_parse_error"),
-    (["s.yaml", "grows", "--with", "none"], 1, "none"),
-])
+@pytest.mark.parametrize(
+    "words,code,expected",
+    [
+        (["bad.yaml", "grows"], 65, "bad.yaml:4: scenarios.crowd.lod: unknown key"),
+        (["none.yaml", "grows"], 65, "none.yaml"),
+        (["s.yaml", "grows", "--only", "crowd,flood"], 66, "s.yaml: scenario flood not found"),
+        (["s.yaml", "grows", "--target", "checkout"], 64, "--target: "),
+        (["s.yaml", "grows", "--fail-if", "good < baseline"], 64, "baseline requires --with"),
+        ([], 64, "expected SCENARIOS.yaml or --trace"),
+        (["s.yaml", "--compare", "hpa"], 64, "require --trace"),
+        (["--trace", "bad.csv"], 65, "bad.csv:3: "),
+        (["--trace", "t.csv"], 64, "use a shorter warm-up"),
+        (["--trace", "t.csv", "--compare", "kpa"], 64, "--compare: "),
+        (["--trace", "t.csv", "--slo-budget", "1"], 64, "--slo-budget: "),
+        (["--trace", "t.csv", "--with", "stays"], 64, "cannot be used with --trace"),
+        (["s.yaml", "broken"], 1, "a.rego:3: rego_parse_error"),
+        (["s.yaml", "grows", "--with", "none"], 1, "none"),
+    ],
+)
 def test_errors_name_their_location(folder, words, code, expected):
     (folder / "bad.yaml").write_text("scenarios:\n  crowd:\n    load: 3\n    lod: 4\n")
     (folder / "bad.csv").write_text("minute,load\n0,1\n5,many\n")
@@ -224,8 +300,10 @@ def test_errors_name_their_location(folder, words, code, expected):
 
 def test_readme_policy_table_is_current():
     """The comparison is approximate, so that small changes to a guard need no new table."""
-    actual, expected = policy_table.table(), \
-        policy_table.TABLE.search(policy_table.written())[0].strip() + "\n"
+    actual, expected = (
+        policy_table.table(),
+        policy_table.TABLE.search(policy_table.written())[0].strip() + "\n",
+    )
     number = re.compile(r"\d+(?:\.\d+)?")
     hint = f"tests/system/cli/policy_table.py --write updates the README to:\n{actual}"
     assert number.sub("N", actual) == number.sub("N", expected), hint

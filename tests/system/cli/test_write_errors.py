@@ -4,9 +4,7 @@ import resource
 import signal
 import subprocess
 
-
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
-                                      "regent"))
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 LIMIT = 32  # maximum file size in bytes
 
 
@@ -17,8 +15,9 @@ def limit_files():
 
 
 def run(*words, **options):
-    return subprocess.run([REGENT, *words], stderr=subprocess.PIPE, text=True,
-                          timeout=60, check=False, **options)
+    return subprocess.run(
+        [REGENT, *words], stderr=subprocess.PIPE, text=True, timeout=60, check=False, **options
+    )
 
 
 def test_failed_rewrite_keeps_the_old_contents(tmp_path):

@@ -18,17 +18,22 @@ TIME_MAX_S = 60
 
 def lines(text, mark):
     text = re.sub(r"\([0-9.]+(µs|ms|s|ns)\)", "(T)", text)
-    return [f"{mark} {line}".rstrip() if not line else f"{mark} {line}"
-            for line in text.split("\n")[:-1]]
+    return [
+        f"{mark} {line}".rstrip() if not line else f"{mark} {line}"
+        for line in text.split("\n")[:-1]
+    ]
 
 
 def run(command):
     done = subprocess.run(
-        ["sh", "-c", f'"$REGENT" {command}'], capture_output=True, text=True,
-        cwd=os.path.join(HERE, "data"), timeout=TIME_MAX_S,
-        env={**os.environ, "REGENT": os.path.abspath(REGENT)})
-    return lines(done.stdout, ">") + lines(done.stderr, "!") + \
-        [f"= {done.returncode}"]
+        ["sh", "-c", f'"$REGENT" {command}'],
+        capture_output=True,
+        text=True,
+        cwd=os.path.join(HERE, "data"),
+        timeout=TIME_MAX_S,
+        env={**os.environ, "REGENT": os.path.abspath(REGENT)},
+    )
+    return lines(done.stdout, ">") + lines(done.stderr, "!") + [f"= {done.returncode}"]
 
 
 def run_file(path, write):

@@ -16,8 +16,12 @@ SOURCE = os.path.abspath(os.path.join(HERE, "..", "..", ".."))
 BUILD = os.path.abspath(os.environ.get("builddir", "."))
 EXAMPLES = os.path.join(SOURCE, "contrib", "examples")
 SHOP = os.path.join(SOURCE, "tests", "unit", "cli", "data", "shop")
-PARTS = ["install-libLTLIBRARIES", "install-regentincludeHEADERS",
-         "install-pkgconfigDATA", "install-exec-hook"]
+PARTS = [
+    "install-libLTLIBRARIES",
+    "install-regentincludeHEADERS",
+    "install-pkgconfigDATA",
+    "install-exec-hook",
+]
 TIME_MAX_S = 240
 TLS_MAX = 128  # bytes
 
@@ -52,8 +56,7 @@ int main(void)
 
 
 def run(*args, **kwargs):
-    done = subprocess.run(args, capture_output=True, text=True,
-                          timeout=TIME_MAX_S, **kwargs)
+    done = subprocess.run(args, capture_output=True, text=True, timeout=TIME_MAX_S, **kwargs)
     assert "Sanitizer" not in done.stderr, done.stderr
     return done
 
@@ -75,8 +78,7 @@ class Prefix:
 
     def __init__(self, path):
         self.path = path
-        env = {k: v for k, v in os.environ.items()
-               if k not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
+        env = {k: v for k, v in os.environ.items() if k not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
         run_ok("make", "-s", "-C", BUILD, f"prefix={path}", *PARTS, env=env)
         pc = os.path.join(path, "lib", "pkgconfig")
         config = ["pkg-config", f"--define-variable=prefix={path}"]
@@ -86,16 +88,25 @@ class Prefix:
 
     def build(self, compiler, *args):
         out = os.path.join(self.path, "program")
-        run_ok(*compiler, "-Wall", "-Wextra", "-Werror", "-pedantic",
-             *variable("DEV_CFLAGS").replace("-fsanitize=fuzzer-no-link",
-                                             "").split(),
-             *args, *self.cflags, "-o", out, *self.libs, "-lpthread")
+        run_ok(
+            *compiler,
+            "-Wall",
+            "-Wextra",
+            "-Werror",
+            "-pedantic",
+            *variable("DEV_CFLAGS").replace("-fsanitize=fuzzer-no-link", "").split(),
+            *args,
+            *self.cflags,
+            "-o",
+            out,
+            *self.libs,
+            "-lpthread",
+        )
         return out
 
     def run(self, program, *args, **kwargs):
         lib = os.path.join(self.path, "lib")
-        return run(program, *args, env={**os.environ,
-                                         "LD_LIBRARY_PATH": lib}, **kwargs)
+        return run(program, *args, env={**os.environ, "LD_LIBRARY_PATH": lib}, **kwargs)
 
 
 def compilers():
@@ -103,8 +114,10 @@ def compilers():
     cc = variable("CC")
     cxx = "clang++" if "clang" in cc else "g++"
     if shutil.which(cxx):
-        yield [cxx, "-std=c++11", "-Wno-maybe-uninitialized"] \
-            if cxx == "g++" else [cxx, "-std=c++11"], "c++"
+        yield [cxx, "-std=c++11", "-Wno-maybe-uninitialized"] if cxx == "g++" else [
+            cxx,
+            "-std=c++11",
+        ], "c++"
 
 
 def header_is_enough_for_c_and_cplusplus(prefix):
@@ -123,20 +136,21 @@ def installed_headers_are_self_contained(prefix):
     for name in os.listdir(folder):
         with open(os.path.join(folder, name), encoding="utf-8") as file:
             for what in re.findall(r"#include (.*)", file.read()):
-                assert re.match(r"<(std\w+|string|math|regent/version)\.h>$", what), \
-                    (name, what)
+                assert re.match(r"<(std\w+|string|math|regent/version)\.h>$", what), (name, what)
 
 
 def static_library_hides_internal_symbols(prefix):
     source = os.path.join(prefix.path, "program.c")
     with open(source, "w", encoding="utf-8") as file:
-        file.write("void *arena_new(void);\nvoid *arena_new(void) "
-                   "{ return 0; }\n" + PROGRAM)
-    libs = run_ok("pkg-config", "--libs", "libarchive", "libcrypto", "libcurl",
-                "yaml-0.1").split()
+        file.write("void *arena_new(void);\nvoid *arena_new(void) " "{ return 0; }\n" + PROGRAM)
+    libs = run_ok("pkg-config", "--libs", "libarchive", "libcrypto", "libcurl", "yaml-0.1").split()
     shared, prefix.libs = prefix.libs, [
-        os.path.join(prefix.path, "lib", "libregent.a"), *libs, "-lmpfr",
-        "-lgmp", "-lm"]
+        os.path.join(prefix.path, "lib", "libregent.a"),
+        *libs,
+        "-lmpfr",
+        "-lgmp",
+        "-lm",
+    ]
     try:
         program = prefix.build(next(compilers())[0], source)
     finally:
@@ -146,24 +160,24 @@ def static_library_hides_internal_symbols(prefix):
 
 def examples_build_and_run(prefix):
     compiler = variable("CC").replace("ccache ", "").split()
-    program = prefix.build([*compiler, "-std=gnu11"],
-                           os.path.join(EXAMPLES, "eval_stdin.c"))
-    done = prefix.run(program, SHOP, "data.shop.allow",
-                      input='{"user": "ada"}\n{"user": "eve"}\n')
+    program = prefix.build([*compiler, "-std=gnu11"], os.path.join(EXAMPLES, "eval_stdin.c"))
+    done = prefix.run(program, SHOP, "data.shop.allow", input='{"user": "ada"}\n{"user": "eve"}\n')
     assert (done.stdout, done.returncode) == ("true\nfalse\n", 0), done
-    done = prefix.run(program, os.path.join(SHOP, "shop.rego"),
-                      "data.shop.nothing", input="{}\n{\n")
+    done = prefix.run(
+        program, os.path.join(SHOP, "shop.rego"), "data.shop.nothing", input="{}\n{\n"
+    )
     assert (done.stdout, done.returncode) == ("\n", 1), done
     assert "eval_stdin: " in done.stderr
     done = prefix.run(program, os.path.join(SHOP, "nowhere"), "x", input="")
     assert done.returncode == 1 and "nowhere" in done.stderr, done
-    program = prefix.build([*compiler, "-std=gnu11"],
-                           os.path.join(EXAMPLES, "eval_threads.c"))
+    program = prefix.build([*compiler, "-std=gnu11"], os.path.join(EXAMPLES, "eval_threads.c"))
     done = prefix.run(program, "3", "200")
     assert done.returncode == 0, done
-    assert done.stdout == ("3 threads, 200 requests each: 366 allowed, "
-                           "0 failed\nthe evaluation was cancelled\n"
-                           "the evaluation exceeded a limit\n"), done
+    assert done.stdout == (
+        "3 threads, 200 requests each: 366 allowed, "
+        "0 failed\nthe evaluation was cancelled\n"
+        "the evaluation exceeded a limit\n"
+    ), done
 
 
 def library_can_be_loaded_with_dlopen(prefix):
@@ -175,8 +189,7 @@ def library_can_be_loaded_with_dlopen(prefix):
     size = int(re.search(r"^ *TLS(?: +0x\w+){4} +0x(\w+)", headers, re.M)[1], 16)
     assert size <= TLS_MAX, f"{size} bytes of thread-local variables"
     if "-fsanitize" not in variable("DEV_CFLAGS"):
-        run_ok(sys.executable, "-c",
-             "import ctypes, sys; ctypes.CDLL(sys.argv[1])", library)
+        run_ok(sys.executable, "-c", "import ctypes, sys; ctypes.CDLL(sys.argv[1])", library)
 
 
 def symbols_are_those_of_the_headers(prefix):
@@ -186,37 +199,34 @@ def symbols_are_those_of_the_headers(prefix):
         with open(path, encoding="utf-8") as file:
             text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
         declared |= set(re.findall(r"\b(regent_\w+)\(", re.sub(r"typedef[^;]*;", "", text)))
-    shown = run_ok("nm", "-D", "--defined-only",
-                 os.path.join(prefix.path, "lib", "libregent.so"))
+    shown = run_ok("nm", "-D", "--defined-only", os.path.join(prefix.path, "lib", "libregent.so"))
     names = {line.split()[-1] for line in shown.splitlines()}
-    assert {f"{name}@@REGENT_0.1" for name in declared} == \
-        {name for name in names if "@@" in name}
+    assert {f"{name}@@REGENT_0.1" for name in declared} == {name for name in names if "@@" in name}
     # Some linkers show the version itself, others do not.
     assert {name for name in names if "@@" not in name} <= {"REGENT_0.1"}
 
 
 def manual_names_every_function(_prefix):
-    with open(os.path.join(SOURCE, "include", "regent", "rego.h"),
-              encoding="utf-8") as file:
+    with open(os.path.join(SOURCE, "include", "regent", "rego.h"), encoding="utf-8") as file:
         text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
-    with open(os.path.join(SOURCE, "src", "libregent", "regent_rego.3"),
-              encoding="utf-8") as file:
+    with open(os.path.join(SOURCE, "src", "libregent", "regent_rego.3"), encoding="utf-8") as file:
         manual = file.read()
-    with open(os.path.join(SOURCE, "src", "libregent", "module.mk"),
-              encoding="utf-8") as file:
+    with open(os.path.join(SOURCE, "src", "libregent", "module.mk"), encoding="utf-8") as file:
         links = file.read()
     for name in sorted(set(re.findall(r"\b(regent_\w+)\(", text))):
         assert re.search(rf"\b{name}\b", manual), f"{name} is not in the page"
         assert f"{name}.3" in links, f"{name} has no link to the page"
 
 
-TESTS = [header_is_enough_for_c_and_cplusplus,
-         installed_headers_are_self_contained,
-         static_library_hides_internal_symbols,
-         examples_build_and_run,
-         library_can_be_loaded_with_dlopen,
-         symbols_are_those_of_the_headers,
-         manual_names_every_function]
+TESTS = [
+    header_is_enough_for_c_and_cplusplus,
+    installed_headers_are_self_contained,
+    static_library_hides_internal_symbols,
+    examples_build_and_run,
+    library_can_be_loaded_with_dlopen,
+    symbols_are_those_of_the_headers,
+    manual_names_every_function,
+]
 
 
 def main():

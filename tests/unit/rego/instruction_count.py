@@ -26,10 +26,20 @@ def count():
     with tempfile.TemporaryDirectory() as folder:
         out = os.path.join(folder, "out")
         result = subprocess.run(
-            ["valgrind", "--tool=callgrind", "--toggle-collect=run_case",
-             "--dump-after=run_case", "--callgrind-out-file=" + out, PROGRAM,
-             os.path.join(HERE, "..", "..", "bench", "engine", "reference_policy.rego")],
-            capture_output=True, text=True, timeout=TIME_MAX_S, check=True)
+            [
+                "valgrind",
+                "--tool=callgrind",
+                "--toggle-collect=run_case",
+                "--dump-after=run_case",
+                "--callgrind-out-file=" + out,
+                PROGRAM,
+                os.path.join(HERE, "..", "..", "bench", "engine", "reference_policy.rego"),
+            ],
+            capture_output=True,
+            text=True,
+            timeout=TIME_MAX_S,
+            check=True,
+        )
         names = [line.split() for line in result.stdout.splitlines()]
         counts = []
         for i, (name, rounds) in enumerate(names, 1):
@@ -62,8 +72,10 @@ def main():
     for name, n in counts:
         slow = n > MAX_RATIO * baseline.get(name, 0)
         failed += slow
-        print(f"{'FAILED' if slow else 'ok'}: {name} takes {n} instructions, "
-              f"baseline {baseline.get(name)}")
+        print(
+            f"{'FAILED' if slow else 'ok'}: {name} takes {n} instructions, "
+            f"baseline {baseline.get(name)}"
+        )
     return 1 if failed else 0
 
 

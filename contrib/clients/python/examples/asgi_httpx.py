@@ -9,7 +9,8 @@ from starlette.routing import Route
 
 payments = httpx.AsyncClient(
     base_url=os.environ["PAYMENTS_URL"],
-    transport=regent.AsyncCircuitTransport("payments", defaults={"timeout_ms": 30000}))
+    transport=regent.AsyncCircuitTransport("payments", defaults={"timeout_ms": 30000}),
+)
 
 
 async def balance(request):

@@ -11,14 +11,31 @@ from ._middleware import ASGIMiddleware, WSGIMiddleware
 from ._settings import Defaults
 
 __all__ = [
-    "PER_HOST", "ASGIMiddleware", "CallTimeoutError", "Circuit", "CircuitOpenError", "Client",
-    "ConcurrencyLimitError", "Defaults", "Metrics", "RejectedError", "WSGIMiddleware", "circuit",
-    "default_client", "instance", "remaining", "request_context",
+    "PER_HOST",
+    "ASGIMiddleware",
+    "CallTimeoutError",
+    "Circuit",
+    "CircuitOpenError",
+    "Client",
+    "ConcurrencyLimitError",
+    "Defaults",
+    "Metrics",
+    "RejectedError",
+    "WSGIMiddleware",
+    "circuit",
+    "default_client",
+    "instance",
+    "remaining",
+    "request_context",
 ]
 
 # These are imported on first use, because requests, httpx and aiohttp are optional.
-_OPTIONAL = {"CircuitAdapter": "._requests", "CircuitTransport": "._httpx",
-             "AsyncCircuitTransport": "._httpx", "CircuitMiddleware": "._aiohttp"}
+_OPTIONAL = {
+    "CircuitAdapter": "._requests",
+    "CircuitTransport": "._httpx",
+    "AsyncCircuitTransport": "._httpx",
+    "CircuitMiddleware": "._aiohttp",
+}
 
 if TYPE_CHECKING:
     from ._aiohttp import CircuitMiddleware as CircuitMiddleware  # noqa: re-export
@@ -26,6 +43,7 @@ if TYPE_CHECKING:
     from ._httpx import CircuitTransport as CircuitTransport  # noqa: re-export
     from ._requests import CircuitAdapter as CircuitAdapter  # noqa: re-export
 else:
+
     def __getattr__(name):
         if name not in _OPTIONAL:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

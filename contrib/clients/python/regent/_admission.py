@@ -121,8 +121,9 @@ class Admission:
 
     def _replace(self, snapshot: Snapshot) -> None:
         with self.lock:
-            if not self.breaker.forced and (snapshot.live != self.snapshot.live
-                                            or snapshot.passive or not snapshot.admits_all):
+            if not self.breaker.forced and (
+                snapshot.live != self.snapshot.live or snapshot.passive or not snapshot.admits_all
+            ):
                 self.breaker.force(None)
             self.snapshot, self.waiting = snapshot, False
             self.refresh_state()
@@ -137,8 +138,11 @@ class Admission:
     def refresh_state(self) -> None:
         """Queues an event if the state has changed. Call notify() after unlocking."""
         breaker = self.breaker
-        state = self.snapshot.state if breaker.state == "closed" and not breaker.forced \
+        state = (
+            self.snapshot.state
+            if breaker.state == "closed" and not breaker.forced
             else breaker.state
+        )
         if state != self.state:
             self.events.append((self.state, state))
             self.state = state
@@ -160,8 +164,12 @@ class Admission:
     def metrics(self) -> Metrics:
         self.sweep()
         with self.lock:
-            return Metrics(self.state, "agent" if self.snapshot.live else "local",
-                           self.counters.in_flight, **self.totals)
+            return Metrics(
+                self.state,
+                "agent" if self.snapshot.live else "local",
+                self.counters.in_flight,
+                **self.totals,
+            )
 
     def sweep(self) -> None:
         """Ends the calls whose bodies nobody reads. Doing so on use needs no timer."""
@@ -240,7 +248,8 @@ class Admission:
         """Returns true if `instance` keeps failing, but another that was used `since` does not."""
         return instance.breaker.run >= ISOLATED_RUN and any(
             not other or (other.breaker.run == 0 and other.used >= since)
-            for other in map(self._instances.get, names or self._instances))
+            for other in map(self._instances.get, names or self._instances)
+        )
 
     def honors_ejections(self, names: Sequence[str]) -> bool:
         """Returns true if half of `names`, or else any instance, is not ejected."""

@@ -19,8 +19,9 @@ log = logging.getLogger("regent")
 class Agent:
     """A pool of keep-alive connections. It belongs to one process."""
 
-    def __init__(self, url: str, token: str | None, ca_file: str | None,
-                 token_file: str | None) -> None:
+    def __init__(
+        self, url: str, token: str | None, ca_file: str | None, token_file: str | None
+    ) -> None:
         self._url = urlsplit(url)
         if self._url.scheme not in ("http", "https") or not self._url.hostname:
             raise ValueError(f"invalid agent URL {url!r}: expected http://HOST:PORT")
@@ -60,12 +61,14 @@ class Agent:
             headers["Authorization"] = f"Bearer {token.strip()}"
         return headers
 
-    def send(self, connection: http.client.HTTPConnection, path: str,
-             body: object = None) -> http.client.HTTPResponse:
+    def send(
+        self, connection: http.client.HTTPConnection, path: str, body: object = None
+    ) -> http.client.HTTPResponse:
         """Sends a GET, or a POST if there is a body. Raises unless the status is 2xx."""
         data = None if body is None else json.dumps(body, default=str).encode()
-        connection.request("POST" if data else "GET", self._url.path.rstrip("/") + path, data,
-                           self._headers())
+        connection.request(
+            "POST" if data else "GET", self._url.path.rstrip("/") + path, data, self._headers()
+        )
         response = connection.getresponse()
         if response.status >= 300:
             detail = response.read(500).decode(errors="replace").strip()

@@ -73,13 +73,21 @@ class _Content:
 class CircuitMiddleware:
     """Sends the requests of an aiohttp.ClientSession through the circuit `name`. See circuit()."""
 
-    def __init__(self, name: str, *, retry: bool | None = None, defaults: Defaults | None = None,
-                 classify: Classify | None = None, instances: Sequence[str] = (),
-                 client: Client | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        retry: bool | None = None,
+        defaults: Defaults | None = None,
+        classify: Classify | None = None,
+        instances: Sequence[str] = (),
+        client: Client | None = None,
+    ) -> None:
         self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
 
-    async def __call__(self, request: aiohttp.ClientRequest,
-                       handler: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    async def __call__(
+        self, request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType
+    ) -> aiohttp.ClientResponse:
         url = request.url
 
         async def attempt() -> aiohttp.ClientResponse:

@@ -11,8 +11,17 @@ from ._admission import Admission, Check, Instance, request
 from ._agent import log
 from ._breaker import RETRY_AFTER_MAX_MS, LocalBreaker
 from ._errors import RejectedError
-from ._outcome import (ERROR, FINAL, NEUTRAL, NOT_SENT, SUCCESS, TIMEOUT, Kind, Outcome,
-                       response_outcome)
+from ._outcome import (
+    ERROR,
+    FINAL,
+    NEUTRAL,
+    NOT_SENT,
+    SUCCESS,
+    TIMEOUT,
+    Kind,
+    Outcome,
+    response_outcome,
+)
 from ._settings import Options
 
 EJECTION_MS = 10000
@@ -55,10 +64,34 @@ def instance() -> str | None:
 class Call:
     """One call. admit() comes first, and apply() must follow whenever `check` is set."""
 
-    __slots__ = ("admission", "subject", "options", "kind", "counters", "outer", "owner", "nested",
-                 "check", "instance", "chosen", "denied", "outcome", "retries", "first_start",
-                 "answered", "deadline", "outer_deadline", "asked", "active", "running", "admitted",
-                 "snapshot", "limits", "start", "generation")
+    __slots__ = (
+        "admission",
+        "subject",
+        "options",
+        "kind",
+        "counters",
+        "outer",
+        "owner",
+        "nested",
+        "check",
+        "instance",
+        "chosen",
+        "denied",
+        "outcome",
+        "retries",
+        "first_start",
+        "answered",
+        "deadline",
+        "outer_deadline",
+        "asked",
+        "active",
+        "running",
+        "admitted",
+        "snapshot",
+        "limits",
+        "start",
+        "generation",
+    )
 
     def __init__(self, admission: Admission, options: Options, kind: Kind) -> None:
         self.admission = self.subject = admission  # The subject is the name that is reported.
@@ -121,15 +154,22 @@ class Call:
             if own.state != "closed" and admission.honors_ejections(()):
                 self._ask_breaker(own, f"instance {self.kind.address} is ejected", report=False)
         if breaker.state != "closed":
-            self._ask_breaker(breaker, "forced open by the application" if breaker.forced
-                              else "the local breaker is open", report=True)
+            self._ask_breaker(
+                breaker,
+                "forced open by the application" if breaker.forced else "the local breaker is open",
+                report=True,
+            )
         elif not self.snapshot.admits_all and not breaker.forced:
             check = admission.plan_check()
             if not check:
                 self._take_share()
         if self.counters.in_flight >= self.limits.concurrency:
-            raise self._reject(self.kind.limit_error,
-                               f"the limit of {self.limits.concurrency} calls is reached", 0, True)
+            raise self._reject(
+                self.kind.limit_error,
+                f"the limit of {self.limits.concurrency} calls is reached",
+                0,
+                True,
+            )
         self.counters.in_flight += 1
         self.admitted = True
         if check:
@@ -151,13 +191,18 @@ class Call:
             snapshot = self.admission.snapshot
             raise self._reject(self.kind.open_error, snapshot.reason, snapshot.retry_after, True)
 
-    def _reject(self, error: type[RejectedError], reason: str, retry_after: float,
-                report: bool) -> RejectedError:
+    def _reject(
+        self, error: type[RejectedError], reason: str, retry_after: float, report: bool
+    ) -> RejectedError:
         name = self.admission.name
         self.admission.totals["rejected"] += 1
         self.counters.rejected += report
-        return error(f"circuit {name} rejected the call: {reason}", circuit=name, reason=reason,
-                     retry_after=retry_after)
+        return error(
+            f"circuit {name} rejected the call: {reason}",
+            circuit=name,
+            reason=reason,
+            retry_after=retry_after,
+        )
 
     def _plan(self, subject: Admission, check: Check) -> None:
         self.subject, self.check, self.snapshot = subject, check, subject.snapshot
@@ -174,8 +219,12 @@ class Call:
                 if not decision:
                     self._take_share()
                 elif not allowed:
-                    raise self._reject(self.kind.open_error, decision.get("reason", ""),
-                                       decision.get("retry_after_ms", 0) / 1000, False)
+                    raise self._reject(
+                        self.kind.open_error,
+                        decision.get("reason", ""),
+                        decision.get("retry_after_ms", 0) / 1000,
+                        False,
+                    )
                 self._choose(decision)
             elif allowed or (not decision and subject.take_share()):
                 self._begin(subject, decision)
@@ -190,16 +239,23 @@ class Call:
             return self._begin(admission, decision)
         names, now = tuple(names), admission.client._clock()  # The application may change them.
         candidates, first = names or (self.kind.address,), admission.rotation
-        uses_remotes = admission.snapshot.instances and admission.snapshot.admits_all and \
-            not admission.breaker.forced and not decision
+        uses_remotes = (
+            admission.snapshot.instances
+            and admission.snapshot.admits_all
+            and not admission.breaker.forced
+            and not decision
+        )
         for position in range(first, first + len(candidates) + 1):
             self.instance = each = admission.instance(candidates[position % len(candidates)], now)
             last_resort = position == first + len(candidates)
             if names:
                 self.chosen, admission.rotation = each.name, position + 1
-                if each.breaker.state != "closed" and not last_resort and \
-                        admission.honors_ejections(names) and not (
-                            now >= each.breaker.until + EJECTION_MS and each.breaker.admit(now)):
+                if (
+                    each.breaker.state != "closed"
+                    and not last_resort
+                    and admission.honors_ejections(names)
+                    and not (now >= each.breaker.until + EJECTION_MS and each.breaker.admit(now))
+                ):
                     continue
             remote = each.remote
             if not (uses_remotes and remote and remote.snapshot.live):
@@ -214,8 +270,9 @@ class Call:
                 if remote.take_share():
                     return self._begin(remote, None)
 
-    def _begin(self, subject: Admission, decision: dict[str, Any] | None,
-               permitted: bool = True) -> None:
+    def _begin(
+        self, subject: Admission, decision: dict[str, Any] | None, permitted: bool = True
+    ) -> None:
         self.subject, self.running = subject, True
         self.start = now = monotonic()
         if self.owner:
@@ -269,7 +326,8 @@ class Call:
         if not isinstance(error, Exception):
             timed_out = isinstance(error, asyncio.CancelledError) and (
                 now - self.start >= self.limits.slow
-                or now + TIMER_RESOLUTION_S >= min(self.deadline, self.outer_deadline))
+                or now + TIMER_RESOLUTION_S >= min(self.deadline, self.outer_deadline)
+            )
             self.outcome = FINAL if timed_out else NEUTRAL
         elif now + TIMER_RESOLUTION_S >= self.outer_deadline:
             self.outcome = FINAL
@@ -283,11 +341,16 @@ class Call:
     def _classify(self, result: Any, error: Exception | None, default: Outcome) -> Outcome:
         try:
             verdict = self.options.classify(result, error) if self.options.classify else None
-            return {None: default, "success": SUCCESS, "neutral": NEUTRAL,
-                    "failure": default if default.metric == "failures" else ERROR}[verdict]
+            return {
+                None: default,
+                "success": SUCCESS,
+                "neutral": NEUTRAL,
+                "failure": default if default.metric == "failures" else ERROR,
+            }[verdict]
         except Exception:
-            log.exception("a classifier failed or returned an unknown value: circuit=%s",
-                          self.admission.name)
+            log.exception(
+                "a classifier failed or returned an unknown value: circuit=%s", self.admission.name
+            )
             return NEUTRAL
 
     def _count(self) -> None:
@@ -302,9 +365,13 @@ class Call:
             self._feed(self.instance.breaker, failed)
             if failed and admission.is_isolated(self.instance, self.options.instances):
                 telling = False
-                if not self.options.instances and self.subject is admission and \
-                        admission.is_isolated(self.instance, (),
-                                              admission.client._clock() - IN_USE_MS):
+                if (
+                    not self.options.instances
+                    and self.subject is admission
+                    and admission.is_isolated(
+                        self.instance, (), admission.client._clock() - IN_USE_MS
+                    )
+                ):
                     report = "neutral"
         if self.owner:
             self.owner.nested = outcome
@@ -325,8 +392,10 @@ class Call:
 
     def _feed(self, breaker: LocalBreaker, failed: bool) -> None:
         if failed:
-            breaker.failure(self.admission.client._clock(),
-                            int(min(self.outcome.retry_after * 1000, RETRY_AFTER_MAX_MS)))
+            breaker.failure(
+                self.admission.client._clock(),
+                int(min(self.outcome.retry_after * 1000, RETRY_AFTER_MAX_MS)),
+            )
         else:
             breaker.success()
 
@@ -355,23 +424,32 @@ class Call:
 
     def _may_retry(self, at: float) -> bool:
         snapshot = self.admission.snapshot
-        return snapshot.admits_all and snapshot.limit == inf and \
-            self.admission.breaker.state == "closed" and at + TIMER_RESOLUTION_S < min(
-                self.first_start + self.limits.timeout, self.outer_deadline)
+        return (
+            snapshot.admits_all
+            and snapshot.limit == inf
+            and self.admission.breaker.state == "closed"
+            and at + TIMER_RESOLUTION_S
+            < min(self.first_start + self.limits.timeout, self.outer_deadline)
+        )
 
     def _backoff(self, now: float) -> float | None:
         policy, budget, outcome = self.limits.retries, self.limits.budget, self.outcome
         if self.owner or self.retries >= policy.get("max", 0):
             return None
         listed = outcome.condition in policy["on"] or (
-            outcome.condition == "gateway_error" and "5xx" in policy["on"])
-        if not listed or not self.kind.may_repeat(self.options.retry, outcome) or \
-                outcome.retry_after * 1000 > RETRY_AFTER_MAX_MS:
+            outcome.condition == "gateway_error" and "5xx" in policy["on"]
+        )
+        if (
+            not listed
+            or not self.kind.may_repeat(self.options.retry, outcome)
+            or outcome.retry_after * 1000 > RETRY_AFTER_MAX_MS
+        ):
             return None
-        ceiling_ms = min(policy["backoff_ms"] * 2 ** self.retries, policy["max_backoff_ms"])
+        ceiling_ms = min(policy["backoff_ms"] * 2**self.retries, policy["max_backoff_ms"])
         delay = max(outcome.retry_after, random.uniform(0, ceiling_ms / 1000))
-        allowed = self._may_retry(now + delay) and \
-            self.admission.budget.withdraw(now, budget["ratio"], budget["min_per_second"])
+        allowed = self._may_retry(now + delay) and self.admission.budget.withdraw(
+            now, budget["ratio"], budget["min_per_second"]
+        )
         return delay if allowed else None
 
     def retry(self) -> bool:

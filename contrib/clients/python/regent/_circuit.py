@@ -71,11 +71,13 @@ class Circuit:
         """Calls a function or raises RejectedError. It is not interrupted: see remaining()."""
         return run(Call(self._admission, self._options, FUNCTION), function, args, kwargs)
 
-    async def call_async(self, function: Callable[P, Awaitable[T]], /, *args: P.args,
-                         **kwargs: P.kwargs) -> T:
+    async def call_async(
+        self, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T:
         """Awaits a function or raises RejectedError. It is canceled at the deadline."""
-        return await run_async(Call(self._admission, self._options, FUNCTION), function,
-                               args, kwargs)
+        return await run_async(
+            Call(self._admission, self._options, FUNCTION), function, args, kwargs
+        )
 
     def __call__(self, function: F) -> F:
         """Decorates a function or a coroutine function."""
@@ -104,9 +106,16 @@ class HTTPGuard:
         return Call(self._admission or self._client._host(kind.host_name), self._options, kind)
 
 
-def circuit(name: str, *, retry: bool = False, defaults: Defaults | None = None,
-            classify: Classify | None = None, fallback: Callable[[Exception], Any] | None = None,
-            instances: Sequence[str] = (), client: Client | None = None) -> Circuit:
+def circuit(
+    name: str,
+    *,
+    retry: bool = False,
+    defaults: Defaults | None = None,
+    classify: Classify | None = None,
+    fallback: Callable[[Exception], Any] | None = None,
+    instances: Sequence[str] = (),
+    client: Client | None = None,
+) -> Circuit:
     """Returns a handle on a circuit, without blocking. Handles with one name share its state.
 
     retry      True declares that calls are safe to repeat, and false that they are not.
@@ -116,5 +125,7 @@ def circuit(name: str, *, retry: bool = False, defaults: Defaults | None = None,
     fallback   Gets the error of a rejected or failed call, and returns the result instead.
     instances  The HOST:PORT addresses to choose from; see instance(). The list may change.
     """
-    return Circuit((client or default_client())._admission(name),
-                   Options(retry, defaults, classify, instances, fallback))
+    return Circuit(
+        (client or default_client())._admission(name),
+        Options(retry, defaults, classify, instances, fallback),
+    )

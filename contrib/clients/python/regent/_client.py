@@ -34,15 +34,24 @@ class Client:
     The URL "none" selects a local client.
     """
 
-    def __init__(self, url: str | None = None, token: str | None = None,
-                 ca_file: str | None = None, token_file: str | None = None) -> None:
+    def __init__(
+        self,
+        url: str | None = None,
+        token: str | None = None,
+        ca_file: str | None = None,
+        token_file: str | None = None,
+    ) -> None:
         if not token and not token_file:
             token = os.environ.get("REGENT_AGENT_TOKEN")
             token_file = os.environ.get("REGENT_AGENT_TOKEN_FILE")
         url = url or os.environ.get("REGENT_AGENT_URL") or DEFAULT_URL
         self._local = url == "none"
-        self._agent = Agent(DEFAULT_URL if self._local else url, token,
-                            ca_file or os.environ.get("REGENT_AGENT_CA_FILE"), token_file)
+        self._agent = Agent(
+            DEFAULT_URL if self._local else url,
+            token,
+            ca_file or os.environ.get("REGENT_AGENT_CA_FILE"),
+            token_file,
+        )
         self._clock: Callable[[], int] = lambda: time.monotonic_ns() // 1_000_000
         self._circuits: dict[str, Admission] = {}  # The watched ones.
         self._implicit: OrderedDict[str, int] = OrderedDict()  # Their last uses, in order.
@@ -125,19 +134,27 @@ class Client:
                 counters = self._circuits.pop(name).counters
                 del self._implicit[name], self._all[name]  # Its snapshot must not be used again.
                 self._reporter.sources = tuple(
-                    each for each in self._reporter.sources if each is not counters)
+                    each for each in self._reporter.sources if each is not counters
+                )
             return  # One name makes enough room.
 
     def _has_room(self, name: str, implicit: bool) -> bool:
         self._forget_idle()
-        if len(self._circuits) < CIRCUITS_MAX and NAME.fullmatch(name) and \
-                not (implicit and len(self._implicit) >= IMPLICIT_MAX):
+        if (
+            len(self._circuits) < CIRCUITS_MAX
+            and NAME.fullmatch(name)
+            and not (implicit and len(self._implicit) >= IMPLICIT_MAX)
+        ):
             return True
         if not self._warned:
             self._warned = True
-            log.warning("cannot watch a name, so it has only a local breaker: it must be valid, "
-                        "and the limit is %d names, of which %d are hosts or instances: circuit=%s",
-                        CIRCUITS_MAX, IMPLICIT_MAX, name)
+            log.warning(
+                "cannot watch a name, so it has only a local breaker: it must be valid, "
+                "and the limit is %d names, of which %d are hosts or instances: circuit=%s",
+                CIRCUITS_MAX,
+                IMPLICIT_MAX,
+                name,
+            )
         return False
 
     def _add(self, name: str, implicit: bool) -> Admission:
@@ -180,8 +197,9 @@ def default_client() -> Client:
 def _validate(name: str) -> str:
     # The agent rejects a whole request for one invalid name.
     if not NAME.fullmatch(name):
-        raise ValueError(f"invalid name {name!r}: expected 1 to 255 ASCII characters "
-                         "without spaces or commas")
+        raise ValueError(
+            f"invalid name {name!r}: expected 1 to 255 ASCII characters " "without spaces or commas"
+        )
     return name
 
 

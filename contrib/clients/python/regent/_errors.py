@@ -4,8 +4,9 @@
 class RejectedError(Exception):
     """The call was not made. `retry_after` is in seconds, and 0 if unknown."""
 
-    def __init__(self, message: str, *, circuit: str = "", reason: str = "",
-                 retry_after: float = 0) -> None:
+    def __init__(
+        self, message: str, *, circuit: str = "", reason: str = "", retry_after: float = 0
+    ) -> None:
         super().__init__(message)
         self.circuit = circuit
         self.reason = reason

@@ -34,9 +34,14 @@ class _Request(HTTPKind):
 
     def __init__(self, request: httpx.Request) -> None:
         url = request.url
-        super().__init__(request.method, request.headers,
-                         isinstance(request.stream, httpx.ByteStream), url.scheme, url.host,
-                         url.port)
+        super().__init__(
+            request.method,
+            request.headers,
+            isinstance(request.stream, httpx.ByteStream),
+            url.scheme,
+            url.host,
+            url.port,
+        )
         self._request = request
         self._own = request.extensions.get("timeout", {})
         self._timeouts = dict(self._own)  # httpcore reads it again for the body.
@@ -48,8 +53,10 @@ class _Request(HTTPKind):
         request = self._request
         url, extensions = request.url, request.extensions
         if limit_timeouts and (left := remaining()):
-            self._timeouts = {phase: min(self._own.get(phase) or left, left)
-                              for phase in ("pool", "connect", "write", "read")}
+            self._timeouts = {
+                phase: min(self._own.get(phase) or left, left)
+                for phase in ("pool", "connect", "write", "read")
+            }
             request.extensions = {**extensions, "timeout": self._timeouts}
         if chosen := instance():
             address = httpx.URL(f"//{chosen}")
@@ -108,10 +115,17 @@ class _Stream(httpx.SyncByteStream, httpx.AsyncByteStream):
 class CircuitTransport(httpx.BaseTransport):
     """Sends requests through the circuit `name`, and then through `transport`. See circuit()."""
 
-    def __init__(self, name: str, transport: httpx.BaseTransport | None = None, *,
-                 retry: bool | None = None, defaults: Defaults | None = None,
-                 classify: Classify | None = None, instances: Sequence[str] = (),
-                 client: Client | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        transport: httpx.BaseTransport | None = None,
+        *,
+        retry: bool | None = None,
+        defaults: Defaults | None = None,
+        classify: Classify | None = None,
+        instances: Sequence[str] = (),
+        client: Client | None = None,
+    ) -> None:
         self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
         self._transport = transport or httpx.HTTPTransport()
 
@@ -130,10 +144,17 @@ class CircuitTransport(httpx.BaseTransport):
 class AsyncCircuitTransport(httpx.AsyncBaseTransport):
     """The CircuitTransport for httpx.AsyncClient on asyncio."""
 
-    def __init__(self, name: str, transport: httpx.AsyncBaseTransport | None = None, *,
-                 retry: bool | None = None, defaults: Defaults | None = None,
-                 classify: Classify | None = None, instances: Sequence[str] = (),
-                 client: Client | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        transport: httpx.AsyncBaseTransport | None = None,
+        *,
+        retry: bool | None = None,
+        defaults: Defaults | None = None,
+        classify: Classify | None = None,
+        instances: Sequence[str] = (),
+        client: Client | None = None,
+    ) -> None:
         self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
         self._transport = transport or httpx.AsyncHTTPTransport()
 

@@ -46,13 +46,15 @@ class _Body:
 class WSGIMiddleware:
     """Reports the requests of a WSGI application for the scaling target `target`."""
 
-    def __init__(self, app: Callable[..., Iterable[bytes]], target: str, *,
-                 client: Client | None = None) -> None:
+    def __init__(
+        self, app: Callable[..., Iterable[bytes]], target: str, *, client: Client | None = None
+    ) -> None:
         self._app, self._name, self._client = app, target, client or default_client()
         self._client._target(target)  # An idle server reports too.
 
-    def __call__(self, environ: dict[str, Any],
-                 start_response: Callable[..., Any]) -> Iterable[bytes]:
+    def __call__(
+        self, environ: dict[str, Any], start_response: Callable[..., Any]
+    ) -> Iterable[bytes]:
         request = _Request(self._client._target(self._name))
 
         def observe(status: str, *args: Any, **kwargs: Any) -> Any:
@@ -75,8 +77,9 @@ class WSGIMiddleware:
 class ASGIMiddleware:
     """Reports the HTTP requests of an ASGI application for the scaling target `target`."""
 
-    def __init__(self, app: Callable[..., Awaitable[None]], target: str, *,
-                 client: Client | None = None) -> None:
+    def __init__(
+        self, app: Callable[..., Awaitable[None]], target: str, *, client: Client | None = None
+    ) -> None:
         self._app, self._name, self._client = app, target, client or default_client()
         self._client._target(target)  # An idle server reports too.
 

@@ -28,8 +28,9 @@ class Outcome(NamedTuple):
 
 
 SUCCESS, NEUTRAL, FINAL = Outcome("successes"), Outcome("neutral"), Outcome("failures")
-ERROR, TIMEOUT, NOT_SENT = (Outcome("failures", condition)
-                            for condition in ("error", "timeout", "connect_failure"))
+ERROR, TIMEOUT, NOT_SENT = (
+    Outcome("failures", condition) for condition in ("error", "timeout", "connect_failure")
+)
 
 
 class Kind:
@@ -61,8 +62,15 @@ class Kind:
 class HTTPKind(Kind):
     """One HTTP request. `host_name` is the name of its circuit if there is one per host."""
 
-    def __init__(self, method: str | None, headers: Mapping[str, Any], replayable: bool,
-                 scheme: str, host: str | None, port: int | None) -> None:
+    def __init__(
+        self,
+        method: str | None,
+        headers: Mapping[str, Any],
+        replayable: bool,
+        scheme: str,
+        host: str | None,
+        port: int | None,
+    ) -> None:
         self._method, self._replayable = method, replayable
         self._idempotent = method in IDEMPOTENT_METHODS or bool(headers.get("Idempotency-Key"))
         host, default = (host or "").lower(), DEFAULT_PORTS.get(scheme)
@@ -77,9 +85,12 @@ class HTTPKind(Kind):
 
     def has_body(self, status: int, headers: Mapping[str, str]) -> bool:
         """Returns false if the attempt ends with the headers."""
-        return not (self._method == "HEAD" or status in (101, 204, 304)
-                    or headers.get("Content-Length") == "0"
-                    or headers.get("Content-Type", "").lower().startswith("text/event-stream"))
+        return not (
+            self._method == "HEAD"
+            or status in (101, 204, 304)
+            or headers.get("Content-Length") == "0"
+            or headers.get("Content-Type", "").lower().startswith("text/event-stream")
+        )
 
 
 def response_outcome(result: Any) -> Outcome | None:

@@ -20,8 +20,12 @@ DURATION_MIN_S = 1e-5
 DURATION_MAX_MS = 86_400_000
 BUCKETS_PER_DOUBLING = 16  # Each is 4.4% wide.
 
-FIELDS = {"ok": {"ok": True}, "failed": {"ok": False}, "neutral": {"neutral": True},
-          "overload": {"ok": False, "overload": True}}
+FIELDS = {
+    "ok": {"ok": True},
+    "failed": {"ok": False},
+    "neutral": {"neutral": True},
+    "overload": {"ok": False, "overload": True},
+}
 
 
 class Counters:
@@ -71,8 +75,13 @@ class Counters:
             add(count, generation, started=True)
         for (outcome, generation, retry, bucket), count in ended.items():
             duration_ms = 1000 * DURATION_MIN_S * 2 ** (bucket / BUCKETS_PER_DOUBLING)
-            add(count, generation, duration_ms=min(round(duration_ms, 4), DURATION_MAX_MS),
-                **FIELDS[outcome], **({"retry": True} if retry else {}))
+            add(
+                count,
+                generation,
+                duration_ms=min(round(duration_ms, 4), DURATION_MAX_MS),
+                **FIELDS[outcome],
+                **({"retry": True} if retry else {}),
+            )
         add(rejected, None, rejected=True)
         return items, dropped
 
@@ -140,7 +149,8 @@ class Reporter:
             while items:
                 try:
                     result = self._agent.request(
-                        "/v1/outcomes", {"outcomes": items[:BATCH_ITEMS_MAX]}, REPORT_TIMEOUT_S)
+                        "/v1/outcomes", {"outcomes": items[:BATCH_ITEMS_MAX]}, REPORT_TIMEOUT_S
+                    )
                     self._drop(result.get("dropped", 0), result)
                 except ERRORS as error:
                     self._drop(sum(i["count"] for i in items if "started" not in i), error)

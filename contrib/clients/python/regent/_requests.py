@@ -39,9 +39,14 @@ class _Request(HTTPKind):
 
     def __init__(self, request: requests.PreparedRequest, stream: bool, timeout: Any) -> None:
         self.url = url = urlsplit(str(request.url))
-        super().__init__(request.method, request.headers,
-                         request.body is None or isinstance(request.body, (bytes, str)),
-                         url.scheme, url.hostname, url.port)
+        super().__init__(
+            request.method,
+            request.headers,
+            request.body is None or isinstance(request.body, (bytes, str)),
+            url.scheme,
+            url.hostname,
+            url.port,
+        )
         self._stream = stream
         self._read_timeout = timeout[1] if isinstance(timeout, tuple) else timeout
         if isinstance(self._read_timeout, (int, float)):
@@ -52,8 +57,9 @@ class _Request(HTTPKind):
         # This is also the base class of refused connections and DNS failures.
         if isinstance(getattr(cause, "reason", None), urllib3.exceptions.ConnectTimeoutError):
             return NOT_SENT
-        timed_out = isinstance(error, requests.Timeout) or \
-            isinstance(cause, urllib3.exceptions.ReadTimeoutError)
+        timed_out = isinstance(error, requests.Timeout) or isinstance(
+            cause, urllib3.exceptions.ReadTimeoutError
+        )
         return FINAL if timed_out else ERROR
 
     def deliver(self, result: requests.Response, call: Call) -> None:
@@ -128,14 +134,28 @@ class _Raw:
 class CircuitAdapter(HTTPAdapter):
     """Sends requests through the circuit `name`. See circuit() and HTTPAdapter for the keywords."""
 
-    def __init__(self, name: str, *, retry: bool | None = None, defaults: Defaults | None = None,
-                 classify: Classify | None = None, instances: Sequence[str] = (),
-                 client: Client | None = None, **kwargs: Any) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        retry: bool | None = None,
+        defaults: Defaults | None = None,
+        classify: Classify | None = None,
+        instances: Sequence[str] = (),
+        client: Client | None = None,
+        **kwargs: Any,
+    ) -> None:
         super().__init__(**kwargs)
         self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
 
-    def send(self, request: requests.PreparedRequest, stream: bool = False, timeout: Any = None,
-             *args: Any, **kwargs: Any) -> requests.Response:
+    def send(
+        self,
+        request: requests.PreparedRequest,
+        stream: bool = False,
+        timeout: Any = None,
+        *args: Any,
+        **kwargs: Any,
+    ) -> requests.Response:
         send, kind = super().send, _Request(request, stream, timeout)
 
         def attempt() -> requests.Response:
@@ -168,6 +188,7 @@ def _limit(timeout: Any) -> Any:
 
 def _interrupt(raw: Any, seconds: float) -> threading.Timer:
     """Ends the reading of a body after `seconds`. A socket timeout restarts with every byte."""
+
     def shut_down() -> None:
         # The read may have ended, and urllib3 before 2.3 has no shutdown().
         with suppress(OSError, RuntimeError, ValueError, AttributeError):

@@ -10,7 +10,8 @@ class RetryBudget:
 
     def __init__(self) -> None:
         self._slots: deque[tuple[float, int, int]] = deque(
-            maxlen=round(BUDGET_WINDOW_S / BUDGET_SLOT_S))
+            maxlen=round(BUDGET_WINDOW_S / BUDGET_SLOT_S)
+        )
         self._slot_end = 0.0
         self._requests = self._retries = 0
 

@@ -56,14 +56,18 @@ def run(call: Call, function: Callable[..., T], args: tuple[Any, ...], kwargs: d
                     cast(Any, result).close()
     except BaseException as error:
         call.end()
-        if call.options.fallback and isinstance(error, Exception) and \
-                call.outcome.metric == "failures":
+        if (
+            call.options.fallback
+            and isinstance(error, Exception)
+            and call.outcome.metric == "failures"
+        ):
             return cast(T, call.options.fallback(error))
         raise
 
 
-async def run_async(call: Call, function: Callable[..., Awaitable[T]], args: tuple[Any, ...],
-                    kwargs: dict[str, Any]) -> T:
+async def run_async(
+    call: Call, function: Callable[..., Awaitable[T]], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> T:
     """Awaits `function`, and cancels it at the deadline."""
     try:
         if call.admission.waiting:
@@ -74,8 +78,10 @@ async def run_async(call: Call, function: Callable[..., Awaitable[T]], args: tup
             while call.check:
                 decision = None
                 with suppress(asyncio.TimeoutError):  # This includes the wait for a free thread.
-                    decision = await until(monotonic() + CHECK_TIMEOUT_S,
-                                           asyncio.to_thread(call.subject.ask, call.check))
+                    decision = await until(
+                        monotonic() + CHECK_TIMEOUT_S,
+                        asyncio.to_thread(call.subject.ask, call.check),
+                    )
                 call.apply(decision)
             try:
                 token, call.active = current.set(call), True
@@ -102,12 +108,16 @@ async def run_async(call: Call, function: Callable[..., Awaitable[T]], args: tup
             finally:
                 if discard and response_outcome(result):
                     with suppress(Exception):
-                        await _resolve((getattr(result, "aclose", None)
-                                        or cast(Any, result).close)())
+                        await _resolve(
+                            (getattr(result, "aclose", None) or cast(Any, result).close)()
+                        )
     except BaseException as error:
         call.end()
-        if call.options.fallback and isinstance(error, Exception) and \
-                call.outcome.metric == "failures":
+        if (
+            call.options.fallback
+            and isinstance(error, Exception)
+            and call.outcome.metric == "failures"
+        ):
             return cast(T, await _resolve(call.options.fallback(error)))
         raise
 
@@ -179,8 +189,7 @@ class Body:
             if self._call.running:
                 self._call.judge_error(error)
                 self._call.end()
-            if isinstance(error, Exception) and \
-                    monotonic() + TIMER_RESOLUTION_S >= self.deadline:
+            if isinstance(error, Exception) and monotonic() + TIMER_RESOLUTION_S >= self.deadline:
                 raise self._call.timeout_error() from error
         elif self._call.running:
             self._call.answered = now = monotonic()

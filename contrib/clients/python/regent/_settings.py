@@ -7,8 +7,11 @@ from ._breaker import State
 from ._outcome import Classify
 
 SLOW_MS = 5000
-RETRIES = {"backoff_ms": 25, "max_backoff_ms": 250,
-           "on": ("connect_failure", "error", "timeout", "gateway_error")}
+RETRIES = {
+    "backoff_ms": 25,
+    "max_backoff_ms": 250,
+    "on": ("connect_failure", "error", "timeout", "gateway_error"),
+}
 RETRY_BUDGET = {"ratio": 0.2, "min_per_second": 0.5}
 
 
@@ -31,7 +34,8 @@ class Limits:
         self.slow: float = (settings.get("slow_ms") or SLOW_MS) / 1000
         self.timeout: float = settings.get("timeout_ms", 0) / 1000 or inf
         self.try_timeout: float = min(
-            self.timeout, self.retries.get("per_try_timeout_ms", 0) / 1000 or inf)
+            self.timeout, self.retries.get("per_try_timeout_ms", 0) / 1000 or inf
+        )
 
 
 def validate(fields: Mapping[str, Any]) -> None:
@@ -39,10 +43,19 @@ def validate(fields: Mapping[str, Any]) -> None:
     settings = fields.get("settings", {})
     retries = settings.get("retries", {**RETRIES, "max": 0})
     budget = settings.get("retry_budget", RETRY_BUDGET)
-    numbers = (fields["admit"], fields.get("limit", 0), fields.get("slow_ms", 0),
-               settings.get("timeout_ms", 0), settings.get("max_concurrency", 0), retries["max"],
-               retries["backoff_ms"], retries["max_backoff_ms"],
-               retries.get("per_try_timeout_ms", 0), budget["ratio"], budget["min_per_second"])
+    numbers = (
+        fields["admit"],
+        fields.get("limit", 0),
+        fields.get("slow_ms", 0),
+        settings.get("timeout_ms", 0),
+        settings.get("max_concurrency", 0),
+        retries["max"],
+        retries["backoff_ms"],
+        retries["max_backoff_ms"],
+        retries.get("per_try_timeout_ms", 0),
+        budget["ratio"],
+        budget["min_per_second"],
+    )
     if not all(number >= 0 for number in numbers) or not isinstance(retries["on"], (list, tuple)):
         raise ValueError("the agent sent invalid settings")
 
@@ -63,8 +76,9 @@ class Snapshot:
         self.reason: str = fields.get("reason") or self.state
         self.retry_after: float = fields.get("retry_after_ms", 0) / 1000
         self.settings: dict[str, Any] | None = fields.get("settings")
-        self.lasting = {key: fields[key] for key in ("settings", "slow_ms", "passive")
-                        if key in fields}
+        self.lasting = {
+            key: fields[key] for key in ("settings", "slow_ms", "passive") if key in fields
+        }
         self.overrides = dict(self.settings or {})
         if "slow_ms" in fields:
             self.overrides["slow_ms"] = fields["slow_ms"]
@@ -73,8 +87,14 @@ class Snapshot:
 class Options:
     """What the code declares for one handle. See circuit()."""
 
-    def __init__(self, retry: bool | None, defaults: Defaults | None, classify: Classify | None,
-                 instances: Sequence[str], fallback: Callable[[Exception], Any] | None = None):
+    def __init__(
+        self,
+        retry: bool | None,
+        defaults: Defaults | None,
+        classify: Classify | None,
+        instances: Sequence[str],
+        fallback: Callable[[Exception], Any] | None = None,
+    ):
         self.retry, self.classify, self.fallback = retry, classify, fallback
         self.instances = instances
         self._defaults: dict[str, Any] = dict(defaults or {})
@@ -82,8 +102,10 @@ class Options:
             raise TypeError("instances must be a list of strings")
         for key, value in self._defaults.items():
             if key not in Defaults.__annotations__ or not value >= 0:
-                raise ValueError(f"invalid default {key}={value!r}: expected a number of at least "
-                                 f"0 for any of {', '.join(Defaults.__annotations__)}")
+                raise ValueError(
+                    f"invalid default {key}={value!r}: expected a number of at least "
+                    f"0 for any of {', '.join(Defaults.__annotations__)}"
+                )
         if self._defaults.get("retries"):
             self._defaults["retries"] = {**RETRIES, "max": self._defaults["retries"]}
         else:

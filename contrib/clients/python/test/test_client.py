@@ -29,9 +29,16 @@ from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
 
-RETRIES = {"max_concurrency": 1, "retry_budget": {"ratio": 1, "min_per_second": 100},
-           "retries": {"max": 2, "backoff_ms": 1, "max_backoff_ms": 1,
-                       "on": ["connect_failure", "error", "5xx"]}}
+RETRIES = {
+    "max_concurrency": 1,
+    "retry_budget": {"ratio": 1, "min_per_second": 100},
+    "retries": {
+        "max": 2,
+        "backoff_ms": 1,
+        "max_backoff_ms": 1,
+        "on": ["connect_failure", "error", "5xx"],
+    },
+}
 REFUSED = "http://127.0.0.1:1"
 reports = queue.Queue()
 
@@ -100,9 +107,11 @@ def post_requests_streamed(url, **options):
 def post_aiohttp(url, content=b"", headers=None, **options):
     async def main():
         guard = regent.CircuitMiddleware("payments", **options)
-        async with aiohttp.ClientSession(middlewares=[guard]) as session, \
-                session.post(url, data=content, headers=headers) as response:
+        async with aiohttp.ClientSession(middlewares=[guard]) as session, session.post(
+            url, data=content, headers=headers
+        ) as response:
             return types.SimpleNamespace(text=await response.text(), url=response.url)
+
     return asyncio.run(main())
 
 
@@ -117,17 +126,23 @@ def post_httpx_async(url, instances=(), **options):
         transport = regent.AsyncCircuitTransport("payments", instances=instances)
         async with httpx.AsyncClient(transport=transport, timeout=None) as session:
             return await session.post(url, **options)
+
     return asyncio.run(main())
 
 
-@pytest.mark.parametrize("post, transport_error, timeout_error", [
-    (post_requests, requests.ConnectionError, requests.Timeout),
-    (post_requests_streamed, requests.ConnectionError, requests.Timeout),
-    (post_aiohttp, aiohttp.ClientConnectionError, aiohttp.ServerTimeoutError),
-    (post_httpx, httpx.TransportError, httpx.TimeoutException),
-    (post_httpx_async, httpx.TransportError, httpx.TimeoutException)])
-def test_http_library_retries_times_out_and_rejects(admission, url, post, transport_error,
-                                                    timeout_error):
+@pytest.mark.parametrize(
+    "post, transport_error, timeout_error",
+    [
+        (post_requests, requests.ConnectionError, requests.Timeout),
+        (post_requests_streamed, requests.ConnectionError, requests.Timeout),
+        (post_aiohttp, aiohttp.ClientConnectionError, aiohttp.ServerTimeoutError),
+        (post_httpx, httpx.TransportError, httpx.TimeoutException),
+        (post_httpx_async, httpx.TransportError, httpx.TimeoutException),
+    ],
+)
+def test_http_library_retries_times_out_and_rejects(
+    admission, url, post, transport_error, timeout_error
+):
     admission.update({"settings": RETRIES, "passive": True})
     for headers, attempts in (({"idempotency-key": ""}, 1), ({"idempotency-key": "1"}, 3)):
         assert post(url + "/503", content=b"body", headers=headers).text == "body"
@@ -160,9 +175,15 @@ def test_streamed_body_is_sent_once(admission, post):
     assert drain(admission.counters, started=True) == 1
 
 
-@pytest.mark.parametrize("options, failures", [
-    ({}, 1), ({"retry": True}, 3), ({"classify": lambda result, error: "success"}, 0),
-    ({"classify": lambda result, error: 1 / 0}, 0)])
+@pytest.mark.parametrize(
+    "options, failures",
+    [
+        ({}, 1),
+        ({"retry": True}, 3),
+        ({"classify": lambda result, error: "success"}, 0),
+        ({"classify": lambda result, error: 1 / 0}, 0),
+    ],
+)
 def test_function_is_retried_only_if_declared(admission, options, failures):
     @regent.circuit("payments", **options)
     async def fail():
@@ -192,8 +213,11 @@ def test_late_error_of_a_function_keeps_its_type(admission):
     admission.update({"settings": {"timeout_ms": 10}})
     pytest.raises(KeyError, regent.circuit("payments").call, decline)
     pytest.raises(KeyError, asyncio.run, regent.circuit("payments").call_async(decline_async))
-    pytest.raises(regent.CallTimeoutError, asyncio.run,
-                  regent.circuit("payments").call_async(asyncio.sleep, 600))
+    pytest.raises(
+        regent.CallTimeoutError,
+        asyncio.run,
+        regent.circuit("payments").call_async(asyncio.sleep, 600),
+    )
 
 
 def test_snapshot_lapses_while_the_watch_thread_does_not_run(client, admission, monkeypatch):
@@ -227,19 +251,30 @@ def test_local_breaker_passes_the_vectors():
     assert lines
     for operation, now, retry_after, times, admitted, state in lines:
         function, *args = {
-            "reset": (breaker.force, None), "force_open": (breaker.force, "open"),
-            "force_closed": (breaker.force, "closed"), "admit": (breaker.admit, int(now)),
-            "success": (breaker.success,), "failure": (breaker.failure, int(now), int(retry_after)),
+            "reset": (breaker.force, None),
+            "force_open": (breaker.force, "open"),
+            "force_closed": (breaker.force, "closed"),
+            "admit": (breaker.admit, int(now)),
+            "success": (breaker.success,),
+            "failure": (breaker.failure, int(now), int(retry_after)),
         }[operation]
         assert sum(bool(function(*args)) for _ in range(int(times))) == int(admitted)
         assert breaker.state == state
 
 
-@pytest.mark.parametrize("fields, defaults, lasted, metric", [
-    ({}, {}, 4.9, "neutral"), ({}, {}, 5, "failures"), ({}, {"slow_ms": 2000}, 2, "failures"),
-    ({"slow_ms": 9000}, {"slow_ms": 2000}, 8, "neutral"), ({"slow_ms": 1000}, {}, 1, "failures")])
-def test_cancellation_is_a_failure_after_slow_ms(admission, monkeypatch, fields, defaults, lasted,
-                                                 metric):
+@pytest.mark.parametrize(
+    "fields, defaults, lasted, metric",
+    [
+        ({}, {}, 4.9, "neutral"),
+        ({}, {}, 5, "failures"),
+        ({}, {"slow_ms": 2000}, 2, "failures"),
+        ({"slow_ms": 9000}, {"slow_ms": 2000}, 8, "neutral"),
+        ({"slow_ms": 1000}, {}, 1, "failures"),
+    ],
+)
+def test_cancellation_is_a_failure_after_slow_ms(
+    admission, monkeypatch, fields, defaults, lasted, metric
+):
     async def hang():
         now[0] = lasted
         await asyncio.Event().wait()
@@ -370,14 +405,16 @@ def test_multiprocessing_child_gets_new_locks_and_flushes(client, url):
         assert [item["count"] for item in reports.get(timeout=120)] == [1, 1]
 
 
-@pytest.mark.parametrize("status, metric", [(200, "failures"), (404, "successes"),
-                                            (429, "failures"), (500, "failures")])
+@pytest.mark.parametrize(
+    "status, metric", [(200, "failures"), (404, "successes"), (429, "failures"), (500, "failures")]
+)
 def test_error_that_carries_a_response(status, metric):
     circuit, response = regent.circuit("a", client=regent.Client.local()), httpx.Response(status)
 
     @circuit
     def fail():
         raise httpx.HTTPStatusError("", request=None, response=response)
+
     with pytest.raises(httpx.HTTPStatusError):
         fail()
     assert getattr(circuit.metrics(), metric) == 1

@@ -10,10 +10,21 @@ from botocore.config import Config
 from ..protocol import Busy, Failure, check_deadline
 
 # The agent repeats requests. A retry by boto3 could write after the deadline.
-CONFIG = Config(connect_timeout=3, read_timeout=10, user_agent_extra="regent-plugin-aws",
-                retries={"mode": "standard", "total_max_attempts": 1})
-THROTTLED = {"Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled",
-             "TooManyRequestsException", "ResourceContention", "ScalingActivityInProgress"}
+CONFIG = Config(
+    connect_timeout=3,
+    read_timeout=10,
+    user_agent_extra="regent-plugin-aws",
+    retries={"mode": "standard", "total_max_attempts": 1},
+)
+THROTTLED = {
+    "Throttling",
+    "ThrottlingException",
+    "RequestLimitExceeded",
+    "RequestThrottled",
+    "TooManyRequestsException",
+    "ResourceContention",
+    "ScalingActivityInProgress",
+}
 BACKOFF_MIN_S = 5  # This is below the polling interval, so one failure skips no poll.
 BACKOFF_MAX_S = 60
 PAGES_MAX = 100
@@ -23,7 +34,7 @@ THREADS = 8  # boto3 keeps 10 connections for each service.
 
 
 def chunks(items, size):
-    return [items[i:i + size] for i in range(0, len(items), size)]
+    return [items[i : i + size] for i in range(0, len(items), size)]
 
 
 def attempt(function, *args):
@@ -44,8 +55,12 @@ def attempt_all(calls):
     futures = {key: pool.submit(attempt, *calls[key]) for key in keys}
     done = concurrent.futures.wait(futures.values(), ROUND_S).done
     pool.shutdown(wait=False, cancel_futures=True)
-    return {key: futures[key].result() if futures[key] in done else
-            Busy(f"AWS did not answer all reads within {ROUND_S} s") for key in calls}
+    return {
+        key: futures[key].result()
+        if futures[key] in done
+        else Busy(f"AWS did not answer all reads within {ROUND_S} s")
+        for key in calls
+    }
 
 
 class Api:

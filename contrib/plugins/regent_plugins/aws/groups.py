@@ -32,12 +32,14 @@ def weight(instance):
 
 def is_active(policy):
     mode = policy.get("PredictiveScalingConfiguration", {}).get("Mode", "ForecastOnly")
-    return policy.get("Enabled", True) and \
-        (policy.get("PolicyType") != "PredictiveScaling" or mode != "ForecastOnly")
+    return policy.get("Enabled", True) and (
+        policy.get("PolicyType") != "PredictiveScaling" or mode != "ForecastOnly"
+    )
 
 
 class Groups:
     """Plugin describes the methods that each kind of resource has."""
+
     kind, form = "asg", "asg/NAME"
     name_pattern = re.compile(r"[ -9;-~]{1,255}")  # Printable ASCII, except for the colon.
 
@@ -51,19 +53,26 @@ class Groups:
         return chunks(names, PAGE_SIZE)
 
     def describe(self, **parameters):
-        return self.api.items("autoscaling:DescribeAutoScalingGroups", "AutoScalingGroups",
-                              MaxRecords=PAGE_SIZE, **parameters)
+        return self.api.items(
+            "autoscaling:DescribeAutoScalingGroups",
+            "AutoScalingGroups",
+            MaxRecords=PAGE_SIZE,
+            **parameters,
+        )
 
     def read(self, names):
-        return {group["AutoScalingGroupName"]: group
-                for group in self.describe(AutoScalingGroupNames=names)}
+        return {
+            group["AutoScalingGroupName"]: group
+            for group in self.describe(AutoScalingGroupNames=names)
+        }
 
     def parse(self, name, group):
         if group.get("Status"):
             raise Failure(f"asg/{name} is being deleted")
         if (unit := group.get("DesiredCapacityType", "units")) != "units":
-            raise Failure(f"asg/{name} has the desired capacity type {unit}; only units "
-                          "can be scaled")
+            raise Failure(
+                f"asg/{name} has the desired capacity type {unit}; only units " "can be scaled"
+            )
         # Instances in standby, in a warm pool or on their way out carry no load.
         starting = [i for i in group["Instances"] if i["LifecycleState"].startswith("Pending")]
         serving = [i for i in group["Instances"] if i["LifecycleState"] == "InService"]
@@ -73,9 +82,16 @@ class Groups:
             replicas = requested
         ready = sum(weight(i) for i in serving if i["HealthStatus"].lower() == "healthy")
         workload = Workload(
-            name, group["AutoScalingGroupARN"], {t["Key"]: t["Value"] for t in group["Tags"]},
-            requested, replicas, min(ready, replicas), sum(map(weight, starting)),
-            group["MinSize"], group["MaxSize"])
+            name,
+            group["AutoScalingGroupARN"],
+            {t["Key"]: t["Value"] for t in group["Tags"]},
+            requested,
+            replicas,
+            min(ready, replicas),
+            sum(map(weight, starting)),
+            group["MinSize"],
+            group["MaxSize"],
+        )
         for prefix, manager in MANAGER_TAGS.items():
             if tag := next((key for key in workload.tags if key.startswith(prefix)), None):
                 workload.autoscaler = f"{manager} (tag {tag})"
@@ -90,39 +106,59 @@ class Groups:
     def autoscalers(self, name=None):
         scope = {"MaxRecords": PAGE_SIZE, **({"AutoScalingGroupName": name} if name else {})}
         found = {}
-        for action in self.api.items("autoscaling:DescribeScheduledActions",
-                                     "ScheduledUpdateGroupActions", **scope):
+        for action in self.api.items(
+            "autoscaling:DescribeScheduledActions", "ScheduledUpdateGroupActions", **scope
+        ):
             if "DesiredCapacity" in action:  # Any other only moves the bounds.
                 found[action["AutoScalingGroupName"]] = {
-                    "autoscaler": f"the scheduled action {action['ScheduledActionName']}"}
+                    "autoscaler": f"the scheduled action {action['ScheduledActionName']}"
+                }
         for policy in self.api.items("autoscaling:DescribePolicies", "ScalingPolicies", **scope):
             if is_active(policy):
                 found[policy["AutoScalingGroupName"]] = {
-                    "autoscaler": f"the scaling policy {policy['PolicyName']}"}
+                    "autoscaler": f"the scaling policy {policy['PolicyName']}"
+                }
         return found
 
     def details(self, workload):
         scope, found = {"AutoScalingGroupName": workload.name, "MaxRecords": 10}, {}
-        for refresh in self.api.call("autoscaling:DescribeInstanceRefreshes",
-                                     **scope)["InstanceRefreshes"]:
+        for refresh in self.api.call("autoscaling:DescribeInstanceRefreshes", **scope)[
+            "InstanceRefreshes"
+        ]:
             if refresh["Status"] in ACTIVE_REFRESH:
                 found["deploying"] = f"instance refresh {refresh['InstanceRefreshId']} is active"
         if workload.replicas < workload.requested:
-            for activity in self.api.call("autoscaling:DescribeScalingActivities",
-                                          **scope)["Activities"]:
-                if activity["StatusCode"] in ("Failed", "Cancelled") and \
-                        time.time() - activity["StartTime"].timestamp() < FAILED_ACTIVITY_AGE_MAX_S:
+            for activity in self.api.call("autoscaling:DescribeScalingActivities", **scope)[
+                "Activities"
+            ]:
+                if (
+                    activity["StatusCode"] in ("Failed", "Cancelled")
+                    and time.time() - activity["StartTime"].timestamp() < FAILED_ACTIVITY_AGE_MAX_S
+                ):
                     found.setdefault("problem", activity.get("StatusMessage", "a launch failed"))
         return found
 
     def store_token(self, workload, value):
-        self.api.call("autoscaling:CreateOrUpdateTags", Tags=[{
-            "ResourceId": workload.name, "ResourceType": "auto-scaling-group",
-            "Key": TOKEN_TAG, "Value": value, "PropagateAtLaunch": False}])
+        self.api.call(
+            "autoscaling:CreateOrUpdateTags",
+            Tags=[
+                {
+                    "ResourceId": workload.name,
+                    "ResourceType": "auto-scaling-group",
+                    "Key": TOKEN_TAG,
+                    "Value": value,
+                    "PropagateAtLaunch": False,
+                }
+            ],
+        )
 
     def resize(self, workload, size):
-        self.api.call("autoscaling:SetDesiredCapacity", AutoScalingGroupName=workload.name,
-                      DesiredCapacity=size, HonorCooldown=False)
+        self.api.call(
+            "autoscaling:SetDesiredCapacity",
+            AutoScalingGroupName=workload.name,
+            DesiredCapacity=size,
+            HonorCooldown=False,
+        )
 
     def cpu_series(self, name):
         return "AWS/EC2", "CPUUtilization", (("AutoScalingGroupName", name),)

@@ -8,8 +8,11 @@ from ..protocol import Busy, Failure, describe
 from .api import attempt, attempt_all, chunks
 
 VISIBLE, IN_FLIGHT = "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"
-SQS_METRICS = {"sqs/visible": [VISIBLE], "sqs/in-flight": [IN_FLIGHT],
-               "sqs/messages": [VISIBLE, IN_FLIGHT]}
+SQS_METRICS = {
+    "sqs/visible": [VISIBLE],
+    "sqs/in-flight": [IN_FLIGHT],
+    "sqs/messages": [VISIBLE, IN_FLIGHT],
+}
 
 BATCH_SIZE = 500  # The most series that CloudWatch returns in one call.
 DIMENSIONS_MAX = 30
@@ -51,8 +54,10 @@ def newest_value(series, points):
     oldest = time.time() - 2 * series.period_s - PUBLISHING_DELAY_MAX_S
     values = [value for start, value in points if start >= oldest]
     if not values:
-        raise Failure(f"CloudWatch has no recent value of {series.namespace}/{series.name}; "
-                      "check that the selector has exactly the metric's dimensions")
+        raise Failure(
+            f"CloudWatch has no recent value of {series.namespace}/{series.name}; "
+            "check that the selector has exactly the metric's dimensions"
+        )
     # Samples of the newest period may still arrive, so its total can be too low.
     return max(values[:2]) if series.statistic in ("Sum", "SampleCount") else values[0]
 
@@ -113,30 +118,41 @@ class Metrics:
             if isinstance(plan, Exception):
                 return plan
             source, convert = plan
-            return data[source] if isinstance(data[source], Exception) else \
-                attempt(convert, data[source])
+            return (
+                data[source]
+                if isinstance(data[source], Exception)
+                else attempt(convert, data[source])
+            )
 
-        return [describe(result) if isinstance(result, Exception) else {"value": result}
-                for result in map(value, plans)]
+        return [
+            describe(result) if isinstance(result, Exception) else {"value": result}
+            for result in map(value, plans)
+        ]
 
     def plan(self, query):
         """Returns a Series or a queue, and the function that makes the value from its data."""
         metric, selector = query["metric"], query.get("selector", "")
         if metric == "cpu":
             kind, name = self.locate(selector)
-            return (Series(*kind.cpu_series(name), "Average", 60),
-                    lambda points: self.total_cpu(selector, points))
+            return (
+                Series(*kind.cpu_series(name), "Average", 60),
+                lambda points: self.total_cpu(selector, points),
+            )
         if metric.startswith("cloudwatch/"):
             series = parse_series(metric, parse_selector(selector))
             return series, lambda points: newest_value(series, points)
         if metric not in SQS_METRICS:
-            raise Failure(f"unknown metric {metric!r}: expected cpu, "
-                          f"{', '.join(SQS_METRICS)} or cloudwatch/NAMESPACE/NAME")
+            raise Failure(
+                f"unknown metric {metric!r}: expected cpu, "
+                f"{', '.join(SQS_METRICS)} or cloudwatch/NAMESPACE/NAME"
+            )
         labels = parse_selector(selector)
         if set(labels) - {"account"} != {"queue"}:
             raise Failure("the selector must be queue=NAME, or queue=NAME,account=ID")
-        return ((labels["queue"], labels.get("account")),
-                lambda counts: sum(int(counts[name]) for name in SQS_METRICS[metric]))
+        return (
+            (labels["queue"], labels.get("account")),
+            lambda counts: sum(int(counts[name]) for name in SQS_METRICS[metric]),
+        )
 
     def total_cpu(self, resource, points):
         if not points:
@@ -149,21 +165,33 @@ class Metrics:
     def read_queue(self, name, account):
         if (name, account) not in self.queue_urls:
             self.queue_urls[name, account] = self.api.call(
-                "sqs:GetQueueUrl", QueueName=name,
-                **({"QueueOwnerAWSAccountId": account} if account else {}))["QueueUrl"]
-        return self.api.call("sqs:GetQueueAttributes", QueueUrl=self.queue_urls[name, account],
-                             AttributeNames=[VISIBLE, IN_FLIGHT])["Attributes"]
+                "sqs:GetQueueUrl",
+                QueueName=name,
+                **({"QueueOwnerAWSAccountId": account} if account else {}),
+            )["QueueUrl"]
+        return self.api.call(
+            "sqs:GetQueueAttributes",
+            QueueUrl=self.queue_urls[name, account],
+            AttributeNames=[VISIBLE, IN_FLIGHT],
+        )["Attributes"]
 
     def read_sources(self, sources):
         """Returns the data or an exception for each Series and queue."""
         if time.monotonic() >= self.points_expire:
             self.points, self.points_expire = {}, time.monotonic() + CACHE_S
         queues = [source for source in sources if not isinstance(source, Series)]
-        batches = chunks(tuple(source for source in sources
-                               if isinstance(source, Series) and source not in self.points),
-                         BATCH_SIZE)
-        data = attempt_all({queue: (self.read_queue, *queue) for queue in queues} |
-                           {batch: (self.get_metric_data, batch) for batch in batches})
+        batches = chunks(
+            tuple(
+                source
+                for source in sources
+                if isinstance(source, Series) and source not in self.points
+            ),
+            BATCH_SIZE,
+        )
+        data = attempt_all(
+            {queue: (self.read_queue, *queue) for queue in queues}
+            | {batch: (self.get_metric_data, batch) for batch in batches}
+        )
         for batch in batches:
             if isinstance(found := data.pop(batch), Exception):
                 data |= dict.fromkeys(batch, found)
@@ -174,15 +202,32 @@ class Metrics:
     def get_metric_data(self, batch):
         end = int(time.time()) // 60 * 60  # The current minute is incomplete.
         points = [[] for _ in batch]
-        queries = [{"Id": f"m{i}", "MetricStat": {
-            "Period": series.period_s, "Stat": series.statistic, "Metric": {
-                "Namespace": series.namespace, "MetricName": series.name,
-                "Dimensions": [{"Name": key, "Value": value} for key, value in series.dimensions]}}}
-            for i, series in enumerate(batch)]
-        for result in self.api.items("cloudwatch:GetMetricData", "MetricDataResults",
-                                     MetricDataQueries=queries, StartTime=end - LOOKBACK_S,
-                                     EndTime=end):
+        queries = [
+            {
+                "Id": f"m{i}",
+                "MetricStat": {
+                    "Period": series.period_s,
+                    "Stat": series.statistic,
+                    "Metric": {
+                        "Namespace": series.namespace,
+                        "MetricName": series.name,
+                        "Dimensions": [
+                            {"Name": key, "Value": value} for key, value in series.dimensions
+                        ],
+                    },
+                },
+            }
+            for i, series in enumerate(batch)
+        ]
+        for result in self.api.items(
+            "cloudwatch:GetMetricData",
+            "MetricDataResults",
+            MetricDataQueries=queries,
+            StartTime=end - LOOKBACK_S,
+            EndTime=end,
+        ):
             if result["StatusCode"] in ("Complete", "PartialData"):
                 points[int(result["Id"][1:])] += zip(
-                    (start.timestamp() for start in result["Timestamps"]), result["Values"])
+                    (start.timestamp() for start in result["Timestamps"]), result["Values"]
+                )
         return [sorted(found, reverse=True) for found in points]

@@ -4,8 +4,15 @@ import math
 import sys
 import time
 
-from ..protocol import (TEXT_MAX, Busy, Failure, check_deadline, check_token, check_unchanged,
-                        describe)
+from ..protocol import (
+    TEXT_MAX,
+    Busy,
+    Failure,
+    check_deadline,
+    check_token,
+    check_unchanged,
+    describe,
+)
 from .api import Api, attempt, attempt_all
 from .groups import Groups
 from .metrics import Metrics
@@ -34,6 +41,7 @@ class Plugin:
     resize(workload, size)        sets the requested count
     cpu_series(name)              returns the namespace, name and dimensions in CloudWatch
     """
+
     interval_s = 10
 
     def __init__(self, session):
@@ -48,8 +56,10 @@ class Plugin:
         """Returns the kind and the name. AWS would reject a whole batch for an invalid name."""
         prefix, _, name = resource.partition("/")
         if prefix not in self.kinds or not self.kinds[prefix].name_pattern.fullmatch(name):
-            raise Failure(f"invalid resource {resource!r}: expected "
-                          + " or ".join(kind.form for kind in self.kinds.values()))
+            raise Failure(
+                f"invalid resource {resource!r}: expected "
+                + " or ".join(kind.form for kind in self.kinds.values())
+            )
         return self.kinds[prefix], name
 
     def autoscalers_are_due(self, kind):
@@ -69,19 +79,24 @@ class Plugin:
     def parse(self, kind, name, descriptions, autoscalers):
         if name not in descriptions:
             raise Failure(f"{kind.kind}/{name} does not exist in {self.api.session.region_name}")
-        return dataclasses.replace(kind.parse(name, descriptions[name]),
-                                   **autoscalers.get(name, {}))
+        return dataclasses.replace(
+            kind.parse(name, descriptions[name]), **autoscalers.get(name, {})
+        )
 
     def read(self, resources):
         """Returns a Workload or an exception for each resource."""
         found = {resource: attempt(self.locate, resource) for resource in resources}
         places = [place for place in found.values() if isinstance(place, tuple)]
-        batches = [(kind, tuple(names)) for kind in self.kinds.values()
-                   for names in kind.batches([name for other, name in places if other is kind])]
+        batches = [
+            (kind, tuple(names))
+            for kind in self.kinds.values()
+            for names in kind.batches([name for other, name in places if other is kind])
+        ]
         kinds = {kind for kind, _ in batches}
         results = attempt_all(
-            {(kind, names): (kind.read, list(names)) for kind, names in batches} |
-            {kind: (kind.autoscalers,) for kind in kinds if self.autoscalers_are_due(kind)})
+            {(kind, names): (kind.read, list(names)) for kind, names in batches}
+            | {kind: (kind.autoscalers,) for kind in kinds if self.autoscalers_are_due(kind)}
+        )
         autoscalers = {kind: self.cache_autoscalers(kind, results.get(kind)) for kind in kinds}
         for kind, names in batches:
             parts = results[kind, names], autoscalers[kind]
@@ -99,29 +114,46 @@ class Plugin:
                 self.details.pop(resource, None)
             elif now - read_at >= DETAILS_CACHE_S:
                 due.append((read_at, resource))
-        results = attempt_all({resource: (self.locate(resource)[0].details, workloads[resource])
-                               for _, resource in sorted(due)[:DETAILS_PER_OBSERVATION]})
+        results = attempt_all(
+            {
+                resource: (self.locate(resource)[0].details, workloads[resource])
+                for _, resource in sorted(due)[:DETAILS_PER_OBSERVATION]
+            }
+        )
         for resource, found in results.items():
             if not isinstance(found, Busy):
-                self.details[resource] = \
-                    now, {"problem": str(found)} if isinstance(found, Exception) else found
+                self.details[resource] = (
+                    now,
+                    {"problem": str(found)} if isinstance(found, Exception) else found,
+                )
 
     def observe(self, resources):
         found = self.read(resources)
-        self.update_details({resource: workload for resource, workload in found.items()
-                             if not isinstance(workload, Exception)})
+        self.update_details(
+            {
+                resource: workload
+                for resource, workload in found.items()
+                if not isinstance(workload, Exception)
+            }
+        )
         return [self.observation(resource, found[resource]) for resource in resources]
 
     def observation(self, resource, workload):
         if isinstance(workload, Exception):
             return describe(workload)
         self.source.record(resource, workload.ready)
-        texts = {"autoscaler": workload.autoscaler, "problem": workload.problem,
-                 "deploying": workload.deploying or workload.protected,
-                 **self.details.get(resource, (0, {}))[1]}
-        return {"requested": workload.requested, "replicas": workload.replicas,
-                "ready": workload.ready,
-                **{name: text[:TEXT_MAX] for name, text in texts.items() if text}}
+        texts = {
+            "autoscaler": workload.autoscaler,
+            "problem": workload.problem,
+            "deploying": workload.deploying or workload.protected,
+            **self.details.get(resource, (0, {}))[1],
+        }
+        return {
+            "requested": workload.requested,
+            "replicas": workload.replicas,
+            "ready": workload.ready,
+            **{name: text[:TEXT_MAX] for name, text in texts.items() if text},
+        }
 
     def scale(self, request):
         check_deadline(request)
@@ -150,8 +182,9 @@ class Plugin:
         if size > request["desired"]:
             raise Busy(f"the minimum in AWS is {workload.min}; lower it, or raise the target's min")
         if size < request["desired"]:
-            raise Failure(f"the maximum in AWS is {workload.max}; raise it, or lower the "
-                          "target's max")
+            raise Failure(
+                f"the maximum in AWS is {workload.max}; raise it, or lower the " "target's max"
+            )
 
     def discover(self):
         """Skips a kind that the credentials do not cover, unless that is every kind."""
@@ -195,8 +228,9 @@ def store_token(request, kind, workload):
         try:
             kind.store_token(workload, value)
         except (Busy, Failure) as error:
-            print(f"cannot store the fencing token of {request['resource']}: {error}",
-                  file=sys.stderr)
+            print(
+                f"cannot store the fencing token of {request['resource']}: {error}", file=sys.stderr
+            )
 
 
 def choose_size(request, workload):
@@ -226,14 +260,26 @@ def proposal(resource, workload):
     """Returns an entry of `discover`. CPU cannot start a first replica, so none that runs is
     allowed to reach 0. One that is at 0, such as an idle blue/green half, may stay there."""
     kind, name = resource.split("/", 1)
-    entry = {"resource": resource, "kind": kind, "name": name.replace("/", "-"),
-             "requested": workload.requested, "metrics": [{
-                 "name": "total_cpu", "plugin": {"metric": "cpu", "selector": resource},
-                 "per_replica": CPU_TARGET_PERCENT}]}
+    entry = {
+        "resource": resource,
+        "kind": kind,
+        "name": name.replace("/", "-"),
+        "requested": workload.requested,
+        "metrics": [
+            {
+                "name": "total_cpu",
+                "plugin": {"metric": "cpu", "selector": resource},
+                "per_replica": CPU_TARGET_PERCENT,
+            }
+        ],
+    }
     if workload.max is None:  # Nothing says that fewer replicas than today's are enough.
         entry["min"] = workload.requested
     else:
-        entry |= {"min": max(workload.min, min(workload.requested, workload.max, 1)), "max": workload.max}
+        entry |= {
+            "min": max(workload.min, min(workload.requested, workload.max, 1)),
+            "max": workload.max,
+        }
     if workload.autoscaler:
         entry["autoscaler"] = workload.autoscaler
     return entry

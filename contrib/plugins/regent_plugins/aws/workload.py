@@ -7,6 +7,7 @@ TOKEN_TAG = "regent:token"
 @dataclasses.dataclass
 class Workload:
     """A text is empty if its condition does not hold."""
+
     name: str
     arn: str
     tags: dict

@@ -85,7 +85,8 @@ TEST(local_breaker_passes_the_test_vectors)
 	unsigned steps = 0;
 	FILE *file;
 
-	buf_printf(&path, "%s/tests/integration/clients/local_breaker.txt", top == NULL ? "." : top);
+	buf_printf(&path, "%s/tests/integration/clients/local_breaker.txt",
+	    top == NULL ? "." : top);
 	file = fopen(buf_cstr(&path), "r");
 	buf_fini(&path);
 	assert_non_null(file);

@@ -14,9 +14,14 @@ import httpx
 import regent
 import requests
 
-ERRORS = {regent.CircuitOpenError: "open", regent.ConcurrencyLimitError: "limit",
-          regent.CallTimeoutError: "timeout", requests.Timeout: "timeout",
-          asyncio.TimeoutError: "canceled", requests.RequestException: "error"}
+ERRORS = {
+    regent.CircuitOpenError: "open",
+    regent.ConcurrencyLimitError: "limit",
+    regent.CallTimeoutError: "timeout",
+    requests.Timeout: "timeout",
+    asyncio.TimeoutError: "canceled",
+    requests.RequestException: "error",
+}
 clock, events = [0], {}
 local = regent.Client.local(lambda: clock[0])
 
@@ -36,8 +41,13 @@ def state(circuit, now_ms=None):
     client, seen = select(circuit, now_ms)
     handle = regent.circuit(circuit, client=client)
     metrics = handle.metrics()._asdict()
-    return {"state": metrics.pop("state"), "source": metrics.pop("source"),
-            "settings": handle.settings, "metrics": metrics, "events": seen}
+    return {
+        "state": metrics.pop("state"),
+        "source": metrics.pop("source"),
+        "settings": handle.settings,
+        "metrics": metrics,
+        "events": seen,
+    }
 
 
 def force(circuit, state, now_ms=None):
@@ -45,36 +55,62 @@ def force(circuit, state, now_ms=None):
     return {}
 
 
-def call(circuit, url, via="http", method="GET", count=1, concurrency=1, metadata=None, key="",
-         now_ms=None, deadline_ms=None, cancel_ms=None, failure_status=None, fallback=False,
-         per_host=False, **options):
+def call(
+    circuit,
+    url,
+    via="http",
+    method="GET",
+    count=1,
+    concurrency=1,
+    metadata=None,
+    key="",
+    now_ms=None,
+    deadline_ms=None,
+    cancel_ms=None,
+    failure_status=None,
+    fallback=False,
+    per_host=False,
+    **options,
+):
     options["client"] = select(circuit, now_ms)[0]
     if failure_status:
-        options["classify"] = lambda response, _: \
-            "failure" if getattr(response, "status_code", 0) == failure_status else None
+        options["classify"] = (
+            lambda response, _: "failure"
+            if getattr(response, "status_code", 0) == failure_status
+            else None
+        )
 
     @regent.circuit(circuit, fallback=(lambda _: "fallback") if fallback else None, **options)
     def function():
         if via == "nested":
             return session.request(method, url).status_code
         parts = urlsplit(url)
-        response = session.request(method, parts._replace(
-            netloc=regent.instance() or parts.netloc).geturl(), timeout=regent.remaining())
+        response = session.request(
+            method,
+            parts._replace(netloc=regent.instance() or parts.netloc).geturl(),
+            timeout=regent.remaining(),
+        )
         if via == "function":
             response.raise_for_status()
         return response
 
     async def cancel():  # Only asyncio can cancel a call.
         transport = regent.AsyncCircuitTransport(
-            circuit, httpx.AsyncHTTPTransport(verify=False), **options)
+            circuit, httpx.AsyncHTTPTransport(verify=False), **options
+        )
         async with httpx.AsyncClient(transport=transport, timeout=None) as client:
             return await asyncio.wait_for(client.request(method, url), cancel_ms / 1000)
 
     def once(_):
         try:
             with regent.request_context(metadata, key):
-                result = asyncio.run(cancel()) if cancel_ms else function() if via != "http" else \
-                    session.request(method, url, timeout=deadline_ms and deadline_ms / 1000)
+                result = (
+                    asyncio.run(cancel())
+                    if cancel_ms
+                    else function()
+                    if via != "http"
+                    else session.request(method, url, timeout=deadline_ms and deadline_ms / 1000)
+                )
                 return getattr(result, "status_code", result)
         except tuple(ERRORS) as error:
             return next(name for kind, name in ERRORS.items() if isinstance(error, kind))
@@ -82,8 +118,10 @@ def call(circuit, url, via="http", method="GET", count=1, concurrency=1, metadat
     with requests.Session() as session, ThreadPoolExecutor(concurrency) as pool:
         session.trust_env = False
         if via in ("http", "nested"):
-            session.mount("http://", regent.CircuitAdapter(
-                regent.PER_HOST if per_host else circuit, **options))
+            session.mount(
+                "http://",
+                regent.CircuitAdapter(regent.PER_HOST if per_host else circuit, **options),
+            )
         return {"results": list(pool.map(once, range(count)))}
 
 
