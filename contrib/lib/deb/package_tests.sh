@@ -52,6 +52,7 @@ test_lifecycle() {
 
 # Executes the last stage of the Dockerfile without a container engine. Only the
 # instructions that it uses are supported.
+# shellcheck disable=SC2317 # A check calls this function by name.
 build_image() {
 	local instruction rest
 	# Omitting -r joins continuation lines, and omitting quotes expands globs.

@@ -22,7 +22,8 @@ while [ "$now" -lt "$deadline" ]; do
 		fi
 	fi
 	# Waiting protects nothing without a quorum, or once the Service is uninstalled.
-	[ $((now - quorum_at)) -lt 30 ] && getent hosts "$SERVICE" || break
+	[ $((now - quorum_at)) -lt 30 ] || break
+	getent hosts "$SERVICE" || break
 	sleep 1
 	now=$(date +%s)
 done >/dev/null 2>&1
