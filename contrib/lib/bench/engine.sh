@@ -7,9 +7,9 @@ ENGINE_POLICIES=(scaling api_access secret_access firewall storage_config vm_con
 prepare_rust() {
 	command -v cargo >/dev/null || install cargo
 	log "building peer regorus"
-	CARGO_TARGET_DIR=$peers/rust cargo build -q --release --locked --manifest-path \
+	CARGO_TARGET_DIR=$PEERS/rust cargo build -q --release --locked --manifest-path \
 		"$top/tests/bench/engine/rust/Cargo.toml" >&2 || fail "cannot build peer regorus"
-	cp "$peers/rust/release/regent-bench" "$build/peer_regorus"
+	cp "$PEERS/rust/release/regent-bench" "$build/peer_regorus"
 }
 
 # record_usage NAME COMMAND...: appends the command's CPU time (NAME.ms) and peak
@@ -276,7 +276,6 @@ engine_json() {
 }
 
 group_policies() {
-	local peers=${PEERS:-$build/peers}
 	prepare regent tests/bench/engine/bench_eval
 	prepare_go opa
 	prepare_rust
@@ -288,9 +287,9 @@ group_policies() {
 }
 
 group_engine() {
-	local opa peers=${PEERS:-$build/peers}
-	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
-	opa=$(ls -t "$peers"/opa-* | head -n 1)
+	local opa
+	"$top/contrib/peers" opa >&2 || fail "cannot install opa"
+	opa=$(peer_path opa)
 	group_policies
 	engine_rows
 	engine_index

@@ -60,7 +60,7 @@ start_envoy() {
 		echo '  clusters:'
 		for i in 1 2 3 4; do cluster "${BACKENDS[i]}" $((first_port + 4 + i)); done
 	} >"$data/envoy.yaml"
-	start "$data/envoy.log" "$peers"/envoy-* --concurrency 1 \
+	start "$data/envoy.log" "$(peer_path envoy)" --concurrency 1 \
 		--disable-hot-restart -l warn -c "$data/envoy.yaml"
 	envoy=$!
 	for i in "${!BACKENDS[@]}"; do
@@ -145,7 +145,7 @@ integrations_data() {
 		"$top"/policies/scaling/scaling.rego
 	start_agent 1
 	pids=("$!") ports=("$agent_port" "$first_port")
-	start "$data/opa.log" "$(ls -t "$peers"/opa-* | head -n 1)" run -s --disable-telemetry \
+	start "$data/opa.log" "$(peer_path opa)" run -s --disable-telemetry \
 		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/integrations/envoy_authz.rego"
 	pids+=("$!")
 	ports+=($((first_port + 1)))
@@ -197,8 +197,8 @@ sys.exit(b"true" not in response)' "$@"
 }
 
 integrations_scale() {
-	PEERS=$peers "$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
-	PEERS=$peers builddir=$build python3 "$top/tests/bench/integrations/bench_scale_latency.py" \
+	"$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
+	builddir=$build python3 "$top/tests/bench/integrations/bench_scale_latency.py" \
 		100 >scale.out ||
 		fail "bench_scale_latency.py failed"
 	row integrations scale.p50 "$(median scale.out scale.p50)" ms
@@ -206,15 +206,15 @@ integrations_scale() {
 }
 
 group_rest() {
-	local first_port peers=${PEERS:-$build/peers}
-	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
+	local first_port
+	"$top/contrib/peers" opa >&2 || fail "cannot install opa"
 	prepare regent regentd regent-agent tests/bench/cluster/bench_commits tests/bench/integrations/http_load_generator
 	integrations_data
 }
 
 group_integrations() {
-	local first_port envoy peers=$build/peers
-	PEERS=$peers "$top/contrib/peers" envoy opa || fail "cannot install Envoy and opa"
+	local first_port envoy
+	"$top/contrib/peers" envoy opa || fail "cannot install Envoy and opa"
 	prepare regent regentd regent-agent tests/bench/cluster/bench_commits \
 		tests/bench/integrations/http_load_generator tests/bench/integrations/allow_all_authz_server
 	prepare_go authz

@@ -63,14 +63,13 @@ live_stock_servers() {
 # wait, and take about 12 minutes. LIVE_FLAGS is passed on, as in
 # LIVE_FLAGS='--bundle DIR' to measure another policy than the built-in one.
 live_ramp() {
-	local peers=${PEERS:-$top/build/peers} vegeta run pid
-	peers=$(realpath -m "$peers")
-	PEERS=$peers "$top/contrib/peers" vegeta || fail "cannot install vegeta"
-	vegeta=("$peers"/vegeta-*)
+	local vegeta run pid
+	"$top/contrib/peers" vegeta || fail "cannot install vegeta"
+	vegeta=$(peer_path vegeta)
 	trap stop_all EXIT
 	for run in $(seq "$rounds"); do
 		# shellcheck disable=SC2086 # LIVE_FLAGS is a list of words.
-		builddir=$build python3 "$top/tests/bench/scaling/bench_live.py" --vegeta "${vegeta[-1]}" \
+		builddir=$build python3 "$top/tests/bench/scaling/bench_live.py" --vegeta "$vegeta" \
 			${LIVE_FLAGS:-} >"live.$run.out" 2>"live.$run.timeline" &
 		started+=($!)
 		sleep 3 # Each ramp starts at another time between two ticks.
