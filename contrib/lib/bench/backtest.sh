@@ -1,7 +1,7 @@
 # Benchmark groups `past`, `day` and `disk`, which exercise the decision history.
 #
 # `past` backtests a policy over one day of history for 1,000 targets
-# (tests/bench/cluster/bench_backtest.py). DAYS=7 covers a controller's full retention. The thresholds
+# (tests/bench/cluster/bench_backtest.py). DAYS=7 covers a controller's full retention. The floors
 # for seven days are 5 minutes, prorated per day, and 1 GiB.
 group_past() {
 	local days=${DAYS:-1}

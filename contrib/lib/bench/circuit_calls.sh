@@ -2,7 +2,7 @@
 # agent that ingests the outcomes) against sony/gobreaker's two-step breaker, and the
 # latency of a per-request policy check while the circuit is open.
 #
-# Thresholds are relative to the calibration loop (tests/bench/common/calibration_loop.h), or to a
+# Floors are relative to the calibration loop (tests/bench/common/calibration_loop.h), or to a
 # round trip to a thread that runs one loop, so that they hold on a busy machine. On
 # two cores shared with 20 programs, a check took 2.0 to 2.5 thousandths of a loop,
 # the p99 of a policy check was twice that of a round trip, and a non-terminating

@@ -13,11 +13,11 @@ loop_result() {
 		}' loop.out
 }
 
-# loop_row NAME SCENARIO KEY UNIT OPERATOR THRESHOLD: prints Regent's result with its
+# loop_row NAME SCENARIO KEY UNIT OPERATOR FLOOR [GOAL]: prints Regent's result with its
 # verdict, then the peers' results.
 loop_row() {
 	local peer
-	row decisions "$1" "$(loop_result "$2" regent none "$3")" "$4" "$5" "$6"
+	row decisions "$1" "$(loop_result "$2" regent none "$3")" "${@:4}"
 	for peer in "${LOOP_PEERS[@]}"; do
 		row decisions "$1.$peer" "$(loop_result "$2" "$peer" none "$3")" "$4"
 	done
@@ -65,7 +65,7 @@ loop_circuits() {
 		--seeds "$LOOP_SEEDS" --rule regent \
 		$(printf -- '--rule %s ' "${LOOP_PEERS[@]}") >loop.out ||
 		fail "the closed loop failed"
-	# The threshold is 97% of the successful calls without a breaker.
+	# The floor is 97% of the successful calls without a breaker.
 	for fails in fails-15 fails-60; do
 		required=$(multiply "$(loop_result $fails none none good)" 0.97)
 		loop_row "loop.$fails.good" $fails good 'of calls' '>=' \

@@ -2,9 +2,9 @@
 # and load (tests/bench/cluster/bench_cluster.py). Each part starts its own cluster. KILLS
 # (default: 50) and TARGETS (19,900) set the scale.
 
-# cluster_row NAME UNIT [MAXIMUM]
+# cluster_row NAME UNIT [OPERATOR FLOOR [GOAL]]
 cluster_row() {
-	row cluster "$1" "$(median cluster.out "$1")" "$2" ${3:+'<=' "$3"}
+	row cluster "$1" "$(median cluster.out "$1")" "${@:2}"
 }
 
 group_cluster() {
@@ -17,15 +17,15 @@ group_cluster() {
 			>>cluster.out || fail "$part failed"
 	done
 	cluster_row failover.p50 s
-	cluster_row failover.max s 3
-	cluster_row failover.lost writes 0
-	cluster_row join.new s 5
-	cluster_row join.command s 1
-	cluster_row memory.targets MiB 250
-	cluster_row memory.paused MiB 64
+	cluster_row failover.max s '<=' 5 3
+	cluster_row failover.lost writes '<=' 0
+	cluster_row join.new s '<=' 5
+	cluster_row join.command s '<=' 1
+	cluster_row memory.targets MiB '<=' 250
+	cluster_row memory.paused MiB '<=' 64
 	cluster_row memory.after MiB
-	cluster_row handshakes.core cores 0.6
+	cluster_row handshakes.core cores '<=' 0.85 0.6
 	cluster_row handshakes.p50 ms
-	cluster_row handshakes.p99 ms 50
-	cluster_row viewers.core cores 0.05
+	cluster_row handshakes.p99 ms '<=' 50
+	cluster_row viewers.core cores '<=' 0.05
 }

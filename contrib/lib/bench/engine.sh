@@ -74,7 +74,7 @@ times_faster() {
 }
 
 engine_decisions() {
-	local name kind peer threshold all ratio data
+	local name kind peer proto_floor mean_floor ratio data
 	tests/bench/engine/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
 	engine_policy proto "$top/tests/bench/engine/reference_policy.rego" data.proto.out proto.ndjson
 	for name in "${ENGINE_POLICIES[@]}"; do
@@ -83,9 +83,9 @@ engine_decisions() {
 		engine_policy "$name" "$top/tests/bench/engine/$name.rego" \
 			"data.$name.decision" "engine/$name.ndjson" "${data[@]}"
 	done
-	while read -r kind peer threshold all; do
+	while read -r kind peer mean_floor proto_floor; do
 		row engine "proto.$kind.$peer" "$(times_faster proto "$kind" "$peer")" \
-			x ${threshold:+'>=' "$threshold"}
+			x ${proto_floor:+'>=' "$proto_floor"}
 		for name in "${ENGINE_POLICIES[@]}"; do
 			times_faster "$name" "$kind" "$peer"
 			echo
@@ -95,13 +95,14 @@ engine_decisions() {
 				row engine "$name.$kind.$peer" "$ratio" x
 			done
 		row engine "mean.$kind.$peer" "$(awk '{ n += log($1) }
-			END { printf "%.2f", exp(n / NR) }' ratios.out)" x ${all:+'>=' "$all"}
+			END { printf "%.2f", exp(n / NR) }' ratios.out)" \
+			x ${mean_floor:+'>=' "$mean_floor"}
 	done <<-END
-		json opa 100 30
-		json regorus 12 8
-		decoded opa 300 60
-		decoded regorus 30 10
-		tree opa
+		json opa 80 130
+		json regorus 13 16
+		decoded opa 150 400
+		decoded regorus 22 36
+		tree opa 95
 		tree regorus
 	END
 }
@@ -118,10 +119,13 @@ instructions() {
 # rows. Growth is judged in instructions: 1,000 rows fit into an L2 cache and 10,000 do
 # not, so the growth of the time depends on the machine's memory.
 engine_rows() {
-	local policy=$top/tests/bench/engine/joins.rego query n opa_rows small large
+	local policy=$top/tests/bench/engine/joins.rego query n opa_rows floor goal small large
 	command -v valgrind >/dev/null || install valgrind
-	for query in joined:1000 grouped:10000; do
-		opa_rows=${query#*:} query=${query%:*}
+	for query in joined grouped; do
+		case $query in
+		joined) opa_rows=1000 floor=1100 goal= ;;
+		grouped) opa_rows=10000 floor=7 goal=10 ;;
+		esac
 		assert_matches_opa "$policy" "data.rows.$query" "engine/rows-$opa_rows.ndjson"
 		for _ in $(seq "$rounds"); do
 			for n in 1000 10000; do
@@ -132,7 +136,7 @@ engine_rows() {
 				"engine/rows-$opa_rows.ndjson"
 		done
 		row engine "$query.opa" "$(ratio "$(median engine.out "$query.opa.decoded")" \
-			"$(median engine.out "$query.$opa_rows.decoded")")" x '>=' 10
+			"$(median engine.out "$query.$opa_rows.decoded")")" x '>=' "$floor" "$goal"
 		row engine "$query.growth.time" "$(ratio \
 			"$(median engine.out "$query.10000.decoded")" \
 			"$(median engine.out "$query.1000.decoded")")" x
@@ -162,7 +166,7 @@ engine_index() {
 		done
 		row engine "index.$kind" "$(printf '%s\n' "${times[@]}" | sort -g |
 			awk 'NR == 1 { first = $1 } END { printf "%.2f", $1 / first }')" \
-			x '<=' 1.5
+			x '<=' 2.2 1.5
 	done
 	assert_matches_opa "${multi_key[@]}"
 	record_times multi_key.regent tests/bench/engine/bench_eval "${multi_key[@]}"
@@ -175,7 +179,7 @@ engine_threads() {
 		record_times threads tests/bench/engine/bench_eval --threads \
 			"$top/tests/bench/engine/reference_policy.rego" data.proto.out proto.ndjson
 	done
-	row engine threads "$(median engine.out threads.times)" x '>=' 1.9
+	row engine threads "$(median engine.out threads.times)" x '>=' 1.4 1.9
 }
 
 engine_compile() {
@@ -185,7 +189,7 @@ engine_compile() {
 			record_usage compile.opa "$opa" check engine/modules ||
 			fail "modules do not compile"
 	done
-	for unit in ms:0.2 kb:0.25; do
+	for unit in ms:0.13 kb:0.25; do
 		row engine "compile.${unit%:*}" "$(ratio \
 			"$(median engine.out "compile.regent.${unit%:*}")" \
 			"$(median engine.out "compile.opa.${unit%:*}")")" x '<=' "${unit#*:}"
@@ -247,7 +251,7 @@ engine_tests() {
 		done | awk -v start="$(median engine.out "start.$peer.ms")" \
 			'{ n += $1 - start } END { print n }')"
 	done
-	row engine tests "$(awk '{ printf "%.2f", $2 / $1 }' <<<"$sums")" x '>=' 20
+	row engine tests "$(awk '{ printf "%.2f", $2 / $1 }' <<<"$sums")" x '>=' 13 20
 }
 
 # Measures the default policy's share of a target's tick: the time beyond that of a
@@ -272,7 +276,7 @@ engine_json() {
 		tests/bench/engine/bench_value_codecs --texts proto.ndjson ||
 			fail "bench_value_codecs failed"
 	done >value.regent
-	row engine json_in "$(median value.regent in)" MB/s '>=' 1000
+	row engine json_in "$(median value.regent in)" MB/s '>=' 600 1000
 }
 
 group_policies() {

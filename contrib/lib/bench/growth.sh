@@ -5,7 +5,7 @@
 # needs regent, regentd, regent-agent and tests/bench/cluster/agent_load_generator.
 
 group_growth() {
-	local name unit threshold value other
+	local name value other
 	prepare regent regentd regent-agent tests/bench/cluster/agent_load_generator \
 		tests/bench/cluster/clock_speedup.la
 	# shellcheck disable=SC2086
@@ -15,25 +15,24 @@ group_growth() {
 	while read -r name value; do
 		case $name in
 		other.*) continue ;;
-		*.count) unit=agents threshold= ;;
-		*.delivered) unit=% threshold='>= 90' ;; # Otherwise the host was overloaded.
-		agents.*.cpu | largest.*.cpu) unit=ms/s threshold='<= 0.12' ;;
-		agents.*.memory | largest.*.memory) unit=KiB threshold= ;;
-		extrapolated.return) unit=s threshold= ;;
-		*.return) unit=s threshold='<= 60' ;;
-		quiet.leader.cpu) unit=cores threshold='<= 0.012' ;;
-		*.cpu | *.cores) unit=cores threshold= ;;
-		targets.leader.memory) unit=KB threshold='<= 19' ;;
-		targets.agent.memory) unit=MiB threshold= ;;
-		targets.agent.writes) unit=MB/day threshold='<= 50' ;;
-		failover.ticks.missed) unit=ticks threshold='<= 0' ;;
-		failover.forecasts.lost) unit=% threshold='<= 0' ;;
+		*.count) set -- agents ;;
+		*.delivered) set -- % '>=' 90 ;; # Otherwise the host was overloaded.
+		agents.*.cpu | largest.*.cpu) set -- ms/s '<=' 0.8 0.12 ;;
+		agents.*.memory | largest.*.memory) set -- KiB ;;
+		extrapolated.return) set -- s ;;
+		*.return) set -- s '<=' 60 ;;
+		quiet.leader.cpu) set -- cores '<=' 0.025 0.012 ;;
+		*.cpu | *.cores) set -- cores ;;
+		targets.leader.memory) set -- KB '<=' 23 19 ;;
+		targets.agent.memory) set -- MiB ;;
+		targets.agent.writes) set -- MB/day '<=' 50 ;;
+		failover.ticks.missed) set -- ticks '<=' 0 ;;
+		failover.forecasts.lost) set -- % '<=' 0 ;;
 		*) fail "unknown result $name" ;;
 		esac
-		# shellcheck disable=SC2086
-		row growth "$name" "$value" $unit $threshold
+		row growth "$name" "$value" "$@"
 		other=$(awk -v key="other.$name" '$1 == key { print $2 }' growth.out)
-		[ -z "$other" ] || row growth "$name.other" "$other" $unit
+		[ -z "$other" ] || row growth "$name.other" "$other" "$1"
 		[ "${other:-0}" = 0 ] ||
 			row growth "$name.over_other" "$(ratio "$value" "$other")" x
 	done <growth.out

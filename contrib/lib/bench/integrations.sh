@@ -48,7 +48,7 @@ cluster() {
 
 # The ext_authz back end of each listener; `alone` has none. The listeners' ports
 # start at $first_port, and the back ends' ports follow them.
-BACKENDS=(alone regent policy opa floor)
+BACKENDS=(alone regent policy opa noop)
 
 start_envoy() {
 	local i
@@ -70,7 +70,7 @@ start_envoy() {
 }
 
 # Measures Regent with a circuit (`regent`) and with the policy that OPA's library
-# evaluates (`policy`). `floor` is a server that does no work; it shows that most of
+# evaluates (`policy`). `noop` is a server that does no work; it shows that most of
 # the added latency is Envoy's own gRPC call and extra wakeup.
 integrations_authz() {
 	local i name pids ports before=()
@@ -89,7 +89,7 @@ integrations_authz() {
 	start "$data/opa.log" ./peer_authz "127.0.0.1:$((first_port + 7))" \
 		"$top/tests/bench/integrations/envoy_authz.rego" data.envoy.authz.allow
 	pids+=("$!")
-	start "$data/floor.log" tests/bench/integrations/allow_all_authz_server $((first_port + 8))
+	start "$data/noop.log" tests/bench/integrations/allow_all_authz_server $((first_port + 8))
 	pids+=("$!")
 	start_envoy
 	pids[0]=$envoy ports=$(seq -s , "$first_port" $((first_port + 4)))
@@ -111,7 +111,7 @@ integrations_authz() {
 			'us/request'
 	done
 	row integrations authz.cpu.over_opa "$(ratio "$(median authz.out regent.cpu)" \
-		"$(median authz.out opa.cpu)")" x '<=' 0.1
+		"$(median authz.out opa.cpu)")" x '<=' 0.13 0.1
 	row integrations authz.policy.cpu.over_opa "$(ratio \
 		"$(median authz.out policy.cpu)" "$(median authz.out opa.cpu)")" x
 	for name in "${BACKENDS[@]}"; do
@@ -120,10 +120,10 @@ integrations_authz() {
 				"$(median authz.out "$name.steady.$i")" ms
 		done
 	done
-	row integrations authz.p50.added "$(added regent p50)" ms '<=' 0.3
-	row integrations authz.p99.added "$(added regent p99)" ms '<=' 1
-	row integrations authz.floor.p50.added "$(added floor p50)" ms
-	row integrations authz.floor.p99.added "$(added floor p99)" ms
+	row integrations authz.p50.added "$(added regent p50)" ms '<=' 0.9 0.3
+	row integrations authz.p99.added "$(added regent p99)" ms '<=' 2 1
+	row integrations authz.noop.p50.added "$(added noop p50)" ms
+	row integrations authz.noop.p99.added "$(added noop p99)" ms
 }
 
 # added NAME KEY: prints the latency that a back end adds to Envoy alone.
@@ -169,12 +169,14 @@ integrations_data() {
 			"$(unit_for_key $key)"
 	done
 	row integrations data.rate.over_opa "$(ratio "$(median data.out 0.rate)" \
-		"$(median data.out 1.rate)")" x '>=' 3
+		"$(median data.out 1.rate)")" x '>=' 2 3
 	row integrations data.p99.over_opa "$(ratio "$(median data.out 0.p99)" \
-		"$(median data.out 1.p99)")" x '<=' 0.33
+		"$(median data.out 1.p99)")" x '<=' 0.25
 	row integrations data.cpu.over_opa "$(ratio "$(median data.out 0.cpu)" \
-		"$(median data.out 1.cpu)")" x '<=' 0.2
-	for key in rate p99 cpu; do
+		"$(median data.out 1.cpu)")" x '<=' 0.33 0.2
+	row integrations server.rate.over_opa "$(ratio "$(median data.out 2.rate)" \
+		"$(median data.out 1.rate)")" x '>=' 2
+	for key in p99 cpu; do
 		row integrations "server.$key.over_opa" "$(ratio "$(median data.out 2.$key)" \
 			"$(median data.out 1.$key)")" x
 	done

@@ -2,7 +2,7 @@
 # (tests/bench/integrations/bench_kubernetes.py). It takes eight minutes.
 
 group_kubernetes() {
-	local name value limit
+	local name value floor
 	"$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
 	prepare regent regentd regent-agent
 	builddir=$build python3 "$top/tests/bench/integrations/bench_kubernetes.py" >kubernetes.out ||
@@ -10,14 +10,14 @@ group_kubernetes() {
 	while read -r name value; do
 		case $name in
 		pending.*.f* | step.*.first*) continue ;;
-		*.hpa.*) limit= ;;
-		step.*.full) limit=$(median kubernetes.out step.hpa.full) ;;
+		*.hpa.*) floor= ;;
+		step.*.full) floor=$(median kubernetes.out step.hpa.full) ;;
 		stalled_rollout.*.first)
-			limit=$(median kubernetes.out stalled_rollout.hpa.first | awk '{ print $1 + 5 }') ;;
-		pending.*.largest) limit=8 ;;
-		*) limit= ;;
+			floor=$(median kubernetes.out stalled_rollout.hpa.first | awk '{ print $1 + 5 }') ;;
+		pending.*.largest) floor=8 ;;
+		*) floor= ;;
 		esac
 		row kubernetes "$name" "$value" "$([[ $name = *largest ]] && echo replicas || echo s)" \
-			${limit:+'<=' "$limit"}
+			${floor:+'<=' "$floor"}
 	done <kubernetes.out
 }

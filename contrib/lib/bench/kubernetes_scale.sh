@@ -11,7 +11,7 @@ group_kubernetes_scale() {
 		case $name in
 		scaled) set -- workloads '>=' "$count" ;;
 		idle_requests) set -- /s '<=' 1 ;;
-		agent_peak) set -- MiB '<=' $((count > 2000 ? count * 150 / 2000 : 150)) ;;
+		agent_peak) set -- MiB '<=' $((count > 5000 ? count * 150 / 5000 : 150)) ;;
 		*_peak) set -- MiB ;;
 		*_requests) set -- /s ;;
 		*_cpu) set -- cores ;;

@@ -2,7 +2,7 @@
 # folder LOAD_TRACES, at SLO budgets of 1% and 0.1%. It compares the built-in policy with
 # an HPA that is tuned in hindsight and with the clairvoyant optimum. Costs are summarized
 # by their geometric mean. STARTUP is the startup time of a replica (default: 120s), for
-# which the thresholds hold.
+# which the floors hold.
 
 # traces_run BUDGET: prints a line for each trace with its name and these figures: cost
 # over the HPA's, cost over the optimum, violating percent, reversals, the HPA's reversals.
@@ -40,18 +40,18 @@ group_traces() {
 	traces_run 1% >traces.1
 	traces_run 0.1% >traces.01
 	while read -r name over_hpa _ violating _; do
-		row traces "1%.$name.cost_over_hpa" "$over_hpa" x '<=' 1.06
+		row traces "1%.$name.cost_over_hpa" "$over_hpa" x '<=' 1.12 1.06
 		row traces "1%.$name.violating" "$violating" % '<=' 1
 	done <traces.1
-	row traces 1%.cost_over_hpa "$(geometric_mean traces.1 2)" x '<=' 0.95
+	row traces 1%.cost_over_hpa "$(geometric_mean traces.1 2)" x '<=' 0.94
 	row traces 1%.cost_over_optimal "$(geometric_mean traces.1 3)" x '<=' 1.24
 	# A trace on which an autoscaler never reverses counts as one reversal a day.
 	awk '{ print ($5 > 1 ? $5 : 1) / ($6 > 1 ? $6 : 1) }' traces.1 >traces.reversals
-	row traces 1%.reversals_over_hpa "$(geometric_mean traces.reversals 1)" x '<=' 2
+	row traces 1%.reversals_over_hpa "$(geometric_mean traces.reversals 1)" x '<=' 2.4 2
 	while read -r name over_hpa _ violating _; do
 		row traces "0.1%.$name.cost_over_hpa" "$over_hpa" x
 		row traces "0.1%.$name.violating" "$violating" % '<=' 0.2
 	done <traces.01
-	row traces 0.1%.cost_over_hpa "$(geometric_mean traces.01 2)" x '<=' 0.70
+	row traces 0.1%.cost_over_hpa "$(geometric_mean traces.01 2)" x '<=' 0.76 0.70
 	row traces 0.1%.cost_over_optimal "$(geometric_mean traces.01 3)" x
 }

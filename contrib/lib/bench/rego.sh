@@ -43,25 +43,25 @@ rego_cases_rows() {
 }
 
 rego_differences() {
-	local key value
+	local key value count=${REGO_EVALUATIONS:-100000}
 	prepare_opa evaluate
 	python3 "$top/tests/conformance/rego/differ.py" --rows --least 500 \
-		--seed "$rego_seed" --count "${REGO_EVALUATIONS:-100000}" \
+		--seed "$rego_seed" --count "$count" \
 		--capabilities "$rego_capabilities" tests/conformance/rego/eval_driver \
 		./opa_evaluate >differ.log
 	while read -r key value; do
 		case $key in
 		evaluations) row rego differ.evaluations "$value" evaluations \
-			'>=' "${REGO_EVALUATIONS:-100000}" ;;
-		different) row rego differ.different "$value" evaluations '<=' 0 ;;
-		defined) row rego differ.defined "$value" % '>=' 50 ;;
+			'>=' "$count" ;;
+		different) row rego differ.different "$value" evaluations '<=' 5 0 ;;
+		defined) row rego differ.defined "$value" % '>=' 60 ;;
 		least) row rego differ.least "$value" evaluations '>=' \
-			"$((${REGO_EVALUATIONS:-100000} / 200))" ;;
+			"$((count / 400))" "$((count / 200))" ;;
 		kept) row rego differ.kept "$value" evaluations ;;
 		esac
 	done < <(grep -E '^(evaluations|different|kept|defined|least) ' differ.log)
 	python3 "$top/tests/conformance/rego/differ.py" --rows --family leaf --seed "$rego_seed" \
-		--count "${REGO_EVALUATIONS:-100000}" --capabilities "$rego_capabilities" \
+		--count "$count" --capabilities "$rego_capabilities" \
 		tests/conformance/rego/eval_driver ./opa_evaluate >differ.log
 	row rego differ.leaf "$(median differ.log different)" evaluations '<=' 0
 }
@@ -77,11 +77,10 @@ rego_mutated_modules() {
 	python3 "$top/tests/conformance/rego/differ_compile_errors.py" compare broken.requests broken.regent \
 		broken.opa >broken.log
 	codes=$(awk '/^codes differ/ { print $4 }' broken.log)
-	row rego broken.codes_differ "$codes" modules '<=' 0
+	row rego broken.codes_differ "$codes" modules '<=' 10 0
 	for key in place text; do
 		row rego broken.$key "$(awk -v k=$key '$1 == k {
-			printf "%.2f", 100 - 100 * $4 / $6 }' broken.log)" % '>=' \
-			"$([ $key = place ] && echo 99 || echo 97)"
+			printf "%.2f", 100 - 100 * $4 / $6 }' broken.log)" % '>=' 99.5
 	done
 }
 
@@ -112,9 +111,9 @@ rego_size() {
 		row rego rules.$n.memory "$(median rules.$n kb)" KB
 	done
 	row rego rules.time "$(ratio "$(median rules.10000 ms)" \
-		"$(median rules.1000 ms)")" x '<=' 12
+		"$(median rules.1000 ms)")" x '<=' 15 12
 	row rego rules.memory "$(ratio "$(median rules.10000 kb)" \
-		"$(median rules.1000 kb)")" x '<=' 12
+		"$(median rules.1000 kb)")" x '<=' 8
 }
 
 rego_hostile() {

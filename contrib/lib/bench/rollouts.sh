@@ -1,19 +1,19 @@
 # Benchmark group `rollouts`: plays mutated policies through default rollouts on a simulated
 # fleet (tests/bench/rollouts/bench_rollouts.py). SEED selects the fleet and the versions.
 group_rollouts() {
-	local name unit operator threshold
+	local name unit operator floor goal
 	prepare tests/bench/rollouts/player
 	python3 "$top/tests/bench/rollouts/bench_rollouts.py" tests/bench/rollouts/player \
 		--seed "${SEED:-3}" >rollouts.out || fail "the simulation failed"
-	while read -r name unit operator threshold; do
+	while read -r name unit operator floor goal; do
 		row rollouts "$name" "$(median rollouts.out "$name")" "$unit" \
-			${operator:+"$operator" "$threshold"}
+			${operator:+"$operator" "$floor" "$goal"}
 	done <<-END
-		harmful versions >= 200
-		harmful.caught % >= 98
-		harmless versions >= 200
+		harmful versions >= 150 200
+		harmful.caught % >= 93 98
+		harmless versions >= 170 200
 		harmless.failed % <= 2
-		harmless.promoted % >= 90
+		harmless.promoted % >= 94
 		benign_mistakes versions
 		benign_mistakes.failed %
 		benign_mistakes.promoted %

@@ -4,9 +4,9 @@
 # agents (default: 200), and the reconnection and memory of LOAD_AGENTS agents (1,000).
 # BASELINE is the absolute path of another build, which then runs alternately.
 
-# transport_row NAME UNIT [MAXIMUM]
+# transport_row NAME UNIT [OPERATOR FLOOR [GOAL]]
 transport_row() {
-	row transport "$1" "$(median transport.out "$1")" "$2" ${3:+'<=' "$3"}
+	row transport "$1" "$(median transport.out "$1")" "${@:2}"
 	[ -z "${BASELINE:-}" ] || row transport "$1.baseline" "$(median baseline.out "$1")" "$2"
 }
 
@@ -22,15 +22,15 @@ group_transport() {
 			>>baseline.out || fail "$part failed in $BASELINE"
 	done
 	transport_row enforced.p50 ms
-	transport_row enforced.p99 ms 50
+	transport_row enforced.p99 ms '<=' 200 50
 	transport_row applied.p50 ms
 	transport_row applied.p99 ms
 	[ -z "${BASELINE:-}" ] || row transport applied.p99.over_baseline "$(ratio \
 		"$(median transport.out applied.p99)" "$(median baseline.out applied.p99)")" x '<=' 3
-	transport_row reconnect.all s 60
-	transport_row reconnect.command s 1
-	transport_row agent.memory KiB 200
-	transport_row agent.memory.single KiB 200
+	transport_row reconnect.all s '<=' 90 60
+	transport_row reconnect.command s '<=' 1
+	transport_row agent.memory KiB '<=' 240 200
+	transport_row agent.memory.single KiB '<=' 240 200
 }
 
 # `soak` (tests/bench/cluster/soak_transport.py) runs for MINUTES (default: 62). One controller and

@@ -13,8 +13,8 @@ The load is open-loop. Each caller prints `ready`, reads the run's plan as JSON,
 `PLANNED START END ok|failed|rejected [LAST_TRY]` per call, in seconds since the start of the fault.
 The clients of one caller share nothing but the process.
 
-Prints `NAME VALUE UNIT [OPERATOR THRESHOLD]` with the median of the rounds, and the worst round
-as NAME.worst. Ratios compare the contenders of one run.
+Prints the arguments of `row` in contrib/bench, `NAME VALUE UNIT [OPERATOR FLOOR [GOAL]]`, with the
+median of the rounds, and the worst round as NAME.worst. Ratios compare the contenders of one run.
 
 Example: tests/lib/py tests/bench/circuits/bench_breakers.py --build build/dev \\
              --scenario hang --duration 30 --timeline
@@ -80,7 +80,7 @@ MEASURES = {
     "last_loss": ("s", "<="),
 }
 BASELINES = {"over_best_library": LIBRARIES, "over_none": ("none",), "over_vegas": ("vegas",)}
-THRESHOLDS = {
+FLOORS = {
     "hang.latency.over_best_library": 1.1,
     "hang.reached.over_best_library": 1.1,
     "hang.last_rejection.regent": 6,
@@ -98,11 +98,11 @@ THRESHOLDS = {
 Call = collections.namedtuple("Call", "planned start end result last_try")
 
 
-def print_row(name, values, unit, operator, threshold=None):
+def print_row(name, values, unit, operator, floor=None, goal=None):
     """Prints the median and the worst of `values`. `operator` points to the better side."""
+    bounds = [bound for bound in (floor, goal) if bound is not None]
     print(
-        f"{name} {statistics.median(values):.5g} {unit}"
-        + ("" if threshold is None else f" {operator} {threshold}")
+        f"{name} {statistics.median(values):.5g} {unit}", *([operator, *bounds] if bounds else [])
     )
     if len(values) > 1:
         print(f"{name}.worst {(max if operator == '<=' else min)(values):.5g} {unit}")
@@ -327,11 +327,11 @@ def print_results(name, runs):
         for contender in results[0]:
             row = f"{name}.{measure}.{contender}"
             print_row(
-                row, [r[contender][measure] for r in results], unit, operator, THRESHOLDS.get(row)
+                row, [r[contender][measure] for r in results], unit, operator, FLOORS.get(row)
             )
         for baseline, members in BASELINES.items():
             row, others = f"{name}.{measure}.{baseline}", results[0].keys() & members
-            if row in THRESHOLDS and others and "regent" in results[0]:
+            if row in FLOORS and others and "regent" in results[0]:
                 best = min if operator == "<=" else max
                 print_row(
                     row,
@@ -341,7 +341,7 @@ def print_results(name, runs):
                     ],
                     "x",
                     operator,
-                    THRESHOLDS[row],
+                    FLOORS[row],
                 )
     print_row(f"{name}.load_lag_p99", [run.lag_ms() for run in runs], "ms", "<=", MAX_LAG_MS)
 

@@ -1,5 +1,5 @@
 /* The calibration workload, a pseudo-random walk over a 64 KiB table. Changing
- * it invalidates every threshold that is expressed in loops. */
+ * it invalidates every floor that is expressed in loops. */
 #include "bench/common/calibration_loop.h"
 
 #include <pthread.h>

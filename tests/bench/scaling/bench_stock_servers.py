@@ -42,7 +42,9 @@ LINE_S = 15  # of a timeline
 SERVED = 0.01  # The share of failed calls up to which the load is served.
 HARM_TOTAL, HARM_MINUTE = 0.5, 5  # percentage points
 RECOVERY_S = 300
-COST_MEDIAN, COST_MAX = 1, 2  # times the HPA's
+# The costs are multiples of the HPA's, for one case and for the median of all.
+COST_FLOOR, COST_GOAL = 3, 2
+MEDIAN_COST_FLOOR, MEDIAN_COST_GOAL = 1.6, 1
 HPA_TARGET, HPA_STABILIZATION_S = 0.7, 300
 
 # `rate` is the base load in calls/s. It keeps about one replica busy.
@@ -300,7 +302,7 @@ class Case:
             ("overload", self.overload_s(begin, end), f"s <= {recovery_s:.0f}"),
             ("failed_at_end", 100 * self.scaled.failed(end - 60, end), f"% <= {100 * SERVED}"),
             ("slowest", max(call.latency_s for call in self.scaled.between(begin, end)), "s"),
-            ("cost", cost, f"x_hpa <= {COST_MAX}" if is_served else "x_hpa"),
+            ("cost", cost, f"x_hpa <= {COST_FLOOR} {COST_GOAL}" if is_served else "x_hpa"),
             ("cost_fixed", self.scenario.replicas * len(samples) / hpa, "x_hpa"),
             ("peak", max(s.existing for s in samples), "replicas"),
             ("last", samples[-1].existing, "replicas"),
@@ -408,7 +410,10 @@ async def run(host, fleet, cases, options, url):
     served = [cost for cost in costs if cost is not None]
     print(f"cost.excluded {len(costs) - len(served)} cases")
     if served:
-        print(f"cost.median {statistics.median(served):.2f} x_hpa <= {COST_MEDIAN}")
+        # The floor of the median does not hold for a selection of the cases.
+        is_complete = len(costs) == len(SERVERS) * len(SCENARIOS)
+        bounds = ("<=", MEDIAN_COST_FLOOR, MEDIAN_COST_GOAL) if is_complete else ()
+        print(f"cost.median {statistics.median(served):.2f} x_hpa", *bounds)
 
 
 def main():

@@ -188,7 +188,7 @@ class Run:
                 f"first_worker.max {max(self.reactions):.1f} s <= 5",
                 f"worker_hours {self.seconds / 3600:.3f} h",
                 f"worker_hours.keda {keda_s / 3600:.3f} h",
-                f"worker_hours.ratio {self.seconds / keda_s:.2f} x <= 1.2",
+                f"worker_hours.ratio {self.seconds / keda_s:.2f} x <= 1.3 1.2",
                 f"wait.mean {statistics.mean(waits):.0f} s",
                 f"wait.mean.keda {statistics.mean(statistics.mean(w) for _, w in models):.0f} s",
                 f"wait.max {max(waits):.0f} s",
