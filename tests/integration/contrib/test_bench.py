@@ -4,6 +4,7 @@ Each test runs copies of the real scripts, in a tree in which nothing can be ins
 """
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -82,3 +83,56 @@ def test_run_continues_after_a_failed_row_and_names_it(top):
 def test_missing_value_or_invalid_floor_is_an_error(top, arguments):
     result = run_rows(top, f"speed {arguments}")
     assert (result.returncode, result.stdout) == (2, "")
+
+
+def assert_nothing_created(top):
+    assert sorted(path.name for path in top.iterdir()) == ["bin", "contrib"]
+
+
+def defined_names(prefix, *files):
+    """Returns the rest of the name of each shell function that starts with `prefix`."""
+    text = "".join(file.read_text() for file in files)
+    return set(re.findall(rf"^{prefix}(\w+)\(\)", text, re.MULTILINE))
+
+
+def test_bench_help_lists_every_group_and_installs_nothing(top):
+    result = run(top, "bench", "eval", "--help")
+    listed = re.findall(r"^(\S+) +(?:yes|no) +\d+ +\w", result.stdout, re.MULTILINE)
+    defined = defined_names("group_", top / "contrib/bench", *top.glob("contrib/lib/bench/*.sh"))
+    assert result.returncode == 0
+    assert sorted(name.replace("-", "_") for name in listed) == sorted(defined)
+    assert_nothing_created(top)
+
+
+def test_peers_help_lists_every_peer_and_installs_nothing(top):
+    result = run(top, "peers", "proxies", "--help")
+    rows = dict(re.findall(r"^(\w+) +\d+ (?:s|min) +(\w.*)", result.stdout, re.MULTILINE))
+    groups = {name: text.split()[1:] for name, text in rows.items() if text.startswith("Group:")}
+    assert result.returncode == 0
+    assert rows.keys() - groups.keys() == defined_names("peer_", top / "contrib/peers")
+    assert groups.keys() >= {"default", "ci", "long"}
+    assert all(member in rows for members in groups.values() for member in members)
+    assert_nothing_created(top)
+
+
+@pytest.mark.parametrize(
+    "script, valid, invalid",
+    [
+        ("bench", "eval", "nothing"),
+        ("bench", "eval", "--nothing"),
+        ("bench", "eval", "--seed"),
+        ("peers", "proxies", "nothing"),
+        ("peers", "proxies", "--nothing"),
+    ],
+)
+def test_invalid_argument_is_rejected_before_any_installation(top, script, valid, invalid):
+    result = run(top, script, valid, invalid)
+    assert result.returncode == 2
+    assert invalid in result.stderr
+    assert_nothing_created(top)
+
+
+@pytest.mark.parametrize("script, name, status", [("bench", "eval", 2), ("peers", "proxies", 1)])
+def test_valid_name_runs_the_installer_and_reports_its_failure(top, script, name, status):
+    assert run(top, script, name).returncode == status
+    assert (top / "installed").exists()
