@@ -1,5 +1,6 @@
-# shellcheck shell=bash
 # The group `aws`: the cost of observing 100 idle Auto Scaling groups, in an emulator.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_aws() {
 	prepare regent regentd regent-agent

@@ -1,5 +1,7 @@
 # Benchmark groups `past`, `day` and `disk`, which exercise the decision history.
 #
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+
 # `past` backtests a policy over one day of history for 1,000 targets
 # (tests/bench/cluster/bench_backtest.py). DAYS=7 covers a controller's full retention. The floors
 # for seven days are 5 minutes, prorated per day, and 1 GiB.

@@ -1,9 +1,14 @@
 # Benchmark group `peers`: runs ten scripted call sequences through Regent, gobreaker
 # and resilience4j, and compares when each breaker opens and how many calls it admits
 # while half-open.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+# shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
+
 prepare_java() {
-	command -v mvn >/dev/null && command -v javac >/dev/null ||
+	if ! command -v mvn >/dev/null || ! command -v javac >/dev/null; then
 		install maven default-jdk-headless
+	fi
 	mkdir -p java && cp "$top/tests/bench/circuits/java/pom.xml" java/ || fail "cannot create java/"
 	(cd java && mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib) \
 		>&2 || fail "Maven cannot fetch resilience4j"
@@ -12,7 +17,7 @@ prepare_java() {
 }
 
 group_peers() {
-	local file=$top/tests/bench/circuits/breaker_sequences.txt peer name key value
+	local file=$top/tests/bench/circuits/breaker_sequences.txt peer names name key value
 	prepare tests/bench/circuits/bench_breaker_sequences
 	prepare_java
 	find_go
@@ -28,7 +33,8 @@ group_peers() {
 		fail "gobreaker's sequences failed"
 	java -cp 'java:java/lib/*' Sequences "$file" >sequences.resilience4j ||
 		fail "resilience4j's sequences failed"
-	for name in $(awk '/^[a-z]/ { print $1 }' "$file"); do
+	mapfile -t names < <(awk '/^[a-z]/ { print $1 }' "$file")
+	for name in "${names[@]}"; do
 		for key in opened probes bad rejected; do
 			for peer in regent gobreaker resilience4j; do
 				value=$(awk -v n="$name" -v k="$key" '$1 == n {

@@ -2,6 +2,9 @@
 # invariants, and the cost of a tick.
 #
 # Runs 1,000 seeded scenarios and measures false opens and the time to open.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+
 decisions_circuits() {
 	prepare tests/bench/circuits/bench_breaker_accuracy
 	tests/bench/circuits/bench_breaker_accuracy "$top/policies" >circuits.out ||

@@ -7,6 +7,9 @@
 # two cores shared with 20 programs, a check took 2.0 to 2.5 thousandths of a loop,
 # the p99 of a policy check was twice that of a round trip, and a non-terminating
 # policy overran the client's timeout by 0.8 to 1.4 times that p99.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+# shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
 
 agent_circuits() {
 	tests/bench/circuits/bench_circuit_check "$data/agent-1/circuits" payments 0.1

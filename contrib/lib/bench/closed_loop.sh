@@ -2,6 +2,9 @@
 # rejected calls and new replicas feed back into the load. Each result is the median
 # or the worst of LOOP_SEEDS seeds (default: 20). The peers, and a run without any
 # breaker, use the same service model.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+
 LOOP_SEEDS=${LOOP_SEEDS:-20}
 LOOP_PEERS=(none gobreaker resilience4j envoy google)
 
@@ -60,11 +63,12 @@ loop_libraries() {
 
 # Checks that the breaker never makes an outage worse.
 loop_circuits() {
-	local fault required fails
+	local fault required fails peer rules=()
+	for peer in regent "${LOOP_PEERS[@]}"; do
+		rules+=(--rule "$peer")
+	done
 	tests/bench/closed_loop/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
-		--seeds "$LOOP_SEEDS" --rule regent \
-		$(printf -- '--rule %s ' "${LOOP_PEERS[@]}") >loop.out ||
-		fail "the closed loop failed"
+		--seeds "$LOOP_SEEDS" "${rules[@]}" >loop.out || fail "the closed loop failed"
 	# The floor is 97% of the successful calls without a breaker.
 	for fails in fails-15 fails-60; do
 		required=$(multiply "$(loop_result $fails none none good)" 0.97)

@@ -1,6 +1,8 @@
 # Benchmark group `cluster`: how a three-member cluster with TLS handles failover
 # and load (tests/bench/cluster/bench_cluster.py). Each part starts its own cluster. KILLS
 # (default: 50) and TARGETS (19,900) set the scale.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 # cluster_row NAME UNIT [OPERATOR FLOOR [GOAL]]
 cluster_row() {

@@ -1,6 +1,10 @@
 # Benchmark group `engine`: the Rego engine against OPA and regorus, on a dozen
 # policies, joins, rule indexing, threads, compilation and the test suites of public
 # policy libraries. It measures CPU time, after checking that the results agree.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+# shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
+
 ENGINE_POLICIES=(scaling api_access secret_access firewall storage_config vm_config
 	record_access resource_sharing role_check deploy_hours image_layers)
 

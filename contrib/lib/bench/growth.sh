@@ -3,15 +3,18 @@
 # GROWTH holds options of that script, such as `--only quiet --seconds 60` or `--write-guide`.
 # OTHER_BUILD is the absolute path of another build, which is then measured in the same run. It
 # needs regent, regentd, regent-agent and tests/bench/cluster/agent_load_generator.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_growth() {
 	local name value other
 	prepare regent regentd regent-agent tests/bench/cluster/agent_load_generator \
 		tests/bench/cluster/clock_speedup.la
-	# shellcheck disable=SC2086
+	# shellcheck disable=SC2086 # GROWTH is a list of words.
 	TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/cluster/bench_growth.py" ${GROWTH:-} \
 		${OTHER_BUILD:+--other-build "$OTHER_BUILD"} >growth.out ||
 		fail "bench_growth.py failed; its results so far are in $build/growth.out"
+	# shellcheck disable=SC2094 # The loop only reads the file.
 	while read -r name value; do
 		case $name in
 		other.*) continue ;;

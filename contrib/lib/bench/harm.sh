@@ -1,6 +1,9 @@
 # Benchmark group `harm`: searches random services for one that the default autoscaling harms
 # (tests/bench/harm). SERVICES is their number (default: 2000). Seeds 1 to 3 were used for tuning.
 # It then does the same for the default circuit, with DEPENDENCIES (default: 2000).
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+
 group_harm() {
 	harm_services
 	harm_circuits

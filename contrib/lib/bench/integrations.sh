@@ -1,6 +1,8 @@
 # Benchmark group `integrations`: Envoy's ext_authz checks and OPA's REST API, each
 # against OPA, and the latency from a scaling decision to Kubernetes. CPU time comes
 # from the scheduler's statistics, so other load on the machine barely affects it.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 # cpu_ns PID: prints the CPU time of all threads of a process, in nanoseconds.
 cpu_ns() { cat "/proc/$1"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f", n }'; }

@@ -1,5 +1,7 @@
 # Benchmark group `kubernetes`: reaction to load, beside the real HPA controller
 # (tests/bench/integrations/bench_kubernetes.py). It takes eight minutes.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_kubernetes() {
 	local name value floor
@@ -7,6 +9,7 @@ group_kubernetes() {
 	prepare regent regentd regent-agent
 	builddir=$build python3 "$top/tests/bench/integrations/bench_kubernetes.py" >kubernetes.out ||
 		fail "the comparison with the HPA failed"
+	# shellcheck disable=SC2094 # The loop only reads the file.
 	while read -r name value; do
 		case $name in
 		pending.*.f* | step.*.first*) continue ;;

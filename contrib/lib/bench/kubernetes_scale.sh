@@ -1,5 +1,6 @@
-# shellcheck shell=bash disable=SC2154 # Sourced by contrib/bench.
 # kubernetes-scale: one agent with WORKLOADS Deployments (default: 2000).
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_kubernetes_scale() {
 	local name value count=${WORKLOADS:-2000}

@@ -1,4 +1,7 @@
 # Benchmark group `live`, whose three parts run real processes in real time.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+
 group_live() {
 	group_live_scaling
 	group_live_breakers

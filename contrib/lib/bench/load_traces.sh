@@ -3,6 +3,8 @@
 # an HPA that is tuned in hindsight and with the clairvoyant optimum. Costs are summarized
 # by their geometric mean. STARTUP is the startup time of a replica (default: 120s), for
 # which the floors hold.
+#
+# shellcheck shell=bash
 
 # traces_run BUDGET: prints a line for each trace with its name and these figures: cost
 # over the HPA's, cost over the optimum, violating percent, reversals, the HPA's reversals.

@@ -1,5 +1,6 @@
-# shellcheck shell=bash
 # The group `reaction`: the time from an outage or a doubled load to Regent's action.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_reaction() {
 	local name

@@ -4,6 +4,10 @@
 # ../shared/opa/cases and its sibling folders), and REGO_CAPABILITIES its
 # capabilities.json. REGO_EVALUATIONS (default: 100000) and REGO_BROKEN (20000) set
 # the number of random evaluations and mutated modules, and REGO_SEED (1) seeds them.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+# shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
+
 rego_paths() {
 	rego_cases=${REGO_CASES:-$top/../shared/opa/cases}
 	[ -d "$rego_cases" ] || fail "cannot find OPA's cases in $rego_cases: set REGO_CASES"

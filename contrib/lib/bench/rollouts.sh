@@ -1,5 +1,8 @@
 # Benchmark group `rollouts`: plays mutated policies through default rollouts on a simulated
 # fleet (tests/bench/rollouts/bench_rollouts.py). SEED selects the fleet and the versions.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+
 group_rollouts() {
 	local name unit operator floor goal
 	prepare tests/bench/rollouts/player

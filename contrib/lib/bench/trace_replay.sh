@@ -2,6 +2,9 @@
 # Regent and through a model of the Kubernetes HPA. Regent may reverse its scaling
 # direction at most 1.35 times as often, at similar cost and with no more time under
 # capacity. TRACES locates the recordings (default: ../shared/traces).
+#
+# shellcheck shell=bash
+
 TRACES=${TRACES:-$top/../shared/traces}
 TRACE_NAMES=(boutique-frontend boutique-recommendation mongo-server
 	worldcup98-opening)
@@ -30,14 +33,17 @@ multiply() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.3f", a * b }'; }
 smaller() { awk -v a="$1" -v b="$2" 'BEGIN { print a + 0 < b + 0 ? a : b }'; }
 
 decisions_replay() {
-	local trace baseline sum=0 hpa=0 reversals peer
+	local trace baseline sum=0 hpa=0 reversals peer files=()
 	[ -d "$TRACES" ] || {
 		log "skipping the trace replay: $TRACES does not exist; set TRACES"
 		return
 	}
+	for trace in "${TRACE_NAMES[@]}"; do
+		files+=("$TRACES/$trace.csv")
+	done
 	prepare tests/bench/scaling/bench_trace_replay
 	tests/bench/scaling/bench_trace_replay "$top/policies" "$top/tests/bench/scaling/trace_replay_data.json" \
-		$(printf "$TRACES/%s.csv " "${TRACE_NAMES[@]}") >replay.out || fail "a replay failed"
+		"${files[@]}" >replay.out || fail "a replay failed"
 	for trace in "${TRACE_NAMES[@]}"; do
 		reversals=$(replay_result "$trace" regent reversals)
 		peer=$(replay_result "$trace" hpa_300 reversals)

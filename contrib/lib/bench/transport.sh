@@ -3,6 +3,9 @@
 # `transport` (tests/bench/cluster/bench_cluster.py) measures the latency from a commit to AGENTS
 # agents (default: 200), and the reconnection and memory of LOAD_AGENTS agents (1,000).
 # BASELINE is the absolute path of another build, which then runs alternately.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
+# shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
 
 # transport_row NAME UNIT [OPERATOR FLOOR [GOAL]]
 transport_row() {

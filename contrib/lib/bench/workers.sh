@@ -1,5 +1,6 @@
-# shellcheck shell=bash
 # The group `workers`: RQ and Celery through bursts of one-minute jobs, for about 11 minutes.
+#
+# shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_workers() {
 	local fields
