@@ -2,7 +2,8 @@
 #pragma once
 
 #include "base/typo_suggest.h"
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
+#include "decision/scaling/scaling.h"
 
 #define S_TO_NS(s) ((s)*NS_PER_S)
 
@@ -123,33 +124,33 @@ void probe_begin(struct breaker_ctx *m, const char *reason);
 void probe_tick(struct breaker_ctx *m);
 
 /* The possible responses to an "open" verdict (load_shedding.c). */
-enum throttle_action {
-	THROTTLE_WAIT, /* The latest calls succeed again, or may yet. */
-	THROTTLE_OPEN, /* Almost no call gets a response, so little is lost. */
-	THROTTLE_TRIAL,
-	THROTTLE_INEFFECTIVE, /* Shedding did not reduce this failure ratio before. */
+enum load_shedding_action {
+	LOAD_SHEDDING_WAIT, /* The latest calls succeed again, or may yet. */
+	LOAD_SHEDDING_OPEN, /* Almost no call gets a response, so little is lost. */
+	LOAD_SHEDDING_TRIAL,
+	LOAD_SHEDDING_INEFFECTIVE, /* Shedding did not reduce this failure ratio before. */
 };
 /* Chooses the response to an "open" verdict. */
-enum throttle_action throttle_choose(struct breaker_ctx *m, bool sudden);
+enum load_shedding_action load_shedding_choose(struct breaker_ctx *m, bool sudden);
 /* Returns true if there were enough calls in the last BREAKER_SUDDEN_S and most
  * failed. */
-bool throttle_is_sudden_outage(struct breaker_ctx *m);
+bool load_shedding_is_sudden_outage(struct breaker_ctx *m);
 /* Starts a trial, which admits all calls and shows whether they keep failing. */
-void throttle_start_trial(struct breaker_ctx *m, const char *reason);
+void load_shedding_start_trial(struct breaker_ctx *m, const char *reason);
 
 /* Handles failed probes. If some succeeded, load may not be the cause: the
  * function starts a trial and returns true. Otherwise it
  * changes nothing and returns false. */
-bool throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed);
+bool load_shedding_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed);
 
 /* Admits the share of calls (0 to 1) that the policy returned. */
-void throttle_apply_policy_share(struct breaker_ctx *m, double share, const char *reason);
+void load_shedding_apply_policy_share(struct breaker_ctx *m, double share, const char *reason);
 
 /* Advances a half-open circuit that is shedding load. */
-void throttle_tick(struct breaker_ctx *m);
+void load_shedding_tick(struct breaker_ctx *m);
 /* Closes an open or probing circuit if the calls that seemed to hang succeed
  * after all. Returns true if it did. */
-bool throttle_close_if_only_slow(struct breaker_ctx *m);
+bool load_shedding_close_if_only_slow(struct breaker_ctx *m);
 
 /* Hashing */
 

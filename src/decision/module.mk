@@ -9,6 +9,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/internal.h \
 	src/decision/backtest/pipeline_builtin.c \
 	src/decision/backtest/verdict.c \
+	src/decision/breaker/breaker.h \
 	src/decision/breaker/effective_state.c \
 	src/decision/breaker/half_open.c \
 	src/decision/breaker/outage.c \
@@ -21,11 +22,11 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/trip.c \
 	src/decision/breaker/trip.h \
 	src/decision/breaker/load_shedding.c \
-	src/decision/decision.h \
 	src/decision/driver/driver.c \
 	src/decision/driver/driver.h \
 	src/decision/driver/service.c \
 	src/decision/driver/service.h \
+	src/decision/evidence.h \
 	src/decision/forecast/capacity.c \
 	src/decision/forecast/observation.c \
 	src/decision/forecast/probe.c \
@@ -114,12 +115,14 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/hpa_formula.h \
 	src/decision/scaling/limit_guards.c \
 	src/decision/scaling/no_help_guard.c \
+	src/decision/scaling/scaling.h \
 	src/decision/scaling/warmup_guard.c \
 	src/decision/scaling/guard_chain.c \
 	src/decision/settings/layers.c \
 	src/decision/settings/list_settings.c \
 	src/decision/settings/schema.c \
 	src/decision/settings/settings.c \
+	src/decision/settings/settings.h \
 	src/decision/settings/settings.def \
 	src/decision/sim/breaker.c \
 	src/decision/sim/hpa.c \

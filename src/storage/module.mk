@@ -29,6 +29,8 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/bootstrap.c \
 	src/storage/raft/checksum_file.c \
 	src/storage/raft/checksum_file.h \
+	src/storage/raft/cluster.c \
+	src/storage/raft/cluster.h \
 	src/storage/raft/codec.c \
 	src/storage/raft/codec.h \
 	src/storage/raft/commit_notify.c \
@@ -62,8 +64,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/membership.c \
 	src/storage/raft/membership_rules.c \
 	src/storage/raft/membership_rules.h \
-	src/storage/raft/node.c \
-	src/storage/raft/node.h \
 	src/storage/raft/peer_monitor.c \
 	src/storage/raft/read_index.c \
 	src/storage/raft/rejoin.c \

@@ -24,8 +24,8 @@ must(bool condition)
 		abort();
 }
 
-static struct pipeline_policy *
-policy_new(void)
+static struct policy *
+compile_policy(void)
 {
 	struct arena *arena = arena_new();
 	struct rego_source sources[] = {
@@ -39,10 +39,10 @@ policy_new(void)
 		.scaling = "data.scaling",
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy;
+	struct policy *policy;
 	struct diag diag = { 0 };
 
-	must(pipeline_policy_new(&bundle, &policy, &errors, &diag) == OK);
+	must(policy_new(&bundle, &policy, &errors, &diag) == OK);
 	arena_free(arena);
 	return policy;
 }
@@ -50,14 +50,14 @@ policy_new(void)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static struct pipeline_policy *policy;
+	static struct policy *policy;
 	struct arena *arena = arena_new();
 	struct pipeline_replay_result first, second;
 	struct diag diag = { 0 };
 	struct value entry;
 
 	if (policy == NULL)
-		policy = policy_new();
+		policy = compile_policy();
 	if (value_from_msgpack(arena, str_from((const char *)data, size), &msgpack_limits_default,
 		&entry, &diag) == OK) {
 		IGNORE_RESULT(pipeline_replay(NULL, entry, arena, &first, &diag));

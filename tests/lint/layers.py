@@ -126,7 +126,7 @@ PUBLIC_HEADERS = {
         "decision/rollout/stress.h",
     ],
     "storage": [
-        "storage/raft/node.h",
+        "storage/raft/cluster.h",
         "storage/raft/membership_rules.h",
         "storage/state/state.h",
         "storage/state/args.h",

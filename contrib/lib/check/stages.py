@@ -46,7 +46,7 @@ DAEMON_TEST_FOLDERS = tuple(
 QEMU_SKIPS = {
     **{
         f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
-        for name in ("bootstrap", "disk", "node", "truncate")
+        for name in ("bootstrap", "cluster", "disk", "truncate")
     },
     **{
         f"tests/unit/{name}": "qemu-user cannot start another arm64 program"

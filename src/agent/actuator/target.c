@@ -71,7 +71,7 @@ target_progress_s(const struct managed_target *target)
 	const struct compiled_bundle *policy = bundle_cache_current(target->actuator->bundles);
 	struct scale_settings settings;
 
-	pipeline_scale_settings(policy == NULL ? NULL : policy->policy, str_from_c(target->key),
+	policy_scale_settings(policy == NULL ? NULL : policy->policy, str_from_c(target->key),
 	    target_row(target)->spec.raw, &settings);
 	return settings.progress_s;
 }

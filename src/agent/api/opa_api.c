@@ -99,7 +99,7 @@ enum err
 agent_opa_open(struct agent_api *api, struct diag *diag)
 {
 	struct opa_config config = { .version = REGO_V1,
-		.limits = { .fuel = PIPELINE_FUEL, .memory = EVAL_MEMORY_MAX },
+		.limits = { .fuel = POLICY_FUEL, .memory = EVAL_MEMORY_MAX },
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,

@@ -74,14 +74,14 @@ policy_allows(void *ctx)
 	const struct breakers *breakers = c->breakers;
 	struct str key = str_from_c(c->key);
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
-	const struct pipeline_policy *policy = bundle == NULL ? NULL : bundle->policy;
+	const struct policy *policy = bundle == NULL ? NULL : bundle->policy;
 	struct row_circuit row = *state_cache_circuit(breakers->cache, key);
 	struct breaker_settings settings;
 
 	if (!row.known || (bundle == NULL && bundle_cache_is_expected(breakers->bundles)))
 		return false;
 	row.key = key;
-	pipeline_breaker_settings(policy, key, row.spec.raw, &settings);
+	policy_breaker_settings(policy, key, row.spec.raw, &settings);
 	return pipeline_local_allows_limit(policy, &row, &settings, clock_wall_ns());
 }
 

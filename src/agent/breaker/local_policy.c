@@ -19,7 +19,7 @@ struct batch {
 	struct breakers *breakers;
 	struct arena *arena; /* Owned by the worker while the batch runs. */
 	struct compiled_bundle *policy; /* NULL if no bundle is loaded. */
-	struct pipeline_tick tick;
+	struct tick tick;
 	atomic_bool cancel;
 	VEC(struct queued_query) queries;
 };
@@ -42,7 +42,7 @@ batch_free(struct batch *batch)
 bool
 local_policy_begin(struct breakers *breakers, int64_t now_ns)
 {
-	struct pipeline_active active = { .policy = NULL };
+	struct policy_active active = { .policy = NULL };
 	struct local_policy *worker = breakers->local_policy;
 	struct batch *batch;
 
@@ -56,7 +56,7 @@ local_policy_begin(struct breakers *breakers, int64_t now_ns)
 	batch->policy = compiled_bundle_ref(bundle_cache_current(breakers->bundles));
 	if (batch->policy != NULL)
 		active.policy = batch->policy->policy;
-	batch->tick = pipeline_tick_init(breakers->local_windows, now_ns, NS_PER_S, &active);
+	batch->tick = tick_init(breakers->local_windows, now_ns, NS_PER_S, &active);
 	batch->tick.cancel = &batch->cancel;
 	batch->tick.fuel = EVAL_FUEL;
 	worker->batch = batch;
@@ -78,11 +78,11 @@ local_policy_prepare(struct breakers *breakers, struct str key, struct value spe
 bool
 local_policy_is_available(const struct breakers *breakers, const char **ret_reason)
 {
-	const struct pipeline_policy *policy = breakers->local_policy->batch->tick.active.policy;
+	const struct policy *policy = breakers->local_policy->batch->tick.active.policy;
 
 	*ret_reason = policy == NULL ? "no bundle is loaded" :
 				       "the bundle has no rule for circuits";
-	return policy != NULL && pipeline_policy_has_circuits(policy);
+	return policy != NULL && policy_has_circuits(policy);
 }
 
 void
@@ -115,7 +115,7 @@ verdict_label(const struct pipeline_local *query)
 {
 	if (query->outcome == POLICY_DEFINED)
 		return query->open ? "open" : "closed";
-	return pipeline_failure_name(query->failure);
+	return tick_failure_name(query->failure);
 }
 
 static void

@@ -125,7 +125,7 @@ read_settings(const struct breakers *breakers, struct local_breaker *local,
 {
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
 
-	pipeline_breaker_settings(bundle == NULL ? NULL : bundle->policy, str_from_c(local->key),
+	policy_breaker_settings(bundle == NULL ? NULL : bundle->policy, str_from_c(local->key),
 	    row->spec.raw, &local->settings);
 }
 

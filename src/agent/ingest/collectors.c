@@ -66,7 +66,7 @@ on_sample(void *arg, const struct metric_update *sample)
 		accepted = actuator_record_replicas(ingest->actuator, key, ACTUATOR_READY_UNKNOWN,
 		    sample->replicas, sample->has_ready ? sample->ready : ACTUATOR_READY_UNKNOWN);
 	if (sample->object == ROW_TARGET)
-		key = pipeline_metric_key(arena, key, target->spec.service);
+		key = tick_metric_key(arena, key, target->spec.service);
 	if (sample->object == ROW_TARGET && sample->endpoint.len != 0)
 		key = str_from_c(arena_printf(arena, STR_FMT "\n" STR_FMT, STR_ARG(key),
 		    STR_ARG(sample->endpoint)));

@@ -300,7 +300,7 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 	if (target == NULL)
 		settle(ingest, key, posted, now_ns, &outcome);
 	else
-		key = pipeline_metric_key(arena, key, target->spec.service);
+		key = tick_metric_key(arena, key, target->spec.service);
 	counted = buckets_add_outcome(ingest->buckets, key, &outcome, now_ns / NS_PER_S);
 	if (target != NULL)
 		buckets_set_source(ingest->buckets, key, MEASURE_CALLS, METRIC_SOURCE_PUSH);
@@ -522,7 +522,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena, const struct gau
 		if (!has_utilization && gauges->n_named == 0 && gauges->in_flight < 0)
 			return false;
 	}
-	key = pipeline_metric_key(arena, key, row->spec.service);
+	key = tick_metric_key(arena, key, row->spec.service);
 	if (gauges->n_named != 0)
 		counted = buckets_set_gauges(ingest->buckets, key, gauges->named, gauges->n_named,
 		    now_ns / NS_PER_S);

@@ -53,7 +53,7 @@ struct pod_scraper {
 static bool
 counts_calls(const struct pod_scraper *scraper)
 {
-	return strcmp(scraper->source->name, PIPELINE_RATE) == 0;
+	return strcmp(scraper->source->name, TICK_QUERY_RATE) == 0;
 }
 
 /* Adds calls, or latencies, to the target's metric buckets. */

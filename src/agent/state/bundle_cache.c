@@ -204,7 +204,7 @@ compiled_bundle_unref(struct compiled_bundle *compiled)
 		return;
 	for (i = 0; i < POLICY_QUERY__COUNT; i++)
 		rego_query_free(compiled->queries[i]);
-	pipeline_policy_free(compiled->policy);
+	policy_free(compiled->policy);
 	arena_free(compiled->arena);
 	mem_free(compiled);
 }
@@ -215,8 +215,8 @@ compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query q
     struct diag *diag)
 {
 	const struct rego_eval eval = { .input = options->input,
-		.data = pipeline_policy_data(compiled->policy),
-		.precomputed = pipeline_policy_precomputed(compiled->policy),
+		.data = policy_data(compiled->policy),
+		.precomputed = policy_precomputed(compiled->policy),
 		.now_ns = options->now_ns,
 		.seed = (uint64_t)options->now_ns,
 		.limits = { .fuel = options->quick ? OPA_FAST_FUEL : EVAL_FUEL,
@@ -261,7 +261,7 @@ prepare(struct compiled_bundle *compiled, const struct bundle *bundle, const cha
 {
 	const struct rego_options options = { 0 };
 	size_t i;
-	enum err e = pipeline_policy_new(bundle, &compiled->policy, errors, diag);
+	enum err e = policy_new(bundle, &compiled->policy, errors, diag);
 
 	for (i = 0; e == OK && i < POLICY_QUERY__COUNT; i++) {
 		struct buf text = { 0 };
@@ -272,7 +272,7 @@ prepare(struct compiled_bundle *compiled, const struct bundle *bundle, const cha
 			path_to_query(decision, &text);
 		else
 			continue;
-		e = rego_prepare(pipeline_policy_rego(compiled->policy), buf_str(&text), &options,
+		e = rego_prepare(policy_rego(compiled->policy), buf_str(&text), &options,
 		    &compiled->queries[i], errors);
 		buf_fini(&text);
 	}
@@ -326,9 +326,9 @@ compile(const struct agent_config *config, const struct file_set *set, struct co
 	}
 	if (e == OK) {
 		compiled->opa_parts = opa_bundle_parts(compiled->arena, config->region, &bundle);
-		compiled->opa_parts.policy = pipeline_policy_rego(compiled->policy);
-		compiled->opa_parts.precomputed = pipeline_policy_precomputed(compiled->policy);
-		compiled->opa_parts.data = pipeline_policy_data(compiled->policy);
+		compiled->opa_parts.policy = policy_rego(compiled->policy);
+		compiled->opa_parts.precomputed = policy_precomputed(compiled->policy);
+		compiled->opa_parts.data = policy_data(compiled->policy);
 		*ret = compiled;
 	} else {
 		compiled_bundle_unref(compiled);

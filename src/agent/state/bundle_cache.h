@@ -29,7 +29,7 @@ struct compiled_bundle {
 	atomic_uint refs;
 	struct arena *arena; /* Backs `opa_parts`. */
 	struct opa_parts opa_parts; /* The view that the OPA REST API serves. */
-	struct pipeline_policy *policy;
+	struct policy *policy;
 	struct rego_query *queries[POLICY_QUERY__COUNT];
 };
 

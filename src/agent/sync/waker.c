@@ -105,7 +105,7 @@ waker_refresh(struct agent_sync *sync)
 		if (!pipeline_can_wake(row))
 			continue;
 		key = copy_key(waker->arena, key);
-		metric_key = pipeline_metric_key(waker->arena, key, row->spec.service);
+		metric_key = tick_metric_key(waker->arena, key, row->spec.service);
 		sleeper = map_get(&waker->sleepers, metric_key);
 		if (sleeper == NULL) {
 			sleeper = arena_zalloc(waker->arena, sizeof(*sleeper));

@@ -17,7 +17,7 @@ enum spec_type {
 	SPEC_CIRCUIT_KEY,
 	SPEC_LABELS, /* A map of `min` to `max` strings. */
 	SPEC_OBJECT, /* A map of anything. */
-	SPEC_SETTINGS, /* A map that pipeline_check_spec() validates. */
+	SPEC_SETTINGS, /* A map that policy_check_spec() validates. */
 	SPEC_MAP, /* A map of `fields`. */
 	SPEC_BOOL_OR_MAP,
 	SPEC_CALL, /* A call setting. */

@@ -135,7 +135,7 @@ check_fields(struct file_ctx *ctx, const struct manifest_object *parsed,
 		struct str name;
 		size_t n = 2;
 
-		if (pipeline_check_spec(parsed->kind, spec, &diag) == OK)
+		if (policy_check_spec(parsed->kind, spec, &diag) == OK)
 			return;
 		name = field_in_error(spec, str_from_c(diag.text));
 		if (name.p == NULL && reported)

@@ -32,7 +32,7 @@ struct replay_job {
 	struct client *client;
 	struct shard shards[SHARDS]; /* the first shard also replays the circuits */
 	size_t n_shards;
-	struct pipeline_policy *baseline, *policy;
+	struct policy *baseline, *policy;
 	unsigned width_s; /* resolution of the metric blocks */
 	int64_t from_s, to_s, progress_ns;
 	uint64_t rows;
@@ -347,8 +347,8 @@ job_fini(struct replay_job *job)
 {
 	for (size_t i = 0; i < job->n_shards; i++)
 		backtest_free(job->shards[i].candidate);
-	pipeline_policy_free(job->baseline);
-	pipeline_policy_free(job->policy);
+	policy_free(job->baseline);
+	policy_free(job->policy);
 }
 
 /* Returns the targets of all shards, in order. */

@@ -34,9 +34,9 @@ typedef enum exit_code replay_page_fn(void *data, const struct client_response *
 MUST_CHECK enum exit_code replay_pages(struct client *client, struct arena *next_arena,
     const char *command, struct value args, replay_page_fn *on_page, void *data);
 /* Compiles a bundle archive with the JSON in `documents` ("" for none) as
- * data.external. The caller frees `*ret` with pipeline_policy_free. */
+ * data.external. The caller frees `*ret` with policy_free. */
 MUST_CHECK enum err replay_compile(struct arena *arena, struct str archive, struct str documents,
-    struct pipeline_policy **ret, struct diag *diag);
+    struct policy **ret, struct diag *diag);
 
 /* Prints `value` as JSON. */
 void replay_show(const struct replay_options *options, struct value value);

@@ -41,9 +41,9 @@ static const struct replay_options defaults = {
 };
 
 /* Cache entry: a bundle compiled with one data.external snapshot. */
-struct policy {
+struct cached_policy {
 	char name[2 * SHA256_HEX_SIZE]; /* both digests */
-	struct pipeline_policy *policy; /* NULL if there was no bundle or it failed to load */
+	struct policy *policy; /* NULL if there was no bundle or it failed to load */
 	struct diag error; /* cause of a load failure */
 	uint64_t used; /* LRU stamp; higher is more recent */
 };
@@ -51,7 +51,7 @@ struct policy {
 struct replay {
 	const struct call *call;
 	struct client *client;
-	struct policy policies[POLICIES_MAX];
+	struct cached_policy policies[POLICIES_MAX];
 	uint64_t n, differ, other_versions, unknown; /* decision counts */
 	VEC(struct value) mismatches; /* the first mismatches */
 	char last_error[DIAG_TEXT_MAX]; /* the last reason why a decision could not be replayed */
@@ -91,8 +91,8 @@ replay_download(struct client *client, struct arena *arena, struct str region, s
 }
 
 enum err
-replay_compile(struct arena *arena, struct str archive, struct str documents,
-    struct pipeline_policy **ret, struct diag *diag)
+replay_compile(struct arena *arena, struct str archive, struct str documents, struct policy **ret,
+    struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value external = VALUE_UNDEF;
@@ -105,7 +105,7 @@ replay_compile(struct arena *arena, struct str archive, struct str documents,
 		return e;
 	if (value_defined(external))
 		bundle = bundle_with_external(arena, &bundle, external);
-	e = pipeline_policy_new(&bundle, ret, &errors, diag);
+	e = policy_new(&bundle, ret, &errors, diag);
 	if (e == ERR_SYNTAX && errors.list.n != 0)
 		return err_at(diag, e, errors.list.items[0].loc.file, errors.list.items[0].loc.row,
 		    0, "%s", errors.list.items[0].text);
@@ -113,7 +113,7 @@ replay_compile(struct arena *arena, struct str archive, struct str documents,
 }
 
 static void
-load_policy(struct replay *replay, const struct row_decision *decision, struct policy *ret)
+load_policy(struct replay *replay, const struct row_decision *decision, struct cached_policy *ret)
 {
 	struct buf archive = { 0 }, documents = { 0 };
 	struct arena *arena = arena_new();
@@ -138,17 +138,17 @@ load_policy(struct replay *replay, const struct row_decision *decision, struct p
 	arena_free(arena);
 }
 
-static const struct policy *
+static const struct cached_policy *
 get_policy(struct replay *replay, const struct row_decision *decision)
 {
-	struct policy *found = &replay->policies[0];
+	struct cached_policy *found = &replay->policies[0];
 	char name[2 * SHA256_HEX_SIZE];
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT "/" STR_FMT,
 	    (int)MIN(decision->sha256.len, (size_t)SHA256_HEX_SIZE - 1), decision->sha256.p,
 	    (int)MIN(decision->external.len, (size_t)SHA256_HEX_SIZE - 1), decision->external.p));
 	for (size_t i = 0; i < POLICIES_MAX; i++) {
-		struct policy *policy = &replay->policies[i];
+		struct cached_policy *policy = &replay->policies[i];
 
 		if (policy->used != 0 && strcmp(policy->name, name) == 0) {
 			policy->used = replay->n + 1;
@@ -157,8 +157,8 @@ get_policy(struct replay *replay, const struct row_decision *decision)
 		if (policy->used < found->used)
 			found = policy;
 	}
-	pipeline_policy_free(found->policy);
-	*found = (struct policy){ .used = replay->n + 1 };
+	policy_free(found->policy);
+	*found = (struct cached_policy){ .used = replay->n + 1 };
 	memcpy(found->name, name, sizeof(name));
 	load_policy(replay, decision, found);
 	return found;
@@ -192,7 +192,7 @@ replay_one(struct replay *replay, struct value row)
 {
 	struct arena *arena = arena_new();
 	struct row_decision decision;
-	const struct policy *policy;
+	const struct cached_policy *policy;
 	struct pipeline_replay_result result;
 	struct row_history_entry entry;
 	struct diag diag = { 0 };
@@ -432,7 +432,7 @@ run_replay(const struct call *call)
 	code = replay_all(replay);
 	client_close(replay->client);
 	for (size_t i = 0; i < POLICIES_MAX; i++)
-		pipeline_policy_free(replay->policies[i].policy);
+		policy_free(replay->policies[i].policy);
 	if (code != EXIT_OK)
 		return code;
 	if (options->client.json) {

@@ -144,13 +144,13 @@ on_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *summa
 
 static enum exit_code
 run_scenario(const struct call *call, const struct sim_scenario *scenario,
-    const struct pipeline_policy *policy, struct sim_run *f)
+    const struct policy *policy, struct sim_run *f)
 {
 	const struct simulate_options *options = call->options;
 	const struct sim_run_options opts = { .breaker = &rule_regent,
 		.scaler = &scaler_regent,
 		.seed = options->seed,
-		.policy = policy != NULL ? policy : pipeline_default_policy(),
+		.policy = policy != NULL ? policy : policy_default(),
 		.key = options->target,
 		.circuit = VALUE_UNDEF,
 		.target = VALUE_UNDEF,
@@ -298,7 +298,7 @@ write_html(const struct sim_scenario *scenario, const struct sim_run *runs, size
 
 /* Loads and validates a bundle as `bundle push` does. */
 static enum exit_code
-read_policy(const struct call *call, const char *path, struct pipeline_policy **ret)
+read_policy(const struct call *call, const char *path, struct policy **ret)
 {
 	const struct simulate_options *options = call->options;
 	const struct bundle_options opts = {
@@ -311,12 +311,11 @@ read_policy(const struct call *call, const char *path, struct pipeline_policy **
 	enum err e = bundle_read_with(call->arena, path, &opts, &bundle, &diag);
 
 	if (e == OK)
-		e = pipeline_policy_new(&bundle, ret, &errors, &diag);
+		e = policy_new(&bundle, ret, &errors, &diag);
 	if (e == OK)
-		e = bundle_check_entries(&bundle, pipeline_policy_rego(*ret), &diag);
+		e = bundle_check_entries(&bundle, policy_rego(*ret), &diag);
 	if (e == OK)
-		e = pipeline_check_rules(pipeline_policy_rego(*ret), bundle.scaling, bundle.circuit,
-		    &diag);
+		e = policy_check_rules(policy_rego(*ret), bundle.scaling, bundle.circuit, &diag);
 	if (e == OK)
 		return EXIT_OK;
 	if (errors.list.n == 0)
@@ -349,7 +348,7 @@ evaluate_fail_if(const struct simulate_options *options, const struct sim_run *r
 
 static enum exit_code
 simulate(const struct call *call, const struct sim_scenario *scenario,
-    struct pipeline_policy *const policies[], size_t n, struct buf *out)
+    struct policy *const policies[], size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
 	struct sim_run runs[POLICIES_MAX] = { { .policy = policy_name(call) },
@@ -406,7 +405,7 @@ check_names(const struct call *call, const struct sim_scenarios *scenarios)
 
 static enum exit_code
 simulate_all(const struct call *call, const struct sim_scenarios *scenarios,
-    struct pipeline_policy *const policies[], size_t n)
+    struct policy *const policies[], size_t n)
 {
 	const struct simulate_options *options = call->options;
 	enum exit_code code = EXIT_OK, worst = EXIT_OK;
@@ -450,7 +449,7 @@ static enum exit_code
 run_scenarios(const struct call *call)
 {
 	const struct simulate_options *options = call->options;
-	struct pipeline_policy *policies[POLICIES_MAX] = { NULL };
+	struct policy *policies[POLICIES_MAX] = { NULL };
 	size_t n = options->with == NULL ? 1 : POLICIES_MAX;
 	struct sim_scenarios scenarios;
 	struct diag diag = { 0 };
@@ -469,20 +468,20 @@ run_scenarios(const struct call *call)
 	if (code == EXIT_OK)
 		code = simulate_all(call, &scenarios, policies, n);
 	for (size_t k = 0; k < POLICIES_MAX; k++)
-		pipeline_policy_free(policies[k]);
+		policy_free(policies[k]);
 	return code;
 }
 
 static enum exit_code
 run_trace(const struct call *call)
 {
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	enum exit_code code = call->n_args == 0 ? EXIT_OK :
 						  read_policy(call, call->args[0], &policy);
 
 	if (code == EXIT_OK)
-		code = simulate_trace(call, policy != NULL ? policy : pipeline_default_policy());
-	pipeline_policy_free(policy);
+		code = simulate_trace(call, policy != NULL ? policy : policy_default());
+	policy_free(policy);
 	return code;
 }
 

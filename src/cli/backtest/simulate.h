@@ -31,4 +31,4 @@ simulate_output(const struct simulate_options *options)
 
 /* Runs the trace of --trace under `policy` and the baselines of --compare, and
  * prints the results. */
-enum exit_code simulate_trace(const struct call *call, const struct pipeline_policy *policy);
+enum exit_code simulate_trace(const struct call *call, const struct policy *policy);

@@ -253,7 +253,7 @@ read_options(const struct call *call, struct comparison *c)
 }
 
 enum exit_code
-simulate_trace(const struct call *call, const struct pipeline_policy *policy)
+simulate_trace(const struct call *call, const struct policy *policy)
 {
 	enum simulate_output output = simulate_output(call->options);
 	struct comparison *c = arena_zalloc(call->arena, sizeof(*c));

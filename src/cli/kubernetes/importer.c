@@ -231,7 +231,7 @@ resource_check(struct run *run, struct item *item)
 		value_nest(arena, STR("agent"), value_string_c(importer->agent)), &item->key,
 		&item->spec, &diag) != OK ||
 	    state_object_key(item->key, kind->row, &parts, &diag) != OK ||
-	    pipeline_check_spec(kind->row, item->spec, &diag) != OK)
+	    policy_check_spec(kind->row, item->spec, &diag) != OK)
 		source_reject(spec, "%s", diag.text);
 	else if (map_has(&run->origins, item->key))
 		source_reject(spec, STR_FMT " was already imported from %s; merge the two by hand",

@@ -72,7 +72,7 @@ check_entry_points(struct rego_policy *policy, const struct policy_bundles *bund
 			circuit = bundles->list.items[i].circuit;
 	}
 	if (opts->n_inputs == 0 ||
-	    pipeline_check_call_settings(policy, circuit, opts->data, &diag) == OK)
+	    policy_check_call_settings(policy, circuit, opts->data, &diag) == OK)
 		return OK;
 	rego_error_add(errors, REGO_OK, NULL, "%s:%u: %s", diag.file, diag.row, diag.text);
 	return ERR_REFUSED;

@@ -57,26 +57,26 @@ error_findings(struct arena *arena, enum row_verdict verdict, const char *error)
 /* Evaluation, in the sandbox */
 
 /* The policy is NULL if the bundle does not compile with these documents. */
-static struct pipeline_active
+static struct policy_active
 compile(const struct dry_run_ctx *ctx, const struct affected_policy *affected, int side)
 {
 	struct rego_errors errors = { .arena = ctx->arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 
 	if (affected->bundles[side] != NULL) {
 		struct bundle with = bundle_with_external(ctx->arena, affected->bundles[side],
 		    affected->externals[side]);
 
-		IGNORE_RESULT(pipeline_policy_new(&with, &policy, &errors, NULL));
+		IGNORE_RESULT(policy_new(&with, &policy, &errors, NULL));
 	}
-	return (struct pipeline_active){ .policy = policy,
+	return (struct policy_active){ .policy = policy,
 		.version = affected->active.version,
 		.activation = affected->active.activation };
 }
 
 static void
 add_objects(const struct dry_run_ctx *ctx, enum row_object kind, struct value rows,
-    const struct pipeline_active *versions, struct dry_run_objects *objects)
+    const struct policy_active *versions, struct dry_run_objects *objects)
 {
 	const struct spec_change *edit = ctx->options->spec;
 
@@ -94,8 +94,8 @@ static struct value
 evaluate_all(const struct dry_run_ctx *ctx)
 {
 	const struct bundle_service *service = ctx->options->service;
-	struct pipeline_tick tick = pipeline_tick_init(windows_store(service->windows),
-	    latest_tick_ns(0), (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
+	struct tick tick = tick_init(windows_store(service->windows), latest_tick_ns(0),
+	    (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
 	struct dry_run_objects objects = { 0 };
 
 	tick.queried = ctx->options->queried;
@@ -103,8 +103,7 @@ evaluate_all(const struct dry_run_ctx *ctx)
 	tick.scratch = arena_new();
 	for (size_t i = 0; i < ctx->policies.n; i++) {
 		const struct affected_policy *p = &ctx->policies.items[i];
-		struct pipeline_active *versions = arena_array(ctx->arena, SIDES,
-		    sizeof(*versions));
+		struct policy_active *versions = arena_array(ctx->arena, SIDES, sizeof(*versions));
 
 		versions[BEFORE] = compile(ctx, p, BEFORE);
 		versions[AFTER] = ctx->options->spec != NULL ? versions[BEFORE] :

@@ -23,7 +23,7 @@ struct dry_run_options {
 	const struct spec_change *spec;
 	struct value peaks; /* from the document's previous dry run, or undefined */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */
-	/* The latest Prometheus results, in the format of pipeline_tick.queried. */
+	/* The latest Prometheus results, in the format of tick.queried. */
 	struct value queried;
 };
 

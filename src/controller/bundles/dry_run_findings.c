@@ -20,7 +20,7 @@ enum {
 	REASON_FINDING_BYTES = 300,
 	/* Evaluation steps of the live pass, plus those for each object. That is enough for one
 	 * object at the limit of both sides, and for many times the library's policies. */
-	LIVE_FUEL = 3 * PIPELINE_FUEL,
+	LIVE_FUEL = 3 * POLICY_FUEL,
 	OBJECT_FUEL = 100000,
 	/* Samples of each kind of object, which keep a large region's dry run within seconds. */
 	STRESSED_MAX = 32,
@@ -49,7 +49,7 @@ struct finding {
 
 struct run {
 	const struct dry_run_options *options;
-	struct pipeline_tick *tick;
+	struct tick *tick;
 	struct arena *arena, *scratch;
 	struct finding *findings;
 	size_t n, evaluated, unstressed, n_circuits;
@@ -60,14 +60,14 @@ struct run {
 
 /* Evaluation */
 
-static struct pipeline_result
+static struct tick_result
 evaluate_target(const struct run *run, const struct finding *f, struct value row,
     struct pipeline_shadow *shadow)
 {
 	struct pipeline_observed observed = windows_get_observed(run->options->service->windows,
 	    f->ref.key);
-	struct pipeline_tick tick = *run->tick;
-	struct pipeline_result result;
+	struct tick tick = *run->tick;
+	struct tick_result result;
 
 	tick.active = f->object->versions[BEFORE];
 	tick.shadow = shadow;
@@ -89,13 +89,13 @@ compare_target(const struct run *run, struct finding *f)
 {
 	const struct object_version before = get_version(f, BEFORE), after = get_version(f, AFTER);
 	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] }, edited = shadow;
-	struct pipeline_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
+	struct tick_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
 
 	if (run->options->spec != NULL) {
 		evaluate_target(run, f, f->object->rows[AFTER], &edited);
 		/* A spec has no results until the metrics that it names are collected. */
-		shadow.candidate_result = shadow.active_result.failure == PIPELINE_UNDEFINED ||
-			edited.active_result.failure == PIPELINE_UNDEFINED ?
+		shadow.candidate_result = shadow.active_result.failure == TICK_UNDEFINED ||
+			edited.active_result.failure == TICK_UNDEFINED ?
 		    shadow.active_result :
 		    edited.active_result;
 	}
@@ -118,7 +118,7 @@ static const char *
 compare_circuit(struct run *run, struct finding *f)
 {
 	struct object_version sides[SIDES] = { get_version(f, BEFORE), get_version(f, AFTER) };
-	struct pipeline_tick tick = *run->tick;
+	struct tick tick = *run->tick;
 	const char *risk;
 
 	difference_of_circuit_rows(&tick, f->object->rows, f->object->versions,
@@ -222,8 +222,8 @@ compare_live(struct run *run, struct finding *f)
 		f->text = risk;
 	if (f->text != NULL)
 		f->verdict = ROW_VERDICT_FAILED;
-	else if (d->failures[BEFORE] == PIPELINE_OK &&
-	    (d->failures[AFTER] != PIPELINE_OK ||
+	else if (d->failures[BEFORE] == TICK_OK &&
+	    (d->failures[AFTER] != TICK_OK ||
 		fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
 		    capacity(d, BEFORE) * CHANGE_PERCENT))
 		f->verdict = ROW_VERDICT_PASSED;
@@ -427,8 +427,8 @@ result_text(struct arena *arena, const struct difference *d, int side)
 {
 	uint32_t n = d->results[side];
 
-	if (d->failures[side] != PIPELINE_OK)
-		return side == AFTER ? d->error : pipeline_failure_name(d->failures[side]);
+	if (d->failures[side] != TICK_OK)
+		return side == AFTER ? d->error : tick_failure_name(d->failures[side]);
 	if (d->kind == ROW_TARGET)
 		return arena_printf(arena, "%u", n);
 	return n == 0 ? "closed" :
@@ -468,7 +468,7 @@ findings_value(const struct run *run)
 }
 
 struct value
-dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *tick,
+dry_run_findings(const struct dry_run_options *options, struct tick *tick,
     const struct dry_run_object objects[], size_t n)
 {
 	struct run run = { options, tick, arena_new(), arena_new(), .n = n };

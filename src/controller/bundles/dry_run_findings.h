@@ -11,7 +11,7 @@ enum { BEFORE, AFTER, SIDES }; /* of a change */
 struct dry_run_object {
 	enum row_object kind;
 	struct value rows[SIDES];
-	const struct pipeline_active *versions; /* one for each side */
+	const struct policy_active *versions; /* one for each side */
 };
 
 /* The output of the sandbox, with the members of struct dry_run_result. */
@@ -24,5 +24,5 @@ WIRE_STRUCT(dry_run_output, DRY_RUN_OUTPUT)
 
 /* Evaluates the objects on the windows of `tick`, within a number of steps that depends only
  * on `n`. Returns a dry_run_output. */
-struct value dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *tick,
+struct value dry_run_findings(const struct dry_run_options *options, struct tick *tick,
     const struct dry_run_object objects[], size_t n);

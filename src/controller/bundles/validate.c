@@ -69,11 +69,11 @@ static bool
 check_settings(struct validation *validation, struct arena *arena, const struct bundle *bundle)
 {
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct diag diag = { 0 };
-	enum err e = pipeline_policy_new(bundle, &policy, &errors, &diag);
+	enum err e = policy_new(bundle, &policy, &errors, &diag);
 
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	if (e != ERR_INVAL)
 		return true; /* compile errors are reported by a later step */
 	validation_fail(validation, ERR_REFUSED, "%s", diag.text);
@@ -150,8 +150,8 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 		    bundle->scaling, bundle->circuit);
 		return false;
 	}
-	if (pipeline_check_rules(policy, bundle->scaling, bundle->circuit, &diag) == OK &&
-	    pipeline_check_call_settings(policy, bundle->circuit, bundle->data, &diag) == OK)
+	if (policy_check_rules(policy, bundle->scaling, bundle->circuit, &diag) == OK &&
+	    policy_check_call_settings(policy, bundle->circuit, bundle->data, &diag) == OK)
 		return true;
 	validation_fail_diag(validation, &diag);
 	return false;

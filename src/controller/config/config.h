@@ -2,7 +2,7 @@
  * empty string means that an optional address, file or URL is unset. */
 #pragma once
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 #include "controller/config/prometheus_servers.h"
 #include "daemon/daemon.h"
 #include "daemon/otlp_exporter.h"

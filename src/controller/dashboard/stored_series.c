@@ -243,7 +243,7 @@ flush_queried(struct stored_object *object, int64_t until_s)
 
 	chart_series_put_all(&object->metrics, object->queried, from_s, to_s);
 	chart_series_put_all(&object->metrics,
-	    value_get(object->queried, value_string_c(PIPELINE_SAMPLED)), from_s, to_s);
+	    value_get(object->queried, value_string_c(TICK_QUERY_SAMPLED)), from_s, to_s);
 	object->queried = VALUE_UNDEF;
 }
 
@@ -365,7 +365,7 @@ job_add(struct stored_job *job, const struct status_object *object, struct str s
 	    ((struct stored_object){ .key = key,
 		.metric_key = object->kind == ROW_CIRCUIT ?
 		    key :
-		    pipeline_metric_key(job->arena, key, service),
+		    tick_metric_key(job->arena, key, service),
 		.kind = object->kind,
 		.first_s = object->first_s,
 		.queried = VALUE_UNDEF }));

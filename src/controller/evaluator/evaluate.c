@@ -28,8 +28,8 @@ struct namespace_budgets {
 /* The cached policy of a region. Only the tick's worker uses it. */
 struct region {
 	char *name;
-	struct pipeline_active active; /* has no policy if the bundle does not compile */
-	struct pipeline_policy *policy; /* owns active.policy */
+	struct policy_active active; /* has no policy if the bundle does not compile */
+	struct policy *policy; /* owns active.policy */
 	char external[SHA256_HEX_SIZE]; /* digest of the documents */
 	struct rollout rollout;
 	struct history_writer *history; /* NULL if history is disabled */
@@ -89,7 +89,7 @@ region_refresh(struct region *region, struct state_view *view)
 	if (e == OK && active.activation == region->active.activation &&
 	    strcmp(digest, region->external) == 0)
 		goto out;
-	pipeline_policy_free(region->policy);
+	policy_free(region->policy);
 	region->policy = NULL;
 	region->policy_loads++;
 	region->slow_logged = false;
@@ -104,7 +104,7 @@ region_refresh(struct region *region, struct state_view *view)
 		if (region->history != NULL && digest[0] != '\0')
 			history_writer_cache_documents(region->history, digest, external);
 	}
-	region->active = (struct pipeline_active){ .policy = region->policy,
+	region->active = (struct policy_active){ .policy = region->policy,
 		.version = active.version,
 		.activation = active.activation,
 		.external = region->external };
@@ -195,7 +195,7 @@ regions_sweep(const struct tick_job *job)
 		IGNORE_RESULT(map_delete(regions, entry->key));
 		map_fini(&region->namespaces);
 		rollout_fini(&region->rollout);
-		pipeline_policy_free(region->policy);
+		policy_free(region->policy);
 		for (size_t k = 0; k < TICK_KINDS; k++)
 			cpu_budget_fini(&region->budgets[k]);
 		mem_free(region->name);
@@ -210,7 +210,7 @@ struct walk {
 	struct tick_job *job;
 	struct state_view *view;
 	enum row_object kind;
-	struct pipeline_tick tick;
+	struct tick tick;
 	struct group_budgets groups;
 	struct str last_key; /* of the last target that this slice visited */
 	bool stop; /* the slice has ended */
@@ -221,14 +221,13 @@ struct walk {
  * or "" if logging is off. It is copied to the job's arena, because the policy
  * can be replaced. */
 static struct str
-package_path(const struct tick_job *job, const struct pipeline_active *active)
+package_path(const struct tick_job *job, const struct policy_active *active)
 {
-	const struct pipeline_policy *policy = job->kind == TICK_CIRCUITS ?
-	    active->policy :
-	    pipeline_scaling_policy(active);
+	const struct policy *policy = job->kind == TICK_CIRCUITS ? active->policy :
+								   policy_for_scaling(active);
 	const char *name = policy == NULL ? "" :
-	    job->kind == TICK_CIRCUITS	  ? pipeline_policy_circuit(policy) :
-					    pipeline_policy_scaling(policy);
+	    job->kind == TICK_CIRCUITS	  ? policy_circuit(policy) :
+					    policy_scaling(policy);
 	char *path;
 
 	if (strncmp(name, "data.", 5) != 0 || job->evaluator->logger.log == NULL)
@@ -284,7 +283,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct 
     struct arena *arena)
 {
 	struct tick_job *job = walk->job;
-	struct pipeline_tick *tick = &walk->tick;
+	struct tick *tick = &walk->tick;
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
 	struct tick_outcome outcome = { .key = key, .recorded_inputs = VALUE_UNDEF };
 
@@ -315,7 +314,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct 
 		    windows_store(job->evaluator->windows), kind, row, &outcome.observed, arena);
 	windows_unlock(job->evaluator->windows);
 	outcome.recorded_inputs = value_copy(job->arena, outcome.recorded_inputs);
-	pipeline_result_copy(&outcome.result, tick_job_should_log(job, &outcome), job->arena);
+	tick_result_copy(&outcome.result, tick_job_should_log(job, &outcome), job->arena);
 	return outcome;
 }
 
@@ -417,7 +416,7 @@ store_documents(const struct tick_job *job)
 
 /* Applies the rollout rules of every region and collects the resulting commands. */
 static void
-evaluate_rollouts(struct tick_job *job, struct state_view *view, const struct pipeline_tick *tick)
+evaluate_rollouts(struct tick_job *job, struct state_view *view, const struct tick *tick)
 {
 	struct map *regions = &job->evaluator->regions;
 	struct map_entry *entry;
@@ -480,7 +479,7 @@ read_circuits(struct walk *walk)
 
 /* Returns the object's result, which is valid until the next one, or NULL if it was not
  * evaluated. */
-static const struct pipeline_result *
+static const struct tick_result *
 decide_object(struct walk *walk, struct value row, const struct row_object_ref *ref,
     struct arena *arena)
 {
@@ -488,7 +487,7 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
 	struct region *region = get_region(job, walk->view, region_key_region(ref->key));
 	struct str key = str_from(arena_strndup(job->arena, ref->key.p, ref->key.len),
 	    ref->key.len);
-	const struct pipeline_result *result = NULL;
+	const struct tick_result *result = NULL;
 
 	walk->tick.active = region->active;
 	walk->last_key = key;
@@ -556,7 +555,7 @@ decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
 {
 	const struct region *region = get_region(walk->job, walk->view,
 	    region_key_region(entry->key));
-	const struct pipeline_result *result;
+	const struct tick_result *result;
 	struct row_object_ref ref;
 
 	row_object_ref_read(row, &ref);
@@ -701,7 +700,7 @@ static void
 decide_event(struct walk *walk, struct str key, struct arena *arena)
 {
 	struct tick_job *job = walk->job;
-	const struct pipeline_result *result;
+	const struct tick_result *result;
 	bool is_target = job->kind == TICK_TARGETS;
 	struct row_object_ref ref;
 	struct value row;
@@ -794,14 +793,14 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 {
 	bool targets = job->kind == TICK_TARGETS, is_tick = tick_job_is_tick(job);
 	struct walk walk = { .job = job, .view = view };
-	struct pipeline_tick *tick = &walk.tick;
+	struct tick *tick = &walk.tick;
 	enum err e = OK;
 
 	if (job->tick_ns == 0)
 		return table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 		    find_newest, job, diag);
-	*tick = pipeline_tick_init(windows_store(job->evaluator->windows), job->tick_ns,
-	    job->period_ns, NULL);
+	*tick = tick_init(windows_store(job->evaluator->windows), job->tick_ns, job->period_ns,
+	    NULL);
 	tick->queried = job->queried;
 	tick->store_baselines = true;
 	tick->learn = is_tick;
@@ -841,8 +840,8 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view, stru
     struct arena *arena)
 {
 	struct region region = { .quiet = true };
-	struct pipeline_result result;
-	struct pipeline_tick tick;
+	struct tick_result result;
+	struct tick tick;
 	struct row_object_ref ref;
 	struct state_key parts;
 	struct diag diag = { 0 };
@@ -852,14 +851,14 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view, stru
 		return VALUE_UNDEF;
 	region.name = mem_memdup0(parts.region.p, parts.region.len);
 	region_refresh(&region, view);
-	tick = pipeline_tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S,
+	tick = tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S,
 	    &region.active);
 	rollout_begin(&region.rollout, ROW_CIRCUIT, row, ref.key, &tick);
 	tick.explain = true;
 	windows_lock(windows);
 	pipeline_circuit(&tick, row, arena, &result);
 	windows_unlock(windows);
-	pipeline_policy_free(region.policy);
+	policy_free(region.policy);
 	rollout_fini(&region.rollout);
 	mem_free(region.name);
 	return result.explanation;
@@ -868,7 +867,7 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view, stru
 /* Window subscriptions */
 
 static void
-subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy, struct value row,
+subscribe_policy(const struct walk *walk, const struct policy *policy, struct value row,
     struct arena *arena)
 {
 	struct window_watch watch;
@@ -890,7 +889,7 @@ index_service(struct evaluator *evaluator, struct value row)
 	if (target.spec.service.len != 0)
 		avec_push(arena, &evaluator->services,
 		    ((struct service_target){
-			pipeline_metric_key(arena, target.key, target.spec.service),
+			tick_metric_key(arena, target.key, target.spec.service),
 			str_from_c(arena_strndup(arena, target.key.p, target.key.len)) }));
 }
 

@@ -21,8 +21,8 @@ struct tick_outcome {
 	struct str package; /* for the decision log, such as "scaling" */
 	const struct metric_sums *sums; /* a circuit's last STATUS_INTERVALS intervals */
 	struct pipeline_observed observed; /* only for targets */
-	struct pipeline_result result;
-	struct pipeline_active active; /* the deciding version; only for the worker */
+	struct tick_result result;
+	struct policy_active active; /* the deciding version; only for the worker */
 	struct value recorded_inputs; /* the recorded inputs, or undefined */
 };
 
@@ -51,7 +51,7 @@ struct tick_job {
 	size_t first_outcome; /* of this pass or slice */
 	int64_t slice_ns; /* how long a scaling tick may keep the worker; 0 = no limit */
 	struct str resume_after; /* the last key of a slice that is not the pass's last, or "" */
-	struct value circuits, by_service; /* as in struct pipeline_tick; read once per pass */
+	struct value circuits, by_service; /* as in struct tick; read once per pass */
 	bool is_partial; /* the state is unchanged, so quiet circuits were not visited */
 	VEC(struct str) skipped; /* keys that were visited, but not evaluated */
 	VEC(struct str) throttled; /* each region or REGION/NAMESPACE whose budget skipped them */

@@ -26,12 +26,12 @@ static void
 export_outcome(struct evaluator *evaluator, const struct tick_job *job,
     const struct tick_outcome *outcome)
 {
-	const struct pipeline_result *result = &outcome->result;
+	const struct tick_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
 
-	if (result->failure != PIPELINE_OK && result->failure != PIPELINE_NOT_EVALUATED)
+	if (result->failure != TICK_OK && result->failure != TICK_NOT_EVALUATED)
 		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED, tick_names[job->kind],
-		    pipeline_failure_name(result->failure), 1);
+		    tick_failure_name(result->failure), 1);
 	if (job->kind == TICK_CIRCUITS) {
 		tick_metrics_circuit(evaluator->gauges, outcome->key, job->number, result);
 		status_cache_update_circuit(evaluator->status_cache, outcome->key, tick_s, result,
@@ -339,7 +339,7 @@ prefer_queried_tick(const struct evaluator *evaluator, int64_t due_ns)
 	int64_t queried_ns = prometheus_latest_ns(evaluator->prometheus);
 
 	return queried_ns > evaluator->scheduler.last_ns[TICK_TARGETS] && queried_ns < due_ns &&
-		due_ns - queried_ns <= PIPELINE_MISSED_S * NS_PER_S ?
+		due_ns - queried_ns <= TICK_MISSED_S * NS_PER_S ?
 	    queried_ns :
 	    due_ns;
 }

@@ -12,7 +12,7 @@ enum { TICK_ROWS_BYTES = 128 << 10 /* per decide command */ };
 static struct value
 log_result(struct tick_job *job, const struct tick_outcome *outcome)
 {
-	const struct pipeline_result *result = &outcome->result;
+	const struct tick_result *result = &outcome->result;
 	struct arena *arena = job->arena;
 	struct value *trace;
 
@@ -34,12 +34,12 @@ log_result(struct tick_job *job, const struct tick_outcome *outcome)
 bool
 tick_job_should_log(const struct tick_job *job, const struct tick_outcome *outcome)
 {
-	const struct pipeline_result *result = &outcome->result;
+	const struct tick_result *result = &outcome->result;
 
 	if (value_defined(result->row) && !result->memory_only)
 		return outcome->package.len > 0;
 	return outcome->package.len > 0 && job->evaluator->rt->config->log_ticks &&
-	    result->failure != PIPELINE_NOT_EVALUATED;
+	    result->failure != TICK_NOT_EVALUATED;
 }
 
 static void
@@ -49,7 +49,7 @@ log_all(void *data)
 
 	for (size_t i = 0; i < job->outcomes.n; i++) {
 		const struct tick_outcome *outcome = &job->outcomes.items[i];
-		const struct pipeline_result *result = &outcome->result;
+		const struct tick_result *result = &outcome->result;
 		struct opa_decision decision = {
 			.path = outcome->package, .input = result->input, .at_ns = job->tick_ns
 		};
@@ -318,7 +318,7 @@ propose_checkpoint(struct tick_job *job)
 			value_get(job->queried, value_string(outcome->key)) };
 		if (value_defined(outcome->result.sampled))
 			targets[i].queried = value_object_with(arena, targets[i].queried,
-			    value_string_c(PIPELINE_SAMPLED), outcome->result.sampled);
+			    value_string_c(TICK_QUERY_SAMPLED), outcome->result.sampled);
 	}
 	rows = checkpointer_build_rows(&job->evaluator->checkpointer, job->tick_ns, regions,
 	    job->usage.n, targets, job->outcomes.n, arena);

@@ -53,8 +53,8 @@ tick_due(const struct scheduler *scheduler, enum tick_kind kind, int64_t wall_ns
 {
 	int64_t period_ns = scheduler->period_ns[kind];
 
-	return pipeline_next_tick(period_ns, scheduler->last_ns[kind], wall_ns, ret_tick_ns) &&
-	    (kind == TICK_TARGETS || pipeline_next_tick(period_ns, 0, wall_ns, ret_tick_ns));
+	return tick_next(period_ns, scheduler->last_ns[kind], wall_ns, ret_tick_ns) &&
+	    (kind == TICK_TARGETS || tick_next(period_ns, 0, wall_ns, ret_tick_ns));
 }
 
 /* Returns true if a circuit tick precedes the first scaling tick that is not evaluated yet.
@@ -65,7 +65,7 @@ circuits_are_behind(const struct scheduler *scheduler)
 	int64_t tick_ns = scheduler->last_ns[TICK_TARGETS] + scheduler->period_ns[TICK_TARGETS];
 
 	tick_ns -= tick_ns % scheduler->period_ns[TICK_TARGETS];
-	return tick_due(scheduler, TICK_CIRCUITS, tick_ns + PIPELINE_LATE_S * NS_PER_S, &tick_ns);
+	return tick_due(scheduler, TICK_CIRCUITS, tick_ns + TICK_LATE_S * NS_PER_S, &tick_ns);
 }
 
 /* Returns the step that is due for one turn. */
@@ -88,7 +88,7 @@ turn_step(const struct scheduler *scheduler, enum scheduler_turn turn,
 		    now->mono_ns >= scheduler->paused_until_ns[turn])
 			step.action = turn == TURN_WAKES ? SCHEDULER_WAKE : SCHEDULER_EVENTS;
 		/* The ticks that cannot know of a trip or a surge must not follow it. */
-		step.tick_ns = now->wall_ns - (turn == TURN_WAKES ? PIPELINE_LATE_S * NS_PER_S : 0);
+		step.tick_ns = now->wall_ns - (turn == TURN_WAKES ? TICK_LATE_S * NS_PER_S : 0);
 	} else if (!scheduler->known[step.kind]) {
 		step.action = SCHEDULER_FIND;
 	} else if (tick_due(scheduler, step.kind, now->wall_ns, &step.tick_ns) &&
@@ -127,7 +127,7 @@ uint64_t
 scheduler_wait_ms(const struct scheduler *scheduler, const struct scheduler_now *now)
 {
 	int64_t wait_ns = SCHEDULER_POLL_MS * NS_PER_MS;
-	int64_t at_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;
+	int64_t at_ns = now->wall_ns - TICK_LATE_S * NS_PER_S;
 
 	for (size_t kind = 0; scheduler->term != 0 && kind < TICK_KINDS; kind++)
 		wait_ns = MIN(wait_ns,

@@ -313,11 +313,11 @@ step_add(struct status_object *object, const struct status_step *now)
 
 /* Records whether the policy had its input. */
 static void
-set_signals(struct status_object *object, const struct pipeline_result *result)
+set_signals(struct status_object *object, const struct tick_result *result)
 {
 	const char *detail = result->evidence.missing_metrics;
 
-	if (result->failure != PIPELINE_OK && result->failure != PIPELINE_UNDEFINED) {
+	if (result->failure != TICK_OK && result->failure != TICK_UNDEFINED) {
 		object->signals = "PolicyFailed";
 		detail = result->text;
 	} else if (detail != NULL || result->evidence.failed_queries != 0) {
@@ -337,8 +337,7 @@ set_signals(struct status_object *object, const struct pipeline_result *result)
 /* Adds a step for an override that began and ended between two ticks, so that
  * the change is not attributed to a guard of this tick. */
 static void
-add_override_step(struct status_object *object, int64_t tick_s,
-    const struct pipeline_result *result)
+add_override_step(struct status_object *object, int64_t tick_s, const struct tick_result *result)
 {
 	struct status_step step;
 
@@ -354,7 +353,7 @@ add_override_step(struct status_object *object, int64_t tick_s,
 
 void
 status_cache_update_target(struct status_cache *cache, struct str key, int64_t tick_s,
-    const struct pipeline_result *result, const struct pipeline_observed *observed)
+    const struct tick_result *result, const struct pipeline_observed *observed)
 {
 	struct status_object *object = get_object(cache, ROW_TARGET, key);
 
@@ -374,7 +373,7 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 
 void
 status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t tick_s,
-    const struct pipeline_result *result, const struct metric_sums *sums)
+    const struct tick_result *result, const struct metric_sums *sums)
 {
 	struct status_object *object = get_object(cache, ROW_CIRCUIT, key);
 	enum row_state state = breaker_effective(result->mode, result->state);
@@ -605,5 +604,5 @@ status_object_forecast(const struct status_object *object, const struct chart_sp
 	    VALUE_UNDEF :
 	    value_object_with(arena, chart_series_read(&object->forecast, span, NULL, arena),
 		value_string_c("signal"),
-		value_string_c(object->forecasts_cpu ? "cpu" : PIPELINE_RATE));
+		value_string_c(object->forecasts_cpu ? "cpu" : TICK_QUERY_RATE));
 }

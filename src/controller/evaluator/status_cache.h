@@ -65,11 +65,11 @@ void status_cache_free(struct status_cache *cache);
 
 /* Records the result of a target's tick. */
 void status_cache_update_target(struct status_cache *cache, struct str key, int64_t tick_s,
-    const struct pipeline_result *result, const struct pipeline_observed *observed);
+    const struct tick_result *result, const struct pipeline_observed *observed);
 /* Records the result of a circuit's tick. `sums` has the last STATUS_INTERVALS whole
  * 10-second intervals, newest first. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t tick_s,
-    const struct pipeline_result *result, const struct metric_sums *sums);
+    const struct tick_result *result, const struct metric_sums *sums);
 /* Plots the sums of the 10 seconds before `end_s`. No calls give no request rate,
  * because sums do not tell an idle service from a silent one. */
 void status_put_sums(struct chart_series *metrics, int64_t end_s, const struct metric_sums *sums);

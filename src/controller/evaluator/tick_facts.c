@@ -29,7 +29,7 @@ set_text(struct tick_facts *facts, enum tick_fact fact, const char *text)
 /* Returns why `guard` limited the count, or "" if it did not. That is the parenthesized
  * part of a trace line such as "freshness 4 (no agent reports)". */
 static struct str
-guard_reason(const struct pipeline_result *result, const char *guard)
+guard_reason(const struct tick_result *result, const char *guard)
 {
 	if (result->guard == NULL || strcmp(result->guard, guard) != 0)
 		return STR("");
@@ -53,17 +53,16 @@ get_metric(struct value metrics, const char *name, double absent)
 }
 
 static void
-set_failure(struct tick_facts *facts, const struct pipeline_result *result)
+set_failure(struct tick_facts *facts, const struct tick_result *result)
 {
 	facts->failure = result->failure;
 	set_text(facts, FACT_POLICY_ERROR,
-	    result->failure == PIPELINE_OK || result->failure == PIPELINE_NOT_EVALUATED ?
-		NULL :
-		result->text);
+	    result->failure == TICK_OK || result->failure == TICK_NOT_EVALUATED ? NULL :
+										  result->text);
 }
 
 static void
-set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
+set_metrics(struct tick_facts *facts, const struct tick_result *result)
 {
 	const struct decision_evidence *evidence = &result->evidence;
 	struct value metrics = value_get(result->input, value_string_c("metrics"));
@@ -78,7 +77,7 @@ set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
 	facts->p99_ms = get_metric(metrics, "p99_latency_ms", 0);
 	facts->calls = result->calls != 0 && !evidence->queried ?
 	    (double)result->calls :
-	    get_metric(metrics, PIPELINE_RATE, INFINITY) * QUERY_RANGE_S;
+	    get_metric(metrics, TICK_QUERY_RATE, INFINITY) * QUERY_RANGE_S;
 	set_text(facts, FACT_QUERY_ERROR, evidence->query_error);
 	set_text(facts, FACT_MISSING_METRICS,
 	    evidence->n_missing_metrics > evidence->n_query_errors ? evidence->missing_metrics :
@@ -92,7 +91,7 @@ set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
 }
 
 void
-tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *result)
+tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result)
 {
 	struct value activity = wire_get(wire_get(result->input, "forecast"), "activity");
 	struct buf labels = { 0 };
@@ -120,7 +119,7 @@ tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *re
 }
 
 void
-tick_facts_set_circuit(struct tick_facts *facts, const struct pipeline_result *result)
+tick_facts_set_circuit(struct tick_facts *facts, const struct tick_result *result)
 {
 	set_failure(facts, result);
 	facts->mode = result->mode;

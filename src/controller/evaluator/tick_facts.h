@@ -18,7 +18,7 @@ enum tick_fact {
 
 struct tick_facts { /* all zeros is empty */
 	char *texts[FACT_COUNT]; /* NULL if the fact does not hold */
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 	double error_rate, calls; /* in the window; `calls` is infinite if unknown */
 
 	/* Targets */
@@ -37,10 +37,10 @@ struct tick_facts { /* all zeros is empty */
 };
 
 /* Updates the facts from a target's tick. */
-void tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *result);
+void tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result);
 
 /* Updates the facts from a circuit's tick. */
-void tick_facts_set_circuit(struct tick_facts *facts, const struct pipeline_result *result);
+void tick_facts_set_circuit(struct tick_facts *facts, const struct tick_result *result);
 
 /* Frees the texts. */
 void tick_facts_fini(struct tick_facts *facts);

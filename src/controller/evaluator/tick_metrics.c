@@ -130,7 +130,7 @@ export_state(struct tick_metrics *gauges, struct gauge_object *object, int state
 
 void
 tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
-    const struct pipeline_result *result, const struct pipeline_observed *observed)
+    const struct tick_result *result, const struct pipeline_observed *observed)
 {
 	struct gauge_object *object = get_object(gauges, ROW_TARGET, key, tick);
 	bool usable = row_size_is_usable(result->size);
@@ -151,7 +151,7 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 
 void
 tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
-    const struct pipeline_result *result)
+    const struct tick_result *result)
 {
 	struct gauge_object *object = get_object(gauges, ROW_CIRCUIT, key, tick);
 	bool half_open = result->state == ROW_HALF_OPEN;

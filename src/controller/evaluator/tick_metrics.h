@@ -12,11 +12,11 @@ struct tick_metrics *tick_metrics_new(struct metrics *metrics);
 
 /* Exports a target's result for tick number `tick`, which must not be 0. */
 void tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
-    const struct pipeline_result *result, const struct pipeline_observed *observed);
+    const struct tick_result *result, const struct pipeline_observed *observed);
 
 /* Exports a circuit's result for tick number `tick`, which must not be 0. */
 void tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
-    const struct pipeline_result *result);
+    const struct tick_result *result);
 /* Exports a region's active bundle version and its CPU time in the tick. */
 void tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const char *region,
     uint64_t tick, uint64_t version, int64_t spent_ns);

@@ -160,8 +160,8 @@ explain_rule(struct explain *explain, const struct rego_eval *eval, struct rego_
 /* Explains each entry point rule of the object's kind. The built-in policy lacks a result only
  * if metrics are missing, which a trace of its failed conditions would obscure. */
 static struct value
-explain_rules(struct explain *explain, const struct rego_eval *eval,
-    const struct pipeline_policy *policy, const char *package, bool has_result)
+explain_rules(struct explain *explain, const struct rego_eval *eval, const struct policy *policy,
+    const char *package, bool has_result)
 {
 	static const char *const entry_rules[2][5] = {
 		{ "desired_replicas", "proposals", "ratio", "decision", NULL },
@@ -171,11 +171,11 @@ explain_rules(struct explain *explain, const struct rego_eval *eval,
 	struct wire_field fields[ARRAY_LEN(entry_rules[0])] = { 0 };
 	size_t n = 0;
 
-	if (policy == pipeline_default_policy() && !has_result)
+	if (policy == policy_default() && !has_result)
 		return VALUE_UNDEF;
 	for (const char *const *name = entry_rules[explain->kind]; *name != NULL; name++)
 		fields[n++] = (struct wire_field){ *name,
-			explain_rule(explain, eval, pipeline_policy_rego(policy),
+			explain_rule(explain, eval, policy_rego(policy),
 			    arena_printf(arena, "%s.%s", package, *name)) };
 	return wire_object(arena, fields);
 }
@@ -187,26 +187,26 @@ tick_eval(struct str key, int64_t tick_ns, struct value input)
 	return (struct rego_eval){
 		.input = input,
 		.now_ns = tick_ns,
-		.seed = pipeline_seed(key, tick_ns),
-		.limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
+		.seed = policy_seed(key, tick_ns),
+		.limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },
 	};
 }
 
 /* Evaluates the rules of `policy` again for the stored input. */
 static enum err
-explain_stored_with(struct explain *explain, const struct pipeline_policy *policy,
+explain_stored_with(struct explain *explain, const struct policy *policy,
     struct rego_errors *errors)
 {
 	const struct rego_options options = { 0 };
 	struct rego_eval eval = tick_eval(explain->decision.key, explain->decision.tick,
 	    explain->decision.input);
-	struct rego_policy *rego = pipeline_policy_rego(policy);
-	const char *package = explain->kind == ROW_CIRCUIT ? pipeline_policy_circuit(policy) :
-							     pipeline_policy_scaling(policy);
+	struct rego_policy *rego = policy_rego(policy);
+	const char *package = explain->kind == ROW_CIRCUIT ? policy_circuit(policy) :
+							     policy_scaling(policy);
 	struct rego_query *query = NULL;
 	enum err e = rego_prepare(rego, str_from_c(package), &options, &query, errors);
 
-	eval.data = pipeline_policy_data(policy);
+	eval.data = policy_data(policy);
 	if (e == OK)
 		e = evaluate(explain, errors->arena, &eval, query, errors);
 	if (e == OK)
@@ -222,7 +222,7 @@ explain_stored(struct explain *explain)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct buf text = { 0 };
 	struct bundle bundle;
 	struct diag diag = { 0 };
@@ -230,19 +230,19 @@ explain_stored(struct explain *explain)
 
 	if (explain->decision.version != 0)
 		e = read_bundle(explain, arena, &bundle, &diag) ?
-		    pipeline_policy_new(&bundle, &policy, &errors, &diag) :
+		    policy_new(&bundle, &policy, &errors, &diag) :
 		    ERR_NOTFOUND;
 	if (e == OK)
 		e = explain_stored_with(explain,
 		    explain->kind == ROW_CIRCUIT ?
 			policy :
-			pipeline_scaling_policy(&(struct pipeline_active){ .policy = policy }),
+			policy_for_scaling(&(struct policy_active){ .policy = policy }),
 		    &errors);
 	if (e != OK) {
 		rego_errors_format(&errors, &text);
 		explain_fail(explain, text.len != 0 ? buf_cstr(&text) : diag.text);
 	}
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -264,8 +264,8 @@ last_allowance(struct value row)
 /* Prepares a scaling tick in `arena`. The caller frees `*ret_policy`, which
  * stays NULL if no bundle is active. */
 static enum err
-now_tick(struct explain *explain, struct pipeline_policy **ret_policy, struct arena *arena,
-    struct pipeline_tick *tick, struct diag *diag)
+now_tick(struct explain *explain, struct policy **ret_policy, struct arena *arena,
+    struct tick *tick, struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value circuits, row = VALUE_UNDEF, external = VALUE_UNDEF;
@@ -279,7 +279,7 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy, struct ar
 
 	if (e != OK)
 		return e;
-	*tick = pipeline_tick_init(windows_store(get_handlers(explain->request)->windows),
+	*tick = tick_init(windows_store(get_handlers(explain->request)->windows),
 	    latest_tick_ns(explain->ref.tick),
 	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms * NS_PER_MS, NULL);
 	tick->explain = true;
@@ -298,7 +298,7 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy, struct ar
 	state_view_close(view);
 	if (e == OK && active.known) {
 		e = compile_archive(buf_str(&archive), external, ret_policy, &errors, diag);
-		tick->active = (struct pipeline_active){ .policy = *ret_policy,
+		tick->active = (struct policy_active){ .policy = *ret_policy,
 			.version = active.version,
 			.activation = active.activation };
 	}
@@ -307,7 +307,7 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy, struct ar
 }
 
 static struct value
-now_trace(const struct pipeline_result *result, struct arena *arena)
+now_trace(const struct tick_result *result, struct arena *arena)
 {
 	struct value *lines = arena_array(arena, result->n_trace, sizeof(*lines));
 
@@ -340,23 +340,22 @@ limited_since(const struct explain *explain, const char *guard, struct arena *ar
 }
 
 static struct value
-now_value(struct explain *explain, const struct pipeline_tick *tick,
-    const struct pipeline_result *result, struct arena *arena)
+now_value(struct explain *explain, const struct tick *tick, const struct tick_result *result,
+    struct arena *arena)
 {
-	const struct pipeline_policy *policy = pipeline_scaling_policy(&tick->active);
+	const struct policy *policy = policy_for_scaling(&tick->active);
 	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns, result->input);
 	struct row_input input;
-	bool ok = result->failure == PIPELINE_OK;
+	bool ok = result->failure == TICK_OK;
 	struct value explanation = VALUE_UNDEF;
 	struct value reason = value_get(result->explanation, value_string_c("reason"));
 
 	row_input_read(result->input, &input);
-	if (policy == pipeline_default_policy() && result->failure == PIPELINE_UNDEFINED)
+	if (policy == policy_default() && result->failure == TICK_UNDEFINED)
 		reason = value_string_c("too few metrics to recommend a size");
 	if (policy != NULL && can_read_rules(explain)) {
-		eval.data = pipeline_policy_data(policy);
-		explanation = explain_rules(explain, &eval, policy, pipeline_policy_scaling(policy),
-		    ok);
+		eval.data = policy_data(policy);
+		explanation = explain_rules(explain, &eval, policy, policy_scaling(policy), ok);
 	}
 	return OBJECT(arena, { "time", value_int(tick->tick_ns) },
 	    { "size", row_size_value(result->size) }, { "requested", input.requested_replicas },
@@ -366,8 +365,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    { "ready", input.ready_replicas },
 	    { "proposed", ok ? value_int(result->proposed) : VALUE_UNDEF },
 	    { "desired", value_int(result->desired) },
-	    { "failure",
-		ok ? VALUE_UNDEF : value_string_c(pipeline_failure_name(result->failure)) },
+	    { "failure", ok ? VALUE_UNDEF : value_string_c(tick_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) }, { "reason", reason },
 	    { "limit", value_get(result->explanation, value_string_c("limit")) },
 	    { "limit_until", value_get(result->explanation, value_string_c("limit_until")) },
@@ -396,10 +394,10 @@ static void
 explain_target_now(struct explain *explain)
 {
 	struct arena *arena = arena_new();
-	struct pipeline_policy *policy = NULL;
-	struct pipeline_tick tick;
+	struct policy *policy = NULL;
+	struct tick tick;
 	struct pipeline_observed observed;
-	struct pipeline_result result;
+	struct tick_result result;
 	struct diag diag = { 0 };
 	enum err e = now_tick(explain, &policy, arena, &tick, &diag);
 
@@ -414,7 +412,7 @@ explain_target_now(struct explain *explain)
 	} else {
 		memcpy(explain->now_error, diag.text, sizeof(diag.text));
 	}
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	arena_free(arena);
 }
 

@@ -117,7 +117,7 @@ check_object(struct request *request, enum state_command_kind kind)
 
 	if (spec.tag != VALUE_OBJECT)
 		request_fail(request, ERR_INVAL, "field \"spec\" is missing");
-	else if (pipeline_check_spec(kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec,
+	else if (policy_check_spec(kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec,
 		     &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (state_key_parse(request->routing.key, &key, &diag) != OK ||

@@ -38,7 +38,7 @@ check_error_rate(const struct object_check *s, struct problem problem)
 static void
 add_policy_problem(const struct object_check *s, unsigned delay_s, unsigned hold_s)
 {
-	enum pipeline_failure failure = s->facts->failure;
+	enum tick_failure failure = s->facts->failure;
 
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_POLICY_FAILING,
@@ -46,9 +46,9 @@ add_policy_problem(const struct object_check *s, unsigned delay_s, unsigned hold
 		.hold_s = hold_s,
 		.summary = arena_printf(s->arena, "The policy has no result for %s", s->name),
 		.cause = s->facts->texts[FACT_POLICY_ERROR],
-		.remedy = failure == PIPELINE_UNDEFINED ?
+		.remedy = failure == TICK_UNDEFINED ?
 		    "Give the target a goal for a metric that it has, or extend the policy." :
-		    failure == PIPELINE_BAD_SPEC ?
+		    failure == TICK_BAD_SPEC ?
 		    "Correct the settings in the spec." :
 		    "Correct the policy, or return to the last one with regent bundle rollback." });
 }
@@ -143,7 +143,7 @@ check_input(const struct object_check *s)
 
 	if (s->facts->texts[FACT_POLICY_ERROR] == NULL)
 		return;
-	if (s->facts->failure != PIPELINE_UNDEFINED)
+	if (s->facts->failure != TICK_UNDEFINED)
 		add_policy_problem(s, 0, s->tick_s);
 	else if (!lacks_input && is_autoscaled(s->facts))
 		add_policy_problem(s, MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),
@@ -310,7 +310,7 @@ check_circuit(const struct object_check *s)
 			.delay_s = s->facts->mode == BREAKER_AUTO ? TRIP_S : ERRORS_S,
 			.hold_s = ERRORS_S });
 	/* An undefined verdict is a normal way to keep a circuit closed. */
-	if (s->facts->texts[FACT_POLICY_ERROR] != NULL && s->facts->failure != PIPELINE_UNDEFINED)
+	if (s->facts->texts[FACT_POLICY_ERROR] != NULL && s->facts->failure != TICK_UNDEFINED)
 		add_policy_problem(s, 0, CIRCUIT_HOLD_S);
 	if (s->facts->texts[FACT_SETTINGS_ERROR] != NULL)
 		object_problem_add(s,

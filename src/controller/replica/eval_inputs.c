@@ -8,7 +8,7 @@ enum { SCAN_PAGE_BYTES = 128 << 10 }; /* of rows per page of a scan */
 int64_t
 latest_tick_ns(int64_t decided_ns)
 {
-	return MAX((clock_wall_ns() / NS_PER_S - PIPELINE_LATE_S) * NS_PER_S, decided_ns + 1);
+	return MAX((clock_wall_ns() / NS_PER_S - TICK_LATE_S) * NS_PER_S, decided_ns + 1);
 }
 
 enum err
@@ -108,7 +108,7 @@ stored_bundle_fetch(const struct replica *replica, struct str sha256, struct are
 }
 
 enum err
-compile_archive(struct str archive, struct value external, struct pipeline_policy **ret,
+compile_archive(struct str archive, struct value external, struct policy **ret,
     struct rego_errors *errors, struct diag *diag)
 {
 	struct bundle bundle;
@@ -117,13 +117,12 @@ compile_archive(struct str archive, struct value external, struct pipeline_polic
 	if (e != OK)
 		return e;
 	bundle = bundle_with_external(errors->arena, &bundle, external);
-	return pipeline_policy_new(&bundle, ret, errors, diag);
+	return policy_new(&bundle, ret, errors, diag);
 }
 
 enum err
 compile_active_bundle(struct state_view *view, const struct row_active *active,
-    struct value external, struct pipeline_policy **ret, struct rego_errors *errors,
-    struct diag *diag)
+    struct value external, struct policy **ret, struct rego_errors *errors, struct diag *diag)
 {
 	struct buf archive = { 0 };
 	uint64_t total = 0;

@@ -15,7 +15,7 @@
 
 #include "api/wire/wire.h"
 #include "controller/runtime/runtime.h"
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 #include "storage/state/args.h"
 #include "storage/state/state.h"
 

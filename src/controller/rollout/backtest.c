@@ -32,7 +32,7 @@ struct backtest_job {
 	struct arena *arena;
 	struct row_rollout rollout;
 	struct str region;
-	struct pipeline_policy *current, *candidate;
+	struct policy *current, *candidate;
 	struct value targets, circuits; /* rows that take part */
 	struct backtest_options options;
 	struct history_reader *history; /* NULL if history is disabled */
@@ -61,8 +61,8 @@ job_free(struct backtest_job *job)
 	if (job == NULL)
 		return;
 	history_reader_free(job->history);
-	pipeline_policy_free(job->current);
-	pipeline_policy_free(job->candidate);
+	policy_free(job->current);
+	policy_free(job->candidate);
 	arena_free(job->arena);
 	mem_free(job);
 }
@@ -150,7 +150,7 @@ sandbox_main(void *data, struct buf *out)
 	replay_metrics(job, candidate);
 	backtest_judge(candidate, &job->rollout, arena, &result);
 	value_to_json(ROW_WRITE(arena, rollout,
-			  .comparison = pipeline_comparison_value(arena, &result.comparison),
+			  .comparison = policy_comparison_value(arena, &result.comparison),
 			  .verdict = row_enum_value(ROW_ENUM_verdict, (int)result.verdict),
 			  .reason = wire_text_c(result.reason)),
 	    JSON_COMPACT, out);
@@ -383,7 +383,7 @@ propose(struct backtester *backtester)
 	struct backtest_job *job = backtester->job;
 	const struct rollout_judgment judgment = { .verdict = job->result.verdict,
 		.reason = arena_printf(job->arena, STR_FMT, STR_ARG(job->result.reason)),
-		.comparison = pipeline_comparison_value(job->arena, &job->result.comparison) };
+		.comparison = policy_comparison_value(job->arena, &job->result.comparison) };
 	struct state_command commands[ROLLOUT_COMMANDS_MAX];
 	size_t n = rollout_build_commands(job->region, &job->rollout, &judgment, job->arena,
 	    commands);

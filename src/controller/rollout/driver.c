@@ -11,7 +11,7 @@ void
 rollout_fini(struct rollout *rollout)
 {
 	rollout_analysis_free(rollout->analysis);
-	pipeline_policy_free(rollout->policy);
+	policy_free(rollout->policy);
 	arena_free(rollout->arena);
 	*rollout = (struct rollout){ .arena = NULL };
 }
@@ -42,7 +42,7 @@ load_policy(struct rollout *rollout, struct state_view *view, uint64_t number)
 	struct diag diag = { 0 };
 	enum err e = state_external(view, region, arena, &external, rollout->external, &diag);
 
-	pipeline_policy_free(rollout->policy);
+	policy_free(rollout->policy);
 	rollout->policy = NULL;
 	if (e == OK)
 		e = compile_active_bundle(view, &bundle, external, &rollout->policy, &errors,
@@ -52,7 +52,7 @@ load_policy(struct rollout *rollout, struct state_view *view, uint64_t number)
 			  " version=%llu error=%s",
 		    STR_ARG(region), (unsigned long long)number,
 		    errors.list.n != 0 ? errors.list.items[0].text : diag.text);
-	rollout->other = (struct pipeline_active){ .policy = rollout->policy,
+	rollout->other = (struct policy_active){ .policy = rollout->policy,
 		.version = number,
 		.activation = rollout->active.rollout.activation,
 		.external = rollout->external };
@@ -61,7 +61,7 @@ load_policy(struct rollout *rollout, struct state_view *view, uint64_t number)
 
 void
 rollout_sync(struct rollout *rollout, struct state_view *view, const struct row_active *active,
-    const struct pipeline_active *current)
+    const struct policy_active *current)
 {
 	const struct row_rollout *row = &active->rollout;
 	bool watching = state_rollout_is_watching(row);
@@ -85,7 +85,7 @@ rollout_sync(struct rollout *rollout, struct state_view *view, const struct row_
 
 void
 rollout_begin(struct rollout *rollout, enum row_object kind, struct value row, struct str key,
-    struct pipeline_tick *tick)
+    struct tick *tick)
 {
 	const struct row_rollout *stored = &rollout->active.rollout;
 
@@ -163,7 +163,7 @@ fit_comparison(struct arena *arena, const struct rollout_judgment *judgment)
 			*lists[i] = value_array(lists[i]->items, lists[i]->len / 2);
 		else
 			i++;
-		comparison = pipeline_comparison_value(arena, &row);
+		comparison = policy_comparison_value(arena, &row);
 	}
 	buf_fini(&bytes);
 	return comparison;
@@ -237,7 +237,7 @@ check_signatures(const struct row_active *active, struct state_view *view, struc
 }
 
 size_t
-rollout_evaluate(struct rollout *rollout, struct state_view *view, const struct pipeline_tick *tick,
+rollout_evaluate(struct rollout *rollout, struct state_view *view, const struct tick *tick,
     struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
 	struct rollout_judgment judgment;

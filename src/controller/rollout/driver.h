@@ -14,22 +14,22 @@ struct rollout { /* of one region; zero-initialize */
 	struct row_active active;
 	/* The version that is not active: the candidate, or in the watch the baseline. It has
 	 * no policy if it does not compile. */
-	struct pipeline_active other;
-	struct pipeline_policy *policy; /* owns other.policy */
+	struct policy_active other;
+	struct policy *policy; /* owns other.policy */
 	char external[SHA256_HEX_SIZE]; /* digest of its documents */
 };
 
 /* Synchronizes with the region's active row and its compiled version `current`, which is
  * borrowed until the next call. */
 void rollout_sync(struct rollout *rollout, struct state_view *view, const struct row_active *active,
-    const struct pipeline_active *current);
+    const struct policy_active *current);
 
 /* Frees the contents and zeroes the struct. */
 void rollout_fini(struct rollout *rollout);
 
 /* Sets the deciding and the shadow version in `tick`, before an object is evaluated. */
 void rollout_begin(struct rollout *rollout, enum row_object kind, struct value row, struct str key,
-    struct pipeline_tick *tick);
+    struct tick *tick);
 
 /* Builds the commands that store a judgment and act on its verdict. Returns their number;
  * their arguments are in `arena`. */
@@ -42,6 +42,5 @@ const char *rollout_check_signature(struct state_view *view, struct str region, 
     struct arena *arena);
 
 /* Judges the step after a scaling tick. Returns commands as rollout_build_commands() does. */
-size_t rollout_evaluate(struct rollout *rollout, struct state_view *view,
-    const struct pipeline_tick *tick, struct arena *arena,
-    struct state_command ret[ROLLOUT_COMMANDS_MAX]);
+size_t rollout_evaluate(struct rollout *rollout, struct state_view *view, const struct tick *tick,
+    struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX]);

@@ -98,7 +98,7 @@ is_failed(const struct row_target *target)
 
 	row_status_read(target->status, &status);
 	failure = value_str(status.failure);
-	return failure.len != 0 && !str_eq_c(failure, pipeline_failure_name(PIPELINE_UNDEFINED));
+	return failure.len != 0 && !str_eq_c(failure, tick_failure_name(TICK_UNDEFINED));
 }
 
 enum err

@@ -101,7 +101,7 @@ static struct opa *
 new_engine(struct opa_api *api, const char *region)
 {
 	const struct opa_config config = { .version = REGO_V1,
-		.limits = { .fuel = PIPELINE_FUEL, .memory = EVAL_MEMORY_MAX },
+		.limits = { .fuel = POLICY_FUEL, .memory = EVAL_MEMORY_MAX },
 		.body_max = HTTP_BODY_MAX,
 		.query_max = LIMIT_QUERY_BYTES,
 		.decision_ids = true,

@@ -54,7 +54,7 @@ struct value
 forecasters_checkpoint(struct forecasters *set, struct str key, int64_t tick_s, struct arena *arena)
 {
 	struct entry *entry = map_get(&set->by_key, key);
-	int64_t offset_s = (int64_t)(pipeline_seed(key, 0) % FORECAST_CHECKPOINT_S);
+	int64_t offset_s = (int64_t)(policy_seed(key, 0) % FORECAST_CHECKPOINT_S);
 	int64_t interval = (tick_s + offset_s) / FORECAST_CHECKPOINT_S;
 	struct value row = VALUE_UNDEF;
 	struct buf text = { 0 };

@@ -204,7 +204,7 @@ binding_add(struct round *round, struct str key, struct str name, struct str tex
 static bool
 is_rate(const struct binding *binding)
 {
-	return binding->query != NULL && str_eq_c(binding->name, PIPELINE_RATE);
+	return binding->query != NULL && str_eq_c(binding->name, TICK_QUERY_RATE);
 }
 
 static void
@@ -539,7 +539,7 @@ round_send(struct round *round)
 static uint64_t
 round_timeout_ms(const struct round *round)
 {
-	int64_t late_ns = clock_wall_ns() - round->tick_ns - PIPELINE_LATE_S * NS_PER_S;
+	int64_t late_ns = clock_wall_ns() - round->tick_ns - TICK_LATE_S * NS_PER_S;
 
 	return late_ns < ROUND_MS * NS_PER_MS ?
 	    ROUND_MS :
@@ -694,7 +694,7 @@ target_results(const struct round *round, size_t from, size_t to, struct arena *
 		pairs[n++] = (struct value_pair){ value_string(binding->name),
 			result_value(binding, binding->query, arena) };
 		if (is_rate(binding))
-			pairs[n++] = (struct value_pair){ value_string_c(PIPELINE_RATE_BEFORE),
+			pairs[n++] = (struct value_pair){ value_string_c(TICK_QUERY_RATE_BEFORE),
 				result_value(binding, binding->query->before, arena) };
 	}
 	return value_object_from(pairs, n);

@@ -24,7 +24,7 @@ bool prometheus_release(struct prometheus *prometheus, int64_t tick_ns);
  * results, or undefined if no queries are running. */
 struct value prometheus_waiting(const struct prometheus *prometheus, struct arena *arena);
 
-/* Returns the results for the tick in `arena`, in the format of pipeline_tick.queried, or
+/* Returns the results for the tick in `arena`, in the format of tick.queried, or
  * undefined if there are none. Those of a waiting namespace are incomplete. */
 struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
     struct arena *arena);
@@ -38,7 +38,7 @@ bool prometheus_latest(struct prometheus *prometheus, struct arena *arena, struc
 bool prometheus_poll_idle(struct prometheus *prometheus);
 
 /* Returns the results that prometheus_poll_idle() has announced, in `arena` and in the format of
- * pipeline_tick.queried, and forgets them. The object is empty if there are none. */
+ * tick.queried, and forgets them. The object is empty if there are none. */
 struct value prometheus_take_idle(struct prometheus *prometheus, struct arena *arena);
 
 /* Receives {name: a number, an error text, {why: text} for an empty result with a known

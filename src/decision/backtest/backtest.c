@@ -168,8 +168,7 @@ series_add(struct backtest_series *series, const struct backtest *c, uint32_t ne
 }
 
 static void
-record_divergence(struct backtest_target *target, int64_t tick_ns,
-    const struct pipeline_result *result)
+record_divergence(struct backtest_target *target, int64_t tick_ns, const struct tick_result *result)
 {
 	struct backtest_divergence *last = &target->last;
 	struct buf text = { 0 };
@@ -223,7 +222,7 @@ is_new_divergence(const struct backtest_target *target)
 /* Advances one version of a target by a tick. */
 static struct pipeline_version_result
 advance(struct backtest *c, const struct backtest_target *target, struct backtest_series *series,
-    const struct pipeline_policy *policy, struct pipeline_result *ret)
+    const struct policy *policy, struct tick_result *ret)
 {
 	struct pipeline_observed observed = get_observation(target, series, c->tick.tick_ns);
 
@@ -241,7 +240,7 @@ decide(struct backtest *c, struct backtest_target *target)
 {
 	struct value_pair queried = { value_string(target->key), target->queried };
 	struct pipeline_version_result baseline, candidate;
-	struct pipeline_result result;
+	struct tick_result result;
 	const struct row_target_spec *spec = &target->row.spec;
 	struct difference difference;
 	uint32_t needed;
@@ -250,7 +249,7 @@ decide(struct backtest *c, struct backtest_target *target)
 							   VALUE_UNDEF;
 	arena_reset(c->tick_arena);
 	baseline = advance(c, target, &target->baseline, c->baseline, &result);
-	needed = baseline.failure != PIPELINE_OK ?
+	needed = baseline.failure != TICK_OK ?
 	    0 :
 	    (uint32_t)MIN(MAX((uint64_t)result.proposed, spec->min), spec->max);
 	candidate = advance(c, target, &target->candidate, c->candidate, &result);
@@ -276,7 +275,7 @@ decide(struct backtest *c, struct backtest_target *target)
 static void
 evaluate_circuit(struct backtest *c, struct backtest_circuit *circuit)
 {
-	struct pipeline_active versions[] = { c->tick.active, c->tick.active };
+	struct policy_active versions[] = { c->tick.active, c->tick.active };
 	struct difference d;
 
 	versions[SIDE_BASELINE].policy = c->baseline;
@@ -529,13 +528,12 @@ backtest_add_circuits(struct backtest *c, struct value circuits, struct diag *di
 }
 
 void
-backtest_begin(struct backtest *c, const struct pipeline_policy *baseline,
-    const struct pipeline_policy *candidate)
+backtest_begin(struct backtest *c, const struct policy *baseline, const struct policy *candidate)
 {
-	c->baseline = baseline != NULL ? baseline : pipeline_default_policy();
+	c->baseline = baseline != NULL ? baseline : policy_default();
 	c->candidate = candidate;
-	c->tick = pipeline_tick_init(c->windows, 0, c->options.period_s * NS_PER_S,
-	    &(struct pipeline_active){ .version = 1, .activation = 1, .external = c->external });
+	c->tick = tick_init(c->windows, 0, c->options.period_s * NS_PER_S,
+	    &(struct policy_active){ .version = 1, .activation = 1, .external = c->external });
 	c->tick.learn = true;
 	c->tick.scratch = arena_new();
 	refresh_subscriptions(c, c->options.from_s);

@@ -121,8 +121,8 @@ bool backtest_lacks_decision(const struct backtest *backtest, struct str key);
 const char *backtest_external_digest(const struct backtest *backtest);
 
 /* Sets the policies, which are borrowed. A NULL baseline is the built-in policy. */
-void backtest_begin(struct backtest *backtest, const struct pipeline_policy *baseline,
-    const struct pipeline_policy *candidate);
+void backtest_begin(struct backtest *backtest, const struct policy *baseline,
+    const struct policy *candidate);
 /* Ingests complete metric blocks and evaluates the ticks before them. Returns
  * ERR_CORRUPT for a truncated or unexpected block. */
 MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest, struct str records,

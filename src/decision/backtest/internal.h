@@ -22,8 +22,8 @@ struct backtest {
 	struct change_log changes;
 	char external[SHA256_HEX_SIZE];
 	struct window_store *windows;
-	struct pipeline_tick tick;
-	const struct pipeline_policy *baseline, *candidate;
+	struct tick tick;
+	const struct policy *baseline, *candidate;
 	struct comparison *comparison;
 	uint64_t seconds; /* Replayed so far. */
 	int64_t next_s; /* Time of the next tick. */

@@ -4,7 +4,7 @@
 #include "decision/pipeline/series.h"
 
 struct pipeline_tester {
-	struct pipeline_policy policy; /* Has no data document. */
+	struct policy policy; /* Has no data document. */
 	char *scaling, *circuit; /* Paths of the entry point packages. */
 	struct rego_host host;
 };
@@ -92,7 +92,7 @@ series_begin(struct series *s, struct value target)
 	e = kind_read(s, scenario.kind);
 	if (e != OK)
 		return e;
-	e = pipeline_check_test_spec(s->results, s->kind, target, &cause);
+	e = policy_check_test_spec(s->results, s->kind, target, &cause);
 	if (e == OK)
 		e = policy_read_settings(&s->policy, &cause);
 	if (e != OK)
@@ -135,8 +135,8 @@ run(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag
 	enum err e;
 
 	s.policy.data = call->data;
-	s.tick = pipeline_tick_init(NULL, 0, 0,
-	    &(struct pipeline_active){ .policy = &s.policy, .activation = 1 });
+	s.tick = tick_init(NULL, 0, 0,
+	    &(struct policy_active){ .policy = &s.policy, .activation = 1 });
 	s.tick.cancel = call->cancel;
 	s.tick.fuel_used = &s.fuel;
 	e = series_run(&s, call, ret);
@@ -183,9 +183,9 @@ pipeline_tester_free(struct pipeline_tester *tester)
 
 enum err
 pipeline_tester_policy(const struct pipeline_tester *tester, const struct rego_host_call *call,
-    struct value target, struct value circuit, struct pipeline_policy **ret, struct diag *diag)
+    struct value target, struct value circuit, struct policy **ret, struct diag *diag)
 {
-	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
+	struct policy *policy = mem_zalloc(sizeof(*policy));
 	struct rego_errors errors = { .arena = call->arena };
 	const char *scaling_path = tester->scaling, *circuit_path = tester->circuit;
 	struct row_test_scenario scenario;
@@ -201,7 +201,7 @@ pipeline_tester_policy(const struct pipeline_tester *tester, const struct rego_h
 		e = entry_path(call->arena, policy->rego, "circuit", scenario.entry, &circuit_path,
 		    diag);
 	if (e == OK)
-		e = pipeline_check_rules(policy->rego, scaling_path, circuit_path, diag);
+		e = policy_check_rules(policy->rego, scaling_path, circuit_path, diag);
 	if (e == OK)
 		e = policy_read_settings(policy, diag);
 	if (e == OK && policy_prepare(policy, scaling_path, circuit_path, &errors) != OK)
@@ -210,7 +210,7 @@ pipeline_tester_policy(const struct pipeline_tester *tester, const struct rego_h
 	if (e == OK)
 		*ret = policy;
 	else
-		pipeline_policy_free(policy);
+		policy_free(policy);
 	return e;
 }
 

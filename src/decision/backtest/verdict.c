@@ -69,7 +69,7 @@ find_failure(const struct backtest *c, struct row_rollout *rollout, struct arena
 
 	if (sums->ticks != 0)
 		add_totals(c, arena, sums);
-	reason = pipeline_check_rollout(c->baseline, rollout, c->options.to_s * NS_PER_S, arena);
+	reason = policy_check_rollout(c->baseline, rollout, c->options.to_s * NS_PER_S, arena);
 	if (reason != NULL || rollout->approved_by.len != 0)
 		return reason;
 	if (sums->ticks >= ROLLOUT_TICKS_MIN)

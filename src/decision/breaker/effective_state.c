@@ -1,5 +1,5 @@
 /* Derives the state that callers experience from a circuit's stored row. */
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
 
 enum row_state
 circuit_worst_state(const struct row_circuit *row)

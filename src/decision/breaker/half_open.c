@@ -137,7 +137,8 @@ probes_failed(struct breaker_ctx *m)
 	const struct breaker_input *in = m->input;
 
 	if (in->settings->ramp_s >= 0 ||
-	    !throttle_on_probe_failure(m, in->probes_ok + m->breaker->carried, in->probes_failed))
+	    !load_shedding_on_probe_failure(m, in->probes_ok + m->breaker->carried,
+		in->probes_failed))
 		breaker_open(m, describe_outcomes(m, 0));
 }
 

@@ -253,7 +253,7 @@ is_down(struct breaker_ctx *m, struct metric_flow f)
 }
 
 bool
-throttle_close_if_only_slow(struct breaker_ctx *m)
+load_shedding_close_if_only_slow(struct breaker_ctx *m)
 {
 	int64_t now = tick_s(m);
 	struct metric_flow f;
@@ -318,7 +318,7 @@ start_generation(struct breaker_ctx *m, enum breaker_stage stage, double share, 
 /* Choosing a response in the closed state */
 
 bool
-throttle_is_sudden_outage(struct breaker_ctx *m)
+load_shedding_is_sudden_outage(struct breaker_ctx *m)
 {
 	const struct breaker_settings *s = m->input->settings;
 	int64_t now = tick_s(m);
@@ -361,8 +361,8 @@ few_succeed(const struct breaker_ctx *m, struct metric_flow f)
 	return (double)f.succeeded <= count(f) * MIN(MAX(share, 0.1), 0.5);
 }
 
-enum throttle_action
-throttle_choose(struct breaker_ctx *m, bool sudden)
+enum load_shedding_action
+load_shedding_choose(struct breaker_ctx *m, bool sudden)
 {
 	const struct breaker *b = m->breaker;
 	int64_t at = tick_s(m);
@@ -370,7 +370,7 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	bool slow, few, down, outage;
 
 	if (!caused_by_failures(m))
-		return THROTTLE_OPEN;
+		return LOAD_SHEDDING_OPEN;
 	now = sum_recent(m, sudden ? BREAKER_SUDDEN_S - 1 : 5, 30, 100);
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
 	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s, (int64_t)WINDOW_EXACT_S),
@@ -382,28 +382,29 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	down = now.succeeded == 0 || (b->failure_floor == 0 && is_below_threshold(now)) ||
 	    almost_all_fail(sum_conclusive(m));
 	if (b->failure_floor > 0 && (slow || !down) && !is_worse(m, now, all))
-		return THROTTLE_INEFFECTIVE;
+		return LOAD_SHEDDING_INEFFECTIVE;
 	outage = majority_fails(last, few ? 2 : 0);
 	m->failure_ratio = rounded(outage ? MAX(failure_ratio(now), failure_ratio(last)) :
 					    failure_ratio(now));
 	if (slow)
-		return is_steadily_slow(m, all) ? THROTTLE_TRIAL : THROTTLE_WAIT;
+		return is_steadily_slow(m, all) ? LOAD_SHEDDING_TRIAL : LOAD_SHEDDING_WAIT;
 	/* The calls of a killed client never end either, but no more follow. */
 	if (is_only_late(all) && last.late <= last.good && last.failed == 0)
-		return THROTTLE_WAIT;
+		return LOAD_SHEDDING_WAIT;
 	/* Opening never adds goodput, so it is for outages, unless `ramp_s` asks for more. */
 	if (down ||
 	    (m->input->settings->ramp_s >= 0 &&
 		(few_succeed(m, now) || (outage && few_succeed(m, last)) ||
 		    almost_all_fail(sum_last(m, 1)))))
-		return may_answer(m) ? THROTTLE_TRIAL : THROTTLE_OPEN;
-	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT : THROTTLE_TRIAL;
+		return may_answer(m) ? LOAD_SHEDDING_TRIAL : LOAD_SHEDDING_OPEN;
+	return failure_ratio(now) < failure_ratio(all) / 2 ? LOAD_SHEDDING_WAIT :
+							     LOAD_SHEDDING_TRIAL;
 }
 
 /* Trial */
 
 void
-throttle_start_trial(struct breaker_ctx *m, const char *reason)
+load_shedding_start_trial(struct breaker_ctx *m, const char *reason)
 {
 	start_generation(m, BREAKER_TRIAL, 100,
 	    arena_printf(m->arena,
@@ -412,7 +413,7 @@ throttle_start_trial(struct breaker_ctx *m, const char *reason)
 }
 
 bool
-throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed)
+load_shedding_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed)
 {
 	struct metric_flow f = { .good = ok, .succeeded = ok, .failed = failed };
 
@@ -420,7 +421,7 @@ throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed)
 	if (m->breaker->failures_before <= 0 || (double)ok < count(f) / 10)
 		return false;
 	m->breaker->failures_before = rounded(failure_ratio(f));
-	throttle_start_trial(m, "some probes succeeded");
+	load_shedding_start_trial(m, "some probes succeeded");
 	return true;
 }
 
@@ -513,7 +514,7 @@ observable_percent(struct breaker_ctx *m, double share)
 }
 
 void
-throttle_apply_policy_share(struct breaker_ctx *m, double share, const char *reason)
+load_shedding_apply_policy_share(struct breaker_ctx *m, double share, const char *reason)
 {
 	start_generation(m, BREAKER_POLICY_SHARE, observable_percent(m, share),
 	    arena_printf(m->arena, "%s; the policy admits %.3g%%", reason, 100 * share));
@@ -540,11 +541,11 @@ policy_share_tick(struct breaker_ctx *m)
 		return;
 	}
 	if (fabs(observable_percent(m, verdict.admit) - m->breaker->share) >= 1)
-		throttle_apply_policy_share(m, verdict.admit, "the policy's share changed");
+		load_shedding_apply_policy_share(m, verdict.admit, "the policy's share changed");
 }
 
 void
-throttle_tick(struct breaker_ctx *m)
+load_shedding_tick(struct breaker_ctx *m)
 {
 	if (!m->input->evidence.warm)
 		return;

@@ -1,7 +1,7 @@
 /* Converts the outcomes of a half-open circuit's calls on one agent into probe
  * results. The conversion is proportional, so the order of the outcomes does
  * not matter. */
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
 
 bool
 probe_tally_take(struct probe_tally *tally, uint64_t max, uint64_t *ret_ok, uint64_t *ret_failed)

@@ -162,7 +162,7 @@ policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict, bool *
 	*ret_sudden = false;
 	m->ret->outcome = in->evaluate(in->ctx, false, verdict);
 	if (m->ret->outcome == POLICY_DEFINED && !verdict->open && in->bad != 0 &&
-	    in->settings->strategy == ROW_ADAPTIVE && throttle_is_sudden_outage(m)) {
+	    in->settings->strategy == ROW_ADAPTIVE && load_shedding_is_sudden_outage(m)) {
 		*ret_sudden = true;
 		m->ret->outcome = in->evaluate(in->ctx, true, verdict);
 	}
@@ -187,7 +187,7 @@ closed_tick(struct breaker_ctx *m)
 	const struct breaker_input *in = m->input;
 	struct breaker *b = m->breaker;
 	struct breaker_verdict verdict = { .open = false };
-	enum throttle_action action = THROTTLE_OPEN;
+	enum load_shedding_action action = LOAD_SHEDDING_OPEN;
 	const char *reason;
 	bool sudden;
 
@@ -205,8 +205,8 @@ closed_tick(struct breaker_ctx *m)
 	TRACE(m, "policy open (%llu calls)", (unsigned long long)in->evidence.samples);
 	/* Ejecting one instance loses no calls, so it needs no trial. */
 	if (!verdict.has_admit && !in->per_instance && in->settings->strategy == ROW_ADAPTIVE)
-		action = throttle_choose(m, sudden);
-	if (action == THROTTLE_INEFFECTIVE || action == THROTTLE_WAIT)
+		action = load_shedding_choose(m, sudden);
+	if (action == LOAD_SHEDDING_INEFFECTIVE || action == LOAD_SHEDDING_WAIT)
 		return;
 	if (!quorum_agrees(m, &reason)) {
 		m->ret->limited_by = "quorum";
@@ -215,9 +215,9 @@ closed_tick(struct breaker_ctx *m)
 	b->rate_before = in->rate;
 	b->failures_before = m->failure_ratio;
 	if (verdict.has_admit)
-		throttle_apply_policy_share(m, verdict.admit, reason);
-	else if (action == THROTTLE_TRIAL)
-		throttle_start_trial(m, reason);
+		load_shedding_apply_policy_share(m, verdict.admit, reason);
+	else if (action == LOAD_SHEDDING_TRIAL)
+		load_shedding_start_trial(m, reason);
 	else
 		breaker_trip(m, reason);
 }
@@ -272,8 +272,8 @@ state_tick(struct breaker_ctx *m)
 	else if (!adaptive && b->stage != BREAKER_PROBES)
 		breaker_open(m, "the strategy changed to threshold during load shedding");
 	else if (b->state == ROW_HALF_OPEN && b->stage != BREAKER_PROBES)
-		throttle_tick(m);
-	else if (!adaptive || !throttle_close_if_only_slow(m))
+		load_shedding_tick(m);
+	else if (!adaptive || !load_shedding_close_if_only_slow(m))
 		probe_tick(m);
 }
 

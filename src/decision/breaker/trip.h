@@ -9,7 +9,7 @@
 #pragma once
 
 #include "api/row/row.h"
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
 
 /* A tripped agent reports its run of failures every second, as failed probes of this
  * generation. No circuit ever reaches it. */

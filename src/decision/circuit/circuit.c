@@ -21,7 +21,7 @@ evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 	struct circuit_ctx *d = ctx;
 	struct window_stats *last;
 
-	if (d->object.failure == PIPELINE_BAD_SPEC)
+	if (d->object.failure == TICK_BAD_SPEC)
 		return POLICY_FAILED;
 	d->evaluated = &d->stats;
 	if (sudden) {
@@ -636,8 +636,8 @@ status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
 	enum breaker_mode mode = primary->breaker.mode;
 	bool overridden = mode != BREAKER_AUTO || primary->object.override_ended != NULL ||
 	    override_was_removed(&primary->object);
-	bool failed = primary->object.failure != PIPELINE_OK &&
-	    primary->object.failure != PIPELINE_UNDEFINED;
+	bool failed = primary->object.failure != TICK_OK &&
+	    primary->object.failure != TICK_UNDEFINED;
 
 	return ROW_WRITE(primary->object.arena, status,
 	    .limited_by = row_text(str_from_c(limited_by)),
@@ -649,7 +649,7 @@ status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
 		value_string_c(set->items[0].settings_error),
 	    .probing = probing ? value_bool(true) : VALUE_UNDEF,
 	    .failure = !failed ? VALUE_UNDEF :
-				 value_string_c(pipeline_failure_name(primary->object.failure)));
+				 value_string_c(tick_failure_name(primary->object.failure)));
 }
 
 /* Returns the new client settings, or undefined to keep the stored ones. An
@@ -755,7 +755,7 @@ read_breakers(struct breaker_set *set, struct diag *diag)
 static bool
 zone_is_gone(const struct circuit_ctx *d)
 {
-	const struct pipeline_tick *tick = d->object.tick;
+	const struct tick *tick = d->object.tick;
 
 	return d->zone.len != 0 && d->breaker.state != ROW_CLOSED &&
 	    d->stats.agents_expected == 0 &&
@@ -812,7 +812,7 @@ worst_state(const struct breaker_set *set)
 }
 
 static void
-build_result(struct breaker_set *set, struct pipeline_result *ret)
+build_result(struct breaker_set *set, struct tick_result *ret)
 {
 	struct circuit_ctx *primary = find_primary(set);
 
@@ -832,8 +832,8 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 	for (size_t i = 0; i < set->n; i++) {
 		const struct circuit_ctx *d = &set->items[i];
 
-		if ((d->decision.evaluated || d->object.failure != PIPELINE_OK) &&
-		    (ret->failure == PIPELINE_NOT_EVALUATED || d == primary))
+		if ((d->decision.evaluated || d->object.failure != TICK_OK) &&
+		    (ret->failure == TICK_NOT_EVALUATED || d == primary))
 			ret->failure = d->object.failure;
 		if (d->previous.state == ROW_HALF_OPEN) {
 			ret->permits += d->state.permits.total;
@@ -882,19 +882,19 @@ get_breaker_state(const struct row_circuit *row)
 }
 
 void
-pipeline_circuit(const struct pipeline_tick *tick, struct value row, struct arena *arena,
-    struct pipeline_result *ret)
+pipeline_circuit(const struct tick *tick, struct value row, struct arena *arena,
+    struct tick_result *ret)
 {
 	struct breaker_set set = { .n = 1 };
 	struct circuit_ctx *main_ctx;
 	struct diag cause = { 0 };
 
-	*ret = (struct pipeline_result){ .row = VALUE_UNDEF,
+	*ret = (struct tick_result){ .row = VALUE_UNDEF,
 		.text = "",
 		.input = VALUE_UNDEF,
 		.limited_by = "",
 		.explanation = VALUE_UNDEF,
-		.failure = PIPELINE_NOT_EVALUATED };
+		.failure = TICK_NOT_EVALUATED };
 	row_circuit_read(row, &set.row);
 	ret->state = set.row.state;
 	set.by_zone = set.row.spec.scope == ROW_ZONE;
@@ -909,7 +909,7 @@ pipeline_circuit(const struct pipeline_tick *tick, struct value row, struct aren
 	main_ctx->metric_key = main_ctx->object.key;
 	object_breaker_settings(&main_ctx->object, &main_ctx->settings);
 	if (read_breakers(&set, &cause) != OK) {
-		object_fail(&main_ctx->object, PIPELINE_BAD_MEMORY, "%s", cause.text);
+		object_fail(&main_ctx->object, TICK_BAD_MEMORY, "%s", cause.text);
 		ret->failure = main_ctx->object.failure;
 		ret->text = main_ctx->object.text;
 	} else {

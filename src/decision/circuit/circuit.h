@@ -7,13 +7,12 @@
 #include "decision/policy/tick.h"
 
 /* Decides one circuit, like pipeline_target(). */
-void pipeline_circuit(const struct pipeline_tick *tick, struct value row, struct arena *arena,
-    struct pipeline_result *ret);
+void pipeline_circuit(const struct tick *tick, struct value row, struct arena *arena,
+    struct tick_result *ret);
 
 /* Returns true if the tick may skip a circuit whose last result had this `quiet_until_s`,
  * provided that its row and its policy are unchanged. No policy is asked without calls. */
-bool pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key,
-    int64_t quiet_until_s);
+bool pipeline_circuit_is_quiet(const struct tick *tick, struct str key, int64_t quiet_until_s);
 
 /* Returns a circuit's row for display, in `arena`. `state` is the effective
  * state (the worst of its zones), `computed_state` the computed state, and `share` the
@@ -21,7 +20,7 @@ bool pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key,
 struct value pipeline_circuit_for_display(struct arena *arena, struct value row);
 
 struct pipeline_circuit_preview {
-	enum pipeline_failure failure; /* Of the verdict or of the call settings. */
+	enum tick_failure failure; /* Of the verdict or of the call settings. */
 	const char *text;
 	double admit; /* The share of calls that the policy admits. */
 	bool opens; /* The breaker would reject calls, in any zone. */
@@ -32,8 +31,8 @@ struct pipeline_circuit_preview {
 };
 
 /* Evaluates a circuit as if it had always been closed. The result is allocated in `arena`. */
-void pipeline_preview_circuit(const struct pipeline_tick *tick, struct value row,
-    struct arena *arena, struct pipeline_circuit_preview *ret);
+void pipeline_preview_circuit(const struct tick *tick, struct value row, struct arena *arena,
+    struct pipeline_circuit_preview *ret);
 
 /* An agent's local breaker */
 
@@ -54,24 +53,24 @@ struct pipeline_local {
 	bool open; /* Valid with POLICY_DEFINED. */
 	double admit; /* The share of calls that the policy admits. */
 	const char *cause; /* With `open`: the metric, its value and the threshold. */
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 	const char *text; /* Describes the failure, or "". */
 };
 /* Builds the input from the agent's calls in the tick's window store. The input
  * is allocated in `arena` and borrows from `local`. */
-void pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *local,
+void pipeline_local_read(const struct tick *tick, struct pipeline_local *local,
     const struct breaker_settings *settings, struct arena *arena);
 /* Evaluates the policy on that input. It does not use the window store, so it
  * may run on another thread. */
-void pipeline_local_evaluate(const struct pipeline_tick *tick, struct pipeline_local *local,
+void pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *local,
     struct arena *arena);
 /* Returns true if `policy` (NULL for the built-in one) rejects all calls, given a window
  * of `local->errors` calls that all failed. Sets the input and the verdict in `local`.
  * The evaluation has so little fuel that it may run on an event loop. */
-bool pipeline_local_allows_trip(const struct pipeline_policy *policy, struct pipeline_local *local,
+bool pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *local,
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena);
 
 /* Returns true if an agent may limit the circuit's calls in flight: its strategy is adaptive,
  * and the policy would open it if all calls failed. */
-bool pipeline_local_allows_limit(const struct pipeline_policy *policy,
-    const struct row_circuit *row, const struct breaker_settings *settings, int64_t now_ns);
+bool pipeline_local_allows_limit(const struct policy *policy, const struct row_circuit *row,
+    const struct breaker_settings *settings, int64_t now_ns);

@@ -207,7 +207,7 @@ circuit_only_probes(const struct breaker_set *set)
 }
 
 /* Of repeated probes, only the failed rounds 1, 2, 4, 8 and so on stand out. */
-static enum pipeline_transition
+static enum tick_transition
 breaker_transition(const struct circuit_ctx *d)
 {
 	unsigned rounds = d->breaker.failed_rounds;
@@ -222,10 +222,10 @@ breaker_transition(const struct circuit_ctx *d)
 	return TRANSITION_REPEATED;
 }
 
-enum pipeline_transition
+enum tick_transition
 circuit_transition(const struct breaker_set *set)
 {
-	enum pipeline_transition ret = TRANSITION_NONE;
+	enum tick_transition ret = TRANSITION_NONE;
 
 	for (size_t i = 0; i < set->n; i++)
 		ret = MAX(ret, breaker_transition(&set->items[i]));

@@ -33,7 +33,7 @@ latency_is_old(const struct circuit_ctx *d)
 void
 circuit_window_read(struct circuit_ctx *d)
 {
-	const struct pipeline_tick *tick = d->object.tick;
+	const struct tick *tick = d->object.tick;
 	struct decision_evidence *evidence = &d->in.evidence;
 	int64_t window_s = d->settings.window_s;
 	int64_t since_s = (tick->tick_ns - d->breaker.since_ns) / NS_PER_S;
@@ -184,14 +184,14 @@ enum {
 static int64_t
 seconds_since_turn(const struct object *object, uint64_t interval_s)
 {
-	return (int64_t)(((uint64_t)object_tick_s(object) + pipeline_seed(object->key, 0)) %
+	return (int64_t)(((uint64_t)object_tick_s(object) + policy_seed(object->key, 0)) %
 	    interval_s);
 }
 
 bool
 circuit_settings_due(const struct circuit_ctx *main_ctx)
 {
-	const struct pipeline_policy *policy = main_ctx->object.tick->active.policy;
+	const struct policy *policy = main_ctx->object.tick->active.policy;
 
 	return policy != NULL && policy->has_settings &&
 	    seconds_since_turn(&main_ctx->object, SETTINGS_S) * NS_PER_S <
@@ -199,13 +199,13 @@ circuit_settings_due(const struct circuit_ctx *main_ctx)
 }
 
 int64_t
-circuit_quiet_until_s(const struct breaker_set *set, const struct pipeline_result *result)
+circuit_quiet_until_s(const struct breaker_set *set, const struct tick_result *result)
 {
 	const struct object *object = &set->items[0].object;
-	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct policy *policy = object->tick->active.policy;
 	int64_t interval_s = policy != NULL && policy->has_settings ? SETTINGS_S : QUIET_S;
 
-	if (value_defined(result->row) || result->failure != PIPELINE_NOT_EVALUATED ||
+	if (value_defined(result->row) || result->failure != TICK_NOT_EVALUATED ||
 	    object->override != NULL)
 		return 0;
 	for (const struct circuit_ctx *d = set->items; d < set->items + set->n; d++)
@@ -217,7 +217,7 @@ circuit_quiet_until_s(const struct breaker_set *set, const struct pipeline_resul
 }
 
 bool
-pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key, int64_t quiet_until_s)
+pipeline_circuit_is_quiet(const struct tick *tick, struct str key, int64_t quiet_until_s)
 {
 	int64_t at_s = tick->tick_ns / NS_PER_S;
 

@@ -23,7 +23,7 @@ struct circuit_ctx {
 	unsigned window_s; /* Length of the window in `stats`. */
 	/* The metrics of the last evaluation: `stats`, or the last few seconds. */
 	const struct window_stats *evaluated;
-	const char *settings_error; /* As in struct pipeline_result. */
+	const char *settings_error; /* As in struct tick_result. */
 	uint64_t streak; /* Consecutive failures. */
 	struct window_streak *streaks; /* Consecutive failures per agent, loaded on first use. */
 	size_t n_streaks;
@@ -60,7 +60,7 @@ const char *circuit_scoped_text(const struct circuit_ctx *d, const char *text);
 /* Returns true if rounds of probes began or failed, and no breaker did anything else. */
 bool circuit_only_probes(const struct breaker_set *set);
 /* Returns the most significant transition of any breaker. */
-enum pipeline_transition circuit_transition(const struct breaker_set *set);
+enum tick_transition circuit_transition(const struct breaker_set *set);
 
 /* Outlier detection (outlier.c) */
 
@@ -104,4 +104,4 @@ uint64_t circuit_agent_streak(struct circuit_ctx *d, struct str agent);
 bool circuit_settings_due(const struct circuit_ctx *main_ctx);
 
 /* Returns the time until which only calls or a change can alter `result`, or 0. */
-int64_t circuit_quiet_until_s(const struct breaker_set *set, const struct pipeline_result *result);
+int64_t circuit_quiet_until_s(const struct breaker_set *set, const struct tick_result *result);

@@ -14,7 +14,7 @@ build_row(const struct pipeline_local *local, struct row_circuit *ret)
 }
 
 void
-pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *local,
+pipeline_local_read(const struct tick *tick, struct pipeline_local *local,
     const struct breaker_settings *settings, struct arena *arena)
 {
 	struct circuit_ctx d = { .breaker = local->breaker, .settings = *settings };
@@ -38,8 +38,7 @@ pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *loc
 }
 
 void
-pipeline_local_evaluate(const struct pipeline_tick *tick, struct pipeline_local *local,
-    struct arena *arena)
+pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *local, struct arena *arena)
 {
 	struct breaker_verdict verdict;
 	struct breaker_settings settings;
@@ -48,7 +47,7 @@ pipeline_local_evaluate(const struct pipeline_tick *tick, struct pipeline_local 
 
 	local->outcome = POLICY_FAILED;
 	local->open = false;
-	local->failure = PIPELINE_BAD_SPEC;
+	local->failure = TICK_BAD_SPEC;
 	local->text = "the circuit's key is invalid";
 	build_row(local, &row);
 	if (!object_init_circuit(&object, tick, &row, arena))
@@ -65,10 +64,10 @@ pipeline_local_evaluate(const struct pipeline_tick *tick, struct pipeline_local 
 }
 
 bool
-pipeline_local_allows_trip(const struct pipeline_policy *policy, struct pipeline_local *local,
+pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *local,
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena)
 {
-	const struct pipeline_active active = { .policy = policy };
+	const struct policy_active active = { .policy = policy };
 	const struct window_stats stats = { .known = true,
 		.coverage = 1,
 		.window_s = (unsigned)settings->window_s,
@@ -76,7 +75,7 @@ pipeline_local_allows_trip(const struct pipeline_policy *policy, struct pipeline
 		.agents_active = 1,
 		.agents_expected = 1,
 		.sums = { .requests = local->errors, .errors = local->errors } };
-	struct pipeline_tick tick = pipeline_tick_init(NULL, now_ns, NS_PER_S, &active);
+	struct tick tick = tick_init(NULL, now_ns, NS_PER_S, &active);
 	struct row_circuit row;
 	struct object object;
 
@@ -92,7 +91,7 @@ pipeline_local_allows_trip(const struct pipeline_policy *policy, struct pipeline
 }
 
 bool
-pipeline_local_allows_limit(const struct pipeline_policy *policy, const struct row_circuit *row,
+pipeline_local_allows_limit(const struct policy *policy, const struct row_circuit *row,
     const struct breaker_settings *settings, int64_t now_ns)
 {
 	struct pipeline_local local = {

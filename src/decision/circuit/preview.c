@@ -17,7 +17,7 @@ preview_policy(struct circuit_ctx *d, struct pipeline_circuit_preview *ret)
 
 	if (evaluate_circuit_policy(object, input, &verdict) == POLICY_DEFINED)
 		ret->admit = verdict.has_admit ? verdict.admit : !verdict.open;
-	ret->failure = error != NULL ? PIPELINE_UNUSABLE : object->failure;
+	ret->failure = error != NULL ? TICK_UNUSABLE : object->failure;
 	ret->text = error != NULL ? arena_printf(object->arena, "invalid settings: %s", error) :
 				    object->text;
 	ret->call_settings = call_settings_merge(object->arena, object->spec, settings, NULL);
@@ -40,15 +40,15 @@ opens_if_worse(struct circuit_ctx *d)
 }
 
 void
-pipeline_preview_circuit(const struct pipeline_tick *tick, struct value row, struct arena *arena,
+pipeline_preview_circuit(const struct tick *tick, struct value row, struct arena *arena,
     struct pipeline_circuit_preview *ret)
 {
 	struct circuit_ctx d = { .breaker.state = ROW_CLOSED };
-	struct pipeline_result result;
+	struct tick_result result;
 	struct row_circuit circuit;
 
 	*ret = (struct pipeline_circuit_preview){
-		.failure = PIPELINE_BAD_SPEC, .text = "", .admit = 1
+		.failure = TICK_BAD_SPEC, .text = "", .admit = 1
 	};
 	row_circuit_read(row, &circuit);
 	row = ROW_WRITE(arena, circuit, .key = value_string(circuit.key), .revision = value_int(1),

@@ -63,8 +63,8 @@ commit(struct driver *d, const struct row_proposed_decision *decision, struct ar
 }
 
 void
-driver_tick(struct driver *d, const struct pipeline_tick *tick,
-    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret)
+driver_tick(struct driver *d, const struct tick *tick, const struct pipeline_observed *observed,
+    struct arena *arena, struct tick_result *ret)
 {
 	struct row_proposed_decision decision;
 

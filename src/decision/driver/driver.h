@@ -25,8 +25,8 @@ void driver_fini(struct driver *driver);
 /* Decides the object at `tick`, and commits the decision. `observed` applies to targets.
  * The result is allocated in `arena`, and may borrow from the previous row. Both rows stay
  * valid until the next call. */
-void driver_tick(struct driver *driver, const struct pipeline_tick *tick,
-    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret);
+void driver_tick(struct driver *driver, const struct tick *tick,
+    const struct pipeline_observed *observed, struct arena *arena, struct tick_result *ret);
 
 /* Adds `n` calls, limited to a plausible count, to `*fraction`, and takes the whole ones. A
  * model uses it to turn its rates into the counts that agents report. */

@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-#include "decision/decision.h"
+#include "api/row/row.h"
 #include "decision/forecast/forecast.h"
 
 enum {

@@ -39,7 +39,7 @@ watch_gauges(struct value map, struct window_watch *watch)
 }
 
 static bool
-watch_circuit(const struct pipeline_tick *tick, struct value value, struct arena *arena,
+watch_circuit(const struct tick *tick, struct value value, struct arena *arena,
     struct window_watch *watch)
 {
 	struct breaker_settings settings;
@@ -60,7 +60,7 @@ watch_circuit(const struct pipeline_tick *tick, struct value value, struct arena
 }
 
 static bool
-watch_target(const struct pipeline_tick *tick, struct value value, bool live, struct arena *arena,
+watch_target(const struct tick *tick, struct value value, bool live, struct arena *arena,
     struct window_watch *watch)
 {
 	struct scale_settings settings;
@@ -72,7 +72,7 @@ watch_target(const struct pipeline_tick *tick, struct value value, bool live, st
 		return false;
 	object_scale_settings(&object, &settings);
 	object_fini(&object);
-	watch->key = pipeline_metric_key(arena, row.key, row.spec.service);
+	watch->key = tick_metric_key(arena, row.key, row.spec.service);
 	watch->windows_s[watch->n_windows++] = (unsigned)settings.window_s;
 	watch->windows_s[watch->n_windows++] = (unsigned)settings.short_window_s;
 	watch_gauges(scaling_spec_gauges(arena, &row.spec), watch);
@@ -83,11 +83,11 @@ watch_target(const struct pipeline_tick *tick, struct value value, bool live, st
 }
 
 static bool
-subscribe(const struct pipeline_policy *policy, enum row_object kind, struct value row, bool live,
+subscribe(const struct policy *policy, enum row_object kind, struct value row, bool live,
     struct arena *arena, struct window_watch *ret)
 {
-	const struct pipeline_active active = { .policy = policy };
-	const struct pipeline_tick tick = pipeline_tick_init(NULL, INT64_MAX, 0, &active);
+	const struct policy_active active = { .policy = policy };
+	const struct tick tick = tick_init(NULL, INT64_MAX, 0, &active);
 	struct window_watch watch = { .n_windows = 0 };
 
 	if (!(kind == ROW_CIRCUIT ? watch_circuit(&tick, row, arena, &watch) :
@@ -98,15 +98,15 @@ subscribe(const struct pipeline_policy *policy, enum row_object kind, struct val
 }
 
 bool
-pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind, struct value row,
+pipeline_subscription(const struct policy *policy, enum row_object kind, struct value row,
     struct arena *arena, struct window_watch *ret)
 {
 	return subscribe(policy, kind, row, false, arena, ret);
 }
 
 bool
-pipeline_live_subscription(const struct pipeline_policy *policy, enum row_object kind,
-    struct value row, struct arena *arena, struct window_watch *ret)
+pipeline_live_subscription(const struct policy *policy, enum row_object kind, struct value row,
+    struct arena *arena, struct window_watch *ret)
 {
 	return subscribe(policy, kind, row, true, arena, ret);
 }

@@ -22,7 +22,7 @@ enum { PIPELINE_RECORDING_MAX = 64 << 10 }; /* Bytes of a recording. */
  * the policy and its documents. Returns a recording row, or undefined if it
  * exceeds PIPELINE_RECORDING_MAX. The caller must have exclusive access to the
  * tick's window store. `observed` applies to targets. */
-struct value pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
+struct value pipeline_record(const struct tick *tick, struct window_store *windows,
     enum row_object kind, struct value row, const struct pipeline_observed *observed,
     struct arena *arena);
 
@@ -35,7 +35,7 @@ struct pipeline_replay_result {
 /* Replays a history entry with its original `policy`, which is NULL if there
  * was none. The entry is treated as untrusted. Returns ERR_NOTFOUND if it has
  * no recording, and ERR_INVAL if it has no tick. */
-MUST_CHECK enum err pipeline_replay(const struct pipeline_policy *policy, struct value entry,
+MUST_CHECK enum err pipeline_replay(const struct policy *policy, struct value entry,
     struct arena *arena, struct pipeline_replay_result *ret, struct diag *diag);
 
 /* Policy tests */
@@ -95,15 +95,15 @@ const struct rego_host *pipeline_tester_host(const struct pipeline_tester *teste
  * entry point or bad settings, and ERR_REFUSED if no rule can decide. */
 MUST_CHECK enum err pipeline_tester_policy(const struct pipeline_tester *tester,
     const struct rego_host_call *call, struct value target, struct value circuit,
-    struct pipeline_policy **ret, struct diag *diag);
+    struct policy **ret, struct diag *diag);
 
 /* Metric subscriptions */
 
 /* Determines the metrics and agents that the row's object needs. The result
  * borrows from `arena` and the row. Returns false if the row's key is invalid. */
-bool pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind,
-    struct value row, struct arena *arena, struct window_watch *ret);
+bool pipeline_subscription(const struct policy *policy, enum row_object kind, struct value row,
+    struct arena *arena, struct window_watch *ret);
 /* Does the same for a cluster, where scraped calls count only from the target's actuator.
  * A simulation has none. */
-bool pipeline_live_subscription(const struct pipeline_policy *policy, enum row_object kind,
-    struct value row, struct arena *arena, struct window_watch *ret);
+bool pipeline_live_subscription(const struct policy *policy, enum row_object kind, struct value row,
+    struct arena *arena, struct window_watch *ret);

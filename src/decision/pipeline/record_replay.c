@@ -49,7 +49,7 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 }
 
 static struct value
-encode_recording(const struct pipeline_tick *tick, const struct object *object,
+encode_recording(const struct tick *tick, const struct object *object,
     const struct pipeline_observed *observed, struct value signals, struct value input)
 {
 	bool target = object->target != NULL;
@@ -81,12 +81,11 @@ fits_limit(struct value recording)
 }
 
 struct value
-pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
-    enum row_object kind, struct value row, const struct pipeline_observed *observed,
-    struct arena *arena)
+pipeline_record(const struct tick *tick, struct window_store *windows, enum row_object kind,
+    struct value row, const struct pipeline_observed *observed, struct arena *arena)
 {
 	struct value recording = VALUE_UNDEF;
-	struct pipeline_result result;
+	struct tick_result result;
 	struct row_circuit circuit;
 	struct row_target target;
 	struct object object;
@@ -288,14 +287,13 @@ decode_observed(struct value parts)
 		.requested = (uint32_t)get_element(parts, OBSERVED_REQUESTED, UINT32_MAX) };
 }
 
-static struct pipeline_tick
-restore_tick(const struct pipeline_policy *policy, const struct row_decision *decision,
+static struct tick
+restore_tick(const struct policy *policy, const struct row_decision *decision,
     const struct row_recorded_inputs *recording, const struct window_store *windows,
     struct arena *arena)
 {
-	struct pipeline_tick tick = pipeline_tick_init(windows, decision->tick,
-	    MAX(recording->period, NS_PER_S),
-	    &(struct pipeline_active){ .policy = policy,
+	struct tick tick = tick_init(windows, decision->tick, MAX(recording->period, NS_PER_S),
+	    &(struct policy_active){ .policy = policy,
 		.version = decision->version,
 		.activation = decision->activation,
 		.external = arena_strndup(arena, decision->external.p, decision->external.len) });
@@ -313,13 +311,13 @@ restore_tick(const struct pipeline_policy *policy, const struct row_decision *de
 }
 
 enum err
-pipeline_replay(const struct pipeline_policy *policy, struct value from, struct arena *arena,
+pipeline_replay(const struct policy *policy, struct value from, struct arena *arena,
     struct pipeline_replay_result *ret, struct diag *diag)
 {
 	struct pipeline_observed observed;
-	struct pipeline_result result;
+	struct tick_result result;
 	struct row_decision decision;
-	struct pipeline_tick tick;
+	struct tick tick;
 	struct row_history_entry entry;
 	struct row_recorded_inputs recording;
 	struct row_proposed_decision proposed;

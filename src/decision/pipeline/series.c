@@ -43,7 +43,7 @@ time_read(struct series *s, uint32_t i, struct value v)
 	/* The first tick has no predecessor, so it uses the production interval. */
 	s->tick.period_ns = i > 0 ?
 	    now - before :
-	    NS_PER_S * (s->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S);
+	    NS_PER_S * (s->kind == ROW_CIRCUIT ? TICK_CIRCUIT_S : TICK_SCALE_S);
 	return OK;
 }
 

@@ -20,9 +20,9 @@ struct series_rate { /* The request rate in one tick's input. */
 
 struct series {
 	struct arena *results; /* Owns the results of ticks. */
-	struct pipeline_policy policy; /* Of a Rego test; `tick` points to it. */
+	struct policy policy; /* Of a Rego test; `tick` points to it. */
 	bool owns_queries; /* The queries of `policy` must be freed. */
-	struct pipeline_tick tick;
+	struct tick tick;
 	enum row_object kind;
 	const char *kind_name; /* `kind` as text. */
 	struct row_target target; /* `kind` selects `target` or `circuit`. */

@@ -190,7 +190,7 @@ check_term(struct checker *c, struct position at, const struct ast_term *term)
 }
 
 enum err
-pipeline_check_call_settings(const struct rego_policy *rego, const char *circuit, struct value data,
+policy_check_call_settings(const struct rego_policy *rego, const char *circuit, struct value data,
     struct diag *diag)
 {
 	struct checker c = { .rego = rego, .data = data, .arena = arena_new(), .diag = diag };

@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-static struct pipeline_policy *default_policy;
+static struct policy *default_policy;
 
 static void
 compile_default_policy(void)
@@ -17,12 +17,12 @@ compile_default_policy(void)
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = arena_new() };
 
-	MUST(pipeline_policy_new(&bundle, &default_policy, &errors, NULL) == OK);
+	MUST(policy_new(&bundle, &default_policy, &errors, NULL) == OK);
 	arena_free(errors.arena);
 }
 
-const struct pipeline_policy *
-pipeline_default_policy(void)
+const struct policy *
+policy_default(void)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -30,10 +30,10 @@ pipeline_default_policy(void)
 	return default_policy;
 }
 
-const struct pipeline_policy *
-pipeline_scaling_policy(const struct pipeline_active *active)
+const struct policy *
+policy_for_scaling(const struct policy_active *active)
 {
 	if (active->policy == NULL ? active->version != 0 : active->policy->has_scaling)
 		return active->policy;
-	return pipeline_default_policy();
+	return policy_default();
 }

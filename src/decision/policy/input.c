@@ -196,7 +196,7 @@ static struct value
 target_metrics(struct arena *arena, const struct window_stats *stats, struct value queried)
 {
 	struct value metrics = window_stats_to_value(arena, stats);
-	struct value rate = value_get(queried, value_string_c(PIPELINE_RATE));
+	struct value rate = value_get(queried, value_string_c(TICK_QUERY_RATE));
 	double rejected = (double)stats->sums.rejected / window_rate_seconds(stats);
 
 	if (rejected > 0 && value_is_number(rate))

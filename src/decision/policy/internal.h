@@ -7,26 +7,26 @@
 
 /* X(ident, entry, rule, type): the rules that the pipeline evaluates. A rule of
  * type NOTE does not decide anything. */
-#define PIPELINE_QUERIES(X) \
+#define POLICY_QUERIES(X) \
 	BUNDLE_DECIDING_RULES(X) \
 	X(REASONS, scaling, "reasons", NOTE) \
 	X(SETTINGS, circuit, "settings", NOTE) \
-	X(ROLLOUT, PIPELINE_ROLLOUT, "deny", NOTE)
-#define PIPELINE_ROLLOUT "data.regent.rollout"
+	X(ROLLOUT, POLICY_ROLLOUT, "deny", NOTE)
+#define POLICY_ROLLOUT "data.regent.rollout"
 
 enum query {
 #define X(ident, entry, rule, type) QUERY_##ident,
-	PIPELINE_QUERIES(X)
+	POLICY_QUERIES(X)
 #undef X
 };
 enum {
 	QUERY__COUNT = 0
 #define X(ident, entry, rule, type) +1
-	PIPELINE_QUERIES(X)
+	POLICY_QUERIES(X)
 #undef X
 };
 
-struct pipeline_policy {
+struct policy {
 	struct arena *arena; /* Owns `data`. */
 	const char *scaling, *circuit; /* Entry point packages. */
 	const char *request; /* That of the per-request rules; NULL in tests. */
@@ -70,15 +70,15 @@ struct value time_value(struct arena *arena, int64_t ns);
 
 /* Returns an array that borrows the `n` strings. */
 struct value texts_value(struct arena *arena, const char *const *texts, size_t n);
-/* Returns `input` if it fits into PIPELINE_INPUT_MAX bytes, and otherwise undefined. */
+/* Returns `input` if it fits into POLICY_INPUT_MAX bytes, and otherwise undefined. */
 struct value recordable_input(struct value input);
-/* Copies `text` into `arena` as one line of at most PIPELINE_REASON_MAX bytes. */
+/* Copies `text` into `arena` as one line of at most POLICY_REASON_MAX bytes. */
 const char *one_line(struct arena *arena, struct str text);
 
 /* A target or circuit at one tick */
 
 struct object {
-	const struct pipeline_tick *tick;
+	const struct tick *tick;
 	struct arena *arena; /* Owns the result. */
 	struct arena *scratch; /* Reset for each evaluation. */
 	/* Exactly one of the two rows is set. */
@@ -109,18 +109,18 @@ struct object {
 	bool errors_only; /* The user set `error_percent`, so slow calls do not count. */
 	/* Outcome of the last evaluation. */
 	enum query query;
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 	const char *text;
 };
 
 /* Initializes `object` from a borrowed target row. Returns false if the key is
  * invalid, or if the row was already decided at this tick or later. After
  * success, call object_fini(). */
-bool object_init_target(struct object *object, const struct pipeline_tick *tick,
+bool object_init_target(struct object *object, const struct tick *tick,
     const struct row_target *row, struct arena *arena);
 
 /* Initializes `object` from a circuit row, like object_init_target(). */
-bool object_init_circuit(struct object *object, const struct pipeline_tick *tick,
+bool object_init_circuit(struct object *object, const struct tick *tick,
     const struct row_circuit *row, struct arena *arena);
 
 /* Frees the object's settings and scratch arena. */
@@ -135,25 +135,25 @@ bool object_has_new_override(const struct object *object);
 const char *object_override_text(const struct object *object);
 
 /* Records why an evaluation gave no result. Only the first failure is kept. */
-void object_fail(struct object *object, enum pipeline_failure failure, const char *fmt, ...)
+void object_fail(struct object *object, enum tick_failure failure, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
 
 /* Parses data.regent into the policy's setting layers. Returns ERR_INVAL with
  * the path of a bad value. */
-MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy, struct diag *diag);
+MUST_CHECK enum err policy_read_settings(struct policy *policy, struct diag *diag);
 
 /* Frees the policy's setting layers. */
-void policy_free_settings(struct pipeline_policy *policy);
+void policy_free_settings(struct policy *policy);
 /* Compiles the queries for the given entry points. Compile errors are added to
  * `errors`. */
-MUST_CHECK enum err policy_prepare(struct pipeline_policy *policy, const char *scaling,
-    const char *circuit, struct rego_errors *errors);
+MUST_CHECK enum err policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
+    struct rego_errors *errors);
 
 /* Frees the compiled queries. */
-void policy_queries_free(struct pipeline_policy *policy);
+void policy_queries_free(struct policy *policy);
 
 /* Computes a target's settings from all layers. If the spec's settings are
- * invalid, it records PIPELINE_BAD_SPEC and uses the bundle's. */
+ * invalid, it records TICK_BAD_SPEC and uses the bundle's. */
 void object_scale_settings(struct object *object, struct scale_settings *ret);
 /* Returns true if the spec leaves the size to the forecaster. */
 bool object_is_self_tuning(const struct object *object);

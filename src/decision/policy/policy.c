@@ -79,7 +79,7 @@ key_nearest(const struct row_table *table, struct str key)
 }
 
 enum err
-policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
+policy_read_settings(struct policy *policy, struct diag *diag)
 {
 	struct value regent;
 	struct row_bundle_settings parts;
@@ -107,7 +107,7 @@ policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 	row_bundle_settings_read(regent, &parts);
 	e = rollout_rules_validate(parts.rollout, &cause);
 	if (e != OK)
-		return err_set(diag, e, PIPELINE_ROLLOUT ": %s", cause.text);
+		return err_set(diag, e, POLICY_ROLLOUT ": %s", cause.text);
 	e = layers_read(ROW_TARGET, "targets", parts.targets, &policy->targets, diag);
 	return e != OK ?
 	    e :
@@ -118,7 +118,7 @@ policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 
 /* Returns true if the package `circuit` defines `rule`. */
 static bool
-has_rule(const struct pipeline_policy *policy, const char *circuit, const char *rule)
+has_rule(const struct policy *policy, const char *circuit, const char *rule)
 {
 	struct buf path = { 0 };
 	bool has;
@@ -130,14 +130,14 @@ has_rule(const struct pipeline_policy *policy, const char *circuit, const char *
 }
 
 enum err
-policy_prepare(struct pipeline_policy *policy, const char *scaling, const char *circuit,
+policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
     struct rego_errors *errors)
 {
 	const struct {
 		const char *entry, *rule;
 	} queries[] = {
 #define X(ident, entry, rule, type) { entry, rule },
-		PIPELINE_QUERIES(X)
+		POLICY_QUERIES(X)
 #undef X
 	};
 	struct rego_options options = { 0 };
@@ -158,7 +158,7 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling, const char *
 	    has_rule(policy, circuit, "open");
 	policy->has_settings = has_rule(policy, circuit, "settings");
 	policy->has_admit_rule = has_rule(policy, circuit, "admit");
-	policy->has_rollout_rules = has_rule(policy, PIPELINE_ROLLOUT, "deny");
+	policy->has_rollout_rules = has_rule(policy, POLICY_ROLLOUT, "deny");
 	policy->has_circuits = policy->has_open_rule || policy->has_admit_rule ||
 	    has_rule(policy, circuit, "allow") || has_rule(policy, circuit, "deny");
 	return e;
@@ -250,12 +250,12 @@ check_rules(struct rego_policy *rego, const char *entry, const struct expected_r
 }
 
 enum err
-pipeline_check_rules(struct rego_policy *rego, const char *scaling, const char *circuit,
+policy_check_rules(struct rego_policy *rego, const char *scaling, const char *circuit,
     struct diag *diag)
 {
 	const struct expected_rule rules[] = {
 #define X(ident, entry, rule, type) { entry, rule, type },
-		PIPELINE_QUERIES(X)
+		POLICY_QUERIES(X)
 #undef X
 	};
 	enum err e = check_rules(rego, scaling, rules, ARRAY_LEN(rules), diag);
@@ -264,7 +264,7 @@ pipeline_check_rules(struct rego_policy *rego, const char *scaling, const char *
 }
 
 void
-policy_queries_free(struct pipeline_policy *policy)
+policy_queries_free(struct policy *policy)
 {
 	for (size_t i = 0; i < QUERY__COUNT; i++) {
 		rego_query_free(policy->queries[i]);
@@ -273,7 +273,7 @@ policy_queries_free(struct pipeline_policy *policy)
 }
 
 static enum err
-compile(struct pipeline_policy *policy, const struct bundle *bundle, struct rego_errors *errors)
+compile(struct policy *policy, const struct bundle *bundle, struct rego_errors *errors)
 {
 	const struct rego_options options = { .data = bundle->data };
 	enum err e = rego_compile(bundle->sources, bundle->n_policies, &options, &policy->rego,
@@ -288,10 +288,10 @@ compile(struct pipeline_policy *policy, const struct bundle *bundle, struct rego
 }
 
 enum err
-pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
-    struct rego_errors *errors, struct diag *diag)
+policy_new(const struct bundle *bundle, struct policy **ret, struct rego_errors *errors,
+    struct diag *diag)
 {
-	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
+	struct policy *policy = mem_zalloc(sizeof(*policy));
 	enum err e;
 
 	policy->arena = arena_new();
@@ -306,42 +306,42 @@ pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
 	if (e == OK)
 		*ret = policy;
 	else
-		pipeline_policy_free(policy);
+		policy_free(policy);
 	return e;
 }
 
 struct rego_policy *
-pipeline_policy_rego(const struct pipeline_policy *policy)
+policy_rego(const struct policy *policy)
 {
 	return policy->rego;
 }
 
 struct value
-pipeline_policy_data(const struct pipeline_policy *policy)
+policy_data(const struct policy *policy)
 {
 	return policy->data;
 }
 
 const struct rego_precomputed *
-pipeline_policy_precomputed(const struct pipeline_policy *policy)
+policy_precomputed(const struct policy *policy)
 {
 	return policy->precomputed;
 }
 
 const char *
-pipeline_policy_scaling(const struct pipeline_policy *policy)
+policy_scaling(const struct policy *policy)
 {
 	return policy->scaling;
 }
 
 const char *
-pipeline_policy_circuit(const struct pipeline_policy *policy)
+policy_circuit(const struct policy *policy)
 {
 	return policy->circuit;
 }
 
 bool
-pipeline_policy_has_circuits(const struct pipeline_policy *policy)
+policy_has_circuits(const struct policy *policy)
 {
 	return policy->has_circuits;
 }
@@ -358,14 +358,14 @@ layers_free(struct map *map)
 }
 
 void
-policy_free_settings(struct pipeline_policy *policy)
+policy_free_settings(struct policy *policy)
 {
 	layers_free(&policy->targets);
 	layers_free(&policy->circuits);
 }
 
 void
-pipeline_policy_free(struct pipeline_policy *policy)
+policy_free(struct policy *policy)
 {
 	if (policy == NULL)
 		return;
@@ -380,7 +380,7 @@ pipeline_policy_free(struct pipeline_policy *policy)
 /* Validating a spec */
 
 enum err
-pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
+policy_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 {
 	struct setting_layer *layer;
 	enum err e = setting_check_misplaced(kind, spec, diag);
@@ -395,7 +395,7 @@ pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 }
 
 enum err
-pipeline_check_test_spec(struct arena *arena, enum row_object kind, struct value spec,
+policy_check_test_spec(struct arena *arena, enum row_object kind, struct value spec,
     struct diag *diag)
 {
 	struct value required = kind == ROW_CIRCUIT ?
@@ -405,7 +405,7 @@ pipeline_check_test_spec(struct arena *arena, enum row_object kind, struct value
 	if (spec.tag == VALUE_OBJECT)
 		spec = ROW_REWRITE(arena, value_merge(arena, spec, required), test_scenario,
 		    .key = VALUE_NIL, .kind = VALUE_NIL, .entry = VALUE_NIL, .desired = VALUE_NIL);
-	return pipeline_check_spec(kind, spec, diag);
+	return policy_check_spec(kind, spec, diag);
 }
 
 /* An object's settings */
@@ -415,7 +415,7 @@ static void
 layers_get(const struct object *object, enum row_object kind,
     const struct setting_layer *layers[SETTING_LAYERS])
 {
-	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct policy *policy = object->tick->active.policy;
 	const struct map *map = policy == NULL ? NULL :
 	    kind == ROW_CIRCUIT		       ? &policy->circuits :
 						 &policy->targets;
@@ -435,14 +435,14 @@ read_spec_layer(struct object *object, enum row_object kind)
 
 	if (value_defined(object->settings) &&
 	    setting_layer_new(kind, object->settings, &object->spec_layer, &diag) != OK)
-		object_fail(object, PIPELINE_BAD_SPEC, "%s", diag.text);
+		object_fail(object, TICK_BAD_SPEC, "%s", diag.text);
 	return object->spec_layer;
 }
 
 bool
 object_is_self_tuning(const struct object *object)
 {
-	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct policy *policy = object->tick->active.policy;
 	struct value metrics = value_get(object->spec, value_string_c("metrics"));
 	struct metric_entry entry;
 
@@ -473,7 +473,7 @@ void
 object_breaker_settings(struct object *object, struct breaker_settings *ret)
 {
 	enum { DEFAULT_ERROR_PERCENT = 10 };
-	const struct pipeline_active *active = &object->tick->active;
+	const struct policy_active *active = &object->tick->active;
 	const struct setting_layer *layers[SETTING_LAYERS];
 	struct row_circuit_spec spec;
 	size_t i;
@@ -499,11 +499,11 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 
 /* Computes scaling or breaker settings for an object outside a tick. */
 static void
-compute_settings(const struct pipeline_policy *policy, struct str key, struct value spec,
+compute_settings(const struct policy *policy, struct str key, struct value spec,
     struct scale_settings *scale, struct breaker_settings *breaker)
 {
-	const struct pipeline_active active = { .policy = policy };
-	const struct pipeline_tick tick = pipeline_tick_init(NULL, 0, 0, &active);
+	const struct policy_active active = { .policy = policy };
+	const struct tick tick = tick_init(NULL, 0, 0, &active);
 	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
 	struct object object = { .tick = &tick, .key = key, .spec = spec, .text = "" };
 
@@ -518,14 +518,14 @@ compute_settings(const struct pipeline_policy *policy, struct str key, struct va
 }
 
 void
-pipeline_breaker_settings(const struct pipeline_policy *policy, struct str key, struct value spec,
+policy_breaker_settings(const struct policy *policy, struct str key, struct value spec,
     struct breaker_settings *ret)
 {
 	compute_settings(policy, key, spec, NULL, ret);
 }
 
 void
-pipeline_scale_settings(const struct pipeline_policy *policy, struct str key, struct value spec,
+policy_scale_settings(const struct policy *policy, struct str key, struct value spec,
     struct scale_settings *ret)
 {
 	compute_settings(policy, key, spec, ret, NULL);

@@ -28,100 +28,97 @@
  * 4. The spec's `settings`.
  *
  * A group (scale_up, scale_down) is merged field by field, and a list is replaced as a whole.
- * pipeline_policy_new() rejects a bundle with invalid settings. */
+ * policy_new() rejects a bundle with invalid settings. */
 #pragma once
 
 #include "api/row/scaling_spec.h"
 #include "opa/bundle/bundle.h"
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
+#include "decision/scaling/scaling.h"
 
 enum {
-	PIPELINE_LATE_S = 2, /* A tick is evaluated this long after its time. */
-	PIPELINE_MISSED_S = 30, /* Older missed ticks are skipped. */
-	PIPELINE_SCALE_S = 10, /* Default scaling interval. */
-	PIPELINE_CIRCUIT_S = 1, /* Default circuit interval. */
-	PIPELINE_REASON_MAX = 480, /* Bytes of a reason. */
-	PIPELINE_REASONS_MAX = 16, /* Policy reasons that are kept. */
-	PIPELINE_INPUT_MAX = 8 << 10, /* Bytes of a recorded input. */
-	PIPELINE_MEMORY_MAX = 64 << 20, /* Bytes per evaluation. */
+	POLICY_REASON_MAX = 480, /* Bytes of a reason. */
+	POLICY_REASONS_MAX = 16, /* Policy reasons that are kept. */
+	POLICY_INPUT_MAX = 8 << 10, /* Bytes of a recorded input. */
+	POLICY_MEMORY_MAX = 64 << 20, /* Bytes per evaluation. */
 };
-#define PIPELINE_FUEL UINT64_C(20000000) /* Steps per evaluation. */
+#define POLICY_FUEL UINT64_C(20000000) /* Steps per evaluation. */
 
 /* A region's policy */
 
 /* A compiled policy. It is immutable, can be shared by threads, and does not
  * reference its bundle. */
-struct pipeline_policy;
+struct policy;
 
 /* Compiles a bundle into a policy, which the caller frees. Returns ERR_SYNTAX
  * with `errors`, whose arena the caller provides, or ERR_INVAL with `diag` for
  * invalid settings. */
-MUST_CHECK enum err pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
+MUST_CHECK enum err policy_new(const struct bundle *bundle, struct policy **ret,
     struct rego_errors *errors, struct diag *diag);
 
 /* Frees a policy; `policy` may be NULL. */
-void pipeline_policy_free(struct pipeline_policy *policy);
+void policy_free(struct policy *policy);
 /* Checks that each existing entry point has a deciding rule of a usable type.
  * Without one, the policy would silently change nothing. Returns ERR_REFUSED. */
-MUST_CHECK enum err pipeline_check_rules(struct rego_policy *rego, const char *scaling,
+MUST_CHECK enum err policy_check_rules(struct rego_policy *rego, const char *scaling,
     const char *circuit, struct diag *diag);
 /* Checks the names and constants in all branches of the rule `settings` of the package
  * `circuit`. `data` may be undefined. Returns ERR_REFUSED with the file and line. */
-MUST_CHECK enum err pipeline_check_call_settings(const struct rego_policy *rego,
-    const char *circuit, struct value data, struct diag *diag);
+MUST_CHECK enum err policy_check_call_settings(const struct rego_policy *rego, const char *circuit,
+    struct value data, struct diag *diag);
 /* Returns the compiled modules, which the policy owns. */
-struct rego_policy *pipeline_policy_rego(const struct pipeline_policy *policy);
+struct rego_policy *policy_rego(const struct policy *policy);
 
 /* Returns the data document, which the policy owns. */
-struct value pipeline_policy_data(const struct pipeline_policy *policy);
+struct value policy_data(const struct policy *policy);
 
 /* Returns the precomputed rule results, which the policy owns. */
-const struct rego_precomputed *pipeline_policy_precomputed(const struct pipeline_policy *policy);
+const struct rego_precomputed *policy_precomputed(const struct policy *policy);
 /* Returns the entry point for targets, such as "data.scaling". */
-const char *pipeline_policy_scaling(const struct pipeline_policy *policy);
+const char *policy_scaling(const struct policy *policy);
 
 /* Returns the entry point for circuits, such as "data.circuit". */
-const char *pipeline_policy_circuit(const struct pipeline_policy *policy);
+const char *policy_circuit(const struct policy *policy);
 
 /* Validates a spec and its settings before it is committed. Returns ERR_INVAL with the
  * offending key, and suggests the closest name for an unknown key. */
-MUST_CHECK enum err pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag);
+MUST_CHECK enum err policy_check_spec(enum row_object kind, struct value spec, struct diag *diag);
 
 /* Likewise validates the spec in a policy test or a simulation, which may omit required fields
  * and have those of test_scenario.def. Allocates in `arena`. */
-MUST_CHECK enum err pipeline_check_test_spec(struct arena *arena, enum row_object kind,
+MUST_CHECK enum err policy_check_test_spec(struct arena *arena, enum row_object kind,
     struct value spec, struct diag *diag);
 
 /* Returns the random seed for evaluating an object at a tick. */
-uint64_t pipeline_seed(struct str key, int64_t tick_ns);
+uint64_t policy_seed(struct str key, int64_t tick_ns);
 
 /* A region's active policy. */
-struct pipeline_active {
-	const struct pipeline_policy *policy; /* NULL if no bundle is active. */
+struct policy_active {
+	const struct policy *policy; /* NULL if no bundle is active. */
 	uint64_t version, activation; /* From the row of the active bundle; 0 = none. */
 	const char *external; /* Digest of data.external; NULL or "" = none. */
 };
 
 /* Returns the built-in policy (policies/scaling), which is never freed. */
-const struct pipeline_policy *pipeline_default_policy(void);
+const struct policy *policy_default(void);
 
 /* Returns the policy that scales a region's targets: the active one, or the
  * built-in one if there is no bundle or it has no scaling policy. Returns NULL
  * if a version is active but did not compile. */
-const struct pipeline_policy *pipeline_scaling_policy(const struct pipeline_active *active);
+const struct policy *policy_for_scaling(const struct policy_active *active);
 
 /* Returns true if the policy has any rule for circuits. */
-bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
+bool policy_has_circuits(const struct policy *policy);
 
 /* Settings */
 
 /* Computes a circuit's settings from the bundle (`policy` may be NULL) and the
  * spec. Invalid spec settings are ignored. */
-void pipeline_breaker_settings(const struct pipeline_policy *policy, struct str key,
-    struct value spec, struct breaker_settings *ret);
-/* Computes a target's settings, like pipeline_breaker_settings(). */
-void pipeline_scale_settings(const struct pipeline_policy *policy, struct str key,
-    struct value spec, struct scale_settings *ret);
+void policy_breaker_settings(const struct policy *policy, struct str key, struct value spec,
+    struct breaker_settings *ret);
+/* Computes a target's settings, like policy_breaker_settings(). */
+void policy_scale_settings(const struct policy *policy, struct str key, struct value spec,
+    struct scale_settings *ret);
 
 struct setting_difference { /* The first setting in which two versions differ. */
 	const char *name; /* Static; NULL if there is none. */
@@ -129,10 +126,10 @@ struct setting_difference { /* The first setting in which two versions differ. *
 };
 
 /* Returns the first setting of a target that differs. */
-struct setting_difference pipeline_compare_targets(const struct scale_settings *a,
+struct setting_difference policy_compare_targets(const struct scale_settings *a,
     const struct scale_settings *b);
 /* Returns the first setting of a circuit that differs. */
-struct setting_difference pipeline_compare_breakers(const struct breaker_settings *a,
+struct setting_difference policy_compare_breakers(const struct breaker_settings *a,
     const struct breaker_settings *b);
 
 /* Rollout rules (rollout_rules.c) */
@@ -140,9 +137,9 @@ struct setting_difference pipeline_compare_breakers(const struct breaker_setting
 enum { ROLLOUT_TICKS_MIN = 3 }; /* Minimum ticks for a verdict. */
 
 /* Encodes `sums` as a value in `arena`. */
-struct value pipeline_comparison_value(struct arena *arena,
+struct value policy_comparison_value(struct arena *arena,
     const struct row_rollout_comparison *sums);
 /* Returns why data.regent.rollout.deny of the active `policy`, which may be NULL, stops
  * the rollout, in `arena`. Returns NULL if it does not. */
-const char *pipeline_check_rollout(const struct pipeline_policy *policy,
-    const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena);
+const char *policy_check_rollout(const struct policy *policy, const struct row_rollout *rollout,
+    int64_t tick_ns, struct arena *arena);

@@ -11,7 +11,7 @@
 
 /* Uses FNV-1a, which is identical on every host, unlike hash_bytes(). */
 uint64_t
-pipeline_seed(struct str key, int64_t tick_ns)
+policy_seed(struct str key, int64_t tick_ns)
 {
 	uint64_t h = UINT64_C(0xcbf29ce484222325);
 	size_t i;
@@ -25,12 +25,12 @@ static void
 record_failure(struct object *object, enum err e, const struct rego_errors *errors)
 {
 	struct buf text = { 0 };
-	enum pipeline_failure failure = PIPELINE_ERROR;
+	enum tick_failure failure = TICK_ERROR;
 
 	if (e == ERR_LIMIT)
-		failure = PIPELINE_OUT_OF_FUEL;
+		failure = TICK_OUT_OF_FUEL;
 	else if (e == ERR_CANCELLED)
-		failure = PIPELINE_CANCELLED;
+		failure = TICK_CANCELLED;
 	rego_errors_format(errors, &text);
 	if (text.len == 0)
 		buf_add_c(&text, err_text(e));
@@ -39,17 +39,17 @@ record_failure(struct object *object, enum err e, const struct rego_errors *erro
 }
 
 static struct rego_eval
-eval_options(const struct object *object, const struct pipeline_policy *policy, struct value input)
+eval_options(const struct object *object, const struct policy *policy, struct value input)
 {
-	const struct pipeline_tick *tick = object->tick;
+	const struct tick *tick = object->tick;
 
 	return (struct rego_eval){ .input = input,
 		.data = policy->data,
 		.precomputed = policy->precomputed,
 		.now_ns = tick->tick_ns,
-		.seed = pipeline_seed(object->key, tick->tick_ns),
-		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : PIPELINE_FUEL,
-		    .memory = PIPELINE_MEMORY_MAX },
+		.seed = policy_seed(object->key, tick->tick_ns),
+		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : POLICY_FUEL,
+		    .memory = POLICY_MEMORY_MAX },
 		.cancel = tick->cancel,
 		.fuel_used = tick->fuel_used };
 }
@@ -59,16 +59,15 @@ eval_options(const struct object *object, const struct pipeline_policy *policy, 
 static bool
 run_query(struct object *object, enum query query, struct value input, struct value *ret)
 {
-	const struct pipeline_tick *tick = object->tick;
+	const struct tick *tick = object->tick;
 	struct rego_eval eval;
-	const struct pipeline_policy *policy = object->target != NULL ?
-	    pipeline_scaling_policy(&tick->active) :
-	    tick->active.policy;
+	const struct policy *policy = object->target != NULL ? policy_for_scaling(&tick->active) :
+							       tick->active.policy;
 	struct rego_errors errors = { .arena = object->scratch };
 	enum err e;
 
 	if (policy == NULL) {
-		object_fail(object, PIPELINE_NO_POLICY,
+		object_fail(object, TICK_NO_POLICY,
 		    tick->active.version != 0 ? "the active bundle does not compile" :
 						"no bundle is active in the region");
 		return false;
@@ -90,7 +89,7 @@ static bool
 to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
 {
 	if (!(d >= 0) || d > SCALE_REPLICAS_MAX) {
-		object_fail(object, PIPELINE_UNUSABLE, "%s is %.6g; expected 0 to %d", label, d,
+		object_fail(object, TICK_UNUSABLE, "%s is %.6g; expected 0 to %d", label, d,
 		    SCALE_REPLICAS_MAX);
 		return false;
 	}
@@ -102,7 +101,7 @@ static bool
 read_replicas(struct object *object, const char *label, struct value v, uint32_t *ret)
 {
 	if (!value_is_number(v)) {
-		object_fail(object, PIPELINE_UNUSABLE, "%s has type %s; expected a number", label,
+		object_fail(object, TICK_UNUSABLE, "%s has type %s; expected a number", label,
 		    value_type_name(v));
 		return false;
 	}
@@ -150,7 +149,7 @@ merge_proposals(struct object *object, struct value proposals,
 			    MIN(name.len, (size_t)SETTING_NAME_MAX));
 			continue;
 		}
-		if (parts.len < PIPELINE_REASON_MAX)
+		if (parts.len < POLICY_REASON_MAX)
 			buf_printf(&parts, "%s" STR_FMT " %u", parts.len == 0 ? "" : ", ",
 			    STR_ARG(name), n);
 		ret.replicas = MAX(ret.replicas, n);
@@ -186,18 +185,18 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 	if (!run_query(object, QUERY_RATIO, input, &v))
 		return failed_proposal(object);
 	if (!value_defined(v)) {
-		object_fail(object, PIPELINE_UNDEFINED, "the policy returned no result");
+		object_fail(object, TICK_UNDEFINED, "the policy returned no result");
 		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 	}
 	if (!value_is_number(v)) {
-		object_fail(object, PIPELINE_UNUSABLE, "ratio has type %s; expected a number",
+		object_fail(object, TICK_UNUSABLE, "ratio has type %s; expected a number",
 		    value_type_name(v));
 		return failed_proposal(object);
 	}
 	/* A ratio applied to the desired count would compound at every tick. */
 	row_input_read(input, &parsed);
 	if (!value_defined(parsed.current_replicas)) {
-		object_fail(object, PIPELINE_UNDEFINED,
+		object_fail(object, TICK_UNDEFINED,
 		    "a ratio needs observed replicas, and none were reported");
 		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
 			.reason = object->text };
@@ -207,7 +206,7 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 		current = (uint32_t)MIN(MAX(value_to_double(parsed.ready_replicas), 0),
 		    (double)current);
 		if (current == 0) {
-			object_fail(object, PIPELINE_UNDEFINED,
+			object_fail(object, TICK_UNDEFINED,
 			    "a ratio needs ready replicas, and none is ready");
 			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
 				.reason = object->text };
@@ -239,7 +238,7 @@ evaluate_scaling(struct object *object, struct value input, const struct scale_s
 		return evaluate_ratio(object, input, current);
 	if (v.tag == VALUE_OBJECT)
 		return merge_proposals(object, v, settings);
-	object_fail(object, PIPELINE_UNUSABLE, "proposals has type %s; expected an object",
+	object_fail(object, TICK_UNUSABLE, "proposals has type %s; expected an object",
 	    value_type_name(v));
 	return failed_proposal(object);
 }
@@ -260,7 +259,7 @@ evaluate_reasons(struct object *object, struct value input)
 		return one_line(object->arena, value_str(v));
 	if (v.tag != VALUE_SET && v.tag != VALUE_ARRAY)
 		return "";
-	for (i = 0; i < v.len && n < PIPELINE_REASONS_MAX; i++) {
+	for (i = 0; i < v.len && n < POLICY_REASONS_MAX; i++) {
 		if (v.items[i].tag != VALUE_STRING)
 			continue;
 		buf_add_c(&text, n++ == 0 ? "" : "; ");
@@ -277,10 +276,10 @@ static enum policy_outcome
 unusable(struct object *object, const char *rule, struct value v)
 {
 	if (v.tag == VALUE_STRING)
-		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported value \"%.60s\"",
-		    rule, arena_strndup(object->arena, v.text, MIN(v.len, 60)));
+		object_fail(object, TICK_UNUSABLE, "%s has the unsupported value \"%.60s\"", rule,
+		    arena_strndup(object->arena, v.text, MIN(v.len, 60)));
 	else
-		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported type %s", rule,
+		object_fail(object, TICK_UNUSABLE, "%s has the unsupported type %s", rule,
 		    value_type_name(v));
 	return POLICY_FAILED;
 }
@@ -299,7 +298,7 @@ read_decision(struct object *object, struct value v, bool *ret_open)
 static enum policy_outcome
 undefined_verdict(struct object *object)
 {
-	object_fail(object, PIPELINE_UNDEFINED, "the policy returned no result");
+	object_fail(object, TICK_UNDEFINED, "the policy returned no result");
 	return POLICY_UNDEFINED;
 }
 
@@ -354,7 +353,7 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	ret->open = ret->admit < (object->all_or_none ? 0.5 : 1);
 	if (ret->admit >= 0 && ret->admit <= 1)
 		return POLICY_DEFINED;
-	object_fail(object, PIPELINE_UNUSABLE, "admit is %.6g; expected 0 to 1", ret->admit);
+	object_fail(object, TICK_UNUSABLE, "admit is %.6g; expected 0 to 1", ret->admit);
 	return POLICY_FAILED;
 }
 
@@ -362,7 +361,7 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 static bool
 uses_rego(const struct object *object)
 {
-	const struct pipeline_active *active = &object->tick->active;
+	const struct policy_active *active = &object->tick->active;
 
 	return object->error_percent == 0 &&
 	    (active->policy == NULL ? active->version != 0 : active->policy->has_circuits);
@@ -398,7 +397,7 @@ evaluate_default(struct object *object, struct value input, bool *ret_open,
 enum policy_outcome
 evaluate_circuit_policy(struct object *object, struct value input, struct breaker_verdict *ret)
 {
-	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct policy *policy = object->tick->active.policy;
 	struct value v = VALUE_UNDEF;
 	struct rego_comparison cause;
 
@@ -448,7 +447,7 @@ static size_t
 find_comparisons(const struct object *object, struct value input,
     struct rego_comparison found[COMPARISONS_MAX])
 {
-	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct policy *policy = object->tick->active.policy;
 	size_t n = !uses_rego(object);
 	struct object scratch = *object;
 	struct breaker_verdict verdict;
@@ -520,7 +519,7 @@ evaluate_circuit_cause(const struct object *object, struct value input, const ch
 static const char *
 locate_settings_error(const struct object *object, const char *text)
 {
-	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct policy *policy = object->tick->active.policy;
 
 	for (size_t i = 0; policy->circuit != NULL && i < rego_policy_n_rules(policy->rego); i++) {
 		struct rego_rule_info rule = rego_policy_rule(policy->rego, i);
@@ -542,7 +541,7 @@ evaluate_call_settings(const struct object *object, struct value input, struct v
 	struct diag cause = { 0 };
 	struct value v = VALUE_UNDEF;
 
-	scratch.failure = PIPELINE_OK;
+	scratch.failure = TICK_OK;
 	if (object->tick->active.policy != NULL && !run_query(&scratch, QUERY_SETTINGS, input, &v))
 		return scratch.text;
 	if (call_settings_parse(v, &settings, &cause) != OK) {

@@ -2,7 +2,7 @@
 #include "decision/policy/internal.h"
 
 struct value
-pipeline_comparison_value(struct arena *arena, const struct row_rollout_comparison *sums)
+policy_comparison_value(struct arena *arena, const struct row_rollout_comparison *sums)
 {
 	const struct row_table *table = &row_rollout_comparison_table;
 	struct value_pair *pairs = arena_array(arena, table->n_fields, sizeof(*pairs));
@@ -23,15 +23,15 @@ pipeline_comparison_value(struct arena *arena, const struct row_rollout_comparis
 
 /* Evaluates the `deny` rule, whose input is the whole rollout. */
 static const char *
-check_deny_rule(const struct pipeline_policy *policy, const struct row_rollout *rollout,
-    int64_t tick_ns, struct arena *arena)
+check_deny_rule(const struct policy *policy, const struct row_rollout *rollout, int64_t tick_ns,
+    struct arena *arena)
 {
 	const struct rego_eval eval = { .data = policy->data,
 		.precomputed = policy->precomputed,
 		.now_ns = tick_ns,
-		.limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
+		.limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },
 		.input = ROW_REWRITE(arena, rollout->raw, rollout,
-		    .comparison = pipeline_comparison_value(arena, &rollout->comparison)) };
+		    .comparison = policy_comparison_value(arena, &rollout->comparison)) };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf text = { 0 };
 	struct value deny = VALUE_UNDEF;
@@ -39,7 +39,7 @@ check_deny_rule(const struct pipeline_policy *policy, const struct row_rollout *
 
 	if (rego_eval_value(policy->queries[QUERY_ROLLOUT], &eval, errors.arena, &deny, &errors) !=
 	    OK) {
-		buf_add_c(&text, PIPELINE_ROLLOUT " failed: ");
+		buf_add_c(&text, POLICY_ROLLOUT " failed: ");
 		rego_errors_format(&errors, &text);
 	}
 	for (uint32_t i = 0; (deny.tag == VALUE_SET || deny.tag == VALUE_ARRAY) && i < deny.len;
@@ -57,7 +57,7 @@ check_deny_rule(const struct pipeline_policy *policy, const struct row_rollout *
 }
 
 const char *
-pipeline_check_rollout(const struct pipeline_policy *policy, const struct row_rollout *rollout,
+policy_check_rollout(const struct policy *policy, const struct row_rollout *rollout,
     int64_t tick_ns, struct arena *arena)
 {
 	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN || policy == NULL ||

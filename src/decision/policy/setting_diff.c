@@ -58,7 +58,7 @@ keep_first(void *data, enum row_object kind, const struct setting_difference *di
 }
 
 struct setting_difference
-pipeline_compare_targets(const struct scale_settings *a, const struct scale_settings *b)
+policy_compare_targets(const struct scale_settings *a, const struct scale_settings *b)
 {
 	struct setting_difference first = { .name = NULL };
 
@@ -67,7 +67,7 @@ pipeline_compare_targets(const struct scale_settings *a, const struct scale_sett
 }
 
 struct setting_difference
-pipeline_compare_breakers(const struct breaker_settings *a, const struct breaker_settings *b)
+policy_compare_breakers(const struct breaker_settings *a, const struct breaker_settings *b)
 {
 	struct setting_difference first = { .name = NULL };
 

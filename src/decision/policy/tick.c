@@ -5,12 +5,12 @@
 #include <assert.h>
 
 bool
-pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_tick_ns)
+tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_tick_ns)
 {
 	int64_t newest, next, oldest;
 
 	assert(period_ns > 0);
-	newest = now_ns - PIPELINE_LATE_S * NS_PER_S;
+	newest = now_ns - TICK_LATE_S * NS_PER_S;
 	newest -= newest % period_ns;
 	if (newest <= 0 || newest <= last_ns)
 		return false;
@@ -19,36 +19,36 @@ pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *
 		return true;
 	}
 	next = last_ns - last_ns % period_ns + period_ns;
-	oldest = newest - PIPELINE_MISSED_S * NS_PER_S;
+	oldest = newest - TICK_MISSED_S * NS_PER_S;
 	oldest += (period_ns - oldest % period_ns) % period_ns;
 	*ret_tick_ns = MAX(next, oldest);
 	return true;
 }
 
 const char *
-pipeline_failure_name(enum pipeline_failure failure)
+tick_failure_name(enum tick_failure failure)
 {
 	static const char *const names[] = {
-		[PIPELINE_OK] = "ok",
-		[PIPELINE_NOT_EVALUATED] = "not_evaluated",
-		[PIPELINE_NO_POLICY] = "no_policy",
-		[PIPELINE_UNDEFINED] = "undefined",
-		[PIPELINE_ERROR] = "error",
-		[PIPELINE_OUT_OF_FUEL] = "out_of_fuel",
-		[PIPELINE_CANCELLED] = "cancelled",
-		[PIPELINE_UNUSABLE] = "unusable",
-		[PIPELINE_BAD_SPEC] = "bad_spec",
-		[PIPELINE_BAD_MEMORY] = "bad_memory",
+		[TICK_OK] = "ok",
+		[TICK_NOT_EVALUATED] = "not_evaluated",
+		[TICK_NO_POLICY] = "no_policy",
+		[TICK_UNDEFINED] = "undefined",
+		[TICK_ERROR] = "error",
+		[TICK_OUT_OF_FUEL] = "out_of_fuel",
+		[TICK_CANCELLED] = "cancelled",
+		[TICK_UNUSABLE] = "unusable",
+		[TICK_BAD_SPEC] = "bad_spec",
+		[TICK_BAD_MEMORY] = "bad_memory",
 	};
 
 	return names[failure];
 }
 
-struct pipeline_tick
-pipeline_tick_init(const struct window_store *windows, int64_t tick_ns, int64_t period_ns,
-    const struct pipeline_active *active)
+struct tick
+tick_init(const struct window_store *windows, int64_t tick_ns, int64_t period_ns,
+    const struct policy_active *active)
 {
-	struct pipeline_tick tick = { .windows = windows,
+	struct tick tick = { .windows = windows,
 		.tick_ns = tick_ns,
 		.period_ns = period_ns,
 		.circuits = VALUE_UNDEF,
@@ -68,7 +68,7 @@ copy_text(const char *text, struct arena *arena)
 }
 
 void
-pipeline_result_copy(struct pipeline_result *result, bool whole_input, struct arena *arena)
+tick_result_copy(struct tick_result *result, bool whole_input, struct arena *arena)
 {
 	const char **trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	struct row_input input;
@@ -99,7 +99,7 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input, struct ar
 }
 
 struct str
-pipeline_metric_key(struct arena *arena, struct str key, struct str service)
+tick_metric_key(struct arena *arena, struct str key, struct str service)
 {
 	ptrdiff_t slash = str_find(key, STR("/"), 0);
 	const char *text;
@@ -148,7 +148,7 @@ recordable_input(struct value input)
 	bool fits;
 
 	value_to_msgpack(input, &bytes);
-	fits = bytes.len <= PIPELINE_INPUT_MAX;
+	fits = bytes.len <= POLICY_INPUT_MAX;
 	buf_fini(&bytes);
 	return fits ? input : VALUE_UNDEF;
 }
@@ -156,7 +156,7 @@ recordable_input(struct value input)
 const char *
 one_line(struct arena *arena, struct str text)
 {
-	size_t len = MIN(text.len, (size_t)PIPELINE_REASON_MAX), i;
+	size_t len = MIN(text.len, (size_t)POLICY_REASON_MAX), i;
 	char *line;
 
 	/* Do not cut inside a UTF-8 sequence. */
@@ -252,7 +252,7 @@ object_override_text(const struct object *object)
 static bool
 object_begin(struct object *object, int64_t decided_ns)
 {
-	const struct pipeline_tick *tick = object->tick;
+	const struct tick *tick = object->tick;
 
 	if (!key_split(object) || decided_ns >= tick->tick_ns)
 		return false;
@@ -271,15 +271,15 @@ object_begin(struct object *object, int64_t decided_ns)
 
 /* Initializes the fields that target and circuit rows share. */
 #define COMMON_FIELDS(row) \
-	.failure = PIPELINE_OK, .text = "", .zones = VALUE_UNDEF, .key = (row)->key, \
+	.failure = TICK_OK, .text = "", .zones = VALUE_UNDEF, .key = (row)->key, \
 	.spec = (row)->spec.raw, .settings = (row)->spec.settings, .labels = (row)->spec.labels, \
 	.service = (row)->spec.service, .status = (row)->status, .revision = (row)->revision, \
 	.version = (row)->version, .changed = &(row)->changed, .decided = &(row)->decided, \
 	.stop = &(row)->stop
 
 bool
-object_init_target(struct object *object, const struct pipeline_tick *tick,
-    const struct row_target *row, struct arena *arena)
+object_init_target(struct object *object, const struct tick *tick, const struct row_target *row,
+    struct arena *arena)
 {
 	*object = (struct object){ .tick = tick,
 		.arena = arena,
@@ -292,8 +292,8 @@ object_init_target(struct object *object, const struct pipeline_tick *tick,
 }
 
 bool
-object_init_circuit(struct object *object, const struct pipeline_tick *tick,
-    const struct row_circuit *row, struct arena *arena)
+object_init_circuit(struct object *object, const struct tick *tick, const struct row_circuit *row,
+    struct arena *arena)
 {
 	*object = (struct object){ .tick = tick,
 		.arena = arena,
@@ -328,12 +328,12 @@ object_tick_s(const struct object *object)
 }
 
 void
-object_fail(struct object *object, enum pipeline_failure failure, const char *fmt, ...)
+object_fail(struct object *object, enum tick_failure failure, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
 
-	if (object->failure != PIPELINE_OK)
+	if (object->failure != TICK_OK)
 		return;
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
@@ -347,7 +347,7 @@ struct value
 object_row(struct object *object, bool memory_only,
     const struct row_proposed_decision_values *extra)
 {
-	const struct pipeline_tick *tick = object->tick;
+	const struct tick *tick = object->tick;
 	const char *external = tick->active.external;
 	struct row_proposed_decision_values row = *extra;
 

@@ -7,42 +7,49 @@ struct pipeline_shadow;
 
 /* The tick schedule */
 
+enum {
+	TICK_LATE_S = 2, /* A tick is evaluated this long after its time. */
+	TICK_MISSED_S = 30, /* Older missed ticks are skipped. */
+	TICK_SCALE_S = 10, /* Default scaling interval. */
+	TICK_CIRCUIT_S = 1, /* Default circuit interval. */
+};
+
 /* Finds the next tick after `last_ns`. Ticks are multiples of `period_ns` since
- * the epoch, and are ready PIPELINE_LATE_S after their time. With `last_ns` 0
- * it returns the newest tick. Ticks missed by more than PIPELINE_MISSED_S are
+ * the epoch, and are ready TICK_LATE_S after their time. With `last_ns` 0
+ * it returns the newest tick. Ticks missed by more than TICK_MISSED_S are
  * skipped. Returns false if no tick is ready at `now_ns`. */
-bool pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_tick_ns);
+bool tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_tick_ns);
 
 /* Evaluating one tick */
 
 /* The name of the metric, or query, that gives calls per second. */
-#define PIPELINE_RATE "request_rate"
-#define PIPELINE_RATE_BEFORE PIPELINE_RATE " a minute before"
+#define TICK_QUERY_RATE "request_rate"
+#define TICK_QUERY_RATE_BEFORE TICK_QUERY_RATE " a minute before"
 /* In a backtest's query results, the recorded values of the target's samples. */
-#define PIPELINE_SAMPLED "latest samples"
+#define TICK_QUERY_SAMPLED "latest samples"
 
 /* The inputs that all objects of a region share at one tick. Create it with
- * pipeline_tick_init(). All pointers are borrowed. */
-struct pipeline_tick {
+ * tick_init(). All pointers are borrowed. */
+struct tick {
 	int64_t tick_ns; /* The nominal time, a multiple of the period. */
 	int64_t period_ns;
 	/* No scale-in happens and no circuit opens until the windows are complete. */
 	const struct window_store *windows;
-	struct pipeline_active active;
+	struct policy_active active;
 	/* Set by pipeline_tick_circuits(): all circuit rows by key, and the
 	 * circuits that were open in the last hour by protected service.
 	 * Undefined if circuits are unknown. */
 	struct value circuits, by_service;
 	/* Prometheus results as of the tick: {target key: {name: number, null if
 	 * empty, or an error message}}, one error message for all targets, or
-	 * undefined without queries. PIPELINE_RATE_BEFORE, which is
+	 * undefined without queries. TICK_QUERY_RATE_BEFORE, which is
 	 * not a valid query name, holds the request rate of a minute earlier. */
 	struct value queried;
 	const atomic_bool *cancel; /* Setting it stops evaluations; may be NULL. */
 	/* An optional arena that is reused for each object. */
 	struct arena *scratch;
 	uint64_t *fuel_used; /* Accumulates the fuel spent; may be NULL. */
-	uint64_t fuel; /* Limit per evaluation; 0 = PIPELINE_FUEL. */
+	uint64_t fuel; /* Limit per evaluation; 0 = POLICY_FUEL. */
 	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	struct row_allowance allowance; /* Known if the target's group limits it. */
@@ -55,25 +62,25 @@ struct pipeline_tick {
 };
 
 /* Returns a tick with defaults for the other fields. `active` may be NULL. */
-struct pipeline_tick pipeline_tick_init(const struct window_store *windows, int64_t tick_ns,
-    int64_t period_ns, const struct pipeline_active *active);
+struct tick tick_init(const struct window_store *windows, int64_t tick_ns, int64_t period_ns,
+    const struct policy_active *active);
 
 /* The outcome of an evaluation. The names are also values of a metric label. */
-enum pipeline_failure {
-	PIPELINE_OK,
-	PIPELINE_NOT_EVALUATED, /* The circuit is idle or not closed. */
-	PIPELINE_NO_POLICY,
-	PIPELINE_UNDEFINED,
-	PIPELINE_ERROR, /* The policy raised an error. */
-	PIPELINE_OUT_OF_FUEL, /* A fuel, memory or depth limit was exceeded. */
-	PIPELINE_CANCELLED,
-	PIPELINE_UNUSABLE, /* A string, a negative number, 1e300... */
-	PIPELINE_BAD_SPEC, /* The spec's settings are invalid. */
-	PIPELINE_BAD_MEMORY, /* The stored state has an unknown format. */
+enum tick_failure {
+	TICK_OK,
+	TICK_NOT_EVALUATED, /* The circuit is idle or not closed. */
+	TICK_NO_POLICY,
+	TICK_UNDEFINED,
+	TICK_ERROR, /* The policy raised an error. */
+	TICK_OUT_OF_FUEL, /* A fuel, memory or depth limit was exceeded. */
+	TICK_CANCELLED,
+	TICK_UNUSABLE, /* A string, a negative number, 1e300... */
+	TICK_BAD_SPEC, /* The spec's settings are invalid. */
+	TICK_BAD_MEMORY, /* The stored state has an unknown format. */
 };
 
 /* Returns the static label value for `failure`. */
-const char *pipeline_failure_name(enum pipeline_failure failure);
+const char *tick_failure_name(enum tick_failure failure);
 
 /* A target's claim on the budget of its group (group_budget.h), in replicas. */
 struct group_claim {
@@ -118,13 +125,13 @@ struct target_summary { /* The parts of a spec that the health model needs. */
 	bool overridden; /* By an operator, or paused in the spec. */
 };
 
-struct pipeline_result {
+struct tick_result {
 	/* One row of a decide command (storage/state/decision_args.def), or undefined if
 	 * nothing changed. A quiet row updates only guard state, status and
 	 * baseline. */
 	struct value row;
 	bool memory_only;
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 	const char *text; /* Describes the failure, or "". */
 	/* The remaining fields serve metrics and explanations. */
 	struct decision_evidence evidence;
@@ -158,7 +165,7 @@ struct pipeline_result {
 	uint64_t permits, permits_used; /* While half-open. */
 	bool opened; /* The circuit opened at this tick. */
 	int64_t quiet_until_s; /* For pipeline_circuit_is_quiet(); 0 if it is in use. */
-	enum pipeline_transition {
+	enum tick_transition {
 		TRANSITION_NONE,
 		TRANSITION_REPEATED, /* One more round of probes in the same outage. */
 		TRANSITION_PROGRESS,
@@ -181,9 +188,9 @@ struct pipeline_result {
 
 /* Copies a result into `arena`, so that the original arena can be reused.
  * Without `whole_input`, only the input's metrics, short window and forecast are kept. */
-void pipeline_result_copy(struct pipeline_result *result, bool whole_input, struct arena *arena);
+void tick_result_copy(struct tick_result *result, bool whole_input, struct arena *arena);
 
 /* Returns the key under which a target's traffic is reported:
  * REGION/NAMESPACE/service/SERVICE in `arena` if `service` is set, and
  * otherwise `key`. */
-struct str pipeline_metric_key(struct arena *arena, struct str key, struct str service);
+struct str tick_metric_key(struct arena *arena, struct str key, struct str service);

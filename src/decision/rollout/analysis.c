@@ -93,7 +93,7 @@ start_step(struct rollout_analysis *a)
 
 void
 rollout_analysis_sync(struct rollout_analysis *a, const struct row_rollout *row,
-    const struct pipeline_active *baseline, const struct pipeline_active *candidate)
+    const struct policy_active *baseline, const struct policy_active *candidate)
 {
 	struct arena *previous = a->arena;
 	bool new_step = row->step != a->row.step;
@@ -121,11 +121,11 @@ rollout_analysis_sync(struct rollout_analysis *a, const struct row_rollout *row,
 
 /* A tick that lies further back than any catch-up follows a clock step, and is new. */
 bool
-rollout_analysis_has_counted(const struct rollout_analysis *a, const struct pipeline_tick *tick)
+rollout_analysis_has_counted(const struct rollout_analysis *a, const struct tick *tick)
 {
 	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
 
-	return tick_s <= a->resumed_s && a->resumed_s - tick_s <= PIPELINE_MISSED_S;
+	return tick_s <= a->resumed_s && a->resumed_s - tick_s <= TICK_MISSED_S;
 }
 
 /* One object */
@@ -146,7 +146,7 @@ track(struct rollout_analysis *a, struct str key)
 
 void
 rollout_analysis_begin(struct rollout_analysis *a, const struct rollout_subject *subject,
-    struct pipeline_tick *tick)
+    struct tick *tick)
 {
 	a->subject.kind = subject->kind;
 	a->subject.row = subject->row;
@@ -156,7 +156,7 @@ rollout_analysis_begin(struct rollout_analysis *a, const struct rollout_subject 
 }
 
 static bool
-is_enforced(const struct comparison_subject *subject, const struct pipeline_result *result)
+is_enforced(const struct comparison_subject *subject, const struct tick_result *result)
 {
 	struct row_target target;
 
@@ -168,7 +168,7 @@ is_enforced(const struct comparison_subject *subject, const struct pipeline_resu
 
 /* Returns true while replicas that a decision removed still serve. */
 static bool
-is_shrinking(const struct pipeline_result *result)
+is_shrinking(const struct tick_result *result)
 {
 	struct value running = wire_get(result->input, "current_replicas");
 
@@ -177,7 +177,7 @@ is_shrinking(const struct pipeline_result *result)
 
 static void
 add_evidence(struct object_evidence *step, const struct comparison_status *status,
-    const struct pipeline_result *result, uint64_t seconds)
+    const struct tick_result *result, uint64_t seconds)
 {
 	static const unsigned changes[EFFECT_KINDS] = { [EFFECT_FEWER] = CHANGE_FEWER,
 		[EFFECT_MORE] = CHANGE_MORE,
@@ -206,7 +206,7 @@ needs_stress_test(const struct rollout_analysis *a, const struct tracked_object 
 
 static void
 run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, struct value input,
-    const struct pipeline_tick *tick, struct arena *arena)
+    const struct tick *tick, struct arena *arena)
 {
 	const struct stress_subject subject = { .tick = tick,
 		.active = a->subject.baseline,
@@ -230,8 +230,8 @@ run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, stru
 }
 
 void
-rollout_analysis_compare(struct rollout_analysis *a, const struct pipeline_result *result,
-    struct pipeline_tick *tick, struct arena *arena)
+rollout_analysis_compare(struct rollout_analysis *a, const struct tick_result *result,
+    struct tick *tick, struct arena *arena)
 {
 	const struct comparison_subject *subject = &a->subject;
 	struct tracked_object *tracked = track(a, subject->key);
@@ -326,7 +326,7 @@ summary_text(const struct findings *f)
 }
 
 static void
-run_checks(struct rollout_analysis *a, const struct pipeline_tick *tick, struct findings *f)
+run_checks(struct rollout_analysis *a, const struct tick *tick, struct findings *f)
 {
 	struct row_rollout_comparison *compared = &f->row.comparison;
 	struct row_rollout_rules limits = f->row.rules;
@@ -361,7 +361,7 @@ find_failure(const struct rollout_analysis *a, const struct findings *f, int64_t
 		return NULL;
 	if (f->stress == ROW_VERDICT_FAILED)
 		return arena_printf(f->arena, STR_FMT " (stress test)", STR_ARG(f->stress_text));
-	return pipeline_check_rollout(a->subject.baseline.policy, &f->row, tick_ns, f->arena);
+	return policy_check_rollout(a->subject.baseline.policy, &f->row, tick_ns, f->arena);
 }
 
 struct missing_evidence {
@@ -458,8 +458,8 @@ may_choose_canary(const struct rollout_analysis *a, const struct findings *f,
 }
 
 void
-rollout_analysis_judge(struct rollout_analysis *a, const struct pipeline_tick *tick,
-    struct arena *arena, struct rollout_judgment *ret)
+rollout_analysis_judge(struct rollout_analysis *a, const struct tick *tick, struct arena *arena,
+    struct rollout_judgment *ret)
 {
 	struct findings f = { .row = a->row, .arena = arena };
 
@@ -486,5 +486,5 @@ rollout_analysis_judge(struct rollout_analysis *a, const struct pipeline_tick *t
 		    value_defined(f.outcomes.checkpoint) ? f.outcomes.checkpoint :
 							   value_object_from(NULL, 0),
 		    value_string_c("tick_s"), value_int(a->judged_s));
-	ret->comparison = value_copy(arena, pipeline_comparison_value(arena, &f.row.comparison));
+	ret->comparison = value_copy(arena, policy_comparison_value(arena, &f.row.comparison));
 }

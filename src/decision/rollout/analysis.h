@@ -41,23 +41,22 @@ void rollout_analysis_free(struct rollout_analysis *analysis);
 /* Copies the stored rollout, which must have its `raw` value. The analysis restarts from the
  * stored results if they are ahead of its own. The policies are borrowed until the next call. */
 void rollout_analysis_sync(struct rollout_analysis *analysis, const struct row_rollout *row,
-    const struct pipeline_active *baseline, const struct pipeline_active *candidate);
+    const struct policy_active *baseline, const struct policy_active *candidate);
 
 /* Sets the deciding version and the shadow in `tick`. Borrows the subject's row and key until
  * rollout_analysis_compare(). */
 void rollout_analysis_begin(struct rollout_analysis *analysis,
-    const struct rollout_subject *subject, struct pipeline_tick *tick);
+    const struct rollout_subject *subject, struct tick *tick);
 
 /* Analyzes the object, given the whole `result` of its decision, and clears the tick's shadow.
  * The windows must not have changed since. `arena` is for temporary values. */
-void rollout_analysis_compare(struct rollout_analysis *analysis,
-    const struct pipeline_result *result, struct pipeline_tick *tick, struct arena *arena);
+void rollout_analysis_compare(struct rollout_analysis *analysis, const struct tick_result *result,
+    struct tick *tick, struct arena *arena);
 
 /* Judges the step so far. The result is allocated in `arena`. */
-void rollout_analysis_judge(struct rollout_analysis *analysis, const struct pipeline_tick *tick,
+void rollout_analysis_judge(struct rollout_analysis *analysis, const struct tick *tick,
     struct arena *arena, struct rollout_judgment *ret);
 
 /* Returns true if the previous leader has judged this tick. A new leader repeats the ticks since
  * the last stored decision, and must neither compare nor judge these again. */
-bool rollout_analysis_has_counted(const struct rollout_analysis *analysis,
-    const struct pipeline_tick *tick);
+bool rollout_analysis_has_counted(const struct rollout_analysis *analysis, const struct tick *tick);

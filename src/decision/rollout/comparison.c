@@ -212,8 +212,7 @@ comparison_add(struct comparison *c, struct str key, const struct difference *d)
 }
 
 void
-comparison_begin(struct comparison *c, const struct comparison_subject *subject,
-    struct pipeline_tick *tick)
+comparison_begin(struct comparison *c, const struct comparison_subject *subject, struct tick *tick)
 {
 	struct entry *entry;
 
@@ -232,7 +231,7 @@ comparison_begin(struct comparison *c, const struct comparison_subject *subject,
 /* Returns true if the versions give the target different sizes now. */
 static bool
 observe_target(struct comparison *c, struct entry *entry, const struct comparison_subject *subject,
-    const struct pipeline_result *result, struct arena *arena)
+    const struct tick_result *result, struct arena *arena)
 {
 	const bool treated = subject->treated;
 	const struct value spec = wire_get(subject->row, "spec");
@@ -265,9 +264,9 @@ observe_target(struct comparison *c, struct entry *entry, const struct compariso
  * tick of targets, and when it trips. */
 static bool
 observe_circuit(struct comparison *c, struct entry *entry, const struct comparison_subject *subject,
-    const struct pipeline_result *result, const struct pipeline_tick *tick, struct arena *arena)
+    const struct tick_result *result, const struct tick *tick, struct arena *arena)
 {
-	const struct pipeline_active versions[] = { subject->baseline, subject->candidate };
+	const struct policy_active versions[] = { subject->baseline, subject->candidate };
 	const struct episode *episode = &entry->episode;
 	const struct difference *latest = &entry->latest;
 	/* An incident to which one version reacts a moment earlier is not its doing. */
@@ -294,7 +293,7 @@ observe_circuit(struct comparison *c, struct entry *entry, const struct comparis
 
 struct comparison_status
 comparison_observe(struct comparison *c, const struct comparison_subject *subject,
-    const struct pipeline_result *result, struct pipeline_tick *tick, struct arena *arena)
+    const struct tick_result *result, struct tick *tick, struct arena *arena)
 {
 	struct entry *entry = get_entry(c, subject->key);
 	bool different;
@@ -358,7 +357,7 @@ exceeds(const struct entry *entry, enum difference_kind kind, const struct row_r
 	const struct difference *d = &entry->latest;
 
 	/* A policy that has a result at other times keeps the size on purpose. */
-	if (kind == DIFFERENCE_FAILURE && d->failures[SIDE_CANDIDATE] == PIPELINE_UNDEFINED &&
+	if (kind == DIFFERENCE_FAILURE && d->failures[SIDE_CANDIDATE] == TICK_UNDEFINED &&
 	    entry->results != 0)
 		return false;
 	return difference_exceeds(d, kind, rules);
@@ -423,7 +422,7 @@ add_to_sums(struct row_rollout_comparison *sums, const struct difference *d)
 	sums->current += baseline;
 	sums->candidate += candidate;
 	sums->differing += differs(d, DIFFERENCE_FEWER) || differs(d, DIFFERENCE_MORE);
-	sums->halved += d->failures[SIDE_BASELINE] == PIPELINE_OK && candidate < d->needed &&
+	sums->halved += d->failures[SIDE_BASELINE] == TICK_OK && candidate < d->needed &&
 	    2 * candidate <= d->needed;
 }
 
@@ -436,9 +435,9 @@ track_entry(struct comparison *c, struct entry *entry, const struct row_rollout_
 
 	add_to_sums(&c->sums, d);
 	entry->evaluations++;
-	entry->results += d->failures[SIDE_CANDIDATE] == PIPELINE_OK;
+	entry->results += d->failures[SIDE_CANDIDATE] == TICK_OK;
 	entry->errors += differs(d, DIFFERENCE_FAILURE) &&
-	    d->failures[SIDE_CANDIDATE] != PIPELINE_UNDEFINED;
+	    d->failures[SIDE_CANDIDATE] != TICK_UNDEFINED;
 	if (d->kind == ROW_CIRCUIT)
 		track_episode(entry);
 	for (enum difference_kind kind = 0; kind < DIFFERENCE_KINDS; kind++) {
@@ -456,7 +455,7 @@ track_entry(struct comparison *c, struct entry *entry, const struct row_rollout_
 
 void
 comparison_end_tick(struct comparison *c, const struct row_rollout_rules *rules,
-    const struct pipeline_tick *tick)
+    const struct tick *tick)
 {
 	const struct row_rollout_comparison before = c->sums;
 	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
@@ -643,7 +642,7 @@ comparison_report(struct comparison *c, const struct row_rollout_rules *rules, s
 
 enum row_verdict
 comparison_judge(struct comparison *c, const struct row_rollout_rules *rules,
-    const struct pipeline_tick *tick, struct arena *arena, struct row_rollout_comparison *compared,
+    const struct tick *tick, struct arena *arena, struct row_rollout_comparison *compared,
     const char **ret_reason)
 {
 	comparison_end_tick(c, rules, tick);

@@ -24,7 +24,7 @@ struct comparison_subject {
 	enum row_object kind;
 	struct value row;
 	struct str key;
-	struct pipeline_active baseline, candidate;
+	struct policy_active baseline, candidate;
 	bool treated; /* The candidate decides, and the baseline is the shadow. */
 };
 
@@ -49,20 +49,20 @@ void comparison_free(struct comparison *comparison);
 
 /* Sets the deciding version and the shadow in `tick`, before the subject is decided. */
 void comparison_begin(struct comparison *comparison, const struct comparison_subject *subject,
-    struct pipeline_tick *tick);
+    struct tick *tick);
 
 /* Compares the versions, given the whole `result` of the decision, and clears the tick's
  * shadow. The windows must not have changed since. `arena` is for temporary values. */
 struct comparison_status comparison_observe(struct comparison *comparison,
-    const struct comparison_subject *subject, const struct pipeline_result *result,
-    struct pipeline_tick *tick, struct arena *arena);
+    const struct comparison_subject *subject, const struct tick_result *result, struct tick *tick,
+    struct arena *arena);
 
 /* Ends a tick of targets. Sets the fields from `ticks` to `settings` of `compared`, and leaves
  * `seconds`, `first` and the rest alone. Returns failed if a limit was exceeded in this step,
  * pending while one is exceeded but not yet for long enough, and otherwise passed. Sets
  * *ret_reason to one line; if pending, it completes "waiting for". Allocates in `arena`. */
 enum row_verdict comparison_judge(struct comparison *comparison,
-    const struct row_rollout_rules *rules, const struct pipeline_tick *tick, struct arena *arena,
+    const struct row_rollout_rules *rules, const struct tick *tick, struct arena *arena,
     struct row_rollout_comparison *compared, const char **ret_reason);
 
 /* For a caller that evaluates both versions itself, and judges only at the end */
@@ -73,7 +73,7 @@ void comparison_add(struct comparison *comparison, struct str key,
 
 /* Ends a tick, which is the first half of comparison_judge(). */
 void comparison_end_tick(struct comparison *comparison, const struct row_rollout_rules *rules,
-    const struct pipeline_tick *tick);
+    const struct tick *tick);
 
 /* Judges the ticks so far, which is the second half. */
 enum row_verdict comparison_report(struct comparison *comparison,

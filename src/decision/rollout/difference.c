@@ -29,25 +29,25 @@ set_values(struct difference *d, enum difference_kind kind, const char *what, in
 }
 
 static bool
-is_error(enum pipeline_failure failure)
+is_error(enum tick_failure failure)
 {
-	return failure != PIPELINE_OK && failure != PIPELINE_UNDEFINED &&
-	    failure != PIPELINE_NO_POLICY && failure != PIPELINE_CANCELLED;
+	return failure != TICK_OK && failure != TICK_UNDEFINED && failure != TICK_NO_POLICY &&
+	    failure != TICK_CANCELLED;
 }
 
 /* A circuit without a result stays closed, which is a decision. */
 static void
-compare_failures(struct difference *d, enum pipeline_failure baseline,
-    enum pipeline_failure candidate, const char *text)
+compare_failures(struct difference *d, enum tick_failure baseline, enum tick_failure candidate,
+    const char *text)
 {
 	d->failures[SIDE_BASELINE] = baseline;
 	d->failures[SIDE_CANDIDATE] = candidate;
-	if (candidate == PIPELINE_OK || candidate == PIPELINE_CANCELLED)
+	if (candidate == TICK_OK || candidate == TICK_CANCELLED)
 		return;
 	IGNORE_RESULT(snprintf(d->error, sizeof(d->error), "%s", text));
 	utf8_sanitize(d->error);
 	if (is_error(candidate) ? !is_error(baseline) :
-				  baseline == PIPELINE_OK && d->kind == ROW_TARGET)
+				  baseline == TICK_OK && d->kind == ROW_TARGET)
 		set_values(d, DIFFERENCE_FAILURE, "failure", 0, 1);
 }
 
@@ -173,19 +173,18 @@ compare_call_settings(struct difference *d, const struct pipeline_circuit_previe
 }
 
 void
-difference_of_circuit(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
-    struct arena *arena, struct difference *ret)
+difference_of_circuit(const struct tick *tick, struct value row,
+    const struct policy_active versions[DIFFERENCE_SIDES], bool assume_traffic, struct arena *arena,
+    struct difference *ret)
 {
 	difference_of_circuit_rows(tick, (struct value[]){ row, row }, versions, assume_traffic,
 	    arena, ret);
 }
 
 void
-difference_of_circuit_rows(const struct pipeline_tick *tick,
-    const struct value rows[DIFFERENCE_SIDES],
-    const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
-    struct arena *arena, struct difference *ret)
+difference_of_circuit_rows(const struct tick *tick, const struct value rows[DIFFERENCE_SIDES],
+    const struct policy_active versions[DIFFERENCE_SIDES], bool assume_traffic, struct arena *arena,
+    struct difference *ret)
 {
 	struct object_version sides[DIFFERENCE_SIDES];
 	struct pipeline_circuit_preview previews[DIFFERENCE_SIDES];
@@ -193,7 +192,7 @@ difference_of_circuit_rows(const struct pipeline_tick *tick,
 	const struct metric_sums *sums = &a->stats.sums;
 	const uint32_t *rejected = ret->results;
 	struct setting_difference setting;
-	struct pipeline_tick own = *tick;
+	struct tick own = *tick;
 
 	*ret = (struct difference){ .kind = ROW_CIRCUIT };
 	for (int side = 0; side < DIFFERENCE_SIDES; side++) {
@@ -217,7 +216,7 @@ difference_of_circuit_rows(const struct pipeline_tick *tick,
 		ret->latency_ms = hist_quantile(&a->stats.latency, 0.99) / 1000;
 	compare_failures(ret, a->failure, b->failure, b->text);
 	compare_call_settings(ret, a, b, assume_traffic);
-	setting = pipeline_compare_breakers(&a->settings, &b->settings);
+	setting = policy_compare_breakers(&a->settings, &b->settings);
 	set_values(ret, DIFFERENCE_SETTING, setting.name, setting.values[0], setting.values[1]);
 	if (setting.name != NULL || !value_eq(a->call_settings, b->call_settings))
 		difference_set_settings(ret,

@@ -28,7 +28,7 @@ struct difference_values {
 struct difference { /* It borrows nothing. */
 	enum row_object kind;
 	bool has_traffic;
-	enum pipeline_failure failures[DIFFERENCE_SIDES];
+	enum tick_failure failures[DIFFERENCE_SIDES];
 	char error[DIFFERENCE_TEXT_MAX]; /* The candidate's. */
 	/* Settled replicas, or the percentage of calls that a circuit rejects. */
 	uint32_t results[DIFFERENCE_SIDES];
@@ -55,15 +55,14 @@ void difference_of_target(const struct pipeline_version_result *baseline,
 /* Evaluates a circuit under both versions as if it were closed. `assume_traffic` is for a
  * caller that cannot wait for calls: the policies then decide without the breaker's need for
  * evidence, and a drastic cut of a limit is harmful unless calls show otherwise. */
-void difference_of_circuit(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
-    struct arena *arena, struct difference *ret);
+void difference_of_circuit(const struct tick *tick, struct value row,
+    const struct policy_active versions[DIFFERENCE_SIDES], bool assume_traffic, struct arena *arena,
+    struct difference *ret);
 
 /* Works like difference_of_circuit(), with a row for each side. */
-void difference_of_circuit_rows(const struct pipeline_tick *tick,
-    const struct value rows[DIFFERENCE_SIDES],
-    const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
-    struct arena *arena, struct difference *ret);
+void difference_of_circuit_rows(const struct tick *tick, const struct value rows[DIFFERENCE_SIDES],
+    const struct policy_active versions[DIFFERENCE_SIDES], bool assume_traffic, struct arena *arena,
+    struct difference *ret);
 
 /* Stores a result of setting_changes() for difference_describe(). The end of a list that is
  * too long is replaced by the number of its entries. */

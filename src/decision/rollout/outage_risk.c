@@ -170,10 +170,10 @@ residual_value(const struct partial_result *residual, struct value data, struct 
 /* Returns the conditions on input.request under which an agent admits a call while all calls
  * fail. Returns false if it admits none, and undefined if the rules exceed a limit. */
 static struct value
-admitted_requests(const struct pipeline_tick *tick, struct str key,
-    const struct object_version *version, struct arena *arena)
+admitted_requests(const struct tick *tick, struct str key, const struct object_version *version,
+    struct arena *arena)
 {
-	const struct pipeline_policy *policy = version->policy;
+	const struct policy *policy = version->policy;
 	struct pipeline_local local = {
 		.key = key, .spec = version->spec, .breaker.state = ROW_OPEN, .errors = OUTAGE_CALLS
 	};
@@ -185,7 +185,7 @@ admitted_requests(const struct pipeline_tick *tick, struct str key,
 	struct ast_term *unknown;
 	enum err e = parse_term_text(arena, STR("input.request"), &unknown, &errors);
 
-	pipeline_breaker_settings(policy, key, version->spec, &settings);
+	policy_breaker_settings(policy, key, version->spec, &settings);
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
 	if (e == OK)
 		e = rego_prepare(policy->rego,
@@ -200,7 +200,7 @@ admitted_requests(const struct pipeline_tick *tick, struct str key,
 			.eval = { .input = local.input,
 			    .data = policy->data,
 			    .now_ns = tick->tick_ns,
-			    .limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
+			    .limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },
 			    .cancel = tick->cancel,
 			    .fuel_used = tick->fuel_used } },
 		    arena, &residual, &errors);
@@ -212,13 +212,13 @@ admitted_requests(const struct pipeline_tick *tick, struct str key,
 }
 
 const char *
-outage_risk_of_request_rules(const struct pipeline_tick *tick, struct str key,
+outage_risk_of_request_rules(const struct tick *tick, struct str key,
     const struct object_version *before, const struct object_version *after, struct arena *arena)
 {
 	struct value a, b;
 
 	/* The first rules for circuits are meant to differ from the built-in thresholds. */
-	if (before->policy == NULL || !pipeline_policy_has_circuits(before->policy))
+	if (before->policy == NULL || !policy_has_circuits(before->policy))
 		return NULL;
 	a = admitted_requests(tick, key, before, arena);
 	b = admitted_requests(tick, key, after, arena);

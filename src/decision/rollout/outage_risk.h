@@ -11,5 +11,5 @@ const char *outage_risk_of_call_settings(struct value before, struct value after
 
 /* Returns a static text if the per-request rules of the circuit `key` may admit other calls
  * while it is open, and otherwise NULL. The tick gives the time, and is charged the fuel. */
-const char *outage_risk_of_request_rules(const struct pipeline_tick *tick, struct str key,
+const char *outage_risk_of_request_rules(const struct tick *tick, struct str key,
     const struct object_version *before, const struct object_version *after, struct arena *arena);

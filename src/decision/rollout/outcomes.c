@@ -196,7 +196,7 @@ query_result(const struct source *source, const char *name)
 static void
 add_queries(const struct source *source, unsigned window_s, struct period *p)
 {
-	double rate = query_result(source, PIPELINE_RATE);
+	double rate = query_result(source, TICK_QUERY_RATE);
 	double n = (rate >= 0 ? rate : QUERY_RATE) * window_s;
 
 	EACH_FIGURE (f) {
@@ -360,19 +360,19 @@ find_subject(struct outcomes *o, const struct outcomes_subject *subject, struct 
 		row_target_read(subject->row, &target);
 		object = outcome_object_get(o, target.key);
 		service = target.spec.service;
-		*ret_metric_key = pipeline_metric_key(arena, target.key, service);
+		*ret_metric_key = tick_metric_key(arena, target.key, service);
 		if (!scaling_spec_slo(&target.spec, &object->slo_ms, &budget))
 			object->slo_ms = 0;
 	}
 	object->service =
-	    pipeline_seed(pipeline_metric_key(arena, str_from_c(object->key),
-			      service.len != 0 ? service : str_from_c(outcome_object_name(object))),
+	    policy_seed(tick_metric_key(arena, str_from_c(object->key),
+			    service.len != 0 ? service : str_from_c(outcome_object_name(object))),
 		0);
 	return object;
 }
 
 void
-outcomes_observe(struct outcomes *o, const struct pipeline_tick *tick,
+outcomes_observe(struct outcomes *o, const struct tick *tick,
     const struct outcomes_subject *subject, struct arena *arena)
 {
 	struct source source = { .windows = tick->windows };

@@ -54,7 +54,7 @@ void outcomes_next_step(struct outcomes *outcomes);
 
 /* Reads one object's calls from the tick's windows or query results. Circuits may also be
  * passed at their own ticks. `arena` is for temporary values. */
-void outcomes_observe(struct outcomes *outcomes, const struct pipeline_tick *tick,
+void outcomes_observe(struct outcomes *outcomes, const struct tick *tick,
     const struct outcomes_subject *subject, struct arena *arena);
 
 /* Tests what was observed since the last call. Passing takes `min_calls` calls. The result

@@ -89,7 +89,7 @@ read_scale_settings(struct str key, const struct object_version *version,
 {
 	struct setting_layer *layer = NULL;
 
-	pipeline_scale_settings(version->policy, key, version->spec, ret);
+	policy_scale_settings(version->policy, key, version->spec, ret);
 	IGNORE_RESULT(setting_layer_new(ROW_TARGET, wire_get(version->spec, "settings"), &layer,
 	    NULL));
 	scale_settings_apply(ret, layer);
@@ -116,8 +116,8 @@ setting_changes(enum row_object kind, struct str key, const struct object_versio
 		for (const struct call_field *field = call_fields; field->name != NULL; field++)
 			setting_changes_add_call_field(field, before->call_settings,
 			    after->call_settings, &list);
-		pipeline_breaker_settings(before->policy, key, before->spec, &a);
-		pipeline_breaker_settings(after->policy, key, after->spec, &b);
+		policy_breaker_settings(before->policy, key, before->spec, &a);
+		policy_breaker_settings(after->policy, key, after->spec, &b);
 		breaker_settings_diff(&a, &b, add_difference, &list);
 	}
 	return buf_move(arena, &list).p;

@@ -7,7 +7,7 @@
 
 /* What configures a target or circuit on one side of a change. */
 struct object_version {
-	const struct pipeline_policy *policy; /* NULL for the built-in one. */
+	const struct policy *policy; /* NULL for the built-in one. */
 	struct value spec;
 	struct value call_settings; /* A circuit's, normalized; may be undefined. */
 };

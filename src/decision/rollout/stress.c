@@ -70,8 +70,8 @@ stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *obse
 {
 	const atomic_bool *cancel = s->subject->tick->cancel;
 	uint64_t limit = s->subject->fuel != 0 ? s->subject->fuel : STRESS_FUEL;
-	int64_t period_s = s->subject->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S;
-	struct pipeline_result result;
+	int64_t period_s = s->subject->kind == ROW_CIRCUIT ? TICK_CIRCUIT_S : TICK_SCALE_S;
+	struct tick_result result;
 
 	if (!stress_is_running(s))
 		return false;
@@ -162,7 +162,7 @@ stress_test(const struct stress_subject *subject, struct arena *arena, struct st
 		.step_arena = arena_new(),
 		.scenario = "",
 		.guard = "",
-		.tick = pipeline_tick_init(NULL, 0, 0, NULL) };
+		.tick = tick_init(NULL, 0, 0, NULL) };
 	struct row_object_ref ref;
 
 	row_object_ref_read(subject->row, &ref);

@@ -13,12 +13,12 @@ enum { STRESS_FINDINGS_MAX = 10 }; /* Entries of row_rollout_comparison.stress. 
 
 struct stress_subject {
 	/* Gives the time, the windows of a circuit and `cancel`. Its policy is not used. */
-	const struct pipeline_tick *tick;
-	struct pipeline_active active, candidate;
+	const struct tick *tick;
+	struct policy_active active, candidate;
 	enum row_object kind;
 	struct value row;
 	struct value candidate_spec; /* Undefined if it is that of the row. */
-	/* A target's whole pipeline_result.input at this tick, under either version.
+	/* A target's whole tick_result.input at this tick, under either version.
 	 * Without it, the target gets a nominal load. Circuits do not need it. */
 	struct value input;
 	/* Only too few replicas, opening a healthy circuit and riskier call settings count. */

@@ -80,7 +80,7 @@ struct run {
 	int64_t now_s;
 	unsigned n_agents; /* That report. */
 	struct row_circuit row; /* After the last tick. */
-	struct admission decided[PIPELINE_LATE_S + 1]; /* The agents have the first. */
+	struct admission decided[TICK_LATE_S + 1]; /* The agents have the first. */
 	struct agent_state {
 		double calls, admitted, errors, slow; /* Fractions that are not yet reported. */
 		uint64_t generation, probes;
@@ -92,7 +92,7 @@ struct run {
 static void
 model_init(struct model *m, struct stress *s)
 {
-	const struct pipeline_tick *tick = s->subject->tick;
+	const struct tick *tick = s->subject->tick;
 	struct window_stats live = { .known = false };
 	struct row_circuit circuit;
 
@@ -101,9 +101,9 @@ model_init(struct model *m, struct stress *s)
 		.agents = NOMINAL_AGENTS,
 		.rate = STRESS_NOMINAL_RATE,
 		.latency_ms = STRESS_NOMINAL_LATENCY_MS };
-	pipeline_breaker_settings(s->subject->active.policy, circuit.key, s->specs[STRESS_ACTIVE],
+	policy_breaker_settings(s->subject->active.policy, circuit.key, s->specs[STRESS_ACTIVE],
 	    &m->settings[STRESS_ACTIVE]);
-	pipeline_breaker_settings(s->subject->candidate.policy, circuit.key,
+	policy_breaker_settings(s->subject->candidate.policy, circuit.key,
 	    s->specs[STRESS_CANDIDATE], &m->settings[STRESS_CANDIDATE]);
 	if (tick->windows != NULL)
 		window_store_read(tick->windows, circuit.key,
@@ -204,12 +204,12 @@ report_calls(struct model *m, struct run *run, int64_t length_s, double faulty)
 static bool
 run_tick(struct model *m, struct run *run)
 {
-	struct admission *latest = &run->decided[PIPELINE_LATE_S];
+	struct admission *latest = &run->decided[TICK_LATE_S];
 	bool is_running = stress_tick(m->stress, run->now_s, NULL);
 	const struct row_circuit *row = &run->row;
 
 	row_circuit_read(m->stress->driver.row, &run->row);
-	memmove(run->decided, run->decided + 1, PIPELINE_LATE_S * sizeof(*latest));
+	memmove(run->decided, run->decided + 1, TICK_LATE_S * sizeof(*latest));
 	*latest = (struct admission){ row->generation, row->state == ROW_CLOSED,
 		row->state == ROW_CLOSED ? 1 : value_to_double(row->permits.share) / 100 };
 	for (unsigned i = 0; row->state == ROW_HALF_OPEN && i < run->n_agents; i++)
@@ -222,7 +222,7 @@ run_tick(struct model *m, struct run *run)
 static double
 rejected_share(const struct run *run)
 {
-	return 1 - run->decided[PIPELINE_LATE_S].share;
+	return 1 - run->decided[TICK_LATE_S].share;
 }
 
 /* Runs the first tick of a closed circuit, `fault_s` after the fault began. Returns true if
@@ -464,7 +464,7 @@ call_settings_in(struct model *m, const struct scenario *scenario, enum stress_v
 }
 
 static bool
-has_settings_rule(const struct pipeline_policy *policy)
+has_settings_rule(const struct policy *policy)
 {
 	return policy != NULL && policy->has_settings;
 }

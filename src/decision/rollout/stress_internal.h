@@ -33,7 +33,7 @@ struct stress {
 	/* The run in progress. */
 	struct driver driver;
 	struct window_store *windows;
-	struct pipeline_tick tick;
+	struct tick tick;
 	uint64_t n_reports;
 	uint32_t proposed; /* At a target's last tick. */
 	const char *guard; /* The one that limited that proposal, or "". */

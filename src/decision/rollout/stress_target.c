@@ -15,7 +15,7 @@
 #include "decision/rollout/stress_internal.h"
 
 enum {
-	SLOT_S = PIPELINE_SCALE_S, /* The resolution of a run. */
+	SLOT_S = TICK_SCALE_S, /* The resolution of a run. */
 	MINUTE = 60 / SLOT_S,
 	SLOTS_MAX = 50 * MINUTE,
 	PEAK = 4, /* Multiple of the live load. */
@@ -163,7 +163,7 @@ is_idle(struct value live)
 		if (!metric_name_is_builtin(value_str(live.pairs[i].key)) &&
 		    value_is_number(live.pairs[i].val) && value_to_double(live.pairs[i].val) > 0)
 			return false;
-	return stress_number(live, PIPELINE_RATE, stress_number(live, "cpu_avg", 0)) == 0;
+	return stress_number(live, TICK_QUERY_RATE, stress_number(live, "cpu_avg", 0)) == 0;
 }
 
 /* A gauge that the spec does not describe counts as a total, or as a backlog if it is zero
@@ -225,7 +225,7 @@ add_builtin_metrics(struct model *m, struct value live, bool idle)
 	double errors = stress_number(live, "error_rate", 0);
 
 	m->rate = idle ? (double)STRESS_NOMINAL_RATE * m->replicas :
-			 stress_number(live, PIPELINE_RATE, 0);
+			 stress_number(live, TICK_QUERY_RATE, 0);
 	m->has_cpu = !idle && cpu > 0 && cpu < KNEE;
 	m->utilization = cpu > 0 ? MIN(cpu, KNEE) : NOMINAL_UTILIZATION;
 	/* The scenarios start from a healthy service, also during an incident. */
@@ -243,7 +243,7 @@ add_builtin_metrics(struct model *m, struct value live, bool idle)
 		{ "memory_avg", CONSTANT, stress_number(live, "memory_avg", NOMINAL_MEMORY) },
 		{ "p99_latency_ms", LATENCY, 1 },
 		{ "rejected_rate", CONSTANT, 0 },
-		{ PIPELINE_RATE, LOAD, m->rate },
+		{ TICK_QUERY_RATE, LOAD, m->rate },
 		{ "slow_rate", SLOW, 1 },
 	};
 
@@ -281,9 +281,9 @@ model_init(struct model *m, struct stress *s)
 		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
 		.forecast = wire_get(input, "forecast") };
 	row_target_spec_read(s->specs[STRESS_ACTIVE], &m->spec);
-	pipeline_scale_settings(s->subject->active.policy, s->result->key, s->specs[STRESS_ACTIVE],
+	policy_scale_settings(s->subject->active.policy, s->result->key, s->specs[STRESS_ACTIVE],
 	    &m->settings[STRESS_ACTIVE]);
-	pipeline_scale_settings(s->subject->candidate.policy, s->result->key,
+	policy_scale_settings(s->subject->candidate.policy, s->result->key,
 	    s->specs[STRESS_CANDIDATE], &m->settings[STRESS_CANDIDATE]);
 	add_builtin_metrics(m, live, idle);
 	add_gauges(m, live, idle);
@@ -360,7 +360,7 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 	double cpu = MIN(get_reported(m, "cpu_avg", signals), METRIC_GAUGE_MAX);
 	double memory = MIN(get_reported(m, "memory_avg", signals), METRIC_GAUGE_MAX);
 	double latency_ms = get_reported(m, "p99_latency_ms", signals);
-	double rate = get_reported(m, PIPELINE_RATE, signals);
+	double rate = get_reported(m, TICK_QUERY_RATE, signals);
 	struct metric_gauge gauges[METRIC_GAUGES_MAX];
 	struct metric_bucket bucket = { .gauges = gauges };
 	struct metric_sums *sums = &bucket.sums;
@@ -474,10 +474,10 @@ run_tick(const struct model *m, struct run *run, int slot, const double signals[
 	}
 	if (value_defined(samples))
 		value_to_msgpack(samples, &encoded);
-	if (value_defined(wire_get(queried, PIPELINE_RATE)))
-		queried = value_object_with(arena, queried, value_string_c(PIPELINE_RATE_BEFORE),
+	if (value_defined(wire_get(queried, TICK_QUERY_RATE)))
+		queried = value_object_with(arena, queried, value_string_c(TICK_QUERY_RATE_BEFORE),
 		    metric_round(arena,
-			stress_number(queried, PIPELINE_RATE, 0) * earlier_load / signals[LOAD]));
+			stress_number(queried, TICK_QUERY_RATE, 0) * earlier_load / signals[LOAD]));
 	s->tick.queried = OBJECT(arena, { s->result->key.p, queried });
 	s->tick.recorded_forecast = forecast_value(m, signals[LOAD]);
 	set_circuits(m, slot > 0 && run->scenario->opens_circuit);

@@ -16,7 +16,7 @@
  * A week takes 350 bytes. They are written once an hour, and when the hour's
  * range changes. Damaged data reads as unknown. */
 #include "base/ascii.h"
-#include "decision/decision.h"
+#include "decision/scaling/scaling.h"
 
 enum {
 	DAY = 24, /* Hours. */

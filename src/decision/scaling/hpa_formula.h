@@ -7,7 +7,7 @@
 
 #include "api/row/metric_entry.h"
 #include "api/wire/sample.h"
-#include "decision/decision.h"
+#include "decision/scaling/scaling.h"
 
 /* Computes the replicas for one entry of `metrics` from its sample, before bounds and
  * stabilization. It reads the tolerances and the replica counts of `in`. Returns false

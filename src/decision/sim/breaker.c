@@ -1,7 +1,7 @@
 /* Regent's circuit breaker in the simulator, with the production window store,
  * pipeline and policy.
  *
- * Agents report each second after it ends. A tick is evaluated PIPELINE_LATE_S
+ * Agents report each second after it ends. A tick is evaluated TICK_LATE_S
  * after its time, and its decision reaches the agents one by one, starting
  * DELIVERY_MS later. They enforce it like src/agent/breaker/admission.c, and
  * count calls as they do for the shared-memory client. */
@@ -148,8 +148,7 @@ count_instances(const struct sim_ctx *loop)
 static bool
 has_circuit(const struct sim_ctx *loop)
 {
-	return loop->options->policy == NULL ||
-	    pipeline_policy_has_circuits(loop->options->policy) ||
+	return loop->options->policy == NULL || policy_has_circuits(loop->options->policy) ||
 	    value_defined(loop->scenario->circuit) || value_defined(loop->options->circuit);
 }
 
@@ -161,7 +160,7 @@ apply_settings(struct regent *r)
 
 	row_circuit_read(r->object.driver.row, &row);
 	r->is_observed = row.spec.mode == ROW_OBSERVE || !has_circuit(r->loop);
-	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw, &settings);
+	policy_breaker_settings(r->loop->options->policy, row.key, row.spec.raw, &settings);
 	r->settings = settings;
 	if (settings.slow_ms != 0)
 		r->loop->slow_ms = settings.slow_ms;
@@ -356,13 +355,13 @@ get_series(const struct regent *r, const struct call *call)
 	return reporter_series(r->object.reporter, call->agent, call->instance);
 }
 
-static void publish(struct regent *r, const struct pipeline_result *result, int64_t at_ms);
+static void publish(struct regent *r, const struct tick_result *result, int64_t at_ms);
 
 /* Sends a trip to the leader at once, as agent/sync/waker.c does. */
 static void
 announce_trip(struct regent *r, size_t agent, struct str key)
 {
-	struct pipeline_result result;
+	struct tick_result result;
 	struct metric_bucket bucket;
 
 	if (!trip_announce(&r->trips[agent].trip, key, wall_ns(r->loop->now_ms), &bucket))
@@ -515,7 +514,7 @@ report_transitions(const struct regent *r, int64_t at_s)
 }
 
 static void
-publish(struct regent *r, const struct pipeline_result *result, int64_t at_ms)
+publish(struct regent *r, const struct tick_result *result, int64_t at_ms)
 {
 	r->opened += result->opened;
 	if (value_defined(result->row) && !result->memory_only) {
@@ -529,14 +528,14 @@ static enum err
 regent_second(void *rule, int64_t at_s, const char **ret_note, struct diag *diag)
 {
 	struct regent *r = rule;
-	struct pipeline_result result;
+	struct tick_result result;
 
 	if ((size_t)r->loop->scenario->agents * r->n_instances > SERIES_MAX)
 		return err_set(diag, ERR_LIMIT,
 		    "with `each: instance`, agents times instances must be at most %d", SERIES_MAX);
 	if (at_s > 0)
 		send_reports(r, SIM_BEGIN_S + at_s - 1);
-	if (at_s <= PIPELINE_LATE_S || !has_circuit(r->loop))
+	if (at_s <= TICK_LATE_S || !has_circuit(r->loop))
 		return OK;
 	if (!sim_object_begin_tick(&r->object, at_s))
 		return OK;

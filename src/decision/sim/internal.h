@@ -213,7 +213,7 @@ struct sim_object {
 	struct driver driver;
 	const char *key; /* In the simulation's arena. */
 	struct reporter *reporter; /* Reports the object's calls. */
-	struct pipeline_tick tick; /* Refers to the policy and the reporter's windows. */
+	struct tick tick; /* Refers to the policy and the reporter's windows. */
 	struct arena *tick_arena; /* Reset for each tick. */
 };
 /* Initializes an object. Calls are reported separately for `n_instances` instances. */
@@ -230,11 +230,11 @@ bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
 /* Decides on an event at `at_ms`, if there is one and a leader. Returns true if that committed a
  * decision. A policy's failure is left to the next tick. */
 bool sim_object_event(struct sim_object *sim_object, int64_t at_ms,
-    const struct pipeline_observed *observed, struct pipeline_result *ret);
+    const struct pipeline_observed *observed, struct tick_result *ret);
 /* Runs that tick, like driver_tick(). Returns ERR_EVAL if the policy failed. A real
  * cluster would keep the current state, but the policy's author needs to know. */
 MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
-    const struct pipeline_observed *observed, struct pipeline_result *ret, struct diag *diag);
+    const struct pipeline_observed *observed, struct tick_result *ret, struct diag *diag);
 /* Passes a change to the `decided` callback, if there is one. */
 void sim_object_notify(const struct sim_object *sim_object, int64_t at_s, const char *object,
     struct value previous, struct value current);

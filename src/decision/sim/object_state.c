@@ -49,7 +49,7 @@ void
 sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop, enum row_object kind,
     size_t n_instances)
 {
-	const struct pipeline_active active = { .policy = loop->options->policy,
+	const struct policy_active active = { .policy = loop->options->policy,
 		.version = kind == ROW_TARGET,
 		.activation = kind == ROW_TARGET };
 
@@ -59,8 +59,8 @@ sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop, enum row_ob
 	driver_init(&sim_object->driver, kind, str_from_c(sim_object->key), build_spec(loop, kind),
 	    (uint32_t)loop->scenario->instances);
 	sim_object->reporter = reporter_new(loop, kind, sim_object->driver.row, n_instances);
-	sim_object->tick = pipeline_tick_init(reporter_windows(sim_object->reporter), 0,
-	    (kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) * NS_PER_S, &active);
+	sim_object->tick = tick_init(reporter_windows(sim_object->reporter), 0,
+	    (kind == ROW_CIRCUIT ? TICK_CIRCUIT_S : TICK_SCALE_S) * NS_PER_S, &active);
 	sim_object->tick.cancel = loop->options->cancel;
 	sim_object->tick.fuel_used = loop->options->fuel_used;
 }
@@ -87,15 +87,15 @@ bool
 sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s)
 {
 	arena_reset(sim_object->tick_arena);
-	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S;
+	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - TICK_LATE_S) * NS_PER_S;
 	return has_leader(sim_object->sim->scenario, at_s);
 }
 
 bool
 sim_object_event(struct sim_object *sim_object, int64_t at_ms,
-    const struct pipeline_observed *observed, struct pipeline_result *ret)
+    const struct pipeline_observed *observed, struct tick_result *ret)
 {
-	struct pipeline_tick tick = sim_object->tick;
+	struct tick tick = sim_object->tick;
 
 	if (!reporter_take_event(sim_object->reporter) ||
 	    !has_leader(sim_object->sim->scenario, at_ms / 1000))
@@ -113,21 +113,21 @@ sim_object_event(struct sim_object *sim_object, int64_t at_ms,
 
 enum err
 sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *observed,
-    struct pipeline_result *ret, struct diag *diag)
+    struct tick_result *ret, struct diag *diag)
 {
 	driver_tick(&sim_object->driver, &sim_object->tick, observed, sim_object->tick_arena, ret);
 	switch (ret->failure) {
-	case PIPELINE_ERROR:
-	case PIPELINE_OUT_OF_FUEL:
-	case PIPELINE_UNUSABLE:
-	case PIPELINE_BAD_SPEC:
-	case PIPELINE_BAD_MEMORY:
+	case TICK_ERROR:
+	case TICK_OUT_OF_FUEL:
+	case TICK_UNUSABLE:
+	case TICK_BAD_SPEC:
+	case TICK_BAD_MEMORY:
 		return err_set(diag, ERR_EVAL, "%s: %s", sim_object->key, ret->text);
-	case PIPELINE_OK:
-	case PIPELINE_NOT_EVALUATED:
-	case PIPELINE_NO_POLICY:
-	case PIPELINE_UNDEFINED:
-	case PIPELINE_CANCELLED:
+	case TICK_OK:
+	case TICK_NOT_EVALUATED:
+	case TICK_NO_POLICY:
+	case TICK_UNDEFINED:
+	case TICK_CANCELLED:
 		break;
 	}
 	return OK;

@@ -83,7 +83,7 @@ begin_tick(struct target *t, int64_t at_s)
 		IGNORE_RESULT(forecaster_decode(t->forecaster, buf_str(&t->checkpoint)));
 		return false;
 	}
-	if ((at_s - PIPELINE_LATE_S) % FORECAST_CHECKPOINT_S == 0) {
+	if ((at_s - TICK_LATE_S) % FORECAST_CHECKPOINT_S == 0) {
 		buf_clear(&t->checkpoint);
 		forecaster_encode(t->forecaster, &t->checkpoint);
 	}
@@ -106,8 +106,8 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, uns
 		.requested_known = true,
 		.requested = t->decided,
 		.forecaster = t->forecaster,
-		.at_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
-	struct pipeline_result result;
+		.at_ns = (SIM_BEGIN_S + at_s - TICK_LATE_S) * NS_PER_S };
+	struct tick_result result;
 	unsigned previous = t->decided;
 
 	*desired = t->decided;
@@ -120,8 +120,8 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, uns
 			reporter_load(t->object.reporter, t->loop->cpu, SIM_BEGIN_S + at_s - 1);
 		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
 	}
-	if (at_s > PIPELINE_LATE_S && (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S == 0 &&
-	    begin_tick(t, at_s) && sim_object_tick(&t->object, &observed, &result, diag) != OK)
+	if (at_s > TICK_LATE_S && (at_s - TICK_LATE_S) % TICK_SCALE_S == 0 && begin_tick(t, at_s) &&
+	    sim_object_tick(&t->object, &observed, &result, diag) != OK)
 		return ERR_EVAL;
 	IGNORE_RESULT(sim_object_event(&t->object, at_s * 1000, &observed, &result));
 	t->decided = t->object.driver.desired;

@@ -178,7 +178,7 @@ spec_read(const struct reader *r, const char *at, enum row_object kind, struct v
 
 	if (v.tag != VALUE_OBJECT)
 		return invalid(r, at, "must be an object");
-	if (pipeline_check_test_spec(r->arena, kind, v, &cause) != OK)
+	if (policy_check_test_spec(r->arena, kind, v, &cause) != OK)
 		return invalid(r, at, cause.text);
 	*ret = v;
 	return OK;

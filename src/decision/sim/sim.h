@@ -153,7 +153,7 @@ struct sim_run_options {
 	 * target's key (NULL = eu/loop/deployment/NAME); the circuit has the
 	 * same namespace and name. The specs may be undefined, and take
 	 * precedence over the scenario's. */
-	const struct pipeline_policy *policy;
+	const struct policy *policy;
 	const char *key;
 	struct value circuit, target;
 	/* Optional. Called for each second, in order, after its calls have ended
@@ -171,7 +171,7 @@ struct sim_run_options {
 	/* Optional. Called after each second; an error ends the run. */
 	enum err (*check_limits)(void *ctx, const struct sim_second *second, struct diag *diag);
 	void *ctx;
-	/* Passed to struct pipeline_tick. */
+	/* Passed to struct tick. */
 	const atomic_bool *cancel;
 	uint64_t *fuel_used;
 };
@@ -249,7 +249,7 @@ struct sim_trace_options {
 	double budget;
 	uint64_t mean_replicas; /* Replicas that the mean load keeps fully busy. */
 	uint64_t seed;
-	const struct pipeline_policy *policy; /* As in struct sim_run_options. */
+	const struct policy *policy; /* As in struct sim_run_options. */
 	const char *key;
 	/* Optional. Called for each step, in order. */
 	void (*step)(void *ctx, const struct fluid_step *step);

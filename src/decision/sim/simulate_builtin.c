@@ -100,8 +100,8 @@ build_result(const struct simulation *s, const struct sim_run_result *result)
 /* Parses the target's key, on which settings depend. Sets *ret to NULL if there
  * is none. */
 static enum err
-key_read(struct arena *arena, const struct pipeline_policy *policy, struct value target,
-    const char **ret, struct diag *diag)
+key_read(struct arena *arena, const struct policy *policy, struct value target, const char **ret,
+    struct diag *diag)
 {
 	struct row_test_scenario spec;
 	struct window_watch watch;
@@ -131,7 +131,7 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret, str
 		.ctx = &s,
 		.cancel = call->cancel,
 		.fuel_used = &s.fuel };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct sim_scenario scenario;
 	struct sim_run_result result;
 	enum err e = sim_scenario_read(call->arena, call->args[0], &scenario, diag);
@@ -146,7 +146,7 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret, str
 		e = sim_run_scenario(&scenario, &options, &result, diag);
 	if (e == OK)
 		*ret = build_result(&s, &result);
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	return e;
 }
 

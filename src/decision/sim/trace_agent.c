@@ -8,7 +8,7 @@
 
 /* The model resizes the service only between steps. They are shifted to end
  * when a decision takes effect: one second after its tick is evaluated. */
-enum { OFFSET_S = PIPELINE_LATE_S + 1 };
+enum { OFFSET_S = TICK_LATE_S + 1 };
 /* Responses faster than this share of the mean go to one histogram bucket. */
 #define FASTEST 0.25
 

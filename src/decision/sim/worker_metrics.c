@@ -140,7 +140,7 @@ query(struct worker_metrics *m)
 
 	arena_reset(arena);
 	rate = result_value(arena, known, c.calls / (double)c.at_s);
-	return OBJECT(arena, { PIPELINE_RATE, rate }, { PIPELINE_RATE_BEFORE, rate },
+	return OBJECT(arena, { TICK_QUERY_RATE, rate }, { TICK_QUERY_RATE_BEFORE, rate },
 	    { "error_rate", result_value(arena, has_calls, c.errors / MAX(c.calls, 1)) },
 	    { "mean_latency_ms",
 		result_value(arena, has_calls, 1000 * c.latency_s / MAX(c.calls, 1)) },
@@ -174,8 +174,7 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 	m->cpu[at_s % SIM_HPA_RATE_S] = second->cpu * second->ready;
 	m->sim->cpu = second->cpu;
 	m->sim->is_silent = second->no_metrics;
-	if (reporter != NULL && m->sim->scenario->scrape_s != 0 &&
-	    m->now.at_s % PIPELINE_SCALE_S == 0)
+	if (reporter != NULL && m->sim->scenario->scrape_s != 0 && m->now.at_s % TICK_SCALE_S == 0)
 		m->sim->queried = query(m);
 }
 

@@ -10,7 +10,7 @@ enum { HOUR_S = 3600 };
 static int64_t
 baseline_hour(const struct object *object)
 {
-	return (object_tick_s(object) + (int64_t)(pipeline_seed(object->key, 0) % HOUR_S)) / HOUR_S;
+	return (object_tick_s(object) + (int64_t)(policy_seed(object->key, 0) % HOUR_S)) / HOUR_S;
 }
 
 static const char *
@@ -33,7 +33,7 @@ describe_divergence(const struct target_ctx *d, uint32_t desired, bool was_diver
 	const struct pipeline_shadow *shadow = d->object.tick->shadow;
 	struct baseline_band candidate;
 
-	if (shadow == NULL || !shadow->evaluated || shadow->candidate_result.failure != PIPELINE_OK)
+	if (shadow == NULL || !shadow->evaluated || shadow->candidate_result.failure != TICK_OK)
 		return NULL;
 	candidate.low = candidate.high = shadow->candidate_result.desired;
 	return !baseline_is_anomalous(&candidate, desired, d->settings.anomaly_threshold_percent,

@@ -102,11 +102,11 @@ read_sample(struct target_ctx *d)
 	    value_string_c("metrics"));
 	double rejected_share = get_metric(metrics, "rejected_rate");
 	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
-		.completed = get_metric(metrics, PIPELINE_RATE),
+		.completed = get_metric(metrics, TICK_QUERY_RATE),
 		.error_share = MIN(get_metric(metrics, "error_rate"), 1),
 		.cpu = get_load(d, metrics, STR("cpu_avg")),
 		.range_s = (unsigned)query_timing(value_get(d->object.queries,
-						      value_string_c(PIPELINE_RATE)))
+						      value_string_c(TICK_QUERY_RATE)))
 			       .range_s,
 		.ready = in->ready_known ? in->ready : in->observed,
 		.scrape_s = get_metric(metrics, "scrape_duration_ms") / 1000,
@@ -128,7 +128,7 @@ read_sample(struct target_ctx *d)
 		s.rejected = (double)window->sums.rejected / window->window_s;
 	else if (rejected_share > 0 && s.completed > 0)
 		s.rejected = s.completed * rejected_share / (1 - rejected_share);
-	s.completed = get_load(d, metrics, STR(PIPELINE_RATE));
+	s.completed = get_load(d, metrics, STR(TICK_QUERY_RATE));
 	return s;
 }
 
@@ -257,7 +257,7 @@ summarize(struct arena *arena, const struct forecast *f)
 static struct value
 forecast_value(struct arena *arena, const struct forecast *f)
 {
-	static const char *const signals[] = { [FORECAST_REQUEST_RATE] = PIPELINE_RATE,
+	static const char *const signals[] = { [FORECAST_REQUEST_RATE] = TICK_QUERY_RATE,
 		[FORECAST_CPU] = "cpu",
 		[FORECAST_METRIC] = "metric" };
 	const char *activity = activities[f->activity].name;

@@ -55,7 +55,7 @@ add_member(struct group_budgets *budgets, struct arena *arena, const struct row_
 	struct group_member member = { .key = key,
 		.index = index,
 		/* This qualifies the name with the region and the namespace. */
-		.name = pipeline_metric_key(arena, key, group->name),
+		.name = tick_metric_key(arena, key, group->name),
 		.max = MIN(group->max, (uint64_t)UINT32_MAX),
 		.weight = MIN(MAX(group->weight, UINT64_C(1)), (uint64_t)SPEC_WEIGHT_MAX),
 		.priority = group->priority,
@@ -66,7 +66,7 @@ add_member(struct group_budgets *budgets, struct arena *arena, const struct row_
 
 void
 group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
-    const struct pipeline_result *result, size_t index)
+    const struct tick_result *result, size_t index)
 {
 	bool evaluated = result != NULL && result->claim.known;
 	struct row_target target;

@@ -3,7 +3,7 @@
  *
  * A tick first evaluates every target without a limit, and adds the result
  * here. It then evaluates again those that must be limited, with their
- * allowance in pipeline_tick. No state is kept between ticks.
+ * allowance in tick. No state is kept between ticks.
  *
  * Invariants:
  * 1. A target grows only into capacity that is free before the tick. A replica
@@ -38,7 +38,7 @@ struct group_budgets { /* The grouped targets of one tick; zero-initialize. */
  * `result` is its unlimited result, or NULL if it was not evaluated at this
  * tick, in which case it keeps its size. */
 void group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
-    const struct pipeline_result *result, size_t index);
+    const struct tick_result *result, size_t index);
 
 /* Adds a target that is in a group, as if it wanted to keep its size. The group can reduce it
  * only if `is_scaled` is set. */

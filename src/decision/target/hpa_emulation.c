@@ -12,12 +12,12 @@ enum scale_emulation
 target_emulation(const struct target_ctx *d)
 {
 	const struct row_target_spec *spec = &d->object.target->spec;
-	const struct pipeline_policy *policy;
+	const struct policy *policy;
 
 	if (d->settings.emulate == SCALE_EMULATE_OFF || d->object.tracked.len == 0 ||
 	    value_defined(spec->slo))
 		return SCALE_EMULATE_OFF;
-	policy = pipeline_scaling_policy(&d->object.tick->active);
+	policy = policy_for_scaling(&d->object.tick->active);
 	return policy != NULL && policy->has_self_tuning ?
 	    (enum scale_emulation)d->settings.emulate :
 	    SCALE_EMULATE_OFF;

@@ -298,9 +298,9 @@ add_gauges(struct survey *s)
 static bool
 is_idle(const struct survey *s)
 {
-	struct value rate = value_get(s->metrics, value_string_c(PIPELINE_RATE));
+	struct value rate = value_get(s->metrics, value_string_c(TICK_QUERY_RATE));
 
-	if (has_member(s->queries, STR(PIPELINE_RATE)))
+	if (has_member(s->queries, STR(TICK_QUERY_RATE)))
 		return value_is_number(rate) && value_to_double(rate) == 0;
 	if (!value_defined(rate))
 		return s->d->memory->reported_s[MEASURE_CALLS] != 0;
@@ -321,7 +321,7 @@ target_add_metric_status(struct target_ctx *d)
 		.pairs = arena_array(arena, STATUS_MAX, sizeof(*s.pairs)) };
 
 	window_store_freshness(object->tick->windows,
-	    pipeline_metric_key(arena, object->key, object->service), object_tick_s(object),
+	    tick_metric_key(arena, object->key, object->service), object_tick_s(object),
 	    &s.freshness);
 	s.idle = is_idle(&s);
 	add_queries(&s);

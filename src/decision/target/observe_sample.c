@@ -170,7 +170,7 @@ target_observe_sample(struct target_ctx *d, const struct scale_decision *decisio
 	if (s.goal == OBSERVE_GOAL_NONE || value_defined(target->spec.slo))
 		add_implicit_goal(d, value_defined(target->spec.slo), &s);
 	else if (own != NULL && own->tick_ns != in->tick_ns &&
-	    pipeline_scaling_policy(&d->object.tick->active) == pipeline_default_policy())
+	    policy_for_scaling(&d->object.tick->active) == policy_default())
 		advance_own_size(d, exact, decision->desired, own, &s);
 	return s;
 }

@@ -80,7 +80,7 @@ has_no_reports(const struct target_ctx *d, const struct window_stats *window)
 
 	return sums->requests + sums->cpu_n + sums->memory_n + window->latency.total == 0 &&
 	    d->memory->reported_s[MEASURE_CALLS] == 0 &&
-	    (window_request_rate(window, false) < 0 || spec_names_source(d, PIPELINE_RATE)) &&
+	    (window_request_rate(window, false) < 0 || spec_names_source(d, TICK_QUERY_RATE)) &&
 	    scaling_spec_gauges(d->object.arena, &d->object.target->spec).len == 0;
 }
 
@@ -97,7 +97,7 @@ target_select_sources(struct target_ctx *d, const struct pipeline_observed *obse
 	if (!value_defined(d->raw_samples))
 		d->raw_samples = wire_get(value_get(object->tick->queried,
 					      value_string(object->key)),
-		    PIPELINE_SAMPLED);
+		    TICK_QUERY_SAMPLED);
 	if (!windows[0]->known || (!value_defined(d->raw_samples) && !polls))
 		return;
 	cpu = utilization_is_measured(d, "cpu_avg");

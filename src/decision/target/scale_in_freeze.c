@@ -108,7 +108,7 @@ index_by_service(struct arena *arena, struct value rows, int64_t tick_ns)
 }
 
 void
-pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena, struct value rows)
+pipeline_tick_circuits(struct tick *tick, struct arena *arena, struct value rows)
 {
 	struct value_pair *pairs = arena_array(arena, rows.len, sizeof(*pairs));
 

@@ -24,7 +24,7 @@ scale_metrics(struct arena *arena, struct value metrics, double load)
 	for (uint32_t i = 0; i < metrics.len; i++)
 		if (value_is_number(pairs[i].val) &&
 		    isfinite(value_to_double(pairs[i].val) * load) &&
-		    !value_eq(pairs[i].key, value_string_c(PIPELINE_RATE)))
+		    !value_eq(pairs[i].key, value_string_c(TICK_QUERY_RATE)))
 			pairs[i].val = metric_round(arena, value_to_double(pairs[i].val) * load);
 	return value_object_from(pairs, metrics.len);
 }
@@ -95,7 +95,7 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
     const struct scale_decision *decision, struct pipeline_shadow *shadow)
 {
 	struct pipeline_version_result *a = &shadow->active_result, *b = &shadow->candidate_result;
-	struct pipeline_tick tick = *first->object.tick;
+	struct tick tick = *first->object.tick;
 	struct arena *arena = first->object.arena;
 	struct target_ctx second = *first;
 	struct scale_memory memory = *previous;
@@ -104,10 +104,10 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
 	tick.active = shadow->active;
 	second.object.tick = &tick;
 	second.object.spec_layer = NULL;
-	second.object.failure = PIPELINE_OK;
+	second.object.failure = TICK_OK;
 	second.object.text = "";
 	object_scale_settings(&second.object, &second.settings);
-	shadow->setting = pipeline_compare_targets(&first->settings, &second.settings);
+	shadow->setting = policy_compare_targets(&first->settings, &second.settings);
 	if (shadow->setting.name != NULL)
 		second.input = value_object_with(arena, second.input, value_string_c("spec"),
 		    spec_value(arena, &second.object.target->spec, &second.settings));

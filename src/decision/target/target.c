@@ -60,8 +60,8 @@ rates_are_queried(struct target_ctx *d)
 {
 	struct decision_evidence *evidence = &d->in.evidence;
 	struct value all = value_get(d->object.tick->queried, value_string(d->object.key));
-	struct value now = value_get(all, value_string_c(PIPELINE_RATE));
-	struct value before = value_get(all, value_string_c(PIPELINE_RATE_BEFORE));
+	struct value now = value_get(all, value_string_c(TICK_QUERY_RATE));
+	struct value before = value_get(all, value_string_c(TICK_QUERY_RATE_BEFORE));
 
 	if (value_is_number(now) && value_is_number(before)) {
 		evidence->rate = value_to_double(now);
@@ -93,8 +93,8 @@ static void
 windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 {
 	struct object *object = &d->object;
-	const struct pipeline_tick *tick = object->tick;
-	struct str key = pipeline_metric_key(object->arena, object->key, object->service);
+	const struct tick *tick = object->tick;
+	struct str key = tick_metric_key(object->arena, object->key, object->service);
 	const struct window_stats *long_window = &d->windows->long_window;
 	struct decision_evidence *evidence = &d->in.evidence;
 
@@ -173,8 +173,8 @@ apply_surge(struct target_ctx *d)
 
 	if (!allows_surge(d) ||
 	    !window_store_surge(object->tick->windows,
-		pipeline_metric_key(object->arena, object->key, object->service),
-		object_tick_s(object), &surge))
+		tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
+		&surge))
 		return false;
 	IGNORE_RESULT(raise_to_surge(&d->windows->short_window, &surge));
 	d->in.is_surge = raise_to_surge(&d->windows->long_window, &surge);
@@ -333,7 +333,7 @@ propose(void *ctx, const struct scale_variant *variant)
 	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
 	struct row_input short_input;
 
-	what_if.failure = PIPELINE_OK;
+	what_if.failure = TICK_OK;
 	if (variant->short_window) {
 		/* If a test omits the short window, it equals the long one. */
 		row_input_read(d->parsed.window.recent, &short_input);
@@ -401,7 +401,7 @@ void
 target_begin(struct target_ctx *d, uint32_t desired)
 {
 	struct object *object = &d->object;
-	const struct pipeline_tick *tick = object->tick;
+	const struct tick *tick = object->tick;
 	const struct row_target_spec *spec = &object->target->spec;
 	struct scale_input *in = &d->in;
 
@@ -435,7 +435,7 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	in->signal = target_signal;
 	if (in->emulate != SCALE_EMULATE_OFF)
 		target_emulate_hpa(d);
-	in->proposal = object->failure == PIPELINE_BAD_SPEC ?
+	in->proposal = object->failure == TICK_BAD_SPEC ?
 	    (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text } :
 	    evaluate_scaling(object, d->input, &d->settings,
 		in->observed_known ? in->observed : in->desired);
@@ -516,9 +516,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 static struct value
 failure_value(const struct object *object)
 {
-	return object->failure == PIPELINE_OK ?
-	    VALUE_UNDEF :
-	    value_string_c(pipeline_failure_name(object->failure));
+	return object->failure == TICK_OK ? VALUE_UNDEF :
+					    value_string_c(tick_failure_name(object->failure));
 }
 
 static struct value
@@ -700,7 +699,7 @@ build_explanation(struct target_ctx *d, const struct scale_decision *decision)
 }
 
 static void
-summarize(const struct target_ctx *d, struct pipeline_result *ret)
+summarize(const struct target_ctx *d, struct tick_result *ret)
 {
 	const struct row_target *target = d->object.target;
 	const struct row_actuator *actuator = &target->spec.actuator;
@@ -725,15 +724,15 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),
 		.needs_metrics = d->in.has_metric_source ||
-		    (d->settings.schedule.n == 0 && d->object.failure == PIPELINE_UNDEFINED),
+		    (d->settings.schedule.n == 0 && d->object.failure == TICK_UNDEFINED),
 		.overridden = d->in.override != NULL || scaling_spec_is_paused(&target->spec) };
 	if (!scaling_spec_slo(&target->spec, &ret->spec.slo_ms, &budget))
 		ret->spec.slo_ms = 0;
 }
 
 void
-pipeline_target(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret)
+pipeline_target(const struct tick *tick, struct value row, const struct pipeline_observed *observed,
+    struct arena *arena, struct tick_result *ret)
 {
 	struct target_windows windows;
 	struct scale_memory memory, previous;
@@ -742,13 +741,13 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	struct row_target target;
 	struct diag cause = { 0 };
 
-	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "", .input = VALUE_UNDEF };
+	*ret = (struct tick_result){ .row = VALUE_UNDEF, .text = "", .input = VALUE_UNDEF };
 	row_target_read(row, &target);
 	if (!object_init_target(&d.object, tick, &target, arena))
 		return;
 	object_scale_settings(&d.object, &d.settings);
 	if (scale_memory_read(target.memory, &memory, &cause) != OK) {
-		object_fail(&d.object, PIPELINE_BAD_MEMORY, "%s", cause.text);
+		object_fail(&d.object, TICK_BAD_MEMORY, "%s", cause.text);
 		ret->failure = d.object.failure;
 		ret->text = d.object.text;
 		object_fini(&d.object);

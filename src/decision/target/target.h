@@ -47,8 +47,8 @@ struct pipeline_observed { /* The actuator's latest report. */
 
 /* The result of one bundle version for a target, in a shadow evaluation. */
 struct pipeline_version_result {
-	enum pipeline_failure failure;
-	const char *text; /* As in struct pipeline_result. */
+	enum tick_failure failure;
+	const char *text; /* As in struct tick_result. */
 	uint32_t desired; /* The count after the guards. */
 	uint32_t settled; /* The count once their delays have passed. */
 };
@@ -56,7 +56,7 @@ struct pipeline_version_result {
 /* A candidate version that is evaluated on the same input as the active one.
  * Its only effect is to flag targets on which the two diverge. */
 struct pipeline_shadow {
-	struct pipeline_active active;
+	struct policy_active active;
 	/* The candidate's guard state. Zero-initialize it; the current size
 	 * then counts as its last recommendation. */
 	struct scale_memory memory;
@@ -66,12 +66,12 @@ struct pipeline_shadow {
 };
 
 /* Makes the circuit `rows` available to targets. The array must outlive the tick. */
-void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena, struct value rows);
+void pipeline_tick_circuits(struct tick *tick, struct arena *arena, struct value rows);
 
 /* Decides one target from its stored row. The result is allocated in `arena`.
  * It is empty unless the row's last tick is earlier than this one. */
-void pipeline_target(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret);
+void pipeline_target(const struct tick *tick, struct value row,
+    const struct pipeline_observed *observed, struct arena *arena, struct tick_result *ret);
 
 /* Returns true if a request should start a replica of the target: it is at zero,
  * and no operator holds it there. */

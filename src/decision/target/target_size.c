@@ -169,7 +169,7 @@ target_size_end(struct target_ctx *d, const struct scale_decision *decision)
 double
 rate_activation(const struct row_target_spec *spec)
 {
-	struct value activation = scaling_spec_entry(spec, STR(PIPELINE_RATE)).activation;
+	struct value activation = scaling_spec_entry(spec, STR(TICK_QUERY_RATE)).activation;
 
 	return value_is_number(activation) ? value_to_double(activation) : 0;
 }

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 struct applier;
 struct applier_view; /* state at one index, for a snapshot */

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "storage/raft/libraft.h"
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 /* Per-follower progress. Initialize it with zeros. */
 struct commit_notifier {

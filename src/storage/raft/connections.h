@@ -8,7 +8,7 @@
 
 #include <raft.h>
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 #include "storage/raft/member_file.h"
 #include "storage/raft/rejoin.h"
 

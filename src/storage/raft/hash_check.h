@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 enum {
 	HASH_CHECK_ENTRIES = 4096, /* recent digests kept */

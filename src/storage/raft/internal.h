@@ -1,4 +1,4 @@
-/* Internal state of a Raft node, shared by node.c, membership.c, read_index.c
+/* Internal state of a Raft node, shared by cluster.c, membership.c, read_index.c
  * and peer_monitor.c. Loop thread only. */
 #pragma once
 

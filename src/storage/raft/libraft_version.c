@@ -1,5 +1,5 @@
 /* Looks the version up at run time, because libraft 0.15 has no function for it. */
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 #include <dlfcn.h>
 #include <raft.h>

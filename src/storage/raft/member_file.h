@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 enum {
 	MEMBER_RANDOM_SIZE = 16,

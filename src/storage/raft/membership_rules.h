@@ -6,7 +6,7 @@
  * available voters than the new quorum. */
 #pragma once
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 enum { PROMOTION_LAG_MAX = 4096 /* largest lag, in entries, for promotion */ };
 

@@ -144,12 +144,11 @@ report_second(struct simulation *p, int64_t second)
 
 /* Runs the scenario until the breaker first rejects calls, or to its end. */
 static struct outcome
-simulate(const struct scenario *s, uint64_t seed, const struct pipeline_policy *policy,
-    struct value row)
+simulate(const struct scenario *s, uint64_t seed, const struct policy *policy, struct value row)
 {
 	struct simulation p = { .s = s, .fleet = window_store_new(), .arena = arena_new() };
-	struct pipeline_tick tick = pipeline_tick_init(p.fleet, 0, NS_PER_S,
-	    &(struct pipeline_active){ .policy = policy });
+	struct tick tick = tick_init(p.fleet, 0, NS_PER_S,
+	    &(struct policy_active){ .policy = policy });
 	struct outcome outcome = { .opened_s = -1, .low_volume = true };
 	unsigned a;
 	int64_t now;
@@ -158,7 +157,7 @@ simulate(const struct scenario *s, uint64_t seed, const struct pipeline_policy *
 	for (a = 0; a < AGENTS; a++)
 		p.pending[a] = rng_double(&p.rng);
 	for (now = 0; now < s->length_s && outcome.opened_s < 0; now++) {
-		struct pipeline_result result;
+		struct tick_result result;
 
 		report_second(&p, now);
 		arena_reset(p.arena);
@@ -166,7 +165,7 @@ simulate(const struct scenario *s, uint64_t seed, const struct pipeline_policy *
 		pipeline_circuit(&tick, row, p.arena, &result);
 		/* The circuit is open or is shedding load. */
 		if (result.state != ROW_CLOSED)
-			outcome.opened_s = now + 1 + PIPELINE_LATE_S;
+			outcome.opened_s = now + 1 + TICK_LATE_S;
 		if (now >= WINDOW_S && strcmp(result.limited_by, "evidence") != 0)
 			outcome.low_volume = false;
 	}
@@ -215,7 +214,7 @@ print_settings(unsigned n)
 }
 
 static void
-run(const struct pipeline_policy *policy, struct value row, unsigned n)
+run(const struct policy *policy, struct value row, unsigned n)
 {
 	struct counts counts[3] = { { 0 } };
 	struct rng rng;
@@ -249,7 +248,7 @@ int
 main(int argc, char **argv)
 {
 	struct arena *arena = arena_new();
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 	struct bundle bundle;
@@ -259,7 +258,7 @@ main(int argc, char **argv)
 	    policies_read(arena, argv[1], &bundle, &diag);
 
 	if (e == OK)
-		e = pipeline_policy_new(&bundle, &policy, &errors, &diag);
+		e = policy_new(&bundle, &policy, &errors, &diag);
 	if (e == OK)
 		e = value_from_json(arena,
 		    STR("{\"key\": \"" KEY
@@ -270,7 +269,7 @@ main(int argc, char **argv)
 		run(policy, row, argc > 2 ? (unsigned)atoi(argv[2]) : SCENARIOS);
 	else
 		fprintf(stderr, "bench_breaker_accuracy: %s\n", diag.text);
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	arena_free(arena);
 	return e == OK ? 0 : 1;
 }

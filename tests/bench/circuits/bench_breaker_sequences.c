@@ -12,7 +12,7 @@
  *   bad       failing or slow calls that reached the service
  *   rejected  rejected calls that would have succeeded
  *
- * A decision reaches the agents PIPELINE_LATE_S after its tick. */
+ * A decision reaches the agents TICK_LATE_S after its tick. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -75,10 +75,10 @@ struct stats {
 };
 
 struct simulation {
-	const struct pipeline_policy *policy;
+	const struct policy *policy;
 	struct arena *arena; /* lives for the whole sequence */
 	struct window_store *fleet;
-	struct value rows[PIPELINE_LATE_S + 1]; /* newest first */
+	struct value rows[TICK_LATE_S + 1]; /* newest first */
 	struct client clients[AGENTS];
 	struct stats stats;
 	uint64_t seq;
@@ -135,7 +135,7 @@ static bool
 client_second(struct simulation *p, unsigned at, const struct segment *s, int64_t second)
 {
 	struct client *c = &p->clients[at];
-	struct value row = p->rows[PIPELINE_LATE_S];
+	struct value row = p->rows[TICK_LATE_S];
 	struct row_breaker_state breaker;
 	double failing = at == 0 && s->outlier > 0 ? s->outlier : s->failing;
 	struct metric_bucket bucket = { .key = STR(KEY), .start_s = BEGIN_S + second };
@@ -182,9 +182,9 @@ with_field(struct simulation *p, struct value row, const char *name, struct valu
 static void
 tick(struct simulation *p, int64_t second)
 {
-	struct pipeline_tick tick = pipeline_tick_init(p->fleet, (BEGIN_S + second + 1) * NS_PER_S,
-	    NS_PER_S, &(struct pipeline_active){ .policy = p->policy });
-	struct pipeline_result result;
+	struct tick tick = tick_init(p->fleet, (BEGIN_S + second + 1) * NS_PER_S, NS_PER_S,
+	    &(struct policy_active){ .policy = p->policy });
+	struct tick_result result;
 	struct value row = p->rows[0], breaker;
 	uint32_t i;
 
@@ -194,7 +194,7 @@ tick(struct simulation *p, int64_t second)
 	breaker = get(result.row, "circuit");
 	for (i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len; i++)
 		row = value_object_with(p->arena, row, breaker.pairs[i].key, breaker.pairs[i].val);
-	memmove(&p->rows[1], &p->rows[0], PIPELINE_LATE_S * sizeof(p->rows[0]));
+	memmove(&p->rows[1], &p->rows[0], TICK_LATE_S * sizeof(p->rows[0]));
 	p->rows[0] = row;
 }
 
@@ -226,7 +226,7 @@ simulate(struct simulation *p, const struct sequence *sequence)
 }
 
 static enum err
-run(const struct pipeline_policy *policy, const struct sequence *sequence, struct diag *diag)
+run(const struct policy *policy, const struct sequence *sequence, struct diag *diag)
 {
 	struct simulation p = {
 		.policy = policy, .arena = arena_new(), .fleet = window_store_new()
@@ -238,7 +238,7 @@ run(const struct pipeline_policy *policy, const struct sequence *sequence, struc
 	    STR("{\"key\": \"" KEY "\", \"version\":"
 		" 0, \"state\": \"closed\", \"mode\": \"auto\", \"spec\": {}}"),
 	    &json_limits_default, &p.rows[0], diag);
-	for (i = 1; i <= PIPELINE_LATE_S; i++)
+	for (i = 1; i <= TICK_LATE_S; i++)
 		p.rows[i] = p.rows[0];
 	for (i = 0; i < AGENTS; i++) {
 		IGNORE_RESULT(snprintf(p.clients[i].name, sizeof(p.clients[i].name), "a%u", i));
@@ -258,7 +258,7 @@ int
 main(int argc, char **argv)
 {
 	struct arena *arena = arena_new();
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 	struct sequence sequence;
@@ -270,7 +270,7 @@ main(int argc, char **argv)
 	    policies_read(arena, argv[1], &bundle, &diag);
 
 	if (e == OK)
-		e = pipeline_policy_new(&bundle, &policy, &errors, &diag);
+		e = policy_new(&bundle, &policy, &errors, &diag);
 	while (e == OK && fgets(line, sizeof(line), file) != NULL)
 		if (sequence_read(line, &sequence))
 			e = run(policy, &sequence, &diag);
@@ -278,7 +278,7 @@ main(int argc, char **argv)
 		fprintf(stderr, "bench_breaker_sequences: %s\n", diag.text);
 	if (file != NULL)
 		IGNORE_RESULT(fclose(file));
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	arena_free(arena);
 	return e == OK ? 0 : 1;
 }

@@ -250,8 +250,8 @@ json_read(struct arena *arena, const char *source, const char *text, struct valu
 }
 
 static enum err
-policy_read(const struct options *o, const char *path, struct arena *arena,
-    struct pipeline_policy **ret, struct diag *diag)
+policy_read(const struct options *o, const char *path, struct arena *arena, struct policy **ret,
+    struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value data = VALUE_UNDEF;
@@ -268,7 +268,7 @@ policy_read(const struct options *o, const char *path, struct arena *arena,
 	if (e == OK && o->scaling != NULL)
 		bundle.scaling = o->scaling;
 	if (e == OK)
-		e = pipeline_policy_new(&bundle, ret, &errors, diag);
+		e = policy_new(&bundle, ret, &errors, diag);
 	if (e == ERR_SYNTAX) {
 		buf_clear(&text);
 		rego_errors_format(&errors, &text);
@@ -283,7 +283,7 @@ load_and_run(const struct options *o, char **args, struct arena *arena, struct d
 {
 	struct work_queue w = { .options = o, .lock = PTHREAD_MUTEX_INITIALIZER };
 	struct sim_run_options options = { .circuit = VALUE_UNDEF, .target = VALUE_UNDEF };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct sim_scenarios scenarios;
 	struct buf text = { 0 };
 	enum err e = policy_read(o, args[0], arena, &policy, diag);
@@ -302,7 +302,7 @@ load_and_run(const struct options *o, char **args, struct arena *arena, struct d
 	if (e == OK)
 		e = run(&w, diag);
 	buf_fini(&text);
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	return e;
 }
 

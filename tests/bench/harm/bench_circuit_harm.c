@@ -218,7 +218,7 @@ try_dependency(struct arena *arena, const char *json, char **breakers, bool is_v
 	for (printf("{"); e == OK && *breakers != NULL; breakers++) {
 		struct run run = { &scenario, 0, is_verbose };
 		const struct sim_run_options options = { .seed = 1,
-			.policy = pipeline_default_policy(),
+			.policy = policy_default(),
 			.breaker = sim_breaker_find(*breakers),
 			.circuit = VALUE_UNDEF,
 			.target = VALUE_UNDEF,

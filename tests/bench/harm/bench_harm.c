@@ -60,7 +60,7 @@ static void
 play(const struct sim_scenario *scenario, bool is_regent, struct run *run)
 {
 	const struct sim_run_options options = { .seed = 1,
-		.policy = pipeline_default_policy(),
+		.policy = policy_default(),
 		.scaler = is_regent ? &scaler_regent : NULL,
 		.baseline = run->hpa != NULL ? decide_hpa : NULL,
 		.circuit = VALUE_UNDEF,

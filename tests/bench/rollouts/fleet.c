@@ -307,8 +307,8 @@ fleet_serve(struct fleet *f)
 /* Decisions */
 
 void
-fleet_decide(struct fleet_object *o, const struct pipeline_tick *tick, struct arena *arena,
-    struct pipeline_result *ret)
+fleet_decide(struct fleet_object *o, const struct tick *tick, struct arena *arena,
+    struct tick_result *ret)
 {
 	o->observed.replicas = o->service.replicas.size;
 	o->observed.ready = o->service.replicas.ready;
@@ -326,8 +326,7 @@ fleet_number(struct value object, const char *name)
 }
 
 void
-fleet_subscribe(struct fleet *f, const struct pipeline_policy *baseline,
-    const struct pipeline_policy *candidate)
+fleet_subscribe(struct fleet *f, const struct policy *baseline, const struct policy *candidate)
 {
 	struct window_watch watch;
 
@@ -343,12 +342,12 @@ fleet_subscribe(struct fleet *f, const struct pipeline_policy *baseline,
 }
 
 void
-fleet_distribute(struct fleet *f, const struct pipeline_policy *policy)
+fleet_distribute(struct fleet *f, const struct policy *policy)
 {
 	for (struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
 		o->policy = policy;
 		if (o->driver.kind == ROW_CIRCUIT)
-			pipeline_breaker_settings(policy, str_from_c(o->key),
+			policy_breaker_settings(policy, str_from_c(o->key),
 			    wire_get(o->driver.row, "spec"), &o->settings);
 	}
 }

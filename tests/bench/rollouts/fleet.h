@@ -43,7 +43,7 @@ struct fleet_object {
 	struct fluid_step step;
 	struct pipeline_observed observed;
 	/* A circuit. */
-	const struct pipeline_policy *policy; /* The agents' version. */
+	const struct policy *policy; /* The agents' version. */
 	struct breaker_settings settings;
 	struct fleet_agent agents[FLEET_AGENTS];
 };
@@ -65,15 +65,15 @@ double fleet_number(struct value object, const char *name);
 void fleet_init(struct fleet *fleet, struct value config, struct arena *arena);
 
 /* Subscribes to the metrics that either policy needs. */
-void fleet_subscribe(struct fleet *fleet, const struct pipeline_policy *baseline,
-    const struct pipeline_policy *candidate);
+void fleet_subscribe(struct fleet *fleet, const struct policy *baseline,
+    const struct policy *candidate);
 
 /* Gives the agents a policy for their own decisions. */
-void fleet_distribute(struct fleet *fleet, const struct pipeline_policy *policy);
+void fleet_distribute(struct fleet *fleet, const struct policy *policy);
 
 /* Serves and reports the calls of one second, and advances the time. */
 void fleet_serve(struct fleet *fleet);
 
 /* Decides one object, with effect on the next calls. The result is allocated in `arena`. */
-void fleet_decide(struct fleet_object *object, const struct pipeline_tick *tick,
-    struct arena *arena, struct pipeline_result *ret);
+void fleet_decide(struct fleet_object *object, const struct tick *tick, struct arena *arena,
+    struct tick_result *ret);

@@ -26,7 +26,7 @@ enum { LINE_MAX_BYTES = 1 << 20, SLOT_S = 10 };
 struct player {
 	struct arena *arena, *tick_scratch;
 	struct fleet fleet;
-	struct pipeline_active active, candidate;
+	struct policy_active active, candidate;
 	struct buf blocks; /* The recorded metrics. */
 	VEC(struct value) history;
 	struct row_rollout rollout; /* Its verdict is pending while it goes on. */
@@ -48,7 +48,7 @@ copy_text(struct arena *arena, struct value text)
 }
 
 /* Compiles {modules, data, scaling, circuit}, or returns NULL. */
-static const struct pipeline_policy *
+static const struct policy *
 compile(struct arena *arena, struct value v)
 {
 	struct value modules = wire_get(v, "modules");
@@ -60,14 +60,14 @@ compile(struct arena *arena, struct value v)
 		.scaling = copy_text(arena, wire_get(v, "scaling")),
 		.circuit = copy_text(arena, wire_get(v, "circuit")) };
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy;
+	struct policy *policy;
 	struct diag diag = { 0 };
 
 	for (uint32_t i = 0; i < modules.len; i++)
 		sources[i] = (struct rego_source){ .file = copy_text(arena, modules.pairs[i].key),
 			.text = value_str(modules.pairs[i].val),
 			.version = rego_default_policy.version };
-	return pipeline_policy_new(&bundle, &policy, &errors, &diag) == OK ? policy : NULL;
+	return policy_new(&bundle, &policy, &errors, &diag) == OK ? policy : NULL;
 }
 
 /* The environment */
@@ -145,8 +145,8 @@ static void
 run_tick(struct player *p, enum row_object kind, int64_t period_s)
 {
 	struct fleet *f = &p->fleet;
-	struct pipeline_tick tick = pipeline_tick_init(f->windows,
-	    (f->now_s - PIPELINE_LATE_S) * NS_PER_S, period_s * NS_PER_S, &p->active);
+	struct tick tick = tick_init(f->windows, (f->now_s - TICK_LATE_S) * NS_PER_S,
+	    period_s * NS_PER_S, &p->active);
 	struct rollout_judgment judgment;
 
 	if (tick.tick_ns % tick.period_ns != 0)
@@ -159,7 +159,7 @@ run_tick(struct player *p, enum row_object kind, int64_t period_s)
 		struct rollout_subject subject = {
 			.kind = kind, .row = o->driver.row, .key = str_from_c(o->key)
 		};
-		struct pipeline_result result;
+		struct tick_result result;
 
 		if (o->skipped || o->driver.kind != kind)
 			continue;
@@ -270,8 +270,8 @@ run_period(struct player *p, struct value period, void (*end_slot)(struct player
 	     at_s++) {
 		set_conditions(&p->fleet, period, (double)at_s);
 		fleet_serve(&p->fleet);
-		run_tick(p, ROW_CIRCUIT, PIPELINE_CIRCUIT_S);
-		run_tick(p, ROW_TARGET, PIPELINE_SCALE_S);
+		run_tick(p, ROW_CIRCUIT, TICK_CIRCUIT_S);
+		run_tick(p, ROW_TARGET, TICK_SCALE_S);
 		if (p->fleet.now_s % SLOT_S == 0)
 			end_slot(p);
 	}
@@ -295,7 +295,7 @@ print_result(struct player *p)
 static void
 run_job(struct player *p, struct value job)
 {
-	p->candidate = (struct pipeline_active){ compile(p->arena, wire_get(job, "bundle")), 2, 2,
+	p->candidate = (struct policy_active){ compile(p->arena, wire_get(job, "bundle")), 2, 2,
 		"" };
 	if (p->candidate.policy == NULL) {
 		puts("null");
@@ -339,8 +339,7 @@ main(void)
 	p.arena = arena_new();
 	p.tick_scratch = arena_new();
 	config = parse_line(p.arena, line);
-	p.active = (struct pipeline_active){ compile(p.arena, wire_get(config, "bundle")), 1, 1,
-		"" };
+	p.active = (struct policy_active){ compile(p.arena, wire_get(config, "bundle")), 1, 1, "" };
 	MUST(p.active.policy != NULL);
 	fleet_init(&p.fleet, config, p.arena);
 	fleet_subscribe(&p.fleet, p.active.policy, p.active.policy);

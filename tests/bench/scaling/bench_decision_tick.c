@@ -24,7 +24,7 @@ enum { ROUNDS = 1000, SLICES = 20, AGENTS = 10, SECONDS = 60, IDLE = 10000, TICK
 struct bench {
 	struct arena *setup_arena, *arena, *scratch;
 	struct window_store *fleet;
-	struct pipeline_policy *policy, *constant;
+	struct policy *policy, *constant;
 	struct pipeline_shadow *shadow; /* NULL if there is no shadow version */
 };
 
@@ -72,7 +72,7 @@ constant_policy(struct bench *b, struct rego_errors *errors, struct diag *diag)
 		.scaling = "data.scaling",
 		.circuit = "data.none" };
 
-	return pipeline_policy_new(&bundle, &b->constant, errors, diag);
+	return policy_new(&bundle, &b->constant, errors, diag);
 }
 
 static enum err
@@ -86,7 +86,7 @@ prepare(struct bench *b, const char *path)
 
 	e = policies_read(b->setup_arena, path, &bundle, &diag);
 	if (e == OK)
-		e = pipeline_policy_new(&bundle, &b->policy, &errors, &diag);
+		e = policy_new(&bundle, &b->policy, &errors, &diag);
 	if (e == OK)
 		e = constant_policy(b, &errors, &diag);
 	if (e != OK)
@@ -114,11 +114,11 @@ print_result(const char *name, struct calibrated_samples *samples, double unit_n
 		    calibrated_loops(samples));
 }
 
-static struct pipeline_tick
-create_tick(const struct bench *b, const struct pipeline_policy *policy)
+static struct tick
+create_tick(const struct bench *b, const struct policy *policy)
 {
-	struct pipeline_tick tick = pipeline_tick_init(b->fleet, NOW * NS_PER_S, 10 * NS_PER_S,
-	    &(struct pipeline_active){ .policy = policy });
+	struct tick tick = tick_init(b->fleet, NOW * NS_PER_S, 10 * NS_PER_S,
+	    &(struct policy_active){ .policy = policy });
 
 	tick.scratch = b->scratch;
 	tick.shadow = b->shadow;
@@ -128,10 +128,10 @@ create_tick(const struct bench *b, const struct pipeline_policy *policy)
 /* Measures the tick of an object in a steady state. */
 static enum err
 measure(struct bench *b, const char *name, const char *json, bool circuit,
-    const struct pipeline_policy *policy, bool rows)
+    const struct policy *policy, bool rows)
 {
 	struct pipeline_observed observed = { true, 4, NOW * NS_PER_S };
-	struct pipeline_tick tick = create_tick(b, policy);
+	struct tick tick = create_tick(b, policy);
 	struct calibrated_samples samples = { .n = 0 };
 	struct diag diag = { 0 };
 	struct value row;
@@ -142,7 +142,7 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 	if (e != OK)
 		return e;
 	for (int i = 0; i < ROUNDS * SLICES; i++) {
-		struct pipeline_result result;
+		struct tick_result result;
 
 		if (i % ROUNDS == 0)
 			begin = clock();
@@ -151,7 +151,7 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 			pipeline_circuit(&tick, row, b->arena, &result);
 		else
 			pipeline_target(&tick, row, &observed, b->arena, &result);
-		if (result.failure != PIPELINE_OK)
+		if (result.failure != TICK_OK)
 			return ERR_EVAL;
 		if (i % ROUNDS == ROUNDS - 1)
 			calibrated_add(&samples, cpu_ns(begin) / ROUNDS);
@@ -163,12 +163,11 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 /* Builds the row that a tick leaves for an idle target with a week of hourly
  * baseline. */
 static enum err
-build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str week, int i,
-    struct value *ret)
+build_idle_row(struct bench *b, const struct tick *tick, struct str week, int i, struct value *ret)
 {
 	static const char memory[] = "{\"last\": 4, \"no_evidence\": 1699999000000000000}";
 	struct pipeline_observed none = { .known = false };
-	struct pipeline_result result;
+	struct tick_result result;
 	struct diag diag = { 0 };
 	struct row_proposed_decision decision;
 	struct value row;
@@ -198,7 +197,7 @@ measure_idle(struct bench *b, bool rows)
 {
 	struct value *targets = arena_array(b->setup_arena, IDLE, sizeof(*targets));
 	struct pipeline_observed none = { .known = false };
-	struct pipeline_tick tick = create_tick(b, b->constant);
+	struct tick tick = create_tick(b, b->constant);
 	struct calibrated_samples samples = { .n = 0 };
 	struct str week = STR("");
 	enum err e = OK;
@@ -212,7 +211,7 @@ measure_idle(struct bench *b, bool rows)
 		clock_t begin = clock();
 
 		for (int i = 0; i < IDLE; i++) {
-			struct pipeline_result result;
+			struct tick_result result;
 
 			arena_reset(b->arena);
 			pipeline_target(&tick, targets[i], &none, b->arena, &result);
@@ -252,8 +251,8 @@ main(int argc, char **argv)
 		e = measure(&b, "target_guards", target, false, b.constant, rows);
 	if (e == OK)
 		e = measure_idle(&b, rows);
-	pipeline_policy_free(b.policy);
-	pipeline_policy_free(b.constant);
+	policy_free(b.policy);
+	policy_free(b.constant);
 	window_store_free(b.fleet);
 	arena_free(b.scratch);
 	arena_free(b.arena);

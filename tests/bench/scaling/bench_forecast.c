@@ -36,7 +36,7 @@ report(struct window_store *windows, int64_t from_s, int64_t to_s, struct rng *r
 
 /* Evaluates the first `n` targets. Returns the CPU time in ms, or -1 on failure. */
 static double
-run_tick(const struct pipeline_tick *tick, struct value row, struct forecaster **forecasters, int n,
+run_tick(const struct tick *tick, struct value row, struct forecaster **forecasters, int n,
     struct arena *arena)
 {
 	struct pipeline_observed observed = {
@@ -45,12 +45,12 @@ run_tick(const struct pipeline_tick *tick, struct value row, struct forecaster *
 	clock_t begin = clock();
 
 	for (int i = 0; i < n; i++) {
-		struct pipeline_result result;
+		struct tick_result result;
 
 		arena_reset(arena);
 		observed.forecaster = forecasters == NULL ? NULL : forecasters[i];
 		pipeline_target(tick, row, &observed, arena, &result);
-		if (result.failure != PIPELINE_OK ||
+		if (result.failure != TICK_OK ||
 		    (forecasters != NULL) !=
 			value_defined(value_get(result.input, value_string_c("forecast"))))
 			return -1;
@@ -64,7 +64,7 @@ main(void)
 	static struct forecaster *forecasters[TARGETS];
 	struct arena *setup = arena_new(), *arena = arena_new();
 	struct window_store *windows = window_store_new();
-	struct pipeline_tick tick = pipeline_tick_init(windows, 0, 10 * NS_PER_S, NULL);
+	struct tick tick = tick_init(windows, 0, 10 * NS_PER_S, NULL);
 	double with_ms = 0, without_ms = 0;
 	struct buf checkpoint = { 0 };
 	struct value row;

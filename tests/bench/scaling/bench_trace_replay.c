@@ -299,7 +299,7 @@ struct replay {
 	const char *key;
 	double pending; /* fraction of a call carried over */
 	uint64_t seq;
-	struct pipeline_tick tick;
+	struct tick tick;
 };
 
 static void
@@ -342,7 +342,7 @@ static struct {
 /* Records a decision in the history, as a controller does. */
 static void
 record_decision(struct replay *r, struct value before, const struct pipeline_observed *observed,
-    const struct pipeline_result *result)
+    const struct tick_result *result)
 {
 	struct history_record record = { .number = history_stats.chapter.records + 1,
 		.time_ns = r->tick.tick_ns,
@@ -398,13 +398,13 @@ decide(struct replay *r, struct workload *workload, int64_t now, struct diag *di
 	struct pipeline_observed observed = { true, workload->replicas,
 		(BEGIN_S + now) * NS_PER_S };
 	struct value before = r->driver.row;
-	struct pipeline_result result;
+	struct tick_result result;
 
 	arena_reset(r->arena);
 	r->tick.tick_ns = (BEGIN_S + now) * NS_PER_S;
 	driver_tick(&r->driver, &r->tick, &observed, r->arena, &result);
-	if (result.failure == PIPELINE_ERROR || result.failure == PIPELINE_UNUSABLE ||
-	    result.failure == PIPELINE_BAD_SPEC)
+	if (result.failure == TICK_ERROR || result.failure == TICK_UNUSABLE ||
+	    result.failure == TICK_BAD_SPEC)
 		return err_set(diag, ERR_EVAL, "%s", result.text);
 	record_decision(r, before, &observed, &result);
 	workload_scale(workload, now, result.desired, r->trace->seconds[now]);
@@ -412,8 +412,8 @@ decide(struct replay *r, struct workload *workload, int64_t now, struct diag *di
 }
 
 static enum err
-regent_run(const struct trace *t, const struct pipeline_policy *policy, const char *name,
-    const char *spec, struct diag *diag)
+regent_run(const struct trace *t, const struct policy *policy, const char *name, const char *spec,
+    struct diag *diag)
 {
 	struct workload workload = workload_from_trace(t);
 	struct replay r = { .trace = t,
@@ -426,8 +426,8 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy, const ch
 
 	r.key = arena_printf(r.arena, "eu/traces/deployment/" STR_FMT, STR_ARG(t->name));
 	r.key = mem_memdup0(r.key, strlen(r.key));
-	r.tick = pipeline_tick_init(r.fleet, 0, TICK_S * NS_PER_S,
-	    &(struct pipeline_active){ .policy = policy, .version = 1, .activation = 1 });
+	r.tick = tick_init(r.fleet, 0, TICK_S * NS_PER_S,
+	    &(struct policy_active){ .policy = policy, .version = 1, .activation = 1 });
 	e = value_from_json(r.spec_arena,
 	    str_from_c(arena_printf(r.spec_arena, "{\"min\": 1, \"max\": %d%s}", MAX_REPLICAS,
 		spec)),
@@ -484,7 +484,7 @@ static enum err
 run(struct arena *arena, char **argv, const struct trace *traces, size_t n, struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct buf message = { 0 };
 	struct bundle bundle;
 	size_t i;
@@ -494,7 +494,7 @@ run(struct arena *arena, char **argv, const struct trace *traces, size_t n, stru
 		e = data_read(arena, argv[2], traces, n, &bundle.data, diag);
 	bundle.scaling = "data.tracking";
 	if (e == OK)
-		e = pipeline_policy_new(&bundle, &policy, &errors, diag);
+		e = policy_new(&bundle, &policy, &errors, diag);
 	if (e == ERR_SYNTAX) {
 		rego_errors_format(&errors, &message);
 		fprintf(stderr, "%s\n", buf_cstr(&message));
@@ -512,7 +512,7 @@ run(struct arena *arena, char **argv, const struct trace *traces, size_t n, stru
 	}
 	if (e == OK)
 		history_stats_print();
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	return e;
 }
 

@@ -3,6 +3,7 @@ storage_tests = \
 	tests/unit/storage/kv/test_dump \
 	tests/unit/storage/kv/test_store \
 	tests/unit/storage/raft/test_bootstrap \
+	tests/unit/storage/raft/test_cluster \
 	tests/unit/storage/raft/test_codec \
 	tests/unit/storage/raft/test_commit_notify \
 	tests/unit/storage/raft/test_config_codec \
@@ -14,7 +15,6 @@ storage_tests = \
 	tests/unit/storage/raft/test_log_verify \
 	tests/unit/storage/raft/test_member_file \
 	tests/unit/storage/raft/test_membership_rules \
-	tests/unit/storage/raft/test_node \
 	tests/unit/storage/raft/test_rejoin \
 	tests/unit/storage/raft/test_truncate \
 	tests/unit/storage/raft/test_vote_file \
@@ -71,9 +71,9 @@ tests_unit_storage_raft_test_io_shim_version_LDADD = $(STORAGE_LIBS) $(TEST_LIBS
 tests_unit_storage_raft_test_log_verify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_member_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_membership_rules_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_raft_test_node_SOURCES = tests/unit/storage/raft/test_node.c \
+tests_unit_storage_raft_test_cluster_SOURCES = tests/unit/storage/raft/test_cluster.c \
 	tests/unit/storage/raft/node.c
-tests_unit_storage_raft_test_node_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_cluster_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_rejoin_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_truncate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_vote_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

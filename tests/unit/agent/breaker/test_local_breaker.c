@@ -380,15 +380,15 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 			.circuit = "data.p" };
 		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data, .errors = 5 };
 		struct rego_errors errors = { .arena = arena };
-		struct pipeline_policy *policy;
+		struct policy *policy;
 		struct breaker_settings settings;
 
-		assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, NULL), OK);
-		pipeline_breaker_settings(policy, query.key, query.spec, &settings);
+		assert_int_equal(policy_new(&bundle, &policy, &errors, NULL), OK);
+		policy_breaker_settings(policy, query.key, query.spec, &settings);
 		assert_int_equal(pipeline_local_allows_trip(policy, &query, &settings,
 				     NOW_S * NS_PER_S, arena),
 		    cases[i].trips);
-		pipeline_policy_free(policy);
+		policy_free(policy);
 	}
 	arena_free(arena);
 }

@@ -77,7 +77,7 @@ json(struct arena *arena, const char *text)
 	return v;
 }
 
-static struct pipeline_policy *
+static struct policy *
 compile(struct arena *arena, const char *rules)
 {
 	struct rego_source source = {
@@ -90,10 +90,10 @@ compile(struct arena *arena, const char *rules)
 		.scaling = "data.scaling",
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy;
+	struct policy *policy;
 	struct diag diag = { 0 };
 
-	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag), OK);
+	assert_int_equal(policy_new(&bundle, &policy, &errors, &diag), OK);
 	return policy;
 }
 
@@ -113,9 +113,9 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 {
 	struct backtest_options options = { T0, T0 + LENGTH_S, width_s,
 		.should_continue = has_budget };
-	struct pipeline_policy *baseline = compile(arena, before);
+	struct policy *baseline = compile(arena, before);
 	struct row_rollout rollout;
-	struct pipeline_policy *policy = compile(arena, rules);
+	struct policy *policy = compile(arena, rules);
 	struct value targets = json(arena,
 	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20}}]");
 	struct backtest *candidate;
@@ -154,8 +154,8 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 	backtest_end(candidate);
 	buf_fini(&slots);
 	backtest_judge(candidate, &rollout, arena, ret);
-	pipeline_policy_free(baseline);
-	pipeline_policy_free(policy);
+	policy_free(baseline);
+	policy_free(policy);
 	return candidate;
 }
 
@@ -273,7 +273,7 @@ TEST(exhausted_budget_keeps_completed_ticks)
 struct live {
 	struct arena *arena;
 	struct window_store *fleet;
-	struct pipeline_tick tick;
+	struct tick tick;
 	struct value row, spec;
 	uint32_t desired;
 	struct backtest *recorder; /* receives everything that the history would record */
@@ -289,7 +289,7 @@ add_history(struct live *live, const char *row)
 }
 
 static void
-commit(struct live *live, const struct pipeline_result *result)
+commit(struct live *live, const struct tick_result *result)
 {
 	struct row_proposed_decision made;
 
@@ -316,7 +316,7 @@ live_ten(struct live *live, int64_t begin_s)
 {
 	uint64_t minute = (uint64_t)(begin_s - T0) / 60;
 	uint64_t load = 20 + 15 * (minute % 8 < 4 ? minute % 8 : 8 - minute % 8);
-	struct pipeline_result result;
+	struct tick_result result;
 
 	for (int64_t s = begin_s; s < begin_s + WINDOW_INTERVAL_S; s++)
 		report(live->fleet, s, load, (double)load / (20.0 * live->desired));
@@ -346,14 +346,14 @@ TEST(active_policy_reproduces_its_history)
 	struct live live = {
 		.arena = arena_new(), .fleet = window_store_new(), .desired = REPLICAS
 	};
-	struct pipeline_policy *policy = compile(live.arena, BY_LOAD);
+	struct policy *policy = compile(live.arena, BY_LOAD);
 	const struct backtest_target *target;
 	struct diag diag = { 0 };
 	struct value rows;
 	size_t n;
 
-	live.tick = pipeline_tick_init(live.fleet, 0, WINDOW_INTERVAL_S * NS_PER_S,
-	    &(struct pipeline_active){ policy, 1, 1, "" });
+	live.tick = tick_init(live.fleet, 0, WINDOW_INTERVAL_S * NS_PER_S,
+	    &(struct policy_active){ policy, 1, 1, "" });
 	rows = json(live.arena,
 	    "[{\"key\": \"" KEY
 	    "\", \"desired\": 4, \"revision\": 1, \"version\": 1, \"decided\": {}, \"spec\": "
@@ -372,7 +372,7 @@ TEST(active_policy_reproduces_its_history)
 	    BACKTEST_POINTS * sizeof(double));
 	buf_fini(&live.slots);
 	backtest_free(live.recorder);
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	window_store_free(live.fleet);
 	arena_free(live.arena);
 }

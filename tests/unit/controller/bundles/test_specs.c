@@ -65,12 +65,12 @@ actuate(struct workload *w)
 		    m.f->now, any_agent, NULL);
 }
 
-static struct pipeline_result
-evaluate(const struct pipeline_tick *tick, const struct workload *w)
+static struct tick_result
+evaluate(const struct tick *tick, const struct workload *w)
 {
 	const struct pipeline_observed observed = windows_get_observed(m.windows,
 	    str_from_c(w->key));
-	struct pipeline_result result;
+	struct tick_result result;
 
 	pipeline_target(tick, row_of(m.f, STATE_TABLE_TARGET, w->key), &observed, m.f->arena,
 	    &result);
@@ -81,12 +81,12 @@ evaluate(const struct pipeline_tick *tick, const struct workload *w)
 static void
 run_tick(struct workload *w)
 {
-	struct pipeline_tick tick = pipeline_tick_init(windows_store(m.windows),
-	    m.f->now += PERIOD_S * NS_PER_S, PERIOD_S * NS_PER_S, NULL);
+	struct tick tick = tick_init(windows_store(m.windows), m.f->now += PERIOD_S * NS_PER_S,
+	    PERIOD_S * NS_PER_S, NULL);
 	struct workload *workloads[] = { w, w->peer };
 	const size_t n = w->peer == NULL ? 1 : 2;
 	struct group_budgets budgets = { 0 };
-	struct pipeline_result results[2];
+	struct tick_result results[2];
 
 	for (size_t i = 0; i < n; i++) {
 		actuate(workloads[i]);

@@ -34,7 +34,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 		arena_printf(m.f->arena, "%s %u (41 %% of the agents report)", guard, desired),
 		"final" };
 	const struct status_object *object = status_cache_find(m.seen, str_from_c(key));
-	const struct pipeline_result result = { .proposed = 6,
+	const struct tick_result result = { .proposed = 6,
 		.desired = desired,
 		.guard = guard,
 		.stuck = stuck,
@@ -42,7 +42,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 		.evidence.warm = true,
 		.trace = trace,
 		.n_trace = 3,
-		.failure = guard[0] == '?' ? PIPELINE_ERROR : PIPELINE_OK,
+		.failure = guard[0] == '?' ? TICK_ERROR : TICK_OK,
 		.text = "division by zero",
 		.input = json(m.f, "{\"metrics\":{\"queue\":5}}") };
 
@@ -56,7 +56,7 @@ tick_circuit(const char *key, enum row_state state)
 	const struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 100, .errors = 31 } };
 
 	status_cache_update_circuit(m.seen, str_from_c(key), tick_s,
-	    &(struct pipeline_result){ .state = state }, sums);
+	    &(struct tick_result){ .state = state }, sums);
 }
 
 static int
@@ -191,7 +191,7 @@ TEST(unmet_budget_is_a_warning_while_it_lasts)
 	struct value now;
 
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
-	    &(struct pipeline_result){ .desired = 9, .budget_unmet = true },
+	    &(struct tick_result){ .desired = 9, .budget_unmet = true },
 	    &(struct pipeline_observed){ .known = false });
 	now = run_command("dashboard overview", "{}");
 	expect_json(now, "alerts/0/status", "\"over budget\"");
@@ -207,7 +207,7 @@ TEST(unknown_size_has_no_desired_count)
 	struct value v;
 
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
-	    &(struct pipeline_result){ .before = 4, .desired = 4, .size = ROW_SIZE_UNKNOWN },
+	    &(struct tick_result){ .before = 4, .desired = 4, .size = ROW_SIZE_UNKNOWN },
 	    &(struct pipeline_observed){ .known = false });
 	v = run_command("dashboard objects", "{\"group\":\"eu/shop\"}");
 	expect_json(v, "objects/1/key", "\"" WEB "\"");
@@ -221,7 +221,7 @@ TEST(anomaly_is_a_warning)
 	struct value now;
 
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
-	    &(struct pipeline_result){
+	    &(struct tick_result){
 		.desired = 40, .anomaly = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
 	now = run_command("dashboard overview", "{}");
@@ -394,7 +394,7 @@ TEST(object_list_includes_recent_steps)
 TEST(object_list_includes_current_metrics_of_targets)
 {
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	const struct pipeline_result result = { .desired = 4,
+	const struct tick_result result = { .desired = 4,
 		.input = json(m.f, "{\"metrics\":{\"request_rate\":12,\"error_rate\":0.25}}") };
 
 	/* The tick is ahead of the clock, so that a slow test still finds it current. */

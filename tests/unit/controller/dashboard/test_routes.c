@@ -127,7 +127,7 @@ open_all(void **state)
 	m.dashboard->request_quota.max = 1;
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":2}}"));
 	status_cache_update_target(m.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
-	    &(struct pipeline_result){ .desired = 2, .input = VALUE_UNDEF },
+	    &(struct tick_result){ .desired = 2, .input = VALUE_UNDEF },
 	    &(struct pipeline_observed){ .known = false });
 	return rv;
 }

@@ -247,7 +247,7 @@ TEST(long_scaling_tick_yields_to_circuits)
 		int64_t before_ns = last_tick_ns(ROW_TARGET);
 
 		advance_200_ms();
-		assert_true(now_ns - last_tick_ns(ROW_CIRCUIT) < (PIPELINE_LATE_S + 2) * NS_PER_S);
+		assert_true(now_ns - last_tick_ns(ROW_CIRCUIT) < (TICK_LATE_S + 2) * NS_PER_S);
 		if (last_tick_ns(ROW_TARGET) == before_ns)
 			continue;
 		assert_int_equal(last_tick_ns(ROW_TARGET), before_ns + 10 * NS_PER_S);
@@ -586,7 +586,7 @@ TEST(empty_canary_holds_the_rollout)
 /* It leaves the ticks behind, and therefore runs last. */
 TEST(queries_longer_than_the_interval_do_not_stop_ticks)
 {
-	now_ns += 2 * PIPELINE_MISSED_S * NS_PER_S; /* The due tick now moves with the clock. */
+	now_ns += 2 * TICK_MISSED_S * NS_PER_S; /* The due tick now moves with the clock. */
 	queries.duration_ns = 11 * NS_PER_S;
 	advance_30_s();
 	assert_true(ticks > 0);

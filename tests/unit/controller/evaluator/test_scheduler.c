@@ -107,7 +107,7 @@ TEST(follower_evaluates_nothing)
 TEST(new_leader_resumes_after_the_last_tick)
 {
 	struct env *w = *state;
-	int64_t late = PIPELINE_LATE_S * SECOND;
+	int64_t late = TICK_LATE_S * SECOND;
 
 	lead(w, START_NS - late - 3 * CIRCUIT_NS, START_NS - 3 * TARGET_NS);
 	evaluate(w, TICK_TARGETS, START_NS - 2 * TARGET_NS);
@@ -121,7 +121,7 @@ TEST(circuit_tick_precedes_the_scaling_tick_of_the_same_time)
 	struct env *w = *state;
 
 	lead(w, START_NS - CIRCUIT_NS, START_NS - TARGET_NS);
-	advance(w, PIPELINE_LATE_S * SECOND - 7 * NS_PER_MS);
+	advance(w, TICK_LATE_S * SECOND - 7 * NS_PER_MS);
 	assert_int_equal(scheduler_wait_ms(&w->scheduler, &w->now), 7);
 	advance(w, 7 * NS_PER_MS);
 	evaluate(w, TICK_CIRCUITS, START_NS);
@@ -147,7 +147,7 @@ TEST(no_work_starves_whatever_the_durations)
 			w->now.has_events[t] = rng_below(&rng, 4) != 0;
 		}
 		for (int i = 0; i < 500; i++) {
-			int64_t at_ns = w->now.wall_ns - PIPELINE_LATE_S * SECOND;
+			int64_t at_ns = w->now.wall_ns - TICK_LATE_S * SECOND;
 			const int64_t *last_ns = w->scheduler.last_ns;
 
 			w->now.revision++;
@@ -262,14 +262,14 @@ TEST(every_tick_of_both_grids_is_evaluated_once_and_in_order)
 		if (next(w) != SCHEDULER_TICK)
 			continue;
 		assert_int_equal(w->step.tick_ns, last_ns[w->step.kind] + period_ns[w->step.kind]);
-		assert_true(w->step.tick_ns <= w->now.wall_ns - PIPELINE_LATE_S * SECOND);
+		assert_true(w->step.tick_ns <= w->now.wall_ns - TICK_LATE_S * SECOND);
 		last_ns[w->step.kind] = w->step.tick_ns;
 		n[w->step.kind]++;
 		scheduler_advance(&w->scheduler, w->step.kind, w->step.tick_ns, false);
 		scheduler_end(&w->scheduler);
 	}
-	assert_int_equal(n[TICK_CIRCUITS], 300 - PIPELINE_LATE_S);
-	assert_int_equal(n[TICK_TARGETS], (300 - PIPELINE_LATE_S) / 15);
+	assert_int_equal(n[TICK_CIRCUITS], 300 - TICK_LATE_S);
+	assert_int_equal(n[TICK_TARGETS], (300 - TICK_LATE_S) / 15);
 }
 
 TEST(catch_up_is_bounded)
@@ -277,7 +277,7 @@ TEST(catch_up_is_bounded)
 	struct env *w = *state;
 
 	lead(w, START_NS, START_NS - 3600 * SECOND);
-	evaluate(w, TICK_TARGETS, START_NS - TARGET_NS - PIPELINE_MISSED_S * SECOND);
+	evaluate(w, TICK_TARGETS, START_NS - TARGET_NS - TICK_MISSED_S * SECOND);
 }
 
 TEST(first_tick_has_no_catch_up)
@@ -285,7 +285,7 @@ TEST(first_tick_has_no_catch_up)
 	struct env *w = *state;
 
 	lead(w, 0, START_NS);
-	evaluate(w, TICK_CIRCUITS, START_NS - PIPELINE_LATE_S * SECOND);
+	evaluate(w, TICK_CIRCUITS, START_NS - TICK_LATE_S * SECOND);
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 }
 
@@ -333,7 +333,7 @@ TEST(future_ticks_are_rewound_after_the_grace_period)
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 	scheduler_end_rewind(&w->scheduler);
 	find(w, w->now.wall_ns, w->now.wall_ns);
-	advance(w, (PIPELINE_LATE_S + 1) * SECOND);
+	advance(w, (TICK_LATE_S + 1) * SECOND);
 	assert_int_equal(next(w), SCHEDULER_TICK);
 }
 
@@ -363,7 +363,7 @@ TEST(ticks_that_are_a_little_ahead_are_waited_for)
 		assert_false(w->step.noticed);
 		advance(w, SECOND);
 	}
-	advance(w, PIPELINE_LATE_S * SECOND);
+	advance(w, TICK_LATE_S * SECOND);
 	assert_int_equal(next(w), SCHEDULER_TICK);
 }
 

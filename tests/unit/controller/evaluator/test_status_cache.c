@@ -44,7 +44,7 @@ static void
 target(struct env *w, const char *key, int64_t after_s, uint32_t desired, bool stuck)
 {
 	const struct status_object *object = status_cache_find(w->cache, str_from_c(key));
-	const struct pipeline_result result = { .proposed = 7,
+	const struct tick_result result = { .proposed = 7,
 		.desired = desired,
 		.before = object == NULL ? 0 : vec_last(&object->steps).desired,
 		.guard = "rates",
@@ -61,7 +61,7 @@ target(struct env *w, const char *key, int64_t after_s, uint32_t desired, bool s
 static void
 circuit(struct env *w, int64_t after_s, enum row_state state)
 {
-	const struct pipeline_result result = { .state = state };
+	const struct tick_result result = { .state = state };
 	const struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 600, .errors = 60 } };
 
 	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + after_s, &result, sums);
@@ -101,13 +101,13 @@ TEST(only_changes_add_steps)
 static struct value
 forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 {
-	struct pipeline_result result = { .guard = "",
+	struct tick_result result = { .guard = "",
 		.input = json(w->arena,
 		    "{\"metrics\": {}, \"forecast\": {\"signal\": \"%s\", \"load\": %d, "
 		    "\"expected\": %d, \"provisioned\": %d}}",
 		    signal, load, load + 1, load + 2) };
 
-	pipeline_result_copy(&result, false, w->arena);
+	tick_result_copy(&result, false, w->arena);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
 	    &(struct pipeline_observed){ .known = false });
 	return status_object_forecast(status_cache_find(w->cache, STR(WEB)),
@@ -119,7 +119,7 @@ TEST(override_between_ticks_adds_a_step)
 {
 	struct env *w = *state;
 	const struct chart_span span = { BEGIN_S, BEGIN_S + 100, 10 };
-	struct pipeline_result result = { .proposed = 7,
+	struct tick_result result = { .proposed = 7,
 		.desired = 6,
 		.before = 6,
 		.guard = "in_progress",
@@ -197,7 +197,7 @@ TEST(outage_is_plotted_in_full_after_ten_seconds)
 	struct env *w = *state;
 	struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 50, .errors = 50 },
 		{ .rejected = 50 }, { .requests = 50 } };
-	struct pipeline_result result = { .guard = "",
+	struct tick_result result = { .guard = "",
 		.input = json(w->arena,
 		    "{\"metrics\": {\"error_rate\": 0.17}, \"window\": {\"short\": {\"metrics\": "
 		    "{\"error_rate\": 1}}}}") };

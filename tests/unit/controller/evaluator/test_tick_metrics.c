@@ -83,7 +83,7 @@ has_state(const struct env *w, enum metric_id id, const char *state)
 static void
 target(struct env *w, uint64_t tick, const char *guard, struct pipeline_observed observed)
 {
-	const struct pipeline_result result = { .proposed = 7,
+	const struct tick_result result = { .proposed = 7,
 		.desired = 5,
 		.guard = guard,
 		.stuck = tick % 2 == 1,
@@ -148,7 +148,7 @@ TEST(anomaly_series_exists_only_while_active)
 {
 	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
-	const struct pipeline_result anomalous = { .anomaly = "4", .candidate_divergence = "5" };
+	const struct tick_result anomalous = { .anomaly = "4", .candidate_divergence = "5" };
 
 	tick_metrics_target(w->gauges, STR(WEB), 1, &anomalous, &none);
 	assert_true(gauge_value(w, METRIC_ANOMALY, WEB, NULL) == 1);
@@ -164,7 +164,7 @@ static void
 circuit(struct env *w, uint64_t tick, enum row_state state, enum breaker_mode mode,
     uint64_t permits)
 {
-	const struct pipeline_result result = { .state = state,
+	const struct tick_result result = { .state = state,
 		.mode = mode,
 		.permits = permits,
 		.permits_used = permits / 2,

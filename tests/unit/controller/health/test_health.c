@@ -10,7 +10,7 @@
 
 static int64_t now_s;
 static uint64_t queued_index, applied_index;
-static struct pipeline_result target, circuit; /* the results of every tick */
+static struct tick_result target, circuit; /* the results of every tick */
 static struct metric_sums circuit_sums[STATUS_INTERVALS];
 static bool ticking;
 
@@ -48,12 +48,12 @@ open_all(void **state)
 	m.get_status = get_status;
 	queued_index = applied_index = 0;
 	ticking = true;
-	target = (struct pipeline_result){ .proposed = 4,
+	target = (struct tick_result){ .proposed = 4,
 		.desired = 4,
 		.guard = "",
 		.evidence.warm = true,
 		.spec = { .min = 1, .max = 9, .needs_metrics = true, .changed_s = now_s } };
-	circuit = (struct pipeline_result){ .state = ROW_CLOSED };
+	circuit = (struct tick_result){ .state = ROW_CLOSED };
 	circuit_sums[0] = (struct metric_sums){ 0 };
 	set_metrics("\"request_rate\":10");
 	return 0;
@@ -132,7 +132,7 @@ TEST(error_rate_needs_evidence_and_does_not_flap)
 		circuit.errors = steps[i].errors;
 		assert_string_equal(after(20), steps[i].high ? "high_error_rate" : "");
 	}
-	circuit = (struct pipeline_result){ .state = ROW_OPEN, .calls = 50, .errors = 50 };
+	circuit = (struct tick_result){ .state = ROW_OPEN, .calls = 50, .errors = 50 };
 	assert_string_equal(after(20), "circuit_open");
 	circuit.mode = BREAKER_OBSERVE;
 	assert_string_equal(after(20), "high_error_rate");
@@ -174,7 +174,7 @@ TEST(queried_error_rate_is_weighed_by_the_request_rate)
 TEST(new_target_has_time_for_its_first_metrics)
 {
 	set_metrics("");
-	target.failure = PIPELINE_UNDEFINED;
+	target.failure = TICK_UNDEFINED;
 	target.text = "no result";
 	assert_string_equal(after(50), "");
 	assert_true(health_is_found(m.health, STR("metrics_lost:" WEB)));
@@ -283,7 +283,7 @@ TEST(causes_are_all_listed_but_not_their_effects)
 {
 	static const char *const line = "scale_out_check 8 (CPU is at 20%)";
 
-	target.failure = PIPELINE_UNDEFINED;
+	target.failure = TICK_UNDEFINED;
 	target.text = "no result";
 	target.evidence = (struct decision_evidence){ .warm = true,
 		.n_missing_metrics = 1,
@@ -292,7 +292,7 @@ TEST(causes_are_all_listed_but_not_their_effects)
 		.query_error = "a: bad" };
 	assert_string_equal(after(100), "query_failing");
 	target.evidence.n_missing_metrics = 2;
-	target.failure = PIPELINE_ERROR;
+	target.failure = TICK_ERROR;
 	target.stuck = true;
 	target.guard = "scale_out_check";
 	target.trace = &line;

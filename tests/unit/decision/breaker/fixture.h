@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
 #include "unit/harness.h"
 
 enum { AGENTS = 1000, START_S = 1000000 };

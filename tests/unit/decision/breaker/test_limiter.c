@@ -33,7 +33,7 @@ play(const char *breaker, const char *keys)
 	struct seen seen = { 0 };
 
 	seen.result = run_of(&s,
-	    (struct sim_run_options){ .policy = pipeline_default_policy(),
+	    (struct sim_run_options){ .policy = policy_default(),
 		.breaker = sim_breaker_find(breaker),
 		.second = on_second,
 		.ctx = &seen });

@@ -28,7 +28,7 @@ TEST(retry_storm_opens_despite_invalid_settings)
 		    w.result.settings_error);
 	}
 	assert_string_not_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_OK);
+	assert_int_equal(w.result.failure, TICK_OK);
 	fixture_fini(&w);
 }
 
@@ -47,7 +47,7 @@ TEST(an_idle_service_never_opens)
 	for (i = 0; i < 100; i++)
 		second(&w, 3, 0, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_NOT_EVALUATED);
+	assert_int_equal(w.result.failure, TICK_NOT_EVALUATED);
 	fixture_fini(&w);
 }
 
@@ -230,7 +230,7 @@ TEST(display_shows_the_effective_state)
 TEST(a_circuit_in_observe_mode_is_decided_and_freezes_nothing)
 {
 	struct fixture w;
-	struct pipeline_tick tick;
+	struct tick tick;
 	bool opened = false;
 	int i;
 
@@ -264,29 +264,29 @@ TEST(all_result_forms_are_parsed)
 {
 	static const struct {
 		const char *source;
-		enum pipeline_failure failure;
+		enum tick_failure failure;
 		bool opens;
 	} answers[] = {
-		{ "open := true", PIPELINE_OK, true },
-		{ "open := false", PIPELINE_OK, false },
-		{ "open := \"yes\"", PIPELINE_UNUSABLE, false },
-		{ "open := true if false", PIPELINE_UNDEFINED, false },
-		{ "decision := \"open_circuit\"", PIPELINE_OK, true },
-		{ "decision := \"deny\"", PIPELINE_OK, true },
-		{ "decision := \"allow\"\nopen := true", PIPELINE_OK, false },
-		{ "decision := \"perhaps\"", PIPELINE_UNUSABLE, false },
-		{ "decision := 1", PIPELINE_UNUSABLE, false },
+		{ "open := true", TICK_OK, true },
+		{ "open := false", TICK_OK, false },
+		{ "open := \"yes\"", TICK_UNUSABLE, false },
+		{ "open := true if false", TICK_UNDEFINED, false },
+		{ "decision := \"open_circuit\"", TICK_OK, true },
+		{ "decision := \"deny\"", TICK_OK, true },
+		{ "decision := \"allow\"\nopen := true", TICK_OK, false },
+		{ "decision := \"perhaps\"", TICK_UNUSABLE, false },
+		{ "decision := 1", TICK_UNUSABLE, false },
 		/* The article's policy. */
 		{ "allow if input.metrics.error_rate < 0.10\n"
 		  "allow if input.request.metadata.role == \"admin\"\n"
 		  "deny if not allow",
-		    PIPELINE_OK, true },
-		{ "default allow := false", PIPELINE_OK, true },
+		    TICK_OK, true },
+		{ "default allow := false", TICK_OK, true },
 		{ "allow if input.metrics.error_rate <= 1\n"
 		  "deny if not allow",
-		    PIPELINE_OK, false },
-		{ "allow if false", PIPELINE_UNDEFINED, false },
-		{ "open := 1\nopen := 2 if input.service", PIPELINE_ERROR, false },
+		    TICK_OK, false },
+		{ "allow if false", TICK_UNDEFINED, false },
+		{ "open := 1\nopen := 2 if input.service", TICK_ERROR, false },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
@@ -300,7 +300,7 @@ TEST(all_result_forms_are_parsed)
 			second(&w, 3, 10, 10);
 		if (w.result.failure != answers[i].failure || w.result.opened != answers[i].opens)
 			fail_msg("%s: %s (%s)", answers[i].source,
-			    pipeline_failure_name(w.result.failure), w.result.text);
+			    tick_failure_name(w.result.failure), w.result.text);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -437,7 +437,7 @@ TEST(agent_scope_is_not_decided_by_controller)
 	for (int i = 0; i < 40; i++)
 		second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_NOT_EVALUATED);
+	assert_int_equal(w.result.failure, TICK_NOT_EVALUATED);
 	/* A circuit that was open when its scope changed closes. */
 	w.row = value_object_with(w.arena, w.row, value_string_c("state"), value_string_c("open"));
 	second(&w, 3, 10, 10);
@@ -593,7 +593,7 @@ TEST(an_undefined_verdict_does_not_fall_back_to_allow)
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+	assert_int_equal(w.result.failure, TICK_UNDEFINED);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		second(&w, 3, 10, 9);
 	assert_string_equal(state_of(&w), "open");

@@ -1,5 +1,6 @@
 /* Tests of the encoding of guard and breaker state. */
-#include "decision/decision.h"
+#include "decision/breaker/breaker.h"
+#include "decision/scaling/scaling.h"
 #include "unit/harness.h"
 
 static struct scale_memory

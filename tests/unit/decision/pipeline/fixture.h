@@ -15,10 +15,10 @@
 struct fixture {
 	struct arena *arena;
 	struct window_store *fleet;
-	struct pipeline_policy *policy;
-	struct pipeline_tick tick;
+	struct policy *policy;
+	struct tick tick;
 	struct pipeline_observed observed;
-	struct pipeline_result result; /* Of the last tick. */
+	struct tick_result result; /* Of the last tick. */
 	struct value row;
 	uint64_t seq; /* Of the reports. */
 };
@@ -48,7 +48,7 @@ fixture_policy_try(struct fixture *w, const char *source, const char *data, stru
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = w->arena };
 	struct buf why = { 0 };
-	enum err e = pipeline_policy_new(&bundle, &w->policy, &errors, diag);
+	enum err e = policy_new(&bundle, &w->policy, &errors, diag);
 
 	if (e == OK) {
 		w->tick.active.policy = w->policy;
@@ -69,7 +69,7 @@ fixture_init(struct fixture *w, const char *source, const char *data, const char
 
 	*w = (struct fixture){ .arena = arena_new(), .fleet = window_store_new() };
 	w->row = fixture_json(w, row);
-	w->tick = pipeline_tick_init(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S, NULL);
+	w->tick = tick_init(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S, NULL);
 	if (source != NULL && fixture_policy_try(w, source, data, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
@@ -77,7 +77,7 @@ fixture_init(struct fixture *w, const char *source, const char *data, const char
 static inline void
 fixture_fini(struct fixture *w)
 {
-	pipeline_policy_free(w->policy);
+	policy_free(w->policy);
 	window_store_free(w->fleet);
 	arena_free(w->arena);
 }

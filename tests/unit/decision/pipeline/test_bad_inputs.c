@@ -26,36 +26,36 @@ busy(struct fixture *w, const char *key)
 
 static const struct {
 	const char *answer;
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 } targets[] = {
-	{ "desired_replicas := \"9\"", PIPELINE_UNUSABLE },
-	{ "desired_replicas := true", PIPELINE_UNUSABLE },
-	{ "desired_replicas := null", PIPELINE_UNUSABLE },
-	{ "desired_replicas := {1, 2}", PIPELINE_UNUSABLE },
-	{ "desired_replicas := [3]", PIPELINE_UNUSABLE },
-	{ "desired_replicas := {\"n\": 3}", PIPELINE_UNUSABLE },
-	{ "desired_replicas := -1", PIPELINE_UNUSABLE },
-	{ "desired_replicas := 1e300", PIPELINE_UNUSABLE },
-	{ "desired_replicas := 9223372036854775808", PIPELINE_UNUSABLE },
-	{ "desired_replicas := 18446744073709551616", PIPELINE_UNUSABLE },
-	{ "desired_replicas := 1e400 - 1e399", PIPELINE_UNUSABLE },
-	{ "desired_replicas := 100001", PIPELINE_UNUSABLE },
-	{ "desired_replicas := 1 / 0", PIPELINE_UNDEFINED },
-	{ "desired_replicas := 3 if input.nothing", PIPELINE_UNDEFINED },
-	{ "desired_replicas := n if { some n in [3, 4] }", PIPELINE_ERROR },
+	{ "desired_replicas := \"9\"", TICK_UNUSABLE },
+	{ "desired_replicas := true", TICK_UNUSABLE },
+	{ "desired_replicas := null", TICK_UNUSABLE },
+	{ "desired_replicas := {1, 2}", TICK_UNUSABLE },
+	{ "desired_replicas := [3]", TICK_UNUSABLE },
+	{ "desired_replicas := {\"n\": 3}", TICK_UNUSABLE },
+	{ "desired_replicas := -1", TICK_UNUSABLE },
+	{ "desired_replicas := 1e300", TICK_UNUSABLE },
+	{ "desired_replicas := 9223372036854775808", TICK_UNUSABLE },
+	{ "desired_replicas := 18446744073709551616", TICK_UNUSABLE },
+	{ "desired_replicas := 1e400 - 1e399", TICK_UNUSABLE },
+	{ "desired_replicas := 100001", TICK_UNUSABLE },
+	{ "desired_replicas := 1 / 0", TICK_UNDEFINED },
+	{ "desired_replicas := 3 if input.nothing", TICK_UNDEFINED },
+	{ "desired_replicas := n if { some n in [3, 4] }", TICK_ERROR },
 	{ "n := numbers.range(1, 100000)\ndesired_replicas := 3 if "
 	  "{ some x in n; some y in n; x + y < 0 }",
-	    PIPELINE_OUT_OF_FUEL },
-	{ "desired_replicas := count(numbers.range(1, 1e15))", PIPELINE_OUT_OF_FUEL },
+	    TICK_OUT_OF_FUEL },
+	{ "desired_replicas := count(numbers.range(1, 1e15))", TICK_OUT_OF_FUEL },
 	/* This takes few steps, but 100 MB. */
 	{ "s := concat(\"\", [\"0123456789\" | some _ in numbers.range(1, 1000)])\n"
 	  "desired_replicas := count(replace(s, \"\", s)) % 7",
-	    PIPELINE_OUT_OF_FUEL },
-	{ "proposals := \"x\"", PIPELINE_UNUSABLE },
-	{ "proposals := {\"a\": \"x\"}", PIPELINE_UNUSABLE },
-	{ "ratio := -1", PIPELINE_UNUSABLE },
-	{ "ratio := 1e308", PIPELINE_UNUSABLE },
-	{ "ratio := {}", PIPELINE_UNUSABLE },
+	    TICK_OUT_OF_FUEL },
+	{ "proposals := \"x\"", TICK_UNUSABLE },
+	{ "proposals := {\"a\": \"x\"}", TICK_UNUSABLE },
+	{ "ratio := -1", TICK_UNUSABLE },
+	{ "ratio := 1e308", TICK_UNUSABLE },
+	{ "ratio := {}", TICK_UNUSABLE },
 };
 
 TEST(a_targets_last_decision_stays_with_the_reason)
@@ -73,10 +73,9 @@ TEST(a_targets_last_decision_stays_with_the_reason)
 		if (w.result.failure != targets[i].failure || w.result.desired != 6 ||
 		    w.result.text[0] == '\0' ||
 		    strcmp(fixture_text(&w, status, "failure"),
-			pipeline_failure_name(targets[i].failure)) != 0)
+			tick_failure_name(targets[i].failure)) != 0)
 			fail_msg("%s: %s (%s), %u", targets[i].answer,
-			    pipeline_failure_name(w.result.failure), w.result.text,
-			    w.result.desired);
+			    tick_failure_name(w.result.failure), w.result.text, w.result.desired);
 		/* The failure is recorded once, and again only when it changes. */
 		assert_false(w.result.memory_only);
 		assert_string_not_equal(fixture_text(&w, w.row, "reason"), "");
@@ -90,19 +89,19 @@ TEST(a_targets_last_decision_stays_with_the_reason)
 
 static const struct {
 	const char *answer;
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 } circuits[] = {
-	{ "decision := \"close\"", PIPELINE_UNUSABLE },
-	{ "decision := 1", PIPELINE_UNUSABLE },
-	{ "decision := {\"deny\"}", PIPELINE_UNUSABLE },
-	{ "open := \"true\"", PIPELINE_UNUSABLE },
-	{ "open := 1.5", PIPELINE_UNUSABLE },
-	{ "open := true if input.nothing", PIPELINE_UNDEFINED },
-	{ "open := b if { some b in [true, false] }", PIPELINE_ERROR },
+	{ "decision := \"close\"", TICK_UNUSABLE },
+	{ "decision := 1", TICK_UNUSABLE },
+	{ "decision := {\"deny\"}", TICK_UNUSABLE },
+	{ "open := \"true\"", TICK_UNUSABLE },
+	{ "open := 1.5", TICK_UNUSABLE },
+	{ "open := true if input.nothing", TICK_UNDEFINED },
+	{ "open := b if { some b in [true, false] }", TICK_ERROR },
 	{ "n := numbers.range(1, 100000)\nopen if { some x in n; "
 	  "some y in n; x + y < 0 }",
-	    PIPELINE_OUT_OF_FUEL },
-	{ "allow := {}", PIPELINE_UNUSABLE },
+	    TICK_OUT_OF_FUEL },
+	{ "allow := {}", TICK_UNUSABLE },
 };
 
 TEST(a_circuits_state_stays_with_the_reason)
@@ -119,7 +118,7 @@ TEST(a_circuits_state_stays_with_the_reason)
 		if (w.result.failure != circuits[i].failure || w.result.state != ROW_CLOSED ||
 		    w.result.text[0] == '\0')
 			fail_msg("%s: %s (%s)", circuits[i].answer,
-			    pipeline_failure_name(w.result.failure), w.result.text);
+			    tick_failure_name(w.result.failure), w.result.text);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -186,7 +185,7 @@ TEST(impossible_observations_are_ignored)
 		w.observed = seen[i];
 		fixture_target(&w);
 		assert_int_equal(w.result.desired, 6);
-		assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+		assert_int_equal(w.result.failure, TICK_UNDEFINED);
 		fixture_fini(&w);
 	}
 }

@@ -29,7 +29,7 @@ on_event(void *arg, struct str key, bool is_circuit)
 static void
 decide_event(struct fixture *w, struct value (*decide)(struct fixture *))
 {
-	struct pipeline_tick tick = w->tick;
+	struct tick tick = w->tick;
 
 	w->tick.is_event = true;
 	if (has_event)

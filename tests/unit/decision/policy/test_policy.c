@@ -113,7 +113,7 @@ TEST(a_circuits_settings_can_be_read_without_a_tick)
 	struct fixture w;
 
 	fixture_init(&w, "package nothing", data, ROW);
-	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
+	policy_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
 	    fixture_json(&w, "{\"settings\": {\"window\": \"20s\", \"trip_failures\": 9}}"),
 	    &settings);
 	assert_int_equal(settings.open_ms, 2000);
@@ -121,10 +121,10 @@ TEST(a_circuits_settings_can_be_read_without_a_tick)
 	assert_int_equal(settings.jitter, 0);
 	assert_int_equal(settings.window_s, 20);
 	assert_int_equal(settings.trip_failures, 9);
-	pipeline_breaker_settings(NULL, STR("eu/shop/circuit/pay"), VALUE_UNDEF, &settings);
+	policy_breaker_settings(NULL, STR("eu/shop/circuit/pay"), VALUE_UNDEF, &settings);
 	assert_int_equal(settings.open_ms, 5000);
 	/* Invalid spec settings are ignored. */
-	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
+	policy_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
 	    fixture_json(&w, "{\"settings\": 1}"), &settings);
 	assert_int_equal(settings.permits, 6);
 	fixture_fini(&w);
@@ -157,7 +157,7 @@ TEST(an_operators_spec_is_checked)
 	fixture_init(&w, NULL, NULL, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
 		struct diag diag = { 0 };
-		enum err e = pipeline_check_test_spec(w.arena, specs[i].kind,
+		enum err e = policy_check_test_spec(w.arena, specs[i].kind,
 		    fixture_json(&w, specs[i].spec), &diag);
 
 		assert_int_equal(e, specs[i].text == NULL ? OK : ERR_INVAL);
@@ -190,7 +190,7 @@ TEST(the_policies_of_the_project_decide)
 			     &pack_options, &bundle, &diag),
 	    OK);
 	bundle.scaling = "data.step_scaling";
-	assert_int_equal(pipeline_policy_new(&bundle, &w.policy, &errors, &diag), OK);
+	assert_int_equal(policy_new(&bundle, &w.policy, &errors, &diag), OK);
 	w.tick.active.policy = w.policy;
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	for (s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
@@ -201,7 +201,7 @@ TEST(the_policies_of_the_project_decide)
 			.latency = &slow,
 			.n_latency = 1 });
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_OK);
+	assert_int_equal(w.result.failure, TICK_OK);
 	assert_int_equal(w.result.desired, 4);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "p99 latency"));
 	fixture_fini(&w);
@@ -239,7 +239,7 @@ TEST(built_in_policy_is_the_default_and_can_be_imported)
 		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
 		fixture_target(&w);
-		assert_int_equal(w.result.failure, PIPELINE_OK);
+		assert_int_equal(w.result.failure, TICK_OK);
 		assert_int_equal(w.result.proposed, cases[i].proposed);
 		fixture_fini(&w);
 	}
@@ -251,9 +251,9 @@ TEST(service_selects_the_metric_key)
 	struct str key;
 
 	fixture_init(&w, NULL, NULL, ROW);
-	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"), STR("front"));
+	key = tick_metric_key(w.arena, STR("eu/shop/deployment/web"), STR("front"));
 	assert_true(str_eq_c(key, "eu/shop/service/front"));
-	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"), STR(""));
+	key = tick_metric_key(w.arena, STR("eu/shop/deployment/web"), STR(""));
 	assert_true(str_eq_c(key, "eu/shop/deployment/web"));
 	fixture_fini(&w);
 }
@@ -281,24 +281,24 @@ TEST(ticks_are_aligned_and_caught_up)
 	int64_t tick = 0;
 
 	/* Ticks are evaluated two seconds late, so that late buckets are included. */
-	assert_true(pipeline_next_tick(period, t - period, t + 2 * s, &tick));
+	assert_true(tick_next(period, t - period, t + 2 * s, &tick));
 	assert_int_equal(tick, t);
-	assert_false(pipeline_next_tick(period, t - period, t + 2 * s - 1, &tick));
-	assert_false(pipeline_next_tick(period, t, t + 9 * s, &tick));
+	assert_false(tick_next(period, t - period, t + 2 * s - 1, &tick));
+	assert_false(tick_next(period, t, t + 9 * s, &tick));
 	/* The first call returns only the newest tick. */
-	assert_true(pipeline_next_tick(period, 0, t + 25 * s, &tick));
+	assert_true(tick_next(period, 0, t + 25 * s, &tick));
 	assert_int_equal(tick, t + 20 * s);
 	/* Missed ticks are returned in order. */
-	assert_true(pipeline_next_tick(period, t, t + 32 * s, &tick));
+	assert_true(tick_next(period, t, t + 32 * s, &tick));
 	assert_int_equal(tick, t + 10 * s);
-	assert_true(pipeline_next_tick(period, t + 10 * s, t + 32 * s, &tick));
+	assert_true(tick_next(period, t + 10 * s, t + 32 * s, &tick));
 	assert_int_equal(tick, t + 20 * s);
 	/* Ticks missed long ago are skipped. */
-	assert_true(pipeline_next_tick(period, t, t + 302 * s, &tick));
+	assert_true(tick_next(period, t, t + 302 * s, &tick));
 	assert_int_equal(tick, t + 270 * s);
 	/* After a change of period, ticks follow the new schedule. */
-	assert_true(pipeline_next_tick(period, t + 3 * s, t + 12 * s, &tick));
+	assert_true(tick_next(period, t + 3 * s, t + 12 * s, &tick));
 	assert_int_equal(tick, t + 10 * s);
 	/* No tick is decided twice after the clock is set back. */
-	assert_false(pipeline_next_tick(period, t + 100 * s, t, &tick));
+	assert_false(tick_next(period, t + 100 * s, t, &tick));
 }

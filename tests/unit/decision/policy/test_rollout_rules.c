@@ -6,7 +6,7 @@
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 10," \
 	" \"spec\": {\"min\": 1, \"max\": 20}}"
 
-static struct pipeline_policy *
+static struct policy *
 policy_of(struct fixture *w, const char *text)
 {
 	const struct rego_source source = {
@@ -19,17 +19,17 @@ policy_of(struct fixture *w, const char *text)
 		.scaling = "data.scaling",
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = w->arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct diag diag = { 0 };
 
-	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag), OK);
+	assert_int_equal(policy_new(&bundle, &policy, &errors, &diag), OK);
 	return policy;
 }
 
 TEST(shadow_version_does_not_affect_decisions)
 {
 	struct pipeline_shadow beside = { .active = { .activation = 900 } };
-	struct pipeline_policy *other;
+	struct policy *other;
 	struct value alone, watched;
 	struct fixture w;
 
@@ -51,7 +51,7 @@ TEST(shadow_version_does_not_affect_decisions)
 	assert_int_equal(beside.candidate_result.settled, 20); /* The target's maximum. */
 	assert_int_equal(beside.memory.activation, 900);
 	assert_true(beside.candidate_result.desired > beside.active_result.desired);
-	pipeline_policy_free(other);
+	policy_free(other);
 	fixture_fini(&w);
 }
 
@@ -66,7 +66,7 @@ stop_reason(struct fixture *w, uint64_t differing, uint64_t ticks)
 	    &rollout);
 	rollout.comparison.differing = differing;
 	rollout.comparison.ticks = ticks;
-	return pipeline_check_rollout(w->policy, &rollout, w->tick.tick_ns, w->arena);
+	return policy_check_rollout(w->policy, &rollout, w->tick.tick_ns, w->arena);
 }
 
 TEST(region_deny_rules_stop_a_rollout)

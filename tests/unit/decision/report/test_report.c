@@ -6,8 +6,8 @@
 #include "decision/report/report.h"
 
 /* The simulated target's ticks pass through intercept(). */
-static void intercept(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret);
+static void intercept(const struct tick *tick, struct value row,
+    const struct pipeline_observed *observed, struct arena *arena, struct tick_result *ret);
 #define pipeline_target intercept
 #include "decision/driver/driver.c"
 #undef pipeline_target
@@ -195,8 +195,8 @@ TEST(only_time_that_serves_the_load_is_a_saving)
 /* Closed loops */
 
 static void
-intercept(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret)
+intercept(const struct tick *tick, struct value row, const struct pipeline_observed *observed,
+    struct arena *arena, struct tick_result *ret)
 {
 	struct pipeline_observed real = *observed;
 
@@ -234,7 +234,7 @@ observe(const struct sim_trace *trace, const char *observing, const char *enforc
 		.budget = 0.01,
 		.mean_replicas = 20,
 		.seed = 1,
-		.policy = pipeline_default_policy() };
+		.policy = policy_default() };
 	struct trace_load load = trace_load_init(trace, &options);
 	struct trace_agent *observer, *enforcer;
 	struct fluid_service service = trace_service_init(&options, load.offered);

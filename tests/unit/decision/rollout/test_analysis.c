@@ -19,7 +19,7 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 	struct rollout_analysis *analysis = rollout_analysis_new();
 	struct rollout_judgment judgment = { .verdict = ROW_VERDICT_PENDING };
 	struct step_result result = { .shrunk_s = 0 };
-	struct pipeline_policy *baseline;
+	struct policy *baseline;
 	struct row_rollout rollout;
 	struct value rate;
 	struct fixture w;
@@ -52,8 +52,8 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 			.known = true, .at_ns = w.tick.tick_ns, .replicas = size
 		};
 		rollout_analysis_sync(analysis, &rollout,
-		    &(struct pipeline_active){ baseline, 1, 1, "" },
-		    &(struct pipeline_active){ w.policy, 2, 2, "" });
+		    &(struct policy_active){ baseline, 1, 1, "" },
+		    &(struct policy_active){ w.policy, 2, 2, "" });
 		rollout_analysis_begin(analysis,
 		    &(struct rollout_subject){ ROW_TARGET, w.row, STR(CANARY), true }, &w.tick);
 		pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
@@ -66,7 +66,7 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 	result.error_rate = value_is_number(rate) ? value_to_double(rate) : -1;
 	result.verdict = judgment.verdict;
 	rollout_analysis_free(analysis);
-	pipeline_policy_free(baseline);
+	policy_free(baseline);
 	fixture_fini(&w);
 	return result;
 }

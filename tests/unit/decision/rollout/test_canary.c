@@ -108,7 +108,7 @@ TEST(lasting_difference_must_have_been_applied)
 TEST(new_leader_counts_no_tick_twice)
 {
 	struct rollout_analysis *first = rollout_analysis_new(), *second = rollout_analysis_new();
-	struct pipeline_tick tick = { .tick_ns = T0 * NS_PER_S, .period_ns = NS_PER_S };
+	struct tick tick = { .tick_ns = T0 * NS_PER_S, .period_ns = NS_PER_S };
 	struct rollout_judgment judgment;
 	struct row_rollout row;
 

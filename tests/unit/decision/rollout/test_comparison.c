@@ -86,7 +86,7 @@ play(const struct scenario *s, struct run *r)
 	bool circuits = strstr(s->baseline, "circuit_breaker") != NULL;
 	struct comparison_subject subjects[OBJECTS_MAX];
 	struct comparison *c = comparison_new(NULL);
-	struct pipeline_policy *baseline;
+	struct policy *baseline;
 	struct row_rollout_rules rules;
 	struct fixture *w = &r->w;
 	int n = MAX(s->objects, 1);
@@ -129,7 +129,7 @@ play(const struct scenario *s, struct run *r)
 		assert_true(r->compared.divergences.len <= COMPARISON_LISTED_MAX);
 	}
 	comparison_free(c);
-	pipeline_policy_free(baseline);
+	policy_free(baseline);
 }
 
 static void

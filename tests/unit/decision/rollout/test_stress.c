@@ -57,7 +57,7 @@ read_source(struct fixture *w, const char *name)
 	return text;
 }
 
-static struct pipeline_policy *
+static struct policy *
 compile(struct fixture *w, const struct setup *setup, const struct change *change)
 {
 	const char *entry = arena_printf(w->arena, "data.%s", setup->package);
@@ -68,7 +68,7 @@ compile(struct fixture *w, const struct setup *setup, const struct change *chang
 		.data = value_merge(w->arena, fixture_json(w, change->data ? change->data : "{}"),
 		    fixture_json(w, setup->data ? setup->data : "{}")) };
 	struct rego_errors errors = { .arena = w->arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct diag diag = { 0 };
 	bool replaced = change->from == NULL;
 
@@ -88,7 +88,7 @@ compile(struct fixture *w, const struct setup *setup, const struct change *chang
 		bundle.n_sources = bundle.n_policies = i + 1;
 	}
 	assert_true(replaced);
-	if (pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
+	if (policy_new(&bundle, &policy, &errors, &diag) != OK)
 		fail_msg("%s", errors.list.n != 0 ? errors.list.items[0].text : diag.text);
 	return policy;
 }
@@ -111,7 +111,7 @@ begin(struct fixture *w, const struct setup *setup)
 static struct stress_result
 run(struct fixture *w, const struct setup *setup, const struct change *change)
 {
-	struct pipeline_policy *candidate = compile(w, setup, change);
+	struct policy *candidate = compile(w, setup, change);
 	struct stress_result result;
 
 	stress_test(&(struct stress_subject){ .tick = &w->tick,
@@ -126,7 +126,7 @@ run(struct fixture *w, const struct setup *setup, const struct change *change)
 			    VALUE_UNDEF :
 			    fixture_json(w, arena_printf(w->arena, "{%s}", setup->input)) },
 	    w->arena, &result);
-	pipeline_policy_free(candidate);
+	policy_free(candidate);
 	return result;
 }
 

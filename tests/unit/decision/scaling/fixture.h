@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "decision/decision.h"
+#include "decision/scaling/scaling.h"
 #include "unit/harness.h"
 
 enum { PERIOD_S = 10, START_S = 1000000 };

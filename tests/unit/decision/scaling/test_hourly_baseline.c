@@ -1,5 +1,5 @@
 /* Tests of the hourly replica baseline and the anomaly threshold. */
-#include "decision/decision.h"
+#include "decision/scaling/scaling.h"
 #include "unit/harness.h"
 
 enum { NOW = 472222, WEEK = 7 * 24 };

@@ -1,5 +1,5 @@
 /* Tests of setting defaults, layers, lists and validation errors. */
-#include "decision/decision.h"
+#include "decision/settings/settings.h"
 #include "unit/harness.h"
 
 static struct value

@@ -51,9 +51,8 @@ run_default(uint64_t seed, const char *text)
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, arena_printf(arena, "circuit: {}, %s", text));
 	struct sim_run_result result = run_of(&s,
-	    (struct sim_run_options){ .seed = seed,
-		.policy = pipeline_default_policy(),
-		.breaker = sim_breaker_find("regent") });
+	    (struct sim_run_options){
+		.seed = seed, .policy = policy_default(), .breaker = sim_breaker_find("regent") });
 
 	arena_free(arena);
 	return result;
@@ -192,20 +191,20 @@ TEST(result_reports_recovery_time)
 
 /* Regent's breaker */
 
-static struct pipeline_policy *
+static struct policy *
 policy_of(struct arena *arena)
 {
 	static const char *const ignore[] = { "regions" };
 	const struct bundle_options pack_options = { .ignore = ignore, .n_ignore = 1 };
 	const char *top = getenv("srcdir");
 	struct rego_errors errors = { .arena = arena };
-	struct pipeline_policy *policy = NULL;
+	struct policy *policy = NULL;
 	struct diag diag = { 0 };
 	struct bundle bundle;
 
 	if (bundle_read_with(arena, arena_printf(arena, "%s/policies", top == NULL ? "." : top),
 		&pack_options, &bundle, &diag) != OK ||
-	    pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
+	    policy_new(&bundle, &policy, &errors, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return policy;
 }
@@ -232,7 +231,7 @@ TEST(circuit_serves_what_a_degraded_service_can)
 		    0.75 },
 	};
 	struct arena *arena = arena_new();
-	struct pipeline_policy *policy = policy_of(arena);
+	struct policy *policy = policy_of(arena);
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct sim_scenario s = scenario_of(arena,
@@ -247,7 +246,7 @@ TEST(circuit_serves_what_a_degraded_service_can)
 		if (good < cases[i].good)
 			fail_msg("%s: %.3f < %.3f", cases[i].scenario, good, cases[i].good);
 	}
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	arena_free(arena);
 }
 
@@ -264,7 +263,7 @@ TEST(events_cannot_make_endless_calls)
 TEST(circuit_protects_a_failed_service_and_recovers)
 {
 	struct arena *arena = arena_new();
-	struct pipeline_policy *policy = policy_of(arena);
+	struct policy *policy = policy_of(arena);
 	struct sim_scenario s = scenario_of(arena,
 	    "duration: 5m, to: 3m, settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
 	struct sim_run_options options = { .policy = policy,
@@ -277,6 +276,6 @@ TEST(circuit_protects_a_failed_service_and_recovers)
 	again = run_of(&s, options);
 	/* Padding bytes are undefined. */
 	assert_memory_equal(&r, &again, offsetof(struct sim_run_result, opened) + sizeof(r.opened));
-	pipeline_policy_free(policy);
+	policy_free(policy);
 	arena_free(arena);
 }

@@ -41,7 +41,7 @@ decides_now(struct fixture *w, const char *policy)
 {
 	struct diag diag = { 0 };
 
-	pipeline_policy_free(w->policy);
+	policy_free(w->policy);
 	if (fixture_policy_try(w, policy, AT_ONCE, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
@@ -146,13 +146,13 @@ TEST(divergent_candidate_is_flagged)
 	assert_true(w.result.memory_only);
 	/* The flag survives copying the result. */
 	pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
-	pipeline_result_copy(&w.result, false, w.arena);
+	tick_result_copy(&w.result, false, w.arena);
 	arena_free(first);
 	assert_string_equal(w.result.candidate_divergence, "version 1 would decide 20");
 	w.tick.shadow = NULL;
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "candidate_divergence"), "");
-	pipeline_policy_free((struct pipeline_policy *)(uintptr_t)beside.active.policy);
+	policy_free((struct policy *)(uintptr_t)beside.active.policy);
 	fixture_fini(&w);
 }
 

@@ -23,8 +23,7 @@ add(struct group_budgets *budgets, struct arena *arena, const struct member *m, 
 	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &row, NULL),
 	    OK);
 	group_budgets_add(budgets, arena, row,
-	    &(struct pipeline_result){
-		.grouped = true, .claim = { true, m->min, m->wanted, m->held } },
+	    &(struct tick_result){ .grouped = true, .claim = { true, m->min, m->wanted, m->held } },
 	    i);
 }
 

@@ -186,8 +186,8 @@ TEST(drop_is_detected_in_queried_rate)
 			    ROW("6", WITH_METRICS(QUERIED("request_rate", "r"))));
 			w.tick.queried = fixture_json(&w,
 			    arena_printf(w.arena,
-				"{\"" KEY "\": {\"" PIPELINE_RATE "\": 100, \"" PIPELINE_RATE_BEFORE
-				"\": %s}}",
+				"{\"" KEY "\": {\"" TICK_QUERY_RATE
+				"\": 100, \"" TICK_QUERY_RATE_BEFORE "\": %s}}",
 				cases[i].before));
 			if (agents != 0)
 				report(&w, 60, 0, 0, 0);
@@ -513,7 +513,7 @@ TEST(unknown_state_format_is_not_overwritten)
 	report(&w, 60, 0, 0, 0);
 	decide(&w, 6);
 	assert_false(value_defined(w.result.row));
-	assert_int_equal(w.result.failure, PIPELINE_BAD_MEMORY);
+	assert_int_equal(w.result.failure, TICK_BAD_MEMORY);
 	assert_non_null(strstr(w.result.text, "77"));
 	fixture_fini(&w);
 }

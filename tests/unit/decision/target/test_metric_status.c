@@ -252,7 +252,7 @@ TEST(idle_target_needs_no_latency)
 			    "p"))));
 		w.tick.queried = fixture_json(&w,
 		    arena_printf(w.arena,
-			"{\"" KEY "\": {\"request_rate\": %d, \"" PIPELINE_RATE_BEFORE "\": 0}}",
+			"{\"" KEY "\": {\"request_rate\": %d, \"" TICK_QUERY_RATE_BEFORE "\": 0}}",
 			rate));
 		assert_int_equal(decide(&w, 6), rate == 0 ? 5 : 6);
 		fixture_fini(&w);
@@ -328,7 +328,7 @@ loop_run(struct loop *l)
 		l->query == NULL ? "" :
 				   arena_printf(arena, QUERIED("%s", "%s"), l->name, l->query)));
 	if (l->spec != NULL) {
-		w.tick.active.policy = pipeline_default_policy();
+		w.tick.active.policy = policy_default();
 		w.tick.learn = true;
 		w.observed.forecaster = forecaster_new();
 	}
@@ -420,13 +420,13 @@ TEST(trial_outlasts_the_range_of_a_histogram)
 
 	fixture_init(&w, NULL, NULL,
 	    ROW("10", ", \"histogram\": \"x[4m]\", \"slo\": {\"p99_latency\": \"1s\"}"));
-	w.tick.active.policy = pipeline_default_policy();
+	w.tick.active.policy = policy_default();
 	w.tick.learn = true;
 	w.observed.forecaster = forecaster_new();
 	for (int t = 0; t < 42; t++) {
 		w.tick.queried = fixture_json(&w,
 		    arena_printf(arena,
-			"{\"" KEY "\": {\"request_rate\": 200, \"" PIPELINE_RATE_BEFORE
+			"{\"" KEY "\": {\"request_rate\": 200, \"" TICK_QUERY_RATE_BEFORE
 			"\": 200, \"error_rate\": 0, \"p99_latency_ms\": %d}}",
 			t < 6 ? 250 : 2500));
 		before = t <= 6 ? size : before;
@@ -758,7 +758,7 @@ TEST(backtest_converts_recorded_samples_to_its_size)
 	fixture_init(&w, NULL, NULL,
 	    ROW("8", TRACKS("{\"resource\": \"cpu\", \"average\": 1}", "")));
 	w.tick.queried = fixture_json(&w,
-	    "{\"" KEY "\": {\"" PIPELINE_SAMPLED "\": {\"cpu_usage\": 3}}}");
+	    "{\"" KEY "\": {\"" TICK_QUERY_SAMPLED "\": {\"cpu_usage\": 3}}}");
 	pipeline_target(&w.tick, w.row,
 	    &(struct pipeline_observed){
 		.known = true, .replicas = 8, .measured = 4, .at_ns = w.tick.tick_ns },

@@ -43,7 +43,7 @@ TEST(a_number_is_decided_with_reasons_trace_and_input)
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	row = fixture_target(&w);
 	assert_false(w.result.memory_only);
-	assert_int_equal(w.result.failure, PIPELINE_OK);
+	assert_int_equal(w.result.failure, TICK_OK);
 	assert_int_equal(fixture_int(row, "desired"), 5);
 	assert_int_equal(fixture_int(row, "proposed"), 5);
 	assert_int_equal(fixture_int(row, "revision"), 7);
@@ -79,10 +79,10 @@ TEST(copied_empty_text_is_independent_of_its_arena)
 {
 	struct arena *copy = arena_new();
 	char reason[] = "?";
-	struct pipeline_result result = { .sample.reason = reason };
+	struct tick_result result = { .sample.reason = reason };
 
 	reason[0] = '\0';
-	pipeline_result_copy(&result, true, copy);
+	tick_result_copy(&result, true, copy);
 	reason[0] = '?';
 	assert_string_equal(result.sample.reason, "");
 	arena_free(copy);
@@ -104,7 +104,7 @@ TEST(copied_result_is_independent_of_its_arena)
 		pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
 		buf_clear(&before);
 		value_to_json(w.result.row, JSON_COMPACT, &before);
-		pipeline_result_copy(&w.result, whole, w.arena);
+		tick_result_copy(&w.result, whole, w.arena);
 		overwrite(first);
 		buf_clear(&after);
 		value_to_json(w.result.row, JSON_COMPACT, &after);
@@ -136,7 +136,7 @@ TEST(input_independent_rules_cost_no_fuel)
 	w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
 	w.tick.fuel = 2000;
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_OK);
+	assert_int_equal(w.result.failure, TICK_OK);
 	assert_int_equal(w.result.desired, 7);
 	fixture_fini(&w);
 }
@@ -165,7 +165,7 @@ TEST(new_version_is_recorded_once)
 	fixture_init(&w, SCALING "desired_replicas := 4", "{}", ROW("4"));
 	busy(&w);
 	fixture_target(&w);
-	pipeline_policy_free(w.policy);
+	policy_free(w.policy);
 	assert_int_equal(fixture_policy_try(&w, SCALING "desired_replicas := 4", "{}", &diag), OK);
 	busy(&w);
 	fixture_target(&w);
@@ -244,7 +244,7 @@ TEST(steps_wait_for_the_first_observation)
 	busy(&w);
 	decide_for(&w, 120);
 	assert_int_equal(fixture_int(w.row, "desired"), 3);
-	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+	assert_int_equal(w.result.failure, TICK_UNDEFINED);
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	fixture_target(&w);
 	assert_int_equal(fixture_int(w.row, "desired"), 4);
@@ -255,40 +255,40 @@ TEST(steps_wait_for_the_first_observation)
 
 struct result_case {
 	const char *source;
-	enum pipeline_failure failure;
+	enum tick_failure failure;
 	uint32_t desired;
 };
 
 TEST(unusable_results_keep_the_count)
 {
 	static const struct result_case answers[] = {
-		{ "desired_replicas := 7", PIPELINE_OK, 7 },
-		{ "desired_replicas := 6.2", PIPELINE_OK, 7 },
-		{ "desired_replicas := 7.0", PIPELINE_OK, 7 },
-		{ "desired_replicas := (0.1 + 0.2) * 20", PIPELINE_OK, 6 },
-		{ "desired_replicas := 1000000", PIPELINE_UNUSABLE, 5 },
-		{ "desired_replicas := 1e300", PIPELINE_UNUSABLE, 5 },
-		{ "desired_replicas := -1", PIPELINE_UNUSABLE, 5 },
-		{ "desired_replicas := \"7\"", PIPELINE_UNUSABLE, 5 },
-		{ "desired_replicas := {7}", PIPELINE_UNUSABLE, 5 },
-		{ "desired_replicas := null", PIPELINE_UNUSABLE, 5 },
-		{ "desired_replicas := 7 if false", PIPELINE_UNDEFINED, 5 },
-		{ "other := 7", PIPELINE_UNDEFINED, 5 },
+		{ "desired_replicas := 7", TICK_OK, 7 },
+		{ "desired_replicas := 6.2", TICK_OK, 7 },
+		{ "desired_replicas := 7.0", TICK_OK, 7 },
+		{ "desired_replicas := (0.1 + 0.2) * 20", TICK_OK, 6 },
+		{ "desired_replicas := 1000000", TICK_UNUSABLE, 5 },
+		{ "desired_replicas := 1e300", TICK_UNUSABLE, 5 },
+		{ "desired_replicas := -1", TICK_UNUSABLE, 5 },
+		{ "desired_replicas := \"7\"", TICK_UNUSABLE, 5 },
+		{ "desired_replicas := {7}", TICK_UNUSABLE, 5 },
+		{ "desired_replicas := null", TICK_UNUSABLE, 5 },
+		{ "desired_replicas := 7 if false", TICK_UNDEFINED, 5 },
+		{ "other := 7", TICK_UNDEFINED, 5 },
 		{ "desired_replicas := 7\ndesired_replicas := 8 if "
 		  "input.current_replicas",
-		    PIPELINE_ERROR, 5 },
+		    TICK_ERROR, 5 },
 		{ "n := numbers.range(1, 10000)\ndesired_replicas := 7 if "
 		  "{ some x in n; some y in n; x + y < 0 }",
-		    PIPELINE_OUT_OF_FUEL, 5 },
-		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", PIPELINE_OK, 7 },
-		{ "proposals[\"a\"] := 6 if false", PIPELINE_UNDEFINED, 5 },
+		    TICK_OUT_OF_FUEL, 5 },
+		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", TICK_OK, 7 },
+		{ "proposals[\"a\"] := 6 if false", TICK_UNDEFINED, 5 },
 		/* A missing proposal allows scale-out but blocks scale-in. */
-		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 8", PIPELINE_UNUSABLE, 8 },
-		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 2", PIPELINE_UNUSABLE, 5 },
-		{ "ratio := 1.5", PIPELINE_OK, 8 },
-		{ "ratio := 1.1", PIPELINE_OK, 5 },
-		{ "ratio := \"1.5\"", PIPELINE_UNUSABLE, 5 },
-		{ "ratio := 1e300", PIPELINE_UNUSABLE, 5 },
+		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 8", TICK_UNUSABLE, 8 },
+		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 2", TICK_UNUSABLE, 5 },
+		{ "ratio := 1.5", TICK_OK, 8 },
+		{ "ratio := 1.1", TICK_OK, 5 },
+		{ "ratio := \"1.5\"", TICK_UNUSABLE, 5 },
+		{ "ratio := 1e300", TICK_UNUSABLE, 5 },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
@@ -303,9 +303,8 @@ TEST(unusable_results_keep_the_count)
 		if (w.result.failure != answers[i].failure ||
 		    w.result.desired != answers[i].desired)
 			fail_msg("%s: %s (%s), %u", answers[i].source,
-			    pipeline_failure_name(w.result.failure), w.result.text,
-			    w.result.desired);
-		assert_int_equal(w.result.text[0] == '\0', answers[i].failure == PIPELINE_OK);
+			    tick_failure_name(w.result.failure), w.result.text, w.result.desired);
+		assert_int_equal(w.result.text[0] == '\0', answers[i].failure == TICK_OK);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -319,7 +318,7 @@ TEST(bundle_that_did_not_compile_keeps_the_size)
 	w.tick.active.version = 3;
 	busy(&w);
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_NO_POLICY);
+	assert_int_equal(w.result.failure, TICK_NO_POLICY);
 	assert_int_equal(w.result.desired, 5);
 	assert_false(w.result.memory_only);
 	busy(&w);
@@ -416,7 +415,7 @@ TEST(ratio_needs_observed_replicas)
 	fixture_init(&w, SCALING "ratio := 2", "{}", ROW("3"));
 	busy(&w);
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+	assert_int_equal(w.result.failure, TICK_UNDEFINED);
 	assert_int_equal(w.result.desired, 3);
 	assert_string_equal(w.result.trace[0],
 	    "raw 3 (a ratio needs observed replicas, and none were reported: kept)");
@@ -539,7 +538,7 @@ TEST(invalid_settings_keep_the_count)
 	    " \"spec\": {\"settings\": {\"up_tolerence\": 5}}}");
 	busy(&w);
 	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_BAD_SPEC);
+	assert_int_equal(w.result.failure, TICK_BAD_SPEC);
 	assert_int_equal(w.result.desired, 3);
 	assert_string_equal(w.result.text,
 	    "unknown target setting \"up_tolerence\"; did you mean \"scale_up.tolerance\"?");
@@ -627,7 +626,7 @@ TEST(missing_query_result_is_absent_not_zero)
 	w.tick.queried = queried(&w, "null");
 	fixture_target(&w);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
-	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+	assert_int_equal(w.result.failure, TICK_UNDEFINED);
 	assert_int_equal(w.result.evidence.failed_queries, 1);
 	/* An error that follows the first decision updates the reason. */
 	w.tick.queried = queried(&w, "\"refused\"");

@@ -279,7 +279,7 @@ TEST(pending_replicas_do_not_multiply_a_ratio)
 	assert_int_equal(run(&w, 10, 100), 8);
 	observe(&w, 8, 8, 0);
 	assert_int_equal(run(&w, 10, 100), 8);
-	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+	assert_int_equal(w.result.failure, TICK_UNDEFINED);
 	fixture_fini(&w);
 }
 

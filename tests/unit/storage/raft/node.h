@@ -1,8 +1,8 @@
-/* Test fixture for test_node.c: a Raft member process with a file-backed store
+/* Test fixture for test_cluster.c: a Raft member process with a file-backed store
  * and a load generator. */
 #pragma once
 
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 enum {
 	NODES_MAX = 3,

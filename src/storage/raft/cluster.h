@@ -1,5 +1,5 @@
-/* A Raft node: log, peers, proposals, linearizable reads, snapshots and
- * membership.
+/* The Raft cluster as one member uses it: log, peers, proposals, linearizable
+ * reads, snapshots and membership.
  *
  * Functions and callbacks run on the loop thread unless noted. Any storage
  * error ends the process through `die` (fail-stop). Raft has no orderly

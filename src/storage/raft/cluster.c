@@ -9,7 +9,7 @@
  *    Its commands complete when it is applied or leadership is lost.
  * 3. The owner sees this member as leader only after the term's no-op, and thus
  *    every earlier entry, is applied. */
-#include "storage/raft/node.h"
+#include "storage/raft/cluster.h"
 
 #include <assert.h>
 #include <inttypes.h>

@@ -1,0 +1,39 @@
+/* The inputs that the scaling guards and the circuit breaker have in common: the outcome of a
+ * policy's evaluation, and the quality of the metrics behind it. */
+#pragma once
+
+#include "base/base.h"
+
+/* With reports from fewer than half of the expected agents, the metrics may not describe the
+ * fleet, so no replica is removed and no circuit changes state. */
+enum { COVERAGE_MIN_PERCENT = 50 };
+
+enum policy_outcome {
+	POLICY_DEFINED, /* The policy returned replicas, or a circuit verdict. */
+	POLICY_UNDEFINED, /* The policy has no opinion; nothing changes. */
+	POLICY_FAILED, /* Evaluation failed or the result is unusable; nothing changes. */
+};
+
+struct decision_evidence {
+	bool warm; /* The windows cover their full length. */
+	uint64_t samples; /* Calls, or gauge samples if no calls are counted. */
+	bool p99_overflows; /* The p99 latency is only a lower bound. */
+	double coverage;
+	unsigned agents_now;
+	unsigned failed_queries; /* Queries and samples without a result. */
+	/* Describes the expected metrics that are stale or missing, or NULL. */
+	const char *missing_metrics;
+	unsigned n_missing_metrics;
+	unsigned n_query_errors; /* Those among them whose Prometheus query fails. */
+	bool lacks_query_result; /* One of them comes from a Prometheus query. */
+	const char *query_error; /* "METRIC: ERROR" of the first failing query, or NULL. */
+	bool has_unmeasured_pods; /* cpu_avg counts new pods as idle. */
+	bool cpu_corrected; /* cpu_avg was converted to the current size. */
+	bool queried; /* Some query has a result, which both windows share. */
+	/* Compares reported and imputed metrics if agents are missing;
+	 * otherwise NULL. */
+	const char *missing_agents;
+	/* Calls per second in the last 10 s, and earlier in the same minute.
+	 * Both are 0 if unknown. */
+	double rate, rate_before;
+};
