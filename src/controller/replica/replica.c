@@ -181,24 +181,19 @@ on_data_lost(const char *reason, void *data)
 	restart(data);
 }
 
-/* A queued command is prefixed with a hash of the object that it changes, so
- * that one entry has at most one command per object. Decisions can change any object, so
- * they share an entry only with each other. Their revisions thus always tell whether a
- * command came before or after a decision. */
+/* A queued command is prefixed with its state_command_subject(). */
 enum { SUBJECT_SIZE = sizeof(uint64_t) };
 
-static const uint64_t decisions_subject = UINT64_MAX;
-
 static bool
-has_decisions(const struct cluster_command *command)
+has_subject(const struct cluster_command *command, uint64_t subject)
 {
-	return memcmp(command->bytes, &decisions_subject, SUBJECT_SIZE) == 0;
+	return memcmp(command->bytes, &subject, SUBJECT_SIZE) == 0;
 }
 
 static size_t
 build_entry(const struct cluster_command commands[], size_t n, struct buf *entry, void *data)
 {
-	static const char none[SUBJECT_SIZE];
+	const bool is_for_decisions = has_subject(&commands[0], STATE_SUBJECT_DECISIONS);
 	struct replica *replica = data;
 	struct state_batch batch = { 0 };
 	struct map subjects = { 0 };
@@ -208,12 +203,12 @@ build_entry(const struct cluster_command commands[], size_t n, struct buf *entry
 		const char *bytes = commands[i].bytes;
 		struct str subject = str_from(bytes, SUBJECT_SIZE);
 
-		if (has_decisions(&commands[i]) != has_decisions(&commands[0]) ||
+		if (has_subject(&commands[i], STATE_SUBJECT_DECISIONS) != is_for_decisions ||
 		    map_has(&subjects, subject) ||
 		    !state_batch_add(&batch,
 			str_from(bytes + SUBJECT_SIZE, commands[i].len - SUBJECT_SIZE)))
 			break;
-		if (memcmp(bytes, none, SUBJECT_SIZE) != 0 && !has_decisions(&commands[i]))
+		if (!is_for_decisions && !has_subject(&commands[i], STATE_SUBJECT_NONE))
 			IGNORE_RESULT(map_put(&subjects, subject, replica));
 	}
 	assert(i > 0);
@@ -755,8 +750,7 @@ enum err
 replica_submit(struct replica *replica, const struct state_command *command, replica_done_fn *done,
     void *data, struct diag *diag)
 {
-	uint64_t subject = command->kind == STATE_DECIDE ? decisions_subject :
-							   state_command_subject(command);
+	uint64_t subject = state_command_subject(command);
 	struct state_command admitted = with_audit_time(replica, *command);
 	struct arena *arena = arena_new();
 	struct proposal *proposal = mem_alloc(sizeof(*proposal));

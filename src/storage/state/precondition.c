@@ -122,9 +122,11 @@ revision_check(struct apply *a, const struct state_command *c)
 uint64_t
 state_command_subject(const struct state_command *command)
 {
-	uint64_t subject = 0;
+	uint64_t subject = STATE_SUBJECT_NONE;
 	struct args_common common;
 
+	if (command->kind == STATE_DECIDE)
+		return STATE_SUBJECT_DECISIONS;
 	args_common_read(command->args, &common);
 	if (common.key.len != 0)
 		return hash_bytes(common.key.p, common.key.len);

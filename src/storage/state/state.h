@@ -212,9 +212,17 @@ MUST_CHECK enum err state_command_encode(const struct state_command *command, st
 MUST_CHECK enum err state_command_decode(struct arena *arena, struct str bytes,
     struct state_command *ret, struct diag *diag);
 
-/* Returns a hash of the object that a command changes, or 0 if there is none.
- * Commands with equal hashes must go into separate entries: sharing one
- * revision would hide the second change from --if-revision. */
+#define STATE_SUBJECT_NONE UINT64_C(0)
+#define STATE_SUBJECT_DECISIONS UINT64_MAX
+
+/* Returns the subject of a command, which determines the commands that may share its entry, and
+ * thus its revision:
+ *
+ * - A hash of the object that the command changes. Commands with equal hashes must go into
+ *   separate entries: sharing one revision would hide the second change from --if-revision.
+ * - STATE_SUBJECT_NONE if it changes no object.
+ * - STATE_SUBJECT_DECISIONS for decisions. They can change any object, so they share an entry only
+ *   with each other. Revisions thus show whether a command came before or after a decision. */
 uint64_t state_command_subject(const struct state_command *command);
 
 /* Collects commands for one entry. Initialize it with zeros. */

@@ -217,5 +217,10 @@ TEST(commands_on_one_object_share_a_subject)
 	    subject(f, STATE_PUT_DATA, "{\"region\":\"a\",\"path\":\"eu\"}"));
 	assert_int_not_equal(data,
 	    subject(f, STATE_PUT_DATA, "{\"region\":\"us\",\"path\":\"a\"}"));
-	assert_int_equal(subject(f, STATE_PUT_CHUNK, "{\"chunk\":1}"), 0);
+	assert_int_equal(subject(f, STATE_PUT_CHUNK, "{\"chunk\":1}"), STATE_SUBJECT_NONE);
+}
+
+TEST(decisions_have_a_subject_of_their_own)
+{
+	assert_int_equal(subject(*state, STATE_DECIDE, "{\"rows\":[]}"), STATE_SUBJECT_DECISIONS);
 }
