@@ -142,7 +142,7 @@ staging_read(struct state_view *view, struct str region, struct arena *arena, st
 	s->rules = s->setting.tag == VALUE_OBJECT ? s->setting : VALUE_UNDEF;
 	if (value_defined(s->setting) || !s->active.known)
 		return OK;
-	e = stored_bundle_read(view, s->active.sha256, arena, &bundle, diag);
+	e = stored_bundle_read(view, VIEW_KEEP, s->active.sha256, arena, &bundle, diag);
 	if (e == OK)
 		s->rules = rules_inherit(arena, s->active.staging, bundle_rules(arena, &bundle));
 	return e;

@@ -134,11 +134,14 @@ files_read(void *data)
 {
 	struct files_job *files = data;
 	struct request *request = files->request;
+	struct state_view *view;
 	struct bundle bundle;
 	size_t all = 0;
 
-	files->e = stored_bundle_fetch(request->replica, files->version.sha256, request->arena,
-	    &bundle, &files->diag);
+	files->e = replica_open_view(request->replica, &view, &files->diag);
+	if (files->e == OK)
+		files->e = stored_bundle_read(view, VIEW_CLOSE, files->version.sha256,
+		    request->arena, &bundle, &files->diag);
 	if (files->e != OK)
 		return;
 	for (size_t i = 0; i < bundle.n_sources; i++)

@@ -66,10 +66,12 @@ search_bundle(void *data)
 {
 	struct goal_check *check = data;
 	struct arena *arena = arena_new();
+	struct state_view *view;
 	struct bundle bundle;
 
-	if (stored_bundle_fetch(check->request->replica, check->active.sha256, arena, &bundle,
-		NULL) == OK) {
+	if (replica_open_view(check->request->replica, &view, NULL) == OK &&
+	    stored_bundle_read(view, VIEW_CLOSE, check->active.sha256, arena, &bundle, NULL) ==
+		OK) {
 		for (size_t i = 0; i < bundle.n_policies; i++)
 			remove_named(check, bundle.sources[i].text);
 		remove_named_in_value(check, bundle.data);

@@ -1,8 +1,6 @@
 /* Paged table scans, stored bundles and tick times for policy evaluation. */
 #include "controller/replica/eval_inputs.h"
 
-#include "controller/replica/replica.h"
-
 enum { SCAN_PAGE_BYTES = 128 << 10 }; /* of rows per page of a scan */
 
 int64_t
@@ -74,33 +72,15 @@ table_read_all(struct state_view *view, enum state_table table, struct str regio
 }
 
 enum err
-stored_bundle_read(struct state_view *view, struct str sha256, struct arena *arena,
-    struct bundle *ret, struct diag *diag)
+stored_bundle_read(struct state_view *view, enum view_disposal disposal, struct str sha256,
+    struct arena *arena, struct bundle *ret, struct diag *diag)
 {
 	struct buf archive = { 0 };
 	uint64_t size;
 	enum err e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
 
-	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), ret, diag);
-	buf_fini(&archive);
-	return e;
-}
-
-enum err
-stored_bundle_fetch(const struct replica *replica, struct str sha256, struct arena *arena,
-    struct bundle *ret, struct diag *diag)
-{
-	struct buf archive = { 0 };
-	struct state_view *view;
-	uint64_t size;
-	enum err e = replica_open_view(replica, &view, diag);
-
-	if (e != OK)
-		return e;
-	e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
-	/* An open view can block the writes of all regions, and unpacking takes long. */
-	state_view_close(view);
+	if (disposal == VIEW_CLOSE)
+		state_view_close(view);
 	if (e == OK)
 		e = bundle_read_archive(arena, buf_str(&archive), ret, diag);
 	buf_fini(&archive);

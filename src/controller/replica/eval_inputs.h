@@ -6,8 +6,6 @@
 #include "decision/pipeline/pipeline.h"
 #include "storage/state/state.h"
 
-struct replica;
-
 /* Receives one row. The row and the scratch `arena` are valid only during the
  * call. */
 typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
@@ -26,14 +24,13 @@ MUST_CHECK enum err table_scan_part(struct state_view *view, enum state_table ta
 MUST_CHECK enum err table_read_all(struct state_view *view, enum state_table table,
     struct str region, struct arena *arena, struct value *ret, struct diag *diag);
 
-/* Reads and unpacks the stored bundle with the digest `sha256` into `arena`. Returns ERR_NOTFOUND
- * if it is not stored. */
-MUST_CHECK enum err stored_bundle_read(struct state_view *view, struct str sha256,
-    struct arena *arena, struct bundle *ret, struct diag *diag);
+enum view_disposal { VIEW_KEEP, VIEW_CLOSE };
 
-/* Reads like stored_bundle_read(), with a view of its own that it closes before unpacking. */
-MUST_CHECK enum err stored_bundle_fetch(const struct replica *replica, struct str sha256,
-    struct arena *arena, struct bundle *ret, struct diag *diag);
+/* Reads and unpacks the stored bundle with the digest `sha256` into `arena`. Returns ERR_NOTFOUND
+ * if it is not stored. With VIEW_CLOSE, it closes `view` before unpacking, and also on failure.
+ * Prefer that, because an open view can block the writes of all regions, and unpacking is slow. */
+MUST_CHECK enum err stored_bundle_read(struct state_view *view, enum view_disposal disposal,
+    struct str sha256, struct arena *arena, struct bundle *ret, struct diag *diag);
 
 /* Compiles the bundle of an active row with `external` as data.external. The
  * caller frees the policy. Compile errors go to `errors`. */

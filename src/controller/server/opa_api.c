@@ -70,7 +70,7 @@ region_load(struct region *served, struct state_view *view, const struct row_act
 	struct value external = VALUE_UNDEF;
 	struct bundle bundle;
 	struct opa_parts parts;
-	enum err e = stored_bundle_read(view, active->sha256, arena, &bundle, diag);
+	enum err e = stored_bundle_read(view, VIEW_KEEP, active->sha256, arena, &bundle, diag);
 
 	if (e == OK)
 		e = state_external(view, name, arena, &external, digest, diag);
