@@ -18,6 +18,7 @@
 
 #include "base/backoff.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/message.h"
 #include "net/sp/task_barrier.h"
 #include "net/sp/tls_engine.h"
 
@@ -539,10 +540,16 @@ sp_check_library(struct diag *diag)
 	char built[32];
 
 	snprintf(built, sizeof(built), "%d.%d.", NNG_MAJOR_VERSION, NNG_MINOR_VERSION);
-	if (str_starts_with(str_from_c(nng_version()), str_from_c(built)))
-		return OK;
-	return err_set(diag, ERR_UNSUPPORTED,
-	    "nng %s is loaded, but this program was built for %sx: install that version, or a "
-	    "build of Regent for this system",
-	    nng_version(), built);
+	if (!str_starts_with(str_from_c(nng_version()), str_from_c(built)))
+		return err_set(diag, ERR_UNSUPPORTED,
+		    "nng %s is loaded, but this program was built for %sx: install that version, "
+		    "or a build of Regent for this system",
+		    nng_version(), built);
+	if (!sp_message_layout_is_known())
+		return err_set(diag, ERR_UNSUPPORTED,
+		    "the loaded build of nng %s has an unknown message layout, so failed writes "
+		    "would leak memory: install Debian's package libnng1, or use Regent's release "
+		    "archive",
+		    nng_version());
+	return OK;
 }

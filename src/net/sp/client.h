@@ -63,5 +63,6 @@ struct sp_client_status {
 const struct sp_client_status *sp_client_status(const struct sp_client *client);
 
 /* Returns ERR_UNSUPPORTED unless the loaded nng has the minor version that this program was built
- * with. The workarounds for its defects depend on that, and its soname does not change. */
+ * with, and the expected private layout of messages. The workarounds for its defects depend on
+ * both, and its soname does not change. Call it before opening a client or a server. */
 MUST_CHECK enum err sp_check_library(struct diag *diag);

@@ -2,12 +2,11 @@
 #include "net/sp/message.h"
 
 #include <assert.h>
-#include <pthread.h>
 #include <stdatomic.h>
 
 #include "net/sp/websocket.h"
 
-/* The layout of an nng_msg in nng 1.x. It is verified before its first use. */
+/* The layout of an nng_msg in nng 1.x. The daemons verify it before they start. */
 struct message_layout {
 	uint32_t header[16];
 	size_t header_len;
@@ -17,25 +16,25 @@ struct message_layout {
 	atomic_int n_refs;
 };
 
-static bool layout_matches;
-
 static atomic_int *
 ref_count(nng_msg *msg)
 {
 	return &((struct message_layout *)msg)->n_refs;
 }
 
-static void
-verify_layout(void)
+bool
+sp_message_layout_is_known(void)
 {
 	nng_msg *msg = sp_message_new(STR("abc"));
 	const struct message_layout *layout = (struct message_layout *)msg;
+	bool matches;
 
 	nng_msg_set_pipe(msg, (nng_pipe){ 42 });
-	layout_matches = nng_msg_header(msg) == layout->header && layout->len == 3 &&
+	matches = nng_msg_header(msg) == layout->header && layout->len == 3 &&
 	    layout->body == nng_msg_body(msg) && layout->pipe_id == 42 &&
 	    atomic_load(ref_count(msg)) == 1;
 	nng_msg_free(msg);
+	return matches;
 }
 
 nng_msg *
@@ -53,11 +52,6 @@ sp_message_new(struct str bytes)
 void
 sent_messages_add(struct sent_messages *sent, nng_msg *msg)
 {
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-	MUST(pthread_once(&once, verify_layout) == 0);
-	if (!layout_matches)
-		return;
 	sent_messages_prune(sent);
 	atomic_fetch_add(ref_count(msg), 1);
 	vec_push(&sent->held, msg);

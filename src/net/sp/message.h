@@ -12,14 +12,17 @@
 /* Returns a new message with a copy of `bytes`, at most SP_MESSAGE_MAX of them. */
 nng_msg *sp_message_new(struct str bytes);
 
+/* Returns true if the loaded nng keeps a message's reference count where `struct sent_messages`
+ * expects it. Otherwise its functions would corrupt memory, so sp_check_library() fails. */
+bool sp_message_layout_is_known(void);
+
 /* The messages that were sent, and that nng may still hold.
  * Zero-initialize it. Not thread-safe. */
 struct sent_messages {
 	VEC(nng_msg *) held;
 };
 
-/* Tracks a message that is about to be sent. Does nothing with a version of nng
- * whose messages have an unknown layout. */
+/* Tracks a message that is about to be sent. */
 void sent_messages_add(struct sent_messages *sent, nng_msg *msg);
 
 /* Frees the messages that nng has released. */

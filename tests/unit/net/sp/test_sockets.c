@@ -118,6 +118,19 @@ nng_version(void)
 	return loaded_version;
 }
 
+static bool has_other_layout;
+
+void __real_nng_msg_set_pipe(nng_msg *msg, nng_pipe pipe);
+void __wrap_nng_msg_set_pipe(nng_msg *msg, nng_pipe pipe);
+
+/* Can imitate a release that stores a message's pipe in another place. */
+void
+__wrap_nng_msg_set_pipe(nng_msg *msg, nng_pipe pipe)
+{
+	if (!has_other_layout)
+		__real_nng_msg_set_pipe(msg, pipe);
+}
+
 TEST(addresses_are_validated)
 {
 	static const char *const valid[][2] = { { "ctl1.example", "ctl1.example:7410" },
@@ -148,6 +161,17 @@ TEST_WITH(other_minor_version_of_nng_is_refused, NULL, NULL)
 	assert_int_equal(sp_check_library(NULL), OK);
 	snprintf(loaded_version, sizeof(loaded_version), "1.%d0.0", NNG_MINOR_VERSION);
 	assert_int_equal(sp_check_library(NULL), ERR_UNSUPPORTED);
+}
+
+TEST_WITH(nng_with_another_message_layout_is_refused, NULL, NULL)
+{
+	enum err e;
+
+	snprintf(loaded_version, sizeof(loaded_version), "1.%d.0", NNG_MINOR_VERSION);
+	has_other_layout = true;
+	e = sp_check_library(NULL);
+	has_other_layout = false;
+	assert_int_equal(e, ERR_UNSUPPORTED);
 }
 
 /* -- Certificates ---------------------------------------------------------- */
