@@ -132,22 +132,30 @@ struct group_check {
 	struct arena *arena;
 };
 
+/* Returns the edited target as a member with `spec` and the count `desired`. */
+static struct row_target
+member_row(const struct edit *edit, const struct row_target_spec *spec, uint64_t desired)
+{
+	return (struct row_target){ .key = edit->request->routing.key,
+		.spec = *spec,
+		.desired = desired,
+		.status = edit->target.status,
+		.override = edit->target.override };
+}
+
+/* Returns true if the target joins a group, or enters its division with another claim. */
 static bool
 may_take_from_group(const struct edit *edit)
 {
-	const struct row_target_spec *old = &edit->target.spec, *spec = &edit->spec;
+	const struct row_target before = member_row(edit, &edit->target.spec, edit->target.desired);
+	const struct row_target after = member_row(edit, &edit->spec, edit->desired);
+	struct group_budgets both = { 0 };
 
-	return spec->group.known &&
-	    (!old->group.known || !value_eq(spec->group.raw, old->group.raw) ||
-		spec->mode != old->mode || spec->min < old->min ||
-		edit->desired > edit->target.desired);
-}
-
-static void
-add_member(struct group_check *check, const struct row_target *target)
-{
-	group_budgets_add_steady(&check->budgets, check->arena, target,
-	    is_applied(target) && !target->override.known);
+	if (!before.spec.group.known || !after.spec.group.known)
+		return after.spec.group.known;
+	group_budgets_add_steady(&both, edit->request->arena, &before);
+	group_budgets_add_steady(&both, edit->request->arena, &after);
+	return !group_member_eq(&both.members.items[0], &both.members.items[1]);
 }
 
 static void
@@ -162,7 +170,7 @@ add_if_other_member(void *data, struct value row, struct arena *arena)
 	if (target.spec.group.known && str_eq(target.spec.group.name, edited->spec.group.name) &&
 	    str_eq(state_path_scope(target.key).space, state_path_scope(edited->key).space) &&
 	    !str_eq(target.key, edited->key))
-		add_member(check, &target);
+		group_budgets_add_steady(&check->budgets, check->arena, &target);
 }
 
 /* Returns the collapse that the edit would cause in the target's group, or NULL. */
@@ -172,11 +180,7 @@ find_group_harm(const struct edit *edit)
 	const struct str key = edit->request->routing.key;
 	const struct state_list_query region = { .region = state_path_scope(key).region };
 	struct group_check check = { .arena = edit->request->arena,
-		.edited = { .key = key,
-		    .spec = edit->spec,
-		    .desired = edit->desired,
-		    .status = edit->target.status,
-		    .override = edit->target.override } };
+		.edited = member_row(edit, &edit->spec, edit->desired) };
 	struct diag diag = { 0 };
 	struct state_view *view;
 	enum err e;
@@ -191,7 +195,7 @@ find_group_harm(const struct edit *edit)
 	}
 	if (e != OK)
 		return arena_printf(check.arena, "its group cannot be read: %s", diag.text);
-	add_member(&check, &check.edited);
+	group_budgets_add_steady(&check.budgets, check.arena, &check.edited);
 	group_budgets_divide(&check.budgets);
 	for (size_t i = 0; i < check.budgets.members.n; i++) {
 		const struct group_member *m = &check.budgets.members.items[i];

@@ -45,6 +45,21 @@ stored_claim(const struct row_target *target)
 	return (struct group_claim){ true, size, size, size };
 }
 
+/* Predicts target_group_claim() for a target that wants to keep its size. */
+static struct group_claim
+steady_claim(const struct row_target *target)
+{
+	uint32_t size = clamp_replicas(target->desired);
+	uint32_t floor = claim_floor(clamp_replicas(target->spec.min), size, size);
+	/* The override of a paused spec ends with the pause, so the spec decides. */
+	bool is_overridden = scaling_spec_is_paused(&target->spec) ||
+	    (target->override.known && !target->override.from_spec);
+
+	if (target->spec.mode == ROW_OBSERVE || !row_size_is_usable(row_target_size(target)))
+		return stored_claim(target);
+	return (struct group_claim){ true, is_overridden ? size : floor, size, size };
+}
+
 static void
 add_member(struct group_budgets *budgets, struct arena *arena, const struct row_target *target,
     struct group_claim claim, size_t index)
@@ -81,13 +96,17 @@ group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct val
 
 void
 group_budgets_add_steady(struct group_budgets *budgets, struct arena *arena,
-    const struct row_target *target, bool is_scaled)
+    const struct row_target *target)
 {
-	uint32_t size = clamp_replicas(target->desired);
-	struct group_claim claim = { true,
-		claim_floor(clamp_replicas(target->spec.min), size, size), size, size };
+	add_member(budgets, arena, target, steady_claim(target), 0);
+}
 
-	add_member(budgets, arena, target, is_scaled ? claim : stored_claim(target), 0);
+bool
+group_member_eq(const struct group_member *a, const struct group_member *b)
+{
+	return str_eq(a->name, b->name) && a->max == b->max && a->weight == b->weight &&
+	    a->priority == b->priority && a->claim.floor == b->claim.floor &&
+	    a->claim.wanted == b->claim.wanted && a->claim.held == b->claim.held;
 }
 
 /* Progressive filling */

@@ -40,10 +40,12 @@ struct group_budgets { /* The grouped targets of one tick; zero-initialize. */
 void group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
     const struct tick_result *result, size_t index);
 
-/* Adds a target that is in a group, as if it wanted to keep its size. The group can reduce it
- * only if `is_scaled` is set. */
+/* Adds a target that is in a group, as if it wanted to keep its size. */
 void group_budgets_add_steady(struct group_budgets *budgets, struct arena *arena,
-    const struct row_target *target, bool is_scaled);
+    const struct row_target *target);
+
+/* Returns true if two members have the same claim on the same group, under the same terms. */
+bool group_member_eq(const struct group_member *a, const struct group_member *b);
 
 /* Sorts the members and sets their allowances, in O(n log n) time. If the
  * members of a group disagree on its maximum, the lowest applies. */

@@ -10,7 +10,7 @@
 
 TEST_FIXTURE(member_open_with_commands, member_close);
 
-enum { SEEDS = 100, STEPS = 25, GROUP_SEEDS = 60, GROUP_STEPS = 6, PERIOD_S = 10 };
+enum { SEEDS = 100, STEPS = 25, GROUP_SEEDS = 100, GROUP_STEPS = 10, PERIOD_S = 10 };
 
 struct workload {
 	struct rng rng;
@@ -20,6 +20,7 @@ struct workload {
 	uint64_t lowest; /* size since the latest command */
 	bool is_observed;
 	struct workload *peer; /* the other member of its group, or NULL */
+	const char *member_spec; /* its latest fields as a member, without `paused` */
 };
 
 /* The model */
@@ -262,6 +263,18 @@ TEST(edit_is_held_exactly_if_it_would_collapse_the_size_or_exceed_max)
 /* Groups */
 
 static const char *
+random_pause(struct workload *w)
+{
+	const unsigned size = MIN(random_size(w), 40U);
+
+	if (!one_in(w, 4))
+		return "";
+	if (one_in(w, 2))
+		return ",\"paused\":true";
+	return arena_printf(m.f->arena, ",\"paused\":{\"replicas\":%u}", size);
+}
+
+static const char *
 random_member_spec(struct workload *w, const char *group)
 {
 	static const unsigned maxima[] = { 4, 10, 20, 40, 400 }, weights[] = { 1, 1, 2, 10 };
@@ -279,10 +292,14 @@ random_member_spec(struct workload *w, const char *group)
 static void
 edit_member_at_random(struct workload *w, const char *group)
 {
-	const char *fields = random_member_spec(w, group);
 	const uint64_t before = w->size, peer_before = w->peer->size;
+	const char *fields;
 	bool is_held;
 
+	/* Some edits change nothing but the pause. */
+	if (w->member_spec == NULL || !one_in(w, 3))
+		w->member_spec = random_member_spec(w, group);
+	fields = arena_printf(m.f->arena, "%s%s", w->member_spec, random_pause(w));
 	w->peer->lowest = peer_before;
 	is_held = put(w, fields, false) != OK;
 	if (is_held) {
@@ -391,6 +408,19 @@ TEST(edit_that_collapses_another_member_of_the_group_is_held)
 	put(&small, "\"min\":35,\"max\":40" GROUP("\"max\":40"), false);
 	expect_outcome(ERR_HELD, "large from 20 to 5");
 	assert_int_equal(put(&small, BOUNDS GROUP("\"max\":20"), false), OK);
+}
+
+TEST(end_of_a_pause_is_held_if_the_group_would_collapse_the_member)
+{
+#define PAUSED ",\"paused\":{\"replicas\":20}"
+	struct workload paused = new_workload("paused", 20, true);
+	struct workload urgent = new_workload("urgent", 18, true);
+
+	UNUSED(state);
+	assert_int_equal(put(&paused, BOUNDS GROUP("\"max\":20") PAUSED, false), OK);
+	assert_int_equal(put(&urgent, "\"min\":18,\"max\":40" GROUP("\"max\":20"), false), OK);
+	put(&paused, BOUNDS GROUP("\"max\":20"), false);
+	expect_outcome(ERR_HELD, "paused from 20 to 2");
 }
 
 TEST(pause_of_an_unobserved_workload_at_max_is_not_held)
