@@ -54,6 +54,15 @@ leading_expr(const struct ast_expr *expr)
 	return expr;
 }
 
+bool
+logic_leads_brace(const struct ast_expr *expr)
+{
+	const struct ast_operand *first = &expr->logic.operands[0];
+	const struct ast_expr *inner = first->body.exprs[0];
+
+	return is_braced(first) || (!needs_group(inner, expr, true) && expr_leads_brace(inner));
+}
+
 /* Returns the location of the operand's opening brace. */
 static struct ast_loc
 opening_brace_loc(const struct ast_expr *whole, const struct ast_operand *operand)

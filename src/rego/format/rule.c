@@ -141,7 +141,7 @@ rule_close_row(const struct ast_rule *rule)
 
 /* Returns true if the body is one expression that starts on the head's last
  * line. After `else`, a leading brace needs parentheses, in which `=` and `:=`
- * are invalid. */
+ * are invalid. A logical expression keeps its braces too. */
 static bool
 fits_line(const struct ast_rule *rule, bool is_else)
 {
@@ -149,7 +149,7 @@ fits_line(const struct ast_rule *rule, bool is_else)
 	struct str name = expr->kind == EXPR_CALL ? term_name(expr->call.items[0]) : STR("");
 
 	if (is_else && !expr->negated && expr_leads_brace(expr) &&
-	    (str_eq_c(name, "eq") || str_eq_c(name, "assign")))
+	    (ast_is_logic(expr) || str_eq_c(name, "eq") || str_eq_c(name, "assign")))
 		return false;
 	return rule->body.n == 1 && !is_set(expr) && expr->loc->row == end_row(&rule->head.loc);
 }

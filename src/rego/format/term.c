@@ -92,6 +92,8 @@ expr_leads_brace(const struct ast_expr *expr)
 
 	if (expr->kind == EXPR_TERM)
 		return leads_brace(expr->term);
+	if (ast_is_logic(expr))
+		return logic_leads_brace(expr);
 	if (expr->kind != EXPR_CALL)
 		return false;
 	lead = leading_operand(&expr->call);

@@ -132,6 +132,8 @@ bool is_union(const struct ast_term *term);
 bool is_union_expr(const struct ast_expr *expr);
 /* Returns true if the formatted expression starts with '{'. */
 bool expr_leads_brace(const struct ast_expr *expr);
+/* Returns true if the formatted `and` or `or` expression starts with a braced operand. */
+bool logic_leads_brace(const struct ast_expr *expr);
 /* Returns the leftmost operand of nested `and` and `or` expressions, or NULL if
  * a brace or parenthesis comes first. */
 const struct ast_expr *leading_expr(const struct ast_expr *expr);

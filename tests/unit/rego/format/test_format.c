@@ -58,6 +58,10 @@ static const struct {
 	    "else := 3",
 	    "package t\n\np if a\n\nelse := 2 if b\n\n"
 	    "else := 3\n" },
+	/* After `else`, a leading brace would start the body. */
+	{ REGO_V1, REGO_V1, false,
+	    "package t\nimport rego.v2\np := 1 if a\nelse := 2 if { { b; c } or d }",
+	    "package t\n\nimport rego.v2\n\np := 1 if a\n\nelse := 2 if {\n\t{ b; c } or d\n}\n" },
 	/* Comments keep their position. */
 	{ REGO_V1, REGO_V1, false,
 	    "# one\n\npackage t # two\np if { # three\n"
@@ -173,7 +177,8 @@ add_random_term(struct rng *rng, unsigned depth, struct buf *out)
 	buf_add_byte(out, ')');
 }
 
-/* Contexts in which parentheses may matter. Each @ becomes a random term. */
+/* Contexts in which parentheses or braces may matter. Each @ becomes a random term, and each ? one
+ * of `expressions`. */
 /* clang-format off */
 static const char *const contexts[] = {
 	"p := @", "p if @", "p if not @", "p if @ == @", "p if @ in @",
@@ -186,27 +191,50 @@ static const char *const contexts[] = {
 	"p if @ and @", "p if @ or @ and @", "p if (@ or @) and not @",
 	"p if not {@; @}", "p if not (@ and @)", "p if @[@]",
 };
+static const char *const body_contexts[] = {
+	"p if ?", "p if { ? }", "p if {\n?\n}", "p if { ?; ? }", "p contains 1 if { ? }",
+	"p := 1 if { ? }\nelse := 2 if { ? }", "p := 1 if a\nelse := 2 if {\n?\n}",
+	"p := 1 if a\nelse if { ?; ? }", "p := 1 if a\nelse := 2 if (?)",
+	"p := 1 if a\nelse := 2 if { ? with input as 1 }", "p if every x in a { ? }",
+	"p := [x | ?]", "p := {x | ?}", "p := {x: 1 | ?; ?}", "p if not { ? }", "p if not (?)",
+	"p if { ? } or { ? }", "p if (?) and (?)",
+};
+static const char *const expressions[] = {
+	"@ or @", "@ and @", "not @ or @", "{ @ } or @", "{ @; @ } and @", "{ x := @; x } or { @ }",
+	"{ @ } and @ or @", "({ @ } or @) and @", "{ { @ } or @ } and @", "not { @ } and @",
+	"{ @ or @ } or @", "{ @ } or\n@",
+};
 /* clang-format on */
 
+static void
+add_random_text(struct rng *rng, const char *context, struct buf *out)
+{
+	for (const char *c = context; *c != '\0'; c++)
+		if (*c == '@')
+			add_random_term(rng, 3, out);
+		else if (*c == '?')
+			add_random_text(rng, expressions[rng_below(rng, ARRAY_LEN(expressions))],
+			    out);
+		else
+			buf_add_byte(out, *c);
+}
+
 /* format_source() compares its output with its input, so formatting must
- * succeed and be idempotent. */
-TEST(random_terms_keep_necessary_parentheses)
+ * succeed and be idempotent. Returns the number of sources that were invalid. */
+static size_t
+format_random_sources(const char *const *templates, size_t n_templates, size_t n)
 {
 	size_t invalid = 0; /* invalid Rego, such as {"k": 1} or x */
 	struct rng rng;
 
 	rng_seed(&rng, 1);
-	for (size_t i = 0; i < 20000; i++) {
+	for (size_t i = 0; i < n; i++) {
 		struct arena *arena = arena_new();
 		struct buf text = { 0 };
 		struct str once, twice;
 
 		buf_add_c(&text, "package t\n\nimport rego.v2\n\n");
-		for (const char *c = contexts[i % ARRAY_LEN(contexts)]; *c != '\0'; c++)
-			if (*c == '@')
-				add_random_term(&rng, 3, &text);
-			else
-				buf_add_byte(&text, *c);
+		add_random_text(&rng, templates[i % n_templates], &text);
 		once = formatted(arena, buf_cstr(&text), REGO_V1, REGO_V1, false);
 		twice = formatted(arena, once.p, REGO_V1, REGO_V1, false);
 		if (!str_starts_with(once, STR("package"))) {
@@ -219,7 +247,17 @@ TEST(random_terms_keep_necessary_parentheses)
 		buf_fini(&text);
 		arena_free(arena);
 	}
-	assert_true(invalid < 2000);
+	return invalid;
+}
+
+TEST(random_terms_keep_necessary_parentheses)
+{
+	assert_true(format_random_sources(contexts, ARRAY_LEN(contexts), 20000) < 2000);
+}
+
+TEST(random_logical_expressions_keep_their_meaning_in_every_body)
+{
+	assert_true(format_random_sources(body_contexts, ARRAY_LEN(body_contexts), 5000) < 500);
 }
 
 static const struct {
