@@ -87,7 +87,7 @@ tests:
           - exp_labels: {severity: warning, type: actuator_missing, target: a}
             exp_annotations:
               summary: "No live agent is allowed to scale a."
-              description: "Decisions are not applied. Run regent cluster agent list. An agent with matching labels and a hook must be running."
+              description: "Decisions are not applied. Run regent cluster agent list. The agent that the actuator names, or one with matching labels and a hook, must be running."
               runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/actuator_missing"
       - {eval_time: 1h, alertname: RegentTargetOverridden, exp_alerts: []}
       - eval_time: 4h30m

@@ -442,7 +442,7 @@ grant_leases(struct lease_service *leases)
 	for (size_t i = 0; (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct lease_target *leased = e->data;
 
-		if (!leased->elected)
+		if (leased->removed)
 			continue;
 		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key, NULL,
 		    lessor_is_confirmed(leased, now_ns) ? 0 : 1);

@@ -23,10 +23,17 @@ lessee_free(struct lessee *lessee)
 }
 
 static void
+mark_removed(struct lessor *lessor, struct lease_target *target)
+{
+	if (!target->removed)
+		lessor->on_remove(target->key, lessor->data);
+	target->removed = true;
+}
+
+static void
 target_free(struct lessor *lessor, struct lease_target *target)
 {
-	if (target->elected)
-		lessor->on_remove(target->key, lessor->data);
+	mark_removed(lessor, target);
 	arena_free(target->arena);
 	mem_free(target->key);
 	mem_free(target->agent);
@@ -343,7 +350,8 @@ lessor_record_failed(struct lease_target *target)
 bool
 lessor_is_confirmed(const struct lease_target *target, int64_t now_ns)
 {
-	return target->token != 0 &&
+	/* The token does not show a holder: it is 0 for an agent that a new target names. */
+	return target->agent[0] != '\0' &&
 	    now_ns - target->confirmed_ns < WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 }
 
@@ -525,10 +533,8 @@ target_new(struct lessor *lessor, struct str key, int64_t now_ns)
 }
 
 static void
-set_actuator(struct lessor *lessor, struct lease_target *target, struct value labels)
+set_actuator(struct lease_target *target, struct value labels)
 {
-	if (target->elected && !value_defined(labels))
-		lessor->on_remove(target->key, lessor->data);
 	target->elected = value_defined(labels);
 	arena_free(target->arena);
 	target->arena = target->elected ? arena_new() : NULL;
@@ -547,7 +553,7 @@ merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row, 
 	target->last_scan = number;
 	if (target->busy || number <= target->granted)
 		return target;
-	set_actuator(lessor, target, row->spec.actuator.labels);
+	set_actuator(target, row->spec.actuator.labels);
 	target->namespace_assigned = row->namespace_assigned;
 	target->hold_ms = lease.hold_ms;
 	target->hook_ms = row_target_hook_ms(&row->spec, WIRE_LEASE_HOOK_MS);
@@ -594,8 +600,8 @@ lessor_scan_end(struct lessor *lessor, uint64_t number, uint64_t epoch,
 		/* The target may return with another actuator while this one still acts. */
 		retire_holder(lessor, target, UINT64_MAX, now_ns);
 		set_holder(target, STR(""), 0, now_ns);
-		set_actuator(lessor, target, VALUE_UNDEF);
-		target->removed = true;
+		set_actuator(target, VALUE_UNDEF);
+		mark_removed(lessor, target);
 		if (former_may_act(lessor, target, now_ns))
 			continue;
 		IGNORE_RESULT(map_delete(&lessor->targets, e->key));

@@ -94,7 +94,7 @@ struct lease_target { /* a target that has an actuator, or recently had one */
 	bool moving; /* a grant was proposed since the token was read */
 };
 
-/* Is called when the lessor stops electing a target's holder. */
+/* Is called when a target or its actuator is deleted, and for all targets when the term changes. */
 typedef void lessor_remove_fn(const char *key, void *data);
 
 struct lessor {

@@ -1,6 +1,7 @@
 controller_tests = \
 	tests/unit/controller/agents/test_gc \
 	tests/unit/controller/agents/test_ingest \
+	tests/unit/controller/agents/test_lease_service \
 	tests/unit/controller/agents/test_lease_simulation \
 	tests/unit/controller/agents/test_lessor \
 	tests/unit/controller/agents/test_registry \
@@ -47,6 +48,8 @@ EXTRA_DIST += \
 tests_unit_controller_agents_test_gc_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_ingest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_ingest_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=sp_respond
+tests_unit_controller_agents_test_lease_service_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_agents_test_lease_service_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_mono_ns
 tests_unit_controller_agents_test_lease_simulation_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_lessor_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_registry_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning, type: actuator_missing}
         annotations:
           summary: "No live agent is allowed to scale {{ $labels.target }}."
-          description: "Decisions are not applied. Run regent cluster agent list. An agent with matching labels and a hook must be running."
+          description: "Decisions are not applied. Run regent cluster agent list. The agent that the actuator names, or one with matching labels and a hook, must be running."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/actuator_missing"
       # Only the leader exports this metric. The range bridges a leader change.
       - alert: RegentRolloutFailed
