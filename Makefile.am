@@ -91,6 +91,7 @@ include tests/unit/storage/module.mk
 include tests/unit/daemon/module.mk
 include tests/unit/controller/module.mk
 include tests/unit/agent/module.mk
+include tests/unit/libraries/module.mk
 include tests/chaos/raft_sim/module.mk
 include tests/bench/module.mk
 include deploy/module.mk

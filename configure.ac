@@ -88,8 +88,8 @@ AS_IF([test "$enable_asan$enable_tsan" = nono],
 AC_SUBST([HARDENING_CFLAGS])
 AC_SUBST([HARDENING_LDFLAGS])
 
-dnl Libraries. In Debian 12, GMP, MPFR, LMDB, nng and raft have no reliable .pc file,
-dnl so they are detected by header and symbol.
+dnl Libraries. In Debian 12, GMP, MPFR, LMDB and nng have no reliable .pc file,
+dnl so they are detected by header and symbol, as is libraft.
 PKG_CHECK_MODULES([CRYPTO], [libcrypto])
 PKG_CHECK_MODULES([TLS], [libssl >= 3.0.0])
 dnl Before version 6, msgpack-c was called msgpack.
@@ -120,18 +120,27 @@ PKG_CHECK_MODULES([ZSTD], [libzstd])
 PKG_CHECK_MODULES([SECCOMP], [libseccomp])
 REGENT_LIBRARY([LMDB], [lmdb.h], [lmdb], [mdb_env_create], [-lpthread])
 REGENT_LIBRARY([NNG], [nng/nng.h], [nng], [nng_close], [-lpthread])
-dnl src/net/sp registers a TLS engine, an interface that nng 2 no longer has.
-AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <nng/nng.h>]],
-	[[_Static_assert(NNG_MAJOR_VERSION == 1 && NNG_MINOR_VERSION >= 5, "");]])], [],
-	[AC_MSG_ERROR([this nng is not supported: install a 1.x release, 1.5 or newer])])
 REGENT_LIBRARY([RAFT], [raft.h], [raft], [raft_init], [-luv])
-dnl src/storage/raft corrects defects of exactly these two releases of libraft.
-AC_CHECK_MEMBER([struct raft.log.entries], [regent_libraft=0.15], [
-	AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <raft.h>]],
-		[[_Static_assert(RAFT_VERSION_NUMBER == 2201, "");]])], [],
-		[AC_MSG_ERROR([this libraft is not supported: install 0.15.0 or 0.22.1])])
-	REGENT_LIBRARY([LZ4], [lz4frame.h], [lz4], [LZ4F_compressFrame], [])
-	RAFT_LIBS="$RAFT_LIBS $LZ4_LIBS"], [[#include <raft.h>]])
+dnl src/net/sp and src/storage/raft work around the defects of exactly the releases in Debian 12
+dnl and 13, and use their internals. tests/unit/libraries/README.md says how to accept another.
+m4_define([REGENT_UNTESTED],
+	[AC_MSG_ERROR([this release of $1 is not tested: install $2, or use --disable-daemons])])
+dnl nng 1.10.1 reports its version as 1.10.0.
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <nng/nng.h>]], [[
+	enum { N = NNG_MAJOR_VERSION * 10000 + NNG_MINOR_VERSION * 100 + NNG_PATCH_VERSION };
+	_Static_assert(N == 10502 || N == 11000, "");]])], [],
+	[REGENT_UNTESTED([nng], [1.5.2 or 1.10.1])])
+dnl libraft 0.15 has no version macro. Its raft.pc has the version, and a member that later
+dnl releases lack shows that the header is from the same release.
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <raft.h>]],
+	[[_Static_assert(RAFT_VERSION_NUMBER == 2201, "");]])], [regent_libraft=0.22],
+	[PKG_CHECK_EXISTS([raft = 0.15.0], [AC_CHECK_MEMBER([struct raft.log.entries],
+		[regent_libraft=0.15], [], [[#include <raft.h>]])])])
+AS_CASE([$regent_libraft],
+	[0.15], [],
+	[0.22], [REGENT_LIBRARY([LZ4], [lz4frame.h], [lz4], [LZ4F_compressFrame], [])
+		RAFT_LIBS="$RAFT_LIBS $LZ4_LIBS"],
+	[REGENT_UNTESTED([libraft], [0.15.0 (with its raft.pc) or 0.22.1])])
 ])
 AM_CONDITIONAL([LIBRAFT_0_15], [test "$regent_libraft" = 0.15])
 
