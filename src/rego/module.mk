@@ -1,3 +1,4 @@
+EXTRA_DIST += src/rego/README.md
 noinst_LTLIBRARIES += src/rego/librego.la
 src_rego_librego_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
 src_rego_librego_la_SOURCES = \
