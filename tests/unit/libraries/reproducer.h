@@ -25,10 +25,9 @@ struct reproducer {
 	bool (*shows_defect)(void);
 	bool is_expected; /* The release that is compiled against is known to have the defect. */
 };
-#define REPRODUCER(function, is_expected) \
-	{ \
-#function, function, is_expected \
-	}
+/* clang-format off */
+#define REPRODUCER(function, is_expected) { #function, function, is_expected }
+/* clang-format on */
 
 /* Returns the exit status of a child process that runs `function`, or -1 if a signal ends it. The
  * child exits without cleaning up, because the library may be in a damaged state. */
