@@ -287,6 +287,7 @@ request_encode(const struct request *request, struct value args, struct buf *ret
 	    .cmd = value_string_c(request->command->name), .args = args,
 	    .client = row_text(request->client),
 	    .seq = request->client.len == 0 ? VALUE_UNDEF : wire_u64(request->arena, request->seq),
+	    .timeout_ms = value_int(request_remaining_ms(request)),
 	    .principal = value_string(request->principal),
 	    .groups = request->caller == NULL ? VALUE_UNDEF :
 						row_text(str_from_c(request->caller->groups)),

@@ -199,6 +199,18 @@ TEST(follower_forwards_with_the_principal)
 	expect_outcome(ERR_REFUSED, "it is held");
 }
 
+/* The leader would otherwise end a dry run after its default timeout, whatever the client's is. */
+TEST(follower_forwards_the_remaining_timeout)
+{
+	struct wire_message sent;
+
+	become_follower();
+	send_command("{\"cmd\":\"change\",\"timeout_ms\":300000}", STR(""));
+	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER, &sent, &m.f->diag), OK);
+	assert_in_range(wire_u64_or(sent.fields, "timeout_ms", 0), 200000, 300000);
+	leader_responds("REFUSED", "it is held", 0);
+}
+
 /* A client can read its own write on the follower. */
 TEST(follower_responds_after_applying_the_write)
 {
