@@ -94,7 +94,7 @@ help_first_word(size_t i, struct first_word *ret)
 	return true;
 }
 
-/* Appends the first screen. tests/system/cli/test_help.py keeps it within 24 lines of 80 columns. */
+/* Appends the first screen. A test keeps it within 24 lines of 80 columns. */
 static void
 add_overview(struct buf *out)
 {

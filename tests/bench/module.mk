@@ -25,7 +25,8 @@ tests_bench_engine_bench_value_codecs_SOURCES = tests/bench/engine/bench_value_c
 tests_bench_engine_bench_value_codecs_LDADD = $(VALUE_LIBS)
 
 check_PROGRAMS += tests/bench/cluster/bench_commits
-tests_bench_cluster_bench_commits_SOURCES = tests/bench/cluster/bench_commits.c $(bench_admin_client)
+tests_bench_cluster_bench_commits_SOURCES = tests/bench/cluster/bench_commits.c \
+	$(bench_admin_client)
 tests_bench_cluster_bench_commits_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/scaling/bench_decision_tick
@@ -47,7 +48,8 @@ tests_bench_integrations_http_load_generator_SOURCES = \
 tests_bench_integrations_http_load_generator_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/integrations/allow_all_authz_server
-tests_bench_integrations_allow_all_authz_server_SOURCES = tests/bench/integrations/allow_all_authz_server.c
+tests_bench_integrations_allow_all_authz_server_SOURCES = \
+	tests/bench/integrations/allow_all_authz_server.c
 tests_bench_integrations_allow_all_authz_server_LDADD = $(BASE_LIBS)
 
 check_PROGRAMS += tests/bench/scaling/bench_trace_replay
@@ -65,7 +67,8 @@ tests_bench_circuits_bench_circuit_check_LIBTOOLFLAGS =
 tests_bench_circuits_bench_circuit_check_LDADD = libregent.la $(BASE_LIBS)
 
 check_PROGRAMS += tests/bench/circuits/bench_breaker_sequences
-tests_bench_circuits_bench_breaker_sequences_SOURCES = tests/bench/circuits/bench_breaker_sequences.c
+tests_bench_circuits_bench_breaker_sequences_SOURCES = \
+	tests/bench/circuits/bench_breaker_sequences.c
 tests_bench_circuits_bench_breaker_sequences_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/metrics/bench_metric_windows
@@ -94,7 +97,8 @@ tests_bench_engine_bench_rego_compile_SOURCES = tests/bench/engine/bench_rego_co
 tests_bench_engine_bench_rego_compile_LDADD = $(REGO_LIBS)
 
 check_PROGRAMS += tests/bench/closed_loop/bench_closed_loop
-tests_bench_closed_loop_bench_closed_loop_SOURCES = tests/bench/closed_loop/bench_closed_loop.c $(sim_baselines)
+tests_bench_closed_loop_bench_closed_loop_SOURCES = tests/bench/closed_loop/bench_closed_loop.c \
+	$(sim_baselines)
 tests_bench_closed_loop_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/harm/bench_harm

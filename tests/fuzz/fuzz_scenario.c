@@ -2,7 +2,7 @@
  * rejected one must have an error message. */
 #include <stdlib.h>
 
-#include "bench/baselines.h"
+#include "unit/decision/sim/baselines.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

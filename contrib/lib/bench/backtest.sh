@@ -23,8 +23,8 @@ group_past() {
 group_day() {
 	local speed=${SPEED:-72}
 	prepare regent regentd regent-agent tests/bench/cluster/clock_speedup.la
-	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/cluster/soak_test.py" 24.5 "$speed" \
-		>day.out || fail "the soak test failed"
+	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/cluster/soak_test.py" 24.5 \
+		"$speed" >day.out || fail "the soak test failed"
 	row day clock.accelerated "$speed" x
 	row day hours "$(median day.out hours)" h '>=' 24
 	row day leaders.killed "$(median day.out kills)" times '>=' 24

@@ -9,7 +9,8 @@ prepare_java() {
 	if ! command -v mvn >/dev/null || ! command -v javac >/dev/null; then
 		install maven default-jdk-headless
 	fi
-	mkdir -p java && cp "$top/tests/bench/circuits/java/pom.xml" java/ || fail "cannot create java/"
+	mkdir -p java && cp "$top/tests/bench/circuits/java/pom.xml" java/ ||
+		fail "cannot create java/"
 	(cd java && mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib) \
 		>&2 || fail "Maven cannot fetch resilience4j"
 	javac -cp 'java/lib/*' -d java "$top/tests/bench/circuits/java/Sequences.java" ||

@@ -34,7 +34,8 @@ loop_library() {
 	shift
 	: >"recorded.$name"
 	for scenario in overload-retries retry-storm hangs; do
-		tests/bench/closed_loop/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
+		tests/bench/closed_loop/bench_closed_loop "$top/policies" \
+			"$loop_scenarios/circuits.yaml" \
 			--only $scenario --seeds 1 --rule "$name" --steps >loop.steps ||
 			fail "cannot record the calls of $name"
 		"$@" >>"recorded.$name" || fail "$name failed"

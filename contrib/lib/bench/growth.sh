@@ -1,4 +1,5 @@
-# Benchmark group `growth`: the cost of many agents and objects (tests/bench/cluster/bench_growth.py).
+# Benchmark group `growth`: the cost of many agents and objects
+# (tests/bench/cluster/bench_growth.py).
 #
 # GROWTH holds options of that script, such as `--only quiet --seconds 60` or `--write-guide`.
 # OTHER_BUILD is the absolute path of another build, which is then measured in the same run. It
@@ -11,8 +12,8 @@ group_growth() {
 	prepare regent regentd regent-agent tests/bench/cluster/agent_load_generator \
 		tests/bench/cluster/clock_speedup.la
 	# shellcheck disable=SC2086 # GROWTH is a list of words.
-	TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/cluster/bench_growth.py" ${GROWTH:-} \
-		${OTHER_BUILD:+--other-build "$OTHER_BUILD"} >growth.out ||
+	TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/cluster/bench_growth.py" \
+		${GROWTH:-} ${OTHER_BUILD:+--other-build "$OTHER_BUILD"} >growth.out ||
 		fail "bench_growth.py failed; its results so far are in $build/growth.out"
 	# shellcheck disable=SC2094 # The loop only reads the file.
 	while read -r name value; do

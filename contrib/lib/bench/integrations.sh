@@ -12,7 +12,8 @@ cpu_ns() { cat "/proc/$1"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f
 load() {
 	local file=$1 name=$2 pid=$3 before
 	before=$(cpu_ns "$pid")
-	tests/bench/integrations/http_load_generator "${@:4}" >load.out || fail "$name: the load failed"
+	tests/bench/integrations/http_load_generator "${@:4}" >load.out ||
+		fail "$name: the load failed"
 	awk -v name="$name" -v ns=$(($(cpu_ns "$pid") - before)) '
 		$1 == "requests" { printf "%s.cpu %.2f\n", name, ns / $2 / 1000; next }
 		{ print name "." $1, $2 }' load.out >>"$file"
@@ -96,14 +97,14 @@ integrations_authz() {
 	start_envoy
 	pids[0]=$envoy ports=$(seq -s , "$first_port" $((first_port + 4)))
 	for i in "${!BACKENDS[@]}"; do before[i]=$(cpu_ns "${pids[i]}"); done
-	tests/bench/integrations/http_load_generator "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
-		fail "the load failed"
+	tests/bench/integrations/http_load_generator "$ports" /pay 16 0 $((rounds * seconds)) \
+		>load.out || fail "the load failed"
 	for i in "${!BACKENDS[@]}"; do
 		echo "${BACKENDS[i]}.cpu $(ratio $(($(cpu_ns "${pids[i]}") - before[i])) \
 			$((1000 * $(median load.out "$i.requests"))))"
 	done >authz.out
-	tests/bench/integrations/http_load_generator "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
-		fail "the steady load failed"
+	tests/bench/integrations/http_load_generator "$ports" /pay 16 200 $((rounds * seconds)) \
+		>load.out || fail "the steady load failed"
 	for i in "${!BACKENDS[@]}"; do
 		sed -n "s/^$i\./${BACKENDS[i]}.steady./p" load.out
 	done >>authz.out
@@ -148,7 +149,8 @@ integrations_data() {
 	start_agent 1
 	pids=("$!") ports=("$agent_port" "$first_port")
 	start "$data/opa.log" "$(peer_path opa)" run -s --disable-telemetry \
-		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/integrations/envoy_authz.rego"
+		--log-level error --addr "127.0.0.1:$first_port" \
+		"$top/tests/bench/integrations/envoy_authz.rego"
 	pids+=("$!")
 	ports+=($((first_port + 1)))
 	start "$data/server.log" ./regent run -s --addr "127.0.0.1:${ports[2]}" \
@@ -212,7 +214,8 @@ integrations_scale() {
 group_rest() {
 	local first_port
 	"$top/contrib/peers" opa >&2 || fail "cannot install opa"
-	prepare regent regentd regent-agent tests/bench/cluster/bench_commits tests/bench/integrations/http_load_generator
+	prepare regent regentd regent-agent tests/bench/cluster/bench_commits \
+		tests/bench/integrations/http_load_generator
 	integrations_data
 }
 
@@ -220,7 +223,8 @@ group_integrations() {
 	local first_port envoy
 	"$top/contrib/peers" envoy opa || fail "cannot install Envoy and opa"
 	prepare regent regentd regent-agent tests/bench/cluster/bench_commits \
-		tests/bench/integrations/http_load_generator tests/bench/integrations/allow_all_authz_server
+		tests/bench/integrations/http_load_generator \
+		tests/bench/integrations/allow_all_authz_server
 	prepare_go authz
 	integrations_authz
 	integrations_data

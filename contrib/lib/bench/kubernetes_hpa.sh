@@ -7,8 +7,8 @@ group_kubernetes() {
 	local name value floor
 	"$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
 	prepare regent regentd regent-agent
-	builddir=$build python3 "$top/tests/bench/integrations/bench_kubernetes.py" >kubernetes.out ||
-		fail "the comparison with the HPA failed"
+	builddir=$build python3 "$top/tests/bench/integrations/bench_kubernetes.py" \
+		>kubernetes.out || fail "the comparison with the HPA failed"
 	# shellcheck disable=SC2094 # The loop only reads the file.
 	while read -r name value; do
 		case $name in

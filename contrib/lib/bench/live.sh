@@ -72,8 +72,8 @@ live_ramp() {
 	trap stop_all EXIT
 	for run in $(seq "$rounds"); do
 		# shellcheck disable=SC2086 # LIVE_FLAGS is a list of words.
-		builddir=$build python3 "$top/tests/bench/scaling/bench_live.py" --vegeta "$vegeta" \
-			${LIVE_FLAGS:-} >"live.$run.out" 2>"live.$run.timeline" &
+		builddir=$build python3 "$top/tests/bench/scaling/bench_live.py" --vegeta \
+			"$vegeta" ${LIVE_FLAGS:-} >"live.$run.out" 2>"live.$run.timeline" &
 		started+=($!)
 		sleep 3 # Each ramp starts at another time between two ticks.
 	done

@@ -1,6 +1,6 @@
 # Benchmark group `signal`: the cost of a controller's metric windows and of metric
-# ingestion, for the fleet that tests/bench/metrics/bench_metric_windows.c describes. It measures CPU
-# time, so other load on the machine does not count.
+# ingestion, for the fleet that tests/bench/metrics/bench_metric_windows.c describes. It
+# measures CPU time, so other load on the machine does not count.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 

@@ -10,7 +10,6 @@
 
 rego_paths() {
 	rego_cases=${REGO_CASES:-$top/../shared/opa/cases}
-	[ -d "$rego_cases" ] || fail "cannot find OPA's cases in $rego_cases: set REGO_CASES"
 	rego_format=${REGO_FORMAT:-$rego_cases/../format}
 	rego_compile=${REGO_COMPILE:-$rego_cases/../compile}
 	rego_capabilities=${REGO_CAPABILITIES:-$rego_cases/../capabilities.json}
@@ -73,13 +72,14 @@ rego_differences() {
 rego_mutated_modules() {
 	local codes key
 	prepare_opa errors
-	python3 "$top/tests/conformance/rego/differ_compile_errors.py" make "$rego_cases" "$rego_seed" \
+	python3 "$top/tests/conformance/rego/differ_compile_errors.py" make "$rego_cases" \
+		"$rego_seed" \
 		"${REGO_BROKEN:-20000}" >broken.requests || fail "cannot generate mutated modules"
 	tests/conformance/rego/compile_driver <broken.requests >broken.regent &&
 		./opa_errors <broken.requests >broken.opa ||
 		fail "a compiler crashed on a mutated module"
-	python3 "$top/tests/conformance/rego/differ_compile_errors.py" compare broken.requests broken.regent \
-		broken.opa >broken.log
+	python3 "$top/tests/conformance/rego/differ_compile_errors.py" compare broken.requests \
+		broken.regent broken.opa >broken.log
 	codes=$(awk '/^codes differ/ { print $4 }' broken.log)
 	row rego broken.codes_differ "$codes" modules '<=' 10 0
 	for key in place text; do
@@ -133,8 +133,15 @@ rego_hostile() {
 
 group_rego() {
 	rego_paths
-	prepare regent tests/conformance/rego/conformance tests/conformance/rego/format_conformance tests/conformance/rego/eval_driver \
-		tests/conformance/rego/compile_driver tests/conformance/rego/resource_limits tests/bench/engine/bench_rego_compile
+	if [ ! -d "$rego_cases" ]; then
+		[ -z "${REGO_CASES:-}" ] || fail "REGO_CASES is not a folder: $REGO_CASES"
+		log "skipping the group rego: set REGO_CASES to the folder of OPA's cases"
+		return
+	fi
+	prepare regent tests/conformance/rego/conformance \
+		tests/conformance/rego/format_conformance tests/conformance/rego/eval_driver \
+		tests/conformance/rego/compile_driver tests/conformance/rego/resource_limits \
+		tests/bench/engine/bench_rego_compile
 	rego_cases_rows
 	rego_command_lines
 	rego_size

@@ -6,7 +6,8 @@
 # the compile error cases. They default to the directories `format` and `compile` next
 # to CASES, if those exist.
 noinst_PROGRAMS += tests/conformance/rego/conformance tests/conformance/rego/format_conformance
-tests_conformance_rego_conformance_SOURCES = tests/conformance/rego/conformance.c tests/conformance/rego/conformance_folders.def tests/conformance/rego/residual_check.h
+tests_conformance_rego_conformance_SOURCES = tests/conformance/rego/conformance.c \
+	tests/conformance/rego/conformance_folders.def tests/conformance/rego/residual_check.h
 tests_conformance_rego_conformance_LDADD = $(REGO_LIBS)
 tests_conformance_rego_format_conformance_SOURCES = tests/conformance/rego/format_conformance.c
 tests_conformance_rego_format_conformance_LDADD = $(REGO_LIBS)
@@ -43,20 +44,24 @@ tests_conformance_rego_resource_limits_LDADD = $(REGO_LIBS)
 dist_check_SCRIPTS += tests/conformance/rego/policies_with_opa
 TESTS += tests/conformance/rego/policies_with_opa
 
-# Differential test of compile errors against OPA; see tests/conformance/rego/differ_compile_errors.py.
+# Differential test of compile errors against OPA; see differ_compile_errors.py.
 noinst_PROGRAMS += tests/conformance/rego/compile_driver
-tests_conformance_rego_compile_driver_SOURCES = tests/conformance/rego/compile_driver.c tests/conformance/rego/json_lines.h
+tests_conformance_rego_compile_driver_SOURCES = tests/conformance/rego/compile_driver.c \
+	tests/conformance/rego/json_lines.h
 tests_conformance_rego_compile_driver_LDADD = $(REGO_LIBS)
 EXTRA_DIST += tests/conformance/rego/differ_compile_errors.py contrib/lib/bench/opa_errors.go
 
 # Differential test of evaluation against OPA; see differ.py.
 noinst_PROGRAMS += tests/conformance/rego/eval_driver
-tests_conformance_rego_eval_driver_SOURCES = tests/conformance/rego/eval_driver.c tests/conformance/rego/json_lines.h tests/conformance/rego/residual_check.h
+tests_conformance_rego_eval_driver_SOURCES = tests/conformance/rego/eval_driver.c \
+	tests/conformance/rego/json_lines.h tests/conformance/rego/residual_check.h
 tests_conformance_rego_eval_driver_LDADD = $(REGO_LIBS)
-EXTRA_DIST += tests/conformance/rego/differ.md tests/conformance/rego/differ.py tests/conformance/rego/differ_builtins.py \
+EXTRA_DIST += tests/conformance/rego/differ.md tests/conformance/rego/differ.py \
+	tests/conformance/rego/differ_builtins.py \
 	tests/conformance/rego/differ_calls.py tests/conformance/rego/differ_crypto.py \
 	tests/conformance/rego/differ_language.py \
-	tests/conformance/rego/differ_leaf.py tests/conformance/rego/differ_values.py contrib/lib/bench/opa_evaluate.go
+	tests/conformance/rego/differ_leaf.py tests/conformance/rego/differ_values.py \
+	contrib/lib/bench/opa_evaluate.go
 
 # Differential test of Regent's evaluation modes against each other.
 dist_check_SCRIPTS += tests/conformance/rego/compare_eval_modes

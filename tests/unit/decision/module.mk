@@ -45,7 +45,8 @@ decision_tests = \
 	tests/unit/decision/scaling/test_guard_invariants \
 	tests/unit/decision/scaling/test_evidence_guards \
 	tests/unit/decision/breaker/test_half_open
-sim_baselines = tests/unit/decision/sim/baselines.h tests/unit/decision/sim/baseline_breakers.c tests/unit/decision/sim/baseline_hpa.c
+sim_baselines = tests/unit/decision/sim/baselines.h tests/unit/decision/sim/baseline_breakers.c \
+	tests/unit/decision/sim/baseline_hpa.c
 check_PROGRAMS += $(decision_tests)
 TESTS += $(decision_tests)
 EXTRA_DIST += \

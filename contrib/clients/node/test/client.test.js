@@ -154,7 +154,8 @@ test('a call whose body is unread ends before the exit', async (t) => {
 test('the local breaker passes the vectors', () => {
   let now = 0;
   const admission = new Admission('payments', { clock: () => now });
-  const vectors = process.env.VECTORS ?? path.join(__dirname, '../../../../tests/integration/clients/local_breaker.txt');
+  const vectors = process.env.VECTORS ??
+    path.join(__dirname, '../../../../tests/integration/clients/local_breaker.txt');
   for (const line of readFileSync(vectors, 'utf8').match(/^\w.*/gm)) {
     const [operation, time, retryAfterMs, times, expected, state] = line.split(' ');
     let admitted = 0;

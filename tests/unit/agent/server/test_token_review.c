@@ -1,4 +1,5 @@
-/* Tests the cache of token reviews over time. tests/integration/kubernetes has the real API server. */
+/* Tests the cache of token reviews over time. tests/integration/kubernetes has the real API
+ * server. */
 #include <stdio.h>
 
 #include "agent/server/token_review.h"
