@@ -76,7 +76,7 @@ system_tests = \
 	tests/system/attack/test_region_isolation.py \
 	tests/system/attack/test_tenancy.py
 TESTS += $(system_tests)
-EXTRA_DIST += $(system_tests)
+EXTRA_DIST += $(system_tests) tests/system/conftest.py
 
 # regentd of a simulated next version, for the upgrade test. next_format.c overrides
 # an object in the libraries.

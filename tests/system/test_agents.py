@@ -10,6 +10,8 @@ from harness import wire
 from harness.fixtures import running_fleet
 from harness.fleet import FAST_ELECTION, NOLEADER, OK, SLOW, make_bundle, wait_until
 
+pytestmark = pytest.mark.usefixtures("private_agents")
+
 FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
 
 
@@ -57,8 +59,10 @@ def hook_sizes(agent):
 # -- Initial synchronization --------------------------------------------------
 
 
-def test_new_agent_syncs_large_region_under_writes(fleet):
+def test_new_agent_syncs_large_region_under_writes(make_fleet):
     """The state is sent in about a dozen chunks and changes after each of them."""
+    # The module's fleet would evaluate these targets every second during all later tests.
+    fleet = make_fleet(3, *FAST_OPTIONS)
     labels = {f"l{n}": "x" * 60 for n in range(25)}
     with wire.Admin(fleet.any().socket) as admin:
         for n in range(1500):

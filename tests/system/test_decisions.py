@@ -15,6 +15,8 @@ from harness import wire
 from harness.fixtures import running_fleet
 from harness.fleet import FAST_ELECTION, OK, POLICIES, HttpServer, make_bundle, wait_until, write
 
+pytestmark = pytest.mark.usefixtures("private_agents")
+
 SETTINGS = {
     "window": "10s",
     "short_window": "5s",

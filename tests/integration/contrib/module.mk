@@ -4,4 +4,4 @@ contrib_tests = \
 	tests/integration/contrib/test_check.py \
 	tests/integration/contrib/test_release.py
 TESTS += $(contrib_tests)
-EXTRA_DIST += $(contrib_tests) tests/integration/contrib/empty_host.py
+EXTRA_DIST += $(contrib_tests) tests/integration/conftest.py tests/integration/contrib/empty_host.py

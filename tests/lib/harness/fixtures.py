@@ -71,6 +71,17 @@ def cluster():
 
 
 @pytest.fixture
+def private_agents(fleet):
+    """Ends the agents that a test has added to its module's fleet. Each would otherwise keep
+    reporting and running its hooks until the last test of the module.
+    """
+    shared = set(fleet.agents)
+    yield
+    for name in set(fleet.agents) - shared:
+        fleet.agents[name].kill()
+
+
+@pytest.fixture
 def make_fleet():
     """Returns make_fleet(count, *options), which starts a fleet for this test only."""
     with contextlib.ExitStack() as stack:

@@ -21,7 +21,7 @@ import tempfile
 import threading
 import time
 
-from harness import SOURCE
+from harness import SOURCE, wire
 from harness.tcp_proxy import Proxy
 
 BUILD = os.path.abspath(os.environ.get("builddir", "."))
@@ -95,13 +95,23 @@ def scaled_count(count):
 FAST_ELECTION = ("--election-timeout", f"{400 * SLOW:.0f}ms")
 
 
+def poll_interval_s(waited_s):
+    """Returns the pause before the next poll: a quarter of the wait so far, from 50 to 500 ms.
+
+    Many conditions start `regent`, which costs 20 ms of CPU time. At 50 ms throughout, eight
+    waiting tests would keep two cores busy.
+    """
+    return min(max(waited_s / 4, 0.05), 0.5)
+
+
 def wait_until(condition, seconds, description):
     """Polls condition() until it returns a true value, and returns that value.
 
     Raises AssertionError after `seconds`, scaled by SLOW. `description` names the awaited
     condition; if it is a function, it is called at the timeout.
     """
-    end = time.monotonic() + seconds * SLOW
+    start = time.monotonic()
+    end = start + seconds * SLOW
     while True:
         value = condition()
         if value:
@@ -112,7 +122,7 @@ def wait_until(condition, seconds, description):
                 f"{description() if callable(description) else description}"
                 f" (last: {value!r})"
             )
-        time.sleep(0.05)
+        time.sleep(poll_interval_s(time.monotonic() - start))
 
 
 def assert_always(condition, seconds, description):
@@ -512,6 +522,18 @@ class Controller(Process):
         result = self.regent("status", "--json", timeout=f"{2 * SLOW:.0f}s")
         return result.json() if result.out else {}  # Any problem makes the command fail.
 
+    def raft_status(self):
+        """Returns the member's own status, with `role`, `term` and `leader`, or {} if it does not
+        respond. Unlike status(), this starts no process, so it is cheap enough for every step.
+        """
+        if not self.is_running():
+            return {}
+        try:
+            with wire.Admin(self.socket, seconds=2 * SLOW) as session:
+                return (session.request("status") or {}).get("result", {})
+        except OSError:
+            return {}
+
 
 class Agent(Process):
     """One regent-agent process with a fake workload.
@@ -663,7 +685,7 @@ class Fleet:
             c.wait_up()
         self.leader()
         for c in self.controllers.values():
-            wait_until(lambda c=c: c.status().get("leader"), 20, f"{c.name} knows a leader")
+            wait_until(lambda c=c: c.raft_status().get("leader"), 20, f"{c.name} knows a leader")
         return self
 
     def proxy(self, port, only=b""):
@@ -756,7 +778,7 @@ class Fleet:
         states = [
             (s.get("term", 0), c)
             for c in self.controllers.values()
-            if (s := c.status()).get("role") == "leader"
+            if (s := c.raft_status()).get("role") == "leader"
         ]
         return max(states, key=lambda s: s[0])[1] if states else None
 

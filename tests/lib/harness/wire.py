@@ -165,9 +165,8 @@ class Admin:
         if hello:
             self.send("hello", protocol=PROTOCOL, program="test")
             welcome = self.receive()
-            if welcome is None:
-                raise ConnectionError("connection closed before the welcome message")
-            assert welcome["t"] == "welcome"
+            if welcome is None or welcome["t"] != "welcome":
+                raise ConnectionError(f"the controller sent {welcome} instead of a welcome message")
 
     def __enter__(self):
         return self
