@@ -16,9 +16,10 @@ import style
 from sources import Skip
 
 
-def main(word=""):
+def run(rules, word=""):
+    """Runs the rules whose name contains `word`, and returns the exit status."""
     passed = failed = skipped = 0
-    for rule in layers.RULES + style.RULES + repository.RULES:
+    for rule in rules:
         if word not in rule.__name__:
             continue
         try:
@@ -37,4 +38,4 @@ def main(word=""):
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:2]))
+    sys.exit(run(layers.RULES + style.RULES + repository.RULES, *sys.argv[1:2]))
