@@ -36,4 +36,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: contrib/check --ci
+      - if: github.event_name == 'pull_request'
+        run: contrib/check --ci
+      - if: github.event_name == 'push'
+        run: contrib/check --full

@@ -3,7 +3,7 @@
 chaos_tests = tests/chaos/test_chaos.py tests/chaos/test_invariants.py \
 	tests/chaos/test_linearizability.py
 TESTS += $(chaos_tests)
-# contrib/check --ci runs these once, without sanitizers. A plain `make check` omits them.
+# contrib/check --ci and --full run these, without sanitizers. A plain `make check` omits them.
 ci_tests = tests/chaos/test_end_to_end.py
 EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/agent_faults.py \

@@ -7,6 +7,7 @@ import os
 os.environ.setdefault("SYSTEM_TEST_SLOW", "2")
 
 import chaos
+import pytest
 from cluster_run import Run
 from end_to_end import ALL_FAULTS, EndToEndRun
 from harness.fleet import wait_until
@@ -41,6 +42,7 @@ class ShortRun(EndToEndRun):
             self.wait(lambda: self.monitor.clock > clock, "invariant 4: decisions resume")
 
 
+@pytest.mark.main_path
 def test_agents_enforce_only_what_the_cluster_decided(tmp_path):
     faults = {fault.description: fault for fault in ALL_FAULTS}
     chaos.run_seed(

@@ -6,6 +6,8 @@ import pytest
 from invariants import AUTHORITY_S, CONVERGENCE_S, Read, Sample, World
 from workloads import HOOK, HookRun, Workload
 
+pytestmark = pytest.mark.main_path
+
 AGENTS = "n1", "n2", "n3"
 HEALTHY = World(True, frozenset({1, 2, 3}), frozenset({1, 2, 3, *AGENTS}))
 CHANGE = 1000  # The time at which each history changes.

@@ -8,42 +8,47 @@ import sys
 import threading
 import time
 
+import commands
+import runner
 import size
 import stages
 from results import SkipList, failure, read_log
 
 # The log lines that explain a failure. The summary repeats them.
 CAUSE = re.compile(
-    stages.CRASH.pattern + r"|^E  |^(FAIL|FAILED|ERROR) " r"|^\[ +(ERROR|LINE) |error:|undefined"
+    runner.CRASH.pattern + r"|^E  |^(FAIL|FAILED|ERROR) " r"|^\[ +(ERROR|LINE) |error:|undefined"
 )
 
 # Often enough for a terminal; a log of an hour gets 240 such lines.
 PROGRESS_INTERVAL_S = 15
 
+# The number of commands that the summary lists. BUILD/times.tsv has all of them.
+MOST_EXPENSIVE = 20
+
 
 class Run:
-    """One run of a list of stages, in a foreground and a background lane."""
+    """One run of a list of stages, with a thread for each of their lanes."""
 
-    def __init__(self, selected, options):
-        self.selected, self.options = selected, options
+    def __init__(self, selected, tier):
+        self.selected, self.tier = selected, tier
         self.results = {stage.name: [] for stage in selected}
         self.finished = {stage.name: threading.Event() for stage in selected}
-        self.seconds = {}
-        self.skip_list = SkipList() if options.ci else None
+        self.start, self.seconds = time.monotonic(), {}
+        self.skip_list = SkipList() if tier else None
 
     def run_stage(self, stage):
         results = self.results[stage.name]
-        if stage.needs:
-            self.finished[stage.needs].wait()
         start = time.monotonic()
         if stage.needs and any(r.failed for r in self.results[stage.needs]):
             results.append(failure("stage", f"not run: {stage.needs} failed"))
         else:
-            print(f"== {stage.name}: {stage.function.__doc__}")
+            print_line(f"== {stage.name}: {stage.function.__doc__}")
             try:
-                for result in stage.function(self.options):
+                for result in stage.function(self.tier):
                     results.append(result)
                     self.reject_unlisted_skips(stage, result)
+                    if result.ends_stage:
+                        break
             except Exception as error:  # pylint: disable=broad-except
                 results.append(failure("stage", f"aborted: {error}"))
         self.seconds[stage.name] = time.monotonic() - start
@@ -53,11 +58,11 @@ class Run:
             if result.failed and result.log
         ]
         report.append(f"== {stage.name}: {outcome(results)} " f"({self.seconds[stage.name]:.0f} s)")
-        print("\n".join(report))
+        print_line("\n".join(report))
         self.finished[stage.name].set()
 
     def reject_unlisted_skips(self, stage, result):
-        """Under --ci, turns each skip that is not on the list into a failure."""
+        """In a tier, turns each skip that is not on the list into a failure."""
         for reason, count in collections.Counter(result.skips).items():
             if self.skip_list and not self.skip_list.allows(stage.name, result.name, reason):
                 result.skips = [skip for skip in result.skips if skip != reason]
@@ -65,52 +70,74 @@ class Run:
                 rejection.failed = count
                 self.results[stage.name].append(rejection)
 
-    def run_background_lane(self):
-        # On Linux the priority is per thread, and child processes inherit it.
-        os.nice(19)
-        # The tests can start sooner if the first build has all CPUs to itself.
-        if "build" in self.finished:
-            self.finished["build"].wait()
+    def run_lane(self, lane):
+        if lane == stages.BACKGROUND:
+            # On Linux the priority is per thread, and child processes inherit it.
+            os.nice(19)
         for stage in self.selected:
-            if stage.background:
+            if stage.lane != lane:
+                continue
+            for name in (stage.needs, *stage.after, "peers" if stage.uses_peers else ""):
+                if name in self.finished:
+                    self.finished[name].wait()
+            if not commands.interrupted.is_set():
                 self.run_stage(stage)
 
     def print_progress(self, stop):
         start = time.monotonic()
         while not stop.wait(PROGRESS_INTERVAL_S):
             minutes, seconds = divmod(int(time.monotonic() - start), 60)
-            commands = [stages.progress(*item) for item in stages.running.copy().items()]
-            # A single write keeps the line apart from those of other threads.
-            print(f"   {minutes:02}:{seconds:02}  {'; '.join(commands)}\n", end="")
+            work = [f"{name}: {text()}" for name, text in commands.in_progress.copy().items()]
+            print_line(f"   {minutes:02}:{seconds:02}  {'; '.join(work)}")
 
     def run(self):
         stop = threading.Event()
         progress = threading.Thread(target=self.print_progress, args=[stop], daemon=True)
         progress.start()
-        background = threading.Thread(target=self.run_background_lane, daemon=True)
-        background.start()
         try:
-            for stage in self.selected:
-                if not stage.background:
-                    self.run_stage(stage)
-            background.join()
+            for lane in {stage.lane for stage in self.selected}:
+                threading.Thread(target=self.run_lane, args=[lane], daemon=True).start()
+            for event in self.finished.values():
+                event.wait()
         except KeyboardInterrupt:
             unfinished = [name for name, event in self.finished.items() if not event.is_set()]
-            stages.interrupted.set()
-            stages.terminate_descendants(os.getpid())
+            commands.interrupted.set()
+            # The lanes keep the old lists, so the commands that end now are not counted.
+            self.results = {name: list(results) for name, results in self.results.items()}
+            commands.terminate_descendants(os.getpid())
             for name in unfinished:
                 self.results[name].append(failure("stage", "interrupted"))
         stop.set()
         progress.join()
 
+    def print_times(self, rows):
+        """Prints the time of each stage and of the most expensive commands, and saves all."""
+        timed = [(stage, result) for stage, result in rows if result.wall_s]
+        timed.sort(key=lambda row: row[1].cpu_s, reverse=True)
+        os.makedirs(commands.BUILD, exist_ok=True)
+        with open(f"{commands.BUILD}/times.tsv", "w", encoding="utf-8") as file:
+            file.write("wall_s\tcpu_s\tstage\tname\n")
+            for stage, result in timed:
+                file.write(f"{result.wall_s:.1f}\t{result.cpu_s:.1f}\t{stage}\t{result.name}\n")
+        print("\n== time in seconds\n  wall    CPU  stage")
+        for stage, wall_s in list(self.seconds.items()):
+            cpu_s = sum(result.cpu_s for result in self.results[stage])
+            print(f"{wall_s:6.0f} {cpu_s:6.0f}  {stage}")
+        cpu_s = sum(result.cpu_s for _, result in rows)
+        print(f"{time.monotonic() - self.start:6.0f} {cpu_s:6.0f}  total")
+        print(f"\n  wall    CPU  most expensive commands ({file.name} has all)")
+        for stage, result in timed[:MOST_EXPENSIVE]:
+            print(f"{result.wall_s:6.0f} {result.cpu_s:6.0f}  {stage} {result.name}")
+
     def print_summary(self):
         """Prints every skip and failure, then the totals. Returns the exit status."""
         rows = [(stage, result) for stage, results in self.results.items() for result in results]
-        build = "quick" if "build-quick" in self.results else "gcc"
-        print("\n== size\n" + size.report(stages.TOP, f"{stages.BUILD}/{build}"))
+        # --changed has a minute, and the sizes take several seconds to count.
+        if "changed" not in self.results:
+            build = "quick" if "build-quick" in self.results else "gcc"
+            print("\n== size\n" + size.report(commands.TOP, f"{commands.BUILD}/{build}"))
+        self.print_times(rows)
         print("\n== summary")
-        for stage, seconds in list(self.seconds.items()):
-            print(f"{seconds:6.0f} s  {stage}")
         for stage, result in rows:
             for reason, count in collections.Counter(result.skips).items():
                 print(f"SKIPPED {stage} {result.name} ({count}): {reason}")
@@ -122,6 +149,11 @@ class Run:
         return int(any(result.failed for result in results))
 
 
+def print_line(text):
+    """Prints with a single write, which keeps the line apart from those of other threads."""
+    print(text + "\n", end="")
+
+
 def totals(results):
     return (
         f"{sum(result.passed for result in results)} passed, "
@@ -131,7 +163,8 @@ def totals(results):
 
 
 def outcome(results):
-    return totals(results) if results else "done"
+    has_tests = any(result.passed or result.failed or result.skips for result in results)
+    return totals(results) if has_tests else "done"
 
 
 def print_failure(stage, result):
@@ -158,7 +191,9 @@ def with_prerequisites(names):
 def main():
     parser = argparse.ArgumentParser(prog="contrib/check", add_help=False)
     mode = parser.add_mutually_exclusive_group()
-    for flag in ("--ci", "--long", "--coverage", "--list"):
+    for tier in ("ci", "full", "long"):
+        mode.add_argument(f"--{tier}", dest="tier", action="store_const", const=tier, default="")
+    for flag in ("--changed", "--coverage", "--list"):
         mode.add_argument(flag, action="store_true")
     parser.add_argument("stages", nargs="*", metavar="STAGE")
     args = parser.parse_args()
@@ -168,18 +203,17 @@ def main():
         return 0
     for name in set(args.stages) - {stage.name for stage in stages.STAGES}:
         parser.error(f"unknown stage {name}: see contrib/check --list")
-    names = args.stages + ["coverage"] * args.coverage or (
-        stages.LONG_STAGES if args.long else stages.CI_STAGES if args.ci else stages.DEFAULT_STAGES
-    )
+    # These two options are also the names of their stages.
+    names = args.stages + [name for name in ("changed", "coverage") if getattr(args, name)]
 
     # The flags and jobserver of a calling make must not reach the builds.
     for variable in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL"):
         os.environ.pop(variable, None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    run = Run(with_prerequisites(names), stages.Options(ci=args.ci or args.long, long=args.long))
+    run = Run(with_prerequisites(names or stages.TIER_STAGES[args.tier]), args.tier)
     run.run()
     status = run.print_summary()
-    # After an interrupt, the background lane must not print below the totals.
+    # After an interrupt, the lanes must not print below the totals.
     sys.stdout.flush()
     os._exit(status)  # pylint: disable=protected-access
 

@@ -10,6 +10,7 @@ import os
 import re
 
 NO_REASON = "no reason given"
+EXIT_SKIP, EXIT_TIMEOUT = 77, 124  # as automake and timeout(1) define them
 
 _CMOCKA_TOTAL = re.compile(r"\[  (PASSED|FAILED|SKIPPED) +\] (\d+) test")
 _CMOCKA_CASE = re.compile(r"\[ +(RUN|FAILED|SKIPPED) +\] ([A-Za-z_].*)")
@@ -31,6 +32,10 @@ class Result:
     error: str = ""  # why the program as a whole failed
     flaky: bool = False  # failed, then passed on retry
     log: str = ""  # path of the log file
+    ends_stage: bool = False  # the following steps depend on this one, which has failed
+    status: int = 0  # exit status, or the negative number of a signal
+    wall_s: float = 0
+    cpu_s: float = 0
 
 
 def failure(name, error, log=""):
@@ -45,10 +50,10 @@ def read_log(path):
         return ""
 
 
-def parse(name, log):
-    """Returns (result, reasons): the counts in a log and its `skipped:` lines."""
-    result, reasons, skipped, case_is_running = Result(name, log=log), [], 0, False
-    for line in read_log(log).splitlines():
+def parse(result):
+    """Adds the counts in its log to `result`. Returns the reasons in its `skipped:` lines."""
+    reasons, skipped, case_is_running = [], 0, False
+    for line in read_log(result.log).splitlines():
         counts = {}
         if match := _CMOCKA_TOTAL.match(line):
             counts, case_is_running = {match[1].lower(): int(match[2])}, False
@@ -76,39 +81,38 @@ def parse(name, log):
     if case_is_running:
         result.failed += 1
         result.error = "exited in the middle of its test cases"
-    return result, reasons
+    return reasons
 
 
-def from_automake(name, log):
-    """Returns the result of a test of `make check`, from its .log and .trs files.
-
-    A test that prints no counts is one test. A test without a .trs file did not
-    run to its end, which is a failure.
-    """
-    verdict = re.search(r"^:test-result: (\w+)", read_log(log.removesuffix(".log") + ".trs"), re.M)
-    if verdict is None:
-        return failure(name, "did not run to its end")
-    result, reasons = parse(name, log)
-    if verdict[1] == "SKIP":
-        result.skips = result.skips or reasons[-1:] or [NO_REASON]
-    elif verdict[1] != "PASS":
-        status = re.findall(r"\(exit status: (\d+)\)", read_log(log))[-1:]
-        if status == ["124"]:
-            result.error = "timed out"
-        elif status and not result.failed:
-            result.error = f"exit status {status[0]}"
+def require_success(result):
+    """Returns `result`, with a failure if its command failed and none is counted yet."""
+    if result.status == EXIT_TIMEOUT:
+        result.error = "timed out"
+    elif result.status != 0 and not result.failed:
+        result.error = f"exit status {result.status}"
+    if result.status != 0:
         result.failed = max(result.failed, 1)
-    elif not (result.passed or result.failed or result.skips):
+    return result
+
+
+def count_test(result):
+    """Completes the result of a test program. One that prints no counts is one test."""
+    reasons = parse(result)
+    if result.status == EXIT_SKIP:
+        result.skips = result.skips or reasons[-1:] or [NO_REASON]
+        return result
+    require_success(result)
+    if not (result.passed or result.failed or result.skips):
         result.passed = 1
     return result
 
 
-def from_runner(name, log, status):
-    """Returns the result of one of our own runners, which must print counts."""
-    result, _ = parse(name, log)
-    if not result.failed and (status != 0 or not (result.passed or result.skips)):
-        result.failed = 1
-        result.error = f"exit status {status}" if status else "printed no result"
+def count_cases(result):
+    """Completes the result of one of our own runners, which must print counts."""
+    parse(result)
+    require_success(result)
+    if not (result.passed or result.failed or result.skips):
+        result.failed, result.error = 1, "printed no result"
     return result
 
 

@@ -1,46 +1,22 @@
 """The stages of contrib/check: builds, test runs, fuzzing, simulation, coverage.
 
-A stage is a generator of Result objects. Its docstring appears in --list.
+A stage is a generator of Result objects. Its argument is the tier: "ci", "full", "long", or ""
+without one of those options. Its docstring appears in --list. A stage that yields a failed
+build step ends there.
 """
 import collections
 import concurrent.futures
-import contextlib
 import dataclasses
-import fnmatch
 import glob
 import os
-import re
 import shutil
-import signal
-import subprocess
-import threading
 
 import gcov
-from results import Result, failure, from_automake, from_runner, read_log
-
-HERE = os.path.dirname(os.path.abspath(__file__))
-TOP = os.path.normpath(os.path.join(HERE, "..", "..", ".."))
-BUILD = os.path.abspath(os.environ.get("BUILD") or f"{TOP}/build")
-PEERS = os.path.abspath(os.environ.get("PEERS") or f"{TOP}/build/peers")
-CPUS = len(os.sched_getaffinity(0))
-
-# A command that takes this long hangs. Each test has its own, shorter limit.
-COMMAND_TIMEOUT_S = 4 * 3600
-
-# Evidence of a real bug, however rarely it shows. Such a failure is not retried.
-CRASH = re.compile(
-    r"Sanitizer:|runtime error:|Assertion .* failed" r"|with exception:| -(4|6|7|8|11)$", re.M
-)
-
-# The library functions through which a unit test can start a thread.
-THREAD_SYMBOLS = re.compile(
-    r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open"
-)
-
-# The tests in these folders start daemons.
-DAEMON_TEST_FOLDERS = tuple(
-    f"tests/{name}/" for name in ("attack", "chaos", "clients", "kubernetes", "peers", "system")
-)
+import selection
+from builds import configure, make, make_variable, step
+from commands import BUILD, CPUS, HERE, PEERS, TOP, progress, run
+from results import Result, count_cases, count_test, failure
+from runner import SLOTS_PER_CPU, Test, automake_tests, run_once, run_tests
 
 # The unit tests that cannot run under qemu-user, with the reason.
 QEMU_SKIPS = {
@@ -62,349 +38,181 @@ QEMU_SKIPS = {
     "tests/unit/metrics/collect/test_resource_usage": "qemu-user fakes /proc/self/stat",
 }
 
-# Set when the run is interrupted. No command starts after that.
-interrupted = threading.Event()
+# The folders of the programs that tests start. The examples are among them, which keeps them
+# up to date.
+EXAMPLES = ("contrib/",)
+ALL_HELPERS = ("contrib/", "tests/")
 
-# The commands that are running, by the path of their log.
-running = {}
+FAST_LINK = f"LIBTOOL={HERE}/fast-link"
 
-
-@dataclasses.dataclass
-class Options:
-    ci: bool  # also set by --long
-    long: bool
-
-
-def terminate_descendants(pid):
-    """Sends SIGTERM to all descendants, whatever their process group."""
-    children = subprocess.run(
-        ["ps", "-o", "pid=", "--ppid", str(pid)], text=True, capture_output=True, check=False
-    ).stdout.split()
-    for child in map(int, children):
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            # Stop the child first, so that it cannot start the next job.
-            os.kill(child, signal.SIGSTOP)
-            terminate_descendants(child)
-            os.kill(child, signal.SIGTERM)
-            os.kill(child, signal.SIGCONT)
+QUICK_FLAGS = ["CFLAGS=-O0"]
+# Unoptimized programs need longer timeouts.
+QUICK_ENV = {"SYSTEM_TEST_SLOW": "2"}
 
 
-def run(command, log, cwd=TOP, env=None):
-    """Runs a command with its output in `log`, and returns its exit status.
+def configure_and_make(build, flags):
+    """Configures BUILD/`build`, and builds the programs but no tests.
 
-    As in the shell, 124 means a timeout and 127 a command that cannot start.
+    `all` needs a call of make for itself, because its sub-make would otherwise write the same
+    libraries concurrently with `check`.
     """
-    if interrupted.is_set():
-        raise InterruptedError("interrupted")
-    os.makedirs(os.path.dirname(log), exist_ok=True)
-    with open(log, "w", encoding="utf-8") as output:
-        try:
-            process = subprocess.Popen(
-                command,
-                cwd=cwd,
-                env={**os.environ, **(env or {})},
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-            )
-        except OSError as error:
-            print(error, file=output)
-            return 127
-    running[log] = command
-    try:
-        return process.wait(COMMAND_TIMEOUT_S)
-    except subprocess.TimeoutExpired:
-        terminate_descendants(process.pid)
-        process.kill()
-        process.wait()
-        return 124
-    finally:
-        del running[log]
+    yield configure(build, flags)
+    yield make(build, "make", ["all"])
 
 
-def progress(log, command):
-    """Describes how far a running command is, from what automake has printed."""
-    name, text = os.path.relpath(log, BUILD).removesuffix(".log"), read_log(log)
-    tests = [
-        test
-        for word in command
-        if word.startswith("TESTS=")
-        for test in word.removeprefix("TESTS=").split()
+def make_tests(build, tests, helper_folders, *arguments):
+    """Builds `tests`, and the programs in `helper_folders` that are not tests themselves."""
+    known = set(selection.all_tests(build))
+    programs = [
+        program
+        for program in make_variable(build, "check_PROGRAMS")
+        if program in tests or (program not in known and program.startswith(helper_folders))
     ]
-    if tests:
-        verdicts = re.findall(r"^(PASS|SKIP|FAIL|ERROR): ", text, re.M)
-        failed = verdicts.count("FAIL") + verdicts.count("ERROR")
-        return f"{name}: {len(verdicts)} of {len(tests)} done" + f", {failed} failed" * bool(failed)
-    built = len(re.findall(r"^  (CC|CCLD|GEN) ", text, re.M))
-    return name + f": {built} files built" * bool(built)
+    only_these = "check_PROGRAMS=" + " ".join(programs)
+    return make(build, "make-tests", ["check", "TESTS=", only_these, FAST_LINK, *arguments])
 
 
-def make_variable(build, name, *assignments):
-    """Returns the words of a variable of the Makefile in BUILD/`build`."""
-    return subprocess.check_output(
-        [
-            "make",
-            "-s",
-            "-f",
-            "Makefile",
-            f"--eval=print: ; $(info $({name}))",
-            "print",
-            *assignments,
-        ],
-        cwd=f"{BUILD}/{build}",
-        text=True,
-    ).split()
+def run_in(build, names, per_cpu, env=None, driver=None, others=(), marker=""):
+    """Runs the tests `names` of a build, after the Test objects in `others`.
 
-
-def configure_and_make(build, flags, *make_calls):
-    """Configures BUILD/`build`, then runs make once per list of arguments.
-
-    The calls are separate because `all` starts a sub-make, which would write the
-    same libraries concurrently with `check`.
+    With `marker`, a file in selection.MAIN_PATH_FOLDERS runs only the tests that have it.
     """
-    folder = f"{BUILD}/{build}"
-    # dash halves the time of configure and of libtool, which runs once per file.
-    # mold saves two thirds of the link time.
-    shell = shutil.which("dash") or "/bin/sh"
-    env = {"CONFIG_SHELL": shell, "LDFLAGS": os.environ.get("LDFLAGS", "") + " -fuse-ld=mold"}
-    steps = [("configure", [shell, f"{TOP}/configure", "-q", *flags])]
-    steps += [
-        ("make", ["make", f"-j{CPUS}", *arguments])
-        for arguments in make_calls or (["all"], ["check", "TESTS="])
-    ]
-    for name, command in steps:
-        if status := run(command, f"{folder}/{name}.log", folder, env):
-            yield failure(name, f"exit status {status}", f"{folder}/{name}.log")
-            return
+    tests = automake_tests(build, selection.longest_first(names), per_cpu, driver)
+    for each in tests:
+        each.env.update(env or {})
+        if marker and each.name.startswith(selection.MAIN_PATH_FOLDERS):
+            each.env["PYTEST_ADDOPTS"] = f"-m {marker}"
+    if not tests:
+        yield failure("TESTS", "no tests")
+    yield from run_tests(f"{build} tests", [*others, *tests])
 
 
-def make_check(build, tests, jobs, arguments, env):
-    """Runs `tests` with `make check`. Returns one Result per test."""
-    folder, selection = f"{BUILD}/{build}", "TESTS=" + " ".join(tests)
-    logs = [f"{folder}/{log}" for log in make_variable(build, "TEST_LOGS", selection)]
-    for log in logs:
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(log.removesuffix(".log") + ".trs")
-    # The comparisons with OPA find the program through $OPA.
-    opa = {"OPA": path for path in sorted(glob.glob(f"{PEERS}/opa-*"))}
-    status = run(
-        ["make", "-f", "Makefile", f"-j{jobs}", "check", selection, *arguments],
-        f"{folder}/check.log",
-        folder,
-        {"PEERS": PEERS, **opa, **env},
-    )
-    results = [from_automake(test, log) for test, log in zip(tests, logs, strict=True)]
-    if not tests or (status and not any(result.failed for result in results)):
-        results.append(
-            failure(
-                "make check",
-                f"exit status {status}" if tests else "no tests",
-                f"{folder}/check.log",
-            )
-        )
-    return results
-
-
-def run_tests(build, tests=None, jobs=4 * CPUS, arguments=(), env=None):
-    """Runs tests in parallel, then each failed one alone to detect flakiness.
-
-    The default for `jobs` exceeds the number of CPUs because system tests mostly
-    wait. The retry only labels a failure; it never changes the counts.
-    """
-    tests = make_variable(build, "TESTS") if tests is None else tests
-    for result in make_check(build, tests, jobs, arguments, env or {}):
-        if (
-            result.failed
-            and result.log
-            and result.name in tests
-            and result.error != "timed out"
-            and not CRASH.search(read_log(result.log))
-        ):
-            result.log = shutil.copy(result.log, result.log + ".first")
-            retry = make_check(
-                build, [result.name], 1, arguments, {**(env or {}), "TEST_AGAIN": "yes"}
-            )[0]
-            result.flaky = (
-                retry.passed > 0 and not retry.failed and set(retry.skips) <= set(result.skips)
-            )
-        yield result
-
-
-def run_rego_cases(build, *flags):
+def opa_cases(build, *flags):
+    """Returns a Test for each suite of OPA's cases. One that is missing reports a skip."""
     cases = os.environ.get("REGO_CASES") or f"{TOP}/../shared/opa/cases"
-    suites = [
-        ("conformance", ["conformance", *flags], cases),
-        ("compile-errors", ["conformance"], f"{cases}/../compile"),
-        (
-            "formatter",
-            ["format_conformance"],
-            os.environ.get("REGO_FORMAT") or f"{cases}/../format",
-        ),
-    ]
-    for name, (runner, *arguments), folder in suites:
-        if not os.path.isdir(folder):
-            yield Result(
-                name,
-                skips=[
-                    "OPA's test cases are missing: set " "REGO_CASES (see contrib/check --help)"
-                ],
-            )
-            continue
-        log = f"{BUILD}/{build}/rego-{name}.log"
-        yield from_runner(
-            name,
-            log,
-            run(
-                [
-                    f"{BUILD}/{build}/tests/conformance/rego/{runner}",
-                    *arguments,
-                    os.path.abspath(folder),
-                ],
-                log,
-                f"{BUILD}/{build}",
-            ),
-        )
+    formatter_cases = os.environ.get("REGO_FORMAT") or f"{cases}/../format"
+    folder, tests = f"{BUILD}/{build}", []
+    for name, runner, arguments, path in [
+        ("conformance", "conformance", flags, cases),
+        ("compile-errors", "conformance", [], f"{cases}/../compile"),
+        ("formatter", "format_conformance", [], formatter_cases),
+    ]:
+        if os.path.isdir(path):
+            program = f"{folder}/tests/conformance/rego/{runner}"
+            command, count = [program, *arguments, os.path.abspath(path)], count_cases
+        else:
+            reason = "OPA's test cases are missing: set REGO_CASES (see contrib/check --help)"
+            command, count = ["sh", "-c", 'echo "skipped: $0"; exit 77', reason], count_test
+        log = f"{folder}/rego-{name}.log"
+        tests.append(Test(name, command, log, folder, SLOTS_PER_CPU // 2, count=count))
+    return tests
 
 
-def can_start_threads(program):
-    """Inspects a test of the gcc build. A libtool wrapper script may start any."""
-    nm = subprocess.run(
-        ["nm", "-u", f"{BUILD}/gcc/{program}"], text=True, capture_output=True, check=False
-    )
-    return nm.returncode != 0 or bool(THREAD_SYMBOLS.search(nm.stdout))
-
-
-def is_listed(name, test, default=False):
-    """Applies the last of the lines `run GLOB` and `omit GLOB` that matches the test."""
-    with open(f"{HERE}/{name}", encoding="utf-8") as file:
-        for line in file:
-            if line.startswith(("run ", "omit ")) and fnmatch.fnmatch(
-                test, line.split()[1].removesuffix(".c")
-            ):
-                default = line.startswith("run ")
-    return default
-
-
-def tsan_selection(options):
-    """Returns (tests to run under TSan, make assignment that builds only them)."""
-    programs = make_variable("gcc", "check_PROGRAMS")
-    tests = []
-    for test in make_variable("gcc", "TESTS"):
-        if test.startswith("tests/system/"):
-            tests += [test] * (options.long or is_listed("tsan-tests", test))
-        elif test.startswith("tests/unit/") and test in programs and can_start_threads(test):
-            tests += [test] * (options.long or is_listed("tsan-tests", test, True))
-    # The system tests start the examples and their own helper programs.
-    needed = [
-        program
-        for program in programs
-        if program in tests or program.startswith(("contrib/", "tests/system/"))
-    ]
-    return tests, "check_PROGRAMS=" + " ".join(needed)
-
-
-def quick_selection():
-    """Returns (tests of the default run, make assignments that build only what they need)."""
-    tests = [test for test in make_variable("quick", "TESTS") if is_listed("quick-tests", test)]
-    needed = [
-        program
-        for program in make_variable("quick", "check_PROGRAMS")
-        if program in tests or program.startswith("contrib/")
-    ]
-    return tests, ["check_PROGRAMS=" + " ".join(needed), "check_LTLIBRARIES="]
-
-
-def peers(options):
+def peers(tier):
     """Install the third-party programs that the integration tests use."""
-    group = "long" if options.long else "ci" if options.ci else "default"
-    log = f"{BUILD}/peers.log"
-    status = run([f"{TOP}/contrib/peers", group], log, env={"PEERS": PEERS})
-    # Without --ci, a missing peer only causes skips, each with its reason.
-    if status and options.ci:
-        yield failure("contrib/peers", f"exit status {status}", log)
+    group = {"": "default", "ci": "ci", "full": "ci", "long": "long"}[tier]
+    command = [f"{TOP}/contrib/peers", group]
+    result = step("contrib/peers", command, f"{BUILD}/peers.log", env={"PEERS": PEERS})
+    if not tier:
+        # A missing peer only causes skips, each with its reason.
+        result.failed = 0
+    yield result
 
 
-def autoreconf(_options):
-    """Generate configure and Makefile.in."""
-    log = f"{BUILD}/autoreconf.log"
-    if status := run(["autoreconf", "-fi"], log):
-        yield failure("autoreconf", f"exit status {status}", log)
+def autoreconf(_tier):
+    """Generate configure and Makefile.in, if one of their inputs has changed."""
+    inputs = [f"{TOP}/configure.ac", f"{TOP}/Makefile.am"]
+    for folder in ("contrib", "deploy", "policies", "src", "tests"):
+        inputs += glob.glob(f"{TOP}/{folder}/**/module.mk", recursive=True)
+    outputs = [f"{TOP}/configure", f"{TOP}/Makefile.in"]
+    if all(map(os.path.exists, outputs)):
+        if min(map(os.path.getmtime, outputs)) >= max(map(os.path.getmtime, inputs)):
+            return
+    yield step("autoreconf", ["autoreconf", "-fi"], f"{BUILD}/autoreconf.log")
 
 
-def build_quick(_options):
-    """Build the programs without optimization, as contrib/demo does."""
-    yield from configure_and_make("quick", ["CFLAGS=-O0"], ["all"])
+def changed(_tier):
+    """Run the lint, and the unit tests of the changed folders, in the quick build."""
+    files = selection.changed_files()
+    yield configure("quick", QUICK_FLAGS)
+    tests, slow = selection.changed_tests(files)
+    # A warning would fail --ci later. make rebuilds nothing for a change of flags.
+    strict = "CFLAGS=-O0 -Werror"
+    yield make("quick", "make", ["all", strict])
+    if programs := [name for name in make_variable("quick", "check_PROGRAMS") if name in tests]:
+        yield make("quick", "make-tests", [*programs, FAST_LINK, strict])
+    yield from run_in("quick", tests, 3, {**QUICK_ENV, "LINT_FILES": "\n".join(files)})
+    print(f"Changed files: {len(files)}. Test files: {len(tests)}.")
+    if slow:
+        print("Left to contrib/check --ci, because they are slow: " + ", ".join(slow))
 
 
-def quick(_options):
-    """Build and run the quick unit, system and lint tests, and OPA's cases."""
-    tests, assignments = quick_selection()
-    log = f"{BUILD}/quick/make-tests.log"
-    if status := run(["make", f"-j{CPUS}", "check", "TESTS=", *assignments], log, f"{BUILD}/quick"):
-        yield failure("make", f"exit status {status}", log)
-        return
-    # Unoptimized programs need longer timeouts.
-    yield from run_tests("quick", tests, 3 * CPUS, assignments, {"SYSTEM_TEST_SLOW": "2"})
-    yield from run_rego_cases("quick")
+def build_quick(_tier):
+    """Build the programs and the quick tests without optimization, as contrib/demo does."""
+    yield from configure_and_make("quick", QUICK_FLAGS)
+    yield make_tests("quick", selection.quick_tests(), EXAMPLES, "check_LTLIBRARIES=")
+
+
+def quick(_tier):
+    """Run the quick unit, system and lint tests, and OPA's cases."""
+    tests = selection.quick_tests()
+    yield from run_in("quick", tests, 3, QUICK_ENV, others=opa_cases("quick"))
     left = collections.Counter(
         "/".join(test.split("/")[:-1][:2]) or "."
-        for test in make_variable("quick", "TESTS") + make_variable("quick", "ci_tests")
+        for test in selection.all_tests("quick")
         if test not in tests
     )
     print(
-        f"Left to contrib/check --ci: sanitizers, fuzzing, and {left.total()} test files: "
+        f"Left to contrib/check --full: sanitizers, fuzzing, and {left.total()} test files: "
         + ", ".join(f"{count} in {folder}" for folder, count in left.most_common())
     )
 
 
-def build_gcc(options):
-    """Build the programs and all tests with gcc and optimization."""
-    # Full debug information costs a fifth of the compile time.
-    yield from configure_and_make(
-        "gcc", ["--enable-werror", "CFLAGS=-O2 -g1"] if options.ci else []
-    )
+def build_gcc(tier):
+    """Build the programs and the tests with gcc and optimization."""
+    # Debug information costs up to a fifth of the compile time. The other builds have it.
+    yield from configure_and_make("gcc", ["--enable-werror", "CFLAGS=-O2"] if tier else [])
+    yield make_tests("gcc", selection.optimized_tests(tier), ALL_HELPERS)
 
 
-def test(options):
-    """Run all unit, system, integration and lint tests."""
-    # The additional tests start first, because they take long and mostly wait.
-    additional = make_variable("gcc", "ci_tests") if options.ci else []
-    yield from run_tests("gcc", additional + make_variable("gcc", "TESTS"))
+def test(tier):
+    """Run the tests in the optimized build; under --ci, those that do not run under ASan."""
+    marker = selection.MAIN_PATH_MARKER if tier == "ci" else ""
+    # Four tests share a CPU, because most of these wait for daemons.
+    yield from run_in("gcc", selection.optimized_tests(tier), 4, marker=marker)
 
 
-def rego(options):
-    """Run OPA's conformance, compile error and formatter cases."""
-    yield from run_rego_cases("gcc", *["--ways"] * options.ci)
+def rego(tier):
+    """Run OPA's conformance, compile error and formatter cases in the optimized build."""
+    flags = ["--ways"] if tier else []
+    yield from run_tests("OPA's cases", opa_cases("gcc", *flags))
 
 
-def build_asan(_options):
+def build_asan(tier):
     """Build with AddressSanitizer and UndefinedBehaviorSanitizer."""
-    yield from configure_and_make("asan", ["--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"])
+    flags = ["--enable-werror", "--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"]
+    yield from configure_and_make("asan", flags)
+    helpers = (*EXAMPLES, *selection.SANITIZED_FOLDERS) if tier == "ci" else ALL_HELPERS
+    # The tests' own code compiles in half the time without optimization, and runs only briefly.
+    yield make_tests("asan", selection.asan_tests(tier), helpers, "CFLAGS=-O0 -g1")
 
 
-def asan(options):
-    """Run the tests and OPA's cases under ASan and UBSan."""
-    tests = [
-        test
-        for test in make_variable("asan", "TESTS")
-        if options.long or is_listed("asan-tests", test, not test.startswith(DAEMON_TEST_FOLDERS))
-    ]
-    yield from run_tests("asan", tests, 3 * CPUS)
-    yield from run_rego_cases("asan")
+def asan(tier):
+    """Run the unit tests, OPA's cases and the fuzz corpora under ASan and UBSan."""
+    # --ci has no stage `rego`, so OPA's cases run in all evaluation variants here.
+    flags = ["--ways"] if tier == "ci" else []
+    yield from run_in("asan", selection.asan_tests(tier), 3, others=opa_cases("asan", *flags))
 
 
-def build_tsan(options):
+def build_tsan(tier):
     """Build the multithreaded tests with ThreadSanitizer."""
-    _, programs = tsan_selection(options)
-    yield from configure_and_make(
-        "tsan", ["--enable-tsan", "CFLAGS=-O1 -g1"], ["all"], ["check", "TESTS=", programs]
-    )
+    yield from configure_and_make("tsan", ["--enable-tsan", "CFLAGS=-O1 -g1"])
+    yield make_tests("tsan", selection.tsan_tests(tier), (*EXAMPLES, "tests/system/"))
 
 
-def tsan(options):
+def tsan(tier):
     """Run the multithreaded tests under TSan."""
-    tests, programs = tsan_selection(options)
-    yield from run_tests("tsan", tests, 2 * CPUS, [programs])
+    yield from run_in("tsan", selection.tsan_tests(tier), 2)
 
 
 def fuzzers():
@@ -414,41 +222,37 @@ def fuzzers():
     )
 
 
-def build_fuzz(_options):
+def build_fuzz(_tier):
     """Build the fuzzers with clang, and check all code for clang's warnings."""
-    yield from configure_and_make(
-        "fuzz",
-        ["CC=clang", "--enable-werror", "--enable-fuzz", "--enable-asan", "CFLAGS=-O1 -g1"],
-        ["all"],
-        [f"tests/fuzz/{name}" for name in fuzzers()],
-        # The other tests are only parsed, so libtool has nothing to link.
-        ["check", "TESTS=", "LIBTOOL=:", "CC=clang -fsyntax-only", "check_LTLIBRARIES="],
-    )
+    flags = ["CC=clang", "--enable-werror", "--enable-fuzz", "--enable-asan", "CFLAGS=-O1 -g1"]
+    yield from configure_and_make("fuzz", flags)
+    yield make("fuzz", "make-fuzzers", [f"tests/fuzz/{name}" for name in fuzzers()])
+    # The other tests are only parsed, so libtool has nothing to link.
+    parse_only = ["LIBTOOL=:", "CC=clang -fsyntax-only", "check_LTLIBRARIES="]
+    yield make("fuzz", "make-tests", ["check", "TESTS=", *parse_only])
 
 
-def fuzz(options):
+def fuzz(tier):
     """Run each libFuzzer target for FUZZ_SECONDS."""
-    seconds = os.environ.get("FUZZ_SECONDS") or (600 if options.long else 5)
+    seconds = os.environ.get("FUZZ_SECONDS") or (600 if tier == "long" else 5)
 
     def run_fuzzer(name):
-        subject, log = name.removeprefix("fuzz_"), f"{BUILD}/fuzz/{name}.log"
+        subject = name.removeprefix("fuzz_")
         corpus = f"{BUILD}/fuzz/corpus/{subject}"
         os.makedirs(corpus, exist_ok=True)
-        # The timeout is in wall time, and this stage can get under 1% of a CPU beside the tests.
-        status = run(
-            [
-                f"{BUILD}/fuzz/tests/fuzz/{name}",
-                "-timeout=120",
-                f"-max_total_time={seconds}",
-                "-rss_limit_mb=2048",
-                "-verbosity=0",
-                f"-artifact_prefix={BUILD}/fuzz/{name}-",
-                corpus,
-                f"{TOP}/tests/fuzz/corpus/{subject}",
-            ],
-            log,
-        )
-        return failure(name, f"exit status {status}", log) if status else Result(name, passed=1)
+        command = [
+            f"{BUILD}/fuzz/tests/fuzz/{name}",
+            # This is wall time, and the stage can get under 1% of a CPU beside the tests.
+            "-timeout=120",
+            f"-max_total_time={seconds}",
+            "-rss_limit_mb=2048",
+            "-verbosity=0",
+            f"-artifact_prefix={BUILD}/fuzz/{name}-",
+            corpus,
+            f"{TOP}/tests/fuzz/corpus/{subject}",
+        ]
+        with progress(name, lambda: "running"):
+            return count_test(run(name, command, f"{BUILD}/fuzz/{name}.log"))
 
     if not fuzzers():
         yield failure("tests/fuzz", "no fuzzers")
@@ -456,50 +260,34 @@ def fuzz(options):
         yield from pool.map(run_fuzzer, fuzzers())
 
 
-def simulator(_options):
+def simulator(_tier):
     """Run SIM_SEEDS histories in the deterministic Raft simulator."""
-    log = f"{BUILD}/gcc/simulator.log"
-    yield from_runner(
-        "tests/chaos/raft_sim/sim",
-        log,
-        run(
-            [
-                f"{BUILD}/gcc/tests/chaos/raft_sim/sim",
-                "--seeds",
-                os.environ.get("SIM_SEEDS") or "20000",
-            ],
-            log,
-        ),
-    )
+    name = "tests/chaos/raft_sim/sim"
+    command = [f"{BUILD}/gcc/{name}", "--seeds", os.environ.get("SIM_SEEDS") or "20000"]
+    with progress("simulator", lambda: "running"):
+        yield count_cases(run(name, command, f"{BUILD}/gcc/simulator.log"))
 
 
-def soak(_options):
+def soak(_tier):
     """Run all client libraries for SOAK_SECONDS, and look for leaks."""
     limit = int(os.environ.get("SOAK_SECONDS") or 3600) + 900  # As for other tests, to set up.
-    yield from make_check(
-        "gcc",
-        ["tests/integration/clients/test_soak.py"],
-        1,
-        [f"AM_PY_LOG_FLAGS={limit} {TOP}/tests/lib/py"],
-        {},
-    )
+    driver = f"timeout {limit} {TOP}/tests/lib/py"
+    tests = automake_tests("gcc", ["tests/integration/clients/test_soak.py"], 1, driver)
+    yield from run_once("soak", tests)
 
 
-def build_coverage(_options):
+def build_coverage(_tier):
     """Build with gcov instrumentation."""
     yield from configure_and_make("coverage", ["--enable-coverage", "CFLAGS=-O0"])
+    yield make_tests("coverage", selection.unoptimized_tests("coverage"), ALL_HELPERS)
 
 
-def coverage(_options):
+def coverage(_tier):
     """Run the tests and report line coverage per subsystem."""
     folder = f"{BUILD}/coverage"
     gcov.reset(folder)
-    # The instruction counts of the benchmark hold only for an optimized build.
-    tests = [
-        name for name in make_variable("coverage", "TESTS") if not name.startswith("tests/bench/")
-    ]
-    yield from run_tests("coverage", tests, env={"SYSTEM_TEST_SLOW": "3"})
-    yield from run_rego_cases("coverage")
+    tests, env = selection.unoptimized_tests("coverage"), {"SYSTEM_TEST_SLOW": "3"}
+    yield from run_in("coverage", tests, 4, env, others=opa_cases("coverage"))
     print(gcov.report(folder, TOP))
 
 
@@ -516,80 +304,62 @@ def hide_daemon_libraries(folder):
     return [f"CPPFLAGS=-I{folder}", f"LDFLAGS=-L{folder} -fuse-ld=mold"]
 
 
-def build_no_daemons(_options):
+def build_no_daemons(_tier):
     """Build with --disable-daemons, with libraft, LMDB and nng hidden."""
     folder = f"{BUILD}/no-daemons"
     shutil.rmtree(f"{folder}/installed", ignore_errors=True)
-    yield from configure_and_make(
-        "no-daemons",
-        [
-            "--disable-daemons",
-            "--enable-werror",
-            "CFLAGS=-O0",
-            *hide_daemon_libraries(f"{folder}/hidden"),
-        ],
-        ["all"],
-        ["check", "TESTS="],
-        ["install", f"DESTDIR={folder}/installed"],
-    )
+    flags = ["--disable-daemons", "--enable-werror", "CFLAGS=-O0"]
+    yield from configure_and_make("no-daemons", flags + hide_daemon_libraries(f"{folder}/hidden"))
+    yield make_tests("no-daemons", selection.unoptimized_tests("no-daemons"), ALL_HELPERS)
+    yield make("no-daemons", "make-install", ["install", f"DESTDIR={folder}/installed"])
 
 
-def no_daemons(_options):
+def no_daemons(_tier):
     """Run the tests of the build without daemons, and check what it installs."""
-    programs = [
-        os.path.basename(path)
-        for path in glob.glob(f"{BUILD}/no-daemons/installed/usr/local/*bin/*")
-    ]
-    yield Result("make install", passed=1) if programs == ["regent"] else failure(
-        "make install", f"installed {programs}, not only regent"
-    )
-    yield from run_tests("no-daemons")
+    paths = glob.glob(f"{BUILD}/no-daemons/installed/usr/local/*bin/*")
+    programs = [os.path.basename(path) for path in paths]
+    if programs == ["regent"]:
+        yield Result("make install", passed=1)
+    else:
+        yield failure("make install", f"installed {programs}, not only regent")
+    yield from run_in("no-daemons", selection.unoptimized_tests("no-daemons"), 4)
 
 
-def distcheck(_options):
+def distcheck(_tier):
     """Build, test, install and uninstall the release tarball."""
+    yield configure("distcheck", [])
     # The tarball's completeness does not depend on optimization.
-    failures = list(
-        configure_and_make(
-            "distcheck", [], ["distcheck", "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CFLAGS=-O0"]
-        )
-    )
-    yield from failures or [Result("make distcheck", passed=1)]
+    flags = "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CFLAGS=-O0"
+    yield make("distcheck", "make", ["distcheck", flags])
+    yield Result("make distcheck", passed=1)
 
 
-def build_arm64(_options):
+def build_arm64(_tier):
     """Cross-compile the programs and the tests for arm64."""
-    log = f"{BUILD}/arm64/sysroot.log"
     for command in (
         [f"{TOP}/contrib/setup", "gcc-aarch64-linux-gnu", "qemu-user"],
         [f"{HERE}/sysroot", "arm64", f"{BUILD}/arm64/sysroot"],
     ):
-        if status := run(command, log):
-            yield failure("sysroot", f"exit status {status}", log)
-            return
+        yield step("sysroot", command, f"{BUILD}/arm64/sysroot.log")
     root = f"{BUILD}/arm64/sysroot/root"
     # Without shared libraries, no test is a libtool script, which qemu cannot run.
     # The cross compiler finds mold only through -B.
-    yield from configure_and_make(
-        "arm64",
-        [
-            "--host=aarch64-linux-gnu",
-            "--enable-werror",
-            "--disable-shared",
-            f"CC=aarch64-linux-gnu-gcc --sysroot={root}",
-            "LDFLAGS=-B/usr/libexec/mold",
-            f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
-            f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
-            f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:"
-            f"{root}/usr/share/pkgconfig",
-            f"EMULATOR=qemu-aarch64 -L {root}",
-        ],
-        ["all"],
-        ["check", "TESTS=", "check_LTLIBRARIES="],
-    )
+    flags = [
+        "--host=aarch64-linux-gnu",
+        "--enable-werror",
+        "--disable-shared",
+        f"CC=aarch64-linux-gnu-gcc --sysroot={root}",
+        "LDFLAGS=-B/usr/libexec/mold",
+        f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
+        f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
+        f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:{root}/usr/share/pkgconfig",
+        f"EMULATOR=qemu-aarch64 -L {root}",
+    ]
+    yield from configure_and_make("arm64", flags)
+    yield make("arm64", "make-tests", ["check", "TESTS=", "check_LTLIBRARIES="])
 
 
-def arm64(_options):
+def arm64(_tier):
     """Run the unit tests for arm64 under qemu-user."""
     programs = make_variable("arm64", "check_PROGRAMS")
     tests = [
@@ -600,46 +370,56 @@ def arm64(_options):
     for name, reason in QEMU_SKIPS.items():
         tests.remove(name)
         yield Result(name, skips=[reason])
-    yield from run_tests(
-        "arm64", tests, CPUS, ["AM_LOG_FLAGS=1800 $(EMULATOR)", "check_LTLIBRARIES="]
-    )
+    yield from run_in("arm64", tests, 1, driver="timeout 1800 $(EMULATOR)")
 
 
 @dataclasses.dataclass
 class Stage:
     name: str
     function: object
-    needs: str = ""  # the stage that must succeed first
+    needs: str = ""  # the stage that is selected with this one, and must succeed first
+    after: tuple = ()  # the stages that must end first, if they are selected
     uses_peers: bool = False
-    # CPU-bound stages run at low priority, alongside the mostly idle tests.
-    background: bool = False
+    # The stages of a lane run in the order of STAGES, and the lanes beside each other.
+    lane: str = "main"
 
+
+# This lane runs at the lowest priority. It uses the CPU time that the waiting tests leave.
+BACKGROUND = "background"
+SANITIZERS = ("asan", "tsan")
 
 STAGES = [
-    Stage("peers", peers),
+    Stage("peers", peers, lane="peers"),
     Stage("autoreconf", autoreconf),
+    Stage("changed", changed, "autoreconf"),
     Stage("build-quick", build_quick, "autoreconf"),
     Stage("quick", quick, "build-quick"),
     Stage("build", build_gcc, "autoreconf"),
     Stage("test", test, "build", uses_peers=True),
     Stage("rego", rego, "build"),
-    Stage("build-asan", build_asan, "autoreconf", background=True),
-    Stage("asan", asan, "build-asan", uses_peers=True),
-    Stage("build-tsan", build_tsan, "build", background=True),
-    Stage("tsan", tsan, "build-tsan"),
-    Stage("build-fuzz", build_fuzz, "autoreconf", background=True),
-    Stage("fuzz", fuzz, "build-fuzz", background=True),
-    Stage("simulator", simulator, "build", background=True),
-    Stage("soak", soak, "build", uses_peers=True),
-    Stage("build-coverage", build_coverage, "autoreconf"),
+    # The tests start sooner if the first build need not share the CPUs with this one.
+    Stage("build-asan", build_asan, "autoreconf", after=("build",), lane=BACKGROUND),
+    Stage("asan", asan, "build-asan", uses_peers=True, lane="asan"),
+    Stage("build-tsan", build_tsan, "build", lane=BACKGROUND),
+    Stage("tsan", tsan, "build-tsan", lane="tsan"),
+    Stage("build-fuzz", build_fuzz, "autoreconf", lane=BACKGROUND),
+    Stage("fuzz", fuzz, "build-fuzz", lane=BACKGROUND),
+    Stage("simulator", simulator, "build", lane=BACKGROUND),
+    # The remaining stages have the normal priority, so they would slow down running tests.
+    Stage("soak", soak, "build", after=SANITIZERS, uses_peers=True),
+    Stage("build-coverage", build_coverage, "autoreconf", after=SANITIZERS),
     Stage("coverage", coverage, "build-coverage", uses_peers=True),
-    Stage("build-no-daemons", build_no_daemons, "autoreconf"),
+    Stage("build-no-daemons", build_no_daemons, "autoreconf", after=SANITIZERS),
     Stage("no-daemons", no_daemons, "build-no-daemons", uses_peers=True),
-    Stage("distcheck", distcheck, "autoreconf"),
-    Stage("build-arm64", build_arm64, "autoreconf"),
+    Stage("distcheck", distcheck, "autoreconf", after=SANITIZERS),
+    Stage("build-arm64", build_arm64, "autoreconf", after=SANITIZERS),
     Stage("arm64", arm64, "build-arm64"),
 ]
 
-DEFAULT_STAGES = ["quick"]
-CI_STAGES = ["test", "rego", "asan", "tsan", "fuzz"]
-LONG_STAGES = CI_STAGES + ["simulator", "soak", "coverage", "no-daemons", "distcheck", "arm64"]
+FULL_STAGES = ["test", "rego", "asan", "tsan", "fuzz"]
+TIER_STAGES = {
+    "": ["quick"],
+    "ci": ["test", "asan"],
+    "full": FULL_STAGES,
+    "long": [*FULL_STAGES, "simulator", "soak", "coverage", "no-daemons", "distcheck", "arm64"],
+}

@@ -175,6 +175,7 @@ def service():
 # -- Admission ---------------------------------------------------------------------------------
 
 
+@pytest.mark.main_path
 def test_closed_circuit_needs_no_check_and_outcomes_are_batched(node, service):
     name, responses = node.circuit(forced=None), 'regent_http_requests_total{code="200"}'
     start, before = time.monotonic(), node.counter(responses)
@@ -197,6 +198,7 @@ def test_open_circuit_rejects_without_any_request(node, service, via):
     assert node.checks(name) == before
 
 
+@pytest.mark.main_path
 def test_circuit_opens_probes_and_closes(node, service):
     name = node.circuit(None, settings={"min_volume": 10, "open_duration": "1s"})
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
@@ -741,6 +743,7 @@ def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
     agent.stop()
 
 
+@pytest.mark.main_path
 def test_middleware_feeds_the_scaling_policy(node):
     if node.language == "c":
         pytest.skip("not applicable: libregent has no middleware")

@@ -260,10 +260,12 @@ def validator(document):
         yield lambda schema: OAS31Validator({**schema, "components": strict})
 
 
+@pytest.mark.main_path
 def test_served_document_is_the_installed_one(document):
     assert document == json.loads(pathlib.Path(BUILD, "openapi.json").read_bytes())
 
 
+@pytest.mark.main_path
 def test_every_route_is_documented_and_every_operation_is_exercised(operations):
     def routes(file, pattern):
         found = re.findall(pattern, pathlib.Path(SOURCE, "src", file).read_text("utf-8"))
@@ -280,6 +282,7 @@ def test_every_route_is_documented_and_every_operation_is_exercised(operations):
     assert set(operations) == {exchange[0] for exchange in EXCHANGES}
 
 
+@pytest.mark.main_path
 @pytest.mark.parametrize("name, url, body, status", EXCHANGES, ids=[e[0] for e in EXCHANGES])
 def test_exchange_matches_the_document(
     agent, document, operations, validator, name, url, body, status

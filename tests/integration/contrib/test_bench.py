@@ -11,6 +11,8 @@ import subprocess
 import pytest
 from harness import SOURCE
 
+pytestmark = pytest.mark.main_path
+
 INSTALLERS = ("contrib/setup", "bin/autoreconf", "bin/go", "bin/make", "bin/micromamba", "bin/npm")
 
 

@@ -12,6 +12,8 @@ import subprocess
 import pytest
 from harness import SOURCE
 
+pytestmark = pytest.mark.main_path
+
 TOP = pathlib.Path(SOURCE)
 
 CONFIGURE_AC = """AC_INIT([toy], [1])
@@ -22,6 +24,8 @@ AC_OUTPUT
 # Each test writes its own tests.mk, so that all can share one run of autoreconf.
 MAKEFILE_AM = """TESTS =
 ci_tests = $(TOY_CI_TESTS)
+# This runs a file named *.py as the shell script that it is.
+PY_LOG_COMPILER = sh
 -include $(srcdir)/tests.mk
 all-local:
 \ttest -z "$$TOY_BUILD_FAILS"
@@ -50,10 +54,18 @@ def _toy(tmp_path_factory):
     return top
 
 
+def file_name(test):
+    return test if test.endswith(".py") else f"{test}.test"
+
+
 def start(toy, scripts, *arguments, **env):
     for name, body in scripts.items():
-        write_script(toy / f"{name}.test", body)
-    (toy / "tests.mk").write_text("TESTS = " + " ".join(f"{name}.test" for name in scripts) + "\n")
+        write_script(toy / file_name(name), body)
+    (toy / "tests.mk").write_text("TESTS = " + " ".join(map(file_name, scripts)) + "\n")
+    return start_script(toy, *arguments, **env)
+
+
+def start_script(toy, *arguments, **env):
     return subprocess.Popen(
         [toy / "contrib/check", *arguments],
         stdout=subprocess.PIPE,
@@ -159,12 +171,93 @@ def test_default_run_leaves_the_tests_that_are_not_quick_to_ci(toy):
     assert check(toy, scripts, "--ci", "test")[1] == "2 passed, 0 failed, 0 skipped"
 
 
-def test_each_line_of_the_quick_tests_matches_a_file():
-    lines = (TOP / "contrib/lib/check/quick-tests").read_text().splitlines()
+def record_runs(*names):
+    """Returns scripts that append their name, build and pytest options to the file $RUNS."""
+    return {name: f'echo {name} "${{PWD##*/}}" $PYTEST_ADDOPTS >>"$RUNS"' for name in names}
+
+
+def test_ci_runs_each_test_in_one_build_and_full_runs_the_rest(toy, tmp_path):
+    marked, unmarked = "tests/integration/test_marked.py", "tests/integration/test_unmarked.py"
+    scripts = record_runs("tests/unit/a", "tests/fuzz/b", "tests/system/c", marked, unmarked)
+    scripts[marked] += " # @pytest.mark.main_path"
+
+    def runs(tier):
+        # The only failures are the skips of OPA's cases, which the toy lacks.
+        _, last, _ = check(toy, scripts, tier, "test", "asan", RUNS=str(tmp_path / tier))
+        assert last.endswith(" 3 failed, 0 skipped")
+        return sorted((tmp_path / tier).read_text().splitlines())
+
+    sanitized = ["tests/fuzz/b asan", "tests/unit/a asan"]
+    assert runs("--ci") == sorted([*sanitized, "tests/system/c gcc", f"{marked} gcc -m main_path"])
+    assert runs("--full") == sorted([*sanitized, *(f"{name} gcc" for name in scripts)])
+
+
+def test_tests_of_the_next_build_do_not_wait_for_the_slowest_test(toy, tmp_path):
+    scripts = {
+        "tests/system/waits": f"timeout 120 sh -c 'until test -e {tmp_path}/ran; do sleep 0.1; done'",
+        "tests/unit/releases": f"touch {tmp_path}/ran",
+    }
+    assert check(toy, scripts, "--ci")[1].startswith("2 passed")
+
+
+def test_wall_and_cpu_time_of_each_test_are_recorded(toy):
+    scripts = {"idle": "sleep 1", "busy": "ulimit -S -t 1; sh -c 'while :; do :; done'; true"}
+    _, _, output = check(toy, scripts, "test")
+    rows = [line.split("\t") for line in (toy / "build/times.tsv").read_text().splitlines()[1:]]
+    times = {name: (float(wall_s), float(cpu_s)) for wall_s, cpu_s, _, name in rows}
+    assert times["idle.test"][0] >= 1 > times["idle.test"][1]
+    assert times["busy.test"][1] >= 0.9
+    assert output.index("  test busy\n") < output.index("  test idle\n")
+
+
+@pytest.mark.parametrize(
+    "changed, expected",
+    [
+        ("README.md", ""),
+        ("src/net/io/loop.c", "net/io/test_pool net/io/test_timer"),
+        ("src/net/untested/new.c", "net/test_address"),
+        ("tests/unit/net/io/slow.c", "net/io/slow net/io/test_pool net/io/test_timer"),
+    ],
+)
+def test_changed_runs_lint_and_the_quick_unit_tests_of_that_folder(
+    toy, tmp_path, changed, expected
+):
+    top = tmp_path / "checkout"
+    shutil.copytree(toy, top, ignore=shutil.ignore_patterns("build", "src", "tests"))
+    names = "base/test_arena net/test_address net/io/test_pool net/io/test_timer net/io/slow"
+    tests = [f"tests/unit/{name}" for name in names.split()] + ["tests/system/test_lease"]
+    for name, body in record_runs(*tests).items():
+        write_script(top / name, body)
+    write_script(top / "tests/lint/lint", 'echo "lint $LINT_FILES" >>"$RUNS"')
+    (top / "tests.mk").write_text(f"TESTS = tests/lint/lint {' '.join(tests)}\n")
+    (top / ".gitignore").write_text("/build\n")
+    identity = ["-c", "user.name=Test", "-c", "user.email=test@example.com"]
+    for command in (["init", "-q"], ["add", "."], [*identity, "commit", "-qm", "first"]):
+        subprocess.run(["git", *command], cwd=top, check=True)
+    write_script(top / changed, "")
+
+    status, _, output = finish(start_script(top, "--changed", RUNS=str(tmp_path / "runs")))
+    unit_tests = [f"tests/unit/{name} quick" for name in expected.split()]
+    assert status == 0
+    assert sorted((tmp_path / "runs").read_text().splitlines()) == [f"lint {changed}", *unit_tests]
+    assert ("slow: tests/unit/net/io/slow" in output) == (changed == "src/net/io/loop.c")
+
+
+def test_configure_runs_again_only_if_its_flags_change(toy):
+    def configured_at(*arguments):
+        check(toy, {"plain": "exit 0"}, *arguments, "test")
+        return (toy / "build/gcc/config.status").stat().st_mtime_ns
+
+    assert configured_at() == configured_at() != configured_at("--ci")
+
+
+@pytest.mark.parametrize("name", ["quick-tests", "asan-tests", "tsan-tests"])
+def test_each_line_of_a_test_list_matches_a_file(name):
+    lines = (TOP / "contrib/lib/check" / name).read_text().splitlines()
     assert [
         line
         for line in lines
-        if line.startswith(("run ", "omit ")) and not any(TOP.glob(line.split()[1]))
+        if line.startswith(("run ", "omit ", "full ")) and not any(TOP.glob(line.split()[1]))
     ] == []
 
 
@@ -182,12 +275,12 @@ def test_missing_runner_is_a_failure(toy):
 def test_test_without_a_result_is_a_failure(toy):
     status, last, output = check(toy, {"kills_driver": "kill -9 $PPID"}, "test")
     assert (status, last) == (1, "0 passed, 1 failed, 0 skipped")
-    assert "FAILED test kills_driver: did not run to its end" in output
+    assert "FAILED test kills_driver: exit status -9" in output
 
 
 def test_long_run_shows_progress_and_fails_if_interrupted(toy):
     process = start(toy, {"plain": "exit 0", "hangs": "sleep 600"}, "test")
-    assert any("gcc/check: 1 of 2 done" in line for line in process.stdout)
+    assert any("gcc tests: 1 of 2 done" in line for line in process.stdout)
     process.send_signal(signal.SIGTERM)
     status, last, _ = finish(process)
     assert (status, last) == (1, "0 passed, 1 failed, 0 skipped")
@@ -260,15 +353,15 @@ def run_setup(folder, *arguments, release="13.1", apt_status=0):
         (["--disable-daemons"], "jq gcc"),
         (["--build"], "jq gcc libraft-dev"),
         ([], "jq gcc libraft-dev python3"),
-        (["--ci"], "jq gcc libraft-dev python3 prometheus"),
+        (["--lint"], "jq gcc libraft-dev python3 black"),
+        (["--ci"], "jq gcc libraft-dev python3 black prometheus"),
     ],
 )
 def test_setup_installs_only_what_its_caller_needs(tmp_path, options, expected):
     done = run_setup(tmp_path, *options, "jq")
     assert done.returncode == 0
-    assert set(done.stderr.split()) & {"jq", "gcc", "libraft-dev", "python3", "prometheus"} == set(
-        expected.split()
-    )
+    samples = {"jq", "gcc", "libraft-dev", "python3", "black", "prometheus"}
+    assert set(done.stderr.split()) & samples == set(expected.split())
 
 
 @pytest.mark.parametrize("apt_status", [0, 100])

@@ -187,6 +187,7 @@ def controller(host):
             process.terminate()
 
 
+@pytest.mark.main_path
 def test_programs_start_through_a_link(host):
     for name in "regent", "regentd", "regent-agent":
         (host.root / "tmp" / name).symlink_to(f"/opt/bin/{name}")
@@ -280,6 +281,7 @@ def test_installer_upgrades_and_removes_only_its_own_files(unpacked, tmp_path):
     assert [path for path in tmp_path.rglob("*") if not path.is_dir()] == [own_hook]
 
 
+@pytest.mark.main_path
 def test_workflows_use_documented_commands():
     text = "".join(path.read_text() for path in (TOP / ".github/workflows").iterdir())
     commands = re.findall(r"run: (contrib/\S+) (.*)", text)

@@ -78,6 +78,7 @@ def specs(manifests, kind):
     return {m["metadata"]["name"]: m["spec"] for m in manifests if m["kind"] == kind}
 
 
+@pytest.mark.main_path
 @pytest.mark.parametrize("args", [[], ALL_OPTIONS, ALL_OPTIONS + CERT_MANAGER, AGENT_ONLY])
 def test_chart_passes_lint_and_renders_deterministically(args):
     result = helm("lint", "--strict", CHART, *args)
@@ -152,6 +153,7 @@ def test_cert_manager_issues_what_the_job_does():
     }
 
 
+@pytest.mark.main_path
 def test_prometheus_rule_has_the_shipped_rules():
     assert [specs(parse(template(*ALL_OPTIONS)), "PrometheusRule")["regent"]] == parse(
         read("contrib/integrations/prometheus/regent.rules.yml")
@@ -453,6 +455,7 @@ def enforcing(imported, plane):
     return imported
 
 
+@pytest.mark.main_path
 def test_agent_scales_and_records_events_with_its_role(enforcing, plane):
     enforcing.wait(
         lambda: plane.get(

@@ -191,6 +191,7 @@ def k8s(plane):
         yield Cluster(plane, fleet)
 
 
+@pytest.mark.main_path
 def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
     path = k8s.target(namespace, min=4)
     key = k8s.wait(path, "WorkloadNotFound")["key"]

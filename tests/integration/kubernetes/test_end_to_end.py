@@ -144,6 +144,7 @@ def shop(tmp_path, service, plane):
             setup.envoy.kill()
 
 
+@pytest.mark.main_path
 def test_traffic_spike_scales_out_and_failure_opens_circuit(shop, service):
     def denied():
         return [text for status, text in shop.call() if status == 503 and "circuit" in text]

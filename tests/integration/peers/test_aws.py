@@ -689,6 +689,7 @@ def test_discovery_proposes_bounds_and_cpu_and_skips_what_is_denied(aws, plugin,
         plugin.discover()
 
 
+@pytest.mark.main_path
 def test_agent_observes_a_group_and_then_scales_it_on_a_queue(aws, make_fleet, tmp_path, name):
     resource, sqs, fleet = aws.create_group(name), aws.session.client("sqs"), make_fleet(0)
     url = sqs.create_queue(QueueName="work")["QueueUrl"]

@@ -82,6 +82,7 @@ def backend(page, chromium):
         instance.close()
 
 
+@pytest.mark.main_path
 def test_page_is_small_cacheable_and_has_security_headers(dev, page):
     headers, body = page["/"]
     headers = dict(headers)
@@ -712,6 +713,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     assert before["circuit"].items() & after["circuit"].items()
 
 
+@pytest.mark.main_path
 def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp_path):
     """Uses real controllers; a follower serves the dashboard."""
     seconds = 100 if PICTURE else 0

@@ -123,6 +123,7 @@ def test_compose_stops_the_unhealthy_first_and_scales_out_meanwhile(engine, plug
     assert engine.stop_timeouts == ["300"]
 
 
+@pytest.mark.main_path
 def test_compose_scales_to_zero_and_back(engine, plugin, compose):
     compose(scale=2)
     assert plugin.scale(WEB, 0) == {}
@@ -206,6 +207,7 @@ def test_compose_refuses_single_containers_and_waits_for_a_deployment(engine, pl
     assert not writes(engine)
 
 
+@pytest.mark.main_path
 def test_swarm_changes_only_the_count_and_only_of_the_version_it_read(engine, plugin):
     service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
     expected = copy.deepcopy(service["Spec"])

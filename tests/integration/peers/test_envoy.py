@@ -313,6 +313,7 @@ def test_allowed_request_gets_circuit_settings(envoy):
     assert get(envoy.by_http, "/cart")[0] == 200
 
 
+@pytest.mark.main_path
 def test_open_circuit_denies_until_released(envoy):
     envoy.fleet.regent_json("circuit", "override", KEY, "open", "--for", "1h")
     wait_until(lambda: not envoy.agent.peek("payments")["allow"], 20, "the circuit is open")
@@ -332,6 +333,7 @@ def test_open_circuit_denies_until_released(envoy):
     assert get(envoy.by_http, "/cart")[0] == 200
 
 
+@pytest.mark.main_path
 def test_access_log_reports_outcomes(envoy):
     """Each request counts once, because the agent has already counted its own denials."""
 
@@ -345,6 +347,7 @@ def test_access_log_reports_outcomes(envoy):
     assert outcome_count("stale") == 0
 
 
+@pytest.mark.main_path
 def test_opa_envoy_plugin_policy_authorizes_requests(envoy):
     status, headers, _ = get(envoy.by_grpc, "/other/x")
     assert (status, headers["x-user"], headers["x-path"]) == (200, "GET", "other")

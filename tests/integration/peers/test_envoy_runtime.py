@@ -78,6 +78,7 @@ def envoy(tmp_path_factory):
             proxy.kill()
 
 
+@pytest.mark.main_path
 def test_failing_service_is_shed_until_it_recovers(envoy):
     assert envoy.status_counts() == {200: 20}
     envoy.service.status = 500

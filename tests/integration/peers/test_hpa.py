@@ -8,6 +8,7 @@ import os
 import ssl
 import urllib.parse
 
+import pytest
 from autoscaler_helpers import KEY, activate_policy, manifest, send
 from harness.fleet import OK, free_port, run_regent, wait_until
 
@@ -43,6 +44,7 @@ def interpret(status, body):
     return math.ceil(total / int(METRIC["target"]["averageValue"]))
 
 
+@pytest.mark.main_path
 def test_external_metric_follows_decision(dev, tmp_path):
     port = dev.any().http
 

@@ -54,6 +54,7 @@ def interpret(status, body):
     return value
 
 
+@pytest.mark.main_path
 def test_metrics_api_follows_decision(dev, tmp_path):
     port = dev.any().http
     assert interpret(*get_metric(port)) == "api returned 404"
@@ -98,6 +99,7 @@ def call(port, method, message, seconds=20):
     return completed.stdout.hex(), completed.stderr.decode()
 
 
+@pytest.mark.main_path
 def test_external_scaler_follows_decision(fleet, port):
     metric = "0a0b0a0764657369726564"  # {1: {1: "desired", ...}}
     request = b"\x0a" + bytes([len(REFERENCE)]) + REFERENCE + b"\x12\x07desired"

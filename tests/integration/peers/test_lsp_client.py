@@ -62,6 +62,7 @@ async def edit(folder):
     await client.stop()
 
 
+@pytest.mark.main_path
 def test_pygls_client_completes_editing_session(tmp_path):
     (tmp_path / "a.rego").write_text(TEXT, encoding="utf-8")
     asyncio.run(asyncio.wait_for(edit(tmp_path), 120))

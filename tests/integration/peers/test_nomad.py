@@ -400,6 +400,7 @@ def test_limits_autoscalers_and_other_job_types(nomad, plugin):
     assert "scale-job" in plugin.observe("default/web/app")["error"]
 
 
+@pytest.mark.main_path
 def test_project_from_init_observes_enforces_and_survives_a_deployment(
     nomad, plugin, tmp_path_factory
 ):

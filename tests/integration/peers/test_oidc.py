@@ -100,6 +100,7 @@ def sign_in(chromium, user):
     click(chromium, "[value=consent] ~ button")
 
 
+@pytest.mark.main_path
 def test_token_from_sign_in_works_in_the_dashboard_and_the_cli(fleet, chromium, tmp_path):
     chromium.open(f"{fleet.url}#/{TARGET}")
     sign_in(chromium, "ann")

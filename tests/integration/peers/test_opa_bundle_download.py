@@ -2,6 +2,7 @@
 import json
 import os
 
+import pytest
 from harness.fleet import OK, Process, free_port, http_get, run_regent, wait_until, write
 from harness.peers import peer
 
@@ -29,7 +30,8 @@ def push(fleet, folder, replicas):
     assert result.code == OK, result
 
 
-def test_opa_downloads_active_signed_bundle(make_fleet, tmp_path):  # noqa: F811
+@pytest.mark.main_path
+def test_opa_downloads_active_signed_bundle(make_fleet, tmp_path):
     opa, port, folder = peer("opa"), free_port(), str(tmp_path)
     fleet = make_fleet(0)
     push(fleet, folder, 3)

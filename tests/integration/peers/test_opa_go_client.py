@@ -155,7 +155,7 @@ def send(go, port, calls):
     ]
 
 
-def test_every_client_method_returns_expected_result(go, server):  # noqa: F811
+def test_every_client_method_returns_expected_result(go, server):
     cases = READ_CASES + (WRITE_CASES if server.writable else READ_ONLY_CASES)
     responses = send(go, server.port, [case[0] for case in cases])
     mismatches = [
@@ -166,7 +166,7 @@ def test_every_client_method_returns_expected_result(go, server):  # noqa: F811
     assert not mismatches
 
 
-def test_policies_config_and_metrics_have_opa_format(go, server):  # noqa: F811
+def test_policies_config_and_metrics_have_opa_format(go, server):
     (_, ids), (_, config), (_, measured) = send(
         go,
         server.port,

@@ -91,7 +91,8 @@ def send(java, port, cases):
     return completed.stdout.splitlines()
 
 
-def test_sdk_requests_return_expected_results(java, server):  # noqa: F811
+@pytest.mark.main_path
+def test_sdk_requests_return_expected_results(java, server):
     cases = CASES + [(f"&{CHECK[0]}", *CHECK[1:])] * 32
     *responses, batch = send(
         java,
@@ -104,7 +105,7 @@ def test_sdk_requests_return_expected_results(java, server):  # noqa: F811
     assert batch.startswith("404 ")
 
 
-def test_leaked_connections_do_not_block_new_ones(server):  # noqa: F811
+def test_leaked_connections_do_not_block_new_ones(server):
     """The SDK's low-level client opens a connection per request, and only garbage collection
     closes them. Python imitates that here, so the test needs no JDK.
     """

@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 
+import pytest
 from harness import peers
 from opa_servers import ALICE, BOB
 
@@ -114,7 +115,8 @@ def call(port, calls):
     )
 
 
-def test_every_sdk_method_returns_expected_result(server):  # noqa: F811
+@pytest.mark.main_path
+def test_every_sdk_method_returns_expected_result(server):
     *responses, mixed, measured, origin = call(
         server.port,
         [

@@ -96,5 +96,6 @@ def run_cases(port, cases):
         assert "labels" in client.get_config()["result"]
 
 
-def test_every_client_method_returns_expected_result(server):  # noqa: F811
+@pytest.mark.main_path
+def test_every_client_method_returns_expected_result(server):
     run_cases(server.port, READ_CASES + (WRITE_CASES if server.writable else READ_ONLY_CASES))

@@ -154,6 +154,7 @@ def archive(revision, roots, files):
 
 
 @both
+@pytest.mark.main_path
 def test_bundles_replace_only_their_roots_and_survive_failures(engine, start, service):
     service.files["/bundles/a"] = archive(
         "1",
@@ -295,7 +296,7 @@ def test_services_get_credentials_decisions_and_status(engine, start, service, t
     assert not list(tmp_path.glob("regent-*"))
 
 
-def test_cluster_policies_cannot_read_the_environment(make_fleet, tmp_path):  # noqa: F811
+def test_cluster_policies_cannot_read_the_environment(make_fleet, tmp_path):
     fleet = make_fleet(0)
     write(str(tmp_path), "b/p.rego", "package scaling\ndesired_replicas := 1\nx := opa.runtime()\n")
     fleet.regent_json("bundle", "push", str(tmp_path / "b"), "--region", "eu")
@@ -598,6 +599,7 @@ def jwt(role):
     return text + b"." + encode(hmac.digest(b"key", text, "sha256"))
 
 
+@pytest.mark.main_path
 def test_command_line_of_envoy_tutorial_authorizes_requests(start, service, tmp_path):
     def status(role, body=None, path="/people", media="json"):
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)

@@ -95,6 +95,7 @@ def applications(agent, grpc_port):
     ]
 
 
+@pytest.mark.main_path
 def test_sdk_metrics_scale_target(make_fleet, tmp_path):
     fleet, port = make_fleet(0, "--scaling-interval", "1s"), free_port()
     write(

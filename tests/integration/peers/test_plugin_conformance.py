@@ -35,6 +35,7 @@ def run(folder, source, *options):
     )
 
 
+@pytest.mark.main_path
 def test_example_of_the_guide_conforms_and_keeps_its_size(tmp_path):
     assert len(EXAMPLE.splitlines()) <= 30
     status, lines = run(tmp_path, EXAMPLE, "--allow-scale")

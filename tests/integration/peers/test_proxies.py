@@ -106,6 +106,7 @@ def proxy(request, get_proxy):
     result.service.release.set()
 
 
+@pytest.mark.main_path
 def test_shipped_envoy_configuration_is_the_generated_one():
     with open(
         os.path.join(SOURCE, "contrib/integrations/envoy/envoy.yaml"), encoding="utf-8"
@@ -134,6 +135,7 @@ def test_invalid_arguments_print_no_configuration(args):
 
 
 @each_proxy
+@pytest.mark.main_path
 def test_outage_opens_the_circuit_and_repair_closes_it(proxy):
     proxy.fleet.regent_json("circuit", "release", proxy.key)
     # Overload opens a circuit like any failure, but only if the proxy reports it.

@@ -27,6 +27,8 @@ from harness.fleet import (
     wait_until,
 )
 
+pytestmark = pytest.mark.main_path
+
 # The README uses the default ports. These wrappers name them, so that they can be replaced.
 # HAProxy otherwise allocates memory for as many connections as it may open files, and curl
 # otherwise gives it only 7 s to start. The shell exits when the test closes its input or dies.

@@ -85,6 +85,7 @@ def wait_jobs(folder, event, *names):
     )
 
 
+@pytest.mark.main_path
 def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
     port = free_port()
     fleet = make_fleet(
