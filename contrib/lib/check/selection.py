@@ -12,8 +12,8 @@ from builds import make_variable
 from commands import BUILD, HERE, TOP
 from results import read_log
 
-# The tests in these folders run one process and wait for nothing. --ci runs them under ASan and
-# UBSan, and those in all other folders in the optimized build.
+# --ci runs the tests in these folders under ASan and UBSan. The tests in all other folders start
+# daemons, which would be too slow there, so it runs them in the optimized build.
 SANITIZED_FOLDERS = ("tests/unit/", "tests/conformance/", "tests/fuzz/")
 
 # Of the tests in these folders, --ci runs only those that have the marker.
