@@ -190,11 +190,13 @@ def rego(tier):
 
 def build_asan(tier):
     """Build with AddressSanitizer and UndefinedBehaviorSanitizer."""
-    flags = ["--enable-werror", "--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"]
-    yield from configure_and_make("asan", flags)
+    flags = ["--enable-werror", "--enable-asan", "--enable-ubsan", "CFLAGS=-O0 -g1"]
+    yield configure("asan", flags)
+    # Optimization doubles the compile time. It pays only where the tests spend their time.
+    hot_objects = " ".join(f"src/{name}/%.lo" for name in ("base", "value", "rego", "decision"))
+    yield make("asan", "make", ["all", f"--eval={hot_objects}: CFLAGS += -O1"])
     helpers = (*EXAMPLES, *selection.SANITIZED_FOLDERS) if tier == "ci" else ALL_HELPERS
-    # The tests' own code compiles in half the time without optimization, and runs only briefly.
-    yield make_tests("asan", selection.asan_tests(tier), helpers, "CFLAGS=-O0 -g1")
+    yield make_tests("asan", selection.asan_tests(tier), helpers)
 
 
 def asan(tier):
