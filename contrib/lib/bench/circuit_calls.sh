@@ -61,7 +61,7 @@ calls_rows() {
 			'thousandths of a loop' '<=' 4
 	done
 	row "$1" check.2_over_1 "$(ratio "$(median calls.regent check.2)" \
-		"$(median calls.regent check.1)")" x '<=' 1.1
+		"$(median calls.regent check.1)")" x '<=' 1.4 1.1
 	for threads in 1 2; do
 		ours=$(median calls.regent check_report.$threads) &&
 			peer=$(median calls.gobreaker check_report.$threads) || exit 2

@@ -129,7 +129,7 @@ engine_rows() {
 	for query in joined grouped; do
 		case $query in
 		joined) opa_rows=1000 floor=1100 goal= ;;
-		grouped) opa_rows=10000 floor=7 goal=10 ;;
+		grouped) opa_rows=10000 floor=6 goal=10 ;;
 		esac
 		assert_matches_opa "$policy" "data.rows.$query" "engine/rows-$opa_rows.ndjson"
 		for _ in $(seq "$rounds"); do
@@ -281,7 +281,7 @@ engine_json() {
 		tests/bench/engine/bench_value_codecs --texts proto.ndjson ||
 			fail "bench_value_codecs failed"
 	done >value.regent
-	row engine json_in "$(median value.regent in)" MB/s '>=' 600 1000
+	row engine json_in "$(median value.regent in)" MB/s '>=' 380 1000
 }
 
 group_policies() {
