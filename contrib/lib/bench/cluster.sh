@@ -21,10 +21,10 @@ group_cluster() {
 	cluster_row failover.p50 s
 	cluster_row failover.max s '<=' 5 3
 	cluster_row failover.lost writes '<=' 0
-	cluster_row join.new s '<=' 5
-	cluster_row join.command s '<=' 1
+	cluster_row join.new s '<=' 3
+	cluster_row join.command s '<=' 0.25
 	cluster_row memory.targets MiB '<=' 250
-	cluster_row memory.paused MiB '<=' 64
+	cluster_row memory.paused MiB '<=' 32
 	cluster_row memory.after MiB
 	cluster_row handshakes.core cores '<=' 0.85 0.6
 	cluster_row handshakes.p50 ms

@@ -271,7 +271,7 @@ engine_tick() {
 	row engine tick.10000 "$(awk "BEGIN { print 10 * ($all - $rest) }")" ms
 	all=$(median pipeline.regent target_tick.loops) &&
 		rest=$(median pipeline.regent target_guards.loops) || exit 2
-	row engine tick.policy "$(awk "BEGIN { print $all - $rest }")" loops '<=' 2
+	row engine tick.policy "$(awk "BEGIN { print $all - $rest }")" loops '<=' 1.5
 }
 
 # Measures JSON decoding like the evaluations: distinct inputs, and the least CPU time.

@@ -32,7 +32,7 @@ rego_cases_rows() {
 	local passed failed
 	tests/conformance/rego/conformance "$rego_cases" >cases.log 2>&1
 	passed=$(tail -n 1 cases.log | awk '{ print $1 }')
-	row rego cases.passed "$passed" cases '>=' 3087
+	row rego cases.passed "$passed" cases '>=' 3616
 	tests/conformance/rego/conformance --ways "$rego_cases" >ways.log 2>&1
 	failed=$(tail -n 1 ways.log | awk '{ print $1 }')
 	row rego cases.three_ways_differ "$((passed - failed))" cases '<=' 0
@@ -96,7 +96,7 @@ rego_command_lines() {
 		-k output_matches_opa >lines.log 2>&1
 	passed=$(grep -oE '[0-9]+ passed' lines.log | tail -n 1 | awk '{ print $1 }')
 	failed=$(grep -oE '[0-9]+ failed' lines.log | tail -n 1 | awk '{ print $1 }')
-	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 300
+	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 1100
 	row rego lines.different "${failed:-0}" lines '<=' 0
 }
 
