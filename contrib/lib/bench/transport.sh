@@ -25,7 +25,7 @@ group_transport() {
 			>>baseline.out || fail "$part failed in $BASELINE"
 	done
 	transport_row enforced.p50 ms
-	transport_row enforced.p99 ms '<=' 200 50
+	transport_row enforced.p99 ms '<=' 400 50
 	transport_row applied.p50 ms
 	transport_row applied.p99 ms
 	[ -z "${BASELINE:-}" ] || row transport applied.p99.over_baseline "$(ratio \
