@@ -55,6 +55,10 @@
 	    "supplies request_rate, error_rate and p99_latency_ms", \
 	    IS_STRING, .check = check_histogram) \
 	FIELD(slo, ANY, "latency objective", IS_MAP(slo_fields)) \
+	FIELD(concurrency, COUNT(0), \
+	    "calls that one replica serves at once: its workers, threads or " \
+	    "connections, whichever are fewest", \
+	    IS_INT(1, SPEC_CONCURRENCY_MAX)) \
 	FIELD(parameters, ANY, "free-form map passed to the policy as input.spec.parameters", \
 	    IS(OBJECT), .check = check_parameters) \
 	FIELD(service, STR, "service whose metrics drive scaling", IS_STRING) \
