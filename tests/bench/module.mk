@@ -3,6 +3,7 @@ EXTRA_DIST += \
 	tests/bench/circuits \
 	tests/bench/closed_loop \
 	tests/bench/cluster \
+	tests/bench/containers \
 	tests/bench/common \
 	tests/bench/engine \
 	tests/bench/go \
