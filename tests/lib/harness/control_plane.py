@@ -45,8 +45,9 @@ def find_program(name):
 class ControlPlane(ApiClient):
     """A control plane in `folder`, and an API client with the administrator's token."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, log_folder=None):
         self.folder, self.processes = os.path.abspath(folder), {}
+        self.log_folder = log_folder or self.folder
         if not os.path.exists(self.file("plane.json")):
             write(
                 folder,
@@ -76,9 +77,7 @@ class ControlPlane(ApiClient):
         """Starts everything. Without `controllers`, no controller manager or scheduler runs."""
         self.write_credentials()
         self.start_api_server()
-        self.spawn("fake-node", sys.executable, "-m", "harness.fake_node", self.folder)
-        self.node("node-1")
-        self.register_metrics_apis()
+        self.start_node()
         if controllers:
             common = [
                 f"--kubeconfig={self.env['KUBECONFIG']}",
@@ -97,8 +96,14 @@ class ControlPlane(ApiClient):
             )
         return self
 
+    def start_node(self):
+        """Starts the node and the metrics APIs."""
+        self.spawn("fake-node", sys.executable, "-m", "harness.fake_node", self.folder)
+        self.node("node-1")
+        self.register_metrics_apis(METRICS_APIS)
+
     def spawn(self, name, program, *args):
-        process = Process(name, [find_program(program), *args], self.file(f"{name}.log"))
+        process = Process(name, [find_program(program), *args], f"{self.log_folder}/{name}.log")
         process.env = {"GOGC": "300"}  # Trades memory for CPU time.
         self.processes[name] = process.start()
 
@@ -215,7 +220,7 @@ class ControlPlane(ApiClient):
         self.processes["apiserver"].kill()
         self.wait_ready()
 
-    def register_metrics_apis(self):
+    def register_metrics_apis(self, versions):
         wait_until(lambda: self.metrics_server.request("GET", "/")[0], 60, "the metrics server")
         self.create(
             {
@@ -225,7 +230,7 @@ class ControlPlane(ApiClient):
                 "spec": {"type": "ExternalName", "externalName": "localhost"},
             }
         )
-        for group, version in METRICS_APIS.items():
+        for group, version in versions.items():
             self.create(
                 {
                     "apiVersion": "apiregistration.k8s.io/v1",
@@ -248,7 +253,7 @@ class ControlPlane(ApiClient):
         wait_until(
             lambda: all(
                 self.request("GET", f"/apis/{group}/{version}")[0] == 200
-                for group, version in METRICS_APIS.items()
+                for group, version in versions.items()
             ),
             120,
             "the metrics APIs",
