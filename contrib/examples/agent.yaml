@@ -77,6 +77,8 @@
 #    - {match: http_requests_total, target: web, signal: requests}
 #    - {match: http_requests_total, tags: {code: 5*}, target: web,
 #       signal: errors}
+#    - {match: http_requests_total, tags: {code: 499}, target: web,
+#       signal: errors}        # the caller gave up
 #    - {match: http_request_duration_seconds, target: web,
 #       signal: latency}
 #    - {match: process_cpu_seconds_total, target: web, signal: cpu,

@@ -20,7 +20,7 @@ read_scrapes(struct str text)
 		IGNORE_RESULT(series_totals_parse(str_from(text.p + i * (text.len / 2),
 						      text.len / 2),
 		    "m", &(struct kube_selector){ 0 }, &totals[i], NULL));
-	series_totals_latency(&totals[0], &totals[1], &builder);
+	series_totals_latency(&totals[0], &totals[1], 500, &builder);
 	series_totals_fini(&totals[0]);
 	series_totals_fini(&totals[1]);
 }

@@ -180,7 +180,8 @@ parse_haproxy(struct str rest, uint64_t status, struct outcome *outcome)
 }
 
 /* Parses a request to a target. nginx logs seconds with three decimals, and HAProxy
- * milliseconds. A request that its client abandoned is still load. */
+ * milliseconds. A request that its client abandoned is still load, and with status 499
+ * also a failure. */
 static bool
 parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 {
@@ -198,7 +199,7 @@ parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 	*ret = (struct reported_outcome){ .object = ROW_TARGET,
 		.name = name,
 		.outcome = { .count = 1,
-		    .error = status >= 500,
+		    .error = status >= 500 || status == NGINX_CLIENT_CLOSED,
 		    .duration_ms = MIN(ms, OUTCOME_DURATION_MAX_MS) } };
 	return true;
 }

@@ -6,6 +6,7 @@
  * circuit fed only by collectors would never close, and a hung call would count
  * twice. */
 #include "agent/ingest/internal.h"
+#include "api/row/scaling_spec.h"
 #include "decision/pipeline/pipeline.h"
 #include "metrics/collect/collect.h"
 
@@ -127,11 +128,22 @@ on_source_polled(void *arg, const char *source, const char *error)
 	input_status_set_source(ingest->inputs, source, error);
 }
 
+static double
+get_slo_ms(void *arg, struct str name)
+{
+	struct agent_ingest *ingest = arg;
+	struct str key;
+	const struct row_target *target = state_cache_find_target(ingest->cache, name, &key);
+	double slo_ms, budget;
+
+	return scaling_spec_slo(&target->spec, &slo_ms, &budget) ? slo_ms : 0;
+}
+
 enum err
 collectors_open(struct agent_ingest *ingest, struct diag *diag)
 {
 	const struct collector_sink owner = { on_sample, on_sample_count, on_collector_gauge,
-		ingest, on_source_polled, input_status_share_observer(ingest->inputs) };
+		ingest, on_source_polled, input_status_share_observer(ingest->inputs), get_slo_ms };
 	struct diag inner = { 0 };
 	enum err e = collector_set_open(ingest->runtime->loop, ingest->runtime->config->sources,
 	    ingest->runtime->config->insecure, &owner, &ingest->collectors, &inner);

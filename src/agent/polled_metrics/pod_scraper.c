@@ -6,6 +6,7 @@
 
 #include "agent/polled_metrics/internal.h"
 #include "agent/polled_metrics/series_totals.h"
+#include "api/row/scaling_spec.h"
 #include "decision/pipeline/pipeline.h"
 #include "net/http/client.h"
 
@@ -147,6 +148,17 @@ pod_rates(struct scraped_pod *pod, const struct series_totals *totals, struct ca
 	return true;
 }
 
+static double
+get_slo_ms(const struct pod_scraper *scraper)
+{
+	const struct agent_state *state = scraper->source->poll.metrics->state;
+	struct str key = str_from_c(scraper->source->target->key);
+	const struct row_target *row = state_cache_target(agent_state_cache(state), key);
+	double slo_ms, budget;
+
+	return scaling_spec_slo(&row->spec, &slo_ms, &budget) ? slo_ms : 0;
+}
+
 static void
 pod_record(struct scraped_pod *pod, struct series_totals *totals)
 {
@@ -163,7 +175,8 @@ pod_record(struct scraped_pod *pod, struct series_totals *totals)
 		    ceil(rates.calls * 1000));
 		scraper->round.rates.calls += rates.calls;
 		scraper->round.rates.errors += rates.errors;
-		if (counts_calls(scraper) && series_totals_latency(&pod->last, totals, &builder)) {
+		if (counts_calls(scraper) &&
+		    series_totals_latency(&pod->last, totals, get_slo_ms(scraper), &builder)) {
 			builder.update.counts_calls = false;
 			update_emit(scraper, &builder.update);
 		}

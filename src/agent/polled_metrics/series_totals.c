@@ -12,7 +12,8 @@
 /* The labels with which client libraries, OpenTelemetry and proxies give the result. */
 static const char *const status_labels[] = { "code", "status", "status_code", "response_code",
 	"http_status_code", "http_response_status_code", "grpc_code" };
-static const char *const grpc_errors[] = { "Unknown", "DeadlineExceeded", "Unimplemented",
+/* These fail a call besides 5xx. A proxy records 499 when the caller has given up. */
+static const char *const error_statuses[] = { "499", "Unknown", "DeadlineExceeded", "Unimplemented",
 	"Internal", "Unavailable", "DataLoss" };
 
 static bool
@@ -23,8 +24,8 @@ is_error(struct value labels)
 
 		if (status != NULL && status->len == 3 && status->text[0] == '5')
 			return true;
-		for (size_t k = 0; status != NULL && k < ARRAY_LEN(grpc_errors); k++)
-			if (str_eq_c(value_str(*status), grpc_errors[k]))
+		for (size_t k = 0; status != NULL && k < ARRAY_LEN(error_statuses); k++)
+			if (str_eq_c(value_str(*status), error_statuses[k]))
 				return true;
 	}
 	return false;
@@ -127,7 +128,7 @@ series_totals_fini(struct series_totals *totals)
 }
 
 bool
-series_totals_latency(const struct series_totals *before, struct series_totals *now,
+series_totals_latency(const struct series_totals *before, struct series_totals *now, double slo_ms,
     struct update_builder *ret)
 {
 	struct bucket_increase increase;
@@ -144,5 +145,5 @@ series_totals_latency(const struct series_totals *before, struct series_totals *
 	}
 	increase = buckets_increase(now->buckets.items, now->buckets.n, now->sum - before->sum);
 	return buckets_to_update(&increase,
-	    &(struct rule_match){ .rule = &rule, .unit_factor = now->unit_factor }, ret);
+	    &(struct rule_match){ .rule = &rule, .unit_factor = now->unit_factor }, slo_ms, ret);
 }

@@ -24,6 +24,6 @@ MUST_CHECK enum err series_totals_parse(struct str text, const char *metric,
 void series_totals_fini(struct series_totals *totals);
 
 /* Builds the latencies of the calls between two scrapes. Returns false unless both
- * have consistent buckets with the same bounds. */
+ * have consistent buckets with the same bounds. `slo_ms` is the target's SLO, or 0. */
 bool series_totals_latency(const struct series_totals *before, struct series_totals *now,
-    struct update_builder *ret);
+    double slo_ms, struct update_builder *ret);

@@ -69,6 +69,8 @@ struct collector_sink {
 	/* Receives the result of each poll of a source. `error` is NULL after a success. */
 	void (*polled)(void *arg, const char *source, const char *error);
 	struct share_observer shares; /* Receives the refusals of series. */
+	/* Returns a target's latency SLO, or 0 if it has none. The callback may be NULL. */
+	double (*slo_ms)(void *arg, struct str target);
 	enum metric_source source; /* Set in each collector's copy of the sink. */
 };
 

@@ -53,6 +53,8 @@ const char collectors_example[] =
     "#    - {match: http_requests_total, target: web, signal: requests}\n"
     "#    - {match: http_requests_total, tags: {code: 5*}, target: web,\n"
     "#       signal: errors}\n"
+    "#    - {match: http_requests_total, tags: {code: 499}, target: web,\n"
+    "#       signal: errors}        # the caller gave up\n"
     "#    - {match: http_request_duration_seconds, target: web,\n"
     "#       signal: latency}\n"
     "#    - {match: process_cpu_seconds_total, target: web, signal: cpu,\n"

@@ -1,4 +1,13 @@
-/* Finds the mapping rules that match a series, and computes histogram deltas. */
+/* Finds the mapping rules that match a series, and computes histogram deltas.
+ *
+ * A histogram does not show where in a bucket its calls are. They are spread evenly, as in
+ * Prometheus' histogram_quantile(), over a range that is narrowed for two invariants:
+ *
+ * 1. The durations add up to the histogram's sum.
+ * 2. A call is above the target's SLO only if its whole bucket is, or the sum requires it.
+ *
+ * With an SLO of 0.5 s, 100 calls in (0.3, 1.2] all meet it up to a sum of 50 s. A sum of
+ * 57 s requires 10 calls of 1.2 s. */
 #include "metrics/collect/mapping_match.h"
 
 #include <math.h>
@@ -6,6 +15,7 @@
 #include "base/limit_events.h"
 
 #define CUT_MAX 0.999 /* Of a bucket's range. Rounding must not swap its ends. */
+#define SUM_TOLERANCE 0.1 /* An exporter may not read its sum and its buckets atomically. */
 
 size_t
 rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
@@ -38,6 +48,14 @@ rule_matches_fini(struct rule_match *matches, size_t n)
 		mem_free((void *)(uintptr_t)matches[i].to.p);
 }
 
+double
+rule_match_slo_ms(const struct rule_match *match, const struct collector_sink *sink)
+{
+	if (match->rule->object != ROW_TARGET || sink->slo_ms == NULL)
+		return 0;
+	return sink->slo_ms(sink->arg, match->to);
+}
+
 static bool
 buckets_were_reset(const struct bucket *buckets, size_t n)
 {
@@ -64,103 +82,145 @@ buckets_sum_increase(const struct bucket *buckets, size_t n, double last, double
 	return buckets_were_reset(buckets, n) ? now : now - last;
 }
 
-/* Adds `n` calls that took longer than `bound`, with a total duration of at least
- * `sum`. They count at their mean duration, and at least two histogram buckets above
- * the bound, which distinguishes them from the calls below it. */
-static bool
-add_overflow(const struct mapping_rule *rule, double bound, uint64_t n, double sum,
-    struct update_builder *builder)
-{
-	double duration = MAX(bound, 0.0) * exp2(2.0 / (1 << HIST_SCALE));
-
-	if (n == 0)
-		return true;
-	if (sum / (double)n > duration)
-		duration = sum / (double)n;
-	builder->update.overflow_index = MAX(hist_index(bound * rule->scale), 1u);
-	return update_add_range(rule, duration, duration, n, builder);
-}
-
-static double
-cumulative_increase(const struct bucket *b, bool reset)
-{
-	return reset ? b->now : b->now - b->last;
-}
-
-/* The sum says little about the few slowest calls, which decide the p99. Buckets above the p90
- * therefore keep their whole range, as in Prometheus' histogram_quantile(). */
-static bool
-is_tail(double below, double total)
-{
-	return below >= 0.9 * total;
-}
-
-/* Returns the share of each bucket's range to cut off, so that the calls add up to `sum`. It is
- * positive for the lower end and negative for the upper one. It is 0 if the sum is unknown,
- * contradicts the buckets, or includes calls above the highest bound. */
-static double
-find_cut(const struct bucket *buckets, size_t n, bool reset, double sum)
-{
-	double total = n == 0 ? 0 : cumulative_increase(&buckets[n - 1], reset);
-	double below = 0, low = 0, middles = 0, slack = 0, movable = 0;
-
-	for (size_t i = 0; i < n && buckets[i].le != INFINITY; i++) {
-		double count = cumulative_increase(&buckets[i], reset) - below;
-		double half_width = (buckets[i].le - low) / 2;
-
-		middles += count * (low + half_width);
-		slack += count * half_width;
-		movable += is_tail(below, total) ? 0 : count * half_width;
-		below += count;
-		low = buckets[i].le;
-	}
-	if (below != total || !(fabs(sum - middles) < slack) || !(movable > 0))
-		return 0;
-	return (sum - middles) / movable;
-}
-
 struct bucket_increase
 buckets_increase(const struct bucket *buckets, size_t n, double sum)
 {
-	bool reset = buckets_were_reset(buckets, n);
+	return (struct bucket_increase){ buckets, n, buckets_were_reset(buckets, n), sum };
+}
 
-	return (struct bucket_increase){ .buckets = buckets,
-		.n = n,
-		.reset = reset,
-		.sum = sum,
-		.cut = find_cut(buckets, n, reset, sum) };
+/* Returns the new calls in the first `n` buckets. */
+static double
+calls_in_first(const struct bucket_increase *increase, size_t n)
+{
+	if (n == 0)
+		return 0;
+	return increase->buckets[n - 1].now - (increase->reset ? 0 : increase->buckets[n - 1].last);
+}
+
+struct call_range { /* The new calls of one bucket, with durations in the rule's unit. */
+	double count;
+	double floor, ceiling; /* The bucket's bounds. */
+	double low, high; /* The part of the bucket over which the calls are spread. */
+	bool is_tail; /* The bucket lies above the p90. */
+};
+
+/* Returns a duration that the fine buckets of hist.h distinguish from `bound`. */
+static double
+just_above(double bound)
+{
+	return bound * exp2(2.0 / (1 << HIST_SCALE));
+}
+
+/* Returns the calls of bucket `i`, all on one side of `slo`, which is 0 if there is none. */
+static struct call_range
+range_at(const struct bucket_increase *increase, size_t i, double unit_factor, double slo)
+{
+	double below = calls_in_first(increase, i);
+	struct call_range range = { .count = calls_in_first(increase, i + 1) - below,
+		.is_tail = below >= 0.9 * calls_in_first(increase, increase->n) };
+
+	range.low = range.floor = i == 0 ? 0 : increase->buckets[i - 1].le * unit_factor;
+	range.high = range.ceiling = increase->buckets[i].le * unit_factor;
+	if (range.ceiling == INFINITY)
+		range.low = range.high = just_above(range.floor);
+	else if (range.floor < slo * (1 - 1e-9)) /* The conversion of units may have rounded. */
+		range.high = MIN(range.high, slo);
+	else
+		range.low = MAX(range.low, MIN(just_above(slo), range.high));
+	return range;
+}
+
+struct sum_fit { /* The changes that make the ranges add up to the sum. */
+	/* A cut is the share of each range to remove: at the lower end if it is positive, and
+	 * at the upper end if it is negative. */
+	double body_cut, tail_cut;
+	double excess; /* The time that does not fit into the ranges. */
+	size_t excess_bucket; /* The highest bucket with calls that can exceed their range. */
+};
+
+/* Moves up to `slack` of `*error`, in either direction, into the cut that it returns. */
+static double
+take_cut(double *error, double slack)
+{
+	double taken = MAX(-slack, MIN(*error, slack));
+
+	*error -= taken;
+	return slack > 0 ? CUT_MAX * taken / slack : 0;
+}
+
+/* Fits the ranges to the sum, unless that is unknown or contradicts the buckets. The tail
+ * moves last, because the sum says little about the few calls that decide the p99. */
+static struct sum_fit
+fit_to_sum(const struct bucket_increase *increase, const struct rule_match *match, double slo)
+{
+	double sum = increase->sum * match->unit_factor, error = sum;
+	double least = 0, most = 0, body_slack = 0, tail_slack = 0;
+	struct sum_fit fit = { .excess_bucket = SIZE_MAX };
+
+	for (size_t i = 0; i < increase->n; i++) {
+		struct call_range range = range_at(increase, i, match->unit_factor, slo);
+		double *slack = range.is_tail ? &tail_slack : &body_slack;
+
+		if (range.count == 0)
+			continue;
+		least += range.count * range.floor;
+		most += range.count * range.ceiling;
+		error -= range.count * (range.low + range.high) / 2;
+		*slack += range.count * (range.high - range.low) / 2;
+		if (range.high < range.ceiling)
+			fit.excess_bucket = i;
+	}
+	if (!(sum > least * (1 - SUM_TOLERANCE) && sum < most * (1 + SUM_TOLERANCE)))
+		return fit;
+	fit.body_cut = take_cut(&error, body_slack);
+	fit.tail_cut = take_cut(&error, tail_slack);
+	fit.excess = MAX(error, 0.0);
+	/* One hung call must not make a circuit's other calls count as slow. */
+	if (most == INFINITY && match->rule->object == ROW_CIRCUIT)
+		fit.body_cut = fit.tail_cut = 0;
+	return fit;
+}
+
+/* Adds the calls of a range. The fewest possible ones exceed it, by `excess` in total. Calls
+ * above the highest finite bound share the excess, and so count at their mean duration. */
+static bool
+add_calls(const struct mapping_rule *rule, struct call_range range, double cut, double excess,
+    struct update_builder *builder)
+{
+	double removed = cut * (range.high - range.low), n_above = 0, duration;
+
+	if (range.ceiling == INFINITY && range.count != 0) {
+		builder->update.overflow_index = MAX(hist_index(range.floor * rule->scale), 1u);
+		n_above = range.count;
+	} else if (excess > 0) {
+		n_above = MIN(ceil(excess / (range.ceiling - range.high)), range.count);
+	}
+	if (!update_add_range(rule, range.low + MAX(removed, 0.0), range.high + MIN(removed, 0.0),
+		(uint64_t)(range.count - n_above), builder))
+		return false;
+	if (n_above == 0)
+		return true;
+	duration = MIN(range.high + excess / n_above, range.ceiling);
+	return update_add_range(rule, duration, duration, (uint64_t)n_above, builder);
 }
 
 bool
 buckets_to_update(const struct bucket_increase *increase, const struct rule_match *match,
-    struct update_builder *builder)
+    double slo_ms, struct update_builder *builder)
 {
-	const struct bucket *buckets = increase->buckets;
-	double below = 0, low = 0, cut = increase->cut, sum = increase->sum * match->unit_factor;
-	bool reset = increase->reset;
-	size_t n = increase->n;
+	double slo = slo_ms * 1000 / match->rule->scale;
+	struct sum_fit fit = fit_to_sum(increase, match, slo);
 
 	update_begin_histogram(match->rule, match->to, builder);
-	for (size_t i = 0; i < n; i++) {
-		const struct bucket *b = &buckets[i];
-		double upto = cumulative_increase(b, reset), high = b->le * match->unit_factor;
-		double removed = is_tail(below, cumulative_increase(&buckets[n - 1], reset)) ?
-		    0 :
-		    MIN(fabs(cut), CUT_MAX) * (high - low);
-		uint64_t count;
+	for (size_t i = 0; i < increase->n; i++) {
+		struct call_range range = range_at(increase, i, match->unit_factor, slo);
 
-		if (upto < below || upto - below > (double)METRIC_COUNT_MAX ||
-		    (i != 0 && !(b->le > buckets[i - 1].le)))
+		if (!(range.count >= 0 && range.count <= (double)METRIC_COUNT_MAX) ||
+		    (i != 0 && !(range.ceiling > range.floor)))
 			return false;
-		count = (uint64_t)(upto - below);
-		if (b->le == INFINITY)
-			return i + 1 == n && add_overflow(match->rule, low, count, sum, builder);
-		if (!update_add_range(match->rule, cut > 0 ? low + removed : low,
-			cut < 0 ? high - removed : high, count, builder))
+		if (!add_calls(match->rule, range, range.is_tail ? fit.tail_cut : fit.body_cut,
+			i == fit.excess_bucket ? fit.excess : 0, builder))
 			return false;
-		sum -= (double)count * high;
-		below = upto;
-		low = high;
 	}
 	return true;
 }

@@ -22,6 +22,9 @@ size_t rule_matches_find(const struct mapping_rules *rules, const struct exposit
 /* Frees the names owned by `n` matches. */
 void rule_matches_fini(struct rule_match *matches, size_t n);
 
+/* Returns the latency SLO of the match's target, or 0 if there is none. */
+double rule_match_slo_ms(const struct rule_match *match, const struct collector_sink *sink);
+
 struct bucket {
 	double le;
 	double now, last; /* Cumulative counts. */
@@ -32,19 +35,18 @@ struct bucket_increase { /* What all rules that match a histogram share. */
 	const struct bucket *buckets;
 	size_t n;
 	bool reset;
-	double sum, cut;
+	double sum;
 };
 
 /* Measures the buckets' increase since `last`. If any bucket decreased, the histogram was
  * reset and all of `now` counts. The result borrows the buckets.
  *
- * `sum` is the total duration of the new calls, or NAN if it is unknown. It gives
- * the duration of those above the highest finite bound, or else places the calls
- * within their buckets so that their mean is right. */
+ * `sum` is the total duration of the new calls, or NAN if it is unknown. */
 struct bucket_increase buckets_increase(const struct bucket *buckets, size_t n, double sum);
-/* Builds a latency update. Returns false if the buckets are inconsistent. */
+/* Builds a latency update whose mean follows the sum. Unless `slo_ms` is 0, only the calls that
+ * must have taken longer are above it. Returns false if the buckets are inconsistent. */
 bool buckets_to_update(const struct bucket_increase *increase, const struct rule_match *match,
-    struct update_builder *builder);
+    double slo_ms, struct update_builder *builder);
 /* Applies counter_trend_accept() to the histogram's total count. */
 bool buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
     struct counter_trend *trend);

@@ -26,6 +26,10 @@ struct series {
 	VEC(struct bucket) buckets;
 	size_t n_now;
 	int64_t complete_ms; /* Last complete set of buckets; 0 if none. */
+	double
+	    sum; /* The newest sum that arrived apart from the buckets. Its baseline is `last`. */
+	int64_t sum_ms; /* Its timestamp; 0 if none. */
+	bool awaits_sum; /* The buckets of `time_ms` are complete, but not yet emitted. */
 	bool is_histogram;
 	size_t n_matches;
 	struct rule_match matches[];
@@ -384,8 +388,10 @@ histogram_end(struct push *push, struct series *series, double sum)
 		known = false;
 	}
 	for (i = 0; known && i < series->n_matches; i++) {
+		double slo_ms = rule_match_slo_ms(&series->matches[i], push->owner);
+
 		push_charge_buckets(push, series->buckets.n);
-		if (buckets_to_update(&increase, &series->matches[i], &push->builder))
+		if (buckets_to_update(&increase, &series->matches[i], slo_ms, &push->builder))
 			emit(push, series, seconds);
 		else
 			push_reject_sample(push);
@@ -434,6 +440,33 @@ push_histogram(struct push *push, const struct exposition_sample *s, const struc
 	series->last = s->value;
 }
 
+/* Emits a histogram whose parts arrived separately, with its sum if that is among them. */
+static void
+histogram_end_parts(struct push *push, struct series *series)
+{
+	double sum = series->sum_ms == series->time_ms ? series->sum : NAN;
+
+	histogram_end(push, series,
+	    buckets_sum_increase(series->buckets.items, series->buckets.n, series->last, sum));
+	series->last = sum;
+	series->awaits_sum = false;
+}
+
+void
+push_sum(struct push *push, struct str histogram, double sum, int64_t time_ms)
+{
+	struct series *series = series_find(push, histogram);
+
+	if (series == NULL || !series->is_histogram || time_ms < series->time_ms)
+		return;
+	series->sum = sum;
+	series->sum_ms = time_ms;
+	if (series->awaits_sum)
+		histogram_end_parts(push, series);
+	else if (time_ms == series->complete_ms)
+		series->last = sum;
+}
+
 void
 push_bucket(struct push *push, const struct exposition_sample *s, double le, int64_t time_ms)
 {
@@ -442,6 +475,8 @@ push_bucket(struct push *push, const struct exposition_sample *s, double le, int
 
 	if (series == NULL || is_ahead(push, time_ms))
 		return;
+	if (series->awaits_sum && time_ms > series->time_ms)
+		histogram_end_parts(push, series); /* The sum was lost. */
 	bucket = get_bucket(push, series, le);
 	if (bucket == NULL || !is_valid_count(s->value)) {
 		push_reject_sample(push);
@@ -455,8 +490,12 @@ push_bucket(struct push *push, const struct exposition_sample *s, double le, int
 		series->time_ms = time_ms;
 		series->n_now = 0;
 	}
-	if (time_ms == series->time_ms && ++series->n_now == series->buckets.n)
-		histogram_end(push, series, NAN);
+	if (time_ms != series->time_ms || ++series->n_now != series->buckets.n)
+		return;
+	/* A sum is expected only if the previous buckets had one. */
+	series->awaits_sum = series->sum_ms != 0 && series->sum_ms == series->complete_ms;
+	if (!series->awaits_sum)
+		histogram_end_parts(push, series);
 }
 
 /* -- Polling -- */

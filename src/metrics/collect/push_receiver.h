@@ -70,6 +70,9 @@ void push_histogram(struct push *push, const struct exposition_sample *s,
 /* Ingests one cumulative bucket of a histogram. The sample has the histogram's
  * name and no "le" label. */
 void push_bucket(struct push *push, const struct exposition_sample *s, double le, int64_t time_ms);
+/* Ingests the sum of the histogram whose buckets have the key `histogram`, if there is one.
+ * It may arrive before or after the buckets with the same timestamp. */
+void push_sum(struct push *push, struct str histogram, double sum, int64_t time_ms);
 /* Marks a series as stale, which stops repeating its gauges. */
 void push_mark_stale(struct push *push, struct str series);
 /* Emits smoothed counts and gauges, and expires idle series. Call it every second. */

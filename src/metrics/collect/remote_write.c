@@ -6,8 +6,8 @@
  *   Sample { double value = 1; int64 timestamp = 2; }
  *
  * Metadata is ignored: counters are recognized by their OpenMetrics suffix.
- * Histogram buckets are separate series and may arrive in any order, over
- * several requests. */
+ * A histogram's buckets and sum are separate series and may arrive in any order,
+ * over several requests. */
 #include "metrics/collect/remote_write.h"
 
 #include <math.h>
@@ -22,6 +22,7 @@ struct remote {
 	struct push *push;
 	struct sample_label labels[EXPOSE_LABELS_MAX];
 	struct buf key;
+	struct buf histogram_key; /* For NAME_sum, the key of NAME_bucket; otherwise empty. */
 };
 
 /* The series being decoded. */
@@ -49,6 +50,20 @@ read_label(struct str message, bool *ret_broken)
 	return label;
 }
 
+/* Ends the key with the metric's name, and derives the key of a sum's histogram. */
+static void
+finish_keys(struct remote *remote, struct str name)
+{
+	buf_add_byte(&remote->key, '\0');
+	buf_add_str(&remote->key, name);
+	buf_clear(&remote->histogram_key);
+	if (str_ends_with(name, STR("_sum"))) {
+		buf_add_str(&remote->histogram_key,
+		    str_from(remote->key.data, remote->key.len - strlen("_sum")));
+		buf_add_c(&remote->histogram_key, "_bucket");
+	}
+}
+
 /* Builds the series key from the encoded labels. The "le" label of a bucket is
  * excluded, so that all buckets of a histogram share a key. */
 static bool
@@ -73,10 +88,12 @@ read_labels(struct remote *remote, struct str message, struct remote_series *ret
 			le_bytes = f.bytes;
 			continue;
 		}
-		buf_add_str(&remote->key, f.bytes);
-		if (str_eq_c(label.name, "__name__"))
+		if (str_eq_c(label.name, "__name__")) {
 			sample->name = label.value;
-		else if (sample->n_labels < EXPOSE_LABELS_MAX)
+			continue;
+		}
+		buf_add_str(&remote->key, f.bytes);
+		if (sample->n_labels < EXPOSE_LABELS_MAX)
 			remote->labels[sample->n_labels++] = label;
 		else
 			too_many = true;
@@ -92,6 +109,7 @@ read_labels(struct remote *remote, struct str message, struct remote_series *ret
 		if (str_ends_with(sample->name, STR("_total")))
 			ret->s.type = EXPOSE_COUNTER;
 	}
+	finish_keys(remote, ret->s.family);
 	ret->s.series = buf_str(&remote->key);
 	return !in.malformed && !broken && !too_many && sample->name.len != 0 &&
 	    ret->s.series.len <= PUSH_KEY_MAX;
@@ -115,6 +133,8 @@ ingest_sample(struct remote *remote, struct remote_series *series, struct str me
 	if (in.malformed)
 		return false;
 	series->s.value = proto_as_double(bits);
+	if (remote->histogram_key.len != 0)
+		push_sum(remote->push, buf_str(&remote->histogram_key), series->s.value, time_ms);
 	if (bits == STALE)
 		push_mark_stale(remote->push, series->s.series);
 	else if (series->is_bucket)
@@ -194,5 +214,6 @@ remote_write_close(struct remote *remote)
 		return;
 	push_close(remote->push);
 	buf_fini(&remote->key);
+	buf_fini(&remote->histogram_key);
 	mem_free(remote);
 }

@@ -406,7 +406,9 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 		known = false;
 	}
 	for (i = 0; known && i < h->n_matches; i++) {
-		if (buckets_to_update(&increase, &h->matches[i], &scrape->builder))
+		double slo_ms = rule_match_slo_ms(&h->matches[i], scrape->scrapes->owner);
+
+		if (buckets_to_update(&increase, &h->matches[i], slo_ms, &scrape->builder))
 			scrape_emit(scrape, period);
 		else
 			scrape_count(scrape, SAMPLE_BAD);

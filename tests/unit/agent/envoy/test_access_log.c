@@ -220,6 +220,8 @@ TEST(nginx_and_haproxy_lines_are_classified)
 	}
 	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &report));
 	assert_true(report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
+	assert_true(proxy_log_parse(STR("regent: target|a|499|5.000"), &report));
+	assert_true(o->error);
 	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &report));
 	assert_true(!o->error && o->duration_ms == 7);
 	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &report));

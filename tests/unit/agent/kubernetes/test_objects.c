@@ -230,3 +230,15 @@ TEST(autoscaler_that_reads_regent_follows)
 	}
 	arena_free(arena);
 }
+
+TEST(status_499_is_an_error)
+{
+	struct str text = STR("m{code=\"404\"} 1\nm{code=\"499\"} 2\nm{code=\"503\"} 4\n");
+	struct series_totals totals;
+
+	assert_int_equal(series_totals_parse(text, "m", &(struct kube_selector){ 0 }, &totals,
+			     NULL),
+	    OK);
+	assert_true(totals.errors == 6);
+	series_totals_fini(&totals);
+}

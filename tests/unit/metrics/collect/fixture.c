@@ -97,11 +97,19 @@ on_polled(void *arg, const char *source, const char *error)
 	on_metric(arg, source, "up", error == NULL);
 }
 
+static double
+get_slo_ms(void *arg, struct str target)
+{
+	UNUSED(target);
+	return ((struct recorder *)arg)->slo_ms;
+}
+
 void
 recorder_init(struct recorder *recorder)
 {
 	*recorder = (struct recorder){ .owner = {
 					   on_update, on_count, on_metric, recorder, on_polled } };
+	recorder->owner.slo_ms = get_slo_ms;
 }
 
 const struct recorded_totals *

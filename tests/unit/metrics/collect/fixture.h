@@ -25,6 +25,7 @@ struct recorder {
 	struct collector_sink owner;
 	struct recorded_totals names[RECORDER_NAMES_MAX];
 	size_t n_names;
+	double slo_ms; /* Of every target. */
 	const char *unknown; /* A name that the sink rejects. */
 	uint64_t outcomes[SAMPLE_OUTCOME__COUNT];
 	struct {

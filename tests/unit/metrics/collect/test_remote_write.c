@@ -206,6 +206,52 @@ TEST(buckets_may_arrive_in_separate_requests)
 	fixture_free(f);
 }
 
+/* Each round adds 100 calls between 0.3 and 1.2 s. */
+static void
+send_buckets(struct fixture *f, int round)
+{
+	send_sample(f, "__name__=lat_bucket,le=0.3,pod=1", 0);
+	send_sample(f, "__name__=lat_bucket,le=1.2,pod=1", 100 * round);
+	send_sample(f, "__name__=lat_bucket,le=+Inf,pod=1", 100 * round);
+}
+
+TEST(sum_before_or_after_the_buckets_gives_the_mean)
+{
+	struct fixture *f = fixture_new("- {match: lat, target: a, signal: calls}\n");
+	const struct hist *latency;
+
+	for (int round = 1; round <= 5; round++) {
+		if (round == 3)
+			send_sample(f, "__name__=lat_sum,pod=1", 32 * round);
+		send_buckets(f, round);
+		if (round != 3)
+			send_sample(f, "__name__=lat_sum,pod=1", 32 * round);
+		advance(f, 15);
+	}
+	latency = &recorder_get(&f->recorder, "a")->latency;
+	assert_int_equal(latency->total, 400);
+	assert_float_equal(hist_mean(latency), 320e3, 5e3);
+	fixture_free(f);
+}
+
+TEST(lost_sum_loses_no_calls_and_invents_no_slow_ones)
+{
+	struct fixture *f = fixture_new("- {match: lat, target: a, signal: calls}\n");
+	const struct hist *latency;
+
+	f->recorder.slo_ms = 500;
+	for (int round = 1; round <= 7; round++) {
+		send_buckets(f, round);
+		if (round != 3 && round < 6)
+			send_sample(f, "__name__=lat_sum,pod=1", 32 * round);
+		advance(f, 15);
+	}
+	latency = &recorder_get(&f->recorder, "a")->latency;
+	assert_int_equal(latency->total, 600);
+	assert_true(hist_share_above(latency, 500e3) == 0);
+	fixture_free(f);
+}
+
 TEST(gauge_series_are_summed_across_requests)
 {
 	struct fixture *f = fixture_new("- {match: depth, target: a, signal: gauge, name: depth}\n"

@@ -2,6 +2,7 @@
 #include "fixture.h"
 
 #include <math.h>
+#include <stdlib.h>
 
 #include "net/http/http.h"
 
@@ -541,6 +542,66 @@ expect_latency(int slow, int sum, double mean_s, double p99_s)
 	assert_float_equal(hist_quantile(latency, 0.99) / 1e6, p99_s, 0.1 * p99_s);
 	fixture_free(f);
 	arena_free(arena);
+}
+
+/* Scrapes two groups of calls in Traefik's buckets, checks their mean, and returns the number
+ * above the SLO. */
+static long
+calls_above_slo(double slo_ms, int n_a, double a_s, int n_b, double b_s)
+{
+	static const char *const bounds[] = { "0.1", "0.3", "1.2", "5", "+Inf" };
+	struct fixture *f = fixture_new("  - {match: d, target: a, signal: calls}\n");
+	double sum = n_a * a_s + n_b * b_s;
+	const struct hist *latency;
+	long n_above;
+
+	f->recorder.slo_ms = slo_ms;
+	for (int round = 0; round < 2; round++) {
+		struct buf text = { 0 };
+
+		for (size_t i = 0; i < ARRAY_LEN(bounds); i++) {
+			double le = strtod(bounds[i], NULL);
+
+			buf_printf(&text, "d_bucket{le=\"%s\"} %d\n", bounds[i],
+			    round * (n_a * (a_s <= le) + n_b * (b_s <= le)));
+		}
+		buf_printf(&text, "d_sum %f\n", round * sum);
+		feed(f, buf_cstr(&text));
+		buf_fini(&text);
+	}
+	latency = &recorder_get(&f->recorder, "a")->latency;
+	assert_int_equal(latency->total, n_a + n_b);
+	assert_float_equal(hist_mean(latency) / 1e6 * (n_a + n_b), sum, 0.05 * sum);
+	n_above = lround(hist_share_above(latency, slo_ms * 1000) * (n_a + n_b));
+	fixture_free(f);
+	return n_above;
+}
+
+TEST(wide_bucket_invents_no_calls_above_the_slo)
+{
+	static const double seconds[] = { 0.01, 0.1, 0.2, 0.32, 0.49, 0.8, 1.3, 4.9, 60 };
+	static const int counts[] = { 0, 1, 3, 10, 97 };
+
+	for (size_t a = 0; a < ARRAY_LEN(seconds); a++)
+		for (size_t b = 0; b < ARRAY_LEN(seconds); b++)
+			for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+				assert_in_range(calls_above_slo(500, 97, seconds[a], counts[i],
+						    seconds[b]),
+				    97 * (seconds[a] > 1.2) + counts[i] * (seconds[b] > 1.2),
+				    97 * (seconds[a] > 0.5) + counts[i] * (seconds[b] > 0.5));
+}
+
+TEST(slo_at_a_bound_is_counted_exactly)
+{
+	assert_int_equal(calls_above_slo(300, 97, 0.3, 3, 0.301), 3);
+	assert_int_equal(calls_above_slo(300, 0, 0, 100, 0.301), 100);
+}
+
+TEST(sum_proves_calls_above_the_slo)
+{
+	/* The calls exceed the SLO by 30 s in total, and each by at most 0.7 s. */
+	assert_int_equal(calls_above_slo(500, 0, 0, 100, 0.8), 43);
+	assert_int_equal(calls_above_slo(500, 0, 0, 1, 0.8), 1);
 }
 
 TEST(mean_follows_the_sum_within_a_bucket)
