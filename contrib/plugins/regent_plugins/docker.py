@@ -1,8 +1,10 @@
 """Scales Docker Compose and Swarm services. See `regent help docker`."""
 import argparse
 import calendar
+import contextlib
 import functools
 import json
+import math
 import os
 import re
 import subprocess
@@ -17,6 +19,8 @@ from .protocol import Busy, Failure, check_deadline, check_token, check_unchange
 
 API_TIMEOUT_S = 20  # Less than the 30 s for which an agent waits by default.
 COMPOSE_TIMEOUT_S = 120  # Only for a hung command: the agent reports a slow one earlier.
+PREFLIGHT_INTERVAL_S = 300  # Between dry runs of a scale-out, each of which starts Compose.
+PREFLIGHT_RETRY_S = 30  # After one that has failed.
 STOP_TIMEOUT_S = 10  # Docker's default, for a service without stop_grace_period.
 TOO_MANY_REQUESTS = 429
 ROLLBACK_WINDOW_S = 3600  # Long enough to notice a bad release. It costs only surplus replicas.
@@ -50,6 +54,14 @@ def send(api, method, path, **arguments):
     except requests.HTTPError as error:
         docker.errors.create_api_error_from_http_exception(error)
     return response
+
+
+def aliases(name, labels):
+    """Returns a service's names in Traefik's labels, and its name within a Swarm stack."""
+    names = {key.split(".")[3] for key in labels if key.startswith("traefik.http.services.")}
+    if stack := labels.get("com.docker.stack.namespace"):
+        names.add(name.removeprefix(f"{stack}_"))
+    return sorted(names)
 
 
 class Swarm:
@@ -149,6 +161,7 @@ class Swarm:
                 "resource": f"swarm/{name}",
                 "kind": "service",
                 "name": name,
+                "aliases": aliases(name, service["Spec"].get("Labels") or {}),
                 "requested": self.count(service),
                 **{key: text for key, text in self.notes(service).items() if key == "autoscaler"},
             }
@@ -236,6 +249,14 @@ def looks_stopped(api, container):
     )
 
 
+def newest(containers):
+    return max(containers, key=lambda each: (is_up(each), each["Created"]))
+
+
+def container_ids(containers):
+    return {each["Id"] for each in containers}
+
+
 class Compose:
     """Services of Compose projects. They have no stored count, so the containers are counted."""
 
@@ -244,6 +265,8 @@ class Compose:
     def __init__(self):
         self.stopping = set()  # The IDs of containers in their grace period.
         self.stopped_by_regent = {}  # True or false by ID, for stopped containers, if known.
+        self.preflights = {}  # (monotonic time of the next one, problem) by project and service.
+        self.preflight_lock = threading.Lock()  # Only one runs at a time.
 
     def list(self, api):
         services, stopping, known = {}, set(self.stopping), set(self.stopped_by_regent)
@@ -265,17 +288,50 @@ class Compose:
     def replicas(containers):
         return [each for each in containers if is_up(each) and not each["Stopping"]]
 
-    def observe(self, _api, containers):
+    def observe(self, api, containers):
         replicas = self.replicas(containers)
         result = {
             "requested": len(replicas),
             "replicas": len(replicas),
             "ready": sum(map(is_ready, replicas)),
         }
+        if deploying := self.deployment(containers):
+            result["deploying"] = deploying
+        elif problem := self.preflight_problem(api, containers):
+            result["problem"] = problem
+        return result
+
+    @staticmethod
+    def deployment(containers):
         # Compose gives a replacement a temporary name, which starts with the old container's ID.
         if any(re.match("/[0-9a-f]{12}_", name) for each in containers for name in each["Names"]):
-            result["deploying"] = "docker compose up is replacing containers, or was interrupted"
-        return result
+            return "docker compose up is replacing containers, or was interrupted"
+        return None
+
+    def preflight_problem(self, api, containers):
+        """Returns why the last dry run of a scale-out failed, and starts the next if it is due."""
+        labels = containers[0]["Labels"]
+        key = labels[LABEL + "project"], labels[LABEL + "service"]
+        due, problem = self.preflights.get(key, (0, None))
+        if time.monotonic() >= due:
+            self.preflights[key] = math.inf, problem
+            threading.Thread(target=self.preflight, args=(api, key), daemon=True).start()
+        return problem
+
+    def preflight(self, api, key):
+        wait_s, problem = PREFLIGHT_RETRY_S, None
+        # observe reports an unreachable engine or a removed service.
+        with self.preflight_lock, contextlib.suppress(Exception):
+            containers = self.list(api)[key]
+            is_single = self.single_reason(api, newest(containers))
+            try:
+                self.dry_run(containers, 1 if is_single else len(containers) + 1)
+                wait_s = PREFLIGHT_INTERVAL_S
+            except Failure as error:
+                # Containers that come or go during a dry run can make it fail.
+                if container_ids(containers) == container_ids(self.list(api)[key]):
+                    problem = f"a scale-out would fail: {error}"
+        self.preflights[key] = time.monotonic() + wait_s, problem
 
     @staticmethod
     def single_reason(api, container):
@@ -326,6 +382,18 @@ class Compose:
         ]
         return run(command)
 
+    def dry_run(self, containers, count):
+        """Raises Failure unless Compose can scale out without changing existing containers."""
+        # New containers come from the files, which may have been edited. Even with
+        # --no-recreate, Compose stops the running ones to replace a changed network.
+        plan = self.up(newest(containers), count, "--dry-run")
+        if change := re.search(r"^.* (Recreate|Stopping|Removing)\b.*$", plan, re.MULTILINE):
+            raise Failure(
+                "the service's files, variables or image differ from its containers, so "
+                "scaling would deploy them: put the variables into .env, or run "
+                f"docker compose up ({change[0].strip()})"
+            )
+
     def check_not_stopping(self, told, containers):
         if any(each["Id"] in told for each in self.replicas(containers)):
             raise Busy("someone is stopping the service's containers")
@@ -350,28 +418,20 @@ class Compose:
 
     def scale_out(self, api, containers, request):
         self.check_not_stopped(api, containers, request)
-        newest = max(containers, key=lambda each: (is_up(each), each["Created"]))
         # Compose counts every container. It starts the stopped ones, and if there are too many,
         # removes those with the highest numbers, even if they run.
         count = request["desired"] + sum(each["Stopping"] for each in containers)
-        if count > 1 and (reason := self.single_reason(api, newest)):
+        if count > 1 and (reason := self.single_reason(api, newest(containers))):
             refusal = Failure if request["desired"] > 1 else Busy  # The old one still stops.
             raise refusal(f"the service has {reason}, so it can have only one container")
         stopped = [each for each in containers if not is_up(each) and not each["Stopping"]]
         for container in stopped[: max(len(containers) - count, 0)]:
             check_deadline(request)
             api.remove_container(container["Id"])
-        # New containers come from the files, which may have been edited. Even with
-        # --no-recreate, Compose stops the running ones to replace a changed network.
-        plan = self.up(newest, count, "--dry-run")
-        if change := re.search(r"^.* (Recreate|Stopping|Removing)\b.*$", plan, re.MULTILINE):
-            raise Failure(
-                "the service's files, variables or image differ from its containers, so "
-                f"scaling would deploy them: run docker compose up ({change[0].strip()})"
-            )
+        self.dry_run(containers, count)
         self.check_not_stopping(signaled(api), containers)  # The dry run takes seconds.
         check_deadline(request)
-        self.up(newest, count, "--no-recreate")
+        self.up(newest(containers), count, "--no-recreate")
 
     def stop(self, api, container, keep):
         try:
@@ -393,7 +453,7 @@ class Compose:
         if len(replicas) == desired:
             return
         check_unchanged(request, len(replicas))
-        if deploying := self.observe(api, containers).get("deploying"):
+        if deploying := self.deployment(containers):
             raise Busy(deploying)
         check_deadline(request)
         if desired > len(replicas):
@@ -414,6 +474,7 @@ class Compose:
                 "resource": f"compose/{project}/{service}",
                 "kind": "service",
                 "name": service,
+                "aliases": aliases(service, replicas[0]["Labels"]),
                 "requested": len(replicas),
             }
             for (project, service), containers in self.list(api).items()

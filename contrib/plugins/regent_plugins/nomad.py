@@ -55,6 +55,12 @@ def parse(resource):
     return parts
 
 
+def service_names(group):
+    """Returns the names under which a group and its tasks register with service discovery."""
+    owners = [group, *(group.get("Tasks") or ())]
+    return [service["Name"] for owner in owners for service in owner.get("Services") or ()]
+
+
 def autoscaler(group):
     """Returns the `autoscaler` member. A scaling block without a policy only sets limits."""
     scaling = group.get("Scaling") or {}
@@ -402,6 +408,7 @@ class Plugin:
                             "kind": "group",
                             "requested": group["Count"],
                             "name": name if len(groups) == 1 else f"{name}-{group['Name']}",
+                            "aliases": service_names(group),
                             **({"min": limits["Min"], "max": limits["Max"]} if limits else {}),
                             **autoscaler(group),
                         }

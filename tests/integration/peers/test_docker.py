@@ -185,8 +185,16 @@ def test_compose_does_not_deploy_a_change(engine, plugin, compose, change):
             ],
         )
     engine.requests.clear()
+    wait_until(lambda: "differ" in plugin.observe(WEB).get("problem", ""), 60, "the dry run")
     assert "differ" in plugin.scale(WEB, 2)["error"]
     assert not writes(engine)
+
+
+def test_discover_lists_the_names_in_labels(engine, plugin, compose):
+    compose(labels={"traefik.http.services.store.loadbalancer.server.port": "80"})
+    service = add_service(engine, "blog_api", {"Replicated": {"Replicas": 2}})
+    service["Spec"]["Labels"]["com.docker.stack.namespace"] = "blog"
+    assert [each["aliases"] for each in plugin.call("discover")["results"]] == [["store"], ["api"]]
 
 
 def test_compose_refuses_single_containers_and_waits_for_a_deployment(engine, plugin, compose):
