@@ -9,6 +9,8 @@ regent_SOURCES = \
 	src/cli/admin/backup.c \
 	src/cli/admin/bundle_diff.c \
 	src/cli/admin/bundles.c \
+	src/cli/admin/capacity_notice.c \
+	src/cli/admin/capacity_notice.h \
 	src/cli/admin/circuits.c \
 	src/cli/admin/cluster_members.c \
 	src/cli/admin/cluster_status.c \
@@ -170,6 +172,10 @@ regent_SOURCES = \
 	src/cli/setup/queue_exporters.h \
 	src/cli/setup/scaffold.c \
 	src/cli/setup/scaffold.h \
+	src/cli/setup/service_names.c \
+	src/cli/setup/service_names.h \
+	src/cli/setup/slo_buckets.c \
+	src/cli/setup/slo_buckets.h \
 	src/cli/tui/plot.c \
 	src/cli/tui/top.c \
 	src/cli/tui/top_render.c \

@@ -30,11 +30,13 @@ needs_prometheus = pytest.mark.skipif(
 )
 
 
-def histogram(name, labels, count, bound):
+def histogram(name, labels, count, bound, higher=None):
     """Returns a histogram whose observations are all between `bound` / 2 and `bound`."""
-    return (
-        f'{name}_bucket{{{labels},le="{bound / 2}"}} 0\n'
-        f'{name}_bucket{{{labels},le="{bound}"}} {count}\n'
+    higher = [2.5 * bound, 5 * bound, 50 * bound] if higher is None else higher
+    return "".join(
+        f'{name}_bucket{{{labels},le="{le}"}} {count if le >= bound else 0}\n'
+        for le in (bound / 2, bound, *higher)
+    ) + (
         f'{name}_bucket{{{labels},le="+Inf"}} {count}\n{name}_count{{{labels}}} {count}\n'
         f"{name}_sum{{{labels}}} {count * bound * 0.75}\n"
     )
@@ -152,6 +154,36 @@ class ProxyExporter(Exporter):
                 )
             ]
         )
+
+
+class PlatformExporter(Exporter):
+    """Exports services behind Traefik, under the names that each platform gives them."""
+
+    def series(self, n):
+        traefik, own = "traefik_service_request_duration_seconds", "http_request_duration_seconds"
+        upstreams = (
+            "php-shop@docker php-admin-shop@docker java@docker blog-rails@swarm storefront@nomad "
+            "team-pod-80@kubernetes alone-shop@docker grafana-shop@docker api@internal"
+        )
+        return [
+            *(
+                histogram(traefik, f'job="lb",service="{name}",code="200"', n, 0.3, [1.2, 5])
+                for name in upstreams.split()
+            ),
+            histogram("traefik_entrypoint_request_duration_seconds", 'job="lb"', n, 0.3),
+            histogram(traefik, 'job="lb",service="slow@docker",code="200"', n, 5, []),
+            histogram(own, 'job="slow"', n, 4),
+            histogram(own, 'job="coarse"', n, 1, []),
+            histogram(own, 'job="pod",namespace="team"', n, 0.2),
+            histogram(own, 'job="java",application="Orders"', n, 0.2),
+            histogram(own, 'job="api"', n, 0.2, [0.5, 1]),
+            histogram("http_request_duration_highr_seconds", 'job="api"', n, 0.2, [0.4473, 1, 2]),
+            'tomcat_threads_config_max_threads{job="java",application="Orders"} 200\n',
+            'hikaricp_connections_max{job="java",application="Orders"} 10\n',
+            'tomcat_threads_config_max_threads{job="slow"} -1\n',
+            'phpfpm_pm_max_children_config{job="php-exporter"} 6\n',
+            *(f'puma_max_threads{{job="blog_rails",index="{i}"}} 5\n' for i in range(3)),
+        ]
 
 
 class QueueExporter(Exporter):
@@ -427,7 +459,7 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
     assert {key: (spec["mode"], spec["slo"]["p99_latency"]) for key, spec in targets.items()} == {
         "local/shop/deployment/checkout": ("observe", "500ms"),
         "local/shop/deployment/cart": ("observe", "100ms"),
-        "local/shop/deployment/resizer": ("observe", "100ms"),
+        "local/shop/deployment/resizer": ("observe", "10ms"),
         "local/shop/deployment/idle": ("observe", "500ms"),
         "local/blog/deployment/Ann-s--api-": ("observe", "1000ms"),
     }
@@ -531,6 +563,97 @@ def test_init_prefers_the_metrics_of_a_proxy(project):
     )
 
 
+@pytest.fixture(scope="module")
+def platform(tmp_path_factory):
+    with scraping(tmp_path_factory.mktemp("platform"), PlatformExporter) as (_, url):
+        yield url
+
+
+def targets_by_name(project):
+    targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+    return {key.rpartition("/")[2]: spec for key, spec in targets.items()}
+
+
+@needs_prometheus
+def test_init_writes_one_target_for_each_service_of_a_platform(project, platform):
+    results = [
+        {"resource": "swarm/blog_rails", "name": "blog_rails"},
+        {"resource": "default/web/main", "name": "web", "aliases": ["storefront"]},
+        *(
+            {"resource": f"compose/shop/{name}", "name": name}
+            for name in "php php-admin java api slow coarse db grafana node-exporter".split()
+        ),
+    ]
+    command = plugin(project.parent, "x", json.dumps({"id": 2, "results": results}) + "\n")
+    out = regent("init", project, "-n", "other", "--prometheus", platform, "--plugin", command).out
+    expected = {
+        "blog_rails": ("blog-rails@swarm", "1200ms", 15),
+        "web": ("storefront@nomad", "1200ms", None),
+        "php": ("php-shop@docker", "1200ms", 6),
+        "php-admin": ("php-admin-shop@docker", "1200ms", None),
+        "java": ("java@docker", "1200ms", 10),
+        "api": ("highr", "447ms", None),
+        "slow": ('job="slow"', "10000ms", None),
+        "coarse": ('job="coarse"', None, None),
+    }
+    targets = targets_by_name(project)
+    assert targets.keys() == expected.keys()
+    for name, (source, slo, concurrency) in expected.items():
+        spec = targets[name]
+        assert name in spec["actuator"]["resource"] and source in spec["histogram"]
+        assert (spec.get("slo", {}).get("p99_latency"), spec.get("concurrency")) == (
+            slo,
+            concurrency,
+        )
+    for text in out, (project / "targets.yaml").read_text():
+        assert "pm.max_children" in text and "Commented out db" in text
+
+
+@needs_prometheus
+def test_init_joins_jobs_and_upstreams_without_a_plugin(project, platform):
+    regent("init", project, "--prometheus", platform)
+    targets = targets_by_name(project)
+    assert set(targets) == set(
+        "php php-admin Orders api slow coarse pod alone blog-rails storefront".split()
+    )
+    assert "team-pod-80@kubernetes" in targets["pod"]["histogram"]
+    assert "java@docker" in targets["Orders"]["histogram"]
+
+
+@needs_prometheus
+def test_doctor_names_the_bucket_boundaries_around_an_slo(project, platform):
+    regent("init", project, "--prometheus", platform)
+    path, socket = project / "targets.yaml", str(project / "admin.sock")
+    with controller(project, free_port()) as client:
+        client("apply", "-f", project)
+        assert "its SLO" not in run_regent("doctor", "-v", "-s", socket).out
+        path.write_text(path.read_text().replace("1200ms", "500ms").replace("447ms", "3s"))
+        client("apply", "-f", project)
+        for args in (), ("-f", str(project)):
+            out = run_regent("doctor", "-v", "--json", "-s", socket, *args).out
+            assert re.search(r"php: its SLO of 500 ms\D+300 ms and 1200 ms", out)
+            assert re.search(r"api: its SLO of 3000 ms is above\D+2000 ms", out)
+
+
+def test_missing_concurrency_is_named_only_under_the_built_in_policy(project):
+    assert "pm.max_children" in regent("init", project).out
+    socket = str(project / "admin.sock")
+    with controller(project, free_port()) as client:
+        assert "`concurrency`" in client("apply", "-f", project).err
+        assert "concurrency" in run_regent("doctor", "-s", socket).out
+        for fields, is_named in (
+            ("slo: {p99_latency: 1s}", True),
+            ("metrics: [{name: jobs, drain: 5m}]", True),
+            ("metrics: [{name: jobs, per_replica: 5}]", False),
+            ("concurrency: 4", False),
+        ):
+            spec = write(str(project.parent), "spec.yaml", f"min: 1\nmax: 9\n{fields}")
+            result = client("target", "put", "local/shop/deployment/web", spec)
+            assert ("`concurrency`" in result.err) == is_named, fields
+        client("bundle", "push", project / "policy", "--region", "local", "--wait")
+        assert "concurrency" not in client("apply", "-f", project).err
+
+
 @needs_prometheus
 def test_init_proposes_workers_for_each_queue(project):
     running_jobs = {
@@ -608,7 +731,7 @@ def test_init_proposes_an_slo_that_slow_calls_can_meet(project):
     with scraping(project.parent, StallingExporter) as (_, url):
         regent("init", project, "--prometheus", url)
     (target,) = yaml.safe_load((project / "targets.yaml").read_text())["targets"].values()
-    assert target["slo"] == {"p99_latency": "30000ms"}
+    assert target["slo"] == {"p99_latency": "20000ms"}
 
 
 def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):

@@ -2,6 +2,7 @@
  * manifest files against the cluster and writes each change with
  * compare-and-swap. */
 #include "cli/client/client.h"
+#include "cli/admin/capacity_notice.h"
 #include "cli/admin/confirm.h"
 #include "cli/admin/manifests.h"
 #include "cli/admin/multi_cluster.h"
@@ -10,6 +11,7 @@
 
 enum {
 	APPLY_TRIES_MAX = 5, /* attempts per object when decisions change its revision */
+	NOTICES_MAX = 20, /* targets without a capacity that are looked up; status lists all */
 };
 
 struct apply_options {
@@ -247,6 +249,21 @@ find_changes(struct apply_ctx *a)
 	return code;
 }
 
+static void
+print_capacity_notices(const struct apply_ctx *a)
+{
+	size_t n_requests = 0;
+
+	for (size_t i = 0; i < a->objects.list.n && n_requests < NOTICES_MAX; i++) {
+		const struct manifest_object *object = &a->objects.list.items[i];
+
+		if (object->kind == ROW_TARGET &&
+		    capacity_notice_print(&a->options->client, a->call->arena, object->key,
+			object->spec))
+			n_requests++;
+	}
+}
+
 static enum exit_code
 apply_in_cluster(const struct call *call, const struct manifest_set *objects,
     const struct context *context, bool *changed)
@@ -265,6 +282,8 @@ apply_in_cluster(const struct call *call, const struct manifest_set *objects,
 	code = find_changes(&a);
 	if (code == EXIT_OK)
 		code = apply_changes(&a);
+	if (code == EXIT_OK && !a.options->dry_run)
+		print_capacity_notices(&a);
 	*changed = a.n_done != 0;
 	return code;
 }

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "api/row/stop.h"
+#include "cli/admin/capacity_notice.h"
 #include "cli/explain/explain.h"
 #include "cli/client/key_match.h"
 #include "rego/tool.h"
@@ -264,9 +265,13 @@ resource_put(const struct call *call, const char *cmd)
 			"the file is empty");
 	if (e != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
-	return resource_call_and_print(call, cmd,
+	code = resource_call_and_print(call, cmd,
 	    FIELDS({ "key", value_string_c(call->args[0]) }, { "spec", spec },
 		{ "approve", wire_text_c(options->confirm.rollout.approve) }));
+	if (code == EXIT_OK && strcmp(cmd, "target put") == 0)
+		capacity_notice_print(&options->client, call->arena, str_from_c(call->args[0]),
+		    spec);
+	return code;
 }
 
 enum exit_code

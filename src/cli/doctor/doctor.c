@@ -54,8 +54,10 @@ doctor_call(struct doctor *doctor, const char *cmd, const struct wire_field args
 	code = client_send_request(doctor->client, cmd, wire_object(doctor->arena, args), STR(""));
 	if (code == EXIT_OK)
 		code = client_receive_response(doctor->client, false, &response);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK) {
+		buf_clear(&doctor->errors); /* A note is no part of a later error. */
 		return response;
+	}
 	add_client_error(doctor, code);
 	client_close(doctor->client);
 	doctor->client = NULL;

@@ -1,11 +1,13 @@
-/* The checks of regent doctor on the metrics and actuators of stored targets, and on
+/* The checks of regent doctor on the metrics, SLOs and actuators of stored targets, and on
  * manifests. */
 #include <inttypes.h>
 #include <math.h>
 
 #include "api/row/scaling_spec.h"
 #include "base/region_key.h"
+#include "cli/admin/capacity_notice.h"
 #include "cli/doctor/internal.h"
+#include "cli/setup/slo_buckets.h"
 #include "storage/state/state.h"
 
 /* Each costs the leader an evaluation. The health model covers the failures of all. */
@@ -51,7 +53,8 @@ is_idle(struct str name, struct value values)
 	struct value rate = show_value_at(values, "request_rate");
 
 	return value_is_number(rate) && value_to_double(rate) == 0 &&
-	    (str_eq_c(name, "error_rate") || str_eq_c(name, "p99_latency_ms"));
+	    (str_eq_c(name, "error_rate") || str_eq_c(name, "slow_rate") ||
+		str_ends_with(name, STR("_latency_ms")));
 }
 
 /* `values` has the results of the queries. `error`, from the last tick, overrides it. */
@@ -222,6 +225,11 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 		doctor_add(doctor, SECTION_ACTUATOR, CHECK_WARN,
 		    "Set `actuator`, unless an HPA or KEDA applies the decisions.",
 		    STR_FMT " has no actuator", STR_ARG(key));
+	else if (agent.known && agent.actuates.len == 0)
+		doctor_add(doctor, SECTION_ACTUATOR, result,
+		    "Configure one, such as scale-command; see regent help autoscaling.",
+		    STR_FMT ": agent " STR_FMT " has no way to scale", STR_ARG(key),
+		    STR_ARG(agent.agent));
 	else if (now.observed != UINT64_MAX)
 		doctor_ok(doctor, SECTION_ACTUATOR, STR_FMT ": reports %" PRIu64 " replicas%s",
 		    STR_ARG(key), now.observed,
@@ -234,11 +242,6 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 		    "host.",
 		    STR_FMT ": no connected agent matches its actuator " STR_FMT, STR_ARG(key),
 		    STR_ARG(spec->actuator.agent.len != 0 ? spec->actuator.agent : STR("labels")));
-	else if (agent.actuates.len == 0)
-		doctor_add(doctor, SECTION_ACTUATOR, result,
-		    "Configure one, such as scale-command; see regent help autoscaling.",
-		    STR_FMT ": agent " STR_FMT " has no way to scale", STR_ARG(key),
-		    STR_ARG(agent.agent));
 	else if (!row_agent_actuates(agent.actuates, key, false))
 		doctor_add(doctor, SECTION_ACTUATOR, result,
 		    "Add the namespace to the agent's scale-namespaces, or correct `actuator`.",
@@ -249,6 +252,74 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 		    STR_FMT ": agent " STR_FMT
 			    " is connected, and has reported no replica count yet",
 		    STR_ARG(key), STR_ARG(agent.agent));
+}
+
+/* Capacity and SLO */
+
+static bool
+is_capacity_unknown(struct str type)
+{
+	return problem_type_find(type) == PROBLEM_CAPACITY_UNKNOWN;
+}
+
+static void
+check_capacity(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
+    struct value explained)
+{
+	const char *notice = capacity_notice(doctor->arena, key, spec, explained);
+
+	if (notice != NULL && !has_problem(doctor, key, is_capacity_unknown))
+		doctor_add(doctor, SECTION_OTHER, CHECK_WARN, CAPACITY_REMEDY, "%s", notice);
+}
+
+/* Runs a query on the leader, as the only metric of a draft of the target. Returns NaN if it has
+ * no value, or if the user may not edit the target. */
+static double
+run_query(struct doctor *doctor, struct str key, const char *query)
+{
+	struct value entry = OBJECT(doctor->arena, { "name", value_string_c("result") },
+	    { "query", value_string_c(query) }, { "per_replica", value_int(1) });
+	struct manifest_object draft = { .kind = ROW_TARGET,
+		.key = key,
+		.spec = OBJECT(doctor->arena, { "min", value_int(1) }, { "max", value_int(1) },
+		    { "metrics", value_array(&entry, 1) }) };
+	struct value result = show_value_at(send_check(doctor, &draft, true).result, "result");
+
+	return value_is_number(result) ? value_to_double(result) : (double)NAN;
+}
+
+static void
+check_slo(struct doctor *doctor, struct str key, const struct row_target_spec *spec)
+{
+	static const char remedy[] =
+	    "Set slo.p99_latency to a boundary, or add a bucket to the histogram.";
+	struct arena *arena = doctor->arena;
+	double slo_ms, budget, above_ms, below_ms;
+	struct request_histogram h;
+	const char *boundaries;
+
+	if (!scaling_spec_slo(spec, &slo_ms, &budget) ||
+	    request_histogram_parse(spec->histogram, &h, NULL) != OK ||
+	    clock_mono_ns() >= doctor->rerun_until_ns)
+		return;
+	slo_ms = floor(slo_ms);
+	boundaries = slo_buckets_query(arena, &h);
+	above_ms = run_query(doctor, key,
+	    arena_printf(arena, "min(%s >= %.0f)", boundaries, slo_ms));
+	if (above_ms == slo_ms)
+		return;
+	below_ms = run_query(doctor, key,
+	    arena_printf(arena, "max(%s < %.0f)", boundaries, slo_ms));
+	if (!isnan(above_ms))
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, remedy,
+		    STR_FMT ": its SLO of %.0f ms is between the bucket boundaries %.0f ms and "
+			    "%.0f ms, and is checked at the higher one",
+		    STR_ARG(key), slo_ms, isnan(below_ms) ? 0 : below_ms, above_ms);
+	else if (!isnan(below_ms))
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, remedy,
+		    STR_FMT ": its SLO of %.0f ms is above the highest bucket boundary, %.0f ms, "
+			    "so it cannot be checked",
+		    STR_ARG(key), slo_ms, below_ms);
 }
 
 /* Stored targets */
@@ -278,6 +349,8 @@ check_target(struct doctor *doctor, const struct row_target *target)
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
 		    "Give it a source; see regent help metric-sources.", STR_FMT " has no metrics",
 		    STR_ARG(target->key));
+	check_slo(doctor, target->key, &target->spec);
+	check_capacity(doctor, target->key, &target->spec, response.result);
 	check_actuator(doctor, target->key, &target->spec, response.result);
 }
 
@@ -326,6 +399,8 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 	for (uint32_t i = 0; i < queries.len; i++)
 		add_query(doctor, object->key, queries.pairs[i], results, STR(""));
 	add_metrics(doctor, object->key, show_value_at(explained, "now.input"));
+	check_slo(doctor, object->key, &spec);
+	check_capacity(doctor, object->key, &spec, explained);
 	check_actuator(doctor, object->key, &spec,
 	    value_defined(actuator) && spec.actuator.known &&
 		    value_eq(actuator, spec.actuator.raw) ?
@@ -361,6 +436,7 @@ check_manifest(struct doctor *doctor, const struct manifest_object *object)
 void
 doctor_check_manifests(struct doctor *doctor)
 {
+	doctor->rerun_until_ns = INT64_MAX; /* All queries of manifests are run. */
 	for (size_t i = 0; i < doctor->manifests.list.n; i++) {
 		const struct manifest_object *object = &doctor->manifests.list.items[i];
 

@@ -1,5 +1,5 @@
-/* One query lists the candidate metrics by service, and one the upstreams of each kind of proxy.
- * Further queries measure each service.
+/* Joins what is known about each service by its name: a plugin's resource, the scrape job with its
+ * own histograms, a proxy's upstream, and the sizes of its pools. Further queries measure it.
  *
  * A proxy's metrics are preferred to the service's own. They include the time in a socket
  * backlog and the calls that time out there, and overload does not delay their scrapes. */
@@ -7,24 +7,32 @@
 
 #include <stdlib.h>
 
-#include "api/row/request_histogram.h"
+#include "api/row/scaling_spec.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
+#include "cli/setup/service_names.h"
+#include "cli/setup/slo_buckets.h"
 #include "metrics/promql/promql.h"
 #include "net/http/header_file.h"
 
 enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
+enum {
+	SLO_MARGIN = 2, /* A proposed SLO is this many times today's latency. */
+	SLO_MIN_MS = 100, /* A garbage collection could violate a lower one. */
+	SLO_MAX_MS = 600000,
+};
 
 #define HISTOGRAMS ".*(request|http|rpc|response|latency|duration).*_bucket"
 #define COUNTERS ".*(requests?|responses?|server_handled)(_count)?_total"
-/* Infrastructure, outgoing calls, and histograms of anything but a request's duration. */
+/* Infrastructure, the proxies below, outgoing calls, and anything but a request's duration. */
 #define IGNORED \
 	"(prometheus|promhttp|alertmanager|grafana|regent|apiserver|etcd|kubelet|workqueue|" \
+	"traefik|istio|envoy|haproxy|nginx_ingress|kong|coredns|" \
 	"scheduler|go|jvm|nodejs|process|db)_.*|(.*_)?((http)?client|sizes?|bytes|length|gc)_.*"
 
 /* The labels that identify a service. The last one that a series has is its name. */
 static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name", "app",
-	"application", "service_name", "service" };
+	"application", "compose_service", "service_name", "service" };
 
 /* The metrics that a proxy has for each upstream service. */
 struct proxy {
@@ -34,20 +42,65 @@ struct proxy {
 	const char *histogram; /* NULL if it has none. */
 	const char *counter; /* Of all responses; NULL if the histogram counts them. */
 	struct status_label status; /* Of the counter. */
+	bool lists_dependencies; /* An upstream that nothing else knows may be a third party. */
 };
 
 /* The first proxy that knows a service is used. */
 static const struct proxy proxies[] = {
 	{ "Istio", "destination_canonical_service", "destination_workload_namespace",
-	    "reporter=\"destination\",", "istio_request_duration_milliseconds", NULL, { 0 } },
+	    "reporter=\"destination\",", "istio_request_duration_milliseconds", NULL, { 0 },
+	    false },
 	{ "ingress-nginx", "service", "namespace", "",
-	    "nginx_ingress_controller_request_duration_seconds", NULL, { 0 } },
-	{ "Traefik", "service", NULL, "", "traefik_service_request_duration_seconds", NULL, { 0 } },
+	    "nginx_ingress_controller_request_duration_seconds", NULL, { 0 }, false },
+	{ "Traefik", "service", NULL, "", "traefik_service_request_duration_seconds", NULL, { 0 },
+	    false },
+	{ "Kong", "service", NULL, "", "kong_request_latency_ms", "kong_http_requests_total",
+	    { "code", "5..|499" }, false },
 	/* Envoy's histogram omits the calls that time out. */
 	{ "Envoy", "envoy_cluster_name", NULL, "", "envoy_cluster_upstream_rq_time",
-	    "envoy_cluster_upstream_rq_xx", { "envoy_response_code_class", "5" } },
+	    "envoy_cluster_upstream_rq_xx", { "envoy_response_code_class", "5" }, true },
 	{ "HAProxy", "proxy", NULL, "", NULL, "haproxy_backend_http_responses_total",
-	    { "code", "5xx" } },
+	    { "code", "5xx" }, false },
+};
+
+/* The gauges that show a limit on the concurrent calls of a replica. 0 and -1 mean no limit. */
+static const struct pool {
+	const char *metric;
+	const char *aggregation; /* Over the series of one replica. */
+} pools[] = {
+	{ "tomcat_threads_config_max_threads", "max" }, /* Micrometer; per connector */
+	{ "tomcat_threadpool_maxthreads", "max" }, /* the JMX exporter */
+	{ "jetty_threads_config_max", "max" },
+	{ "puma_max_threads", "sum" }, /* per worker process */
+	{ "phpfpm_pm_max_children_config", "max" },
+	{ "hikaricp_connections_max", "min" }, /* per database */
+	{ "jdbc_connections_max", "min" },
+	{ "go_sql_max_open_connections", "min" },
+};
+
+struct histogram {
+	struct request_histogram selector;
+	bool has_status;
+	unsigned n_buckets, slo_ms; /* Set by propose_slo(). */
+};
+
+/* The metrics that a service exports itself. */
+struct job {
+	struct value labels;
+	const char *matchers;
+	VEC(struct histogram) histograms; /* Those whose names have the highest score. */
+	int score;
+	struct str counter;
+	const struct status_label *counter_status;
+};
+
+/* A service, and the sources of its metrics. */
+struct candidate {
+	struct service service;
+	const struct job *job; /* NULL if the service exports no histogram. */
+	const struct proxy *proxy; /* NULL if none knows the service. */
+	const char *proxy_matchers;
+	unsigned proxy_rank; /* Of the upstream's name. */
 };
 
 struct session {
@@ -58,23 +111,8 @@ struct session {
 	struct http_call_options request;
 	struct http_reply reply; /* the latest, copied into the arena */
 	bool done;
-};
-
-/* The metrics of one service. */
-struct candidate {
-	const char *matchers;
-	const char *name, *space; /* `space` is NULL without that label. */
-	struct str histogram, counter;
-	int score;
-	const struct status_label *histogram_status, *counter_status;
-	const struct proxy *proxy; /* NULL if none knows the service. */
-	const char *proxy_matchers;
-	bool is_duplicate; /* These are a proxy's series about another candidate. */
-};
-
-struct candidates {
-	struct candidate **items;
-	size_t n;
+	const char *space; /* the project's namespace */
+	VEC(struct candidate) candidates;
 };
 
 /* Queries */
@@ -133,15 +171,34 @@ query_series(struct session *s, const char *text, struct value *ret, struct diag
 	return e;
 }
 
+/* Returns the value of one series of a result. */
+static double
+series_value(struct arena *arena, struct value series)
+{
+	struct value sample = show_value_at(series, "value");
+
+	if (sample.tag != VALUE_ARRAY || sample.len != 2 || sample.items[1].tag != VALUE_STRING)
+		return 0;
+	return strtod(arena_strndup(arena, sample.items[1].text, sample.items[1].len), NULL);
+}
+
+static const char *
+service_label_list(struct arena *arena)
+{
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++)
+		buf_printf(&text, "%s%s", i == 0 ? "" : ",", service_labels[i]);
+	return buf_move(arena, &text).p;
+}
+
 static enum err
 list_series(struct session *s, struct value *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	enum err e;
 
-	buf_add_c(&text, "count by (__name__");
-	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++)
-		buf_printf(&text, ",%s", service_labels[i]);
+	buf_printf(&text, "count by (__name__,%s", service_label_list(s->arena));
 	for (const struct status_label *l = request_status_labels; l->name != NULL; l++)
 		buf_printf(&text, ",%s", l->name);
 	buf_add_c(&text,
@@ -152,7 +209,7 @@ list_series(struct session *s, struct value *ret, struct diag *diag)
 	return e;
 }
 
-/* Choosing each service's metrics */
+/* Labels */
 
 static const char *
 get_label(struct arena *arena, struct value labels, const char *name)
@@ -186,9 +243,101 @@ service_matchers(struct arena *arena, struct value labels)
 	return buf_move(arena, &text).p;
 }
 
-/* Prefers the histogram with the most request-related words in its name. */
+/* Joining by name */
+
+struct match {
+	struct candidate *candidate; /* NULL if none matches, or several match equally well. */
+	unsigned rank; /* 0 if none matches. */
+};
+
+enum match_by { BY_NAME, BY_JOB_LABEL };
+
+static unsigned
+rank_name(const struct session *s, const struct candidate *c, enum match_by by, const char *name,
+    const char *space)
+{
+	const struct plugin_proposal *resource = c->service.resource;
+	struct service_name own = { c->service.name, s->space, false };
+	bool fits_space = true;
+	unsigned rank;
+
+	if (resource != NULL) {
+		own.scope = resource->scope;
+		fits_space = space == NULL || strcmp(space, own.scope) == 0 ||
+		    strcmp(space, s->space) == 0;
+	} else if (c->service.space != NULL) {
+		own.scope = c->service.space;
+		fits_space = space == NULL || strcmp(space, own.scope) == 0;
+	} else {
+		own.is_scope_assumed = c->job != NULL;
+	}
+	if (by == BY_JOB_LABEL)
+		own.name = c->job != NULL ? get_label(s->arena, c->job->labels, "job") : NULL;
+	if (own.name == NULL || !fits_space)
+		return 0;
+	rank = service_name_match(own, name);
+	for (size_t i = 0; resource != NULL && i < resource->aliases.n; i++) {
+		own.name = resource->aliases.items[i];
+		rank = MAX(rank, service_name_match(own, name));
+	}
+	return rank;
+}
+
+/* Finds the service that `name` stands for. `space` may be NULL. */
+static struct match
+match_name(struct session *s, enum match_by by, const char *name, const char *space)
+{
+	struct match best = { 0 };
+
+	for (size_t i = 0; i < s->candidates.n; i++) {
+		unsigned rank = rank_name(s, &s->candidates.items[i], by, name, space);
+
+		if (rank > best.rank)
+			best = (struct match){ &s->candidates.items[i], rank };
+		else if (rank == best.rank)
+			best.candidate = NULL;
+	}
+	return best;
+}
+
+/* Returns the service that exports a series, or NULL. */
+static struct candidate *
+match_series(struct session *s, struct value labels)
+{
+	const char *matchers = service_matchers(s->arena, labels);
+	struct match match = { 0 };
+
+	for (size_t i = 0; i < s->candidates.n; i++) {
+		struct candidate *c = &s->candidates.items[i];
+
+		if (c->job != NULL && strcmp(c->job->matchers, matchers) == 0)
+			return c;
+	}
+	/* The first label is the namespace. */
+	for (size_t i = ARRAY_LEN(service_labels) - 1; i > 0 && match.rank == 0; i--) {
+		const char *name = get_label(s->arena, labels, service_labels[i]);
+
+		if (name != NULL)
+			match = match_name(s, BY_NAME, name,
+			    get_label(s->arena, labels, "namespace"));
+	}
+	return match.candidate;
+}
+
+/* Adds a service. The result is valid until the next call. */
+static struct candidate *
+add_candidate(struct session *s, const char *name, const char *space)
+{
+	avec_push(s->arena, &s->candidates,
+	    ((struct candidate){ .service = { .name = name, .space = space } }));
+	return &vec_last(&s->candidates);
+}
+
+/* Finding each service's own metrics */
+
+/* Keeps the histograms with the most request-related words in their names. */
 static void
-consider(struct arena *arena, struct candidate *c, const char *name, struct value labels)
+add_job_metric(struct arena *arena, struct job *job, const char *name, struct value labels)
 {
 	static const struct {
 		const char *word;
@@ -197,29 +346,111 @@ consider(struct arena *arena, struct candidate *c, const char *name, struct valu
 		{ "response", 1 }, { "api", 1 }, { "handl", 1 }, { "latency", 1 } };
 	const struct status_label *status = request_status_labels;
 	struct str text = str_from_c(name);
-	int score;
+	int score = 0;
 
 	while (status->name != NULL && get_label(arena, labels, status->name) == NULL)
 		status++;
 	if (!str_ends_with(text, STR("_bucket"))) {
-		if (status->name != NULL && (c->counter.len == 0 || text.len < c->counter.len)) {
-			c->counter = text;
-			c->counter_status = status;
+		if (status->name != NULL &&
+		    (job->counter.len == 0 || text.len < job->counter.len)) {
+			job->counter = text;
+			job->counter_status = status;
 		}
 		return;
 	}
 	text.len -= strlen("_bucket");
-	score = status->name != NULL ? 2 : 0;
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)
 		score += strstr(name, words[i].word) != NULL ? words[i].score : 0;
-	if (score == 0)
+	if (score == 0 && status->name == NULL)
 		return; /* It times something else, such as a backup. */
 	score += strstr(name, "seconds") != NULL ? 4 : 0;
-	if (score > c->score || (score == c->score && text.len < c->histogram.len)) {
-		c->score = score;
-		c->histogram = text;
-		c->histogram_status = status->name == NULL ? NULL : status;
+	if (score < job->score)
+		return;
+	if (score > job->score)
+		job->histograms.n = 0;
+	job->score = score;
+	for (size_t i = 0; i < job->histograms.n; i++)
+		if (str_eq(job->histograms.items[i].selector.name, text))
+			return;
+	avec_push(arena, &job->histograms,
+	    ((struct histogram){ .selector = { text, str_from_c(job->matchers), STR("4m") },
+		.has_status = status->name != NULL }));
+}
+
+static void
+assign_job(struct session *s, const struct job *job)
+{
+	struct candidate *c = match_series(s, job->labels);
+	const char *name = NULL;
+
+	for (size_t i = ARRAY_LEN(service_labels); name == NULL && i-- > 0;)
+		name = get_label(s->arena, job->labels, service_labels[i]);
+	if (c == NULL || c->job != NULL)
+		c = add_candidate(s, name, get_label(s->arena, job->labels, "namespace"));
+	c->job = job;
+}
+
+static int
+by_matchers(const void *a, const void *b)
+{
+	return strcmp((*(struct job *const *)a)->matchers, (*(struct job *const *)b)->matchers);
+}
+
+static enum err
+find_jobs(struct session *s, struct diag *diag)
+{
+	VEC(struct job *) jobs = { 0 };
+	struct value series = VALUE_UNDEF;
+	struct map known = { 0 };
+	enum err e = list_series(s, &series, diag);
+
+	for (uint32_t i = 0; series.tag == VALUE_ARRAY && i < series.len; i++) {
+		struct value labels = show_value_at(series.items[i], "metric");
+		const char *name = get_label(s->arena, labels, "__name__");
+		const char *matchers = service_matchers(s->arena, labels);
+		struct job *job = map_get(&known, str_from_c(matchers));
+
+		if (name == NULL || matchers[0] == '\0')
+			continue;
+		if (job == NULL) {
+			job = arena_alloc(s->arena, sizeof(*job));
+			*job = (struct job){ .labels = labels, .matchers = matchers };
+			map_put(&known, str_from_c(matchers), job);
+			avec_push(s->arena, &jobs, job);
+		}
+		add_job_metric(s->arena, job, name, labels);
 	}
+	map_fini(&known);
+	if (jobs.n != 0)
+		qsort(jobs.items, jobs.n, sizeof(*jobs.items), by_matchers);
+	for (size_t i = 0; i < jobs.n; i++)
+		if (jobs.items[i]->histograms.n != 0)
+			assign_job(s, jobs.items[i]);
+	return e;
+}
+
+/* Lowers the concurrency of each service that has this kind of pool to the pool's size. */
+static enum err
+find_pools(struct session *s, const struct pool *pool, struct diag *diag)
+{
+	const char *labels = service_label_list(s->arena);
+	struct value series = VALUE_UNDEF;
+	enum err e = query_series(s,
+	    arena_printf(s->arena, "min by (%s) (%s by (instance,%s) (%s > 0))", labels,
+		pool->aggregation, labels, pool->metric),
+	    &series, diag);
+
+	for (uint32_t i = 0; series.tag == VALUE_ARRAY && i < series.len; i++) {
+		struct candidate *c = match_series(s, show_value_at(series.items[i], "metric"));
+		double size = series_value(s->arena, series.items[i]);
+
+		if (c != NULL && size >= 1 && size <= SPEC_CONCURRENCY_MAX &&
+		    (c->service.concurrency == 0 || size < c->service.concurrency)) {
+			c->service.concurrency = (unsigned)size;
+			c->service.pool_metric = pool->metric;
+		}
+	}
+	return e;
 }
 
 /* Finding each service's proxy */
@@ -242,69 +473,53 @@ match_label(struct arena *arena, struct value labels, const char *name, struct b
 	return value;
 }
 
-/* Compares names without Traefik's provider, as in "checkout@docker". */
-static bool
-is_upstream(const struct candidate *c, const char *name, const char *space)
-{
-	struct str upstream = str_from(name, strcspn(name, "@"));
-
-	return str_eq(str_from(c->name, strcspn(c->name, "@")), upstream) &&
-	    (space == NULL || c->space == NULL || strcmp(space, c->space) == 0);
-}
-
-/* Assigns an upstream to the service of its name, unless several have that name. The proxy's
- * own series can look like such a service, and count only if there is no other. */
+/* Assigns an upstream to its service, or adds a service that only the proxy knows. */
 static void
-assign_upstream(struct arena *arena, const struct proxy *proxy, struct value labels,
-    struct candidates all)
+assign_upstream(struct session *s, const struct proxy *proxy, struct value labels)
 {
-	struct candidate *owner = NULL, *mirror = NULL;
 	struct buf text = { 0 };
-	const char *name, *space;
-	size_t owners = 0;
+	const char *name, *space, *matchers;
+	struct candidate *c;
+	struct match match;
 
 	buf_add_c(&text, proxy->matchers);
-	space = match_label(arena, labels, proxy->space_label, &text);
-	name = match_label(arena, labels, proxy->name_label, &text);
-	for (size_t i = 0; name != NULL && i < all.n; i++) {
-		struct candidate *c = all.items[i];
-
-		if (c->histogram.len == 0 || !is_upstream(c, name, space))
-			continue;
-		if (request_histogram_is_proxy(c->histogram)) {
-			mirror = c;
-		} else {
-			owner = c;
-			owners++;
-		}
+	space = match_label(s->arena, labels, proxy->space_label, &text);
+	name = match_label(s->arena, labels, proxy->name_label, &text);
+	matchers = buf_move(s->arena, &text).p;
+	if (name == NULL || str_ends_with(str_from_c(name), STR("@internal")))
+		return; /* Traefik's dashboard is api@internal. */
+	match = match_name(s, BY_NAME, name, space);
+	if (match.rank == 0)
+		match = match_name(s, BY_JOB_LABEL, name, space);
+	c = match.candidate;
+	/* Two upstreams of one proxy, such as web and web-backend, do not name each other. */
+	if (c != NULL && c->proxy == proxy && c->job == NULL && c->service.resource == NULL)
+		match.rank = 0;
+	if (match.rank == 0 && !proxy->lists_dependencies)
+		c = add_candidate(s, service_name_of_upstream(s->arena, name, s->space), space);
+	if (c != NULL && (c->proxy == NULL || (c->proxy == proxy && match.rank > c->proxy_rank))) {
+		c->proxy = proxy;
+		c->proxy_matchers = matchers;
+		c->proxy_rank = match.rank;
 	}
-	if (owners == 1 && mirror != NULL)
-		mirror->is_duplicate = true;
-	if (owners == 0 && space != NULL)
-		owner = mirror;
-	if (owners <= 1 && owner != NULL && owner->proxy == NULL) {
-		owner->proxy = proxy;
-		owner->proxy_matchers = arena_strdup(arena, buf_cstr(&text));
-	}
-	buf_fini(&text);
 }
 
 static enum err
-find_upstreams(struct session *s, const struct proxy *proxy, struct candidates all,
-    struct diag *diag)
+find_upstreams(struct session *s, const struct proxy *proxy, struct diag *diag)
 {
 	const char *name = proxy->name_label;
 	const char *space = proxy->space_label != NULL ? proxy->space_label : name;
 	struct value series = VALUE_UNDEF;
-	/* An upstream that has never had a call is not the way to the service. */
+	/* Among equally good names, the upstream with the most calls is the way to the service. */
 	enum err e = query_series(s,
-	    arena_printf(s->arena, "count by (%s,exported_%s,%s,exported_%s) (%s%s{%s} > 0)", name,
-		name, space, space, proxy->histogram != NULL ? proxy->histogram : proxy->counter,
+	    arena_printf(s->arena,
+		"sort_desc(sum by (%s,exported_%s,%s,exported_%s) (%s%s{%s} > 0))", name, name,
+		space, space, proxy->histogram != NULL ? proxy->histogram : proxy->counter,
 		proxy->histogram != NULL ? "_count" : "", proxy->matchers),
 	    &series, diag);
 
 	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
-		assign_upstream(s->arena, proxy, show_value_at(series.items[i], "metric"), all);
+		assign_upstream(s, proxy, show_value_at(series.items[i], "metric"));
 	return e;
 }
 
@@ -340,47 +555,126 @@ use_proxy_counter(struct session *s, const struct candidate *c, struct service *
 	return e;
 }
 
+/* Returns a query for an hour's median, which keeps a recent overload out of the SLO. */
+static const char *
+usual(struct arena *arena, const char *latency)
+{
+	return arena_printf(arena, "quantile_over_time(0.5, ((%s) > 0)[1h:1m]) or (%s)", latency,
+	    latency);
+}
+
+/* Proposes the first boundary with a margin over the p99. Wide buckets exaggerate the p99, so
+ * the last resort is one that 99% of the calls meet, with a margin over their mean. The highest
+ * boundary is left out, because the reported p99 could never exceed it. */
 static enum err
-measure(struct session *s, const struct candidate *c, struct service *ret, struct diag *diag)
+propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 {
 	struct arena *arena = s->arena;
-	struct request_histogram h = { c->histogram, str_from_c(c->matchers), STR("4m") };
-	enum err e = query(s,
-	    arena_printf(arena, "count(count by (instance) (" STR_FMT "_count{%s}))",
-		STR_ARG(h.name), c->matchers),
-	    &ret->instances, diag);
-	const char *p99;
+	struct value boundaries = VALUE_UNDEF;
+	double p99_ms, mean_ms = 0, wanted_ms;
+	enum err e = query(s, usual(arena, request_histogram_p99(arena, &h->selector)), &p99_ms,
+	    diag);
 
-	if (c->proxy != NULL && c->proxy->histogram != NULL) {
-		h.name = str_from_c(c->proxy->histogram);
-		h.matchers = str_from_c(c->proxy_matchers);
-	}
-	p99 = request_histogram_p99(arena, &h);
-	/* The median keeps a recent overload out of the proposed SLO. */
 	if (e == OK)
+		e = query(s, usual(arena, request_histogram_mean(arena, &h->selector)), &mean_ms,
+		    diag);
+	if (e == OK)
+		e = query_series(s,
+		    arena_printf(arena, "sort(%s)", slo_buckets_query(arena, &h->selector)),
+		    &boundaries, diag);
+	h->n_buckets = boundaries.tag == VALUE_ARRAY ? boundaries.len : 0;
+	wanted_ms = p99_ms > 0 ? MAX(SLO_MARGIN * p99_ms, (double)SLO_MIN_MS) :
+				 DISCOVERY_IDLE_SLO_MS;
+	for (uint32_t i = 0; i + 1 < h->n_buckets && h->slo_ms < wanted_ms; i++) {
+		double ms = series_value(arena, boundaries.items[i]);
+
+		if (ms >= 1 && ms >= p99_ms && ms >= SLO_MARGIN * mean_ms && ms <= SLO_MAX_MS)
+			h->slo_ms = (unsigned)ms;
+	}
+	return e;
+}
+
+static bool
+is_better(const struct histogram *a, const struct histogram *b)
+{
+	if ((a->slo_ms != 0) != (b->slo_ms != 0))
+		return a->slo_ms != 0;
+	if (a->has_status != b->has_status)
+		return a->has_status;
+	if (a->n_buckets != b->n_buckets)
+		return a->n_buckets > b->n_buckets;
+	return a->selector.name.len < b->selector.name.len;
+}
+
+static bool
+has_proxy_histogram(const struct candidate *c)
+{
+	return c->proxy != NULL && c->proxy->histogram != NULL;
+}
+
+/* Chooses the proxy's histogram. If only one of the service's own can measure an SLO, chooses
+ * that, and removes the proxy from `c`. */
+static enum err
+choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, struct diag *diag)
+{
+	struct histogram own = { 0 }, proxied = { 0 };
+	enum err e = OK;
+
+	if (has_proxy_histogram(c)) {
+		proxied.selector = (struct request_histogram){ str_from_c(c->proxy->histogram),
+			str_from_c(c->proxy_matchers), STR("4m") };
+		e = propose_slo(s, &proxied, diag);
+	}
+	for (size_t i = 0;
+	     e == OK && proxied.slo_ms == 0 && c->job != NULL && i < c->job->histograms.n; i++) {
+		struct histogram h = c->job->histograms.items[i];
+
+		e = propose_slo(s, &h, diag);
+		if (i == 0 || is_better(&h, &own))
+			own = h;
+	}
+	if (has_proxy_histogram(c) && own.slo_ms != 0)
+		c->proxy = NULL;
+	*ret = has_proxy_histogram(c) ? proxied : own;
+	return e;
+}
+
+/* Completes `c->service`. */
+static enum err
+measure(struct session *s, struct candidate *c, struct diag *diag)
+{
+	struct arena *arena = s->arena;
+	struct service *service = &c->service;
+	struct histogram chosen;
+	enum err e = choose_histogram(s, c, &chosen, diag);
+	struct request_histogram h = chosen.selector;
+
+	if (e == OK && c->job != NULL)
 		e = query(s,
-		    arena_printf(arena, "quantile_over_time(0.5, (%s > 0)[1h:1m]) or %s", p99, p99),
-		    &ret->p99_ms, diag);
+		    arena_printf(arena, "count(count by (instance) (" STR_FMT "_count{%s}))",
+			STR_ARG(c->job->histograms.items[0].selector.name), c->job->matchers),
+		    &service->instances, diag);
 	if (e == OK)
 		e = choose_range(s,
 		    arena_printf(arena, STR_FMT "_count{" STR_FMT "}", STR_ARG(h.name),
 			STR_ARG(h.matchers)),
 		    &h.range, diag);
 	if (e == OK)
-		e = query(s, request_histogram_rate(arena, &h, "_count"), &ret->rate, diag);
-	ret->name = c->name;
-	ret->space = c->space;
-	ret->proxy = c->proxy != NULL ? c->proxy->title : NULL;
-	ret->histogram = arena_printf(arena, STR_FMT "{" STR_FMT "}%s", STR_ARG(h.name),
+		e = query(s, request_histogram_rate(arena, &h, "_count"), &service->rate, diag);
+	service->slo_ms = chosen.slo_ms;
+	service->proxy = c->proxy != NULL ? c->proxy->title : NULL;
+	service->histogram = arena_printf(arena, STR_FMT "{" STR_FMT "}%s", STR_ARG(h.name),
 	    STR_ARG(h.matchers),
 	    str_eq_c(h.range, "1m") ? "" : arena_printf(arena, "[" STR_FMT "]", STR_ARG(h.range)));
-	ret->has_errors = c->proxy != NULL || c->histogram_status != NULL ||
-	    c->counter_status != NULL;
-	h.name = c->counter;
-	if (c->proxy == NULL && ret->has_errors && c->histogram_status == NULL)
-		ret->error_query = request_histogram_errors(arena, &h, "", c->counter_status);
+	service->has_errors = c->proxy != NULL || chosen.has_status;
+	if (!service->has_errors && c->job->counter_status != NULL) {
+		h.name = c->job->counter;
+		service->error_query = request_histogram_errors(arena, &h, "",
+		    c->job->counter_status);
+		service->has_errors = true;
+	}
 	if (e == OK && c->proxy != NULL && c->proxy->counter != NULL)
-		e = use_proxy_counter(s, c, ret, diag);
+		e = use_proxy_counter(s, c, service, diag);
 	return e;
 }
 
@@ -434,56 +728,27 @@ find_queues(struct session *s, const struct queue_exporter *exporter, struct ser
 	return e;
 }
 
-static int
-by_matchers(const void *a, const void *b)
-{
-	return strcmp((*(struct candidate *const *)a)->matchers,
-	    (*(struct candidate *const *)b)->matchers);
-}
-
 static enum err
 discover(struct session *s, struct services *ret, struct diag *diag)
 {
-	VEC(struct candidate *) all = { 0 };
-	struct value series = VALUE_UNDEF;
-	struct map known = { 0 };
-	enum err e = list_series(s, &series, diag);
+	enum err e = find_jobs(s, diag);
 
-	for (uint32_t i = 0; series.tag == VALUE_ARRAY && i < series.len; i++) {
-		struct value labels = show_value_at(series.items[i], "metric");
-		const char *name = get_label(s->arena, labels, "__name__");
-		const char *matchers = service_matchers(s->arena, labels);
-		struct candidate *c = map_get(&known, str_from_c(matchers));
-
-		if (name == NULL || matchers[0] == '\0')
-			continue;
-		if (c == NULL) {
-			c = arena_zalloc(s->arena, sizeof(*c));
-			c->matchers = matchers;
-			c->space = get_label(s->arena, labels, "namespace");
-			for (size_t k = ARRAY_LEN(service_labels); c->name == NULL && k-- > 0;)
-				c->name = get_label(s->arena, labels, service_labels[k]);
-			map_put(&known, str_from_c(matchers), c);
-			avec_push(s->arena, &all, c);
-		}
-		consider(s->arena, c, name, labels);
-	}
-	map_fini(&known);
-	if (all.n != 0)
-		qsort(all.items, all.n, sizeof(*all.items), by_matchers);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(proxies); i++)
-		e = find_upstreams(s, &proxies[i], (struct candidates){ all.items, all.n }, diag);
-	for (size_t i = 0; e == OK && i < all.n; i++) {
-		const struct candidate *c = all.items[i];
+		e = find_upstreams(s, &proxies[i], diag);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(pools); i++)
+		e = find_pools(s, &pools[i], diag);
+	for (size_t i = 0; e == OK && i < s->candidates.n; i++) {
+		struct candidate *c = &s->candidates.items[i];
+		bool has_room = ret->n < DISCOVERY_SERVICES_MAX;
 
-		if (c->histogram.len == 0 || c->is_duplicate)
+		if (c->job == NULL && !has_proxy_histogram(c))
 			continue;
-		if (ret->n == DISCOVERY_SERVICES_MAX ||
-		    c->histogram.len + strlen(c->matchers) + strlen("{}[4m]") >
-			REQUEST_HISTOGRAM_MAX)
-			ret->omitted++;
+		if (has_room)
+			e = measure(s, c, diag);
+		if (has_room && strlen(c->service.histogram) <= REQUEST_HISTOGRAM_MAX)
+			ret->items[ret->n++] = c->service;
 		else
-			e = measure(s, c, &ret->items[ret->n++], diag);
+			ret->omitted++;
 	}
 	for (const struct queue_exporter *x = queue_exporters; e == OK && x->title != NULL; x++)
 		e = find_queues(s, x, ret, diag);
@@ -491,16 +756,19 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 }
 
 enum err
-discover_services(struct arena *arena, const struct discovery_source *source, struct services *ret,
-    struct diag *diag)
+discover_services(struct arena *arena, const struct discovery_source *source,
+    struct plugin_proposals *resources, struct services *ret, struct diag *diag)
 {
-	struct session s = { .arena = arena, .url = source->url };
+	struct session s = { .arena = arena, .url = source->url, .space = resources->space };
 	const char *headers[HTTP_HEADERS_MAX + 1] = { NULL };
 	struct http_trust trust = { 0 };
 	struct buf header_text = { 0 };
 	enum err e = http_header_file_read(source->headers, &header_text, headers, diag);
 
 	memset(ret, 0, sizeof(*ret));
+	for (size_t i = 0; i < resources->n; i++)
+		add_candidate(&s, resources->items[i].name, NULL)->service.resource =
+		    &resources->items[i];
 	http_trust_find(&trust, source->pki);
 	s.request = (struct http_call_options){ .reply_max = RESPONSE_BYTES_MAX,
 		.timeout_ms = QUERY_TIMEOUT_MS,

@@ -1,9 +1,13 @@
-/* Finds services with their request duration histograms, and job queues, in Prometheus. */
+/* Finds services and job queues in Prometheus, and joins the services with plugins' resources. */
 #pragma once
 
+#include "cli/setup/plugin_discovery.h"
 #include "cli/setup/queue_exporters.h"
 
-enum { DISCOVERY_SERVICES_MAX = 100 };
+enum {
+	DISCOVERY_SERVICES_MAX = 100,
+	DISCOVERY_IDLE_SLO_MS = 500, /* For a service without calls to measure. */
+};
 
 struct discovery_source {
 	const char *url;
@@ -11,12 +15,16 @@ struct discovery_source {
 };
 
 struct service {
-	const char *name, *space; /* Label values; `space` is NULL without that label. */
+	const char *name, *space; /* `space` is NULL without the label `namespace`. */
+	struct plugin_proposal *resource; /* NULL if no plugin scales the service. */
 	const char *histogram; /* A selector for the target's spec. */
 	const char *rate_query, *error_query; /* NULL unless a counter is the better source. */
 	const char *proxy; /* The kind of proxy that measures the calls, or NULL. */
 	bool has_errors; /* The error rate can be measured. */
-	double instances, rate, p99_ms; /* 0 if unknown. The latency is an hour's median. */
+	double instances, rate; /* 0 if unknown. */
+	unsigned slo_ms; /* A bucket boundary, or 0 if none is suitable. */
+	unsigned concurrency; /* The size of the smallest pool, or 0 if no metric shows one. */
+	const char *pool_metric; /* The source of `concurrency`. */
 };
 
 struct services {
@@ -25,7 +33,7 @@ struct services {
 	size_t n, n_queues, omitted;
 };
 
-/* Queries the server, and blocks until it has responded. The strings are allocated in
- * `arena`. Returns ERR_IO with the server's error. */
+/* Lists the services that have a histogram, and blocks until the server has responded. The result
+ * is allocated in `arena`, and borrows from `resources`. Returns ERR_IO with the server's error. */
 MUST_CHECK enum err discover_services(struct arena *arena, const struct discovery_source *source,
-    struct services *ret, struct diag *diag);
+    struct plugin_proposals *resources, struct services *ret, struct diag *diag);

@@ -6,8 +6,8 @@
 #include "base/redact.h"
 #include "cli/client/client.h"
 #include "cli/setup/discovery.h"
-#include "cli/setup/plugin_discovery.h"
 #include "cli/setup/scaffold.h"
+#include "cli/setup/service_names.h"
 
 enum {
 	NAME_BYTES = NAME_ID_BYTES - 4, /* leaves room for a number */
@@ -49,7 +49,26 @@ struct project {
 	struct plugin_proposals *proposals;
 	struct buf targets, circuits, config, report;
 	struct buf pools; /* commented entries for the workers of queues */
+	bool has_joined; /* a plugin's resource has a histogram */
+	bool lacks_concurrency; /* a target needs the user to state it */
 };
+
+#define CONCURRENCY_HELP \
+	"`concurrency` is the number of calls that one replica serves at once. Without it, a\n" \
+	"target keeps its size unless it is overloaded. Take the smallest limit that applies:\n" \
+	"  gunicorn, uWSGI, Puma   workers times threads\n" \
+	"  PHP-FPM                 pm.max_children\n" \
+	"  Tomcat, Spring Boot     maxThreads, server.tomcat.threads.max (default 200)\n" \
+	"  FastAPI without async   workers times AnyIO's threads (default 40)\n" \
+	"  a database pool         its size, such as HikariCP's maximumPoolSize (default 10)\n" \
+	"If only CPU limits a replica, as in Go or Node.js, set a goal for CPU in `metrics`.\n"
+
+static void
+add_comment(struct buf *out, const char *lines)
+{
+	for (const char *end; (end = strchr(lines, '\n')) != NULL; lines = end + 1)
+		buf_printf(out, "# %.*s\n", (int)(end - lines), lines);
+}
 
 /* Turns the last segment of a path or a job, such as "shop/checkout", into a valid name. */
 static const char *
@@ -65,19 +84,6 @@ to_name(struct arena *arena, const char *text)
 	return name[0] == '\0' ? "default" : name;
 }
 
-/* Returns a common bucket boundary of at least twice the measured latency. */
-static unsigned
-propose_slo_ms(double p99_ms)
-{
-	static const unsigned steps[] = { 100, 250, 500, 1000, 2500, 5000, 10000, 30000, 60000,
-		120000, 300000, 600000 };
-	size_t i = 0;
-
-	while (i + 1 < ARRAY_LEN(steps) && steps[i] < 2 * p99_ms)
-		i++;
-	return p99_ms > 0 ? steps[i] : 500;
-}
-
 /* Returns a name that no other target under `prefix` has. */
 static const char *
 claim_name(struct project *p, const char *prefix, const char *text)
@@ -89,19 +95,94 @@ claim_name(struct project *p, const char *prefix, const char *text)
 	     NULL;
 	     n++)
 		name = arena_printf(p->arena, "%s-%u", base, n);
-	if (p->first == NULL)
-		p->first = name;
 	return name;
 }
 
-static void
-add_proposal(struct project *p, struct plugin_proposal *proposal, const char *prefix,
+static bool
+has_goal(const struct service *service)
+{
+	return service->resource != NULL && service->resource->has_metrics;
+}
+
+/* Returns the service's entry of targets.yaml. */
+static const char *
+format_target(struct project *p, const struct service *service, const char *prefix,
     const char *name)
 {
-	proposal->is_used = true;
-	buf_printf(&p->targets, "  %s/%s/%s:\n%s", prefix, to_name(p->arena, proposal->kind), name,
-	    proposal->spec);
-	buf_printf(&p->report, "Found %s\n", proposal->summary);
+	struct arena *arena = p->arena;
+	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
+	struct buf out = { 0 };
+
+	if (service->resource != NULL)
+		buf_printf(&out, "  %s/%s/%s:\n%s", prefix, to_name(arena, service->resource->kind),
+		    name, service->resource->spec);
+	else
+		buf_printf(&out,
+		    "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
+		    "    max: %u\n    actuator: {agent: %s}\n",
+		    prefix, name, MIN(instances, 2u), MAX(4 * instances, 10u),
+		    scaffold_quote(arena, p->options.agent));
+	/* A plugin's metrics end its proposal, so that their list continues here. */
+	if (service->error_query != NULL)
+		buf_printf(&out, "%s    - name: error_rate\n      query: %s\n",
+		    has_goal(service) ? "" : "    metrics:\n",
+		    scaffold_quote(arena, service->error_query));
+	if (service->rate_query != NULL)
+		buf_printf(&out, "    - name: request_rate\n      query: %s\n",
+		    scaffold_quote(arena, service->rate_query));
+	if (service->concurrency != 0)
+		buf_printf(&out, "    concurrency: %u # from %s\n", service->concurrency,
+		    service->pool_metric);
+	else if (!has_goal(service))
+		buf_add_c(&out, "    #concurrency: NUMBER # Set this; see the end of the file.\n");
+	if (service->slo_ms != 0)
+		buf_printf(&out, "    slo: {p99_latency: %ums}\n", service->slo_ms);
+	if (service->histogram != NULL)
+		buf_printf(&out, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
+	return buf_move(arena, &out).p;
+}
+
+static void
+report_service(struct buf *out, const struct service *service, const char *name)
+{
+	if (service->histogram == NULL) {
+		if (service->resource != NULL)
+			buf_printf(out, "Found %s\n", service->resource->summary);
+		if (service->resource != NULL && !has_goal(service))
+			buf_printf(out,
+			    "  The target %s has no metric. Add `metrics` or `histogram`: see "
+			    "regent help metric-sources.\n",
+			    name);
+		return;
+	}
+	buf_printf(out, "Found %s\n  %.1f requests/s, measured by %s\n",
+	    service->resource != NULL ? service->resource->summary : name, service->rate,
+	    service->proxy != NULL ? service->proxy : "the service");
+	if (!service->has_errors)
+		buf_add_c(out, "  Its metrics have no status label, so errors are not counted.\n");
+	if (service->slo_ms == 0)
+		buf_add_c(out,
+		    "  It gets no SLO: add two buckets well above its latency to the histogram.\n");
+	if (service->concurrency != 0)
+		buf_printf(out,
+		    "  Concurrency %u, from %s. Lower it if calls share a smaller pool.\n",
+		    service->concurrency, service->pool_metric);
+	else if (!has_goal(service))
+		buf_add_c(out, "  No metric shows its concurrency.\n");
+}
+
+/* Returns why a target is commented out, or NULL. Once Prometheus and a plugin have a service in
+ * common, one that only either of them knows is probably a database or cannot be scaled. */
+static const char *
+exclusion_reason(const struct project *p, const struct service *service)
+{
+	if (service_name_is_infrastructure(service->name))
+		return "it looks like infrastructure";
+	if (p->has_joined && service->resource == NULL)
+		return "no plugin has a resource of this name";
+	if (p->has_joined && service->histogram == NULL && !has_goal(service))
+		return "Prometheus has no histogram under this name";
+	return NULL;
 }
 
 static void
@@ -111,78 +192,46 @@ add_service(struct project *p, const struct service *service)
 	const char *prefix = arena_printf(arena, "%s/%s", p->options.region,
 	    service->space == NULL ? p->options.space : to_name(arena, service->space));
 	const char *name = claim_name(p, prefix, service->name);
-	/* A plugin serves only the project's namespace. */
-	struct plugin_proposal *proposal = service->space == NULL ||
-		strcmp(service->space, p->options.space) == 0 ?
-	    plugin_proposals_find(p->proposals, name) :
-	    NULL;
-	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
+	const char *target = format_target(p, service, prefix, name);
+	const char *reason = exclusion_reason(p, service);
 
-	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: observe}\n", prefix, name,
-	    scaffold_quote(arena, name));
-	if (proposal != NULL)
-		add_proposal(p, proposal, prefix, name);
-	else
-		buf_printf(&p->targets,
-		    "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
-		    "    max: %u\n    actuator: {agent: %s}\n",
-		    prefix, name, MIN(instances, 2u), MAX(4 * instances, 10u),
-		    scaffold_quote(arena, p->options.agent));
-	/* A plugin's metrics end its proposal, so that their list continues here. */
-	if (service->error_query != NULL)
-		buf_printf(&p->targets, "%s    - name: error_rate\n      query: %s\n",
-		    proposal != NULL && proposal->has_metrics ? "" : "    metrics:\n",
-		    scaffold_quote(arena, service->error_query));
-	if (service->rate_query != NULL)
-		buf_printf(&p->targets, "    - name: request_rate\n      query: %s\n",
-		    scaffold_quote(arena, service->rate_query));
-	buf_printf(&p->targets, "    slo: {p99_latency: %ums}\n", propose_slo_ms(service->p99_ms));
-	if (service->histogram == NULL)
+	if (service->resource != NULL)
+		service->resource->is_used = true;
+	if (reason != NULL) {
+		const char *line = arena_printf(arena, "Commented out %s: %s.\n", name, reason);
+
+		buf_add_c(&p->report, line);
+		add_comment(&p->targets, line);
+		add_comment(&p->targets, target);
 		return;
-	buf_printf(&p->targets, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
-	buf_printf(&p->report, "Found %s: %u instance%s, %.1f requests/s", name, instances,
-	    instances == 1 ? "" : "s", service->rate);
-	if (service->p99_ms > 0)
-		buf_printf(&p->report, ", p99 %.0f ms", service->p99_ms);
-	if (service->proxy != NULL)
-		buf_printf(&p->report, "; using the metrics of %s", service->proxy);
-	buf_add_c(&p->report,
-	    service->has_errors ?
-		"\n" :
-		"; its metrics have no status label, so errors are not counted\n");
+	}
+	if (p->first == NULL)
+		p->first = name;
+	p->lacks_concurrency |= service->concurrency == 0 && !has_goal(service);
+	buf_add_c(&p->targets, target);
+	if (service->histogram != NULL || service->resource == NULL)
+		buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: observe}\n", prefix,
+		    name, scaffold_quote(arena, name));
+	report_service(&p->report, service, name);
 }
 
-/* Adds the plugins' resources that no service in Prometheus is named after. */
+/* Adds the plugins' resources that have no histogram. */
 static void
 add_other_proposals(struct project *p)
 {
-	const char *prefix = arena_printf(p->arena, "%s/%s", p->options.region, p->options.space);
 	struct plugin_proposals *found = p->proposals;
 
-	for (struct plugin_proposal *item = found->items; item < found->items + found->n; item++) {
-		const char *name;
-
-		if (item->is_used)
-			continue;
-		name = claim_name(p, prefix, item->name);
-		add_proposal(p, item, prefix, name);
-		if (item->has_metrics)
-			continue;
-		buf_add_c(&p->targets, "    #metrics: [{name: request_rate, per_replica: 50}]\n");
-		buf_printf(&p->report,
-		    "  The target %s has no metric. Add `metrics` or `histogram`: see regent help "
-		    "metric-sources.\n",
-		    name);
-	}
+	for (struct plugin_proposal *item = found->items; item < found->items + found->n; item++)
+		if (!item->is_used)
+			add_service(p, &(struct service){ .name = item->name, .resource = item });
 	if (found->omitted != 0)
 		buf_printf(&p->report,
 		    "Omitted %zu resources above the limit of %d, or without a name. Add them to "
 		    "targets.yaml by hand.\n",
 		    found->omitted, PLUGIN_PROPOSALS_MAX);
 	if (found->config != NULL && found->n == 0)
-		buf_printf(&p->report,
-		    "The plugins found nothing to scale. Check their permissions and options.%s\n",
-		    p->first == NULL ? " The target checkout is an example." : "");
+		buf_add_c(&p->report,
+		    "The plugins found nothing to scale. Check their permissions and options.\n");
 }
 
 static void
@@ -202,6 +251,8 @@ add_queue(struct project *p, const struct job_queue *queue)
 	const char *name = claim_name(p, prefix, queue->name);
 	const char *key = arena_printf(p->arena, "%s/worker/%s", prefix, name);
 
+	if (p->first == NULL)
+		p->first = name;
 	queue_write_target(p->arena, queue, key, p->options.agent, &p->targets);
 	queue_write_pool(p->arena, queue, key, name, &p->pools);
 	buf_printf(&p->report, "Found %s: a queue of %s. %s\n", name, queue->exporter->title,
@@ -222,10 +273,13 @@ add_discovered(struct project *p)
 	source.url = scaffold_prometheus_url(p->arena, source.url);
 	if (source.url == NULL)
 		return client_error(EXIT_USAGE, PROMETHEUS_URL_ERROR);
-	if (discover_services(p->arena, &source, found, &diag) != OK)
+	if (discover_services(p->arena, &source, p->proposals, found, &diag) != OK)
 		return client_error(EXIT_FAILED,
 		    "cannot query Prometheus at %s: %s%s%s; nothing was written", source.url,
 		    diag.file, diag.file[0] == '\0' ? "" : ": ", diag.text);
+	for (size_t i = 0; i < found->n; i++)
+		p->has_joined |= found->items[i].resource != NULL &&
+		    !service_name_is_infrastructure(found->items[i].name);
 	for (size_t i = 0; i < found->n; i++)
 		add_service(p, &found->items[i]);
 	for (size_t i = 0; i < found->n_queues; i++)
@@ -237,8 +291,8 @@ add_discovered(struct project *p)
 		    found->omitted, DISCOVERY_SERVICES_MAX);
 	if (found->n + found->n_queues == 0 && p->proposals->n == 0)
 		buf_add_c(&p->report,
-		    "Prometheus has no histogram of request durations, so the target is an "
-		    "example. For other metrics, see regent help metric-sources.\n");
+		    "Prometheus has no histogram of request durations. For other metrics, "
+		    "see regent help metric-sources.\n");
 	buf_printf(&p->config, "prometheus-url: %s\n", scaffold_quote(p->arena, source.url));
 	add_path_key(p, "prometheus-headers", source.headers);
 	add_path_key(p, "prometheus-pki", source.pki);
@@ -263,8 +317,18 @@ write_project(struct project *p)
 	struct diag diag = { 0 };
 
 	add_other_proposals(p);
-	if (p->first == NULL)
-		add_service(p, &(struct service){ .name = "checkout", .instances = 2 });
+	if (p->first == NULL) {
+		buf_add_c(&p->report, "The target checkout is an example.\n");
+		add_service(p,
+		    &(struct service){
+			.name = "checkout", .instances = 2, .slo_ms = DISCOVERY_IDLE_SLO_MS });
+	}
+	if (p->lacks_concurrency) {
+		buf_printf(&p->report,
+		    "\nSet `concurrency` in %s/targets.yaml.\n" CONCURRENCY_HELP "\n", dir);
+		buf_add_c(&p->targets, "\n");
+		add_comment(&p->targets, CONCURRENCY_HELP);
+	}
 	if (scaffold_write(p->arena, "project.in", dir,
 		(struct scaffold_value[]){ { "POOLS", buf_cstr(&p->pools) },
 		    { "REGION", p->options.region }, { "AGENT", p->options.agent },

@@ -68,6 +68,15 @@ count_or(struct value result, const char *name, unsigned fallback)
 	return (unsigned)MIN(wire_u64_or(result, name, fallback), (uint64_t)SCALE_REPLICAS_MAX);
 }
 
+static const char *
+resource_scope(const struct plugin_proposals *found, const char *resource)
+{
+	const char *first = strchr(resource, '/'), *last = strrchr(resource, '/');
+
+	return first == last ? found->space :
+			       arena_strndup(found->arena, first + 1, (size_t)(last - first - 1));
+}
+
 static struct plugin_proposal
 propose(const struct plugin_proposals *found, const char *plugin, struct value result)
 {
@@ -81,6 +90,7 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 	struct plugin_proposal proposal = {
 		.kind = printable(arena, wire_str_or(result, "kind", STR("deployment"))),
 		.name = printable(arena, wire_str_or(result, "name", value_str(resource))),
+		.scope = resource_scope(found, printable(arena, value_str(resource))),
 		.summary = arena_printf(arena, "%s: %u replica%s%s%s",
 		    printable(arena, value_str(resource)), requested, requested == 1 ? "" : "s",
 		    autoscaler[0] == '\0' ?
@@ -89,8 +99,13 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 		    autoscaler),
 		.has_metrics = metrics.tag == VALUE_ARRAY && metrics.len != 0,
 	};
+	struct value aliases = wire_get(result, "aliases");
 	struct buf spec = { 0 };
 
+	for (uint32_t i = 0; aliases.tag == VALUE_ARRAY && i < aliases.len; i++)
+		if (aliases.items[i].tag == VALUE_STRING)
+			avec_push(arena, &proposal.aliases,
+			    printable(arena, value_str(aliases.items[i])));
 	buf_printf(&spec,
 	    "    mode: observe\n    min: %u\n    max: %u\n"
 	    "    actuator: {agent: \"%s\", plugin: \"%s\", resource: %s}\n",
@@ -136,21 +151,6 @@ plugin_proposals_add(struct plugin_proposals *found, const char *plugin, struct 
 			found->items[found->n++] = propose(found, plugin, results.items[i]);
 	}
 	return OK;
-}
-
-struct plugin_proposal *
-plugin_proposals_find(struct plugin_proposals *found, const char *name)
-{
-	struct plugin_proposal *match = NULL;
-
-	for (size_t i = 0; i < found->n; i++) {
-		if (found->items[i].is_used || strcmp(found->items[i].name, name) != 0)
-			continue;
-		if (match != NULL)
-			return NULL;
-		match = &found->items[i];
-	}
-	return match;
 }
 
 /* -- The child process ---------------------------------------------------- */

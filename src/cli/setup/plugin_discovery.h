@@ -8,6 +8,8 @@ enum { PLUGIN_PROPOSALS_MAX = 500 };
 
 struct plugin_proposal {
 	const char *kind, *name; /* The plugin's texts, which may not be valid names. */
+	const char *scope; /* SCOPE of a resource PLATFORM/SCOPE/NAME, or else the namespace. */
+	VEC(const char *) aliases; /* Its other names in proxies and in Prometheus. */
 	const char *spec; /* YAML lines, indented for an entry of `targets`. */
 	const char *summary; /* The resource, its size and its autoscaler, safe to print. */
 	bool has_metrics;
@@ -32,6 +34,3 @@ MUST_CHECK enum err plugins_discover(struct plugin_proposals *found, const char 
  * error, or ERR_SYNTAX, ERR_LIMIT or ERR_INVAL for a malformed response. */
 MUST_CHECK enum err plugin_proposals_add(struct plugin_proposals *found, const char *plugin,
     struct str response, struct diag *diag);
-
-/* Returns the unused proposal called `name`, or NULL if there is none or more than one. */
-struct plugin_proposal *plugin_proposals_find(struct plugin_proposals *found, const char *name);

@@ -38,6 +38,7 @@ struct explain {
 	char rules_error[DIAG_TEXT_MAX];
 	/* The evaluation for the current moment. */
 	struct value now;
+	bool own_policy; /* the region's bundle replaces the built-in scaling policy */
 	/* The latest Prometheus results, if this member leads. */
 	bool has_queried;
 	struct value queried;
@@ -401,6 +402,9 @@ explain_target_now(struct explain *explain)
 	struct diag diag = { 0 };
 	enum err e = now_tick(explain, &policy, arena, &tick, &diag);
 
+	explain->own_policy = e == OK && policy_for_scaling(&tick.active) != policy_default();
+	if (e == OK && !explain->has_queried)
+		e = err_set(&diag, ERR_BUSY, "waiting for the leader's first Prometheus results");
 	if (e == OK) {
 		windows_lock(get_handlers(explain->request)->windows);
 		observed = windows_get_observed(get_handlers(explain->request)->windows,
@@ -499,11 +503,8 @@ explain_run(void *data)
 		return; /* only the past was requested */
 	if (explain->kind == ROW_CIRCUIT)
 		explain_circuit_now(explain);
-	else if (explain->has_queried)
-		explain_target_now(explain);
 	else
-		IGNORE_RESULT(snprintf(explain->now_error, sizeof(explain->now_error),
-		    "waiting for the leader's first Prometheus results"));
+		explain_target_now(explain);
 }
 
 /* On the event loop */
@@ -559,6 +560,7 @@ explain_done(void *data)
 		{ "newest", explain->newest }, { "decision", explain->decision.raw },
 		{ "rules", explain->rules }, { "explanation", explain->reasons },
 		{ "rules_error", row_text(str_from_c(explain->rules_error)) },
+		{ "own_policy", explain->own_policy ? value_bool(true) : VALUE_UNDEF },
 		{ "data_changed", explain->other_data ? value_bool(true) : VALUE_UNDEF }),
 	    0);
 }

@@ -31,6 +31,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
+import yaml
 from harness.fleet import OK, Fleet, free_port, run_regent, wait_until, write
 
 PYTHON = "/usr/bin/python3"  # Only this interpreter finds Debian's modules.
@@ -349,14 +350,16 @@ def start_services(host, cases, prometheus_port, scrapes_proxy):
     )
 
 
-def start_regent(fleet, url, folder):
-    """Applies the targets of `regent init`, with no change but the mode."""
+def start_regent(fleet, url, cases, folder):
+    """Applies the targets of `regent init`, with no change but the mode and `concurrency`."""
     result = run_regent("init", f"{fleet.home}/shop", "--prometheus", url)
     assert result.code == OK, result
     with open(f"{fleet.home}/shop/targets.yaml", encoding="utf-8") as file:
-        targets = write(
-            folder, "targets.yaml", file.read().replace("mode: observe", "mode: enforce")
-        )
+        manifest = yaml.safe_load(file)
+    for case in cases:
+        spec = manifest["targets"][f"local/shop/deployment/{case.name}"]
+        spec.update(mode="enforce", concurrency=case.server.workers)
+    targets = write(folder, "targets.yaml", yaml.dump(manifest))
     fleet.start()
     fleet.agent(
         "node-1",
@@ -385,7 +388,7 @@ async def actuate(host, cases, end):
 
 async def control(host, fleet, cases, options, url):
     await host.sleep_until(-options.lead)
-    await asyncio.to_thread(start_regent, fleet, url, options.timelines)
+    await asyncio.to_thread(start_regent, fleet, url, cases, options.timelines)
     for case in cases:
         write(options.timelines, case.name, "")
     for at in range(LINE_S - options.lead, options.duration, LINE_S):
