@@ -555,12 +555,16 @@ use_proxy_counter(struct session *s, const struct candidate *c, struct service *
 	return e;
 }
 
-/* Returns a query for an hour's median, which keeps a recent overload out of the SLO. */
-static const char *
-usual(struct arena *arena, const char *latency)
+/* Queries an hour's median, which keeps a recent overload out of the SLO. A service that is under
+ * a minute old has only its current latency. */
+static enum err
+query_usual(struct session *s, const char *latency, double *ret, struct diag *diag)
 {
-	return arena_printf(arena, "quantile_over_time(0.5, ((%s) > 0)[1h:1m]) or (%s)", latency,
-	    latency);
+	enum err e = query(s,
+	    arena_printf(s->arena, "quantile_over_time(0.5, ((%s) > 0)[1h:1m])", latency), ret,
+	    diag);
+
+	return e == OK && *ret == 0 ? query(s, latency, ret, diag) : e;
 }
 
 /* Proposes the first boundary with a margin over the p99. Wide buckets exaggerate the p99, so
@@ -572,12 +576,10 @@ propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 	struct arena *arena = s->arena;
 	struct value boundaries = VALUE_UNDEF;
 	double p99_ms, mean_ms = 0, wanted_ms;
-	enum err e = query(s, usual(arena, request_histogram_p99(arena, &h->selector)), &p99_ms,
-	    diag);
+	enum err e = query_usual(s, request_histogram_p99(arena, &h->selector), &p99_ms, diag);
 
 	if (e == OK)
-		e = query(s, usual(arena, request_histogram_mean(arena, &h->selector)), &mean_ms,
-		    diag);
+		e = query_usual(s, request_histogram_mean(arena, &h->selector), &mean_ms, diag);
 	if (e == OK)
 		e = query_series(s,
 		    arena_printf(arena, "sort(%s)", slo_buckets_query(arena, &h->selector)),
@@ -739,13 +741,15 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 		e = find_pools(s, &pools[i], diag);
 	for (size_t i = 0; e == OK && i < s->candidates.n; i++) {
 		struct candidate *c = &s->candidates.items[i];
-		bool has_room = ret->n < DISCOVERY_SERVICES_MAX;
+		bool fits = ret->n < DISCOVERY_SERVICES_MAX &&
+		    (c->job == NULL || strlen(c->job->matchers) < REQUEST_HISTOGRAM_MAX) &&
+		    (c->proxy == NULL || strlen(c->proxy_matchers) < REQUEST_HISTOGRAM_MAX);
 
 		if (c->job == NULL && !has_proxy_histogram(c))
 			continue;
-		if (has_room)
+		if (fits)
 			e = measure(s, c, diag);
-		if (has_room && strlen(c->service.histogram) <= REQUEST_HISTOGRAM_MAX)
+		if (fits && strlen(c->service.histogram) <= REQUEST_HISTOGRAM_MAX)
 			ret->items[ret->n++] = c->service;
 		else
 			ret->omitted++;
