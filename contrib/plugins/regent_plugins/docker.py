@@ -25,6 +25,7 @@ STOP_TIMEOUT_S = 10  # Docker's default, for a service without stop_grace_period
 TOO_MANY_REQUESTS = 429
 ROLLBACK_WINDOW_S = 3600  # Long enough to notice a bad release. It costs only surplus replicas.
 STOP_WINDOW_S = 3600  # Longer than usual grace periods. It ends the wait for an ignored signal.
+ROLLOUT_STEP_S = 300  # Without a new container for this long, mixed versions are meant to stay.
 RELOAD_SIGNALS = ("1", "10", "12")  # SIGHUP, SIGUSR1 and SIGUSR2 do not ask a container to stop.
 STOP_EXIT_CODES = (0, 137, 143)  # A clean exit, SIGKILL and SIGTERM.
 
@@ -213,6 +214,16 @@ def is_ready(container):
     )
 
 
+def is_rolling_out(replicas):
+    """Returns true while a deployment starts containers of a new version beside the old ones."""
+    versions = {
+        (each.get("ImageID"), each["Labels"].get(LABEL + "config-hash")) for each in replicas
+    }
+    return len(versions) > 1 and any(
+        time.time() - each.get("Created", 0) < ROLLOUT_STEP_S for each in replicas
+    )
+
+
 def number(container):
     return int(container["Labels"][LABEL + "container-number"])
 
@@ -297,6 +308,9 @@ class Compose:
         }
         if deploying := self.deployment(containers):
             result["deploying"] = deploying
+            if is_rolling_out(replicas):
+                # The count includes the deployment's surplus, which nobody has asked to keep.
+                del result["requested"]
         elif problem := self.preflight_problem(api, containers):
             result["problem"] = problem
         return result
@@ -306,6 +320,8 @@ class Compose:
         # Compose gives a replacement a temporary name, which starts with the old container's ID.
         if any(re.match("/[0-9a-f]{12}_", name) for each in containers for name in each["Names"]):
             return "docker compose up is replacing containers, or was interrupted"
+        if is_rolling_out(Compose.replicas(containers)):
+            return "containers of several versions are running"
         return None
 
     def preflight_problem(self, api, containers):

@@ -56,7 +56,7 @@ class Engine(socketserver.ThreadingUnixStreamServer):
                 "Labels": each["Config"]["Labels"],
                 "State": each["State"]["Status"],
                 "Status": each["Text"],
-                "Created": 1,
+                "Created": each.get("CreatedAt", 1),
                 "Image": each["Config"]["Image"],
                 "ImageID": each["Image"],
                 "NetworkSettings": each["NetworkSettings"],

@@ -215,6 +215,18 @@ def test_compose_refuses_single_containers_and_waits_for_a_deployment(engine, pl
     assert not writes(engine)
 
 
+def test_surplus_of_a_rolling_deployment_is_not_a_requested_count(engine, plugin, compose):
+    compose()
+    plugin.scale(WEB, 3)
+    new = container(engine, "web-3")
+    new.update(Image="sha256:next", CreatedAt=int(time.time()))
+    observed = plugin.observe(WEB)
+    assert "deploying" in observed and "requested" not in observed
+    assert "busy" in plugin.scale(WEB, 2)
+    new["CreatedAt"] -= 600  # The versions are meant to run side by side.
+    assert plugin.observe(WEB)["requested"] == 3
+
+
 @pytest.mark.main_path
 def test_swarm_changes_only_the_count_and_only_of_the_version_it_read(engine, plugin):
     service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
