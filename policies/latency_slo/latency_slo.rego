@@ -7,7 +7,7 @@
 #
 # Latency stays flat until just before saturation, so it cannot show that a replica is
 # spare. The size that the load needs comes from CPU utilization, or else from the
-# forecast, and a burn adds replicas on top of it.
+# target's `concurrency`, and a burn adds replicas on top of it.
 #
 # data.slo holds the objectives, for all targets ("*") and by deployment name:
 #
@@ -119,8 +119,8 @@ admitted := max([0.1, 1 - recent.rejected_rate]) if {
 # The replicas that the load needs. Undefined if nothing shows the spare capacity.
 needed := ((ready * recent.cpu_avg) / admitted) / config.cpu if {
 	ready > 0
-} else := input.forecast.replicas if {
-	is_number(input.forecast.replicas)
+} else := (input.capacity.rate * input.capacity.call_time_s) / (config.cpu * input.spec.concurrency) if {
+	is_number(input.capacity.call_time_s)
 } else := 0 if {
 	long.request_rate == 0
 }

@@ -81,9 +81,9 @@ test_load_scales_out_before_the_budget_burns if {
 	desired(object.union(at_cpu(0.7), {"rejected_rate": 0.5}), both(0)) == 8
 }
 
-test_without_cpu_the_forecast_gives_the_size if {
+test_without_cpu_the_concurrency_gives_the_size if {
 	n := latency_slo.desired_replicas with data.slo as objectives
-		with input as object.union(request(both(0), both(0)), {"forecast": {"replicas": 2}})
+		with input as object.union(request(both(0), both(0)), {"capacity": {"rate": 28, "call_time_s": 0.2}, "spec": {"concurrency": 4}})
 	n == 3
 }
 

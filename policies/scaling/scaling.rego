@@ -1,9 +1,11 @@
 # The default scaling policy. It is built into Regent, and scales the targets of every
 # region whose bundle has no scaling policy. The target's spec selects the method:
 #
-#   metrics   the formula of the Kubernetes HPA, for each entry
-#   slo       the forecaster's recommendation, which tunes itself to the SLO
-#   neither   the forecaster's recommendation, from whatever the target reports
+#   concurrency   the forecast calls in service, over 70% of what a replica serves at once
+#   metrics       the formula of the Kubernetes HPA, for each entry that has a goal
+#   neither       the current size, until an overload has measured a replica's limit
+#
+# A symptom, such as a missed SLO, also gets a step, unless the spec has nothing but goals.
 #
 # The highest proposal wins. Without any evidence the result is undefined, and the size
 # does not change. The guards apply the spec's min and max afterwards.
@@ -22,12 +24,8 @@ down_tolerance := input.spec.settings.scale_down.tolerance / 100 if input.spec.s
 
 else := tolerance
 
-# These two apply until the forecaster has learned the capacity of a replica.
-fallback_cpu := 0.7
-
-latency_limit_ms := input.spec.slo.p99_latency_ms if input.spec.slo
-
-else := 1000
+# The share of a replica's limit that the forecast load may use.
+utilization := 0.7
 
 # Regent rejects a proposal above 100000 replicas as a mistake.
 desired_replicas := min([max([replicas | some replicas in proposals]), 100000])
@@ -41,37 +39,50 @@ recommendations[concat("/", ["metrics", name])] := replicas if {
 
 recommendations["activation"] := 0 if inactive
 
-recommendations["forecast"] := input.forecast.replicas if self_tuning
+recommendations["concurrency"] := for_total(calls_in_service / (utilization * limit)) if self_tuning
 
-recommendations["offered_work"] := offered_work if uses_fallback
+recommendations["unknown_limit"] := without_statement if lacks_statement
 
-recommendations["latency"] := by_latency if uses_latency
+# A scale-in that was followed by a symptom is undone.
+recommendations["undo"] := input.capacity.undo_replicas if self_tuning
+
+# The guard scale_out_check undoes this step unless it helps.
+recommendations["step"] := input.capacity.step_replicas if self_tuning
+
+recommendations["first_replica"] := 1 if {
+	current == 0
+	has_backlog
+}
 
 # A hold blocks scale-in, but not scale-out.
 holds["missing_metrics"] := current if count(missing) > 0
 
-holds["symptoms"] := current if {
-	uses_fallback
-	count(symptoms) > 0
+holds["symptom"] := current if {
+	input.capacity.symptom
+	self_tuning
 }
 
-# A forecast of no load does not show that the replicas are unneeded.
+# The absence of calls does not show that the replicas are unneeded.
 holds["not_ready"] := current if {
-	recommendations.forecast < current
 	input.ready_replicas == 0
+	current > 0
+	sized_by_calls
 }
 
 holds["backlog"] := current if {
-	recommendations.forecast < current
-	input.forecast.load == 0
+	input.capacity.rate == 0
+	sized_by_calls
 	some name, value in input.metrics
-	not name in {"cpu_avg", "memory_avg", "request_rate", "error_rate", "slow_rate", "rejected_rate"} | latencies
+	not name in built_in_metrics
 	value > 0
 }
 
 # Sizes and metrics
 
-latencies := {"p99_latency_ms", "mean_latency_ms", "scrape_duration_ms"}
+built_in_metrics := {
+	"cpu_avg", "memory_avg", "request_rate", "error_rate", "slow_rate", "rejected_rate",
+	"p99_latency_ms", "mean_latency_ms", "scrapes_answered", "scrapes_timed_out",
+}
 
 current := input.current_replicas if input.current_replicas >= 0
 
@@ -147,6 +158,8 @@ tracked[name] := replicas_for(name, entry, offered(name)) if some name, entry in
 # That result does not include rejected calls.
 replicas_for(name, entry, value) := min([round_up(value / entry.per_replica), current]) if entry.running
 
+else := for_total(forecast_load / (admitted(name) * goal(entry))) if is_forecast(name, entry)
+
 else := track(entry, value) if not input.hpa_replicas[name]
 
 else := max([input.hpa_replicas[name], track(entry, value)]) if {
@@ -185,11 +198,9 @@ missing contains name if {
 	not tracked[name]
 }
 
-missing contains "the load for the SLO" if {
-	input.spec.slo
-	uses_fallback
-	not offered_work
-	not by_latency
+missing contains "the rate and the mean time of the calls" if {
+	input.spec.concurrency
+	not calls_in_service
 }
 
 # Activation thresholds, as in KEDA
@@ -218,6 +229,8 @@ inactive if {
 
 # Self-tuning
 
+self_tuning if input.spec.concurrency
+
 self_tuning if input.spec.slo
 
 self_tuning if count(entries) == 0
@@ -226,54 +239,65 @@ self_tuning if input.spec.metrics[_].forecast
 
 self_tuning if input.spec.metrics[_].drain
 
-uses_fallback if {
-	not input.forecast.replicas
+# The calls that one replica can serve at once. A measurement overrules the statement.
+limit := input.capacity.measured_limit if input.capacity.measured_limit
+
+else := input.spec.concurrency
+
+has_backlog if {
+	some entry in input.spec.metrics
+	entry.drain
+	metric(entry.name) > object.get(entry, "activation", 0)
+}
+
+# A forecast never quite reaches zero, and must not keep the last replica of an idle target.
+forecast_load := 0 if {
+	input.spec.min == 0
+	input.forecast.load == 0
+	not has_backlog
+} else := input.forecast.provisioned
+
+call_rate := forecast_load if input.forecast.signal == "request_rate"
+
+else := input.capacity.rate
+
+# This is Little's law.
+calls_in_service := 0 if call_rate == 0
+
+else := call_rate * input.capacity.call_time_s
+
+is_forecast(name, entry) if {
+	name == input.forecast.signal
 	self_tuning
+	goal(entry)
 }
 
-# Low CPU does not show that a replica could serve more.
-offered_work := max([for_ratio(offered("cpu_avg") / fallback_cpu), current])
+# The forecast of these metrics omits the calls that a circuit rejects.
+admitted(name) := max([0.1, 1 - rejected]) if name in {"cpu_avg", "request_rate"}
 
-uses_latency if {
-	uses_fallback
-	not metric("cpu_avg")
+else := 1
+
+goal(entry) := entry.per_replica if entry.per_replica
+
+else := entry.utilization / 100
+
+lacks_statement if {
+	not limit
+	count(entries) == 0
 }
 
-# Latency is a poor measure of the replicas needed, so each step is limited, but
-# large enough to exceed the tolerance. Rejected calls are demand if the admitted ones
-# succeed. Errors are not.
-by_latency := for_ratio(min([metric("p99_latency_ms") / latency_limit_ms, 1.5]) / (1 - tolerance)) if {
-	"high latency" in symptoms
-} else := for_ratio(min([1 / (1 - rejected), 2]) / (1 - tolerance)) if {
-	symptoms == {"rejected calls"}
-	rejected < 0.9
-} else := max([input.current_replicas - 1, 0]) if {
-	idle
-} else := input.current_replicas if metric("p99_latency_ms")
+sized_by_calls if recommendations.concurrency
 
-# A queue worker receives no calls either, so every gauge must be zero as well.
-idle if {
-	metric("request_rate") == 0
-	every name, value in object.remove(input.metrics, {"memory_avg", "scrape_duration_ms"}) {
-		value == 0
-		name != "p99_latency_ms"
-	}
-}
+sized_by_calls if recommendations.unknown_limit
 
-symptoms contains "errors" if metric("error_rate") > 0.01
-
-symptoms contains "rejected calls" if rejected > 0.01
-
-# Without an SLO, only the forecaster can tell a slow call from a long one.
-symptoms contains "high latency" if {
-	metric("p99_latency_ms") > latency_limit_ms
-	not learns_latency
-}
-
-learns_latency if {
-	input.forecast
-	not input.spec.slo
-}
+# Nothing shows that fewer replicas would do, unless there are no calls at all. Replicas
+# that were added against a fault which then ended by itself are removed again.
+without_statement := 0 if {
+	input.spec.min == 0
+	input.capacity.rate == 0
+} else := input.capacity.resting_replicas if {
+	input.capacity.resting_replicas
+} else := current if count(input.metrics) > 0
 
 # Reasons
 
@@ -297,16 +321,56 @@ reasons contains describe(name, entries[name]) if some name, _ in tracked
 
 reasons contains "no metric is above its activation threshold" if inactive
 
-reasons contains input.forecast.summary if recommendations.forecast
+reasons contains sprintf("%s is forecast to reach %v%% of its current total", [name, round((100 * input.forecast.provisioned) / input.forecast.load)]) if {
+	some name, entry in entries
+	is_forecast(name, entry)
+	input.forecast.provisioned > 1.05 * input.forecast.load
+}
 
-reasons contains sprintf("sized by CPU: %v%% with a target of %v%%", [percent(metric("cpu_avg")), percent(fallback_cpu)]) if recommendations.offered_work
+# Returns a number with about three significant digits.
+short(x) := round(x * 10) / 10 if x >= 10
 
-reasons contains sprintf("sized by latency alone: p99 is %v ms with a limit of %v ms", [ceil(metric("p99_latency_ms")), latency_limit_ms]) if recommendations.latency
+else := round(x * 100) / 100 if x >= 1
+
+else := rounded(x)
+
+limit_text := sprintf("a measured limit of %v", [short(limit)]) if input.capacity.measured_limit
+
+else := sprintf("concurrency %v", [limit])
+
+rate_text := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rate > 1.05 * input.capacity.rate
+
+else := sprintf("%v calls/s", [short(call_rate)])
+
+reasons contains sprintf("%s x %v s / (%v%% of %s) = %v replicas", [rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text, short(needed)]) if {
+	recommendations.concurrency > 0
+	needed := calls_in_service / (utilization * limit)
+}
 
 reasons contains "the target receives no calls" if {
-	recommendations.latency
-	idle
+	call_rate == 0
+	sized_by_calls
+	not holds.symptom
 }
+
+reasons contains "the size does not follow the load, because the target states neither concurrency nor a goal in metrics" if recommendations.unknown_limit > 0
+
+symptom_texts := {
+	"slower_calls": "calls take longer than normal",
+	"missed_slo": "calls miss the SLO",
+	"failed_calls": "calls fail",
+	"at_limit": "the replicas are at their limit",
+	"collapse": "hardly any call succeeds",
+	"stalled_scrapes": "scrapes of running replicas time out",
+}
+
+response := sprintf("the next step is %v replicas", [desired_replicas]) if recommendations.step == desired_replicas
+
+else := "the last scale-in is undone" if recommendations.undo
+
+else := "no replica is removed"
+
+reasons contains sprintf("%s, so %s", [symptom_texts[input.capacity.symptom], response]) if holds.symptom
 
 reasons contains sprintf("%v%% of the calls are rejected", [percent(rejected)]) if rejected > 0.01
 
@@ -315,8 +379,3 @@ reasons contains sprintf("no scale-in without %s", [concat(", ", missing)]) if h
 reasons contains "no scale-in while no replica is ready" if holds.not_ready
 
 reasons contains "no scale-in while a gauge shows waiting work" if holds.backlog
-
-reasons contains sprintf("no scale-in during %s", [concat(", ", symptoms)]) if {
-	holds.symptoms
-	desired_replicas == current
-}

@@ -8,7 +8,17 @@ queue := {"name": "queue_depth", "per_replica": 100}
 
 slo := {"p99_latency_ms": 500, "budget": 0.01}
 
-forecast := {"forecast": {"replicas": 7, "summary": "load 410/s needs 7 replicas"}}
+# With a concurrency of 4, these 18 calls in service need 7 replicas.
+forecast := {
+	"forecast": {"signal": "request_rate", "load": 90, "provisioned": 90},
+	"capacity": {"rate": 90, "call_time_s": 0.2},
+}
+
+stated := {"concurrency": 4}
+
+calls := {"request_rate": 90}
+
+with_capacity(fields) := object.union(forecast, {"capacity": fields})
 
 # Returns the input of a target with ten replicas, overridden by `more`.
 target(spec, metrics, more) := object.union({"current_replicas": 10, "spec": spec, "metrics": metrics}, more)
@@ -44,7 +54,7 @@ test_result_for_the_pods_applies_unless_rejected_calls_need_more if {
 }
 
 test_scrape_without_a_target_value_is_self_tuning if {
-	desired({"metrics": [{"name": "request_rate", "scrape": {}}]}, {"request_rate": 410}, forecast) == 7
+	desired({"concurrency": 4, "metrics": [{"name": "request_rate", "scrape": {}}]}, {"request_rate": 410}, forecast) == 7
 }
 
 test_per_replica_divides_the_total if {
@@ -95,14 +105,12 @@ test_rejected_calls_are_demand if {
 	desired({"metrics": [cpu]}, {"cpu_avg": 0.7, "rejected_rate": 0.5}, {}) == 20
 	desired({"metrics": [{"name": "request_rate", "per_replica": 10}]}, {"request_rate": 100, "rejected_rate": 0.75}, {}) == 40
 	desired({"metrics": [queue]}, {"queue_depth": 1000, "rejected_rate": 0.5}, {}) == 10
-	desired({}, {"cpu_avg": 0.7, "rejected_rate": 0.5}, {}) == 20
-	desired({}, {"p99_latency_ms": 50, "rejected_rate": 0.25}, {}) == 15
 }
 
 test_open_circuit_neither_adds_nor_removes if {
 	open := {"request_rate": 0, "rejected_rate": 1}
 	not desired({"metrics": [{"name": "request_rate", "per_replica": 10}]}, open, {})
-	not desired({}, open, {})
+	desired({}, open, {}) == 10
 	desired({}, object.union(open, {"cpu_avg": 0.02}), {}) == 10
 }
 
@@ -115,7 +123,7 @@ test_missing_metric_blocks_only_scale_in if {
 	desired({"metrics": [cpu, queue]}, {"cpu_avg": 0.1}, {}) == 10
 	desired({"metrics": [cpu, queue]}, {"cpu_avg": 0.1, "queue_depth": -1}, {}) == 10
 	desired({"metrics": [cpu, queue]}, {"cpu_avg": 1.4}, {}) == 20
-	desired({"metrics": [queue], "slo": slo}, {"queue_depth": 0}, {}) == 10
+	desired({"metrics": [queue], "concurrency": 4}, {"queue_depth": 0}, {}) == 10
 }
 
 test_missing_metric_keeps_the_last_decision_of_an_unobserved_target if {
@@ -129,62 +137,74 @@ test_missing_metric_keeps_the_last_decision_of_an_unobserved_target if {
 test_undefined_without_evidence if {
 	every spec in [{}, {"metrics": [cpu]}, {"slo": slo}] {
 		not desired(spec, {}, {})
-		not desired(spec, {"error_rate": 1, "request_rate": 50}, {})
+	}
+	not desired({"metrics": [cpu]}, calls, {})
+	not desired(stated, calls, {})
+}
+
+test_concurrency_sizes_for_the_forecast_calls_in_service if {
+	desired(stated, calls, forecast) == 7
+	reasons(stated, calls, forecast) == {"90 calls/s x 0.2 s / (70% of concurrency 4) = 6.43 replicas"}
+	desired(stated, calls, object.union(forecast, {"forecast": {"provisioned": 180}})) == 13
+	desired(stated, calls, object.union(forecast, {"current_replicas": 6})) == 6
+}
+
+test_measured_limit_overrules_any_statement if {
+	every spec in [{}, stated, {"slo": slo, "metrics": [{"name": "request_rate", "per_replica": 50}]}] {
+		desired(spec, calls, with_capacity({"measured_limit": 2})) == 13
 	}
 }
 
-test_forecast_is_used_unchanged if {
-	troubled := {"cpu_avg": 0.9, "error_rate": 0.5, "p99_latency_ms": 9000}
-	every spec in [{}, {"metrics": []}, {"slo": slo}] {
-		desired(spec, troubled, forecast) == 7
-		reasons(spec, troubled, forecast) == {forecast.forecast.summary}
+test_goal_with_an_slo_applies_to_the_forecast if {
+	more := {"forecast": {"signal": "cpu_avg", "load": 7, "provisioned": 14}}
+	desired({"metrics": [cpu], "slo": slo}, {"cpu_avg": 0.7}, more) == 20
+	desired({"metrics": [cpu], "slo": slo}, {"cpu_avg": 0.7, "rejected_rate": 0.5}, more) == 40
+}
+
+test_symptom_blocks_scale_in_and_gets_its_step if {
+	desired(stated, calls, with_capacity({"symptom": "missed_slo"})) == 10
+	desired(stated, calls, with_capacity({"symptom": "missed_slo", "undo_replicas": 11})) == 11
+	desired({}, calls, with_capacity({"symptom": "collapse", "step_replicas": 20})) == 20
+}
+
+test_reason_names_only_a_step_that_decides if {
+	failing := {
+		"current_replicas": 10,
+		"spec": {"concurrency": 4},
+		"capacity": {"symptom": "failed_calls", "step_replicas": 20, "rate": 100, "call_time_s": 0.1},
 	}
+	"calls fail, so the next step is 20 replicas" in scaling.reasons with input as failing
+	"calls fail, so no replica is removed" in scaling.reasons with input as failing with input.capacity.rate as 1000
 }
 
 test_no_load_is_no_evidence_while_replicas_are_unready_or_work_waits if {
-	none := {"forecast": {"replicas": 0, "load": 0, "summary": "no load"}}
-	desired({}, {"request_rate": 0, "queue_depth": 0}, none) == 0
-	desired({}, {"request_rate": 0, "queue_depth": 5000}, none) == 10
-	desired({}, {"request_rate": 0}, object.union(none, {"ready_replicas": 0})) == 10
+	none := {"capacity": {"rate": 0}}
+	every spec in [stated, {"min": 0}] {
+		desired(spec, {"request_rate": 0, "queue_depth": 0}, none) == 0
+		desired(spec, {"request_rate": 0, "queue_depth": 5000}, none) == 10
+		desired(spec, {"request_rate": 0}, object.union(none, {"ready_replicas": 0})) == 10
+	}
 }
 
-test_metrics_alone_ignore_the_forecast if desired({"metrics": [queue]}, {"queue_depth": 200}, forecast) == 2
+test_goals_alone_ignore_the_forecast_and_the_symptoms if {
+	troubled := with_capacity({"symptom": "collapse", "step_replicas": 20, "measured_limit": 1})
+	desired({"metrics": [queue]}, {"queue_depth": 200}, troubled) == 2
+}
 
-test_metrics_and_slo_take_the_larger if {
-	desired({"metrics": [queue], "slo": slo}, {"queue_depth": 200}, forecast) == 7
-	desired({"metrics": [queue], "slo": slo}, {"queue_depth": 2000}, forecast) == 20
+test_goal_and_concurrency_take_the_larger if {
+	desired({"metrics": [queue], "concurrency": 4}, {"queue_depth": 200}, forecast) == 7
+	desired({"metrics": [queue], "concurrency": 4}, {"queue_depth": 2000}, forecast) == 20
 }
 
 test_metric_may_have_the_name_of_a_recommendation if {
-	desired({"metrics": [{"name": "forecast", "per_replica": 1}], "slo": slo}, {"forecast": 2}, forecast) == 7
+	desired({"metrics": [{"name": "concurrency", "per_replica": 1}], "concurrency": 4}, {"concurrency": 2}, forecast) == 7
 }
 
-test_cpu_only_adds_replicas_until_capacity_is_known if {
-	learning := {"forecast": {"load": 100, "summary": "capacity is unknown"}}
-	desired({}, {"cpu_avg": 0.35, "p99_latency_ms": 50}, learning) == 10
-	desired({}, {"cpu_avg": 0.91, "p99_latency_ms": 50}, learning) == 13
-	reasons({}, {"cpu_avg": 5 / 6}, learning) == {"sized by CPU: 83.3% with a target of 70%"}
-}
-
-test_errors_block_scale_in_and_add_nothing if {
-	desired({}, {"cpu_avg": 0.2, "error_rate": 0.5}, {}) == 10
-	desired({}, {"p99_latency_ms": 50, "error_rate": 0.5}, {}) == 10
-	desired({}, {"p99_latency_ms": 50, "error_rate": 0.5, "rejected_rate": 0.5}, {}) == 10
-	"no scale-in during errors" in reasons({}, {"cpu_avg": 0.2, "error_rate": 0.5}, {})
-}
-
-test_latency_alone_takes_limited_steps if {
-	every latency, replicas in {100: 10, 200: 10, 500: 10, 501: 12, 60000: 17} {
-		desired({"slo": slo}, {"p99_latency_ms": latency}, {}) == replicas
+test_size_is_kept_without_a_statement if {
+	every metrics in [calls, {"cpu_avg": 0.05}, {"cpu_avg": 0.95}, {"p99_latency_ms": 9000}] {
+		desired({"slo": slo}, metrics, forecast) == 10
 	}
-	desired({}, {"p99_latency_ms": 900}, {}) == 10
-	desired({}, {"p99_latency_ms": 10}, {"current_replicas": 1}) == 1
-	reasons({}, {"p99_latency_ms": 2484.5973}, {}) == {"sized by latency alone: p99 is 2485 ms with a limit of 1000 ms"}
-}
-
-test_idle_target_shrinks_unless_a_gauge_shows_work if {
-	desired({}, {"request_rate": 0, "memory_avg": 0.3, "jobs": 0}, {}) == 9
-	not desired({}, {"request_rate": 0, "jobs": 4}, {})
+	desired({"slo": slo}, calls, with_capacity({"resting_replicas": 8})) == 8
 }
 
 test_reasons_name_each_metric if {

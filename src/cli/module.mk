@@ -174,8 +174,6 @@ regent_SOURCES = \
 	src/cli/setup/scaffold.h \
 	src/cli/setup/service_names.c \
 	src/cli/setup/service_names.h \
-	src/cli/setup/slo_buckets.c \
-	src/cli/setup/slo_buckets.h \
 	src/cli/tui/plot.c \
 	src/cli/tui/top.c \
 	src/cli/tui/top_render.c \

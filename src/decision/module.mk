@@ -1,3 +1,4 @@
+EXTRA_DIST += src/decision/forecast/README.md
 # Fused multiply-add would make results depend on the processor.
 noinst_LTLIBRARIES += src/decision/libdecision.la
 src_decision_libdecision_la_CFLAGS = $(AM_CFLAGS) -ffp-contract=off
@@ -29,8 +30,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/evidence.h \
 	src/decision/forecast/capacity.c \
 	src/decision/forecast/observation.c \
-	src/decision/forecast/probe.c \
-	src/decision/forecast/trial.c \
+	src/decision/forecast/steps.c \
+	src/decision/forecast/symptom.c \
 	src/decision/forecast/checkpoint.c \
 	src/decision/forecast/forecast.h \
 	src/decision/forecast/forecaster.c \
@@ -114,7 +115,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/hpa_formula.c \
 	src/decision/scaling/hpa_formula.h \
 	src/decision/scaling/limit_guards.c \
-	src/decision/scaling/no_help_guard.c \
+	src/decision/scaling/capacity_guards.c \
+	src/decision/scaling/symptom.def \
+	src/decision/scaling/trial.c \
+	src/decision/scaling/trial.h \
 	src/decision/scaling/scaling.h \
 	src/decision/scaling/warmup_guard.c \
 	src/decision/scaling/guard_chain.c \

@@ -119,6 +119,7 @@ PUBLIC_HEADERS = {
         "decision/sim/scenario.def",
         "decision/report/report.h",
         "decision/scaling/guard.def",
+        "decision/scaling/symptom.def",
         "decision/target/group_budget.h",
         "decision/breaker/limiter.h",
         "decision/breaker/trip.h",

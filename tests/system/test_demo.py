@@ -103,8 +103,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     demo = start_demo("--controllers=3", f"--port={port}")
     url = demo.expect(rf"http://127.0.0.1:{port}/")[0]
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
-    # The forecast or, before its first reading, the SLO explains the size.
-    assert re.search("provisioning for|sized by latency", scaled[2]), demo.output
+    # The formula or a step against the overload explains the size.
+    assert re.search("70% of concurrency 1|the next step is", scaled[2]), demo.output
     for pattern in (
         "replicas keep up",
         "payments +is repaired",

@@ -487,20 +487,21 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
                 lambda: f"{pattern} in {client('explain', 'target', name).out}",
             )
 
-        path.write_text(path.read_text().replace("500ms", "50ms"))
+        # The exporter shows no pool, so init has asked for the concurrency.
+        targets["local/shop/deployment/checkout"]["concurrency"] = 16
+        path.write_text(yaml.safe_dump({"targets": targets}))
         client("apply", "-f", project)
-        # The exporter overrides the label `job`, so no scrape matches. That is not a problem.
         explains(
             "checkout",
-            r"errors 25%, mean 150 ms, p99 199 ms, [\d.]+ requests/s "
+            r"errors 25%, mean 150 ms, p99 199 ms, [\d.]+ requests/s.* "
             r"\(promql, \d+s ago\)\n(?!Missing)",
         )
         explains("cart", "errors 50%, mean 15 ms, p99 19.9 ms")
         explains("Ann-s--api-", "errors 0%, mean 300 ms, p99 398 ms")
         explains("checkout", r"in observe mode, would run \d+ replicas \(1 running")
-        explains("resizer", "errors 100%, mean 1.5 ms, p99 1.99 ms")
+        explains("resizer", "errors 100%, p99 1.99 ms")  # The mean is of the successful calls.
         Exporter.resizer_is_up = False
-        explains("resizer", r"p99 1.99 ms \(promql.*\nMissing: +request_rate")
+        explains("resizer", r"p99 1.99 ms.* \(promql.*\nMissing: +request_rate")
         wait_until(
             lambda: "idle error_rate: no requests"
             in run_regent(
@@ -716,13 +717,13 @@ def test_scrape_that_times_out_is_reported_with_its_duration(project):
                 "all",
                 lambda m: m["request_rate"] > 0
                 and m["mean_latency_ms"] == pytest.approx(6000)
-                and m["scrape_duration_ms"] < 500,
+                and (m["scrapes_answered"], m["scrapes_timed_out"]) == (1, 0),
             )
-            assert re.search(r"scrape\s+[\d.]+\s+ms", client("explain", "target", "all").out)
+            assert re.search(r"1\s+scrapes\s+answered", client("explain", "target", "all").out)
             exporter.is_free.clear()
-            # The port without a replica must not halve the timeout of 1 s.
+            # The port without a replica refuses its scrapes, which is no timeout.
             wait_metrics(
-                client, "all", lambda m: "request_rate" not in m and m["scrape_duration_ms"] >= 990
+                client, "all", lambda m: "request_rate" not in m and m["scrapes_timed_out"] == 1
             )
 
 

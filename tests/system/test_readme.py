@@ -97,7 +97,8 @@ def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):
         """\
 package scaling
 test_tolerance_and_reservation if {
-    busy := {"current_replicas": 10, "metrics": {"cpu_avg": 0.76}, "spec": {}}
+    spec := {"metrics": [{"resource": "cpu", "utilization": 70}]}
+    busy := {"current_replicas": 10, "metrics": {"cpu_avg": 0.76}, "spec": spec}
     desired_replicas == 11 with input as busy
     desired_replicas == 20 with input as busy with input.spec.parameters as {"reserved": 99}
 }

@@ -49,7 +49,7 @@ set_limit(struct resource *r, const struct wire_target_health *health)
 {
 	static const char *const guards[][3] = {
 		{ "group", "GroupBudget", "the target has used its share of its group's maximum" },
-		{ "scale_out_check", "NoHelp", "more replicas did not improve the metric" },
+		{ "scale_out_check", "NoHelp", "the last scale-out has not helped so far" },
 		{ "freeze", "CircuitOpen", "an open circuit blocks scale-in" },
 	};
 	const struct row_target *row = state_cache_target(r->type->op->cache, health->key);

@@ -50,6 +50,14 @@ metric_entry_has_target(const struct metric_entry *entry)
 	    value_defined(entry->per_replica) || value_defined(entry->value);
 }
 
+double
+metric_entry_goal(const struct metric_entry *entry)
+{
+	/* An entry has at most one of these, and the others read as 0. */
+	return value_to_double(entry->utilization) / 100 + value_to_double(entry->average) +
+	    value_to_double(entry->value) + value_to_double(entry->per_replica);
+}
+
 bool
 metric_entry_only_counts_calls(const struct metric_entry *entry)
 {

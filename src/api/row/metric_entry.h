@@ -51,6 +51,9 @@ bool metric_entry_at(struct value list, uint32_t i, struct metric_entry *ret);
 /* Returns true if the entry has a goal for the HPA's formula, which is any but `drain`. */
 bool metric_entry_has_target(const struct metric_entry *entry);
 
+/* Returns that goal in the unit of the metric, such as 0.7 for a utilization of 70, or 0. */
+double metric_entry_goal(const struct metric_entry *entry);
+
 /* Returns true for a scrape of request_rate without a goal. It supplies the target's calls. */
 bool metric_entry_only_counts_calls(const struct metric_entry *entry);
 

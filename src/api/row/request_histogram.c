@@ -5,15 +5,18 @@
 
 #include "base/clock.h"
 
+/* nginx, Traefik and Caddy record 499 for a call whose client has given up. */
+#define HTTP_FAILED "5..|499"
+
 const struct status_label request_status_labels[] = {
-	{ "code", "5.." },
-	{ "status", "5.." },
-	{ "status_code", "5.." },
-	{ "statusCode", "5.." },
-	{ "http_status", "5.." },
-	{ "response_code", "5.." },
-	{ "http_status_code", "5.." },
-	{ "http_response_status_code", "5.." },
+	{ "code", HTTP_FAILED },
+	{ "status", HTTP_FAILED },
+	{ "status_code", HTTP_FAILED },
+	{ "statusCode", HTTP_FAILED },
+	{ "http_status", HTTP_FAILED },
+	{ "response_code", HTTP_FAILED },
+	{ "http_status_code", HTTP_FAILED },
+	{ "http_response_status_code", HTTP_FAILED },
 	{ "grpc_code", "Unknown|DeadlineExceeded|Internal|Unavailable|DataLoss" },
 	{ NULL, NULL },
 };
@@ -110,47 +113,134 @@ request_histogram_errors(struct arena *arena, const struct request_histogram *h,
 	return query;
 }
 
-/* Returns the PromQL that converts to milliseconds from the unit that ends the name. */
-static const char *
-to_milliseconds(struct str name)
+struct unit {
+	const char *suffix;
+	const char *to_ms; /* The PromQL that converts it to milliseconds. */
+	double per_ms;
+};
+
+/* Returns the unit that ends the name, or else seconds. */
+static const struct unit *
+find_unit(struct str name)
 {
-	static const struct {
-		const char *suffix, *conversion;
-	} units[] = {
-		{ "_seconds", " * 1000" }, { "_milliseconds", "" }, { "_millis", "" },
-		{ "_ms", "" }, { "_microseconds", " / 1e3" }, { "_micros", " / 1e3" },
-		{ "_us", " / 1e3" }, { "_nanoseconds", " / 1e6" }, { "_nanos", " / 1e6" },
-		{ "_ns", " / 1e6" }, { "_rq_time", "" }, /* Envoy */
+	static const struct unit units[] = {
+		{ "_seconds", " * 1000", 1e-3 }, { "_milliseconds", "", 1 }, { "_millis", "", 1 },
+		{ "_ms", "", 1 }, { "_microseconds", " / 1e3", 1e3 }, { "_micros", " / 1e3", 1e3 },
+		{ "_us", " / 1e3", 1e3 }, { "_nanoseconds", " / 1e6", 1e6 },
+		{ "_nanos", " / 1e6", 1e6 }, { "_ns", " / 1e6", 1e6 },
+		{ "_rq_time", "", 1 }, /* Envoy */
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(units); i++)
 		if (str_ends_with(name, str_from_c(units[i].suffix)))
-			return units[i].conversion;
-	return units[0].conversion;
+			return &units[i];
+	return &units[0];
 }
 
 const char *
 request_histogram_p99(struct arena *arena, const struct request_histogram *h)
 {
 	return arena_printf(arena, "histogram_quantile(0.99, sum by (le) (%s))%s",
-	    rate_of(arena, h, "_bucket", ""), to_milliseconds(h->name));
+	    rate_of(arena, h, "_bucket", ""), find_unit(h->name)->to_ms);
 }
 
 const char *
 request_histogram_mean(struct arena *arena, const struct request_histogram *h)
 {
-	return arena_printf(arena, "sum(%s) / sum(%s)%s", rate_of(arena, h, "_sum", ""),
-	    rate_of(arena, h, "_count", ""), to_milliseconds(h->name));
+	struct buf successful = { 0 };
+	const char *query;
+
+	for (const struct status_label *l = request_status_labels; l->name != NULL; l++)
+		buf_printf(&successful, "%s!~\"%s\",", l->name, l->errors);
+	query = arena_printf(arena, "sum(%s) / sum(%s)%s",
+	    rate_of(arena, h, "_sum", buf_cstr(&successful)),
+	    rate_of(arena, h, "_count", buf_cstr(&successful)), find_unit(h->name)->to_ms);
+	buf_fini(&successful);
+	return query;
 }
 
-/* A failed scrape has no series of the histogram, so the instances are those of the last half
- * hour. One that fails at once has been stopped, and would dilute the mean. */
+/* Appends alternatives of a regular expression for the decimals that are at least `number`, and
+ * have as many digits before the point. Each ends with `suffix`. For 0.25 and no suffix, they
+ * match 1 to 9.99, 0.3 to 0.99, and 0.25 to 0.299. */
+static void
+add_at_least(struct buf *regex, const char *number, const char *suffix)
+{
+	int whole = (int)strcspn(number, "."), len = (int)strcspn(number, "e");
+
+	while (len > whole && strchr("0.", number[len - 1]) != NULL)
+		len--;
+	for (int i = 0; i < len; i++) {
+		int lowest = number[i] + (i < len - 1); /* Only the last digit may be equal. */
+
+		if (i == whole || lowest > '9')
+			continue;
+		if (i < whole)
+			buf_printf(regex, "|%.*s[%c-9][0-9]{%d}([.][0-9]*)?%s", i, number, lowest,
+			    whole - 1 - i, suffix);
+		else
+			buf_printf(regex, "|%.*s[.]%.*s[%c-9][0-9]*%s", whole, number,
+			    i - whole - 1, number + whole + 1, lowest, suffix);
+	}
+}
+
+/* PromQL cannot compare a label with a number, so a regular expression selects the buckets from
+ * the limit on. They are cumulative, and the smallest count is that of the lowest one. */
 const char *
-request_histogram_scrape_duration(struct arena *arena, const struct request_histogram *h)
+request_histogram_slow(struct arena *arena, const struct request_histogram *h, double limit_ms)
+{
+	double limit = limit_ms * find_unit(h->name)->per_ms;
+	const char *plain = arena_printf(arena, "%.6f", limit), *query;
+	const char *scientific = arena_printf(arena, "%.9e", limit);
+	int whole = (int)strcspn(plain, ".");
+	struct buf le = { 0 };
+
+	buf_printf(&le, "le=~\"[+]Inf|[0-9]{%d,}([.][0-9]*)?", whole + 1);
+	add_at_least(&le, plain, "");
+	/* Go writes a bound from a million on as 1e+06, which matters for nanoseconds. */
+	if (limit >= 1e5) {
+		add_at_least(&le, scientific, arena_printf(arena, "e[+]%02d", whole - 1));
+		buf_printf(&le, "|.*e[+]%02d", whole);
+	}
+	buf_add_c(&le, "\",");
+	query = arena_printf(arena, "clamp_min(1 - min(sum by (le) (%s)) / sum(%s), 0)",
+	    rate_of(arena, h, "_bucket", buf_cstr(&le)),
+	    rate_of(arena, h, "_bucket", "le=\"+Inf\","));
+	buf_fini(&le);
+	return query;
+}
+
+/* Each bucket becomes a histogram of its own, whose highest quantile is the boundary. */
+const char *
+request_histogram_bounds(struct arena *arena, const struct request_histogram *h)
+{
+	const char *buckets = arena_printf(arena,
+	    "label_replace(count by (le) (" STR_FMT "_bucket{le!='+Inf'," STR_FMT
+	    "}), 'boundary', '$1', 'le', '(.*)')",
+	    STR_ARG(h->name), STR_ARG(h->matchers));
+
+	/* The addend makes up for binary fractions. */
+	return arena_printf(arena,
+	    "floor(histogram_quantile(1, %s or label_replace(%s, 'le', '+Inf', 'le', '.*'))"
+	    "%s + 1e-6)",
+	    buckets, buckets, find_unit(h->name)->to_ms);
+}
+
+const char *
+request_histogram_answered(struct arena *arena, const struct request_histogram *h)
 {
 	return arena_printf(arena,
-	    "avg((scrape_duration_seconds > 0.5 or scrape_duration_seconds and up == 1) and on "
-	    "(job, instance) last_over_time(" STR_FMT "_count{" STR_FMT "}[30m])) * 1000",
+	    "count(count by (job, instance) (" STR_FMT "_count{" STR_FMT "}))", STR_ARG(h->name),
+	    STR_ARG(h->matchers));
+}
+
+/* A failed scrape has no series of the histogram, so the instances are those of the last hour.
+ * A scrape that fails within half a second was refused, which no queue explains. */
+const char *
+request_histogram_timed_out(struct arena *arena, const struct request_histogram *h)
+{
+	return arena_printf(arena,
+	    "sum((scrape_duration_seconds > bool 0.5) * (1 - up) and on (job, instance) "
+	    "last_over_time(" STR_FMT "_count{" STR_FMT "}[1h]))",
 	    STR_ARG(h->name), STR_ARG(h->matchers));
 }
 

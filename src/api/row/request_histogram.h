@@ -15,7 +15,7 @@ struct request_histogram {
 };
 
 /* The labels in which instrumentation libraries put a response's status, and the
- * regular expressions for server errors. The list ends with a NULL name. */
+ * regular expressions for failed calls. The list ends with a NULL name. */
 extern const struct status_label {
 	const char *name, *errors;
 } request_status_labels[];
@@ -35,12 +35,23 @@ const char *request_histogram_errors(struct arena *arena, const struct request_h
 /* Returns PromQL for the 99th percentile, in milliseconds. */
 const char *request_histogram_p99(struct arena *arena, const struct request_histogram *h);
 
-/* Returns the query for the mean latency in milliseconds. */
+/* Returns the query for the mean latency of the successful calls, in milliseconds. */
 const char *request_histogram_mean(struct arena *arena, const struct request_histogram *h);
 
-/* Returns the query for the mean time in milliseconds that a scrape of the histogram takes. */
-const char *request_histogram_scrape_duration(struct arena *arena,
-    const struct request_histogram *h);
+/* Returns the query for the share of the calls that were certainly slower than `limit_ms`: those
+ * above the lowest bucket boundary that is not below it. */
+const char *request_histogram_slow(struct arena *arena, const struct request_histogram *h,
+    double limit_ms);
+
+/* Returns a query with one series for each finite bucket boundary. The values are rounded down to
+ * milliseconds, so each is an SLO that is checked at its boundary. */
+const char *request_histogram_bounds(struct arena *arena, const struct request_histogram *h);
+
+/* Returns the query for the number of instances whose last scrape gave the histogram. */
+const char *request_histogram_answered(struct arena *arena, const struct request_histogram *h);
+
+/* Returns the query for the number of the histogram's instances whose last scrape timed out. */
+const char *request_histogram_timed_out(struct arena *arena, const struct request_histogram *h);
 
 /* Returns true if a histogram's name or selector belongs to a proxy. Its latency then includes
  * the time in the service's socket backlog. */

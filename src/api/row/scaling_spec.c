@@ -49,6 +49,17 @@ scaling_spec_has_reader(const struct row_target_spec *spec, enum metric_reader r
 }
 
 bool
+scaling_spec_states_capacity(const struct row_target_spec *spec)
+{
+	struct metric_entry metric;
+
+	for (uint32_t i = 0; metric_entry_at(spec->metrics, i, &metric); i++)
+		if (metric_entry_has_target(&metric))
+			return true;
+	return spec->concurrency != 0;
+}
+
+bool
 scaling_spec_scrapes_calls(const struct row_target_spec *spec)
 {
 	return scaling_spec_entry(spec, STR("request_rate")).from == METRIC_FROM_SCRAPE;
@@ -68,6 +79,7 @@ static struct value
 with_histogram(struct arena *arena, const struct row_target_spec *spec, struct value queries)
 {
 	struct request_histogram h;
+	double slo_ms, budget;
 
 	if (spec->histogram.len == 0 || request_histogram_parse(spec->histogram, &h, NULL) != OK)
 		return queries;
@@ -77,8 +89,16 @@ with_histogram(struct arena *arena, const struct row_target_spec *spec, struct v
 	    request_histogram_errors(arena, &h, "_count", NULL));
 	queries = with_derived(arena, spec, queries, STR("mean_latency_ms"),
 	    request_histogram_mean(arena, &h));
-	queries = with_derived(arena, spec, queries, STR("scrape_duration_ms"),
-	    request_histogram_scrape_duration(arena, &h));
+	if (scaling_spec_slo(spec, &slo_ms, &budget))
+		queries = with_derived(arena, spec, queries, STR("slow_rate"),
+		    request_histogram_slow(arena, &h, slo_ms));
+	/* The scrapes of a proxy say nothing about the replicas behind it. */
+	if (!request_histogram_is_proxy(h.name)) {
+		queries = with_derived(arena, spec, queries, STR("scrapes_answered"),
+		    request_histogram_answered(arena, &h));
+		queries = with_derived(arena, spec, queries, STR("scrapes_timed_out"),
+		    request_histogram_timed_out(arena, &h));
+	}
 	return with_derived(arena, spec, queries, STR("p99_latency_ms"),
 	    request_histogram_p99(arena, &h));
 }

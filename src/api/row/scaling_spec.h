@@ -41,6 +41,9 @@ uint64_t scaling_spec_paused_replicas(const struct row_target_spec *spec);
 bool scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms,
     double *ret_budget);
 
+/* Returns true if the spec states what a replica can serve, with `concurrency` or a goal. */
+bool scaling_spec_states_capacity(const struct row_target_spec *spec);
+
 /* Returns true if Regent computes the metric `name` itself. */
 bool metric_name_is_builtin(struct str name);
 

@@ -1,23 +1,12 @@
 /* Words the notice of a missing `concurrency` for apply, target put and doctor. */
 #include "cli/admin/capacity_notice.h"
 
-#include "api/row/metric_entry.h"
+#include "api/row/scaling_spec.h"
 
-/* A backlog with `drain` can be converted to replicas only by a goal that is forecast. */
 static bool
 lacks_capacity(const struct row_target_spec *spec)
 {
-	bool has_goal = false, has_forecast_goal = false, has_backlog = false;
-	struct metric_entry entry;
-
-	if (spec->concurrency != 0 || spec->min == spec->max)
-		return false;
-	for (uint32_t i = 0; metric_entry_at(spec->metrics, i, &entry); i++) {
-		has_goal |= metric_entry_has_target(&entry);
-		has_forecast_goal |= metric_entry_has_target(&entry) && entry.forecast;
-		has_backlog |= value_defined(entry.drain);
-	}
-	return has_backlog ? !has_forecast_goal : !has_goal;
+	return spec->min != spec->max && !scaling_spec_states_capacity(spec);
 }
 
 const char *
@@ -28,11 +17,14 @@ capacity_notice(struct arena *arena, struct str key, const struct row_target_spe
 
 	if (!lacks_capacity(spec) || show_value_at(explained, "own_policy").tag == VALUE_TRUE)
 		return NULL;
+	/* The size then follows the load, and the problem capacity_measured says so. */
+	if (value_defined(show_value_at(explained, "now.input.capacity.measured_limit")))
+		return NULL;
 	return arena_printf(arena,
 	    STR_FMT " has no `concurrency`, so the built-in policy does not size it for its load%s",
 	    STR_ARG(key),
 	    value_is_number(proven) ?
-		arena_printf(arena, "; so far, a replica has served up to %.1f calls at once well",
+		arena_printf(arena, "; so far, a replica has served up to %.2f calls at once well",
 		    value_to_double(proven)) :
 		"");
 }

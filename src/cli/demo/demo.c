@@ -24,13 +24,14 @@ enum {
 	LINE_COLUMNS = 100,
 };
 
-/* The target has only bounds and an SLO, like those that `regent init` proposes. */
+/* The target has bounds, a concurrency and an SLO, like those that `regent init` proposes. */
 #define OBJECTS_FORMAT \
 	"targets:\n" \
 	"  " DEMO_REGION "/shop/deployment/checkout:\n" \
 	"    min: 1\n" \
 	"    max: %d\n" \
 	"    replicas: %d\n" \
+	"    concurrency: 1\n" \
 	"    slo: {p99_latency: %dms}\n" \
 	"    actuator: {agent: " DEMO_AGENT "}\n" \
 	"    depends_on: [" DEMO_REGION "/shop/circuit/payments]\n" \
@@ -378,12 +379,11 @@ start(struct demo *demo, struct diag *diag)
 		return diag->code;
 	print_text(
 	    "Started %u controller%s, an agent, and the service checkout, which calls "
-	    "payments.\nCheckout has %d replicas. Each can serve %d requests/s, but Regent is not "
-	    "told that.\nAs `regent init` proposes, it gets only bounds and an SLO: a p99 "
-	    "latency of %d ms.\n"
+	    "payments.\nCheckout has %d replicas. Its target states that each serves one request "
+	    "at a time,\nand sets an SLO: a p99 latency of %d ms.\n"
 	    "Dashboard: http://127.0.0.1:%u/\n",
 	    daemons->n_controllers, daemons->n_controllers == 1 ? "" : "s", SHOP_REPLICAS_INITIAL,
-	    SHOP_REPLICA_RATE, SLO_MS, daemons->controllers[0].http_port);
+	    SLO_MS, daemons->controllers[0].http_port);
 	return OK;
 }
 
@@ -393,8 +393,8 @@ step_scale_out(struct demo *demo, struct diag *diag)
 	const int64_t step_ns = STEP_S * NS_PER_S;
 
 	set_load(demo, BASE_RATE);
-	/* The forecaster needs half a step of calls, and ignores its first step. A rise at the
-	 * start of the second gets the earliest decision, and nearly the same one in every run. */
+	/* The forecaster needs half a step of calls to learn their normal time. A rise at the
+	 * start of the next gets the earliest decision, and nearly the same one in every run. */
 	if (watch_for(demo, step_ns / 2, diag) != OK ||
 	    watch_for(demo, step_ns - clock_wall_ns() % step_ns, diag) != OK)
 		return diag->code;

@@ -3,11 +3,11 @@
 #include <inttypes.h>
 #include <math.h>
 
+#include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 #include "base/region_key.h"
 #include "cli/admin/capacity_notice.h"
 #include "cli/doctor/internal.h"
-#include "cli/setup/slo_buckets.h"
 #include "storage/state/state.h"
 
 /* Each costs the leader an evaluation. The health model covers the failures of all. */
@@ -303,7 +303,7 @@ check_slo(struct doctor *doctor, struct str key, const struct row_target_spec *s
 	    clock_mono_ns() >= doctor->rerun_until_ns)
 		return;
 	slo_ms = floor(slo_ms);
-	boundaries = slo_buckets_query(arena, &h);
+	boundaries = request_histogram_bounds(arena, &h);
 	above_ms = run_query(doctor, key,
 	    arena_printf(arena, "min(%s >= %.0f)", boundaries, slo_ms));
 	if (above_ms == slo_ms)

@@ -65,7 +65,8 @@ add_metric(struct str name, double value, struct buf *out)
 		{ "rejected_rate", "rejected ", "%", 100 },
 		{ "p99_latency_ms", "p99 ", " ms", 1 },
 		{ "mean_latency_ms", "mean ", " ms", 1 },
-		{ "scrape_duration_ms", "scrape ", " ms", 1 },
+		{ "scrapes_answered", "", " scrapes answered", 1 },
+		{ "scrapes_timed_out", "", " scrapes timed out", 1 },
 		{ "cpu_avg", "CPU ", "%", 100 },
 		{ "memory_avg", "memory ", "%", 100 },
 	};

@@ -7,11 +7,11 @@
 
 #include <stdlib.h>
 
+#include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
 #include "cli/setup/service_names.h"
-#include "cli/setup/slo_buckets.h"
 #include "metrics/promql/promql.h"
 #include "net/http/header_file.h"
 
@@ -582,7 +582,7 @@ propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 		e = query_usual(s, request_histogram_mean(arena, &h->selector), &mean_ms, diag);
 	if (e == OK)
 		e = query_series(s,
-		    arena_printf(arena, "sort(%s)", slo_buckets_query(arena, &h->selector)),
+		    arena_printf(arena, "sort(%s)", request_histogram_bounds(arena, &h->selector)),
 		    &boundaries, diag);
 	h->n_buckets = boundaries.tag == VALUE_ARRAY ? boundaries.len : 0;
 	wanted_ms = p99_ms > 0 ? MAX(SLO_MARGIN * p99_ms, (double)SLO_MIN_MS) :

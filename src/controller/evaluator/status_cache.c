@@ -254,7 +254,7 @@ static void
 forecast_add(struct status_object *object, int64_t from_s, int64_t to_s, struct value forecast)
 {
 	static const char *const names[] = { "load", "expected", "provisioned" };
-	bool cpu = value_eq(value_get(forecast, value_string_c("signal")), value_string_c("cpu"));
+	bool cpu = str_starts_with(wire_str_or(forecast, "signal", STR("")), STR("cpu_avg"));
 
 	if (forecast.tag != VALUE_OBJECT)
 		return;

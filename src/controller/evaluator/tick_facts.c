@@ -75,6 +75,9 @@ set_metrics(struct tick_facts *facts, const struct tick_result *result)
 	facts->had_all_metrics |= facts->has_metrics && evidence->missing_metrics == NULL;
 	facts->error_rate = get_metric(metrics, "error_rate", 0);
 	facts->p99_ms = get_metric(metrics, "p99_latency_ms", 0);
+	/* The p99 of a Prometheus histogram is interpolated, whereas its slow calls are counted. */
+	facts->misses_slo = result->spec.slo_ms != 0 && facts->p99_ms > result->spec.slo_ms &&
+	    (result->calls != 0 || get_metric(metrics, "slow_rate", 1) > 0.01);
 	facts->calls = result->calls != 0 && !evidence->queried ?
 	    (double)result->calls :
 	    get_metric(metrics, TICK_QUERY_RATE, INFINITY) * QUERY_RANGE_S;
@@ -93,7 +96,10 @@ set_metrics(struct tick_facts *facts, const struct tick_result *result)
 void
 tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result)
 {
-	struct value activity = wire_get(wire_get(result->input, "forecast"), "activity");
+	struct value capacity = wire_get(result->input, "capacity");
+	/* A mild symptom counts once it has lasted long enough to get a step. */
+	bool is_serious = symptom_is_overload(result->symptom) ||
+	    value_defined(wire_get(capacity, "step_replicas"));
 	struct buf labels = { 0 };
 
 	set_failure(facts, result);
@@ -101,14 +107,10 @@ tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result
 	facts->spec = result->spec;
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
-	set_str(facts, FACT_NO_HELP, guard_reason(result, "scale_out_check"));
-	if (result->spec.self_tuning && value_eq(activity, value_string_c("no_help")))
-		set_text(facts, FACT_NO_HELP,
-		    "a trial with more did not lower the failures or latency");
-	facts->limit_unknown = result->spec.self_tuning && result->desired > result->spec.min &&
-	    value_eq(activity, value_string_c("unknown_limit"));
-	facts->overloaded = result->spec.self_tuning &&
-	    value_eq(activity, value_string_c("overloaded"));
+	facts->proven = get_metric(capacity, "proven", 0);
+	facts->measured_limit = get_metric(capacity, "measured_limit", 0);
+	facts->symptom = result->spec.self_tuning && is_serious ? result->symptom : SYMPTOM_NONE;
+	facts->has_failed_trial = result->has_failed_trial;
 	set_text(facts, FACT_ANOMALY, result->anomaly);
 	set_str(facts, FACT_AGENT,
 	    result->actuator.tag == VALUE_STRING ? value_str(result->actuator) : STR(""));

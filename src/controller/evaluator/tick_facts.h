@@ -8,7 +8,6 @@ enum tick_fact {
 	FACT_QUERY_ERROR,
 	FACT_MISSING_METRICS, /* unless failed queries explain them all */
 	FACT_LOW_COVERAGE,
-	FACT_NO_HELP,
 	FACT_ANOMALY,
 	FACT_SETTINGS_ERROR,
 	FACT_AGENT, /* the actuator that the spec names, or the lease holder */
@@ -24,11 +23,14 @@ struct tick_facts { /* all zeros is empty */
 	/* Targets */
 	struct target_summary spec;
 	double p99_ms; /* 0 if unknown */
+	bool misses_slo;
+	double proven, measured_limit; /* of input.capacity; 0 if unknown */
+	enum symptom symptom; /* none unless the policy acts on it */
 	bool warm; /* the metric windows are full */
 	bool has_metrics, has_source_error;
 	bool lacks_query_result; /* a missing or stale metric comes from a query */
 	bool had_all_metrics; /* at some tick of this leader */
-	bool stuck, budget_unmet, limit_unknown, overloaded;
+	bool stuck, budget_unmet, has_failed_trial;
 
 	/* Circuits */
 	enum breaker_mode mode;

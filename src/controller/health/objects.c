@@ -13,7 +13,6 @@ enum {
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
 	CIRCUIT_HOLD_S = 10,
-	LIMIT_UNKNOWN_S = 600, /* outlasts the pauses between scale-in experiments */
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
 
@@ -114,7 +113,7 @@ check_metrics(const struct object_check *s)
 	} else {
 		return texts[FACT_QUERY_ERROR] != NULL || !facts->has_metrics || !facts->warm;
 	}
-	if (facts->overloaded) {
+	if (symptom_is_overload(facts->symptom)) {
 		lost.remedy =
 		    "The overload probably stalls the scrapes. If the metrics do not return with "
 		    "more replicas, check their source.";
@@ -157,8 +156,7 @@ check_maximum(const struct object_check *s)
 	const struct status_step *step = s->step;
 	bool grouped = strcmp(step->guard, "group") == 0;
 	bool capped = step->proposed > step->desired && facts->spec.min < facts->spec.max;
-	bool slow = facts->spec.slo_ms != 0 && facts->p99_ms > facts->spec.slo_ms &&
-	    facts->calls >= SLO_CALLS_MIN;
+	bool slow = facts->misses_slo && facts->calls >= SLO_CALLS_MIN;
 
 	if (facts->spec.overridden || step->size_unknown || (!capped && !slow) ||
 	    (step->desired < facts->spec.max && !grouped))
@@ -178,27 +176,64 @@ check_maximum(const struct object_check *s)
 }
 
 static void
+check_capacity(const struct object_check *s)
+{
+	const struct tick_facts *facts = s->facts;
+
+	if (!facts->spec.self_tuning || !is_autoscaled(facts) || !facts->has_metrics)
+		return;
+	if (facts->measured_limit > 0)
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_CAPACITY_MEASURED,
+			.hold_s = 3 * s->tick_s,
+			.summary = arena_printf(s->arena, "%s is sized by a measured limit",
+			    s->name),
+			.cause = arena_printf(s->arena,
+			    "A symptom has put a replica's limit at %.1f calls at once.",
+			    facts->measured_limit),
+			.remedy =
+			    "Set `concurrency` to the size of its smallest pool, such as that "
+			    "of its database connections." });
+	else if (!facts->spec.states_capacity)
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,
+			.summary = arena_printf(s->arena,
+			    "%s has no concurrency, so its size does not follow its load", s->name),
+			.cause = facts->proven == 0 ?
+			    "No metric shows how much a replica can serve." :
+			    arena_printf(s->arena,
+				"A replica has served %.2f calls at once well, and may serve more.",
+				facts->proven),
+			.remedy = "Set `concurrency` to the workers, threads or connections of one "
+				  "replica, or add a goal to `metrics`." });
+}
+
+static void
 check_size(const struct object_check *s)
 {
+	static const char *const symptoms[] = {
+#define SYMPTOM(id, name, text) [SYMPTOM_##id] = text,
+#include "decision/scaling/symptom.def"
+	};
 	char *const *texts = s->facts->texts;
 
-	if (s->facts->overloaded)
+	if (s->facts->symptom != SYMPTOM_NONE)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_TARGET_OVERLOADED,
 			.hold_s = s->tick_s,
 			.summary = arena_printf(s->arena, "%s seems to be overloaded", s->name),
 			.cause = arena_printf(s->arena,
-			    "Its calls or scrapes wait, or its throughput was at a limit. The "
-			    "policy recommends %u replicas.",
-			    s->step->proposed),
+			    "The policy recommends %u replicas, because %s.", s->step->proposed,
+			    symptoms[s->facts->symptom]),
 			.remedy = "If more replicas do not end this, check its dependencies." });
-	if (texts[FACT_NO_HELP] != NULL)
+	if (s->facts->has_failed_trial)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
 			.hold_s = s->tick_s,
 			.summary = arena_printf(s->arena, "Scaling out does not help %s", s->name),
-			.cause = arena_printf(s->arena, "Stopped at %u replicas: %s.",
-			    s->step->desired, texts[FACT_NO_HELP]),
+			.cause =
+			    "More replicas neither ended the symptom nor raised the goodput. The "
+			    "step was undone, and is tried again after ten minutes.",
 			.remedy = "Check its dependencies and its last release." });
 	if (s->facts->budget_unmet)
 		object_problem_add(s,
@@ -206,18 +241,7 @@ check_size(const struct object_check *s)
 			.summary = arena_printf(s->arena, "%s cannot meet its SLO budget", s->name),
 			.cause = "More headroom does not help.",
 			.remedy = "Raise max, fix the cause of the latency, or relax the SLO." });
-	if (s->facts->limit_unknown && is_autoscaled(s->facts))
-		object_problem_add(s,
-		    (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,
-			.delay_s = LIMIT_UNKNOWN_S,
-			.hold_s = LIMIT_UNKNOWN_S,
-			.summary = arena_printf(s->arena, "%s may have more replicas than it needs",
-			    s->name),
-			.cause = "Its metrics do not show how much more a replica could serve.",
-			.remedy =
-			    "Add an entry to `metrics` with `forecast: true`, for the calls in "
-			    "service or for CPU if that is the limit. Or take `histogram` from a "
-			    "proxy." });
+	check_capacity(s);
 	if (texts[FACT_ANOMALY] != NULL)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_TARGET_ANOMALY,

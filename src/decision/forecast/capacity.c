@@ -1,288 +1,332 @@
-/* Learns the load that one replica can serve.
+/* Learns what a healthy replica serves, and measures its limit when an incident refutes the spec.
  *
- * 1. The limit is a lower bound, never an extrapolation: the highest throughput that a replica
- *    has had, or else that of a single worker. Low CPU says nothing about it.
- * 2. Slower calls hold more workers (Little's law), so they lower the limit in proportion.
- *    Faster calls do not raise it, because the time that they save may have been a wait.
- * 3. The planned load stays clearly below the limit. A replica that saturates behind a hidden
- *    queue therefore exceeds its planned load, which adds replicas.
- * 4. CPU and the SLO can only lower the planned load. Their knee is the highest load at which
- *    the SLO is met. */
+ * 1. The baseline stands still during an overload, because a queue distorts the time of a call.
+ * 2. A limit is measured only after more replicas have ended a symptom, and only if a scale-in or
+ *    a higher load explains that symptom. A fault that ends by itself teaches nothing.
+ * 3. A measured limit never exceeds the statement, and rises again while it works. */
 #include "decision/forecast/internal.h"
 
 enum {
-	CPU_COST_STEPS = 2 * STEPS_PER_MINUTE,
-	INITIAL_STEPS = 20 * STEPS_PER_MINUTE, /* Twice the longest delay of the initial test. */
-	/* A reading of few calls is already long, and would lag twice. */
-	LATENCY_STEPS_MAX = 2 * STEPS_PER_MINUTE,
-	QUEUES_MIN = 4, /* Fewer workers wait almost as long at a shared queue. */
-	/* An untested ceiling and knee grow by a factor of e in these times. */
-	CEILING_STEPS = 3 * STEPS_PER_HOUR,
-	KNEE_STEPS = 2 * STEPS_PER_DAY,
+	CALL_STEPS = 2 * STEPS_PER_MINUTE, /* A sudden slowdown is a symptom before this ends. */
+	RATE_STEPS = 5 * STEPS_PER_MINUTE, /* Outlasts a few steps of a scale-in. */
+	NORMAL_STEPS = 30 * STEPS_PER_MINUTE, /* Outlasts a whole descent. */
+	SUSPECT_STEPS = 3 * STEPS_PER_MINUTE, /* For a queue to build up after a scale-in. */
+	HEALTHY_STEPS = 3, /* They end an incident, and span two scrapes. */
+	PAUSE_STEPS = TRIAL_PAUSE_S / FORECAST_STEP_S,
+	/* A first measurement may be a coincidence. After a second, a rise is likely to fail, which
+	 * costs about three bad minutes. Four of those a day fit a budget of 1%. */
+	FIRST_RISE_STEPS = STEPS_PER_HOUR,
+	LATER_RISE_STEPS = 6 * STEPS_PER_HOUR,
+	RECURRENCE_STEPS = 5 * STEPS_PER_MINUTE, /* A longer fault outlasts a trial of its own. */
 };
-/* Below this utilization, CPU is mostly overhead or not the limit. Above the maximum, a replica
- * is saturated. The initial knee is the HPA's customary target. */
-#define KNEE_MIN 0.3
-#define KNEE_MAX 0.95
-#define KNEE_INITIAL 0.7
-#define KNEE_WITHOUT_SLO 0.8 /* An M/M/1 queue then waits four times as long as it works. */
-/* Calls of constant duration wait less than in an M/M/1 queue, whose formula then overestimates
- * the limit by up to 17% (Pollaczek-Khinchine). */
-#define QUEUE_SHARE 0.85
-#define WAIT_FACTOR_MAX 1.67 /* An M/M/1 queue's latency from 50% to 70% utilization. */
-#define STALE_SHARE 0.8 /* A limit that is this far off is still above the planned load. */
-/* The initial rate is kept up to this share of the limit. The rest is the least excess that
- * stands out from the hysteresis (invariant 3). */
-#define INITIAL_UTILIZATION_MAX 0.87
+#define SAME_LOAD 1.25 /* Up to this change, the load is not what has caused a symptom. */
 
-void
-capacity_init(struct capacity *c)
+/* The baseline */
+
+/* Moves a mean toward `value`. One that is unknown adopts it. */
+static void
+follow(double *mean, double value, double steps)
 {
-	*c = (struct capacity){ .knees.cpu = KNEE_INITIAL };
+	blend(mean, value, *mean > 0 ? steps : 1);
 }
 
-/* The limit */
-
-static double
-recorded_rate(const struct capacity *c, double latency_s)
+/* A limit rises only while the replicas work near its plan, so that each rise is tested. */
+static void
+raise_limit(struct baseline *b, double in_service, uint32_t size)
 {
-	return MAX(record_rate(c->best, latency_s), record_rate(c->slower, latency_s));
-}
+	double needed = in_service / (FORECAST_UTILIZATION * b->measured_limit);
 
-double
-capacity_limit_at(const struct capacity *c, double latency_s)
-{
-	double worker = latency_s > 0 ? 1 / (latency_s + OVERHEAD_S) : 0;
-	double limit = MAX(recorded_rate(c, latency_s), worker), queue = c->queued_rate + worker;
-
-	/* A record stands while the wait in a replica's own queue explains the latency. */
-	if (c->queued_rate != 0)
-		limit = MAX(limit, bounded(c->best.rate, QUEUE_SHARE * queue, queue));
-	return c->ceiling != 0 ? MIN(limit, c->ceiling) : limit;
-}
-
-double
-capacity_limit(const struct capacity *c)
-{
-	return capacity_limit_at(c, c->latency_s);
-}
-
-/* A record is the maximum of many readings, so each counts with two standard errors less. */
-static double
-served_rate(const struct reading *r)
-{
-	return r->good / r->size * MAX(1 - 2 * reading_error(r), 0);
+	if (ceil(SAME_LOAD * needed) < size || ++b->limit_steps < b->rise_steps)
+		return;
+	b->limit_steps = 0;
+	b->measured_limit *= TOLERANCE;
+	if (b->concurrency > 0 && b->measured_limit >= b->concurrency)
+		b->measured_limit = 0;
 }
 
 static void
-learn_records(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
-    bool in_trial)
+learn_baseline(struct baseline *b, const struct observation *o)
 {
-	struct record now = { MAX(served_rate(&o->recent), served_rate(&o->load)), o->latency_s };
+	const struct reading *r = &o->load;
+	double call_s = o->recent.call_s > 0 ? o->recent.call_s : r->call_s;
+	/* The first readings have few calls, and must not linger in the means. */
+	double age = b->proven > 0 ? INFINITY : o->known_steps;
 
-	/* Without a latency or a backlog, an almost idle replica shows nothing of its limit. */
-	if (now.latency_s == 0 && now.rate < 1 && s->backlog <= 0)
+	follow(&b->rate, o->demand, MIN(age, RATE_STEPS));
+	if (call_s == 0)
 		return;
-	if (now.rate > c->best.rate)
-		c->best = now;
-	else if (now.rate > recorded_rate(c, now.latency_s))
-		c->slower = now;
-	if (c->ceiling != 0)
-		c->ceiling = MAX(c->ceiling * (1 + 1.0 / CEILING_STEPS), in_trial ? 0 : now.rate);
-	if (in_trial && o->steady_steps < o->steps)
+	follow(&b->call_s, call_s, MIN(age, CALL_STEPS));
+	follow(&b->normal_s, b->call_s,
+	    b->proven == 0		? 1 :
+		b->call_s < b->normal_s ? CALL_STEPS :
+					  NORMAL_STEPS);
+	if (!observation_is_settled(o) || o->steady_steps < STEPS_PER_MINUTE)
 		return;
-	/* The time that calls have since saved may have held no worker, and would then mask a
-	 * later slowdown. */
-	if (!in_trial && c->sees_queue == 0 && o->usual.in_service > 0) {
-		double latency_s = MAX(c->latency_s, o->usual.in_service / o->usual.completed);
+	/* A peak that is shorter than the mean rate may have been served from a queue. */
+	b->proven = MAX(b->proven,
+	    MIN(r->good, b->rate) * MIN(r->call_s, b->normal_s) / MAX(r->size, o->size));
+	if (b->measured_limit > 0)
+		raise_limit(b, r->good * b->call_s, o->size);
+}
 
-		c->best.latency_s = MIN(c->best.latency_s, latency_s / STALE_SHARE);
-		c->slower.latency_s = MIN(c->slower.latency_s, latency_s / STALE_SHARE);
+static void
+track_scale_in(struct capacity *c, const struct observation *o)
+{
+	const struct baseline *b = &c->baseline;
+
+	if (o->size < c->size) {
+		/* A platform may take several steps to remove the replicas of one decision. */
+		bool continues = o->recent.size > c->size + 1e-6;
+
+		c->scale_in = (struct scale_in){
+			.from = continues ? MAX(c->scale_in.from, c->size) : c->size,
+			.rate = o->demand,
+			.call_s = b->call_s,
+			.is_untried = o->demand * b->normal_s > o->size * capacity_proven(c) &&
+			    o->demand > SHORTFALL * b->rate,
+		};
+	} else if (o->size >= c->scale_in.from ||
+	    o->steady_steps > observation_delay(o) + SUSPECT_STEPS) {
+		c->scale_in = (struct scale_in){ 0 };
 	}
-	c->workers = MAX(c->workers, now.rate * MIN(now.latency_s, c->latency_s));
-	/* Someone else's size cannot be tested, so it gets the full headroom. */
-	if (s->is_passive)
-		c->initial = (struct record){ 0 };
-	if (c->is_initial_tested != 0 || s->is_passive)
-		return;
-	/* A size that needed no test, or had too few calls for one, must still follow the load. */
-	c->is_initial_tested = o->steps > INITIAL_STEPS;
-	c->initial = (struct record){ o->demand / o->load.size,
-		c->is_initial_tested != 0 ? c->latency_s : 0 };
 }
 
-/* An M/M/1 queue serves at most its rate plus the inverse of its latency. A scale-in leaves
- * that sum unchanged only if each replica has its own queue: workers that share one hardly
- * wait while a quarter of them are idle. Busy CPU bounds the load if that is mistaken. */
-static void
-learn_queue(struct capacity *c, const struct observation *o, bool in_trial)
-{
-	struct record was = c->settled, now = { o->recent.good / o->ready, o->latency_s };
-	double added = now.rate - was.rate, noise = 3 * reading_error(&o->recent);
+/* Measuring the limit */
 
-	if (c->queued_rate != 0 && !in_trial)
-		c->queued_rate = MAX(o->recent.good / o->recent.size, 1e-9);
-	/* The wait that a scale-in adds must not lower the limit, or the size would oscillate. */
-	if (c->sees_queue != 0 && o->ready < c->settled_size && !in_trial &&
-	    now.latency_s < WAIT_FACTOR_MAX * MIN(was.latency_s, c->best.latency_s))
-		c->best.latency_s = MAX(c->best.latency_s, now.latency_s);
-	if (o->steady_steps < observation_delay(o) || now.latency_s == 0)
-		return;
-	if (!in_trial && o->ready < c->settled_size && o->ready >= QUEUES_MIN &&
-	    added * was.latency_s > 0.1 + noise &&
-	    (now.rate * was.latency_s < 0.75 || o->recent.cpu / o->ready >= CPU_BUSY) &&
-	    fabs((1 / was.latency_s - 1 / now.latency_s) / added - 1) < 0.3) {
-		c->queued_rate = now.rate;
-		c->sees_queue = 1;
+/* Returns the limit that the incident shows now that it has ended, or 0. */
+static double
+measure_limit(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	const struct incident *i = &c->incident;
+	const struct baseline *b = &c->baseline;
+	/* Saturated replicas hide a rise, and a burst may be over by now. */
+	double rate = MAX(o->demand, i->peak_rate), call_s = MAX(o->recent.call_s, b->normal_s);
+	double size = MAX(i->size, 1), failed_load = rate * call_s / size;
+	double plan = FORECAST_UTILIZATION * capacity_limit(c);
+	bool is_single_stall = i->steps - i->healthy_steps <= observation_span(o);
+	bool was_cured = o->size > i->size && c->symptom < i->worst;
+	/* The policy asks for more replicas at that load anyway, and they only came late. */
+	bool was_above_plan = (plan > 0 && failed_load > TOLERANCE * plan) ||
+	    s->goal_replicas * rate > TOLERANCE * size * o->demand;
+	/* Saturated replicas make calls wait, or else serve as many as they ever did. */
+	bool looks_saturated = i->has_waited || i->throughput * call_s > SATURATED * b->proven;
+	/* Without a healthy time to compare with, a statement is the better knowledge. */
+	bool is_premature = b->proven == 0 && (plan > 0 || s->goal_replicas > 0);
+
+	if (is_single_stall || !was_cured || was_above_plan || !looks_saturated || is_premature)
+		return 0;
+	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
+	 * limit lies below the load after it. */
+	if (i->undo_size != 0 && rate * call_s < SAME_LOAD * i->cause.rate * i->cause.call_s)
+		return MAX(rate * call_s / i->undo_size / FORECAST_UTILIZATION,
+		    MIN(failed_load, b->proven));
+	if (failed_load <= TOLERANCE * MAX(b->proven, b->rate * b->normal_s / size))
+		return 0;
+	return bounded(i->throughput * call_s, MAX(b->proven, rate * call_s / o->size),
+	    failed_load);
+}
+
+static void
+end_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	struct baseline *b = &c->baseline;
+	double limit = measure_limit(c, o, s);
+
+	if (limit > 0 && (capacity_limit(c) == 0 || limit < capacity_limit(c))) {
+		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
+		b->measured_limit = limit;
+		b->limit_steps = 0;
+		b->proven = MIN(b->proven, FORECAST_UTILIZATION * limit);
 	}
-	c->settled = now;
-	c->settled_size = o->ready;
+	if (c->incident.tried == s->desired) {
+		c->resting = c->incident.desired;
+		c->surplus = s->desired;
+	}
+	if (c->incident.is_confirmed && o->recent.call_s > 0) {
+		b->rate = o->demand;
+		b->call_s = b->normal_s = o->recent.call_s;
+	}
+	c->incident = (struct incident){ 0 };
+	c->healthy_steps = 0;
+	c->symptom = SYMPTOM_NONE;
 }
 
-/* CPU and the SLO */
+/* Incidents */
 
-/* Near idle, CPU is mostly overhead and the ratio is too low. It is then used only if it
- * clearly raises the estimate; otherwise more replicas would add more idle CPU and call for
- * still more. Calls that fail use little CPU. Saturated replicas that finish only calls that
- * have timed out are assumed to be at most five times short. */
-static void
-learn_cpu_cost(struct capacity *c, const struct reading *r)
+/* Returns true if the symptom calls for action.
+ * A small step can be judged only against a reading that the symptom has filled, so it is ordered
+ * such that its replicas become ready at that time. */
+static bool
+is_confirmed(const struct capacity *c, const struct observation *o, double startup_s)
 {
-	double cpu = r->cpu / r->size;
-	double served = cpu < KNEE_MAX ? r->good : MAX(r->good, 0.2 * r->completed);
+	double lasted = c->incident.steps, span = observation_span(o);
 
-	if (r->cpu <= 0 || served == 0 || (cpu < KNEE_MAX && reading_failed(r) > 4 * FAILED_FEW))
-		return;
-	if (c->busy == 0 || served * c->busy > 1.5 * c->served * r->cpu) {
-		c->served = served;
-		c->busy = r->cpu;
-	} else if (cpu > c->knees.cpu / 2 || served * c->busy > 1.25 * c->served * r->cpu) {
-		blend(&c->served, served, CPU_COST_STEPS);
-		blend(&c->busy, r->cpu, CPU_COST_STEPS);
+	if (!symptom_is_overload(c->symptom))
+		return capacity_has_lasting_symptom(c, o);
+	return !symptom_is_only_slowness(c, o) || lasted + startup_s / FORECAST_STEP_S >= span - 1;
+}
+
+/* Returns true if replicas do not cure a mild symptom, or cannot be tried against it. */
+static bool
+is_incurable(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	bool has_failed = s->trial.phase == TRIAL_PAUSED && c->tolerated.steps == 0;
+
+	return capacity_has_lasting_symptom(c, o) && observation_is_settled(o) &&
+	    (has_failed || c->incident.untried_steps >= PAUSE_STEPS);
+}
+
+/* Returns true if a symptom that seemed cured is back, although the step's replicas still run. */
+static bool
+has_symptom_returned(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	const struct incident *i = &c->incident;
+
+	if (i->worst != SYMPTOM_NONE)
+		return i->has_stepped && i->healthy_steps > 0 && observation_is_settled(o);
+	return c->resting != 0 && s->desired == c->surplus && c->healthy_steps < RECURRENCE_STEPS;
+}
+
+static void
+note_symptom(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
+    double startup_s)
+{
+	struct incident *i = &c->incident;
+	const struct reading *r = &o->recent;
+	bool has_returned = has_symptom_returned(c, o, s);
+
+	if (i->worst == SYMPTOM_NONE)
+		*i = (struct incident){ .size = r->smallest_size,
+			.measured_size = r->smallest_size,
+			.desired = c->resting != 0 ? c->resting : s->desired,
+			.tried = has_returned ? s->desired : 0,
+			.peak_rate = r->offered,
+			.cause = c->scale_in };
+	i->worst = MAX(i->worst, c->symptom);
+	i->healthy_steps = 0;
+	if (has_returned)
+		i->recurrence_steps = RECURRENCE_STEPS;
+	if (r->call_s >= TOLERANCE * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
+	    observation_is_stalled(o))
+		i->has_waited = true;
+	if (symptom_is_overload(c->symptom))
+		i->mild_steps = 0;
+	i->is_confirmed = i->is_confirmed || is_confirmed(c, o, startup_s);
+	if (o->size <= i->size || (observation_is_settled(o) && c->symptom == SYMPTOM_AT_LIMIT))
+		i->throughput = r->good / r->size;
+	/* Calls that fail after the first reading may be retries. */
+	if (o->size <= i->size)
+		i->peak_rate = MAX(i->peak_rate, r->good);
+	/* Replicas that keep up have no backlog, so the time of their calls is real. */
+	if (capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0)
+		c->baseline.call_s = r->call_s;
+	if (trial_has_failed(&s->trial) && symptom_is_overload(c->symptom))
+		i->cause = (struct scale_in){ 0 };
+	i->undo_size = i->cause.from == 0 ? 0 : MAX(i->undo_size, i->cause.from);
+	/* If one small step fails many calls, the size before it has no room for their queue. */
+	if (i->cause.is_untried && symptom_is_overload(c->symptom) && r->failed_share > BAD_FEW)
+		i->undo_size = (uint32_t)ceil(SMALL_STEP * i->cause.from);
+}
+
+/* Returns true if half of the range already shows that the new replicas are saturated too: each
+ * serves as much as the old ones did. */
+static bool
+has_saturated_new_replicas(const struct capacity *c, const struct observation *o)
+{
+	const struct incident *i = &c->incident;
+	const struct reading *r = &o->recent;
+
+	return c->symptom == SYMPTOM_AT_LIMIT && i->worst == SYMPTOM_AT_LIMIT &&
+	    2 * o->steady_steps >= observation_delay(o) && i->throughput > 0 &&
+	    TOLERANCE * r->good > i->throughput * r->size &&
+	    r->good > TOLERANCE * i->throughput * i->measured_size;
+}
+
+static void
+track_measured_size(struct capacity *c, const struct observation *o, const struct trial *trial)
+{
+	struct incident *i = &c->incident;
+	uint32_t size = o->size;
+
+	if (!observation_is_settled(o) && !has_saturated_new_replicas(c, o) &&
+	    size >= i->measured_size) {
+		/* A size that keeps changing, as on a ramp, must not block the next step. */
+		if (++i->measured_steps <= 2 * observation_span(o))
+			return;
+		size = MAX(o->recent.smallest_size, i->measured_size);
+	}
+	/* In the other phases, only the load can have changed the size. */
+	if (i->tried != 0 && size > i->measured_size &&
+	    (trial->phase == TRIAL_MEASURING || trial->phase == TRIAL_IDLE))
+		i->has_stepped = true;
+	i->measured_size = size;
+	i->measured_steps = 0;
+}
+
+static void
+continue_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	struct incident *i = &c->incident;
+
+	i->steps++;
+	i->mild_steps++;
+	i->untried_steps++;
+	if (i->recurrence_steps > 0)
+		i->recurrence_steps--;
+	track_measured_size(c, o, &s->trial);
+	if (trial_is_running(&s->trial)) {
+		i->untried_steps = 0;
+		i->tried = s->trial.to;
+	} else if (s->trial.phase == TRIAL_UNDOING) {
+		i->tried = s->trial.from;
+		i->has_stepped = false;
+		c->tolerated.steps = 0;
+	}
+	if (c->symptom == SYMPTOM_NONE) {
+		/* The readings must first lose the wait, or it would become the normal time. */
+		if (o->recent.steps != 0 &&
+		    ++i->healthy_steps >= MAX(observation_span(o), HEALTHY_STEPS))
+			end_incident(c, o, s);
+	} else if (is_incurable(c, o, s)) {
+		c->tolerated = (struct tolerated){ .failed_share = o->recent.failed_share,
+			.slow_share = o->recent.slow_share,
+			.steps = PAUSE_STEPS };
+		end_incident(c, o, s);
 	}
 }
 
 void
 capacity_learn(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
-    bool in_trial)
+    double startup_s)
 {
-	const struct reading *r = &o->recent;
+	struct baseline *b = &c->baseline;
 
-	if ((reading_failed(r) < FAILED_FEW && !in_trial) || c->latency_s == 0) {
-		bool has_jumped = fabs(o->latency_s - c->latency_s) >
-		    (0.1 + 3 * reading_error(r)) * c->latency_s;
-
-		/* A larger jump may be a wait, and begins a trial that finds out. */
-		blend(&c->latency_s,
-		    c->latency_s == 0 ? o->latency_s :
-					MIN(o->latency_s, SLOW_FACTOR * c->latency_s),
-		    has_jumped ? 1 : MIN(3 * r->steps, LATENCY_STEPS_MAX));
+	/* An edit of the statement is newer knowledge than any measurement. */
+	if (b->concurrency != s->concurrency) {
+		b->concurrency = s->concurrency;
+		b->measured_limit = 0;
 	}
-	learn_records(c, o, s, in_trial);
-	learn_queue(c, o, in_trial);
-	/* This knee describes calls that have since become much faster. */
-	if (c->latency_s < c->knees.throughput.latency_s / 2)
-		c->knees.throughput = (struct record){ 0 };
-	/* A verdict ends when calls are fast again, or slower than in its trial. */
-	if (!in_trial &&
-	    (c->held.rate < STALE_SHARE * record_rate(c->best, c->latency_s) ||
-		STALE_SHARE * c->latency_s > c->held.latency_s))
-		c->held = (struct record){ 0 };
-	/* CPU is prompt, so it matches late call counts only at a steady size. */
-	if (o->steady_steps >= o->lag_steps - 1 || o->lag_steps < 2)
-		learn_cpu_cost(c, r);
-}
-
-/* A knee rises within a minute, and falls within three. One violation may have other causes,
- * whereas a load that met the SLO is proof. */
-static void
-move_knee(double *knee, double load, bool is_met, bool is_violated)
-{
-	if (load > *knee && is_met)
-		blend(knee, load, 4);
-	else if (load < *knee && is_violated)
-		blend(knee, load, 16);
-}
-
-/* Learns only in a steady state, because a backlog distorts CPU and latency. */
-void
-capacity_learn_knees(struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s)
-{
-	const struct reading *r = &o->recent;
-	struct record *knee = &c->knees.throughput;
-	double slow = reading_slow(r), rate = r->completed / r->size;
-	bool is_met = slow <= SLO_SLOW_SHARE && reading_failed(r) <= SLO_SLOW_SHARE;
-	bool is_violated = slow > SLO_SLOW_SHARE && slow * r->calls >= BAD_CALLS_MIN;
-	bool is_steady = fabs(s->cpu - c->last_cpu) < 0.05 && slow < 0.2;
-
-	c->last_cpu = s->cpu;
-	if (s->slo_s == 0 || s->slow_share < 0) {
-		c->knees = (struct knees){ .cpu = KNEE_WITHOUT_SLO };
-		return;
+	if (s->desired > c->surplus || s->desired <= c->resting)
+		c->resting = 0;
+	if (c->incident.worst == SYMPTOM_NONE)
+		track_scale_in(c, o);
+	else
+		c->scale_in = (struct scale_in){ 0 };
+	c->size = o->size;
+	c->symptom = symptom_find(c, o, s);
+	if (c->symptom != SYMPTOM_NONE)
+		note_symptom(c, o, s, startup_s);
+	if (c->incident.worst != SYMPTOM_NONE) {
+		continue_incident(c, o, s);
+	} else if (o->recent.steps != 0) {
+		learn_baseline(b, o);
+		c->healthy_steps++;
+		/* The tolerated symptom is about to return, and no scale-in has caused it. */
+		if (c->tolerated.steps != 0 && --c->tolerated.steps == 0) {
+			c->tolerated = (struct tolerated){ 0 };
+			c->scale_in = (struct scale_in){ 0 };
+		}
 	}
-	if (!is_steady)
-		return;
-	if (s->cpu >= KNEE_MIN)
-		move_knee(&c->knees.cpu, s->cpu, is_met, is_violated);
-	c->knees.cpu = bounded(c->knees.cpu, KNEE_MIN, KNEE_MAX);
-	/* An average over a change of load or size understates the rate that violated the SLO. */
-	is_violated &= reading_failed(r) < FAILED_FEW && r->size < 1.1 * s->ready &&
-	    (s->range_s == 0 || r->completed < (1.1 + 2 * reading_error(r)) * o->usual.completed);
-	if (is_violated && s->cpu < KNEE_MIN && (knee->rate == 0 || rate < knee->rate)) {
-		knee->rate = knee->rate == 0 ? rate : knee->rate;
-		knee->latency_s = MIN(o->usual.in_service / o->usual.completed, s->slo_s / 10);
-	}
-	if (knee->rate == 0)
-		return;
-	move_knee(&knee->rate, rate, is_met, is_violated);
-	knee->rate = MAX(knee->rate * (1 + 1.0 / KNEE_STEPS), KNEE_MIN * capacity_limit(c));
-}
-
-/* Returns the rate at which a replica's own queue meets the SLO, or INFINITY if hardly any does.
- * The p99 of an M/M/1 queue is 4.6 divided by its spare rate. */
-static double
-queue_knee(const struct capacity *c, double slo_s)
-{
-	double limit = c->queued_rate + 1 / (c->latency_s + OVERHEAD_S), knee = limit - 4.6 / slo_s;
-
-	return knee > KNEE_MIN * limit ? knee : INFINITY;
-}
-
-/* The estimate */
-
-double
-capacity_planned_rate(const struct capacity *c, const struct observation *o, double utilization)
-{
-	double limit = capacity_limit(c), initial = record_rate(c->initial, c->latency_s);
-
-	if (c->is_initial_tested != 0)
-		initial = MIN(initial, (INITIAL_UTILIZATION_MAX - reading_error(&o->load)) * limit);
-	return MAX(MAX(utilization * limit, initial), c->held.rate);
-}
-
-void
-capacity_estimate(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s, double utilization, struct forecast *ret)
-{
-	double rate = MAX(capacity_planned_rate(c, o, utilization), c->probe.rate);
-
-	if (ret->signal == FORECAST_CPU) {
-		ret->basis = FORECAST_BY_CPU;
-		ret->per_replica = KNEE_WITHOUT_SLO;
-		return;
-	}
-	if (rate == 0)
-		return;
-	ret->basis = FORECAST_BY_THROUGHPUT;
-	ret->per_replica = rate / utilization;
-	if (c->knees.throughput.rate != 0)
-		ret->per_replica = MIN(ret->per_replica, c->knees.throughput.rate);
-	if (c->queued_rate != 0 && s->slo_s > 0 && s->cpu < KNEE_MIN)
-		ret->per_replica = MIN(ret->per_replica, queue_knee(c, s->slo_s));
-	if (c->busy > 0 && s->cpu >= 0 && c->knees.cpu * c->served / c->busy < ret->per_replica) {
-		ret->basis = FORECAST_BY_CPU;
-		ret->per_replica = c->knees.cpu * c->served / c->busy;
-	}
-	ret->provide = MAX(ret->provide, ret->load * ret->per_replica / rate);
 }

@@ -28,8 +28,7 @@ static const struct {
 	size_t offset, size, width;
 } parts[] = {
 	PART(control, double),
-	PART(capacity, double),
-	PART(trial, double),
+	PART(capacity.baseline, double),
 	PART(model.stats, double),
 	PART(model.errors, float),
 };

@@ -1,21 +1,16 @@
-/* Predictive, self-tuning autoscaling for one target.
+/* The measurements from which the default policy sizes one target. README.md explains the rules.
  *
- * Every ten seconds the forecaster predicts the peak of the offered load until
- * a new replica could be ready (load_model.c), and learns the load that one
- * replica can serve (capacity.c). It provisions for the load at which the cost
- * of replicas plus the price of SLO violations is lowest, and adjusts that
- * price until the violations fit the budget (forecaster.c).
- *
- * The metrics do not show a replica's limit, so it is found by experiment: with more
- * replicas when a symptom may be overload (trial.c), and with fewer only as far as that
- * cannot fail calls (probe.c). `contrib/bench harm` searches for services that this harms.
+ * Every ten seconds the forecaster predicts the peak of the load until a new replica could be
+ * ready (load_model.c), and chooses the headroom that fits the SLO's budget (forecaster.c). It
+ * also checks the spec's statement of what a replica can serve: it finds symptoms (symptom.c), and
+ * measures a limit where they refute the statement (capacity.c).
  *
  * The arithmetic uses only + - * / and sqrt, so the same samples give the same
  * results on every processor. Nothing does I/O or reads a clock. No function is
  * thread-safe. */
 #pragma once
 
-#include "base/base.h"
+#include "decision/scaling/trial.h"
 
 enum {
 	FORECAST_STEP_S = 10,
@@ -25,72 +20,62 @@ enum {
 	FORECAST_CHECKPOINT_MAX = 3760,
 	FORECAST_STABILIZATION_S = 120, /* The scale-in window that it is tuned for. */
 };
+/* The share of a replica's limit that the default policy plans to use, as Knative does. */
+#define FORECAST_UTILIZATION 0.7
 
-/* The measurements of the last step. A negative number means unknown. */
+/* The facts of the last step. A negative measurement is unknown. */
 struct forecast_sample {
 	int64_t time_s; /* Unix time at the end of the step. */
+
+	/* The calls */
 	double completed; /* Calls per second, failed ones included. */
 	double rejected; /* Calls per second that a circuit rejected; never unknown. */
 	double error_share; /* Of the completed calls. */
-	double slow_share; /* Completed calls that were slower than the SLO. */
-	double latency_s; /* Mean latency. */
-	bool is_tail_latency; /* The mean is unknown, and `latency_s` is the p99. */
-	bool has_proxy_latency; /* A proxy measures it, so it includes every queue. */
-	double scrape_s; /* The mean duration of a scrape of the replicas. */
-	double cpu; /* Mean utilization of the ready replicas, 0 to 1. */
-	/* The metric that the spec asks to forecast, and its target per replica; 0 = none. */
-	double stated_load, stated_capacity;
-	double backlog, drain_s; /* Waiting calls, and the time to work them off; 0 = none. */
+	double slow_share; /* Completed calls that were certainly slower than the SLO. */
+	double latency_s; /* The mean time of a successful call. */
 	unsigned range_s; /* The calls are averaged over this time; 0 = over the step. */
-	uint32_t ready; /* Replicas that serve. */
+	/* The instances whose last scrape gave the histogram, and those whose scrape timed out.
+	 * Both are 0 unless Prometheus scrapes the service itself. */
+	uint32_t scrapes_answered, scrapes_timed_out;
+
+	/* The spec */
+	double concurrency; /* 0 = not stated. */
+	double goal_replicas; /* The most replicas that a goal in `metrics` needs; 0 = no goal. */
+	bool forecasts_metric; /* The spec asks to forecast `metric_load` instead of the calls. */
+	double metric_load; /* That metric, summed over the replicas. */
+	double backlog, drain_s; /* Waiting calls, and the time to work them off; 0 s = none. */
+	double budget; /* Of the SLO; 0 = no SLO. */
+
+	/* The replicas */
+	uint32_t ready, existing;
+	int64_t changed_s; /* When `existing` last changed, which may be between two steps. */
+	bool is_rolling; /* The platform reports a rolling update. */
 	uint32_t desired; /* The current decision. */
-	double slo_s, budget; /* Both are 0 without an SLO. */
-	/* The size is not the forecaster's choice, or a dependency is down.
+	uint32_t external; /* The count that another autoscaler asked for; 0 = none. */
+	/* The size is not the policy's choice, or a dependency is down.
 	 * Violations are then no evidence of too little headroom. */
 	bool constrained;
-	bool is_passive; /* Recommendations are not applied, so they can test nothing. */
-	uint32_t external; /* The count that another autoscaler asked for; 0 = none. */
+	struct trial trial; /* As the last tick left it. */
 };
 
-enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_CPU, FORECAST_METRIC };
-/* The evidence for a replica's capacity. */
-enum forecast_basis {
-	FORECAST_NO_BASIS,
-	FORECAST_BY_CPU,
-	FORECAST_BY_THROUGHPUT,
-	FORECAST_BY_SPEC,
-};
-
-/* Why the recommendation may differ from what the load and the capacity give. */
-enum forecast_activity {
-	FORECAST_STEADY,
-	FORECAST_TESTS_LIMIT, /* More replicas show whether throughput is at its limit. */
-	FORECAST_RELIEVES, /* More replicas are tried against failures or a missed SLO. */
-	FORECAST_OVERLOADED, /* They are tried because calls wait, or have raised the throughput. */
-	FORECAST_NO_HELP, /* They did not help, and are tried again later. */
-	FORECAST_RESTORES, /* Without a load, it returns to the size before its scale-ins. */
-	FORECAST_PROBES, /* Fewer replicas show whether each can serve more. */
-	FORECAST_UNKNOWN_LIMIT, /* No safe experiment can show that. */
-};
-
-/* Loads are offered calls per second, CPU utilization summed over replicas, or the values of
- * a metric. */
+/* Loads are offered calls per second, or the values of a metric. */
 struct forecast {
-	enum forecast_signal signal;
-	double load; /* Negative if it is unknown, and only a trial asks for replicas. */
+	double load;
 	double expected; /* The expected peak within the horizon. */
-	double seasonal; /* The part of `expected` that the profiles predict. */
 	double provide; /* The load to provision for; at least `load`. */
-	double drain; /* The part of `provide` that works off the backlog. */
-	bool cold_start; /* The headroom is fixed, because errors are not known yet. */
 	unsigned horizon_s;
-	enum forecast_basis basis; /* Without one, `per_replica` is 0 and the size is kept. */
-	double per_replica;
-	bool is_sized; /* `replicas` rests on a capacity, a trial or a backlog. */
-	uint32_t replicas;
-	bool cpu_decides; /* The current CPU needs more replicas than `provide`. */
-	enum forecast_activity activity;
 	bool budget_unmet; /* More headroom does not bring the SLO within budget. */
+};
+
+/* The fields of input.capacity, which policy/schema/scaling-input.json describes. A number that
+ * is unknown or does not apply is 0. */
+struct capacity_report {
+	double rate, call_s;
+	double proven, measured_limit;
+	enum symptom symptom;
+	double goodput, severity;
+	unsigned delay_s;
+	uint32_t min_replicas, undo_replicas, step_replicas, resting_replicas;
 };
 
 struct forecaster;
@@ -102,10 +87,15 @@ struct forecaster *forecaster_new(void);
  * gap, from which nothing is learned. */
 void forecaster_observe(struct forecaster *forecaster, const struct forecast_sample *sample);
 
-/* Computes the recommendation for `sample` from the last step's prediction.
+/* Computes the load to provision for, from `sample` and the last step's prediction.
  * Returns false if the load is unknown or that prediction is out of date. */
-bool forecaster_recommend(const struct forecaster *forecaster, const struct forecast_sample *sample,
+bool forecaster_predict(const struct forecaster *forecaster, const struct forecast_sample *sample,
     struct forecast *ret);
+
+/* Describes the calls and the replicas' limit as of the last step. Returns false if that step had
+ * neither calls nor a symptom, or is out of date. */
+bool forecaster_capacity(const struct forecaster *forecaster, const struct forecast_sample *sample,
+    struct capacity_report *ret);
 
 /* Appends a checkpoint of the learned state, as text. Appends nothing if the
  * forecaster has had no sample. */

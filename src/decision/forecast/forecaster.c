@@ -1,43 +1,26 @@
-/* Combines the load model and the capacity estimate into a replica count. It
- * also measures the start-up time, and adjusts the price of a violation with
- * integral control. */
-#include "api/row/scaling_spec.h"
+/* Feeds the load model and the capacity check, and chooses the load to provision for. It also
+ * measures the start-up time, and adjusts the price of a violation with integral control. */
 #include "decision/forecast/internal.h"
 
 enum {
 	GAP_STEPS_MAX = STEPS_PER_MINUTE, /* A shorter gap repeats the next sample. */
-	BLIND_STEPS_MAX = 5 * STEPS_PER_MINUTE, /* Outlasts a restart of the monitoring. */
 	STARTUP_DEFAULT_S = 60,
 	REACTION_STEPS = 3, /* A step to measure, one to decide and one to apply. */
-	SURPLUS_STEPS = 15 * STEPS_PER_MINUTE, /* Gains 1% to 2% on the load traces. */
-	FEW_CALLS = 2, /* Per second. Health checks and scrapes of an idle service reach this. */
-	LONG_CALL_S = 1, /* Calls this long are work, however few they are. */
 };
 #define LOAD_MAX 1e9
-/* The price of a violation times the budget. The bounds limit the spending. All three, and the
- * gain, were fitted on the load traces of `contrib/bench traces`. */
-#define PRICE_INITIAL 0.02
+/* The price of a violation times the budget. It starts at the minimum, so that only violations
+ * add headroom. The bounds and the gain were fitted with `contrib/bench traces`. */
 #define PRICE_MIN 0.001
 #define PRICE_MAX 1.0
 #define PRICE_GAIN 0.001
 #define BUDGET_SPENT 0.7 /* The rest is for incidents that no headroom prevents. */
-/* Hysteresis trades about 3% more replicas for a quarter of the reversals. */
-#define SCALE_OUT_ABOVE 1.02
-#define SCALE_IN_BELOW 0.85
-#define MEAN_TOLERANCE 1.1 /* The HPA's, for a size that follows the mean load. */
-/* The share of a replica's limit that the mean load may use: the HPA's customary target, until a
- * day of forecast errors determines the headroom. */
-#define UTILIZATION_FIRST_DAY 0.7
-#define UTILIZATION_MAX 0.85
-#define CPU_SATURATED 0.95
 
 static void
 forecaster_init(struct forecaster *f, enum forecast_signal signal, double startup_s)
 {
 	*f = (struct forecaster){
-		.control = { .signal = signal, .startup_s = startup_s, .price = PRICE_INITIAL }
+		.control = { .signal = signal, .startup_s = startup_s, .price = PRICE_MIN }
 	};
-	capacity_init(&f->capacity);
 }
 
 struct forecaster *
@@ -51,21 +34,13 @@ forecaster_new(void)
 
 /* The load */
 
-static bool
-observes_calls(const struct forecaster *f, const struct forecast_sample *s)
-{
-	return f->control.signal != FORECAST_CPU && s->completed >= 0 && s->ready != 0;
-}
-
 /* Returns the load of one call per second, in the forecaster's signal. */
 static double
 load_per_call(const struct forecaster *f, const struct forecast_sample *s)
 {
-	double calls = f->observation.recent.completed;
+	double calls = f->observation.recent.offered;
 
-	return f->control.signal == FORECAST_METRIC && observes_calls(f, s) && calls > 0 ?
-	    s->stated_load / calls :
-	    1;
+	return s->forecasts_metric && calls > 0 ? s->metric_load / calls : 1;
 }
 
 /* Returns the arriving load in the forecaster's signal, or -1 if it is unknown. Calls count when
@@ -73,38 +48,20 @@ load_per_call(const struct forecaster *f, const struct forecast_sample *s)
 static double
 get_load(const struct forecaster *f, const struct forecast_sample *s)
 {
-	double load = observes_calls(f, s) ? f->observation.demand : s->completed + s->rejected;
+	const struct observation *o = &f->observation;
+	double load = s->forecasts_metric ? s->metric_load : o->demand;
 
-	if (f->control.signal == FORECAST_CPU)
-		return s->cpu < 0 || s->ready == 0 ? -1 : MIN(s->cpu * s->ready, LOAD_MAX);
-	if (f->control.signal == FORECAST_METRIC)
-		load = s->stated_load;
-	if (f->control.signal == FORECAST_METRIC ? load < 0 : s->completed < 0)
+	if (s->forecasts_metric ? load < 0 : s->completed < 0)
 		return -1;
-	if (observes_calls(f, s))
-		load += f->observation.backlog_growth * load_per_call(f, s);
+	if (s->completed >= 0)
+		load += o->backlog_growth * load_per_call(f, s);
 	return bounded(load, 0, LOAD_MAX);
 }
 
-/* Prefers calls to CPU, which stops rising at saturation. Changing the signal discards the
- * history, so a call rate must be missing for an hour first. */
 static enum forecast_signal
-choose_signal(const struct forecaster *f, const struct forecast_sample *s, int64_t step)
+get_signal(const struct forecast_sample *s)
 {
-	bool is_lost = s->completed < 0 && f->control.step != 0 &&
-	    (double)step - f->control.step > STEPS_PER_HOUR;
-	bool expects_calls = f->model.stats.typical > FEW_CALLS / 4.0 ||
-	    MAX(f->capacity.latency_s, f->observation.latency_s) >= LONG_CALL_S ||
-	    (s->completed < 0 && s->range_s != 0);
-
-	if (s->stated_capacity > 0)
-		return FORECAST_METRIC;
-	if (s->completed + s->rejected > (s->cpu < 0 ? 0 : FEW_CALLS) || s->drain_s > 0 ||
-	    s->latency_s >= LONG_CALL_S || f->control.signal == FORECAST_METRIC)
-		return FORECAST_REQUEST_RATE;
-	if (f->control.signal == FORECAST_CPU || (s->cpu >= 0 && (!expects_calls || is_lost)))
-		return FORECAST_CPU;
-	return FORECAST_REQUEST_RATE;
+	return s->forecasts_metric ? FORECAST_METRIC : FORECAST_REQUEST_RATE;
 }
 
 /* The start-up time */
@@ -142,13 +99,7 @@ measure_startup(struct forecaster *f, const struct forecast_sample *s, int64_t s
 	blend(startup_s, MIN(elapsed_s, 2 * *startup_s + 60), 4);
 }
 
-/* The size */
-
-static double
-utilization(const struct forecaster *f)
-{
-	return f->model.stats.steps < STEPS_PER_DAY ? UTILIZATION_FIRST_DAY : UTILIZATION_MAX;
-}
+/* The headroom */
 
 /* Returns the load that works off the backlog in time. One that has grown while replicas started
  * gets at least twice as long, so it adds at most half of the load that caused it. */
@@ -159,79 +110,6 @@ drain_load(const struct forecaster *f, const struct forecast_sample *s)
 				 s->backlog * load_per_call(f, s) /
 		MAX(s->drain_s, 2.0 * horizon_steps(f) * FORECAST_STEP_S);
 }
-
-/* Sets the loads and the capacity in `out`. Returns the replicas that they need, or -1 if the
- * capacity is unknown. */
-static double
-size_for_load(const struct forecaster *f, const struct forecast_sample *s, struct forecast *out)
-{
-	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT, needed;
-
-	out->signal = (enum forecast_signal)bounded(f->control.signal, 0, FORECAST_METRIC);
-	load_model_provision(&f->model, get_load(f, s), f->control.price / budget, horizon_steps(f),
-	    out);
-	if (out->signal == FORECAST_METRIC) {
-		/* The spec's target value has its own headroom. */
-		out->basis = FORECAST_BY_SPEC;
-		out->per_replica = s->stated_capacity;
-		out->provide = MAX(out->load, out->expected);
-	} else {
-		capacity_estimate(&f->capacity, &f->observation, s, utilization(f), out);
-	}
-	if (out->basis == FORECAST_NO_BASIS || !(out->per_replica > 0))
-		return -1;
-	out->drain = drain_load(f, s);
-	out->provide += out->drain;
-	needed = out->provide / out->per_replica;
-	/* CPU also covers work that no call causes. */
-	out->cpu_decides = out->signal != FORECAST_METRIC &&
-	    s->cpu * s->ready / CPU_SATURATED > needed;
-	if (out->cpu_decides)
-		needed = s->cpu * s->ready / CPU_SATURATED;
-	return needed;
-}
-
-/* Returns the size below which the metrics cannot justify a scale-in. */
-static double
-scale_in_floor(const struct forecaster *f, double needed)
-{
-	const struct reading *r = &f->observation.load;
-	double workers = 0;
-
-	/* Without calls, workers that wait for a dependency look like a falling load. */
-	if (f->control.signal == FORECAST_CPU)
-		return f->trial.undo_size;
-	if (f->control.signal == FORECAST_METRIC || r->steps == 0 || f->capacity.probe.rate != 0)
-		return 0;
-	/* Long calls must rarely wait for a worker (square-root staffing; see probe.c). */
-	if (f->capacity.latency_s >= LONG_CALL_S)
-		workers = r->in_service + 2 * sqrt(r->in_service);
-	/* Few calls can make the load look low. The usual headroom covers an error of 10%. */
-	return MAX(floor(needed * (2 - MEAN_TOLERANCE + 2 * reading_error(r))),
-	    round(MIN(workers / MAX(f->capacity.workers, 1), f->trial.undo_size)));
-}
-
-/* Adds hysteresis. A surplus that lasts is removed, however small it is. */
-static double
-choose_replicas(const struct forecaster *f, const struct forecast *out, double needed,
-    uint32_t desired)
-{
-	bool follows_mean = out->basis != FORECAST_BY_CPU &&
-	    out->provide * utilization(f) < 1.001 * out->load;
-	/* The epsilon keeps rounding errors from adding a replica. */
-	double replicas = ceil(needed - 1e-6);
-
-	if (f->capacity.probe.rate != 0 && replicas < desired)
-		return replicas;
-	if (needed >= (follows_mean ? MEAN_TOLERANCE : SCALE_OUT_ABOVE) * desired ||
-	    out->load > (desired + 1e-6) * out->per_replica)
-		return ceil(SCALE_OUT_ABOVE * needed);
-	if (f->surplus_steps >= SURPLUS_STEPS)
-		return MIN(ceil(SCALE_OUT_ABOVE * needed), desired);
-	return replicas > SCALE_IN_BELOW * desired ? desired : replicas;
-}
-
-/* Learning */
 
 /* Raises the price after a violating minute and lowers it slightly after any other. Violations
  * that headroom cannot prevent are counted, but do not change the price. */
@@ -244,8 +122,8 @@ adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step
 
 	f->calls += s->completed + s->rejected;
 	f->bad_calls += bad;
-	if (!s->constrained && f->trial.normal.slow <= SLO_SLOW_SHARE &&
-	    f->trial.normal.failed == 0)
+	if (!s->constrained && f->capacity.tolerated.steps == 0 && !trial_has_failed(&s->trial) &&
+	    !observation_has_removal(&f->observation, s))
 		f->preventable_calls += bad;
 	if (step % STEPS_PER_MINUTE != STEPS_PER_MINUTE - 1)
 		return;
@@ -261,107 +139,93 @@ adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step
 	*price = bounded(*price, PRICE_MIN, PRICE_MAX);
 }
 
-static void
-learn_capacity(struct forecaster *f, const struct forecast_sample *s)
-{
-	struct observation *o = &f->observation;
-	struct trial *t = &f->trial;
+/* Observing and predicting */
 
-	if (f->control.signal == FORECAST_CPU) {
-		t->undo_size = t->undo_size == 0 ? s->ready : MIN(t->undo_size, s->desired);
-		f->is_limit_unknown = s->ready > 1 && s->ready <= t->undo_size && s->cpu < CPU_BUSY;
-	}
-	if (!observes_calls(f, s))
-		return;
-	observation_add(o, s, f->capacity.latency_s);
-	if (o->recent.steps == 0)
-		return;
-	capacity_learn(&f->capacity, o, s, t->replicas != 0);
-	trial_step(t, &f->capacity, o, s);
-	f->is_limit_unknown = f->control.signal == FORECAST_REQUEST_RATE &&
-	    probe_step(&f->capacity, o, s, t->replicas == 0 && t->normal.failed < FAILED_FEW,
-		utilization(f)) &&
-	    s->ready > 1;
+static int64_t
+get_step(const struct forecast_sample *s)
+{
+	return s->time_s / FORECAST_STEP_S - 1;
 }
 
-void
-forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
+static void
+learn_load(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
-	int64_t step = s->time_s / FORECAST_STEP_S - 1, gap;
-	enum forecast_signal signal;
-	double needed;
+	int64_t gap = step - (int64_t)bounded(f->control.step, 0, 0x1p52);
+	double load = get_load(f, s);
 
-	if (step <= 0 || step == f->seen_step)
-		return;
-	signal = choose_signal(f, s, step);
-	if (signal != f->control.signal)
-		forecaster_init(f, signal, f->control.startup_s);
-	f->seen_step = step;
-	if (s->completed < 0 && s->ready != 0 && signal != FORECAST_CPU)
-		trial_step(&f->trial, &f->capacity, NULL, s);
-	f->blind_steps = get_load(f, s) < 0 && f->control.step != 0 ? f->blind_steps + 1 : 0;
-	if (get_load(f, s) < 0)
-		return;
-	gap = step - (int64_t)bounded(f->control.step, 0, 0x1p52);
 	if (gap < 0 || gap > GAP_STEPS_MAX)
 		f->running = false;
 	measure_startup(f, s, step);
-	if (!f->running)
-		f->observation = (struct observation){ 0 };
-	learn_capacity(f, s);
 	if (!f->running) {
-		load_model_resume(&f->model, get_load(f, s), gap);
+		load_model_resume(&f->model, load, gap);
 		gap = 1;
 	}
 	f->running = true;
 	f->control.step = (double)step;
 	for (int64_t i = step - gap + 1; i <= step; i++) {
-		load_model_step(&f->model, i, get_load(f, s), horizon_steps(f));
-		if (signal == FORECAST_REQUEST_RATE && s->budget > 0)
+		load_model_step(&f->model, i, load, horizon_steps(f));
+		if (s->budget > 0 && s->completed >= 0)
 			adjust_price(f, s, i);
 	}
-	needed = size_for_load(f, s, &(struct forecast){ 0 });
-	f->surplus_steps = needed >= 0 && SCALE_OUT_ABOVE * needed <= s->desired - 1.0 ?
-	    f->surplus_steps + 1 :
-	    0;
-	/* Hysteresis must not keep a step that did not help. */
-	if (f->trial.replicas != 0)
-		f->surplus_steps = SURPLUS_STEPS;
+}
+
+void
+forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
+{
+	int64_t step = get_step(s), gap = step - f->seen_step;
+
+	if (step <= 0 || gap == 0)
+		return;
+	if (get_signal(s) != f->control.signal)
+		forecaster_init(f, get_signal(s), f->control.startup_s);
+	f->seen_step = step;
+	/* Ticks may be further apart than steps, and the capacity check counts time in steps. */
+	for (int64_t i = 0; i < (gap > 0 && gap <= GAP_STEPS_MAX ? gap : 1); i++) {
+		observation_add(&f->observation, s, f->capacity.baseline.call_s);
+		capacity_learn(&f->capacity, &f->observation, s, MAX(f->control.startup_s, 0));
+	}
+	if (get_load(f, s) >= 0)
+		learn_load(f, s, step);
+}
+
+static bool
+is_recent(double step, const struct forecast_sample *s)
+{
+	return fabs((double)get_step(s) - step) <= GAP_STEPS_MAX;
 }
 
 bool
-forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s,
+forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
     struct forecast *ret)
 {
-	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step;
-	struct forecast out = { .horizon_s = horizon_steps(f) * FORECAST_STEP_S, .load = -1 };
-	double least = trial_floor(&f->trial, &out.activity), replicas = s->desired, needed;
+	struct forecast out = { .horizon_s = horizon_steps(f) * FORECAST_STEP_S };
+	double price = s->budget > 0 ? f->control.price / s->budget : 0;
 
-	if (f->running && get_load(f, s) >= 0 && fabs(age) <= GAP_STEPS_MAX) {
-		needed = size_for_load(f, s, &out);
-		if (needed >= 0)
-			replicas = MAX(choose_replicas(f, &out, needed, s->desired),
-			    MIN(scale_in_floor(f, needed), s->desired));
-		else if (s->backlog > 0)
-			replicas = MAX(replicas, 1);
-	} else if (out.activity != FORECAST_RELIEVES && out.activity != FORECAST_OVERLOADED) {
-		if (f->blind_steps < BLIND_STEPS_MAX || s->ready == 0 ||
-		    round(f->trial.undo_size) <= s->desired)
-			return false;
-		out.activity = FORECAST_RESTORES;
-		least = round(f->trial.undo_size);
-	}
-	if (f->trial.replicas != 0)
-		least = MAX(least, s->desired);
-	else if (out.activity == FORECAST_STEADY)
-		out.activity = f->capacity.held.rate != 0 ? FORECAST_NO_HELP :
-		    f->capacity.probe.rate != 0		  ? FORECAST_PROBES :
-		    f->is_limit_unknown			  ? FORECAST_UNKNOWN_LIMIT :
-							    FORECAST_STEADY;
-	out.is_sized = out.basis != FORECAST_NO_BASIS || least > 0 || s->backlog > 0;
-	out.replicas = (uint32_t)bounded(MAX(replicas, least), 0, SCALE_REPLICAS_MAX);
+	if (!f->running || get_signal(s) != f->control.signal || get_load(f, s) < 0 ||
+	    !is_recent(f->control.step, s))
+		return false;
+	load_model_provision(&f->model, get_load(f, s), price, horizon_steps(f), &out);
+	/* The plan leaves room up to the limit, and the rare peaks of the budget may use it. */
+	out.provide = MAX(MAX(out.load, out.expected), FORECAST_UTILIZATION * out.provide);
+	/* Retries and a draining queue are no trend. */
+	if (f->capacity.incident.worst >= SYMPTOM_FAILED_CALLS)
+		out.provide = out.load;
+	/* Under overload, only a step can show whether replicas would shorten the backlog. */
+	if (!symptom_is_overload(f->capacity.symptom))
+		out.provide += drain_load(f, s);
 	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
 	    (f->control.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
 	*ret = out;
+	return true;
+}
+
+bool
+forecaster_capacity(const struct forecaster *f, const struct forecast_sample *s,
+    struct capacity_report *ret)
+{
+	if (!is_recent((double)f->seen_step, s) ||
+	    (f->observation.recent.steps == 0 && f->capacity.symptom == SYMPTOM_NONE))
+		return false;
+	*ret = steps_report(&f->capacity, &f->observation, s);
 	return true;
 }

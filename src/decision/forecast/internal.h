@@ -1,5 +1,6 @@
-/* The forecaster's state. Each part that is checkpointed has members of a single width, so
- * that checkpoint.c can encode it as an array. Its flags are therefore doubles, 0 or 1. */
+/* The forecaster's state. Each struct is written only by the file that its heading names. A
+ * struct that is checkpointed has only numbers of one width, so that checkpoint.c can encode it
+ * as an array. */
 #pragma once
 
 #include <math.h>
@@ -17,12 +18,8 @@ enum {
 	PENDING_MINUTES = 16, /* Exceeds the longest horizon. */
 	HORIZON_STEPS_MAX = 14 * STEPS_PER_MINUTE,
 	COLD_START_STEPS = 30 * STEPS_PER_MINUTE, /* Two refits of the regression. */
-	BAD_CALLS_MIN = 3, /* Fewer can be chance. */
 };
 #define SLO_SLOW_SHARE 0.01 /* An SLO limits the p99. */
-/* Provisioned load / current load, while errors are unknown. It is just below the headroom
- * of the HPA at its customary target of 70%. */
-#define COLD_HEADROOM 1.3
 
 /* Moves an exponentially weighted mean over about `samples` toward `value`. */
 static inline void
@@ -36,6 +33,8 @@ bounded(double x, double low, double high)
 {
 	return MIN(MAX(x, low), high);
 }
+
+/* Predicting the load (load_model.c) */
 
 /* The load model works on x = sqrt(load), which stabilizes the variance. */
 struct load_statistics {
@@ -68,7 +67,7 @@ struct load_model {
 	double weight[FEATURES];
 	float above[ERROR_BUCKETS]; /* Share of the errors above each bucket. */
 	struct prediction pending[PENDING_MINUTES];
-	double expected, seasonal, spread; /* The latest prediction. */
+	double expected, spread; /* The latest prediction. */
 };
 
 /* Restarts the short-term state at `load`, for the first step or after a gap. */
@@ -76,51 +75,88 @@ void load_model_resume(struct load_model *model, double load, int64_t gap_steps)
 /* Learns the load of `step`, counted from the epoch, and predicts the peak of
  * the next `horizon` steps. */
 void load_model_step(struct load_model *model, int64_t step, double load, unsigned horizon);
-/* Sets the loads and `cold_start` in `ret`. At a `price` of 10, a violation costs
+/* Sets the loads in `ret`. At a `price` of 10, a violation costs
  * as much as serving ten times the typical load for the same time. */
 void load_model_provision(const struct load_model *model, double load, double price,
     unsigned horizon, struct forecast *ret);
 
 /* Observing the calls (observation.c) */
 
-struct reading { /* Exponentially weighted means. Rates are totals per second. */
-	double steps; /* The length of the mean. */
-	double completed, good, rejected, slow;
-	double in_service; /* The rate times the latency (Little's law); 0 if that is unknown. */
-	double cpu; /* Summed over the replicas; 0 if it is unknown. */
-	double size; /* The most replicas that may have served the calls. */
+enum { HISTORY_STEPS = 10 * STEPS_PER_MINUTE }; /* Beyond this, load changes more than noise. */
+
+struct step_record { /* Rates are totals per second. */
+	float offered, good, slow;
+	float in_service; /* The goodput times the time of a call (Little's law). */
+	uint32_t size; /* Replicas that have become ready, and have not been removed since. */
+};
+
+struct reading { /* The means of the newest steps. */
+	unsigned steps; /* 0 = the calls are unknown. */
+	double offered, good; /* Calls per second. */
+	double failed_share, slow_share; /* Of the offered calls. Rejected calls have failed. */
+	double call_s; /* The mean time of a successful call; 0 = unknown. */
 	double calls; /* The number behind the means. */
+	double size; /* The mean of the replicas that served them. */
+	uint32_t smallest_size;
 };
 
 struct observation {
+	struct step_record history[HISTORY_STEPS]; /* A ring buffer. */
+	unsigned n_steps; /* All that were added. */
+	unsigned known_steps; /* Consecutive ones with a call rate. */
 	struct reading recent; /* As short as possible, to find symptoms. */
 	struct reading load; /* Precise enough to size for. */
-	struct reading usual; /* At least some minutes. */
-	double latency_s; /* Of `recent`, or the last known one; 0 = none. */
 	double demand; /* Offered calls per second. It rises at once, and falls with a delay. */
-	double demand_steps; /* Since the load last matched it. */
+	unsigned lower_steps; /* For which the offered calls have been clearly below it. */
 	double backlog, backlog_growth; /* Calls, and calls per second. */
-	double lag_steps; /* Until the samples describe only a new size. */
-	double ready; /* In the last sample; 0 = there was none. */
-	double largest, largest_steps; /* The largest size within the lag, and its expiry. */
-	double mean_size; /* Over the lag. */
-	double steps; /* Since the first sample. */
-	double steady_steps; /* Since the size last changed. */
-	double shrunk_steps; /* Since the size last fell; 0 = never. */
-	double period_sum, period_steps, period_mean, periods; /* Of the load, by minute. */
-	/* The relative variance of the load's mean over a period, times that period. */
-	double dispersion_s;
+
+	uint32_t size, ready, existing; /* Of the last step. */
+	int64_t changed_s;
+	int64_t removed_s; /* When a replica was last removed or replaced. */
+	unsigned lag_steps; /* From a change until a sample describes only the time after it. */
+	unsigned steady_steps; /* Since the replicas last changed. */
+
+	uint32_t exporters; /* Replicas known to export the histogram themselves; 0 = none. */
+	uint32_t answered; /* Scrapes in the last step. */
+	unsigned answered_steps; /* Since that number last changed. */
+	bool may_scrape_removed; /* The discovery may not have seen the latest removal. */
+	uint32_t stalled; /* Running replicas whose scrape timed out. */
 };
 
-/* Adds a sample whose call rate is known and that has ready replicas. `service_s` is the
- * latency without a queue, or 0. */
-void observation_add(struct observation *o, const struct forecast_sample *sample, double service_s);
+/* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. */
+void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s);
 
-/* Returns the steps after a change of size until `recent` describes only the new one. */
-static inline double
-observation_delay(const struct observation *o)
+/* Returns true if at least as many scrapes of running replicas time out as succeed. A scrape waits
+ * in the same socket backlog as the calls. One hung replica among several is no overload. */
+static inline bool
+observation_is_stalled(const struct observation *o)
 {
-	return o->lag_steps + 2 * (o->recent.steps - 1);
+	return o->stalled != 0 && o->stalled >= o->answered;
+}
+
+/* Returns the steps for which an event stays in `recent`. */
+static inline unsigned
+observation_span(const struct observation *o)
+{
+	return o->lag_steps + o->recent.steps;
+}
+
+/* Returns true while `recent` may include calls that were sent to a removed replica. They end only
+ * when their client gives up, usually within half a minute. */
+static inline bool
+observation_has_removal(const struct observation *o, const struct forecast_sample *s)
+{
+	return s->time_s - o->removed_s <= MAX(observation_span(o) * FORECAST_STEP_S, 30u);
+}
+
+/* Returns the steps from the last change of the replicas until `recent` describes only them. */
+unsigned observation_delay(const struct observation *o);
+
+/* Returns true if `recent` describes the current replicas, and all of them. */
+static inline bool
+observation_is_settled(const struct observation *o)
+{
+	return o->steady_steps >= observation_delay(o);
 }
 
 /* Returns the relative standard error of the rate and the latency, as for a Poisson count. */
@@ -130,141 +166,120 @@ reading_error(const struct reading *r)
 	return 1 / sqrt(MAX(r->calls, 1));
 }
 
-static inline double
-reading_offered(const struct reading *r)
-{
-	return r->completed + r->rejected;
-}
+/* The capacity of a replica (capacity.c). A load is the calls in service of one replica. */
 
-/* Returns the share of the offered calls that failed or were rejected. */
-static inline double
-reading_failed(const struct reading *r)
-{
-	return r->good < reading_offered(r) ? 1 - r->good / reading_offered(r) : 0;
-}
+/* At this share of their limit, replicas are saturated. A worker also accepts, parses and writes,
+ * which the application's timer does not cover. */
+#define SATURATED 0.93
+#define TOLERANCE 1.1 /* The HPA's and the default policy's. A smaller change is noise. */
+#define SHORTFALL 0.85 /* Of the usual rate. The rest is three times its usual fluctuation. */
+/* The least growth whose effect stands out from the noise. In front of a saturated dependency,
+ * a larger step fails more calls while it lasts. */
+#define SMALL_STEP 1.25
+#define BAD_FEW 0.1 /* A small step has room for this share of the calls, twice over. */
 
-/* Returns the share of the completed calls that were slower than the SLO. */
-static inline double
-reading_slow(const struct reading *r)
-{
-	return r->completed > 0 ? r->slow / r->completed : 0;
-}
-
-/* The capacity of a replica (capacity.c) */
-
-/* Up to this share of failed calls, the rest still show the latency and cost of a call. */
-#define FAILED_FEW 0.05
-#define SLOW_FACTOR 2.0 /* Calls that take this much longer wait as long as they are served. */
-#define CPU_BUSY 0.45 /* The HPA's customary target is then about half as high again. */
-/* A worker also accepts, parses and writes, which the application's timer does not cover. */
-#define OVERHEAD_S 0.003
-
-struct record { /* Calls per second that a replica has served, and their latency. */
-	double rate, latency_s;
+struct baseline { /* What the service shows while it is healthy. 0 means unknown. */
+	double rate; /* Offered calls per second, over some minutes. */
+	double call_s; /* The time of a call, over about two minutes. */
+	double normal_s; /* It follows `call_s` up only slowly, so that it omits a growing wait. */
+	double proven; /* The highest load that a replica has served without a symptom. */
+	double measured_limit; /* It overrules the statement. */
+	double limit_steps; /* For which the replicas have worked well at that limit's plan. */
+	double rise_steps; /* After this many, the limit rises. */
+	double concurrency; /* The statement that it overrules. */
 };
-struct knees { /* The highest load per replica that meets the SLO. */
-	double cpu;
-	struct record throughput; /* Its rate is 0 until the SLO has been violated. */
+
+struct scale_in { /* The latest one, while it could be the cause of a symptom. */
+	uint32_t from; /* 0 = none. */
+	double rate, call_s; /* Before it. */
+	bool is_untried; /* It led beyond the proven load. */
 };
+
+struct incident { /* A time with symptoms, from the first until the service is healthy. */
+	enum symptom worst; /* SYMPTOM_NONE = there is no incident. */
+	unsigned steps, healthy_steps;
+	unsigned mild_steps; /* Since its start, or since it was last an overload. */
+	unsigned untried_steps; /* Since a trial last ran. */
+	unsigned recurrence_steps; /* Left, in which a returned symptom gets no further step. */
+	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
+	bool is_confirmed; /* It has lasted long enough to act on. */
+	uint32_t size, desired; /* At its start. */
+	uint32_t measured_size; /* The latest size whose replicas have all reported. */
+	unsigned measured_steps; /* Since that size was last confirmed. */
+	bool has_stepped; /* The replicas of a step have reported, and were not removed again. */
+	uint32_t tried; /* The size that its latest trial left; 0 = none. */
+	double peak_rate; /* The most calls per second that the size at its start has seen. */
+	double throughput; /* The goodput of one replica under the symptom. */
+	struct scale_in cause;
+	uint32_t undo_size; /* The size that corrects that scale-in; 0 = none. */
+};
+
+struct tolerated { /* Shares of bad calls that more replicas did not lower. */
+	double failed_share, slow_share;
+	unsigned steps; /* Until they count as a symptom again; 0 = nothing is tolerated. */
+};
+
 struct capacity {
-	/* The highest throughput ever, and the highest since calls became slower than that. */
-	struct record best, slower;
-	struct record initial; /* The mean rate before Regent changed the size; 0 = void. */
-	double is_initial_tested;
-	struct record held; /* The rate above which more replicas did not help; 0 = none. */
-	double ceiling; /* A rate at which a scale-in caused a symptom; 0 = none. */
-	double workers; /* The most concurrent calls of a replica without a symptom. */
-	double sees_queue; /* The latency has shown an overload. */
-	struct record settled; /* At the last size that the readings described fully. */
-	double settled_size;
-	double queued_rate; /* The rate of a replica that has its own queue; 0 = it has none. */
-	double latency_s; /* The latest that neither failures nor a trial distort. */
-	struct knees knees;
-	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
-	double last_cpu;
-	struct record probe; /* The mean rate of the current scale-in experiment; 0 = none. */
-	double probed_size; /* At which an experiment has concluded, until that size changes. */
-	double probe_steps; /* Since its last step, or since the last experiment. */
-	double probe_delay; /* Steps between experiments. */
+	struct baseline baseline;
+	/* The rest is not checkpointed. */
+	enum symptom symptom; /* Of the last step. */
+	struct scale_in scale_in;
+	struct incident incident;
+	struct tolerated tolerated;
+	uint32_t size; /* Of the last step. */
+	uint32_t resting; /* The size before an incident that the load did not cause; 0 = none. */
+	unsigned healthy_steps; /* Since the last incident. */
+	uint32_t surplus; /* The size that the steps of that incident left. */
 };
 
-/* Returns the rate of a record, lowered if calls now take longer and so hold more workers. */
+/* Learns from the step that `o` has just added. `startup_s` is the time that a new replica takes
+ * to become ready, or 0 if that is unknown. */
+void capacity_learn(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample, double startup_s);
+
+/* Returns the calls that a replica can serve at once, or 0 if that is unknown. */
 static inline double
-record_rate(struct record r, double latency_s)
+capacity_limit(const struct capacity *c)
 {
-	return r.latency_s > 0 && latency_s > r.latency_s ? r.rate * r.latency_s / latency_s :
-							    r.rate;
+	return c->baseline.measured_limit > 0 ? c->baseline.measured_limit :
+						c->baseline.concurrency;
 }
 
-/* Sets the initial estimates. */
-void capacity_init(struct capacity *c);
-/* Learns the throughput, the latency and the CPU cost of a call. */
-void capacity_learn(struct capacity *c, const struct observation *o,
-    const struct forecast_sample *sample, bool in_trial);
-/* Moves the knees toward the load at which the SLO is just met. */
-void capacity_learn_knees(struct capacity *c, const struct observation *o,
+/* Returns the load that needs no proof. Every replica can serve one call at a time. */
+static inline double
+capacity_proven(const struct capacity *c)
+{
+	return MAX(c->baseline.proven, FORECAST_UTILIZATION);
+}
+
+/* Returns true for a mild symptom that has outlasted the readings. A single stall, or the end of
+ * an overload, stays in an average for its whole range. */
+static inline bool
+capacity_has_lasting_symptom(const struct capacity *c, const struct observation *o)
+{
+	return c->symptom != SYMPTOM_NONE && c->incident.mild_steps > observation_span(o);
+}
+
+/* Symptoms (symptom.c) and sizes (steps.c), which have no state of their own */
+
+/* Returns the worst symptom of the last step. */
+enum symptom symptom_find(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
-/* Returns the calls per second that a replica is known to be able to serve if they take
- * `latency_s`, or 0. */
-double capacity_limit_at(const struct capacity *c, double latency_s);
-/* Returns that limit for the current latency. */
-double capacity_limit(const struct capacity *c);
-/* Returns the mean calls per second to plan for a replica, if it may use `utilization` of
- * its limit. */
-double capacity_planned_rate(const struct capacity *c, const struct observation *o,
-    double utilization);
-/* Sets the basis and the capacity per replica in `ret`, whose loads are set. Raises `provide`
- * so that the mean load does not exceed the planned rate. */
-void capacity_estimate(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *sample, double utilization, struct forecast *ret);
 
-/* Scale-in experiments (probe.c) */
+/* Returns true if the calls take longer, and the load does not explain the symptom. */
+bool symptom_is_only_slowness(const struct capacity *c, const struct observation *o);
 
-/* Starts, continues or ends an experiment. Returns true if a replica may have spare capacity
- * that no safe experiment can show. */
-bool probe_step(struct capacity *c, const struct observation *o,
-    const struct forecast_sample *sample, bool is_healthy, double utilization);
-
-/* Scale-out trials (trial.c) */
-
-struct normal { /* What a service shows that needs no more replicas. */
-	double latency_s, scrape_s;
-	double failed, slow; /* Shares that more replicas did not lower. */
-	double background; /* A small share of failures that outlasts such a verdict. */
-	double load; /* Offered calls per second. */
-};
-struct trial {
-	struct normal normal;
-	double replicas; /* The least that the trial needs; 0 = no trial. */
-	double last_replicas; /* Those of the trial before. */
-	double symptom; /* The worst enum symptom of the trial. */
-	double first_size, first_good; /* Replicas and goodput before the first step. */
-	struct knees first_knees;
-	struct record first_best;
-	struct reading before; /* At the size before the last step. */
-	double before_latency_s;
-	double has_stalled; /* Scrapes have, since the last step was taken. */
-	double rounds; /* Steps that have been judged. */
-	double round_steps, arrived_steps; /* Since the last step was taken, and was ready. */
-	double healthy_steps; /* Since the last symptom. */
-	double has_helped, was_saturated; /* A step had an effect; throughput followed it. */
-	double is_relapse; /* A scale-in caused the symptom. */
-	double ended_steps; /* Since a trial last found a symptom's cause; 0 = never. */
-	double retry_steps, retry_delay; /* Until, and between, trials of what did not help. */
-	double undo_size; /* The size that the target had before it was autoscaled. */
-};
-
-/* Advances the trial by a step. Without a call rate, `o` is NULL. */
-void trial_step(struct trial *t, struct capacity *c, const struct observation *o,
+/* Returns the measurements and the next steps in each direction. */
+struct capacity_report steps_report(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
-/* Returns the fewest replicas that the trial allows, and sets what it is doing. */
-double trial_floor(const struct trial *t, enum forecast_activity *ret_activity);
 
 /* The whole (forecaster.c) */
 
+enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_METRIC };
+
 struct control {
 	double step; /* The last step that had a load; 0 = none. */
-	double signal; /* An enum forecast_signal. */
+	double signal; /* The enum forecast_signal that the model has learned. */
 	double startup_s; /* Time until new replicas are ready; negative = unknown. */
 	double price; /* Of a violation, times the budget. */
 	double violating; /* Share of violating minutes over about a day. */
@@ -273,15 +288,11 @@ struct control {
 struct forecaster {
 	struct load_model model;
 	struct capacity capacity;
-	struct trial trial;
 	struct control control;
 	/* The rest is not checkpointed. */
 	struct observation observation;
 	int64_t seen_step; /* The last step that had a sample. */
-	unsigned blind_steps; /* Consecutive steps without a load, after one with a load. */
-	unsigned surplus_steps; /* Consecutive steps that needed fewer replicas. */
 	bool running; /* The model's short-term state is valid. */
-	bool is_limit_unknown; /* The last result of probe_step(). */
 	double calls, bad_calls, preventable_calls; /* Of the current minute. */
 	uint32_t last_desired, ordered; /* `ordered` replicas are starting; 0 = none. */
 	int64_t ordered_step;

@@ -24,7 +24,9 @@ enum {
 	REFIT_MINUTES = 15, /* The weights change only over days. */
 	FIRST_PROVISION_BUCKET = 8, /* Just below the expected peak; see bucket_edge(). */
 };
-#define SHARP_RISE 1.15 /* Of x in a minute. The load then rises by more than COLD_HEADROOM. */
+#define SHARP_RISE 1.15 /* Of x in a minute. The load then rises by about a third. */
+/* Of x per step. The load then grows by 40% in the default horizon, which the plan has room for. */
+#define RAMP_SLOPE_MIN 0.02
 #define RAMP_GROWTH_MAX 1.75 /* With the usual headroom, the HPA's limit of doubling per step. */
 #define INITIAL_ERROR 0.05 /* Of x, which is the HPA's tolerance of 10% of the load. */
 
@@ -289,7 +291,6 @@ estimate_spread(const struct load_model *m, const struct seasons *s, int64_t min
 static void
 predict(struct load_model *m, int64_t step, unsigned horizon)
 {
-	enum { FIRST_SEASONAL = 6 };
 	struct seasons s = seasons_ahead(m, step, horizon);
 	int64_t minute = step / STEPS_PER_MINUTE;
 	struct prediction *p = &m->pending[minute % PENDING_MINUTES];
@@ -311,17 +312,10 @@ predict(struct load_model *m, int64_t step, unsigned horizon)
 	};
 
 	m->expected = m->level;
-	m->seasonal = 0;
-	for (int i = 0; i < FEATURES; i++) {
+	for (int i = 0; i < FEATURES; i++)
 		m->expected += m->weight[i] * feature[i];
-		m->seasonal += i < FIRST_SEASONAL ? 0 : m->weight[i] * feature[i];
-	}
-	if (s.has_daily && s.has_step) {
-		double rise = MAX(s.daily + m->mean_15m - m->daily_last - m->expected, 0);
-
-		m->expected += rise;
-		m->seasonal += rise;
-	}
+	if (s.has_daily && s.has_step)
+		m->expected = MAX(m->expected, s.daily + m->mean_15m - m->daily_last);
 	m->spread = estimate_spread(m, &s, minute);
 	if (step % STEPS_PER_MINUTE != 0)
 		return;
@@ -374,7 +368,7 @@ ramp_peak(const struct load_model *m, unsigned horizon)
 {
 	double slope = MIN(m->recent[0] - m->recent[1], m->recent[1] - m->recent[2]);
 
-	if (slope < NOISE_ERRORS * m->stats.error_1d)
+	if (slope < RAMP_SLOPE_MIN * m->recent[0] + NOISE_ERRORS * m->stats.error_1d)
 		return 0;
 	return MIN(squared(m->recent[0] + slope * horizon),
 	    RAMP_GROWTH_MAX * squared(m->recent[0]));
@@ -388,11 +382,8 @@ load_model_provision(const struct load_model *m, double load, double price, unsi
 
 	ret->load = load;
 	ret->expected = MAX(squared(m->expected), ramp);
-	ret->seasonal = squared(m->expected) - squared(m->expected - m->seasonal);
-	ret->cold_start = m->stats.steps < COLD_START_STEPS;
-	if (ret->cold_start) {
-		ret->expected = MAX(load, ramp);
-		ret->provide = MAX(COLD_HEADROOM * load, ramp);
+	if (m->stats.steps < COLD_START_STEPS) {
+		ret->expected = ret->provide = MAX(load, ramp);
 		return;
 	}
 	ret->provide = 0;

@@ -1,164 +1,235 @@
-/* Turns samples into readings that mean something at any call rate and duration.
+/* Turns samples into readings that mean something at any call rate and duration, and tracks
+ * which replicas those readings describe.
  *
- * A step of a busy service has thousands of calls. One of a job queue has none or one, and
- * its rate is noise. A reading therefore covers as many steps as it needs, and restarts when
- * a step differs from it by more than chance. */
+ * A step of a busy service has thousands of calls. One of a job queue has none or one, and its
+ * rate is noise. A reading is therefore a moving average over as many steps as it needs. */
 #include "decision/forecast/internal.h"
 
 enum {
-	RECENT_CALLS = 100, /* An error of 10%, which is small beside a symptom. */
-	LOAD_CALLS = 400, /* An error of 5%, which is within the hysteresis. */
-	READING_STEPS_MAX = 15 * STEPS_PER_MINUTE, /* Load changes more than noise beyond this. */
-	USUAL_STEPS = 3 * STEPS_PER_MINUTE, /* Outlasts the detection of a symptom. */
+	RECENT_CALLS = 200, /* An error of 7%, which is small beside a symptom. */
+	RECENT_STEPS_MAX = 2 * STEPS_PER_MINUTE, /* Each step of a trial waits for this. */
+	TIMED_CALLS_MIN = 9, /* With fewer, three standard errors exceed the mean itself. */
+	LOAD_CALLS = 1000, /* Three standard errors then stay within the tolerance. */
 	/* A release may make calls five times slower, and the first of them then end after
 	 * this many of the old durations. */
 	SLOWER_CALLS = 4,
+	FIRST_CALL_S_MAX = 60, /* Until calls have been healthy, a longer time is mostly a wait. */
 	HUNG_CALLS = 40, /* Durations after which even a generous timeout has ended a call. */
-	DEMAND_HOLD_MAX_S = 3600,
-	DISPERSION_PERIODS = 10,
+	/* Prometheus refreshes its targets every 60 s for Docker and EC2, and a scrape interval
+	 * passes until the result shows. */
+	DISCOVERY_S = 80,
+	DISCOVERY_STEPS = DISCOVERY_S / FORECAST_STEP_S,
 };
-/* An exponentially weighted mean over n steps has the variance of a plain one over about 2n.
- * Samples of a range overlap, so less is assumed. */
-#define MEAN_SPAN 1.5
-#define DEMAND_FALL 0.85 /* Smaller changes are within the hysteresis. */
+#define LONGEST_CALL 1.5 /* Most calls end within this multiple of their mean time. */
+
+/* The replicas */
+
+/* An overload can make replicas unready for a moment, which is no change of the size. */
+static void
+track_replicas(struct observation *o, const struct forecast_sample *s)
+{
+	uint32_t size = MAX(s->ready, MIN(o->size, s->existing));
+	bool has_changed = o->n_steps != 0 && s->changed_s != o->changed_s;
+	bool has_removal = s->is_rolling || s->existing < o->existing ||
+	    (has_changed && s->existing == o->existing && s->ready == o->ready);
+
+	if (has_removal) {
+		o->removed_s = s->time_s;
+		o->may_scrape_removed = true;
+	}
+	o->steady_steps = size != o->size || has_removal ? 0 : o->steady_steps + 1;
+	o->size = size;
+	o->ready = s->ready;
+	o->existing = s->existing;
+	o->changed_s = s->changed_s;
+}
+
+/* The address of a removed replica is silent, so its scrapes time out until the discovery drops
+ * it. A timeout therefore counts only for a replica that has not answered, and only once the
+ * discovery has seen the latest removal. */
+static void
+track_scrapes(struct observation *o, const struct forecast_sample *s)
+{
+	uint32_t silent = o->size - MIN(s->scrapes_answered, o->size);
+	int64_t since_removal_s = s->time_s - o->removed_s;
+	/* Half of the range is two scrapes, in which a silent address would have timed out. */
+	bool is_complete = silent == 0 && s->scrapes_timed_out == 0 &&
+	    since_removal_s >= s->range_s / 2;
+
+	if (is_complete || since_removal_s >= DISCOVERY_S)
+		o->may_scrape_removed = false;
+	o->stalled = o->may_scrape_removed ? 0 : MIN(s->scrapes_timed_out, silent);
+	o->answered_steps = o->n_steps == 0    ? HISTORY_STEPS :
+	    s->scrapes_answered == o->answered ? o->answered_steps + 1 :
+						 0;
+	o->answered = s->scrapes_answered;
+	/* The histogram may also come from a gateway, whose instances are not the replicas. */
+	o->exporters = o->answered + o->stalled == o->size ? o->size : MIN(o->exporters, o->size);
+}
+
+static bool
+awaits_discovery(const struct observation *o)
+{
+	return o->exporters != 0 && o->exporters < o->size && o->steady_steps < DISCOVERY_STEPS;
+}
+
+/* Returns true while the rate covers some replicas for only a part of its range. */
+static bool
+is_rate_partial(const struct observation *o)
+{
+	return o->answered_steps < o->lag_steps || awaits_discovery(o);
+}
+
+unsigned
+observation_delay(const struct observation *o)
+{
+	unsigned discovery = o->steady_steps - MIN(o->answered_steps, o->steady_steps);
+
+	if (awaits_discovery(o))
+		discovery = DISCOVERY_STEPS;
+	/* A scrape that times out is not averaged, and needs no other replica's report. */
+	if (observation_is_stalled(o))
+		discovery = 0;
+	return MIN(discovery, (unsigned)DISCOVERY_STEPS) + observation_span(o);
+}
 
 /* Readings */
 
-/* A rate covers the range less one scrape interval, which is usually a quarter of it. */
-static double
-sample_span_s(const struct forecast_sample *s)
+/* Returns the record of `age` steps ago, or else the oldest one. */
+static const struct step_record *
+record_at(const struct observation *o, unsigned age)
 {
-	return MAX(s->range_s * 0.75, FORECAST_STEP_S);
+	age = MIN(age, MIN(o->n_steps, (unsigned)HISTORY_STEPS) - 1);
+	return &o->history[(o->n_steps - 1 - age) % HISTORY_STEPS];
 }
 
-/* Returns the steps of a mean that covers `calls` calls. */
-static double
-steps_for(const struct observation *o, const struct forecast_sample *s, double calls)
+/* A replica that does not report counts as the mean of the others. */
+static void
+record_step(struct observation *o, const struct forecast_sample *s)
 {
-	double rate = MAX(reading_offered(&o->usual), reading_offered(&o->recent));
+	double completed = MAX(s->completed, 0), good;
+	/* The mean of an agent's reports includes the calls that timed out at a removal. */
+	bool has_lost_calls = s->range_s == 0 && s->error_share > 0 &&
+	    observation_has_removal(o, s);
 
-	return calls <= rate * sample_span_s(s) ?
-	    1 :
-	    bounded(calls / MAX(rate, 1e-9) / FORECAST_STEP_S / MEAN_SPAN, 1, READING_STEPS_MAX);
+	if (o->answered != 0 && o->answered < o->exporters && !is_rate_partial(o))
+		completed *= (double)o->exporters / o->answered;
+	good = completed * (1 - MAX(s->error_share, 0));
+	o->history[o->n_steps++ % HISTORY_STEPS] = (struct step_record){
+		.offered = (float)(completed + s->rejected),
+		.good = (float)good,
+		.slow = (float)(completed * MAX(s->slow_share, 0)),
+		.in_service = has_lost_calls ? 0 : (float)(good * MAX(s->latency_s, 0)),
+		.size = o->size,
+	};
+	o->known_steps = s->completed < 0 ? 0 : o->known_steps + 1;
 }
 
 static void
-reading_add(struct reading *r, const struct observation *o, const struct forecast_sample *s,
-    double steps)
+read_sizes(const struct observation *o, struct reading *r)
 {
-	r->steps = MIN(r->steps + 1, steps);
-	blend(&r->completed, s->completed, r->steps);
-	blend(&r->good, s->completed * (1 - MAX(s->error_share, 0)), r->steps);
-	blend(&r->rejected, s->rejected, r->steps);
-	blend(&r->slow, s->completed * MAX(s->slow_share, 0), r->steps);
-	blend(&r->in_service, s->completed * MAX(s->latency_s, 0), r->steps);
-	blend(&r->cpu, MAX(s->cpu, 0) * s->ready, r->steps);
-	blend(&r->size, o->largest, r->steps);
-	r->calls = reading_offered(r) *
-	    MAX(sample_span_s(s),
-		FORECAST_STEP_S * r->steps * (r->steps < steps || steps == 1 ? 1 : MEAN_SPAN));
+	unsigned n = o->lag_steps + r->steps;
+
+	r->smallest_size = o->size;
+	for (unsigned age = 0; age <= n; age++) {
+		r->size += (double)record_at(o, age)->size / (n + 1);
+		r->smallest_size = MIN(r->smallest_size, record_at(o, age)->size);
+	}
+	r->size = MAX(r->size, 1);
 }
 
-/* Returns true if two rates differ by four standard errors. The Anscombe transform gives a
- * Poisson count an error of 1/2. */
+/* Returns the time that `steps` samples cover. A rate covers its range less one scrape interval,
+ * which is usually a quarter of it. */
+static double
+covered_s(const struct forecast_sample *s, unsigned steps)
+{
+	return MAX(0.75 * s->range_s, FORECAST_STEP_S) + (steps - 1.0) * FORECAST_STEP_S;
+}
+
+/* Averages the fewest steps that have `calls` calls, and at most `steps_max`. */
+static struct reading
+read_steps(const struct observation *o, const struct forecast_sample *s, double calls,
+    unsigned steps_max)
+{
+	double offered = 0, good = 0, slow = 0, in_service = 0, timed = 0;
+	struct reading r = { 0 };
+
+	while (r.steps < MIN(o->known_steps, steps_max) && r.calls < calls) {
+		const struct step_record *record = record_at(o, r.steps++);
+
+		offered += record->offered;
+		good += record->good;
+		slow += record->slow;
+		in_service += record->in_service;
+		timed += record->in_service > 0 ? record->good : 0;
+		r.calls = offered / r.steps * covered_s(s, r.steps);
+	}
+	read_sizes(o, &r);
+	if (offered == 0)
+		return r;
+	r.offered = offered / r.steps;
+	r.good = good / r.steps;
+	r.failed_share = 1 - good / offered;
+	r.slow_share = slow / offered;
+	if (timed > 0 && (r.calls >= TIMED_CALLS_MIN || r.steps == HISTORY_STEPS))
+		r.call_s = in_service / timed;
+	return r;
+}
+
+/* Returns true if the two readings differ by more than three standard errors. The Anscombe
+ * transform gives a Poisson count an error of 1/2, however small it is. */
 static bool
-differs(double rate, double expected, double span_s)
+has_load_changed(const struct observation *o, const struct forecast_sample *s)
 {
-	return fabs(sqrt(rate * span_s + 0.375) - sqrt(expected * span_s + 0.375)) > 2;
+	double expected = o->load.offered * covered_s(s, o->recent.steps);
+
+	return fabs(sqrt(o->recent.calls + 0.375) - sqrt(expected + 0.375)) > 3 * 0.5;
 }
 
-/* The size, the demand and the backlog */
-
-/* A call that ends now started up to 1.5 durations ago. A wait in the queue does not count,
- * and the service time is assumed to have at most doubled. */
-static void
-track_size(struct observation *o, const struct forecast_sample *s, double service_s)
-{
-	o->lag_steps = (s->range_s + 1.5 * MIN(o->latency_s, 2 * service_s)) / FORECAST_STEP_S + 1;
-	o->steady_steps = s->ready == o->ready ? o->steady_steps + 1 : 0;
-	o->shrunk_steps = s->ready < o->ready ? 1 : o->shrunk_steps + (o->shrunk_steps > 0);
-	o->largest_steps = s->ready < o->ready ? o->lag_steps : MAX(o->largest_steps - 1, 0);
-	o->largest = o->largest_steps > 0 ? MAX(o->largest, s->ready) : s->ready;
-	blend(&o->mean_size, s->ready, MAX(o->lag_steps / 2, 1));
-	o->ready = s->ready;
-}
+/* The demand and the backlog */
 
 /* Calls that become slower end later, and hung calls not at all. Both look like a falling
- * load until the first of them end. */
+ * load until the first of them end. So does a replica that has only begun to report. */
 static void
-track_demand(struct observation *o)
+track_demand(struct observation *o, double call_s)
 {
-	double load = reading_offered(&o->load);
-	double durations = reading_offered(&o->recent) < o->demand / 10 ? HUNG_CALLS : SLOWER_CALLS;
+	double durations = o->recent.offered < o->demand / 10 ? HUNG_CALLS : SLOWER_CALLS;
 
-	if (load > o->demand || (o->usual.calls < RECENT_CALLS && o->usual.steps < USUAL_STEPS)) {
-		o->demand = load;
-		o->demand_steps = 0;
-	} else if (load >= DEMAND_FALL * o->demand) {
-		blend(&o->demand, load, MAX(2 * o->latency_s / FORECAST_STEP_S, 1));
-		o->demand_steps = 0;
-	} else if (++o->demand_steps * FORECAST_STEP_S >
-	    MIN(durations * o->latency_s, DEMAND_HOLD_MAX_S)) {
-		o->demand = load;
-	}
-}
-
-/* Half of the squared difference of consecutive means estimates their variance, and is
- * hardly affected by a trend (von Neumann 1941). */
-static void
-track_dispersion(struct observation *o, const struct forecast_sample *s)
-{
-	double period_s = MAX(s->range_s, 60), mean, change;
-
-	o->period_sum += s->completed + s->rejected;
-	if (++o->period_steps * FORECAST_STEP_S < period_s)
+	o->lower_steps = o->load.offered * TOLERANCE < o->demand ? o->lower_steps + 1 : 0;
+	if (o->load.offered < o->demand && is_rate_partial(o))
 		return;
-	mean = o->period_sum / o->period_steps;
-	change = 2 * (mean - o->period_mean) / MAX(mean + o->period_mean, 1e-9);
-	o->periods = o->period_mean == 0 ? 0 : MIN(o->periods + 1, DISPERSION_PERIODS);
-	if (o->periods != 0)
-		blend(&o->dispersion_s, period_s * change * change / 2, o->periods);
-	o->period_mean = mean;
-	o->period_sum = o->period_steps = 0;
+	if (o->lower_steps == 0 || o->lower_steps * FORECAST_STEP_S > durations * call_s)
+		o->demand = o->load.offered;
 }
 
 /* The growth is averaged like the completions, so that their sum is the arrival rate. */
 static void
 track_backlog(struct observation *o, const struct forecast_sample *s)
 {
-	if (s->backlog >= 0 && o->backlog >= 0)
+	if (s->backlog > 0 && o->backlog >= 0 && o->known_steps > 1)
 		blend(&o->backlog_growth, (s->backlog - o->backlog) / FORECAST_STEP_S,
-		    MAX(o->load.steps + o->lag_steps / 2, STEPS_PER_MINUTE / 2));
-	if (s->backlog == 0)
+		    MAX(o->load.steps + o->lag_steps, STEPS_PER_MINUTE) / 2.0);
+	else
 		o->backlog_growth = 0;
 	o->backlog = s->backlog;
 }
 
 void
-observation_add(struct observation *o, const struct forecast_sample *s, double service_s)
+observation_add(struct observation *o, const struct forecast_sample *s, double call_s)
 {
-	double offered = s->completed + s->rejected;
+	double lag_s = s->range_s +
+	    LONGEST_CALL * (call_s > 0 ? call_s : MIN(o->recent.call_s, FIRST_CALL_S_MAX));
 
-	/* The calls may have begun, or become visible, late in the first step. */
-	if (o->ready == 0) {
-		o->ready = o->largest = o->mean_size = s->ready;
-		o->demand = offered;
-		o->backlog = s->backlog;
+	o->lag_steps = (unsigned)bounded(round(lag_s / FORECAST_STEP_S), 1, HISTORY_STEPS);
+	track_replicas(o, s);
+	track_scrapes(o, s);
+	record_step(o, s);
+	o->recent = read_steps(o, s, RECENT_CALLS, RECENT_STEPS_MAX);
+	o->load = read_steps(o, s, LOAD_CALLS, MIN(o->load.steps + 1, (unsigned)HISTORY_STEPS));
+	if (o->known_steps == 0)
 		return;
-	}
-	o->steps++;
-	track_size(o, s, service_s);
-	if (differs(offered, reading_offered(&o->recent), sample_span_s(s)))
-		o->recent.steps = 0;
-	reading_add(&o->recent, o, s, steps_for(o, s, RECENT_CALLS));
-	reading_add(&o->load, o, s, steps_for(o, s, LOAD_CALLS));
-	reading_add(&o->usual, o, s, MAX(steps_for(o, s, LOAD_CALLS), USUAL_STEPS));
-	if (fabs(reading_offered(&o->recent) - reading_offered(&o->load)) >
-	    3 * reading_error(&o->recent) * reading_offered(&o->recent))
+	if (has_load_changed(o, s))
 		o->load = o->recent;
-	if (o->recent.in_service > 0 && s->completed > 0)
-		o->latency_s = o->recent.in_service / o->recent.completed;
-	track_demand(o);
-	track_dispersion(o, s);
+	track_demand(o, call_s);
 	track_backlog(o, s);
 }

@@ -175,35 +175,42 @@ compared_read(struct value list, struct scale_memory *m)
 	m->differed_ns = number(&list.items[3], INT64_MAX);
 }
 
-/* Encodes [signal, replicas, worst, offered, goodput, content, stopped]. */
-static void
-add_trial(struct builder *builder, const struct scale_trial *t)
-{
-	struct value items[] = { VALUE_NIL, value_int(t->replicas), value_int((int64_t)t->worst),
-		value_int((int64_t)t->offered), value_int((int64_t)t->goodput),
-		value_int(t->content_ns), value_int(t->stopped_ns) };
+enum { TRIAL_FIELDS = 11 };
 
-	if (t->replicas == 0)
+/* Encodes the trial as an array, in the order in which trial_read() names its fields. */
+static void
+add_trial(struct builder *builder, const struct trial *t)
+{
+	struct value items[TRIAL_FIELDS] = { VALUE_NIL, value_int(t->phase), value_int(t->since_ns),
+		value_int(t->healthy_ns), value_int(t->from), value_int(t->to),
+		value_int(t->n_blind), value_int(t->before.replicas), value_int(t->before.symptom),
+		value_int((int64_t)t->before.goodput), value_int((int64_t)t->before.signal) };
+
+	if (t->phase == TRIAL_IDLE)
 		return;
-	items[0] = value_string_c(arena_strdup(builder->arena, t->signal));
+	items[0] = value_string_c(arena_strdup(builder->arena, t->metric));
 	add(builder, "trial",
 	    value_array(arena_memdup(builder->arena, items, sizeof(items)), ARRAY_LEN(items)));
 }
 
 static void
-trial_read(struct value list, struct scale_trial *t)
+trial_read(struct value list, struct trial *t)
 {
-	if (list.tag != VALUE_ARRAY || list.len != 7 || list.items[0].tag != VALUE_STRING ||
-	    list.items[0].len >= sizeof(t->signal) ||
-	    number(&list.items[1], SCALE_REPLICAS_MAX) == 0)
+	if (list.tag != VALUE_ARRAY || list.len != TRIAL_FIELDS ||
+	    list.items[0].tag != VALUE_STRING || list.items[0].len >= sizeof(t->metric) ||
+	    number(&list.items[1], TRIAL_PAUSED) == TRIAL_IDLE)
 		return;
-	memcpy(t->signal, list.items[0].text, list.items[0].len);
-	t->replicas = (uint32_t)number(&list.items[1], SCALE_REPLICAS_MAX);
-	t->worst = (uint64_t)number(&list.items[2], INT64_MAX);
-	t->offered = (uint64_t)number(&list.items[3], INT64_MAX);
-	t->goodput = (uint64_t)number(&list.items[4], INT64_MAX);
-	t->content_ns = number(&list.items[5], INT64_MAX);
-	t->stopped_ns = number(&list.items[6], INT64_MAX);
+	memcpy(t->metric, list.items[0].text, list.items[0].len);
+	t->phase = (enum trial_phase)number(&list.items[1], TRIAL_PAUSED);
+	t->since_ns = number(&list.items[2], INT64_MAX);
+	t->healthy_ns = number(&list.items[3], INT64_MAX);
+	t->from = (uint32_t)number(&list.items[4], SCALE_REPLICAS_MAX);
+	t->to = (uint32_t)number(&list.items[5], SCALE_REPLICAS_MAX);
+	t->n_blind = (uint32_t)number(&list.items[6], UINT32_MAX);
+	t->before.replicas = (uint32_t)number(&list.items[7], SCALE_REPLICAS_MAX);
+	t->before.symptom = (enum symptom)number(&list.items[8], SYMPTOM_STALLED_SCRAPES);
+	t->before.goodput = (uint64_t)number(&list.items[9], INT64_MAX);
+	t->before.signal = (uint64_t)number(&list.items[10], INT64_MAX);
 }
 
 /* Encodes one number per built-in measure, unless all are 0. */

@@ -65,6 +65,7 @@ encode_recording(const struct tick *tick, const struct object *object,
 								   VALUE_UNDEF,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
+	    .capacity = value_get(input, value_string_c("capacity")),
 	    .forecast = value_get(input, value_string_c("forecast")), .signals = signals);
 }
 
@@ -304,6 +305,7 @@ restore_tick(const struct policy *policy, const struct row_decision *decision,
 		tick.queried = value_object_from(queried, 1);
 	tick.is_event = recording->event;
 	tick.allowance = recording->allowance;
+	tick.recorded_capacity = recording->capacity;
 	tick.recorded_forecast = recording->forecast;
 	pipeline_tick_circuits(&tick, arena,
 	    recording->circuits.tag == VALUE_ARRAY ? recording->circuits : value_array(NULL, 0));

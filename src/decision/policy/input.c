@@ -145,7 +145,10 @@ spec_value(struct arena *arena, const struct row_target_spec *spec,
 {
 	double latency_ms, budget;
 
-	return OBJECT(arena, { "max", value_int(clamp_replicas(spec->max)) },
+	return OBJECT(arena,
+	    { "concurrency",
+		spec->concurrency == 0 ? VALUE_UNDEF : value_int((int64_t)spec->concurrency) },
+	    { "max", value_int(clamp_replicas(spec->max)) },
 	    { "metrics", scaling_spec_tracked(arena, spec) },
 	    { "min", value_int(clamp_replicas(spec->min)) }, { "parameters", spec->parameters },
 	    { "settings", settings_value(arena, settings) },

@@ -155,7 +155,8 @@ void policy_queries_free(struct policy *policy);
 /* Computes a target's settings from all layers. If the spec's settings are
  * invalid, it records TICK_BAD_SPEC and uses the bundle's. */
 void object_scale_settings(struct object *object, struct scale_settings *ret);
-/* Returns true if the spec leaves the size to the forecaster. */
+/* Returns true if the default policy's rule `self_tuning` applies to the target. Under a user's
+ * policy, which may import that rule, `concurrency` is the sign of it. */
 bool object_is_self_tuning(const struct object *object);
 
 /* Computes a circuit's settings, like object_scale_settings(). */

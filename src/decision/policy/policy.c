@@ -444,13 +444,19 @@ object_is_self_tuning(const struct object *object)
 {
 	const struct policy *policy = object->tick->active.policy;
 	struct value metrics = value_get(object->spec, value_string_c("metrics"));
+	bool has_goal = false, has_forecast = false;
 	struct metric_entry entry;
 
-	for (uint32_t i = 0; metric_entry_at(metrics, i, &entry); i++)
-		if (metric_entry_has_target(&entry) && !entry.forecast)
-			return false;
-	return value_defined(value_get(object->spec, value_string_c("slo"))) || policy == NULL ||
-	    !policy->has_scaling || policy->has_self_tuning;
+	if (value_defined(value_get(object->spec, value_string_c("concurrency"))))
+		return true;
+	if (policy != NULL && policy->has_scaling && !policy->has_self_tuning)
+		return false;
+	for (uint32_t i = 0; metric_entry_at(metrics, i, &entry); i++) {
+		has_goal |= metric_entry_has_target(&entry);
+		has_forecast |= entry.forecast || value_defined(entry.drain);
+	}
+	return !has_goal || has_forecast ||
+	    value_defined(value_get(object->spec, value_string_c("slo")));
 }
 
 void
@@ -460,7 +466,7 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 	size_t i;
 
 	scale_settings_init(ret);
-	/* The forecaster has its own hysteresis and headroom. */
+	/* The forecast has its own headroom, and each scale-in is checked. */
 	if (object_is_self_tuning(object))
 		ret->scale_down_stabilization_s = FORECAST_STABILIZATION_S;
 	layers_get(object, ROW_TARGET, layers);

@@ -54,7 +54,8 @@ tick_init(const struct window_store *windows, int64_t tick_ns, int64_t period_ns
 		.circuits = VALUE_UNDEF,
 		.by_service = VALUE_UNDEF,
 		.queried = VALUE_UNDEF,
-		.recorded_forecast = VALUE_UNDEF };
+		.recorded_forecast = VALUE_UNDEF,
+		.recorded_capacity = VALUE_UNDEF };
 
 	if (active != NULL)
 		tick.active = *active;
@@ -92,6 +93,7 @@ tick_result_copy(struct tick_result *result, bool whole_input, struct arena *are
 	row_input_read(result->input, &input);
 	if (!whole_input && input.known)
 		result->input = OBJECT(arena,
+		    { "capacity", value_get(result->input, value_string_c("capacity")) },
 		    { "forecast", value_get(result->input, value_string_c("forecast")) },
 		    { "metrics", input.metrics },
 		    { "window", ROW_WRITE(arena, window, .recent = input.window.recent) });

@@ -58,7 +58,8 @@ struct tick {
 	/* This is an event between ticks, and `tick_ns` is the current time. A trip can only open
 	 * a circuit, and a surge can only add replicas. Any other result has no row. */
 	bool is_event;
-	struct value recorded_forecast; /* input.forecast in a replay, or undefined. */
+	/* input.forecast and input.capacity in a replay, or undefined. */
+	struct value recorded_forecast, recorded_capacity;
 };
 
 /* Returns a tick with defaults for the other fields. `active` may be NULL. */
@@ -120,7 +121,8 @@ struct target_summary { /* The parts of a spec that the health model needs. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
 	bool enforcing;
 	bool namespace_assigned; /* As in the row. */
-	bool self_tuning; /* The forecast is the only thing that sizes it. */
+	bool self_tuning; /* The default policy sizes it by the forecast and its symptoms. */
+	bool states_capacity; /* It has `concurrency`, or a goal in `metrics`. */
 	bool needs_metrics; /* Neither a schedule nor the policy alone sets its size. */
 	bool overridden; /* By an operator, or paused in the spec. */
 };
@@ -145,6 +147,8 @@ struct tick_result {
 	uint32_t before; /* The desired count before the tick. */
 	enum row_size size; /* The basis of `desired`. */
 	bool stuck;
+	enum symptom symptom; /* Of input.capacity. */
+	bool has_failed_trial; /* A step against a symptom has not helped. */
 	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
 	bool capped; /* One agent's report outweighed all others and was capped. */
 	const char *guard; /* The guard that limited the count, or "". */
@@ -187,7 +191,7 @@ struct tick_result {
 };
 
 /* Copies a result into `arena`, so that the original arena can be reused.
- * Without `whole_input`, only the input's metrics, short window and forecast are kept. */
+ * Without `whole_input`, the input keeps only its metrics, short window, forecast and capacity. */
 void tick_result_copy(struct tick_result *result, bool whole_input, struct arena *arena);
 
 /* Returns the key under which a target's traffic is reported:

@@ -28,7 +28,6 @@ enum {
 	MILLI = 1000, /* Samples count in thousandths, as Kubernetes does. */
 };
 #define SAMPLE_SUM_MAX 1e18 /* It fits into an int64_t. */
-#define CEIL_SLACK 1e-6 /* Keeps a rounding error from adding a replica. */
 
 /* The model's service. Utilizations are fractions of the capacity. */
 #define TROUGH 0.25 /* As far below the live load as PEAK is above it. */
@@ -97,7 +96,7 @@ struct model {
 	struct stress *stress;
 	struct scale_settings settings[STRESS_VERSIONS]; /* Without valid lists. */
 	struct row_target_spec spec;
-	struct value forecast;
+	struct value forecast, capacity; /* The live ones. */
 	VEC(struct metric_model) metrics;
 	uint32_t replicas;
 	bool has_cpu; /* `utilization` was measured. */
@@ -279,7 +278,8 @@ model_init(struct model *m, struct stress *s)
 	*m = (struct model){ .stress = s,
 		.peak = PEAK,
 		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
-		.forecast = wire_get(input, "forecast") };
+		.forecast = wire_get(input, "forecast"),
+		.capacity = wire_get(input, "capacity") };
 	row_target_spec_read(s->specs[STRESS_ACTIVE], &m->spec);
 	policy_scale_settings(s->subject->active.policy, s->result->key, s->specs[STRESS_ACTIVE],
 	    &m->settings[STRESS_ACTIVE]);
@@ -292,10 +292,14 @@ model_init(struct model *m, struct stress *s)
 	watch_gauges(m, &s->watches[STRESS_CANDIDATE]);
 	if (idle) {
 		struct value rate = metric_round(s->arena, m->rate);
+		/* With calls of this length, the nominal rate needs the current size. */
+		double call_s = FORECAST_UTILIZATION * (double)m->spec.concurrency /
+		    STRESS_NOMINAL_RATE;
 
 		m->forecast = OBJECT(s->arena, { "expected", rate }, { "load", rate },
-		    { "per_replica", value_int(STRESS_NOMINAL_RATE) }, { "provisioned", rate },
-		    { "replicas", value_int(m->replicas) });
+		    { "provisioned", rate }, { "signal", value_string_c(TICK_QUERY_RATE) });
+		m->capacity = OBJECT(s->arena, { "call_time_s", metric_round(s->arena, call_s) },
+		    { "rate", rate });
 	}
 }
 
@@ -398,17 +402,10 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 }
 
 static struct value
-count_value(double replicas)
-{
-	return value_int((int64_t)ceil(MIN(replicas, SCALE_REPLICAS_MAX) - CEIL_SLACK));
-}
-
-static struct value
 forecast_value(const struct model *m, double load)
 {
 	struct arena *arena = m->stress->step_arena;
 	struct value live = m->forecast;
-	double replicas = stress_number(live, "replicas", -1);
 
 	if (live.tag != VALUE_OBJECT)
 		return VALUE_UNDEF;
@@ -417,9 +414,23 @@ forecast_value(const struct model *m, double load)
 		{ "expected", metric_round(arena, stress_number(live, "expected", 0) * load) },
 		{ "load", metric_round(arena, stress_number(live, "load", 0) * load) },
 		{ "provisioned",
-		    metric_round(arena, stress_number(live, "provisioned", 0) * load) },
-		{ "replicas", replicas < 0 ? VALUE_UNDEF : count_value(replicas * load) }),
+		    metric_round(arena, stress_number(live, "provisioned", 0) * load) }),
 	    live);
+}
+
+/* The scenarios start from a healthy service, so the live symptom and its steps are left out. */
+static struct value
+capacity_value(const struct model *m, double load)
+{
+	struct arena *arena = m->stress->step_arena;
+	struct value live = m->capacity;
+
+	if (live.tag != VALUE_OBJECT)
+		return VALUE_UNDEF;
+	return OBJECT(arena, { "call_time_s", wire_get(live, "call_time_s") },
+	    { "measured_limit", wire_get(live, "measured_limit") },
+	    { "proven", wire_get(live, "proven") },
+	    { "rate", metric_round(arena, stress_number(live, "rate", 0) * load) });
 }
 
 /* Makes the target's dependencies known, with the first one open or all closed. */
@@ -480,6 +491,7 @@ run_tick(const struct model *m, struct run *run, int slot, const double signals[
 			stress_number(queried, TICK_QUERY_RATE, 0) * earlier_load / signals[LOAD]));
 	s->tick.queried = OBJECT(arena, { s->result->key.p, queried });
 	s->tick.recorded_forecast = forecast_value(m, signals[LOAD]);
+	s->tick.recorded_capacity = capacity_value(m, signals[LOAD]);
 	set_circuits(m, slot > 0 && run->scenario->opens_circuit);
 	is_running = stress_tick(s, at_s,
 	    &(struct pipeline_observed){ .known = true,

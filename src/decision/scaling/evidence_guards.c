@@ -403,7 +403,7 @@ guard_scale_in_check(struct guard_ctx *g)
 	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    in->settings->scale_in_check == 0 || low >= high || low == 0 ||
 	    low >= current_replicas(in) || in->lacks_inverse_metric ||
-	    !would_bounce(g, low, &first))
+	    g->memory->trial.phase == TRIAL_UNDOING || !would_bounce(g, low, &first))
 		return;
 	g->reason = arena_printf(g->arena, "with %u the policy would propose %u", low, first);
 	for (unsigned i = 1; i < SCALE_WHAT_IF_MAX && high - low > 1; i++) {

@@ -251,7 +251,7 @@ guard_cooldown(struct guard_ctx *g)
 	struct scale_memory *m = g->memory;
 
 	record_drop(g->input, m);
-	if (g->n >= g->input->desired)
+	if (g->n >= g->input->desired || m->trial.phase == TRIAL_UNDOING)
 		return;
 	cool_down(g, "last change", m->scaled_ns, s->cooldown_s);
 	cool_down(g, "traffic dropped", m->dropped_ns, s->drop_s);

@@ -17,14 +17,15 @@
  * 3. The count differs from the count at the start of the period by no more
  *    than the rate limits allow. Additions and removals are netted, as in the
  *    Kubernetes HPA.
- * 4. Apart from bounds, groups, floors and overrides, the guards return a count between
- *    the current desired count and the most distant proposal of any window.
+ * 4. Apart from bounds, groups, floors, overrides and the undo of a trial, the guards return
+ *    a count between the current desired count and the most distant proposal of any window.
  *    They exceed the desired count only if the proposal is absolute or exceeds
  *    the observed count. Draining or surge instances therefore never turn "one
  *    fewer than observed" into a scale-out. */
 #pragma once
 
 #include "decision/evidence.h"
+#include "decision/scaling/trial.h"
 #include "decision/settings/settings.h"
 #include "metrics/window/window.h"
 
@@ -62,6 +63,16 @@ struct scale_variant {
 	bool impute; /* Impute the calls and gauges of missing agents. */
 	size_t n_zeroed; /* Set this many signals to zero, in both windows. */
 	bool omit_queries; /* Omit the results of Prometheus queries. */
+	bool omit_step; /* Omit input.capacity.step_replicas. */
+};
+
+struct scale_capacity { /* The fields of input.capacity that guards read. */
+	bool is_measured; /* The input has it. */
+	enum symptom symptom;
+	double goodput, severity;
+	int64_t delay_s;
+	uint32_t step_replicas;
+	uint32_t min_replicas; /* 0 unless the target asks for the check of its statement. */
 };
 
 struct scale_input {
@@ -100,6 +111,7 @@ struct scale_input {
 	const char *group;
 	uint32_t allowance;
 	struct decision_evidence evidence;
+	struct scale_capacity capacity;
 	struct scale_proposal proposal;
 	/* Describes an open circuit upstream or downstream of the target, which
 	 * blocks scale-in, or is NULL. */
@@ -109,7 +121,7 @@ struct scale_input {
 	struct scale_proposal (*propose)(void *ctx, const struct scale_variant *variant);
 	/* Reads a metric of the policy's input. Returns false if it is absent. */
 	bool (*metric)(void *ctx, struct str name, double *ret);
-	/* Names the i-th signal: a metric other than CPU and the request rate.
+	/* Names the i-th signal: a metric without a goal, other than CPU and the request rate.
 	 * Returns false after the last one. */
 	bool (*signal)(void *ctx, size_t i, struct str *ret_name);
 	void *ctx;
@@ -126,16 +138,6 @@ struct scale_event { /* Replicas added or removed until `end_ns`. */
 struct scale_history_entry { /* A past decision. */
 	int64_t tick_ns;
 	uint32_t desired, proposed;
-};
-/* A scale-out whose effect scale_out_check judges. The values of metrics are
- * in thousandths. */
-struct scale_trial {
-	uint32_t replicas; /* The size at the start; 0 = no trial. */
-	char signal[SETTING_NAME_MAX + 4]; /* The metric that asked for it. */
-	uint64_t worst; /* The signal's highest value. */
-	uint64_t offered, goodput; /* Calls per second at the start. */
-	int64_t content_ns; /* Since when the policy asks for no more, or 0. */
-	int64_t stopped_ns; /* Since when the guard blocks it, or 0. */
 };
 
 /* The sizes that late metrics may describe. It is kept only for targets whose
@@ -182,7 +184,7 @@ struct scale_memory {
 	uint32_t last_ready;
 	struct scale_event readied[SCALE_SLOTS_MAX];
 	unsigned n_readied;
-	struct scale_trial trial;
+	struct trial trial;
 	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
 	int64_t idle_ns; /* With scale_to_zero_delay, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */

@@ -216,6 +216,9 @@ struct sim_object {
 	struct tick tick; /* Refers to the policy and the reporter's windows. */
 	struct arena *tick_arena; /* Reset for each tick. */
 };
+/* Returns the spec of the target or the circuit. The options take precedence over the scenario. */
+struct value sim_object_spec(const struct sim_ctx *loop, enum row_object kind);
+
 /* Initializes an object. Calls are reported separately for `n_instances` instances. */
 void sim_object_init(struct sim_object *sim_object, struct sim_ctx *sim, enum row_object kind,
     size_t n_instances);

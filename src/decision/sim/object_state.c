@@ -7,9 +7,8 @@ object_or_empty(struct value v)
 	return v.tag == VALUE_OBJECT ? v : value_object_from(NULL, 0);
 }
 
-/* The spec in the options takes precedence over the scenario's. */
-static struct value
-build_spec(const struct sim_ctx *loop, enum row_object kind)
+struct value
+sim_object_spec(const struct sim_ctx *loop, enum row_object kind)
 {
 	bool circuit = kind == ROW_CIRCUIT;
 
@@ -39,8 +38,8 @@ sim_same_service(const struct sim_ctx *loop)
 	struct row_target_spec target;
 	struct row_circuit_spec circuit;
 
-	row_target_spec_read(build_spec(loop, ROW_TARGET), &target);
-	row_circuit_spec_read(build_spec(loop, ROW_CIRCUIT), &circuit);
+	row_target_spec_read(sim_object_spec(loop, ROW_TARGET), &target);
+	row_circuit_spec_read(sim_object_spec(loop, ROW_CIRCUIT), &circuit);
 	return str_eq(target.service.len != 0 ? target.service : name,
 	    circuit.service.len != 0 ? circuit.service : name);
 }
@@ -56,8 +55,8 @@ sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop, enum row_ob
 	*sim_object = (struct sim_object){
 		.sim = loop, .key = build_key(loop, kind), .tick_arena = arena_new()
 	};
-	driver_init(&sim_object->driver, kind, str_from_c(sim_object->key), build_spec(loop, kind),
-	    (uint32_t)loop->scenario->instances);
+	driver_init(&sim_object->driver, kind, str_from_c(sim_object->key),
+	    sim_object_spec(loop, kind), (uint32_t)loop->scenario->instances);
 	sim_object->reporter = reporter_new(loop, kind, sim_object->driver.row, n_instances);
 	sim_object->tick = tick_init(reporter_windows(sim_object->reporter), 0,
 	    (kind == ROW_CIRCUIT ? TICK_CIRCUIT_S : TICK_SCALE_S) * NS_PER_S, &active);

@@ -39,7 +39,7 @@
 enum {
 	SIM_FILE_MAX = 1 << 20, /* Bytes of a scenario file. */
 	SIM_SCENARIOS_MAX = 1000, /* Per file. */
-	SIM_SCENARIO_EVENTS_MAX = 16, /* Per scenario. */
+	SIM_SCENARIO_EVENTS_MAX = 32, /* Per scenario. */
 	SIM_INSTANCES_MAX = 1000,
 };
 

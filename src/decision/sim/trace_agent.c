@@ -27,8 +27,10 @@ target_spec(struct arena *arena, const struct sim_trace_options *options)
 {
 	const char *text = arena_printf(arena,
 	    "{\"min\": 1, \"max\": %d, \"slo\": {\"p99_latency\": \"%" PRId64
-	    "ms\", \"budget\": \"%.10g%%\"}}",
-	    FLUID_REPLICAS_MAX, options->latency_ms, options->budget * 100);
+	    "ms\", \"budget\": \"%.10g%%\"}, "
+	    "\"metrics\": [{\"name\": \"request_rate\", \"per_replica\": %g}]}",
+	    FLUID_REPLICAS_MAX, options->latency_ms, options->budget * 100,
+	    FORECAST_UTILIZATION * SIM_TRACE_CAPACITY);
 	struct diag diag = { 0 };
 	struct value spec = VALUE_UNDEF;
 

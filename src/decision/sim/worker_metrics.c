@@ -7,18 +7,16 @@
 #include "decision/sim/internal.h"
 
 enum {
-	BOUNDS = 24, /* From 1 ms to 40 minutes, spaced as client libraries space theirs. */
+	BOUNDS = 24, /* From 1 ms to at least 40 minutes. */
 	SAMPLES_MAX = 512, /* Scrapes in a range; a longer range is cut. */
 	SCRAPE_TIMEOUT_S = 10, /* The default of Prometheus. */
 	RANGE_DEFAULT_S = 60,
 };
 #define BOUND_MIN_S 0.001
-#define BOUND_FACTOR 1.9
-#define SCRAPE_DURATION_S 0.005 /* Without a wait. */
 
 struct counters { /* Totals since the start. */
 	int64_t at_s;
-	double calls, errors, latency_s;
+	double calls, errors, latency_s, good_latency_s;
 	double buckets[BOUNDS];
 };
 
@@ -30,29 +28,35 @@ struct worker_metrics {
 	struct counters now, samples[SAMPLES_MAX]; /* Ring buffer of successful scrapes. */
 	size_t n_samples;
 	bool is_up; /* The last scrape succeeded. */
-	double scrape_duration_s;
+	struct replica_set discovered; /* Its start-up time is discovery_delay. */
+	uint32_t answered, timed_out; /* Instances in the last scrape. */
+	double slo_s;
 	double cpu[SIM_HPA_RATE_S]; /* Ring buffer of the utilization, summed over replicas. */
 	bool has_cpu;
 };
 
 static double
-bound_s(unsigned i)
+bound_s(const struct worker_metrics *m, unsigned i)
 {
-	return BOUND_MIN_S * pow(BOUND_FACTOR, i);
+	return BOUND_MIN_S * pow(m->sim->scenario->bucket_factor, i);
 }
 
 /* Counts a group, and returns its whole calls. Randomized rounding is unbiased. */
 static uint64_t
 count_calls(struct worker_metrics *m, const struct measured_calls *calls)
 {
-	double n = floor(calls->n + rng_double(&m->rng));
+	double share = m->sim->scenario->server_metrics == 0 ?
+	    1 :
+	    (double)m->discovered.ready / m->discovered.size;
+	double n = floor(calls->n * share + rng_double(&m->rng));
 	size_t bucket = 0;
 
 	for (double bound = BOUND_MIN_S; bound < calls->latency_s && bucket < BOUNDS - 1; bucket++)
-		bound *= BOUND_FACTOR;
+		bound *= m->sim->scenario->bucket_factor;
 	m->now.calls += n;
 	m->now.errors += calls->failed ? n : 0;
 	m->now.latency_s += n * calls->latency_s;
+	m->now.good_latency_s += calls->failed ? 0 : n * calls->latency_s;
 	m->now.buckets[bucket] += n;
 	return (uint64_t)n;
 }
@@ -78,9 +82,12 @@ scrape(struct worker_metrics *m, const struct worker_second *second)
 		!second->no_metrics ?
 	    second->wait_s :
 	    0;
+	uint32_t listed = replica_set_range(&m->discovered, INT64_MIN).high;
+	uint32_t removed = listed - m->discovered.size;
 
 	m->is_up = !second->no_metrics && wait_s < timeout_s;
-	m->scrape_duration_s = MIN(SCRAPE_DURATION_S + wait_s, timeout_s);
+	m->answered = m->is_up ? m->discovered.ready : 0;
+	m->timed_out = second->no_metrics ? 0 : removed + m->discovered.ready - m->answered;
 	if (m->is_up)
 		m->samples[m->n_samples++ % SAMPLES_MAX] = m->now;
 }
@@ -106,6 +113,7 @@ get_increase(const struct worker_metrics *m, struct counters *ret)
 	ret->calls -= first->calls;
 	ret->errors -= first->errors;
 	ret->latency_s -= first->latency_s;
+	ret->good_latency_s -= first->good_latency_s;
 	for (size_t i = 0; i < BOUNDS; i++)
 		ret->buckets[i] -= first->buckets[i];
 	return true;
@@ -113,15 +121,26 @@ get_increase(const struct worker_metrics *m, struct counters *ret)
 
 /* Interpolates within a bucket, as histogram_quantile() does. */
 static double
-p99_s(const struct counters *c)
+p99_s(const struct worker_metrics *m, const struct counters *c)
 {
 	double rank = 0.99 * c->calls, low;
 	unsigned i = 0;
 
 	for (; i < BOUNDS - 1 && rank > c->buckets[i]; i++)
 		rank -= c->buckets[i];
-	low = i == 0 ? 0 : bound_s(i - 1);
-	return low + (bound_s(i) - low) * rank / c->buckets[i];
+	low = i == 0 ? 0 : bound_s(m, i - 1);
+	return low + (bound_s(m, i) - low) * rank / c->buckets[i];
+}
+
+/* Counts the calls above the lowest bound that is not below the SLO. */
+static double
+slow_calls(const struct worker_metrics *m, const struct counters *c)
+{
+	double n = 0;
+
+	for (unsigned i = BOUNDS - 1; i > 0 && bound_s(m, i - 1) >= m->slo_s; i--)
+		n += c->buckets[i];
+	return n;
 }
 
 static struct value
@@ -143,9 +162,13 @@ query(struct worker_metrics *m)
 	return OBJECT(arena, { TICK_QUERY_RATE, rate }, { TICK_QUERY_RATE_BEFORE, rate },
 	    { "error_rate", result_value(arena, has_calls, c.errors / MAX(c.calls, 1)) },
 	    { "mean_latency_ms",
-		result_value(arena, has_calls, 1000 * c.latency_s / MAX(c.calls, 1)) },
-	    { "p99_latency_ms", result_value(arena, has_calls, has_calls ? 1000 * p99_s(&c) : 0) },
-	    { "scrape_duration_ms", metric_round(arena, 1000 * m->scrape_duration_s) });
+		result_value(arena, c.calls > c.errors,
+		    1000 * c.good_latency_s / MAX(c.calls - c.errors, 1)) },
+	    { "p99_latency_ms",
+		result_value(arena, has_calls, has_calls ? 1000 * p99_s(m, &c) : 0) },
+	    { "scrapes_answered", result_value(arena, m->is_up, m->answered) },
+	    { "scrapes_timed_out", value_int(m->timed_out) },
+	    { "slow_rate", result_value(arena, has_calls, slow_calls(m, &c) / MAX(c.calls, 1)) });
 }
 
 /* Recording and reading */
@@ -156,6 +179,8 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 {
 	bool has_agent = reporter != NULL && m->sim->scenario->scrape_s == 0 && !second->no_metrics;
 
+	replica_set_resize(&m->discovered, second->ready, at_s,
+	    (int64_t)m->sim->scenario->discovery_s);
 	for (size_t i = 0; i < second->n_measured; i++) {
 		uint64_t n = count_calls(m, &second->measured[i]);
 
@@ -194,15 +219,13 @@ worker_metrics_signals(const struct worker_metrics *m)
 }
 
 static int64_t
-histogram_range_s(struct value target)
+histogram_range_s(const struct row_target_spec *spec)
 {
 	struct request_histogram histogram;
-	struct row_target_spec spec;
 	int64_t range_s;
 
-	row_target_spec_read(target, &spec);
-	return spec.histogram.len != 0 &&
-		request_histogram_parse(spec.histogram, &histogram, NULL) == OK &&
+	return spec->histogram.len != 0 &&
+		request_histogram_parse(spec->histogram, &histogram, NULL) == OK &&
 		clock_parse_duration_in(histogram.range, "s", &range_s) ?
 	    range_s :
 	    RANGE_DEFAULT_S;
@@ -213,11 +236,17 @@ worker_metrics_new(struct sim_ctx *sim)
 {
 	struct worker_metrics *m = mem_zalloc(sizeof(*m));
 	const struct sim_scenario *s = sim->scenario;
+	struct row_target_spec spec;
+	double slo_ms, budget;
 
+	row_target_spec_read(sim_object_spec(sim, ROW_TARGET), &spec);
+	if (scaling_spec_slo(&spec, &slo_ms, &budget))
+		m->slo_s = slo_ms / 1000;
+	m->discovered.size = m->discovered.ready = (uint32_t)s->instances;
 	m->sim = sim;
 	m->arena = arena_new();
 	m->interval_s = MAX((int64_t)s->scrape_s, (int64_t)1);
-	m->range_s = s->scrape_s == 0 ? SIM_HPA_RATE_S : histogram_range_s(s->target);
+	m->range_s = s->scrape_s == 0 ? SIM_HPA_RATE_S : histogram_range_s(&spec);
 	rng_seed(&m->rng, rng_mix(sim->options->seed + 1));
 	return m;
 }
@@ -225,6 +254,7 @@ worker_metrics_new(struct sim_ctx *sim)
 void
 worker_metrics_free(struct worker_metrics *m)
 {
+	replica_set_fini(&m->discovered);
 	arena_free(m->arena);
 	mem_free(m);
 }

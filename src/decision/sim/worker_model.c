@@ -65,6 +65,7 @@ struct worker_model {
 		double share, mean_s; /* The calls that wait, and their mean wait. */
 	} formula;
 	struct replica_set replicas;
+	struct replica_set routed; /* The ready replicas of the last removal_delay. */
 	struct cohort queue[QUEUE_SLOTS]; /* By the second of arrival. */
 	int64_t oldest_s; /* Earlier cohorts are empty. */
 	double waiting; /* Calls in the cohorts. */
@@ -347,6 +348,21 @@ trim_queue(struct worker_model *m)
 	}
 }
 
+/* Fails the new calls that the load balancer sends to removed replicas. */
+static void
+misroute(struct worker_model *m, struct calls *calls)
+{
+	int64_t delay_s = (int64_t)m->scenario->removal_s;
+	struct calls lost = *calls;
+
+	replica_set_resize(&m->routed, m->replicas.ready, m->now_s, delay_s);
+	lost.n *= 1 -
+	    (double)m->replicas.ready / replica_set_range(&m->routed, m->now_s - delay_s).high;
+	if (lost.n > NEGLIGIBLE)
+		end_at_client(m, &lost, m->scenario->timeout_s, true);
+	calls->n -= lost.n;
+}
+
 /* Advancing time */
 
 static struct conditions
@@ -397,6 +413,7 @@ worker_model_step(struct worker_model *m, unsigned desired)
 		.ready = m->replicas.ready };
 	m->measured.n = 0;
 	cohort->calls = arrive(m);
+	misroute(m, &cohort->calls);
 	cohort->arrived = cohort->calls.n;
 	m->waiting += cohort->arrived;
 	m->conditions = apply_events(m);
@@ -439,5 +456,6 @@ worker_model_free(struct worker_model *m)
 		vec_fini(&m->wheel[i]);
 	vec_fini(&m->measured);
 	replica_set_fini(&m->replicas);
+	replica_set_fini(&m->routed);
 	mem_free(m);
 }

@@ -1,6 +1,13 @@
-/* Feeds a target's short window to its forecaster, and builds input.forecast. */
-#include "api/row/request_histogram.h"
+/* Feeds a target's short window to its forecaster, and builds input.forecast and
+ * input.capacity. policy/schema/scaling-input.json describes their fields. */
+#include "api/wire/wire.h"
 #include "decision/target/internal.h"
+
+static const char *const symptom_names[] = {
+	[SYMPTOM_NONE] = "",
+#define SYMPTOM(id, name, text) [SYMPTOM_##id] = name,
+#include "decision/scaling/symptom.def"
+};
 
 /* Sampling */
 
@@ -34,264 +41,233 @@ get_load(const struct target_ctx *d, struct value metrics, struct str name)
 	    get_named(metrics, name);
 }
 
-/* Reads the entries of `metrics` that state the load and the backlog. A gauge that is reported
- * rarely may be absent from the short window. */
+/* Returns the name of the metric to forecast, or "" for the calls. It is that of the entry with
+ * `forecast`, or else the first suitable goal of a target that has an SLO and no `concurrency`. */
+static struct str
+forecast_metric(const struct target_ctx *d)
+{
+	const struct row_target_spec *spec = &d->object.target->spec;
+	bool needs_goal = value_defined(spec->slo) && spec->concurrency == 0;
+	struct str name = STR("");
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; metric_entry_at(d->object.tracked, i, &entry); i++) {
+		bool is_suitable = !entry.running &&
+		    (value_defined(entry.per_replica) || value_defined(entry.utilization));
+
+		if (entry.forecast || (needs_goal && is_suitable && name.len == 0))
+			name = metric_entry_name(d->object.arena, &entry);
+	}
+	return name;
+}
+
+/* Reads the goals and the backlog. A gauge that is reported rarely may be absent from the short
+ * window. */
 static void
-sample_entries(struct target_ctx *d, struct value recent, struct forecast_sample *s)
+sample_entries(struct target_ctx *d, struct value recent, struct str forecast,
+    struct forecast_sample *s)
 {
 	struct metric_entry entry;
 
-	s->stated_load = s->backlog = -1;
+	s->forecasts_metric = forecast.len != 0;
+	s->metric_load = s->backlog = -1;
 	for (uint32_t i = 0; metric_entry_at(d->object.tracked, i, &entry); i++) {
-		struct value metrics = recent;
-		struct str name;
-		double value;
+		struct str name = metric_entry_name(d->object.arena, &entry);
+		struct value metrics = get_named(recent, name) < 0 ? wire_get(d->input, "metrics") :
+								     recent;
+		double total = get_load(d, metrics, name), goal = metric_entry_goal(&entry);
 
-		if (!entry.forecast && !value_defined(entry.drain))
-			continue;
-		name = metric_entry_name(d->object.arena, &entry);
-		if (get_named(recent, name) < 0)
-			metrics = value_get(d->input, value_string_c("metrics"));
-		value = get_load(d, metrics, name);
 		if (value_defined(entry.drain)) {
 			s->backlog = get_named(metrics, name);
 			s->drain_s = (double)spec_duration(entry.drain, NS_PER_S);
-		} else if (value_defined(entry.per_replica)) {
-			s->stated_load = value;
-			s->stated_capacity = value_to_double(entry.per_replica);
-		} else {
-			s->stated_load = value < 0 || s->ready == 0 ? -1 : value * s->ready;
-			s->stated_capacity = value_to_double(entry.utilization) / 100;
 		}
+		if (!value_defined(entry.per_replica))
+			total = s->ready == 0 ? -1 : total * s->ready;
+		if (goal <= 0 || total < 0)
+			continue;
+		s->goal_replicas = MAX(s->goal_replicas, total / goal);
+		if (str_eq(name, forecast))
+			s->metric_load = total;
 	}
 }
 
-/* Query results have no histogram. The slow share is then derived from the p99, as for an
- * exponential distribution near its SLO. */
-static void
-sample_latency(const struct hist *hist, struct value metrics, struct forecast_sample *s)
+/* Returns the share of the calls that were slower than `slo_ms`, or -1. */
+static double
+slow_share(const struct target_ctx *d, const struct hist *hist, struct value metrics, double slo_ms)
 {
-	double mean_ms = get_metric(metrics, "mean_latency_ms");
+	/* A p99 above the SLO shows only that over 1% of the calls are slow. This share counts as
+	 * a symptom, and falls with the p99. */
+	const double share_at_slo = 0.05;
 	double p99_ms = get_metric(metrics, "p99_latency_ms");
 
-	s->latency_s = s->slow_share = -1;
-	if (hist->total != 0) {
-		s->latency_s = mean_ms > 0 ? mean_ms / 1000 : hist_mean(hist) / 1e6;
-		if (s->slo_s > 0)
-			s->slow_share = hist_share_above(hist, s->slo_s * 1e6);
-		return;
-	}
-	s->is_tail_latency = mean_ms <= 0;
-	s->latency_s = (s->is_tail_latency ? p99_ms : mean_ms) / 1000;
-	if (s->slo_s > 0 && p99_ms >= 0) {
-		double ratio = p99_ms / 1000 / s->slo_s;
+	if (value_defined(wire_get(d->object.queries, "slow_rate")))
+		return MIN(get_metric(metrics, "slow_rate"), 1);
+	if (hist->total != 0)
+		return hist_share_above(hist, slo_ms * 1000);
+	if (p99_ms < 0)
+		return -1;
+	return p99_ms > slo_ms ? MIN(share_at_slo * p99_ms / slo_ms, 1) : 0;
+}
 
-		s->slow_share = MIN(0.01 * ratio * ratio * ratio, 1);
-	}
+static uint32_t
+get_count(struct value metrics, const char *name)
+{
+	return (uint32_t)MIN(MAX(get_metric(metrics, name), 0), SCALE_REPLICAS_MAX);
+}
+
+static void
+sample_calls(const struct target_ctx *d, struct value recent, struct forecast_sample *s)
+{
+	/* The latencies of a scrape arrive at once, so the short window may have none. */
+	bool is_sparse = d->has_sparse_latencies;
+	const struct window_stats *window = is_sparse ? &d->windows->long_window :
+							&d->windows->short_window;
+	struct value metrics = is_sparse ? wire_get(d->input, "metrics") : recent;
+	double rejected_share = get_metric(metrics, "rejected_rate"), slo_ms;
+
+	s->completed = get_load(d, metrics, STR(TICK_QUERY_RATE));
+	s->range_s = (unsigned)query_timing(wire_get(d->object.queries, TICK_QUERY_RATE)).range_s;
+	if (is_sparse)
+		s->range_s = MAX(s->range_s, window->window_s);
+	s->error_share = MIN(get_metric(metrics, "error_rate"), 1);
+	s->scrapes_answered = get_count(metrics, "scrapes_answered");
+	s->scrapes_timed_out = get_count(metrics, "scrapes_timed_out");
+	s->latency_s = get_metric(metrics, "mean_latency_ms") / 1000;
+	if (s->latency_s <= 0 && window->latency.total != 0)
+		s->latency_s = hist_mean(&window->latency) / 1e6;
+	/* Without any source for the time of a call, a goal is still checked, by the call rate. */
+	if (s->latency_s <= 0 && s->concurrency == 0 && s->range_s != 0 &&
+	    !value_defined(wire_get(d->object.queries, "mean_latency_ms")))
+		s->latency_s = 1;
+	if (scaling_spec_slo(&d->object.target->spec, &slo_ms, &s->budget))
+		s->slow_share = slow_share(d, &window->latency, metrics, slo_ms);
+	if (rejected_share >= 1)
+		s->rejected = (double)window->sums.rejected / window->window_s;
+	else if (rejected_share > 0 && s->completed > 0)
+		s->rejected = s->completed * rejected_share / (1 - rejected_share);
 }
 
 /* The metrics come from the input rather than from the windows, so that they
  * include query results and a backtest's rescaling. */
 static struct forecast_sample
-read_sample(struct target_ctx *d)
+read_sample(struct target_ctx *d, struct str forecast)
 {
-	const struct window_stats *window = &d->windows->short_window;
 	const struct scale_input *in = &d->in;
-	struct value metrics = value_get(value_get(value_get(d->input, value_string_c("window")),
-					     value_string_c("short")),
-	    value_string_c("metrics"));
-	double rejected_share = get_metric(metrics, "rejected_rate");
+	struct value metrics = wire_get(wire_get(wire_get(d->input, "window"), "short"), "metrics");
+	uint32_t existing = in->observed_known ? in->observed : in->desired;
 	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
-		.completed = get_metric(metrics, TICK_QUERY_RATE),
-		.error_share = MIN(get_metric(metrics, "error_rate"), 1),
-		.cpu = get_load(d, metrics, STR("cpu_avg")),
-		.range_s = (unsigned)query_timing(value_get(d->object.queries,
-						      value_string_c(TICK_QUERY_RATE)))
-			       .range_s,
-		.ready = in->ready_known ? in->ready : in->observed,
-		.scrape_s = get_metric(metrics, "scrape_duration_ms") / 1000,
-		.has_proxy_latency = request_histogram_is_proxy(d->object.target->spec.histogram),
+		.concurrency = (double)d->object.target->spec.concurrency,
+		.ready = in->ready_known ? in->ready : existing,
+		.existing = existing,
+		.changed_s = in->observed_since_ns / NS_PER_S,
+		.is_rolling = d->rolling,
 		.desired = in->desired,
-		.is_passive = in->override != NULL || in->observe,
-		.external = !in->observe || !in->ready_known ? 0 :
-		    in->requested_known			     ? in->requested :
-							       in->observed,
 		.constrained = in->override != NULL || in->observe || in->desired >= in->max ||
-		    in->freeze_out != NULL };
-	double slo_ms;
+		    in->freeze_out != NULL,
+		.trial = d->memory->trial };
 
-	if (scaling_spec_slo(&d->object.target->spec, &slo_ms, &s.budget))
-		s.slo_s = slo_ms / 1000;
-	sample_latency(&window->latency, metrics, &s);
-	sample_entries(d, metrics, &s);
-	if (rejected_share >= 1)
-		s.rejected = (double)window->sums.rejected / window->window_s;
-	else if (rejected_share > 0 && s.completed > 0)
-		s.rejected = s.completed * rejected_share / (1 - rejected_share);
-	s.completed = get_load(d, metrics, STR(TICK_QUERY_RATE));
+	if (in->observe && in->ready_known)
+		s.external = in->requested_known ? in->requested : in->observed;
+	sample_calls(d, metrics, &s);
+	sample_entries(d, metrics, forecast, &s);
 	return s;
 }
 
-/* The input's value */
+/* The input's values */
 
-/* Appends a number with at most one decimal. It avoids floating-point
- * formatting, because every tick of every target builds a summary. */
-static void
-add_rounded(struct buf *text, double number, bool is_whole)
+static struct value
+optional_number(struct arena *arena, double number)
 {
-	uint64_t tenths = (uint64_t)(MIN(number, 1e15) * 10 + 0.5);
-	char digits[24], *p = digits + sizeof(digits);
-
-	if (tenths < 1000 && tenths % 10 != 0 && !is_whole) {
-		*--p = (char)('0' + tenths % 10);
-		*--p = '.';
-	} else {
-		tenths += 5;
-	}
-	do
-		*--p = (char)('0' + (tenths /= 10) % 10);
-	while (tenths >= 10);
-	buf_add(text, p, (size_t)(digits + sizeof(digits) - p));
-}
-
-static void
-add_load(struct buf *text, const char *label, double load, enum forecast_signal signal)
-{
-	bool cpu = signal == FORECAST_CPU;
-
-	buf_add_c(text, label);
-	/* One decimal would show the rate of long calls as 0. %g needs no exponent from 1e-4 on. */
-	if (!cpu && load >= 1e-4 && load < 1)
-		buf_printf(text, "%.2g", load);
-	else
-		add_rounded(text, cpu ? load * 100 : load, cpu);
-	buf_add_c(text, cpu ? "% CPU" : signal == FORECAST_METRIC ? "" : "/s");
-}
-
-static const struct {
-	const char *name, *text;
-} activities[] = {
-	[FORECAST_STEADY] = { NULL, "" },
-	[FORECAST_TESTS_LIMIT] = { "testing_limit",
-	    "; trying more replicas, because throughput is at its record and may hide a queue" },
-	[FORECAST_RELIEVES] = { "relieving",
-	    "; trying more replicas against failures or a missed SLO" },
-	[FORECAST_OVERLOADED] = { "overloaded",
-	    "; trying more replicas, because calls or scrapes seem to wait" },
-	[FORECAST_NO_HELP] = { "no_help",
-	    "; more replicas did not help, and are tried again later" },
-	[FORECAST_RESTORES] = { "restoring", "; undoing the scale-ins until it is known again" },
-	[FORECAST_PROBES] = { "probing", "; trying whether fewer replicas are enough" },
-	[FORECAST_UNKNOWN_LIMIT] = { "unknown_limit", "; a replica's true limit may be higher" },
-};
-
-/* Returns the text that follows `per_replica`, or NULL to omit that term.
- *
- * By throughput, it is the planned rate with its headroom (capacity_estimate()), which can lie on
- * either side of a replica's limit. Until the first trial ends, it assumes that the initial size
- * suits the offered load, so an overload inflates it. */
-static const char *
-describe_capacity(const struct forecast *f)
-{
-	bool in_trial = f->activity == FORECAST_TESTS_LIMIT || f->activity == FORECAST_RELIEVES ||
-	    f->activity == FORECAST_OVERLOADED;
-
-	if (f->basis == FORECAST_BY_SPEC)
-		return " per replica";
-	if (f->basis == FORECAST_NO_BASIS || (f->cold_start && in_trial))
-		return NULL;
-	if (f->basis == FORECAST_BY_THROUGHPUT)
-		return " per replica (a planning value, not a measured limit)";
-	return f->signal == FORECAST_CPU ? " per replica (the default)" :
-					   " per replica (estimated from CPU)";
-}
-
-static void
-add_terms(struct buf *text, const struct forecast *f)
-{
-	const char *capacity = describe_capacity(f);
-
-	add_load(text, "load ", f->load, f->signal);
-	add_load(text, ", expected peak ", f->expected, f->signal);
-	buf_printf(text, " within %u s", f->horizon_s);
-	if (f->seasonal > 0.05 * f->expected) {
-		add_load(text, " (", f->seasonal, f->signal);
-		buf_add_c(text, " of it is the usual rise at this time)");
-	}
-	add_load(text, ", provisioning for ", f->provide, f->signal);
-	if (f->drain > 0.05 * f->provide) {
-		add_load(text, " (", f->drain, f->signal);
-		buf_add_c(text, " of it drains the backlog)");
-	}
-	if (f->cold_start)
-		buf_add_c(text, " while learning");
-	if (capacity != NULL) {
-		add_load(text, " at ", f->per_replica, f->signal);
-		buf_add_c(text, capacity);
-	}
-}
-
-static const char *
-summarize(struct arena *arena, const struct forecast *f)
-{
-	struct buf text = { 0 };
-	const char *summary;
-
-	if (f->load >= 0)
-		add_terms(&text, f);
-	else
-		buf_add_c(&text,
-		    f->activity == FORECAST_RESTORES ?
-			"the load is unknown" :
-			"the load is unknown, and its metrics stopped under overload");
-	if (f->cpu_decides)
-		buf_add_c(&text, ", but the current CPU usage needs more");
-	if (f->budget_unmet)
-		buf_add_c(&text, ", but the SLO budget cannot be met");
-	buf_add_c(&text, activities[f->activity].text);
-	summary = arena_strndup(arena, text.data, text.len);
-	buf_fini(&text);
-	return summary;
+	return number > 0 ? metric_round(arena, MIN(number, METRIC_NUMBER_MAX)) : VALUE_UNDEF;
 }
 
 static struct value
-forecast_value(struct arena *arena, const struct forecast *f)
+forecast_value(struct arena *arena, const struct forecast *f, struct str metric)
 {
-	static const char *const signals[] = { [FORECAST_REQUEST_RATE] = TICK_QUERY_RATE,
-		[FORECAST_CPU] = "cpu",
-		[FORECAST_METRIC] = "metric" };
-	const char *activity = activities[f->activity].name;
-	bool known = f->load >= 0;
+	return OBJECT(arena, { "budget_unmet", f->budget_unmet ? value_bool(true) : VALUE_UNDEF },
+	    { "expected", metric_round(arena, f->expected) },
+	    { "horizon_s", value_int(f->horizon_s) }, { "load", metric_round(arena, f->load) },
+	    { "provisioned", metric_round(arena, f->provide) },
+	    { "signal", value_string(metric.len != 0 ? metric : STR(TICK_QUERY_RATE)) });
+}
 
-	return OBJECT(arena,
-	    { "activity", activity != NULL ? value_string_c(activity) : VALUE_UNDEF },
-	    { "budget_unmet", f->budget_unmet ? value_bool(true) : VALUE_UNDEF },
-	    { "expected", known ? metric_round(arena, f->expected) : VALUE_UNDEF },
-	    { "horizon_s", value_int(f->horizon_s) },
-	    { "load", known ? metric_round(arena, f->load) : VALUE_UNDEF },
-	    { "per_replica",
-		f->basis != FORECAST_NO_BASIS ? metric_round(arena, f->per_replica) : VALUE_UNDEF },
-	    { "provisioned", known ? metric_round(arena, f->provide) : VALUE_UNDEF },
-	    { "replicas", f->is_sized ? value_int(f->replicas) : VALUE_UNDEF },
-	    { "signal", value_string_c(signals[f->signal]) },
-	    { "summary", value_string_c(summarize(arena, f)) });
+static struct value
+capacity_value(struct arena *arena, const struct capacity_report *c)
+{
+	return OBJECT(arena, { "severity", optional_number(arena, c->severity) },
+	    { "call_time_s", optional_number(arena, c->call_s) },
+	    { "delay_s", value_int(c->delay_s) }, { "goodput", metric_round(arena, c->goodput) },
+	    { "measured_limit", optional_number(arena, c->measured_limit) },
+	    { "min_replicas", optional_number(arena, c->min_replicas) },
+	    { "proven", optional_number(arena, c->proven) },
+	    { "rate", metric_round(arena, c->rate) },
+	    { "resting_replicas", optional_number(arena, c->resting_replicas) },
+	    { "step_replicas", optional_number(arena, c->step_replicas) },
+	    { "symptom", row_text(str_from_c(symptom_names[c->symptom])) },
+	    { "undo_replicas", optional_number(arena, c->undo_replicas) });
+}
+
+static void
+add_to_input(struct target_ctx *d, const char *name, struct value value)
+{
+	if (value.tag == VALUE_OBJECT)
+		d->input = value_object_with(d->object.arena, d->input, value_string_c(name),
+		    value);
 }
 
 void
 target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 {
 	struct arena *arena = d->object.arena;
-	struct value value = d->object.tick->recorded_forecast;
+	struct str metric = forecast_metric(d);
+	struct capacity_report capacity;
+	struct forecast_sample sample;
+	struct forecast forecast;
 
-	if (forecaster != NULL) {
-		struct forecast_sample sample = read_sample(d);
-		struct forecast forecast;
+	add_to_input(d, "forecast", d->object.tick->recorded_forecast);
+	add_to_input(d, "capacity", d->object.tick->recorded_capacity);
+	if (forecaster == NULL)
+		return;
+	sample = read_sample(d, metric);
+	if (d->object.tick->learn)
+		forecaster_observe(forecaster, &sample);
+	if (forecaster_predict(forecaster, &sample, &forecast))
+		add_to_input(d, "forecast", forecast_value(arena, &forecast, metric));
+	if (!forecaster_capacity(forecaster, &sample, &capacity))
+		return;
+	/* The open circuit of a dependency already explains the symptom. */
+	if (d->in.freeze_out != NULL)
+		capacity.step_replicas = 0;
+	add_to_input(d, "capacity", capacity_value(arena, &capacity));
+}
 
-		if (d->object.tick->learn)
-			forecaster_observe(forecaster, &sample);
-		if (forecaster_recommend(forecaster, &sample, &forecast))
-			value = forecast_value(arena, &forecast);
-	}
-	if (value.tag == VALUE_OBJECT)
-		d->input = value_object_with(arena, d->input, value_string_c("forecast"), value);
+/* The guards read the input instead of the forecaster, so that a replay gives them the same. */
+struct scale_capacity
+target_read_capacity(const struct target_ctx *d)
+{
+	struct value value = wire_get(d->input, "capacity");
+	struct str symptom = wire_str_or(value, "symptom", STR(""));
+	struct scale_capacity capacity = { .is_measured = value.tag == VALUE_OBJECT,
+		.goodput = MAX(get_metric(value, "goodput"), 0),
+		.severity = MAX(get_metric(value, "severity"), 0),
+		.step_replicas = get_count(value, "step_replicas"),
+		.delay_s = get_count(value, "delay_s") };
+
+	if (capacity.is_measured && object_is_self_tuning(&d->object))
+		capacity.min_replicas = get_count(value, "min_replicas");
+	for (size_t i = 0; i < ARRAY_LEN(symptom_names); i++)
+		if (str_eq_c(symptom, symptom_names[i]))
+			capacity.symptom = (enum symptom)i;
+	return capacity;
+}
+
+struct value
+target_without_step(struct arena *arena, struct value input)
+{
+	struct value capacity = wire_get(input, "capacity");
+
+	if (!value_defined(wire_get(capacity, "step_replicas")))
+		return input;
+	return value_object_with(arena, input, value_string_c("capacity"),
+	    value_object_without(arena, capacity, value_string_c("step_replicas")));
 }

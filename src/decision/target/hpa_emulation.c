@@ -15,7 +15,7 @@ target_emulation(const struct target_ctx *d)
 	const struct policy *policy;
 
 	if (d->settings.emulate == SCALE_EMULATE_OFF || d->object.tracked.len == 0 ||
-	    value_defined(spec->slo))
+	    value_defined(spec->slo) || spec->concurrency != 0)
 		return SCALE_EMULATE_OFF;
 	policy = policy_for_scaling(&d->object.tick->active);
 	return policy != NULL && policy->has_self_tuning ?

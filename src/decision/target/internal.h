@@ -38,6 +38,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	const char *anomaly, *candidate_divergence;
 	struct value baseline;
 	bool has_query_error;
+	bool has_sparse_latencies; /* Agents report them only every few seconds, as from scrapes. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
 	VEC(struct target_sample) samples;
@@ -48,8 +49,6 @@ struct target_ctx { /* The context of one target at one tick. */
 };
 /* Fills the guards' input from the spec, the settings and the tick. */
 void target_begin(struct target_ctx *target, uint32_t desired);
-/* Adds input.forecast to `input`. `forecaster` may be NULL. */
-void target_add_forecast(struct target_ctx *target, struct forecaster *forecaster);
 /* Evaluates the policy on `input` and runs the guards. */
 void target_decide(struct target_ctx *target, struct scale_decision *ret);
 /* Returns the parsed input. It is parsed on first use, since few ticks need it. */
@@ -71,6 +70,15 @@ struct observe_sample target_observe_sample(struct target_ctx *target,
 bool target_signal(void *ctx, size_t i, struct str *ret_name);
 /* Returns `input` with the target's first `n` signals at zero in both windows. */
 struct value target_zero_signals(struct target_ctx *target, struct value input, size_t n);
+
+/* The forecast and the capacity (forecast_input.c) */
+
+/* Adds input.forecast and input.capacity to `input`. `forecaster` may be NULL. */
+void target_add_forecast(struct target_ctx *target, struct forecaster *forecaster);
+/* Reads input.capacity for the guards. */
+struct scale_capacity target_read_capacity(const struct target_ctx *target);
+/* Returns `input` without input.capacity.step_replicas. */
+struct value target_without_step(struct arena *arena, struct value input);
 
 /* Emulation of the HPA (hpa_emulation.c) */
 

@@ -12,7 +12,7 @@ enum {
 	/* A level such as CPU stays valid for at least this long. Counts do
 	 * not, because each unreported second lowers their rate. */
 	LEVEL_VALID_S = 15,
-	STATUS_MAX = 9 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
+	STATUS_MAX = 10 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
 
 enum metric_state { STATE_FRESH, STATE_STALE, STATE_MISSING };
@@ -32,7 +32,8 @@ static const struct builtin {
 	{ "p99_latency_ms", MEASURE_LATENCY, true, true },
 	{ "rejected_rate", MEASURE_CALLS, true, false },
 	{ "request_rate", MEASURE_CALLS, false, true },
-	{ "scrape_duration_ms", MEASURE_LATENCY, false, false, true },
+	{ "scrapes_answered", MEASURE_LATENCY, false, false, true },
+	{ "scrapes_timed_out", MEASURE_LATENCY, false, false, true },
 	{ "slow_rate", MEASURE_CALLS, true, false },
 };
 
@@ -310,6 +311,8 @@ is_idle(const struct survey *s)
 void
 target_add_metric_status(struct target_ctx *d)
 {
+	const unsigned periodic_sources = 1u << METRIC_SOURCE_SCRAPE |
+	    1u << METRIC_SOURCE_REMOTE_WRITE | 1u << METRIC_SOURCE_OTLP;
 	struct object *object = &d->object;
 	struct arena *arena = object->arena;
 	struct survey s = { .d = d,
@@ -323,6 +326,8 @@ target_add_metric_status(struct target_ctx *d)
 	window_store_freshness(object->tick->windows,
 	    tick_metric_key(arena, object->key, object->service), object_tick_s(object),
 	    &s.freshness);
+	d->has_sparse_latencies = d->windows->long_window.latency.total != 0 &&
+	    (s.freshness.measures[MEASURE_LATENCY].sources & periodic_sources) != 0;
 	s.idle = is_idle(&s);
 	add_queries(&s);
 	add_gauges(&s);

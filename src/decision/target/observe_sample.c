@@ -50,9 +50,7 @@ add_entry(struct target_ctx *d, struct value item, struct observe_sample *s)
 	metric_entry_read(item, &entry);
 	name = metric_entry_name(d->object.arena, &entry);
 	value = read_metric(d, name, s);
-	/* An entry has exactly one of these, and the others read as 0. */
-	goal = value_to_double(entry.utilization) / 100 + value_to_double(entry.average) +
-	    value_to_double(entry.value) + value_to_double(entry.per_replica);
+	goal = metric_entry_goal(&entry);
 	if (value < 0 || goal <= 0)
 		return 0;
 	s->goal = OBSERVE_GOAL_METRICS;
@@ -63,21 +61,22 @@ add_entry(struct target_ctx *d, struct value item, struct observe_sample *s)
 	return get_number(target_parsed_input(d)->metrics, name) / goal * (is_total ? 1 : s->ready);
 }
 
-/* The forecaster learns a replica's capacity from the real workload. Its load is
- * the current one, without any prediction or headroom. */
+/* Calls wait once they exceed the replicas' limit. Their load is the current one, without any
+ * prediction or headroom. */
 static void
-add_implicit_goal(struct target_ctx *d, bool has_slo, struct observe_sample *s)
+add_implicit_goal(struct target_ctx *d, struct observe_sample *s)
 {
-	struct value forecast = value_get(d->input, value_string_c("forecast"));
-	struct value metrics = target_parsed_input(d)->metrics;
-	double capacity = get_number(forecast, STR("per_replica"));
+	struct value capacity = value_get(d->input, value_string_c("capacity"));
+	double call_s = get_number(capacity, STR("call_time_s"));
+	double limit = get_number(capacity, STR("measured_limit"));
 	double cpu = read_metric(d, STR("cpu_avg"), s);
 
-	if (capacity > 0 && (has_slo || cpu < 0) &&
-	    get_number(metrics, STR("p99_latency_ms")) >= 0) {
+	if (limit <= 0)
+		limit = (double)d->object.target->spec.concurrency;
+	if (limit > 0 && call_s > 0) {
 		s->goal = OBSERVE_GOAL_LATENCY;
-		s->need = MAX(s->need, get_number(forecast, STR("load")) / capacity);
-	} else if (cpu >= 0) {
+		s->need = MAX(s->need, get_number(capacity, STR("rate")) * call_s / limit);
+	} else if (cpu >= 0 && s->goal == OBSERVE_GOAL_NONE) {
 		s->goal = OBSERVE_GOAL_CPU;
 		s->need_per_ready = MAX(s->need_per_ready, cpu / (GOAL_CPU * GOAL_TOLERANCE));
 	}
@@ -167,8 +166,9 @@ target_observe_sample(struct target_ctx *d, const struct scale_decision *decisio
 	s.reason = one_line(d->object.arena, target->reason.len == 0 ? STR("") : target->reason);
 	for (uint32_t i = 0; i < n_entries; i++)
 		exact = fmax(exact, add_entry(d, entries.items[i], &s));
-	if (s.goal == OBSERVE_GOAL_NONE || value_defined(target->spec.slo))
-		add_implicit_goal(d, value_defined(target->spec.slo), &s);
+	if (s.goal == OBSERVE_GOAL_NONE || value_defined(target->spec.slo) ||
+	    target->spec.concurrency != 0)
+		add_implicit_goal(d, &s);
 	else if (own != NULL && own->tick_ns != in->tick_ns &&
 	    policy_for_scaling(&d->object.tick->active) == policy_default())
 		advance_own_size(d, exact, decision->desired, own, &s);

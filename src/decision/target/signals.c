@@ -1,12 +1,18 @@
-/* Separates a target's load (CPU and request rate) from its signals (all other
- * metrics), so that a guard can find out which of them a proposal rests on. */
+/* Separates a target's load from its signals, so that a guard can find out which of them a
+ * proposal rests on. The load is CPU, the request rate, and each metric that has a goal in the
+ * spec. All other metrics are signals. */
 #include "decision/target/internal.h"
 
 #define IDLE_CPU 0.25
 
 static bool
-is_load(struct value name)
+is_load(const struct target_ctx *d, struct value name)
 {
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; metric_entry_at(d->object.tracked, i, &entry); i++)
+		if (value_eq(name, value_string(metric_entry_name(d->object.arena, &entry))))
+			return true;
 	return name.tag != VALUE_STRING || str_eq_c(value_str(name), "cpu_avg") ||
 	    str_eq_c(value_str(name), "request_rate");
 }
@@ -17,7 +23,7 @@ target_signal(void *ctx, size_t i, struct str *ret_name)
 	struct value metrics = target_parsed_input(ctx)->metrics;
 
 	for (uint32_t k = 0; metrics.tag == VALUE_OBJECT && k < metrics.len; k++)
-		if (!is_load(metrics.pairs[k].key) && i-- == 0) {
+		if (!is_load(ctx, metrics.pairs[k].key) && i-- == 0) {
 			*ret_name = value_str(metrics.pairs[k].key);
 			return true;
 		}

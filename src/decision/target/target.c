@@ -365,6 +365,8 @@ propose(void *ctx, const struct scale_variant *variant)
 		input = target_with_hpa_replicas(d, input, true);
 	if (variant->n_zeroed != 0)
 		input = target_zero_signals(d, input, variant->n_zeroed);
+	if (variant->omit_step)
+		input = target_without_step(arena, input);
 	return evaluate_scaling(&what_if, input, &d->settings, variant->observed);
 }
 
@@ -433,6 +435,7 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	in->hpa_abstains = false;
 	in->propose = propose;
 	in->signal = target_signal;
+	in->capacity = target_read_capacity(d);
 	if (in->emulate != SCALE_EMULATE_OFF)
 		target_emulate_hpa(d);
 	in->proposal = object->failure == TICK_BAD_SPEC ?
@@ -723,6 +726,7 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),
+		.states_capacity = scaling_spec_states_capacity(&target->spec),
 		.needs_metrics = d->in.has_metric_source ||
 		    (d->settings.schedule.n == 0 && d->object.failure == TICK_UNDEFINED),
 		.overridden = d->in.override != NULL || scaling_spec_is_paused(&target->spec) };
@@ -776,6 +780,8 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->stuck = decision.stuck;
 	ret->budget_unmet = value_defined(value_get(value_get(d.input, value_string_c("forecast")),
 	    value_string_c("budget_unmet")));
+	ret->symptom = d.in.capacity.symptom;
+	ret->has_failed_trial = trial_has_failed(&memory.trial);
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;
 	ret->claim = target_group_claim(&d, decision.desired);

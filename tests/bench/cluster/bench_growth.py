@@ -35,7 +35,7 @@ SCALED = {
     "replicas": 2,
     "metrics": [{"name": "request_rate", "per_replica": 50}],
 }
-FORECAST = {"min": 1, "max": 100, "replicas": 2, "slo": {"p99_latency": "500ms"}}
+FORECAST = {"min": 1, "max": 100, "replicas": 2, "concurrency": 4, "slo": {"p99_latency": "500ms"}}
 SAMPLE_STEP = 41  # between the targets whose forecast is checked
 GUIDE = os.path.join(fleet.SOURCE, "src", "docs", "guides", "sizing.md")
 TABLE_HEAD = "| Load | Leader | Follower | Result |\n|---|---|---|---|\n"

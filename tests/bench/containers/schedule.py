@@ -31,10 +31,10 @@ SERVER_PHASES = (
     Phase("oversized", 2, extra_minutes=18),
     Phase("steady", 2),
     Phase("deployment", 3, deploys=True),
-    Phase("release", 10, extra_minutes=1, load=2, deploys=True, slowdown=2),  # at the same rate
-    Phase("fall", 8, load=2 / 5),
+    Phase("release", 10, load=2, deploys=True, slowdown=2),  # at the same rate
+    Phase("fall", 6, load=2 / 5),
     Phase("rise", 3, ramp_s=120),
-    Phase("step", 10, extra_minutes=1, load=3),
+    Phase("step", 10, load=3),
 )
 DATABASE_PHASES = (Phase("steady", 2), Phase("saturated", 10, saturated=True), Phase("after", 4))
 CPU_PHASES = (

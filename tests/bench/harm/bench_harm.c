@@ -1,11 +1,12 @@
 /* Searches random services for one that Regent's default autoscaling harms.
  *
- * Usage: bench_harm SEED FIRST COUNT [DIRECTORY]
+ * Usage: bench_harm POPULATION SEED FIRST COUNT [DIRECTORY]
  *
- * Runs the services FIRST to FIRST + COUNT - 1 of SEED under Regent, a fixed size and the
- * HPA's algorithm, and prints one line of JSON for each. A service that violates a property
- * is also written to DIRECTORY, as a file for `regent policy simulate`. With a COUNT of 0, it prints
- * the minutes and decisions of service FIRST. */
+ * Runs the services FIRST to FIRST + COUNT - 1 of SEED, as a row of `populations` changes them,
+ * under Regent, a fixed size and the HPA's algorithm, and prints one line of JSON for each.
+ * A service that violates a property is also written to DIRECTORY, as a file for
+ * `regent policy simulate`. With a COUNT of 0, it prints the minutes and decisions of
+ * service FIRST. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -17,6 +18,15 @@ enum { HPA_STABILIZATION_S = 300 };
 enum signal { SIGNAL_CPU, SIGNAL_IN_SERVICE, SIGNAL_RATE, SIGNALS };
 static const char *const signal_names[] = { "cpu", "in_service", "rate" };
 static const char *const property_names[] = { "harm", "recovery", "trap" };
+
+static const struct population populations[] = {
+	{ "stated", .statement = 1 },
+	{ "overstated", .statement = 4, .has_inner_pool = true },
+	{ "overstated_hidden", .statement = 4 },
+	{ "saturated_dependency", .statement = 1, .required_key = "bottleneck" },
+	{ "unstated", .statement = 0 },
+	{ "containers", .statement = 1, .runs_in_containers = true },
+};
 
 struct run {
 	struct timeline *timeline;
@@ -134,6 +144,7 @@ print_verdict(const char *name, const char *json, const struct runs *r, const st
 	printf("{\"name\": \"%s\", ", name);
 	for (size_t p = 0; p < PROPERTIES; p++)
 		printf("\"%s\": \"%s\", ", property_names[p], v->violations[p]);
+	printf("\"excess\": %.5f, ", v->excess);
 	printf("\"served\": %d, \"cost\": %.3f, \"fixed_cost\": %.3f, \"rise\": %d, \"pause\": %d, "
 	       "\"slow_dependency\": %d, \"failed\": [%.5f, %.5f, %.5f], \"scenario\": %s}\n",
 	    v->is_served, v->cost, v->fixed_cost, v->has_rise, v->has_pause, v->has_slow_dependency,
@@ -161,11 +172,12 @@ write_scenario(struct arena *arena, const char *directory, const char *name, con
 }
 
 static void
-try_service(uint64_t seed, uint64_t index, const char *directory, bool is_verbose)
+try_service(struct population population, uint64_t seed, uint64_t index, const char *directory,
+    bool is_verbose)
 {
 	static struct runs runs;
 	struct arena *arena = arena_new();
-	const char *json = generate_service(arena, seed, index);
+	const char *json = generate_service(arena, population, seed, index);
 	const char *name = arena_printf(arena, "service-%llu-%llu", (unsigned long long)seed,
 	    (unsigned long long)index);
 	struct sim_scenario scenario, largest;
@@ -174,6 +186,10 @@ try_service(uint64_t seed, uint64_t index, const char *directory, bool is_verbos
 	struct verdict verdict;
 	struct value value;
 
+	if (population.required_key != NULL && strstr(json, population.required_key) == NULL) {
+		arena_free(arena);
+		return;
+	}
 	if (value_from_json(arena, str_from_c(json), &json_limits_default, &value, &diag) != OK ||
 	    sim_scenario_read(arena, value, &scenario, &diag) != OK) {
 		fprintf(stderr, "bench_harm: %s: %s\n", name, diag.text);
@@ -198,14 +214,18 @@ try_service(uint64_t seed, uint64_t index, const char *directory, bool is_verbos
 int
 main(int argc, char **argv)
 {
+	const struct population *population = NULL;
 	uint64_t seed, first, count;
 
-	if (argc < 4 || argc > 5 || !str_to_u64(str_from_c(argv[1]), &seed) ||
-	    !str_to_u64(str_from_c(argv[2]), &first) || !str_to_u64(str_from_c(argv[3]), &count)) {
-		fprintf(stderr, "Usage: bench_harm SEED FIRST COUNT [DIRECTORY]\n");
+	for (size_t i = 0; argc > 1 && i < ARRAY_LEN(populations); i++)
+		if (strcmp(argv[1], populations[i].name) == 0)
+			population = &populations[i];
+	if (population == NULL || argc < 5 || argc > 6 || !str_to_u64(str_from_c(argv[2]), &seed) ||
+	    !str_to_u64(str_from_c(argv[3]), &first) || !str_to_u64(str_from_c(argv[4]), &count)) {
+		fprintf(stderr, "Usage: bench_harm POPULATION SEED FIRST COUNT [DIRECTORY]\n");
 		return 2;
 	}
 	for (uint64_t i = 0; i < MAX(count, (uint64_t)1); i++)
-		try_service(seed, first + i, argv[4], count == 0);
+		try_service(*population, seed, first + i, argv[5], count == 0);
 	return EXIT_SUCCESS;
 }

@@ -15,7 +15,7 @@ MAX_LOSS = 3  # percentage points of successful calls
 
 def run(program, seed, count, breakers=BREAKERS):
     """Returns the results of each dependency, without a breaker and with each of `breakers`."""
-    return summary.run(program, seed, count, "none", *breakers)
+    return summary.run([program], seed, count, "none", *breakers)
 
 
 def loss(result, breaker):

@@ -11,6 +11,7 @@ enum {
 };
 
 struct service {
+	struct population population;
 	struct rng rng;
 	struct buf json;
 	double call_s, timeout_s, load;
@@ -86,7 +87,7 @@ add_monitoring(struct service *s, struct arena *arena)
 		bool is_hidden = chance(s, 0.5);
 
 		add_key(s, "server_metrics", 1);
-		add_key(s, "hidden_queue", is_hidden);
+		add_key(s, "hidden_queue", is_hidden && !s->population.has_inner_pool);
 		add_key(s, "hidden_drops", chance(s, is_hidden ? 0.9 : 0.4));
 		if (is_scraped && is_hidden && s->call_s < 5)
 			add_key(s, "queued_scrapes", chance(s, 0.5));
@@ -94,6 +95,10 @@ add_monitoring(struct service *s, struct arena *arena)
 	if (!is_scraped)
 		return "";
 	add_duration(s, "scrape_interval", interval_s);
+	if (s->population.runs_in_containers) {
+		add_duration(s, "discovery_delay", 30);
+		add_key(s, "bucket_factor", 4); /* Traefik has 0.1, 0.3, 1.2 and 5 s. */
+	}
 	return arena_printf(arena, ", \"histogram\": \"%s_request_duration_seconds[%ds]\"",
 	    at_server ? "http" : "traefik_service", MAX(4 * interval_s, 60));
 }
@@ -183,10 +188,21 @@ add_events(struct service *s)
 	buf_add_c(&s->json, "], ");
 }
 
-const char *
-generate_service(struct arena *arena, uint64_t seed, uint64_t index)
+/* The index selects the inner pools, so that the random numbers stay those of other populations. */
+static void
+add_container_faults(struct service *s, uint64_t index)
 {
-	struct service s = { .level = 1 };
+	add_duration(s, "removal_delay", 2);
+	if (index % 3 != 0)
+		return;
+	s->population.has_inner_pool = true;
+	s->population.statement = (double)(2 + index / 3 % 9);
+}
+
+const char *
+generate_service(struct arena *arena, struct population population, uint64_t seed, uint64_t index)
+{
+	struct service s = { .population = population, .level = 1 };
 	double workers, instances, latency_s;
 	const char *histogram, *slo, *json;
 
@@ -211,11 +227,16 @@ generate_service(struct arena *arena, uint64_t seed, uint64_t index)
 	add_key(&s, "cancels", chance(&s, 0.5));
 	add_key(&s, "tries", chance(&s, 0.6) ? 1 : chance(&s, 0.5) ? 2 : 3);
 	add_duration(&s, "startup", round(log_uniform(&s, 5, 420)));
+	if (population.runs_in_containers)
+		add_container_faults(&s, index);
 	histogram = add_monitoring(&s, arena);
 	slo = draw_slo(&s, arena, s.call_s + latency_s);
 	add_events(&s);
-	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s}}",
+	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s",
 	    fmin(ceil(instances * log_uniform(&s, 4, 40)), REPLICAS_MAX), histogram, slo);
+	if (s.population.statement != 0)
+		buf_printf(&s.json, ", \"concurrency\": %.0f", s.population.statement * workers);
+	buf_add_c(&s.json, "}}");
 	json = arena_strdup(arena, buf_cstr(&s.json));
 	buf_fini(&s.json);
 	return json;

@@ -25,8 +25,21 @@ rounded_ns(double seconds, int digits)
 	return llround(strtod(text, NULL) * NS_PER_S);
 }
 
+/* The services of a seed are the same in each population, apart from these differences. */
+struct population {
+	const char *name;
+	double statement; /* `concurrency` over the true limit; 0 = the target states none. */
+	/* The true limit is a pool inside the handler, so the server's latency has the wait. */
+	bool has_inner_pool;
+	/* Discovery is late, a removal loses calls, and the histogram's buckets are wide. A third
+	 * of the services also have an inner pool that is up to ten times smaller than stated. */
+	bool runs_in_containers;
+	const char *required_key; /* Services without this key are skipped; may be NULL. */
+};
+
 /* Returns service `index` of `seed` as the JSON of one scenario, in `arena`. */
-const char *generate_service(struct arena *arena, uint64_t seed, uint64_t index);
+const char *generate_service(struct arena *arena, struct population population, uint64_t seed,
+    uint64_t index);
 
 struct timeline { /* One run of a service, in bins of BIN_S. */
 	double good[BINS], lost[BINS], replicas[BINS];
@@ -43,6 +56,7 @@ enum property { NO_HARM, RECOVERY, NO_TRAP, PROPERTIES };
 struct verdict {
 	char violations[PROPERTIES][160]; /* Empty if the property holds. */
 	bool is_served; /* By both Regent and the HPA, so that their costs compare. */
+	double excess; /* The share of the calls that failed beyond those of the baseline. */
 	double cost, fixed_cost; /* Replica-hours over the HPA's. */
 	/* The rules that applied to some part of the run. */
 	bool has_rise, has_pause, has_slow_dependency;

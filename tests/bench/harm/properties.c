@@ -165,12 +165,12 @@ check_harm(const struct sim_scenario *s, const struct runs *r, struct verdict *v
 			worst_bin = from;
 		}
 	}
-	excess = (lost - allowed) / MAX(all + lost, 1);
-	if (excess > HARM_TOTAL || worst > HARM_MINUTE)
+	v->excess = (lost - allowed) / MAX(all + lost, 1);
+	if (v->excess > HARM_TOTAL || worst > HARM_MINUTE)
 		snprintf(v->violations[NO_HARM], sizeof(v->violations[0]),
 		    "%.2f points more calls failed than with the baseline, and %.0f more in a "
 		    "minute from %d s on",
-		    100 * excess, 100 * worst, worst_bin * BIN_S);
+		    100 * v->excess, 100 * worst, worst_bin * BIN_S);
 }
 
 /* Recovery and traps */

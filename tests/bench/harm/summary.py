@@ -11,15 +11,16 @@ import sys
 
 PROPERTIES = ("harm", "recovery", "trap")
 BATCH = 20
+LOSS = 0.005  # A service has a loss if this share of its calls fails beyond the baseline.
 UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60}
 
 
-def run(program, seed, count, *arguments):
-    """Returns the verdict on each service."""
+def run(command, seed, count, *arguments):
+    """Returns the verdict on each service. `command` has the words before the seed."""
 
     def batch(first):
-        command = [program, str(seed), str(first), str(min(BATCH, count - first))]
-        return subprocess.check_output([*command, *arguments], text=True)
+        selection = [str(seed), str(first), str(min(BATCH, count - first))]
+        return subprocess.check_output([*command, *selection, *arguments], text=True)
 
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         return [
@@ -27,6 +28,16 @@ def run(program, seed, count, *arguments):
             for text in pool.map(batch, range(0, count, BATCH))
             for line in text.splitlines()
         ]
+
+
+def sizes_by_minute(decisions, initial, minutes):
+    """Returns the largest size in each minute, from the decisions of `regent policy simulate`."""
+    sizes = [initial] * minutes
+    for decision in decisions:
+        if decision["object"] == "target":
+            minute, size = decision["at_s"] // 60, decision["after"]
+            sizes[minute:] = [max(sizes[minute], size)] + [size] * (minutes - minute - 1)
+    return sizes
 
 
 def quantile(values, share):
@@ -48,6 +59,8 @@ def summarize(verdicts):
         return [v[key] for v in verdicts if v["served"] and low <= initial_utilization(v) < high]
 
     figures = {"services": len(verdicts)}
+    figures["loss"] = percent(lambda verdict: verdict["excess"] > LOSS)
+    figures["loss_against_fixed"] = percent(lambda v: v["failed"][0] - v["failed"][1] > LOSS)
     for name in PROPERTIES:
         figures[f"{name}.holds"] = percent(lambda verdict, name=name: not verdict[name])
     for name, values in (
@@ -58,6 +71,7 @@ def summarize(verdicts):
         ("cost.too_large", costs("cost", high=0.4)),
     ):
         figures[f"{name}.median"] = quantile(values, 0.5)
+        figures[f"{name}.p90"] = quantile(values, 0.9)
         figures[f"{name}.p99"] = quantile(values, 0.99)
     for i, name in enumerate(("regent", "fixed", "hpa")):
         figures[f"failed.{name}"] = 100 * sum(v["failed"][i] for v in verdicts) / len(verdicts)
@@ -70,12 +84,15 @@ def summarize(verdicts):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
+    parser.add_argument("population", help="see bench_harm.c")
     parser.add_argument("directory", help="for the scenario files")
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--services", type=int, default=2000)
     options = parser.parse_args()
     os.makedirs(options.directory, exist_ok=True)
-    verdicts = run(options.program, options.seed, options.services, options.directory)
+    verdicts = run(
+        [options.program, options.population], options.seed, options.services, options.directory
+    )
     for verdict in verdicts:
         for name in filter(verdict.get, PROPERTIES):
             print(

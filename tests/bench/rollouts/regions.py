@@ -85,8 +85,8 @@ def regions(seed):
                 _target(
                     "api", api, cpu=False, metrics=[{"name": "request_rate", "per_replica": 30}]
                 ),
-                _target("cart", cart, slo={"p99_latency": "1000ms"}),
-                _target("search", search),
+                _target("cart", cart, concurrency=2, slo={"p99_latency": "1000ms"}),
+                _target("search", search, concurrency=2),
             ],
             {"thresholds": {"circuit_error_rate": 0.05}},
             "adaptive",

@@ -6,7 +6,7 @@ and a timeline on standard error.
 
 The load is open-loop, so it does not slow down when the service does. It rises from 8 to 45
 requests/s in 60 s, holds, and falls back to 8. The programs in $builddir run with their default
-settings, and the target has only its bounds, its actuator and its queries.
+settings, and the target has only its bounds, its concurrency, its actuator and its queries.
 """
 import argparse
 import collections
@@ -63,6 +63,8 @@ QUERIES = {
     "request_rate": REQUESTS,
     "error_rate": 'sum(rate(haproxy_frontend_http_responses_total{proxy="web",code="5xx"}'
     f"{RANGE})) / {REQUESTS}",
+    "mean_latency_ms": f"1000 * sum(rate(http_request_duration_seconds_sum{RANGE})) / "
+    f'sum(rate(http_request_duration_seconds_bucket{{le="+Inf"}}{RANGE}))',
     "p99_latency_ms": "1000 * histogram_quantile(0.99, sum by (le) "
     f"(rate(http_request_duration_seconds_bucket{RANGE})))",
 }
@@ -258,6 +260,7 @@ def start_regent(fleet, service, options):
             {
                 "min": MIN,
                 "max": MAX,
+                "concurrency": 2,  # WORKERS in live_replica.py
                 "actuator": {"agent": "node-1"},
                 "metrics": [
                     {"name": name, "query": query}

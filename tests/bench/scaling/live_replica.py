@@ -25,7 +25,7 @@ places = threading.Semaphore(WORKERS + QUEUE)
 stopping = threading.Event()
 lock = threading.Lock()
 counts = dict.fromkeys(BUCKETS, 0)
-totals = {"busy": 0.0}
+totals = {"busy": 0.0, "elapsed": 0.0}
 
 
 def serve():
@@ -38,6 +38,7 @@ def serve():
     elapsed_s = time.monotonic() - begin
     with lock:
         totals["busy"] += work_s / WORKERS
+        totals["elapsed"] += elapsed_s
         for bound in BUCKETS:
             counts[bound] += elapsed_s <= bound
     return 200
@@ -49,6 +50,7 @@ def metrics():
             f'http_request_duration_seconds_bucket{{le="{bound}"}} {n}'.replace("inf", "+Inf")
             for bound, n in counts.items()
         ]
+        lines.append(f"http_request_duration_seconds_sum {totals['elapsed']}")
         lines.append(f"workers_busy_seconds_total {totals['busy']}")
     lines.append(f"process_cpu_seconds_total {time.process_time()}")
     return "\n".join(lines) + "\n"

@@ -303,6 +303,7 @@ def test_scraped_histogram_supplies_an_slo(fleet, web, exporter):
     web.put(
         {"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
         slo={"p99_latency": "100ms"},
+        concurrency=4,
     )
     expected = {
         "request_rate": 200,

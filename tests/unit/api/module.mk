@@ -1,5 +1,6 @@
 api_tests = \
 	tests/unit/api/row/test_row \
+	tests/unit/api/row/test_request_histogram \
 	tests/unit/api/shm/test_permit \
 	tests/unit/api/shm/test_report_ring \
 	tests/unit/api/shm/test_sampling \
@@ -11,6 +12,7 @@ EXTRA_DIST += \
 	tests/unit/api/shm/fixture.h
 
 tests_unit_api_row_test_row_LDADD = $(API_LIBS) $(TEST_LIBS)
+tests_unit_api_row_test_request_histogram_LDADD = $(API_LIBS) $(TEST_LIBS)
 tests_unit_api_shm_test_permit_SOURCES = tests/unit/api/shm/test_permit.c \
 	tests/unit/api/shm/fixture.c
 tests_unit_api_shm_test_permit_LDADD = $(CIRCUIT_LIBS) $(TEST_LIBS)

@@ -25,6 +25,7 @@ decision_tests = \
 	tests/unit/decision/target/test_target_size \
 	tests/unit/decision/circuit/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
+	tests/unit/decision/forecast/test_capacity \
 	tests/unit/decision/scaling/test_hourly_baseline \
 	tests/unit/decision/rollout/test_comparison \
 	tests/unit/decision/rollout/test_analysis \
@@ -33,6 +34,7 @@ decision_tests = \
 	tests/unit/decision/rollout/test_stress \
 	tests/unit/decision/scaling/test_guard_chain \
 	tests/unit/decision/scaling/test_limit_guards \
+	tests/unit/decision/scaling/test_trial \
 	tests/unit/decision/settings/test_settings \
 	tests/unit/decision/sim/test_baseline_breakers \
 	tests/unit/decision/sim/test_event_loop \
@@ -85,6 +87,7 @@ tests_unit_decision_target_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_forecast_test_capacity_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_comparison_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_analysis_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -93,6 +96,7 @@ tests_unit_decision_rollout_test_outcomes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_stress_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_guard_chain_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_limit_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_scaling_test_trial_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_settings_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_baseline_breakers_SOURCES = \
 	tests/unit/decision/sim/test_baseline_breakers.c $(sim_baselines)

@@ -4,7 +4,6 @@ simulation is deterministic."""
 
 import json
 import os
-import re
 import subprocess
 
 import circuit_summary
@@ -15,6 +14,11 @@ BUILD = os.path.abspath(os.environ.get("builddir", "."))
 SAMPLE = 20
 HIDDEN = {"server_metrics": 1, "hidden_queue": 1, "hidden_drops": 1}
 SCRAPED = {**HIDDEN, "scrape_interval": "15s", "queued_scrapes": 1}
+BY_CPU = {
+    "min": 1,
+    "max": 100,
+    "metrics": [{"resource": "cpu", "utilization": 70, "forecast": True}],
+}
 EVENT_MINUTE, MINUTES = 15, 60
 
 # Each service has its keys, its event, and the most replicas that it may end with.
@@ -69,9 +73,20 @@ SERVICES = {
         {"load": 5.6},
         15,
     ),
-    "a third of the CPU in use": ({"instances": 24, "capacity": 25, "load": 200}, {}, 16),
+    "a third of the CPU in use": (
+        {"instances": 24, "capacity": 25, "load": 200, "target": BY_CPU},
+        {},
+        16,
+    ),
     "step behind a circuit": (
-        {"instances": 6, "capacity": 25, "load": 100, "timeout": "1s", "circuit": {}},
+        {
+            "instances": 6,
+            "capacity": 25,
+            "load": 100,
+            "timeout": "1s",
+            "circuit": {},
+            "target": BY_CPU,
+        },
         {"load": 5},
         40,
     ),
@@ -113,6 +128,11 @@ SMALL = {
 
 
 def simulate(folder, scenario):
+    """Gives the target its true concurrency, unless it has a goal or a concurrency of its own."""
+    target = scenario["target"]
+    if "metrics" not in target:
+        target = {"concurrency": scenario["workers"], **target}
+    scenario = {**scenario, "target": {k: v for k, v in target.items() if v is not None}}
     (folder / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
     output = subprocess.check_output(
         [f"{BUILD}/regent", "policy", "simulate", folder / "s.yaml", "--json"]
@@ -135,7 +155,7 @@ def simulate_hours(folder, hours, keys, *events):
 
 
 def test_sample_violates_no_property():
-    verdicts = summary.run(f"{BUILD}/tests/bench/harm/bench_harm", 1, SAMPLE)
+    verdicts = summary.run([f"{BUILD}/tests/bench/harm/bench_harm", "stated"], 1, SAMPLE)
     assert len(verdicts) == SAMPLE
     assert not [(v["name"], v[name]) for v in verdicts for name in summary.PROPERTIES if v[name]]
     figures = summary.summarize(verdicts)
@@ -177,27 +197,145 @@ def test_service_is_served_at_a_bounded_cost(name, tmp_path):
 def test_only_an_overload_is_reported_as_one(name, tmp_path):
     keys, event, _ = SERVICES[name]
     decisions = simulate_hours(tmp_path, 1, keys, {"from": "15m", **event})["decisions"]
-    assert any("seem to wait" in d["reason"] for d in decisions) == bool(event), decisions
+    assert any("at their limit" in d["reason"] for d in decisions) == bool(event), decisions
 
 
-def test_first_overload_overshoots_briefly_and_reports_no_assumed_capacity(tmp_path):
-    """The example in the guide to forecasting. A replica can serve 8 calls per second."""
-    keys = {
-        "workers": 1,
-        "instances": 2,
-        "call_duration": "125ms",
-        "cpu": 0,
-        "load": 8,
-        "timeout": "15s",
-        "max_queue_time": "15s",
-        "startup": "2s",
-        "target": {"min": 1, "max": 60, "slo": {"p99_latency": "500ms"}},
+WEB = {
+    "workers": 4,
+    "instances": 10,
+    "call_duration": "200ms",
+    "load": 130,
+    "round_robin": 1,
+    "startup": "45s",
+    "scrape_interval": "15s",
+}
+AT_PROXY = {"min": 2, "max": 100, "histogram": "traefik_service_request_duration_seconds"}
+AT_SERVER = {"min": 2, "max": 100, "histogram": "http_request_duration_seconds"}
+CONTAINERS = {"discovery_delay": "30s", "removal_delay": "2s", "bucket_factor": 4}
+
+
+def simulate_sizes(folder, hours, keys, *events):
+    decisions = simulate_hours(folder, hours, keys, *events)["decisions"]
+    return summary.sizes_by_minute(decisions, keys["instances"], 60 * hours)
+
+
+@pytest.mark.parametrize(
+    "keys, target", [({}, AT_PROXY), (SCRAPED, AT_SERVER)], ids=["proxy", "server"]
+)
+def test_oversized_service_shrinks_without_a_scale_out(keys, target, tmp_path):
+    """The load needs 130 x 0.2 / 2.8 = 9.3 replicas, and after the fall 1.9."""
+    service = {
+        **WEB,
+        **CONTAINERS,
+        **keys,
+        "round_robin": 0,
+        "instances": 30,
+        "target": {**target, "slo": {"p99_latency": "500ms"}},
     }
-    *trial, back = simulate_hours(tmp_path, 1, keys, {"from": "10s", "load": 3.5})["decisions"][:4]
-    assert [d["after"] for d in (*trial, back)] == [3, 4, 9, 6]
-    assert back["at_s"] - trial[-1]["at_s"] <= 180
-    assert not any("per replica" in d["reason"] for d in trial), trial
-    assert "per replica (a planning value" in back["reason"]
+    sizes = simulate_sizes(tmp_path, 1, service, {"from": "40m", "load": 0.2})
+    assert sizes == sorted(sizes, reverse=True) and sizes[20] <= 13 and sizes[-1] <= 3, sizes
+
+
+def test_calls_lost_at_a_removal_cause_no_scale_out(tmp_path):
+    """An agent reports them as failed calls that took the whole timeout."""
+    target = {"min": 1, "max": 60, "slo": {"p99_latency": "1s"}}
+    service = {
+        **WEB,
+        "scrape_interval": 0,
+        "round_robin": 0,
+        "removal_delay": "2s",
+        "call_duration": "50ms",
+        "load": 520,
+        "instances": 30,
+        "target": target,
+    }
+    # The lower load needs 2.3 replicas, so noise does not change the rounded size.
+    sizes = simulate_sizes(tmp_path, 1, service, {"from": "30m", "load": 0.25})
+    assert sizes == sorted(sizes, reverse=True) and sizes[-1] <= 3, sizes
+
+
+def test_size_is_kept_without_a_statement(tmp_path):
+    service = {**WEB, "instances": 30, "target": {**AT_PROXY, "concurrency": None}}
+    assert set(simulate_sizes(tmp_path, 1, service, {"from": "20m", "load": 2})) == {30}
+
+
+@pytest.mark.parametrize("concurrency", [None, 4])
+def test_recurring_faults_do_not_compound(concurrency, tmp_path):
+    """A fault gets steps of 25%, which are removed before the next fault."""
+    faults = [{"from": f"{m}m", "to": f"{m + 3}m", "fails": 0.05} for m in range(15, 165, 15)]
+    service = {**WEB, "round_robin": 0, "target": {**AT_PROXY, "concurrency": concurrency}}
+    sizes = simulate_sizes(tmp_path, 3, service, *faults)
+    assert 10 < max(sizes) < 20 and sizes[-1] == 10, sizes
+
+
+def test_saturated_database_gets_only_small_steps(tmp_path):
+    service = {**WEB, "timeout": "1s", "max_queue_time": "1s", "cancels": 1, "target": AT_PROXY}
+    sizes = simulate_sizes(tmp_path, 1, service, {"from": "20m", "bottleneck": 100})
+    assert sizes[19] < max(sizes) < 2 * sizes[19], sizes
+
+
+BUSY = {
+    **WEB,
+    "workers": 8,
+    "load": 270,
+    "noise": 0.03,
+    "timeout": "10s",
+    "target": {**AT_PROXY, "slo": {"p99_latency": "2s"}},
+}
+FAULTS = {
+    "database that is 2% short": ({}, [{"from": "15m", "to": "70m", "bottleneck": 265}]),
+    "errors that come and go": (
+        {},
+        [{"from": f"{m}m", "to": f"{m + 2}m", "fails": 0.3} for m in range(10, 42, 4)],
+    ),
+    "errors and a slow start": ({"startup": "16m"}, [{"from": "15m", "to": "80m", "fails": 0.3}]),
+    "errors during a descent": ({"instances": 30}, [{"from": "5m", "to": "450s", "fails": 0.3}]),
+}
+
+
+@pytest.mark.parametrize("name", FAULTS)
+def test_fault_of_a_dependency_leaves_no_replicas_behind(name, tmp_path):
+    """The load needs 10 replicas. The README allows three times that for a step, and the
+    tolerance and the rounding allow 12 at rest."""
+    keys, events = FAULTS[name]
+    sizes = simulate_sizes(tmp_path, 2, {**BUSY, **keys}, *events)
+    assert max(sizes) <= 30 and sizes[-1] <= 12, sizes
+
+
+@pytest.mark.parametrize("share", [0.012, 0.02, 0.03])
+def test_errors_near_the_threshold_do_not_lower_the_limit(share, tmp_path):
+    """The load needs 3 replicas, and the periodic step adds one."""
+    service = {**WEB, **HIDDEN, "scrape_interval": 0, "load": 38, "instances": 3}
+    sizes = simulate_sizes(tmp_path, 12, service, {"from": "10m", "fails": share})
+    assert sum(sizes) / len(sizes) <= 4, sizes[::30]
+
+
+def test_fault_in_the_first_minutes_measures_no_limit(tmp_path):
+    sizes = simulate_sizes(tmp_path, 1, BUSY, {"to": "5m", "blocked_time": "1s"})
+    assert sizes[-1] <= 12, sizes
+
+
+def test_trained_forecast_does_not_keep_an_idle_target_from_zero(tmp_path):
+    target = {**BUSY["target"], "min": 0, "settings": {"scale_to_zero": True}}
+    sizes = simulate_sizes(tmp_path, 4, {**BUSY, "target": target}, {"from": "2h", "load": 0})
+    assert set(sizes[130:]) == {0}, sizes
+
+
+def test_stated_rate_does_not_outlive_a_slower_release(tmp_path):
+    goal = {"name": "request_rate", "per_replica": 14, "forecast": True}
+    service = {**WEB, **HIDDEN, "from": "40m", "target": {**AT_SERVER, "metrics": [goal]}}
+    assert simulate_hours(tmp_path, 2, service, {"from": "30m", "capacity": 0.5})["good"] > 0.99
+
+
+@pytest.mark.parametrize("fault", [{"added_latency": "100ms"}, {"fails": 0.05}], ids=str)
+def test_incurable_symptom_does_not_pin_the_target_at_its_max(fault, tmp_path):
+    """The last load needs at most 3 replicas, and a step adds one."""
+    target = {"min": 1, "max": 10, "slo": {"p99_latency": "350ms"}}
+    service = {**WEB, **HIDDEN, "scrape_interval": 0, "target": target}
+    sizes = simulate_sizes(
+        tmp_path, 2, service, {"from": "10m", **fault}, {"from": "40m", "load": 0.2}
+    )
+    assert sizes[-1] <= 4, sizes
 
 
 def test_late_average_does_not_multiply_replicas_that_it_has_not_measured(tmp_path):
@@ -223,40 +361,6 @@ def test_late_average_does_not_multiply_replicas_that_it_has_not_measured(tmp_pa
     assert result["good"] > 0.999
 
 
-@pytest.mark.parametrize(
-    "keys, term",
-    [
-        pytest.param(
-            {
-                "workers": 1,
-                "instances": 20,
-                "call_duration": "100s",
-                "load": 0.05,
-                "cpu": 0,
-                "timeout": "1h",
-            },
-            r"at 0\.0\d+/s per replica",
-            id="long calls",
-        ),
-        pytest.param(
-            {
-                "workers": 4,
-                "instances": 4,
-                "call_duration": "200ms",
-                "load": 75,
-                "cpu": 1,
-                "scrape_interval": "15s",
-            },
-            r"80% CPU per replica \(the default\)",
-            id="only CPU",
-        ),
-    ],
-)
-def test_reason_gives_the_load_per_replica(keys, term, tmp_path):
-    decisions = simulate_hours(tmp_path, 1, keys)["decisions"]
-    assert any(re.search(term, d["reason"]) for d in decisions), decisions
-
-
 @pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
 def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
     result = simulate_hours(tmp_path, 4, SMALL, {"from": "30m", **event})
@@ -278,11 +382,6 @@ def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
             {"scrape_interval": "15s", "cpu": 0.95},
             [{"from": "3h", "blocked_time": "600ms"}],
             id="blocked workers with only CPU",
-        ),
-        pytest.param(
-            {},
-            [{"from": "150m", "no_metrics": 1}, {"from": "3h", "load": 3}],
-            id="load returns without metrics",
         ),
     ],
 )

@@ -85,6 +85,11 @@ spec:
                 description: 'agents allowed to report metrics (default: all in the region)'
                 items: {type: string}
                 maxItems: 256
+              concurrency:
+                type: integer
+                description: 'calls that one replica serves at once: its workers, threads or connections, whichever are fewest'
+                maximum: 1000000
+                minimum: 1
               dependsOn:
                 type: array
                 description: names of the Circuits in this namespace that the workload depends on
@@ -439,10 +444,10 @@ spec:
                         minimum: 0
                   scaleInCheck:
                     type: boolean
-                    description: 'check that a scale-in would not trigger a scale-out; default true'
+                    description: 'check that a scale-in would not trigger a scale-out, and enter untried load in steps; default true'
                   scaleOutCheck:
                     type: boolean
-                    description: 'stop a scale-out that does not improve its signal while the replicas are not busy; default true'
+                    description: 'undo a step against a symptom unless it helps; default true'
                   scaleToZero:
                     type: boolean
                     description: 'whether an idle target with a minimum of 0 may lose its last replica; default false'

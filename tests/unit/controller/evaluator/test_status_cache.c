@@ -145,7 +145,7 @@ TEST(forecast_is_kept_until_its_signal_changes)
 	expect_json(w, forecast_after(w, 130, "request_rate", 20),
 	    "{\"expected\":[11,null,21],\"load\":[10,null,20],"
 	    "\"provisioned\":[12,null,22],\"signal\":\"request_rate\"}");
-	expect_json(w, forecast_after(w, 140, "cpu", 2),
+	expect_json(w, forecast_after(w, 140, "cpu_avg", 2),
 	    "{\"expected\":[null,null,3],\"load\":[null,null,2],"
 	    "\"provisioned\":[null,null,4],\"signal\":\"cpu\"}");
 }

@@ -281,8 +281,6 @@ TEST(few_samples_are_not_lost_metrics)
 
 TEST(causes_are_all_listed_but_not_their_effects)
 {
-	static const char *const line = "scale_out_check 8 (CPU is at 20%)";
-
 	target.failure = TICK_UNDEFINED;
 	target.text = "no result";
 	target.evidence = (struct decision_evidence){ .warm = true,
@@ -294,9 +292,7 @@ TEST(causes_are_all_listed_but_not_their_effects)
 	target.evidence.n_missing_metrics = 2;
 	target.failure = TICK_ERROR;
 	target.stuck = true;
-	target.guard = "scale_out_check";
-	target.trace = &line;
-	target.n_trace = 1;
+	target.has_failed_trial = true;
 	set_metrics("\"error_rate\":0.5");
 	assert_string_equal(after(1),
 	    "target_stuck high_error_rate query_failing metrics_lost policy_failing "
@@ -305,20 +301,31 @@ TEST(causes_are_all_listed_but_not_their_effects)
 
 TEST(hidden_overload_is_a_problem_and_explains_lost_metrics)
 {
-	target.spec.self_tuning = true;
+	target.spec.self_tuning = target.spec.states_capacity = true;
 	assert_string_equal(after(100), "");
-	target.input = json(m.f,
-	    "{\"metrics\":{\"request_rate\":10},"
-	    "\"forecast\":{\"activity\":\"overloaded\"}}");
+	target.symptom = SYMPTOM_STALLED_SCRAPES;
 	assert_string_equal(after(1), "target_overloaded");
 	target.evidence.n_missing_metrics = 1;
 	target.evidence.missing_metrics = "request_rate from promql is missing";
 	target.evidence.lacks_query_result = true;
 	assert_string_equal(after(1), "target_overloaded metrics_lost");
 	assert_false(report_has("Start the exporter"));
-	target.input = json(m.f, "{\"metrics\":{\"request_rate\":10}}");
+	target.symptom = SYMPTOM_NONE;
 	assert_non_null(strstr(after(1), "metrics_lost"));
 	assert_true(report_has("Start the exporter"));
+}
+
+TEST(missing_statement_and_measured_limit_are_reported_with_their_numbers)
+{
+	target.spec.self_tuning = true;
+	target.input = json(m.f,
+	    "{\"metrics\":{\"request_rate\":10},\"capacity\":{\"proven\":2.75}}");
+	assert_string_equal(after(100), "capacity_unknown");
+	assert_true(report_has("2.75"));
+	target.input = json(m.f,
+	    "{\"metrics\":{\"request_rate\":10},\"capacity\":{\"measured_limit\":4.1}}");
+	assert_string_equal(after(100), "capacity_measured");
+	assert_true(report_has("4.1"));
 }
 
 TEST(maximum_is_a_problem_only_if_more_is_needed)

@@ -29,12 +29,9 @@ commit(struct fixture *f, struct value checkpoint)
 static struct value
 lead(struct fixture *f)
 {
-	struct forecast_sample sample = { .completed = 100,
-		.cpu = 0.5,
-		.ready = 4,
-		.desired = 4,
-		.latency_s = -1,
-		.slow_share = -1 };
+	struct forecast_sample sample = {
+		.completed = 100, .ready = 4, .desired = 4, .latency_s = -1, .slow_share = -1
+	};
 	struct value checkpoint = VALUE_UNDEF, row;
 	struct forecasters set = { 0 };
 

@@ -34,7 +34,8 @@ random_memory(struct rng *rng)
 	m.n_readied = 1;
 	m.readied[0] = (struct scale_event){ 5, 2 };
 	if (rng_below(rng, 2) == 0)
-		m.trial = (struct scale_trial){ 6, "error_rate", 1, 2, 3, 4, 5 };
+		m.trial = (struct trial){ TRIAL_MEASURING, 1, 2, 3, 4, 5, "error_rate",
+			{ 6, SYMPTOM_AT_LIMIT, 7, 8 } };
 	m.direction = (int)rng_below(rng, 3) - 1;
 	m.compared = rng_below(rng, 2) == 0;
 	m.agrees = m.compared && rng_below(rng, 2) == 0;

@@ -225,12 +225,15 @@ TEST(open_dependency_freezes_the_target)
 TEST(forecast_follows_the_load_also_for_an_idle_target)
 {
 	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
-		.input = LIVE ", \"forecast\": {\"load\": 300, \"replicas\": 6}" };
+		.spec = ", \"concurrency\": 8",
+		.input = LIVE
+		", \"capacity\": {\"rate\": 300, \"call_time_s\": 0.11}, \"forecast\": "
+		"{\"signal\": \"request_rate\", \"load\": 300, \"provisioned\": 300}" };
 
 	for (int i = 0; i < 2; i++, setup.input = NULL)
-		CHECK(&setup, { PEAK, "self_tuning if count(entries) == 0", .to = "" },
+		CHECK(&setup, { PEAK, "call_rate := forecast_load", .to = "call_rate := 300" },
 		    { PEAK, "]), 100000])", .to = "]), 10])" },
-		    { "", "fallback_cpu := 0.7", .to = "fallback_cpu := 0.8" });
+		    { "", "utilization := 0.7", .to = "utilization := 0.8" });
 }
 
 TEST(tracking_passes_with_small_changes)

@@ -74,7 +74,7 @@ TEST(errors_name_the_key)
 		{ "scenarios: {a: {events: [{from: 9s, to: 9s}]}}",
 		    "scenarios.a.events[0]: `to` must be after `from`" },
 		{ "scenarios: {a: {events: 1}}",
-		    "scenarios.a.events: must be an array of at most 16 events" },
+		    "scenarios.a.events: must be an array of at most 32 events" },
 		{ "scenarios: {a: {duration: 60s}}",
 		    "scenarios.a: expected from < to <= duration, got 60s, 660s and 60s" },
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },

@@ -419,17 +419,19 @@ trial_init(struct fixture *w, const char *policy, const char *data)
 
 static const struct traffic failing = { 100, 40, 0.2 };
 
-TEST(scale_out_that_does_not_help_stops)
+TEST(scale_out_that_does_not_help_is_undone)
 {
 	struct fixture w;
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 	assert_int_equal(trial_run(&w, 5, failing), 8);
-	assert_string_equal(line_of(&w, "scale_out_check"),
-	    "scale_out_check 8 (growing from 4 to 8 replicas did not improve error_rate, and CPU "
-	    "is at 20%)");
-	assert_int_equal(trial_run(&w, 70, failing), 8);
+	assert_int_equal(trial_run(&w, 4, failing), 8);
+	assert_int_equal(trial_run(&w, 4, failing), 4);
+	assert_true(w.result.has_failed_trial);
+	/* The next attempt follows after ten minutes. */
+	assert_int_equal(trial_run(&w, 55, failing), 4);
 	assert_string_equal(w.result.guard, "scale_out_check");
+	assert_int_equal(trial_run(&w, 10, failing), 8);
 	fixture_fini(&w);
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
@@ -438,12 +440,12 @@ TEST(scale_out_that_does_not_help_stops)
 	fixture_fini(&w);
 }
 
-TEST(stopped_scale_out_resumes_when_the_situation_changes)
+TEST(scale_out_that_helps_continues)
 {
 	static const struct traffic changes[] = {
 		{ 100, 40, 0.9 }, /* The replicas are busy. */
 		{ 200, 80, 0.2 }, /* The load has doubled. */
-		{ 100, 24, 0.2 }, /* The signal improves late. */
+		{ 100, 12, 0.2 }, /* The signal improves late. */
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(changes); i++) {
@@ -461,10 +463,10 @@ TEST(next_incident_gets_a_new_trial)
 	struct fixture w;
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
-	assert_int_equal(trial_run(&w, 8, failing), 8);
-	assert_int_equal(trial_run(&w, 30, (struct traffic){ 100, 0, 0.2 }), 8);
+	assert_int_equal(trial_run(&w, 15, failing), 4);
+	assert_int_equal(trial_run(&w, 30, (struct traffic){ 100, 0, 0.2 }), 4);
 	assert_string_equal(w.result.guard, "");
-	assert_int_equal(trial_run(&w, 20, failing), 16);
+	assert_int_equal(trial_run(&w, 8, failing), 8);
 	fixture_fini(&w);
 }
 
@@ -484,23 +486,12 @@ TEST(growth_for_load_is_not_stopped)
 		struct fixture w;
 
 		trial_init(&w, policies[i], "{}");
-		assert_int_equal(trial_run(&w, 8, failing), 8);
-		for (int k = 0; k < 8 && w.result.desired < 12; k++)
+		assert_int_equal(trial_run(&w, 6, failing), 8);
+		for (int k = 0; k < 12 && w.result.desired < 12; k++)
 			trial_run(&w, 1, (struct traffic){ 100, 40, 0.4 });
 		assert_int_equal(w.result.desired, 12);
 		fixture_fini(&w);
 	}
-}
-
-TEST(without_cpu_a_stopped_scale_out_is_retried)
-{
-	const struct traffic unknown = { 100, 40, -1 };
-	struct fixture w;
-
-	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
-	assert_int_equal(trial_run(&w, 60, unknown), 8);
-	assert_int_equal(trial_run(&w, 30, unknown), 9);
-	fixture_fini(&w);
 }
 
 TEST(unknown_state_format_is_not_overwritten)

@@ -397,10 +397,13 @@ TEST(delay_is_taken_from_offset_or_setting)
 	assert_true(undeclared.high >= 24);
 }
 
-/* Without `metrics`, the forecaster multiplies the utilization by the size. */
+/* With `forecast`, the forecaster multiplies the utilization by the size. */
 TEST(default_policy_does_not_overshoot_on_late_cpu)
 {
-	static const char *const specs[] = { "", "{\"resource\": \"cpu\", \"utilization\": 50}, " };
+	static const char *const specs[] = {
+		"{\"resource\": \"cpu\", \"utilization\": 50, \"forecast\": true}, ",
+		"{\"resource\": \"cpu\", \"utilization\": 50}, ",
+	};
 
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
 		struct loop l = { .name = "cpu_avg", "avg(x)", "{}", 180, 2, 6, 9, specs[i] };
@@ -411,28 +414,28 @@ TEST(default_policy_does_not_overshoot_on_late_cpu)
 	}
 }
 
-/* A p99 over four minutes stays high for that long, although the replicas helped. */
+/* A latency over four minutes stays high for that long, although the replicas helped. */
 TEST(trial_outlasts_the_range_of_a_histogram)
 {
 	struct arena *arena = arena_new();
 	struct fixture w;
-	uint32_t size = 10, before = 0;
+	uint32_t size = 10;
 
 	fixture_init(&w, NULL, NULL,
-	    ROW("10", ", \"histogram\": \"x[4m]\", \"slo\": {\"p99_latency\": \"1s\"}"));
+	    ROW("10",
+		", \"concurrency\": 7, \"histogram\": \"x[4m]\", \"slo\": {\"p99_latency\": \"1s\"}"));
 	w.tick.active.policy = policy_default();
 	w.tick.learn = true;
 	w.observed.forecaster = forecaster_new();
-	for (int t = 0; t < 42; t++) {
+	for (int t = 0; t < 30 + 25; t++) {
 		w.tick.queried = fixture_json(&w,
 		    arena_printf(arena,
 			"{\"" KEY "\": {\"request_rate\": 200, \"" TICK_QUERY_RATE_BEFORE
-			"\": 200, \"error_rate\": 0, \"p99_latency_ms\": %d}}",
-			t < 6 ? 250 : 2500));
-		before = t <= 6 ? size : before;
+			"\": 200, \"error_rate\": 0, \"mean_latency_ms\": %d}}",
+			t < 30 ? 250 : 2500));
 		size = decide(&w, size);
 	}
-	assert_int_equal(size, 2 * before);
+	assert_int_equal(size, 13); /* One step of 25%, which is neither undone nor repeated. */
 	mem_free(w.observed.forecaster);
 	fixture_fini(&w);
 	arena_free(arena);
