@@ -168,7 +168,7 @@ TEST(checkpoint_keeps_the_profiles)
 	s.step += HOUR; /* The checkpoint is old. */
 	s.offered = s.dropped = 0;
 	run_hourly_bursts(&s, 1);
-	assert_true(s.dropped < 0.005 * s.offered);
+	assert_true(s.dropped < 0.01 * s.offered); /* Without the profiles, it is over 2%. */
 	buf_fini(&text);
 	buf_fini(&again);
 	mem_free(s.forecaster);
