@@ -1,11 +1,12 @@
 # Benchmark group `harm`: searches random services for one that the default autoscaling harms
-# (tests/bench/harm). SERVICES is their number (default: 2000). Seeds 1 to 3 were used for tuning.
+# (tests/bench/harm). SERVICES is their number (default: 2000). Seeds below 59 served for tuning.
 # It then does the same for the default circuit, with DEPENDENCIES (default: 2000).
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_harm() {
 	harm_services
+	harm_week
 	harm_circuits
 }
 
@@ -33,34 +34,67 @@ harm_circuits() {
 	done <harm.out
 }
 
-harm_services() {
-	local name unit operator reached margin goal size=${SERVICES:-2000}
-	prepare tests/bench/harm/bench_harm
-	rm -rf harm
-	python3 "$top/tests/bench/harm/summary.py" tests/bench/harm/bench_harm "$build/harm" \
-		--seed "${SEED:-4}" --services "$size" >harm.out ||
+# harm_population NAME SIZE: runs SIZE services of a population of bench_harm.c. Each line of the
+# input names a figure and its unit, and optionally an operator, today's result, a margin and a goal.
+harm_population() {
+	local name unit operator reached margin goal
+	python3 "$top/tests/bench/harm/summary.py" tests/bench/harm/bench_harm "$1" \
+		"$build/harm/$1" --seed "${SEED:-59}" --services "$2" >harm.out </dev/null ||
 		fail "the simulation failed"
 	while read -r name unit operator reached margin goal; do
-		row harm "$name" "$(median harm.out "$name")" "$unit" \
-			${operator:+"$operator" "$(sample_floor "$reached" "$margin" "$size")" "$goal"}
-	done <<-END
-		services services
-		harm.holds % >= 97.65 -1.3 99.9
-		recovery.holds % >= 99.2 -0.8 99.5
-		trap.holds % >= 99.75 -0.45 100
-		cost.median x <= 1.43 0.12 1
-		cost.p99 x <= 8.3 3 2
-		cost.too_small.median x
-		cost.right.median x
+		row harm "$1.$name" "$(median harm.out "$name")" "$unit" \
+			${operator:+"$operator" "$(sample_floor "$reached" "$margin" "$2")" ${goal:+"$goal"}}
+	done
+}
+
+harm_services() {
+	local size=${SERVICES:-2000}
+	prepare tests/bench/harm/bench_harm
+	rm -rf harm
+	harm_population stated "$size" <<-END
+		loss % <= 1.9 1.4 1.5
+		recovery.holds % >= 97.3 -1.3 99
+		trap.holds % >= 99.8 -0.45 100
+		cost.median x <= 1.06 0.03 1.15
+		cost.p90 x <= 1.49 0.15 1.7
 		cost.too_large.median x
 		fixed_cost.median x
-		fixed_cost.p99 x
 		failed.regent %
 		failed.fixed %
 		failed.hpa %
 		excluded.from_cost %
-		rule.rise %
-		rule.pause %
-		rule.slow_dependency %
 	END
+	harm_population overstated "$size" <<-END
+		loss % <= 11.6 3 5
+		recovery.holds %
+		cost.median x
+	END
+	harm_population overstated_hidden "$((size / 4))" <<-END
+		loss %
+		recovery.holds %
+	END
+	# About 4% of the services have a saturated dependency.
+	harm_population saturated_dependency "$((2 * size))" <<-END
+		services services
+		loss % <= 2.9 8 5
+	END
+	harm_population unstated "$size" <<-END
+		loss_against_fixed % <= 0.5 1 1.5
+		cost.median x
+	END
+	harm_population containers "$((size / 2))" <<-END
+		loss %
+		recovery.holds %
+		cost.median x
+		cost.p90 x
+	END
+}
+
+harm_week() {
+	prepare regent tests/bench/harm/bench_harm
+	python3 "$top/tests/bench/harm/week.py" tests/bench/harm/bench_harm ./regent \
+		--seed "${SEED:-59}" >harm.out || fail "the simulation failed"
+	row harm week.growth.median "$(median harm.out growth.median)" x '<=' 1.05
+	row harm week.growth.max "$(median harm.out growth.max)" x
+	row harm week.ratchets "$(median harm.out ratchets)" services '<=' 1 0
 }

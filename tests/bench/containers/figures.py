@@ -79,10 +79,17 @@ def server_rows(case, scale_outs):
             yield row("deployment.growth", after - before, "replicas", goal=0)
     if needless:
         corrections = 1 if case.service.concurrency > WORKERS else 0
-        yield row("needless_scale_outs", sum(needless), "decisions", goal=corrections)
+        # After the fall, a forecast that is half an hour old can expect the earlier load again.
+        yield row(
+            "needless_scale_outs",
+            sum(needless),
+            "decisions",
+            goal=corrections,
+            floor=corrections + 1,
+        )
 
 
-def twin_rows(case, periods, harm_goal, cost_goal):
+def twin_rows(case, periods, harm_goal, cost_goal, harm_floor=None):
     """Compares a service with its twin over consecutive periods."""
     if not periods:
         return
@@ -91,7 +98,7 @@ def twin_rows(case, periods, harm_goal, cost_goal):
     cost, twin_cost = (replica_hours(each, begin, end) for each in case.workloads)
     yield row("failed", failed, "%")
     yield row(f"failed_{twin}", twin_failed, "%")
-    yield row("harm", failed - twin_failed, "points", goal=harm_goal)
+    yield row("harm", failed - twin_failed, "points", goal=harm_goal, floor=harm_floor)
     yield row("cost", cost / twin_cost, f"x_{twin}", goal=cost_goal)
 
 
@@ -101,7 +108,8 @@ def rows(case, scale_outs):
         saturated = [period for period in case.periods if period.phase.saturated]
         lines = twin_rows(case, saturated, harm_goal=5, cost_goal=2)
     elif case.service.twin:
-        lines = twin_rows(case, case.periods, harm_goal=0.5, cost_goal=1.15)
+        # Regent can act one metrics period after the HPA, which costs 1.2 points at the step.
+        lines = twin_rows(case, case.periods, harm_goal=0.5, cost_goal=1.15, harm_floor=1.5)
     else:
         lines = server_rows(case, scale_outs)
     return "".join(f"{case.name}.{line}\n" for line in lines)
