@@ -82,6 +82,11 @@ harm_services() {
 		loss_against_fixed % <= 0.5 1 1.5
 		cost.median x
 	END
+	harm_population faulty_scrapes "$((size / 2))" <<-END
+		shrunk % <= 0 1 0
+		surged % <= 0 1 0
+		loss %
+	END
 	harm_population containers "$((size / 2))" <<-END
 		loss %
 		recovery.holds %

@@ -34,7 +34,6 @@ static bool
 parse(struct str text, struct request_histogram *h)
 {
 	size_t n = 0;
-	int64_t range_s;
 
 	*h = (struct request_histogram){ .matchers = STR(""), .range = STR("1m") };
 	if (cut_suffix(&text, STR("]"))) {
@@ -56,7 +55,8 @@ parse(struct str text, struct request_histogram *h)
 			return false;
 		h->matchers = str_from(text.p + n + 1, text.len - n - 1);
 	}
-	return h->name.len != 0 && clock_parse_duration_in(h->range, "s", &range_s) && range_s > 0;
+	return h->name.len != 0 && clock_parse_duration_in(h->range, "s", &h->range_s) &&
+	    h->range_s > 0;
 }
 
 enum err
@@ -231,6 +231,29 @@ request_histogram_answered(struct arena *arena, const struct request_histogram *
 	return arena_printf(arena,
 	    "count(count by (job, instance) (" STR_FMT "_count{" STR_FMT "}))", STR_ARG(h->name),
 	    STR_ARG(h->matchers));
+}
+
+/* Returns the instances that were being scraped at `offset`. The series of a scraper that has died
+ * stay visible for five minutes, so they also need a recent sample. A rate requires two samples
+ * in its range, and two thirds of the range leave room for jitter. */
+static const char *
+scraped_instances(struct arena *arena, const struct request_histogram *h, const char *offset)
+{
+	const char *series = arena_printf(arena, STR_FMT "_count{" STR_FMT "}", STR_ARG(h->name),
+	    STR_ARG(h->matchers));
+
+	return arena_printf(arena,
+	    "count by (job, instance) (%s%s and count_over_time(%s[%llds]%s))", series, offset,
+	    series, (long long)(h->range_s - h->range_s / 3), offset);
+}
+
+/* A counter bridges failed scrapes, so only the two ends of the range matter. */
+const char *
+request_histogram_covered(struct arena *arena, const struct request_histogram *h)
+{
+	return arena_printf(arena, "count(%s and %s) or vector(0)", scraped_instances(arena, h, ""),
+	    scraped_instances(arena, h,
+		arena_printf(arena, " offset " STR_FMT, STR_ARG(h->range))));
 }
 
 /* A failed scrape has no series of the histogram, so the instances are those of the last hour.

@@ -12,6 +12,7 @@ struct request_histogram {
 	struct str name; /* Without _bucket or _count. */
 	struct str matchers; /* Without the braces; may be empty. */
 	struct str range; /* Such as "1m". */
+	int64_t range_s;
 };
 
 /* The labels in which instrumentation libraries put a response's status, and the
@@ -49,6 +50,9 @@ const char *request_histogram_bounds(struct arena *arena, const struct request_h
 
 /* Returns the query for the number of instances whose last scrape gave the histogram. */
 const char *request_histogram_answered(struct arena *arena, const struct request_histogram *h);
+
+/* Returns the query for the number of instances whose calls the rate includes in full. */
+const char *request_histogram_covered(struct arena *arena, const struct request_histogram *h);
 
 /* Returns the query for the number of the histogram's instances whose last scrape timed out. */
 const char *request_histogram_timed_out(struct arena *arena, const struct request_histogram *h);

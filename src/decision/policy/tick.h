@@ -25,6 +25,11 @@ bool tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_
 /* The name of the metric, or query, that gives calls per second. */
 #define TICK_QUERY_RATE "request_rate"
 #define TICK_QUERY_RATE_BEFORE TICK_QUERY_RATE " a minute before"
+/* Among a target's query results, {name: seconds by which the query's samples lag behind}. The
+ * lag is null for a result that `if_empty` supplied, and absent if it is unknown. */
+#define TICK_QUERY_LAGS "lags of the samples"
+/* Among a target's query results, the number of instances that its histogram's rate covers. */
+#define TICK_QUERY_COVERED "covered instances"
 /* In a backtest's query results, the recorded values of the target's samples. */
 #define TICK_QUERY_SAMPLED "latest samples"
 

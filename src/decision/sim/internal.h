@@ -89,7 +89,7 @@ struct worker_second {
 	double load, capacity; /* Calls per second. */
 	double cpu; /* Mean utilization of the ready replicas; negative if it is not reported. */
 	double wait_s; /* For a call that joins the queue now. */
-	bool no_metrics;
+	double no_metrics, scrape_delay_s; /* As in the scenario's events. */
 	unsigned replicas, ready;
 	const struct measured_calls *measured; /* Valid until the next step. */
 	size_t n_measured;

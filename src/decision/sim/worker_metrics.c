@@ -11,6 +11,7 @@ enum {
 	SAMPLES_MAX = 512, /* Scrapes in a range; a longer range is cut. */
 	SCRAPE_TIMEOUT_S = 10, /* The default of Prometheus. */
 	RANGE_DEFAULT_S = 60,
+	READINGS_MAX = 64, /* Ticks, which cover the longest scrape_delay. */
 };
 #define BOUND_MIN_S 0.001
 
@@ -18,6 +19,12 @@ struct counters { /* Totals since the start. */
 	int64_t at_s;
 	double calls, errors, latency_s, good_latency_s;
 	double buckets[BOUNDS];
+};
+
+struct tick_reading { /* The state of the scrapes at one tick. */
+	struct counters increase;
+	bool is_known; /* `increase` is valid. */
+	uint32_t answered, timed_out, covered;
 };
 
 struct worker_metrics {
@@ -30,6 +37,9 @@ struct worker_metrics {
 	bool is_up; /* The last scrape succeeded. */
 	struct replica_set discovered; /* Its start-up time is discovery_delay. */
 	uint32_t answered, timed_out; /* Instances in the last scrape. */
+	uint32_t unscraped; /* Discovered instances that cannot be scraped, unless all are. */
+	struct tick_reading readings[READINGS_MAX]; /* Ring buffer. */
+	int64_t n_readings, arrived; /* The latter is the newest one that Prometheus has. */
 	double slo_s;
 	double cpu[SIM_HPA_RATE_S]; /* Ring buffer of the utilization, summed over replicas. */
 	bool has_cpu;
@@ -47,7 +57,7 @@ count_calls(struct worker_metrics *m, const struct measured_calls *calls)
 {
 	double share = m->sim->scenario->server_metrics == 0 ?
 	    1 :
-	    (double)m->discovered.ready / m->discovered.size;
+	    (double)(m->discovered.ready - m->unscraped) / m->discovered.size;
 	double n = floor(calls->n * share + rng_double(&m->rng));
 	size_t bucket = 0;
 
@@ -78,16 +88,18 @@ static void
 scrape(struct worker_metrics *m, const struct worker_second *second)
 {
 	double timeout_s = (double)MIN(m->interval_s, (int64_t)SCRAPE_TIMEOUT_S);
+	bool is_lost = second->no_metrics == 1;
 	double wait_s = m->sim->scenario->queued_scrapes != 0 && m->sim->scenario->scrape_s != 0 &&
-		!second->no_metrics ?
+		!is_lost ?
 	    second->wait_s :
 	    0;
 	uint32_t listed = replica_set_range(&m->discovered, INT64_MIN).high;
 	uint32_t removed = listed - m->discovered.size;
+	uint32_t reachable = m->discovered.ready - m->unscraped;
 
-	m->is_up = !second->no_metrics && wait_s < timeout_s;
-	m->answered = m->is_up ? m->discovered.ready : 0;
-	m->timed_out = second->no_metrics ? 0 : removed + m->discovered.ready - m->answered;
+	m->is_up = !is_lost && wait_s < timeout_s;
+	m->answered = m->is_up ? reachable : 0;
+	m->timed_out = is_lost ? 0 : removed + reachable - m->answered;
 	if (m->is_up)
 		m->samples[m->n_samples++ % SAMPLES_MAX] = m->now;
 }
@@ -149,26 +161,59 @@ result_value(struct arena *arena, bool known, double number)
 	return known ? metric_round(arena, number) : VALUE_NIL;
 }
 
-static struct value
-query(struct worker_metrics *m)
+/* Records the reading of this tick, and returns the newest one that has reached Prometheus. */
+static const struct tick_reading *
+take_reading(struct worker_metrics *m, double delay_s)
 {
+	int64_t now = m->n_readings++;
+	int64_t range = MIN(m->range_s / TICK_SCALE_S, (int64_t)READINGS_MAX - 1);
+	struct tick_reading *r = &m->readings[now % READINGS_MAX];
+
+	*r = (struct tick_reading){
+		.increase.at_s = 1, .answered = m->answered, .timed_out = m->timed_out
+	};
+	r->is_known = get_increase(m, &r->increase);
+	r->covered = MIN(r->answered, m->readings[MAX(now - range, 0) % READINGS_MAX].answered);
+	m->arrived = MAX(m->arrived, now - (int64_t)delay_s / TICK_SCALE_S);
+	return &m->readings[m->arrived % READINGS_MAX];
+}
+
+static struct value
+with_lags(struct arena *arena, struct value results, int64_t lag_s)
+{
+	struct value lags = results;
+
+	if (lag_s == 0)
+		return results;
+	for (uint32_t i = 0; i < results.len; i++)
+		lags = value_object_with(arena, lags, results.pairs[i].key, value_int(lag_s));
+	return value_object_with(arena, results, value_string_c(TICK_QUERY_LAGS), lags);
+}
+
+static struct value
+query(struct worker_metrics *m, double delay_s)
+{
+	const struct tick_reading *r = take_reading(m, delay_s);
+	const struct counters c = r->increase;
 	struct arena *arena = m->arena;
-	struct counters c = { .at_s = 1 };
-	bool known = get_increase(m, &c), has_calls = c.calls > 0;
-	struct value rate;
+	bool has_calls = c.calls > 0;
+	struct value rate, results;
 
 	arena_reset(arena);
-	rate = result_value(arena, known, c.calls / (double)c.at_s);
-	return OBJECT(arena, { TICK_QUERY_RATE, rate }, { TICK_QUERY_RATE_BEFORE, rate },
+	rate = result_value(arena, r->is_known, c.calls / (double)c.at_s);
+	results = OBJECT(arena, { TICK_QUERY_RATE, rate }, { TICK_QUERY_RATE_BEFORE, rate },
+	    { TICK_QUERY_COVERED,
+		m->sim->scenario->server_metrics != 0 ? value_int(r->covered) : VALUE_UNDEF },
 	    { "error_rate", result_value(arena, has_calls, c.errors / MAX(c.calls, 1)) },
 	    { "mean_latency_ms",
 		result_value(arena, c.calls > c.errors,
 		    1000 * c.good_latency_s / MAX(c.calls - c.errors, 1)) },
 	    { "p99_latency_ms",
 		result_value(arena, has_calls, has_calls ? 1000 * p99_s(m, &c) : 0) },
-	    { "scrapes_answered", result_value(arena, m->is_up, m->answered) },
-	    { "scrapes_timed_out", value_int(m->timed_out) },
+	    { "scrapes_answered", result_value(arena, r->answered != 0, r->answered) },
+	    { "scrapes_timed_out", value_int(r->timed_out) },
 	    { "slow_rate", result_value(arena, has_calls, slow_calls(m, &c) / MAX(c.calls, 1)) });
+	return with_lags(arena, results, (m->n_readings - 1 - m->arrived) * TICK_SCALE_S);
 }
 
 /* Recording and reading */
@@ -177,10 +222,12 @@ void
 worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_second *second,
     struct reporter *reporter)
 {
-	bool has_agent = reporter != NULL && m->sim->scenario->scrape_s == 0 && !second->no_metrics;
+	bool is_lost = second->no_metrics == 1;
+	bool has_agent = reporter != NULL && m->sim->scenario->scrape_s == 0 && !is_lost;
 
 	replica_set_resize(&m->discovered, second->ready, at_s,
 	    (int64_t)m->sim->scenario->discovery_s);
+	m->unscraped = is_lost ? 0 : (uint32_t)(second->no_metrics * m->discovered.ready);
 	for (size_t i = 0; i < second->n_measured; i++) {
 		uint64_t n = count_calls(m, &second->measured[i]);
 
@@ -195,12 +242,12 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 	m->now.at_s = at_s + 1;
 	if (m->now.at_s % m->interval_s == 0)
 		scrape(m, second);
-	m->has_cpu = second->cpu >= 0 && !second->no_metrics;
+	m->has_cpu = second->cpu >= 0 && !is_lost;
 	m->cpu[at_s % SIM_HPA_RATE_S] = second->cpu * second->ready;
 	m->sim->cpu = second->cpu;
-	m->sim->is_silent = second->no_metrics;
+	m->sim->is_silent = is_lost;
 	if (reporter != NULL && m->sim->scenario->scrape_s != 0 && m->now.at_s % TICK_SCALE_S == 0)
-		m->sim->queried = query(m);
+		m->sim->queried = query(m, second->scrape_delay_s);
 }
 
 struct sim_signals
@@ -222,12 +269,10 @@ static int64_t
 histogram_range_s(const struct row_target_spec *spec)
 {
 	struct request_histogram histogram;
-	int64_t range_s;
 
 	return spec->histogram.len != 0 &&
-		request_histogram_parse(spec->histogram, &histogram, NULL) == OK &&
-		clock_parse_duration_in(histogram.range, "s", &range_s) ?
-	    range_s :
+		request_histogram_parse(spec->histogram, &histogram, NULL) == OK ?
+	    histogram.range_s :
 	    RANGE_DEFAULT_S;
 }
 

@@ -52,7 +52,7 @@ struct conditions { /* The effects of the current events. */
 	double work_s; /* The part of `hold_s` that uses CPU. */
 	double hold_s; /* Mean time for which a call holds a worker. */
 	double latency_s, fails;
-	bool no_metrics;
+	double no_metrics, scrape_delay_s;
 };
 
 struct worker_model {
@@ -378,7 +378,8 @@ apply_events(const struct worker_model *m)
 		c.work_s /= MAX(e->capacity, 0.001);
 		c.latency_s += e->slower_s;
 		c.fails = MAX(c.fails, MAX(e->fails, MAX(e->hangs, e->refuses)));
-		c.no_metrics |= e->no_metrics != 0;
+		c.no_metrics = MAX(c.no_metrics, e->no_metrics);
+		c.scrape_delay_s = MAX(c.scrape_delay_s, e->scrape_delay_s);
 		blocks_s += e->hangs != 0 ? s->timeout_s : e->blocks_s;
 		bottleneck = e->bottleneck != 0 ? MIN(bottleneck, e->bottleneck) : bottleneck;
 	}
@@ -427,6 +428,7 @@ worker_model_step(struct worker_model *m, unsigned desired)
 	m->second.cpu = cpu_utilization(m);
 	m->second.wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
 	m->second.no_metrics = m->conditions.no_metrics;
+	m->second.scrape_delay_s = m->conditions.scrape_delay_s;
 	m->second.measured = m->measured.items;
 	m->second.n_measured = m->measured.n;
 	m->now_s++;

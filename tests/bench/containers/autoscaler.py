@@ -1,4 +1,5 @@
 """Runs Regent on the testbed with its default settings, and records its decisions."""
+import collections
 import json
 import os
 import pathlib
@@ -56,6 +57,7 @@ class Autoscaler:
         for agent in fleet.agents.values():
             agent.start()
         os.mkdir(f"{output}/explain")
+        self.metrics_lost = collections.defaultdict(list)  # by service: when `status` said so
 
     def regent(self, *args):
         result = self.fleet.regent(*args)
@@ -99,6 +101,9 @@ class Autoscaler:
                 print(json.dumps({"clock": time.strftime("%T"), **explained}), file=file)
         write(self.output, "decisions.txt", self.fleet.regent("decisions", "--limit=10000").out)
         write(self.output, "status.txt", self.fleet.regent("status").out)
+        for problem in json.loads(self.fleet.regent("status", "--json").out)["problems"]:
+            if problem["type"] == "metrics_lost":
+                self.metrics_lost[problem["key"].rpartition("/")[2]].append(time.time())
 
     def scale_outs(self, service, initial_size):
         """Returns the times of the decisions that raised a service's size."""

@@ -108,7 +108,7 @@ class Testbed:
         for case in self.cases:
             if case.periods:
                 scale_outs = self.autoscaler.scale_outs(case.service, case.scaled.sizes[0].replicas)
-                rows += figures.rows(case, scale_outs)
+                rows += figures.rows(case, scale_outs, self.autoscaler.metrics_lost[case.name])
                 write(self.output, f"{case.name}.svg", chart.draw(case))
         cores = namespaces.cpu_time_s() / (time.time() - self.begin)
         rows += figures.row("testbed.cpu", cores, "cores") + "\n"

@@ -73,6 +73,8 @@ class Case:
         if self.service.has_database:
             for workload in self.workloads:
                 workload.database.is_saturated = phase.saturated
+        if self.service.has_metric_fault:
+            self.scaled.set_metric_fault(phase)
         if phase.deploys:
             self.slowdown = phase.slowdown
             await asyncio.to_thread(self.scaled.deploy, phase.name, phase.slowdown)

@@ -11,7 +11,7 @@ import tempfile
 import threading
 import time
 
-from harness import peers
+from harness import peers, scrape_path
 from harness.docker_engine import IMAGE, SOCKET
 from harness.fleet import Process, http_get, wait_until, write
 from harness.namespaces import run
@@ -23,6 +23,7 @@ PROJECT = "shop"
 # The network namespace is private, so fixed ports and addresses are free.
 APP_PORT, PROXY_PORT, PROXY_METRICS_PORT, PROMETHEUS_PORT = 8000, 80, 8080, 9090
 PROMETHEUS_URL = f"http://127.0.0.1:{PROMETHEUS_PORT}"
+SCRAPE_INTERVAL = "15s"
 GATEWAY = "172.17.0.1"  # Containers reach the testbed at the address of Docker's bridge.
 SURGE = 0.25  # A deployment replaces this share of the replicas at a time, as in Kubernetes.
 
@@ -100,6 +101,7 @@ class ComposeService(Workload):
     def __init__(self, project, name):
         super().__init__(name)
         self.project, self.database, self.started = project, None, set()
+        self.scrape_path = None
 
     def address(self):
         return "127.0.0.1", PROXY_PORT
@@ -114,6 +116,17 @@ class ComposeService(Workload):
             if container["Id"] not in self.started and self.calls:
                 self.startups_s.append(time.time() - container["Created"])
             self.started.add(container["Id"])
+
+    def set_metric_fault(self, phase):
+        """Applies the fault of a phase to the oldest containers, or ends the last one."""
+        addresses = [
+            f"{network['IPAddress']}:{APP_PORT}"
+            for container in reversed(self.containers())
+            for network in container["NetworkSettings"]["Networks"].values()
+        ]
+        path = self.scrape_path
+        path.unreachable = set(addresses[: int(phase.unscraped * len(addresses))])
+        path.drops_packets, path.delay_s = phase.drops_packets, phase.delay_s
 
     def add_replicas(self, count):
         """Starts further containers from the current file, and waits until they are healthy."""
@@ -173,6 +186,10 @@ class ComposeProject:
         if service.has_database:
             workload.database = Database()
             environment |= await workload.database.start()
+        if service.has_metric_fault:
+            workload.scrape_path = scrape_path.ScrapePath(
+                containers_job(name), PROMETHEUS_URL, f"{self.folder}/prometheus-{name}"
+            )
         self.definitions[name] = {
             "image": IMAGE,
             "command": ["bash", "-c", server.command],
@@ -184,7 +201,7 @@ class ComposeProject:
             "healthcheck": STARTUP_CHECK,
             "labels": {
                 "version": "first",
-                "scrape": str(server.has_metrics),
+                "scrape": name if service.has_metric_fault else str(server.has_metrics),
                 f"traefik.http.routers.{name}.rule": f"Host(`{name}`)",
             },
         }
@@ -227,9 +244,22 @@ def start_traefik(log_folder):
     wait_until(lambda: http_get(PROXY_METRICS_PORT, "/metrics")[0] == 200, 60, traefik.log_text)
 
 
+def containers_job(selected):
+    """Returns a job for the containers whose label `scrape` is `selected`."""
+    label = "__meta_docker_container_label_"
+    return {
+        "job_name": "containers",
+        "scrape_interval": SCRAPE_INTERVAL,
+        "docker_sd_configs": [{"host": f"unix://{SOCKET}", "refresh_interval": "30s"}],
+        "relabel_configs": [
+            {"action": "keep", "source_labels": [label + "scrape"], "regex": selected},
+            {"source_labels": [label + "com_docker_compose_service"], "target_label": "job"},
+        ],
+    }
+
+
 def start_prometheus(services, folder, log_folder):
     """Scrapes Traefik, and each container that has an exporter, with its service as the job."""
-    label = "__meta_docker_container_label_"
     proxy = {
         "job_name": "traefik",
         "static_configs": [{"targets": [f"127.0.0.1:{PROXY_METRICS_PORT}"]}],
@@ -239,20 +269,6 @@ def start_prometheus(services, folder, log_folder):
             if not service.has_proxy_metrics
         ],
     }
-    containers = {
-        "job_name": "containers",
-        "docker_sd_configs": [{"host": f"unix://{SOCKET}", "refresh_interval": "30s"}],
-        "relabel_configs": [
-            {"action": "keep", "source_labels": [label + "scrape"], "regex": "True"},
-            {"source_labels": [label + "com_docker_compose_service"], "target_label": "job"},
-        ],
-    }
-    config = {"global": {"scrape_interval": "15s"}, "scrape_configs": [proxy, containers]}
-    argv = [
-        "prometheus",
-        "--config.file=" + write(folder, "prometheus.yml", json.dumps(config)),
-        f"--storage.tsdb.path={folder}",
-        f"--web.listen-address=127.0.0.1:{PROMETHEUS_PORT}",
-    ]
-    prometheus = Process("prometheus", argv, f"{log_folder}/prometheus.log").start()
-    wait_until(lambda: http_get(PROMETHEUS_PORT, "/-/ready")[0] == 200, 60, prometheus.log_text)
+    jobs = [proxy, containers_job("True")]
+    config = {"global": {"scrape_interval": SCRAPE_INTERVAL}, "scrape_configs": jobs}
+    scrape_path.start_prometheus(config, folder, f"{log_folder}/prometheus.log", PROMETHEUS_PORT)

@@ -9,6 +9,7 @@ from workload import between
 SHRINK_S = 1200  # An oversized service must have settled after this time.
 RECOVERY_S = 240  # The SLO must be met again after this time plus two start-up times.
 LATER_S = 600  # The size is judged again this long after its peak.
+REPORTED_S = 120  # A gap in the metrics must be in `regent status` after this time.
 TABLE_HEADER = (
     "| Service | Phase | Minutes | Need | First size | Peak | Last size | Replica-hours "
     "| Calls | Failed | p99 | SLO missed |\n" + "|---" * 12 + "|\n"
@@ -102,9 +103,30 @@ def twin_rows(case, periods, harm_goal, cost_goal, harm_floor=None):
     yield row("cost", cost / twin_cost, f"x_{twin}", goal=cost_goal)
 
 
-def rows(case, scale_outs):
-    """Returns the rows of a case. `scale_outs` has the times at which Regent raised its size."""
-    if case.service.has_database:
+def metric_fault_rows(case, metrics_lost):
+    """Judges a service from the onset of its fault to the end of the recovery."""
+    for period in case.periods:
+        if not period.phase.has_metric_fault:
+            continue
+        begin, end = period.begin, case.periods[-1].end
+        sizes = case.scaled.replicas(begin, end)
+        reported = min((at for at in metrics_lost if at > begin), default=period.end)
+        # Random arrivals move a healthy service between its need and one replica more.
+        yield row("below_need", max(period.need - min(sizes), 0), "replicas", goal=0)
+        yield row("above_need", max(sizes) - period.need, "replicas", goal=1)
+        yield row("failed", case.scaled.summary(begin, end).failed_percent, "%", goal=0.5)
+        yield row("reported", round(reported - begin), "s", goal=REPORTED_S)
+
+
+def rows(case, scale_outs, metrics_lost):
+    """Returns the rows of a case.
+
+    `scale_outs` has the times at which Regent raised its size, and `metrics_lost` those at which
+    `regent status` reported its metrics.
+    """
+    if case.service.has_metric_fault:
+        lines = metric_fault_rows(case, metrics_lost)
+    elif case.service.has_database:
         saturated = [period for period in case.periods if period.phase.saturated]
         lines = twin_rows(case, saturated, harm_goal=5, cost_goal=2)
     elif case.service.twin:

@@ -23,6 +23,13 @@ class Phase:
     deploys: bool = False
     slowdown: int = 1  # The factor on the time of a call in the deployed version.
     saturated: bool = False  # The database serves only three quarters of the load.
+    unscraped: float = 0  # The share of the replicas that Prometheus cannot scrape.
+    drops_packets: bool = False  # Those scrapes time out, and do not fail at once.
+    delay_s: int = 0  # The time that samples take to reach the Prometheus that Regent queries.
+
+    @property
+    def has_metric_fault(self):
+        return self.unscraped > 0 or self.delay_s > 0
 
 
 WARM_UP = Phase("warm-up", 1.5)  # It precedes `regent init`, which needs metrics.
@@ -63,8 +70,18 @@ class Service:
         return [self.name, self.twin] if self.twin else [self.name]
 
     @property
+    def has_metric_fault(self):
+        return any(phase.has_metric_fault for phase in self.phases)
+
+    @property
     def base_rate(self):
         return BASE_NEED * UTILIZATION * self.limit
+
+
+def with_metric_fault(name, **fault):
+    """Returns a service at a constant load, whose fault outlasts the default stabilization."""
+    phases = Phase("before", 4), Phase("fault", 8, **fault), Phase("after", 4)
+    return Service(name, "gunicorn", phases, has_proxy_metrics=False)
 
 
 SERVICES = (
@@ -74,4 +91,9 @@ SERVICES = (
     Service("tomcat", "tomcat", concurrency=TOMCAT_THREADS),
     Service("orders", "gunicorn", DATABASE_PHASES, twin="fixed", has_database=True),
     Service("cpu", "pod", CPU_PHASES, twin="hpa", limit=POD_CORES / POD_CALL_CPU_S),
+    with_metric_fault("lost", unscraped=1),
+    with_metric_fault("partial", unscraped=0.5),
+    with_metric_fault("blocked", unscraped=0.5, drops_packets=True),
+    with_metric_fault("late", delay_s=30),
+    with_metric_fault("later", delay_s=60),
 )

@@ -26,6 +26,7 @@ static const struct population populations[] = {
 	{ "saturated_dependency", .statement = 1, .required_key = "bottleneck" },
 	{ "unstated", .statement = 0 },
 	{ "containers", .statement = 1, .runs_in_containers = true },
+	{ "faulty_scrapes", .statement = 1, .has_faulty_scrapes = true },
 };
 
 struct run {
@@ -145,6 +146,7 @@ print_verdict(const char *name, const char *json, const struct runs *r, const st
 	for (size_t p = 0; p < PROPERTIES; p++)
 		printf("\"%s\": \"%s\", ", property_names[p], v->violations[p]);
 	printf("\"excess\": %.5f, ", v->excess);
+	printf("\"smallest\": %.3f, \"largest\": %.3f, ", v->smallest, v->largest);
 	printf("\"served\": %d, \"cost\": %.3f, \"fixed_cost\": %.3f, \"rise\": %d, \"pause\": %d, "
 	       "\"slow_dependency\": %d, \"failed\": [%.5f, %.5f, %.5f], \"scenario\": %s}\n",
 	    v->is_served, v->cost, v->fixed_cost, v->has_rise, v->has_pause, v->has_slow_dependency,
@@ -202,6 +204,13 @@ try_service(struct population population, uint64_t seed, uint64_t index, const c
 	play(&scenario, false, &(struct run){ .timeline = &runs.fixed });
 	play(&largest, false, &(struct run){ .timeline = &runs.largest });
 	play_best_hpa(&scenario, (unsigned)spec.max, &runs);
+	runs.faultless = runs.regent;
+	if (population.has_faulty_scrapes) {
+		struct sim_scenario faultless = scenario;
+
+		faultless.n_events = 0;
+		play(&faultless, true, &(struct run){ .timeline = &runs.faultless });
+	}
 	verdict = check_properties(&scenario, &runs);
 	if (is_verbose)
 		print_minutes(&runs);

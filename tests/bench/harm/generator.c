@@ -1,6 +1,7 @@
 /* Draws a service, its monitoring, its target and its events at random. */
 #include <math.h>
 
+#include "decision/forecast/forecast.h"
 #include "harm.h"
 
 enum {
@@ -70,6 +71,8 @@ draw_cpu(struct service *s)
 static double
 draw_utilization(struct service *s)
 {
+	if (s->population.has_faulty_scrapes)
+		return FORECAST_UTILIZATION;
 	if (chance(s, 0.25))
 		return log_uniform(s, 1.1, 3);
 	return chance(s, 1.0 / 3) ? log_uniform(s, 0.08, 0.35) : uniform(s, 0.5, 0.8);
@@ -83,6 +86,8 @@ add_monitoring(struct service *s, struct arena *arena)
 	bool is_scraped = chance(s, 0.5), at_server = chance(s, is_scraped ? 0.7 : 0.3);
 	int interval_s = intervals_s[rng_below(&s->rng, ARRAY_LEN(intervals_s))];
 
+	if (s->population.has_faulty_scrapes)
+		is_scraped = at_server = true;
 	if (at_server) {
 		bool is_hidden = chance(s, 0.5);
 
@@ -139,13 +144,31 @@ add_dependency_fault(struct service *s)
 }
 
 static void
+add_scrape_fault(struct service *s)
+{
+	switch (rng_below(&s->rng, 3)) {
+	case 0:
+		add_key(s, "no_metrics", 1);
+		break;
+	case 1:
+		add_key(s, "no_metrics", uniform(s, 0.1, 0.5));
+		break;
+	default:
+		add_duration(s, "scrape_delay", round(log_uniform(s, 20, 300)));
+	}
+}
+
+static void
 add_event(struct service *s, double from_s)
 {
 	unsigned kind = (unsigned)rng_below(&s->rng, 10);
 	double length_s = 0;
 
 	buf_add_c(&s->json, "{");
-	if (kind < 5) {
+	if (s->population.has_faulty_scrapes) {
+		add_scrape_fault(s);
+		length_s = uniform(s, 60, 1200);
+	} else if (kind < 5) {
 		double level = log_uniform(s, 0.2, 5);
 
 		add_key(s, "load", level / s->level);
@@ -230,11 +253,16 @@ generate_service(struct arena *arena, struct population population, uint64_t see
 	if (population.runs_in_containers)
 		add_container_faults(&s, index);
 	histogram = add_monitoring(&s, arena);
-	slo = draw_slo(&s, arena, s.call_s + latency_s);
+	/* A tight SLO changes the size at a constant load too. */
+	slo = population.has_faulty_scrapes ? "" : draw_slo(&s, arena, s.call_s + latency_s);
 	add_events(&s);
 	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s",
 	    fmin(ceil(instances * log_uniform(&s, 4, 40)), REPLICAS_MAX), histogram, slo);
-	if (s.population.statement != 0)
+	if (population.has_faulty_scrapes && index % 2 == 0)
+		buf_printf(&s.json,
+		    ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": %.4g}]",
+		    s.load / instances);
+	else if (s.population.statement != 0)
 		buf_printf(&s.json, ", \"concurrency\": %.0f", s.population.statement * workers);
 	buf_add_c(&s.json, "}}");
 	json = arena_strdup(arena, buf_cstr(&s.json));

@@ -34,6 +34,8 @@ struct population {
 	/* Discovery is late, a removal loses calls, and the histogram's buckets are wide. A third
 	 * of the services also have an inner pool that is up to ten times smaller than stated. */
 	bool runs_in_containers;
+	/* The size is right, the load is constant, and each event loses or delays scrapes. */
+	bool has_faulty_scrapes;
 	const char *required_key; /* Services without this key are skipped; may be NULL. */
 };
 
@@ -48,12 +50,15 @@ struct timeline { /* One run of a service, in bins of BIN_S. */
 struct runs {
 	struct timeline regent, fixed, hpa;
 	struct timeline largest; /* At the target's max, which shows what replicas can cure. */
+	struct timeline faultless; /* Regent without the faults of the scrapes. */
 	const char *hpa_signal;
 };
 
 enum property { NO_HARM, RECOVERY, NO_TRAP, PROPERTIES };
 
 struct verdict {
+	/* The extreme sizes with faults of the scrapes, as multiples of those without. */
+	double smallest, largest;
 	char violations[PROPERTIES][160]; /* Empty if the property holds. */
 	bool is_served; /* By both Regent and the HPA, so that their costs compare. */
 	double excess; /* The share of the calls that failed beyond those of the baseline. */

@@ -218,6 +218,19 @@ check_overloads(const struct sim_scenario *s, const struct runs *r, struct verdi
 	}
 }
 
+/* Faults of the scrapes */
+
+/* Returns the smallest or the largest size of a run. `pick` is fmin or fmax. */
+static double
+extreme_size(const struct timeline *t, double (*pick)(double, double))
+{
+	double size = NAN;
+
+	for (int bin = 0; bin < BINS; bin++)
+		size = pick(size, t->replicas[bin] / BIN_S);
+	return MAX(size, 1);
+}
+
 struct verdict
 check_properties(const struct sim_scenario *s, const struct runs *r)
 {
@@ -227,5 +240,7 @@ check_properties(const struct sim_scenario *s, const struct runs *r)
 
 	check_harm(s, r, &v);
 	check_overloads(s, r, &v);
+	v.smallest = extreme_size(&r->regent, fmin) / extreme_size(&r->faultless, fmin);
+	v.largest = extreme_size(&r->regent, fmax) / extreme_size(&r->faultless, fmax);
 	return v;
 }

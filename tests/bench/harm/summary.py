@@ -12,6 +12,9 @@ import sys
 PROPERTIES = ("harm", "recovery", "trap")
 BATCH = 20
 LOSS = 0.005  # A service has a loss if this share of its calls fails beyond the baseline.
+# Multiples of the extreme sizes without faults of the scrapes: the default tolerance, and the
+# manual's threshold of a surge.
+SHRUNK, SURGED = 0.9, 1.5
 UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60}
 
 
@@ -61,6 +64,8 @@ def summarize(verdicts):
     figures = {"services": len(verdicts)}
     figures["loss"] = percent(lambda verdict: verdict["excess"] > LOSS)
     figures["loss_against_fixed"] = percent(lambda v: v["failed"][0] - v["failed"][1] > LOSS)
+    figures["shrunk"] = percent(lambda verdict: verdict["smallest"] < SHRUNK)
+    figures["surged"] = percent(lambda verdict: verdict["largest"] > SURGED)
     for name in PROPERTIES:
         figures[f"{name}.holds"] = percent(lambda verdict, name=name: not verdict[name])
     for name, values in (
