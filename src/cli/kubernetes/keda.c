@@ -349,6 +349,31 @@ activations_complete(struct translation *t, struct source_field minimum)
 			    OBJECT(t->arena, { "activation", value_int(0) }));
 }
 
+/* KEDA reads an empty result as 0, so a renamed metric takes a workload to its minimum. Only a
+ * workload that goes to zero needs that, because its own series end there. */
+static void
+empty_results_complete(struct translation *t, struct source_field minimum, int64_t min)
+{
+	bool has_default = false;
+
+	for (size_t i = 0; i < t->metrics.n; i++) {
+		struct value *metric = &t->metrics.items[i];
+
+		has_default |= value_defined(wire_get(*metric, "if_empty"));
+		if (min != 0)
+			*metric = value_object_without(t->arena, *metric,
+			    value_string_c("if_empty"));
+	}
+	if (has_default && min == 0)
+		source_note(minimum,
+		    "an empty query result counts as 0 (ifEmpty), as in KEDA, so a renamed metric "
+		    "stops the workload; remove ifEmpty if the series also exist without replicas");
+	else if (has_default)
+		source_note(minimum,
+		    "an empty query result keeps the size, whereas KEDA reads it as 0; set ifEmpty "
+		    "if it does mean no load");
+}
+
 static void
 bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 {
@@ -371,6 +396,7 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 	}
 	if (min == 0)
 		activations_complete(t, minimum);
+	empty_results_complete(t, minimum, min);
 	translation_set_bounds(t, min,
 	    source_integer(source_get(spec, "maxReplicaCount"), DEFAULT_MAX_REPLICAS,
 		SCALE_REPLICAS_MAX));

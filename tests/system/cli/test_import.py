@@ -185,6 +185,14 @@ def test_v1_annotations_in_a_typed_list():
     assert "[0].pods.extra" in notes
 
 
+@pytest.mark.parametrize("minimum,if_empty,note", [(0, 0, "counts as 0"), (2, None, "keeps the")])
+def test_empty_result_is_zero_only_with_a_minimum_of_zero(minimum, if_empty, note):
+    source = trigger("prometheus", serverAddress="http://p", query="sum(jobs)", threshold="5")
+    (resource,), notes = run_import(scaled_object(source, minReplicaCount=minimum))
+    assert resource["spec"]["metrics"][0].get("ifEmpty") == if_empty
+    assert f"an empty query result {note}" in notes
+
+
 def test_scaled_object():
     spec = target_spec(manifest("keda.yaml"))
     assert (spec["min"], spec["max"], spec["paused"]) == (0, 100, {"replicas": 0})
