@@ -201,7 +201,9 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/windows/block_store.c \
 	src/controller/windows/block_store.h \
 	src/controller/windows/promql_queries.c \
+	src/controller/windows/promql_round.c \
 	src/controller/windows/promql_queries.h \
+	src/controller/windows/promql_round.h \
 	src/controller/windows/windows.c \
 	src/controller/windows/windows.h
 

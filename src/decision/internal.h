@@ -18,6 +18,7 @@ struct guard_ctx {
 	uint32_t n;
 	const char *reason;
 	int64_t until_ns; /* End of the delay that the guard imposes; 0 if unknown. */
+	bool is_partial_hold; /* `freshness` has kept the count because of partial data. */
 	bool always_trace; /* Trace this guard even if it changed nothing. */
 };
 typedef void guard_function(struct guard_ctx *g);

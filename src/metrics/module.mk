@@ -33,7 +33,9 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/promql/diagnosis.c \
 	src/metrics/promql/diagnosis.h \
 	src/metrics/promql/promql.c \
+	src/metrics/promql/selectors.c \
 	src/metrics/promql/promql.h \
+	src/metrics/promql/selectors.h \
 	src/metrics/window/dominant_agent.c \
 	src/metrics/window/block.c \
 	src/metrics/window/call_gaps.c \

@@ -39,6 +39,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (request_histogram_parse(body, &histogram, NULL) == OK)
 		must(histogram.name.len != 0 &&
 		    histogram.name.len + histogram.matchers.len <= size);
+	must((promql_sample_time_query(arena, &diagnosis->selectors, true) == NULL) ==
+	    (diagnosis->selectors.n == 0));
+	must(!isinf(promql_read_times(body).newest));
 	while (promql_diagnosis_query(diagnosis) != NULL)
 		promql_diagnosis_read(diagnosis, body);
 	arena_free(arena);

@@ -124,6 +124,18 @@ def test_workers_follow_a_queue_from_and_to_zero(fleet, tmp_path):
     assert "0 -> 3" in changes and "3 -> 3" not in changes, changes
 
 
+def test_old_value_changes_no_size(fleet, tmp_path):
+    site = Site(fleet, "old", tmp_path)
+    site.agent.observe(6)
+    site.answer("cpu", value=2, age_s=720, delay_s=600)
+    key = site.put("cpu", per_replica=1)
+    site.wait_output("jobs is stale (plugin, 12m", "explain", "target", key)
+    site.wait_output("jobs from plugin is stale", "status")
+    assert fleet.regent_json("target", "show", key)["desired"] == 6
+    site.answer("cpu", value=2, age_s=540, delay_s=600)
+    site.wait_size(key, 2)
+
+
 def test_queries_share_a_request_and_fail_separately(fleet, tmp_path):
     site = Site(fleet, "batch", tmp_path)
     site.agent.observe(1)
@@ -140,7 +152,7 @@ def test_queries_share_a_request_and_fail_separately(fleet, tmp_path):
     site.wait_output("namespaces", "explain", "target", foreign)
     assert not any("foreign" in request for request in site.requests())
 
-    # A busy plugin leaves the last value in use, until it is stale after 35 s.
+    # A busy plugin leaves the last value in use, until it is stale after 90 s.
     started = time.monotonic()
     site.answer("good", value=3.9)
     site.wait_output("jobs 3.9 (plugin, ", "explain", "target", good)
@@ -150,4 +162,4 @@ def test_queries_share_a_request_and_fail_separately(fleet, tmp_path):
     site.answer("negative", value=7)
     site.wait_output("jobs 7 (plugin, ", "explain", "target", negative)
     explained = fleet.regent("explain", "target", good).out
-    assert "throttled" not in explained or time.monotonic() - started > 35, explained
+    assert "throttled" not in explained or time.monotonic() - started > 90, explained

@@ -290,6 +290,8 @@ def metric_has_a_value(session):
         query["selector"] = session.options.selector
     result, missing = session.batch("metrics", "queries", [query, {"metric": MISSING}])
     require(is_number(result.get("value")), "value must be a finite number", result)
+    for name in "age_s", "delay_s":
+        require(is_number(result.get(name, 0)), f"{name} must be a number of seconds", result)
     require_error(missing, "the last result")
 
 

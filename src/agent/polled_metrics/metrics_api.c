@@ -7,6 +7,10 @@
 enum {
 	LIST_COST = 50, /* A request costs the server about as much as this many pods. */
 	READINGS_BYTES_MAX = 64 << 20, /* Per namespace. */
+	/* The APIs do not state their delay. metrics-server scrapes once a minute by default, and
+	 * adapters serve the metrics of cloud providers, which take up to four minutes. */
+	RESOURCE_DELAY_S = 60,
+	ADAPTER_DELAY_S = 240,
 };
 
 static enum err
@@ -42,13 +46,15 @@ resources_update(struct polled_target *target, enum err e, struct diag *diag)
 	for (size_t i = 0; i < target->n_sources; i++) {
 		struct source *source = &target->sources[i];
 		struct wire_sample sample = { 0 };
+		enum err result = e;
 
-		if (source->poll.from == METRIC_FROM_RESOURCE)
-			source_set(source,
-			    e != OK ? e :
-				      pod_sample_build(&pods, &poll->readings, &source->query,
-					  clock_wall_ns() / NS_PER_MS, &sample, diag),
-			    &sample, diag);
+		if (source->poll.from != METRIC_FROM_RESOURCE)
+			continue;
+		if (result == OK)
+			result = pod_sample_build(&pods, &poll->readings, &source->query,
+			    clock_wall_ns() / NS_PER_MS, &sample, diag);
+		sample.delay_s = RESOURCE_DELAY_S;
+		source_set(source, result, &sample, diag);
 	}
 	return e;
 }
@@ -123,6 +129,7 @@ adapter_sample(struct source *source, struct value items, struct wire_sample *sa
 {
 	struct poll *poll = &source->poll;
 	struct pod_list pods = { 0 };
+	int64_t now_ms = clock_wall_ns() / NS_PER_MS;
 	enum err e = source->needs_pods ?
 	    polled_target_pods(source->target, poll->arena, &pods, diag) :
 	    OK;
@@ -133,8 +140,8 @@ adapter_sample(struct source *source, struct value items, struct wire_sample *sa
 		for (uint32_t i = 0; i < items.len; i++)
 			pod_readings_add_value(&poll->readings, poll->arena,
 			    k8s_string(items.items[i], "describedObject.name"),
-			    item_value(items.items[i]));
-		return pod_sample_build(&pods, &poll->readings, NULL, 0, sample, diag);
+			    item_value(items.items[i]), metrics_item_time_ms(items.items[i]));
+		return pod_sample_build(&pods, &poll->readings, NULL, now_ms, sample, diag);
 	}
 	if (items.len == 0)
 		return err_set(diag, ERR_NOTFOUND,
@@ -146,6 +153,8 @@ adapter_sample(struct source *source, struct value items, struct wire_sample *sa
 			    "the metrics adapter returned a negative or invalid value of %s",
 			    source->metric);
 		sample_amount_add(&sample->sum, item_value(items.items[i]));
+		sample->age_s = MAX(sample->age_s,
+		    sample_age_s(metrics_item_time_ms(items.items[i]), now_ms));
 	}
 	for (size_t i = 0; i < pods.n; i++)
 		sample->pods += pods.items[i]->phase == POD_RUNNING &&
@@ -163,6 +172,7 @@ on_adapter_response(void *owner, const struct k8s_response *response)
 
 	if (e == OK)
 		e = adapter_sample(source, k8s_array(response->object, "items"), &sample, &diag);
+	sample.delay_s = ADAPTER_DELAY_S;
 	source_set(source, e, &sample, &diag);
 	poll_finish(&source->poll, e, 1);
 }

@@ -3,6 +3,7 @@
 #include <math.h>
 
 #include "agent/polled_metrics/internal.h"
+#include "decision/evidence.h"
 
 /* Of the texts in a request. JSON escapes make them at most six times as long, which leaves a
  * quarter of the protocol's line of 1 MiB for the rest. */
@@ -61,6 +62,18 @@ plugin_poll_start(struct poll *poll)
 	*poll->batch_slot = poll;
 }
 
+/* Reads an optional member. A clock that is slightly ahead can make it negative. */
+static bool
+seconds_read(struct value result, const char *name, uint64_t *ret)
+{
+	struct value seconds = wire_get(result, name);
+
+	if (!value_is_number(seconds))
+		return !value_defined(seconds);
+	*ret = (uint64_t)MIN(MAX(value_to_double(seconds), 0), INT32_MAX);
+	return true;
+}
+
 static enum err
 result_read(const struct source *source, const struct plugin_response *result,
     struct wire_sample *sample, struct diag *diag)
@@ -76,6 +89,10 @@ result_read(const struct source *source, const struct plugin_response *result,
 		    source->object, source->metric);
 	/* Rounds up as Kubernetes does, so that a small value still activates a target. */
 	sample_amount_add(&sample->sum, ceil(value_to_double(value) * 1000 * (1 - 1e-15)));
+	if (!seconds_read(result->body, "age_s", &sample->age_s) ||
+	    !seconds_read(result->body, "delay_s", &sample->delay_s))
+		return err_set(diag, ERR_INVAL, "%s returned an invalid age_s or delay_s of %s",
+		    source->object, source->metric);
 	return OK;
 }
 
@@ -87,7 +104,7 @@ result_store(struct source *source, const struct plugin_response *result)
 
 	/* A busy plugin is not a failure until the last sample has become stale. */
 	if (result->e != ERR_BUSY || source->error != NULL ||
-	    clock_mono_ns() - MAX(source->read_ns, source->added_ns) > SAMPLE_STALE_S * NS_PER_S)
+	    clock_mono_ns() - MAX(source->read_ns, source->added_ns) > METRIC_STALE_S * NS_PER_S)
 		source_set(source, result_read(source, result, &sample, &diag), &sample, &diag);
 }
 

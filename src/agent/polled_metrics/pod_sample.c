@@ -1,6 +1,7 @@
 /* Classification of pods as measured, unready or missing, by the rules of the HPA. */
 #include "agent/polled_metrics/pod_sample.h"
 
+#include "decision/evidence.h"
 #include "kubernetes/client/client.h"
 #include "kubernetes/resources/quantity.h"
 
@@ -31,9 +32,24 @@ reading_add(struct map *readings, struct arena *arena, struct str pod)
 }
 
 void
-pod_readings_add_value(struct map *readings, struct arena *arena, struct str pod, double value)
+pod_readings_add_value(struct map *readings, struct arena *arena, struct str pod, double value,
+    int64_t measured_ms)
 {
-	reading_add(readings, arena, pod)->value = value;
+	*reading_add(readings, arena, pod) = (struct pod_reading){ value, measured_ms };
+}
+
+int64_t
+metrics_item_time_ms(struct value item)
+{
+	int64_t ns;
+
+	return clock_parse_rfc3339(k8s_string(item, "timestamp"), &ns) ? MAX(ns / NS_PER_MS, 0) : 0;
+}
+
+uint64_t
+sample_age_s(int64_t measured_ms, int64_t now_ms)
+{
+	return measured_ms == 0 ? 0 : (uint64_t)MAX(now_ms - measured_ms, 0) / 1000;
 }
 
 void
@@ -44,8 +60,7 @@ pod_readings_add_usage(struct map *readings, struct arena *arena, struct value o
 	struct value containers = k8s_array(object, "containers");
 	int64_t ns;
 
-	if (clock_parse_rfc3339(k8s_string(object, "timestamp"), &ns))
-		reading->window_start_ms = ns / NS_PER_MS;
+	reading->measured_ms = reading->window_start_ms = metrics_item_time_ms(object);
 	if (clock_parse_duration(text_copy(arena, k8s_string(object, "window")), &ns))
 		reading->window_start_ms -= ns / NS_PER_MS;
 	for (uint32_t i = 0; i < containers.len; i++) {
@@ -161,15 +176,35 @@ pod_add(struct wire_sample *sample, const struct pod *pod, const struct pod_read
 	return OK;
 }
 
+static uint64_t
+newest_age_s(const struct pod_list *pods, const struct map *readings, int64_t now_ms)
+{
+	int64_t newest_ms = 0;
+
+	for (size_t i = 0; i < pods->n; i++) {
+		const struct pod_reading *reading = map_get(readings,
+		    str_from_c(pods->items[i]->name));
+
+		if (reading != NULL)
+			newest_ms = MAX(newest_ms, reading->measured_ms);
+	}
+	return sample_age_s(newest_ms, now_ms);
+}
+
 enum err
 pod_sample_build(const struct pod_list *pods, const struct map *readings,
     const struct resource_query *query, int64_t now_ms, struct wire_sample *ret, struct diag *diag)
 {
-	struct wire_sample sample = { 0 };
+	struct wire_sample sample = { .age_s = newest_age_s(pods, readings, now_ms) };
 
 	for (size_t i = 0; i < pods->n; i++) {
-		enum err e = pod_add(&sample, pods->items[i],
-		    map_get(readings, str_from_c(pods->items[i]->name)), query, now_ms, diag);
+		const struct pod_reading *reading = map_get(readings,
+		    str_from_c(pods->items[i]->name));
+		/* One node with old values lowers the coverage, and does not age the whole sample. */
+		bool trails = reading != NULL &&
+		    sample_age_s(reading->measured_ms, now_ms) > sample.age_s + METRIC_STALE_S;
+		enum err e = pod_add(&sample, pods->items[i], trails ? NULL : reading, query,
+		    now_ms, diag);
 
 		if (e != OK)
 			return e;

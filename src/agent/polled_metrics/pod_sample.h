@@ -13,6 +13,7 @@ struct container_usage {
 /* One pod's values from a metrics API or a scrape. */
 struct pod_reading {
 	double value; /* of a metric that is not a resource, in thousandths */
+	int64_t measured_ms; /* Unix time; 0 = just now */
 	int64_t window_start_ms; /* Unix time at which the averaging of usage began */
 	VEC(struct container_usage) containers;
 };
@@ -28,8 +29,14 @@ struct resource_query {
 void pod_readings_add_usage(struct map *readings, struct arena *arena, struct value object);
 
 /* Adds a plain value in thousandths, like pod_readings_add_usage(). */
-void pod_readings_add_value(struct map *readings, struct arena *arena, struct str pod,
-    double value);
+void pod_readings_add_value(struct map *readings, struct arena *arena, struct str pod, double value,
+    int64_t measured_ms);
+
+/* Returns the `timestamp` of an item of a metrics API as Unix time, or 0 if it has none. */
+int64_t metrics_item_time_ms(struct value item);
+
+/* Returns the age of a measurement, or 0 if its time is 0 or in the future. */
+uint64_t sample_age_s(int64_t measured_ms, int64_t now_ms);
 
 /* Builds the sample of a resource, or of plain values if `query` is NULL. Returns
  * ERR_NOTFOUND if no pod was measured, or if a container or a request is missing. */

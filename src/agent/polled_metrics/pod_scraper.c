@@ -15,6 +15,7 @@ enum {
 	SCRAPE_CONCURRENCY = 4, /* Per source. */
 	SCRAPE_TIMEOUT_MS = 2000,
 	SCRAPE_BYTES_MAX = 2 << 20,
+	RATE_REPEAT_S = 35, /* The longest time between two rounds: 15 s, and 10 s for each. */
 };
 
 struct scraped_pod {
@@ -107,7 +108,7 @@ pod_scraper_count_calls(struct pod_scraper *scraper)
 	struct metric_update update = { .counts_calls = true };
 
 	if (scraper == NULL || !counts_calls(scraper) || scraper->rates_ns == 0 ||
-	    clock_mono_ns() - scraper->rates_ns > SAMPLE_STALE_S * NS_PER_S)
+	    clock_mono_ns() - scraper->rates_ns > RATE_REPEAT_S * NS_PER_S)
 		return;
 	update.sums.requests = calls_take(&scraper->remainder.calls, scraper->rates.calls,
 	    UINT64_MAX);
@@ -138,7 +139,7 @@ pod_rates(struct scraped_pod *pod, const struct series_totals *totals, struct ca
 	double elapsed_s = (double)(clock_mono_ns() - pod->last_ns + 1) / NS_PER_S;
 	double increase = totals->value - pod->last.value;
 
-	if (pod->last_ns == 0 || elapsed_s > SAMPLE_EXPIRED_S)
+	if (pod->last_ns == 0 || elapsed_s > METRIC_STALE_S)
 		return false;
 	pod->trend.was_reset |= increase < 0;
 	if (increase < 0 || !counter_trend_accept(&pod->trend, increase, elapsed_s, false))
@@ -172,7 +173,7 @@ pod_record(struct scraped_pod *pod, struct series_totals *totals)
 		scraper->round.n_failed += pod->ready;
 	} else {
 		pod_readings_add_value(&poll->readings, poll->arena, str_from_c(pod->name),
-		    ceil(rates.calls * 1000));
+		    ceil(rates.calls * 1000), 0);
 		scraper->round.rates.calls += rates.calls;
 		scraper->round.rates.errors += rates.errors;
 		if (counts_calls(scraper) &&

@@ -170,6 +170,8 @@ source_set(struct source *source, enum err e, const struct wire_sample *sample,
 	mem_free(source->error);
 	source->error = NULL;
 	source->sample = e == OK ? *sample : (struct wire_sample){ 0 };
+	/* A slow source does not excuse the time after this read. */
+	source->sample.delay_s = MIN(source->sample.delay_s, source->sample.age_s);
 	source->read_ns = clock_mono_ns();
 	if (e != OK) {
 		source->error = mem_memdup0(diag->text, strnlen(diag->text, SAMPLE_ERROR_MAX));
@@ -418,7 +420,10 @@ sample_encode(const struct source *source, struct arena *arena)
 #define AMOUNT(name, ...) \
 	{ #name, source->sample.name == 0 ? VALUE_UNDEF : wire_u64(arena, source->sample.name) },
 	return OBJECT(arena, SAMPLE_AMOUNTS(AMOUNT){ "source", value_int(source->poll.from) },
-	    { "age_s", value_int((clock_mono_ns() - source->read_ns) / NS_PER_S) },
+	    { "age_s",
+		value_int((int64_t)source->sample.age_s +
+		    (clock_mono_ns() - source->read_ns) / NS_PER_S) },
+	    { "delay_s", wire_u64(arena, source->sample.delay_s) },
 	    { "error", wire_text_c(source->error) });
 #undef AMOUNT
 }
@@ -438,7 +443,8 @@ polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena)
 		target->unsent = false;
 		for (size_t i = 0; i < target->n_sources; i++) {
 			const struct source *source = &target->sources[i];
-			bool wanted = !source->only_counts_calls || source->error != NULL;
+			bool wanted = !source->only_counts_calls || source->error != NULL ||
+			    source->sample.missing != 0;
 
 			if (source->read_ns != 0 && wanted)
 				pair.val = value_object_with(arena, pair.val,

@@ -225,12 +225,17 @@ request_histogram_bounds(struct arena *arena, const struct request_histogram *h)
 	    buckets, buckets, find_unit(h->name)->to_ms);
 }
 
+static const char *
+count_series(struct arena *arena, const struct request_histogram *h)
+{
+	return arena_printf(arena, STR_FMT "_count{" STR_FMT "}", STR_ARG(h->name),
+	    STR_ARG(h->matchers));
+}
+
 const char *
 request_histogram_answered(struct arena *arena, const struct request_histogram *h)
 {
-	return arena_printf(arena,
-	    "count(count by (job, instance) (" STR_FMT "_count{" STR_FMT "}))", STR_ARG(h->name),
-	    STR_ARG(h->matchers));
+	return arena_printf(arena, "count(count by (job, instance) (%s))", count_series(arena, h));
 }
 
 /* Returns the instances that were being scraped at `offset`. The series of a scraper that has died
@@ -239,8 +244,7 @@ request_histogram_answered(struct arena *arena, const struct request_histogram *
 static const char *
 scraped_instances(struct arena *arena, const struct request_histogram *h, const char *offset)
 {
-	const char *series = arena_printf(arena, STR_FMT "_count{" STR_FMT "}", STR_ARG(h->name),
-	    STR_ARG(h->matchers));
+	const char *series = count_series(arena, h);
 
 	return arena_printf(arena,
 	    "count by (job, instance) (%s%s and count_over_time(%s[%llds]%s))", series, offset,
@@ -257,14 +261,21 @@ request_histogram_covered(struct arena *arena, const struct request_histogram *h
 }
 
 /* A failed scrape has no series of the histogram, so the instances are those of the last hour.
- * A scrape that fails within half a second was refused, which no queue explains. */
+ * A scrape that fails at once was refused, which no queue explains. */
 const char *
 request_histogram_timed_out(struct arena *arena, const struct request_histogram *h)
 {
-	return arena_printf(arena,
-	    "sum((scrape_duration_seconds > bool 0.5) * (1 - up) and on (job, instance) "
-	    "last_over_time(" STR_FMT "_count{" STR_FMT "}[1h]))",
-	    STR_ARG(h->name), STR_ARG(h->matchers));
+	const char *series = count_series(arena, h);
+	const char *timed_out = arena_printf(arena,
+	    "sum((scrape_duration_seconds > bool %g) * (1 - up) and on (job, instance) "
+	    "last_over_time(%s[1h]))",
+	    PROMPT_SCRAPE_MS / 1000.0, series);
+	const char *prompt = arena_printf(arena,
+	    "count(min_over_time(scrape_duration_seconds[%ds]) <= %g and on (job, instance) "
+	    "last_over_time(%s[%ds]))",
+	    PROMPT_SCRAPE_VALID_S, PROMPT_SCRAPE_MS / 1000.0, series, PROMPT_SCRAPE_VALID_S);
+
+	return arena_printf(arena, "0 * %s or %s", prompt, timed_out);
 }
 
 bool

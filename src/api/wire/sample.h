@@ -10,8 +10,6 @@
 enum {
 	SAMPLE_ERROR_MAX = 400, /* bytes */
 	SAMPLES_BYTES_MAX = 16 << 10, /* all samples of a target, encoded */
-	SAMPLE_STALE_S = 35, /* An older sample allows no scale-in. */
-	SAMPLE_EXPIRED_S = 60, /* An older sample is not used. */
 };
 
 #define SAMPLE_AMOUNTS(FIELD) \
@@ -26,6 +24,7 @@ enum {
 #define SAMPLE_FIELDS(FIELD) \
 	SAMPLE_AMOUNTS(FIELD) \
 	FIELD(source, U64, OPTIONAL, "an enum metric_from") \
-	FIELD(age_s, U64, OPTIONAL, "time since the agent read it") \
+	FIELD(age_s, U64, OPTIONAL, "time since it was measured, or else since the agent read it") \
+	FIELD(delay_s, U64, OPTIONAL, "the part of that age which is normal for the source") \
 	FIELD(error, STR, OPTIONAL, "why there is no value")
 WIRE_STRUCT(wire_sample, SAMPLE_FIELDS)

@@ -121,6 +121,16 @@ rerun_queries(struct doctor *doctor, const struct row_target *target, struct val
 }
 
 static void
+add_unusable(struct doctor *doctor, struct str key, struct str name,
+    const struct metric_status *status)
+{
+	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+	    "Check its source; see regent help metric-sources.",
+	    STR_FMT " " STR_FMT " is " STR_FMT "%s" STR_FMT, STR_ARG(key), STR_ARG(name),
+	    STR_ARG(status->state), status->error.len == 0 ? "" : ": ", STR_ARG(status->error));
+}
+
+static void
 add_stored_queries(struct doctor *doctor, const struct row_target *target, struct value input)
 {
 	struct value queries = scaling_spec_queries(doctor->arena, &target->spec);
@@ -132,8 +142,10 @@ add_stored_queries(struct doctor *doctor, const struct row_target *target, struc
 		metric_status_read(value_get(show_value_at(input, "metric_status"),
 				       queries.pairs[i].key),
 		    &status);
+		if (str_eq_c(status.state, "stale") || str_eq_c(status.state, "partial"))
+			add_unusable(doctor, target->key, value_str(queries.pairs[i].key), &status);
 		/* A query that an overloaded tick leaves out succeeds on its own. */
-		if (value_defined(fresh) && !str_starts_with(status.error, STR("not sent")))
+		else if (value_defined(fresh) && !str_starts_with(status.error, STR("not sent")))
 			add_query(doctor, target->key, queries.pairs[i], fresh, STR(""));
 		else
 			add_query(doctor, target->key, queries.pairs[i], values, status.error);
@@ -158,11 +170,7 @@ add_metrics(struct doctor *doctor, struct str key, struct value input)
 			add_value(doctor, key, value_str(name), value,
 			    status.source.len == 0 ? STR("agents") : status.source);
 		else
-			doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
-			    "Check its source; see regent help metric-sources.",
-			    STR_FMT " " STR_FMT " is " STR_FMT "%s" STR_FMT, STR_ARG(key),
-			    STR_ARG(value_str(name)), STR_ARG(status.state),
-			    status.error.len == 0 ? "" : ": ", STR_ARG(status.error));
+			add_unusable(doctor, key, value_str(name), &status);
 	}
 }
 

@@ -545,6 +545,9 @@ explain_metric_status(struct value input, struct buf *out)
 			show_text(status.age_s, out);
 			buf_add_c(out, " s ago");
 		}
+		if (value_is_number(status.coverage))
+			buf_printf(out, ", covers %.0f%% of the replicas",
+			    100 * value_to_double(status.coverage));
 		if (value_defined(status.error)) {
 			buf_add_c(out, ": ");
 			show_text(status.error, out);

@@ -45,7 +45,8 @@ WIRE_STRUCT(explanation, EXPLANATION)
 WIRE_STRUCT(evaluation, EVALUATION)
 
 #define METRIC_STATUS(FIELD) \
-	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
+	FIELD(state, STR, REQUIRED, "fresh, partial, stale or missing") \
+	FIELD(coverage, ANY, OPTIONAL, "share of the replicas that it includes") \
 	FIELD(source, ANY, OPTIONAL, "interfaces through which it arrived") \
 	FIELD(error, ANY, OPTIONAL, "why it is missing") \
 	FIELD(age_s, ANY, OPTIONAL, "age of the newest sample") \

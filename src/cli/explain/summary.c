@@ -105,8 +105,11 @@ add_origin(const struct summary *s, struct str name, const struct metric_status 
 	bool queried = s->now.queried_at != 0 && value_eq(status->source, value_string_c("promql"));
 	int64_t age_s;
 
-	if (!value_is_number(status->age_s) || !value_to_int64(status->age_s, &age_s))
+	if (!value_is_number(status->age_s) || !value_to_int64(status->age_s, &age_s)) {
+		if (queried)
+			buf_add_c(out, " (promql, age unknown)");
 		return;
+	}
 	buf_add_c(out, " (");
 	add_field(out, "", status->source, ", ");
 	if (is_windowed(s, name, status->source))
@@ -128,14 +131,20 @@ add_metrics(struct summary *s)
 	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
 		struct value value = value_get(metrics, all.pairs[i].key);
 
-		if (!value_is_number(value))
-			continue;
 		metric_status_read(all.pairs[i].val, &status);
+		if (!value_is_number(value) && !str_eq_c(status.state, "stale"))
+			continue;
 		if (!value_eq(status.source, last.source) || !value_eq(status.age_s, last.age_s))
 			add_origin(s, name, &last, &s->line);
 		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
 		name = value_str(all.pairs[i].key);
-		add_metric(name, value_to_double(value), &s->line);
+		if (value_is_number(value))
+			add_metric(name, value_to_double(value), &s->line);
+		else
+			buf_printf(&s->line, STR_FMT " is stale", STR_ARG(name));
+		if (value_is_number(status.coverage))
+			buf_printf(&s->line, " from %.0f%% of the replicas",
+			    100 * value_to_double(status.coverage));
 		last = status;
 	}
 	add_origin(s, name, &last, &s->line);

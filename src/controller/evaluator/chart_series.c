@@ -287,8 +287,10 @@ chart_series_put(struct chart_series *set, struct str name, int64_t from_s, int6
 void
 chart_series_put_all(struct chart_series *set, struct value metrics, int64_t from_s, int64_t to_s)
 {
+	/* A name with a space, such as TICK_QUERY_COVERED, is not that of a metric. */
 	for (uint32_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
 		if (metrics.pairs[i].key.tag == VALUE_STRING &&
+		    str_find(value_str(metrics.pairs[i].key), STR(" "), 0) < 0 &&
 		    value_is_number(metrics.pairs[i].val))
 			chart_series_put(set, value_str(metrics.pairs[i].key), from_s, to_s,
 			    value_to_double(metrics.pairs[i].val));

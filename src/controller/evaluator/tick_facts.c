@@ -85,9 +85,12 @@ set_metrics(struct tick_facts *facts, const struct tick_result *result)
 	set_text(facts, FACT_MISSING_METRICS,
 	    evidence->n_missing_metrics > evidence->n_query_errors ? evidence->missing_metrics :
 								     NULL);
-	/* An idle target has few samples, a new pod has none yet, and imputed ones suffice. */
-	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_pods ||
-	    str_find(freshness, STR("samples"), 0) >= 0 ||
+	set_text(facts, FACT_PARTIAL_METRIC, evidence->partial_metric);
+	set_text(facts, FACT_LATE_METRIC, evidence->late_metric);
+	set_text(facts, FACT_EMPTY_METRIC, evidence->empty_metric);
+	/* New or unready replicas are no fault of the metrics, and imputed samples suffice. */
+	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_replicas ||
+	    str_ends_with(freshness, STR("are ready")) || evidence->partial_metric != NULL ||
 	    (evidence->missing_agents != NULL && str_eq_c(freshness, evidence->missing_agents)))
 		freshness = STR("");
 	set_str(facts, FACT_LOW_COVERAGE, freshness);

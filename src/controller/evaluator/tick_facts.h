@@ -7,7 +7,10 @@ enum tick_fact {
 	FACT_POLICY_ERROR, /* also for an undefined result */
 	FACT_QUERY_ERROR,
 	FACT_MISSING_METRICS, /* unless failed queries explain them all */
-	FACT_LOW_COVERAGE,
+	FACT_LOW_COVERAGE, /* of the agents */
+	FACT_PARTIAL_METRIC,
+	FACT_LATE_METRIC,
+	FACT_EMPTY_METRIC, /* the name of a query whose `if_empty` applies */
 	FACT_ANOMALY,
 	FACT_SETTINGS_ERROR,
 	FACT_AGENT, /* the actuator that the spec names, or the lease holder */
@@ -28,7 +31,7 @@ struct tick_facts { /* all zeros is empty */
 	enum symptom symptom; /* none unless the policy acts on it */
 	bool warm; /* the metric windows are full */
 	bool has_metrics, has_source_error;
-	bool lacks_query_result; /* a missing or stale metric comes from a query */
+	bool lacks_query_result; /* a missing metric comes from a query */
 	bool had_all_metrics; /* at some tick of this leader */
 	bool stuck, budget_unmet, has_failed_trial;
 

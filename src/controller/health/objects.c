@@ -12,6 +12,8 @@ enum {
 	ERRORS_S = 3, /* a shorter burst or gap in a circuit's errors does not count */
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
+	PARTIAL_S = 80, /* for Prometheus to discover a new replica, and to scrape it */
+	LATE_S = 70, /* longer than the default scrape interval of Prometheus, plus a tick */
 	CIRCUIT_HOLD_S = 10,
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
@@ -70,6 +72,41 @@ lacks_all_metrics(const struct object_check *s)
 	    is_autoscaled(facts) && s->step->observed != 0 && facts->spec.needs_metrics;
 }
 
+/* Reports a metric that has a value, but not a complete and current measurement. */
+static void
+check_metric_quality(const struct object_check *s)
+{
+	char *const *texts = s->facts->texts;
+	struct problem problem = { .type = PROBLEM_METRICS_LOST, .hold_s = s->tick_s };
+
+	if (texts[FACT_EMPTY_METRIC] != NULL && s->step->observed != 0) {
+		problem.summary = arena_printf(s->arena,
+		    "A query of %s is empty while replicas run", s->name);
+		problem.cause = arena_printf(s->arena,
+		    "%s has its `if_empty` value, which can remove replicas.",
+		    texts[FACT_EMPTY_METRIC]);
+		problem.remedy =
+		    "Check whether the metric was renamed, or its exporter is down. If an empty result is normal, append `or vector(0)` to the query.";
+	} else if (texts[FACT_PARTIAL_METRIC] != NULL) {
+		problem.delay_s = PARTIAL_S;
+		problem.summary = arena_printf(s->arena, "Metrics of %s are incomplete", s->name);
+		problem.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
+		    texts[FACT_PARTIAL_METRIC]);
+		problem.remedy =
+		    "Check that every replica is scraped. If one exporter reports for several replicas, give request_rate a `query` of its own.";
+	} else if (texts[FACT_LATE_METRIC] != NULL) {
+		problem.delay_s = LATE_S;
+		problem.summary = arena_printf(s->arena, "Metrics of %s arrive late", s->name);
+		problem.cause = arena_printf(s->arena,
+		    "%s, so the size follows the load that late.", texts[FACT_LATE_METRIC]);
+		problem.remedy =
+		    "Check the source, its remote write and its clock. If the delay is normal, state it in the setting `metric_delay`.";
+	} else {
+		return;
+	}
+	object_problem_add(s, problem);
+}
+
 /* Returns true if the policy lacks some of its input. */
 static bool
 check_metrics(const struct object_check *s)
@@ -81,9 +118,12 @@ check_metrics(const struct object_check *s)
 	const char *effect = s->step->observed == 0 ?
 	    "No replica runs, and waiting work may not start one" :
 	    "Scale-in is blocked";
-	struct problem lost = { .type = PROBLEM_METRICS_LOST,
+	struct problem lost = {
+		.type = PROBLEM_METRICS_LOST,
 		.hold_s = s->tick_s,
-		.remedy = "Check that the source is up, and that its names or labels match." };
+		.remedy =
+		    "Check that the source is up, and that its names or labels match. If its samples are always this old, set `metric_delay`."
+	};
 
 	if (texts[FACT_QUERY_ERROR] != NULL)
 		object_problem_add(s,
@@ -111,6 +151,7 @@ check_metrics(const struct object_check *s)
 		    s->name);
 		lost.cause = texts[FACT_LOW_COVERAGE];
 	} else {
+		check_metric_quality(s);
 		return texts[FACT_QUERY_ERROR] != NULL || !facts->has_metrics || !facts->warm;
 	}
 	if (symptom_is_overload(facts->symptom)) {

@@ -8,7 +8,10 @@
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
 
-enum { VERIFIED_TTL_S = 10 }; /* how long an actuator check is cached */
+enum {
+	VERIFIED_TTL_S = 10, /* how long an actuator check is cached */
+	ACTUATOR_TTL_S = 35, /* how long an agent may send samples after it last reported a count */
+};
 
 static struct observed_replicas *
 get_or_add(struct map *map, struct str key)
@@ -100,7 +103,7 @@ observed_replicas_set_samples(struct map *map, struct str agent, struct value sa
 		    map_get(map, value_str(key));
 
 		if (observed == NULL || !str_eq_c(agent, observed->agent) ||
-		    wall_ns - observed->at_ns > SAMPLE_STALE_S * NS_PER_S)
+		    wall_ns - observed->at_ns > ACTUATOR_TTL_S * NS_PER_S)
 			continue;
 		buf_clear(&observed->samples);
 		value_to_msgpack(samples.pairs[i].val, &observed->samples);

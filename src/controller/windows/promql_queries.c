@@ -1,10 +1,12 @@
-/* Runs the PromQL queries of all targets before a scaling tick, as instant
- * queries at the tick's nominal time.
+/* Runs the PromQL queries of all targets before a scaling tick, as instant queries.
+ *
+ * Each query has a time probe: a second query for the time up to which its samples are complete.
+ * A query with a range waits for its probe and is evaluated at that time, because a rate over
+ * a range whose end has not arrived yet is too low. Other queries use the tick's nominal time.
  *
  * One round runs at a time. Circuit ticks do not wait for it, and a namespace's targets
- * wait only for their own queries, at most ROUND_MS; a query that is unanswered by then has no
- * result. A new leader that catches up on a tick queries the same time and gets
- * the same results. Identical queries are deduplicated. The request rate is
+ * wait only for their own queries; a query that is unanswered at the round's deadline has no
+ * result. Identical queries are deduplicated. The request rate is
  * also queried for BEFORE_S earlier, so the cooldown guard needs no stored
  * state.
  *
@@ -14,94 +16,31 @@
  * are read once per round. */
 #include "controller/windows/promql_queries.h"
 
+#include <math.h>
 #include <stdio.h>
 
-#include "base/fair_queue.h"
 #include "base/fair_share.h"
 #include "base/redact.h"
 #include "base/region_key.h"
 #include "base/resource_limits.h"
-#include "controller/replica/eval_inputs.h"
 #include "controller/runtime/region_limits.h"
-#include "metrics/promql/diagnosis.h"
-#include "metrics/promql/promql.h"
+#include "controller/windows/promql_round.h"
 
 enum {
-	ROUND_MS = 3000,
-	QUERY_TIMEOUT_MS = 2500, /* timeout of one query */
+	ROUND_PERCENT = 90, /* of the scaling interval; the rest is for the evaluation */
+	ROUND_MS_MIN = 3000, /* also the time of a poll of the targets at zero */
+	ROUND_MS_MAX = 20000, /* well before the tick counts as missed (TICK_MISSED_S) */
+	TRIAL_MS_MAX = 7000, /* a member waits 7.5 s for a request that it has forwarded */
+	/* A series can end without a staleness marker, as those of cAdvisor do, and then looks
+	 * like a late one. Waiting this long covers a delay of a minute and a 20 s scrape interval. */
+	LATE_SERIES_S = 80,
+	LAG_S_MAX = 7 * 86400, /* a time probe with an earlier result has not returned a time */
 	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
-	BEFORE_S = 60, /* lookback for a drop in traffic */
 	DIAGNOSIS_MS = 2000, /* into a trial, after which it sends no further query */
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 	IDLE_POLL_MS = 2000, /* leaves 3 s to start a worker within 5 s of its first job */
+	IDLE_TAKE_MS = 500, /* after a poll's deadline, for the evaluator to take its results */
 	IDLE_PAUSE_FACTOR = 4, /* times a poll's duration, so polls take at most 20% of the time */
-};
-
-struct round_namespace { /* one that has targets */
-	struct str scope; /* REGION/NAMESPACE */
-	size_t n_open; /* unanswered queries, for all servers */
-};
-
-struct query_group { /* the queries of one namespace in a region_queue */
-	struct round_namespace *namespace;
-	size_t n_queries, n_open;
-};
-
-struct region_queue {
-	struct str region;
-	const struct prometheus_server *server;
-	const char *url;
-	struct prometheus_credentials credentials;
-	struct diag failure; /* of reading the credentials */
-	VEC(struct query *) queries; /* lookback queries come last */
-	struct fair_queue turns; /* unanswered queries, with a lane per namespace */
-	struct query_group *group; /* the namespace that the scan is in */
-	struct map by_text; /* PromQL text -> struct query of `group` */
-	const struct query_group *limited; /* one that exceeds its share of LIMIT_REGION_QUERIES */
-	size_t n_sent, n_waiting;
-};
-
-struct query {
-	struct round *round;
-	struct region_queue *queue;
-	struct query_group *group;
-	struct fair_item turn;
-	struct str text;
-	int64_t at_ns;
-	struct query *before; /* the query BEFORE_S earlier, or NULL */
-	const char *error; /* why it has no result; NULL if it succeeded */
-	enum promql_result outcome;
-	double number;
-	struct http_call *call; /* NULL unless in flight */
-	struct promql_diagnosis *diagnosis; /* of an empty result in a trial, or NULL */
-};
-
-struct binding { /* binds a query to one metric of one target */
-	struct str key, name;
-	struct value if_empty;
-	struct query *query;
-	const char *error; /* why `query` is NULL */
-};
-
-struct round {
-	struct prometheus *prometheus;
-	int64_t tick_ns;
-	struct arena *arena;
-	const struct prometheus_servers *servers; /* a copy, because of reloads */
-	VEC(struct region_queue *) queues;
-	VEC(struct binding) bindings; /* sorted by target key */
-	VEC(struct round_namespace *) namespaces;
-	VEC(struct str) workers; /* keys of the targets that count running jobs */
-	bool is_idle_poll; /* it queries only those of `workers` that are at zero */
-	size_t n_released; /* complete namespaces at the last prometheus_release() */
-	size_t n_waiting;
-	struct net_timer *deadline; /* NULL unless queries are running */
-	int64_t deadline_ns; /* monotonic */
-	bool done;
-	prometheus_tried_fn *on_tried; /* NULL in the round of a tick */
-	void *arg;
-	struct state_key scope; /* of the target of a trial */
-	LIST_ENTRY(round) link; /* among the trials */
 };
 
 struct prometheus {
@@ -115,193 +54,6 @@ struct prometheus {
 	int64_t idle_poll_ns; /* earliest start of the next one; monotonic */
 	int64_t idle_started_ns; /* of the last one; monotonic */
 };
-
-/* Collecting the queries, on a worker */
-
-/* Returns the region's queue for `server`. The scan visits the regions in turn. */
-static struct region_queue *
-get_or_add_queue(struct round *round, struct str region, const struct prometheus_server *server)
-{
-	struct region_queue *queue;
-
-	for (size_t i = round->queues.n; i-- > 0 && str_eq(round->queues.items[i]->region, region);)
-		if (round->queues.items[i]->server == server)
-			return round->queues.items[i];
-	queue = arena_zalloc(round->arena, sizeof(*queue));
-	queue->region = region;
-	queue->server = server;
-	fair_queue_init(&queue->turns);
-	queue->url = arena_strndup(round->arena, server->url.p, server->url.len);
-	IGNORE_RESULT(prometheus_credentials_read(server, round->arena, &queue->credentials,
-	    &queue->failure));
-	avec_push(round->arena, &round->queues, queue);
-	return queue;
-}
-
-/* Makes the scan's current namespace that of the queue. */
-static void
-enter_namespace(struct round *round, struct region_queue *queue)
-{
-	if (queue->group != NULL && queue->group->namespace == vec_last(&round->namespaces))
-		return;
-	queue->group = arena_zalloc(round->arena, sizeof(*queue->group));
-	queue->group->namespace = vec_last(&round->namespaces);
-	map_fini(&queue->by_text);
-}
-
-/* Adds a query. Returns NULL if the namespace has filled its share of the queue. */
-static struct query *
-query_add(struct round *round, struct region_queue *queue, struct query_group *group,
-    struct str text, int64_t at_ns)
-{
-	struct query *query;
-
-	if (group->n_queries >= fair_share(LIMIT_REGION_QUERIES,
-				    queue->queries.n - group->n_queries, FAIR_ANY_NUMBER)) {
-		queue->limited = group;
-		return NULL;
-	}
-	query = arena_zalloc(round->arena, sizeof(*query));
-	*query = (struct query){ .round = round,
-		.text = text,
-		.at_ns = at_ns,
-		.queue = queue,
-		.group = group,
-		.outcome = PROMQL_FAILED,
-		.error = "not sent in time: there are too many or too slow queries" };
-	avec_push(round->arena, &queue->queries, query);
-	fair_queue_push(&queue->turns, group->namespace->scope, &query->turn);
-	group->n_queries++;
-	group->n_open++;
-	group->namespace->n_open++;
-	return query;
-}
-
-static void
-binding_add(struct round *round, struct str key, struct str name, struct str text,
-    struct metric_entry entry)
-{
-	struct binding binding = { key, name, value_copy(round->arena, entry.if_empty), NULL,
-		"not sent: the namespace has too many queries for the server" };
-	const struct prometheus_server *server;
-	struct region_queue *queue;
-	struct diag diag = { 0 };
-
-	if (prometheus_servers_find(round->servers, entry.server, key, &server, &diag) != OK) {
-		binding.error = arena_strdup(round->arena, diag.text);
-	} else {
-		queue = get_or_add_queue(round, region_key_region(key), server);
-		enter_namespace(round, queue);
-		binding.query = map_get(&queue->by_text, text);
-		if (binding.query == NULL &&
-		    (binding.query = query_add(round, queue, queue->group, text, round->tick_ns)) !=
-			NULL)
-			IGNORE_RESULT(map_put(&queue->by_text, text, binding.query));
-	}
-	avec_push(round->arena, &round->bindings, binding);
-}
-
-static bool
-is_rate(const struct binding *binding)
-{
-	return binding->query != NULL && str_eq_c(binding->name, TICK_QUERY_RATE);
-}
-
-static void
-add_lookback_queries(struct round *round)
-{
-	for (size_t i = 0; i < round->bindings.n; i++) {
-		struct query *query = round->bindings.items[i].query;
-
-		if (is_rate(&round->bindings.items[i]) && query->before == NULL)
-			query->before = query_add(round, query->queue, query->group, query->text,
-			    query->at_ns - BEFORE_S * NS_PER_S);
-	}
-}
-
-/* The scan visits the namespaces in turn. */
-static void
-namespace_add(struct round *round, struct str scope)
-{
-	struct round_namespace *namespace;
-
-	if (round->namespaces.n != 0 && str_eq(vec_last(&round->namespaces)->scope, scope))
-		return;
-	namespace = arena_zalloc(round->arena, sizeof(*namespace));
-	namespace->scope = value_str(value_copy(round->arena, value_string(scope)));
-	avec_push(round->arena, &round->namespaces, namespace);
-}
-
-static bool
-counts_running_jobs(const struct row_target_spec *spec)
-{
-	struct metric_entry entry = { 0 };
-
-	for (uint32_t i = 0;
-	     spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len && !entry.running; i++)
-		metric_entry_read(spec->metrics.items[i], &entry);
-	return entry.running;
-}
-
-static void
-add_target_queries(void *data, struct value row, struct arena *arena)
-{
-	struct round *round = data;
-	struct row_target target;
-	struct value all;
-	struct str key;
-
-	row_target_read(row, &target);
-	namespace_add(round, region_key_scope(target.key));
-	all = scaling_spec_queries(arena, &target.spec);
-	if (!value_defined(all))
-		return;
-	key = value_str(value_copy(round->arena, value_string(target.key)));
-	all = value_copy(round->arena, all);
-	if (!round->is_idle_poll && target.spec.mode != ROW_OBSERVE &&
-	    counts_running_jobs(&target.spec))
-		avec_push(round->arena, &round->workers, key);
-	for (uint32_t i = 0; i < all.len; i++)
-		binding_add(round, key, value_str(all.pairs[i].key), value_str(all.pairs[i].val),
-		    scaling_spec_entry(&target.spec, value_str(all.pairs[i].key)));
-}
-
-static void
-add_idle_queries(struct round *round, struct state_view *view)
-{
-	struct arena *arena = arena_new();
-	struct row_target target;
-	struct value row;
-
-	for (size_t i = 0; i < round->workers.n; i++) {
-		arena_reset(arena);
-		if (state_get(view, STATE_TABLE_TARGET, round->workers.items[i], arena, &row,
-			NULL) != OK)
-			continue;
-		row_target_read(row, &target);
-		if (pipeline_can_wake(&target))
-			add_target_queries(round, row, arena);
-	}
-	arena_free(arena);
-}
-
-static void
-round_list(void *data)
-{
-	struct round *round = data;
-	struct state_view *view;
-	struct diag diag = { 0 };
-
-	if (replica_open_view(round->prometheus->replica, &view, &diag) == OK) {
-		if (round->is_idle_poll)
-			add_idle_queries(round, view);
-		else
-			IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET, add_target_queries,
-			    round, &diag));
-		state_view_close(view);
-	}
-	add_lookback_queries(round);
-}
 
 /* Sending the queries, on the event loop */
 
@@ -341,7 +93,7 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
 		    promql_result_name(query->outcome), NULL, 1);
 	}
-	if (queue->limited != NULL || queue->n_sent < queue->queries.n)
+	if (queue->limited != NULL || queue->n_unsent != 0)
 		region_limit_record(prometheus->rt, heaviest_namespace(queue), LIMIT_ID_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT
@@ -404,6 +156,13 @@ read_result(struct query *query, const struct http_reply *reply)
 		    reply->status);
 	else
 		query->outcome = promql_read(reply->status, reply->body, &query->number, error);
+	/* With status 400 or 422, the server cannot evaluate the probe, and the age stays unknown. */
+	if (query->is_probe && reply->e == OK &&
+	    (query->outcome != PROMQL_FAILED || reply->status == 400 || reply->status == 422)) {
+		query->times = promql_read_times(reply->body);
+		query->outcome = isnan(query->times.newest) ? PROMQL_NOTHING : PROMQL_NUMBER;
+		error[0] = '\0';
+	}
 	IGNORE_RESULT(redact_urls(error));
 	utf8_sanitize(error);
 	query->error = error[0] == '\0' ? NULL : arena_strdup(query->round->arena, error);
@@ -411,8 +170,34 @@ read_result(struct query *query, const struct http_reply *reply)
 		log_debug("Prometheus query failed: query=" STR_FMT " error=%s",
 		    STR_ARG(query->text), error);
 	if (query->round->on_tried != NULL && query->outcome == PROMQL_NOTHING &&
-	    query->at_ns == query->round->tick_ns)
+	    !query->is_probe && query->at_ns > query->round->tick_ns - BEFORE_S * NS_PER_S)
 		query->diagnosis = promql_diagnosis_new(query->round->arena, query->text);
+}
+
+/* Returns how far one of a probe's times lies before the tick, or -1 if that is unknown. */
+static int64_t
+lag_ms(const struct query *probe, double time)
+{
+	double ms = (double)(probe->at_ns / NS_PER_MS) - round(time * 1000);
+
+	return isnan(ms) || ms > 1000.0 * LAG_S_MAX ? -1 : (int64_t)MAX(ms, 0);
+}
+
+/* Returns true if some series are so far behind the others that the query does without them. */
+static bool
+omits_late_series(const struct query *probe)
+{
+	return lag_ms(probe, probe->times.complete) > 1000 * LATE_SERIES_S &&
+	    probe->times.newest - probe->times.complete > METRIC_LATE_S;
+}
+
+/* Returns the time that the results of a probe's queries describe, or NAN. */
+static double
+result_time(const struct query *probe)
+{
+	const struct promql_times *times = &probe->times;
+
+	return omits_late_series(probe) ? times->newest : fmin(times->complete, times->newest);
 }
 
 /* A diagnosis gets several responses for one query. */
@@ -424,6 +209,11 @@ query_close(struct query *query)
 	fair_queue_remove(&query->queue->turns, &query->turn);
 	query->group->n_open--;
 	query->group->namespace->n_open--;
+	for (size_t i = 0; i < query->dependents.n; i++) {
+		query->dependents.items[i]->at_ns -= MAX(lag_ms(query, result_time(query)), 0) *
+		    NS_PER_MS;
+		round_enqueue(query->dependents.items[i]);
+	}
 }
 
 static void
@@ -436,11 +226,11 @@ on_response(void *owner, const struct http_reply *reply)
 	query->call = NULL;
 	round->n_waiting--;
 	query->queue->n_waiting--;
-	query_close(query);
 	if (query->diagnosis == NULL)
 		read_result(query, reply);
 	else
 		promql_diagnosis_read(query->diagnosis, reply->e == OK ? reply->body : STR(""));
+	query_close(query);
 	if (query->diagnosis != NULL && !round->prometheus->rt->stopping &&
 	    clock_wall_ns() - round->tick_ns < DIAGNOSIS_MS * NS_PER_MS &&
 	    (next = promql_diagnosis_query(query->diagnosis)) != NULL)
@@ -457,7 +247,7 @@ next_queue(const struct round *round)
 	for (size_t i = 0; i < round->queues.n; i++) {
 		struct region_queue *queue = round->queues.items[i];
 
-		if (queue->n_sent < queue->queries.n &&
+		if (queue->n_unsent != 0 &&
 		    (round->n_waiting < LIMIT_CONCURRENT_QUERIES || queue->n_waiting == 0) &&
 		    (best == NULL || queue->n_waiting < best->n_waiting))
 			best = queue;
@@ -470,8 +260,9 @@ static bool
 send_text(struct query *query, struct str text)
 {
 	struct region_queue *queue = query->queue;
+	int64_t left_ms = (query->round->deadline_ns - clock_mono_ns()) / NS_PER_MS;
 	struct http_call_options request = { .reply_max = RESPONSE_BYTES_MAX,
-		.timeout_ms = QUERY_TIMEOUT_MS,
+		.timeout_ms = (uint64_t)MAX(left_ms, 1),
 		.headers = queue->credentials.headers,
 		.ca_file = queue->credentials.ca,
 		.key = queue->credentials.key,
@@ -481,6 +272,8 @@ send_text(struct query *query, struct str text)
 	struct buf url = { 0 };
 	bool sent;
 
+	if (query->dependents.n != 0) /* They need the other half. */
+		request.timeout_ms -= request.timeout_ms / 2;
 	promql_url(queue->url, text, query->at_ns, &url);
 	request.url = buf_cstr(&url);
 	/* Some proxies allow only GET, so only a long query is posted as a form. */
@@ -503,7 +296,7 @@ send_next(struct region_queue *queue)
 	struct query *query = CONTAINER_OF(fair_queue_start(&queue->turns, SIZE_MAX), struct query,
 	    turn);
 
-	queue->n_sent++;
+	queue->n_unsent--;
 	if (queue->failure.code != OK)
 		query->error = "the controller cannot read the server's credentials";
 	else if (send_text(query, query->text))
@@ -519,7 +312,7 @@ static bool
 is_outdated(const struct round *round)
 {
 	return round->is_idle_poll &&
-	    clock_mono_ns() - round->prometheus->idle_started_ns > ROUND_MS * NS_PER_MS;
+	    clock_mono_ns() > round->deadline_ns + IDLE_TAKE_MS * NS_PER_MS;
 }
 
 static void
@@ -534,16 +327,23 @@ round_send(struct round *round)
 		round_end(round);
 }
 
-/* With an interval below ROUND_MS, one slow query would put the ticks of all targets further
- * and further behind. A tick that is a whole round late therefore waits only half an interval. */
+/* Returns the time for which queries can run without delaying the next tick. */
+static uint64_t
+interval_share_ms(const struct prometheus *prometheus)
+{
+	return MIN(prometheus->rt->config->scale_ms * ROUND_PERCENT / 100, (uint64_t)ROUND_MS_MAX);
+}
+
+/* One slow query could put the ticks of all targets further and further behind, above all with an
+ * interval below ROUND_MS_MIN. A tick that is this late therefore waits only half as long. */
 static uint64_t
 round_timeout_ms(const struct round *round)
 {
 	int64_t late_ns = clock_wall_ns() - round->tick_ns - TICK_LATE_S * NS_PER_S;
+	uint64_t share_ms = interval_share_ms(round->prometheus);
 
-	return late_ns < ROUND_MS * NS_PER_MS ?
-	    ROUND_MS :
-	    MIN(round->prometheus->rt->config->scale_ms / 2, (uint64_t)ROUND_MS);
+	return late_ns < ROUND_MS_MIN * NS_PER_MS ? MAX(share_ms, (uint64_t)ROUND_MS_MIN) :
+						    share_ms / 2;
 }
 
 static void
@@ -551,6 +351,20 @@ set_deadline(struct round *round, uint64_t ms)
 {
 	round->deadline_ns = clock_mono_ns() + (int64_t)ms * NS_PER_MS;
 	net_timer_start(round->deadline, ms, 0);
+}
+
+/* Runs on a worker. */
+static void
+round_list(void *data)
+{
+	struct round *round = data;
+	struct state_view *view;
+	struct diag diag = { 0 };
+
+	if (replica_open_view(round->prometheus->replica, &view, &diag) != OK)
+		return;
+	round_collect(round, view);
+	state_view_close(view);
 }
 
 static void
@@ -632,7 +446,7 @@ bool
 prometheus_release(struct prometheus *prometheus, int64_t tick_ns)
 {
 	struct round *round = prometheus->round;
-	uint64_t wait_ms = prometheus->rt->config->scale_ms / 2;
+	uint64_t wait_ms = interval_share_ms(prometheus);
 	size_t n = 0;
 
 	if (round == NULL || round->deadline == NULL || round->tick_ns != tick_ns)
@@ -680,23 +494,59 @@ result_value(const struct binding *binding, const struct query *query, struct ar
 	return OBJECT(arena, { "reason", value_string_c(query->diagnosis->finding) });
 }
 
+static struct value
+lag_value(const struct query *probe, double time)
+{
+	return lag_ms(probe, time) < 0 ? VALUE_UNDEF : value_int(lag_ms(probe, time) / 1000);
+}
+
+static struct value
+true_or_absent(bool holds)
+{
+	return holds ? value_bool(true) : VALUE_UNDEF;
+}
+
+/* Returns the binding's member of TICK_QUERY_QUALITY, which may be empty. */
+static struct value
+result_quality(const struct binding *binding, struct arena *arena)
+{
+	const struct query *query = binding->query, *probe;
+
+	if (query == NULL || query->error != NULL || (probe = query->probe) == NULL)
+		return value_object_from(NULL, 0);
+	return OBJECT(arena, { "lag_s", lag_value(probe, result_time(probe)) },
+	    { "gauge_lag_s", lag_value(probe, probe->times.oldest_gauge) },
+	    { "omits_series", true_or_absent(omits_late_series(probe)) },
+	    { "probe_failed", true_or_absent(probe->error != NULL) },
+	    { "if_empty",
+		true_or_absent(query->outcome == PROMQL_NOTHING &&
+		    value_defined(binding->if_empty)) });
+}
+
 /* Returns {name: result} for the bindings [from, to) of one target. */
 static struct value
 target_results(const struct round *round, size_t from, size_t to, struct arena *arena)
 {
-	/* The request rate has a second, earlier value. */
-	struct value_pair *pairs = arena_array(arena, 2 * (to - from), sizeof(*pairs));
+	/* The earlier request rate and TICK_QUERY_QUALITY are two further members. */
+	struct value_pair *pairs = arena_array(arena, to - from + 2, sizeof(*pairs));
+	struct value qualities = value_object_from(NULL, 0);
 	size_t n = 0;
 
 	for (size_t i = from; i < to; i++) {
 		const struct binding *binding = &round->bindings.items[i];
+		struct value quality = result_quality(binding, arena);
 
 		pairs[n++] = (struct value_pair){ value_string(binding->name),
 			result_value(binding, binding->query, arena) };
-		if (is_rate(binding))
+		if (binding_is_rate(binding))
 			pairs[n++] = (struct value_pair){ value_string_c(TICK_QUERY_RATE_BEFORE),
 				result_value(binding, binding->query->before, arena) };
+		if (quality.len != 0)
+			qualities = value_object_with(arena, qualities, value_string(binding->name),
+			    quality);
 	}
+	if (qualities.len != 0)
+		pairs[n++] = (struct value_pair){ value_string_c(TICK_QUERY_QUALITY), qualities };
 	return value_object_from(pairs, n);
 }
 
@@ -764,7 +614,7 @@ prometheus_latest(struct prometheus *prometheus, struct arena *arena, struct val
 }
 
 /* Polling the targets at zero between two ticks. Nothing waits for such a round, so it needs
- * no deadline. */
+ * no timer. */
 
 static bool
 has_activity(struct value results)
@@ -799,6 +649,7 @@ idle_poll_start(struct prometheus *prometheus, const struct round *latest)
 	prometheus->idle_started_ns = clock_mono_ns();
 	prometheus->idle_poll_ns = prometheus->idle_started_ns + IDLE_POLL_MS * NS_PER_MS;
 	round->is_idle_poll = true;
+	round->deadline_ns = prometheus->idle_started_ns + ROUND_MS_MIN * NS_PER_MS;
 	for (size_t i = 0; i < latest->workers.n; i++)
 		avec_push(round->arena, &round->workers,
 		    value_str(value_copy(round->arena, value_string(latest->workers.items[i]))));
@@ -868,7 +719,7 @@ trial_fits(const struct prometheus *prometheus, struct state_key scope)
 	return all < TRIALS_MAX && region < share && own < fair_share(share, region - own, share);
 }
 
-/* The round needs no deadline, because all queries of one target are sent at once. */
+/* The round needs no timer, because each of its few queries times out at the deadline. */
 enum err
 prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
     prometheus_tried_fn *done, void *arg)
@@ -882,9 +733,10 @@ prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
 	LIST_INSERT_HEAD(&prometheus->trials, round, link);
 	round->on_tried = done;
 	round->arg = arg;
-	add_target_queries(round,
-	    OBJECT(round->arena, { "key", value_string(key) }, { "spec", spec }), round->arena);
-	add_lookback_queries(round);
+	round->deadline_ns = clock_mono_ns() +
+	    (int64_t)MIN(round_timeout_ms(round), (uint64_t)TRIAL_MS_MAX) * NS_PER_MS;
+	round_collect_target(round,
+	    OBJECT(round->arena, { "key", value_string(key) }, { "spec", spec }));
 	round_send(round);
 	return OK;
 }

@@ -17,7 +17,7 @@ void prometheus_stop(struct prometheus *prometheus);
 bool prometheus_poll(struct prometheus *prometheus, int64_t tick_ns);
 
 /* Returns true if the tick's queries are still running, but further namespaces have all their
- * results. The others then get at most half a scaling interval more. */
+ * results. The others then get less than one scaling interval more. */
 bool prometheus_release(struct prometheus *prometheus, int64_t tick_ns);
 
 /* Returns an object in `arena` whose keys are each REGION/NAMESPACE that still waits for

@@ -34,6 +34,7 @@ struct forecast_sample {
 	double slow_share; /* Completed calls that were certainly slower than the SLO. */
 	double latency_s; /* The mean time of a successful call. */
 	unsigned range_s; /* The calls are averaged over this time; 0 = over the step. */
+	unsigned late_s; /* That time ended this long ago. */
 	/* The instances whose last scrape gave the histogram, and those whose scrape timed out.
 	 * Both are 0 unless Prometheus scrapes the service itself. */
 	uint32_t scrapes_answered, scrapes_timed_out;

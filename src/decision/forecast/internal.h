@@ -126,12 +126,13 @@ struct observation {
 /* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. */
 void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s);
 
-/* Returns true if at least as many scrapes of running replicas time out as succeed. A scrape waits
- * in the same socket backlog as the calls. One hung replica among several is no overload. */
+/* Returns true if more scrapes of running replicas time out than succeed. A scrape waits
+ * in the same socket backlog as the calls. A hung replica, or one of two zones that Prometheus
+ * cannot reach, is no overload. */
 static inline bool
 observation_is_stalled(const struct observation *o)
 {
-	return o->stalled != 0 && o->stalled >= o->answered;
+	return o->stalled > o->answered;
 }
 
 /* Returns the steps for which an event stays in `recent`. */

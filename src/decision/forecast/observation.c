@@ -51,7 +51,7 @@ static void
 track_scrapes(struct observation *o, const struct forecast_sample *s)
 {
 	uint32_t silent = o->size - MIN(s->scrapes_answered, o->size);
-	int64_t since_removal_s = s->time_s - o->removed_s;
+	int64_t since_removal_s = s->time_s - s->late_s - o->removed_s;
 	/* Half of the range is two scrapes, in which a silent address would have timed out. */
 	bool is_complete = silent == 0 && s->scrapes_timed_out == 0 &&
 	    since_removal_s >= s->range_s / 2;
@@ -217,7 +217,7 @@ track_backlog(struct observation *o, const struct forecast_sample *s)
 void
 observation_add(struct observation *o, const struct forecast_sample *s, double call_s)
 {
-	double lag_s = s->range_s +
+	double lag_s = s->range_s + s->late_s +
 	    LONGEST_CALL * (call_s > 0 ? call_s : MIN(o->recent.call_s, FIRST_CALL_S_MAX));
 
 	o->lag_steps = (unsigned)bounded(round(lag_s / FORECAST_STEP_S), 1, HISTORY_STEPS);

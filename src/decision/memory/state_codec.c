@@ -277,6 +277,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
 	add_history(&builder, m);
 	add_u64(&builder, "idle", (uint64_t)m->idle_ns);
+	add_u64(&builder, "lacks_ready", (uint64_t)m->lacks_ready_ns);
 	if (m->has_last)
 		add(&builder, "last", value_int(m->last));
 	add_u64(&builder, "last_ready", m->last_ready);
@@ -357,6 +358,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->measured = get_int(map, "measured", 1) != 0;
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);
 	ret->no_evidence_ns = get_int(map, "no_evidence", INT64_MAX);
+	ret->lacks_ready_ns = get_int(map, "lacks_ready", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);
 	v = value_object_find(map, "cause");
 	if (v != NULL && v->tag == VALUE_STRING && v->len < sizeof(ret->cause))

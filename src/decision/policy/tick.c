@@ -83,6 +83,9 @@ tick_result_copy(struct tick_result *result, bool whole_input, struct arena *are
 	result->evidence.missing_metrics = copy_text(result->evidence.missing_metrics, arena);
 	result->evidence.missing_agents = copy_text(result->evidence.missing_agents, arena);
 	result->evidence.query_error = copy_text(result->evidence.query_error, arena);
+	result->evidence.partial_metric = copy_text(result->evidence.partial_metric, arena);
+	result->evidence.late_metric = copy_text(result->evidence.late_metric, arena);
+	result->evidence.empty_metric = copy_text(result->evidence.empty_metric, arena);
 	result->actuator = value_copy(arena, result->actuator);
 	result->sample.reason = copy_text(result->sample.reason, arena);
 	result->anomaly = copy_text(result->anomaly, arena);

@@ -25,9 +25,14 @@ bool tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_
 /* The name of the metric, or query, that gives calls per second. */
 #define TICK_QUERY_RATE "request_rate"
 #define TICK_QUERY_RATE_BEFORE TICK_QUERY_RATE " a minute before"
-/* Among a target's query results, {name: seconds by which the query's samples lag behind}. The
- * lag is null for a result that `if_empty` supplied, and absent if it is unknown. */
-#define TICK_QUERY_LAGS "lags of the samples"
+/* Among a target's query results, an object for each query with those of these members that apply:
+ *
+ *   lag_s          The result describes this many seconds before the tick.
+ *   gauge_lag_s    Its most outdated selector without a range is this old.
+ *   omits_series   Some series were too late to be included.
+ *   probe_failed   The time of its samples could not be read.
+ *   if_empty       The result was empty, and is the value of `if_empty`. */
+#define TICK_QUERY_QUALITY "quality of the results"
 /* Among a target's query results, the number of instances that its histogram's rate covers. */
 #define TICK_QUERY_COVERED "covered instances"
 /* In a backtest's query results, the recorded values of the target's samples. */

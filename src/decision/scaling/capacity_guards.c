@@ -118,7 +118,7 @@ read_signal(const struct scale_input *in, struct trial_input *facts)
 
 	facts->is_measured = signal >= 0 && in->evidence.missing_metrics == NULL &&
 	    (rate > 0 || metric_or(in, STR("cpu_avg"), -1) >= 0);
-	facts->delay_s = in->settings->window_s;
+	facts->delay_s = in->settings->window_s + in->evidence.late_s;
 	facts->now.goodput = to_milli(rate * success);
 	facts->now.signal = to_milli(MAX(signal, 0));
 	if (in->proposal.replicas > current_replicas(in))

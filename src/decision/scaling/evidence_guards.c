@@ -59,8 +59,6 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	*ret_no_data = false;
 	if (e->missing_metrics != NULL)
 		return e->missing_metrics;
-	if (e->has_unmeasured_pods)
-		return "the CPU usage of new pods is not measured yet";
 	if (e->p99_overflows)
 		return "the p99 latency is above the highest bucket of its histogram; add a higher "
 		       "bucket";
@@ -85,12 +83,56 @@ impute_missing_agents(struct guard_ctx *g)
 	g->always_trace = true;
 }
 
+/* Returns the count that the platform is trying to run. */
+static uint32_t
+wanted_replicas(const struct scale_input *in)
+{
+	return in->requested_known ? in->requested : current_replicas(in);
+}
+
+/* Returns true if so many replicas are lost that the rest may be overloaded. They then complete
+ * fewer calls than arrive, which looks like a falling load. Losing a quarter raises the planned
+ * utilization of 70% to over 90%.
+ *
+ * Replicas that never start must not keep a target large for good. After ready_timeout, it may
+ * therefore shrink if the policy does not even need the ready ones. */
+static bool
+lacks_ready_replicas(const struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+	uint64_t ready = serving_replicas(in), wanted = wanted_replicas(in);
+	int64_t *since_ns = &g->memory->lacks_ready_ns;
+
+	if (in->emulate != SCALE_EMULATE_OFF || wanted == 0 || 4 * ready > 3 * wanted) {
+		*since_ns = 0;
+		return false;
+	}
+	if (*since_ns == 0)
+		*since_ns = in->tick_ns;
+	return in->tick_ns - *since_ns < S_TO_NS(in->settings->ready_s) || g->n >= MAX(ready, 1);
+}
+
+/* Describes why the metrics may show only a part of the load, or returns NULL. */
+static const char *
+find_partial_evidence(const struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+
+	if (lacks_ready_replicas(g))
+		return arena_printf(g->arena, "only %u of %u replicas are ready",
+		    serving_replicas(in), wanted_replicas(in));
+	if (in->evidence.partial_metric == NULL && in->evidence.has_unmeasured_replicas)
+		return "the metrics do not describe the current replicas yet";
+	return in->evidence.partial_metric;
+}
+
 void
 guard_freshness(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	bool no_data;
 	const char *missing = find_missing_evidence(g, &no_data);
+	const char *partial = find_partial_evidence(g);
 
 	if (!no_data && in->proposal.outcome != POLICY_FAILED)
 		g->memory->no_evidence_ns = 0;
@@ -98,8 +140,11 @@ guard_freshness(struct guard_ctx *g)
 		g->memory->no_evidence_ns = in->tick_ns;
 	if (g->n >= in->desired)
 		return;
+	g->is_partial_hold = missing == NULL && partial != NULL;
 	if (missing != NULL)
 		guard_keep(g, missing);
+	else if (partial != NULL)
+		guard_keep(g, partial);
 	else if (in->evidence.missing_agents != NULL && in->propose != NULL)
 		impute_missing_agents(g);
 }

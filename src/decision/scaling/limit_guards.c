@@ -46,7 +46,9 @@ guard_stabilization(struct guard_ctx *g)
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t low = g->n, high = g->n, before = g->n;
 	struct scale_memory *m = g->memory;
+	/* If a hold counted as a proposal, one failed scrape would restart the whole period. */
 	bool abstains = in->proposal.outcome != POLICY_DEFINED ||
+	    (g->is_partial_hold && g->n == in->desired && in->emulate == SCALE_EMULATE_OFF) ||
 	    (in->hpa_abstains && g->n <= in->desired);
 
 	/* Regent extends the last recommendation through a gap. The HPA records none. */

@@ -194,6 +194,7 @@ struct scale_memory {
 	 * it is present, and otherwise the time of its last sample. */
 	int64_t reported_s[MEASURE_GAUGE];
 	struct scale_delay delay;
+	int64_t lacks_ready_ns; /* Since when a quarter of the replicas is not ready, or 0. */
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	int direction; /* Last change: 1 up, -1 down, 0 none yet. */
 	/* In observe mode: whether the other autoscaler agrees, since when, and

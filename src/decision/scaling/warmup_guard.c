@@ -61,14 +61,14 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 
 /* Stale query results */
 
-/* Returns true if the last scale-out took effect less than a window ago. */
+/* Returns true if the last scale-out took effect less than a window before the newest samples. */
 static bool
 has_stale_queries(const struct scale_input *in, const struct scale_memory *m)
 {
 	int64_t effective_ns = MAX(m->scaled_ns, in->observed_known ? in->observed_since_ns : 0);
 
 	return in->evidence.queried && m->direction > 0 && !in->observe &&
-	    in->tick_ns - effective_ns < S_TO_NS(in->settings->window_s);
+	    in->tick_ns - effective_ns < S_TO_NS(in->settings->window_s + in->evidence.late_s);
 }
 
 /* Newly ready replicas */

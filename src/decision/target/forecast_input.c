@@ -127,6 +127,7 @@ sample_calls(const struct target_ctx *d, struct value recent, struct forecast_sa
 
 	s->completed = get_load(d, metrics, STR(TICK_QUERY_RATE));
 	s->range_s = (unsigned)query_timing(wire_get(d->object.queries, TICK_QUERY_RATE)).range_s;
+	s->late_s = (unsigned)d->in.evidence.late_s;
 	if (is_sparse)
 		s->range_s = MAX(s->range_s, window->window_s);
 	s->error_share = MIN(get_metric(metrics, "error_rate"), 1);

@@ -72,5 +72,5 @@ target_emulate_hpa(struct target_ctx *d)
 	evidence->warm = true;
 	evidence->samples = UINT32_MAX;
 	evidence->coverage = evidence->agents_now = 1;
-	evidence->has_unmeasured_pods = evidence->p99_overflows = false;
+	evidence->p99_overflows = false;
 }

@@ -7,6 +7,13 @@
 
 /* Targets (target.c) */
 
+struct metric_age {
+	int64_t age_s; /* Negative if unknown. */
+	int64_t delay_s; /* The age that is normal for the source. */
+};
+struct metric_coverage { /* Both are 0 unless the metric is measured at the replicas. */
+	uint64_t measured, expected;
+};
 struct target_sample { /* A metric from Kubernetes. */
 	struct str name;
 	enum metric_from source;
@@ -14,7 +21,8 @@ struct target_sample { /* A metric from Kubernetes. */
 	bool is_mean; /* It is an average over pods. */
 	struct value value; /* Null if it is missing. */
 	const char *error; /* Why it is missing, or NULL. */
-	int64_t age_s; /* Negative if unknown. */
+	struct metric_age age;
+	struct metric_coverage coverage;
 	bool has_replicas;
 	uint32_t replicas; /* The result of the HPA's formula. */
 };
@@ -42,6 +50,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
 	VEC(struct target_sample) samples;
+	struct metric_coverage scraped_calls; /* Of the pods that the actuator scrapes. */
 	struct value sampled; /* Their values by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */
 	struct value inverse; /* The result of scaling_spec_inverse(). */
@@ -130,9 +139,13 @@ struct value target_with_hpa_replicas(const struct target_ctx *target, struct va
 
 /* Missing and late metrics (metric_status.c, metric_delay.c) */
 
+/* Returns the age of the samples behind one of the target's queries. */
+struct metric_age target_query_age(const struct target_ctx *target, struct value_pair query);
+/* Returns true if a value is too old to be used. */
+bool target_is_stale(const struct target_ctx *target, struct metric_age age);
 /* Adds `metric_status` to the input, and describes the expected metrics that are
- * stale or missing in the guards' evidence. */
-void target_add_metric_status(struct target_ctx *target);
+ * late, partial, stale or missing in the guards' evidence. */
+void target_add_metric_status(struct target_ctx *target, const struct pipeline_observed *observed);
 /* Records the target's size, and converts late CPU utilization to that size: in
  * the windows, or in the returned copy of the query results `queried`. Call it
  * before the input is built. */
@@ -141,6 +154,7 @@ struct value target_compensate_delay(struct target_ctx *target, struct value que
 struct query_timing {
 	int64_t offset_s; /* The query looks back by this time. */
 	int64_t range_s; /* It is a rate over this time; 0 = not a rate. */
+	int64_t lookback_s; /* Any other range, within which the query accepts old samples. */
 	int64_t delay_s; /* A change shows fully in its result within this time. */
 };
 /* Estimates the timing of a PromQL query from its text. */

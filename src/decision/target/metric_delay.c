@@ -2,7 +2,7 @@
  *
  * A per-replica average describes the fleet at the time of its measurement.
  * Multiplied by today's size, the same overload would justify one step after
- * another. A Prometheus result does not reveal its age, so only an upper bound
+ * another. An exporter may repeat an old value as a new sample, so only an upper bound
  * of the delay is known, and the result may describe any size within that time.
  *
  * The load is therefore between `average x smallest size` and `average x largest
@@ -70,6 +70,7 @@ query_timing(struct value query)
 
 	return (struct query_timing){ .offset_s = offset_s,
 		.range_s = is_rate ? range_s : 0,
+		.lookback_s = is_rate ? 0 : range_s,
 		.delay_s = offset_s + range_s + (is_rate ? 0 : UNKNOWN_DELAY_S) };
 }
 
@@ -87,7 +88,9 @@ delay_bound_s(const struct target_ctx *d, struct value queries)
 		    0 :
 		    d->settings.metric_delay_s + d->settings.window_s;
 	for (uint32_t i = 0; queries.tag == VALUE_OBJECT && i < queries.len; i++) {
-		int64_t delay_s = query_timing(queries.pairs[i].val).delay_s;
+		struct query_timing timing = query_timing(queries.pairs[i].val);
+		int64_t lag_s = target_query_age(d, queries.pairs[i]).age_s - timing.offset_s;
+		int64_t delay_s = timing.delay_s + MAX(lag_s, 0);
 
 		if (str_eq_c(value_str(queries.pairs[i].key), "cpu_avg"))
 			return delay_s;

@@ -1,22 +1,27 @@
 /* Determines the age, source and state of each metric of a target, and which of
- * the expected metrics are stale or missing.
+ * the expected metrics are partial, stale or missing. Sources only report an age and a coverage.
+ * They are compared with the limits of decision/evidence.h here, for the guard `freshness`.
  *
  * A metric is expected if the spec names it, or if agents reported it within
  * missing_metric_timeout. The guard state records which built-in metrics were
  * reported, so a restart or a leader change does not forget them. That record
  * changes only when a metric appears or disappears. */
-#include "api/wire/sample.h"
+#include "api/wire/wire.h"
 #include "decision/target/internal.h"
 
 enum {
 	/* A level such as CPU stays valid for at least this long. Counts do
 	 * not, because each unreported second lowers their rate. */
 	LEVEL_VALID_S = 15,
+	/* Prometheus shows a series for five minutes after its last sample, and a removed replica
+	 * may take one more to stop. */
+	ENDED_SERIES_S = 360,
+	HOUR_S = 3600,
 	STATUS_MAX = 10 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
 
-enum metric_state { STATE_FRESH, STATE_STALE, STATE_MISSING };
-static const char *const state_names[] = { "fresh", "stale", "missing" };
+enum metric_state { STATE_FRESH, STATE_PARTIAL, STATE_STALE, STATE_MISSING };
+static const char *const state_names[] = { "fresh", "partial", "stale", "missing" };
 
 static const struct builtin {
 	const char *name;
@@ -39,7 +44,10 @@ static const struct builtin {
 
 struct status {
 	enum metric_state state;
-	int64_t age_s; /* Negative if unknown. */
+	struct metric_age age;
+	struct metric_coverage coverage;
+	const char *gap; /* Why it is partial, other than by its coverage; or NULL. */
+	bool is_settling; /* A change of the replicas explains that it is partial. */
 	unsigned sources; /* Bit mask of metric_source values. */
 	struct str error; /* Why it is missing, if that is known. */
 	const char *api; /* The source of a sample, or NULL. */
@@ -49,6 +57,7 @@ struct survey {
 	struct target_ctx *d;
 	struct value metrics, queries;
 	struct window_freshness freshness;
+	uint32_t n_exporters; /* The replicas that a sum should include; 0 if unknown. */
 	bool idle; /* The request rate is known to be zero. */
 	bool at_zero; /* No replica exists that could report. */
 	bool may_use_resources; /* The spec does not list all that the policy needs. */
@@ -57,6 +66,92 @@ struct survey {
 	size_t n;
 	struct buf unusable; /* Describes the stale and missing metrics. */
 };
+
+static bool
+has_member(struct value object, struct str name)
+{
+	return object.tag == VALUE_OBJECT && value_object_get(object, value_string(name)) != NULL;
+}
+
+/* Age and coverage */
+
+/* Returns the member of TICK_QUERY_QUALITY for a query. */
+static struct value
+query_quality(const struct target_ctx *d, struct value name)
+{
+	return value_get(wire_get(object_query_results(&d->object), TICK_QUERY_QUALITY), name);
+}
+
+struct metric_age
+target_query_age(const struct target_ctx *d, struct value_pair query)
+{
+	struct value lag = wire_get(query_quality(d, query.key), "lag_s");
+	struct query_timing timing;
+
+	if (!value_is_number(lag))
+		return (struct metric_age){ .age_s = -1 };
+	timing = query_timing(query.val);
+	/* Such an offset compares the present with an earlier hour or day. */
+	if (timing.offset_s >= HOUR_S)
+		timing.offset_s = 0;
+	/* The long range of this query only lists the instances. */
+	if (str_eq_c(value_str(query.key), "scrapes_timed_out"))
+		timing.lookback_s = 0;
+	return (struct metric_age){
+		.age_s = (int64_t)MIN(MAX(value_to_double(lag), 0), INT32_MAX) + timing.offset_s,
+		.delay_s = timing.offset_s + timing.lookback_s,
+	};
+}
+
+static int64_t
+overdue_s(const struct target_ctx *d, struct metric_age age)
+{
+	return age.age_s - MAX(age.delay_s, d->settings.metric_delay_s);
+}
+
+bool
+target_is_stale(const struct target_ctx *d, struct metric_age age)
+{
+	return overdue_s(d, age) > METRIC_STALE_S;
+}
+
+static double
+coverage_share(struct metric_coverage c)
+{
+	return c.measured >= c.expected ? 1 : (double)c.measured / (double)c.expected;
+}
+
+static bool
+is_complete(struct metric_coverage c)
+{
+	return 100 * coverage_share(c) >= SCALE_IN_COVERAGE_PERCENT;
+}
+
+/* Adds a metric that the policy needs and gets to the evidence, if it is late or partial. */
+static void
+note_used_metric(struct survey *s, struct str name, const struct status *status)
+{
+	struct decision_evidence *e = &s->d->in.evidence;
+	struct arena *arena = s->d->object.arena;
+	struct query_timing timing = query_timing(value_get(s->queries, value_string(name)));
+	bool is_polled = has_member(s->d->queried, name);
+
+	if (timing.range_s != 0 && status->age.age_s > METRIC_LATE_S)
+		e->late_s = MAX(e->late_s, status->age.age_s);
+	if (is_polled && overdue_s(s->d, status->age) > METRIC_LATE_S)
+		e->late_metric = arena_printf(arena, STR_FMT " is %lld s old", STR_ARG(name),
+		    (long long)status->age.age_s);
+	if (status->state != STATE_PARTIAL)
+		return;
+	if (status->is_settling || s->d->rolling || e->has_unmeasured_replicas)
+		e->has_unmeasured_replicas = true;
+	else if (status->gap != NULL)
+		e->partial_metric = arena_printf(arena, STR_FMT " %s", STR_ARG(name), status->gap);
+	else
+		e->partial_metric = arena_printf(arena, STR_FMT " covers %llu of %llu replicas",
+		    STR_ARG(name), (unsigned long long)status->coverage.measured,
+		    (unsigned long long)status->coverage.expected);
+}
 
 /* Describing one metric */
 
@@ -79,17 +174,31 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 	struct arena *arena = s->d->object.arena;
 	struct value source = status.api != NULL ? value_string_c(status.api) :
 						   sources_value(arena, status.sources);
+	double coverage = coverage_share(status.coverage);
+	bool is_used = status.state == STATE_FRESH;
 
+	if (is_used && (status.gap != NULL || !is_complete(status.coverage)))
+		status.state = STATE_PARTIAL;
 	if ((status.state == STATE_MISSING && !expected && status.api == NULL) ||
 	    s->n == STATUS_MAX)
 		return;
 	s->pairs[s->n++] = (struct value_pair){ value_string(name),
-		OBJECT(arena, { "age_s", status.age_s < 0 ? VALUE_UNDEF : value_int(status.age_s) },
+		OBJECT(arena,
+		    { "age_s", status.age.age_s < 0 ? VALUE_UNDEF : value_int(status.age.age_s) },
+		    { "coverage",
+			is_used && coverage < 1 ? metric_round(arena, coverage) : VALUE_UNDEF },
 		    { "error", row_text(status.error) },
 		    { "measured", str_eq_c(name, "cpu_avg") ? s->d->measured_cpu : VALUE_UNDEF },
 		    { "source", source }, { "state", value_string_c(state_names[status.state]) }) };
-	s->has_fresh |= status.state == STATE_FRESH;
-	if (status.state == STATE_FRESH || !expected)
+	s->has_fresh |= is_used;
+	if (is_used && expected)
+		note_used_metric(s, name, &status);
+	/* A long window still has the value of a source that has stopped. */
+	if (status.state == STATE_STALE && target_is_stale(s->d, status.age))
+		s->d->input = value_object_with(arena, s->d->input, value_string_c("metrics"),
+		    value_object_without(arena, wire_get(s->d->input, "metrics"),
+			value_string(name)));
+	if (is_used || !expected)
 		return;
 	/* The text has no age, so that it stays the same during an outage. */
 	buf_printf(&s->unusable, "%s" STR_FMT, s->unusable.len == 0 ? "" : ", ", STR_ARG(name));
@@ -99,13 +208,8 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 	if (status.error.len != 0)
 		buf_printf(&s->unusable, " (" STR_FMT ")", STR_ARG(status.error));
 	s->d->in.evidence.n_missing_metrics++;
-	s->d->in.evidence.lacks_query_result |= status.sources == 1u << METRIC_SOURCE_PROMQL;
-}
-
-static bool
-has_member(struct value object, struct str name)
-{
-	return object.tag == VALUE_OBJECT && value_object_get(object, value_string(name)) != NULL;
+	s->d->in.evidence.lacks_query_result |= status.state == STATE_MISSING &&
+	    status.sources == 1u << METRIC_SOURCE_PROMQL;
 }
 
 /* Returns the status of a metric that agents report. It is stale once two of its
@@ -114,13 +218,13 @@ static struct status
 reported_status(const struct survey *s, struct str name, const struct metric_freshness *sample,
     int64_t min_valid_s)
 {
-	struct status status = { .age_s = -1, .sources = sample->sources };
+	struct status status = { .age.age_s = -1, .sources = sample->sources };
 
 	if (sample->sample_s != 0)
-		status.age_s = object_tick_s(&s->d->object) - 1 - sample->sample_s;
+		status.age.age_s = object_tick_s(&s->d->object) - 1 - sample->sample_s;
 	if (!has_member(s->metrics, name))
 		status.state = STATE_MISSING;
-	else if (status.age_s > MAX(2 * (int64_t)sample->interval_s, min_valid_s))
+	else if (status.age.age_s > MAX(2 * (int64_t)sample->interval_s, min_valid_s))
 		status.state = STATE_STALE;
 	return status;
 }
@@ -169,10 +273,10 @@ was_reported(struct survey *s, enum metric_measure measure, struct status *statu
 	if (status->state != STATE_MISSING || *last_s == 0)
 		return *last_s != 0;
 	if (*last_s == SCALE_REPORTED_NOW)
-		*last_s = now_s - 1 - MAX(status->age_s, (int64_t)0);
-	if (status->age_s < 0)
-		status->age_s = MAX(now_s - 1 - *last_s, (int64_t)0);
-	if (expiry_s == 0 || (s->has_fresh && status->age_s >= expiry_s))
+		*last_s = now_s - 1 - MAX(status->age.age_s, (int64_t)0);
+	if (status->age.age_s < 0)
+		status->age.age_s = MAX(now_s - 1 - *last_s, (int64_t)0);
+	if (expiry_s == 0 || (s->has_fresh && status->age.age_s >= expiry_s))
 		*last_s = 0;
 	return *last_s != 0;
 }
@@ -193,6 +297,8 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 	/* Latencies are as sparse as the calls, so their age proves nothing. */
 	if (builtin->measure == MEASURE_LATENCY && status.state == STATE_STALE)
 		status.state = STATE_FRESH;
+	if (builtin->measure == MEASURE_CALLS)
+		status.coverage = s->d->scraped_calls;
 	if (builtin->primary && (queried || s->at_zero))
 		*last_s = 0;
 	if (queried || has_member(s->d->sampled, name))
@@ -216,6 +322,46 @@ add_builtins(struct survey *s, bool present)
 
 /* Queries and custom gauges */
 
+/* Returns the coverage by a queried number of instances. A query that has failed covers none. */
+static struct metric_coverage
+instance_coverage(const struct survey *s, const char *name)
+{
+	struct value count = wire_get(object_query_results(&s->d->object), name);
+	struct metric_coverage coverage = { .expected = value_defined(count) ? s->n_exporters : 0 };
+
+	if (value_is_number(count))
+		coverage.measured = (uint64_t)MIN(MAX(value_to_double(count), 0),
+		    SCALE_REPLICAS_MAX);
+	return coverage;
+}
+
+/* Finds out whether the result of a query is complete. */
+static void
+check_result(struct survey *s, struct str name, struct status *status)
+{
+	struct scale_input *in = &s->d->in;
+	struct value quality = query_quality(s->d, value_string(name));
+	struct metric_age gauge = { .age_s = (int64_t)MIN(wire_u64_or(quality, "gauge_lag_s", 0),
+					(uint64_t)INT32_MAX) };
+
+	if (str_eq_c(name, TICK_QUERY_RATE))
+		status->coverage = instance_coverage(s, TICK_QUERY_COVERED);
+	if (value_defined(wire_get(quality, "if_empty")))
+		in->evidence.empty_metric = one_line(s->d->object.arena, name);
+	if (value_defined(wire_get(quality, "probe_failed"))) {
+		status->gap = "has an unknown age, because the query for its time fails";
+	} else if (value_defined(wire_get(quality, "omits_series")) ||
+	    target_is_stale(s->d, gauge)) {
+		status->gap = "has series that are stale";
+		status->is_settling = in->tick_ns - in->observed_since_ns <
+		    ENDED_SERIES_S * NS_PER_S;
+	} else {
+		/* Once all replicas answer, their series only have to fill the range. */
+		status->is_settling = status->coverage.measured != 0 &&
+		    is_complete(instance_coverage(s, "scrapes_answered"));
+	}
+}
+
 static void
 add_queries(struct survey *s)
 {
@@ -223,9 +369,9 @@ add_queries(struct survey *s)
 
 	for (uint32_t i = 0; s->queries.tag == VALUE_OBJECT && i < s->queries.len; i++) {
 		struct str name = value_str(s->queries.pairs[i].key);
-		struct status status = {
-			.state = STATE_MISSING, .age_s = -1, .sources = 1u << METRIC_SOURCE_PROMQL
-		};
+		struct status status = { .state = STATE_MISSING,
+			.age = target_query_age(s->d, s->queries.pairs[i]),
+			.sources = 1u << METRIC_SOURCE_PROMQL };
 		struct value result = results.tag == VALUE_STRING ?
 		    results :
 		    value_get(results, value_string(name));
@@ -233,9 +379,12 @@ add_queries(struct survey *s)
 
 		if (has_member(s->metrics, name)) {
 			status.state = STATE_FRESH;
-			status.age_s = query_timing(s->queries.pairs[i].val).offset_s;
+			check_result(s, name, &status);
 		} else if (!expected) {
 			s->d->in.evidence.failed_queries--;
+		} else if (target_is_stale(s->d, status.age)) {
+			status.state = STATE_STALE;
+			s->d->has_query_error = true;
 		} else if (result.tag == VALUE_STRING) {
 			status.error = value_str(result);
 			s->d->has_query_error = true;
@@ -257,19 +406,25 @@ add_samples(struct survey *s)
 		const struct target_sample *sample = &s->d->samples.items[i];
 		const struct builtin *builtin = find_builtin(sample->name);
 		bool present = value_is_number(sample->value), expected = sample->expected;
-		struct status status = { !present	   ? STATE_MISSING :
-			    sample->age_s > SAMPLE_STALE_S ? STATE_STALE :
-							     STATE_FRESH,
-			present ? sample->age_s : -1, .api = metric_traits[sample->source].label,
+		bool is_stale = sample->error == NULL && target_is_stale(s->d, sample->age);
+		struct status status = { .state = present ? STATE_FRESH :
+			    is_stale			  ? STATE_STALE :
+							    STATE_MISSING,
+			.age = present || is_stale ? sample->age :
+						     (struct metric_age){ .age_s = -1 },
+			.api = metric_traits[sample->source].label,
 			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
 
+		/* The HPA has its own rule for pods without a value. */
+		if (s->d->in.emulate == SCALE_EMULATE_OFF)
+			status.coverage = sample->coverage;
 		if (!present && sample->error == NULL && !s->d->in.observed_known &&
 		    metric_traits[sample->source].reader == METRIC_READER_ACTUATOR)
 			status.error = STR("the actuator has not reported a replica count");
 		/* A policy may depend on CPU or memory that the spec does not name. */
 		if (!expected && builtin != NULL && s->may_use_resources)
 			expected = was_reported(s, builtin->measure, &status);
-		s->d->has_query_error |= expected && sample->error != NULL;
+		s->d->has_query_error |= expected && (sample->error != NULL || is_stale);
 		add_status(s, sample->name, status, expected);
 	}
 }
@@ -309,7 +464,7 @@ is_idle(const struct survey *s)
 }
 
 void
-target_add_metric_status(struct target_ctx *d)
+target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *observed)
 {
 	const unsigned periodic_sources = 1u << METRIC_SOURCE_SCRAPE |
 	    1u << METRIC_SOURCE_REMOTE_WRITE | 1u << METRIC_SOURCE_OTLP;
@@ -328,6 +483,11 @@ target_add_metric_status(struct target_ctx *d)
 	    &s.freshness);
 	d->has_sparse_latencies = d->windows->long_window.latency.total != 0 &&
 	    (s.freshness.measures[MEASURE_LATENCY].sources & periodic_sources) != 0;
+	/* The metrics of a backtest describe the recorded size, not the simulated one. */
+	if (observed->measured != 0)
+		s.n_exporters = observed->measured;
+	else if (d->in.observed_known)
+		s.n_exporters = d->in.ready_known ? d->in.ready : d->in.observed;
 	s.idle = is_idle(&s);
 	add_queries(&s);
 	add_gauges(&s);

@@ -98,6 +98,8 @@ find_gap(const struct target_ctx *d)
 		return "the policy failed";
 	if (evidence->missing_metrics != NULL)
 		return evidence->missing_metrics;
+	if (evidence->partial_metric != NULL)
+		return evidence->partial_metric;
 	if (in->proposal.outcome == POLICY_UNDEFINED)
 		return d->settings.schedule.n != 0 && !in->has_metric_source &&
 			!d->memory->measured ?

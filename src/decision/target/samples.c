@@ -146,7 +146,8 @@ convert_cpu(struct target_ctx *d, const struct wire_sample *sample, double *valu
 		return;
 	d->measured_cpu = metric_round(d->object.arena, *value);
 	*value *= (double)sample->pods / in->ready;
-	d->in.evidence.has_unmeasured_pods = in->ready > sample->pods;
+	d->in.evidence.has_unmeasured_replicas = in->ready > sample->pods &&
+	    in->emulate == SCALE_EMULATE_OFF;
 }
 
 static void
@@ -159,17 +160,17 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 	wire_sample_read(raw, &sample);
 	if (sample.source != entry->from)
 		return; /* It is absent, or belongs to an earlier spec. */
-	ret->age_s = (int64_t)MIN(sample.age_s, (uint64_t)INT32_MAX) +
+	ret->age.age_s = (int64_t)MIN(sample.age_s, (uint64_t)INT32_MAX) +
 	    MAX(d->in.tick_ns - received_ns, (int64_t)0) / NS_PER_S;
-	if (ret->age_s > SAMPLE_EXPIRED_S)
-		ret->error = "the agent has not read it for a minute";
-	else if (sample.error.len != 0)
+	ret->age.delay_s = (int64_t)MIN(sample.delay_s, (uint64_t)INT32_MAX);
+	ret->coverage = (struct metric_coverage){ sample.pods, sample.pods + sample.missing };
+	if (sample.error.len != 0)
 		ret->error = one_line(d->object.arena, sample.error);
 	divisor = entry->from == METRIC_FROM_RESOURCE && !value_defined(entry->average) ?
 	    (double)sample.requests :
 	    ret->is_mean ? (double)sample.pods * 1000 :
 			   1000;
-	if (ret->error != NULL || divisor == 0)
+	if (ret->error != NULL || divisor == 0 || target_is_stale(d, ret->age))
 		return;
 	value = (double)sample.sum / divisor;
 	if (str_eq_c(ret->name, "cpu_avg") && metric_entry_is_mean(entry))
@@ -199,7 +200,7 @@ sample_add(struct target_ctx *d, const struct pipeline_observed *observed, struc
 	struct arena *arena = d->object.arena;
 	struct target_sample sample = { .name = metric_entry_name(arena, entry),
 		.source = entry->from,
-		.age_s = -1,
+		.age.age_s = -1,
 		.is_mean = metric_entry_is_mean(entry),
 		.value = VALUE_NIL };
 	struct value name = value_string(sample.name), raw = value_get(all, name);
@@ -214,6 +215,11 @@ sample_add(struct target_ctx *d, const struct pipeline_observed *observed, struc
 		sample.value = recorded_value(d, &sample, raw, observed->measured);
 	else
 		sample_read(d, entry, raw, observed->samples_ns, &sample);
+	/* These calls arrive through the windows, and the sample only says which pods they omit. */
+	if (metric_entry_only_counts_calls(entry) && sample.coverage.expected != 0) {
+		d->scraped_calls = sample.coverage;
+		return;
+	}
 	sample.expected = in_spec;
 	avec_push(arena, &d->samples, sample);
 	d->sampled = value_object_with(arena, d->sampled, name, sample.value);

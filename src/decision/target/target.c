@@ -10,10 +10,11 @@ enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size
 /* Reading metrics */
 
 /* Returns the results of the target's Prometheus queries, with null for a
- * missing result. Returns undefined if it has no queries. */
+ * missing or stale result. Returns undefined if it has no queries. */
 static struct value
-get_query_results(const struct object *object)
+get_query_results(const struct target_ctx *d)
 {
+	const struct object *object = &d->object;
 	struct value queries = object->queries;
 	struct value all = value_get(object->tick->queried, value_string(object->key));
 	struct value_pair *pairs;
@@ -24,8 +25,10 @@ get_query_results(const struct object *object)
 	for (uint32_t i = 0; i < queries.len; i++) {
 		struct value name = queries.pairs[i].key;
 		struct value v = value_get(all, name);
+		bool is_usable = value_is_number(v) &&
+		    !target_is_stale(d, target_query_age(d, queries.pairs[i]));
 
-		pairs[i] = (struct value_pair){ name, value_is_number(v) ? v : VALUE_NIL };
+		pairs[i] = (struct value_pair){ name, is_usable ? v : VALUE_NIL };
 	}
 	return value_object_from(pairs, queries.len);
 }
@@ -113,7 +116,7 @@ windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 	    long_window->sums.cpu_n + long_window->sums.memory_n + long_window->gauge_samples;
 	evidence->coverage = long_window->coverage;
 	evidence->agents_now = long_window->agents_active;
-	d->queried = get_query_results(object);
+	d->queried = get_query_results(d);
 	add_query_evidence(d);
 	evidence->p99_overflows = long_window->p99_overflows;
 	rates_read(d, key);
@@ -507,7 +510,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_read_samples(d, observed);
 	d->input = input_target(object, d->windows, d->queried, d->memory, in);
 	d->input = target_with_hpa_replicas(d, d->input, false);
-	target_add_metric_status(d);
+	target_add_metric_status(d, observed);
 	rescale_input(d, observed->measured);
 	target_add_forecast(d, observed->forecaster);
 	if (has_imputed(&d->windows->long_window))

@@ -2,16 +2,12 @@
  * The caller sends them. The functions do no I/O. */
 #pragma once
 
-#include "base/base.h"
-
-enum { DIAGNOSIS_SELECTORS_MAX = 8 }; /* Further metrics of a query are not examined. */
+#include "metrics/promql/selectors.h"
 
 struct promql_diagnosis {
 	struct arena *arena;
-	struct promql_selector {
-		struct str name, text;
-	} selectors[DIAGNOSIS_SELECTORS_MAX]; /* the shortest one of each metric */
-	size_t n_selectors, selector, step;
+	struct promql_selectors selectors;
+	size_t selector, step;
 	const char *finding; /* NULL if the cause is unknown */
 };
 

@@ -148,6 +148,42 @@ promql_read(unsigned status, struct str body, double *ret, char reason[PROMQL_RE
 	return outcome;
 }
 
+/* Returns the array of a response's series, or undefined. */
+static struct value
+read_series(struct arena *arena, struct str body)
+{
+	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
+	struct value response;
+
+	if (value_from_json(arena, body, &limits, &response, NULL) != OK || is_partial(response))
+		return VALUE_UNDEF;
+	return get_field(get_field(response, "data"), "result");
+}
+
+struct promql_times
+promql_read_times(struct str body)
+{
+	struct promql_times times = { NAN, NAN, NAN };
+	struct arena *arena = arena_new();
+	struct value all = read_series(arena, body);
+	char reason[PROMQL_REASON_MAX];
+	double time;
+
+	for (uint32_t i = 0; all.tag == VALUE_ARRAY && i < all.len; i++) {
+		struct value labels = get_field(all.items[i], "metric");
+
+		if (read_sample(get_field(all.items[i], "value"), &time, reason) != PROMQL_NUMBER)
+			continue;
+		times.newest = fmax(times.newest, time);
+		if (value_defined(get_field(labels, "complete")))
+			times.complete = fmin(times.complete, time);
+		if (value_defined(get_field(labels, "gauge")))
+			times.oldest_gauge = fmin(times.oldest_gauge, time);
+	}
+	arena_free(arena);
+	return times;
+}
+
 static const char *
 get_label(struct arena *arena, struct value series, const char *name)
 {
@@ -164,14 +200,10 @@ get_label(struct arena *arena, struct value series, const char *name)
 const char *
 promql_read_instances(struct arena *arena, struct str body)
 {
-	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
 	struct arena *scratch = arena_new();
-	struct value response, all = VALUE_UNDEF;
-	const char *text;
+	struct value all = read_series(scratch, body);
+	const char *text = all.tag == VALUE_ARRAY ? "" : NULL;
 
-	if (value_from_json(scratch, body, &limits, &response, NULL) == OK && !is_partial(response))
-		all = get_field(get_field(response, "data"), "result");
-	text = all.tag == VALUE_ARRAY ? "" : NULL;
 	for (uint32_t i = 0; text != NULL && i < all.len && i <= PROMQL_INSTANCES_MAX; i++)
 		text = i == PROMQL_INSTANCES_MAX ?
 		    arena_printf(arena, "%s and others", text) :

@@ -23,6 +23,16 @@ void promql_url(const char *base, struct str query, int64_t time_ns, struct buf 
  * otherwise empty. */
 enum promql_result promql_read(unsigned status, struct str body, double *ret,
     char reason[PROMQL_REASON_MAX]);
+
+/* The times of a query's samples, in Unix seconds. Each is NAN if there is no such sample. */
+struct promql_times {
+	double newest;
+	double complete; /* All ranges have their samples up to this time. */
+	double oldest_gauge; /* The newest sample of the most outdated selector without a range. */
+};
+/* Parses the response to a query from promql_sample_time_query(). */
+struct promql_times promql_read_times(struct str body);
+
 /* Returns the job and instance of a response's first PROMQL_INSTANCES_MAX series, as text
  * in `arena`. Returns "" without series, and NULL for an error or a partial response. */
 const char *promql_read_instances(struct arena *arena, struct str body);

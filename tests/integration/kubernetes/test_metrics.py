@@ -119,6 +119,18 @@ def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
     assert replay.code == 0, replay
 
 
+def test_old_samples_change_no_size(plane, web):
+    plane.set_metrics(web.namespace, age_s={"web-0": 200, "web-1": 200, "backlog": 600})
+    plane.set_metrics(web.namespace, external={"backlog": [90]})
+    web.set_cpu(3.5, 3.5)
+    web.put(CPU, BACKLOG)
+    web.wait("cpu_avg: stale", "backlog: stale")
+    web.assert_stays(2)
+    web.set_cpu(0.1, 0.1)
+    plane.set_metrics(web.namespace, age_s={"web-0": 0, "web-1": 200, "backlog": 600})
+    web.wait("cpu_avg: partial", "covers 50% of the replicas")
+
+
 def test_workloads_that_share_pods_are_not_scaled(plane, fleet, web):
     canary = f"default/{web.namespace}/deployment/canary"
     plane.deployment(
@@ -319,6 +331,13 @@ def test_scraped_histogram_supplies_an_slo(fleet, web, exporter):
 
     wait_until(matches_despite_reports, 120, web.explain)
     wait_until(lambda: web.plane.replicas(web.path) > 2, 90, web.explain)
+
+
+def test_unscraped_pods_make_the_calls_partial(web, exporter):
+    web.add_pods(2, address="127.0.0.2")  # The exporter does not listen there.
+    scrape = {"port": exporter.port, "metric": "http_seconds"}
+    web.put({"name": "request_rate", "scrape": scrape}, concurrency=4)
+    web.wait("request_rate: partial", "covers 50% of the replicas")
 
 
 def test_agent_that_may_have_lost_its_lease_counts_no_calls(plane, fleet, web, exporter):

@@ -604,7 +604,7 @@ def test_slow_reads_are_busy_before_the_agent_kills_the_plugin(aws, plugin, monk
     answered.set()
 
 
-def test_cloudwatch_value_is_the_newest_and_expires(aws, plugin, clock):
+def test_cloudwatch_value_is_the_newest_and_has_its_age(aws, plugin, clock):
     for age, value in ((170, 90), (110, 50), (50, 20)):
         put_metric(aws, clock.s - age, value, Pool="a")
     metric = "cloudwatch/Shop/Web/Load"
@@ -620,6 +620,9 @@ def test_cloudwatch_value_is_the_newest_and_expires(aws, plugin, clock):
         assert read(plugin, *queries) == [20, 50, *["error"] * 4]
     assert aws.calls == ["cloudwatch:GetMetricData"]
     clock.s += 360
+    (result,) = plugin.metrics([{"metric": metric, "selector": "Pool=a"}])
+    assert result["value"] == 20 and 410 <= result["age_s"] <= 470 and result["delay_s"] == 360
+    clock.s += 900
     assert read(plugin, queries[0]) == ["error"]
 
 
@@ -643,6 +646,9 @@ def test_cpu_is_a_total_that_a_scale_out_does_not_change(aws, plugin, clock, nam
         scale(plugin, resource, size)
         observe(plugin, resource)
         assert read(plugin, ("cpu", resource)) == [180]
+    clock.s += 12 * 60 - 290
+    (result,) = plugin.metrics([{"metric": "cpu", "selector": resource}])
+    assert result["age_s"] - result["delay_s"] > 90  # Regent does not use such a value.
     clock.s += 900
     assert read(plugin, ("cpu", resource)) == ["error"]
 

@@ -378,6 +378,7 @@ class ControlPlane(ApiClient):
         cpu       {app label: cores}, shared equally by the ready pods
         usage     {pod: {container: {"cpu": quantity, "memory": quantity}}}; {} hides the pod
         window_s  the sample window; the HPA ignores the CPU of a pod that became ready within it
+        age_s     {pod or external metric: the age of its usage or value}
         custom    {"pods/POD/METRIC" or "RESOURCE.GROUP/NAME/METRIC": quantity}
         external  {"METRIC" or "METRIC?SELECTOR": [quantity, ...]}
         """

@@ -122,7 +122,7 @@ def pod_metrics(namespace, selector):
         if usage:
             yield {
                 "metadata": {"name": name, "namespace": namespace, "labels": labels_of(pod)},
-                "timestamp": timestamp(),
+                "timestamp": timestamp(state.get("age_s", {}).get(name, 0)),
                 "window": f"{state.get('window_s', WINDOW_S)}s",
                 "containers": [{"name": c, "usage": u} for c, u in usage.items()],
             }
@@ -153,7 +153,8 @@ def custom_metrics(namespace, path, selector):
 def external_metrics(namespace, metric, selector):
     values = metrics[namespace].get("external", {})
     for value in values.get(f"{metric}?{selector}" if selector else metric) or []:
-        yield {"metricName": metric, "timestamp": timestamp(), "value": str(value)}
+        age_s = metrics[namespace].get("age_s", {}).get(metric, 0)
+        yield {"metricName": metric, "timestamp": timestamp(age_s), "value": str(value)}
 
 
 def respond(path, selector):

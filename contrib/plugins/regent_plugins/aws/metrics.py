@@ -18,11 +18,12 @@ BATCH_SIZE = 500  # The most series that CloudWatch returns in one call.
 DIMENSIONS_MAX = 30
 PERIODS_S = {"1m": 60, "60s": 60, "5m": 300, "300s": 300}
 CACHE_S = 55  # CloudWatch has one value a minute at best, and charges for each read.
-# With basic monitoring, EC2 publishes a period of 5 minutes up to 5 minutes after its end. That
-# value is the newest for another 5 minutes.
-CPU_PERIOD_MAX_S = 300
-LOOKBACK_S = 3 * CPU_PERIOD_MAX_S
-PUBLISHING_DELAY_MAX_S = 240
+CPU_PERIOD_MAX_S = 300  # that of EC2's basic monitoring
+# An older value is reported as absent. This is enough for one that is ten minutes overdue.
+LOOKBACK_S = 4 * CPU_PERIOD_MAX_S
+# A value bears the time at which its period starts. It is normally the newest one until this
+# long after the period's end, which includes the time in the plugin's cache.
+PUBLISHING_DELAY_S = 300
 WARMUP_S = 180  # A new replica's CPU use may be that of its start-up for this long.
 # CloudWatch rejects a whole batch for one invalid query, so each is validated before.
 TEXT = re.compile(r"(?![: ])[ -~]{1,255}")
@@ -50,16 +51,21 @@ def parse_series(metric, labels):
     return Series(namespace, name, tuple(sorted(labels.items())), statistic, PERIODS_S[period])
 
 
+def dated(value, start, period_s):
+    """Returns the result for a value of CloudWatch. Regent decides whether it is too old."""
+    return {"value": value, "age_s": time.time() - start, "delay_s": period_s + PUBLISHING_DELAY_S}
+
+
 def newest_value(series, points):
-    oldest = time.time() - 2 * series.period_s - PUBLISHING_DELAY_MAX_S
-    values = [value for start, value in points if start >= oldest]
+    values = [value for _, value in points]
     if not values:
         raise Failure(
             f"CloudWatch has no recent value of {series.namespace}/{series.name}; "
             "check that the selector has exactly the metric's dimensions"
         )
     # Samples of the newest period may still arrive, so its total can be too low.
-    return max(values[:2]) if series.statistic in ("Sum", "SampleCount") else values[0]
+    value = max(values[:2]) if series.statistic in ("Sum", "SampleCount") else values[0]
+    return dated(value, points[0][0], series.period_s)
 
 
 class CpuLoad:
@@ -125,12 +131,12 @@ class Metrics:
             )
 
         return [
-            describe(result) if isinstance(result, Exception) else {"value": result}
+            describe(result) if isinstance(result, Exception) else result
             for result in map(value, plans)
         ]
 
     def plan(self, query):
-        """Returns a Series or a queue, and the function that makes the value from its data."""
+        """Returns a Series or a queue, and the function that makes the result from its data."""
         metric, selector = query["metric"], query.get("selector", "")
         if metric == "cpu":
             kind, name = self.locate(selector)
@@ -151,7 +157,7 @@ class Metrics:
             raise Failure("the selector must be queue=NAME, or queue=NAME,account=ID")
         return (
             (labels["queue"], labels.get("account")),
-            lambda counts: sum(int(counts[name]) for name in SQS_METRICS[metric]),
+            lambda counts: {"value": sum(int(counts[name]) for name in SQS_METRICS[metric])},
         )
 
     def total_cpu(self, resource, points):
@@ -160,7 +166,10 @@ class Metrics:
         with self.lock:
             if resource not in self.loads:
                 raise Busy(f"{resource} was not observed yet; it must be a target's resource")
-            return self.loads[resource].estimate(*points[0])
+            total = self.loads[resource].estimate(*points[0])
+        # Only the spacing of the values shows whether monitoring is basic or detailed.
+        gaps_s = [newer[0] - older[0] for newer, older in zip(points, points[1:])]
+        return dated(total, points[0][0], min([CPU_PERIOD_MAX_S, *gaps_s]))
 
     def read_queue(self, name, account):
         if (name, account) not in self.queue_urls:

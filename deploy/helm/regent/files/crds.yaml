@@ -391,7 +391,7 @@ spec:
                     pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
                   metricDelay:
-                    description: 'how late per-replica averages arrive; auto = derived from their source (0s to 1h); default "auto"'
+                    description: 'the age at which metrics normally arrive; auto = derived from their source (0s to 1h); default "auto"'
                     pattern: '^auto$|^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
                   missingMetricTimeout:

@@ -178,8 +178,8 @@ function renderInput({ input, explanation: rules }, explanation, data) {
 	const more = (title, value) => value && html`<details><summary>${title}</summary><pre>${JSON.stringify(value, null, 2)}</pre></details>`;
 	const limit = name => { const [label, l] = findLimit(data, name); return l != null && `${label} ${formatMetric(name, l)}`; };
 	const status = input?.metric_status ?? {}, metrics = Object.keys({ ...input?.metrics, ...status }).map(name => [name, input.metrics?.[name]]);
-	const origin = ({ state, source, age_s: age, error } = {}) => html`<td class="${state && state !== 'fresh' ? SEVERITY_TEXT[1] : 'dim'}">${
-		[state !== 'fresh' && state, source, age != null && `${age} s old`, error].filter(Boolean).join(', ')}`;
+	const origin = ({ state, source, age_s: age, coverage, error } = {}) => html`<td class="${state && state !== 'fresh' ? SEVERITY_TEXT[1] : 'dim'}">${
+		[state !== 'fresh' && state, source, age != null && `${age} s old`, coverage != null && `${Math.round(100 * coverage)}% of the replicas`, error].filter(Boolean).join(', ')}`;
 	return html`${metrics.length ? html`<table class="table">${metrics.map(([name, v]) =>
 		html`<tr><td>${name}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}${origin(status[name])}`)}</table>` : input ? html`<p class="dim">No ${parseKey(data.key).circuit ? 'calls' : 'metrics'} are reported.</p>` :
 		html`<p class="dim">${explanation.rules_error ?? 'Input not stored: it is kept only for decisions that changed something'}.</p>`}

@@ -3,7 +3,8 @@
 #include "unit/controller/fake_http_client.h"
 #include "controller/windows/promql_queries.h"
 
-#define QUERY(name, text) "{\"name\":\"" name "\",\"query\":\"" text "\"}"
+/* Makes `text` a function call. It then selects no series, and so has no time probe. */
+#define QUERY(name, text) "{\"name\":\"" name "\",\"query\":\"" text "()\"}"
 
 enum { TICK_S = 1700000010 };
 
@@ -83,7 +84,7 @@ expect_results(int64_t tick_s, const char *want)
 
 TEST(tick_waits_for_its_results)
 {
-	target("web", "{\"jobs\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
+	target("web", "{\"jobs\":\"jobs\",\"lag\":\"lag\"}");
 	assert_false(ready(TICK_S));
 	assert_false(ready(TICK_S)); /* does not start a second round */
 	run_jobs();
@@ -220,8 +221,8 @@ TEST(exceeded_quota_is_recorded)
 
 TEST(identical_queries_are_deduplicated)
 {
-	target("api", "{\"jobs\":\"sum(jobs)\"}");
-	target("web", "{\"todo\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
+	target("api", "{\"jobs\":\"jobs\"}");
+	target("web", "{\"todo\":\"jobs\",\"lag\":\"lag\"}");
 	assert_false(ready(TICK_S));
 	run_jobs();
 	assert_int_equal(calls.n, 2);
@@ -240,15 +241,84 @@ TEST(request_rate_has_a_lookback_query)
 	assert_false(ready(TICK_S));
 	run_jobs();
 	assert_int_equal(calls.n, 3);
-	assert_non_null(strstr(calls.items[2].url, "calls&time=1699999950.000"));
-	respond_to("calls&time=1700000010", 200, number("5"));
-	respond_to("calls&time=1699999950", 200, number("90"));
+	assert_non_null(strstr(calls.items[2].url, "calls%28%29&time=1699999950.000"));
+	respond_to("calls%28%29&time=1700000010", 200, number("5"));
+	respond_to("calls%28%29&time=1699999950", 200, number("90"));
 	respond_to("jobs", 200, number("1"));
 	expect_results(TICK_S,
 	    "{\"eu/shop/deployment/api\":{\"jobs\":1,\"request_rate\":"
 	    "5,\"request_rate a minute before\":90},"
 	    "\"eu/shop/deployment/web\":{\"request_rate\":5,"
 	    "\"request_rate a minute before\":90}}");
+}
+
+/* Starts the round of a target with one query, of which `entry` has the fields. */
+static void
+start_query(const char *entry)
+{
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f,
+		"{\"key\":\"eu/a/b/c\",\"spec\":{\"min\":1,\"max\":9,"
+		"\"metrics\":[{\"name\":\"a\",%s}]}}",
+		entry));
+	assert_false(ready(TICK_S));
+	run_jobs();
+}
+
+TEST(rate_is_evaluated_at_the_time_of_its_samples)
+{
+	start_query("\"query\":\"rate(calls[1m])\"");
+	assert_int_equal(calls_open(), 1);
+	respond_to("timestamp", 200, number("1699999979.123"));
+	respond_to("time=1699999979.123", 200, number("5"));
+	expect_results(TICK_S,
+	    "{\"eu/a/b/c\":{\"a\":5,\"quality of the results\":{\"a\":{\"lag_s\":30}}}}");
+}
+
+TEST(gauge_does_not_wait_for_its_time_probe)
+{
+	start_query("\"query\":\"jobs\"");
+	respond_to("query=jobs&time=1700000010", 200, number("5"));
+	respond_to("timestamp", 200, number("1699999810"));
+	expect_results(TICK_S,
+	    "{\"eu/a/b/c\":{\"a\":5,\"quality of the results\":{\"a\":{\"lag_s\":200}}}}");
+}
+
+TEST(failed_time_probe_marks_the_result)
+{
+	start_query("\"query\":\"rate(calls[1m])\"");
+	fail_call("timestamp", ERR_TIMEOUT, "no answer");
+	respond_to("time=1700000010", 200, number("5"));
+	expect_results(TICK_S,
+	    "{\"eu/a/b/c\":{\"a\":5,\"quality of the results\":{\"a\":{\"probe_failed\":true}}}}");
+}
+
+TEST(stale_series_do_not_hold_back_the_others)
+{
+	start_query("\"query\":\"jobs + rate(calls[1m])\"");
+	respond_to("timestamp", 200,
+	    "{\"status\":\"success\",\"data\":{\"resultType\":\"vector\",\"result\":["
+	    "{\"metric\":{\"gauge\":\"0\"},\"value\":[1,\"1700000005\"]},"
+	    "{\"metric\":{\"complete\":\"1\"},\"value\":[1,\"1699999900\"]}]}}");
+	respond_to("time=1700000005", 200, number("5"));
+	expect_results(TICK_S,
+	    "{\"eu/a/b/c\":{\"a\":5,\"quality of the results\":"
+	    "{\"a\":{\"lag_s\":5,\"gauge_lag_s\":5,\"omits_series\":true}}}}");
+}
+
+TEST(unsupported_time_probe_leaves_the_age_unknown)
+{
+	start_query("\"query\":\"rate(calls[1m])\"");
+	respond_to("timestamp", 422, "");
+	respond_to("time=1700000010", 200, number("5"));
+	expect_results(TICK_S, "{\"eu/a/b/c\":{\"a\":5}}");
+}
+
+TEST(timeout_follows_the_scaling_interval)
+{
+	start_query("\"query\":\"vector(1)\"");
+	assert_in_range(call_to("vector")->ask.timeout_ms, 3000, config.scale_ms);
+	respond_to("vector", 200, number("1"));
 }
 
 TEST(failed_query_gives_its_error)

@@ -26,6 +26,7 @@ random_memory(struct rng *rng)
 	if (rng_below(rng, 2) == 0)
 		memcpy(m.cause, "rates", 6);
 	m.no_evidence_ns = (int64_t)rng_below(rng, 3);
+	m.lacks_ready_ns = (int64_t)rng_below(rng, 3);
 	m.dropped_ns = (int64_t)rng_below(rng, 3);
 	m.start_ns = (int64_t)rng_below(rng, 3);
 	m.ready = (uint32_t)rng_below(rng, 3);

@@ -1,5 +1,7 @@
 /* Tests the age and source of metrics, and decisions on missing, stale and late
  * metrics. The fixture replays every recorded decision. */
+#include <stdio.h>
+
 #include "unit/decision/pipeline/fixture.h"
 
 #define KEY "eu/shop/deployment/web"
@@ -95,7 +97,8 @@ TEST(input_has_age_and_source)
 	fixture_init(&w, SHRINK, NOW(""),
 	    ROW("6", WITH_METRICS(SUMMED("depth") ", " QUERIED("lag", "sum(lag offset 2m)"))));
 	watch(&w);
-	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"lag\": 1}}");
+	w.tick.queried = fixture_json(&w,
+	    "{\"" KEY "\": {\"lag\": 1, \"" TICK_QUERY_QUALITY "\": {\"lag\": {\"lag_s\": 3}}}}");
 	for (int s = 20; s > 0; s--)
 		report(&w, s, CALLS | LATENCY | (s % 5 == 0 ? CPU : 0) | (s == 8 ? GAUGE : 0));
 	report(&w, -1, ALL); /* It is later than the tick. */
@@ -104,7 +107,7 @@ TEST(input_has_age_and_source)
 	assert_status(&w, "p99_latency_ms", "{'age_s':0,'source':'otlp','state':'fresh'}");
 	assert_status(&w, "cpu_avg", "{'age_s':4,'source':'cgroup','state':'fresh'}");
 	assert_status(&w, "depth", "{'age_s':7,'source':'statsd','state':'fresh'}");
-	assert_status(&w, "lag", "{'age_s':120,'source':'promql','state':'fresh'}");
+	assert_status(&w, "lag", "{'age_s':123,'source':'promql','state':'fresh'}");
 	assert_status(&w, "memory_avg", "");
 	fixture_fini(&w);
 }
@@ -453,6 +456,112 @@ TEST(rate_query_is_not_delayed)
 	assert_in_range(l.reached_s, 0, prompt.reached_s + 60);
 }
 
+/* Age, coverage and readiness */
+
+/* Decides for a target with eight replicas. */
+static uint32_t
+decide_queried(struct fixture *w, int rate, int lag_s, int covered, int ready)
+{
+	w->tick.queried = fixture_json(w,
+	    arena_printf(w->arena,
+		"{\"" KEY
+		"\": {\"request_rate\": %d, \"%s\": %d, \"%s\": %d, \"%s\": {\"request_rate\": {\"lag_s\": %d}}}}",
+		rate, TICK_QUERY_RATE_BEFORE, rate, TICK_QUERY_COVERED, covered, TICK_QUERY_QUALITY,
+		lag_s));
+	w->observed = (struct pipeline_observed){ .known = true,
+		.replicas = 8,
+		.ready_known = true,
+		.ready = (uint32_t)ready,
+		.at_ns = w->tick.tick_ns };
+	fixture_target(w);
+	return w->result.desired;
+}
+
+TEST(rare_failed_scrapes_do_not_restart_stabilization)
+{
+	struct fixture w;
+
+	fixture_init(&w, SCALING "desired_replicas := 4", NULL,
+	    ROW("8", WITH_METRICS(QUERIED("request_rate", "rate(calls[1m])"))));
+	for (int s = 0; s <= 300; s += 10)
+		decide_queried(&w, 40, 5, s % 60 == 30 ? 7 : 8, 8);
+	assert_int_equal(w.result.desired, 4);
+	fixture_fini(&w);
+}
+
+/* Each replica is meant to serve ten calls per second. */
+TEST(size_changes_only_on_current_and_complete_data)
+{
+	static const struct {
+		const char *name;
+		int rate, lag_s, covered, ready, lasts_s, metric_delay_s;
+		uint32_t desired;
+		const char *state;
+	} cases[] = {
+		{ "complete", 40, 5, 8, 8, 600, 0, 4, "fresh" },
+		{ "late", 40, 90, 8, 8, 600, 0, 4, "fresh" },
+		{ "stale and low", 40, 91, 8, 8, 600, 0, 8, "stale" },
+		{ "stale and high", 160, 91, 8, 8, 600, 0, 8, "stale" },
+		{ "stated delay", 160, 200, 8, 8, 600, 120, 16, "fresh" },
+		{ "partial and low", 40, 5, 7, 8, 600, 0, 8, "partial" },
+		{ "partial and high", 160, 5, 4, 8, 600, 0, 16, "partial" },
+		{ "one is not ready", 40, 5, 7, 7, 10, 0, 4, "fresh" },
+		{ "a quarter is lost", 40, 5, 6, 6, 300, 0, 8, "fresh" },
+		{ "the rest stays busy", 60, 5, 4, 4, 600, 0, 8, "fresh" },
+		{ "the rest has room", 20, 5, 4, 4, 600, 0, 2, "fresh" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+		struct value status;
+		char settings[256];
+
+		snprintf(settings, sizeof(settings), NOW(", \"metric_delay\": \"%ds\""),
+		    cases[i].metric_delay_s);
+		fixture_init(&w, SCALING "desired_replicas := input.metrics.request_rate / 10",
+		    settings, ROW("8", WITH_METRICS(QUERIED("request_rate", "rate(calls[1m])"))));
+		for (int s = 0; s < cases[i].lasts_s && (s == 0 || w.result.desired == 8); s += 10)
+			decide_queried(&w, cases[i].rate, cases[i].lag_s, cases[i].covered,
+			    cases[i].ready);
+		status = fixture_get(fixture_get(w.result.input, "metric_status"), TICK_QUERY_RATE);
+		if (w.result.desired != cases[i].desired ||
+		    !value_eq(fixture_get(status, "state"), value_string_c(cases[i].state)))
+			fail_msg("%s: %u replicas", cases[i].name, w.result.desired);
+		fixture_fini(&w);
+	}
+}
+
+TEST(copied_result_owns_its_texts_about_metrics)
+{
+	char text[] = "jobs";
+	struct arena *arena = arena_new();
+	struct tick_result result = {
+		.evidence = { .partial_metric = text, .late_metric = text, .empty_metric = text }
+	};
+
+	tick_result_copy(&result, true, arena);
+	text[0] = '\0';
+	assert_string_equal(result.evidence.partial_metric, "jobs");
+	assert_string_equal(result.evidence.late_metric, "jobs");
+	assert_string_equal(result.evidence.empty_metric, "jobs");
+	arena_free(arena);
+}
+
+TEST(stale_report_leaves_a_long_window)
+{
+	struct fixture w;
+
+	fixture_init(&w, SCALING "desired_replicas := 6", NOW(", \"window\": \"5m\""),
+	    ROW("6", ""));
+	watch(&w);
+	run(&w, 6, 10, ALL);
+	run(&w, 6, 8, CALLS | LATENCY);
+	assert_true(value_defined(fixture_get(fixture_get(w.result.input, "metrics"), "cpu_avg")));
+	run(&w, 6, 2, CALLS | LATENCY);
+	assert_false(value_defined(fixture_get(fixture_get(w.result.input, "metrics"), "cpu_avg")));
+	fixture_fini(&w);
+}
+
 /* Samples from Kubernetes */
 
 #define TRACKS(entry, settings) \
@@ -530,10 +639,15 @@ TEST(samples_follow_the_hpa_unless_data_is_missing)
 		      "], \"settings\": {\"scale_down\": {\"stabilization\": 0, \"tolerance\": "
 		      "70}}"),
 		    USAGE(5000, 25, ""), 25 },
-		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 35"), 10 },
-		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 36"), 25 },
-		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 36"), 50 },
-		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 61"), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 90"), 10 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 91"), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 90"), 50 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 91"), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")),
+		    USAGE(5000, 25, ", \"age_s\": 690, \"delay_s\": 600"), 10 },
+		{ ROW("25", TRACKS(CPU_50, "")),
+		    USAGE(5000, 25, ", \"age_s\": 720, \"delay_s\": 600"), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(2000, 22, ", \"missing\": 3"), 25 },
 		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": {\"source\": 1, \"sum\": -1}}",
 		    25 },
 		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": 0.1, \"memory_avg\": []}", 25 },
@@ -656,7 +770,7 @@ TEST(plugin_sample_scales_the_ready_replicas)
 	} cases[] = {
 		{ ROW("8", PER_REPLICA), JOBS(60000, ""), 12 },
 		{ ROW("8", PER_REPLICA), JOBS(20000, ""), 4 },
-		{ ROW("8", PER_REPLICA), JOBS(20000, ", \"age_s\": 36"), 8 },
+		{ ROW("8", PER_REPLICA), JOBS(20000, ", \"age_s\": 91"), 8 },
 		{ ROW("8", PER_REPLICA), JOBS(0, ", \"error\": \"down\""), 8 },
 		{ ROW("8", TRACKS(POLLED("\"value\": 2"), "")), JOBS(3000, ""), 12 },
 		{ ROW("8", TRACKS(POLLED("\"value\": 2"), ", \"emulate\": \"hpa\"")),

@@ -81,6 +81,31 @@ TEST(response_yields_a_number_or_a_reason)
 	}
 }
 
+TEST(selector_has_its_range_and_offset)
+{
+	static const struct {
+		const char *query;
+		int64_t range_s, offset_s;
+	} cases[] = {
+		{ "sum(a)", 0, 0 },
+		{ "a offset 10m", 0, 600 },
+		{ "rate(a{b='[1h]'} [ 1m30s ] OFFSET 30s)", 90, 30 },
+		{ "rate(a[1m] offset 1d) / rate(a[1m])", 60, 0 },
+		{ "max_over_time(a[10m:1m])", 0, 0 },
+		{ "a[", 0, 0 },
+	};
+	struct arena *arena = arena_new();
+	struct promql_selectors found;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		promql_selectors_find(arena, str_from_c(cases[i].query), false, &found);
+		assert_int_equal(found.n, 1);
+		assert_int_equal(found.items[0].range_s, cases[i].range_s);
+		assert_int_equal(found.items[0].offset_s, cases[i].offset_s);
+	}
+	arena_free(arena);
+}
+
 TEST(diagnosis_finds_the_selectors)
 {
 	static const char *const cases[][2] = {
@@ -95,9 +120,9 @@ TEST(diagnosis_finds_the_selectors)
 		struct promql_diagnosis *d = promql_diagnosis_new(arena, str_from_c(cases[i][0]));
 		const char *all = "";
 
-		for (size_t k = 0; k < d->n_selectors; k++)
+		for (size_t k = 0; k < d->selectors.n; k++)
 			all = arena_printf(arena, "%s" STR_FMT ";", all,
-			    STR_ARG(d->selectors[k].text));
+			    STR_ARG(d->selectors.items[k].text));
 		assert_string_equal(all, cases[i][1]);
 	}
 	arena_free(arena);
