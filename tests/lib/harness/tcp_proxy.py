@@ -1,4 +1,5 @@
-"""TCP proxy that injects network partitions and latency without privileges."""
+"""TCP proxy that injects network partitions, latency and narrow links without privileges."""
+import queue
 import socket
 import threading
 import time
@@ -15,13 +16,64 @@ def close_socket(sock):
     sock.close()
 
 
+class Link:
+    """One direction of a network path. Its connections share the bandwidth fairly."""
+
+    PACKET_BYTES = 4096
+    CREDIT_S = 0.2  # A late thread makes up this much, so a busy machine does not narrow the link.
+
+    def __init__(self):
+        self.latency_s, self.bytes_per_s = 0, 0  # 0 is unlimited.
+        self.sent_bytes, self.idle_at, self.lock = 0, 0, threading.Lock()
+
+    def transmit(self, size):
+        """Waits until `size` bytes have been sent, and returns the time of their arrival."""
+        with self.lock:
+            rate, now = self.bytes_per_s, time.monotonic()
+            self.sent_bytes += size
+            self.idle_at = max(self.idle_at, now - self.CREDIT_S) + size / rate if rate else now
+            sent_at = self.idle_at
+        sleep_until(sent_at)
+        return time.monotonic() + self.latency_s
+
+
+def sleep_until(moment):
+    if (left_s := moment - time.monotonic()) > 0:
+        time.sleep(left_s)
+
+
+class DelayLine:
+    """Writes each packet to a socket at the time of its arrival, in order."""
+
+    def __init__(self, sink):
+        self.packets = queue.SimpleQueue()
+        self.thread = threading.Thread(target=self.deliver, args=(sink,), daemon=True)
+        self.thread.start()
+
+    def deliver(self, sink):
+        try:
+            for arrival, data in iter(self.packets.get, None):
+                sleep_until(arrival)
+                sink.sendall(data)
+        except OSError:
+            close_socket(sink)
+
+    def drain(self):
+        self.packets.put(None)
+        self.thread.join()
+
+
 class Proxy:
     """Forwards TCP connections to a local port until a fault is injected. With `only`, faults
     spare the connections whose first bytes differ from it.
+
+    `links` has a Link for each direction, which several proxies may share. Its latency does not
+    limit the throughput, whereas `delay_s` is a pause after each read, as by a slow receiver.
     """
 
-    def __init__(self, target, only=b""):
+    def __init__(self, target, only=b"", links=None):
         self.target, self.only = target, only
+        self.links = links or (Link(), Link())
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         self.open, self.delay_s = True, 0
@@ -61,14 +113,23 @@ class Proxy:
         self.pump(client, server, UPSTREAM, affected)
 
     def pump(self, source, sink, direction, affected):
+        link, in_flight = self.links[direction] if affected else Link(), None
         try:
-            while data := source.recv(1 << 16):
+            while data := source.recv(link.PACKET_BYTES if link.bytes_per_s else 1 << 16):
                 if affected:
                     time.sleep(self.delay_s)
                     self.forwarding[direction].wait()
-                sink.sendall(data)
+                arrival = link.transmit(len(data))
+                if link.latency_s and not in_flight:
+                    in_flight = DelayLine(sink)
+                if in_flight:
+                    in_flight.packets.put((arrival, data))
+                else:
+                    sink.sendall(data)
         except OSError:
             pass
+        if in_flight:
+            in_flight.drain()
         with self.lock:
             self.sockets -= {source, sink}
         close_socket(source)
@@ -96,6 +157,7 @@ class Proxy:
             close_socket(sock)
 
     def heal(self):
+        """Ends all faults, but leaves the links as they are."""
         self.open, self.delay_s = True, 0
         self.resume()
 
