@@ -266,21 +266,16 @@ load_credentials(struct client *client, const struct context *endpoint)
 	return client_error(EXIT_REFUSED, "%s: the certificate expired at %s", dir, until);
 }
 
-/* Tries the servers in order and divides the remaining timeout equally among them. */
+/* Tries the servers in order, and divides the time until `end` equally among them. Describes the
+ * failures in `errors`, and sets `*timed_out` if more time might help. */
 static enum exit_code
-open_remote(struct client *client, const struct context *endpoint)
+try_servers(struct client *client, const struct context *endpoint, int64_t end, struct buf *errors,
+    bool *timed_out)
 {
-	enum exit_code last,
-	    code = context_tls_server(endpoint) == NULL ? EXIT_OK :
-							  load_credentials(client, endpoint);
-	int64_t end = clock_mono_ns() + client->timeout_ns;
-	struct buf all = { 0 };
-	size_t i;
+	enum exit_code last, code = EXIT_UNREACHABLE;
 
-	if (code != EXIT_OK)
-		return code;
-	code = EXIT_UNREACHABLE;
-	for (i = 0; i < endpoint->n_servers; i++) {
+	buf_clear(errors);
+	for (size_t i = 0; i < endpoint->n_servers; i++) {
 		int64_t now = clock_mono_ns(),
 			deadline = now + MAX(end - now, 0) / (int64_t)(endpoint->n_servers - i);
 		const char *server = endpoint->servers[i];
@@ -294,18 +289,40 @@ open_remote(struct client *client, const struct context *endpoint)
 		last = e == OK ? client_handshake(client, deadline) :
 				 client_transport_error(client, &diag);
 		if (last == EXIT_OK)
-			break;
+			return EXIT_OK;
+		*timed_out |= last == EXIT_UNKNOWN || clock_mono_ns() >= deadline - NS_PER_MS;
 		admin_conn_close(&client->link);
 		if (last == EXIT_REFUSED)
 			code = last;
-		buf_printf(&all, "%s%s: %s", i == 0 ? "" : "; ", server,
+		buf_printf(errors, "%s%s: %s", i == 0 ? "" : "; ", server,
 		    buf_cstr(&client->pending_error));
 	}
-	if (i < endpoint->n_servers)
-		code = EXIT_OK;
-	else
-		code = client_error(code, "%s", buf_cstr(&all));
-	buf_fini(&all);
+	return code;
+}
+
+/* A frozen controller accepts connections and never responds. A first round therefore gives each
+ * server only about as long as the election that would replace it. kubectl starts too slowly
+ * for that. */
+static enum exit_code
+open_remote(struct client *client, const struct context *endpoint)
+{
+	bool uses_tls = context_tls_server(endpoint) != NULL, timed_out = false;
+	enum exit_code code = uses_tls ? load_credentials(client, endpoint) : EXIT_OK;
+	int64_t first_round_ns = MIN((int64_t)endpoint->n_servers * NS_PER_S,
+	    client->timeout_ns / 3);
+	int64_t start = clock_mono_ns();
+	struct buf errors = { 0 };
+
+	if (code != EXIT_OK)
+		return code;
+	if (uses_tls)
+		code = try_servers(client, endpoint, start + first_round_ns, &errors, &timed_out);
+	if (!uses_tls || (code != EXIT_OK && timed_out))
+		code = try_servers(client, endpoint, start + client->timeout_ns, &errors,
+		    &timed_out);
+	if (code != EXIT_OK)
+		code = client_error(code, "%s", buf_cstr(&errors));
+	buf_fini(&errors);
 	return code;
 }
 

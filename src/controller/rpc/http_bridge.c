@@ -32,10 +32,13 @@ struct wire_message
 request_build_message(struct arena *arena, const char *command, struct value args,
     unsigned timeout_ms)
 {
+	/* With a client ID, a write can be sent again after a leader change. */
+	const char *client = arena_printf(arena, "%016llx", (unsigned long long)rng_os_u64());
+
 	return (struct wire_message){ .type = WIRE_REQUEST,
 		.fields = wire_object(arena,
 		    WIRE_FIELDS(request, .id = value_int(1), .cmd = value_string_c(command),
-			.args = args,
+			.args = args, .client = value_string_c(client), .seq = value_int(1),
 			.timeout_ms = timeout_ms == 0 ? VALUE_UNDEF : value_int(timeout_ms))) };
 }
 

@@ -116,6 +116,13 @@ report_role(struct cluster *cluster)
 	cluster->reported.term = term;
 	cluster->reported.leader = leader;
 	cluster->ops->on_role(role, term, leader, cluster->data);
+	if (leader == 0 || leader == cluster->last_leader)
+		return;
+	/* A leader that froze has been silent for about an election timeout, and keeps its
+	 * connections open. One that has handed over still responds. */
+	peers_expire_if_silent(cluster->peers, cluster->last_leader,
+	    cluster->options.election_timeout_ms / 2);
+	cluster->last_leader = leader;
 }
 
 struct ready { /* tracks the no-op through the apply queue */

@@ -208,7 +208,7 @@ uint64_t cluster_term(const struct cluster *cluster);
 /* Sends a request, which must not start with a NUL, to another member. Returns
  * ERR_NOTFOUND for an unknown id, ERR_CLOSED without a connection, ERR_BUSY or
  * ERR_LIMIT, and then does not call `done`. `done` gets ERR_TIMEOUT, meaning an
- * unknown outcome, on a timeout or disconnect. */
+ * unknown outcome, on a timeout or disconnect, or when a silent leader is replaced. */
 MUST_CHECK enum err cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
     size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data);
 /* Sends the response, if the requester is still connected, and frees `reply`. */

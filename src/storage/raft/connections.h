@@ -76,6 +76,8 @@ void peers_run_callbacks(struct peers *peers);
 /* Sends a request to a peer, as described for cluster_request(). */
 MUST_CHECK enum err peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
     unsigned timeout_ms, cluster_response_fn *done, void *data);
+/* Fails the requests to a peer with ERR_TIMEOUT, if it has sent nothing for `silence_ms`. */
+void peers_expire_if_silent(struct peers *peers, uint64_t id, unsigned silence_ms);
 /* Gets the first status that each peer sent to this process, and returns their
  * number. */
 size_t peers_first_statuses(const struct peers *peers,

@@ -101,6 +101,7 @@ struct cluster {
 		enum cluster_role role;
 		uint64_t term, leader;
 	} reported;
+	uint64_t last_leader; /* the latest known one, also during an election */
 	struct { /* background write of the peers' acknowledged indexes */
 		uv_work_t work;
 		struct member copy;

@@ -325,6 +325,15 @@ peer_expire(struct peer *peer, uint64_t now_ms)
 }
 
 void
+peers_expire_if_silent(struct peers *peers, uint64_t id, unsigned silence_ms)
+{
+	struct peer *peer = peers_get(peers, id);
+
+	if (peer != NULL && uv_now(peers->loop) - peer->contact_ms >= silence_ms)
+		peer_expire(peer, UINT64_MAX);
+}
+
+void
 conn_handle_fragment(struct conn *conn, enum frame_kind kind, unsigned flags,
     const unsigned char *bytes, size_t len)
 {
