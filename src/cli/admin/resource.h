@@ -60,6 +60,8 @@ struct resource_options {
 	{ "until", 0, OPTION_UNTIL, AT(override_ns), "TIME", \
 	    "Expire the override at this time, such as 18:00 (UTC) or 2026-01-31T18:00:00+01:00", \
 	    NULL }, \
+	{ "force", 0, OPTION_FLAG, AT(force), NULL, \
+	    "Replace an emergency stop of this scope even if it would last longer", NULL }, \
 	OPTIONS_RELEASE
 /* clang-format on */
 

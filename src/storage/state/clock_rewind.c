@@ -147,7 +147,7 @@ stops_rewind(struct apply *a, const struct args_rewind_clock *r)
 
 		row_override_read(rows.items[i], &stop);
 		if (stop.time > r->to)
-			e = stop_put(a, stop.key, shift_times(a, r, stop.raw), &result);
+			e = stop_put(a, stop.key, shift_times(a, r, stop.raw), true, &result);
 	}
 	return e;
 }

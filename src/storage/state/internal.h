@@ -299,9 +299,10 @@ MUST_CHECK enum err stop_list(struct store_txn *txn, struct str region, struct a
 /* Sets the field `stop` of an object's row, if one covers it. Never store the result. */
 MUST_CHECK enum err stop_add_to_object(struct store_txn *txn, struct arena *arena,
     struct value *row, struct diag *diag);
-/* Starts or replaces a stop. Returns ERR_NOTFOUND for an unknown region, or ERR_LIMIT. */
+/* Starts or replaces a stop. One that ends later is kept, with a warning, unless `may_shorten`.
+ * Returns ERR_NOTFOUND for an unknown region, or ERR_LIMIT. */
 MUST_CHECK enum err stop_put(struct apply *a, struct str key, struct value override,
-    struct value *ret);
+    bool may_shorten, struct value *ret);
 /* Ends a stop. If there is none with this key, returns ERR_NOTFOUND, or ERR_REFUSED while a
  * wider one covers it. */
 MUST_CHECK enum err stop_end(struct apply *a, struct str key, struct value *ret);

@@ -448,7 +448,8 @@ apply_override_target(struct apply *a, const struct state_command *c, struct val
 
 	args_override_target_read(c->args, &args);
 	if (stop_is_key(args.key))
-		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), ret);
+		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), args.force,
+		    ret);
 	e = object_get(a, args.key, ROW_TARGET, &o);
 	if (e != OK)
 		return e;
@@ -565,7 +566,8 @@ apply_override_circuit(struct apply *a, const struct state_command *c, struct va
 
 	args_override_circuit_read(c->args, &args);
 	if (stop_is_key(args.key))
-		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), ret);
+		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), args.force,
+		    ret);
 	e = object_get(a, args.key, ROW_CIRCUIT, &o);
 	if (e != OK)
 		return e;

@@ -256,13 +256,15 @@ build_result(struct apply *a, struct str key, uint64_t n_objects, struct value s
 }
 
 enum err
-stop_put(struct apply *a, struct str key, struct value override, struct value *ret)
+stop_put(struct apply *a, struct str key, struct value override, bool may_shorten,
+    struct value *ret)
 {
-	const struct value stop = ROW_REWRITE(a->arena, override, override,
-	    .key = value_string(key));
+	struct value stop = ROW_REWRITE(a->arena, override, override, .key = value_string(key));
 	const struct state_key scope = state_path_scope(key);
 	const struct store_key stored = key_from_stop(key);
-	struct value previous;
+	struct value previous = VALUE_UNDEF;
+	struct row_override current, requested;
+	const char *warning = "";
 	uint64_t n = 0;
 	enum err e = scope_count_objects(a, stop_kind(key), &scope, &n);
 
@@ -270,6 +272,14 @@ stop_put(struct apply *a, struct str key, struct value override, struct value *r
 		e = stop_get(a->txn, key, a->arena, &previous, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = admit(a, key, n);
+	row_override_read(previous, &current);
+	row_override_read(stop, &requested);
+	if (current.known && current.until > requested.until && !may_shorten) {
+		stop = previous; /* It is published again, for the agents to acknowledge. */
+		warning = arena_printf(a->arena,
+		    "the stop by " STR_FMT " lasts longer, and is kept: add --force to shorten it",
+		    STR_ARG(current.user));
+	}
 	if (e == OK)
 		e = row_put(a->txn, STORE_STOP, &stored, stop, a->diag);
 	if (e != OK)
@@ -277,6 +287,7 @@ stop_put(struct apply *a, struct str key, struct value override, struct value *r
 	publish(a, key);
 	/* Results are cached for retries, so they omit the note. */
 	*ret = build_result(a, key, n, ROW_REWRITE(a->arena, stop, override, .note = VALUE_NIL));
+	*ret = result_with_warning(a, *ret, warning);
 	return OK;
 }
 

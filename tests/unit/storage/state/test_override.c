@@ -301,6 +301,30 @@ TEST(stop_covers_its_scope_and_writes_no_object)
 	assert_true(value_eq(target(f), before));
 }
 
+/* Starts a stop of all targets, and returns the duration of the one that is then in force, or 0. */
+static int64_t
+stop_for_s(struct fixture *f, const char *args)
+{
+	struct row_override stop;
+
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, ALL_TARGETS, args));
+	row_override_read(stop_of(f, CHECKOUT), &stop);
+	return stop.until == INT64_MAX ? 0 : (stop.until - stop.time) / NS_PER_S;
+}
+
+TEST(second_stop_shortens_the_first_only_by_force)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 1, 10);
+	assert_int_equal(stop_for_s(f, ",\"for_ns\":600000000000"), 600);
+	assert_int_equal(stop_for_s(f, ",\"for_ns\":60000000000"), 600);
+	assert_int_equal(wire_get(f->results->items[0].value, "warnings").len, 1);
+	assert_int_equal(stop_for_s(f, ""), 0);
+	assert_int_equal(stop_for_s(f, ",\"for_ns\":60000000000"), 0);
+	assert_int_equal(stop_for_s(f, ",\"for_ns\":60000000000,\"force\":true"), 60);
+}
+
 TEST(decision_applies_only_under_its_stop)
 {
 	struct fixture *f = *state;
