@@ -410,7 +410,8 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 	    &(struct plugin_request){ .method = "scale",
 		.members = value_merge(arena, own,
 		    scale_input(target, target->latest.desired, arena)),
-		.until_ns = write_deadline_ns(run),
+		.until_ns = run->until_ns,
+		.deadline_ns = write_deadline_ns(run),
 		.timeout_ms = run->timeout_ms,
 		.done = on_scaled,
 		.owner = target });

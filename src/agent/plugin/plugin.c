@@ -165,19 +165,19 @@ send_call(struct plugin_call *call)
 	const struct plugin_request *request = &call->request;
 	/* In this order, a stall between the clocks makes the deadline earlier. */
 	int64_t wall_ns = clock_wall_ns();
-	int64_t left_ns = request->until_ns - clock_boot_ns();
+	int64_t left_ns = request->deadline_ns - clock_boot_ns();
 	struct buf line = { 0 };
 
 	value_to_json(value_merge(call->arena, request->members,
 			  OBJECT(call->arena, { "id", wire_u64(call->arena, call->id) },
 			      { "method", value_string_c(request->method) },
 			      { "deadline",
-				  request->until_ns == 0 ?
+				  request->deadline_ns == 0 ?
 				      VALUE_UNDEF :
 				      value_decimal((wall_ns + left_ns) / NS_PER_MS, 3) })),
 	    JSON_COMPACT, &line);
 	buf_add_byte(&line, '\n');
-	if (request->until_ns != 0 && left_ns <= 0)
+	if (request->until_ns != 0 && clock_boot_ns() >= request->until_ns)
 		fail_call(call, ERR_CANCELLED, "the request expired before it was sent");
 	else if (line.len > PLUGIN_LINE_MAX)
 		fail_call(call, ERR_REFUSED, "the request is longer than 1 MiB");

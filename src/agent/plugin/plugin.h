@@ -18,9 +18,9 @@ typedef void plugin_fn(void *owner, const struct plugin_response *response);
 struct plugin_request {
 	const char *method; /* A string literal. */
 	struct value members; /* An object without `id` and `method`. It is copied. */
-	/* For a write, the time (clock_boot_ns) after which it must not start; otherwise 0. The
-	 * plugin receives it as `deadline`. */
-	int64_t until_ns;
+	/* Both times are of clock_boot_ns(), and 0 means none. */
+	int64_t until_ns; /* A request that is not sent by then fails with ERR_CANCELLED. */
+	int64_t deadline_ns; /* The plugin receives it as `deadline`. */
 	uint64_t timeout_ms; /* 0 selects hook-timeout. */
 	plugin_fn *done;
 	void *owner;
