@@ -148,7 +148,9 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/sync/feed_choice.c \
 	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \
+	src/agent/sync/requests.c \
 	src/agent/sync/subscription.c \
+	src/agent/sync/subscription.h \
 	src/agent/sync/sync.c \
 	src/agent/sync/sync.h \
 	src/agent/sync/waker.c

@@ -16,7 +16,8 @@
  *     busy within a few seconds. A newer decision does not wait for either.
  *  5. No run starts without the lease: the cached row names this agent, and the leader
  *     confirmed that for a request sent less than WIRE_LEASE_GIVE_UP_MS ago, including
- *     time in suspend. The child process checks the deadline again just before exec,
+ *     time in suspend, at a revision that the agent has applied.
+ *     The child process checks the deadline again just before exec,
  *     because the agent may have stalled; a plugin receives it. Under a new lease the
  *     journal proves nothing, and the row records what other holders applied.
  *  6. A desired count is never reported as observed, and an old observation is never
@@ -129,11 +130,15 @@ bool actuator_has_new_claims(const struct actuator *actuator);
  * had ended by then. The next holder need not wait for such a lease to expire. */
 uint64_t actuator_settled_revision(const struct actuator *actuator);
 
+/* Returns the state cache's revision at the last actuator_refresh(). */
+uint64_t actuator_revision(const struct actuator *actuator);
+
 /* Returns the number of leases that are confirmed now. */
 size_t actuator_count_leases(const struct actuator *actuator);
 
 /* Extends the leases that the leader confirmed for a request sent at `requested_ns`
- * (clock_boot_ns), and starts the runs that waited for them. */
+ * (clock_boot_ns), and starts the runs that waited for them. actuator_revision() must have
+ * reached the revision that the confirmation names. */
 void actuator_confirm_leases(struct actuator *actuator, struct value leases, int64_t requested_ns);
 
 /* Observes all targets in the next loop iteration, and then at this interval. */

@@ -88,6 +88,12 @@ actuator_settled_revision(const struct actuator *actuator)
 	return actuator->revision;
 }
 
+uint64_t
+actuator_revision(const struct actuator *actuator)
+{
+	return actuator->revision;
+}
+
 size_t
 actuator_count_leases(const struct actuator *actuator)
 {

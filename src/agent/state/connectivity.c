@@ -17,7 +17,7 @@ enum {
 struct connectivity {
 	const struct agent_runtime *runtime;
 	/* Monotonic. `logged_ns` is 0 unless an outage was logged. */
-	int64_t heartbeat_ns, logged_ns;
+	int64_t contact_ns, logged_ns;
 	int64_t leader_seen_ns; /* The last time at which a leader certainly existed (monotonic). */
 	int64_t leader_ms; /* From the last heartbeat; -1 if unknown. */
 	int64_t id_lease_until_ns; /* End of the lease on the agent ID (clock_boot_ns). */
@@ -29,7 +29,7 @@ struct connectivity {
 static int64_t
 silence_s(const struct connectivity *connectivity)
 {
-	return (clock_mono_ns() - connectivity->heartbeat_ns) / NS_PER_S;
+	return (clock_mono_ns() - connectivity->contact_ns) / NS_PER_S;
 }
 
 static const char *
@@ -147,19 +147,25 @@ connectivity_set_active(struct connectivity *connectivity, bool active)
 /* -- Heartbeats ------------------------------------------------------------- */
 
 void
-connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms)
+connectivity_on_data(struct connectivity *connectivity, int64_t at_ns)
 {
-	int64_t now_ns = clock_mono_ns();
-
+	if (at_ns <= connectivity->contact_ns)
+		return;
 	if (connectivity->logged_ns != 0)
 		log_info("a controller is responding again: silence=%llds",
-		    (long long)((now_ns - connectivity->heartbeat_ns) / NS_PER_S));
+		    (long long)((at_ns - connectivity->contact_ns) / NS_PER_S));
 	connectivity->logged_ns = 0;
-	connectivity->heartbeat_ns = now_ns;
-	connectivity->leader_ms = leader_ms;
-	if (leader_ms >= 0)
+	connectivity->contact_ns = at_ns;
+	if (connectivity->leader_ms >= 0)
 		connectivity->leader_seen_ns = MAX(connectivity->leader_seen_ns,
-		    now_ns - MIN(leader_ms, INT32_MAX) * NS_PER_MS);
+		    at_ns - MIN(connectivity->leader_ms, INT32_MAX) * NS_PER_MS);
+}
+
+void
+connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms)
+{
+	connectivity->leader_ms = leader_ms;
+	connectivity_on_data(connectivity, clock_mono_ns());
 }
 
 void
@@ -199,10 +205,10 @@ connectivity_new(const struct agent_runtime *runtime)
 	struct connectivity *connectivity = mem_zalloc(sizeof(*connectivity));
 
 	connectivity->runtime = runtime;
-	connectivity->heartbeat_ns = clock_mono_ns();
+	connectivity->contact_ns = clock_mono_ns();
 	connectivity->leader_ms = -1;
 	/* The cached state stays valid while the agent looks for a controller. */
-	connectivity->leader_seen_ns = connectivity->heartbeat_ns;
+	connectivity->leader_seen_ns = connectivity->contact_ns;
 	return connectivity;
 }
 

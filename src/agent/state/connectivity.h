@@ -53,6 +53,10 @@ void connectivity_on_dial(struct connectivity *connectivity);
 /* Records a heartbeat from a controller that reached the leader `leader_ms` ago. */
 void connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms);
 
+/* Records other data that arrived at `at_ns` (monotonic). It counts as a repetition of the last
+ * heartbeat, because the next one may be waiting behind it. */
+void connectivity_on_data(struct connectivity *connectivity, int64_t at_ns);
+
 /* Records the leader's response to a lease request that was sent at `requested_ns`
  * (clock_boot_ns). `taken` means that another process holds the ID. */
 void connectivity_on_id_lease(struct connectivity *connectivity, bool taken, int64_t requested_ns);

@@ -238,6 +238,9 @@ handle_response(struct check_in_peer *peer, struct arena *arena, const struct wi
 	    STR_ARG(msg->cluster)));
 	if (!is_foreign(peer))
 		set_members(sync, msg->members);
+	if (!is_foreign(peer) && msg->revision != UINT64_MAX)
+		subscription_on_leader_revision(sync, (size_t)(peer - sync->check_in->peers),
+		    msg->revision);
 	if (sync->runtime->pki != NULL && value_defined(msg->revoked)) {
 		if (msg->revoked.len <= REVOKED_MAX / 2 && pki_deny_list_is_valid(msg->revoked))
 			merge_revoked(sync, arena, msg->revoked);
@@ -291,7 +294,7 @@ describe_refusal(const struct agent_sync *sync, struct arena *arena, const char 
 }
 
 void
-check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection)
+check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection, bool urgent)
 {
 	struct check_in_peer *peers = sync->check_in->peers;
 	struct arena *arena = arena_new();
@@ -300,6 +303,8 @@ check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection)
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++) {
 		struct buf bytes = { 0 };
 
+		if (urgent)
+			peers[i].due_ns = now_ns;
 		if (peers[i].pending || now_ns < peers[i].due_ns)
 			continue;
 		peers[i].due_ns = now_ns + CHECK_IN_INTERVAL_MS * NS_PER_MS;
@@ -317,7 +322,7 @@ check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection)
 			    .refusal = describe_refusal(sync, arena, rejection)),
 			STR(""), &bytes, NULL) == OK;
 		if (peers[i].pending)
-			reporter_check_in(sync, i, buf_str(&bytes), on_response, &peers[i]);
+			reporter_check_in(sync, i, buf_str(&bytes), urgent, on_response, &peers[i]);
 		buf_fini(&bytes);
 	}
 	arena_free(arena);

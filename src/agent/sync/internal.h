@@ -35,9 +35,9 @@ void check_in_open(struct agent_sync *sync);
 /* Frees the state, after the report sockets have been closed. */
 void check_in_close(struct agent_sync *sync);
 
-/* Sends the check-ins that are due. `followed` is the index of the subscription's
- * controller, and `rejection` the reason for rejecting its last update, or NULL. */
-void check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection);
+/* Sends the check-ins that are due, or all at once if `urgent`. `followed` is the index of the
+ * subscription's controller, and `rejection` the reason for rejecting its last update, or NULL. */
+void check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection, bool urgent);
 
 /* Returns true if a revoked member may have sent the cached state, and the controller
  * with this index can replace it. */
@@ -116,9 +116,9 @@ void reporter_close(struct agent_sync *sync);
 /* Dials all report sockets again. Queued reports are kept. */
 void reporter_dial(struct agent_sync *sync);
 
-/* Sends a check-in to the controller with this index, with or after the next report. The
- * previous one must have had its response. */
-void reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes,
+/* Sends a check-in to the controller with this index, with or after the next report unless it is
+ * `urgent`. The previous one must have had its response. */
+void reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes, bool urgent,
     sp_message_fn *on_response, void *arg);
 
 /* Returns the status of the report connection to the controller with this index. */
@@ -149,6 +149,9 @@ void subscription_close(struct agent_sync *sync);
 
 /* Dials the current controller again. */
 void subscription_redial(struct agent_sync *sync);
+
+/* Handles the region's latest revision, according to the leader at the index `controller`. */
+void subscription_on_leader_revision(struct agent_sync *sync, size_t controller, uint64_t revision);
 
 /* Returns true if the cached state may lack committed changes: the agent is catching up, has
  * rejected an update, or receives no heartbeats that vouch for a leader. */

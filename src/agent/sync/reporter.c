@@ -85,7 +85,7 @@ flush_check_in(struct report_queue *queue)
 }
 
 void
-reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes,
+reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes, bool urgent,
     sp_message_fn *on_response, void *arg)
 {
 	struct report_queue *queue = &sync->reporter->queues[controller];
@@ -93,6 +93,8 @@ reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes,
 	buf_add_str(&queue->check_in, bytes);
 	queue->on_checked_in = on_response;
 	queue->check_in_arg = arg;
+	if (urgent)
+		flush_check_in(queue);
 }
 
 static void

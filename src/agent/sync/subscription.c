@@ -1,6 +1,5 @@
 /* Subscription to one controller's change feed, with gap detection, catch-up
- * and failover. It also sends the agent's other requests: registration,
- * acknowledgments, leases, downloads and certificate renewal.
+ * and failover. requests.c has the other requests to that controller.
  *
  *   dial --> SYNCING --caught up--> READY --gap--> SYNCING
  *
@@ -9,9 +8,9 @@
  * hints: (timeline, revision) is authoritative, and missing changes are
  * requested.
  *
- * Requests never time out. nng resends them to whichever controller is dialed,
- * and they are idempotent. At most one request of each kind is pending, so that
- * those that need a leader cannot crowd out the others.
+ * A feed can also be late without a gap, and its own messages cannot show that. Leases and
+ * check-ins therefore name the leader's revision. If that is overdue, the agent drops the feed's
+ * backlog and catches up, which transfers only the newest value of each row.
  *
  * The agent follows the summary feed until it needs decisions (feed_choice.c). It then
  * stays on the full feed, because each change of feeds costs a snapshot.
@@ -19,78 +18,86 @@
  * Messages from another cluster or an older timeline are ignored and do not
  * count as contact. A cache that has left the cluster's history is reloaded
  * (divergence.c). */
-#include "agent/sync/internal.h"
-#include "regent/version.h"
+#include "agent/sync/subscription.h"
+#include "net/http/gzip.h"
 
 enum {
-	ACK_INTERVAL_S = 5, /* Interval of acknowledgments while nothing changes. */
-	/* The agent registers again after one to two times this interval. */
-	REGISTER_INTERVAL_S = 6 * 3600,
 	FAILOVER_MIN_MS = 1000, /* Minimum time between failovers. */
 	FAILOVER_JITTER_MS = 500,
+	/* One and a half heartbeats. The summary feed may take one to announce a revision. */
+	OVERDUE_MS = 1500,
+	EARLY_BYTES_MAX = 1 << 20, /* Of the publications that are kept during a catch-up. */
 	TIMEOUT_FACTOR_MAX = 4, /* Multiple of controller-timeout. */
 	BACKOFF_ROUNDS_MAX = 3, /* Rounds after which the timeout stops growing. */
-	DUPLICATE_LOG_INTERVAL_S = 600, /* Interval for logging a duplicate agent ID. */
 };
 
-enum subscription_state { STATE_SYNCING, STATE_READY };
-
-/* Kinds of request. At most one of each is pending. */
-enum request_kind {
-	REQUEST_CATCH_UP,
-	REQUEST_REGISTER,
-	REQUEST_ACK,
-	REQUEST_GOODBYE,
-	REQUEST_FETCH,
-	REQUEST_LEASE,
-	REQUEST_CERTIFICATE,
-	REQUEST__COUNT
-};
-_Static_assert((int)REQUEST__COUNT <= (int)SP_REQUESTS_MAX,
-    "every kind of request can be pending at once");
-
-struct request_slot { /* The pending request of one kind. */
-	struct subscription *subscription;
-	void (*on_response)(struct subscription *sub, struct str bytes);
-	bool pending;
-};
-
-struct subscription {
-	struct agent_sync *sync;
-	struct sp_client *feed, *rpc;
-	enum subscription_state state;
-	size_t controller; /* Index into the runtime's `controllers`. */
-	int64_t dialed_ns, heartbeat_ns; /* Both are monotonic. */
-	bool has_region_stream; /* The last heartbeat was for this region's own stream. */
-	struct request_slot requests[REQUEST__COUNT];
-	bool registered, foreign_logged;
-	int64_t registered_ns; /* Time of the last registration request. */
-	uint64_t rejected_revision; /* The revision that failed validation, or 0. */
-	char rejection[DIAG_TEXT_MAX];
-	int64_t lease_requested_ns; /* When the pending lease request was sent (clock_boot_ns). */
-	bool renewal_is_due; /* A poll has passed since the leases were last renewed. */
-	bool duplicate_id; /* A controller sees two agents with this ID. */
-	bool awaits_old_lease; /* The previous process's lease on the ID has not expired yet. */
-	int64_t duplicate_logged_ns; /* Monotonic; 0 if never logged. */
-	agent_sync_fn *on_goodbye;
-	void *goodbye_arg;
-	int64_t acked_ns;
-	uint64_t acked; /* The last acknowledged revision. */
-	/* The pages of a catch-up response, collected until the last one arrives. */
-	struct arena *pages_arena;
-	VEC(struct value) changes;
-	size_t pages_bytes;
-	struct value cursor; /* Continuation token for the next page. */
-	bool pages_are_summary; /* The feed for which the last page was requested. */
-	bool reloading; /* The catch-up requests a snapshot, whatever the cache has. */
-	uint64_t reload_revision; /* The cache's revision when that started. */
-	struct divergence divergence;
-	unsigned failovers; /* Failovers since the last contact with a leader. */
-};
-
-/* -- Requests and catch-up -------------------------------------------------- */
+/* -- Catch-up --------------------------------------------------------------- */
 
 static void request_catch_up(struct subscription *sub);
+
+void
+subscription_expect(struct subscription *sub, uint64_t revision)
+{
+	if (sub->expected <= state_cache_revision(sub->sync->cache)) {
+		sub->expected = revision;
+		sub->expected_ns = clock_mono_ns();
+	}
+	/* The revision of a region falls when the region is deleted. */
+	sub->expected = MIN(sub->expected, revision);
+}
+
+/* Returns for how long the cache has lacked a revision that the leader has named. */
+static uint64_t
+lag_ms(const struct subscription *sub)
+{
+	if (sub->expected <= state_cache_revision(sub->sync->cache))
+		return 0;
+	return (uint64_t)((clock_mono_ns() - sub->expected_ns) / NS_PER_MS);
+}
+
+static void
+note_progress(struct subscription *sub, int64_t at_ns)
+{
+	sub->progress_ns = MAX(sub->progress_ns, at_ns);
+	connectivity_on_data(sub->sync->connectivity, at_ns);
+}
+
+static void
+check_in(struct subscription *sub, bool urgent)
+{
+	check_in_poll(sub->sync, sub->controller,
+	    sub->rejected_revision == 0 ? NULL : sub->rejection, urgent);
+}
+
+/* The operator's command waits until the leader knows that this agent has the stop. */
+static void
+acknowledge_stops(struct subscription *sub, struct value changes)
+{
+	for (uint32_t i = 0; i < changes.len; i++) {
+		struct wire_change change;
+
+		wire_change_read(changes.items[i], &change);
+		if (str_eq_c(change.kind, "stop")) {
+			check_in(sub, true);
+			return;
+		}
+	}
+}
+
+static void
+dial_feed(struct subscription *sub)
+{
+	sub->feed_is_paused = false;
+	sp_client_dial(sub->feed, sub->sync->runtime->controllers[sub->controller]);
+}
+
+/* Frees the link for the catch-up. Closing the connection also drops what is queued on it. */
+static void
+pause_feed(struct subscription *sub)
+{
+	sub->feed_is_paused = true;
+	sp_client_disconnect(sub->feed);
+}
 
 static void
 discard_pages(struct subscription *sub)
@@ -99,39 +106,11 @@ discard_pages(struct subscription *sub)
 	sub->pages_arena = NULL;
 	sub->changes.items = NULL;
 	sub->changes.n = sub->changes.cap = 0;
-	sub->pages_bytes = 0;
+	sub->early.items = NULL;
+	sub->early.n = sub->early.cap = 0;
+	sub->pages_bytes = sub->early_bytes = 0;
 	sub->cursor = VALUE_UNDEF;
 	sub->reloading = false;
-}
-
-static void
-dispatch_response(void *arg, struct str bytes)
-{
-	struct request_slot *slot = arg;
-
-	slot->pending = false;
-	slot->on_response(slot->subscription, bytes);
-}
-
-static void
-send_request(struct subscription *sub, enum request_kind kind, enum wire_type type,
-    const struct wire_field fields[],
-    void (*on_response)(struct subscription *sub, struct str bytes))
-{
-	struct request_slot *slot = &sub->requests[kind];
-	struct buf bytes = { 0 };
-	struct diag diag = { 0 };
-
-	if (slot->pending)
-		return;
-	slot->subscription = sub;
-	slot->on_response = on_response;
-	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) != OK)
-		log_error("cannot encode a request: error=%s", diag.text);
-	else
-		slot->pending = sp_client_request(sub->rpc, buf_str(&bytes), dispatch_response,
-				    slot) == OK;
-	buf_fini(&bytes);
 }
 
 static void
@@ -177,7 +156,7 @@ upgrade_feed(struct subscription *sub)
 	    !feed_needs_decisions(runtime->config, sub->sync->cache))
 		return;
 	select_feed(sub, false);
-	sp_client_dial(sub->feed, runtime->controllers[sub->controller]);
+	dial_feed(sub);
 	discard_pages(sub);
 	request_catch_up(sub);
 }
@@ -191,6 +170,22 @@ finish_reload(struct agent_sync *sync)
 	actuator_refresh(sync->actuator); /* `on_change` may have deferred it. */
 	actuator_rewind(sync->actuator);
 	divergence_on_snapshot(&sync->subscription->divergence, clock_mono_ns());
+}
+
+/* Applies the publications that continue a catch-up. Without them, the next one would show
+ * another gap for as long as the changes go on. After an invalid one, that gap leads to its
+ * rejection. */
+static void
+apply_early(struct subscription *sub)
+{
+	for (size_t i = 0; i < sub->early.n; i++) {
+		const struct wire_publish *early = &sub->early.items[i];
+		struct diag diag = { 0 };
+
+		if (state_cache_apply_changes(sub->sync->cache, early->timeline, early->previous,
+			early->revision, early->changes, &diag) == STATE_CACHE_APPLIED)
+			acknowledge_stops(sub, early->changes);
+	}
 }
 
 /* Applies the collected pages of a complete catch-up response. */
@@ -216,6 +211,14 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	    &diag)) {
 	case STATE_CACHE_APPLIED:
 		sub->rejected_revision = 0;
+		if (decoded->snapshot) { /* Earlier revisions may belong to another history. */
+			sub->expected = 0;
+			requests_drop_confirmation(sub);
+		}
+		/* After a rewind, kept publications may be from the replaced history. */
+		if (!rewind)
+			apply_early(sub);
+		acknowledge_stops(sub, value_array(sub->changes.items, sub->changes.n));
 		mark_ready(sub);
 		upgrade_feed(sub);
 		waker_refresh(sync);
@@ -236,10 +239,24 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	discard_pages(sub);
 }
 
-static struct str
-reason_or_default(struct str text)
+/* Decodes the changes of a page that has them as its body. */
+static enum err
+decompress_changes(struct subscription *sub, struct str body, struct value *ret, struct diag *diag)
 {
-	return text.p != NULL ? text : STR("no reason given");
+	const struct msgpack_limits limits = {
+		.bytes = WIRE_AGENT_MAX, .depth = WIRE_DEPTH_MAX, .items = WIRE_ITEMS_MAX
+	};
+	struct buf bytes = { 0 };
+	enum err e = gzip_decompress(body, WIRE_AGENT_MAX, &bytes, diag);
+
+	sub->pages_bytes += bytes.len;
+	if (e == OK)
+		e = value_from_msgpack(sub->pages_arena, buf_move(sub->pages_arena, &bytes),
+		    &limits, ret, diag);
+	buf_fini(&bytes);
+	if (e == OK && ret->tag != VALUE_ARRAY)
+		return err_set(diag, ERR_INVAL, "the changes are not a list");
+	return e;
 }
 
 /* Collects one page of a catch-up response. Returns false if it is unusable. */
@@ -267,7 +284,12 @@ collect_page(struct subscription *sub, struct str bytes, struct wire_caught_up *
 	}
 	if (state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return false;
-	sub->pages_bytes += bytes.len;
+	if (message.body.len != 0 &&
+	    decompress_changes(sub, message.body, &decoded->changes, &diag) != OK) {
+		log_warn("invalid catch-up response: error=%s", diag.text);
+		return false;
+	}
+	sub->pages_bytes += bytes.len - message.body.len;
 	if (sub->pages_bytes > STATE_CACHE_BYTES_MAX) {
 		err_set(&diag, ERR_LIMIT, "the region's state exceeds %d bytes",
 		    STATE_CACHE_BYTES_MAX);
@@ -278,6 +300,14 @@ collect_page(struct subscription *sub, struct str bytes, struct wire_caught_up *
 		avec_push(sub->pages_arena, &sub->changes, decoded->changes.items[i]);
 	sub->cursor = decoded->cursor;
 	return true;
+}
+
+/* Returns true if the controller has an overdue revision that its feed has not even mentioned. */
+static bool
+is_ahead_of_feed(const struct subscription *sub, const struct wire_caught_up *page)
+{
+	return sp_client_status(sub->feed)->connected && lag_ms(sub) > OVERDUE_MS &&
+	    page->revision >= sub->expected && sub->feed_revision < sub->expected;
 }
 
 static void
@@ -293,10 +323,19 @@ on_caught_up(struct subscription *sub, struct str bytes)
 		if (!str_eq_c(decoded.code, err_name(ERR_BUSY)))
 			discard_pages(sub);
 	} else if (value_defined(decoded.cursor)) {
+		note_progress(sub, clock_mono_ns());
+		/* Later pages repeat what the feed delivers meanwhile. If that is a notable
+		 * part of the traffic, it may keep the catch-up from ever ending. */
+		if (sub->early_bytes > sub->pages_bytes / 4 || is_ahead_of_feed(sub, &decoded))
+			pause_feed(sub);
 		request_catch_up(sub);
 	} else {
+		if (is_ahead_of_feed(sub, &decoded))
+			pause_feed(sub);
 		apply_catch_up(sub, &decoded);
 	}
+	if (sub->feed_is_paused && !sub->requests[REQUEST_CATCH_UP].pending)
+		dial_feed(sub);
 }
 
 static void
@@ -311,12 +350,14 @@ request_catch_up(struct subscription *sub)
 	    .region = value_string_c(sync->runtime->config->region),
 	    .timeline = wire_u64(arena, whole ? 0 : state_cache_timeline(sync->cache)),
 	    .revision = wire_u64(arena, whole ? 0 : state_cache_revision(sync->cache)),
-	    .cursor = sub->cursor, .summary = value_bool(summary));
+	    .cursor = sub->cursor, .summary = value_bool(summary),
+	    .bytes = wire_u64(arena, sub->requests[REQUEST_CATCH_UP].part_bytes),
+	    .gzip = value_bool(true));
 
 	if (!sub->requests[REQUEST_CATCH_UP].pending)
 		sub->pages_are_summary = summary;
 	sub->state = STATE_SYNCING;
-	send_request(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
+	requests_send(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
 	arena_free(arena);
 }
 
@@ -337,262 +378,6 @@ poll_reload(struct subscription *sub)
 	request_catch_up(sub);
 }
 
-/* -- Registration and acknowledgments --------------------------------------- */
-
-static void
-on_registered(struct subscription *sub, struct str bytes)
-{
-	struct arena *arena = arena_new();
-	struct wire_message message;
-	struct wire_enrolled decoded;
-	struct diag diag = { 0 };
-
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
-	    message.type == WIRE_ENROLLED) {
-		wire_enrolled_read(message.fields, &decoded);
-		sub->registered = str_eq_c(decoded.code, "OK");
-		if (!sub->registered)
-			log_info("cannot register yet: error=" STR_FMT,
-			    STR_ARG(reason_or_default(decoded.text)));
-	}
-	arena_free(arena);
-	agent_sync_claim_leases(sub->sync);
-}
-
-static void
-request_registration(struct subscription *sub)
-{
-	struct agent_sync *sync = sub->sync;
-	struct arena *arena = arena_new();
-	const struct wire_field *fields = WIRE_FIELDS(enroll,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .region = value_string_c(sync->runtime->config->region),
-	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .program = value_string_c("regent-agent " REGENT_VERSION),
-	    .labels = agent_labels(sync->runtime->config, arena),
-	    .actuates = actuator_can_scale(sync->actuator) ? actuator_scope(sync->actuator, arena) :
-							     VALUE_UNDEF);
-
-	sub->registered_ns = clock_mono_ns();
-	send_request(sub, REQUEST_REGISTER, WIRE_ENROLL, fields, on_registered);
-	arena_free(arena);
-}
-
-static void
-set_duplicate_id(struct subscription *sub, bool duplicate)
-{
-	int64_t now_ns = clock_mono_ns();
-
-	sub->duplicate_id = duplicate;
-	if (!duplicate ||
-	    (sub->duplicate_logged_ns != 0 &&
-		now_ns - sub->duplicate_logged_ns < DUPLICATE_LOG_INTERVAL_S * NS_PER_S))
-		return;
-	sub->duplicate_logged_ns = now_ns;
-	log_error("another agent has the same ID; give each its own --id: agent=%s scaling=%s",
-	    sub->sync->runtime->config->id,
-	    !connectivity_id_is_taken(sub->sync->connectivity) ? "enabled" : "disabled");
-}
-
-static void
-on_acked(struct subscription *sub, struct str bytes)
-{
-	struct arena *arena = arena_new();
-	struct wire_message message;
-	struct wire_acked decoded;
-
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
-	    message.type == WIRE_ACKED) {
-		wire_acked_read(message.fields, &decoded);
-		set_duplicate_id(sub, decoded.duplicate_id);
-		/* The agent was deleted while running. A response from before its
-		 * registration proves nothing. */
-		if (sub->registered && str_eq_c(decoded.code, err_name(ERR_NOTFOUND)))
-			request_registration(sub);
-	}
-	arena_free(arena);
-}
-
-static void
-on_goodbye_response(struct subscription *sub, struct str bytes)
-{
-	UNUSED(bytes);
-	sub->on_goodbye(sub->goodbye_arg);
-}
-
-static void
-send_ack(struct subscription *sub)
-{
-	struct agent_sync *sync = sub->sync;
-	struct arena *arena = arena_new();
-	const struct wire_field *fields = WIRE_FIELDS(ack,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .region = value_string_c(sync->runtime->config->region),
-	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
-	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-	    .rejected_revision = sub->rejected_revision == 0 ?
-		VALUE_UNDEF :
-		wire_u64(arena, sub->rejected_revision),
-	    .reason = sub->rejected_revision == 0 ? VALUE_UNDEF : value_string_c(sub->rejection));
-
-	send_request(sub, REQUEST_ACK, WIRE_ACK, fields, on_acked);
-	sub->acked_ns = clock_mono_ns();
-	sub->acked = state_cache_revision(sync->cache);
-	arena_free(arena);
-}
-
-void
-agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg)
-{
-	struct arena *arena = arena_new();
-	const struct wire_field *fields = WIRE_FIELDS(bye,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .epoch = wire_u64(arena, sync->runtime->epoch));
-
-	sync->subscription->on_goodbye = on_ack;
-	sync->subscription->goodbye_arg = arg;
-	send_request(sync->subscription, REQUEST_GOODBYE, WIRE_BYE, fields, on_goodbye_response);
-	arena_free(arena);
-}
-
-/* -- Leases ----------------------------------------------------------------- */
-
-/* Records the ID's holder. After a crash the leader must wait for the
- * previous process's lease to expire, which is not a duplicate. */
-static void
-handle_id_lease(struct subscription *sub, bool taken, bool awaits_old_lease)
-{
-	connectivity_on_id_lease(sub->sync->connectivity, taken, sub->lease_requested_ns);
-	if (awaits_old_lease && !sub->awaits_old_lease)
-		log_info("scaling resumes in a few seconds, when the lease of the agent's previous "
-			 "process has expired");
-	sub->awaits_old_lease = awaits_old_lease;
-	if (taken && !awaits_old_lease)
-		set_duplicate_id(sub, true);
-}
-
-static void
-on_leased(struct subscription *sub, struct str bytes)
-{
-	struct arena *arena = arena_new();
-	struct wire_message message;
-	struct wire_leased decoded = { .held_by_duplicate = false };
-	struct diag diag = { 0 };
-
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) != OK ||
-	    message.type != WIRE_LEASED)
-		log_warn("invalid lease response: error=%s", diag.text);
-	else
-		wire_leased_read(message.fields, &decoded);
-	if (str_eq_c(decoded.code, "OK")) {
-		handle_id_lease(sub, decoded.held_by_duplicate, decoded.holder_is_stale);
-		connectivity_set_active(sub->sync->connectivity, decoded.active);
-		actuator_confirm_leases(sub->sync->actuator, decoded.leases,
-		    sub->lease_requested_ns);
-	}
-	arena_free(arena);
-	agent_sync_claim_leases(sub->sync);
-}
-
-bool
-subscription_is_stale(const struct agent_sync *sync)
-{
-	return sync->subscription->state != STATE_READY ||
-	    sync->subscription->rejected_revision != 0 ||
-	    connectivity_is_disconnected(sync->connectivity);
-}
-
-/* Also renews the leases on the agent ID and on targets, if that is due. An agent that can
- * scale does so every second, which makes it a candidate for unassigned targets too. With a
- * stale state it claims nothing, because it may have missed a decision or an emergency stop. */
-void
-agent_sync_claim_leases(struct agent_sync *sync)
-{
-	struct subscription *sub = sync->subscription;
-	struct arena *arena;
-
-	if (!sub->registered || sub->requests[REQUEST_LEASE].pending ||
-	    !actuator_can_scale(sync->actuator) || subscription_is_stale(sync) ||
-	    (!sub->renewal_is_due && !actuator_has_new_claims(sync->actuator)))
-		return;
-	arena = arena_new();
-	sub->lease_requested_ns = clock_boot_ns();
-	send_request(sub, REQUEST_LEASE, WIRE_LEASE,
-	    WIRE_FIELDS(lease, .agent = value_string_c(sync->runtime->config->id),
-		.timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
-		.hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
-		.leases = actuator_lease_claims(sync->actuator, !sub->renewal_is_due, arena),
-		.settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
-		.epoch = wire_u64(arena, sync->runtime->epoch),
-		.active = connectivity_is_active(sync->connectivity) ? value_bool(true) :
-								       VALUE_UNDEF,
-		.exclusive = value_bool(connectivity_owns_id(sync->connectivity))),
-	    on_leased);
-	sub->renewal_is_due = false;
-	arena_free(arena);
-}
-
-/* -- Certificate renewal ---------------------------------------------------- */
-
-static void
-on_certified(struct subscription *sub, struct str bytes)
-{
-	struct arena *arena = arena_new();
-	struct wire_message message;
-	struct wire_certified decoded;
-
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
-	    message.type == WIRE_CERTIFIED) {
-		wire_certified_read(message.fields, &decoded);
-		certificate_renewal_finish(sub->sync, &decoded);
-	}
-	arena_free(arena);
-}
-
-static void
-request_certificate(struct subscription *sub)
-{
-	const struct agent_config *config = sub->sync->runtime->config;
-	struct buf request = { 0 };
-
-	pki_renewal_request(sub->sync->runtime->pki, &request);
-	send_request(sub, REQUEST_CERTIFICATE, WIRE_CERTIFY,
-	    WIRE_FIELDS(certify, .agent = value_string_c(config->id),
-		.request = value_string(buf_str(&request))),
-	    on_certified);
-	buf_fini(&request);
-}
-
-/* -- Bundle downloads ------------------------------------------------------- */
-
-static void
-on_fetched(struct subscription *sub, struct str bytes)
-{
-	struct arena *arena = arena_new();
-	struct wire_message message;
-	struct diag diag = { 0 };
-
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
-	    message.type == WIRE_FETCHED)
-		bundle_cache_on_chunk(sub->sync->bundles, &message);
-	else
-		log_warn("invalid download chunk: error=%s", diag.text);
-	arena_free(arena);
-}
-
-void
-subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset)
-{
-	struct agent_sync *sync = arg;
-	struct arena *arena = arena_new();
-	const struct wire_field *fields = WIRE_FIELDS(fetch,
-	    .agent = value_string_c(sync->runtime->config->id), .sha256 = value_string_c(sha256),
-	    .offset = wire_u64(arena, offset));
-
-	send_request(sync->subscription, REQUEST_FETCH, WIRE_FETCH, fields, on_fetched);
-	arena_free(arena);
-}
-
 /* -- Publications ----------------------------------------------------------- */
 
 /* Requests a catch-up if the controller has something that the cache lacks. */
@@ -604,16 +389,31 @@ handle_revision(struct subscription *sub, uint64_t timeline, uint64_t revision)
 	    revision > state_cache_revision(copy) ||
 	    (revision == state_cache_revision(copy) && state_cache_needs_snapshot(copy));
 
-	if (!newer && sub->state != STATE_READY)
+	if (!newer && sub->state != STATE_READY && lag_ms(sub) <= OVERDUE_MS)
 		mark_ready(sub);
 	/* Do not request a rejected revision again; wait for a newer one. */
 	if (newer && (sub->rejected_revision == 0 || revision != sub->rejected_revision))
 		request_catch_up(sub);
 }
 
+/* Keeps a publication of `size` bytes for apply_early(). */
+static void
+keep_early(struct subscription *sub, struct wire_publish publication, size_t size)
+{
+	sub->early_bytes += size;
+	if (sub->early_bytes > EARLY_BYTES_MAX) {
+		pause_feed(sub);
+		return;
+	}
+	if (sub->pages_arena == NULL)
+		sub->pages_arena = arena_new();
+	publication.changes = value_copy(sub->pages_arena, publication.changes);
+	avec_push(sub->pages_arena, &sub->early, publication);
+}
+
 /* Applies a publication from this region's stream. */
 static void
-handle_changes(struct subscription *sub, const struct wire_publish *decoded)
+handle_changes(struct subscription *sub, const struct wire_publish *decoded, size_t size)
 {
 	struct agent_sync *sync = sub->sync;
 	struct diag diag = { 0 };
@@ -624,6 +424,7 @@ handle_changes(struct subscription *sub, const struct wire_publish *decoded)
 		sub->rejected_revision = 0;
 		metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 		    (double)decoded->revision);
+		acknowledge_stops(sub, decoded->changes);
 		upgrade_feed(sub);
 		waker_refresh(sync);
 		sync->on_change(sync->on_change_arg);
@@ -634,6 +435,8 @@ handle_changes(struct subscription *sub, const struct wire_publish *decoded)
 		metric_add(sync->runtime->metrics, METRIC_FEED_GAPS, NULL, NULL,
 		    !state_cache_needs_snapshot(sync->cache));
 		handle_revision(sub, decoded->timeline, decoded->revision);
+		if (sub->requests[REQUEST_CATCH_UP].pending)
+			keep_early(sub, *decoded, size);
 		break;
 	case STATE_CACHE_REJECTED:
 		reject_revision(sub, decoded->revision, &diag);
@@ -684,7 +487,7 @@ handle_heartbeat(struct subscription *sub, const struct wire_tick *decoded)
 }
 
 static void
-handle_message(struct subscription *sub, const struct wire_message *message)
+handle_message(struct subscription *sub, const struct wire_message *message, size_t size)
 {
 	struct wire_tick decoded; /* A publication has the same fields, except for the member. */
 	struct wire_publish published;
@@ -698,11 +501,14 @@ handle_message(struct subscription *sub, const struct wire_message *message)
 		    clock_mono_ns());
 	if (!is_relevant(sub, &decoded))
 		return;
+	sub->feed_revision = decoded.revision;
 	wire_publish_read(message->fields, &published);
+	if (message->type == WIRE_PUBLISH)
+		note_progress(sub, clock_mono_ns());
 	if (message->type == WIRE_TICK)
 		handle_heartbeat(sub, &decoded);
 	else if (!str_eq_c(decoded.region, "*"))
-		handle_changes(sub, &published);
+		handle_changes(sub, &published, size);
 	else if (!sub->has_region_stream)
 		handle_revision(sub, decoded.timeline, decoded.revision);
 }
@@ -715,7 +521,7 @@ on_publication(void *owner, struct str bytes)
 	struct diag diag = { 0 };
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_FEED, &message, &diag) == OK)
-		handle_message(owner, &message);
+		handle_message(owner, &message, bytes.len);
 	else
 		log_warn("invalid publication: error=%s", diag.text);
 	arena_free(arena);
@@ -729,7 +535,7 @@ subscription_redial(struct agent_sync *sync)
 	struct subscription *sub = sync->subscription;
 	const char *address = sync->runtime->controllers[sub->controller];
 
-	sp_client_dial(sub->feed, address);
+	dial_feed(sub);
 	sp_client_dial(sub->rpc, address);
 	commands_dial(sync, address);
 }
@@ -743,7 +549,7 @@ dial_controller(struct subscription *sub)
 	sub->dialed_ns = sub->heartbeat_ns = clock_mono_ns();
 	connectivity_on_dial(sync->connectivity);
 	sub->registered = sub->foreign_logged = false;
-	sub->rejected_revision = 0;
+	sub->rejected_revision = sub->expected = 0;
 	sub->state = STATE_SYNCING;
 }
 
@@ -782,16 +588,57 @@ failover_timeout_ns(const struct subscription *sub)
 }
 
 static void
-fail_over(struct subscription *sub)
+fail_over(struct subscription *sub, size_t controller)
 {
 	struct agent_sync *sync = sub->sync;
 
-	sub->controller = (sub->controller + 1) % sync->runtime->n_controllers;
+	sub->controller = controller;
 	sub->failovers++;
 	metric_add(sync->runtime->metrics, METRIC_CONTROLLER_CHANGES, NULL, NULL, 1);
 	log_info("failing over to the next controller: address=%s",
 	    sync->runtime->controllers[sub->controller]);
 	dial_controller(sub);
+}
+
+/* Returns true if the heartbeat of a controller that had a leader is overdue. */
+static bool
+has_fallen_silent(const struct subscription *sub)
+{
+	return sub->failovers == 0 && !sub->feed_is_paused &&
+	    connectivity_leader_ms(sub->sync->connectivity) >= 0 &&
+	    clock_mono_ns() - MAX(sub->heartbeat_ns, sub->progress_ns) > OVERDUE_MS * NS_PER_MS;
+}
+
+/* If the cluster goes on without the followed controller, the rest of the timeout would only
+ * delay the changes, which may include an emergency stop. */
+void
+subscription_on_leader_revision(struct agent_sync *sync, size_t controller, uint64_t revision)
+{
+	struct subscription *sub = sync->subscription;
+
+	subscription_expect(sub, revision);
+	if (controller != sub->controller && revision > state_cache_revision(sync->cache) &&
+	    has_fallen_silent(sub)) {
+		fail_over(sub, controller);
+		request_catch_up(sub);
+	}
+}
+
+/* Returns true if the controller is silent, has lost the leader, or lags behind it. */
+static bool
+should_fail_over(const struct subscription *sub, int64_t now_ns)
+{
+	const struct connectivity *connectivity = sub->sync->connectivity;
+	int64_t timeout_ns = failover_timeout_ns(sub);
+
+	/* The first heartbeat may be waiting behind other data. */
+	if (connectivity_leader_ms(connectivity) < 0)
+		return now_ns - MAX(sub->dialed_ns, sub->progress_ns) > timeout_ns;
+	if (!connectivity_has_leader(connectivity))
+		return now_ns - sub->dialed_ns > timeout_ns;
+	/* By now a catch-up has ended without the revision, so the link is not the cause. */
+	return sub->state == STATE_READY && sub->rejected_revision == 0 &&
+	    (int64_t)lag_ms(sub) * NS_PER_MS > timeout_ns;
 }
 
 void
@@ -804,29 +651,28 @@ agent_sync_poll(struct agent_sync *sync)
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		connectivity_set_status(sync->connectivity, i,
 		    i == sub->controller ? sp_client_status(sub->feed) : reporter_status(sync, i));
+	note_progress(sub,
+	    MAX(sp_client_partial_read_ns(sub->feed), sp_client_partial_read_ns(sub->rpc)));
 	connectivity_poll(sync->connectivity);
-	check_in_poll(sync, sub->controller, sub->rejected_revision == 0 ? NULL : sub->rejection);
+	check_in(sub, has_fallen_silent(sub));
 	metric_set(sync->runtime->metrics, METRIC_LEASES, NULL, NULL,
 	    (double)actuator_count_leases(sync->actuator));
-	sub->renewal_is_due = true;
-	if (!connectivity_has_leader(sync->connectivity) &&
-	    now - sub->dialed_ns > failover_timeout_ns(sub)) {
-		fail_over(sub);
+	if (should_fail_over(sub, now)) {
+		fail_over(sub, (sub->controller + 1) % sync->runtime->n_controllers);
 		return;
 	}
 	poll_reload(sub);
-	/* Register periodically, because the controllers remove agents that
-	 * stay away. */
-	if (!sub->registered ||
-	    now - sub->registered_ns > NS_PER_S *
-		    (int64_t)(REGISTER_INTERVAL_S + sync->runtime->epoch % REGISTER_INTERVAL_S))
-		request_registration(sub);
-	agent_sync_claim_leases(sync);
-	if (certificate_renewal_is_due(sync))
-		request_certificate(sub);
-	if (sub->acked != state_cache_revision(sync->cache) ||
-	    now - sub->acked_ns > ACK_INTERVAL_S * NS_PER_S)
-		send_ack(sub);
+	if (lag_ms(sub) > OVERDUE_MS && sub->rejected_revision == 0)
+		request_catch_up(sub);
+	requests_poll(sub);
+}
+
+bool
+subscription_is_stale(const struct agent_sync *sync)
+{
+	return sync->subscription->state != STATE_READY ||
+	    sync->subscription->rejected_revision != 0 ||
+	    connectivity_is_disconnected(sync->connectivity);
 }
 
 bool
@@ -882,6 +728,7 @@ subscription_close(struct agent_sync *sync)
 	sp_client_close(sub->feed);
 	sp_client_close(sub->rpc);
 	discard_pages(sub);
+	requests_drop_confirmation(sub);
 	mem_free(sub);
 	sync->subscription = NULL;
 }

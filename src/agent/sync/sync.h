@@ -31,8 +31,8 @@ void agent_sync_register_again(struct agent_sync *sync);
  * certificate. Call once per second. */
 void agent_sync_poll(struct agent_sync *sync);
 
-/* Asks the leader to confirm the leases that the actuator has not claimed yet, so that
- * they need not wait for the next poll. Call after actuator_refresh(). */
+/* Gives the actuator the leases that waited for its revision, and asks the leader to confirm
+ * those that it has not claimed yet. Call after actuator_refresh(). */
 void agent_sync_claim_leases(struct agent_sync *sync);
 
 /* Flushes the buckets of past seconds to the controllers and the local breakers. With

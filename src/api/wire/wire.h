@@ -104,10 +104,11 @@ MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes, enum wire
  * WIRE_LEASE_SLACK_MS have passed since it last granted one. The grant is later
  * than the request, so network delay does not affect safety.
  *
- * Safety rests on two assumptions. The two clocks must measure these intervals
- * equally to within the slack, which holds for monotonic clocks unless a host
- * is suspended. A deposed leader must notice within two election timeouts,
- * which the leader adds to its wait. */
+ * A renewal names the region's revision, and counts only once the holder has applied it. No
+ * hook therefore starts on a state that is older than WIRE_LEASE_GIVE_UP_MS.
+ *
+ * Safety rests on one assumption: the two clocks measure these intervals equally to within
+ * the slack, which holds for monotonic clocks unless a host is suspended. */
 enum {
 	WIRE_LEASE_GIVE_UP_MS = 5000,
 	WIRE_LEASE_SLACK_MS = 3000,
@@ -116,6 +117,10 @@ enum {
 	WIRE_LEASES_MAX = 5000,
 	WIRE_LEASE_KEY_BYTES_MAX = 640 << 10, /* all keys together */
 };
+
+/* The size of one page of a catch-up, or one chunk of a download. The agent chooses it to suit
+ * its link. The minimum crosses 32 kbit/s before the request is sent again, after 5 s. */
+enum { WIRE_PART_BYTES_MIN = 16 << 10, WIRE_PART_BYTES_MAX = 256 << 10 };
 
 /* Field schemas */
 

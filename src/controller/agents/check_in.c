@@ -1,6 +1,7 @@
 /* Handles the check-in that each agent sends to every controller. The response
  * carries the deny list and the member list, and the request reveals an agent that
- * does not follow this cluster. */
+ * does not follow this cluster. Both name a revision, so the leader learns which agents
+ * have an emergency stop, and an agent learns that its feed is behind. */
 #include <inttypes.h>
 
 #include "controller/agents/server_internal.h"
@@ -59,12 +60,37 @@ find_conflict(const struct agent_server *server, struct arena *arena,
 	    arena_printf(arena, "It refuses " STR_FMT, STR_ARG(msg->refusal));
 }
 
+/* Records the agent's revision. Returns that of its region on the leader, and undefined
+ * elsewhere or if the two cannot be compared. */
+static struct value
+exchange_revisions(struct agent_server *server, struct arena *arena,
+    const struct wire_check_in *msg)
+{
+	struct str key = AGENT_KEY(msg->region, msg->agent);
+	const struct agent_liveness *known = liveness_find(server->registry, key);
+	struct state_view *view;
+	uint64_t revision = 0;
+	enum err e;
+
+	if (msg->foreign || msg->timeline != replica_timeline(server->replica))
+		return VALUE_UNDEF;
+	if (known == NULL || !known->left)
+		liveness_touch(server->registry, key, clock_mono_ns())->revision = msg->revision;
+	if (!cluster_is_leader(replica_cluster(server->replica)) ||
+	    replica_open_view(server->replica, &view, NULL) != OK)
+		return VALUE_UNDEF;
+	e = state_stream_revision(view, msg->region, &revision, NULL);
+	state_view_close(view);
+	return e == OK ? wire_u64(arena, revision) : VALUE_UNDEF;
+}
+
 static void
 respond(struct agent_server *server, struct sp_request *request, struct arena *arena,
     const struct wire_check_in *msg)
 {
 	const struct pki *pki = server->rt->pki;
 	uint64_t version = pki == NULL ? 0 : pki_deny_list_version(pki);
+	struct value revision = exchange_revisions(server, arena, msg);
 	struct value members[CLUSTER_MEMBERS_MAX];
 	struct cluster_status status;
 	struct buf bytes = { 0 };
@@ -81,7 +107,7 @@ respond(struct agent_server *server, struct sp_request *request, struct arena *a
 		    .members = status.role != CLUSTER_LEADER ?
 			VALUE_UNDEF :
 			value_array(members, status.n_members),
-		    .version = wire_u64(arena, version),
+		    .revision = revision, .version = wire_u64(arena, version),
 		    .revoked = pki == NULL || msg->version == version ?
 			VALUE_UNDEF :
 			regional_deny_list(pki, arena, msg->region)),

@@ -187,13 +187,11 @@ respond_id_in_use(struct request *request, bool waits)
 /* Reads the rows of leases that are newer than the last scan, so that their holder
  * does not wait for the next. */
 static void
-look_up_new(struct request *request, const struct lessee *lessee, struct value list)
+look_up_new(struct request *request, struct state_view *view, const struct lessee *lessee,
+    struct value list)
 {
 	struct lease_service *leases = request->service;
-	struct state_view *view;
 
-	if (replica_open_view(leases->replica, &view, NULL) != OK)
-		return;
 	for (uint32_t i = 0, n = 0; i < list.len && n < LOOKUPS_MAX; i++) {
 		struct wire_lease_renewal claim;
 		struct row_target target;
@@ -211,7 +209,6 @@ look_up_new(struct request *request, const struct lessee *lessee, struct value l
 		if (target.spec.actuator.known)
 			lessor_merge_row(&leases->lessor, &target, clock_mono_ns());
 	}
-	state_view_close(view);
 }
 
 /* Returns the claims that are still valid, and records their actuations. */
@@ -222,7 +219,6 @@ confirm_all(struct request *request, const struct lessee *lessee, struct value l
 	struct value *granted = arena_array(request->arena, list.len, sizeof(*granted));
 	size_t n = 0, n_records = 0;
 
-	look_up_new(request, lessee, list);
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct wire_lease_renewal claim;
 		struct lease_target *leased;
@@ -241,9 +237,36 @@ confirm_all(struct request *request, const struct lessee *lessee, struct value l
 	return value_array(granted, n);
 }
 
+/* Confirms the claims on the condition that the agent applies the region's current revision. */
 static void
-run_lease_request(struct request *request)
+respond_with_leases(struct request *request, const struct lessee *lessee, struct value claims)
 {
+	struct state_view *view = request_view(request);
+	struct diag diag = { 0 };
+	uint64_t revision = 0;
+	enum err e;
+
+	if (view == NULL)
+		return;
+	e = state_stream_revision(view, request->routing.region, &revision, &diag);
+	look_up_new(request, view, lessee, claims);
+	state_view_close(view);
+	if (e != OK) {
+		request_fail_diag(request, &diag);
+		return;
+	}
+	request_done(request,
+	    wire_object(request->arena,
+		WIRE_FIELDS(leased, .leases = confirm_all(request, lessee, claims),
+		    .revision = wire_u64(request->arena, revision),
+		    .active = lessee->active ? value_bool(true) : VALUE_UNDEF)),
+	    0);
+}
+
+static void
+on_leadership_checked(enum err e, void *data)
+{
+	struct request *request = data;
 	struct lease_service *leases = request->service;
 	struct wire_lease msg;
 	struct lessee *lessee;
@@ -251,7 +274,8 @@ run_lease_request(struct request *request)
 
 	wire_lease_read(request->args, &msg);
 	current = msg.timeline == replica_timeline(request->replica);
-	if (!lessor_is_ready(&leases->lessor, clock_mono_ns())) {
+	if (e != OK ||
+	    !lessor_is_ready(&leases->lessor, cluster_term(replica_cluster(leases->replica)))) {
 		request_fail(request, ERR_NOTLEADER,
 		    "this controller's leadership is not established yet");
 		return;
@@ -281,19 +305,35 @@ run_lease_request(struct request *request)
 		    "the leader is new and cannot yet rule out another process with this agent ID");
 		return;
 	}
+	lessee->is_late = !msg.exclusive;
 	lessee->hook_ms = msg.hook_ms;
 	lessee->timeline = msg.timeline;
 	lessee->settled = current ? msg.settled : 0;
 	/* Any agent can give itself the label, and would then displace the real ones. */
 	if (controller_config_has_resource_agent(leases->rt->config, str_from_c(lessee->key)))
 		lessor_claim_group(&leases->lessor, lessee, msg.active, clock_mono_ns());
-	request_done(request,
-	    wire_object(request->arena,
-		WIRE_FIELDS(leased,
-		    .leases = current ? confirm_all(request, lessee, msg.leases) :
-					value_array(NULL, 0),
-		    .active = lessee->active ? value_bool(true) : VALUE_UNDEF)),
-	    0);
+	respond_with_leases(request, lessee, current ? msg.leases : value_array(NULL, 0));
+}
+
+/* A confirmation is a linearizable read: its revision must include every emergency stop that
+ * was committed before the request, also by a leader of which this member does not know. */
+static void
+run_lease_request(struct request *request)
+{
+	enum err e = cluster_read(replica_cluster(request->replica), on_leadership_checked,
+	    request);
+
+	if (e != OK)
+		on_leadership_checked(e, request);
+}
+
+bool
+lease_service_is_unconfirmed(const struct lease_service *leases, struct str key)
+{
+	const struct lease_target *target = map_get(&leases->lessor.targets, key);
+
+	return leases->lessor.leading && target != NULL &&
+	    !lessor_is_confirmed(target, clock_mono_ns());
 }
 
 /* Scanning targets, on a worker */
@@ -482,8 +522,7 @@ lease_service_start(const struct runtime *rt, struct replica *replica, struct rp
 	leases->rt = rt;
 	leases->replica = replica;
 	leases->registry = registry;
-	lessor_init(&leases->lessor, (unsigned)rt->config->election_ms, clock_mono_ns(),
-	    on_target_removed, leases);
+	lessor_init(&leases->lessor, (unsigned)rt->config->election_ms, on_target_removed, leases);
 	rpc_register(rpc, commands, leases);
 	leases->timer = net_timer_new(rt->loop, on_timer, leases);
 	net_timer_start(leases->timer, LEASES_POLL_MS, LEASES_POLL_MS);

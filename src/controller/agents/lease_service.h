@@ -24,3 +24,6 @@ void lease_service_release_id(struct lease_service *leases, struct str agent, ui
 /* Returns the number of leases that the agent held at the last scan of the
  * state. */
 uint64_t lease_service_count(const struct lease_service *leases, struct str agent);
+
+/* Returns true if this member is the leader, and no agent has a usable lease on the target. */
+bool lease_service_is_unconfirmed(const struct lease_service *leases, struct str key);

@@ -52,7 +52,8 @@ set_holder(struct lease_target *target, struct str agent, uint64_t token, int64_
 	target->moving = target->has_fence = false;
 }
 
-/* Returns when a holder that is confirmed at `now_ns` must have stopped acting. */
+/* Returns when a holder that is confirmed at `now_ns` must have stopped acting. Two election
+ * timeouts are added, so that a stall that causes no election moves no lease either. */
 static int64_t
 expiry_ns(const struct lessor *lessor, uint64_t hold_ms, int64_t now_ns)
 {
@@ -126,13 +127,11 @@ assume_former(const struct lessor *lessor, struct lease_target *target,
 /* Leadership */
 
 void
-lessor_init(struct lessor *lessor, unsigned election_ms, int64_t now_ns,
-    lessor_remove_fn *on_remove, void *data)
+lessor_init(struct lessor *lessor, unsigned election_ms, lessor_remove_fn *on_remove, void *data)
 {
-	*lessor = (struct lessor){ .election_ms = election_ms,
-		.polled_ns = now_ns,
-		.on_remove = on_remove,
-		.data = data };
+	*lessor = (struct lessor){
+		.election_ms = election_ms, .on_remove = on_remove, .data = data
+	};
 }
 
 void
@@ -152,9 +151,6 @@ lessor_fini(struct lessor *lessor)
 void
 lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns, int64_t wall_ns)
 {
-	if (now_ns - lessor->polled_ns > LESSOR_PAUSE_MS * NS_PER_MS)
-		lessor->ready_ns = now_ns + NS_PER_MS * (int64_t)(2 * lessor->election_ms);
-	lessor->polled_ns = now_ns;
 	lessor->polled_wall_ns = wall_ns;
 	if (term == lessor->term)
 		return;
@@ -169,10 +165,9 @@ lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns, int64_t wall_n
 }
 
 bool
-lessor_is_ready(const struct lessor *lessor, int64_t now_ns)
+lessor_is_ready(const struct lessor *lessor, uint64_t term)
 {
-	return lessor->leading && lessor->scanned != 0 && now_ns >= lessor->ready_ns &&
-	    now_ns - lessor->polled_ns <= LESSOR_PAUSE_MS * NS_PER_MS;
+	return lessor->leading && lessor->term == term && lessor->scanned != 0;
 }
 
 /* Agents */
@@ -319,7 +314,8 @@ lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
 	if (former_may_act(lessor, target, now_ns) &&
 	    strcmp(target->former.agent, lessee->agent) != 0)
 		return NULL;
-	target->confirmed_ns = now_ns;
+	if (!lessee->is_late)
+		target->confirmed_ns = now_ns;
 	target->expires_ns = MAX(target->expires_ns, expiry_ns(lessor, target->hold_ms, now_ns));
 	issue_fence(target, lessee->timeline, claim->fence);
 	return target;

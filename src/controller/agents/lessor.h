@@ -11,8 +11,8 @@
  *    again.
  * 2. A new leader does not know its predecessor's confirmations, so it counts
  *    from its own first scan of the state.
- * 3. A leader whose process was paused may have been deposed. It confirms
- *    nothing for two election timeouts, by which time it would know.
+ * 3. A leader may have been deposed without knowing it. The caller therefore passes
+ *    on a request only after a quorum has confirmed the leadership (ReadIndex).
  * 4. Of two processes with one agent ID, as on a cloned host, the first keeps
  *    the ID until it has been silent for LESSOR_ID_MS. After a leader change,
  *    the process that holds the ID says so. A restarted process waits just as
@@ -44,7 +44,6 @@ enum {
 	LESSOR_GRANTS_MAX = 256, /* grants per poll */
 	LESSOR_ID_MS = WIRE_LEASE_GIVE_UP_MS + 1000,
 	LESSOR_LATE_MS = 500, /* maximum delay of a dead process's last request */
-	LESSOR_PAUSE_MS = 1000, /* a longer gap between polls counts as a pause */
 };
 
 struct lessee { /* an agent that can hold leases */
@@ -55,6 +54,7 @@ struct lessee { /* an agent that can hold leases */
 	uint64_t next; /* the process that waits for the ID, or 0 */
 	int64_t next_ns; /* time of that process's first request */
 	bool active; /* in its failover group */
+	bool is_late; /* its previous confirmation expired before it could ask again */
 	uint64_t hook_ms; /* the agent's actuation timeout */
 	uint64_t timeline; /* of its claims */
 	uint64_t settled; /* it has stopped acting under leases that ended by this revision */
@@ -104,7 +104,6 @@ struct lessor {
 	struct map lessees, targets;
 	bool leading;
 	uint64_t term; /* in which this member leads, or 0 */
-	int64_t polled_ns, ready_ns; /* last poll, and end of the wait of invariant 3 */
 	int64_t polled_wall_ns;
 	int64_t leader_since_ns, leader_since_wall_ns; /* when the leadership last changed */
 	uint64_t epoch; /* incremented when the leadership changes */
@@ -114,8 +113,8 @@ struct lessor {
 };
 
 /* Initializes the lessor as a follower. */
-void lessor_init(struct lessor *lessor, unsigned election_ms, int64_t now_ns,
-    lessor_remove_fn *on_remove, void *data);
+void lessor_init(struct lessor *lessor, unsigned election_ms, lessor_remove_fn *on_remove,
+    void *data);
 
 /* Removes all agents and targets, calling the removal callback. */
 void lessor_fini(struct lessor *lessor);
@@ -123,8 +122,8 @@ void lessor_fini(struct lessor *lessor);
  * change of term discards all state, because another leader may have confirmed
  * leases in between. */
 void lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns, int64_t wall_ns);
-/* Returns true if this member is certainly the leader and has scanned the leases. */
-bool lessor_is_ready(const struct lessor *lessor, int64_t now_ns);
+/* Returns true if the lessor has scanned the leases as the leader of `term`. */
+bool lessor_is_ready(const struct lessor *lessor, uint64_t term);
 
 /* Agents */
 
@@ -170,7 +169,7 @@ void lessor_record_failed(struct lease_target *target);
 
 /* Grants */
 
-/* Returns true if the holder was confirmed recently enough to act. */
+/* Returns true if the holder was confirmed recently and promptly enough to act. */
 bool lessor_is_confirmed(const struct lease_target *target, int64_t now_ns);
 
 struct lessor_grant {

@@ -13,12 +13,13 @@
 #include "controller/agents/gc.h"
 #include "controller/agents/server_internal.h"
 #include "controller/rpc/http_bridge.h"
+#include "net/http/gzip.h"
 
 enum {
 	HEARTBEAT_INTERVAL_MS = 1000,
-	PART_BYTES = 256 << 10, /* per response of a catch-up or download */
 	BUNDLE_WAIT_MS = 120000, /* for the validation of a bundle from an agent */
-	LEASE_WAIT_MS = 1500, /* for the leader to answer a lease request */
+	/* For the leader to answer. Slower renewals would leave gaps between the leases. */
+	LEASE_WAIT_MS = WIRE_LEASE_GIVE_UP_MS / 2,
 };
 
 bool
@@ -223,6 +224,12 @@ handle_register(struct agent_request *call)
 	request_start(request, &message);
 }
 
+static size_t
+part_bytes(uint64_t preferred)
+{
+	return MIN(MAX(preferred, (uint64_t)WIRE_PART_BYTES_MIN), (uint64_t)WIRE_PART_BYTES_MAX);
+}
+
 /* A catch-up request. A region can have megabytes of state, so a worker reads
  * it in pages. */
 struct catch_up_job {
@@ -236,8 +243,17 @@ encode_catch_up(struct catch_up_job *job, enum err e, const struct state_feed *f
     const struct diag *diag)
 {
 	struct agent_request *call = job->call;
+	struct value changes = feed->changes;
 	struct diag error = { 0 };
+	struct buf body = { 0 };
 
+	/* Rows resemble each other, so compression lets a catch-up outrun the changes that
+	 * fill a link. */
+	if (job->msg.gzip) {
+		value_to_msgpack(changes, &body);
+		gzip_compress(&body);
+		changes = value_array(NULL, 0);
+	}
 	if (wire_encode_fields(WIRE_CAUGHT_UP,
 		WIRE_FIELDS(caught_up, .code = value_string_c(err_name(e)),
 		    .text = e == OK ? VALUE_UNDEF : value_string_c(diag->text),
@@ -245,10 +261,11 @@ encode_catch_up(struct catch_up_job *job, enum err e, const struct state_feed *f
 		    .timeline = wire_u64(call->arena, feed->timeline),
 		    .region = value_string(job->msg.region),
 		    .revision = wire_u64(call->arena, feed->revision),
-		    .snapshot = value_bool(feed->snapshot), .changes = feed->changes,
+		    .snapshot = value_bool(feed->snapshot), .changes = changes,
 		    .cursor = feed->cursor),
-		str_from("", 0), &job->response, &error) != OK)
+		buf_str(&body), &job->response, &error) != OK)
 		log_error("cannot encode response to an agent: error=%s", error.text);
+	buf_fini(&body);
 }
 
 /* Reads one page, on a worker. */
@@ -262,7 +279,7 @@ catch_up_read(void *data)
 		.timeline = msg->timeline,
 		.revision = msg->revision,
 		.cursor = msg->cursor,
-		.bytes = PART_BYTES,
+		.bytes = part_bytes(msg->bytes),
 		.summary = msg->summary,
 	};
 	struct state_feed feed = { .cursor = VALUE_UNDEF, .changes = value_array(NULL, 0) };
@@ -323,7 +340,8 @@ on_lease_response(struct request *request, enum err code, const char *text, stru
 	wire_leased_read(code == OK ? result : VALUE_UNDEF, &msg);
 	respond(call, WIRE_LEASED,
 	    WIRE_FIELDS(leased, .code = value_string_c(err_name(code)), .text = wire_text_c(text),
-		.leases = msg.leases, .active = msg.active ? value_bool(true) : VALUE_UNDEF,
+		.leases = msg.leases, .revision = wire_u64(call->arena, msg.revision),
+		.active = msg.active ? value_bool(true) : VALUE_UNDEF,
 		.held_by_duplicate = msg.held_by_duplicate ? value_bool(true) : VALUE_UNDEF,
 		.holder_is_stale = msg.holder_is_stale ? value_bool(true) : VALUE_UNDEF),
 	    str_from("", 0));
@@ -435,8 +453,8 @@ handle_fetch(struct agent_request *call)
 	if (e == OK) {
 		e = authorize_fetch(call, view, msg.sha256, &diag);
 		if (e == OK)
-			e = state_bundle_read(view, msg.sha256, msg.offset, PART_BYTES, &chunk,
-			    &size, &diag);
+			e = state_bundle_read(view, msg.sha256, msg.offset, part_bytes(msg.bytes),
+			    &chunk, &size, &diag);
 		state_view_close(view);
 	}
 	respond(call, WIRE_FETCHED,
@@ -486,7 +504,9 @@ handle_ack(struct agent_request *call)
 
 	wire_ack_read(call->message.fields, &msg);
 	liveness = liveness_touch(call->server->registry, call->agent, clock_mono_ns());
-	liveness->revision = msg.revision;
+	liveness->revision = msg.timeline == replica_timeline(call->server->replica) ?
+	    msg.revision :
+	    0;
 	liveness->refused = msg.rejected_revision;
 	IGNORE_RESULT(snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
 	    STR_ARG(msg.reason)));

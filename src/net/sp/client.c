@@ -298,20 +298,27 @@ expire_dials(void *owner)
 }
 
 void
-sp_client_dial(struct sp_client *client, const char *address)
+sp_client_disconnect(struct sp_client *client)
 {
 	if (client->current != NULL) {
 		pthread_mutex_lock(&client->mutex);
 		client->current->ended = true;
 		unlock_dial(client->current);
 	}
+	client->current = NULL;
+	net_timer_stop(client->redial_timer);
+}
+
+void
+sp_client_dial(struct sp_client *client, const char *address)
+{
+	sp_client_disconnect(client);
 	if (client->pki != NULL)
 		sp_endpoint_set_credentials(client->endpoint, client->pki);
 	sp_endpoint_take_status(client->endpoint); /* Discard it. */
 	IGNORE_RESULT(snprintf(client->address, sizeof(client->address), "%s", address));
 	client->status = (struct sp_client_status){ 0 };
 	client->backoff_ms = BACKOFF_MIN_MS;
-	net_timer_stop(client->redial_timer);
 	start_dial(client);
 }
 
@@ -319,6 +326,12 @@ const struct sp_client_status *
 sp_client_status(const struct sp_client *client)
 {
 	return &client->status;
+}
+
+int64_t
+sp_client_partial_read_ns(const struct sp_client *client)
+{
+	return sp_endpoint_partial_read_ns(client->endpoint);
 }
 
 /* -- Messages -------------------------------------------------------------- */

@@ -47,6 +47,12 @@ void sp_client_close(struct sp_client *client);
  * with the current credentials. Retries forever, with exponential backoff. */
 void sp_client_dial(struct sp_client *client, const char *address);
 
+/* Drops the current connection until the next sp_client_dial(). */
+void sp_client_disconnect(struct sp_client *client);
+
+/* Returns the monotonic time at which a part of an incomplete message last arrived, or 0. */
+int64_t sp_client_partial_read_ns(const struct sp_client *client);
+
 /* Sends a request of at most SP_MESSAGE_MAX bytes once the client is connected.
  * Returns ERR_BUSY if SP_REQUESTS_MAX are pending. */
 MUST_CHECK enum err sp_client_request(struct sp_client *client, struct str bytes,

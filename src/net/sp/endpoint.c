@@ -68,6 +68,7 @@ struct sp_endpoint {
 	struct map pipes; /* connections by pipe ID */
 	struct conn_limit limit, agent_limit, region_limit;
 	int64_t handshakes_paid_ns;
+	int64_t partial_read_ns; /* time of the last read, or 0 if that ended a message */
 	struct handshake_turns *turns; /* NULL for a client */
 	STAILQ_HEAD(, sp_event) events;
 	struct sp_endpoint_status status;
@@ -434,6 +435,7 @@ sp_conn_on_read(struct sp_conn *conn, size_t partial, bool complete)
 	pthread_mutex_lock(&endpoint->mutex);
 	if (!conn->closing)
 		conn_limit_set_partial(&endpoint->limit, &conn->slot, partial);
+	endpoint->partial_read_ns = partial == 0 ? 0 : clock_mono_ns();
 	if (partial == 0)
 		conn->message_deadline_ns = 0;
 	else if (conn->message_deadline_ns == 0)
@@ -787,6 +789,17 @@ sp_endpoint_take_status(struct sp_endpoint *endpoint)
 	endpoint->status = (struct sp_endpoint_status){ 0 };
 	pthread_mutex_unlock(&endpoint->mutex);
 	return status;
+}
+
+int64_t
+sp_endpoint_partial_read_ns(struct sp_endpoint *endpoint)
+{
+	int64_t read_ns;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	read_ns = endpoint->partial_read_ns;
+	pthread_mutex_unlock(&endpoint->mutex);
+	return read_ns;
 }
 
 /* Locks the mutex and returns a pipe's connection, or NULL. */

@@ -101,6 +101,9 @@ void sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually);
 /* Returns the status and resets it. */
 struct sp_endpoint_status sp_endpoint_take_status(struct sp_endpoint *endpoint);
 
+/* Returns the monotonic time of the last read if it left a message incomplete, or else 0. */
+int64_t sp_endpoint_partial_read_ns(struct sp_endpoint *endpoint);
+
 /* Copies the identity of a pipe's peer, and sets `*ret_authenticated` if it has one.
  * Returns false if the connection is closed. */
 bool sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,

@@ -177,6 +177,7 @@ handle_lease(struct fake_controller *fake, struct value request, struct sp_reque
 	fake_respond(reply, WIRE_LEASED,
 	    FIELDS({ "code", value_string_c("OK") },
 		{ "leases", fixture->id_taken ? VALUE_UNDEF : wire_get(request, "leases") },
+		{ "revision", value_int((int64_t)(fixture->revision + fixture->leader_ahead)) },
 		{ "held_by_duplicate", value_bool(fixture->id_taken) },
 		{ "holder_is_stale", value_bool(fixture->id_waits) }));
 }

@@ -65,6 +65,7 @@ struct fixture {
 	bool paginate; /* Send catch-up responses with one change per page. */
 	bool no_leader; /* Do not respond to registration requests. */
 	bool deleted; /* Report the agent as deleted until it registers again. */
+	uint64_t leader_ahead; /* Revisions by which a lease is ahead of `revision`. */
 	bool id_taken, id_waits; /* The leader's response about the agent ID. */
 	/* The last acknowledgment. */
 	uint64_t acked, refused;

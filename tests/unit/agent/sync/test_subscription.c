@@ -108,6 +108,25 @@ TEST(gap_triggers_catch_up)
 	fixture_stop(&fixture);
 }
 
+static bool
+has_revision_9(struct fixture *fixture)
+{
+	return state_cache_revision(fixture->cache) == 9;
+}
+
+TEST(publication_that_overtakes_a_catch_up_is_applied_after_it)
+{
+	struct fixture fixture;
+
+	begin(&fixture, 1);
+	fixture.fakes[0].silent = true;
+	fixture.revision = 7; /* No catch-up goes beyond this. */
+	fixture_publish(&fixture, 7, 9, open_row);
+	fixture_run_until(&fixture, has_revision_9);
+	assert_state(&fixture, PAYMENTS, "open");
+	fixture_stop(&fixture);
+}
+
 TEST(heartbeat_reveals_lost_publication)
 {
 	struct fixture fixture;
@@ -366,6 +385,55 @@ TEST(silent_controller_causes_failover)
 	old_controller = current_controller(&fixture);
 	fixture.fakes[old_controller].silent = true;
 	fixture_run_until(&fixture, has_failed_over);
+	fixture_stop(&fixture);
+}
+
+/* Starts an agent that scales WEB, and follows a controller that is one revision behind. */
+static void
+begin_behind(struct fixture *fixture, size_t n)
+{
+	static const char *command[] = { "/bin/true", NULL };
+
+	fixture_start(fixture, n);
+	fixture->config.scale_command = (struct config_list){ .items = command, .n = 1 };
+	fixture->revision = 5;
+	fixture->leader_ahead = 1;
+	fixture->rows = WEB_ON("a1", "\"desired\":7,\"revision\":5");
+	fixture_open(fixture);
+	fixture_run_until(fixture, has_the_count);
+}
+
+static bool
+has_failed_over_without_a_lease(struct fixture *fixture)
+{
+	assert_int_equal(actuator_count_leases(fixture->actuator), 0);
+	return has_failed_over(fixture);
+}
+
+TEST(lagging_controller_gives_no_lease_and_causes_failover)
+{
+	struct fixture fixture;
+
+	begin_behind(&fixture, 2);
+	old_controller = current_controller(&fixture);
+	fixture_run_until(&fixture, has_failed_over_without_a_lease);
+	fixture_stop(&fixture);
+}
+
+static bool
+has_a_lease_during_writes(struct fixture *fixture)
+{
+	fixture_publish(fixture, fixture->revision, fixture->revision + 1, "[]");
+	fixture->revision++;
+	return actuator_count_leases(fixture->actuator) == 1;
+}
+
+TEST(agent_that_is_always_slightly_behind_gets_its_lease)
+{
+	struct fixture fixture;
+
+	begin_behind(&fixture, 1);
+	fixture_run_until(&fixture, has_a_lease_during_writes);
 	fixture_stop(&fixture);
 }
 

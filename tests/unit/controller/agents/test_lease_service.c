@@ -66,18 +66,25 @@ gauge_after(int64_t ms)
 }
 
 static void
-renew_as_named_agent(void)
+send_renewal(bool in_time)
 {
 	struct row_target target;
 
 	row_target_read(row_of(m.f, STATE_TABLE_TARGET, KEY), &target);
 	send_command(arena_printf(m.f->arena,
 			 "{\"cmd\":\"agent lease\",\"args\":{\"region\":\"eu\",\"agent\":\"n9\","
-			 "\"epoch\":1,\"timeline\":%llu,"
+			 "\"epoch\":1,\"exclusive\":%s,\"timeline\":%llu,"
 			 "\"leases\":[{\"key\":\"" KEY "\",\"token\":%llu}]}}",
+			 in_time ? "true" : "false",
 			 (unsigned long long)replica_timeline(&m.replica),
 			 (unsigned long long)target.fence),
 	    STR(""));
+}
+
+static void
+renew_as_named_agent(void)
+{
+	send_renewal(true);
 	expect_outcome(OK, NULL);
 }
 
@@ -108,4 +115,16 @@ TEST(former_leader_does_not_export_the_gauge)
 	assert_int_equal(gauge_after(SETTLE_MS), 1);
 	m.is_leader = false;
 	assert_int_equal(gauge_after(POLL_MS), ABSENT);
+}
+
+TEST(lease_is_missing_while_its_confirmations_arrive_too_late)
+{
+	set_actuator(NAMED);
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n9\",\"region\":\"eu\"}"));
+	assert_int_equal(gauge_after(SETTLE_MS + POLL_MS), 1);
+	send_renewal(false);
+	expect_outcome(OK, NULL);
+	assert_true(lease_service_is_unconfirmed(leases, STR(KEY)));
+	renew_as_named_agent();
+	assert_false(lease_service_is_unconfirmed(leases, STR(KEY)));
 }

@@ -181,8 +181,10 @@ request_lease(struct sim *sim, size_t agent)
 	struct lessee *lessee;
 
 	if (sim->now_ns < sim->partitioned_until[agent] || sim->now_ns < member->paused_until ||
-	    !lessor_is_ready(&member->lessor, sim->now_ns))
+	    !lessor_is_ready(&member->lessor, member->term))
 		return;
+	if (member != &sim->members[sim->leader])
+		return; /* No quorum confirms a deposed leader. */
 	lessee = lessor_agent(&member->lessor, str_from_c(name));
 	lessee->row = sim->agent_row;
 	lessee->hook_ms = HOOK_MS;
@@ -226,7 +228,7 @@ begin(struct sim *sim, uint64_t seed)
 				    i),
 		    &sim->rows[i]);
 	for (size_t i = 0; i < 2; i++)
-		lessor_init(&sim->members[i].lessor, ELECTION_MS, sim->now_ns, target_gone, NULL);
+		lessor_init(&sim->members[i].lessor, ELECTION_MS, target_gone, NULL);
 	sim->members[0].leads_until = INT64_MAX;
 	sim->members[0].term = 1;
 }

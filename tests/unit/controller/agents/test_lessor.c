@@ -82,7 +82,7 @@ setup(void **state)
 
 	w->arena = arena_new();
 	w->now_ns = 1000 * NS_PER_S;
-	lessor_init(&w->lessor, ELECTION_MS, w->now_ns, target_gone, w);
+	lessor_init(&w->lessor, ELECTION_MS, target_gone, w);
 	target_put(w, PAY, "{\"role\":\"scaler\"}");
 	lead(w, true);
 	advance(w, LESSOR_ID_MS + 500); /* until agent IDs are free */
@@ -485,30 +485,25 @@ TEST(no_grant_before_leadership_and_scan)
 	lead(w, false);
 	claim_id(w, "a", 1);
 	assert_int_equal(grants(w), 0);
-	assert_false(lessor_is_ready(&w->lessor, w->now_ns));
+	assert_false(lessor_is_ready(&w->lessor, w->term));
 	w->leads = true;
 	advance(w, 500);
 	claim_id(w, "a", 1);
 	assert_int_equal(grants(w), 0);
-	assert_false(lessor_is_ready(&w->lessor, w->now_ns));
+	assert_false(lessor_is_ready(&w->lessor, w->term));
 	scan(w);
-	assert_true(lessor_is_ready(&w->lessor, w->now_ns));
+	assert_true(lessor_is_ready(&w->lessor, w->term));
 }
 
-/* Invariant 3. */
-TEST(paused_leader_waits_two_election_timeouts)
+/* Invariant 3 leaves it to a quorum whether a paused leader still leads. */
+TEST(readiness_ends_with_the_term_and_not_with_a_pause)
 {
 	struct env *w = *state;
 
-	assert_true(lessor_is_ready(&w->lessor, w->now_ns));
-	w->now_ns += (LESSOR_PAUSE_MS + 1) * NS_PER_MS;
-	assert_false(lessor_is_ready(&w->lessor, w->now_ns)); /* before the next poll */
+	w->now_ns += 10 * ELECTION_MS * NS_PER_MS;
 	advance(w, 1);
-	assert_false(lessor_is_ready(&w->lessor, w->now_ns));
-	advance(w, 2 * ELECTION_MS - 1);
-	assert_false(lessor_is_ready(&w->lessor, w->now_ns));
-	advance(w, 1);
-	assert_true(lessor_is_ready(&w->lessor, w->now_ns));
+	assert_true(lessor_is_ready(&w->lessor, w->term));
+	assert_false(lessor_is_ready(&w->lessor, w->term + 1));
 }
 
 TEST(results_from_another_term_are_ignored)
@@ -527,7 +522,7 @@ TEST(results_from_another_term_are_ignored)
 	assert_null(lessor_target(&w->lessor, epoch, STR(PAY)));
 	lessor_scan_end(&w->lessor, number, epoch, w->rows, 1, w->now_ns);
 	assert_null(find_target(w, PAY));
-	assert_false(lessor_is_ready(&w->lessor, w->now_ns));
+	assert_false(lessor_is_ready(&w->lessor, w->term));
 	scan(w);
 	assert_non_null(find_target(w, PAY));
 	assert_null(lessor_target(&w->lessor, epoch, STR(PAY)));
