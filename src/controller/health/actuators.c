@@ -125,6 +125,33 @@ check_missing(struct object_check *s)
 	return true;
 }
 
+/* An agent that is down has its own problem. */
+static void
+check_lease(const struct object_check *s, const char *agent)
+{
+	const struct health_sources *sources = s->scan->sources;
+	const struct agent_liveness *liveness;
+
+	if (!lease_service_is_unconfirmed(sources->leases, str_from_c(s->object->key)))
+		return;
+	liveness = liveness_find(sources->registry,
+	    AGENT_KEY(s->object->group->region, str_from_c(agent)));
+	if (liveness == NULL || !liveness_is_reporting(liveness, HEALTH_AGENT_TIMEOUT_MS))
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_ACTUATOR_MISSING,
+		.instance = STR("lease"),
+		.delay_s = RESTART_S,
+		.summary = arena_printf(s->arena, "The lease on %s is not being confirmed",
+		    s->name),
+		.cause = arena_printf(s->arena,
+		    "Agent %s changes no size. Its requests or its updates are lost or late, or it "
+		    "waits for the lease of a previous actuator to expire.",
+		    agent),
+		.remedy = "Read the agent's log, and check its link to the controllers and "
+			  "their load." });
+}
+
 /* Returns ": " and the end of a hook's error output on one line, or "." without any. */
 static const char *
 quote_stderr(struct arena *arena, struct str text)
@@ -240,6 +267,8 @@ health_check_actuator(struct object_check *s)
 
 	if (check_missing(s))
 		return;
+	if (agent != NULL && s->facts->spec.enforcing)
+		check_lease(s, agent);
 	wire_hook_read(agent != NULL && actuation_status_has_problem(registry, key, agent) ?
 		actuation_status_get(registry, s->arena, key) :
 		VALUE_UNDEF,
