@@ -110,6 +110,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/rollout.c \
 	src/controller/handlers/signing_keys.c \
 	src/controller/handlers/status.c \
+	src/controller/handlers/stop.c \
 	src/controller/handlers/targets.c \
 	src/controller/handlers/watch.c \
 	src/controller/health/actuators.c \

@@ -18,7 +18,8 @@ enum { STOP_SCOPES = 4 }; /* the region or all, times the namespace or all */
 	FIELD(revision, U64, REQUIRED, "revision that the command created") \
 	FIELD(objects, U64, REQUIRED, "targets or circuits in its scope") \
 	FIELD(stop, ANY, OPTIONAL, "its row, without the note; absent if it has ended") \
-	FIELD(warnings, LIST, OPTIONAL, "texts about the stops that remain")
+	FIELD(warnings, LIST, OPTIONAL, \
+	    "texts about the stops that remain, and agents that lack it")
 WIRE_STRUCT(stop_result, STOP_RESULT)
 
 /* Returns true if `key` names a stop rather than one object. It does not validate it. */

@@ -48,7 +48,7 @@ run_circuit_delete(struct request *request)
 static void
 run_circuit_override(struct request *request)
 {
-	propose_args(request, STATE_OVERRIDE_CIRCUIT);
+	propose_override(request, STATE_OVERRIDE_CIRCUIT);
 }
 
 static void

@@ -228,7 +228,7 @@ run_target_delete(struct request *request)
 static void
 run_target_override(struct request *request)
 {
-	propose_args(request, STATE_OVERRIDE_TARGET);
+	propose_override(request, STATE_OVERRIDE_TARGET);
 }
 
 static void

@@ -170,6 +170,8 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 	if (result->code != OK)
 		request_fail(request, result->code, "%s",
 		    result->text[0] != '\0' ? result->text : err_text(result->code));
+	else if (request->on_applied != NULL)
+		request->on_applied(request, result->value, result->revision);
 	else
 		request_done(request, result->value, result->revision);
 }

@@ -130,6 +130,8 @@ struct request {
 	struct str reply; /* body of the response */
 	const char *note; /* message for the user, or NULL */
 	struct str cursor; /* of the next page; empty on the last one */
+	/* If set, request_propose() calls this in place of request_done(). */
+	void (*on_applied)(struct request *request, struct value result, uint64_t revision);
 	void *data;
 	void (*data_free)(void *data); /* called on free and before a retry */
 };
