@@ -160,8 +160,11 @@ send_request(void (*fn)(struct dashboard *, const struct http_request *, struct 
 	fn(m.dashboard, &request, &response);
 	if (http.waits) {
 		fire_timer();
-		if (leader_times_out)
+		if (leader_times_out) {
+			/* A request that has time left would be sent again. */
+			((struct request *)m.sent_data)->forwarding.deadline_ns = 0;
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
+		}
 		if (m.n_jobs != 0)
 			run_jobs();
 		while (m.n_done < m.n_log)
