@@ -1,7 +1,8 @@
 # Benchmark groups `transport` and `soak`, which exercise the agent port with mutual TLS.
 #
 # `transport` (tests/bench/cluster/bench_cluster.py) measures the latency from a commit to AGENTS
-# agents (default: 200), and the reconnection and memory of LOAD_AGENTS agents (1,000).
+# agents (default: 200), the memory of LOAD_AGENTS agents (1,000), and the reconnection of as many
+# of those as use 60% of the machine at ten writes per second.
 # BASELINE is the absolute path of another build, which then runs alternately.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
@@ -30,6 +31,8 @@ group_transport() {
 	transport_row applied.p99 ms
 	[ -z "${BASELINE:-}" ] || row transport applied.p99.over_baseline "$(ratio \
 		"$(median transport.out applied.p99)" "$(median baseline.out applied.p99)")" x '<=' 3
+	transport_row reconnect.agents agents
+	transport_row reconnect.cpu %
 	transport_row reconnect.all s '<=' 90 60
 	transport_row reconnect.command s '<=' 1
 	transport_row agent.memory KiB '<=' 240 200

@@ -6,6 +6,7 @@ and handshake floods.
 The parts are the functions in PARTS. Each starts its own cluster from the programs in
 $builddir and prints `NAME VALUE` lines.
 """
+import contextlib
 import ctypes
 import json
 import os
@@ -34,6 +35,8 @@ OUTSTANDING = 50  # pipelined requests per session
 HEAVY_TARGETS = 12000  # targets of 2 KB each
 PAUSE_S = 60  # how long a follower is suspended
 FLOOD_CLIENTS, FLOOD_S = 100, 10  # concurrent handshakes; flood duration
+MACHINE_SHARE, SAMPLE_S = 0.6, 10  # CPU use of the fleet that reconnects; time to measure it
+WRITE_PAUSE_S = 0.1  # between the writes to that fleet
 SPEC = {"min": 1, "max": 9}
 TIMEOUT_S = 300
 
@@ -324,21 +327,43 @@ def write_revision(cluster):
         ]
 
 
-def reconnect():
-    """Restarts all controllers, so that all agents reconnect at once. Measures the seconds
-    until all are in sync, and the slowest command in that time.
+def machine_share(cluster, agents):
+    """Returns the share of all CPUs that a fleet uses during ten writes per second."""
+    processes = [c.process for c in cluster.controllers.values()] + agents.processes
+    agents.wait_for_revision(write_revision(cluster))
+    writer = Writer(cluster, WRITE_PAUSE_S)
+    writer.start()
+    before = sum(map(cpu_seconds, processes))
+    time.sleep(SAMPLE_S)
+    used = sum(map(cpu_seconds, processes)) - before
+    writer.close()
+    return used / SAMPLE_S / len(os.sched_getaffinity(0))
+
+
+def count_fitting_agents():
+    """Returns how many agents use MACHINE_SHARE, going by the cost of AGENTS. Every write goes to
+    every agent, so a fixed number would measure the machine.
     """
+    with contextlib.closing(fleet(3)) as cluster:
+        with contextlib.closing(AgentLoad(cluster, AGENTS)) as agents:
+            return round(AGENTS * MACHINE_SHARE / machine_share(cluster, agents))
+
+
+def reconnect():
+    """Restarts all controllers, so that all agents reconnect at once, during ten writes per second.
+    Measures the seconds until all are in sync, and the slowest command in that time.
+    """
+    count = min(count_fitting_agents(), LOAD_AGENTS)
     cluster, agents = fleet(3), None
     try:
-        agents = AgentLoad(cluster, LOAD_AGENTS)
-        agents.wait_for_revision(write_revision(cluster))
+        agents = AgentLoad(cluster, count)
+        report("reconnect.agents", count)
+        report("reconnect.cpu", 100 * machine_share(cluster, agents))
         for c in cluster.controllers.values():
             c.kill()
         started = time.monotonic()
         cluster.start()
-        # Every write goes to every agent. Ten per second saturate two cores that the agents
-        # share with the controllers, even without a restart.
-        writer = Writer(cluster, 0.5)
+        writer = Writer(cluster, WRITE_PAUSE_S)
         writer.start()
         agents.wait_for_revision(write_revision(cluster))
         report("reconnect.all", time.monotonic() - started)
