@@ -142,6 +142,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/state_file.h \
 	src/agent/state/state_store.c \
 	src/agent/sync/check_in.c \
+	src/agent/sync/clock_offset.h \
 	src/agent/sync/commands.c \
 	src/agent/sync/divergence.c \
 	src/agent/sync/enrollment.c \

@@ -66,7 +66,7 @@ check_report(const struct metric_report *report)
 	IGNORE_RESULT(window_store_add(fleet, report, NOW));
 	must(window_store_add(fleet, report, NOW) == WINDOW_DUPLICATE);
 	other.epoch++;
-	other.sent_s = 0;
+	other.skew_s = 0;
 	IGNORE_RESULT(window_store_add(fleet, &other, NOW));
 	for (i = 0; i < report->n_buckets && i < 20; i++) {
 		check_window(fleet, report->buckets[i].key, 10);

@@ -63,6 +63,7 @@ class Reporter:
                     region=self.region,
                     epoch=1,
                     seq=self.seq,
+                    skew_s=self.ahead_s,
                     time=clock * 10**9,
                     buckets=[bucket],
                 ),

@@ -264,6 +264,8 @@ on_response(void *arg, struct str bytes)
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
 	    message.type == WIRE_CHECKED_IN) {
 		wire_checked_in_read(message.fields, &msg);
+		reporter_measure_clock(peer->sync, (size_t)(peer - peer->sync->check_in->peers),
+		    msg.time);
 		handle_response(peer, arena, &msg);
 	}
 	arena_free(arena);

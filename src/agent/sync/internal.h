@@ -116,6 +116,9 @@ void reporter_close(struct agent_sync *sync);
 /* Dials all report sockets again. Queued reports are kept. */
 void reporter_dial(struct agent_sync *sync);
 
+/* Updates the clock offset from the time in a controller's response to the last check-in. */
+void reporter_measure_clock(struct agent_sync *sync, size_t controller, int64_t time_ns);
+
 /* Sends a check-in to the controller with this index, with or after the next report unless it is
  * `urgent`. The previous one must have had its response. */
 void reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes, bool urgent,

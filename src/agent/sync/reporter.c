@@ -1,17 +1,19 @@
 /* Sends the metric buckets to every controller once per second, each on its own
  * socket, so that all controllers have the same windows. Undelivered reports
  * wait in a bounded ring buffer per controller, which drops the oldest.
- * A report stays queued until the controller acknowledges it.
+ * A report stays queued until the controller acknowledges it. One message carries all
+ * queued reports, so a long round trip delays them but does not make the queue grow.
  *
  * A message costs a controller more than its content, so the agent's status and its
  * check-in travel with a report when one is due. */
+#include "agent/sync/clock_offset.h"
 #include "agent/sync/internal.h"
 #include "api/node_status.h"
 #include "base/limit_events.h"
 #include "net/pki/host_names.h"
 
 enum {
-	QUEUE_MAX = 60, /* Reports queued per controller. */
+	QUEUE_MAX = WIRE_REPORTS_MAX, /* Reports queued per controller. */
 	QUEUE_BYTES_MAX = 16 << 20,
 	REPORT_BYTES_MAX = 512 << 10, /* Bytes of buckets per report. */
 	OBSERVED_BYTES_MAX = 256 << 10, /* Bytes of observations per report. */
@@ -25,16 +27,18 @@ struct report_queue { /* The undelivered reports for one controller. */
 	size_t head, n, size; /* `size` is in bytes. */
 	uint64_t first; /* Sequence number of the oldest report. */
 	struct sp_client *client;
-	uint64_t in_flight_seq; /* Sequence number of the report in flight. */
+	uint64_t in_flight_end; /* Sequence number after the reports in flight. */
 	bool in_flight;
 	/* Polls since the last response. Unlike a clock, they stop while the agent stalls. */
 	unsigned silent_s;
 	bool dropped; /* A report was dropped since the last poll. */
 	unsigned dropping_s; /* Consecutive polls with a drop while the controller responds. */
 	struct buf check_in; /* The unanswered request, unless it was sent on its own. */
-	bool carries_check_in; /* The report in flight has it as its body. */
+	bool carries_check_in; /* The message in flight ends with it. */
 	sp_message_fn *on_checked_in;
 	void *check_in_arg;
+	int64_t check_in_ns; /* Monotonic time of that request. */
+	struct clock_offset clock;
 };
 
 struct reporter {
@@ -93,8 +97,17 @@ reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes, 
 	buf_add_str(&queue->check_in, bytes);
 	queue->on_checked_in = on_response;
 	queue->check_in_arg = arg;
+	queue->check_in_ns = clock_mono_ns();
 	if (urgent)
 		flush_check_in(queue);
+}
+
+void
+reporter_measure_clock(struct agent_sync *sync, size_t controller, int64_t time_ns)
+{
+	struct report_queue *queue = &sync->reporter->queues[controller];
+
+	clock_offset_update(&queue->clock, queue->check_in_ns, time_ns, clock_mono_ns());
 }
 
 static void
@@ -112,65 +125,90 @@ on_acknowledged(void *arg, struct str bytes)
 	flush_check_in(queue);
 	if (!checked_in && !str_eq_c(bytes, err_name(OK)))
 		return; /* The next flush retries. */
-	if (queue->n > 0 && queue->first == queue->in_flight_seq)
+	while (queue->first < queue->in_flight_end)
 		queue_pop(queue);
 	queue_flush(queue);
 }
 
-/* Sends the oldest report unless one is in flight, which keeps reports in order. */
+/* Appends `part` to the message if it fits. */
+static bool
+message_add(struct buf *message, const struct buf *part)
+{
+	if (part->len == 0 || message->len + part->len > WIRE_AGENT_MAX)
+		return false;
+	buf_add_str(message, buf_str(part));
+	return true;
+}
+
+/* Sends the queued reports unless a message is in flight, which keeps reports in order. */
 static void
 queue_flush(struct report_queue *queue)
 {
-	struct buf *report = &queue->bytes[queue->head];
-	size_t len = report->len;
+	struct buf message = { 0 };
+	bool has_check_in;
+	size_t n = 0;
 
 	if (queue->in_flight || queue->n == 0)
 		return;
-	if (queue->check_in.len != 0 && len + queue->check_in.len <= WIRE_AGENT_MAX)
-		buf_add_str(report, buf_str(&queue->check_in));
-	queue->in_flight_seq = queue->first;
-	queue->in_flight = sp_client_request(queue->client, buf_str(report), on_acknowledged,
+	while (n < queue->n && message_add(&message, &queue->bytes[(queue->head + n) % QUEUE_MAX]))
+		n++;
+	has_check_in = message_add(&message, &queue->check_in);
+	queue->in_flight_end = queue->first + n;
+	queue->in_flight = sp_client_request(queue->client, buf_str(&message), on_acknowledged,
 			       queue) == OK;
-	queue->carries_check_in = queue->in_flight && report->len > len;
-	report->len = len;
+	queue->carries_check_in = queue->in_flight && has_check_in;
+	buf_fini(&message);
 }
 
-/* Queues a report for all controllers. A heartbeat must not displace queued
- * reports, so an `optional` one is skipped where reports are waiting. */
+/* Completes a report and queues it for all controllers. A heartbeat or a status must not displace
+ * metrics, so an `optional` report is skipped where reports wait for an unreachable controller. */
 static void
-enqueue_fields(struct agent_sync *sync, const struct wire_field *fields, bool optional)
+enqueue(struct agent_sync *sync, struct wire_report_values report, bool optional)
 {
 	struct reporter *reporter = sync->reporter;
+	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
+	struct wire_field fields[WIRE_FIELDS_MAX + 1];
+	int64_t encoded_skew_s = 0;
 
-	if (wire_encode_fields(WIRE_REPORT, fields, str_from("", 0), &bytes, &diag) != OK)
-		log_error("cannot encode a report: error=%s", diag.text);
-	for (size_t i = 0; bytes.len != 0 && i < sync->runtime->n_controllers; i++)
-		if (!optional || reporter->queues[i].n == 0)
+	reporter->sent_ns = clock_mono_ns();
+	report.agent = value_string_c(sync->runtime->config->id);
+	report.region = value_string_c(sync->runtime->config->region);
+	report.zone = wire_text_c(agent_zone(sync->runtime->config));
+	report.epoch = wire_u64(arena, sync->runtime->epoch);
+	report.seq = wire_u64(arena, reporter->seq++);
+	report.time = value_defined(report.time) ? report.time : value_int(clock_wall_ns());
+	report.buckets = value_defined(report.buckets) ? report.buckets : value_array(NULL, 0);
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++) {
+		struct report_queue *queue = &reporter->queues[i];
+		int64_t skew_s = clock_offset_skew_s(&queue->clock, clock_wall_ns(),
+		    clock_mono_ns());
+
+		if (optional && queue->n != 0 && queue->silent_s >= NODE_UNREACHED_S)
+			continue;
+		if (skew_s != encoded_skew_s)
+			buf_clear(&bytes);
+		encoded_skew_s = skew_s;
+		report.skew_s = skew_s == 0 ? VALUE_UNDEF : value_int(skew_s);
+		if (bytes.len == 0 &&
+		    wire_encode_fields(WIRE_REPORT, wire_fields(wire_report_names, &report, fields),
+			STR(""), &bytes, &diag) != OK)
+			log_error("cannot encode a report: error=%s", diag.text);
+		else
 			queue_push(reporter, i, buf_str(&bytes));
+	}
 	buf_fini(&bytes);
+	arena_free(arena);
 }
 
-/* Sends a report at once. A status is not queued, because it would be outdated. */
+/* Sends a report at once. */
 static void
 send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 {
-	struct arena *arena = arena_new();
-
-	enqueue_fields(sync,
-	    WIRE_FIELDS(report, .agent = value_string_c(sync->runtime->config->id),
-		.region = value_string_c(sync->runtime->config->region),
-		.epoch = wire_u64(arena, sync->runtime->epoch),
-		.seq = wire_u64(arena, sync->reporter->seq++), .time = value_int(clock_wall_ns()),
-		.zone = wire_text_c(agent_zone(sync->runtime->config)),
-		.buckets = value_defined(extra->buckets) ? extra->buckets : value_array(NULL, 0),
-		.wake = extra->wake, .samples = extra->samples, .limits = extra->limits,
-		.status = extra->status),
-	    value_defined(extra->status));
+	enqueue(sync, *extra, value_defined(extra->status));
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
-	arena_free(arena);
 }
 
 void
@@ -292,29 +330,6 @@ report_status(struct agent_sync *sync, struct arena *arena, bool has_report)
 	return VALUE_UNDEF;
 }
 
-/* Encodes one report and queues it for all controllers. */
-static void
-enqueue_report(struct agent_sync *sync, struct arena *arena, struct value buckets,
-    struct value observed, struct value hooks, struct value local_breakers, struct value status,
-    bool last)
-{
-	struct reporter *reporter = sync->reporter;
-	const char *zone = agent_zone(sync->runtime->config);
-	const struct wire_field *fields = WIRE_FIELDS(report,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .region = value_string_c(sync->runtime->config->region),
-	    .epoch = wire_u64(arena, sync->runtime->epoch), .seq = wire_u64(arena, reporter->seq++),
-	    .time = value_int(clock_wall_ns()), .zone = wire_text_c(zone), .buckets = buckets,
-	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
-	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks, .local_breakers = local_breakers,
-	    .status = status, .bye = last ? value_bool(true) : VALUE_UNDEF);
-	bool empty = buckets.len + observed.len + hooks.len == 0 &&
-	    !value_defined(local_breakers) && !last;
-
-	reporter->sent_ns = clock_mono_ns();
-	enqueue_fields(sync, fields, empty);
-}
-
 /* Removes and returns the leading items that fit one report. The first one always does. */
 static struct value
 take_fitting(struct value *list, size_t bytes_max)
@@ -344,14 +359,14 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	struct value observed = actuator_collect_observations(sync->actuator, arena);
 	struct value hooks = actuator_collect_results(sync->actuator, arena);
 	struct value local_breakers = local_breaker_report(sync->breakers, arena);
-	struct value none = value_array(NULL, 0), status;
+	struct value status;
 	size_t i;
 
 	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
 	status = report_status(sync, arena, buckets.len + observed.len != 0);
 	report_limits(sync, arena);
 	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
-		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF, VALUE_UNDEF, false);
+		enqueue(sync, (struct wire_report_values){ .hooks = hooks }, false);
 	/* The final report is sent even if it is empty, because it announces
 	 * the shutdown. */
 	while (buckets.len != 0 || observed.len != 0 || value_defined(local_breakers) || last) {
@@ -359,13 +374,18 @@ agent_sync_report(struct agent_sync *sync, bool last)
 		struct value some_observed = take_fitting(&observed, OBSERVED_BYTES_MAX);
 		bool more = buckets.len != 0 || observed.len != 0;
 
-		enqueue_report(sync, arena, some_buckets, some_observed, none, local_breakers,
-		    status, last && !more);
+		enqueue(sync,
+		    (struct wire_report_values){ .buckets = some_buckets,
+			.observed = some_observed.len == 0 ? VALUE_UNDEF : some_observed,
+			.local_breakers = local_breakers,
+			.status = status,
+			.bye = last && !more ? value_bool(true) : VALUE_UNDEF },
+		    false);
 		local_breakers = status = VALUE_UNDEF;
 		last = last && more;
 	}
 	if (clock_mono_ns() - sync->reporter->sent_ns >= REPORT_IDLE_MS * NS_PER_MS)
-		enqueue_report(sync, arena, none, none, none, VALUE_UNDEF, VALUE_UNDEF, false);
+		enqueue(sync, (struct wire_report_values){ 0 }, true);
 	for (i = 0; i < sync->runtime->n_controllers; i++) {
 		queue_flush(&sync->reporter->queues[i]);
 		flush_check_in(&sync->reporter->queues[i]);
@@ -418,9 +438,12 @@ reporter_open(struct agent_sync *sync)
 		    "applications cannot verify this agent, because its certificate has no host "
 		    "name: path=%s advice=replace it with one from regent auth cert issue --host",
 		    runtime->config->pki_dir);
-	for (size_t i = 0; i < runtime->n_controllers; i++)
-		sync->reporter->queues[i].client = sp_requester_new(runtime->loop, runtime->pki,
-		    SP_REPORT);
+	for (size_t i = 0; i < runtime->n_controllers; i++) {
+		struct report_queue *queue = &sync->reporter->queues[i];
+
+		queue->client = sp_requester_new(runtime->loop, runtime->pki, SP_REPORT);
+		queue->clock.ns = clock_wall_ns() - clock_mono_ns();
+	}
 	reporter_dial(sync);
 }
 

@@ -257,6 +257,7 @@ wire_text_c(const char *text)
 #define WIRE_READ_DURATION WIRE_READ_ANY
 
 enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
+enum { WIRE_REPORTS_MAX = 60 }; /* Reports in one message. Each is the body of the one before. */
 
 /* Agent hooks */
 

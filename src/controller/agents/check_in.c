@@ -1,5 +1,5 @@
 /* Handles the check-in that each agent sends to every controller. The response
- * carries the deny list and the member list, and the request reveals an agent that
+ * carries the deny list, the member list and the time, and the request reveals an agent that
  * does not follow this cluster. Both name a revision, so the leader learns which agents
  * have an emergency stop, and an agent learns that its feed is behind. */
 #include <inttypes.h>
@@ -103,7 +103,7 @@ respond(struct agent_server *server, struct sp_request *request, struct arena *a
 	    find_conflict(server, arena, msg, &status));
 	if (wire_encode_fields(WIRE_CHECKED_IN,
 		WIRE_FIELDS(checked_in, .cluster = value_string_c(server->cluster_id),
-		    .member = wire_u64(arena, status.id),
+		    .member = wire_u64(arena, status.id), .time = value_int(clock_wall_ns()),
 		    .members = status.role != CLUSTER_LEADER ?
 			VALUE_UNDEF :
 			value_array(members, status.n_members),

@@ -198,8 +198,9 @@ reject_report(struct agent_server *server, const struct agent_peer *peer, const 
 	    "A report is invalid: %s", error);
 }
 
-/* Updates what the health model knows about the sender. */
-static void
+/* Updates what the health model knows about the sender. Returns the wall-clock time at
+ * which the report was current. */
+static int64_t
 record_sender(struct agent_server *server, struct str agent, const struct wire_report *msg,
     const struct metric_report *report)
 {
@@ -214,12 +215,12 @@ record_sender(struct agent_server *server, struct str agent, const struct wire_r
 		    "Add the agent to `agents` in that object's spec, or stop sending it these "
 		    "metrics.",
 		    "It is not authorized to report on " STR_FMT ".", STR_ARG(key));
+	return clock_wall_ns() - liveness_set_timing(liveness, msg, clock_wall_ns()) * NS_PER_S;
 }
 
-/* Sets `*ret_body` to the part of `bytes` that follows the report, if there is one. */
 static void
-ingest_report(struct agent_server *server, const struct agent_peer *peer, struct str bytes,
-    struct str *ret_body)
+ingest_report(struct agent_server *server, const struct agent_peer *peer, struct arena *arena,
+    struct value fields)
 {
 	static const char *const results[] = {
 		[WINDOW_ACCEPTED] = "accepted",
@@ -228,61 +229,69 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer, struct
 		[WINDOW_UNAUTHORIZED] = "unauthorized",
 		[WINDOW_FULL] = "full",
 	};
-	struct arena *arena = arena_new();
 	struct metric_report report;
-	struct wire_message message = { .body = STR("") };
 	struct wire_report msg; /* the fields that are not metrics */
 	struct diag diag = { 0 };
 	enum window_add_result outcome;
 	struct str agent;
-	enum err e;
+	int64_t time_ns;
 
-	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
-	*ret_body = message.body;
-	if (e == OK && message.type != WIRE_REPORT)
-		e = err_set(&diag, ERR_INVAL, "invalid check-in");
-	if (e == OK)
-		e = agent_peer_check(peer, message.fields, &diag);
-	if (e == OK)
-		e = metric_report_parse(arena, message.fields, &report, &diag);
-	if (e != OK) {
+	if (agent_peer_check(peer, fields, &diag) != OK ||
+	    metric_report_parse(arena, fields, &report, &diag) != OK) {
 		reject_report(server, peer, diag.text);
-		arena_free(arena);
 		return;
 	}
-	wire_report_read(message.fields, &msg);
+	wire_report_read(fields, &msg);
 	agent = AGENT_KEY(report.region, report.agent);
 	if (!liveness_admit_report(server->registry, agent, report.epoch, report.seq,
 		clock_mono_ns())) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited", NULL, 1);
-		arena_free(arena);
 		return;
 	}
-	record_sender(server, agent, &msg, &report);
+	time_ns = record_sender(server, agent, &msg, &report);
 	record_limits(server, report.region, msg.limits);
 	wake_targets(server, peer, &report, msg.wake);
-	windows_set_samples(server->windows, agent, msg.samples, clock_wall_ns());
+	windows_set_samples(server->windows, agent, msg.samples, time_ns);
 	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye && !value_defined(msg.observed) &&
-	    !value_defined(msg.hooks) && !value_defined(msg.local_breakers)) {
-		arena_free(arena);
+	    !value_defined(msg.hooks) && !value_defined(msg.local_breakers))
 		return;
-	}
 	outcome = window_store_add(windows_store(server->windows), &report,
 	    clock_wall_ns() / NS_PER_S);
 	record_full_windows(server, report.region, outcome);
-	clock_skew_set(server->registry, agent,
-	    window_store_skew(windows_store(server->windows), agent));
 	log_duplicate_scrapes(server, &report);
-	windows_update_observed(server->windows, agent, msg.observed, clock_wall_ns(), is_actuator,
-	    server);
+	windows_update_observed(server->windows, agent, msg.observed, time_ns, is_actuator, server);
 	msg.hooks = own_results(server, arena, agent, msg.hooks);
 	actuation_status_update(server->registry, &msg, replica_revision(server->replica),
 	    clock_mono_ns());
 	msg.local_breakers = own_breakers(server, arena, report.agent, msg.local_breakers);
 	local_breakers_update(server->registry, &msg, clock_mono_ns());
 	metric_add(server->rt->metrics, METRIC_REPORTS, results[outcome], NULL, 1);
+}
+
+/* Ingests the reports of a message, and returns the bytes after them, which may be a check-in. */
+static struct str
+ingest_message(struct agent_server *server, const struct agent_peer *peer, struct str bytes)
+{
+	struct arena *arena = arena_new();
+	struct wire_message message;
+	struct diag diag = { 0 };
+
+	for (size_t n = 0; n == 0 || (bytes.len != 0 && n < WIRE_REPORTS_MAX); n++) {
+		enum err e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
+
+		if (e != OK || message.type != WIRE_REPORT) {
+			if (e != OK || n == 0)
+				reject_report(server, peer,
+				    e != OK ? diag.text : "invalid check-in");
+			break;
+		}
+		ingest_report(server, peer, arena, message.fields);
+		bytes = message.body;
+		arena_reset(arena);
+	}
 	arena_free(arena);
+	return bytes;
 }
 
 /* Backlog */
@@ -355,8 +364,7 @@ drain_backlog(void *data)
 	if (!try_acquire(server))
 		return;
 	while (clock_mono_ns() < until_ns && (queued = backlog_pop(server)) != NULL) {
-		ingest_report(server, &queued->peer, str_from(queued->bytes, queued->len),
-		    &(struct str){ 0 });
+		ingest_message(server, &queued->peer, str_from(queued->bytes, queued->len));
 		mem_free(queued);
 	}
 	release(server);
@@ -383,8 +391,8 @@ ingest_close(struct agent_server *server)
 	server->backlog_timer = NULL;
 }
 
-/* If the backlog is full, the agent is asked to resend the report. The response to a check-in
- * in the report's body also acknowledges the report. Without it, the agent checks in separately. */
+/* If the backlog is full, the agent is asked to resend the reports. The response to a check-in
+ * at the end of the message also acknowledges them. Without it, the agent checks in separately. */
 void
 ingest_handle_report(void *data, struct sp_request *request, const struct pki_identity *identity,
     struct str bytes)
@@ -395,7 +403,7 @@ ingest_handle_report(void *data, struct sp_request *request, const struct pki_id
 	enum err e = OK;
 
 	if (server->backlog == NULL && try_acquire(server)) {
-		ingest_report(server, &peer, bytes, &body);
+		body = ingest_message(server, &peer, bytes);
 		release(server);
 	} else if (!backlog_push(server, &peer, bytes)) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL, 1);
@@ -403,14 +411,4 @@ ingest_handle_report(void *data, struct sp_request *request, const struct pki_id
 	}
 	if (body.len == 0 || !check_in_handle(server, request, &peer, body))
 		sp_respond(request, str_from_c(err_name(e)));
-}
-
-void
-ingest_poll(struct agent_server *server)
-{
-	if (windows_trylock(server->windows)) {
-		clock_skew_expire(server->registry, windows_store(server->windows));
-		windows_unlock(server->windows);
-	}
-	windows_poll(server->windows);
 }

@@ -6,6 +6,7 @@
  * cloned host, make the epoch alternate. A restart changes it only once. */
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "api/node_status.h"
 #include "base/resource_limits.h"
@@ -16,6 +17,7 @@ enum {
 	ALTERNATIONS_MIN = 4, /* alternations that delayed reports cannot explain */
 	ALTERNATION_GAP_S = 10, /* longest gap between two alternations */
 	REPORT_BURST = 300, /* burst size of the rate limiter */
+	SKEW_MAX_S = 2, /* a larger clock skew is reported, as for members */
 	STATUS_DEPTH_MAX = 8,
 	DUPLICATE_TTL_S = 30, /* without an alternation, the duplicate is cleared */
 };
@@ -69,11 +71,12 @@ liveness_expire(struct agent_registry *registry, int64_t now_ns)
 {
 	int64_t old = now_ns - (int64_t)LIVENESS_TTL_MS * NS_PER_MS;
 	struct map_entry *e;
-	size_t i = 0;
+	size_t i = 0, n_skewed = 0;
 
 	while ((e = map_next(&registry->liveness, &i)) != NULL) {
 		struct agent_liveness *liveness = e->data;
 
+		n_skewed += liveness->skew_s != 0;
 		if (now_ns - liveness->duplicate_ns > DUPLICATE_TTL_S * NS_PER_S)
 			clear_duplicate_id(registry, liveness);
 		if (liveness->last_ns >= old && registry->liveness.n < LIVENESS_AGENTS_MAX)
@@ -84,6 +87,7 @@ liveness_expire(struct agent_registry *registry, int64_t now_ns)
 		mem_free(liveness->agent);
 		mem_free(liveness);
 	}
+	metric_set(registry->rt->metrics, METRIC_AGENTS_SKEWED, NULL, NULL, (double)n_skewed);
 }
 
 /* Applies the rate limit. The burst admits reports that queued up while this
@@ -160,6 +164,30 @@ liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy, const
 	liveness->ignored_ns = liveness->last_ns;
 }
 
+int64_t
+liveness_set_timing(struct agent_liveness *liveness, const struct wire_report *report,
+    int64_t wall_ns)
+{
+	int64_t delay_ms = wall_ns / NS_PER_MS - report->time / NS_PER_MS + report->skew_s * 1000;
+	int64_t delay_s = MIN(MAX(delay_ms, 0), (int64_t)LIVENESS_TTL_MS) / 1000;
+	int64_t skew_s = llabs(report->skew_s) > SKEW_MAX_S ? report->skew_s : 0;
+
+	if (skew_s != 0 && liveness->skew_s == 0)
+		log_warn(
+		    "agent clock is skewed, shifting its buckets: agent=%s skew_s=%lld direction=%s",
+		    liveness->agent, llabs(skew_s), skew_s < 0 ? "behind" : "ahead");
+	if (skew_s == 0 && liveness->skew_s != 0)
+		log_info("agent clock is in sync again: agent=%s", liveness->agent);
+	liveness->skew_s = skew_s;
+	/* A backlog ends with a prompt report, so one of those does not end the delay. */
+	if (delay_s >= LIVENESS_LATE_S ||
+	    liveness->last_ns - liveness->delay_ns > NODE_UNREACHED_S * NS_PER_S) {
+		liveness->delay_s = delay_s < LIVENESS_LATE_S ? 0 : MAX(liveness->delay_s, delay_s);
+		liveness->delay_ns = liveness->last_ns;
+	}
+	return delay_s;
+}
+
 void
 liveness_set_status(struct agent_liveness *liveness, const struct wire_report *report,
     int64_t wall_ns)
@@ -167,7 +195,6 @@ liveness_set_status(struct agent_liveness *liveness, const struct wire_report *r
 	const struct node node = { .region = report->region,
 		.agent = report->agent,
 		.status = node_status_parse(report->status) };
-	int64_t offset_s = (report->time / NS_PER_MS - wall_ns / NS_PER_MS) / 1000;
 	struct node_problems problems = { 0 };
 
 	buf_clear(&liveness->status);
@@ -184,10 +211,6 @@ liveness_set_status(struct agent_liveness *liveness, const struct wire_report *r
 	arena_free(problems.arena);
 	liveness->is_stale = node.status.stale;
 	liveness->n_reached = node_count_reached(&node.status, NODE_UNREACHED_S);
-	if (offset_s < liveness->offset_s - 1 || offset_s > liveness->offset_s + 1)
-		liveness->n_offsets = 0;
-	liveness->n_offsets++;
-	liveness->offset_s = offset_s;
 }
 
 struct value
@@ -218,10 +241,10 @@ agent_registry_describe(const struct agent_registry *registry, struct arena *are
     struct str agent)
 {
 	const struct agent_liveness *liveness = map_get(&registry->liveness, agent);
-	int64_t skew_s = clock_skew_get(registry, agent);
+	int64_t skew_s = liveness == NULL ? 0 : liveness->skew_s;
 	uint64_t failed = actuation_status_count_failed(registry, agent);
 
-	if (liveness == NULL && skew_s == 0 && failed == 0)
+	if (liveness == NULL && failed == 0)
 		return VALUE_UNDEF;
 	return OBJECT(arena,
 	    { "last_seen_ms",

@@ -14,10 +14,10 @@
 
 struct agent_registry;
 struct state_access;
-struct window_store;
 
 enum {
 	LIVENESS_AGENTS_MAX = 20000,
+	LIVENESS_LATE_S = 2, /* a tick waits this long for reports */
 	LIVENESS_TTL_MS = 600000, /* a silent agent counts as missing this long */
 };
 
@@ -39,8 +39,10 @@ struct agent_liveness {
 	bool status_has_problem; /* saves decoding the status of a healthy agent */
 	bool is_stale; /* it does not follow the state, according to that status */
 	size_t n_reached; /* controllers that it reaches, according to that status */
-	int64_t offset_s; /* its clock minus ours, less the delay of that status */
-	unsigned n_offsets; /* consecutive statuses with about this offset */
+
+	int64_t skew_s; /* its clock minus ours; 0 if that is too small to report */
+	int64_t delay_s; /* longest delay since its reports became late; 0 if they are not */
+	int64_t delay_ns; /* when that was last updated */
 
 	char ignored[200]; /* why a report was last ignored */
 	const char *ignored_remedy; /* static; NULL if none was */
@@ -82,6 +84,11 @@ bool liveness_admit_report(struct agent_registry *registry, struct str agent, ui
 /* Returns the next record, or NULL after the last. Start with `*i` at 0. */
 const struct agent_liveness *liveness_next(const struct agent_registry *registry, size_t *i);
 
+/* Records the clock skew and the delay of a valid report that arrived at `wall_ns`. Returns the
+ * delay in whole seconds. */
+int64_t liveness_set_timing(struct agent_liveness *liveness, const struct wire_report *report,
+    int64_t wall_ns);
+
 /* Stores the status in a report that arrived at `wall_ns`. */
 void liveness_set_status(struct agent_liveness *liveness, const struct wire_report *report,
     int64_t wall_ns);
@@ -110,17 +117,6 @@ void liveness_count(const struct agent_registry *registry, unsigned within_ms,
  * members forward some of them. */
 struct value liveness_count_by_region(const struct agent_registry *registry, unsigned within_ms,
     struct arena *arena);
-
-/* Records by how many seconds the agent's clock is ahead, and logs when a skew
- * begins or ends. */
-void clock_skew_set(struct agent_registry *registry, struct str agent, int64_t skew_s);
-
-/* Returns by how many seconds the agent's clock is ahead, or 0. */
-int64_t clock_skew_get(const struct agent_registry *registry, struct str agent);
-
-/* Clears the skews that the window store no longer reports. The caller holds
- * the windows' mutex. */
-void clock_skew_expire(struct agent_registry *registry, struct window_store *store);
 
 /* Stores the actuation results in a report. Ignores results with a lease token
  * above the applied `revision`, or below the stored token. */

@@ -8,7 +8,6 @@
 struct agent_registry {
 	const struct runtime *rt;
 	struct map liveness; /* by agent key */
-	struct map skews; /* by agent key */
 	struct map actuations; /* by target key */
 	struct map breakers; /* by agent key */
 	struct map conflicts; /* by agent key */

@@ -140,7 +140,7 @@ on_timer(void *data)
 	state_view_close(view);
 	arena_free(arena);
 	digests_poll(server);
-	ingest_poll(server);
+	windows_poll(server->windows);
 }
 
 /* Requests */

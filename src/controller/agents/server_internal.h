@@ -101,9 +101,6 @@ void ingest_close(struct agent_server *server);
 void ingest_handle_report(void *data, struct sp_request *request,
     const struct pki_identity *identity, struct str bytes);
 
-/* Does the per-second housekeeping of the windows, without blocking. */
-void ingest_poll(struct agent_server *server);
-
 /* Responds to a message on the report route and returns true if it is a check-in. */
 bool check_in_handle(struct agent_server *server, struct sp_request *request,
     const struct agent_peer *peer, struct str bytes);

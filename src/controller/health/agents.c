@@ -9,6 +9,7 @@ enum {
 	IGNORED_TTL_S = 15, /* after the last ignored report */
 	RECONNECT_S = 15, /* for the agents to find a controller that has returned, and say so */
 	SILENT_DELAY_S = 2, /* for a controller that has stalled to read the waiting reports */
+	LATE_DELAY_S = 2 * NODE_UNREACHED_S, /* twice the time for which one late report counts */
 	WRONG_REGION_DELAY_S = 10, /* Agents and objects can be created in either order. */
 };
 
@@ -69,10 +70,30 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 		    "delete." });
 }
 
+/* Late reports arrive in bursts, one round trip apart, so the agent may also count as down. */
+static void
+check_delay(struct health_scan *scan, const struct agent_liveness *agent)
+{
+	if (agent->delay_s == 0 ||
+	    !liveness_is_reporting(agent,
+		HEALTH_AGENT_TIMEOUT_MS + 2000 * (unsigned)agent->delay_s))
+		return;
+	add(scan, agent,
+	    (struct problem){ .type = PROBLEM_AGENT_REPORTS_LATE,
+		.delay_s = LATE_DELAY_S,
+		.summary = arena_printf(scan->arena, "Reports of agent %s are late", agent->agent),
+		.cause = arena_printf(scan->arena,
+		    "They take up to %" PRId64 " s to reach controller %" PRIu64
+		    ", which decides without them.",
+		    agent->delay_s, scan->cluster.id),
+		.remedy =
+		    "Check the CPU of the controller and of the agent, and the network between them." });
+}
+
 static void
 check_reports(struct health_scan *scan, const struct agent_liveness *agent)
 {
-	int64_t skew_s = clock_skew_get(scan->sources->registry, str_from_c(agent->agent));
+	int64_t skew_s = agent->skew_s;
 	struct arena *arena = scan->arena;
 
 	if (skew_s != 0)
@@ -81,8 +102,7 @@ check_reports(struct health_scan *scan, const struct agent_liveness *agent)
 			.summary = arena_printf(arena, "The clock of agent %s is skewed",
 			    agent->agent),
 			.cause = arena_printf(arena,
-			    "It is %" PRId64
-			    " s %s the controllers, which shift its metrics or drop them.",
+			    "It is %" PRId64 " s %s the controllers, which shift its metrics.",
 			    MAX(skew_s, -skew_s), skew_s > 0 ? "ahead of" : "behind"),
 			.remedy = HEALTH_CLOCK_REMEDY });
 	if (agent->duplicate_ns != 0)
@@ -237,6 +257,7 @@ health_check_agents(struct health_scan *scan)
 	for (size_t i = 0; (agent = liveness_next(scan->sources->registry, &i)) != NULL;) {
 		if (agent->left)
 			continue;
+		check_delay(scan, agent);
 		if (!liveness_is_reporting(agent, HEALTH_AGENT_TIMEOUT_MS)) {
 			add_silent(scan, agent);
 			continue;

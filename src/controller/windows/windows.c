@@ -167,7 +167,6 @@ windows_poll(struct windows *windows)
 	windows_unlock(windows);
 	count_buckets(windows, &counts);
 	metric_set(windows->rt->metrics, METRIC_AGENTS, NULL, NULL, (double)counts.agents);
-	metric_set(windows->rt->metrics, METRIC_AGENTS_SKEWED, NULL, NULL, (double)counts.skewed);
 	metric_set(windows->rt->metrics, METRIC_UNKNOWN_KEYS, NULL, NULL, (double)counts.unknown);
 	metric_set(windows->rt->metrics, METRIC_WINDOW_COVERAGE, NULL, NULL, counts.known_s);
 	block_store_poll(windows->blocks, now_s);

@@ -18,7 +18,7 @@ struct own_size {
 struct pipeline_observed { /* The actuator's latest report. */
 	bool known;
 	uint32_t replicas; /* Those that exist, ready or not. */
-	int64_t at_ns; /* When the controller received it. */
+	int64_t at_ns; /* When the agent reported it. */
 	int64_t since_ns; /* When the count last changed; 0 = unknown. */
 	bool ready_known;
 	uint32_t ready; /* Ready replicas among `replicas`. */

@@ -106,24 +106,12 @@ struct epoch {
 	uint64_t bits[WINDOW_SEQ_BITS / 64];
 };
 
-/* Clock skew estimate, from the least delayed report of the current and the
- * previous half minute. A report can be delayed but never arrives early. */
-struct skew {
-	int64_t since_s; /* 0 before the first report. */
-	int64_t last_s; /* Arrival of the latest report. */
-	int64_t half; /* Half minutes since the Unix epoch. */
-	int64_t best[2]; /* Seconds ahead of our clock; [1] is older. */
-	bool has[2];
-	int64_t s; /* The estimate; 0 within WINDOW_SKEW_MAX_S. */
-};
-
 struct agent {
 	char *key; /* REGION/ID. */
 	const char *name; /* The ID within `key`. */
 	struct region_usage *region;
 	struct presence presence;
 	struct epoch epochs[WINDOW_EPOCHS];
-	struct skew skew;
 	size_t n_unknown; /* Unwatched keys that this agent created. */
 	size_t bytes; /* Approximate size of its partitions. */
 	struct namespace_share namespace_bytes; /* `bytes` by REGION/NAMESPACE. */
@@ -140,9 +128,6 @@ bool reporter_accept_seq(struct agent *agent, uint64_t epoch, uint64_t seq);
 void reporter_mark_left(struct agent *agent, uint64_t epoch);
 /* Records that a bucket of this epoch arrived. */
 void reporter_touch(struct agent *agent, uint64_t epoch, int64_t at_s);
-/* Updates the skew estimate and returns the seconds by which to move back the
- * buckets of a report sent at `sent_s`. */
-int64_t reporter_update_skew(struct agent *agent, int64_t sent_s, int64_t now_s);
 /* Clears all timestamps after a clock change. Sequence numbers are kept. */
 void reporter_reset_times(struct agent *agent);
 

@@ -295,13 +295,12 @@ parse_bucket(struct arena *arena, struct value map, struct metric_bucket *bucket
 	return e;
 }
 
-/* Parses the fields other than the buckets. Region, zone, time and bye are optional. */
+/* Parses the fields other than the buckets. Region, zone, skew and bye are optional. */
 static enum err
 parse_head(struct value fields, struct metric_report *report, struct diag *diag)
 {
 	const struct value *bye = value_object_find(fields, "bye");
-	const struct value *time = value_object_find(fields, "time");
-	int64_t ns = 0;
+	const struct value *skew = value_object_find(fields, "skew_s");
 	enum err e;
 
 	e = parse_name(fields, "agent", NAME_ID, &report->agent, diag);
@@ -315,10 +314,10 @@ parse_head(struct value fields, struct metric_report *report, struct diag *diag)
 		e = parse_u64(fields, "epoch", &report->epoch, diag);
 	if (e == OK)
 		e = parse_u64(fields, "seq", &report->seq, diag);
-	if (e == OK && time != NULL &&
-	    (!value_is_number(*time) || !value_to_int64(*time, &ns) || ns < 0))
-		e = bad_field(diag, "time", "expected Unix time in nanoseconds");
-	report->sent_s = ns / NS_PER_S;
+	if (e == OK && skew != NULL &&
+	    (!value_is_number(*skew) || !value_to_int64(*skew, &report->skew_s) ||
+		report->skew_s < INT32_MIN || report->skew_s > INT32_MAX))
+		e = bad_field(diag, "skew_s", "expected a 32-bit integer");
 	report->bye = bye != NULL && bye->tag == VALUE_TRUE;
 	return e;
 }

@@ -1,5 +1,5 @@
-/* Per-agent state of the window store: presence bitmaps, report deduplication
- * with a sliding anti-replay window, and clock skew estimation. */
+/* Per-agent state of the window store: presence bitmaps, and report deduplication
+ * with a sliding anti-replay window. */
 #include "metrics/window/internal.h"
 
 /* -- Presence -- */
@@ -154,7 +154,6 @@ reporter_reset_times(struct agent *agent)
 	size_t i;
 
 	agent->presence = (struct presence){ 0 };
-	agent->skew = (struct skew){ 0 };
 	for (i = 0; i < ARRAY_LEN(agent->epochs); i++)
 		agent->epochs[i].last_s = 0;
 }
@@ -164,42 +163,4 @@ agent_free(struct agent *agent)
 {
 	mem_free(agent->key);
 	mem_free(agent);
-}
-
-/* -- Clock skew -- */
-
-/* Transit only adds delay, so the agent's clock is at least as far ahead as the
- * fastest report shows. A slow clock looks like a backlog of delayed reports,
- * so it is accepted only after WINDOW_SKEW_SETTLE_S. */
-int64_t
-reporter_update_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
-{
-	enum { HALF_S = 30 };
-	struct skew *skew = &agent->skew;
-	int64_t half = now_s / HALF_S, ahead = sent_s - now_s;
-
-	if (sent_s <= 0)
-		return skew->s;
-	if (half != skew->half || skew->since_s == 0) {
-		bool next = skew->since_s != 0 && half == skew->half + 1;
-
-		if (!next)
-			skew->since_s = now_s;
-		skew->has[1] = next && skew->has[0];
-		skew->best[1] = skew->best[0];
-		skew->has[0] = false;
-		skew->half = half;
-	}
-	skew->best[0] = skew->has[0] ? MAX(skew->best[0], ahead) : ahead;
-	skew->has[0] = true;
-	skew->last_s = now_s;
-	if (skew->has[1])
-		ahead = MAX(skew->best[0], skew->best[1]);
-	else
-		ahead = skew->best[0];
-	skew->s = ahead > WINDOW_SKEW_MAX_S ||
-		(ahead < -WINDOW_SKEW_MAX_S && now_s - skew->since_s >= WINDOW_SKEW_SETTLE_S) ?
-	    ahead :
-	    0;
-	return skew->s;
 }

@@ -2,8 +2,7 @@
  *
  * Invariants:
  * 1. A report (agent, epoch, seq) counts at most once.
- * 2. Windows depend on the set of reports, not on their order, except under
- *    clock skew or at a limit.
+ * 2. Windows depend on the set of reports, not on their order, except at a limit.
  * 3. An agent cannot displace watched keys, use all room for unwatched keys, or
  *    exceed its memory quota. A region cannot exceed its share of agents, keys or memory.
  * 4. A namespace cannot exceed its share of its region's keys and memory, nor of an agent's
@@ -447,12 +446,12 @@ remove_foreign_calls(const struct series *series, struct str agent, struct metri
 
 static enum window_add_result
 add_bucket(struct window_store *store, struct agent *agent, const struct metric_report *report,
-    const struct metric_bucket *bucket, int64_t skew_s, int64_t now_s)
+    const struct metric_bucket *bucket, int64_t now_s)
 {
 	struct series *series = map_get(&store->keys, bucket->key);
 	struct generation_flow words[METRIC_FLOWS_MAX];
 	struct metric_bucket service_bucket = without_instance(bucket, words);
-	int64_t at = bucket->start_s - skew_s;
+	int64_t at = MIN(bucket->start_s, INT64_MAX / 2) - report->skew_s;
 	struct part *part;
 	bool fits;
 
@@ -466,7 +465,7 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 	}
 	if (at > now_s + WINDOW_AHEAD_MAX_S) {
 		store->counts.ahead++;
-		at = now_s;
+		return WINDOW_TOO_LATE;
 	}
 	store->dirty |= dirty_bit(at);
 	remove_foreign_calls(series, report->agent, &service_bucket);
@@ -497,7 +496,6 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 	struct agent *agent = window_store_get_agent(store,
 	    AGENT_KEY(report->region, report->agent));
 	enum window_add_result result = WINDOW_TOO_LATE;
-	int64_t skew_s;
 	size_t i;
 
 	store->exceeded = NULL;
@@ -509,10 +507,9 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 		store->counts.duplicate += report->n_buckets;
 		return WINDOW_DUPLICATE;
 	}
-	skew_s = reporter_update_skew(agent, report->sent_s, now_s);
 	for (i = 0; i < report->n_buckets; i++) {
 		enum window_add_result bucket_result = add_bucket(store, agent, report,
-		    &report->buckets[i], skew_s, now_s);
+		    &report->buckets[i], now_s);
 
 		/* Accepted buckets must not hide that a limit was reached. */
 		if (bucket_result == WINDOW_FULL ||
@@ -545,14 +542,6 @@ window_store_agent_left(struct window_store *store, struct str name, uint64_t ep
 
 	if (agent != NULL)
 		reporter_mark_left(agent, epoch);
-}
-
-int64_t
-window_store_skew(const struct window_store *store, struct str name)
-{
-	const struct agent *agent = map_get(&store->agents, name);
-
-	return agent == NULL ? 0 : agent->skew.s;
 }
 
 /* -- Coverage -- */
@@ -858,10 +847,7 @@ window_store_expire(struct window_store *store, int64_t now_s)
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
 		struct agent *agent = e->data;
 
-		/* All buckets of an agent with a slow clock are late until its skew
-		 * estimate has settled, so the estimate alone keeps the agent. */
-		if (agent->presence.last_s >= before || agent->n_unknown != 0 ||
-		    agent->bytes != 0 || agent->skew.last_s >= before)
+		if (agent->presence.last_s >= before || agent->n_unknown != 0 || agent->bytes != 0)
 			continue;
 		IGNORE_RESULT(map_delete(&store->agents, e->key));
 		release_agent(store, agent);
@@ -872,14 +858,10 @@ struct window_counters
 window_store_counters(const struct window_store *store, int64_t now_s)
 {
 	struct window_counters counts = store->counts;
-	struct map_entry *e;
-	size_t i = 0;
 
 	counts.agents = store->agents.n;
 	counts.keys = store->keys.n;
 	counts.unknown = store->n_unknown;
 	counts.known_s = window_store_covered_s(store, WINDOW_MAX_S, now_s);
-	while ((e = map_next(&store->agents, &i)) != NULL)
-		counts.skewed += ((const struct agent *)e->data)->skew.s != 0;
 	return counts;
 }

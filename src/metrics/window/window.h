@@ -25,12 +25,10 @@ enum {
 	WINDOW_MAX_S = 3600,
 	WINDOW_PER_KEY_MAX = 4, /* Watched windows per key. */
 	WINDOW_LATE_MAX_S = 60, /* Older buckets are dropped. */
-	WINDOW_AHEAD_MAX_S = 2, /* Later buckets are moved to now. */
+	WINDOW_AHEAD_MAX_S = 2, /* Later buckets are dropped. */
 	WINDOW_KEEP_MIN_S = 140, /* Retention of unwatched keys. */
 	WINDOW_KEEP_S = 600, /* Retention before the first watch. */
 	WINDOW_PAST_MAX_S = 36, /* Maximum age of a readable window's end. */
-	WINDOW_SKEW_MAX_S = 2, /* Larger clock skew is corrected. */
-	WINDOW_SKEW_SETTLE_S = 15, /* Delay before a slow clock is corrected. */
 	WINDOW_ACTIVE_S = 10, /* An agent is active this long after a report. */
 	WINDOW_EXPECTED_S = 600, /* An agent is expected this long after a report. */
 	WINDOW_SEQ_BITS = 128, /* Reordering window, in reports. */
@@ -183,7 +181,7 @@ struct metric_report {
 	struct str region; /* Keys must be in this region; "" allows any. */
 	struct str zone; /* The agent's zone, or "". */
 	uint64_t epoch, seq;
-	int64_t sent_s; /* By the agent's clock; 0 if unknown. */
+	int64_t skew_s; /* The seconds by which the times of the buckets are ahead. */
 	bool bye; /* The agent is shutting down cleanly. */
 	const struct metric_bucket *buckets;
 	size_t n_buckets;
@@ -191,7 +189,7 @@ struct metric_report {
 
 /* Parses and validates the fields of a REPORT message:
  *
- *   {agent, region, zone, epoch, seq, time, bye,
+ *   {agent, region, zone, epoch, seq, skew_s, bye,
  *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
  *      passive, calls, lost_s, overflow,
  *      rejected, health, retries, overloads, hist: [index, count, ...], cpu, memory,
@@ -220,13 +218,12 @@ void window_store_free(struct window_store *store);
 enum window_add_result {
 	WINDOW_ACCEPTED, /* At least one bucket was counted. */
 	WINDOW_DUPLICATE, /* The report was already ingested. */
-	WINDOW_TOO_LATE, /* All buckets were too old. */
+	WINDOW_TOO_LATE, /* All buckets were too old, or in the future. */
 	WINDOW_UNAUTHORIZED, /* The agent may not report these keys. */
 	WINDOW_FULL, /* At a limit, a bucket was dropped or added only to the key's totals. */
 };
-/* Ingests a report received at `now_s`. The agent's clock skew is estimated
- * from its reports of the last minute. If it exceeds WINDOW_SKEW_MAX_S, the
- * buckets are shifted to compensate. */
+/* Ingests a report received at `now_s`. A bucket counts in the second that it describes,
+ * however late it arrives, or not at all. */
 enum window_add_result window_store_add(struct window_store *store,
     const struct metric_report *report, int64_t now_s);
 /* Call it right after window_store_add(). If the report exceeded a namespace's share, returns
@@ -260,15 +257,11 @@ void window_store_tick(struct window_store *store, int64_t now_s);
 struct window_counters {
 	uint64_t accepted, duplicate, late, ahead, unauthorized, full; /* Buckets. */
 	size_t agents, keys, unknown; /* Unknown keys are the unwatched ones. */
-	size_t skewed; /* Agents with clock skew. */
 	unsigned known_s; /* Covered seconds of the last hour. */
 };
 
 /* Returns the store's ingestion counters and current size. */
 struct window_counters window_store_counters(const struct window_store *store, int64_t now_s);
-/* Returns the seconds by which the agent's clock is ahead of ours, or 0 if the
- * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. `agent` is REGION/ID. */
-int64_t window_store_skew(const struct window_store *store, struct str agent);
 
 /* Returns the first key of the report that its agent may not report, or "". */
 struct str window_store_find_unauthorized(const struct window_store *store,

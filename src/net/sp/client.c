@@ -29,6 +29,9 @@ enum {
 	DIAL_TIMEOUT_MS = 10000, /* between the kernel's SYN retries at 7 and 15 s */
 	DIAL_STACK_BYTES = 256 << 10,
 	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
+	/* A message may hold a minute of reports. On a narrow link, an earlier copy would take the
+	 * bandwidth that the agent needs to catch up. A new connection gets the copy at once. */
+	REPORT_RESEND_MS = 60000,
 	HOST_MAX = 253,
 	PATH_BYTES = SP_FEED_NAME_SIZE + 16,
 };
@@ -484,7 +487,8 @@ sp_requester_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route)
 {
 	struct sp_client *client = client_new(loop, pki, route, "");
 
-	MUST(nng_socket_set_ms(client->socket, NNG_OPT_REQ_RESENDTIME, RESEND_MS) == 0);
+	MUST(nng_socket_set_ms(client->socket, NNG_OPT_REQ_RESENDTIME,
+		 route == SP_REPORT ? REPORT_RESEND_MS : RESEND_MS) == 0);
 	return client;
 }
 

@@ -66,19 +66,20 @@ TEST(silent_agent_expires)
 	assert_int_equal(w->registry->liveness.n, 0);
 }
 
-TEST(delayed_status_is_not_a_clock_skew)
+TEST(delay_is_measured_apart_from_clock_skew)
 {
 	struct env *w = *state;
 	struct agent_liveness *agent = liveness_touch(w->registry, STR("a"), S(1));
-	const struct wire_report report = { .time = S(100), .status = value_object_from(NULL, 0) };
-	const int delays_s[] = { 0, 20, 9, 4, 60, 60 };
+	struct wire_report report = { .time = S(100) };
 
-	for (size_t i = 0; i < ARRAY_LEN(delays_s); i++) {
-		liveness_set_status(agent, &report, S(100 + delays_s[i]));
-		assert_int_equal(clock_skew_get(w->registry, STR("a")), 0);
-	}
-	liveness_set_status(agent, &report, S(160));
-	assert_int_equal(clock_skew_get(w->registry, STR("a")), -60);
+	assert_int_equal(liveness_set_timing(agent, &report, S(160)), 60);
+	assert_int_equal(agent->skew_s, 0);
+	report.skew_s = -60;
+	assert_int_equal(liveness_set_timing(agent, &report, S(160)), 0);
+	assert_int_equal(agent->skew_s, -60);
+	assert_int_equal(agent->delay_s, 60);
+	liveness_set_timing(liveness_touch(w->registry, STR("a"), S(12)), &report, S(160));
+	assert_int_equal(agent->delay_s, 0);
 }
 
 TEST(large_or_deep_status_is_not_passed_on)

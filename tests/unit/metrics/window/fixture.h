@@ -12,7 +12,7 @@
 struct report_spec {
 	const char *agent;
 	uint64_t epoch, seq;
-	int64_t sent_s; /* By the agent's clock. */
+	int64_t skew_s;
 	bool bye;
 	struct metric_bucket bucket; /* Without a key, the report is empty. */
 };
@@ -25,7 +25,7 @@ send_report(struct window_store *store, const struct report_spec *spec, int64_t 
 		.region = STR("eu"),
 		.epoch = spec->epoch,
 		.seq = spec->seq,
-		.sent_s = spec->sent_s,
+		.skew_s = spec->skew_s,
 		.bye = spec->bye,
 		.buckets = &spec->bucket,
 		.n_buckets = spec->bucket.key.len != 0 };

@@ -48,7 +48,7 @@ report_each_second(struct window_store *store, const char *agent, int64_t from_s
 		struct report_spec spec = { .agent = agent,
 			.epoch = 1,
 			.seq = (uint64_t)s,
-			.sent_s = s + ahead_s,
+			.skew_s = ahead_s,
 			.bucket = {
 			    .key = TARGET, .start_s = s + ahead_s - 1, .sums.requests = 10 } };
 
@@ -75,7 +75,7 @@ TEST(region_cannot_take_all_agent_slots)
 	window_store_free(store);
 }
 
-TEST(clock_skew_is_reported_and_corrected)
+TEST(clock_skew_is_corrected)
 {
 	static const int64_t ahead[] = { 300, 3, -3, -40, -300 };
 	size_t i;
@@ -84,18 +84,12 @@ TEST(clock_skew_is_reported_and_corrected)
 		struct window_store *store = window_store_new();
 
 		report_each_second(store, "a", NOW - 120, NOW + 1, ahead[i]);
-		assert_int_equal(window_store_skew(store, STR("eu/a")), ahead[i]);
-		assert_int_equal(window_store_counters(store, NOW).skewed, 1);
 		assert_int_equal(read_window(store, TARGET, 30, NOW)->sums.requests, 300);
-		/* The skew clears once the clock is corrected. */
-		report_each_second(store, "a", NOW + 200, NOW + 290, 0);
-		assert_int_equal(window_store_skew(store, STR("eu/a")), 0);
-		assert_int_equal(window_store_counters(store, NOW).skewed, 0);
 		window_store_free(store);
 	}
 }
 
-TEST(delayed_reports_are_not_clock_skew)
+TEST(delayed_reports_count_in_their_own_seconds)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec spec = {
@@ -106,10 +100,8 @@ TEST(delayed_reports_are_not_clock_skew)
 	/* Twenty delayed reports arrive at once, oldest first. */
 	for (s = NOW - 20; s < NOW; s++) {
 		spec.seq = (uint64_t)s;
-		spec.sent_s = s + 1;
 		spec.bucket.start_s = s;
 		assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
-		assert_int_equal(window_store_skew(store, STR("eu/a")), 0);
 	}
 	assert_int_equal(read_window(store, TARGET, 10, NOW - 10)->sums.requests, 70);
 	window_store_free(store);
@@ -409,24 +401,5 @@ TEST(unwatched_keys_cannot_displace_watched_ones)
 	window_store_expire(store, NOW + 4000);
 	assert_int_equal(window_store_counters(store, NOW).keys, 0);
 	assert_int_equal(window_store_counters(store, NOW).unknown, 0);
-	window_store_free(store);
-}
-
-TEST(clock_that_is_slow_from_the_start_survives_expiry)
-{
-	struct window_store *store = window_store_new();
-
-	for (int64_t s = NOW - 40; s <= NOW; s++) {
-		const struct report_spec spec = { .agent = "a",
-			.epoch = 1,
-			.seq = (uint64_t)s,
-			.sent_s = s - 90,
-			.bucket = { .key = TARGET, .start_s = s - 91, .sums.requests = 7 } };
-
-		send_report(store, &spec, s);
-		window_store_expire(store, s);
-	}
-	assert_int_equal(window_store_skew(store, STR("eu/a")), -90);
-	assert_int_equal(read_window(store, TARGET, 10, NOW)->sums.requests, 70);
 	window_store_free(store);
 }
