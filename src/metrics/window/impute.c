@@ -6,7 +6,6 @@
 enum {
 	BITS = 64, /* Seconds in a presence bitmap. */
 	INTERVALS_PER_MINUTE = 6,
-	LATE_S = 2, /* Report delay that does not count as missing. */
 };
 
 /* Returns a mask of the lowest `n` bits. */
@@ -38,12 +37,11 @@ reported_before(const struct presence *p, int64_t at_s)
 }
 
 /* Returns true if the agent reported every second so far. This is the fast
- * path: missing_s() would return at most LATE_S. */
+ * path: no second is missing. */
 static bool
 is_steady(const struct presence *p, int64_t at_s)
 {
-	return p->last_s >= at_s - 1 - LATE_S && p->last_s <= at_s - 1 + LATE_S &&
-	    (~p->bits & low_bits(p->last_s + 1 - p->first_s)) == 0;
+	return p->last_s >= at_s - 1 && (~p->bits & low_bits(p->last_s + 1 - p->first_s)) == 0;
 }
 
 /* Returns the number of unreported seconds in the window. `covered` masks out
@@ -124,7 +122,7 @@ impute_calls(const struct window_store *store, const struct series *series,
 
 		if (is_steady(&part->presence, at_s) ||
 		    !presence_is_expected(&part->presence, at_s) ||
-		    missing_s(&part->presence, stats->window_s, at_s, UINT64_MAX) <= LATE_S ||
+		    missing_s(&part->presence, stats->window_s, at_s, UINT64_MAX) == 0 ||
 		    reporter_has_left(part->agent, at_s) ||
 		    (has_duplicate && part->duplicate_s != 0 &&
 			part->presence.last_s < at_s - WINDOW_EXACT_S))

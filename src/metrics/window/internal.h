@@ -285,6 +285,10 @@ void series_add_unattributed(struct series *series, struct agent *agent,
 /* Adds a bucket from the agent of `part` at the second `at_s`. */
 void series_add(struct series *series, struct part *part, const struct metric_bucket *bucket,
     int64_t at_s);
+/* Records a bucket that is too late for the windows. It still shows that the agent's calls are
+ * missing from them, and how many there are. */
+void series_add_late(struct series *series, struct str agent, const struct metric_bucket *bucket,
+    int64_t at_s);
 /* Adds rejected calls at the second `at_s`, without attributing them to an agent. */
 void series_add_rejected(struct series *series, uint64_t n, int64_t at_s);
 /* Removes a partition and all references to it as the dominant agent. */

@@ -436,6 +436,20 @@ cap(const struct series *series, unsigned window_s, int64_t at_s, struct sums *s
 
 /* -- Windows -- */
 
+/* Returns the calls that agents have delivered late for this controller's gaps. A rate is divided
+ * by the covered seconds only, so these would inflate it. */
+static uint64_t
+uncovered_calls(const struct window_store *store, const struct series *series, unsigned window_s,
+    int64_t at_s)
+{
+	uint64_t calls = 0;
+
+	for (int64_t s = MAX(at_s - MIN(window_s, (unsigned)WINDOW_EXACT_S), 1); s < at_s; s++)
+		if (!window_store_is_covered(store, s))
+			calls += series_sums(&series->seconds, s, s + 1).v[SUM_REQUESTS];
+	return calls;
+}
+
 void
 window_read(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
     struct window_stats *ret)
@@ -470,6 +484,9 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 	gauges_read(series, window_s, at_s, ret);
 	if (!series->is_circuit)
 		call_gaps_read(series, at_s, ret);
+	if (!series->is_circuit && ret->known_s < window_s)
+		ret->gap_calls -= (double)MIN(uncovered_calls(store, series, window_s, at_s),
+		    ret->sums.requests);
 	ret->p99_overflows = series->overflow_s != 0 && ret->latency.total != 0 &&
 	    series->overflow_s >= at_s - (int64_t)window_s - WINDOW_INTERVAL_S &&
 	    hist_index(hist_quantile(&ret->latency, 0.99)) > series->overflow_index;

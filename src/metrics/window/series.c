@@ -421,6 +421,19 @@ series_add(struct series *series, struct part *part, const struct metric_bucket 
 }
 
 void
+series_add_late(struct series *series, struct str agent, const struct metric_bucket *bucket,
+    int64_t at)
+{
+	struct part *part = map_get(&series->parts, agent);
+
+	if (part == NULL || series->is_circuit || bucket->is_passive || at < part->presence.last_s)
+		return;
+	presence_add(&part->presence, at);
+	ring_add_shares(&part->intervals, at / WINDOW_INTERVAL_S,
+	    (struct shares){ .v[SHARE_REQUESTS] = bucket->sums.requests });
+}
+
+void
 series_add_rejected(struct series *series, uint64_t n, int64_t at)
 {
 	const struct sums sums = { .v[SUM_REJECTED] = n };

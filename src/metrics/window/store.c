@@ -459,7 +459,10 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 		store->counts.unauthorized++;
 		return WINDOW_UNAUTHORIZED;
 	}
+	remove_foreign_calls(series, report->agent, &service_bucket);
 	if (at <= now_s - WINDOW_LATE_MAX_S || at <= 0) {
+		if (series != NULL && at > 0)
+			series_add_late(series, report->agent, &service_bucket, at);
 		store->counts.late++;
 		return WINDOW_TOO_LATE;
 	}
@@ -468,7 +471,6 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 		return WINDOW_TOO_LATE;
 	}
 	store->dirty |= dirty_bit(at);
-	remove_foreign_calls(series, report->agent, &service_bucket);
 	if (service_bucket.is_passive) {
 		if (series != NULL && !series->is_circuit)
 			series_add_rejected(series, bucket->sums.rejected, at);

@@ -339,8 +339,8 @@ struct window_stats {
 	 * calls exceed the calls of all others. */
 	double imputed_calls;
 	enum window_calls calls;
-	/* Estimated calls of the seconds in which a source delivered no counts. They
-	 * are part of the request rate, but not of `sums`. */
+	/* Estimated calls of the seconds in which a source delivered no counts, less the calls of
+	 * uncovered seconds. They are part of the request rate, but not of `sums`. */
 	double gap_calls;
 	/* The p99 latency lies above the highest bound of a source's histogram. */
 	bool p99_overflows;
