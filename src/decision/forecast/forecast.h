@@ -98,6 +98,9 @@ bool forecaster_predict(const struct forecaster *forecaster, const struct foreca
 bool forecaster_capacity(const struct forecaster *forecaster, const struct forecast_sample *sample,
     struct capacity_report *ret);
 
+/* Returns the calls per second as of the last step that knew them, or 0. */
+double forecaster_call_rate(const struct forecaster *forecaster);
+
 /* Appends a checkpoint of the learned state, as text. Appends nothing if the
  * forecaster has had no sample. */
 void forecaster_encode(const struct forecaster *forecaster, struct buf *out);

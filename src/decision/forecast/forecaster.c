@@ -219,6 +219,12 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	return true;
 }
 
+double
+forecaster_call_rate(const struct forecaster *f)
+{
+	return f->observation.demand;
+}
+
 bool
 forecaster_capacity(const struct forecaster *f, const struct forecast_sample *s,
     struct capacity_report *ret)

@@ -41,6 +41,23 @@ get_load(const struct target_ctx *d, struct value metrics, struct str name)
 	    get_named(metrics, name);
 }
 
+/* Returns the metrics of `window` with a request rate that allows for late agents. Their calls
+ * either are missing from it or have moved to other agents, so the true rate lies between the
+ * reported and the imputed one. The value closest to `last_rate` invents neither a drop nor a rise. */
+static struct value
+with_late_calls(const struct target_ctx *d, const struct window_stats *window, struct value metrics,
+    double last_rate)
+{
+	double rate = get_metric(metrics, TICK_QUERY_RATE);
+
+	if (window->imputed_calls == 0 || rate < 0 || rate >= last_rate ||
+	    value_defined(wire_get(d->queried, TICK_QUERY_RATE)))
+		return metrics;
+	rate = MIN(rate + window->imputed_calls / window_rate_seconds(window), last_rate);
+	return value_object_with(d->object.arena, metrics, value_string_c(TICK_QUERY_RATE),
+	    metric_round(d->object.arena, rate));
+}
+
 /* Returns the name of the metric to forecast, or "" for the calls. It is that of the entry with
  * `forecast`, or else the first suitable goal of a target that has an SLO and no `concurrency`. */
 static struct str
@@ -116,13 +133,16 @@ get_count(struct value metrics, const char *name)
 }
 
 static void
-sample_calls(const struct target_ctx *d, struct value recent, struct forecast_sample *s)
+sample_calls(const struct target_ctx *d, struct value recent, double last_rate,
+    struct forecast_sample *s)
 {
 	/* The latencies of a scrape arrive at once, so the short window may have none. */
 	bool is_sparse = d->has_sparse_latencies;
 	const struct window_stats *window = is_sparse ? &d->windows->long_window :
 							&d->windows->short_window;
-	struct value metrics = is_sparse ? wire_get(d->input, "metrics") : recent;
+	struct value metrics = is_sparse ?
+	    with_late_calls(d, window, wire_get(d->input, "metrics"), last_rate) :
+	    recent;
 	double rejected_share = get_metric(metrics, "rejected_rate"), slo_ms;
 
 	s->completed = get_load(d, metrics, STR(TICK_QUERY_RATE));
@@ -151,7 +171,7 @@ sample_calls(const struct target_ctx *d, struct value recent, struct forecast_sa
 /* The metrics come from the input rather than from the windows, so that they
  * include query results and a backtest's rescaling. */
 static struct forecast_sample
-read_sample(struct target_ctx *d, struct str forecast)
+read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 {
 	const struct scale_input *in = &d->in;
 	struct value metrics = wire_get(wire_get(wire_get(d->input, "window"), "short"), "metrics");
@@ -169,7 +189,10 @@ read_sample(struct target_ctx *d, struct str forecast)
 
 	if (in->observe && in->ready_known)
 		s.external = in->requested_known ? in->requested : in->observed;
-	sample_calls(d, metrics, &s);
+	if (last_rate == 0) /* A new leader has only its windows. */
+		last_rate = in->evidence.rate_before;
+	metrics = with_late_calls(d, &d->windows->short_window, metrics, last_rate);
+	sample_calls(d, metrics, last_rate, &s);
 	sample_entries(d, metrics, forecast, &s);
 	return s;
 }
@@ -229,7 +252,7 @@ target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 	add_to_input(d, "capacity", d->object.tick->recorded_capacity);
 	if (forecaster == NULL)
 		return;
-	sample = read_sample(d, metric);
+	sample = read_sample(d, metric, forecaster_call_rate(forecaster));
 	if (d->object.tick->learn)
 		forecaster_observe(forecaster, &sample);
 	if (forecaster_predict(forecaster, &sample, &forecast))
