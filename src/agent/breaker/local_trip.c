@@ -218,7 +218,8 @@ local_trip_add_outcome(struct breakers *breakers, struct str key, const struct o
 	struct local_breaker *local;
 
 	if (outcome->rejected || outcome->health || outcome->neutral || outcome->count == 0 ||
-	    (outcome->error && outcome->stale))
+	    (outcome->error &&
+		(outcome->stale || buckets_are_outdated(breakers->buckets, now_ns / NS_PER_S))))
 		return;
 	local = local_ensure(breakers, key, now_ns);
 	if (local == NULL)
@@ -259,7 +260,7 @@ local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended,
 {
 	struct local_breaker *local = local_ensure(breakers, key, now_ns);
 
-	if (local == NULL)
+	if (local == NULL || buckets_are_outdated(breakers->buckets, now_ns / NS_PER_S))
 		return;
 	local->collected.ended += MIN(ended, METRIC_COUNT_MAX);
 	local->collected.failed += MIN(failed, METRIC_COUNT_MAX);

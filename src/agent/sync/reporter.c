@@ -354,8 +354,9 @@ void
 agent_sync_report(struct agent_sync *sync, bool last)
 {
 	struct arena *arena = arena_new();
-	struct value buckets = buckets_flush(sync->buckets, arena,
-	    clock_wall_ns() / NS_PER_S + last);
+	int64_t now_ns = clock_wall_ns();
+	unsigned stall_s = buckets_poll(sync->buckets, now_ns / NS_PER_S);
+	struct value buckets = buckets_flush(sync->buckets, arena, now_ns / NS_PER_S + last);
 	struct value observed = actuator_collect_observations(sync->actuator, arena);
 	struct value hooks = actuator_collect_results(sync->actuator, arena);
 	struct value local_breakers = local_breaker_report(sync->breakers, arena);
@@ -365,6 +366,10 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
 	status = report_status(sync, arena, buckets.len + observed.len != 0);
 	report_limits(sync, arena);
+	if (stall_s != 0) /* A heartbeat from its start shows the delay to the controllers. */
+		enqueue(sync,
+		    (struct wire_report_values){ .time = value_int(now_ns - stall_s * NS_PER_S) },
+		    true);
 	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
 		enqueue(sync, (struct wire_report_values){ .hooks = hooks }, false);
 	/* The final report is sent even if it is empty, because it announces

@@ -16,6 +16,8 @@ enum {
 	OVERDUE_PAUSES = 3,
 	PAUSE_INITIAL_S = 5,
 	PAUSE_MAX_S = 40,
+	BACKLOG_S = 2, /* A backlog drains in the rest of one second, and in the next. */
+	OUTDATED_S = 5, /* After a stall this long, calls that have ended would count as hung. */
 };
 
 struct bucket {
@@ -58,6 +60,9 @@ struct buckets {
 	struct map series;
 	struct namespace_share keys;
 	bool overflowed;
+	int64_t polled_s; /* The last buckets_poll(); 0 if none. */
+	int64_t resumed_s; /* The end of the last stall; 0 if none. */
+	unsigned stall_s; /* Its length. */
 	buckets_request_fn *on_request, *on_rejection; /* May be NULL. */
 	void *on_request_arg, *on_rejection_arg;
 };
@@ -562,10 +567,62 @@ encode_quality(const struct series *series, const struct bucket *slot, struct me
 		return;
 	bucket->overflow_index = slot->overflow_index;
 	bucket->lost_s = slot->lost_s;
-	if (series->counted_s != 0 && !is_counted)
+	/* A sampling collector misses at most one second, when its timer drifts. */
+	if (series->counted_s != 0 && (!is_counted || (series->is_sampled && silent_s > 1)))
 		bucket->lost_s = lowest_set(slot->lost_s, (unsigned)silent_s);
 	if (!series->has_outcomes && (!is_counted || series->is_sampled))
 		bucket->calls = is_counted ? METRIC_CALLS_SAMPLED : METRIC_CALLS_UNKNOWN;
+}
+
+/* -- Stalls of the agent ---------------------------------------------------- */
+
+static bool
+is_backlog(const struct buckets *set, int64_t at_s)
+{
+	return set->resumed_s != 0 && at_s < set->resumed_s + BACKLOG_S;
+}
+
+unsigned
+buckets_poll(struct buckets *set, int64_t now_s)
+{
+	int64_t elapsed_s = set->polled_s == 0 ? 0 : now_s - set->polled_s;
+
+	set->polled_s = now_s;
+	if (elapsed_s < 0) /* The clock has moved back. */
+		set->resumed_s = 0;
+	if (elapsed_s <= 1)
+		return 0;
+	/* The backlog of the previous stall may not have been flushed yet. */
+	set->stall_s = (unsigned)MIN(MAX(elapsed_s,
+					 now_s - elapsed_s == set->resumed_s ? set->stall_s : 0),
+	    (int64_t)WINDOW_MAX_S);
+	set->resumed_s = now_s;
+	return set->stall_s;
+}
+
+bool
+buckets_are_outdated(const struct buckets *set, int64_t now_s)
+{
+	/* Outcomes can be read before the poll that notices the stall. */
+	return (set->polled_s != 0 && now_s - set->polled_s >= OUTDATED_S) ||
+	    (set->stall_s >= OUTDATED_S && is_backlog(set, now_s));
+}
+
+/* Reduces a target's backlog to one second's share. Rounding up keeps a single call. Sampled
+ * counters have no backlog, because their collectors know the time that they cover. */
+static void
+trim_backlog(const struct buckets *set, const struct series *series, struct bucket *slot)
+{
+	uint64_t *counts[] = { &slot->sums.requests, &slot->sums.errors, &slot->sums.slow,
+		&slot->sums.rejected, &slot->sums.retries, &slot->sums.overloads };
+
+	if (series->is_circuit || !is_backlog(set, slot->start_s) ||
+	    (series->is_sampled && !series->has_outcomes))
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+		*counts[i] = (*counts[i] + set->stall_s - 1) / set->stall_s;
+	if (series->has_outcomes || series->counted_s != 0)
+		slot->lost_s = (unsigned)MAX(slot->start_s + 1 - set->resumed_s + set->stall_s, 1);
 }
 
 /* -- Encoding --------------------------------------------------------------- */
@@ -777,7 +834,9 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 
 			if (!slot->used || slot->start_s >= now_s)
 				continue;
-			buckets[n++] = encode_bucket(arena, series, slot);
+			trim_backlog(set, series, slot);
+			if (!series->is_circuit || !buckets_are_outdated(set, slot->start_s))
+				buckets[n++] = encode_bucket(arena, series, slot);
 			slot->used = false;
 			mem_free(slot->latency);
 			slot->latency = NULL;
@@ -785,6 +844,7 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 		if (n == before && series->closed_s < now_s && series->is_reporter) {
 			struct bucket empty = { .start_s = now_s - 1 };
 
+			trim_backlog(set, series, &empty);
 			buckets[n++] = encode_bucket(arena, series, &empty);
 		}
 		series->closed_s = MAX(series->closed_s, now_s);
