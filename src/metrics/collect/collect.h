@@ -66,7 +66,8 @@ struct collector_sink {
 	/* Sets a ratio that the collector measures besides its samples. */
 	void (*set_metric)(void *arg, const char *source, const char *name, double value);
 	void *arg;
-	/* Receives the result of each poll of a source. `error` is NULL after a success. */
+	/* Receives the result of each poll of a source. `error` is NULL after a success.
+	 * For a push receiver alone, the callback may be NULL. */
 	void (*polled)(void *arg, const char *source, const char *error);
 	struct share_observer shares; /* Receives the refusals of series. */
 	/* Returns a target's latency SLO, or 0 if it has none. The callback may be NULL. */

@@ -4,6 +4,10 @@
 
 #include "metrics/collect/mapping.h"
 
+/* Counts that are later than this may describe a fault that has ended, so circuits ignore them.
+ * Prometheus takes at most 10 s for a scrape and 5 s for a batch, by default. */
+enum { COLLECTOR_OUTDATED_S = 15 };
+
 /* Delivers an update to the sink and counts the outcome. */
 void collector_emit(const struct collector_sink *owner, const char *source,
     const struct metric_update *update);
@@ -37,8 +41,12 @@ bool smoother_put(struct smoother *smoother, const struct metric_update *update,
  * given its `n` matches. Returns false if there are none. */
 bool smoother_put_lost(struct smoother *smoother, const struct rule_match *matches, size_t n,
     unsigned lost_s);
-/* Multiplies the update's counts by `factor`, which is from 0 to 1. */
-void update_scale_counts(struct metric_update *update, double factor);
+/* Multiplies the counts by `factor`, which is from 0 to 1. */
+void counts_scale(struct metric_sums *sums, double factor);
+/* Adds the counts of `from` to `to`, and clears them in `from`. */
+void counts_move(struct metric_sums *to, struct metric_sums *from);
+/* Queues the next second of the match's playout buffer, if it has one. */
+void smoother_play(struct smoother *smoother, struct rule_match *match);
 /* Emits this second's share of the queued updates. Call it every second. */
 void smoother_poll(struct smoother *smoother);
 struct scrape_endpoint {

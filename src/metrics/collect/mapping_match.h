@@ -7,11 +7,19 @@
 
 enum { RULE_MATCHES_MAX = 8 }; /* Matching rules per series. */
 
+struct playout { /* Counts of a pushed series that have not been emitted yet. */
+	struct metric_sums sums;
+	int64_t ms; /* The time that they cover. */
+	int64_t until_ms; /* The timestamp of the newest of them. */
+	bool counts_calls;
+};
+
 struct rule_match {
 	struct mapping_rule *rule;
 	struct str to; /* The expanded target or circuit name. */
 	double gauge; /* The last gauge value, or NAN. */
 	double unit_factor; /* The result of mapping_unit_factor(). */
+	struct playout playout;
 };
 
 /* Finds the rules that match a sample and returns their number. `to` is scratch

@@ -3,6 +3,7 @@
 #include "metrics/collect/push_receiver.h"
 
 #include <math.h>
+#include <stdio.h>
 
 #include "metrics/collect/internal.h"
 #include "api/wire/wire.h"
@@ -15,6 +16,7 @@ struct series {
 	struct str key;
 	int64_t time_ms; /* Timestamp of the last sample; 0 if none. */
 	int64_t received_ms; /* Arrival time of the last sample. */
+	int64_t pause_ms; /* Between the last two batches of samples. */
 	int64_t deltas_ms[DELTAS_KEPT]; /* Newest delta timestamps, unsorted. */
 	int64_t until_ms; /* Gauges are repeated until then. */
 	double last; /* The baseline; NAN if unusable. */
@@ -41,6 +43,8 @@ struct push {
 	const char *source;
 	int64_t started_ms; /* Series that start later count from zero. */
 	int64_t now_ms; /* Arrival time of the current request. */
+	int64_t delay_ms; /* Of the most outdated sample of a backlog; 0 if there is none. */
+	int64_t outdated_ms; /* Arrival time of the last outdated sample. */
 	struct str namespace; /* Of the current request's sender; empty for all. */
 	size_t n; /* Samples in the current request. */
 	size_t n_rejected;
@@ -172,19 +176,19 @@ get_series(struct push *push, const struct exposition_sample *s)
 	return series;
 }
 
-/* Returns the seconds over which to spread an increase: the longer of the time
- * between the samples and between their arrivals. */
-static unsigned
-spread_s(const struct push *push, const struct series *series, int64_t since_ms, int64_t time_ms)
+static bool
+is_outdated(const struct push *push, int64_t time_ms)
 {
-	int64_t ms = MAX(time_ms - since_ms, push->now_ms - series->received_ms);
-
-	return (unsigned)((MIN(ms, (int64_t)PUSH_GAP_MS) + 500) / 1000);
+	return time_ms < push->now_ms - COLLECTOR_OUTDATED_S * 1000;
 }
 
 static bool
 is_late(struct push *push, int64_t time_ms)
 {
+	if (is_outdated(push, time_ms)) {
+		push->delay_ms = MAX(push->delay_ms, push->now_ms - MAX(time_ms, (int64_t)0));
+		push->outdated_ms = push->now_ms;
+	}
 	if (time_ms >= push->now_ms - PUSH_LATE_MS)
 		return false;
 	collector_count(push->owner, push->source, SAMPLE_LATE);
@@ -201,12 +205,32 @@ is_ahead(struct push *push, int64_t time_ms)
 	return true;
 }
 
-/* Queues the built update, and records until when its calls are counted. */
+/* Queues the built update, which covers `elapsed_ms` up to the series' timestamp. The playout
+ * buffer keeps enough to last until the next batch. The rest of a backlog is dropped, because the
+ * controllers have filled its gap already. */
 static void
-emit(struct push *push, struct series *series, unsigned seconds)
+emit(struct push *push, struct series *series, struct rule_match *match, int64_t elapsed_ms)
 {
-	series->counted_until_ms = push->now_ms + (int64_t)seconds * 1000;
-	smoother_add(push->smoother, &push->builder.update, seconds);
+	struct metric_update *update = &push->builder.update;
+	struct playout *playout = &match->playout;
+	/* The deltas of several processes overlap. */
+	int64_t new_ms = MIN(MAX(series->time_ms - playout->until_ms, (int64_t)0), elapsed_ms);
+	int64_t all_ms = MAX(playout->ms + new_ms, elapsed_ms);
+
+	if (update->object == ROW_CIRCUIT && is_outdated(push, series->time_ms)) {
+		collector_count(push->owner, push->source, SAMPLE_LATE);
+		return;
+	}
+	if (push->now_ms - series->received_ms >= 1000)
+		series->pause_ms = push->now_ms - series->received_ms;
+	playout->ms = MIN(all_ms, MAX(elapsed_ms, series->pause_ms) + PUSH_JITTER_MS);
+	playout->until_ms = MAX(playout->until_ms, series->time_ms);
+	playout->counts_calls = update->counts_calls;
+	counts_move(&playout->sums, &update->sums);
+	if (playout->ms < all_ms)
+		counts_scale(&playout->sums, (double)playout->ms / (double)all_ms);
+	series->counted_until_ms = push->now_ms + playout->ms;
+	smoother_add(push->smoother, update, 1);
 }
 
 /* -- Counters and gauges -- */
@@ -220,7 +244,7 @@ is_valid_count(double value)
 /* Applies one rule to a sample. `elapsed_ms` is 0 if there is no baseline. */
 static void
 apply_match(struct push *push, struct series *series, struct rule_match *match,
-    const struct exposition_sample *s, int64_t elapsed_ms, unsigned seconds)
+    const struct exposition_sample *s, int64_t elapsed_ms)
 {
 	double increase = s->value < series->last ? s->value : s->value - series->last;
 	bool counts = rule_uses_increase(match->rule, s);
@@ -236,7 +260,7 @@ apply_match(struct push *push, struct series *series, struct rule_match *match,
 		collector_count(push->owner, push->source, SAMPLE_USED);
 	} else if (elapsed_ms != 0 &&
 	    update_from_count(match->rule, increase, match->to, &push->builder)) {
-		emit(push, series, seconds);
+		emit(push, series, match, elapsed_ms);
 	}
 }
 
@@ -301,26 +325,29 @@ push_number(struct push *push, const struct exposition_sample *s, struct push_ti
 {
 	struct series *series = get_series(push, s);
 	int64_t since_ms, elapsed_ms;
-	unsigned seconds;
 	size_t i;
 
 	if (series == NULL || is_ahead(push, at.ms) || is_duplicate(series, at))
 		return;
 	since_ms = known_since(push, series->time_ms, at);
 	elapsed_ms = since_ms == 0 ? 0 : at.ms - since_ms;
-	seconds = spread_s(push, series, since_ms, at.ms);
+	record_timestamp(series, at);
 	if (at.is_delta)
 		series->last = 0;
-	if (!is_late(push, at.ms) && is_plausible(push, series, s, elapsed_ms)) {
+	if (is_late(push, at.ms)) {
+		/* The series exists, so a sum without it is unknown. */
 		for (i = 0; i < series->n_matches; i++)
-			apply_match(push, series, &series->matches[i], s, elapsed_ms, seconds);
+			series->matches[i].gauge = -1;
+		series->until_ms = push->now_ms + PUSH_INTERVAL_MS;
+	} else if (is_plausible(push, series, s, elapsed_ms)) {
+		for (i = 0; i < series->n_matches; i++)
+			apply_match(push, series, &series->matches[i], s, elapsed_ms);
 		series->until_ms = push->now_ms +
 		    2 *
 			MAX(elapsed_ms != 0 ? elapsed_ms : PUSH_INTERVAL_MS,
 			    (int64_t)PUSH_INTERVAL_MIN_MS);
 	}
 	series->last = is_valid_count(s->value) ? s->value : NAN;
-	record_timestamp(series, at);
 	series->received_ms = push->now_ms;
 }
 
@@ -377,7 +404,6 @@ histogram_end(struct push *push, struct series *series, double sum)
 	    sum);
 	bool known = series->complete_ms != 0 &&
 	    series->time_ms - series->complete_ms <= PUSH_GAP_MS;
-	unsigned seconds = spread_s(push, series, series->complete_ms, series->time_ms);
 	size_t i;
 
 	known = known && !is_late(push, series->time_ms);
@@ -392,7 +418,8 @@ histogram_end(struct push *push, struct series *series, double sum)
 
 		push_charge_buckets(push, series->buckets.n);
 		if (buckets_to_update(&increase, &series->matches[i], slo_ms, &push->builder))
-			emit(push, series, seconds);
+			emit(push, series, &series->matches[i],
+			    series->time_ms - series->complete_ms);
 		else
 			push_reject_sample(push);
 	}
@@ -521,7 +548,7 @@ report_if_lost(struct push *push, const struct series *series, int64_t now_ms)
 {
 	int64_t lost_ms = now_ms - series->counted_until_ms;
 
-	if (series->counted_until_ms == 0 || series->trend.rate == 0 || lost_ms <= PUSH_JITTER_MS ||
+	if (series->counted_until_ms == 0 || series->trend.rate == 0 || lost_ms < 1000 ||
 	    lost_ms > WINDOW_EXPECTED_S * 1000)
 		return false;
 	return smoother_put_lost(push->smoother, series->matches, series->n_matches,
@@ -536,6 +563,22 @@ has_spare_series(const struct push *push, struct str namespace)
 	    namespace_share_used(&push->series_share, namespace) + 1);
 }
 
+/* Reports the source as failing until no outdated sample has arrived for a sample interval. */
+static void
+report_delay(struct push *push, int64_t now_ms)
+{
+	char text[96];
+
+	if (push->delay_ms == 0 || push->owner->polled == NULL)
+		return;
+	IGNORE_RESULT(snprintf(text, sizeof(text),
+	    "samples arrive up to %lld s late, according to their timestamps",
+	    (long long)(push->delay_ms / 1000)));
+	if (now_ms - push->outdated_ms > PUSH_INTERVAL_MS)
+		push->delay_ms = 0;
+	push->owner->polled(push->owner->arg, push->source, push->delay_ms == 0 ? NULL : text);
+}
+
 void
 push_poll(struct push *push, int64_t now_ms)
 {
@@ -547,6 +590,8 @@ push_poll(struct push *push, int64_t now_ms)
 	while ((e = map_next(&push->series, &i)) != NULL) {
 		struct series *series = e->data;
 
+		for (size_t k = 0; k < series->n_matches; k++)
+			smoother_play(push->smoother, &series->matches[k]);
 		if (now_ms < series->until_ms)
 			gauges_repeat(push, series);
 		/* Lost series may stay as long as they leave room for new ones. */
@@ -558,6 +603,7 @@ push_poll(struct push *push, int64_t now_ms)
 		series_free(push, series);
 	}
 	smoother_poll(push->smoother);
+	report_delay(push, now_ms);
 }
 
 /* -- Requests -- */

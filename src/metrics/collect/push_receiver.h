@@ -1,7 +1,8 @@
 /* Series tracking for push protocols (remote write and OTLP), whose timestamped
  * samples arrive in any number of requests. Not thread-safe.
  *
- * A counter's increase is spread over the time that it took. A gauge is
+ * A counter's increase is spread over the time that it took. Each series has a playout
+ * buffer for that, so its rate does not depend on when the samples arrive. A gauge is
  * repeated until its next sample is long overdue. Duplicate samples count once.
  * Old samples are dropped, because a sender that reconnects after an hour
  * replays that hour at once. A series that counted calls and is overdue is
@@ -16,7 +17,7 @@ enum {
 	PUSH_BUCKETS_ALL = 1 << 20, /* Per collector. */
 	PUSH_LATE_MS = 60000, /* Older samples only set the baseline. */
 	PUSH_AHEAD_MS = 600000, /* Samples further in the future are rejected. */
-	PUSH_JITTER_MS = 5000, /* A sample that is later than this is overdue. */
+	PUSH_JITTER_MS = 5000, /* The reserve of a playout buffer. */
 	PUSH_GAP_MS = 150000, /* A series expires after this idle time. */
 	PUSH_INTERVAL_MS = 60000, /* Assumed sample interval until it is known. */
 	PUSH_INTERVAL_MIN_MS = 10000,

@@ -1,5 +1,7 @@
 /* Rate smoothing: spreads the counts of one scrape evenly over the seconds
  * until the next. */
+#include <math.h>
+
 #include "base/limit_events.h"
 #include "base/scoped_name.h"
 #include "metrics/collect/internal.h"
@@ -25,6 +27,7 @@ struct stream { /* Pending data for one target or circuit. */
 	unsigned calls_left; /* Those of them for which calls were counted. */
 	unsigned lost_s; /* For the next second; the most recent loss. */
 	struct metric_sums sums; /* Counts and gauges not yet emitted. */
+	double advances[ARRAY_LEN(counters)]; /* Fractions of a count that were played early. */
 	bool has_replicas, has_ready;
 	uint64_t replicas, ready;
 	/* Custom gauges of the latest scrape. The names are borrowed from the rules. */
@@ -128,7 +131,6 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 {
 	struct stream *stream = get_stream(smoother, update);
 	struct metric_sums sums = update->sums;
-	size_t i;
 
 	seconds = MAX(seconds, 1);
 	if (stream == NULL)
@@ -138,8 +140,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 		stream->calls_left = stream->left;
 	if (update->lost_s != 0 && (stream->lost_s == 0 || update->lost_s < stream->lost_s))
 		stream->lost_s = update->lost_s;
-	for (i = 0; i < ARRAY_LEN(counters); i++)
-		*counter_at(&stream->sums, i) += *counter_at(&sums, i);
+	counts_move(&stream->sums, &sums);
 	stream->sums.cpu_sum += sums.cpu_sum;
 	stream->sums.cpu_n += sums.cpu_n;
 	stream->sums.memory_sum += sums.memory_sum;
@@ -189,13 +190,48 @@ smoother_put_lost(struct smoother *smoother, const struct rule_match *matches, s
 }
 
 void
-update_scale_counts(struct metric_update *update, double factor)
+counts_scale(struct metric_sums *sums, double factor)
 {
 	for (size_t i = 0; i < ARRAY_LEN(counters); i++) {
-		uint64_t *count = counter_at(&update->sums, i);
+		uint64_t *count = counter_at(sums, i);
 
 		*count = (uint64_t)((double)*count * factor + 0.5);
 	}
+}
+
+void
+counts_move(struct metric_sums *to, struct metric_sums *from)
+{
+	for (size_t i = 0; i < ARRAY_LEN(counters); i++) {
+		*counter_at(to, i) += *counter_at(from, i);
+		*counter_at(from, i) = 0;
+	}
+}
+
+/* Rounding errors carry over to the stream's next series. Otherwise all series with few calls
+ * would emit them in the same second. */
+void
+smoother_play(struct smoother *smoother, struct rule_match *match)
+{
+	struct playout *playout = &match->playout;
+	struct metric_update update = { .object = match->rule->object,
+		.name = match->to,
+		.counts_calls = playout->counts_calls };
+	struct stream *stream = playout->ms == 0 ? NULL : get_stream(smoother, &update);
+	double seconds = MAX((double)playout->ms / 1000, 1.0);
+
+	if (stream == NULL)
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(counters); i++) {
+		uint64_t *rest = counter_at(&playout->sums, i), *n = counter_at(&update.sums, i);
+		double due = (double)*rest / seconds - stream->advances[i];
+
+		*n = MIN((uint64_t)MAX(ceil(due), 0.0), *rest);
+		*rest -= *n;
+		stream->advances[i] = MIN(ceil(due) - due, 0.999);
+	}
+	playout->ms = MAX(playout->ms - 1000, (int64_t)0);
+	IGNORE_RESULT(!smoother_put(smoother, &update, 1));
 }
 
 /* Takes this second's share. All counters get the same fraction, so errors

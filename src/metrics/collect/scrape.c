@@ -35,13 +35,13 @@ enum {
 	SCRAPE_EXPIRE_ROUNDS = 10, /* Scrapes after which an absent series expires. */
 	SCRAPE_STALE_S = 60, /* A longer outage resets all baselines. */
 	SCRAPE_LATE_S = 60, /* Maximum age of a sample, besides the interval. */
-	SCRAPE_JITTER_S = 3, /* A scrape that is later than this follows an outage. */
+	SCRAPE_JITTER_MS = 500, /* A scrape that starts later than this follows an outage. */
 };
 
 struct period { /* The time that an increase covers. */
 	double elapsed_s;
 	unsigned spread_s; /* Seconds over which counts are spread. */
-	bool is_outage; /* Scrapes failed during it. */
+	bool is_outage; /* Scrapes failed, were skipped or lacked the series. */
 };
 
 struct counter {
@@ -58,7 +58,7 @@ struct counter {
 
 struct histogram {
 	char *key;
-	uint64_t round;
+	uint64_t round, round_last;
 	unsigned lost_s;
 	struct bucket *buckets; /* SCRAPE_BUCKETS_MAX entries. */
 	size_t n, n_last; /* n_last is 0 without a baseline. */
@@ -82,6 +82,8 @@ struct scrape {
 	struct map counters, histograms;
 	uint64_t round;
 	int64_t last_success_ns; /* The last successful scrape. */
+	int64_t started_ns,
+	    success_started_ns; /* Of the last scrape, and the last successful one. */
 	int64_t now_ms; /* Its wall-clock time. */
 	struct period period; /* Between the last two successful scrapes. */
 	int up; /* 1, 0, or -1 before the first scrape. */
@@ -216,9 +218,13 @@ scrape_count(struct scrape *scrape, enum sample_outcome outcome)
 /* Finds the period between two samples of a series. Returns false if their
  * timestamps show that the second one is not newer. */
 static bool
-get_period(const struct scrape *scrape, int64_t last_ms, int64_t time_ms, struct period *ret)
+get_period(const struct scrape *scrape, uint64_t last_round, int64_t last_ms, int64_t time_ms,
+    struct period *ret)
 {
 	*ret = scrape->period;
+	ret->is_outage |= last_round + 1 < scrape->round;
+	if (last_round + 1 < scrape->round)
+		ret->elapsed_s += (double)(scrape->round - last_round - 1) * scrape->interval_s;
 	if (last_ms == 0 || time_ms == 0)
 		return true;
 	ret->elapsed_s = (double)(time_ms - last_ms) / 1000;
@@ -235,8 +241,13 @@ scrape_emit(struct scrape *scrape, struct period period)
 {
 	struct metric_update *update = &scrape->builder.update;
 
+	if (period.is_outage && update->object == ROW_CIRCUIT &&
+	    period.elapsed_s > scrape->interval_s + COLLECTOR_OUTDATED_S) {
+		scrape_count(scrape, SAMPLE_LATE);
+		return;
+	}
 	if (period.is_outage && update->object == ROW_TARGET) {
-		update_scale_counts(update, MIN(scrape->interval_s / period.elapsed_s, 1.0));
+		counts_scale(&update->sums, MIN(scrape->interval_s / period.elapsed_s, 1.0));
 		period.spread_s = scrape->interval_s;
 	}
 	smoother_add(scrape->smoother, update, period.spread_s);
@@ -264,7 +275,7 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s, doubl
 	}
 	reset = s->value < counter->last;
 	*ret = reset ? s->value : s->value - counter->last;
-	known &= get_period(scrape, counter->time_ms, s->time_ms, ret_period);
+	known &= get_period(scrape, counter->round, counter->time_ms, s->time_ms, ret_period);
 	if (known && !counter_trend_accept(&counter->trend, *ret, ret_period->elapsed_s, reset)) {
 		scrape_count(scrape, SAMPLE_RESET);
 		known = false;
@@ -398,7 +409,8 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	struct bucket_increase increase = buckets_increase(h->buckets, h->n,
 	    buckets_sum_increase(h->buckets, h->n, h->sum_last, sum));
 	struct period period;
-	bool known = get_period(scrape, h->time_last_ms, h->time_ms, &period) && h->n_last == h->n;
+	bool known = get_period(scrape, h->round_last, h->time_last_ms, h->time_ms, &period) &&
+	    h->n_last == h->n;
 	size_t i;
 
 	if (known && !buckets_accept(h->buckets, h->n, period.elapsed_s, &h->trend)) {
@@ -415,6 +427,7 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	}
 	buckets_set_baseline(h->buckets, h->n);
 	h->n_last = h->n;
+	h->round_last = h->round;
 	h->sum_last = sum;
 	h->time_last_ms = h->time_ms;
 }
@@ -539,7 +552,9 @@ scrape_time(struct scrape *scrape)
 		scrape_expire(scrape, UINT64_MAX, scrape_has_room(scrape));
 	period->spread_s = MAX(scrape->interval_s,
 	    (unsigned)MIN(period->elapsed_s + 0.5, (double)SCRAPE_STALE_S));
-	period->is_outage = period->elapsed_s > scrape->interval_s + SCRAPE_JITTER_S;
+	period->is_outage = scrape->started_ns - scrape->success_started_ns >
+	    scrape->interval_s * NS_PER_S + SCRAPE_JITTER_MS * NS_PER_MS;
+	scrape->success_started_ns = scrape->started_ns;
 	scrape->now_ms = clock_wall_ns() / NS_PER_MS;
 	scrape->last_success_ns = now;
 	scrape->round++;
@@ -548,6 +563,7 @@ scrape_time(struct scrape *scrape)
 void
 scrapes_feed(struct scrapes *scrapes, struct str text)
 {
+	scrapes->items[0].started_ns = clock_mono_ns();
 	scrape_time(&scrapes->items[0]);
 	ingest_text(&scrapes->items[0], text);
 }
@@ -594,8 +610,10 @@ scrape_start(struct scrape *scrape)
 		.owner = scrape };
 	struct diag diag = { 0 };
 
-	if (scrape->call == NULL &&
-	    http_call(scrape->scrapes->client, &request, &scrape->call, &diag) != OK)
+	if (scrape->call != NULL)
+		return;
+	scrape->started_ns = clock_mono_ns();
+	if (http_call(scrape->scrapes->client, &request, &scrape->call, &diag) != OK)
 		scrape_up(scrape, false, diag.text);
 }
 
