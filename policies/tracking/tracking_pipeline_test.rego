@@ -56,7 +56,7 @@ test_new_replicas_that_are_saturated_scale_out if {
 	on_cpu([[4, 1, 1], [4, 1, 1], [8, 1, 1], [8, 1, 1]]) == [8, 8, 8, 16]
 }
 
-# Two of four agents are missing. The target scales in only if the imputed load allows
+# One of ten agents is missing. The target scales in only if the imputed load allows
 # it.
 test_missing_agents_do_not_cause_scale_in if {
 	tick(5) == [4, 4, 4, 4]
@@ -69,7 +69,7 @@ tick(rate) := desired(results) if {
 		silent := {
 			"deployment": "shop",
 			"metrics": {"request_rate": 10, "p99_latency_ms": 100},
-			"window": {"reported": 10, "imputed": rate * 8, "coverage": 0.5},
+			"window": {"reported": 10, "imputed": rate * 8, "coverage": 0.9},
 		}
 	]
 	no_delays := object.union(shop, {"settings": {"scale_down": {"stabilization": 0}}})

@@ -6,6 +6,7 @@
 #include <math.h>
 
 #include "decision/internal.h"
+#include "metrics/window/window.h"
 
 void
 guard_keep(struct guard_ctx *g, const char *reason)
@@ -53,10 +54,10 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 		    e->failed_queries);
 	if (e->agents_now == 0)
 		return "no agent reports metrics";
-	if (e->coverage * 100 < COVERAGE_MIN_PERCENT)
+	*ret_no_data = e->coverage * 100 < COVERAGE_MIN_PERCENT;
+	if (e->coverage * 100 < WINDOW_COMPLETE_PERCENT)
 		return arena_printf(g->arena, "%.0f%% of the agents report, %d%% required",
-		    e->coverage * 100, COVERAGE_MIN_PERCENT);
-	*ret_no_data = false;
+		    e->coverage * 100, WINDOW_COMPLETE_PERCENT);
 	if (e->missing_metrics != NULL)
 		return e->missing_metrics;
 	if (e->p99_overflows)

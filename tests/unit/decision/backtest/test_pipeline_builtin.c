@@ -91,7 +91,7 @@ static const struct {
 	{ "[a.trace[1] | some a in regent.pipeline({\"desired\": 3, \"settings\": {\"scale_down\": "
 	  "{\"stabilization\": 0}}}, [{\"time\": 5, \"input\": {\"metrics\": {\"load\": 1}, "
 	  "\"window\": {\"coverage\": 0.2, \"samples\": 9}}}])]",
-	    "[\"freshness 3 (20% of the agents report, 50% required)\"]" },
+	    "[\"freshness 3 (20% of the agents report, 90% required)\"]" },
 };
 
 TEST(results_pass_through_the_guards)
