@@ -14,6 +14,7 @@ def killed(run):
 
 def stopped(run):
     agent = run.pick_agent()
+    run.monitor.steady_size = None  # A clean stop announces that the node's calls have ended.
     agent.stop(RECOVERY_TIMEOUT_S)
     yield
     agent.start()

@@ -20,13 +20,17 @@ from harness.fleet import NOTFOUND, OK, SLOW, USAGE, HttpServer, run_regent, wri
 from invariants import CONVERGENCE_S
 from monitor import SAMPLE_INTERVAL_S, Monitor, is_live
 from operator_actions import OPERATOR_ACTIONS, restart_damaged
+from overload_faults import OVERLOAD_FAULTS
 from workloads import (
     AUTOMATIC,
     BOUNDS,
     CLOCK,
+    FLUSH_INTERVAL_S,
     FORCED,
     HOOK,
     JOBS_PER_REPLICA,
+    STEADY,
+    STEADY_SIZE,
     Application,
     Workload,
     circuit_key,
@@ -34,12 +38,13 @@ from workloads import (
     target_key,
 )
 
-ALL_FAULTS = [*FAULTS, *AGENT_FAULTS, *OPERATOR_ACTIONS]
+ALL_FAULTS = [*FAULTS, *AGENT_FAULTS, *OVERLOAD_FAULTS, *OPERATOR_ACTIONS]
 AGENTS = "n1", "n2", "n3"  # The last one has a certificate, and the others have join tokens.
 SHORT_FAULT_S = 3, 12
 LONG_FAULT_S = CONVERGENCE_S + 12, CONVERGENCE_S + 16  # It outlasts the limits of the invariants.
 LONG_FAULT_SHARE = 0.25  # Of the faults that do not need to be long.
 POLL_INTERVAL_S = 1
+SETTLED_S = 75  # A target has settled if its size outlasts its window and its stabilization.
 
 # No guard may hold the clock back, and it must stop soon after its metric does.
 CLOCK_SETTINGS = {
@@ -57,6 +62,8 @@ import data.regent.scaling as built_in
 # Version {version}
 desired_replicas := ceil(input.metrics.queue) if input.labels.clock
 
+else := built_in.desired_replicas if input.labels.steady
+
 else := built_in.desired_replicas + {extra}
 """
 
@@ -67,7 +74,7 @@ class EndToEndRun(Run):
     def __init__(self, seed, log):
         super().__init__(seed, log, ("--scaling-interval", "1s", "--snapshot-entries", "512"))
         self.quiet, self.dependency_is_up = False, True
-        self.revoked, self.damaged = set(), set()  # Each holds IDs.
+        self.revoked, self.damaged, self.throttled = set(), set(), set()  # Each holds IDs.
         self.load = {name: BOUNDS[name][0] + 2 for name in BOUNDS}  # In replicas.
         self.workloads = {name: Workload(self.fleet.home, name) for name in BOUNDS}
         self.scaled_by_hand, self.n_bundles, self.forced = {}, 0, "closed"
@@ -159,6 +166,20 @@ class EndToEndRun(Run):
         }
         self.command("target", "put", target_key(name), "-", stdin=json.dumps(spec))
 
+    def put_steady_target(self):
+        Workload(self.fleet.home, STEADY, STEADY_SIZE)
+        spec = {
+            "min": 1,
+            "max": 10 * STEADY_SIZE,
+            "concurrency": 1,
+            "labels": {"steady": "yes"},
+            "hook_timeout": "5s",
+            "actuator": {"labels": {"role": "scaler"}},
+            # The default of five minutes would outlast every fault, and hide a scale-in.
+            "settings": {"scale_down": {"stabilization": "10s"}},
+        }
+        self.command("target", "put", target_key(STEADY), "-", stdin=json.dumps(spec))
+
     def resize(self, name, send=None):
         """Sets a target to a size that it does not have."""
         sizes = self.rng.sample(range(BOUNDS[name][0], BOUNDS[name][1] + 1), 2)
@@ -204,6 +225,19 @@ class EndToEndRun(Run):
             return self.monitor.converged_at > begin
 
         self.wait(has_converged, "invariant 3: the agents enforce the committed state")
+
+    def settle_steady_target(self):
+        """Waits until invariant 6 applies."""
+        begin = now()
+
+        def has_settled():
+            since = now() - SETTLED_S
+            sizes = {read.desired[STEADY] for read in self.monitor.reads if read.end > since}
+            return since > begin and len(sizes) == 1 and sizes.pop()
+
+        if self.monitor.steady_size is None:
+            self.monitor.steady_size = self.wait(has_settled, f"{STEADY} settles", 8 * SETTLED_S)
+            self.log(f"  {STEADY} has settled at {self.monitor.steady_size}")
 
     # -- Execution ------------------------------------------------------------
 
@@ -253,6 +287,7 @@ class EndToEndRun(Run):
         self.give_credentials(agent)
         self.applications.append(Application(self, agent.start()))
         self.repeat(self.applications[-1].step, 1)
+        self.repeat(self.applications[-1].report_steady_calls, FLUSH_INTERVAL_S)
 
     def set_up(self):
         authority = os.path.join(self.fleet.home, "authority")
@@ -265,6 +300,7 @@ class EndToEndRun(Run):
         self.command("notify", "add", "oncall", "--webhook", self.receiver.url)
         for name, agent in zip(BOUNDS, (AGENTS[0], None, AGENTS[1])):
             self.put_target(name, agent)
+        self.put_steady_target()
         self.command(
             "target",
             "put",
@@ -299,6 +335,7 @@ class EndToEndRun(Run):
         self.rest()
 
     def inject(self, batch):
+        self.settle_steady_target()
         if batch[0].exclusive:
             self.wait_healthy()
         self.quiet = False

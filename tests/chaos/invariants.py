@@ -7,6 +7,8 @@
    within 30 s.
 5. Whenever 1 to 4 are violated or capacity is unmanaged, `regent status` is not healthy, and
    its remedy works.
+6. At a constant load, no fault of the control plane changes the size of a settled target that
+   has no `fallback_replicas`.
 
 A check reports only what the observations prove. Nothing here does I/O; see monitor.py.
 """
@@ -14,7 +16,7 @@ import itertools
 from typing import NamedTuple
 
 from harness.fleet import SLOW
-from workloads import BOUNDS
+from workloads import BOUNDS, STEADY
 
 CONVERGENCE_S = 30 * SLOW  # The limit of invariants 3 and 4.
 # An agent starts no hook 5 s after its last confirmation. The rest is for the hook to start.
@@ -32,7 +34,8 @@ class World(NamedTuple):
     impaired: frozenset = frozenset()  # The members and agents with a disk fault.
     revoked: frozenset = frozenset()  # The agents that the operator has deleted.
     cut: frozenset = frozenset()  # (client, member) for each link that loses either direction.
-    delayed: frozenset = frozenset()  # Likewise, for each link that has latency.
+    delayed: frozenset = frozenset()  # Likewise, for each link that is slow or narrow.
+    throttled: frozenset = frozenset()  # The live members and agents that lack CPU time.
 
     def has_quorum(self, members):
         return 2 * len(members) > len(self.members)
@@ -48,7 +51,8 @@ class World(NamedTuple):
 
     def can_decide(self, agents):
         """Returns True if a majority of members reach each other, and each hears most agents."""
-        sound, bad = self.live - self.impaired - self.revoked, self.cut | self.delayed
+        sound = self.live - self.impaired - self.throttled - self.revoked
+        bad = self.cut | self.delayed
         hearing = [
             member
             for member in self.members & sound
@@ -138,6 +142,12 @@ def check_authority(run, samples):
         sample.world.is_isolated(run.agent) for sample in recent
     ):
         yield f"invariant 2: {describe(run)}, although no controller could confirm its " f"authority for over {AUTHORITY_S:.0f} s"
+
+
+def check_steady(size, read):
+    """Yields the violation of invariant 6 by one read, for a target that had settled at `size`."""
+    if others := {read.desired[STEADY], *read.decided.get(STEADY, ())} - {size}:
+        yield f"invariant 6: at a constant load, {STEADY} went from {size} to {sorted(others)}"
 
 
 def circuit_differs(row, answer):

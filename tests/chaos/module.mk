@@ -16,6 +16,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/linearizability.py \
 	tests/chaos/monitor.py \
 	tests/chaos/operator_actions.py \
+	tests/chaos/overload_faults.py \
 	tests/chaos/pool.py \
 	tests/chaos/porcupine/go.mod \
 	tests/chaos/porcupine/go.sum \

@@ -16,6 +16,7 @@ from workloads import CLOCK, now
 
 SAMPLE_INTERVAL_S = 0.5
 STATUS_INTERVAL_S = 5  # Between two runs of `regent status`, while it must not be healthy.
+UNSTEADY_S = 0.5  # A longer stall of the applications changes their load in 10 s by over 5%.
 DECISIONS_PER_READ = 20
 STALLED = "stalled"  # The subject of the condition that nothing is decided.
 
@@ -28,6 +29,10 @@ def is_live(daemon):
     with contextlib.suppress(OSError), open(f"/proc/{process.pid}/stat", encoding="utf-8") as stat:
         return stat.read().rpartition(")")[2].split()[0] not in "TZX"
     return False
+
+
+def is_slow(proxy):
+    return proxy.delay_s or any(link.latency_s or link.bytes_per_s for link in proxy.links)
 
 
 def short_name(key):
@@ -49,6 +54,7 @@ class Monitor:
         self.judged = collections.defaultdict(int)  # The number of hook runs, by check and target.
         self.since = {}  # When each current condition began.
         self.clock = None
+        self.steady_size = None  # The size of the steady target, while it is settled.
         self.converged_at = 0  # The beginning of the last read that all agents enforced.
         self.status_at, self.healthy = 0, None
         self.n_hook_runs = self.n_checks = 0
@@ -64,14 +70,16 @@ class Monitor:
             for member, proxy in daemon.proxies.items()
         ]
         members = [run.sole_member] if run.sole_member else run.controllers()
+        throttled = frozenset(run.throttled)
         return World(
             quiet=run.quiet,
             members=frozenset(c.id for c in members),
-            live=frozenset(daemon.id for daemon in daemons if is_live(daemon)),
+            live=frozenset(daemon.id for daemon in daemons if is_live(daemon)) | throttled,
+            throttled=throttled,
             impaired=frozenset(run.impaired),
             revoked=frozenset(run.revoked),
             cut=frozenset(link for link, proxy in links if not proxy.is_forwarding()),
-            delayed=frozenset(link for link, proxy in links if proxy.delay_s),
+            delayed=frozenset(link for link, proxy in links if is_slow(proxy)),
         )
 
     def sample(self):
@@ -83,6 +91,9 @@ class Monitor:
                     self.changed_at = end
                 if (delay := end - self.samples[-1].end - SAMPLE_INTERVAL_S) > 0.1:
                     self.stalls.append((end, delay))
+                if delay > UNSTEADY_S and self.steady_size is not None:
+                    self.run.log("  invariant 6 is suspended, because the machine has stalled")
+                    self.steady_size = None
             self.samples.append(Sample(begin, end, world))
 
     def elapsed(self, begin, end):
@@ -177,12 +188,15 @@ class Monitor:
             found += self.judge(invariants.check_authority, name, runs, self.samples)
         self.n_hook_runs = n_runs
         found += self.check_conditions(sizes)
+        if (size := self.steady_size) is not None:
+            for read in self.reads[-3:]:  # Reads and checks have the same interval.
+                found += invariants.check_steady(size, read)
         if found and not self.violations:
             if not any(text.startswith("invariant 5") for text in found) and (
                 member := self.find_healthy_member()
             ):
                 found.append(f"invariant 5: meanwhile, {member.name} reports a healthy status")
-            self.violations = found
+            self.violations = list(dict.fromkeys(found))
 
     def judge(self, check, name, runs, observations):
         """Applies `check` once to each hook run, as soon as an observation follows it."""
@@ -200,7 +214,7 @@ class Monitor:
                 return
             self.slow_checks.popleft()
             if self.elapsed(begin, end) > CHECK_LATENCY_S and all(
-                agent in sample.world.live for sample in samples
+                agent in sample.world.live - sample.world.throttled for sample in samples
             ):
                 yield f"latency: a circuit check on {agent} took {end - begin:.1f} s"
 

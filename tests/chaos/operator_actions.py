@@ -68,6 +68,7 @@ def delete_and_enroll_agent(run):
     run.resize(name)
     run.revoked.add(agent.id)
     yield
+    run.monitor.steady_size = None  # A clean stop announces that the node's calls have ended.
     agent.stop(RECOVERY_TIMEOUT_S)
     run.revoked.remove(agent.id)
     run.give_credentials(agent)

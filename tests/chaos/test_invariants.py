@@ -4,7 +4,7 @@ import subprocess
 import invariants
 import pytest
 from invariants import AUTHORITY_S, CONVERGENCE_S, Read, Sample, World
-from workloads import HOOK, HookRun, Workload
+from workloads import HOOK, STEADY, HookRun, Workload
 
 pytestmark = pytest.mark.main_path
 
@@ -122,3 +122,11 @@ def test_sizes_and_answers_are_compared_with_the_committed_state():
     answers = {"n1": {"pay": {"allow": False}}, "n2": {"pay": {"allow": True}}, "n3": {}}
     assert set(invariants.differences(read, {"web": 5}, answers)) == {("n2", "pay"), ("n3", "pay")}
     assert set(invariants.differences(read, {"web": 6}, {})) == {"web"}
+
+
+@pytest.mark.parametrize(
+    "desired, decided, n_violations", [(20, {20}, 0), (17, (), 1), (20, {42}, 1)]
+)
+def test_settled_target_keeps_its_size(desired, decided, n_violations):
+    read = Read(0, 0, {STEADY: desired}, {}, {STEADY: decided}, {})
+    assert len(list(invariants.check_steady(20, read))) == n_violations

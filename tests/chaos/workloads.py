@@ -16,6 +16,10 @@ JOBS_PER_REPLICA = 10  # Each workload follows a queue.
 CLOCK, CLOCK_STEP_S = "clock", 4
 FORCED, AUTOMATIC = "pay", "search"  # The operator controls one circuit, and calls the other.
 CALLS_PER_S = 5
+# A workload whose load never changes. The default policy gives it
+# 3 nodes x 200 calls/s x 23 ms / (70% of a concurrency of 1) = 19.7 replicas.
+STEADY, STEADY_SIZE, STEADY_CALLS_PER_S, STEADY_CALL_MS = "steady", 20, 200, 23
+FLUSH_INTERVAL_S = 0.25  # As in the client libraries.
 
 
 def now():
@@ -46,9 +50,9 @@ class HookRun(NamedTuple):
 class Workload:
     """A workload that every agent can scale. See scale_hook for its log."""
 
-    def __init__(self, folder, name):
+    def __init__(self, folder, name, size=None):
         self.name, self.path = name, os.path.join(folder, name + ".log")
-        self.scale_by_hand(BOUNDS[name][0])
+        self.scale_by_hand(size or BOUNDS[name][0])
 
     def scale_by_hand(self, size):
         with open(self.path, "a", encoding="utf-8") as log:
@@ -86,6 +90,7 @@ class Application:
         self.run, self.agent = run, agent
         self.answers = {}  # The last answer for each circuit, or {} if there was none.
         self.answered_by = None  # The process that last answered, and thus has started.
+        self.steady_calls = int(now() * STEADY_CALLS_PER_S)  # Those that have been reported.
 
     def check_circuit(self, name):
         process, begin = self.agent.process, now()
@@ -99,6 +104,13 @@ class Application:
 
     def post(self, path, body):
         http_get(self.agent.http, path, "POST", json.dumps(body), seconds=2 / SLOW)
+
+    def report_steady_calls(self):
+        """Reports the calls since the last report, so they pile up while the agent is slow."""
+        count = int(now() * STEADY_CALLS_PER_S) - self.steady_calls
+        self.steady_calls += count
+        outcome = {"target": STEADY, "ok": True, "duration_ms": STEADY_CALL_MS, "count": count}
+        self.post("/v1/outcomes", {"outcomes": [outcome]})
 
     def step(self):
         """Does the work of one second."""
