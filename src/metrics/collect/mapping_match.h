@@ -10,7 +10,7 @@ enum { RULE_MATCHES_MAX = 8 }; /* Matching rules per series. */
 struct playout { /* Counts of a pushed series that have not been emitted yet. */
 	struct metric_sums sums;
 	int64_t ms; /* The time that they cover. */
-	int64_t until_ms; /* The timestamp of the newest of them. */
+	int64_t until_ms, period_ms; /* The end and the length of the newest period. */
 	bool counts_calls;
 };
 

@@ -223,7 +223,9 @@ emit(struct push *push, struct series *series, struct rule_match *match, int64_t
 	}
 	if (push->now_ms - series->received_ms >= 1000)
 		series->pause_ms = push->now_ms - series->received_ms;
-	playout->ms = MIN(all_ms, MAX(elapsed_ms, series->pause_ms) + PUSH_JITTER_MS);
+	playout->ms = MIN(all_ms,
+	    MAX(MAX(elapsed_ms, playout->period_ms), series->pause_ms) + PUSH_JITTER_MS);
+	playout->period_ms = elapsed_ms;
 	playout->until_ms = MAX(playout->until_ms, series->time_ms);
 	playout->counts_calls = update->counts_calls;
 	counts_move(&playout->sums, &update->sums);

@@ -544,6 +544,7 @@ static void
 scrape_time(struct scrape *scrape)
 {
 	int64_t now = clock_mono_ns();
+	int64_t between_ms = (scrape->started_ns - scrape->success_started_ns) / NS_PER_MS;
 	struct period *period = &scrape->period;
 
 	period->elapsed_s = (double)MAX(now - scrape->last_success_ns, NS_PER_MS) /
@@ -552,8 +553,9 @@ scrape_time(struct scrape *scrape)
 		scrape_expire(scrape, UINT64_MAX, scrape_has_room(scrape));
 	period->spread_s = MAX(scrape->interval_s,
 	    (unsigned)MIN(period->elapsed_s + 0.5, (double)SCRAPE_STALE_S));
-	period->is_outage = scrape->started_ns - scrape->success_started_ns >
-	    scrape->interval_s * NS_PER_S + SCRAPE_JITTER_MS * NS_PER_MS;
+	period->is_outage = between_ms > scrape->interval_s * 1000 + SCRAPE_JITTER_MS;
+	if (period->is_outage) /* The previous response may have been read late. */
+		period->elapsed_s = MAX(period->elapsed_s, (double)between_ms / 1000);
 	scrape->success_started_ns = scrape->started_ns;
 	scrape->now_ms = clock_wall_ns() / NS_PER_MS;
 	scrape->last_success_ns = now;

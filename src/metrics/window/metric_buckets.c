@@ -609,17 +609,17 @@ buckets_are_outdated(const struct buckets *set, int64_t now_s)
 }
 
 /* Reduces a target's backlog to one second's share. Rounding up keeps a single call. Sampled
- * counters have no backlog, because their collectors know the time that they cover. */
+ * counters have only a gap, because their collectors know the time that they cover. */
 static void
 trim_backlog(const struct buckets *set, const struct series *series, struct bucket *slot)
 {
 	uint64_t *counts[] = { &slot->sums.requests, &slot->sums.errors, &slot->sums.slow,
 		&slot->sums.rejected, &slot->sums.retries, &slot->sums.overloads };
+	bool has_backlog = series->has_outcomes || !series->is_sampled;
 
-	if (series->is_circuit || !is_backlog(set, slot->start_s) ||
-	    (series->is_sampled && !series->has_outcomes))
+	if (series->is_circuit || !is_backlog(set, slot->start_s))
 		return;
-	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+	for (size_t i = 0; has_backlog && i < ARRAY_LEN(counts); i++)
 		*counts[i] = (*counts[i] + set->stall_s - 1) / set->stall_s;
 	if (series->has_outcomes || series->counted_s != 0)
 		slot->lost_s = (unsigned)MAX(slot->start_s + 1 - set->resumed_s + set->stall_s, 1);
