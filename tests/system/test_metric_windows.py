@@ -11,6 +11,7 @@ import time
 from harness import wire
 from harness.agent_client import Client
 from harness.fleet import OK, HttpServer, run_regent, wait_until, write
+from harness.tcp_proxy import UPSTREAM
 
 FAST_OPTIONS = ("--scaling-interval", "1s", "--election-timeout", "500ms")
 KEY = "eu/shop/deployment/web"
@@ -181,6 +182,20 @@ def test_agent_clock_skew_is_reported(dev):
         listed = run_regent("cluster", "agent", "list", "--socket", controller.socket)
         assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
     controller.wait_log("skew_s=40 direction=ahead")
+
+
+def test_slow_link_is_reported_as_a_delay_and_not_as_skew(make_fleet):
+    fleet = make_fleet(1)
+    controller, agent = fleet.any(), fleet.agent("far", "eu", proxied=True, hook=())
+    wait_until(lambda: agent.feed().get("in_sync"), 30, "the agent is connected")
+    agent.proxies[controller.id].links[UPSTREAM].latency_s = 3
+
+    def is_late():
+        types = {row["type"] for row in (controller.status() or {}).get("problems", ())}
+        assert "agent_clock_skew" not in types
+        return "agent_reports_late" in types
+
+    wait_until(is_late, 120, "status reports the delay")
 
 
 def test_report_from_unauthorized_agent_is_rejected(dev):

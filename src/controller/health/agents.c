@@ -61,7 +61,7 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 		.since_s = scan->now_s - (clock_mono_ns() - agent->reported_ns) / NS_PER_S,
 		.summary = arena_printf(scan->arena, "Agent %s is not reporting", agent->agent),
 		.cause = arena_printf(scan->arena,
-		    "It has crashed, its host is down, or it cannot connect to the agent port of "
+		    "It has crashed or stalled, its host is down, its link is slow, or it cannot connect to the agent port of "
 		    "controller %" PRIu64 " (%s).",
 		    scan->cluster.id, scan->sources->rt->config->agent_address),
 		.remedy =

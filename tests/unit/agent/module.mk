@@ -20,6 +20,7 @@ agent_tests = \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/state/test_state_store \
 	tests/unit/agent/server/test_token_review \
+	tests/unit/agent/sync/test_clock_offset \
 	tests/unit/agent/sync/test_subscription \
 	tests/unit/agent/test_stalled_disk \
 	tests/unit/agent/test_program
@@ -98,6 +99,7 @@ tests_unit_agent_state_test_state_cache_SOURCES = tests/unit/agent/state/test_st
 tests_unit_agent_state_test_state_cache_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
 tests_unit_agent_state_test_state_store_LDADD = $(STORAGE_LIBS) $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_sync_test_clock_offset_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_sync_test_subscription_SOURCES = tests/unit/agent/sync/test_subscription.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_sync_test_subscription_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \

@@ -417,6 +417,39 @@ TEST(default_policy_does_not_overshoot_on_late_cpu)
 	}
 }
 
+/* The calls of an agent are missing for a while, or move to the other agent. */
+TEST(late_agent_does_not_change_the_forecast)
+{
+	for (int moves = 0; moves < 2; moves++) {
+		struct fixture w;
+
+		fixture_init(&w, NULL, NULL, ROW("10", ", \"concurrency\": 1"));
+		watch(&w);
+		w.tick.learn = true;
+		w.observed.forecaster = forecaster_new();
+		for (int t = 0; t < 30; t++) {
+			bool is_late = t >= 10 && t < 20;
+
+			for (int s = 10; s > 0; s--) {
+				const struct metric_bucket bucket = { .key = STR(KEY),
+					.start_s = fixture_now(&w) - s,
+					.sums.requests = is_late && moves ? 400 : 200 };
+
+				fixture_report(&w, "a", &bucket);
+				if (!is_late)
+					fixture_report(&w, "b", &bucket);
+			}
+			decide(&w, 10);
+			assert_int_equal(value_to_double(fixture_get(fixture_get(w.result.input,
+									 "forecast"),
+					     "load")),
+			    400);
+		}
+		mem_free(w.observed.forecaster);
+		fixture_fini(&w);
+	}
+}
+
 /* A latency over four minutes stays high for that long, although the replicas helped. */
 TEST(trial_outlasts_the_range_of_a_histogram)
 {

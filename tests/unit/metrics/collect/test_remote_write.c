@@ -400,3 +400,53 @@ TEST(misleading_samples_are_not_counted)
 	assert_int_equal(f->recorder.outcomes[SAMPLE_RESET], 1);
 	fixture_free(f);
 }
+
+/* The delay ends at once, or while the sender catches up at twice the speed. */
+TEST(backlog_never_exceeds_the_rate_of_its_samples)
+{
+	for (int is_gradual = 0; is_gradual < 2; is_gradual++) {
+		struct fixture *f = fixture_new(counting);
+		uint64_t before = 0;
+
+		for (int s = 0, next_s = 0; s < 200; s++) {
+			int delay_s = s < 30 ? 0 : s < 100 ? 40 : is_gradual * MAX(140 - s, 0);
+			uint64_t total;
+
+			for (; next_s <= s - delay_s; next_s += 5)
+				add(f, "__name__=r_total,job=a", 100 * next_s, T0 + 1000 * next_s);
+			flush(f);
+			advance(f, 1);
+			total = recorder_get(&f->recorder, "a")->sums.requests;
+			assert_in_range(total - before, s < 70 ? 0 : 99, 101);
+			before = total;
+		}
+		fixture_free(f);
+	}
+}
+
+TEST(outdated_failures_are_reported_and_reach_no_circuit)
+{
+	struct fixture *f = fixture_new("- {match: f_total, circuit: a, signal: failures}\n");
+
+	send_sample(f, "__name__=f_total", 0);
+	advance(f, 35);
+	add(f, "__name__=f_total", 500, T0 + 5000);
+	flush(f);
+	advance(f, 10);
+	assert_int_equal(recorder_get(&f->recorder, "a")->sums.errors, 0);
+	assert_true(recorder_metric(&f->recorder, "up") == 0);
+	advance(f, 60);
+	assert_true(recorder_metric(&f->recorder, "up") == 1);
+	fixture_free(f);
+}
+
+TEST(sum_with_a_late_gauge_is_unknown)
+{
+	struct fixture *f = fixture_new("- {match: g, target: a, signal: gauge, name: depth}\n");
+
+	add(f, "__name__=g,pod=1", 5, T0 - PUSH_LATE_MS - 1);
+	send_sample(f, "__name__=g,pod=2", 5);
+	advance(f, 1);
+	assert_true(recorder_get(&f->recorder, "a")->gauge < 0);
+	fixture_free(f);
+}

@@ -645,3 +645,17 @@ TEST(vanished_series_is_eventually_forgotten)
 	assert_int_equal(recorder_get(&f->recorder, "a")->lost_s, 0);
 	fixture_free(f);
 }
+
+TEST(series_that_returns_is_no_burst)
+{
+	struct fixture *f = fixture_new(counting);
+
+	scrape(f, "r_total 0\n");
+	for (int i = 0; i < 5; i++)
+		scrape(f, "other 1\n");
+	scrape(f, "r_total 1000\n");
+	scrape(f, "r_total 1000\n");
+	/* One interval's share of at least five. */
+	assert_in_range(sums(f, "a")->requests, 1, 200);
+	fixture_free(f);
+}

@@ -45,8 +45,6 @@ TEST(missing_agent_is_imputed_at_its_mean)
 		calls(store, "a", OUTAGE + s - 1, OUTAGE + s, 100);
 		assert_int_equal(rate(store, 60, OUTAGE + s, false),
 		    100 + (50 * MAX(60 - s, 0) + 30) / 60);
-		if (s < 3)
-			continue; /* Within the tolerance for late reports. */
 		assert_int_equal(rate(store, 60, OUTAGE + s, true), 150);
 		assert_int_equal(rate(store, 10, OUTAGE + s, true), 150);
 	}
@@ -196,5 +194,38 @@ TEST(gauge_of_a_failed_source_is_imputed)
 		assert_true(read_window(store, TARGET, 60, s + 1)->gauges[0].filled ==
 		    (s < OUTAGE + WINDOW_EXPECTED_S - 1 ? 80 : 40));
 	}
+	window_store_free(store);
+}
+
+TEST(agent_whose_reports_are_too_late_stays_expected)
+{
+	struct window_store *store = watched();
+	struct report_spec late = {
+		.agent = "b", .epoch = 7, .bucket = { .key = TARGET, .sums.requests = 50 }
+	};
+	const int64_t end_s = OUTAGE + 2 * WINDOW_EXPECTED_S;
+
+	calls(store, "b", BEGIN, OUTAGE, 50);
+	for (int64_t s = OUTAGE + 70; s < end_s; s++) {
+		calls(store, "a", s, s + 1, 100);
+		late.seq++;
+		late.bucket.start_s = s - 70;
+		assert_int_equal(send_report(store, &late, s), WINDOW_TOO_LATE);
+		window_store_expire(store, s);
+	}
+	assert_int_equal(rate(store, 60, end_s, false), 100);
+	assert_int_equal(rate(store, 60, end_s, true), 150);
+	window_store_free(store);
+}
+
+TEST(backlog_of_a_paused_controller_does_not_raise_the_rate)
+{
+	struct window_store *store = watched();
+
+	for (int64_t s = BEGIN; s <= OUTAGE; s++)
+		window_store_tick(store, s);
+	window_store_tick(store, OUTAGE + 25);
+	calls(store, "a", BEGIN, OUTAGE + 25, 100);
+	assert_int_equal(rate(store, 60, OUTAGE + 25, false), 100);
 	window_store_free(store);
 }

@@ -574,3 +574,31 @@ TEST(p99_above_the_highest_bound_is_flagged)
 		path_end(&p);
 	}
 }
+
+TEST(backlog_of_a_stall_is_neither_load_nor_failures)
+{
+	const struct str target = STR("eu/shop/deployment/web");
+	const struct outcome backlog = { .duration_ms = 4, .error = true, .count = 3000 };
+	struct buckets *set = buckets_new();
+	struct arena *arena = arena_new();
+
+	assert_int_equal(buckets_poll(set, 100), 0);
+	assert_true(buckets_are_outdated(set, 130));
+	assert_int_equal(buckets_poll(set, 130), 30);
+	for (int64_t s = 130; s <= 132; s++) {
+		struct value buckets;
+
+		add(set, backlog, s);
+		assert_true(buckets_add_outcome(set, target, &backlog, s));
+		assert_int_equal(buckets_poll(set, s + 1), 0);
+		buckets = buckets_flush(set, arena, s + 1);
+		assert_int_equal(number(buckets.items[0], "requests") +
+			number(buckets.items[1], "requests"),
+		    s < 132 ? 100 : 6000);
+		assert_int_equal(number(buckets.items[0], "lost_s") +
+			number(buckets.items[1], "lost_s"),
+		    s < 132 ? s - 99 : 0);
+	}
+	arena_free(arena);
+	buckets_free(set);
+}

@@ -107,7 +107,7 @@ TEST(delayed_reports_count_in_their_own_seconds)
 	window_store_free(store);
 }
 
-TEST(old_buckets_are_dropped_and_future_ones_clamped)
+TEST(old_and_future_buckets_are_dropped)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec spec = {
@@ -125,9 +125,9 @@ TEST(old_buckets_are_dropped_and_future_ones_clamped)
 	for (i = 0; i < ARRAY_LEN(ahead); i++) {
 		spec.seq++;
 		spec.bucket.start_s = ahead[i];
-		assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
+		assert_int_equal(send_report(store, &spec, NOW), WINDOW_TOO_LATE);
 	}
-	assert_int_equal(read_window(store, TARGET, 1, NOW + 1)->sums.requests, 21);
+	assert_int_equal(read_window(store, TARGET, 1, NOW + 1)->sums.requests, 0);
 	assert_int_equal(window_store_counters(store, NOW).late, 3);
 	assert_int_equal(window_store_counters(store, NOW).ahead, 3);
 	window_store_free(store);

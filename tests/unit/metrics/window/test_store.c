@@ -287,9 +287,9 @@ TEST(late_and_future_buckets_are_counted)
 	static struct window_stats stats;
 
 	assert_int_equal(send(store, 0, NOW - 60, NOW), WINDOW_TOO_LATE);
-	assert_int_equal(send(store, 0, NOW + 3, NOW), WINDOW_ACCEPTED);
+	assert_int_equal(send(store, 0, NOW + 3, NOW), WINDOW_TOO_LATE);
 	window_store_read(store, KEY, 1, NOW + 1, &stats);
-	assert_int_equal(stats.sums.requests, bucket_at(0, NOW + 3).sums.requests);
+	assert_int_equal(stats.sums.requests, 0);
 	assert_int_equal(window_store_counters(store, NOW).late, 1);
 	assert_int_equal(window_store_counters(store, NOW).ahead, 1);
 	window_store_free(store);
