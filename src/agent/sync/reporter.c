@@ -1,7 +1,7 @@
 /* Sends the metric buckets to every controller once per second, each on its own
  * socket, so that all controllers have the same windows. Undelivered reports
  * wait in a bounded ring buffer per controller, which drops the oldest.
- * A report stays queued until the controller acknowledges it. One message carries all
+ * A report stays queued until the controller acknowledges it. One message carries the
  * queued reports, so a long round trip delays them but does not make the queue grow.
  *
  * A message costs a controller more than its content, so the agent's status and its
@@ -17,6 +17,10 @@ enum {
 	QUEUE_BYTES_MAX = 16 << 20,
 	REPORT_BYTES_MAX = 512 << 10, /* Bytes of buckets per report. */
 	OBSERVED_BYTES_MAX = 256 << 10, /* Bytes of observations per report. */
+	/* A message holds what the link has delivered in this time, judging by the last one. A
+	 * message that outlasted the connection's idle timeout would be sent again forever. */
+	MESSAGE_S = NODE_UNREACHED_S,
+	MESSAGE_BYTES_MIN = 4 << 10,
 	WARNING_INTERVAL_S = 60,
 	REPORT_IDLE_MS = 2500, /* An idle agent sends a heartbeat at every third poll. */
 	STATUS_INTERVAL_S = 5,
@@ -29,6 +33,7 @@ struct report_queue { /* The undelivered reports for one controller. */
 	struct sp_client *client;
 	uint64_t in_flight_end; /* Sequence number after the reports in flight. */
 	bool in_flight;
+	size_t sent_bytes, budget_bytes; /* Of the last message, and of the next one. */
 	/* Polls since the last response. Unlike a clock, they stop while the agent stalls. */
 	unsigned silent_s;
 	bool dropped; /* A report was dropped since the last poll. */
@@ -117,6 +122,7 @@ on_acknowledged(void *arg, struct str bytes)
 	bool checked_in = queue->carries_check_in && bytes.len != 0 && bytes.p[0] == WIRE_FORMAT;
 
 	queue->in_flight = queue->carries_check_in = false;
+	queue->budget_bytes = queue->sent_bytes * MESSAGE_S / MAX(queue->silent_s, 1u);
 	queue->silent_s = 0;
 	if (checked_in) {
 		buf_fini(&queue->check_in);
@@ -150,9 +156,11 @@ queue_flush(struct report_queue *queue)
 
 	if (queue->in_flight || queue->n == 0)
 		return;
-	while (n < queue->n && message_add(&message, &queue->bytes[(queue->head + n) % QUEUE_MAX]))
+	while (n < queue->n && message.len < MAX(queue->budget_bytes, (size_t)MESSAGE_BYTES_MIN) &&
+	    message_add(&message, &queue->bytes[(queue->head + n) % QUEUE_MAX]))
 		n++;
 	has_check_in = message_add(&message, &queue->check_in);
+	queue->sent_bytes = message.len;
 	queue->in_flight_end = queue->first + n;
 	queue->in_flight = sp_client_request(queue->client, buf_str(&message), on_acknowledged,
 			       queue) == OK;

@@ -29,9 +29,9 @@ enum {
 	DIAL_TIMEOUT_MS = 10000, /* between the kernel's SYN retries at 7 and 15 s */
 	DIAL_STACK_BYTES = 256 << 10,
 	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
-	/* A message may hold a minute of reports. On a narrow link, an earlier copy would take the
+	/* A message of reports may take 10 s on a narrow link. An early copy would take the
 	 * bandwidth that the agent needs to catch up. A new connection gets the copy at once. */
-	REPORT_RESEND_MS = 60000,
+	REPORT_RESEND_MS = 20000,
 	HOST_MAX = 253,
 	PATH_BYTES = SP_FEED_NAME_SIZE + 16,
 };

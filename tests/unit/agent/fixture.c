@@ -249,21 +249,24 @@ on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer
 	struct metric_report report;
 	struct wire_message message;
 	struct diag diag = { 0 };
+	size_t n = 0;
 
 	UNUSED(peer);
 	/* Every report must pass the controller's parser. */
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) != OK)
-		fail_msg("%s", diag.text);
-	acknowledge_report(fake, reply, message.body);
-	if (message.type == WIRE_CHECK_IN) {
-		arena_free(arena);
-		return;
+	for (; bytes.len != 0; bytes = message.body) {
+		if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) != OK)
+			fail_msg("%s", diag.text);
+		if (message.type == WIRE_CHECK_IN)
+			break;
+		if (metric_report_parse(arena, message.fields, &report, &diag) != OK)
+			fail_msg("%s", diag.text);
+		n++;
+		if (fake == fixture->fakes && fixture->n_reports < FIXTURE_REPORTS_MAX)
+			fixture->reports[fixture->n_reports++] = value_copy(fixture->arena,
+			    message.fields);
 	}
-	if (metric_report_parse(arena, message.fields, &report, &diag) != OK)
-		fail_msg("%s", diag.text);
-	fake->reports++;
-	if (fake == fixture->fakes && fixture->n_reports < FIXTURE_REPORTS_MAX)
-		fixture->reports[fixture->n_reports++] = value_copy(fixture->arena, message.fields);
+	fake->reports += n != 0;
+	acknowledge_report(fake, reply, n == 0 ? STR("") : bytes);
 	arena_free(arena);
 }
 

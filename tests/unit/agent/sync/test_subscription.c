@@ -701,17 +701,10 @@ overflow_once(struct fixture *fixture)
 	fixture->n_reports = 0;
 }
 
-/* The agent sends the second only after the first was acknowledged. */
-static bool
-got_two_reports(struct fixture *fixture)
-{
-	return fixture->n_reports >= 2;
-}
-
 static bool
 is_drained(struct fixture *fixture)
 {
-	return got_two_reports(fixture) && !agent_sync_is_reporting(fixture->sync);
+	return fixture->n_reports >= 2 && !agent_sync_is_reporting(fixture->sync);
 }
 
 static bool
@@ -722,6 +715,26 @@ got_overflow(struct fixture *fixture)
 			fixture_json(fixture, "[\"report_queue\"]")))
 			return true;
 	return false;
+}
+
+static bool
+got_twenty_reports(struct fixture *fixture)
+{
+	return fixture->n_reports >= 20;
+}
+
+TEST(queued_reports_share_a_message)
+{
+	struct fixture fixture;
+
+	begin(&fixture, 1);
+	net_timer_stop(fixture.poll_timer);
+	fixture.n_reports = fixture.fakes[0].reports = 0;
+	for (int i = 0; i < 20; i++)
+		reporter_send_wake(fixture.sync, VALUE_UNDEF, VALUE_UNDEF);
+	fixture_run_until(&fixture, got_twenty_reports);
+	assert_in_range(fixture.fakes[0].reports, 1, 2);
+	fixture_stop(&fixture);
 }
 
 TEST(overflow_is_reported_unless_the_controller_is_unreachable)
@@ -736,7 +749,7 @@ TEST(overflow_is_reported_unless_the_controller_is_unreachable)
 	assert_false(got_overflow(&fixture));
 	for (int i = 0; i <= NODE_UNREACHED_S; i++) {
 		overflow_once(&fixture);
-		fixture_run_until(&fixture, got_two_reports);
+		fixture_run_until(&fixture, is_drained);
 	}
 	fixture_run_until(&fixture, got_overflow);
 	fixture_stop(&fixture);

@@ -128,6 +128,25 @@ drain(struct env *w)
 	assert_int_equal(w->server.backlog_bytes, 0);
 }
 
+TEST(message_holds_a_limited_number_of_reports)
+{
+	struct env *w = *state;
+	struct buf bytes = { 0 };
+
+	for (int seq = 0; seq <= WIRE_REPORTS_MAX; seq++) {
+		const struct wire_message message = { .type = WIRE_REPORT,
+			.fields = json(w->f,
+			    "{\"agent\":\"a\",\"region\":\"eu\",\"epoch\":1,\"seq\":%d,"
+			    "\"time\":0,\"buckets\":[],\"observed\":[]}",
+			    seq) };
+
+		assert_int_equal(wire_encode(&message, &bytes, NULL), OK);
+	}
+	ingest_handle_report(&w->server, NULL, NULL, buf_str(&bytes));
+	assert_int_equal(reports(w, "accepted"), WIRE_REPORTS_MAX);
+	buf_fini(&bytes);
+}
+
 TEST(queued_reports_keep_their_order)
 {
 	struct env *w = *state;
@@ -137,7 +156,7 @@ TEST(queued_reports_keep_their_order)
 	windows_lock(w->server.windows);
 	send_report(w, "two");
 	send_report(w, "three");
-	ingest_poll(&w->server); /* must not block either */
+	windows_poll(w->server.windows); /* must not block either */
 	assert_true(str_eq_c(last_reason(w), "one"));
 	windows_unlock(w->server.windows);
 	send_report(w, "four"); /* queued behind the backlog */
@@ -183,7 +202,7 @@ TEST(backlog_drains_without_new_reports)
 	assert_int_equal(last_reason(w).len, 0);
 	drain(w);
 	assert_true(str_eq_c(last_reason(w), "one"));
-	ingest_poll(&w->server);
+	windows_poll(w->server.windows);
 	assert_int_equal(reports(w, "accepted"), 1);
 	assert_int_equal(wire_u64_or(windows_status(w->server.windows, w->arena), "agents", 0), 1);
 }
