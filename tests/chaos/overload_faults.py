@@ -66,8 +66,8 @@ def pick_agent(run):
 
 
 LATENCIES_S = 0.7, 2, 4, 12
-BANDWIDTHS = 500, 1000, 2000  # Bytes per second. An agent sends about 1,500 to each member.
-# Each is (seconds stopped, seconds running). A daemon of this run needs about 1% of a CPU.
+BANDWIDTHS = 500, 1000, 2000  # Bytes per second.
+# Each is (seconds stopped, seconds running). The quotas are 0.5% to 2% of a CPU.
 QUOTAS = (0.1, 0.002), (0.4, 0.002), (0.9, 0.005)
 PAUSES = (1.2, 7), (3, 5), (8, 8)
 

@@ -211,6 +211,13 @@ local_commit(struct breakers *breakers, struct local_breaker *local, struct call
 	on_transition(breakers, local, from, reason);
 }
 
+/* Failures that have waited for a stalled agent may belong to an outage that is over. */
+static bool
+is_backlog(const struct breakers *breakers)
+{
+	return buckets_are_outdated(breakers->buckets, clock_wall_ns() / NS_PER_S);
+}
+
 void
 local_trip_add_outcome(struct breakers *breakers, struct str key, const struct outcome *outcome,
     int64_t now_ns)
@@ -218,8 +225,7 @@ local_trip_add_outcome(struct breakers *breakers, struct str key, const struct o
 	struct local_breaker *local;
 
 	if (outcome->rejected || outcome->health || outcome->neutral || outcome->count == 0 ||
-	    (outcome->error &&
-		(outcome->stale || buckets_are_outdated(breakers->buckets, now_ns / NS_PER_S))))
+	    (outcome->error && (outcome->stale || is_backlog(breakers))))
 		return;
 	local = local_ensure(breakers, key, now_ns);
 	if (local == NULL)
@@ -260,7 +266,7 @@ local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended,
 {
 	struct local_breaker *local = local_ensure(breakers, key, now_ns);
 
-	if (local == NULL || buckets_are_outdated(breakers->buckets, now_ns / NS_PER_S))
+	if (local == NULL || is_backlog(breakers))
 		return;
 	local->collected.ended += MIN(ended, METRIC_COUNT_MAX);
 	local->collected.failed += MIN(failed, METRIC_COUNT_MAX);

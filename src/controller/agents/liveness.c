@@ -173,8 +173,8 @@ liveness_set_timing(struct agent_liveness *liveness, const struct wire_report *r
 	int64_t skew_s = llabs(report->skew_s) > SKEW_MAX_S ? report->skew_s : 0;
 
 	if (skew_s != 0 && liveness->skew_s == 0)
-		log_warn(
-		    "agent clock is skewed, shifting its buckets: agent=%s skew_s=%lld direction=%s",
+		log_warn("agent clock is skewed, shifting its buckets: agent=%s skew_s=%lld "
+			 "direction=%s",
 		    liveness->agent, llabs(skew_s), skew_s < 0 ? "behind" : "ahead");
 	if (skew_s == 0 && liveness->skew_s != 0)
 		log_info("agent clock is in sync again: agent=%s", liveness->agent);

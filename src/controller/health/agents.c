@@ -61,8 +61,8 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 		.since_s = scan->now_s - (clock_mono_ns() - agent->reported_ns) / NS_PER_S,
 		.summary = arena_printf(scan->arena, "Agent %s is not reporting", agent->agent),
 		.cause = arena_printf(scan->arena,
-		    "It has crashed or stalled, its host is down, its link is slow, or it cannot connect to the agent port of "
-		    "controller %" PRIu64 " (%s).",
+		    "It has crashed or stalled, its host is down, its link is slow, or it "
+		    "cannot connect to the agent port of controller %" PRIu64 " (%s).",
 		    scan->cluster.id, scan->sources->rt->config->agent_address),
 		.remedy =
 		    "Start it, or open the port in the firewall. On its host, regent doctor shows "
@@ -86,8 +86,8 @@ check_delay(struct health_scan *scan, const struct agent_liveness *agent)
 		    "They take up to %" PRId64 " s to reach controller %" PRIu64
 		    ", which decides without them.",
 		    agent->delay_s, scan->cluster.id),
-		.remedy =
-		    "Check the CPU of the controller and of the agent, and the network between them." });
+		.remedy = "Check the CPU of the controller and of the agent, and the "
+			  "network between them." });
 }
 
 static void

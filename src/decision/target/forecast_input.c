@@ -43,7 +43,7 @@ get_load(const struct target_ctx *d, struct value metrics, struct str name)
 
 /* Returns the metrics of `window` with a request rate that allows for late agents. Their calls
  * either are missing from it or have moved to other agents, so the true rate lies between the
- * reported and the imputed one. The value closest to `last_rate` invents neither a drop nor a rise. */
+ * reported and the imputed one. The value closest to `last_rate` invents no change. */
 static struct value
 with_late_calls(const struct target_ctx *d, const struct window_stats *window, struct value metrics,
     double last_rate)

@@ -11,7 +11,7 @@
 #include "metrics/window/internal.h"
 
 enum {
-	GAPS_MAX = 4, /* Per key, newest first. */
+	GAPS_MAX = 15, /* Per key, newest first. Stalls of an agent can open one every 4 s. */
 	BASELINE_S = 30, /* The period that gives the rate before a loss. */
 	RESOLVED_PERCENT = 90, /* Of that rate. */
 	SLACK_S = 2, /* Report delay, and jitter in the time of a loss. */

@@ -593,9 +593,9 @@ buckets_poll(struct buckets *set, int64_t now_s)
 	if (elapsed_s <= 1)
 		return 0;
 	/* The backlog of the previous stall may not have been flushed yet. */
-	set->stall_s = (unsigned)MIN(MAX(elapsed_s,
-					 now_s - elapsed_s == set->resumed_s ? set->stall_s : 0),
-	    (int64_t)WINDOW_MAX_S);
+	if (now_s - elapsed_s == set->resumed_s)
+		elapsed_s = MAX(elapsed_s, (int64_t)set->stall_s);
+	set->stall_s = (unsigned)MIN(elapsed_s, (int64_t)WINDOW_MAX_S);
 	set->resumed_s = now_s;
 	return set->stall_s;
 }
@@ -835,7 +835,8 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 			if (!slot->used || slot->start_s >= now_s)
 				continue;
 			trim_backlog(set, series, slot);
-			if (!series->is_circuit || !buckets_are_outdated(set, slot->start_s))
+			if (!series->is_circuit || set->stall_s < OUTDATED_S ||
+			    !is_backlog(set, slot->start_s))
 				buckets[n++] = encode_bucket(arena, series, slot);
 			slot->used = false;
 			mem_free(slot->latency);

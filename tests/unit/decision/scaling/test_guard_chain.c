@@ -33,7 +33,7 @@ TEST(missing_evidence_blocks_scale_in)
 {
 	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 9, .coverage = 1, .agents_now = 1 },
-		{ .warm = true, .samples = 9, .coverage = 0.49, .agents_now = 1 },
+		{ .warm = true, .samples = 9, .coverage = 0.89, .agents_now = 1 },
 		{ .warm = true, .samples = 9, .coverage = 1, .agents_now = 0 },
 	};
 
@@ -46,7 +46,7 @@ TEST(missing_evidence_blocks_scale_in)
 		assert_string_equal(b.decision.cause, "freshness");
 		assert_int_equal(propose_count(&b, 6), 6);
 		b.input.evidence = (struct decision_evidence){
-			.warm = true, .samples = 9, .coverage = 0.5, .agents_now = 1
+			.warm = true, .samples = 9, .coverage = 0.9, .agents_now = 1
 		};
 		assert_int_equal(propose_count(&b, 4), 4);
 		bench_fini(&b);
