@@ -5,7 +5,7 @@
 #include "base/base.h"
 
 /* With reports from fewer than half of the expected agents, the metrics may not describe the
- * fleet, so no replica is removed and no circuit changes state. */
+ * fleet, so a target counts as without metrics and no circuit changes state. */
 enum { COVERAGE_MIN_PERCENT = 50 };
 
 /* The limits for the metrics of a target, whatever their source. The two ages count from the delay
@@ -15,7 +15,7 @@ enum {
 	METRIC_LATE_S = 20,
 	/* One and a half of Prometheus's default scrape interval. A stale metric is not used. */
 	METRIC_STALE_S = 90,
-	/* A sum over fewer of the replicas is off by more than the default tolerance. */
+	/* A sum over fewer of the replicas or agents is off by more than the default tolerance. */
 	SCALE_IN_COVERAGE_PERCENT = 90,
 };
 

@@ -6,7 +6,6 @@
 #include <math.h>
 
 #include "decision/internal.h"
-#include "metrics/window/window.h"
 
 void
 guard_keep(struct guard_ctx *g, const char *reason)
@@ -55,9 +54,9 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->agents_now == 0)
 		return "no agent reports metrics";
 	*ret_no_data = e->coverage * 100 < COVERAGE_MIN_PERCENT;
-	if (e->coverage * 100 < WINDOW_COMPLETE_PERCENT)
+	if (e->coverage * 100 < SCALE_IN_COVERAGE_PERCENT)
 		return arena_printf(g->arena, "%.0f%% of the agents report, %d%% required",
-		    e->coverage * 100, WINDOW_COMPLETE_PERCENT);
+		    e->coverage * 100, SCALE_IN_COVERAGE_PERCENT);
 	if (e->missing_metrics != NULL)
 		return e->missing_metrics;
 	if (e->p99_overflows)
