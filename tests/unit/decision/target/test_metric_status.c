@@ -514,7 +514,7 @@ TEST(rare_failed_scrapes_do_not_restart_stabilization)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 4", NULL,
+	fixture_init(&w, SCALING "desired_replicas := 4", "{}",
 	    ROW("8", WITH_METRICS(QUERIED("request_rate", "rate(calls[1m])"))));
 	for (int s = 0; s <= 300; s += 10)
 		decide_queried(&w, 40, 5, s % 60 == 30 ? 7 : 8, 8);
