@@ -261,21 +261,14 @@ request_histogram_covered(struct arena *arena, const struct request_histogram *h
 }
 
 /* A failed scrape has no series of the histogram, so the instances are those of the last hour.
- * A scrape that fails at once was refused, which no queue explains. */
+ * A scrape that fails within half a second was refused, which no queue explains. */
 const char *
 request_histogram_timed_out(struct arena *arena, const struct request_histogram *h)
 {
-	const char *series = count_series(arena, h);
-	const char *timed_out = arena_printf(arena,
-	    "sum((scrape_duration_seconds > bool %g) * (1 - up) and on (job, instance) "
+	return arena_printf(arena,
+	    "sum((scrape_duration_seconds > bool 0.5) * (1 - up) and on (job, instance) "
 	    "last_over_time(%s[1h]))",
-	    PROMPT_SCRAPE_MS / 1000.0, series);
-	const char *prompt = arena_printf(arena,
-	    "count(min_over_time(scrape_duration_seconds[%ds]) <= %g and on (job, instance) "
-	    "last_over_time(%s[%ds]))",
-	    PROMPT_SCRAPE_VALID_S, PROMPT_SCRAPE_MS / 1000.0, series, PROMPT_SCRAPE_VALID_S);
-
-	return arena_printf(arena, "0 * %s or %s", prompt, timed_out);
+	    count_series(arena, h));
 }
 
 bool

@@ -7,11 +7,6 @@
 
 enum { REQUEST_HISTOGRAM_MAX = 400 }; /* Bytes of a selector. */
 
-enum {
-	PROMPT_SCRAPE_MS = 500, /* A scrape that ends within this time has not waited in a queue. */
-	PROMPT_SCRAPE_VALID_S = 30, /* Two rounds of scrapes, at the usual interval. */
-};
-
 /* The strings borrow from the selector. */
 struct request_histogram {
 	struct str name; /* Without _bucket or _count. */
@@ -59,8 +54,7 @@ const char *request_histogram_answered(struct arena *arena, const struct request
 /* Returns the query for the number of instances whose calls the rate includes in full. */
 const char *request_histogram_covered(struct arena *arena, const struct request_histogram *h);
 
-/* Returns the query for the number of the histogram's instances whose last scrape timed out.
- * It is 0 while any of them has recently answered at once, because an overload delays them all. */
+/* Returns the query for the number of the histogram's instances whose last scrape timed out. */
 const char *request_histogram_timed_out(struct arena *arena, const struct request_histogram *h);
 
 /* Returns true if a histogram's name or selector belongs to a proxy. Its latency then includes

@@ -209,7 +209,7 @@ note_symptom(struct capacity *c, const struct observation *o, const struct forec
 	if (has_returned)
 		i->recurrence_steps = RECURRENCE_STEPS;
 	if (r->call_s >= TOLERANCE * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
-	    observation_is_stalled(o))
+	    o->is_stalled)
 		i->has_waited = true;
 	if (symptom_is_overload(c->symptom))
 		i->mild_steps = 0;

@@ -121,19 +121,12 @@ struct observation {
 	unsigned answered_steps; /* Since that number last changed. */
 	bool may_scrape_removed; /* The discovery may not have seen the latest removal. */
 	uint32_t stalled; /* Running replicas whose scrape timed out. */
+	bool were_all_stalled; /* In the previous step, that was nearly all of them. */
+	bool is_stalled; /* The timeouts count as a sign of overload. */
 };
 
 /* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. */
 void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s);
-
-/* Returns true if more scrapes of running replicas time out than succeed. A scrape waits
- * in the same socket backlog as the calls. A hung replica, or one of two zones that Prometheus
- * cannot reach, is no overload. */
-static inline bool
-observation_is_stalled(const struct observation *o)
-{
-	return o->stalled > o->answered;
-}
 
 /* Returns the steps for which an event stays in `recent`. */
 static inline unsigned

@@ -67,6 +67,21 @@ track_scrapes(struct observation *o, const struct forecast_sample *s)
 	o->exporters = o->answered + o->stalled == o->size ? o->size : MIN(o->exporters, o->size);
 }
 
+/* A scrape waits in the same socket backlog as the calls, so an overload stalls nearly all of them,
+ * and keeps doing so. A network policy or a lossy link stalls only some. Once there is an overload,
+ * half of them show that it goes on, because the replicas of a doubling start without a backlog. */
+static void
+track_stall(struct observation *o, const struct forecast_sample *s)
+{
+	bool are_all_stalled = o->stalled != 0 && o->stalled >= 9 * o->answered;
+
+	if (o->is_stalled || trial_is_running(&s->trial))
+		o->is_stalled = o->stalled != 0 && o->stalled >= o->answered;
+	else
+		o->is_stalled = are_all_stalled && o->were_all_stalled;
+	o->were_all_stalled = are_all_stalled;
+}
+
 static bool
 awaits_discovery(const struct observation *o)
 {
@@ -88,7 +103,7 @@ observation_delay(const struct observation *o)
 	if (awaits_discovery(o))
 		discovery = DISCOVERY_STEPS;
 	/* A scrape that times out is not averaged, and needs no other replica's report. */
-	if (observation_is_stalled(o))
+	if (o->is_stalled)
 		discovery = 0;
 	return MIN(discovery, (unsigned)DISCOVERY_STEPS) + observation_span(o);
 }
@@ -223,6 +238,7 @@ observation_add(struct observation *o, const struct forecast_sample *s, double c
 	o->lag_steps = (unsigned)bounded(round(lag_s / FORECAST_STEP_S), 1, HISTORY_STEPS);
 	track_replicas(o, s);
 	track_scrapes(o, s);
+	track_stall(o, s);
 	record_step(o, s);
 	o->recent = read_steps(o, s, RECENT_CALLS, RECENT_STEPS_MAX);
 	o->load = read_steps(o, s, LOAD_CALLS, MIN(o->load.steps + 1, (unsigned)HISTORY_STEPS));

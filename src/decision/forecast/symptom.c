@@ -108,7 +108,7 @@ symptom_find(const struct capacity *c, const struct observation *o, const struct
 	const struct reading *r = &o->recent;
 	bool fails, is_slower, falls_behind;
 
-	if (observation_is_stalled(o))
+	if (o->is_stalled)
 		return SYMPTOM_STALLED_SCRAPES;
 	if (r->steps == 0 || o->size == 0)
 		return SYMPTOM_NONE;

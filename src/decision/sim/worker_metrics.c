@@ -37,7 +37,6 @@ struct worker_metrics {
 	bool is_up; /* The last scrape succeeded. */
 	struct replica_set discovered; /* Its start-up time is discovery_delay. */
 	uint32_t answered, timed_out; /* Instances in the last scrape. */
-	int64_t prompt_s; /* The last scrape that succeeded without waiting. */
 	uint32_t unscraped; /* Discovered instances that cannot be scraped, unless all are. */
 	struct tick_reading readings[READINGS_MAX]; /* Ring buffer. */
 	int64_t n_readings, arrived; /* The latter is the newest one that Prometheus has. */
@@ -100,11 +99,7 @@ scrape(struct worker_metrics *m, const struct worker_second *second)
 
 	m->is_up = !is_lost && wait_s < timeout_s;
 	m->answered = m->is_up ? reachable : 0;
-	if (m->is_up && 1000 * wait_s <= PROMPT_SCRAPE_MS)
-		m->prompt_s = m->now.at_s;
-	m->timed_out = is_lost || m->now.at_s - m->prompt_s < PROMPT_SCRAPE_VALID_S ?
-	    0 :
-	    removed + reachable - m->answered;
+	m->timed_out = is_lost ? 0 : removed + reachable - m->answered;
 	if (m->is_up)
 		m->samples[m->n_samples++ % SAMPLES_MAX] = m->now;
 }

@@ -165,9 +165,24 @@ TEST(timeouts_of_running_replicas_are_a_symptom)
 	t.sample.completed = -1;
 	t.sample.scrapes_answered = 0;
 	t.sample.scrapes_timed_out = 20;
-	run(&t, 1);
+	run(&t, 2);
 	assert_int_equal(t.report.symptom, SYMPTOM_STALLED_SCRAPES);
 	assert_int_equal(t.report.step_replicas, 40);
+	resize(&t, 40);
+	t.sample.scrapes_answered = 20;
+	run(&t, 2);
+	assert_int_equal(t.report.symptom, SYMPTOM_STALLED_SCRAPES);
+}
+
+TEST(timeouts_of_some_replicas_start_no_symptom)
+{
+	struct target t = healthy(4);
+
+	t.sample.scrapes_answered = 8;
+	t.sample.scrapes_timed_out = 12;
+	t.sample.completed *= 8.0 / 20;
+	run(&t, 10 * MINUTE);
+	assert_int_equal(t.capacity.incident.worst, SYMPTOM_NONE);
 }
 
 TEST(timeouts_and_lost_calls_of_removed_replicas_are_no_symptom)
