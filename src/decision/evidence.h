@@ -8,17 +8,6 @@
  * fleet, so a target counts as without metrics and no circuit changes state. */
 enum { COVERAGE_MIN_PERCENT = 50 };
 
-/* The limits for the metrics of a target, whatever their source. The two ages count from the delay
- * that is normal for the source, or that the setting metric_delay states. */
-enum {
-	/* A punctual source falls below this age at least once a minute. A late metric is used. */
-	METRIC_LATE_S = 20,
-	/* One and a half of Prometheus's default scrape interval. A stale metric is not used. */
-	METRIC_STALE_S = 90,
-	/* A sum over fewer of the replicas or agents is off by more than the default tolerance. */
-	SCALE_IN_COVERAGE_PERCENT = 90,
-};
-
 enum policy_outcome {
 	POLICY_DEFINED, /* The policy returned replicas, or a circuit verdict. */
 	POLICY_UNDEFINED, /* The policy has no opinion; nothing changes. */
@@ -39,8 +28,8 @@ struct decision_evidence {
 	unsigned n_query_errors; /* Those among them whose Prometheus query fails. */
 	bool lacks_query_result; /* One of them comes from a Prometheus query. */
 	const char *query_error; /* "METRIC: ERROR" of the first failing query, or NULL. */
-	/* Each describes one metric, or is NULL: one that covers too few replicas, one that is late,
-	 * and one whose value comes from `if_empty`. */
+	/* Each describes one metric, or is NULL: one that is partial, one that is late, and one
+	 * whose value comes from `if_empty`. */
 	const char *partial_metric, *late_metric, *empty_metric;
 	int64_t late_s; /* The greatest age of a queried rate, if it exceeds METRIC_LATE_S. */
 	bool has_unmeasured_replicas; /* The metrics do not cover new replicas yet. */

@@ -3,7 +3,6 @@
 #include <math.h>
 
 #include "agent/polled_metrics/internal.h"
-#include "decision/evidence.h"
 
 /* Of the texts in a request. JSON escapes make them at most six times as long, which leaves a
  * quarter of the protocol's line of 1 MiB for the rest. */

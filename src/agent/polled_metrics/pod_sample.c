@@ -1,7 +1,6 @@
 /* Classification of pods as measured, unready or missing, by the rules of the HPA. */
 #include "agent/polled_metrics/pod_sample.h"
 
-#include "decision/evidence.h"
 #include "kubernetes/client/client.h"
 #include "kubernetes/resources/quantity.h"
 
@@ -200,7 +199,7 @@ pod_sample_build(const struct pod_list *pods, const struct map *readings,
 	for (size_t i = 0; i < pods->n; i++) {
 		const struct pod_reading *reading = map_get(readings,
 		    str_from_c(pods->items[i]->name));
-		/* One node with old values lowers the coverage, and does not age the whole sample. */
+		/* One node with old values lowers the coverage, and ages no other value. */
 		bool trails = reading != NULL &&
 		    sample_age_s(reading->measured_ms, now_ms) > sample.age_s + METRIC_STALE_S;
 		enum err e = pod_add(&sample, pods->items[i], trails ? NULL : reading, query,

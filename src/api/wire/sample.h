@@ -12,6 +12,17 @@ enum {
 	SAMPLES_BYTES_MAX = 16 << 10, /* all samples of a target, encoded */
 };
 
+/* The limits for the metrics of a target, whatever their source. The two ages count from the delay
+ * that is normal for the source, or that the setting metric_delay states. */
+enum {
+	/* A punctual source falls below this age at least once a minute. A late metric is used. */
+	METRIC_LATE_S = 20,
+	/* One and a half of Prometheus's default scrape interval. A stale metric is not used. */
+	METRIC_STALE_S = 90,
+	/* A sum over fewer of the replicas or agents is off by more than the default tolerance. */
+	SCALE_IN_COVERAGE_PERCENT = 90,
+};
+
 #define SAMPLE_AMOUNTS(FIELD) \
 	FIELD(sum, U64, OPTIONAL, "total of the measured pods, or the only value") \
 	FIELD(pods, U64, OPTIONAL, "measured pods; for a single value, the ready pods") \

@@ -86,21 +86,22 @@ check_metric_quality(const struct object_check *s)
 		    "%s has its `if_empty` value, which can remove replicas.",
 		    texts[FACT_EMPTY_METRIC]);
 		problem.remedy =
-		    "Check whether the metric was renamed, or its exporter is down. If an empty result is normal, append `or vector(0)` to the query.";
+		    "Check whether the metric was renamed, or its exporter is down. "
+		    "If an empty result is normal, append `or vector(0)` to the query.";
 	} else if (texts[FACT_PARTIAL_METRIC] != NULL) {
 		problem.delay_s = PARTIAL_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s are incomplete", s->name);
 		problem.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
 		    texts[FACT_PARTIAL_METRIC]);
-		problem.remedy =
-		    "Check that every replica is scraped. If one exporter reports for several replicas, give request_rate a `query` of its own.";
+		problem.remedy = "Check that every replica is scraped. If one exporter reports "
+				 "for several replicas, give request_rate a `query` of its own.";
 	} else if (texts[FACT_LATE_METRIC] != NULL) {
 		problem.delay_s = LATE_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s arrive late", s->name);
 		problem.cause = arena_printf(s->arena,
 		    "%s, so the size follows the load that late.", texts[FACT_LATE_METRIC]);
-		problem.remedy =
-		    "Check the source, its remote write and its clock. If the delay is normal, state it in the setting `metric_delay`.";
+		problem.remedy = "Check the source, its remote write and its clock. "
+				 "If the delay is normal, state it in the setting `metric_delay`.";
 	} else {
 		return;
 	}
@@ -118,12 +119,10 @@ check_metrics(const struct object_check *s)
 	const char *effect = s->step->observed == 0 ?
 	    "No replica runs, and waiting work may not start one" :
 	    "Scale-in is blocked";
-	struct problem lost = {
-		.type = PROBLEM_METRICS_LOST,
+	struct problem lost = { .type = PROBLEM_METRICS_LOST,
 		.hold_s = s->tick_s,
-		.remedy =
-		    "Check that the source is up, and that its names or labels match. If its samples are always this old, set `metric_delay`."
-	};
+		.remedy = "Check that the source is up, and that its names or labels match. "
+			  "If its samples are always this old, set `metric_delay`." };
 
 	if (texts[FACT_QUERY_ERROR] != NULL)
 		object_problem_add(s,

@@ -19,6 +19,7 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "api/wire/sample.h"
 #include "base/fair_share.h"
 #include "base/redact.h"
 #include "base/region_key.h"
@@ -32,7 +33,7 @@ enum {
 	ROUND_MS_MAX = 20000, /* well before the tick counts as missed (TICK_MISSED_S) */
 	TRIAL_MS_MAX = 7000, /* a member waits 7.5 s for a request that it has forwarded */
 	/* A series can end without a staleness marker, as those of cAdvisor do, and then looks
-	 * like a late one. Waiting this long covers a delay of a minute and a 20 s scrape interval. */
+	 * like a late one. This time covers a delay of a minute and a 20 s scrape interval. */
 	LATE_SERIES_S = 80,
 	LAG_S_MAX = 7 * 86400, /* a time probe with an earlier result has not returned a time */
 	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
@@ -156,7 +157,7 @@ read_result(struct query *query, const struct http_reply *reply)
 		    reply->status);
 	else
 		query->outcome = promql_read(reply->status, reply->body, &query->number, error);
-	/* With status 400 or 422, the server cannot evaluate the probe, and the age stays unknown. */
+	/* With status 400 or 422, the server cannot evaluate the probe. The age stays unknown. */
 	if (query->is_probe && reply->e == OK &&
 	    (query->outcome != PROMQL_FAILED || reply->status == 400 || reply->status == 422)) {
 		query->times = promql_read_times(reply->body);

@@ -5,6 +5,7 @@
  * below the desired count is a scale-in, and one above it a scale-out. */
 #include <math.h>
 
+#include "api/wire/sample.h"
 #include "decision/internal.h"
 
 void

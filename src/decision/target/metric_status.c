@@ -1,12 +1,12 @@
 /* Determines the age, source and state of each metric of a target, and which of
  * the expected metrics are partial, stale or missing. Sources only report an age and a coverage.
- * They are compared with the limits of decision/evidence.h here, for the guard `freshness`.
+ * They are compared with the limits of api/wire/sample.h here, for the guard `freshness`.
  *
  * A metric is expected if the spec names it, or if agents reported it within
  * missing_metric_timeout. The guard state records which built-in metrics were
  * reported, so a restart or a leader change does not forget them. That record
  * changes only when a metric appears or disappears. */
-#include "api/wire/wire.h"
+#include "api/wire/sample.h"
 #include "decision/target/internal.h"
 
 enum {
