@@ -2,10 +2,13 @@
  * needed because the clock may enter a new second before the flush timer fires.
  *
  * A flushed second is never reopened, so the controllers only have to add up
- * what they receive. Late data is counted in the oldest open second. A recently
+ * what they receive. Late data is counted in the oldest open second, apart from the
+ * backlog of a stall, which gets buckets for the stalled seconds. A recently
  * used key yields a bucket every second, even an empty one, because the
  * controllers must distinguish no traffic from no data. */
 #include "metrics/window/metric_buckets.h"
+
+#include <math.h>
 
 #include "base/scoped_name.h"
 
@@ -18,6 +21,8 @@ enum {
 	PAUSE_MAX_S = 40,
 	BACKLOG_S = 2, /* A backlog drains in the rest of one second, and in the next. */
 	OUTDATED_S = 5, /* After a stall this long, calls that have ended would count as hung. */
+	USUAL_S = 5, /* The usual rate is a mean over half of the default short window. */
+	STALLS_APART_S = 30, /* The default window of a circuit. */
 };
 
 struct bucket {
@@ -53,7 +58,15 @@ struct series {
 	bool is_sampled; /* That collector samples counters. */
 	bool is_reporter; /* It has had data other than rejected demand. */
 	enum metric_source sources[MEASURE__COUNT]; /* The latest of each. */
+	double usual_calls; /* Per second, as a moving average outside of stalls. */
+	struct metric_sums
+	    backlog; /* Counts that belong to the last stall, and are not reported yet. */
+	int64_t filled_s; /* The end of the last stall whose seconds got their backlog. */
 	struct bucket slots[2];
+};
+
+struct stall { /* The agent did not run in [from_s, to_s). */
+	int64_t from_s, to_s;
 };
 
 struct buckets {
@@ -61,8 +74,7 @@ struct buckets {
 	struct namespace_share keys;
 	bool overflowed;
 	int64_t polled_s; /* The last buckets_poll(); 0 if none. */
-	int64_t resumed_s; /* The end of the last stall; 0 if none. */
-	unsigned stall_s; /* Its length. */
+	struct stall stall, previous_stall; /* The last two; all zeros if none. */
 	buckets_request_fn *on_request, *on_rejection; /* May be NULL. */
 	void *on_request_arg, *on_rejection_arg;
 };
@@ -574,57 +586,6 @@ encode_quality(const struct series *series, const struct bucket *slot, struct me
 		bucket->calls = is_counted ? METRIC_CALLS_SAMPLED : METRIC_CALLS_UNKNOWN;
 }
 
-/* -- Stalls of the agent ---------------------------------------------------- */
-
-static bool
-is_backlog(const struct buckets *set, int64_t at_s)
-{
-	return set->resumed_s != 0 && at_s < set->resumed_s + BACKLOG_S;
-}
-
-unsigned
-buckets_poll(struct buckets *set, int64_t now_s)
-{
-	int64_t elapsed_s = set->polled_s == 0 ? 0 : now_s - set->polled_s;
-
-	set->polled_s = now_s;
-	if (elapsed_s < 0) /* The clock has moved back. */
-		set->resumed_s = 0;
-	if (elapsed_s <= 1)
-		return 0;
-	/* The backlog of the previous stall may not have been flushed yet. */
-	if (now_s - elapsed_s == set->resumed_s)
-		elapsed_s = MAX(elapsed_s, (int64_t)set->stall_s);
-	set->stall_s = (unsigned)MIN(elapsed_s, (int64_t)WINDOW_MAX_S);
-	set->resumed_s = now_s;
-	return set->stall_s;
-}
-
-bool
-buckets_are_outdated(const struct buckets *set, int64_t now_s)
-{
-	/* Outcomes can be read before the poll that notices the stall. */
-	return (set->polled_s != 0 && now_s - set->polled_s >= OUTDATED_S) ||
-	    (set->stall_s >= OUTDATED_S && is_backlog(set, now_s));
-}
-
-/* Reduces a target's backlog to one second's share. Rounding up keeps a single call. Sampled
- * counters have only a gap, because their collectors know the time that they cover. */
-static void
-trim_backlog(const struct buckets *set, const struct series *series, struct bucket *slot)
-{
-	uint64_t *counts[] = { &slot->sums.requests, &slot->sums.errors, &slot->sums.slow,
-		&slot->sums.rejected, &slot->sums.retries, &slot->sums.overloads };
-	bool has_backlog = series->has_outcomes || !series->is_sampled;
-
-	if (series->is_circuit || !is_backlog(set, slot->start_s))
-		return;
-	for (size_t i = 0; has_backlog && i < ARRAY_LEN(counts); i++)
-		*counts[i] = (*counts[i] + set->stall_s - 1) / set->stall_s;
-	if (series->has_outcomes || series->counted_s != 0)
-		slot->lost_s = (unsigned)MAX(slot->start_s + 1 - set->resumed_s + set->stall_s, 1);
-}
-
 /* -- Encoding --------------------------------------------------------------- */
 
 /* Limits `*count` to `requests` and carries the excess into the next second,
@@ -759,6 +720,151 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	return metric_bucket_to_value(arena, &bucket);
 }
 
+/* -- Stalls of the agent ---------------------------------------------------- */
+
+struct bucket_list {
+	struct arena *arena;
+	VEC(struct value) values;
+};
+
+static void
+list_add(struct bucket_list *list, struct series *series, struct bucket *slot)
+{
+	struct value bucket = encode_bucket(list->arena, series, slot);
+
+	avec_push(list->arena, &list->values, bucket);
+}
+
+static bool
+is_backlog(const struct buckets *set, int64_t at_s)
+{
+	return set->stall.to_s != 0 && at_s < set->stall.to_s + BACKLOG_S;
+}
+
+unsigned
+buckets_poll(struct buckets *set, int64_t now_s)
+{
+	int64_t elapsed_s = set->polled_s == 0 ? 0 :
+						 MIN(now_s - set->polled_s, (int64_t)WINDOW_MAX_S);
+
+	set->polled_s = now_s;
+	if (elapsed_s < 0) /* The clock has moved back. */
+		set->stall = (struct stall){ 0 };
+	if (elapsed_s <= 1)
+		return 0;
+	set->previous_stall = set->stall;
+	set->stall = (struct stall){ now_s - elapsed_s, now_s };
+	return (unsigned)elapsed_s;
+}
+
+/* An agent that keeps stalling has only backlogs, and its circuits must still open. */
+static bool
+outdates_outcomes(struct stall stall, struct stall previous)
+{
+	bool repeats = previous.to_s - previous.from_s >= OUTDATED_S &&
+	    stall.to_s - previous.to_s < STALLS_APART_S;
+
+	return stall.to_s - stall.from_s >= OUTDATED_S && !repeats;
+}
+
+bool
+buckets_are_outdated(const struct buckets *set, int64_t at_s)
+{
+	/* Outcomes can be read before the poll that notices the stall. */
+	if (set->polled_s != 0 &&
+	    outdates_outcomes((struct stall){ set->polled_s, at_s }, set->stall))
+		return true;
+	return is_backlog(set, at_s) && outdates_outcomes(set->stall, set->previous_stall);
+}
+
+static double
+offered_calls(const struct metric_sums *sums)
+{
+	return (double)sums->requests + (double)sums->rejected;
+}
+
+static void
+move_count(uint64_t *from, uint64_t *to, double share)
+{
+	uint64_t n = MIN((uint64_t)round((double)*from * share), *from);
+
+	*from -= n;
+	*to = MIN(*to + n, METRIC_COUNT_MAX);
+}
+
+static void
+move_counts(struct metric_sums *from, struct metric_sums *to, double share)
+{
+	move_count(&from->requests, &to->requests, share);
+	move_count(&from->errors, &to->errors, share);
+	move_count(&from->slow, &to->slow, share);
+	move_count(&from->rejected, &to->rejected, share);
+	move_count(&from->retries, &to->retries, share);
+	move_count(&from->overloads, &to->overloads, share);
+}
+
+/* Returns true if the last stall began while the backlog of the previous one was draining. */
+static bool
+continues_stall(const struct buckets *set)
+{
+	return set->previous_stall.to_s != 0 &&
+	    set->stall.from_s < set->previous_stall.to_s + BACKLOG_S;
+}
+
+/* Takes the calls beyond the usual ones out of a target's bucket, if it follows a stall. Sampled
+ * counters have only a gap, because their collectors know the time that they cover. */
+static void
+collect_backlog(const struct buckets *set, struct series *series, struct bucket *slot)
+{
+	double calls = offered_calls(&slot->sums);
+
+	if (series->is_circuit)
+		return;
+	if (!is_backlog(set, slot->start_s)) {
+		series->usual_calls += (calls - series->usual_calls) / USUAL_S;
+	} else if (series->is_sampled && !series->has_outcomes) {
+		slot->lost_s = (unsigned)MAX(slot->start_s + 1 - set->stall.from_s, 1);
+	} else if (slot->start_s < set->stall.to_s && !continues_stall(set)) {
+		/* The stall cut this second short, so it must not count as reported yet. */
+		move_counts(&slot->sums, &series->backlog, 1);
+		slot->start_s = set->stall.to_s;
+	} else if (calls > series->usual_calls) {
+		move_counts(&slot->sums, &series->backlog, 1 - series->usual_calls / calls);
+	}
+}
+
+/* Spreads the backlog evenly over the stalled seconds. A backlog that is too small for them may
+ * have lost calls, as a full statsd socket does. It is then dropped, and the controllers treat
+ * those seconds as unreported. */
+static void
+spread_backlog(const struct buckets *set, struct series *series, struct bucket_list *list)
+{
+	struct stall stall = set->stall;
+	double calls = offered_calls(&series->backlog);
+	double expected = series->usual_calls * (double)(stall.to_s - stall.from_s - 1);
+
+	/* The bucket with most of the backlog is flushed one poll after the stall. */
+	if (calls == 0 || (set->polled_s == stall.to_s && !continues_stall(set)))
+		return;
+	if (series->filled_s != stall.to_s && 100 * calls < WINDOW_COMPLETE_PERCENT * expected) {
+		if (!is_backlog(set, set->polled_s))
+			series->backlog = (struct metric_sums){ 0 };
+		return;
+	}
+	series->filled_s = stall.to_s;
+	if (continues_stall(set))
+		stall.from_s = set->previous_stall.from_s;
+	for (int64_t s = stall.from_s; s < stall.to_s; s++) {
+		struct bucket share = { .start_s = s };
+
+		move_counts(&series->backlog, &share.sums, 1 / (double)(stall.to_s - s));
+		if (s > stall.to_s - WINDOW_LATE_MAX_S)
+			list_add(list, series, &share);
+	}
+}
+
+/* -- Flushing --------------------------------------------------------------- */
+
 /* Rewinds a series after a backward clock step, so that its buckets do not wait
  * for the clock to catch up. */
 static void
@@ -820,13 +926,13 @@ buckets_check_overflow(struct buckets *set)
 struct value
 buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 {
-	struct value *buckets = arena_array(arena, set->series.n * 2, sizeof(*buckets));
+	struct bucket_list list = { arena };
 	struct map_entry *e;
-	size_t i = 0, k, n = 0;
+	size_t i = 0, k;
 
 	while ((e = map_next(&set->series, &i)) != NULL) {
 		struct series *series = e->data;
-		size_t before = n;
+		size_t before = list.values.n;
 
 		series_rewind(series, now_s);
 		for (k = 0; k < ARRAY_LEN(series->slots); k++) {
@@ -834,20 +940,20 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 
 			if (!slot->used || slot->start_s >= now_s)
 				continue;
-			trim_backlog(set, series, slot);
-			if (!series->is_circuit || set->stall_s < OUTDATED_S ||
-			    !is_backlog(set, slot->start_s))
-				buckets[n++] = encode_bucket(arena, series, slot);
+			collect_backlog(set, series, slot);
+			if (!series->is_circuit || !buckets_are_outdated(set, slot->start_s))
+				list_add(&list, series, slot);
 			slot->used = false;
 			mem_free(slot->latency);
 			slot->latency = NULL;
 		}
-		if (n == before && series->closed_s < now_s && series->is_reporter) {
+		if (list.values.n == before && series->closed_s < now_s && series->is_reporter) {
 			struct bucket empty = { .start_s = now_s - 1 };
 
-			trim_backlog(set, series, &empty);
-			buckets[n++] = encode_bucket(arena, series, &empty);
+			collect_backlog(set, series, &empty);
+			list_add(&list, series, &empty);
 		}
+		spread_backlog(set, series, &list);
 		series->closed_s = MAX(series->closed_s, now_s);
 		if (series->used_s + idle_timeout_s(set, series) < now_s) {
 			namespace_share_release(&set->keys, scoped_name_namespace(e->key), 1);
@@ -855,7 +961,7 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 			series_free(series);
 		}
 	}
-	return value_array(buckets, n);
+	return value_array(list.values.items, list.values.n);
 }
 
 /* A closed bucket should not wait long, but a fleet must not report all at once. */

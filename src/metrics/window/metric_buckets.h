@@ -130,11 +130,11 @@ bool buckets_check_overflow(struct buckets *set);
  * which it has stalled since the last call, or 0.
  *
  * Calls that are reported after a stall are its backlog, of unknown age and completeness. A target
- * keeps their share of one second, and the controllers fill the rest as a gap. */
+ * gets them spread over the stalled seconds. */
 unsigned buckets_poll(struct buckets *set, int64_t now_s);
 /* Returns true while outcomes may be too old to describe a dependency, after a long stall.
  * The buckets of circuits are then discarded. */
-bool buckets_are_outdated(const struct buckets *set, int64_t now_s);
+bool buckets_are_outdated(const struct buckets *set, int64_t at_s);
 /* Closes the buckets before `now_s` and evicts idle keys. Returns a possibly
  * empty array of buckets in report format, allocated in `arena`. */
 struct value buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s);

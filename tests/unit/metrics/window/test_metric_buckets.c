@@ -575,29 +575,69 @@ TEST(p99_above_the_highest_bound_is_flagged)
 	}
 }
 
-TEST(backlog_of_a_stall_is_neither_load_nor_failures)
+enum { STALL_RUN_S = 200 };
+
+/* Runs one second of an agent that reads `calls` in it, and adds its buckets to `by_second`. */
+static void
+run_second(struct buckets *set, int64_t now_s, uint64_t calls, int64_t by_second[STALL_RUN_S])
 {
-	const struct str target = STR("eu/shop/deployment/web");
-	const struct outcome backlog = { .duration_ms = 4, .error = true, .count = 3000 };
+	struct arena *arena = arena_new();
+	struct value buckets;
+
+	buckets_poll(set, now_s);
+	buckets = buckets_flush(set, arena, now_s);
+	for (uint32_t i = 0; i < buckets.len; i++)
+		by_second[(int)number(buckets.items[i], "start")] += (int64_t)
+		    number(buckets.items[i], "requests");
+	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"),
+	    &(struct outcome){ .duration_ms = 4, .count = calls }, now_s));
+	arena_free(arena);
+}
+
+TEST(backlog_counts_in_the_stalled_seconds_unless_it_is_incomplete)
+{
+	for (int is_complete = 0; is_complete < 2; is_complete++) {
+		struct buckets *set = buckets_new();
+		int64_t by_second[STALL_RUN_S] = { 0 };
+
+		for (int64_t s = 1; s <= 100; s++)
+			run_second(set, s, 100, by_second);
+		run_second(set, 130, is_complete ? 3000 : 500, by_second);
+		for (int64_t s = 131; s < 140; s++)
+			run_second(set, s, 100, by_second);
+		for (int s = 101; s < 130; s++)
+			assert_in_range(by_second[s], 95 * is_complete, 100 * is_complete);
+		assert_int_equal(by_second[130], 100);
+		buckets_free(set);
+	}
+}
+
+TEST(agent_that_keeps_stalling_loses_no_calls_of_a_rising_load)
+{
+	struct buckets *set = buckets_new();
+	int64_t by_second[STALL_RUN_S] = { 0 }, minute = 0;
+
+	for (int64_t s = 1; s < STALL_RUN_S; s += s < 100 ? 1 : 3)
+		run_second(set, s, s <= 100 ? 100 : 3 * 300, by_second);
+	for (int s = 120; s < 180; s++)
+		minute += by_second[s];
+	assert_int_equal(minute, 60 * 300);
+	buckets_free(set);
+}
+
+TEST(circuits_ignore_the_backlog_of_a_single_long_stall)
+{
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 
-	assert_int_equal(buckets_poll(set, 100), 0);
-	assert_true(buckets_are_outdated(set, 130));
-	assert_int_equal(buckets_poll(set, 130), 30);
-	for (int64_t s = 130; s <= 132; s++) {
-		struct value buckets;
-
-		add(set, backlog, s);
-		assert_true(buckets_add_outcome(set, target, &backlog, s));
-		assert_int_equal(buckets_poll(set, s + 1), 0);
-		buckets = buckets_flush(set, arena, s + 1);
-		assert_int_equal(number(buckets.items[0], "requests") +
-			number(buckets.items[1], "requests"),
-		    s < 132 ? 100 : 6000);
-		assert_int_equal(number(buckets.items[0], "lost_s") +
-			number(buckets.items[1], "lost_s"),
-		    s < 132 ? s - 99 : 0);
+	buckets_poll(set, 100);
+	for (int64_t s = 110; s <= 120; s += 10) {
+		assert_int_equal(buckets_are_outdated(set, s), s == 110);
+		buckets_poll(set, s);
+		add(set, (struct outcome){ .duration_ms = 4, .error = true, .count = 30 }, s);
+		buckets_poll(set, s + 1);
+		assert_int_equal(number(buckets_flush(set, arena, s + 1).items[0], "errors"),
+		    s == 110 ? 0 : 30);
 	}
 	arena_free(arena);
 	buckets_free(set);
