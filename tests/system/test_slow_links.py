@@ -112,7 +112,7 @@ def test_agent_catches_up_on_a_narrow_link_while_changes_continue(make_fleet):
 
 
 def test_stop_names_the_agents_that_lack_it(make_fleet):
-    fleet = make_fleet(0)
+    fleet = make_fleet(1)
     fleet.regent_json("circuit", "put", "eu/shop/circuit/pay", "-", stdin="service: pay")
     agents = [fleet.agent(region, region, proxied=True) for region in ("eu", "us")]
     for agent in agents:
@@ -121,6 +121,11 @@ def test_stop_names_the_agents_that_lack_it(make_fleet):
     stop = "circuit", "override", "--region", "eu", "closed"
     result = fleet.regent(*stop)
     assert result.code == OK and "not acknowledged the stop: eu/eu." in result.out, result
+    controller = fleet.any()
+    controller.kill()
+    controller.start()
+    fleet.leader()
+    assert "not acknowledged the stop: eu/eu." in fleet.regent(*stop).out
     agents[0].proxies[1].heal()
     wait_until(lambda: "warnings" not in fleet.regent_json(*stop), 30, "an acknowledgment")
 
