@@ -84,7 +84,7 @@ harm_services() {
 	END
 	harm_population faulty_scrapes "$((size / 2))" <<-END
 		shrunk % <= 0 1 0
-		surged % <= 0 1 0
+		surged % <= 0.3 1 0
 		loss %
 	END
 	harm_population containers "$((size / 2))" <<-END
