@@ -144,6 +144,9 @@ add_stored_queries(struct doctor *doctor, const struct row_target *target, struc
 		    &status);
 		if (str_eq_c(status.state, "stale") || str_eq_c(status.state, "partial"))
 			add_unusable(doctor, target->key, value_str(queries.pairs[i].key), &status);
+		else if (str_eq_c(status.state, "fresh") && status.error.len != 0)
+			add_value(doctor, target->key, value_str(queries.pairs[i].key),
+			    value_get(values, queries.pairs[i].key), status.error);
 		/* A query that an overloaded tick leaves out succeeds on its own. */
 		else if (value_defined(fresh) && !str_starts_with(status.error, STR("not sent")))
 			add_query(doctor, target->key, queries.pairs[i], fresh, STR(""));

@@ -106,7 +106,7 @@ add_origin(const struct summary *s, struct str name, const struct metric_status 
 	int64_t age_s;
 
 	if (!value_is_number(status->age_s) || !value_to_int64(status->age_s, &age_s)) {
-		if (queried)
+		if (queried && !value_defined(status->error))
 			buf_add_c(out, " (promql, age unknown)");
 		return;
 	}
@@ -142,6 +142,7 @@ add_metrics(struct summary *s)
 			add_metric(name, value_to_double(value), &s->line);
 		else
 			buf_printf(&s->line, STR_FMT " is stale", STR_ARG(name));
+		add_field(&s->line, " because ", status.error, "");
 		if (value_is_number(status.coverage))
 			buf_printf(&s->line, " from %.0f%% of the replicas",
 			    100 * value_to_double(status.coverage));

@@ -79,7 +79,7 @@ check_metric_quality(const struct object_check *s)
 	char *const *texts = s->facts->texts;
 	struct problem problem = { .type = PROBLEM_METRICS_LOST, .hold_s = s->tick_s };
 
-	if (texts[FACT_EMPTY_METRIC] != NULL && s->step->observed != 0) {
+	if (texts[FACT_EMPTY_METRIC] != NULL && s->step->observed != 0 && !s->step->size_unknown) {
 		problem.summary = arena_printf(s->arena,
 		    "A query of %s is empty while replicas run", s->name);
 		problem.cause = arena_printf(s->arena,
@@ -87,14 +87,15 @@ check_metric_quality(const struct object_check *s)
 		    texts[FACT_EMPTY_METRIC]);
 		problem.remedy =
 		    "Check whether the metric was renamed, or its exporter is down. "
-		    "If an empty result is normal, append `or vector(0)` to the query.";
+		    "Remove `if_empty` unless an empty result always means that value.";
 	} else if (texts[FACT_PARTIAL_METRIC] != NULL) {
 		problem.delay_s = PARTIAL_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s are incomplete", s->name);
 		problem.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
 		    texts[FACT_PARTIAL_METRIC]);
 		problem.remedy = "Check that every replica is scraped. If one exporter reports "
-				 "for several replicas, give request_rate a `query` of its own.";
+				 "for several replicas, give request_rate a `query` of its own, "
+				 "which turns this check off.";
 	} else if (texts[FACT_LATE_METRIC] != NULL) {
 		problem.delay_s = LATE_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s arrive late", s->name);

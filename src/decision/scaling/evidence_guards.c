@@ -50,8 +50,7 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->failed_queries != 0 && e->missing_metrics != NULL)
 		return e->missing_metrics;
 	if (e->failed_queries != 0)
-		return arena_printf(g->arena, "%u Prometheus queries returned no result",
-		    e->failed_queries);
+		return "the request rate of a minute ago is missing";
 	if (e->agents_now == 0)
 		return "no agent reports metrics";
 	*ret_no_data = e->coverage * 100 < COVERAGE_MIN_PERCENT;

@@ -49,7 +49,7 @@ struct status {
 	const char *gap; /* Why it is partial, other than by its coverage; or NULL. */
 	bool is_settling; /* A change of the replicas explains that it is partial. */
 	unsigned sources; /* Bit mask of metric_source values. */
-	struct str error; /* Why it is missing, if that is known. */
+	struct str error; /* Why it has no measured value, if that is known. */
 	const char *api; /* The source of a sample, or NULL. */
 };
 
@@ -346,8 +346,10 @@ check_result(struct survey *s, struct str name, struct status *status)
 
 	if (str_eq_c(name, TICK_QUERY_RATE))
 		status->coverage = instance_coverage(s, TICK_QUERY_COVERED);
-	if (value_defined(wire_get(quality, "if_empty")))
+	if (value_defined(wire_get(quality, "if_empty"))) {
 		in->evidence.empty_metric = one_line(s->d->object.arena, name);
+		status->error = STR("the result is empty, so if_empty applies");
+	}
 	if (value_defined(wire_get(quality, "probe_failed"))) {
 		status->gap = "has an unknown age, because the query for its time fails";
 	} else if (value_defined(wire_get(quality, "omits_series")) ||
@@ -382,6 +384,8 @@ add_queries(struct survey *s)
 			check_result(s, name, &status);
 		} else if (!expected) {
 			s->d->in.evidence.failed_queries--;
+			if (target_is_stale(s->d, status.age) && value_is_number(result))
+				status.state = STATE_STALE;
 		} else if (target_is_stale(s->d, status.age)) {
 			status.state = STATE_STALE;
 			s->d->has_query_error = true;

@@ -602,6 +602,8 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 		buf_printf(&text, "; %s", line);
 	if (d->has_query_error && strcmp(decision->cause, "freshness") != 0)
 		buf_printf(&text, "; %s", d->in.evidence.missing_metrics);
+	if (d->in.evidence.empty_metric != NULL)
+		buf_printf(&text, "; %s has its if_empty value", d->in.evidence.empty_metric);
 	if (object->override_ended != NULL)
 		buf_printf(&text, "; %s", object->override_ended);
 	if (!row_size_is_usable(d->size) && !object->stop->known)

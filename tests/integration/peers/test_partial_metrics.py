@@ -124,6 +124,7 @@ def test_if_empty_is_obeyed_and_reported(service):
     service.put("empty", {"name": "jobs", "query": "sum(gone)", "per_replica": 1, "if_empty": 6})
     service.await_problem("jobs has its `if_empty` value")
     wait_until(lambda: service.desired("empty") == 6, 60, "the value is used")
+    assert "if_empty applies" in service.fleet.regent("explain", "target", "empty").out
 
 
 @pytest.mark.main_path
