@@ -579,7 +579,7 @@ window_stats_to_value(struct arena *arena, const struct window_stats *stats)
 	    stats->calls == WINDOW_CALLS_KNOWN)
 		METRIC("rejected_rate",
 		    (double)sums->rejected /
-			(requests + stats->gap_calls + (double)sums->rejected));
+			(requests + MAX(stats->gap_calls, 0.0) + (double)sums->rejected));
 	if (window_request_rate(stats, false) >= 0)
 		METRIC("request_rate", window_request_rate(stats, false));
 	if (sums->requests != 0 && !stopped)

@@ -229,3 +229,18 @@ TEST(backlog_of_a_paused_controller_does_not_raise_the_rate)
 	assert_int_equal(rate(store, 60, OUTAGE + 25, false), 100);
 	window_store_free(store);
 }
+
+TEST(window_with_only_a_backlog_has_finite_metrics)
+{
+	const struct window_stats stats = { .known = true,
+		.window_s = 10,
+		.calls = WINDOW_CALLS_KNOWN,
+		.sums.requests = 50,
+		.gap_calls = -50 };
+	struct arena *arena = arena_new();
+
+	assert_true(value_eq(*value_object_get_c(window_stats_to_value(arena, &stats),
+				 "rejected_rate"),
+	    value_int(0)));
+	arena_free(arena);
+}
