@@ -266,9 +266,9 @@ TEST(only_a_recovery_is_sent_as_resolved)
 	outbox_fini(&outbox);
 }
 
-TEST(few_samples_are_not_lost_metrics)
+TEST(unready_replicas_are_not_lost_metrics)
 {
-	static const char *const lines[] = { "freshness 4 (3 samples, 20 required)",
+	static const char *const lines[] = { "freshness 4 (only 2 of 4 replicas are ready)",
 		"freshness 4 (no agent reports metrics)" };
 
 	target.guard = "freshness";
