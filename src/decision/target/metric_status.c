@@ -143,14 +143,14 @@ note_used_metric(struct survey *s, struct str name, const struct status *status)
 		    (long long)status->age.age_s);
 	if (status->state != STATE_PARTIAL)
 		return;
-	if (status->is_settling || s->d->rolling || e->has_unmeasured_replicas)
+	if (status->is_settling || s->d->rolling)
 		e->has_unmeasured_replicas = true;
-	else if (status->gap != NULL)
-		e->partial_metric = arena_printf(arena, STR_FMT " %s", STR_ARG(name), status->gap);
-	else
+	else if (!is_complete(status->coverage))
 		e->partial_metric = arena_printf(arena, STR_FMT " covers %llu of %llu replicas",
 		    STR_ARG(name), (unsigned long long)status->coverage.measured,
 		    (unsigned long long)status->coverage.expected);
+	else if (e->partial_metric == NULL)
+		e->partial_metric = arena_printf(arena, STR_FMT " %s", STR_ARG(name), status->gap);
 }
 
 /* Describing one metric */
@@ -355,8 +355,8 @@ check_result(struct survey *s, struct str name, struct status *status)
 	} else if (value_defined(wire_get(quality, "omits_series")) ||
 	    target_is_stale(s->d, gauge)) {
 		status->gap = "has series that are stale";
-		status->is_settling = in->tick_ns - in->observed_since_ns <
-		    ENDED_SERIES_S * NS_PER_S;
+		status->is_settling = is_complete(status->coverage) &&
+		    in->tick_ns - in->observed_since_ns < ENDED_SERIES_S * NS_PER_S;
 	} else {
 		/* Once all replicas answer, their series only have to fill the range. */
 		status->is_settling = status->coverage.measured != 0 &&
@@ -416,6 +416,7 @@ add_samples(struct survey *s)
 							    STATE_MISSING,
 			.age = present || is_stale ? sample->age :
 						     (struct metric_age){ .age_s = -1 },
+			.is_settling = s->d->in.evidence.has_unmeasured_replicas,
 			.api = metric_traits[sample->source].label,
 			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
 
