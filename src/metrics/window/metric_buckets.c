@@ -767,6 +767,12 @@ outdates_outcomes(struct stall stall, struct stall previous)
 	return stall.to_s - stall.from_s >= OUTDATED_S && !repeats;
 }
 
+static bool
+is_outdated_backlog(const struct buckets *set, int64_t at_s)
+{
+	return is_backlog(set, at_s) && outdates_outcomes(set->stall, set->previous_stall);
+}
+
 bool
 buckets_are_outdated(const struct buckets *set, int64_t at_s)
 {
@@ -774,7 +780,7 @@ buckets_are_outdated(const struct buckets *set, int64_t at_s)
 	if (set->polled_s != 0 &&
 	    outdates_outcomes((struct stall){ set->polled_s, at_s }, set->stall))
 		return true;
-	return is_backlog(set, at_s) && outdates_outcomes(set->stall, set->previous_stall);
+	return is_outdated_backlog(set, at_s);
 }
 
 static double
@@ -941,7 +947,7 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 			if (!slot->used || slot->start_s >= now_s)
 				continue;
 			collect_backlog(set, series, slot);
-			if (!series->is_circuit || !buckets_are_outdated(set, slot->start_s))
+			if (!series->is_circuit || !is_outdated_backlog(set, slot->start_s))
 				list_add(&list, series, slot);
 			slot->used = false;
 			mem_free(slot->latency);
