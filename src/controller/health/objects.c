@@ -12,8 +12,9 @@ enum {
 	ERRORS_S = 3, /* a shorter burst or gap in a circuit's errors does not count */
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
-	PARTIAL_S = 80, /* for Prometheus to discover a new replica, and to scrape it */
-	LATE_S = 70, /* longer than the default scrape interval of Prometheus, plus a tick */
+	/* By default, Prometheus discovers and scrapes once a minute. A metric that is late or
+	 * partial for that time and one tick is therefore normal. */
+	METRIC_GAP_S = 70,
 	CIRCUIT_HOLD_S = 10,
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
@@ -89,7 +90,7 @@ check_metric_quality(const struct object_check *s)
 		    "Check whether the metric was renamed, or its exporter is down. "
 		    "Remove `if_empty` unless an empty result always means that value.";
 	} else if (texts[FACT_PARTIAL_METRIC] != NULL) {
-		problem.delay_s = PARTIAL_S;
+		problem.delay_s = METRIC_GAP_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s are incomplete", s->name);
 		problem.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
 		    texts[FACT_PARTIAL_METRIC]);
@@ -97,7 +98,7 @@ check_metric_quality(const struct object_check *s)
 				 "for several replicas, give request_rate a `query` of its own, "
 				 "which turns this check off.";
 	} else if (texts[FACT_LATE_METRIC] != NULL) {
-		problem.delay_s = LATE_S;
+		problem.delay_s = METRIC_GAP_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s arrive late", s->name);
 		problem.cause = arena_printf(s->arena,
 		    "%s, so the size follows the load that late.", texts[FACT_LATE_METRIC]);
