@@ -48,7 +48,7 @@ WIRE_STRUCT(evaluation, EVALUATION)
 	FIELD(state, STR, REQUIRED, "fresh, partial, stale or missing") \
 	FIELD(coverage, ANY, OPTIONAL, "share of the replicas that it includes") \
 	FIELD(source, ANY, OPTIONAL, "interfaces through which it arrived") \
-	FIELD(error, ANY, OPTIONAL, "why it is missing") \
+	FIELD(error, ANY, OPTIONAL, "why it has no measured value") \
 	FIELD(age_s, ANY, OPTIONAL, "age of the newest sample") \
 	FIELD(measured, ANY, OPTIONAL, "value before the correction for its delay")
 WIRE_STRUCT(metric_status, METRIC_STATUS)

@@ -511,9 +511,10 @@ true_or_absent(bool holds)
 static struct value
 result_quality(const struct binding *binding, struct arena *arena)
 {
-	const struct query *query = binding->query, *probe;
+	const struct query *query = binding->query;
+	const struct query *probe = query == NULL ? NULL : query->probe;
 
-	if (query == NULL || query->error != NULL || (probe = query->probe) == NULL)
+	if (probe == NULL || query->error != NULL)
 		return value_object_from(NULL, 0);
 	return OBJECT(arena, { "lag_s", lag_value(probe, result_time(probe)) },
 	    { "gauge_lag_s", lag_value(probe, probe->times.oldest_gauge) },

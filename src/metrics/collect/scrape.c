@@ -82,9 +82,9 @@ struct scrape {
 	struct map counters, histograms;
 	uint64_t round;
 	int64_t last_success_ns; /* The last successful scrape. */
-	int64_t started_ns,
-	    success_started_ns; /* Of the last scrape, and the last successful one. */
 	int64_t now_ms; /* Its wall-clock time. */
+	int64_t started_ns; /* The start of the last scrape. */
+	int64_t success_started_ns; /* The start of the last successful one. */
 	struct period period; /* Between the last two successful scrapes. */
 	int up; /* 1, 0, or -1 before the first scrape. */
 	struct buf key, to;

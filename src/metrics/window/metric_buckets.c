@@ -59,8 +59,7 @@ struct series {
 	bool is_reporter; /* It has had data other than rejected demand. */
 	enum metric_source sources[MEASURE__COUNT]; /* The latest of each. */
 	double usual_calls; /* Per second, as a moving average outside of stalls. */
-	struct metric_sums
-	    backlog; /* Counts that belong to the last stall, and are not reported yet. */
+	struct metric_sums backlog; /* Counts of the last stall that are not reported yet. */
 	int64_t filled_s; /* The end of the last stall whose seconds got their backlog. */
 	struct bucket slots[2];
 };
