@@ -1,5 +1,7 @@
 noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
+	src/api/client_breaker.c \
+	src/api/client_breaker.h \
 	src/api/problem.c \
 	src/api/problem.def \
 	src/api/problem.h \

@@ -1,14 +1,13 @@
 # The public C library. It exports only the symbols in libregent.map.
 lib_LTLIBRARIES += libregent.la
 libregent_la_SOURCES = \
+	src/api/client_breaker.c \
 	src/api/row/call_settings.c \
 	src/api/shm/layout.c \
 	src/api/shm/sampling.c \
 	src/libregent/circuit/call.c \
 	src/libregent/circuit/client.c \
 	src/libregent/circuit/client.h \
-	src/libregent/circuit/client_breaker.c \
-	src/libregent/circuit/client_breaker.h \
 	src/libregent/circuit/policy_check.c \
 	src/libregent/circuit/response_parser.c \
 	src/libregent/circuit/response_parser.h \
@@ -86,8 +85,6 @@ src_libregent_libcircuit_la_SOURCES = \
 	src/libregent/circuit/call.c \
 	src/libregent/circuit/client.c \
 	src/libregent/circuit/client.h \
-	src/libregent/circuit/client_breaker.c \
-	src/libregent/circuit/client_breaker.h \
 	src/libregent/circuit/policy_check.c \
 	src/libregent/circuit/response_parser.c \
 	src/libregent/circuit/response_parser.h \

@@ -195,7 +195,7 @@ time_text(struct arena *arena, int64_t ns)
  * circuit. */
 static struct value
 build_input(const struct agent_api *api, struct arena *arena, struct str key,
-    const struct row_circuit *row, struct value request, int64_t now_ns)
+    const struct row_circuit *row, struct value request, bool is_tripped, int64_t now_ns)
 {
 	const struct row_circuit_spec *spec = &row->spec;
 	struct local_breaker_state local = local_breaker_get(api->breakers, key);
@@ -217,6 +217,11 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 			.since_ns = row->since,
 			.opens = row->opens,
 			.state = row->state };
+	/* A trip rests on a run of failures, which the window's metrics need not show. */
+	if (is_tripped || local.cause == TRIP_RUN || local.cause == TRIP_OUTAGE) {
+		local.frozen = local_trip_input(api->breakers, arena, key);
+		local.state = local.state == ROW_CLOSED ? ROW_OPEN : local.state;
+	}
 	row_input_read(local.frozen, &frozen);
 	circuit = OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state, (int)local.state) },
 	    { "since", time_text(arena, local.since_ns) },
@@ -283,6 +288,7 @@ policy_applies(const struct agent_api *api, const struct admission_result *admis
 	FIELD(request, ANY, OPTIONAL, "passed to the policy as input.request") \
 	FIELD(key, STR, OPTIONAL, "identifies the calling session or user") \
 	FIELD(instance, STR, OPTIONAL, "instance of the service to call") \
+	FIELD(tripped, BOOL, OPTIONAL, "the caller's own breaker rejects the call") \
 	FIELD(counted, BOOL, OPTIONAL, "the caller reports through shared memory")
 WIRE_STRUCT(check_body, CHECK_BODY)
 
@@ -301,6 +307,16 @@ parse_body(struct arena *arena, struct str body, struct check_body *ret, struct 
 	return e;
 }
 
+static bool
+check_circuit(struct agent_api *api, struct arena *arena, struct str name,
+    const struct check_body *body, int64_t now_ns, struct admission_result *ret)
+{
+	name = state_cache_instance_name(arena, name, body->instance);
+	if (body->tripped)
+		return admission_check_tripped(api->breakers, name, now_ns, ret);
+	return admission_check(api->breakers, name, body->key, now_ns, ret);
+}
+
 bool
 request_policy_handle_check(struct agent_api *api, struct str name,
     const struct http_request *request, struct http_response *response)
@@ -317,17 +333,16 @@ request_policy_handle_check(struct agent_api *api, struct str name,
 	if (parse_body(arena, request->body, &decoded, &diag) != OK) {
 		diag_format(&diag, text, sizeof(text));
 		http_fail(response, 400, "%s", text);
-	} else if (!admission_check(api->breakers,
-		       state_cache_instance_name(arena,
-			   scoped_name(arena, request->namespace, name), decoded.instance),
-		       decoded.key, now_ns, &admission)) {
+	} else if (!check_circuit(api, arena, scoped_name(arena, request->namespace, name),
+		       &decoded, now_ns, &admission)) {
 		agent_response_fail_unknown(request, name, response);
 	} else {
 		admission.counted = decoded.counted;
 		row = state_cache_circuit(api->cache, admission.key);
 		deferred = policy_applies(api, &admission, row) &&
 		    check_submit(api, arena, request, &admission,
-			build_input(api, arena, admission.key, row, decoded.request, now_ns),
+			build_input(api, arena, admission.key, row, decoded.request,
+			    decoded.tripped, now_ns),
 			now_ns);
 		if (!deferred)
 			agent_response_write_admission(api->runtime->metrics, api->breakers, arena,

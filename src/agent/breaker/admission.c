@@ -181,7 +181,16 @@ drop_pools(struct breakers *breakers, bool all)
 void
 admission_poll(struct breakers *breakers)
 {
+	struct map_entry *e;
+	size_t i = 0;
+
 	drop_pools(breakers, false);
+	while ((e = map_next(&breakers->limits, &i)) != NULL) {
+		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
+
+		concurrency_set_open(breakers, e->key,
+		    !admission_peek(breakers, e->key, row, clock_wall_ns()).allow);
+	}
 }
 
 void
@@ -560,9 +569,9 @@ apply_local_breaker(struct admission_result *result, const struct local_breaker_
 	}
 }
 
-struct admission_result
-admission_peek(const struct breakers *breakers, struct str key, const struct row_circuit *row,
-    int64_t now_ns)
+static struct admission_result
+peek(const struct breakers *breakers, struct str key, const struct row_circuit *row,
+    bool has_own_breaker, int64_t now_ns)
 {
 	enum breaker_mode mode = mode_effective(breakers, row, now_ns);
 	struct admission_result result = { .key = key,
@@ -599,10 +608,10 @@ admission_peek(const struct breakers *breakers, struct str key, const struct row
 		}
 	}
 	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_OBSERVE) &&
-	    local.state != ROW_CLOSED)
+	    local.cause != TRIP_NONE && !(local.cause == TRIP_RUN && has_own_breaker))
 		apply_local_breaker(&result, &local, now_ns);
-	if (mode == BREAKER_AUTO && local.state == ROW_OPEN &&
-	    local_trip_has_schedule(breakers, key))
+	result.is_outage = mode == BREAKER_AUTO && local.cause == TRIP_OUTAGE;
+	if (result.is_outage)
 		result.reason = "the circuit is open";
 	/* A half-open circuit with a share of 100% denies nothing. */
 	if (result.share == CIRCUIT_ALL) {
@@ -612,6 +621,46 @@ admission_peek(const struct breakers *breakers, struct str key, const struct row
 	if (mode == BREAKER_AUTO)
 		result.limit = concurrency_limit(breakers, key);
 	return result;
+}
+
+struct admission_result
+admission_peek(const struct breakers *breakers, struct str key, const struct row_circuit *row,
+    int64_t now_ns)
+{
+	return peek(breakers, key, row, false, now_ns);
+}
+
+struct admission_result
+admission_peek_process(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns)
+{
+	return peek(breakers, key, row, true, now_ns);
+}
+
+bool
+admission_check_tripped(const struct breakers *breakers, struct str name, int64_t now_ns,
+    struct admission_result *ret)
+{
+	struct str key;
+	const struct row_circuit *row = state_cache_find_circuit(breakers->cache, name, &key);
+
+	if (!row->known)
+		return false;
+	*ret = admission_peek_process(breakers, key, row, now_ns);
+	if (ret->allow && !ret->passive) {
+		ret->state = ROW_OPEN;
+		deny_until(ret, "the local breaker is open", now_ns, now_ns);
+	}
+	return true;
+}
+
+/* Returns true if the API calls in flight leave no place for another. Checks that only poll the
+ * state would never give up their places. */
+static bool
+is_limit_reached(const struct breakers *breakers, struct str key, uint32_t limit)
+{
+	return inflight_callers_report(breakers, key) &&
+	    inflight_count(breakers, key, concurrency_hold_ns(breakers, key)) >= limit;
 }
 
 /* Returns true if this call passes a limited circuit, by permit or by sampling. */
@@ -644,7 +693,7 @@ admission_check(struct breakers *breakers, struct str name, struct str caller, i
 	result = admission_peek(breakers, key, row, now_ns);
 	/* A probe is admitted regardless, because its permit would be lost. */
 	if (result.limit != 0 && (result.allow || result.share != 0) &&
-	    concurrency_is_reached(breakers, key)) {
+	    is_limit_reached(breakers, key, result.limit)) {
 		result.allow = false;
 		result.reason = "the concurrency limit is reached";
 	} else if (result.limited && admit_limited(breakers, &result, row, caller, now_ns)) {
@@ -678,14 +727,17 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 		return;
 	if (result->limited && result->share == 0)
 		inflight_mark_probing(breakers, result->key, result->generation);
-	if (!result->allow) {
-		rejected_demand_add(breakers, result->key, 1);
-		concurrency_add_outcome(breakers, result->key, &denial);
-	}
-	if (result->allow)
+	if (result->allow) {
 		admission_record_started(breakers, result->key, result->generation, 1);
-	else if (inflight_callers_report(breakers, result->key) &&
-	    !buckets_add_outcome(breakers->buckets, result->key, &denial,
+		return;
+	}
+	rejected_demand_add(breakers, result->key, 1);
+	concurrency_add_outcome(breakers, result->key, &denial);
+	if (!inflight_callers_report(breakers, result->key))
+		return;
+	local_trip_record(breakers, result->key, TRIP_NO_PROCESS,
+	    &(struct trip_calls){ .rejected = 1 }, clock_wall_ns());
+	if (!buckets_add_outcome(breakers->buckets, result->key, &denial,
 		clock_wall_ns() / NS_PER_S))
 		metric_add(breakers->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, 1);
 }

@@ -4,8 +4,11 @@
  * The controllers compute each circuit's state. This component applies that state to
  * single calls (admission.c), detects calls that hang (inflight.c), limits the calls in
  * flight under overload (concurrency.c), runs a local
- * breaker where no controller decides (local_breaker.c) or has decided yet
+ * breaker where no controller decides (local_breaker.c) or callers have none of their own
  * (local_trip.c), and serves libregent through shared memory (shm_publisher.c).
+ *
+ * Each file calls only those before it in this order: mode.c, rejected_demand.c, concurrency.c,
+ * local_policy.c, local_trip.c, local_breaker.c, inflight.c, admission.c, shm_publisher.c.
  *
  * A generation numbers a circuit's states, so that an outcome can be matched with the
  * state that admitted the call. A permit allows one probe of a half-open circuit.
@@ -16,6 +19,7 @@
 
 #include "agent/state/agent_state.h"
 #include "api/shm/shm.h"
+#include "decision/breaker/trip.h"
 
 struct breakers;
 
@@ -51,6 +55,7 @@ struct admission_result {
 	 * valid until the state cache changes. */
 	struct value settings;
 	bool passive; /* Observe mode or forced closed: clients reject nothing by themselves. */
+	bool is_outage; /* Only the trips of processes opened the circuit. */
 	bool counted; /* The call is accounted for elsewhere, or is not made. */
 };
 
@@ -64,6 +69,16 @@ bool admission_check(struct breakers *breakers, struct str name, struct str call
  * shown as denied. */
 struct admission_result admission_peek(const struct breakers *breakers, struct str key,
     const struct row_circuit *row, int64_t now_ns);
+
+/* Returns the status for a process with a breaker of its own, which the trip of this agent's
+ * other callers does not concern. */
+struct admission_result admission_peek_process(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns);
+
+/* Denies a call that its process's own breaker has rejected, so that the policy can make an
+ * exception. Acquires no permit. Returns false for an unknown circuit. */
+bool admission_check_tripped(const struct breakers *breakers, struct str name, int64_t now_ns,
+    struct admission_result *ret);
 
 /* Accounts for a result that was sent to a caller: counts the check, and tracks an
  * admitted call as in flight or a denied one as rejected. `arena` is scratch space. */
@@ -150,6 +165,7 @@ struct value admission_limited_settings(struct arena *arena, const struct admiss
 /* The state of a local breaker. If it is closed, all other fields are zero. */
 struct local_breaker_state {
 	enum row_state state;
+	enum trip_cause cause;
 	int64_t until_ns; /* End of the open time, or the probe deadline. */
 	uint64_t generation; /* Generation of the probes. */
 	uint32_t permits;
@@ -157,7 +173,7 @@ struct local_breaker_state {
 	bool by_policy; /* The policy opened it, not the fallback thresholds. */
 	int64_t since_ns; /* Time of the last transition. */
 	uint64_t opens;
-	/* The {metrics, window, time} that opened it; valid until the next tick. */
+	/* TRIP_RATE: the {metrics, window, time} that opened it; valid until the next tick. */
 	struct value frozen;
 };
 
@@ -186,18 +202,28 @@ struct value local_breaker_report(struct breakers *breakers, struct arena *arena
 void local_trip_add_outcome(struct breakers *breakers, struct str key,
     const struct outcome *outcome, int64_t now_ns);
 
-/* Ends the batch, and opens or closes the local breakers of its circuits. */
-void local_trip_commit(struct breakers *breakers, int64_t now_ns);
+/* Ends the batch, which came from the process with this ID or from TRIP_NO_PROCESS. Opens or
+ * closes the local breakers of its circuits. */
+void local_trip_commit(struct breakers *breakers, uint64_t process, int64_t now_ns);
 
 /* Adds a collector's counts. They may arrive separately, so a second is one batch. */
-void local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended,
-    uint64_t failed, int64_t now_ns);
+void local_trip_add_counts(struct breakers *breakers, struct str key,
+    const struct metric_sums *sums, int64_t now_ns);
+
+/* Returns the settings for the own breakers of the processes that call a known circuit. */
+struct client_breaker_settings local_trip_settings(struct breakers *breakers, struct str key);
+
+/* Returns the policy's input for the run of failures that trips a known circuit, in `arena`. */
+struct value local_trip_input(struct breakers *breakers, struct arena *arena, struct str key);
 
 /* Applies the cached rows and the time. Call after each change of the state cache. */
 void local_trip_refresh(struct breakers *breakers, int64_t now_ns);
 
-/* Calls trip_announce() for the circuit's local breaker. The bucket borrows `key`. */
-bool local_trip_announce(struct breakers *breakers, struct str key, struct metric_bucket *ret);
+/* Registers the one callback that runs when processes have tripped or recovered. */
+void local_trip_watch_news(struct breakers *breakers, net_fn *fn, void *data);
+
+/* Returns buckets with the process counts of up to `max` such circuits, in `arena`. */
+struct value local_trip_take_news(struct breakers *breakers, struct arena *arena, uint32_t max);
 
 /* Registers the one callback that runs, from the event loop, after transitions. */
 void local_trip_watch(struct breakers *breakers, net_fn *fn, void *data);

@@ -18,6 +18,7 @@ struct concurrency {
 	char *key;
 	struct limiter limiter;
 	uint32_t limit; /* The published limit; 0 = none. */
+	bool is_open; /* The circuit admits almost no calls. */
 	bool is_uncommitted;
 };
 
@@ -57,7 +58,8 @@ concurrency_add_started(struct breakers *breakers, struct str key, uint32_t n)
 void
 concurrency_add_outcome(struct breakers *breakers, struct str key, const struct outcome *outcome)
 {
-	if (outcome->health || outcome->neutral)
+	/* What a process's own breaker rejects is no sign that the limit is too low. */
+	if (outcome->health || outcome->neutral || (outcome->rejected && outcome->tripped))
 		return;
 	if (outcome->rejected)
 		limiter_add_rejected(join_batch(breakers, key), outcome->count);
@@ -110,10 +112,8 @@ static void
 commit(struct breakers *breakers, struct concurrency *c)
 {
 	struct str key = str_from_c(c->key);
-	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
-	bool is_open = c->limiter.limit != 0 &&
-	    !admission_peek(breakers, key, row, clock_wall_ns()).allow;
-	uint32_t limit = limiter_enforce(&c->limiter, is_open, policy_allows, c, clock_mono_ns());
+	uint32_t limit = limiter_enforce(&c->limiter, c->is_open, policy_allows, c,
+	    clock_mono_ns());
 
 	c->is_uncommitted = false;
 	if (limit != 0 && !mode_allows(breakers, key))
@@ -199,16 +199,19 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 	return n;
 }
 
-bool
-concurrency_is_reached(const struct breakers *breakers, struct str key)
+int64_t
+concurrency_hold_ns(const struct breakers *breakers, struct str key)
 {
-	const struct concurrency *c = find(breakers, key);
+	const struct limiter *limiter = &find(breakers, key)->limiter;
 
-	/* Checks that only poll the state would never give up their places. */
-	return c != NULL && c->limit != 0 && inflight_callers_report(breakers, key) &&
-	    inflight_count(breakers, key,
-		(int64_t)(MAX(c->limiter.timeout_ms, 2 * c->limiter.latency_ms) + REPORT_DELAY_MS) *
-		    NS_PER_MS) >= c->limit;
+	return (int64_t)(MAX(limiter->timeout_ms, 2 * limiter->latency_ms) + REPORT_DELAY_MS) *
+	    NS_PER_MS;
+}
+
+void
+concurrency_set_open(struct breakers *breakers, struct str key, bool is_open)
+{
+	find(breakers, key)->is_open = is_open;
 }
 
 bool

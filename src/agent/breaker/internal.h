@@ -3,7 +3,6 @@
 #pragma once
 
 #include "agent/breaker/breakers.h"
-#include "decision/breaker/trip.h"
 
 /* First generation of local probes. It is above any controller generation, and
  * still exact as a JSON double. */
@@ -42,6 +41,10 @@ struct breakers {
 	bool trips_changed; /* `on_trip` is due. */
 	net_fn *on_trip;
 	void *on_trip_data;
+	struct net_timer *news_timer; /* Runs `on_news`. */
+	bool is_news_due; /* That timer is running. */
+	net_fn *on_news;
+	void *on_news_data;
 
 	struct shm_publisher *shm; /* NULL if shared memory is disabled. */
 	/* Reclaims a permit that is reserved for a ring but unused, and returns false
@@ -65,6 +68,9 @@ bool mode_is_expired(const struct breakers *breakers, const struct row_circuit *
 /* Returns the circuit's mode, ignoring an override that expired while disconnected. */
 enum breaker_mode mode_effective(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns);
+
+/* Returns true if this agent, and no controller, decides the circuit by its error rate. */
+bool mode_is_local(const struct breakers *breakers, const struct row_circuit *row, int64_t now_ns);
 
 /* -- inflight.c ----------------------------------------------------------- */
 
@@ -123,8 +129,11 @@ uint32_t concurrency_limit(const struct breakers *breakers, struct str key);
 uint32_t concurrency_report(const struct breakers *breakers, struct arena *arena,
     struct value *list, uint32_t max);
 
-/* Returns true if the API calls in flight leave no place for another. */
-bool concurrency_is_reached(const struct breakers *breakers, struct str key);
+/* Returns for how long a checked call holds its place in the limit, which must exist. */
+int64_t concurrency_hold_ns(const struct breakers *breakers, struct str key);
+
+/* Tells the limiter whether the circuit admits so few calls that no outcomes are due. */
+void concurrency_set_open(struct breakers *breakers, struct str key, bool is_open);
 
 /* Returns true if the outcome is a failure that a queue at the dependency explains. */
 bool concurrency_explains(const struct breakers *breakers, struct str key,
@@ -170,25 +179,22 @@ void local_policy_submit(struct breakers *breakers);
 enum { LOCAL_REASON_MAX = 128 };
 enum verdict_origin { ORIGIN_NONE, ORIGIN_POLICY, ORIGIN_THRESHOLDS, ORIGIN_TRIP };
 
-struct call_counts {
-	uint64_t ended, failed;
-};
-
 struct local_breaker { /* This agent's breaker for one circuit. */
 	char *key;
 	struct trip trip;
 	struct breaker_settings settings;
 	bool enabled; /* It may stay open or, while it is closed, trip. */
 	uint64_t opens; /* Transitions from the closed state. */
-	struct arena *arena; /* Backs `frozen`; NULL before the first evaluation. */
+	struct arena *arena; /* Backs `frozen`; NULL until the error rate opens the breaker. */
 	struct value frozen;
 	char reason[LOCAL_REASON_MAX]; /* Why the breaker opened. */
 
 	/* The fast trip. */
-	struct call_counts batch; /* Outcomes since the last commit. */
-	struct call_counts collected; /* A collector's counts in this second. */
-	uint64_t superseded_run; /* The run of a trip that the circuit's own state ended. */
-	int64_t refused_ns; /* When the policy last refused to open. */
+	struct trip_calls batch; /* Outcomes since the last commit. */
+	bool is_uncommitted;
+	struct metric_sums collected; /* A collector's counts in this second. */
+	bool policy_agrees; /* The policy has confirmed `trip.settings`. */
+	int64_t asked_ns; /* When a failure last made the agent ask it. */
 
 	/* The error rate. */
 	int64_t used_s; /* The last second with calls in the metric window. */
@@ -207,10 +213,6 @@ void local_breaker_fini(struct breakers *breakers);
 void local_breaker_add_probes(struct breakers *breakers, struct str key, uint64_t generation,
     uint64_t ok, uint64_t failed);
 
-/* Returns true if this agent, and no controller, decides the circuit by its error rate. */
-bool local_breaker_decides(const struct breakers *breakers, const struct row_circuit *row,
-    int64_t now_ns);
-
 /* -- local_trip.c --------------------------------------------------------- */
 
 /* Returns the circuit's breaker, creating it if necessary, or NULL for an instance. The
@@ -225,13 +227,17 @@ void local_advance(struct breakers *breakers, struct local_breaker *local,
 void local_open_by_rate(struct breakers *breakers, struct local_breaker *local, struct value input,
     const char *reason, int64_t now_ns);
 
-/* Creates the timer. */
+/* Applies one report of a process, or of TRIP_NO_PROCESS, outside of any batch. */
+void local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
+    const struct trip_calls *calls, int64_t now_ns);
+
+/* Creates the timers. */
 void local_trip_init(struct breakers *breakers);
 
-/* Frees the timer and the state of all circuits. */
+/* Frees the timers and the state of all circuits. */
 void local_trip_fini(struct breakers *breakers);
 
-/* Applies the collectors' counts and changed settings, and reports tripped circuits in the
+/* Applies the collectors' counts and changed settings, and reports the processes in the
  * bucket of `report_s`. Call once per second. */
 void local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s);
 
@@ -254,7 +260,8 @@ uint32_t admission_reserve(struct breakers *breakers, struct str key, uint32_t n
 void admission_start_reserved(struct breakers *breakers, struct str key, uint64_t generation,
     uint32_t n, int64_t now_ns);
 
-/* Frees the permit pools of circuits that no longer limit calls. */
+/* Frees the permit pools of circuits that no longer limit calls, and tells the limiters which
+ * circuits are open. Call once per second. */
 void admission_poll(struct breakers *breakers);
 
 /* Frees all permit pools. */

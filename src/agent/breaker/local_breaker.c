@@ -23,25 +23,15 @@ enum {
 
 /* -- Metric windows --------------------------------------------------------- */
 
-static bool
-has_agent_scope(const struct row_circuit *row)
-{
-	return row->spec.scope == ROW_AGENT;
-}
-
-static bool
-falls_back_to_local(const struct breakers *breakers)
-{
-	return strcmp(breakers->runtime->config->on_disconnect, "local") == 0;
-}
-
 /* Returns true if the key is a circuit that this agent may have to decide. */
 static bool
 is_tracked(const struct breakers *breakers, struct str key)
 {
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
 
-	return row->known && (falls_back_to_local(breakers) || has_agent_scope(row));
+	return row->known &&
+	    (row->spec.scope == ROW_AGENT ||
+		strcmp(breakers->runtime->config->on_disconnect, "local") == 0);
 }
 
 static bool
@@ -162,10 +152,14 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
 	const struct breaker_settings *s = &local->settings;
+	struct metric_processes processes = trip_count_processes(&local->trip, now_ns);
 	const char *zone = agent_zone(breakers->runtime->config), *reason;
 	struct pipeline_local query = { .breaker = { .opens = local->opens,
 					    .since_ns = local->trip.breaker.since_ns } };
 
+	/* The error rate then describes the faulty process, which has already stopped calling. */
+	if (s->strategy == ROW_ADAPTIVE && processes.tripped != 0 && processes.succeeding != 0)
+		return;
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
 	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s, &query);
@@ -182,17 +176,6 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 }
 
 /* -- Periodic tick ---------------------------------------------------------- */
-
-bool
-local_breaker_decides(const struct breakers *breakers, const struct row_circuit *row,
-    int64_t now_ns)
-{
-	return (has_agent_scope(row) ||
-		   (falls_back_to_local(breakers) &&
-		       connectivity_is_disconnected(breakers->connectivity))) &&
-	    row->mode == ROW_AUTO && !mode_is_observe(row) &&
-	    (row->state == ROW_CLOSED || now_ns > mode_expiry_ns(breakers, row));
-}
 
 /* Subscribes to the metric windows that the breakers need, and expires old data. */
 static void
@@ -228,7 +211,7 @@ local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
 
 		local_advance(breakers, local, row, now_ns);
-		if (!local_breaker_decides(breakers, row, now_ns))
+		if (!mode_is_local(breakers, row, now_ns))
 			local->query_id = 0;
 		else if (can_query && local->trip.breaker.state == ROW_CLOSED &&
 		    has_window(local, now_ns))
@@ -254,10 +237,9 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena, struc
 	if (local == NULL)
 		local = &none;
 	if (now.state == ROW_CLOSED &&
-	    !local_breaker_decides(breakers, state_cache_circuit(breakers->cache, key),
-		clock_wall_ns()))
+	    !mode_is_local(breakers, state_cache_circuit(breakers->cache, key), clock_wall_ns()))
 		return VALUE_UNDEF;
-	tripped = local->trip.breaker.state != ROW_CLOSED && !local->trip.by_rate;
+	tripped = local->trip.cause == TRIP_RUN || local->trip.cause == TRIP_OUTAGE;
 	why = tripped ? local->reason : local->origin_reason;
 	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state, (int)now.state) },
 	    { "decided_by", value_string_c(names[tripped ? ORIGIN_TRIP : local->origin]) },

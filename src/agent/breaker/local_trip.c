@@ -1,18 +1,19 @@
-/* Runs this agent's breakers (decision/breaker/trip.h), and feeds their fast trip with
- * outcomes as they arrive. local_breaker.c has the other trigger, the error rate.
+/* Feeds each process's reports to this agent's breakers (decision/breaker/trip.h), and passes
+ * the counts of the processes on to the controllers. local_breaker.c has the breakers' other
+ * trigger, the error rate.
  *
- * The fast trip applies while the controllers' state is closed, expired, or a confirmed
- * outage. In any other state they are measuring the error rate, which local
- * rejections would distort. A circuit with `each: instance` never trips, because one
- * instance that fails fast can cause a run of failures. */
+ * The agent trips for callers without a breaker while the controllers' state is closed, expired,
+ * or a confirmed outage. In any other state they are measuring the error rate, which local
+ * rejections would distort. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "agent/breaker/internal.h"
 #include "base/scoped_name.h"
 
 enum {
 	TIMING_SLACK_MS = 100, /* A caller may start timing before its check. */
-	SUPERSEDED_S = 3, /* How long a trip is still reported after the circuit opens. */
+	POLICY_PAUSE_MS = 500, /* Failures cause at most two inquiries a second. */
 };
 
 static void
@@ -32,15 +33,15 @@ get_schedule(const struct breakers *breakers, const struct row_circuit *row)
 	    str_from_c(breakers->runtime->config->id));
 }
 
-/* Logs and publishes a change of state. Probes are logged only at the debug level, so that
+/* Logs and publishes a change since `before`. Probes are logged only at the debug level, so that
  * an outage takes two lines. */
 static void
-on_transition(struct breakers *breakers, struct local_breaker *local, enum row_state from,
+on_transition(struct breakers *breakers, struct local_breaker *local, const struct breaker *before,
     const char *reason)
 {
-	enum row_state to = local->trip.breaker.state;
+	enum row_state from = before->state, to = local->trip.breaker.state;
 
-	if (to == from)
+	if (to == from && local->trip.breaker.generation == before->generation)
 		return;
 	local->query_id = 0;
 	if (from == ROW_CLOSED) {
@@ -55,8 +56,8 @@ on_transition(struct breakers *breakers, struct local_breaker *local, enum row_s
 		log_info("local breaker closed: circuit=%s reason=%s -> closed: %s", local->key,
 		    row_enum_name(ROW_ENUM_state, (int)from), reason);
 	} else {
-		log_debug("local breaker is probing: circuit=%s state=%s failed_probes=%u",
-		    local->key, row_enum_name(ROW_ENUM_state, (int)to), local->trip.failed_probes);
+		log_debug("local breaker is probing: circuit=%s state=%s", local->key,
+		    row_enum_name(ROW_ENUM_state, (int)to));
 	}
 	breakers->trips_changed = true;
 	net_timer_start(breakers->trip_timer, 0, 0);
@@ -66,67 +67,107 @@ static bool
 is_enabled(const struct breakers *breakers, const struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
-	if (local->trip.by_rate)
-		return local_breaker_decides(breakers, row, now_ns);
+	if (local->trip.cause == TRIP_RATE)
+		return mode_is_local(breakers, row, now_ns);
 	if (mode_effective(breakers, row, now_ns) != BREAKER_AUTO ||
 	    (connectivity_is_disconnected(breakers->connectivity) &&
 		strcmp(breakers->runtime->config->on_disconnect, "closed") == 0))
 		return false;
 	if (row->state != ROW_CLOSED && !mode_is_expired(breakers, row, now_ns))
 		return get_schedule(breakers, row).since_ns != 0;
-	return local->settings.trip_failures != 0 && row->spec.each.len == 0;
+	/* One instance that fails fast can cause a run of failures. A trip ends by admitting all
+	 * calls at once, which a ramp forbids. */
+	return local->settings.trip_failures != 0 && row->spec.each.len == 0 &&
+	    local->settings.ramp_s <= 0;
 }
 
 void
 local_advance(struct breakers *breakers, struct local_breaker *local, const struct row_circuit *row,
     int64_t now_ns)
 {
+	const struct breaker before = local->trip.breaker;
 	struct trip_schedule schedule = { 0 };
-	enum row_state from = local->trip.breaker.state;
-	bool by_rate = local->trip.by_rate;
+	const char *reason = "the state from the controllers applies";
 
 	local->enabled = is_enabled(breakers, local, row, now_ns);
-	if (local->enabled || from != ROW_CLOSED)
-		local->superseded_run = local->enabled ? 0 : local->trip.run;
-	if (local->enabled && !mode_is_expired(breakers, row, now_ns))
-		schedule = get_schedule(breakers, row);
-	if (!local->enabled || (row->state == ROW_CLOSED && local->trip.schedule.since_ns != 0))
+	if (before.state == ROW_CLOSED)
+		reason = "the controllers confirmed an outage";
+	else if (local->trip.cause == TRIP_RATE && local->enabled)
+		reason = "the probes succeeded";
+	if (!local->enabled)
 		trip_close(&local->trip, now_ns);
+	else if (!mode_is_expired(breakers, row, now_ns))
+		schedule = get_schedule(breakers, row);
+	/* When an override ends, only new calls count. */
+	if (row->mode != ROW_AUTO)
+		local->trip.processes.n = 0;
 	trip_advance(&local->trip, &local->settings, &schedule, now_ns);
-	on_transition(breakers, local, from,
-	    from == ROW_CLOSED		  ? "the controllers confirmed an outage" :
-		by_rate && local->enabled ? "the probes succeeded" :
-					    "the state from the controllers applies");
-}
-
-/* Discards the input that last opened the breaker. */
-static void
-reset_input(struct local_breaker *local)
-{
-	if (local->arena == NULL)
-		local->arena = arena_new();
-	arena_reset(local->arena);
-	local->frozen = VALUE_UNDEF;
+	on_transition(breakers, local, &before, reason);
 }
 
 void
 local_open_by_rate(struct breakers *breakers, struct local_breaker *local, struct value input,
     const char *reason, int64_t now_ns)
 {
-	reset_input(local);
+	const struct breaker before = local->trip.breaker;
+
+	arena_free(local->arena);
+	local->arena = arena_new();
 	local->frozen = value_copy(local->arena, input);
 	trip_open_by_rate(&local->trip, &local->settings, now_ns);
-	on_transition(breakers, local, ROW_CLOSED, reason);
+	on_transition(breakers, local, &before, reason);
+}
+
+/* -- Settings --------------------------------------------------------------- */
+
+static const struct policy *
+current_policy(const struct breakers *breakers)
+{
+	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
+
+	return bundle == NULL ? NULL : bundle->policy;
+}
+
+static struct pipeline_local
+build_query(const struct breakers *breakers, const struct local_breaker *local)
+{
+	const struct row_circuit *row = state_cache_circuit(breakers->cache, local->trip.key);
+	const char *zone = agent_zone(breakers->runtime->config);
+
+	return (struct pipeline_local){ .key = local->trip.key,
+		.spec = row->spec.raw,
+		.zone = zone != NULL && row->spec.scope == ROW_ZONE ? str_from_c(zone) : STR(""),
+		.errors = MAX(local->trip.settings.failures, 1U),
+		.breaker = { .since_ns = local->trip.breaker.since_ns, .opens = local->opens } };
+}
+
+/* Asks the policy after how many failures callers stop. A bundle that is not loaded yet might
+ * forbid opening, so the built-in policy does not confirm a trip in its place. */
+static void
+ask_policy(const struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
+{
+	struct pipeline_local query = build_query(breakers, local);
+	struct arena *arena = arena_new();
+
+	local->policy_agrees = pipeline_local_trip_settings(current_policy(breakers), &query,
+	    &local->settings, now_ns, arena, &local->trip.settings);
+	if (current_policy(breakers) == NULL && bundle_cache_is_expected(breakers->bundles))
+		local->policy_agrees = false;
+	arena_free(arena);
 }
 
 static void
 read_settings(const struct breakers *breakers, struct local_breaker *local,
-    const struct row_circuit *row)
+    const struct row_circuit *row, int64_t now_ns)
 {
-	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
+	const struct breaker_settings old = local->settings;
+	struct breaker_settings *new = &local->settings;
 
-	policy_breaker_settings(bundle == NULL ? NULL : bundle->policy, str_from_c(local->key),
-	    row->spec.raw, &local->settings);
+	policy_breaker_settings(current_policy(breakers), local->trip.key, row->spec.raw, new);
+	if (new->trip_failures != old.trip_failures || new->open_ms != old.open_ms ||
+	    new->consecutive_failures != old.consecutive_failures ||
+	    new->has_open_ms != old.has_open_ms || new->max_open_ms != old.max_open_ms)
+		ask_policy(breakers, local, now_ns);
 }
 
 struct local_breaker *
@@ -145,77 +186,82 @@ local_ensure(struct breakers *breakers, struct str key, int64_t now_ns)
 	/* A generation lasts longer than a millisecond, so none is reused after a restart. */
 	local->trip.breaker.generation = LOCAL_GENERATION + (uint64_t)(now_ns / NS_PER_MS);
 	IGNORE_RESULT(map_put(&breakers->local_breakers, local->trip.key, local));
-	read_settings(breakers, local, row);
+	read_settings(breakers, local, row, now_ns);
 	local_advance(breakers, local, row, now_ns);
 	return local;
+}
+
+/* Returns the breaker of a circuit, or of an instance's circuit. */
+static struct local_breaker *
+get_local(struct breakers *breakers, struct str key, int64_t now_ns)
+{
+	return local_ensure(breakers, scoped_name_without_instance(key), now_ns);
 }
 
 int64_t
 local_slow_ms(struct breakers *breakers, struct str key)
 {
-	return local_ensure(breakers, scoped_name_without_instance(key), clock_wall_ns())
-	    ->settings.slow_ms;
+	return get_local(breakers, key, clock_wall_ns())->settings.slow_ms;
 }
 
-/* Evaluates the policy over the run of failures. A bundle that is not loaded yet might
- * forbid opening, so the built-in policy does not stand in for it. */
-static bool
-policy_agrees(struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
+struct client_breaker_settings
+local_trip_settings(struct breakers *breakers, struct str key)
 {
-	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
-	const char *zone = agent_zone(breakers->runtime->config);
-	struct pipeline_local query = { .key = str_from_c(local->key),
-		.errors = local->trip.run,
-		.breaker = { .since_ns = local->trip.breaker.since_ns, .opens = local->opens } };
-	const struct row_circuit *row = state_cache_circuit(breakers->cache, query.key);
+	return get_local(breakers, key, clock_wall_ns())->trip.settings;
+}
 
-	if ((bundle == NULL && bundle_cache_is_expected(breakers->bundles)) ||
-	    (now_ns >= local->refused_ns &&
-		now_ns - local->refused_ns < TRIP_POLICY_PAUSE_MS * NS_PER_MS))
-		return false;
-	reset_input(local);
-	query.spec = row->spec.raw;
-	if (zone != NULL && row->spec.scope == ROW_ZONE)
-		query.zone = str_from_c(zone);
-	if (!pipeline_local_allows_trip(bundle == NULL ? NULL : bundle->policy, &query,
-		&local->settings, now_ns, local->arena)) {
-		local->refused_ns = now_ns;
-		return false;
+struct value
+local_trip_input(struct breakers *breakers, struct arena *arena, struct str key)
+{
+	const struct local_breaker *local = get_local(breakers, key, clock_wall_ns());
+	struct pipeline_local query = build_query(breakers, local);
+
+	/* Only the input is of interest, so the built-in policy serves as well as any. */
+	IGNORE_RESULT(pipeline_local_allows_trip(NULL, &query, &local->settings, clock_wall_ns(),
+	    arena));
+	return query.input;
+}
+
+/* -- Reports of the callers ------------------------------------------------- */
+
+void
+local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
+    const struct trip_calls *calls, int64_t now_ns)
+{
+	struct local_breaker *local = get_local(breakers, key, now_ns);
+	struct trip *trip = &local->trip;
+	const struct breaker before = trip->breaker;
+	char reason[LOCAL_REASON_MAX] = "successful calls >= 1";
+
+	/* Failures that have waited for a stalled agent may belong to an outage that is over. */
+	if (calls->ok == 0 && buckets_are_outdated(breakers->buckets, clock_wall_ns() / NS_PER_S))
+		return;
+	/* The answer can change with the bundle, a document or the time, but matters only now. */
+	if ((calls->failed + calls->overloaded != 0 || calls->is_tripped) &&
+	    llabs(now_ns - local->asked_ns) >= POLICY_PAUSE_MS * NS_PER_MS) {
+		local->asked_ns = now_ns;
+		ask_policy(breakers, local, now_ns);
 	}
-	local->frozen = value_copy(local->arena, query.input);
-	return true;
-}
-
-/* Applies and clears `counts`. */
-static void
-local_commit(struct breakers *breakers, struct local_breaker *local, struct call_counts *counts,
-    int64_t now_ns)
-{
-	uint64_t failed = MIN(counts->failed, counts->ended), ok = counts->ended - failed;
-	unsigned failed_probes = local->trip.failed_probes;
-	enum row_state from = local->trip.breaker.state;
-	char reason[LOCAL_REASON_MAX] = "";
-
-	*counts = (struct call_counts){ 0 };
-	if (trip_record(&local->trip, &local->settings, ok, failed, now_ns) && local->enabled &&
-	    policy_agrees(breakers, local, now_ns)) {
-		trip_open(&local->trip, &local->settings, now_ns);
-		IGNORE_RESULT(snprintf(reason, sizeof(reason), "consecutive failures %llu >= %llu",
-		    (unsigned long long)local->trip.run,
-		    (unsigned long long)trip_threshold(&local->trip, &local->settings)));
-	} else if (from != ROW_CLOSED && ok != 0) {
-		IGNORE_RESULT(snprintf(reason, sizeof(reason),
-		    "successful calls %llu >= 1 (after %u failed probes)", (unsigned long long)ok,
-		    failed_probes));
+	trip->may_trip = local->enabled && local->policy_agrees;
+	trip_record(trip, process, calls, now_ns);
+	if (before.state == ROW_CLOSED && trip->cause == TRIP_RUN)
+		IGNORE_RESULT(snprintf(reason, sizeof(reason), "consecutive failures %llu >= %u",
+		    (unsigned long long)trip->backoff.run, trip->settings.failures));
+	on_transition(breakers, local, &before, reason);
+	if (trip->has_news && !breakers->is_news_due) {
+		breakers->is_news_due = true;
+		net_timer_start(breakers->news_timer, TRIP_NEWS_DELAY_MS, 0);
 	}
-	on_transition(breakers, local, from, reason);
 }
 
-/* Failures that have waited for a stalled agent may belong to an outage that is over. */
+/* A call that began before the probe or the recovery is no evidence against it. */
 static bool
-is_backlog(const struct breakers *breakers)
+is_old_failure(const struct local_breaker *local, const struct outcome *outcome, int64_t now_ns)
 {
-	return buckets_are_outdated(breakers->buckets, clock_wall_ns() / NS_PER_S);
+	return outcome->stale ||
+	    (outcome->generation < LOCAL_GENERATION &&
+		(outcome->duration_ms - TIMING_SLACK_MS) * NS_PER_MS >
+		    (double)(now_ns - local->trip.breaker.since_ns));
 }
 
 void
@@ -224,53 +270,65 @@ local_trip_add_outcome(struct breakers *breakers, struct str key, const struct o
 {
 	struct local_breaker *local;
 
-	if (outcome->rejected || outcome->health || outcome->neutral || outcome->count == 0 ||
-	    (outcome->error && (outcome->stale || is_backlog(breakers))))
+	if (outcome->health || outcome->neutral || outcome->count == 0)
 		return;
-	local = local_ensure(breakers, key, now_ns);
-	if (local == NULL)
+	local = get_local(breakers, key, now_ns);
+	if (outcome->rejected)
+		local->batch.rejected += outcome->count;
+	else if (!outcome->error)
+		local->batch.ok += outcome->count;
+	else if (is_old_failure(local, outcome, now_ns))
 		return;
-	/* A dependency that asks for less load is not dead, and needs a limit instead. A probe
-	 * has used up the only permit, however, so it must fail for another one to follow. */
-	if (local->trip.breaker.state != ROW_HALF_OPEN &&
-	    (outcome->overload ||
-		(local->settings.strategy == ROW_ADAPTIVE &&
-		    concurrency_explains(breakers, key, outcome))))
-		return;
-	/* A call that began before the probe or the recovery is no evidence against it. */
-	if (outcome->error && local->trip.breaker.since_ns != 0 &&
-	    outcome->generation < LOCAL_GENERATION &&
-	    (outcome->duration_ms - TIMING_SLACK_MS) * NS_PER_MS >
-		(double)(now_ns - local->trip.breaker.since_ns))
-		return;
-	if (local->batch.ended == 0)
+	else if (outcome->overload ||
+	    (local->settings.strategy == ROW_ADAPTIVE &&
+		concurrency_explains(breakers, key, outcome)))
+		local->batch.overloaded += outcome->count;
+	else
+		local->batch.failed += outcome->count;
+	local->batch.is_tripped |= outcome->tripped;
+	if (!local->is_uncommitted)
 		vec_push(&breakers->uncommitted_trips, local);
-	local->batch.ended += outcome->count;
-	local->batch.failed += outcome->error ? outcome->count : 0;
+	local->is_uncommitted = true;
 }
 
 void
-local_trip_commit(struct breakers *breakers, int64_t now_ns)
+local_trip_commit(struct breakers *breakers, uint64_t process, int64_t now_ns)
 {
 	for (size_t i = 0; i < breakers->uncommitted_trips.n; i++) {
 		struct local_breaker *local = breakers->uncommitted_trips.items[i];
 
-		local_commit(breakers, local, &local->batch, now_ns);
+		local_trip_record(breakers, local->trip.key, process, &local->batch, now_ns);
+		local->batch = (struct trip_calls){ 0 };
+		local->is_uncommitted = false;
 	}
 	breakers->uncommitted_trips.n = 0;
 }
 
 void
-local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended, uint64_t failed,
+local_trip_add_counts(struct breakers *breakers, struct str key, const struct metric_sums *sums,
     int64_t now_ns)
 {
-	struct local_breaker *local = local_ensure(breakers, key, now_ns);
+	struct metric_sums *collected = &get_local(breakers, key, now_ns)->collected;
 
-	if (local == NULL || is_backlog(breakers))
-		return;
-	local->collected.ended += MIN(ended, METRIC_COUNT_MAX);
-	local->collected.failed += MIN(failed, METRIC_COUNT_MAX);
+	collected->requests += MIN(sums->requests, METRIC_COUNT_MAX);
+	collected->errors += MIN(sums->errors, METRIC_COUNT_MAX);
+	collected->rejected += MIN(sums->rejected, METRIC_COUNT_MAX);
 }
+
+static void
+commit_counts(struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
+{
+	const struct metric_sums *sums = &local->collected;
+	uint64_t failed = MIN(sums->errors, sums->requests);
+	const struct trip_calls calls = {
+		.ok = sums->requests - failed, .failed = failed, .rejected = sums->rejected
+	};
+
+	local->collected = (struct metric_sums){ 0 };
+	local_trip_record(breakers, local->trip.key, TRIP_NO_PROCESS, &calls, now_ns);
+}
+
+/* -- Periodic work ---------------------------------------------------------- */
 
 void
 local_trip_refresh(struct breakers *breakers, int64_t now_ns)
@@ -288,28 +346,11 @@ local_trip_refresh(struct breakers *breakers, int64_t now_ns)
 		if (local == NULL)
 			continue;
 		local_advance(breakers, local, row, now_ns);
-		if (local->trip.breaker.state == ROW_OPEN)
-			next_ns = MIN(next_ns, trip_next_probe_ns(&local->trip));
+		next_ns = MIN(next_ns, trip_next_probe_ns(&local->trip));
 	}
 	if (!breakers->trips_changed && next_ns != INT64_MAX)
 		net_timer_start(breakers->trip_timer,
-		    (uint64_t)((next_ns - now_ns) / NS_PER_MS + 1), 0);
-}
-
-/* Returns the run of failures that the controllers should know of, or 0. */
-static uint64_t
-reported_run(const struct breakers *breakers, const struct local_breaker *local,
-    const struct row_circuit *row, int64_t now_ns)
-{
-	/* The circuit may open on its error rate before the trip has been reported. */
-	if (row->state == ROW_OPEN && !local->enabled &&
-	    now_ns - local->trip.breaker.since_ns < SUPERSEDED_S * NS_PER_S)
-		return local->superseded_run;
-	/* Without calls to use as probes, the run becomes outdated. */
-	if (local->trip.breaker.state == ROW_CLOSED || row->state != ROW_CLOSED ||
-	    now_ns > local_breaker_get(breakers, local->trip.key).until_ns)
-		return 0;
-	return local->trip.run;
+		    (uint64_t)(MAX(next_ns - now_ns, 0) / NS_PER_MS + 1), 0);
 }
 
 void
@@ -318,39 +359,51 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 	struct map_entry *e;
 	size_t i = 0;
 
-	local_trip_commit(breakers, now_ns);
 	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
 		struct local_breaker *local = e->data;
-		uint64_t run;
 
 		if (!row->known) {
 			IGNORE_RESULT(map_delete(&breakers->local_breakers, e->key));
 			local_free(local);
 			continue;
 		}
-		read_settings(breakers, local, row);
-		local_commit(breakers, local, &local->collected, now_ns);
-		run = MIN(reported_run(breakers, local, row, now_ns), (uint64_t)OUTCOME_COUNT_MAX);
-		if (run != 0)
-			buckets_add_probes(breakers->buckets, e->key, TRIP_GENERATION, 0, run,
-			    report_s);
+		read_settings(breakers, local, row, now_ns);
+		commit_counts(breakers, local, now_ns);
+		buckets_set_processes(breakers->buckets, e->key,
+		    trip_count_processes(&local->trip, now_ns), report_s);
 	}
 	local_trip_refresh(breakers, now_ns);
 }
 
-bool
-local_trip_announce(struct breakers *breakers, struct str key, struct metric_bucket *ret)
+/* News that does not fit is part of the next regular report. */
+struct value
+local_trip_take_news(struct breakers *breakers, struct arena *arena, uint32_t max)
 {
-	struct local_breaker *local = map_get(&breakers->local_breakers, key);
+	struct value *list = arena_array(arena, max, sizeof(*list));
+	int64_t now_ns = clock_wall_ns();
+	struct map_entry *e;
+	uint32_t n = 0;
+	size_t i = 0;
 
-	return local != NULL && trip_announce(&local->trip, key, clock_wall_ns(), ret);
+	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
+		struct trip *trip = &((struct local_breaker *)e->data)->trip;
+
+		if (trip->has_news && n < max)
+			list[n++] = metric_bucket_to_value(arena,
+			    &(struct metric_bucket){ .key = e->key,
+				.start_s = now_ns / NS_PER_S,
+				.processes = trip_count_processes(trip, now_ns) });
+		trip->has_news = false;
+	}
+	return value_array(list, n);
 }
 
 bool
 local_trip_has_schedule(const struct breakers *breakers, struct str key)
 {
-	const struct local_breaker *local = map_get(&breakers->local_breakers, key);
+	const struct local_breaker *local = map_get(&breakers->local_breakers,
+	    scoped_name_without_instance(key));
 
 	return local != NULL && local->trip.schedule.since_ns != 0;
 }
@@ -363,26 +416,24 @@ local_breaker_get(const struct breakers *breakers, struct str key)
 	const struct breaker *b = local == NULL ? NULL : &local->trip.breaker;
 	int64_t probe_ns, until_ns;
 
-	if (b == NULL || b->state == ROW_CLOSED || (circuit.len != key.len && !local->trip.by_rate))
+	if (b == NULL || b->state == ROW_CLOSED)
 		return (struct local_breaker_state){ .state = ROW_CLOSED };
 	probe_ns = local->settings.probe_ms * NS_PER_MS;
 	until_ns = b->state == ROW_OPEN ? trip_next_probe_ns(&local->trip) :
-	    local->trip.by_rate		? clock_wall_ns() + probe_ns :
-					  b->open_until_ns;
+					  clock_wall_ns() + probe_ns;
 	/* Another agent's probe may end the outage before this agent's turn. */
 	if (local->trip.schedule.since_ns != 0)
 		until_ns = MIN(until_ns, clock_wall_ns() + local->settings.open_ms * NS_PER_MS);
 	return (struct local_breaker_state){ .state = b->state,
+		.cause = local->trip.cause,
 		.until_ns = until_ns,
 		.generation = b->generation,
 		.probe_ns = probe_ns,
 		.permits = trip_permits(&local->trip, &local->settings),
-		.by_policy = local->trip.by_rate && local->origin == ORIGIN_POLICY,
+		.by_policy = local->trip.cause == TRIP_RATE && local->origin == ORIGIN_POLICY,
 		.since_ns = b->since_ns,
 		.opens = local->opens,
-		.frozen = value_defined(local->frozen) ?
-		    local->frozen :
-		    state_cache_circuit(breakers->cache, key)->frozen };
+		.frozen = local->frozen };
 }
 
 static void
@@ -397,6 +448,23 @@ on_timer(void *data)
 		breakers->on_trip(breakers->on_trip_data);
 }
 
+static void
+on_news_timer(void *data)
+{
+	struct breakers *breakers = data;
+
+	breakers->is_news_due = false;
+	if (breakers->on_news != NULL)
+		breakers->on_news(breakers->on_news_data);
+}
+
+void
+local_trip_watch_news(struct breakers *breakers, net_fn *fn, void *data)
+{
+	breakers->on_news = fn;
+	breakers->on_news_data = data;
+}
+
 void
 local_trip_watch(struct breakers *breakers, net_fn *fn, void *data)
 {
@@ -408,6 +476,7 @@ void
 local_trip_init(struct breakers *breakers)
 {
 	breakers->trip_timer = net_timer_new(breakers->runtime->loop, on_timer, breakers);
+	breakers->news_timer = net_timer_new(breakers->runtime->loop, on_news_timer, breakers);
 }
 
 void
@@ -421,4 +490,5 @@ local_trip_fini(struct breakers *breakers)
 	map_fini(&breakers->local_breakers);
 	vec_fini(&breakers->uncommitted_trips);
 	net_timer_free(breakers->trip_timer);
+	net_timer_free(breakers->news_timer);
 }

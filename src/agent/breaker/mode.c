@@ -48,3 +48,14 @@ mode_effective(const struct breakers *breakers, const struct row_circuit *row, i
 		return row->mode == ROW_FORCED_OPEN ? BREAKER_FORCED_OPEN : BREAKER_FORCED_CLOSED;
 	return mode_is_observe(row) ? BREAKER_OBSERVE : BREAKER_AUTO;
 }
+
+bool
+mode_is_local(const struct breakers *breakers, const struct row_circuit *row, int64_t now_ns)
+{
+	bool falls_back = connectivity_is_disconnected(breakers->connectivity) &&
+	    strcmp(breakers->runtime->config->on_disconnect, "local") == 0;
+
+	return (row->spec.scope == ROW_AGENT || falls_back) && row->mode == ROW_AUTO &&
+	    !mode_is_observe(row) &&
+	    (row->state == ROW_CLOSED || now_ns > mode_expiry_ns(breakers, row));
+}

@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #include "agent/breaker/internal.h"
+#include "api/shm/layout.h"
+#include "base/scoped_name.h"
 #include "regent/circuit.h"
 
 enum {
@@ -168,6 +170,25 @@ static const unsigned mode_numbers[] = {
 	[ROW_FORCED_CLOSED] = REGENT_CIRCUIT_FORCED_CLOSED,
 };
 
+/* Sets the fields for processes with a breaker of their own. A circuit gets its settings with
+ * its first call, because most agents never call most circuits. */
+static void
+set_own_breaker(struct breakers *breakers, const struct admission_result *result,
+    struct circuit_entry *entry)
+{
+	struct client_breaker_settings settings = client_breaker_defaults;
+
+	if (map_has(&breakers->local_breakers, scoped_name_without_instance(result->key)))
+		settings = local_trip_settings(breakers, result->key);
+	entry->trip_failures = settings.failures;
+	entry->trip_wait_ms = settings.wait_ms;
+	entry->trip_max_wait_ms = settings.max_wait_ms;
+	if (result->is_outage)
+		entry->audience = CIRCUIT_FOR_FAILING;
+	else if (local_breaker_get(breakers, result->key).cause == TRIP_RUN)
+		entry->audience = CIRCUIT_FOR_NONE;
+}
+
 static bool
 publish_circuit(struct breakers *breakers, struct str key, const struct row_circuit *row,
     int64_t now_ns)
@@ -196,6 +217,7 @@ publish_circuit(struct breakers *breakers, struct str key, const struct row_circ
 	if (value_defined(result.settings))
 		value_to_json(result.settings, JSON_COMPACT, &text);
 	entry.settings = buf_str(&text);
+	set_own_breaker(breakers, &result, &entry);
 	published = circuit_table_put(breakers->shm->table, key, &entry);
 	buf_fini(&text);
 	if (published && entry.permits != 0 &&
@@ -309,7 +331,6 @@ on_end(struct ring *ring, const struct circuit_record *record,
 	    record->count, has_result && !record->failed, mono_ns);
 	outcome->slow |= has_result &&
 	    outcome->duration_ms * NS_PER_MS >= (double)inflight_slow_ns(breakers, location->name);
-	local_trip_add_outcome(breakers, location->name, outcome, ring->now_ns);
 	if (outcome->stale)
 		return;
 	if (record->probe)
@@ -317,6 +338,26 @@ on_end(struct ring *ring, const struct circuit_record *record,
 	else if (has_result)
 		IGNORE_RESULT(admission_settle(breakers, location->name, location->generation,
 		    record->count, record->failed, ring->now_ns, &stale));
+}
+
+static void
+on_process(const struct ring *ring, const struct circuit_record *record)
+{
+	struct trip_calls calls = { .is_tripped = record->tripped };
+	struct circuit_slot_info location;
+
+	if (!circuit_table_at(ring->breakers->shm->table, record->slot, &location))
+		return;
+	if (record->denied)
+		calls.rejected = 1;
+	else if (!record->failed)
+		calls.ok = 1;
+	else if (record->overload || concurrency_limit(ring->breakers, location.name) != 0)
+		calls.overloaded = 1;
+	else
+		calls.failed = 1;
+	local_trip_record(ring->breakers, location.name,
+	    (uint64_t)ring->uid << 32 | record->process, &calls, ring->now_ns);
 }
 
 static void
@@ -332,12 +373,17 @@ on_record(void *owner, const struct circuit_record *record)
 		.neutral = record->neutral,
 		.retry = record->retry,
 		.overload = record->overload,
+		.tripped = record->denied && record->has_own_breaker,
 		.count = record->count,
 		.admission_counted = !record->denied,
 		.duration_ms = record->latency < 0 ?
 		    -1 :
 		    hist_middle((unsigned)record->latency) / 1000 };
 
+	if (record->process != 0) {
+		on_process(ring, record);
+		return;
+	}
 	if (!find_generation(ring, record, &location, &outcome.stale)) {
 		ring->stale += record->began ? 0 : record->count;
 		return;
@@ -352,6 +398,8 @@ on_record(void *owner, const struct circuit_record *record)
 		return;
 	}
 	concurrency_add_outcome(breakers, location.name, &outcome);
+	if (!record->has_own_breaker)
+		local_trip_add_outcome(breakers, location.name, &outcome, ring->now_ns);
 	if (outcome.rejected && !outcome.neutral && !outcome.health)
 		rejected_demand_add(breakers, location.name, record->count);
 	if (!record->denied)
@@ -413,7 +461,7 @@ shm_publisher_drain(struct breakers *breakers)
 	for (i = 0; breakers->shm != NULL && i < breakers->shm->n_rings; i++)
 		ring_drain(breakers->shm->rings[i], now_ns);
 	concurrency_commit(breakers);
-	local_trip_commit(breakers, now_ns);
+	local_trip_commit(breakers, TRIP_NO_PROCESS, now_ns);
 }
 
 static void

@@ -75,7 +75,7 @@ on_sample(void *arg, const struct metric_update *sample)
 		generation = admission_settle_counts(ingest->breakers, key, sums.requests,
 		    sums.errors, now_ns);
 	if (sample->object == ROW_CIRCUIT)
-		local_trip_add_counts(ingest->breakers, key, sums.requests, sums.errors, now_ns);
+		local_trip_add_counts(ingest->breakers, key, &sums, now_ns);
 	/* Subtract the calls that were already counted as hung. */
 	if (sample->object == ROW_CIRCUIT && sums.requests != 0)
 		sums.requests -= inflight_end_by_duration(ingest->breakers, key,

@@ -19,6 +19,8 @@
 	FIELD(ok, MAYBE, OPTIONAL, "the call succeeded") \
 	FIELD(error, MAYBE, OPTIONAL, "the call failed") \
 	FIELD(duration_ms, ANY, OPTIONAL, "duration of the call") \
+	FIELD(timeout_ms, ANY, OPTIONAL, "time that the call was allowed") \
+	FIELD(tripped, BOOL, OPTIONAL, "the process's own breaker is not closed") \
 	FIELD(count, U64, NO_DEFAULT, "number of identical calls") \
 	FIELD(retry, BOOL, OPTIONAL, "the attempt was not the first of its request") \
 	FIELD(attempts, U64, NO_DEFAULT, "attempts per call; all but the last failed") \
@@ -104,6 +106,7 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome, struct 
 	outcome->health = decoded->health;
 	outcome->neutral = decoded->neutral;
 	outcome->error = error.tag == VALUE_TRUE || ok.tag == VALUE_FALSE;
+	outcome->tripped = decoded->tripped;
 	outcome->retry = decoded->retry;
 	outcome->overload = decoded->overload;
 	if (decoded->overload && !outcome->error)
@@ -139,6 +142,9 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	if (e == OK)
 		e = get_number(decoded.duration_ms, "duration_ms", OUTCOME_DURATION_MAX_MS,
 		    &posted.outcome.duration_ms, diag);
+	if (e == OK)
+		e = get_number(decoded.timeout_ms, "timeout_ms", METRIC_NUMBER_MAX,
+		    &posted.timeout_ms, diag);
 	if (e != OK)
 		return e;
 	if ((decoded.circuit.len == 0) == (decoded.target.len == 0))
@@ -166,12 +172,14 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	return OK;
 }
 
-#define BODY(FIELD) FIELD(outcomes, LIST, REQUIRED, "call outcomes")
+#define BODY(FIELD) \
+	FIELD(outcomes, LIST, REQUIRED, "call outcomes") \
+	FIELD(source, STR, OPTIONAL, "ID of a process that has its own breakers")
 WIRE_STRUCT(outcomes_body, BODY)
 
 static enum err
 parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **ret, size_t *ret_n,
-    struct diag *diag)
+    uint64_t *ret_process, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { BODY(WIRE_SPEC) };
 	struct outcomes_body decoded;
@@ -197,6 +205,8 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 	}
 	*ret = posted;
 	*ret_n = list.len;
+	*ret_process = decoded.source.len == 0 ? TRIP_NO_PROCESS :
+						 hash_bytes(decoded.source.p, decoded.source.len);
 	return OK;
 }
 
@@ -207,6 +217,7 @@ static const char limit_reason[] =
 
 struct push_counts {
 	struct str namespace; /* The sender's; empty for all. */
+	uint64_t process; /* The sender's ID, or TRIP_NO_PROCESS. */
 	uint64_t accepted, stale, dropped;
 	bool full;
 	struct value unknown[PUSH_API_UNKNOWN_MAX];
@@ -258,13 +269,13 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 	else
 		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key, outcome->count,
 		    outcome->error, now_ns - MAX(duration_ns, 0), now_ns, &outcome->generation));
+	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	if (outcome->rejected && !outcome->neutral) {
 		/* The caller rejected the call without a check. */
 		if (!outcome->health)
 			rejected_demand_add(ingest->breakers, key, outcome->count);
 		return;
 	}
-	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	inflight_end_outcome(ingest->breakers, key, outcome, has_result && !outcome->error,
 	    duration_ns, clock_mono_ns());
 	outcome->slow |= has_result && duration_ns >= inflight_slow_ns(ingest->breakers, key);
@@ -324,7 +335,7 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
 	for (size_t i = 0; i < n; i++)
 		count_outcome(ingest, arena, &outcomes[i], now_ns, counts);
 	concurrency_commit(ingest->breakers);
-	local_trip_commit(ingest->breakers, now_ns);
+	local_trip_commit(ingest->breakers, counts->process, now_ns);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "accepted", NULL,
 	    (double)counts->accepted);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "stale", NULL, (double)counts->stale);
@@ -349,7 +360,7 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena, struc
 	struct push_counts *counts = arena_zalloc(arena, sizeof(*counts));
 	struct reported_outcome *posted;
 	size_t n;
-	enum err e = parse_outcomes(arena, body, &posted, &n, diag);
+	enum err e = parse_outcomes(arena, body, &posted, &n, &counts->process, diag);
 
 	counts->namespace = namespace;
 	if (e == OK)

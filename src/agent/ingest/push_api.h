@@ -25,6 +25,7 @@ struct reported_outcome {
 	struct str name, instance; /* `name` is a key or a unique key suffix. */
 	struct outcome outcome;
 	bool started; /* The calls have only begun, and the client admitted them itself. */
+	double timeout_ms; /* The time that the calls were allowed; 0 or less if unknown. */
 	bool has_generation;
 	uint64_t generation; /* The generation that admitted or denied the calls. */
 };

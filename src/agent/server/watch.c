@@ -26,6 +26,7 @@ struct watched_circuit {
 	struct buf status; /* JSON without the countdown, which is not a change. */
 	int64_t retry_after_ms;
 	int64_t slow_ms; /* The circuit's setting, or 0. */
+	struct client_breaker_settings breaker;
 	uint64_t changed_at; /* The set's version at the last change. */
 };
 
@@ -55,6 +56,16 @@ struct circuit_watches {
 };
 
 static struct value
+breaker_value(struct arena *arena, const struct client_breaker_settings *settings)
+{
+	if (memcmp(settings, &client_breaker_defaults, sizeof(*settings)) == 0)
+		return VALUE_UNDEF;
+	return OBJECT(arena, { "failures", value_int(settings->failures) },
+	    { "wait_ms", value_int(settings->wait_ms) },
+	    { "max_wait_ms", value_int(settings->max_wait_ms) });
+}
+
+static struct value
 status_value(struct arena *arena, const struct row_circuit *row,
     const struct admission_result *result, bool probe, const struct watched_circuit *circuit)
 {
@@ -71,6 +82,8 @@ status_value(struct arena *arena, const struct row_circuit *row,
 	    { "limit", limit == 0 ? VALUE_UNDEF : value_int(limit) },
 	    { "reason", value_string_c(result->reason) }, { "settings", result->settings },
 	    { "passive", result->passive ? value_bool(true) : VALUE_UNDEF },
+	    { "outage", result->is_outage ? value_bool(true) : VALUE_UNDEF },
+	    { "breaker", breaker_value(arena, &circuit->breaker) },
 	    { "slow_ms", circuit->slow_ms != 0 ? value_int(circuit->slow_ms) : VALUE_UNDEF },
 	    { "instances", str_eq_c(row->spec.each, "instance") ? value_bool(true) : VALUE_UNDEF });
 }
@@ -87,11 +100,12 @@ circuit_refresh(struct circuit_watches *watches, struct arena *arena,
 
 	buf_clear(&watches->scratch);
 	if (row->known) {
-		struct admission_result result = admission_peek(watches->breakers, key, row,
+		struct admission_result result = admission_peek_process(watches->breakers, key, row,
 		    now_ns);
 		bool probe = result.limited &&
 		    admission_has_permit(watches->breakers, key, row, now_ns);
 
+		circuit->breaker = local_trip_settings(watches->breakers, key);
 		circuit->slow_ms = local_slow_ms(watches->breakers, key);
 		value_to_json(status_value(arena, row, &result, probe, circuit), JSON_COMPACT,
 		    &watches->scratch);

@@ -1,6 +1,6 @@
 /* Reports the first request for a target at zero replicas at once, instead of
- * with the next completed bucket. The leader then starts a replica. A trip of a local breaker
- * is reported likewise, so that the leader can open the circuit. */
+ * with the next completed bucket. The leader then starts a replica. Processes that trip or
+ * recover are reported likewise, so that the leader can open or close the circuit. */
 #include "agent/sync/internal.h"
 
 enum {
@@ -18,7 +18,6 @@ struct waker {
 	struct map sleepers; /* Metric key to struct sleeper. */
 	struct arena *pending_arena;
 	VEC(struct value) pending; /* Target keys for the next report. */
-	VEC(struct value) trips; /* Buckets for the next report. */
 	struct net_timer *timer;
 	int64_t sent_ns; /* Monotonic. */
 };
@@ -37,36 +36,18 @@ on_timer(void *data)
 
 	waker->sent_ns = clock_mono_ns();
 	reporter_send_wake(sync, value_array(waker->pending.items, waker->pending.n),
-	    value_array(waker->trips.items, waker->trips.n));
-	memset(&waker->trips, 0, sizeof(waker->trips));
+	    local_trip_take_news(sync->breakers, waker->pending_arena, WIRE_WAKE_MAX));
 	memset(&waker->pending, 0, sizeof(waker->pending));
 	arena_reset(waker->pending_arena);
 }
 
-/* Call it before adding to the next report. */
 static void
-schedule_report(struct waker *waker)
+schedule_report(void *data)
 {
-	if (waker->pending.n + waker->trips.n == 0)
-		net_timer_start(waker->timer,
-		    (uint64_t)MAX(WAKE_GAP_MS - (clock_mono_ns() - waker->sent_ns) / NS_PER_MS, 0),
-		    0);
-}
+	struct waker *waker = data;
 
-/* A trip that does not fit is part of the next regular report. */
-static void
-on_rejection(void *data, struct str key)
-{
-	struct agent_sync *sync = data;
-	struct waker *waker = sync->waker;
-	struct metric_bucket bucket;
-
-	if (waker->trips.n == WIRE_WAKE_MAX || !local_trip_announce(sync->breakers, key, &bucket))
-		return;
-	schedule_report(waker);
-	bucket.key = copy_key(waker->pending_arena, key);
-	avec_push(waker->pending_arena, &waker->trips,
-	    metric_bucket_to_value(waker->pending_arena, &bucket));
+	net_timer_start(waker->timer,
+	    (uint64_t)MAX(WAKE_GAP_MS - (clock_mono_ns() - waker->sent_ns) / NS_PER_MS, 0), 0);
 }
 
 static void
@@ -123,7 +104,7 @@ waker_open(struct agent_sync *sync)
 	sync->waker->arena = arena_new();
 	sync->waker->pending_arena = arena_new();
 	sync->waker->timer = net_timer_new(sync->runtime->loop, on_timer, sync);
-	buckets_watch_rejections(sync->buckets, on_rejection, sync);
+	local_trip_watch_news(sync->breakers, schedule_report, sync->waker);
 	waker_refresh(sync);
 }
 
@@ -133,7 +114,7 @@ waker_close(struct agent_sync *sync)
 	struct waker *waker = sync->waker;
 
 	buckets_watch_requests(sync->buckets, NULL, NULL);
-	buckets_watch_rejections(sync->buckets, NULL, NULL);
+	local_trip_watch_news(sync->breakers, NULL, NULL);
 	net_timer_free(waker->timer);
 	map_fini(&waker->sleepers);
 	arena_free(waker->arena);

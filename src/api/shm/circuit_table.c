@@ -100,6 +100,10 @@ slot_publish(struct circuit_table *table, struct entry *entry, const struct circ
 		[CIRCUIT_RETRY_NS] = (uint64_t)e->retry_ns,
 		[CIRCUIT_SHARE] = e->share,
 		[CIRCUIT_LIMIT] = e->limit,
+		[CIRCUIT_AUDIENCE] = e->audience,
+		[CIRCUIT_TRIP_FAILURES] = e->trip_failures,
+		[CIRCUIT_TRIP_WAIT_MS] = e->trip_wait_ms,
+		[CIRCUIT_TRIP_MAX_WAIT_MS] = e->trip_max_wait_ms,
 		[CIRCUIT_SEED] = circuit_seed(str_from_c(entry->name)),
 	};
 	struct circuit_copy *copy;
@@ -144,7 +148,10 @@ is_published(const struct entry *entry, const struct circuit_entry *e)
 	return entry->status.used && published->state == e->state && published->mode == e->mode &&
 	    published->observe == e->observe && published->generation == e->generation &&
 	    published->limit == e->limit && published->permits == e->permits &&
-	    published->share == e->share && is_near(published->until_ns, e->until_ns) &&
+	    published->audience == e->audience && published->trip_failures == e->trip_failures &&
+	    published->trip_wait_ms == e->trip_wait_ms &&
+	    published->trip_max_wait_ms == e->trip_max_wait_ms && published->share == e->share &&
+	    is_near(published->until_ns, e->until_ns) &&
 	    is_near(published->retry_ns, e->retry_ns) && str_eq(published->settings, settings);
 }
 

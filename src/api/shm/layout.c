@@ -12,7 +12,7 @@ static_assert(sizeof(struct circuit_slot) % 64 == 0, "slots are cache-line align
 static_assert(sizeof(struct circuit_lane) % 64 == 0, "lanes are cache-line aligned");
 static_assert(sizeof(circuit_word) == 8 && ATOMIC_LLONG_LOCK_FREE == 2,
     "atomic words must be lock-free to work across processes");
-static_assert(CIRCUIT_SLOT_BITS + 7 + 1 == TICKET_BITS && RING_WORDS == 1 << 12 &&
+static_assert(CIRCUIT_SLOT_BITS + 7 + 2 == TICKET_BITS && RING_WORDS == 1 << 12 &&
 	CIRCUIT_STAMPS == 1 << 7 && CIRCUIT_TICKS == 1 << TICK_BITS &&
 	RING__KINDS <= 1 << KIND_BITS && RING_LATENCIES < 1 << 10 &&
 	10 + KIND_BITS + TICK_BITS + TICKET_BITS + RING_COUNT_BITS == 64,

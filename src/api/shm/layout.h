@@ -20,12 +20,15 @@
  * to keep up with the call rate. Instead each CPU has a lane, an
  * open-addressing hash table in which one word counts identical outcomes:
  *
- *   word   | latency | kind | tick | probe | stamp | slot | count |
+ *   word   | latency | kind | tick | own breaker | probe | stamp | slot | count |
  *
  * A call is counted when it is admitted and again when it ends, both times
  * under the tick (about 268 ms) in which it began. The agent can therefore
  * compute the number and age of in-flight calls, even if the application is
  * blocked.
+ *
+ * A process with its own breaker also reports its state, once per tick and at each change. In
+ * such a word, the latency and the tick are replaced by the state and an ID of the process.
  *
  * A report probes up to RING_PROBES_MAX words from its hash position, and increments
  * a matching word or claims a free one with a single compare-and-swap. The
@@ -62,7 +65,7 @@ enum {
 	RING_WORDS = 4096, /* shared words per lane */
 	RING_PROBES_MAX = 16, /* maximum probe length of a report */
 	RING_PRIVATE_WORDS = 256, /* thread-private words per lane */
-	RING_COUNT_BITS = 18,
+	RING_COUNT_BITS = 17,
 	RING_COUNT_MAX = (1 << RING_COUNT_BITS) - 1,
 	RING_LATENCIES = 1023, /* the buckets of metrics/window/hist.h, but the last */
 	CIRCUIT_LEASE_MS = 3000, /* heartbeat timeout of the agent */
@@ -129,6 +132,13 @@ slot_status_unpack(uint64_t word)
 #define SLOT_CLOSED_MASK (UINT64_C(0xffff) << 48 | 7)
 #define SLOT_CLOSED_WORD(incarnation) ((uint64_t)(incarnation) << 48 | 1)
 
+/* Which processes with a breaker of their own obey the state. A bare check always does. */
+enum circuit_audience {
+	CIRCUIT_FOR_ALL,
+	CIRCUIT_FOR_FAILING, /* an outage: those whose own calls fail */
+	CIRCUIT_FOR_NONE, /* the agent has tripped for callers without a breaker */
+};
+
 enum circuit_number {
 	CIRCUIT_GENERATION,
 	CIRCUIT_PERMITS, /* probe permits of this agent */
@@ -139,6 +149,11 @@ enum circuit_number {
 	CIRCUIT_SHARE, /* admitted fraction of CIRCUIT_ALL; 0 = probes only */
 	CIRCUIT_SEED, /* hash seed for caller sampling */
 	CIRCUIT_LIMIT, /* most calls in flight under overload; 0 = no limit */
+	CIRCUIT_AUDIENCE, /* enum circuit_audience */
+	/* The fields of struct client_breaker_settings. */
+	CIRCUIT_TRIP_FAILURES,
+	CIRCUIT_TRIP_WAIT_MS,
+	CIRCUIT_TRIP_MAX_WAIT_MS,
 	CIRCUIT__NUMBERS,
 };
 
@@ -206,13 +221,15 @@ enum ring_kind {
 	RING_RETRY_SLOW,
 	RING_RETRY_FAILED_SLOW,
 	RING_RETRY_OVERLOAD,
+	RING_PROCESS, /* the state of a process */
 	RING__KINDS
 };
 
-/* A ticket holds the slot, stamp and probe flag. It also forms the low bits of
+/* A ticket holds the slot, stamp and two flags. It also forms the low bits of
  * a report key. */
-#define TICKET_BITS 23
-#define TICKET_PROBE (UINT32_C(1) << (TICKET_BITS - 1))
+#define TICKET_BITS 24
+#define TICKET_PROBE (UINT32_C(1) << (TICKET_BITS - 2))
+#define TICKET_OWN_BREAKER (UINT32_C(1) << (TICKET_BITS - 1))
 #define TICKET_VALID (UINT32_C(1) << TICKET_BITS)
 #define TICK_BITS 9
 #define KIND_BITS 4
@@ -236,6 +253,24 @@ report_key(uint32_t ticket, unsigned tick, enum ring_kind kind, unsigned latency
 		   (uint64_t)kind << (TICKET_BITS + TICK_BITS) |
 		   (uint64_t)latency << (TICKET_BITS + TICK_BITS + KIND_BITS))
 	    << RING_COUNT_BITS;
+}
+
+/* The state of a process: its last call, possibly combined with RING_PROCESS_TRIPPED. */
+enum {
+	RING_PROCESS_OK,
+	RING_PROCESS_FAILED,
+	RING_PROCESS_OVERLOAD,
+	RING_PROCESS_REJECTED,
+	RING_PROCESS_TRIPPED,
+	RING_PROCESS_BITS = 3,
+};
+
+/* Builds the report word for the state of a process. */
+static inline uint64_t
+process_key(uint32_t ticket, uint16_t id, unsigned state)
+{
+	return report_key(ticket, id, RING_PROCESS,
+	    (unsigned)id >> TICK_BITS << RING_PROCESS_BITS | state);
 }
 
 /* Returns the first probe position of a report key (Fibonacci hashing). */

@@ -29,6 +29,22 @@ struct circuit_ring {
 
 /* Reports */
 
+/* Reverses process_key(), given the record that its word would be as an outcome. */
+static struct circuit_record
+process_read(const struct circuit_record *fields, unsigned latency)
+{
+	unsigned last_call = latency % RING_PROCESS_TRIPPED;
+
+	return (struct circuit_record){ .slot = fields->slot,
+		.process = 1 + (latency >> RING_PROCESS_BITS << TICK_BITS | fields->tick),
+		.failed = last_call == RING_PROCESS_FAILED || last_call == RING_PROCESS_OVERLOAD,
+		.overload = last_call == RING_PROCESS_OVERLOAD,
+		.denied = last_call == RING_PROCESS_REJECTED,
+		.tripped = (latency & RING_PROCESS_TRIPPED) != 0,
+		.latency = -1,
+		.count = fields->count };
+}
+
 /* Decodes a report word. Returns false if the client library cannot have written it. */
 static bool
 record_read(uint64_t word, struct circuit_record *ret)
@@ -45,6 +61,7 @@ record_read(uint64_t word, struct circuit_record *ret)
 		.stamp = (unsigned)(key >> CIRCUIT_SLOT_BITS) & (CIRCUIT_STAMPS - 1),
 		.tick = (unsigned)(key >> TICKET_BITS) & (CIRCUIT_TICKS - 1),
 		.probe = (key & TICKET_PROBE) != 0,
+		.has_own_breaker = (key & TICKET_OWN_BREAKER) != 0,
 		.failed = result == RING_FAILED || result == RING_FAILED_SLOW,
 		.slow = result == RING_SLOW || result == RING_FAILED_SLOW,
 		.retry = retry,
@@ -57,7 +74,9 @@ record_read(uint64_t word, struct circuit_record *ret)
 		.latency = (int)latency - 1,
 		.count = (uint32_t)(word & RING_COUNT_MAX),
 	};
-	return ret->count != 0 && latency <= RING_LATENCIES && kind < RING__KINDS;
+	if (kind == RING_PROCESS)
+		*ret = process_read(ret, latency);
+	return ret->count != 0 && latency <= RING_LATENCIES;
 }
 
 /* Returns a private word with its count replaced by the increase since the last

@@ -51,6 +51,8 @@ struct circuit_entry {
 	uint32_t permits; /* probe permits of this agent */
 	uint64_t share; /* admitted share of calls; 0 = probes only */
 	uint32_t limit; /* most calls in flight under overload; 0 = no limit */
+	unsigned audience; /* enum circuit_audience */
+	uint32_t trip_failures, trip_wait_ms, trip_max_wait_ms; /* for a process's own breaker */
 	int64_t until_ns; /* the state stays valid without an agent until then */
 	int64_t retry_ns; /* suggested retry time; 0 = unknown */
 	struct str settings; /* JSON; omitted if too long */
@@ -129,6 +131,9 @@ struct circuit_record {
 	unsigned stamp;
 	unsigned tick; /* circuit_tick() at the start of the calls */
 	bool probe, failed, slow, health, retry, overload;
+	bool has_own_breaker; /* the process reports its state separately */
+	unsigned process; /* if not 0, this is no outcome but the state of that process */
+	bool tripped; /* the breaker of `process` is not closed */
 	bool began; /* admitted; the outcome is not yet known */
 	bool denied; /* denied by the circuit */
 	bool rejected; /* admitted, then rejected by the caller */

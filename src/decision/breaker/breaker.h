@@ -23,7 +23,9 @@
  * 1. Without evidence, no circuit changes state.
  * 2. One agent cannot open a circuit for the others: a quorum must see the
  *    failures, also with the worst agent excluded.
- * 3. The permits of one generation never exceed the setting. During a ramp they
+ * 3. Under the adaptive strategy, the failures of some processes open no circuit
+ *    while another process succeeds.
+ * 4. The permits of one generation never exceed the setting. During a ramp they
  *    never exceed the step's share of the traffic before the circuit opened. */
 #pragma once
 
@@ -47,6 +49,10 @@ enum {
 	BREAKER_VOTERS_MAX = 256, /* Larger fleets are sampled. */
 	BREAKER_LEVEL_MAX = 20, /* Doublings of the open duration. */
 	BREAKER_RAMP_MAX = 1000000, /* Calls in one step of the ramp. */
+	/* A dependency is down if it answers fewer calls than one in this. */
+	BREAKER_DOWN_DIVISOR = 20,
+	/* A policy that accepts so many consecutive failures is taken to accept any number. */
+	BREAKER_LONG_RUN = 1000,
 	BREAKER_SUDDEN_S = 3, /* Window for detecting a sudden outage. */
 	/* Calls that the agreeing agents must have made, unless min_volume is lower. Among 20, one
 	 * failure stays below the usual threshold of 10%. */
@@ -141,10 +147,8 @@ struct breaker_input {
 	struct decision_evidence evidence; /* For the window; samples are calls. */
 	uint64_t bad; /* Failed or slow calls in the window. */
 	uint64_t consecutive_failures; /* Consecutive failed calls. */
-	/* Between ticks, only trips count. None are given if another agent's calls succeed. */
-	bool is_event;
-	size_t tripped_agents; /* Agents that have stopped calling (breaker/trip.h). */
-	uint64_t tripped_failures; /* The sum of their consecutive failures. */
+	bool is_event; /* Between ticks, only the processes count. */
+	struct window_processes processes; /* Newer than the window (breaker/trip.h). */
 	unsigned expected_agents; /* Agents that are expected to report this circuit. */
 	bool local; /* Each agent runs its own breaker; nothing is decided here. */
 	bool stopped; /* An emergency stop covers the circuit. */
@@ -170,7 +174,7 @@ struct breaker_input {
 	bool demand;
 	uint64_t rate; /* Calls per 1,000 s in the window. */
 	/* Returns each agent's recent admitted and rejected calls, sorted by
-	 * name, and the seconds that they cover. Called for the ramp and for trips. */
+	 * name, and the seconds that they cover. Called for the ramp. */
 	size_t (*demands)(void *ctx, const struct window_share **ret_shares, unsigned *ret_seconds);
 	/* Returns the agents that can receive permits, those with demand first.
 	 * Called only when permits are assigned. */

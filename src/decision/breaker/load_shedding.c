@@ -25,7 +25,6 @@ enum {
 	OPEN_LOSS_MS = 900, /* Of traffic that would succeed: 3% of a 30 s window. */
 	EXPECTED_ANSWERS = 10, /* Chance yields none of so many once in 22,000 ticks. */
 	EVIDENCE_S = 30, /* The default window. */
-	DOWN_DIVISOR = 20, /* A dependency is down if it answers fewer calls than one in this. */
 	TRIAL_S = 10,
 	DRAIN_S = 10, /* Time that a dependency gets to work off its queue. */
 	TRIAL_BACKOFF_S = 600, /* Delay before the next trial; doubles each time. */
@@ -122,14 +121,14 @@ majority_fails(struct metric_flow f, double sigmas)
 static bool
 is_below_threshold(struct metric_flow f)
 {
-	return (double)f.succeeded < count(f) / DOWN_DIVISOR;
+	return (double)f.succeeded < count(f) / BREAKER_DOWN_DIVISOR;
 }
 
 /* Returns true if no call got a response, or fewer than 5% by three standard deviations. */
 static bool
 almost_all_fail(struct metric_flow f)
 {
-	double expected = count(f) / DOWN_DIVISOR;
+	double expected = count(f) / BREAKER_DOWN_DIVISOR;
 
 	return count(f) >= MIN_CALLS &&
 	    (double)f.succeeded <= MAX(expected - 3 * sqrt(expected), 0);
@@ -186,7 +185,8 @@ sum_conclusive(struct breaker_ctx *m)
 	     s >= first_s && (count(before) < MIN_CALLS || before.succeeded < 2); s--)
 		before = sum(m, seconds, s, last_s);
 	if (before.succeeded != 0)
-		calls_per_answer = MIN(count(before) / (double)before.succeeded, DOWN_DIVISOR);
+		calls_per_answer = MIN(count(before) / (double)before.succeeded,
+		    BREAKER_DOWN_DIVISOR);
 	f = sum_recent(m, 1, EVIDENCE_S, MAX(MIN_CALLS, EXPECTED_ANSWERS * calls_per_answer));
 	return is_below_threshold(f) && !almost_all_fail(f) ? sum_last(m, EVIDENCE_S) : f;
 }
@@ -235,9 +235,13 @@ expects_answers(struct breaker_ctx *m)
 static bool
 may_answer(struct breaker_ctx *m)
 {
+	const struct metric_processes *processes = &m->input->processes.all;
 	struct metric_flow last = sum_last(m, 1), all = sum_last(m, SLOW_MEMORY_S);
 
-	if (2 * m->input->tripped_agents >= MAX(m->input->expected_agents, 1U))
+	/* A busy process with a fault of its own can outweigh all healthy ones. */
+	if (processes->succeeding != 0 && processes->calling > 1)
+		return true;
+	if (processes->tripped != 0 && 2 * processes->tripped >= processes->calling)
 		return false;
 	if (last.late > last.failed && all.succeeded >= all.good + MIN_CALLS)
 		return true;

@@ -1,4 +1,4 @@
-/* The fleet's response to agents that have tripped (trip.h). They make no more calls, so
+/* The fleet's response to processes that have tripped (trip.h). They make no more calls, so
  * a quorum of them replaces `min_volume` as evidence.
  *
  * The circuit then stays open for the whole outage, and publishes a round-robin schedule:
@@ -7,10 +7,10 @@
 #include "decision/internal.h"
 
 enum {
-	CONFIRM_S = 5, /* How long after leaving the closed state trips still arrive. */
+	CONFIRM_S = 5, /* How long trips and calls from before an opening still arrive. */
 	REASSIGN_S = 60, /* Lifetime of a schedule, in case its agents have their own fault. */
 	/* Time between the turns of several agents, relative to `open_ms`. It is shorter,
-	 * because a success takes seconds to reach the others. */
+	 * so that the first turn comes when a client would probe for the fourth time. */
 	TURN_PERCENT = 80,
 };
 
@@ -36,35 +36,25 @@ seconds_since(const struct breaker_ctx *m, int64_t at_ns)
 	return (m->input->tick_ns - at_ns) / NS_PER_S;
 }
 
-/* Returns the evidence if a quorum of the calling agents has tripped, and they outnumber
- * the agents without any failure. Otherwise returns NULL. */
+/* Returns the evidence if a quorum of the calling processes has tripped, and none succeeds.
+ * Otherwise returns NULL. The processes of one agent may share a fault of their host. */
 static const char *
 confirm_trips(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
-	const struct window_share *shares;
-	unsigned seconds;
-	size_t n = in->demands(in->ctx, &shares, &seconds), calling = 0, healthy = 0;
+	const struct metric_processes *processes = &in->processes.all;
+	const struct window_share failures = { .requests = BREAKER_LONG_RUN,
+		.errors = BREAKER_LONG_RUN };
 
-	for (size_t i = 0; i < n; i++) {
-		calling += shares[i].requests + shares[i].rejected != 0;
-		healthy += shares[i].requests != 0 && shares[i].errors + shares[i].slow == 0;
-	}
-	calling = MAX(calling, in->tripped_agents);
-	if (in->tripped_agents < quorum_required(m, calling) ||
-	    in->evidence.coverage * 100 < COVERAGE_MIN_PERCENT ||
-	    (!in->is_event &&
-		(in->tripped_agents <= healthy || recent_calls(m, 1).succeeded != 0)) ||
-	    !in->agrees(in->ctx,
-		&(struct window_share){
-		    .requests = in->tripped_failures, .errors = in->tripped_failures }))
+	if (processes->succeeding != 0 ||
+	    processes->tripped < quorum_required(m, (size_t)processes->calling) ||
+	    in->processes.tripped_agents < MIN(in->expected_agents, 2U) ||
+	    in->evidence.coverage * 100 < COVERAGE_MIN_PERCENT || !in->agrees(in->ctx, &failures))
 		return NULL;
 	return arena_printf(m->arena,
-	    "consecutive failures %llu >= %lld per agent (error rate 100%% in the last %llu calls, "
-	    "%zu of %zu agents)",
-	    (unsigned long long)(in->tripped_failures / in->tripped_agents),
-	    (long long)in->settings->trip_failures, (unsigned long long)in->tripped_failures,
-	    in->tripped_agents, calling);
+	    "consecutive failures >= %lld in %llu of %llu processes (error rate 100%%)",
+	    (long long)in->settings->trip_failures, (unsigned long long)processes->tripped,
+	    (unsigned long long)processes->calling);
 }
 
 /* Publishes a schedule for up to `permits` agents, preferring those with demand. */
@@ -99,14 +89,16 @@ outage_begin(struct breaker_ctx *m)
 	const struct breaker_settings *s = m->input->settings;
 	struct breaker *b = m->breaker;
 	const char *reason;
+	bool admits_all = b->state == ROW_CLOSED || b->stage == BREAKER_TRIAL ||
+	    b->stage == BREAKER_INEFFECTIVE;
 	bool take_turns;
 
-	if (m->input->tripped_agents == 0 || b->mode != BREAKER_AUTO || b->scheduled_ns != 0 ||
-	    (b->state != ROW_CLOSED && seconds_since(m, b->since_ns) > CONFIRM_S))
+	if (m->input->processes.all.tripped == 0 || b->mode != BREAKER_AUTO ||
+	    b->scheduled_ns != 0 || (!admits_all && seconds_since(m, b->since_ns) > CONFIRM_S))
 		return false;
 	/* `ramp_s` and `max_open_ms` prescribe a different recovery. */
 	take_turns = s->ramp_s < 0 && s->max_open_ms == 0;
-	reason = take_turns || b->state == ROW_CLOSED ? confirm_trips(m) : NULL;
+	reason = take_turns || admits_all ? confirm_trips(m) : NULL;
 	if (reason == NULL)
 		return false;
 	if (b->state == ROW_CLOSED) {
@@ -129,15 +121,17 @@ outage_tick(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 	int64_t open_s = m->input->settings->open_ms / 1000;
 	int64_t age_s = seconds_since(m, b->scheduled_ns), overdue_s = 2 * open_s + CONFIRM_S;
-	uint64_t succeeded = recent_calls(m, seconds_since(m, b->since_ns)).succeeded;
+	uint64_t succeeded = recent_calls(m, seconds_since(m, b->since_ns) - CONFIRM_S).succeeded;
 	struct metric_flow calls = recent_calls(m, overdue_s);
 
+	/* The agents count their processes sooner than they report their calls. */
+	succeeded = MAX(succeeded, m->input->processes.all.succeeding);
 	if (succeeded != 0) {
 		b->level -= b->level != 0;
 		breaker_close(m,
 		    arena_printf(m->arena, "successful calls %llu >= 1",
 			(unsigned long long)succeeded));
-	} else if (calls.rejected != 0 && age_s >= overdue_s &&
+	} else if (!m->input->is_event && calls.rejected != 0 && age_s >= overdue_s &&
 	    (calls.admitted == 0 || (age_s >= REASSIGN_S && m->input->expected_agents > 1))) {
 		assign_turns(m,
 		    arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",

@@ -4,7 +4,7 @@
  *   from              condition                      to
  *   CLOSED            almost no call gets a response OPEN
  *   CLOSED            some calls fail                HALF_OPEN trial
- *   CLOSED            a quorum of agents tripped     OPEN outage (outage.c)
+ *   CLOSED            a quorum of processes tripped  OPEN outage (outage.c)
  *   OPEN outage       a call succeeds                CLOSED
  *   OPEN              the timer expires              HALF_OPEN probes
  *   HALF_OPEN probes  probes fail                    OPEN
@@ -299,7 +299,9 @@ breaker_decide(struct arena *arena, const struct breaker_input *input, struct br
 	if (breaker->forced_closed_ns != 0) {
 		on_override_end(&m);
 	} else if (input->is_event) {
-		if (!input->local && breaker->state == ROW_CLOSED)
+		if (breaker->state == ROW_OPEN && breaker->scheduled_ns != 0)
+			outage_tick(&m);
+		else if (!input->local)
 			IGNORE_RESULT(outage_begin(&m));
 	} else if (!input->local) {
 		state_tick(&m);

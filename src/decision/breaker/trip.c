@@ -1,101 +1,117 @@
-/* A consecutive-failure breaker with an adaptive threshold. A fixed threshold of five
- * trips every 160 calls if 40% of them fail at random. The run must therefore also be
- * improbable at the error rate that preceded it. */
+/* Tracks the state of each calling process, and runs the agent's breaker (trip.h). */
 #include "decision/breaker/trip.h"
-
-#include <math.h>
 
 #include "decision/internal.h"
 
-/* The short average follows a new partial failure within one run of the default threshold, and
- * the long one has less noise. */
-enum { SHORT_CALLS = 4, LONG_CALLS = 256 };
-enum { PEAK_S = 60 }; /* Twice the default window, in which the controllers see it too. */
-enum { RATE_PERMITS = 3 }; /* `permits` is for a whole fleet; one agent needs fewer. */
-/* Within this time, a call in flight usually ends a trip that a moment's failures caused. */
-enum { ANNOUNCE_AFTER_MS = 100 };
-#define RUN_PROBABILITY 1e-7 /* A run that is less likely than this is an outage. */
-#define RATE_MAX 0.9 /* Bounds the threshold at 153 calls. */
+enum {
+	RATE_PERMITS = 3, /* `permits` is for a whole fleet; one agent needs fewer. */
+	PROCESS_IDLE_S = 60, /* A process without calls still counts as a caller for this long. */
+	/* Each agent probes by itself while its wait is at most this long: after 0.25, 0.75 and
+	 * 1.75 s by default. A brief failure therefore ends without the controllers. The fleet's
+	 * turns follow after 4 and 8 s, about when a client would probe next. */
+	OWN_PROBES_WAIT_MS = 1000,
+	NOISE_STEPS_MAX = 128, /* So many successes leave 2% of the noise: (31/32)^128. */
+};
 
-struct trip_schedule
-trip_schedule_read(enum row_state state, int64_t since_ns, int64_t open_until_ns,
-    const struct row_permits *permits, struct str agent)
+/* Processes */
+
+enum process_state { PROCESS_SUCCEEDING, PROCESS_FAILING, PROCESS_OVERLOADED, PROCESS_TRIPPED };
+
+struct trip_process {
+	uint64_t id;
+	enum process_state state;
+	int64_t seen_ns; /* Time of its last report. */
+};
+
+/* Returns the process's entry. A new one replaces the oldest, if that is idle or there is no
+ * room. */
+static struct trip_process *
+get_process(struct trip *trip, uint64_t id, int64_t now_ns)
 {
-	struct trip_schedule schedule = { .since_ns = since_ns };
-	struct value agents = permits->agents;
-	int64_t cycle_ns;
+	const struct trip_process added = { .id = id, .state = PROCESS_FAILING };
+	struct trip_process *oldest = NULL;
 
-	if (state != ROW_OPEN || permits->over_ms <= 0 || agents.tag != VALUE_OBJECT)
-		return (struct trip_schedule){ 0 };
-	cycle_ns = MIN(permits->over_ms, (int64_t)INT32_MAX) * NS_PER_MS;
-	open_until_ns = MIN(MAX(open_until_ns, 1), INT64_MAX / 2);
-	for (uint32_t i = 0; i < agents.len; i++)
-		if (value_eq(agents.pairs[i].key, value_string(agent)))
-			schedule.first_ns = open_until_ns + cycle_ns / agents.len * i;
-	schedule.cycle_ns = agents.len > 1 ? cycle_ns : 0;
-	return schedule;
+	for (size_t i = 0; i < trip->processes.n; i++) {
+		struct trip_process *process = &trip->processes.items[i];
+
+		if (process->id == id)
+			return process;
+		if (oldest == NULL || process->seen_ns < oldest->seen_ns)
+			oldest = process;
+	}
+	if (oldest != NULL &&
+	    (trip->processes.n == TRIP_PROCESSES_MAX ||
+		now_ns - oldest->seen_ns > PROCESS_IDLE_S * NS_PER_S)) {
+		*oldest = added;
+		return oldest;
+	}
+	vec_push(&trip->processes, added);
+	return &vec_last(&trip->processes);
 }
 
-uint64_t
-trip_threshold(const struct trip *trip, const struct breaker_settings *settings)
+struct metric_processes
+trip_count_processes(const struct trip *trip, int64_t now_ns)
 {
-	double rate = MIN(MAX(MAX(trip->short_rate, trip->long_rate), trip->peak_rate), RATE_MAX);
-	uint64_t least = (uint64_t)MAX(settings->trip_failures, settings->consecutive_failures);
+	struct metric_processes counts = { 0 };
 
-	/* A trip ends by admitting all calls at once, which a ramp forbids. */
-	if (settings->trip_failures == 0 || settings->ramp_s > 0)
-		return UINT64_MAX;
-	if (rate <= RUN_PROBABILITY)
-		return least;
-	return MAX(least, (uint64_t)ceil(log(RUN_PROBABILITY) / log(rate)));
+	for (size_t i = 0; i < trip->processes.n; i++) {
+		const struct trip_process *process = &trip->processes.items[i];
+		int64_t age_s = (now_ns - process->seen_ns) / NS_PER_S;
+
+		if (age_s < 0 || age_s >= PROCESS_IDLE_S)
+			continue;
+		counts.calling++;
+		if (age_s >= WINDOW_ACTIVE_S)
+			continue;
+		counts.succeeding += process->state == PROCESS_SUCCEEDING;
+		counts.tripped += process->state == PROCESS_TRIPPED;
+	}
+	return counts;
 }
 
-/* Moves the run and the given calls into the averages. */
+static enum process_state
+next_state(enum process_state state, const struct trip_calls *calls, bool is_tripped)
+{
+	uint64_t ended = calls->ok + calls->failed + calls->overloaded;
+
+	if (!is_tripped && calls->ok != 0 && calls->ok >= ended / BREAKER_DOWN_DIVISOR)
+		return PROCESS_SUCCEEDING;
+	/* A dependency that asks for less load is not dead, and needs a limit instead. */
+	if (calls->overloaded > calls->failed || (ended == 0 && state == PROCESS_OVERLOADED))
+		return PROCESS_OVERLOADED;
+	return is_tripped ? PROCESS_TRIPPED : PROCESS_FAILING;
+}
+
 static void
-end_run(struct trip *trip, uint64_t ok, uint64_t failed)
+record_process(struct trip *trip, uint64_t id, const struct trip_calls *calls, int64_t now_ns)
 {
-	double calls = (double)(trip->run + ok + failed), rate;
+	bool is_tripped = calls->is_tripped, was_tripped;
+	struct trip_process *process;
 
-	if (calls == 0)
+	/* The agent's own trip counts once a rejection shows that its callers obey it. If they
+	 * do not, their calls give the controllers the usual evidence. */
+	if (id == TRIP_NO_PROCESS)
+		is_tripped = trip->cause == TRIP_RUN && calls->rejected != 0;
+	if (!is_tripped && calls->ok + calls->failed + calls->overloaded == 0)
 		return;
-	rate = (double)(trip->run + failed) / calls;
-	trip->short_rate += (rate - trip->short_rate) * (1 - exp(-calls / SHORT_CALLS));
-	trip->long_rate += (rate - trip->long_rate) * (1 - exp(-calls / LONG_CALLS));
-	trip->run = 0;
+	process = get_process(trip, id, now_ns);
+	was_tripped = process->state == PROCESS_TRIPPED;
+	if (id == TRIP_NO_PROCESS && was_tripped && trip->cause == TRIP_RUN)
+		is_tripped = true;
+	process->state = next_state(process->state, calls, is_tripped);
+	process->seen_ns = now_ns;
+	if (was_tripped != (process->state == PROCESS_TRIPPED))
+		trip->has_news = true;
 }
 
-/* Called when a failure follows a success. If most calls fail, that is a partial failure, which
- * often comes and goes. The averages would forget it within a few hundred calls. */
-static void
-track_peak(struct trip *trip, int64_t now_ns)
-{
-	if (now_ns - trip->peak_ns >= PEAK_S * NS_PER_S)
-		trip->peak_rate = 0;
-	if (trip->short_rate <= 0.5)
-		return;
-	trip->peak_rate = MAX(trip->peak_rate, trip->short_rate);
-	trip->peak_ns = now_ns;
-}
+/* The error rate: the controllers' state machine, with a fleet of one */
 
 uint32_t
 trip_permits(const struct trip *trip, const struct breaker_settings *settings)
 {
-	return trip->by_rate ? (uint32_t)MIN(settings->permits, (int64_t)RATE_PERMITS) : 1;
-}
-
-/* Returns the settings for a fleet of one, which admits all calls or none. After a fast
- * trip, the open time grows only if `max_open_ms` asks for it, because one probe is cheap. */
-static struct breaker_settings
-local_settings(const struct trip *trip, const struct breaker_settings *settings)
-{
-	struct breaker_settings local = *settings;
-
-	local.permits = trip_permits(trip, settings);
-	local.ramp_s = 0;
-	local.jitter = trip->by_rate ? settings->jitter : 0;
-	if (settings->max_open_ms == 0)
-		local.max_open_ms = trip->by_rate ? breaker_max_open_ms(settings) : local.open_ms;
-	return local;
+	if (trip->cause != TRIP_RATE)
+		return 1;
+	return (uint32_t)MIN(settings->permits, (int64_t)RATE_PERMITS);
 }
 
 static size_t
@@ -121,7 +137,7 @@ static void
 run_machine(struct trip *trip, const struct breaker_settings *settings,
     void (*transition)(struct breaker_ctx *m, const char *reason), int64_t now_ns)
 {
-	const struct breaker_settings local = local_settings(trip, settings);
+	struct breaker_settings local = *settings;
 	const struct breaker_input input = { .settings = &local,
 		.key = trip->key,
 		.tick_ns = now_ns,
@@ -132,6 +148,9 @@ run_machine(struct trip *trip, const struct breaker_settings *settings,
 	struct breaker_decision decision = { .changed = false };
 	struct breaker_ctx m = { .input = &input, .breaker = &trip->breaker, .ret = &decision };
 
+	local.permits = trip_permits(trip, settings);
+	local.ramp_s = 0;
+	local.max_open_ms = breaker_max_open_ms(settings);
 	if (trip->scratch == NULL)
 		trip->scratch = arena_new();
 	arena_reset(trip->scratch);
@@ -139,9 +158,173 @@ run_machine(struct trip *trip, const struct breaker_settings *settings,
 	transition(&m, "");
 	if (decision.changed)
 		trip->probes_ok = trip->probes_failed = 0;
-	if (trip->breaker.state == ROW_CLOSED) {
-		trip->by_rate = false;
-		trip_fini(trip);
+	if (trip->breaker.state == ROW_CLOSED)
+		trip->cause = TRIP_NONE;
+}
+
+void
+trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns)
+{
+	trip_close(trip, now_ns);
+	trip->cause = TRIP_RATE;
+	run_machine(trip, settings, breaker_trip, now_ns);
+}
+
+/* Runs of failures, and outages */
+
+static void
+set_state(struct trip *trip, enum row_state state, int64_t now_ns)
+{
+	trip->breaker.state = state;
+	trip->breaker.since_ns = now_ns;
+}
+
+void
+trip_close(struct trip *trip, int64_t now_ns)
+{
+	if (trip->cause != TRIP_NONE) {
+		set_state(trip, ROW_CLOSED, now_ns);
+		trip->breaker.level = 0;
+		trip->breaker.carried = 0;
+	}
+	trip->cause = TRIP_NONE;
+	client_breaker_success(&trip->backoff);
+}
+
+/* Feeds the calls of callers without a breaker to the agent's, which is closed. */
+static void
+count_run(struct trip *trip, const struct trip_calls *calls, int64_t now_ns)
+{
+	struct client_breaker *backoff = &trip->backoff;
+	uint64_t failed = MIN(calls->failed, METRIC_COUNT_MAX);
+
+	/* The order is unknown, so the failures are spread evenly between the successes. */
+	for (uint64_t i = 0; i < MIN(calls->ok, (uint64_t)NOISE_STEPS_MAX); i++) {
+		backoff->run += (i + 1) * failed / calls->ok - i * failed / calls->ok;
+		client_breaker_success(backoff);
+	}
+	if (calls->ok != 0 || failed == 0 || !trip->may_trip)
+		return;
+	backoff->run += failed - 1;
+	client_breaker_failure(backoff, &trip->settings, now_ns / NS_PER_MS, 0);
+	if (backoff->is_open) {
+		trip->cause = TRIP_RUN;
+		set_state(trip, ROW_OPEN, now_ns);
+	}
+}
+
+void
+trip_record(struct trip *trip, uint64_t process, const struct trip_calls *calls, int64_t now_ns)
+{
+	bool has_failed = calls->ok == 0 && calls->failed + calls->overloaded != 0;
+	bool is_probe = trip->cause == TRIP_OUTAGE ||
+	    (trip->cause == TRIP_RUN && process == TRIP_NO_PROCESS);
+
+	if (calls->ok != 0 || has_failed)
+		trip->last_failed = has_failed;
+	if (is_probe && calls->ok != 0) {
+		trip->has_news |= trip->cause == TRIP_OUTAGE;
+		trip_close(trip, now_ns);
+	} else if (is_probe && has_failed && trip->breaker.state == ROW_HALF_OPEN) {
+		set_state(trip, ROW_OPEN, now_ns);
+	}
+	if (trip->cause == TRIP_NONE && process == TRIP_NO_PROCESS)
+		count_run(trip, calls, now_ns);
+	record_process(trip, process, calls, now_ns);
+}
+
+struct trip_schedule
+trip_schedule_read(enum row_state state, int64_t since_ns, int64_t open_until_ns,
+    const struct row_permits *permits, struct str agent)
+{
+	struct trip_schedule schedule = { .since_ns = since_ns };
+	struct value agents = permits->agents;
+	int64_t cycle_ns;
+
+	if (state != ROW_OPEN || permits->over_ms <= 0 || agents.tag != VALUE_OBJECT)
+		return (struct trip_schedule){ 0 };
+	cycle_ns = MIN(permits->over_ms, (int64_t)INT32_MAX) * NS_PER_MS;
+	open_until_ns = MIN(MAX(open_until_ns, 1), INT64_MAX / 2);
+	for (uint32_t i = 0; i < agents.len; i++)
+		if (value_eq(agents.pairs[i].key, value_string(agent)))
+			schedule.first_ns = open_until_ns + cycle_ns / agents.len * i;
+	schedule.cycle_ns = agents.len > 1 ? cycle_ns : 0;
+	return schedule;
+}
+
+static int64_t
+next_outage_probe_ns(const struct trip *trip)
+{
+	const struct trip_schedule *s = &trip->schedule;
+	int64_t since_ns = trip->breaker.since_ns;
+	bool is_alone = s->first_ns != 0 && s->cycle_ns == 0;
+
+	/* The agents with turns may have a fault of their own, and an agent that rarely calls
+	 * may never get one. It therefore probes unless its own last call failed. */
+	if (!trip->last_failed)
+		return since_ns + trip->settings.max_wait_ms * NS_PER_MS;
+	if (is_alone ||
+	    (trip->backoff.wait_ms <= OWN_PROBES_WAIT_MS &&
+		trip->backoff.wait_ms < trip->settings.max_wait_ms))
+		return trip->backoff.until_ms * NS_PER_MS;
+	if (s->first_ns == 0)
+		return INT64_MAX;
+	/* The first turn after the last probe. Clock skew can only shift the turns. */
+	return since_ns + s->cycle_ns -
+	    ((since_ns - s->first_ns) % s->cycle_ns + s->cycle_ns) % s->cycle_ns;
+}
+
+int64_t
+trip_next_probe_ns(const struct trip *trip)
+{
+	if (trip->cause == TRIP_RUN)
+		return trip->backoff.until_ms * NS_PER_MS;
+	if (trip->cause == TRIP_OUTAGE)
+		return next_outage_probe_ns(trip);
+	return trip->breaker.state == ROW_OPEN ? trip->breaker.open_until_ns : INT64_MAX;
+}
+
+static void
+apply_schedule(struct trip *trip, const struct trip_schedule *schedule, int64_t now_ns)
+{
+	bool is_new = schedule->since_ns != 0 && schedule->since_ns != trip->schedule.since_ns;
+
+	if (schedule->since_ns == 0 && trip->cause == TRIP_OUTAGE)
+		trip_close(trip, now_ns);
+	/* The controllers' view is older than this agent's, so a success overrules it. */
+	if (is_new && trip_count_processes(trip, now_ns).succeeding == 0) {
+		if (!trip->backoff.is_open) {
+			client_breaker_open(&trip->backoff, &trip->settings, now_ns / NS_PER_MS);
+			set_state(trip, ROW_OPEN, now_ns);
+		}
+		trip->cause = TRIP_OUTAGE;
+	}
+	/* A new schedule has no missed turns, or all its agents would probe at once. */
+	if (trip->breaker.state == ROW_OPEN && schedule->first_ns != trip->schedule.first_ns)
+		trip->breaker.since_ns = now_ns;
+	trip->schedule = *schedule;
+}
+
+void
+trip_advance(struct trip *trip, const struct breaker_settings *settings,
+    const struct trip_schedule *schedule, int64_t now_ns)
+{
+	struct breaker *b = &trip->breaker;
+	int64_t now_ms = now_ns / NS_PER_MS;
+
+	apply_schedule(trip, schedule, now_ns);
+	/* Keep a backward clock step, or an earlier setting, from prolonging the state. */
+	b->since_ns = MIN(b->since_ns, now_ns);
+	b->open_until_ns = MIN(b->open_until_ns,
+	    now_ns + breaker_max_open_ms(settings) * NS_PER_MS);
+	trip->backoff.until_ms = MIN(trip->backoff.until_ms, now_ms + trip->settings.max_wait_ms);
+	if (trip->cause == TRIP_RATE) {
+		run_machine(trip, settings, evaluate_probes, now_ns);
+	} else if (now_ns >= trip_next_probe_ns(trip)) {
+		/* As in a client, a probe that never ends does not block the next one. */
+		client_breaker_begin_probe(&trip->backoff, &trip->settings, now_ms);
+		b->generation++;
+		set_state(trip, ROW_HALF_OPEN, now_ns);
 	}
 }
 
@@ -150,122 +333,5 @@ trip_fini(struct trip *trip)
 {
 	arena_free(trip->scratch);
 	trip->scratch = NULL;
-}
-
-void
-trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns)
-{
-	trip->breaker.level = 0;
-	run_machine(trip, settings, breaker_open, now_ns);
-}
-
-bool
-trip_announce(struct trip *trip, struct str key, int64_t now_ns, struct metric_bucket *ret)
-{
-	const struct breaker *b = &trip->breaker;
-
-	if (b->state != ROW_OPEN || trip->by_rate || trip->schedule.since_ns != 0 ||
-	    trip->failed_probes != 0 || trip->announced_ns == b->since_ns ||
-	    now_ns - b->since_ns < ANNOUNCE_AFTER_MS * NS_PER_MS)
-		return false;
-	trip->announced_ns = b->since_ns;
-	*ret = (struct metric_bucket){ .key = key,
-		.start_s = now_ns / NS_PER_S,
-		.probe_generation = METRIC_TRIP_EVENT_GEN,
-		.probes_failed = MIN(trip->run, METRIC_COUNT_MAX) };
-	return true;
-}
-
-void
-trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns)
-{
-	end_run(trip, 0, 0);
-	trip->by_rate = true;
-	run_machine(trip, settings, breaker_trip, now_ns);
-}
-
-void
-trip_close(struct trip *trip, int64_t now_ns)
-{
-	if (trip->breaker.state != ROW_CLOSED) {
-		run_machine(trip, &(struct breaker_settings){ 0 }, breaker_close, now_ns);
-		trip->breaker.level = 0;
-	}
-	trip->failed_probes = 0;
-	end_run(trip, 0, 0);
-}
-
-bool
-trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t ok,
-    uint64_t failed, int64_t now_ns)
-{
-	struct breaker *b = &trip->breaker;
-	int64_t probing_ns = MAX(now_ns - b->since_ns, 0);
-
-	if (ok + failed != 0)
-		trip->last_failed = ok == 0;
-	if (trip->by_rate)
-		return false;
-	if (ok != 0) {
-		end_run(trip, ok, failed);
-		trip_close(trip, now_ns);
-		trip->succeeded_ns = now_ns;
-	}
-	if (failed != 0 && trip->run == 0)
-		track_peak(trip, now_ns);
-	if (ok != 0)
-		return false;
-	if (failed != 0 && b->state == ROW_CLOSED) {
-		trip->run += failed;
-		return trip->run >= trip_threshold(trip, settings);
-	} else if (failed != 0 && b->state == ROW_HALF_OPEN) {
-		trip->failed_probes++;
-		run_machine(trip, settings, breaker_open, now_ns);
-		/* A probe that timed out is already old evidence, so the open time
-		 * counts from its middle. */
-		b->open_until_ns -= MIN(probing_ns, b->open_until_ns - now_ns) / 2;
-	}
-	return false;
-}
-
-int64_t
-trip_next_probe_ns(const struct trip *trip)
-{
-	const struct trip_schedule *s = &trip->schedule;
-
-	/* The agents with turns may have a fault of their own, and an agent that rarely calls
-	 * may never get one. It therefore probes once unless its own last call failed. */
-	if (s->since_ns != 0 && s->first_ns == 0)
-		return trip->last_failed ? INT64_MAX : trip->breaker.open_until_ns;
-	if (s->cycle_ns == 0)
-		return trip->breaker.open_until_ns;
-	/* The first turn after the opening. Clock skew can only shift the turns. */
-	return trip->breaker.since_ns + s->cycle_ns -
-	    ((trip->breaker.since_ns - s->first_ns) % s->cycle_ns + s->cycle_ns) % s->cycle_ns;
-}
-
-void
-trip_advance(struct trip *trip, const struct breaker_settings *settings,
-    const struct trip_schedule *schedule, int64_t now_ns)
-{
-	struct breaker *b = &trip->breaker;
-
-	/* The controllers' view is seconds old, so a later success overrules it. */
-	if (schedule->since_ns != trip->schedule.since_ns && b->state == ROW_CLOSED &&
-	    trip->succeeded_ns < schedule->since_ns)
-		trip_open(trip, settings, now_ns);
-	/* A new schedule has no missed turns, or all its agents would probe at once. */
-	if (b->state == ROW_OPEN && schedule->first_ns != trip->schedule.first_ns)
-		b->since_ns = now_ns;
-	trip->schedule = *schedule;
-	/* Keep a backward clock step from prolonging the state. */
-	b->since_ns = MIN(b->since_ns, now_ns);
-	if (b->state == ROW_OPEN) {
-		b->open_until_ns = MIN(b->open_until_ns,
-		    now_ns + local_settings(trip, settings).max_open_ms * NS_PER_MS);
-		if (now_ns >= trip_next_probe_ns(trip))
-			run_machine(trip, settings, probe_begin, now_ns);
-	} else if (trip->by_rate) {
-		run_machine(trip, settings, evaluate_probes, now_ns);
-	}
+	vec_fini(&trip->processes);
 }

@@ -1,21 +1,34 @@
-/* One agent's breaker: the state machine of state_machine.c with a fleet of one. It has
- * no I/O, so that agents and the simulator share it. Two triggers open it:
+/* One agent's view of a circuit: which of its calling processes fail, and the agent's own
+ * breaker. It has no I/O, so that agents and the simulator share it.
  *
- * - The fast trip, an improbable run of failures. The dependency is dead, so one probe at a
- *   time suffices, and any successful call closes the breaker.
- * - The error rate. Some calls succeed anyway, so a round of probes decides.
+ * A client library judges its own calls (api/client_breaker.h). The agent only counts such
+ * processes, for the controllers' quorum (outage.c). Callers without a breaker, such as proxies,
+ * together count as one process, and the agent runs the same breaker for them.
  *
- * Once the controllers confirm the outage (outage.c), the agents take turns to probe. */
+ * The agent's breaker opens for one of three causes:
+ *
+ *   cause   opens when                       rejects              closes when
+ *   RUN     callers without a breaker fail   only those callers   one of them succeeds
+ *   OUTAGE  the controllers confirm one      all callers          any call succeeds
+ *   RATE    the policy says so               all callers          a round of probes succeeds
+ *
+ * RUN can become OUTAGE. Every other change leads through NONE, the closed state. */
 #pragma once
 
+#include "api/client_breaker.h"
 #include "api/row/row.h"
 #include "decision/breaker/breaker.h"
 
-/* A tripped agent reports its run of failures every second, as failed probes of this
- * generation. No circuit ever reaches it. */
-#define TRIP_GENERATION (METRIC_INSTANCE_GEN_MIN - 1)
+enum {
+	TRIP_NO_PROCESS = 0, /* The ID of all callers without a breaker. */
+	/* With more processes, the most recent ones are a sample. This exceeds the 110 pods that a
+	 * Kubernetes node has by default. */
+	TRIP_PROCESSES_MAX = 128,
+	/* News waits this long, so that the calls in flight can end a trip that was only chance. */
+	TRIP_NEWS_DELAY_MS = 100,
+};
 
-enum { TRIP_POLICY_PAUSE_MS = 100 }; /* Between evaluations of a policy that refuses. */
+enum trip_cause { TRIP_NONE, TRIP_RUN, TRIP_OUTAGE, TRIP_RATE };
 
 struct trip_schedule { /* One agent's turns to probe during a confirmed outage. */
 	int64_t since_ns; /* Start of the outage; 0 if there is none. */
@@ -23,49 +36,48 @@ struct trip_schedule { /* One agent's turns to probe during a confirmed outage. 
 	int64_t cycle_ns; /* Time between turns; 0 if no other agent probes. */
 };
 
-struct trip { /* All zeros is a closed breaker without history. */
-	struct breaker breaker;
-	struct str key; /* Seeds the jitter. */
-	bool by_rate; /* The error rate opened it, and it has not closed since. */
-	bool last_failed; /* The last call failed. Unlike `run`, this outlasts trip_close(). */
-	uint64_t probes_ok, probes_failed; /* With `by_rate`: outcomes of this generation. */
-	int64_t succeeded_ns; /* Time of the last successful call. */
-	uint64_t run; /* Consecutive failures. */
-	unsigned failed_probes;
-	double short_rate, long_rate; /* Moving averages of the error rate before the run. */
-	double peak_rate; /* The highest short average of a recent partial failure, or 0. */
-	int64_t peak_ns; /* When that failure was last seen. */
-	struct trip_schedule schedule;
-	int64_t announced_ns; /* Start of the last opening that trip_announce() returned. */
-	struct arena *scratch; /* For the state machine's texts; NULL while closed. */
+struct trip_calls { /* One report of one process. The order of its calls is unknown. */
+	uint64_t ok, failed, rejected;
+	uint64_t overloaded; /* Other failures, which a 429 or a queue explains. */
+	bool is_tripped; /* The process says that its own breaker is not closed. */
 };
 
-/* Frees the memory of a breaker in any state. */
+struct trip { /* All zeros is a closed breaker that is switched off. */
+	/* The owner sets these three. */
+	struct str key; /* Seeds the jitter. */
+	struct client_breaker_settings settings;
+	bool may_trip; /* A run of failures may open the breaker. */
+
+	enum trip_cause cause;
+	struct breaker breaker; /* The state, and the generation of the probes. */
+	struct client_breaker backoff; /* Counts the run, and times the probes of RUN and OUTAGE. */
+	bool last_failed; /* The last call failed. This outlasts trip_close(). */
+	struct trip_schedule schedule;
+	uint64_t probes_ok, probes_failed; /* RATE: outcomes of this generation. */
+	struct arena *scratch; /* RATE: for the state machine's texts. */
+
+	VEC(struct trip_process) processes;
+	bool has_news; /* The controllers should get the counts at once. The owner clears it. */
+};
+
+/* Frees the memory of a breaker in any state, and forgets its processes. */
 void trip_fini(struct trip *trip);
 
 /* Returns the schedule of `agent`, given the fields of a breaker's row. */
 struct trip_schedule trip_schedule_read(enum row_state state, int64_t since_ns,
     int64_t open_until_ns, const struct row_permits *permits, struct str agent);
 
-/* Returns the consecutive failures that trip the breaker, or UINT64_MAX if it is off. */
-uint64_t trip_threshold(const struct trip *trip, const struct breaker_settings *settings);
+/* Records a report of the process with this ID, which may open or close the breaker. */
+void trip_record(struct trip *trip, uint64_t process, const struct trip_calls *calls,
+    int64_t now_ns);
 
-/* Records calls that ended in unknown order. Returns true if the breaker is closed and
- * has reached its threshold; call trip_open() if the policy agrees. */
-bool trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t ok,
-    uint64_t failed, int64_t now_ns);
-
-/* Opens a closed breaker because of its run of failures. */
-void trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns);
-
-/* Call it when a call is rejected, which shows that callers obey the breaker. Returns true once
- * for each fast trip, with a bucket of `key` for a report that is sent at once. */
-bool trip_announce(struct trip *trip, struct str key, int64_t now_ns, struct metric_bucket *ret);
+/* Counts the processes by the state of their recent calls. */
+struct metric_processes trip_count_processes(const struct trip *trip, int64_t now_ns);
 
 /* Opens a closed breaker because of its error rate. */
 void trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns);
 
-/* Returns the number of probes that a half-open breaker admits. */
+/* Returns the number of probes that a half-open breaker admits in one generation. */
 uint32_t trip_permits(const struct trip *trip, const struct breaker_settings *settings);
 
 /* Closes the breaker and ends the run of failures. */
@@ -75,6 +87,5 @@ void trip_close(struct trip *trip, int64_t now_ns);
 void trip_advance(struct trip *trip, const struct breaker_settings *settings,
     const struct trip_schedule *schedule, int64_t now_ns);
 
-/* Returns when an open breaker admits its next probe, or INT64_MAX if it has no turn and its
- * last call failed. */
+/* Returns when the breaker offers its next probe, or INT64_MAX if none is planned. */
 int64_t trip_next_probe_ns(const struct trip *trip);

@@ -110,7 +110,7 @@ agrees(void *ctx, const struct window_share *share)
 	agent_stats.sums.overloads = share->overloads;
 	if (share->agent.len != 0)
 		streak = circuit_agent_streak(d, share->agent);
-	else if (d->in.tripped_agents != 0 && share->errors == share->requests)
+	else if (d->in.processes.all.tripped != 0 && share->errors == share->requests)
 		streak = share->errors;
 	return evaluate_circuit_policy(&scratch,
 		   input_circuit(&scratch, &agent_stats, streak, &d->breaker),
@@ -277,7 +277,7 @@ init_breaker_input(struct circuit_ctx *d)
 	if (d->breaker.state == ROW_CLOSED && !d->in.local)
 		circuit_read_streak(d);
 	d->in.consecutive_failures = d->streak;
-	circuit_read_trips(d);
+	circuit_read_processes(d);
 	d->in.bad = d->stats.sums.errors + d->stats.sums.slow;
 	if (d->breaker.state == ROW_HALF_OPEN) {
 		probes_read(d);
@@ -915,7 +915,7 @@ pipeline_circuit(const struct tick *tick, struct value row, struct arena *arena,
 	} else {
 		decide_breakers(&set);
 		build_result(&set, ret);
-		if (tick->is_event && !ret->opened)
+		if (tick->is_event && !find_primary(&set)->decision.changed)
 			ret->row = VALUE_UNDEF;
 		ret->quiet_until_s = circuit_quiet_until_s(&set, ret);
 		if (tick->explain)

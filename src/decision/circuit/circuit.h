@@ -4,6 +4,7 @@
  * calls. Those inputs have slow_rate but no latency percentiles. */
 #pragma once
 
+#include "api/client_breaker.h"
 #include "decision/policy/tick.h"
 
 /* Decides one circuit, like pipeline_target(). */
@@ -69,6 +70,14 @@ void pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *loc
  * The evaluation has so little fuel that it may run on an event loop. */
 bool pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *local,
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena);
+
+/* Sets `*ret` to the settings of the callers' breakers. They open after the shortest run of
+ * failures, from `trip_failures` on, at which the policy rejects all calls, and never if it admits
+ * calls after any run. Returns true if the policy has confirmed such a run. Usually evaluates
+ * the policy once, and at most a dozen times. */
+bool pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local *local,
+    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena,
+    struct client_breaker_settings *ret);
 
 /* Returns true if an agent may limit the circuit's calls in flight: its strategy is adaptive,
  * and the policy would open it if all calls failed. */

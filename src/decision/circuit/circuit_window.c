@@ -2,12 +2,9 @@
  * consecutive failures. Also tells how long a circuit without calls needs no evaluation. */
 #include "decision/circuit/internal.h"
 
-#include "decision/breaker/trip.h"
-
 enum {
 	HIST_SPAN_S = 10, /* Time span of one latency histogram. */
 	DISCONNECTED_MAX = 64, /* Disconnected agents that are still in the windows. */
-	SUCCESS_WINDOW_S = 10, /* An agent with a success in this time must agree to an event. */
 	STREAK_WINDOW_S = 30, /* Window for counting consecutive failures. */
 };
 
@@ -88,87 +85,41 @@ circuit_agent_streak(struct circuit_ctx *d, struct str agent)
 	return 0;
 }
 
-/* Returns the agent's run of failures, or 0. Call it in the order of the agents' names. */
-static uint64_t
-take_run(struct window_probes **next, const struct window_probes *end, struct str agent)
-{
-	while (*next < end && str_cmp((*next)->agent, agent) < 0)
-		++*next;
-	return *next < end && str_eq((*next)->agent, agent) ? (*next)->failed : 0;
-}
+/* Processes */
 
-/* Returns true if the totals have calls that `shares` lack, as they do at the windows' memory
- * limit. The trips of those agents are unknown. */
+/* Returns true if the totals have successes of agents that are not known by name, as they do at
+ * the windows' memory limit. The processes of those agents are not counted. */
 static bool
-has_unknown_callers(const struct circuit_ctx *d, const struct window_share *shares, size_t n)
+has_unknown_callers(const struct circuit_ctx *d)
 {
+	const struct window_store *windows = d->object.tick->windows;
+	int64_t at_s = object_tick_s(&d->object);
+	size_t max = circuit_agents_max(d);
+	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
+	size_t n = window_store_shares(windows, d->metric_key, WINDOW_ACTIVE_S, at_s, shares, max);
 	struct metric_sums totals;
 	uint64_t known = 0;
 
 	for (size_t i = 0; i < n; i++)
-		known += shares[i].requests;
-	return window_store_sums(d->object.tick->windows, d->metric_key, SUCCESS_WINDOW_S,
-		   object_tick_s(&d->object), &totals) &&
-	    totals.requests > known;
-}
-
-/* Counts the trips that agents have announced, or reported for the last second. The calls of
- * this second are unknown, so there are none unless every agent that had successes has tripped. */
-static void
-read_announced_trips(struct circuit_ctx *d)
-{
-	const struct window_store *windows = d->object.tick->windows;
-	int64_t at_s = object_tick_s(&d->object);
-	size_t max = circuit_agents_max(d), n;
-	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
-	struct window_probes *announced = arena_array(d->object.arena, 2 * max, sizeof(*announced));
-	struct window_probes *reported = announced + max;
-	const struct window_probes *announced_end = announced +
-	    window_store_probes(windows, d->metric_key, METRIC_TRIP_EVENT_GEN, at_s - 1, at_s + 1,
-		announced, max);
-	const struct window_probes *reported_end = reported +
-	    window_store_probes(windows, d->metric_key, TRIP_GENERATION, at_s - 1, at_s, reported,
-		max);
-
-	n = window_store_shares(windows, d->metric_key, SUCCESS_WINDOW_S, at_s, shares, max);
-	if (has_unknown_callers(d, shares, n))
-		return;
-	for (size_t i = 0; i < n; i++) {
-		uint64_t run = take_run(&announced, announced_end, shares[i].agent);
-
-		/* As at a tick, a reported trip counts only if callers obey it. */
-		if (run == 0 && shares[i].rejected != 0)
-			run = take_run(&reported, reported_end, shares[i].agent);
-		if (run == 0 && shares[i].requests > shares[i].errors) {
-			d->in.tripped_agents = 0;
-			return;
-		}
-		d->in.tripped_agents += run != 0;
-		d->in.tripped_failures += run;
-	}
+		known += shares[i].requests - shares[i].errors;
+	return window_store_sums(windows, d->metric_key, WINDOW_ACTIVE_S, at_s, &totals) &&
+	    totals.requests - totals.errors > known;
 }
 
 void
-circuit_read_trips(struct circuit_ctx *d)
+circuit_read_processes(struct circuit_ctx *d)
 {
-	int64_t at_s = object_tick_s(&d->object);
-	size_t max = circuit_agents_max(d);
-	struct window_probes *trips;
+	const struct metric_sums *sums = &d->stats.sums;
 
-	if (d->settings.trip_failures == 0 || d->object.circuit->spec.each.len != 0)
+	/* Most ticks find a healthy circuit, and need not visit its agents. */
+	if (!d->in.is_event && d->breaker.state == ROW_CLOSED &&
+	    sums->errors + sums->slow + sums->rejected == 0)
 		return;
-	if (d->in.is_event) {
-		read_announced_trips(d);
-		return;
-	}
-	/* If callers ignore a trip, their calls provide the usual evidence. */
-	if (d->stats.sums.errors == 0 || d->stats.sums.rejected == 0)
-		return;
-	trips = arena_array(d->object.arena, max, sizeof(*trips));
-	d->in.tripped_agents = window_store_probes(d->object.tick->windows, d->metric_key,
-	    TRIP_GENERATION, at_s - 1, at_s, trips, max);
-	for (size_t i = 0; i < d->in.tripped_agents; i++)
-		d->in.tripped_failures += trips[i].failed;
+	d->in.processes = window_store_processes(d->object.tick->windows, d->metric_key,
+	    object_tick_s(&d->object));
+	if (d->in.processes.all.tripped != 0 &&
+	    (d->settings.trip_failures == 0 || has_unknown_callers(d)))
+		d->in.processes.all.tripped = 0;
 }
 
 /* Staggered schedules for call settings, and for circuits without calls */

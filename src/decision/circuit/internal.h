@@ -91,8 +91,8 @@ size_t circuit_agents_max(const struct circuit_ctx *d);
 void circuit_window_read(struct circuit_ctx *d);
 /* Reads the consecutive failures of the whole fleet. */
 void circuit_read_streak(struct circuit_ctx *d);
-/* Counts the agents that report a fast trip, and their failures, in `d->in`. */
-void circuit_read_trips(struct circuit_ctx *d);
+/* Reads the states of the calling processes into `d->in`. */
+void circuit_read_processes(struct circuit_ctx *d);
 
 /* Returns the consecutive failures of one agent. */
 uint64_t circuit_agent_streak(struct circuit_ctx *d, struct str agent);

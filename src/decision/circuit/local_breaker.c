@@ -91,6 +91,44 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
 }
 
 bool
+pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local *local,
+    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena,
+    struct client_breaker_settings *ret)
+{
+	uint32_t low = (uint32_t)MAX(settings->trip_failures, settings->consecutive_failures);
+	uint32_t high = MAX(low, (uint32_t)BREAKER_LONG_RUN);
+
+	*ret = (struct client_breaker_settings){ .failures = settings->trip_failures == 0 ? 0 : low,
+		.wait_ms = settings->has_open_ms ? (uint32_t)settings->open_ms :
+						   client_breaker_defaults.wait_ms,
+		.max_wait_ms = (uint32_t)(settings->max_open_ms != 0 ? settings->max_open_ms :
+								       settings->open_ms) };
+	ret->wait_ms = MIN(ret->wait_ms, ret->max_wait_ms);
+	if (ret->failures == 0)
+		return false;
+	local->errors = low;
+	if (pipeline_local_allows_trip(policy, local, settings, now_ns, arena))
+		return true;
+	local->errors = high;
+	if (!pipeline_local_allows_trip(policy, local, settings, now_ns, arena)) {
+		/* Only a verdict switches the breakers off, and not an error of the policy. */
+		if (local->outcome == POLICY_DEFINED)
+			ret->failures = 0;
+		return false;
+	}
+	/* The policy accepts `low` failures, but not `high`. Bisection finds its threshold. */
+	while (high - low > 1) {
+		local->errors = low + (high - low) / 2;
+		if (pipeline_local_allows_trip(policy, local, settings, now_ns, arena))
+			high = (uint32_t)local->errors;
+		else
+			low = (uint32_t)local->errors;
+	}
+	ret->failures = high;
+	return true;
+}
+
+bool
 pipeline_local_allows_limit(const struct policy *policy, const struct row_circuit *row,
     const struct breaker_settings *settings, int64_t now_ns)
 {

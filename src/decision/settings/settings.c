@@ -389,6 +389,11 @@ scale_settings_apply(struct scale_settings *settings, const struct setting_layer
 void
 breaker_settings_apply(struct breaker_settings *settings, const struct setting_layer *layer)
 {
-	if (layer != NULL)
-		settings_apply(settings, layer);
+	struct breaker_settings only_layer = { 0 };
+
+	if (layer == NULL)
+		return;
+	settings_apply(settings, layer);
+	settings_apply(&only_layer, layer);
+	settings->has_open_ms |= only_layer.open_ms != 0;
 }

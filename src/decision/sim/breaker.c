@@ -12,7 +12,7 @@
 #include "decision/breaker/trip.h"
 
 enum {
-	UPDATES_MAX = 4, /* Exceeds the updates that can be in flight. */
+	UPDATES_MAX = 8, /* Exceeds the updates that can be in flight. */
 	DELIVERY_MS = 500, /* Delay to the first agent. */
 	DELIVERY_SPREAD_MS = 1000, /* Additional delay to the last agent. */
 	REPORT_MS = 250, /* Interval of a client's reports to its agent. */
@@ -44,16 +44,20 @@ struct agent_breaker { /* One agent's state for an instance or the service. */
 	struct probe_tally tally;
 };
 
-struct agent_trip { /* One agent's fast trip, as in src/agent/breaker/local_trip.c. */
+struct agent_trip { /* As in src/agent/breaker/local_trip.c. */
 	struct trip trip;
-	int64_t probed_ns; /* Start of the half-open state whose probe was admitted. */
-	int64_t evaluate_ms; /* The policy is not evaluated before this time. */
+	uint64_t probed_generation; /* The last one whose probe was admitted. */
+	int64_t news_ms; /* When its news is sent, or 0. */
 };
 
-struct agent_limit { /* As in src/agent/breaker/concurrency.c, with one client process. */
+struct process { /* The state of a client library. */
+	struct client_breaker breaker;
+	uint32_t in_flight;
+};
+
+struct agent_limit { /* As in src/agent/breaker/concurrency.c. */
 	struct limiter limiter;
 	int64_t reported_ms;
-	uint32_t in_flight;
 	uint32_t enforced; /* 0 = no limit. */
 };
 
@@ -61,6 +65,8 @@ struct regent {
 	struct agent_limit *limits; /* Per agent. */
 	struct breaker_settings settings;
 	struct agent_trip *trips; /* Per agent. */
+	struct process *processes;
+	struct client_breaker_settings trip_settings;
 	struct sim_ctx *loop;
 	struct sim_object object;
 	struct update updates[UPDATES_MAX]; /* Newest first. */
@@ -162,6 +168,12 @@ apply_settings(struct regent *r)
 	r->is_observed = row.spec.mode == ROW_OBSERVE || !has_circuit(r->loop);
 	policy_breaker_settings(r->loop->options->policy, row.key, row.spec.raw, &settings);
 	r->settings = settings;
+	if (!r->is_observed)
+		IGNORE_RESULT(pipeline_local_trip_settings(r->loop->options->policy,
+		    &(struct pipeline_local){ .key = row.key, .spec = row.spec.raw }, &settings,
+		    SIM_BEGIN_S * NS_PER_S, r->loop->arena, &r->trip_settings));
+	for (size_t i = 0; i < (size_t)r->loop->scenario->agents; i++)
+		r->trips[i].trip.settings = r->trip_settings;
 	if (settings.slow_ms != 0)
 		r->loop->slow_ms = settings.slow_ms;
 }
@@ -176,6 +188,7 @@ regent_begin(struct sim_ctx *loop)
 	r->loop = loop;
 	r->trips = mem_calloc(n, sizeof(*r->trips));
 	r->limits = mem_calloc(n, sizeof(*r->limits));
+	r->processes = mem_calloc(n * (size_t)loop->scenario->processes, sizeof(*r->processes));
 	r->n_instances = n_instances;
 	sim_object_init(&r->object, loop, ROW_CIRCUIT, n_instances);
 	r->seed = circuit_seed(str_from_c(r->object.key));
@@ -198,6 +211,7 @@ regent_end(void *rule)
 	for (size_t i = 0; i < (size_t)r->loop->scenario->agents; i++)
 		trip_fini(&r->trips[i].trip);
 	mem_free(r->trips);
+	mem_free(r->processes);
 	mem_free(r->limits);
 	mem_free(r);
 }
@@ -246,56 +260,30 @@ wall_ns(int64_t sim_ms)
 	return SIM_BEGIN_S * NS_PER_S + sim_ms * NS_PER_MS;
 }
 
-/* Advances an agent's fast trip, and returns true if it decides instead of `verdict`. */
+/* Advances an agent's breaker, and returns true if it decides instead of `verdict`. */
 static bool
 advance_trip(struct regent *r, const struct verdict *verdict, size_t agent)
 {
 	const struct trip_schedule none = { 0 };
-	struct trip *trip = &r->trips[agent].trip;
-	bool enabled = !r->is_observed && r->n_instances == 0 &&
-	    (verdict->state == ROW_CLOSED || verdict->schedules != NULL);
 
-	if (!enabled || (verdict->state == ROW_CLOSED && trip->schedule.since_ns != 0))
-		trip_close(trip, wall_ns(r->loop->now_ms));
-	trip_advance(trip, &r->settings,
+	trip_advance(&r->trips[agent].trip, &r->settings,
 	    verdict->schedules != NULL ? &verdict->schedules[agent] : &none,
 	    wall_ns(r->loop->now_ms));
-	return enabled;
+	return verdict->schedules != NULL;
 }
 
 static bool
-passes_trip(struct agent_trip *agent)
+passes_outage(struct agent_trip *agent, const struct process *process)
 {
-	if (agent->trip.breaker.state != ROW_HALF_OPEN ||
-	    agent->probed_ns == agent->trip.breaker.since_ns)
-		return agent->trip.breaker.state == ROW_CLOSED;
-	agent->probed_ns = agent->trip.breaker.since_ns;
+	const struct breaker *breaker = &agent->trip.breaker;
+
+	if (breaker->state == ROW_CLOSED ||
+	    client_breaker_doubts_outage(&process->breaker, process->in_flight))
+		return true;
+	if (breaker->state == ROW_OPEN || agent->probed_generation == breaker->generation)
+		return false;
+	agent->probed_generation = breaker->generation;
 	return true;
-}
-
-static void
-record_trip(struct regent *r, const struct verdict *verdict, const struct call *call, bool ok)
-{
-	struct agent_trip *agent = &r->trips[call->agent];
-	bool enabled = advance_trip(r, verdict, call->agent);
-	int64_t now_ns = wall_ns(r->loop->now_ms);
-	struct row_circuit row;
-	struct arena *arena;
-
-	if ((!ok && wall_ns(call->admitted_ms) < agent->trip.breaker.since_ns) ||
-	    !trip_record(&agent->trip, &r->settings, ok, !ok, now_ns) || !enabled ||
-	    r->loop->now_ms < agent->evaluate_ms)
-		return;
-	arena = arena_new();
-	row_circuit_read(r->object.driver.row, &row);
-	if (pipeline_local_allows_trip(r->loop->options->policy,
-		&(struct pipeline_local){
-		    .key = row.key, .spec = row.spec.raw, .errors = agent->trip.run },
-		&r->settings, now_ns, arena))
-		trip_open(&agent->trip, &r->settings, now_ns);
-	else
-		agent->evaluate_ms = r->loop->now_ms + TRIP_POLICY_PAUSE_MS;
-	arena_free(arena);
 }
 
 static bool
@@ -305,7 +293,7 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	struct str caller = { (const char *)&call->session, sizeof(call->session) };
 
 	if (advance_trip(r, verdict, call->agent))
-		return passes_trip(&r->trips[call->agent]);
+		return passes_outage(&r->trips[call->agent], &r->processes[call->process]);
 	if (verdict->state == ROW_CLOSED || r->is_observed)
 		return true;
 	if (verdict->share != 0)
@@ -357,18 +345,52 @@ get_series(const struct regent *r, const struct call *call)
 
 static void publish(struct regent *r, const struct tick_result *result, int64_t at_ms);
 
-/* Sends a trip to the leader at once, as agent/sync/waker.c does. */
+/* Passes a process's report to its agent. That sends news to the leader without waiting for the
+ * end of the second, as agent/sync/waker.c does. */
 static void
-announce_trip(struct regent *r, size_t agent, struct str key)
+report_process(struct regent *r, const struct call *call, struct trip_calls calls)
 {
+	struct agent_trip *agent = &r->trips[call->agent];
+	int64_t now_ms = r->loop->now_ms;
 	struct tick_result result;
-	struct metric_bucket bucket;
 
-	if (!trip_announce(&r->trips[agent].trip, key, wall_ns(r->loop->now_ms), &bucket))
+	calls.is_tripped = r->processes[call->process].breaker.is_open;
+	trip_record(&agent->trip, call->process + 1U, &calls, wall_ns(now_ms));
+	if (agent->trip.has_news && agent->news_ms == 0)
+		agent->news_ms = now_ms + TRIP_NEWS_DELAY_MS;
+	if (!agent->trip.has_news || now_ms < agent->news_ms)
 		return;
-	reporter_announce(r->object.reporter, agent, &bucket);
-	if (sim_object_event(&r->object, r->loop->now_ms, NULL, &result))
-		publish(r, &result, r->loop->now_ms);
+	agent->trip.has_news = false;
+	agent->news_ms = 0;
+	reporter_announce(r->object.reporter, call->agent,
+	    &(struct metric_bucket){ .key = str_from_c(r->object.key),
+		.start_s = wall_ns(now_ms) / NS_PER_S,
+		.processes = trip_count_processes(&agent->trip, wall_ns(now_ms)) });
+	if (sim_object_event(&r->object, now_ms, NULL, &result))
+		publish(r, &result, now_ms);
+}
+
+static void
+end_in_process(struct regent *r, const struct call *call, bool ok)
+{
+	struct process *process = &r->processes[call->process];
+	int64_t now_ms = r->loop->now_ms;
+
+	process->in_flight--;
+	if (ok) {
+		client_breaker_success(&process->breaker);
+		report_process(r, call, (struct trip_calls){ .ok = 1 });
+		return;
+	}
+	client_breaker_failure(&process->breaker, &r->trip_settings, now_ms, 0);
+	if (wall_ns(call->admitted_ms) < r->trips[call->agent].trip.breaker.since_ns)
+		return;
+	if (r->settings.strategy == ROW_ADAPTIVE &&
+	    limiter_explains(&r->limits[call->agent].limiter, (double)(now_ms - call->admitted_ms),
+		wall_ns(now_ms)))
+		report_process(r, call, (struct trip_calls){ .overloaded = 1 });
+	else
+		report_process(r, call, (struct trip_calls){ .failed = 1 });
 }
 
 static bool
@@ -381,20 +403,25 @@ regent_admits(void *rule, struct call *call)
 	};
 	struct report_series to = get_series(r, call);
 	struct agent_limit *limit = advance_limit(r, call);
-	bool fits = limit->enforced == 0 || limit->in_flight < limit->enforced;
+	struct process *process = &r->processes[call->process];
+	uint32_t places = limiter_divide(limit->enforced, (unsigned)r->loop->scenario->processes);
+	bool fits = client_breaker_allows(&process->breaker, r->loop->now_ms) &&
+	    (places == 0 || process->in_flight < places);
 	bool admitted = fits && passes(r, verdict, call);
 
 	call->generation = verdict->generation;
 	call->instance_only = fits && verdict->generation >= METRIC_INSTANCE_GEN_MIN;
-	limit->in_flight += admitted;
+	process->in_flight += admitted;
 	limiter_add_started(&limit->limiter, admitted);
-	limiter_add_rejected(&limit->limiter, !admitted && !call->instance_only);
-	if (admitted)
+	limiter_add_rejected(&limit->limiter,
+	    !admitted && !call->instance_only && !process->breaker.is_open);
+	if (admitted) {
+		client_breaker_begin_probe(&process->breaker, &r->trip_settings, r->loop->now_ms);
 		buckets_add_admitted(to.buckets, to.key, call->generation, 1, to.now_s);
-	else
+	} else {
 		IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &rejection, to.now_s));
-	if (!admitted)
-		announce_trip(r, call->agent, to.key);
+		report_process(r, call, (struct trip_calls){ .rejected = 1 });
+	}
 	return admitted;
 }
 
@@ -426,19 +453,15 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	struct agent_breaker *agent;
 
 	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
-	limit->in_flight--;
 	limiter_add_ended(&limit->limiter, 1, ok, outcome.duration_ms, now_ns);
-	if (ok || r->trips[call->agent].trip.breaker.state == ROW_HALF_OPEN ||
-	    r->settings.strategy != ROW_ADAPTIVE ||
-	    !limiter_explains(&limit->limiter, outcome.duration_ms, now_ns))
-		record_trip(r, verdict, call, ok);
-	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_observed)
-		return;
-	/* A slow probe that succeeds counts as a success. */
-	agent = get_agent_breaker(r, verdict, call);
-	agent->tally.ended++;
-	agent->tally.failed += !ok;
-	agent->results_max = permits != 0 ? permits : UINT64_MAX;
+	if (verdict->state != ROW_CLOSED && !outcome.stale && !r->is_observed) {
+		/* A slow probe that succeeds counts as a success. */
+		agent = get_agent_breaker(r, verdict, call);
+		agent->tally.ended++;
+		agent->tally.failed += !ok;
+		agent->results_max = permits != 0 ? permits : UINT64_MAX;
+	}
+	end_in_process(r, call, ok);
 }
 
 /* Sends the reports of the second that began at `start_s`. */
@@ -453,9 +476,9 @@ send_reports(struct regent *r, int64_t start_s)
 		const struct trip *trip = &r->trips[i / each].trip;
 		uint64_t ok, failed;
 
-		if (trip->breaker.state != ROW_CLOSED && trip->schedule.since_ns == 0)
-			buckets_add_probes(to.buckets, to.key, TRIP_GENERATION, 0, trip->run,
-			    start_s);
+		if (i % each == r->n_instances)
+			buckets_set_processes(to.buckets, to.key,
+			    trip_count_processes(trip, wall_ns(r->loop->now_ms)), start_s);
 		if (probe_tally_take(&agent->tally, agent->results_max, &ok, &failed))
 			buckets_add_probes(to.buckets, to.key, agent->generation, ok, failed,
 			    start_s);

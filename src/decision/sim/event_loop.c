@@ -78,6 +78,7 @@ schedule_retry(struct run *r, const struct call *call)
 	struct call next = { .session = call->session,
 		.first_s = call->first_s,
 		.agent = call->agent,
+		.process = call->process,
 		.tries = (uint8_t)(call->tries + 1) };
 
 	if (next.tries < r->loop.scenario->tries)
@@ -92,7 +93,7 @@ report_step(const struct run *r, const struct call *call, enum sim_step_kind kin
 
 	if (o->step != NULL)
 		o->step(o->ctx,
-		    &(struct sim_step){ r->loop.now_ms, call->agent, call->id, kind,
+		    &(struct sim_step){ r->loop.now_ms, call->process, call->id, kind,
 			kind < SIM_SUCCEEDED ? 0 : r->loop.now_ms - call->admitted_ms });
 }
 
@@ -239,7 +240,8 @@ call_once(struct run *r)
 
 	for (int i = 0; i < (int)s->skew; i++)
 		place *= rng_double(&r->arrival_rng);
-	call.agent = (uint16_t)(place * s->agents);
+	call.process = (uint16_t)(place * s->agents * s->processes);
+	call.agent = (uint16_t)(call.process / s->processes);
 	call.session = (uint32_t)rng_below(&r->arrival_rng, SIM_SESSIONS);
 	second_at(r, call.first_s)->calls++;
 	attempt(r, &call);

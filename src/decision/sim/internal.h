@@ -26,6 +26,7 @@ struct call {
 	uint64_t generation;
 	uint32_t age;
 	uint16_t agent, instance;
+	uint16_t process; /* Among those of all agents. */
 	uint8_t tries;
 	bool instance_only; /* Rejected for this instance only. */
 	bool late; /* The call has lasted longer than sim_ctx.slow_ms. */

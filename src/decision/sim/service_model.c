@@ -28,7 +28,7 @@ struct service {
 	/* The effects of the current events. */
 	double rate; /* Calls per millisecond per instance. */
 	double slower_ms, fails, tenants;
-	unsigned bad_instance, bad_agent;
+	unsigned bad_instance, bad_agent, bad_process;
 	bool refuses, hangs;
 };
 
@@ -64,6 +64,7 @@ apply_event(struct service *s, const struct sim_event *e, double at_s, double *c
 	s->slower_ms += e->slower_s * 1000;
 	s->refuses |= e->refuses != 0;
 	s->hangs |= e->hangs != 0;
+	s->bad_process = MAX(s->bad_process, (unsigned)e->process);
 	if (e->every_s > 0) {
 		double rounds = (at_s - e->from_s) / e->every_s;
 
@@ -87,7 +88,7 @@ service_advance(struct service *s, int64_t now_ms)
 
 	s->now_ms = now_ms;
 	s->slower_ms = s->fails = s->tenants = 0;
-	s->bad_instance = s->bad_agent = 0;
+	s->bad_instance = s->bad_agent = s->bad_process = 0;
 	s->refuses = s->hangs = false;
 	for (size_t i = 0; i < scenario->n_events; i++)
 		apply_event(s, &scenario->events[i], (double)now_ms / 1000, &capacity, &surge);
@@ -112,6 +113,7 @@ fails(const struct service *s, const struct call *call, struct rng *rng)
 	if (call->session < s->tenants * SIM_SESSIONS)
 		return true;
 	if (s->fails <= 0 || (s->bad_instance != 0 && s->bad_instance != call->instance + 1U) ||
+	    (s->bad_process != 0 && s->bad_process != call->process + 1U) ||
 	    (s->bad_agent != 0 && s->bad_agent != call->agent + 1U))
 		return false;
 	return rng_double(rng) < s->fails;
@@ -128,6 +130,7 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 {
 	double now = (double)s->now_ms, work = 1 / s->rate, wait;
 	struct instance *at;
+	bool hangs;
 	double latency = LATENCY_MS + LATENCY_JITTER_MS * rng_double(rng);
 	double size = 0.5 + rng_double(rng);
 
@@ -138,8 +141,11 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 	at = &s->items[call->instance];
 	s->turn = call->instance + 1U;
 	wait = MAX(at->free_ms - now, 0);
-	*ret_ms = s->hangs ? NEVER_MS : (int64_t)latency;
-	if (s->hangs || s->refuses) {
+	hangs = s->hangs && (s->bad_process == 0 || s->bad_process == call->process + 1U);
+	*ret_ms = hangs ? NEVER_MS : (int64_t)latency;
+	if (hangs && s->bad_process != 0)
+		return false;
+	if (hangs || s->refuses) {
 		at->work_ms -= wait;
 		at->free_ms = now;
 		return false;
@@ -182,6 +188,7 @@ service_take_utilization(struct service *s)
 double
 service_capacity(const struct service *service)
 {
-	return service->refuses || service->hangs ? 0 :
-						    service->replicas.ready * service->rate * 1000;
+	return service->refuses || (service->hangs && service->bad_process == 0) ?
+	    0 :
+	    service->replicas.ready * service->rate * 1000;
 }

@@ -124,7 +124,7 @@ struct sim_second { /* Counters of one second. */
 /* One admission decision or call outcome. */
 struct sim_step {
 	int64_t at_ms;
-	unsigned agent, id; /* `id` identifies the attempt. */
+	unsigned process, id; /* `id` identifies the attempt. */
 	enum sim_step_kind { SIM_ADMITTED, SIM_REJECTED, SIM_SUCCEEDED, SIM_FAILED } kind;
 	int64_t duration_ms;
 };

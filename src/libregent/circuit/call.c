@@ -103,9 +103,10 @@ calls_lock(struct regent_circuit *circuit)
 		calls->metrics = (struct regent_circuit_metrics){ 0 };
 		calls->budget = (struct retry_budget){ 0 };
 		calls->events.is_delivering = false;
+		calls->reported_tick = 0;
 	}
 	view = client_read_view(circuit);
-	if (view.from_agent != calls->view.from_agent || view.passive || !view.admits_all)
+	if (view.passive || memcmp(&view.breaker, &calls->view.breaker, sizeof(view.breaker)) != 0)
 		calls->breaker = (struct client_breaker){ .mode = calls->breaker.mode };
 	calls->view = view;
 	state_update(calls);
@@ -138,7 +139,6 @@ CLIENT_EXPORT void
 regent_circuit_force(struct regent_circuit *circuit, enum regent_circuit_mode mode)
 {
 	calls_lock(circuit)->breaker = (struct client_breaker){ .mode = mode };
-	atomic_store(&circuit->is_forced, mode != REGENT_CIRCUIT_AUTO);
 	calls_unlock(circuit);
 }
 
@@ -280,6 +280,7 @@ struct guarded_call {
 	struct regent_attempt attempt;
 	int64_t deadline_ns; /* From the settings, without the caller's own. */
 	unsigned fork_depth;
+	bool is_exception; /* The policy admitted it, although the local breaker is open. */
 	struct guarded_call *outer; /* The call from whose attempt this one was made, or NULL. */
 	/* The last nested call of this attempt. */
 	unsigned nested_outcome;
@@ -301,20 +302,76 @@ deadline_after(int64_t now_ns, uint32_t timeout_ms)
 	return timeout_ms == 0 ? INT64_MAX : now_ns + timeout_ms * NS_PER_MS;
 }
 
-/* Asks the table, unless the code has forced the circuit. */
+/* Tells the agent how this process's calls go. The caller holds the lock. */
+static void
+report_process(struct regent_circuit *circuit, unsigned last_call)
+{
+	struct client_calls *calls = &circuit->calls;
+	unsigned state = last_call | (calls->breaker.is_open ? RING_PROCESS_TRIPPED : 0);
+	int64_t tick = client_now_ns() >> CIRCUIT_TICK_SHIFT;
+
+	if (!calls->view.from_agent || calls->breaker.mode != REGENT_CIRCUIT_AUTO ||
+	    (state == calls->reported_state && tick == calls->reported_tick))
+		return;
+	/* The processes of different containers often have the same PID. */
+	if (calls->reported_tick == 0)
+		calls->id = (uint16_t)rng_mix((uint64_t)clock_mono_ns());
+	calls->reported_state = state;
+	calls->reported_tick = tick;
+	IGNORE_RESULT(client_push(circuit, process_key(calls->view.ticket, calls->id, state)));
+}
+
+/* Denies the call if the local breaker does. The caller holds the lock. */
+static void
+check_breaker(struct regent_circuit *circuit, int64_t now_ms,
+    struct regent_circuit_decision *decision)
+{
+	const struct client_breaker *breaker = &circuit->calls.breaker;
+
+	if (client_breaker_allows(breaker, now_ms))
+		return;
+	decision->state = client_breaker_state(breaker);
+	decision->mode = breaker->mode;
+	decision->retry_after_ms = breaker->is_open ? breaker->until_ms - now_ms : 0;
+	client_deny(decision,
+	    breaker->is_open ? "the local breaker is open" : "forced open by the application");
+	report_process(circuit, RING_PROCESS_REJECTED);
+}
+
+/* Asks the local breaker, then the table, and then the policy for an exception. */
 static bool
-call_check(const struct guarded_call *call, struct regent_circuit_decision *decision)
+call_check(struct guarded_call *call, struct regent_circuit_decision *decision)
 {
 	const struct regent_call_options *o = &call->options;
+	int64_t now_ms = breaker_now_ms(call->circuit);
+	const struct client_calls *calls = calls_lock(call->circuit);
+	const struct client_view view = calls->view;
+	bool is_forced = calls->breaker.mode != REGENT_CIRCUIT_AUTO, is_tripped;
+	bool passes_table = view.admits_all ||
+	    (view.is_outage &&
+		client_breaker_doubts_outage(&calls->breaker, calls->metrics.in_flight));
 
-	if (atomic_load(&call->circuit->is_forced)) {
-		*decision = (struct regent_circuit_decision){ .allow = true };
-		return true;
+	*decision = (struct regent_circuit_decision){ .allow = true };
+	if (!is_forced && view.ticket != 0)
+		*decision = (struct regent_circuit_decision){
+			.allow = true, .state = view.state, .mode = view.mode, .ticket = view.ticket
+		};
+	check_breaker(call->circuit, now_ms, decision);
+	calls_unlock(call->circuit);
+	if (is_forced)
+		return decision->allow;
+	is_tripped = !decision->allow;
+	if (!is_tripped && !passes_table) {
+		IGNORE_RESULT(client_check(call->circuit, str_from(o->caller, o->caller_len),
+		    decision));
+		decision->ticket |= TICKET_OWN_BREAKER;
 	}
-	if (o->request != NULL)
-		return regent_circuit_check_request(call->circuit, o->request, strlen(o->request),
+	if (!decision->allow && o->request != NULL && view.from_agent)
+		client_ask_policy(call->circuit, str_from_c(o->request), is_tripped,
 		    POLICY_TIMEOUT_US, decision);
-	return regent_circuit_check_for(call->circuit, o->caller, o->caller_len, decision);
+	call->is_exception = is_tripped && decision->allow;
+	client_count_decision(call->circuit, decision);
+	return decision->allow;
 }
 
 static void
@@ -332,8 +389,8 @@ apply_defaults(struct guarded_call *call, const struct client_calls *calls)
 		s->max_retries = defaults->retries;
 }
 
-/* Reads the settings, applies the local breaker and the concurrency limit to the table's
- * decision, and counts the call. Returns REGENT_RESULT_OK, or why it is rejected. */
+/* Reads the settings, applies the concurrency limit to the decision of call_check(), and
+ * counts the call. Returns REGENT_RESULT_OK, or why it is rejected. */
 static enum regent_result
 call_begin(struct guarded_call *call, struct regent_circuit_decision *decision)
 {
@@ -346,20 +403,16 @@ call_begin(struct guarded_call *call, struct regent_circuit_decision *decision)
 	apply_limit(calls, &call->settings);
 	call->fork_depth = calls->fork_depth;
 	call->deadline_ns = deadline_after(now_ns, call->settings.timeout_ms);
-	if (decision->allow && !client_breaker_admit(&calls->breaker, now_ms)) {
-		decision->state = client_breaker_state(&calls->breaker);
-		decision->mode = calls->breaker.mode;
-		decision->retry_after_ms = calls->breaker.is_open ?
-		    calls->breaker.until_ms - now_ms :
-		    0;
-		client_deny(decision,
-		    calls->breaker.is_open ? "the local breaker is open" :
-					     "forced open by the application");
-	} else if (decision->allow && call->settings.max_concurrency != 0 &&
+	/* Another thread may have taken the local breaker's probe since the check. */
+	if (decision->allow && !call->is_exception)
+		check_breaker(call->circuit, now_ms, decision);
+	if (decision->allow && call->settings.max_concurrency != 0 &&
 	    calls->metrics.in_flight >= call->settings.max_concurrency) {
 		client_deny(decision, "the concurrency limit is reached");
 		result = REGENT_RESULT_LIMIT;
 	} else if (decision->allow) {
+		if (!call->is_exception)
+			client_breaker_begin_probe(&calls->breaker, &calls->view.breaker, now_ms);
 		calls->metrics.in_flight++;
 		retry_budget_deposit(&calls->budget, now_ns);
 		result = REGENT_RESULT_OK;
@@ -442,11 +495,11 @@ call_run(struct guarded_call *call, regent_attempt_fn *fn, void *arg, int64_t de
 }
 
 static void
-feed_breaker(struct client_breaker *breaker, const struct guarded_call *call, bool failed,
-    int64_t now_ms)
+feed_breaker(struct client_breaker *breaker, const struct client_breaker_settings *settings,
+    const struct guarded_call *call, bool failed, int64_t now_ms)
 {
 	if (failed)
-		client_breaker_failure(breaker, now_ms, call->attempt.retry_after_ms);
+		client_breaker_failure(breaker, settings, now_ms, call->attempt.retry_after_ms);
 	else
 		client_breaker_success(breaker);
 }
@@ -464,7 +517,7 @@ call_record(const struct guarded_call *call, unsigned outcome, bool is_nested)
 
 	if (is_evidence && call->attempt.instance != NULL) {
 		feed_breaker(client_instance_breaker(calls->instances, call->attempt.instance),
-		    call, failed, now_ms);
+		    &client_breaker_defaults, call, failed, now_ms);
 		is_evidence = !client_instance_is_isolated(calls->instances, call->attempt.instance,
 		    call->options.instances, call->options.n_instances);
 	}
@@ -474,11 +527,15 @@ call_record(const struct guarded_call *call, unsigned outcome, bool is_nested)
 		calls->metrics.neutral += outcome == REGENT_CALL_NEUTRAL;
 		calls->metrics.retries += call->attempt.number > 1;
 	}
-	/* An agent judges failures itself, but does not see Retry-After. */
-	if (is_evidence && !is_nested)
-		feed_breaker(&calls->breaker, call,
-		    failed && (!calls->view.from_agent || call->attempt.retry_after_ms != 0),
-		    now_ms);
+	if (is_evidence && !is_nested) {
+		if (!calls->view.passive)
+			feed_breaker(&calls->breaker, &calls->view.breaker, call, failed, now_ms);
+		if (outcome == REGENT_CALL_OVERLOAD)
+			report_process(call->circuit, RING_PROCESS_OVERLOAD);
+		else
+			report_process(call->circuit,
+			    failed ? RING_PROCESS_FAILED : RING_PROCESS_OK);
+	}
 	calls_unlock(call->circuit);
 }
 

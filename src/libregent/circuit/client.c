@@ -337,7 +337,9 @@ client_check(struct regent_circuit *circuit, struct str caller,
 struct client_view
 client_read_view(struct regent_circuit *circuit)
 {
-	struct client_view view = { .state = REGENT_CIRCUIT_CLOSED, .admits_all = true };
+	struct client_view view = { .state = REGENT_CIRCUIT_CLOSED,
+		.admits_all = true,
+		.breaker = client_breaker_defaults };
 	int64_t now_ns = client_now_ns();
 	struct client_slot slot;
 	unsigned at;
@@ -348,7 +350,16 @@ client_read_view(struct regent_circuit *circuit)
 	view.from_agent = client_agent_is_alive(circuit, now_ns);
 	view.limit = view.from_agent ? (uint32_t)slot.numbers[CIRCUIT_LIMIT] : 0;
 	view.passive = slot.mark.observe || slot.mark.mode == REGENT_CIRCUIT_FORCED_CLOSED;
-	if (!has_expired(circuit, &slot, now_ns))
+	view.breaker = (struct client_breaker_settings){
+		(uint32_t)slot.numbers[CIRCUIT_TRIP_FAILURES],
+		(uint32_t)slot.numbers[CIRCUIT_TRIP_WAIT_MS],
+		(uint32_t)slot.numbers[CIRCUIT_TRIP_MAX_WAIT_MS]
+	};
+	view.ticket = ticket_pack(at, slot.mark.stamp, false) | TICKET_OWN_BREAKER;
+	view.mode = (enum regent_circuit_mode)slot.mark.mode;
+	view.is_outage = slot.numbers[CIRCUIT_AUDIENCE] == CIRCUIT_FOR_FAILING;
+	if (!has_expired(circuit, &slot, now_ns) &&
+	    slot.numbers[CIRCUIT_AUDIENCE] != CIRCUIT_FOR_NONE)
 		view.state = public_state(&slot.mark);
 	view.admits_all = view.state == REGENT_CIRCUIT_CLOSED ||
 	    slot.numbers[CIRCUIT_SHARE] == CIRCUIT_ALL;

@@ -7,7 +7,7 @@
 
 #include "base/base.h"
 #include "api/shm/layout.h"
-#include "libregent/circuit/client_breaker.h"
+#include "api/client_breaker.h"
 #include "regent/circuit.h"
 
 #define CLIENT_EXPORT __attribute__((visibility("default")))
@@ -43,6 +43,10 @@ struct client_view { /* What the table says about the circuit. */
 	bool from_agent; /* A live agent knows it. */
 	uint32_t limit; /* On calls in flight, under overload; 0 if there is none. */
 	bool admits_all;
+	bool is_outage; /* Only the trips of processes opened it. */
+	struct client_breaker_settings breaker;
+	uint32_t ticket; /* For a call that the process decides itself; 0 if unknown. */
+	enum regent_circuit_mode mode;
 	bool passive; /* It is forced closed or in observe mode. */
 };
 
@@ -65,6 +69,10 @@ struct client_calls { /* The state of regent_circuit_call(), under its lock. */
 	int64_t settings_until_ns;
 	struct client_view view; /* As of the last locking. */
 	struct client_breaker breaker;
+	/* The random ID of the process, and the state that it last reported to the agent. */
+	uint16_t id;
+	unsigned reported_state;
+	int64_t reported_tick; /* 0 before the first report. */
 	struct client_instances *instances; /* NULL until a call has some. */
 	struct client_events events;
 };
@@ -86,7 +94,6 @@ struct regent_circuit {
 	_Atomic pid_t idle_owner; /* The process that owns the connections. */
 	regent_clock_fn *clock; /* NULL for the real clock. */
 	void *clock_arg;
-	atomic_bool is_forced; /* By the code. */
 	struct client_calls calls;
 };
 
@@ -128,6 +135,11 @@ void client_count_decision(struct regent_circuit *circuit,
 
 /* Reads the circuit's state. Consumes no permit. */
 struct client_view client_read_view(struct regent_circuit *circuit);
+
+/* Asks the agent's policy for an exception from the denial in `decision`, and applies its answer.
+ * `is_tripped` says that the process's own breaker made the denial. Preserves errno. */
+void client_ask_policy(struct regent_circuit *circuit, struct str request, bool is_tripped,
+    uint32_t timeout_us, struct regent_circuit_decision *decision);
 
 /* Turns `decision` into a denial. */
 void client_deny(struct regent_circuit_decision *decision, const char *reason);

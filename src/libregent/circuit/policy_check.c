@@ -288,10 +288,12 @@ client_announce(struct regent_circuit *circuit)
 }
 
 static void
-request_init(struct policy_request *query, const char *key, struct str request, uint32_t timeout_us)
+request_init(struct policy_request *query, const char *key, struct str request, bool is_tripped,
+    uint32_t timeout_us)
 {
 	/* "counted" indicates that the outcome is reported through the ring. */
-	static const char start[] = "{\"counted\":true,\"request\":";
+	const char *start = is_tripped ? "{\"counted\":true,\"tripped\":true,\"request\":" :
+					 "{\"counted\":true,\"request\":";
 	char path[4 * CIRCUIT_NAME_SIZE];
 
 	query->deadline_ns = now_ns() + (int64_t)timeout_us * NS_PER_US;
@@ -331,8 +333,8 @@ apply_response(const struct raw_response *bytes, struct regent_circuit_decision 
 	}
 }
 
-CLIENT_EXPORT bool
-regent_circuit_check_request(struct regent_circuit *circuit, const char *request, size_t len,
+void
+client_ask_policy(struct regent_circuit *circuit, struct str request, bool is_tripped,
     uint32_t timeout_us, struct regent_circuit_decision *decision)
 {
 	struct regent_circuit_status status;
@@ -341,19 +343,23 @@ regent_circuit_check_request(struct regent_circuit *circuit, const char *request
 	int saved = errno;
 	bool retry;
 
-	if (client_check(circuit, str_from("", 0), decision)) {
-		client_count_decision(circuit, decision);
-		return true;
-	}
-	if (len <= REGENT_CIRCUIT_REQUEST_MAX) {
-		regent_circuit_get_status(circuit, &status);
-		request_init(&query, status.name, str_from(request, len), timeout_us);
-		if (send_once(circuit, &query, false, &bytes, &retry) ||
-		    (retry && now_ns() < query.deadline_ns &&
-			send_once(circuit, &query, true, &bytes, &retry)))
-			apply_response(&bytes, decision);
-	}
+	if (request.len > REGENT_CIRCUIT_REQUEST_MAX)
+		return;
+	regent_circuit_get_status(circuit, &status);
+	request_init(&query, status.name, request, is_tripped, timeout_us);
+	if (send_once(circuit, &query, false, &bytes, &retry) ||
+	    (retry && now_ns() < query.deadline_ns &&
+		send_once(circuit, &query, true, &bytes, &retry)))
+		apply_response(&bytes, decision);
 	errno = saved;
+}
+
+CLIENT_EXPORT bool
+regent_circuit_check_request(struct regent_circuit *circuit, const char *request, size_t len,
+    uint32_t timeout_us, struct regent_circuit_decision *decision)
+{
+	if (!client_check(circuit, str_from("", 0), decision))
+		client_ask_policy(circuit, str_from(request, len), false, timeout_us, decision);
 	client_count_decision(circuit, decision);
 	return decision->allow;
 }

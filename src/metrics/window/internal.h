@@ -183,6 +183,9 @@ struct part {
 	struct prefix intervals;
 	int64_t flows_from_s, flows_to_s; /* Range with flows; 0 if none. */
 	struct probe_slot *probes; /* RING_SECONDS entries, or NULL. */
+	struct metric_processes processes; /* The latest counts, from the second `processes_s`. */
+	int64_t processes_s;
+	bool processes_changed; /* The last bucket could begin or end an outage. */
 	/* RING_SECONDS entries for each gauge of the series, or NULL. */
 	struct gauge_slot *gauges;
 	/* The agent's coarse latency histograms in the open intervals, indexed
@@ -459,6 +462,10 @@ size_t window_agents(const struct window_store *store, struct str key, int64_t a
 /* Computes the result of window_store_probes(). */
 size_t window_probes(const struct window_store *store, struct str key, uint64_t generation,
     int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max);
+
+/* Computes the result of window_store_processes(). */
+struct window_processes window_processes(const struct window_store *store, struct str key,
+    int64_t at_s);
 
 /* Computes the result of window_store_flow(). */
 size_t window_flow(const struct window_store *store, struct str key, uint64_t generation,

@@ -31,6 +31,7 @@ struct bucket {
 	struct metric_sums sums;
 	struct hist *latency; /* It is large, so it is allocated on first use. */
 	uint64_t generation, probes_ok, probes_failed;
+	struct metric_processes processes;
 	struct generation_flow flows[GENERATIONS_MAX]; /* Newest first. */
 	size_t n_flows;
 	struct metric_flow others;
@@ -74,8 +75,8 @@ struct buckets {
 	bool overflowed;
 	int64_t polled_s; /* The last buckets_poll(); 0 if none. */
 	struct stall stall, previous_stall; /* The last two; all zeros if none. */
-	buckets_request_fn *on_request, *on_rejection; /* May be NULL. */
-	void *on_request_arg, *on_rejection_arg;
+	buckets_request_fn *on_request; /* May be NULL. */
+	void *on_request_arg;
 };
 
 struct buckets *
@@ -301,6 +302,16 @@ buckets_add_probes(struct buckets *set, struct str key, uint64_t generation, uin
 }
 
 void
+buckets_set_processes(struct buckets *set, struct str key, struct metric_processes counts,
+    int64_t now_s)
+{
+	struct bucket *slot = counts.calling == 0 ? NULL : get_bucket(set, key, now_s);
+
+	if (slot != NULL)
+		slot->processes = counts;
+}
+
+void
 buckets_set_collector_generation(struct buckets *set, struct str key, uint64_t generation,
     int64_t now_s)
 {
@@ -317,13 +328,6 @@ buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg)
 {
 	set->on_request = fn;
 	set->on_request_arg = arg;
-}
-
-void
-buckets_watch_rejections(struct buckets *set, buckets_request_fn *fn, void *arg)
-{
-	set->on_rejection = fn;
-	set->on_rejection_arg = arg;
 }
 
 static void
@@ -395,8 +399,6 @@ buckets_add_outcome(struct buckets *set, struct str key, const struct outcome *o
 		notify_request(set, key);
 	if (outcome->rejected) {
 		sums->rejected += outcome->count;
-		if (series->is_circuit && outcome->count != 0 && set->on_rejection != NULL)
-			set->on_rejection(set->on_rejection_arg, key);
 		return true;
 	}
 	sums->requests += uncounted;
@@ -691,6 +693,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 		.endpoint = endpoint,
 		.start_s = slot->start_s,
 		.sums = slot->sums,
+		.processes = slot->processes,
 		.probe_generation = slot->generation,
 		.probes_ok = slot->probes_ok,
 		.probes_failed = slot->probes_failed };

@@ -43,6 +43,7 @@ struct outcome {
 	/* Attempts per call, if only the last one is reported; the others failed. 0 means 1. */
 	uint32_t attempts;
 	/* The remaining fields apply only to circuits. */
+	bool tripped; /* The caller's own breaker is not closed. */
 	uint64_t generation; /* The generation that admitted the calls; 0 if unknown. */
 	/* That generation is outdated, so the result does not reflect the
 	 * service's current health. */
@@ -65,9 +66,6 @@ typedef void buckets_request_fn(void *arg, struct str key);
 
 /* Registers the one callback for counted requests; NULL removes it. */
 void buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg);
-
-/* Registers the one callback for a circuit's rejected calls; NULL removes it. */
-void buckets_watch_rejections(struct buckets *set, buckets_request_fn *fn, void *arg);
 
 /* Sets the observer of the keys that are refused. */
 void buckets_observe_share(struct buckets *set, struct share_observer observer);
@@ -94,6 +92,9 @@ void buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generat
  * caller also counts the probes as outcomes. */
 void buckets_add_probes(struct buckets *set, struct str key, uint64_t generation, uint64_t ok,
     uint64_t failed, int64_t now_s);
+/* Sets the counts of a circuit's processes, unless there are none. */
+void buckets_set_processes(struct buckets *set, struct str key, struct metric_processes counts,
+    int64_t now_s);
 /* Attributes the calls that collectors count in this second to `generation`. */
 void buckets_set_collector_generation(struct buckets *set, struct str key, uint64_t generation,
     int64_t now_s);

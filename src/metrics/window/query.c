@@ -647,3 +647,27 @@ window_probes(const struct window_store *store, struct str key, uint64_t generat
 	qsort(probes, n, sizeof(*probes), probes_by_name);
 	return n;
 }
+
+struct window_processes
+window_processes(const struct window_store *store, struct str key, int64_t at_s)
+{
+	enum { TRIP_AGE_MAX_S = 2 }; /* The newest bucket of a punctual agent can be this old. */
+	const struct series *series = map_get(&store->keys, key);
+	struct window_processes sum = { 0 };
+	struct map_entry *e;
+	size_t i = 0;
+
+	while (series != NULL && (e = map_next(&series->parts, &i)) != NULL) {
+		const struct part *part = e->data;
+
+		if (at_s - part->processes_s > WINDOW_ACTIVE_S)
+			continue;
+		sum.all.calling += part->processes.calling;
+		sum.all.succeeding += part->processes.succeeding;
+		if (at_s - part->processes_s > TRIP_AGE_MAX_S)
+			continue;
+		sum.all.tripped += part->processes.tripped;
+		sum.tripped_agents += part->processes.tripped != 0;
+	}
+	return sum;
+}

@@ -25,6 +25,7 @@ enum query_type {
 	QUERY_ZONES,
 	QUERY_FRESHNESS,
 	QUERY_SURGE,
+	QUERY_PROCESSES,
 	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
 };
 
@@ -527,6 +528,25 @@ window_store_probes(const struct window_store *store, struct str key, uint64_t g
 	}
 	entry_end(&t);
 	return n;
+}
+
+struct window_processes
+window_store_processes(const struct window_store *store, struct str key, int64_t at_s)
+{
+	struct window_processes sum = { 0 };
+	struct codec t;
+
+	if (!is_replaying(store))
+		sum = window_processes(store, key, at_s);
+	if (store->recording == NULL)
+		return sum;
+	t = entry_begin(store, QUERY_PROCESSES, key, 0, at_s);
+	codec_count(&t, &sum.all.calling);
+	codec_count(&t, &sum.all.succeeding);
+	codec_count(&t, &sum.all.tripped);
+	codec_count(&t, &sum.tripped_agents);
+	entry_end(&t);
+	return sum;
 }
 
 /* A bitmask omits zero counts, which most seconds of most circuits have. */

@@ -138,27 +138,35 @@ parse_u64(struct value map, const char *name, uint64_t *ret, struct diag *diag)
 	return OK;
 }
 
-/* Absent fields are 0. */
-static enum err
-parse_probes(struct value map, struct metric_bucket *bucket, struct diag *diag)
-{
-	const struct {
-		const char *name;
-		uint64_t *at;
-	} fields[] = {
-		{ "probe_generation", &bucket->probe_generation },
-		{ "probes_ok", &bucket->probes_ok },
-		{ "probes_failed", &bucket->probes_failed },
-	};
-	enum err e = OK;
-	size_t i;
+/* The numbers that only a circuit's bucket has. Absent ones are 0. */
+static const struct {
+	const char *name;
+	size_t offset; /* Of a uint64_t in struct metric_bucket. */
+	uint64_t max;
+} circuit_fields[] = {
+	{ "probe_generation", offsetof(struct metric_bucket, probe_generation), UINT64_MAX },
+	{ "probes_ok", offsetof(struct metric_bucket, probes_ok), METRIC_COUNT_MAX },
+	{ "probes_failed", offsetof(struct metric_bucket, probes_failed), METRIC_COUNT_MAX },
+	{ "processes", offsetof(struct metric_bucket, processes.calling), METRIC_COUNT_MAX },
+	{ "succeeding", offsetof(struct metric_bucket, processes.succeeding), METRIC_COUNT_MAX },
+	{ "tripped", offsetof(struct metric_bucket, processes.tripped), METRIC_COUNT_MAX },
+};
 
-	for (i = 0; e == OK && i < ARRAY_LEN(fields); i++)
-		if (value_object_find(map, fields[i].name) != NULL)
-			e = parse_u64(map, fields[i].name, fields[i].at, diag);
-	if (e == OK &&
-	    (bucket->probes_ok > METRIC_COUNT_MAX || bucket->probes_failed > METRIC_COUNT_MAX))
-		e = bad_field(diag, "probes_ok", "expected a count from 0 to 10^9");
+static enum err
+parse_circuit_fields(struct value map, struct metric_bucket *bucket, struct diag *diag)
+{
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(circuit_fields); i++) {
+		const char *name = circuit_fields[i].name;
+		uint64_t n = 0;
+
+		if (value_object_find(map, name) != NULL)
+			e = parse_u64(map, name, &n, diag);
+		if (e == OK && n > circuit_fields[i].max)
+			e = bad_field(diag, name, "expected a count from 0 to 10^9");
+		memcpy((char *)bucket + circuit_fields[i].offset, &n, sizeof(n));
+	}
 	return e;
 }
 
@@ -287,7 +295,7 @@ parse_bucket(struct arena *arena, struct value map, struct metric_bucket *bucket
 	if (e == OK)
 		e = parse_gauges(arena, map, bucket, diag);
 	if (e == OK)
-		e = parse_probes(map, bucket, diag);
+		e = parse_circuit_fields(map, bucket, diag);
 	if (e == OK)
 		e = parse_quality(map, bucket, diag);
 	if (e == OK)
@@ -439,7 +447,8 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
-	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 17, sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena,
+	    ARRAY_LEN(counters) + ARRAY_LEN(circuit_fields) + 14, sizeof(*pairs));
 	size_t i, n = 0;
 
 	pairs[n++] = (struct value_pair){ value_string_c("key"), value_string(bucket->key) };
@@ -471,13 +480,13 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 	if (bucket->n_gauges != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("gauges"),
 			gauges_value(arena, bucket) };
-	if (bucket->probe_generation != 0) {
-		pairs[n++] = (struct value_pair){ value_string_c("probe_generation"),
-			value_number_from_u64(arena, bucket->probe_generation) };
-		pairs[n++] = (struct value_pair){ value_string_c("probes_ok"),
-			value_int((int64_t)bucket->probes_ok) };
-		pairs[n++] = (struct value_pair){ value_string_c("probes_failed"),
-			value_int((int64_t)bucket->probes_failed) };
+	for (i = 0; i < ARRAY_LEN(circuit_fields); i++) {
+		uint64_t number;
+
+		memcpy(&number, (const char *)bucket + circuit_fields[i].offset, sizeof(number));
+		if (number != 0)
+			pairs[n++] = (struct value_pair){ value_string_c(circuit_fields[i].name),
+				value_number_from_u64(arena, number) };
 	}
 	n += put_sources(arena, bucket, &pairs[n]);
 	if (bucket->n_flows != 0)

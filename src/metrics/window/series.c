@@ -113,6 +113,19 @@ ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 	prefix_add(ring, step, shares.v);
 }
 
+/* The bucket of a completed second can follow news from the next one, and is then the newer. */
+static void
+processes_put(struct part *part, const struct metric_processes *counts, int64_t at)
+{
+	part->processes_changed = false;
+	if (counts->calling == 0 || at < part->processes_s - 1)
+		return;
+	part->processes_changed = counts->tripped != part->processes.tripped ||
+	    (counts->succeeding == 0) != (part->processes.succeeding == 0);
+	part->processes = *counts;
+	part->processes_s = MAX(part->processes_s, at);
+}
+
 /* If one second has two generations, the newer one wins. */
 static void
 probes_put(struct part *part, const struct metric_bucket *bucket, int64_t at)
@@ -416,6 +429,7 @@ series_add(struct series *series, struct part *part, const struct metric_bucket 
 	ring_add_shares(&part->intervals, step, shares);
 	if (series->is_circuit) {
 		probes_put(part, bucket, at);
+		processes_put(part, &bucket->processes, at);
 		flow_put(series, part, bucket, at);
 	}
 }

@@ -94,8 +94,7 @@ events_notify(const struct window_store *store, const struct series *series,
     const struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	if (store->on_event != NULL &&
-	    (series->is_circuit ? bucket->probe_generation == METRIC_TRIP_EVENT_GEN :
-				  may_surge(series, part, bucket, at)))
+	    (series->is_circuit ? part->processes_changed : may_surge(series, part, bucket, at)))
 		store->on_event(store->on_event_arg, bucket->key, series->is_circuit);
 }
 

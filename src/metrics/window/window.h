@@ -133,9 +133,11 @@ struct generation_flow {
  * be exact in any JSON parser. */
 #define METRIC_INSTANCE_GEN_MIN (UINT64_C(1) << 48)
 
-/* An agent announces a trip at once, as failed probes of this generation in a bucket of the
- * current second. No circuit ever reaches it. */
-#define METRIC_TRIP_EVENT_GEN (METRIC_INSTANCE_GEN_MIN - 2)
+/* The processes that call a circuit, by the state of their latest calls. Some are neither
+ * succeeding nor tripped: they are idle, or have only begun to fail. */
+struct metric_processes {
+	uint64_t calling, succeeding, tripped;
+};
 
 /* The origin of the call counts in a target's bucket. Reports carry these numbers. */
 enum metric_calls {
@@ -155,6 +157,8 @@ struct metric_bucket {
 	/* Results of half-open probes of this generation (0 if there were
 	 * none). Probes also count as calls. */
 	uint64_t probe_generation, probes_ok, probes_failed;
+	/* As of the time of the report, and not of this second. All zeros if unknown. */
+	struct metric_processes processes;
 	const struct metric_gauge *gauges; /* At most METRIC_GAUGES_MAX. */
 	size_t n_gauges;
 	/* The scraped endpoint, or "". An endpoint that several agents scrape
@@ -195,6 +199,7 @@ struct metric_report {
  *      rejected, health, retries, overloads, hist: [index, count, ...], cpu, memory,
  *      sources: [calls, latency, cpu, memory, gauges],
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
+ *      processes, succeeding, tripped,
  *      flows: [[generation, admitted, rejected, good, failed, late,
  *        succeeded, ended], ...]}]}
  *
@@ -445,6 +450,15 @@ struct window_probes {
 size_t window_store_probes(const struct window_store *store, struct str key, uint64_t generation,
     int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max);
 
+struct window_processes {
+	struct metric_processes all;
+	uint64_t tripped_agents; /* Agents with a tripped process. */
+};
+/* Sums the processes of a circuit as each agent last reported them, which may be after `at_s`.
+ * If an agent falls silent, its trips expire before its successes do. */
+struct window_processes window_store_processes(const struct window_store *store, struct str key,
+    int64_t at_s);
+
 /* Writes a circuit's call outcomes to `ret`, one element per second of [from_s,
  * at_s). The range is limited to the last WINDOW_EXACT_S. Generation 0 selects
  * all generations.
@@ -474,7 +488,7 @@ struct value metric_round(struct arena *arena, double d);
 
 /* -- Events -- */
 
-/* Receives a key whose latest bucket announces a trip, or may be part of a surge. */
+/* Receives a key whose processes have tripped or recovered, or that may have a surge. */
 typedef void window_event_fn(void *arg, struct str key, bool is_circuit);
 
 /* Registers the one callback that window_store_add() runs for events; NULL removes it. */

@@ -95,7 +95,7 @@ print_step(void *ctx, const struct sim_step *step)
 	static const char *const kinds[] = { "admitted", "rejected", "succeeded", "failed" };
 
 	UNUSED(ctx);
-	printf("%lld %u %u %s %lld\n", (long long)step->at_ms, step->agent, step->id,
+	printf("%lld %u %u %s %lld\n", (long long)step->at_ms, step->process, step->id,
 	    kinds[step->kind], (long long)step->duration_ms);
 }
 

@@ -180,7 +180,7 @@ admit(struct fleet_object *o, const struct row_circuit *row, size_t i, uint64_t 
 	if (agent->generation != row->generation)
 		agent->probes = 0;
 	agent->generation = row->generation;
-	if (!may_trip(row) || (row->state == ROW_CLOSED && agent->trip.schedule.since_ns != 0))
+	if (!may_trip(row))
 		trip_close(&agent->trip, now_ns);
 	trip_advance(&agent->trip, &o->settings, &schedule, now_ns);
 	if (may_trip(row)) {
@@ -205,17 +205,17 @@ record_probes(struct fleet *f, struct fleet_object *o, const struct row_circuit 
 	uint64_t failed = bucket->sums.errors, ok = bucket->sums.requests - failed;
 	int64_t now_ns = f->now_s * NS_PER_S;
 
-	if (ok + failed != 0 && trip_record(trip, &o->settings, ok, failed, now_ns) &&
-	    may_trip(row) &&
-	    pipeline_local_allows_trip(o->policy,
-		&(struct pipeline_local){
-		    .key = row->key, .spec = row->spec.raw, .errors = trip->run },
-		&o->settings, now_ns, f->scratch))
-		trip_open(trip, &o->settings, now_ns);
-	if (trip->breaker.state != ROW_CLOSED && trip->schedule.since_ns == 0) {
-		bucket->probe_generation = TRIP_GENERATION;
-		bucket->probes_failed = trip->run;
-	} else if (row->state != ROW_CLOSED && ok + failed != 0) {
+	if (failed != 0 || row->state != ROW_CLOSED)
+		trip->may_trip = pipeline_local_trip_settings(o->policy,
+				     &(struct pipeline_local){
+					 .key = row->key, .spec = row->spec.raw },
+				     &o->settings, now_ns, f->scratch, &trip->settings) &&
+		    may_trip(row);
+	trip_record(trip, TRIP_NO_PROCESS,
+	    &(struct trip_calls){ .ok = ok, .failed = failed, .rejected = bucket->sums.rejected },
+	    now_ns);
+	bucket->processes = trip_count_processes(trip, now_ns);
+	if (row->state != ROW_CLOSED && ok + failed != 0) {
 		bucket->probe_generation = row->generation;
 		bucket->probes_ok = ok;
 		bucket->probes_failed = failed;

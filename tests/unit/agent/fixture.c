@@ -583,7 +583,7 @@ fixture_overload(struct fixture *fixture, const char *key)
 		local_trip_add_outcome(fixture->breakers, str_from_c(key), &batches[i],
 		    clock_wall_ns());
 		concurrency_commit(fixture->breakers);
-		local_trip_commit(fixture->breakers, clock_wall_ns());
+		local_trip_commit(fixture->breakers, TRIP_NO_PROCESS, clock_wall_ns());
 	}
 	return concurrency_limit(fixture->breakers, str_from_c(key));
 }

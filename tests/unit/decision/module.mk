@@ -2,6 +2,7 @@ decision_tests = \
 	tests/unit/decision/backtest/test_change_log \
 	tests/unit/decision/backtest/test_pipeline_builtin \
 	tests/unit/decision/breaker/test_probe_assignment \
+	tests/unit/decision/breaker/test_trip \
 	tests/unit/decision/breaker/test_state_machine \
 	tests/unit/decision/breaker/test_limiter \
 	tests/unit/decision/breaker/test_load_shedding \

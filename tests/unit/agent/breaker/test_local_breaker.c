@@ -157,7 +157,7 @@ TEST(one_success_does_not_end_a_partial_failure)
 		assert_int_equal(result.state, ROW_HALF_OPEN);
 		settle(&fixture, result.generation, false, at_s);
 		local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, at_s * NS_PER_S);
-		local_trip_commit(fixture.breakers, at_s * NS_PER_S);
+		local_trip_commit(fixture.breakers, TRIP_NO_PROCESS, at_s * NS_PER_S);
 		local_breaker_tick(fixture.breakers, (at_s + 1) * NS_PER_S);
 		local_breaker_tick(fixture.breakers, (at_s + 30) * NS_PER_S);
 	}
@@ -243,7 +243,7 @@ report(struct fixture *fixture, uint32_t ok, uint32_t failed, int64_t at_s)
 	    &(struct outcome){ .error = true, .count = failed }, at_s * NS_PER_S);
 	local_trip_add_outcome(fixture->breakers, STR(KEY), &(struct outcome){ .count = ok },
 	    at_s * NS_PER_S);
-	local_trip_commit(fixture->breakers, at_s * NS_PER_S);
+	local_trip_commit(fixture->breakers, TRIP_NO_PROCESS, at_s * NS_PER_S);
 }
 
 static void
@@ -284,8 +284,10 @@ TEST(collector_counts_trip_after_a_second)
 	struct fixture fixture;
 
 	begin(&fixture, "hold", "auto");
-	local_trip_add_counts(fixture.breakers, STR(KEY), 9, 0, clock_wall_ns());
-	local_trip_add_counts(fixture.breakers, STR(KEY), 0, 9, clock_wall_ns());
+	local_trip_add_counts(fixture.breakers, STR(KEY), &(struct metric_sums){ .requests = 9 },
+	    clock_wall_ns());
+	local_trip_add_counts(fixture.breakers, STR(KEY), &(struct metric_sums){ .errors = 9 },
+	    clock_wall_ns());
 	breakers_flush(fixture.breakers);
 	assert_int_equal(check(&fixture, NOW_S).state, ROW_OPEN);
 	fixture_stop(&fixture);
@@ -328,9 +330,12 @@ TEST(agent_probes_in_its_turn_and_recovers_before_the_fleet)
 	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
 	report(&fixture, 0, 1, NOW_S);
 	for (int64_t s = 1; s <= 30; s++) {
+		/* Three probes of its own precede the turns. */
+		bool probes = s <= 3 || s % 10 == 0;
+
 		local_trip_refresh(fixture.breakers, (NOW_S + s) * NS_PER_S);
-		assert_int_equal(check(&fixture, NOW_S + s).allow, s % 10 == 0);
-		report(&fixture, s == 30, s == 10 || s == 20, NOW_S + s);
+		assert_int_equal(check(&fixture, NOW_S + s).allow, probes);
+		report(&fixture, s == 30, probes && s != 30, NOW_S + s);
 	}
 	local_trip_refresh(fixture.breakers, (NOW_S + 31) * NS_PER_S);
 	assert_int_equal(check(&fixture, NOW_S + 31).state, ROW_CLOSED);
@@ -344,13 +349,15 @@ TEST(trip_is_reported_after_the_circuit_has_opened)
 
 	begin(&fixture, "hold", "auto");
 	report(&fixture, 0, 7, NOW_S);
+	local_trip_record(fixture.breakers, STR(KEY), TRIP_NO_PROCESS,
+	    &(struct trip_calls){ .rejected = 1 }, NOW_S * NS_PER_S);
 	set_row(&fixture, 5, "\"state\":\"open\",\"since\":1900000000000000000");
 	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
 	assert_int_equal(local_breaker_get(fixture.breakers, STR(KEY)).state, ROW_CLOSED);
-	local_trip_flush(fixture.breakers, 0, NOW_S);
+	local_trip_flush(fixture.breakers, NOW_S * NS_PER_S, NOW_S);
 	buckets = buckets_flush(fixture.breakers->buckets, fixture.arena, NOW_S + 1);
 	assert_int_equal(buckets.len, 1);
-	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0), 7);
+	assert_int_equal(wire_u64_or(buckets.items[0], "tripped", 0), 1);
 	fixture_stop(&fixture);
 }
 
@@ -359,12 +366,14 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 	static const struct {
 		const char *rule;
 		bool trips;
+		uint32_t failures; /* For the breaker of a process. */
 	} cases[] = {
-		{ "open := input.metrics.error_rate > 0.9", true },
-		{ "open := input.metrics.consecutive_failures >= 5", true },
-		{ "open := input.metrics.consecutive_failures >= 6", false },
-		{ "open := false", false }, { "open := \"yes\"", false }, { "admit := 0.4", false },
-		{ "unrelated := 1", true }, /* The built-in policy applies. */
+		{ "open := input.metrics.error_rate > 0.9", true, 5 },
+		{ "open := input.metrics.consecutive_failures >= 2", true, 5 },
+		{ "open := input.metrics.consecutive_failures >= 23", true, 23 },
+		{ "open := false", false, 0 }, { "open := \"yes\"", false, 5 },
+		{ "admit := 0.6", false, 0 },
+		{ "unrelated := 1", true, 5 }, /* The built-in policy applies. */
 	};
 	struct arena *arena = arena_new();
 
@@ -378,70 +387,35 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 			.data = value_object_from(NULL, 0),
 			.scaling = "data.s",
 			.circuit = "data.p" };
-		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data, .errors = 5 };
+		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data };
+		struct client_breaker_settings own;
 		struct rego_errors errors = { .arena = arena };
 		struct policy *policy;
 		struct breaker_settings settings;
 
 		assert_int_equal(policy_new(&bundle, &policy, &errors, NULL), OK);
 		policy_breaker_settings(policy, query.key, query.spec, &settings);
-		assert_int_equal(pipeline_local_allows_trip(policy, &query, &settings,
-				     NOW_S * NS_PER_S, arena),
+		assert_int_equal(pipeline_local_trip_settings(policy, &query, &settings,
+				     NOW_S * NS_PER_S, arena, &own),
 		    cases[i].trips);
+		assert_int_equal(own.failures, cases[i].failures);
 		policy_free(policy);
 	}
 	arena_free(arena);
 }
 
-TEST(new_schedule_has_no_missed_turns)
+TEST(trip_for_proxies_does_not_concern_a_process_with_a_breaker)
 {
-	const struct breaker_settings settings = { .open_ms = 5000 };
-	struct trip_schedule schedule = { .since_ns = NS_PER_S, .cycle_ns = 35 * NS_PER_S };
-	struct trip trip = { .last_failed = true };
+	struct fixture fixture;
+	const struct row_circuit *row;
 
-	trip_advance(&trip, &settings, &schedule, 3 * NS_PER_S);
-	assert_int_equal(trip_next_probe_ns(&trip), INT64_MAX);
-	schedule.first_ns = 70 * NS_PER_S;
-	trip_advance(&trip, &settings, &schedule, 63 * NS_PER_S);
-	assert_int_equal(trip.breaker.state, ROW_OPEN);
-	assert_int_equal(trip_next_probe_ns(&trip), schedule.first_ns);
-	trip_fini(&trip);
-}
-
-TEST(random_failures_rarely_trip)
-{
-	const struct breaker_settings settings = { .trip_failures = 5 };
-	unsigned trips = 0;
-
-	/* Each run is ten minutes at 10 calls/s. A fixed threshold trips 37 times in each. */
-	for (uint64_t run = 0; run < 100; run++) {
-		struct trip trip = { 0 };
-
-		for (uint64_t i = 0; i < 6000; i++) {
-			bool failed = rng_mix(run * 6000 + i) % 100 < 40;
-
-			if (trip_record(&trip, &settings, !failed, failed, 0)) {
-				trip_open(&trip, &settings, 0);
-				trips++;
-			}
-		}
-		trip_fini(&trip);
-	}
-	assert_in_range(trips, 0, 10);
-}
-
-/* The averages have forgotten the first burst of failures when the second one begins. */
-TEST(partial_failure_that_returns_does_not_trip)
-{
-	const struct breaker_settings settings = { .trip_failures = 5 };
-	struct trip trip = { 0 };
-
-	for (int i = 0; i < 40; i++)
-		assert_false(trip_record(&trip, &settings, i % 4 == 0, i % 4 != 0, NS_PER_S));
-	assert_false(trip_record(&trip, &settings, 5000, 0, 10 * NS_PER_S));
-	assert_false(trip_record(&trip, &settings, 0, 20, 20 * NS_PER_S));
-	assert_false(trip_record(&trip, &settings, 5000, 0, 30 * NS_PER_S));
-	assert_true(trip_record(&trip, &settings, 0, 5, 90 * NS_PER_S));
+	begin(&fixture, "hold", "auto");
+	report(&fixture, 0, 5, NOW_S);
+	row = state_cache_circuit(fixture.breakers->cache, STR(KEY));
+	assert_false(check(&fixture, NOW_S).allow);
+	assert_true(admission_peek_process(fixture.breakers, STR(KEY), row, NOW_S * NS_PER_S)
+			.allow);
+	fixture_stop(&fixture);
 }
 
 TEST(probing_continues_after_an_overloaded_or_lost_probe)
@@ -457,7 +431,7 @@ TEST(probing_continues_after_an_overloaded_or_lost_probe)
 	IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), outcome.generation, 1, true,
 	    probe_ns, &outcome.stale));
 	local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, probe_ns);
-	local_trip_commit(fixture.breakers, probe_ns);
+	local_trip_commit(fixture.breakers, TRIP_NO_PROCESS, probe_ns);
 	assert_false(check(&fixture, NOW_S + 5).allow);
 	for (int64_t at_s = NOW_S + 8; at_s < NOW_S + 60; at_s += 20) {
 		local_trip_refresh(fixture.breakers, at_s * NS_PER_S);
@@ -492,7 +466,7 @@ TEST(new_agent_without_a_turn_is_not_stuck)
 	fixture_stop(&fixture);
 }
 
-TEST(agent_without_a_turn_or_a_failure_probes_once)
+TEST(agent_without_a_turn_probes_only_at_first)
 {
 	static const struct {
 		const char *mode;
@@ -501,9 +475,9 @@ TEST(agent_without_a_turn_or_a_failure_probes_once)
 		unsigned allowed;
 	} cases[] = {
 		{ "auto", 0, true, 45 }, /* Every call after `open_duration`. */
-		{ "auto", 0, false, 1 },
-		{ "auto", 1, false, 0 },
-		{ "auto", 5, false, 0 },
+		{ "auto", 0, false, 3 },
+		{ "auto", 1, false, 3 },
+		{ "auto", 5, false, 3 },
 		{ "forced_open", 0, true, 0 },
 	};
 	struct fixture fixture;

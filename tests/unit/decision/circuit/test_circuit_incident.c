@@ -216,8 +216,7 @@ trip_it(struct fixture *w, const char *row)
 	    &(struct metric_bucket){ .key = STR(KEY),
 		.start_s = fixture_now(w) - 1,
 		.sums = { .requests = 5, .errors = 5, .rejected = 5 },
-		.probe_generation = TRIP_GENERATION,
-		.probes_failed = 5 });
+		.processes = { .calling = 1, .tripped = 1 } });
 	fixture_circuit(w);
 	assert_string_equal(state_of(w), "open");
 }

@@ -302,14 +302,53 @@ TEST(surge_waits_for_the_tick_after_a_scale_in)
 /* Trips */
 
 static void
-announce(struct fixture *w, const char *agent)
+report_processes(struct fixture *w, const char *agent, uint64_t calling, uint64_t succeeding,
+    uint64_t tripped)
 {
 	fixture_report(w, agent,
 	    &(struct metric_bucket){ .key = STR(KEY),
 		.start_s = fixture_now(w),
-		.probe_generation = METRIC_TRIP_EVENT_GEN,
-		.probes_failed = 5 });
+		.processes = { calling, succeeding, tripped } });
 	decide_event(w, fixture_circuit);
+}
+
+static void
+announce(struct fixture *w, const char *agent)
+{
+	report_processes(w, agent, 1, 0, 1);
+}
+
+TEST(outage_needs_a_quorum_of_processes_and_no_success)
+{
+	struct fixture w;
+
+	circuit_fixture(&w, NULL, DEFAULT_CIRCUIT(""));
+	window_store_on_event(w.fleet, on_event, NULL);
+	second(&w, 2, 100, 0);
+	report_processes(&w, agents[0], 10, 0, 10); /* Their host may be at fault. */
+	report_processes(&w, agents[1], 10, 1, 9); /* A bad release has reached all but one. */
+	report_processes(&w, agents[0], 10, 0, 3);
+	report_processes(&w, agents[1], 10, 0, 2); /* 5 of 20 are less than 30%. */
+	assert_string_equal(state_of(&w), "closed");
+	report_processes(&w, agents[1], 10, 0, 3);
+	assert_string_equal(state_of(&w), "open");
+	w.tick.tick_ns += NS_PER_S;
+	report_processes(&w, agents[1], 10, 1, 2);
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+TEST(busy_faulty_processes_do_not_open_the_circuit_by_its_error_rate)
+{
+	struct fixture w;
+
+	circuit_fixture(&w, NULL, DEFAULT_CIRCUIT(""));
+	for (int s = 0; s < 40; s++) {
+		report_processes(&w, agents[0], 2, 1, 0);
+		second(&w, 2, 100, 100);
+		assert_string_not_equal(state_of(&w), "open");
+	}
+	fixture_fini(&w);
 }
 
 TEST(circuit_opens_once_every_calling_agent_has_tripped)
@@ -336,12 +375,14 @@ TEST(circuit_opens_once_every_calling_agent_has_tripped)
 		second(&w, cases[i].n_idle, 0, 0);
 		for (int s = 0; s < 5; s++)
 			second(&w, cases[i].n_calling, 100, 0);
+		for (size_t k = 0; k < cases[i].n_calling; k++)
+			report_processes(&w, agents[k], 1, 1, 0);
 		for (size_t k = 0; k < cases[i].n_calling; k++) {
 			assert_string_equal(state_of(&w), "closed");
 			announce(&w, agents[k]);
 		}
 		assert_string_equal(state_of(&w), cases[i].state);
-		/* No event closes it, and the successes before the trip do not either. */
+		/* The successes before the trip do not close it. */
 		w.tick.tick_ns += NS_PER_S;
 		announce(&w, agents[0]);
 		for (int s = 0; s < 3; s++)

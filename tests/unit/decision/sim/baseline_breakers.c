@@ -1,5 +1,5 @@
 /* Models of common client-side circuit breakers and throttles, as baselines for
- * the simulator. Each agent has its own instance, which sees only that agent's
+ * the simulator. Each process has its own instance, which sees only that process's
  * calls, without delay.
  *
  * - gobreaker (sony/gobreaker 2): opens for 5 s when half of at least 20 calls
@@ -8,10 +8,12 @@
  * - envoy: the admission control filter with its defaults.
  * - google: adaptive client-side throttling (SRE book, chapter 21) with K = 2.
  * - vegas: the VegasLimit of Netflix's concurrency-limits with its defaults.
+ * - client: the breaker of Regent's client libraries, without an agent.
  *
  * contrib/bench verifies the first two by replaying recorded calls through the
  * real libraries (tests/bench/go and tests/bench/circuits/java). */
 #include "unit/decision/sim/baselines.h"
+#include "api/client_breaker.h"
 #include "decision/sim/internal.h"
 
 enum {
@@ -45,6 +47,7 @@ struct client {
 	unsigned probes, failed, ended; /* While half-open. */
 	uint32_t generation;
 	int64_t limit, in_flight, samples, min_ms; /* For Vegas. */
+	struct client_breaker breaker; /* For Regent's client. */
 };
 
 struct clients {
@@ -56,7 +59,7 @@ struct clients {
 static void *
 clients_begin(struct sim_ctx *loop)
 {
-	size_t n = (size_t)loop->scenario->agents;
+	size_t n = (size_t)(loop->scenario->agents * loop->scenario->processes);
 	struct clients *c = mem_zalloc(sizeof(*c) + n * sizeof(c->items[0]));
 
 	c->loop = loop;
@@ -131,7 +134,7 @@ static bool
 gobreaker_admits(void *rule, struct call *call)
 {
 	struct clients *c = rule;
-	struct client *client = &c->items[call->agent];
+	struct client *client = &c->items[call->process];
 
 	if (gobreaker_age(c, client) < 0)
 		client_enter(c, client, HALF_OPEN);
@@ -148,7 +151,7 @@ static void
 gobreaker_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
-	struct client *client = &c->items[call->agent];
+	struct client *client = &c->items[call->process];
 
 	if (gobreaker_age(c, client) < 0)
 		client_enter(c, client, HALF_OPEN);
@@ -173,7 +176,7 @@ static bool
 resilience4j_admits(void *rule, struct call *call)
 {
 	struct clients *c = rule;
-	struct client *client = &c->items[call->agent];
+	struct client *client = &c->items[call->process];
 
 	if (client->state == OPEN && c->loop->now_ms > client->until_ms)
 		client_enter(c, client, HALF_OPEN);
@@ -191,7 +194,7 @@ static void
 resilience4j_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
-	struct client *client = &c->items[call->agent];
+	struct client *client = &c->items[call->process];
 	int64_t at_s = c->loop->now_ms / 1000;
 
 	if (client->state == CLOSED) {
@@ -216,7 +219,7 @@ static bool
 envoy_admits(void *rule, struct call *call)
 {
 	struct clients *c = rule;
-	struct window *w = &c->items[call->agent].window;
+	struct window *w = &c->items[call->process].window;
 	double share;
 
 	window_advance(w, c->loop->now_ms / 1000, ENVOY_S);
@@ -228,7 +231,7 @@ static void
 envoy_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
-	struct window *w = &c->items[call->agent].window;
+	struct window *w = &c->items[call->process].window;
 	int64_t at_s = c->loop->now_ms / 1000;
 
 	window_advance(w, at_s, ENVOY_S);
@@ -244,7 +247,7 @@ static bool
 google_admits(void *rule, struct call *call)
 {
 	struct clients *c = rule;
-	struct window *w = &c->items[call->agent].window;
+	struct window *w = &c->items[call->process].window;
 	int64_t at_s = c->loop->now_ms / 1000;
 	double share;
 
@@ -258,7 +261,7 @@ static void
 google_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
-	struct window *w = &c->items[call->agent].window;
+	struct window *w = &c->items[call->process].window;
 	int64_t at_s = c->loop->now_ms / 1000;
 
 	window_advance(w, at_s, GOOGLE_S);
@@ -273,7 +276,7 @@ static const struct sim_breaker rule_google = { "google", clients_begin, mem_fre
 static bool
 vegas_admits(void *rule, struct call *call)
 {
-	struct client *client = &((struct clients *)rule)->items[call->agent];
+	struct client *client = &((struct clients *)rule)->items[call->process];
 
 	if (client->limit == 0)
 		client->limit = VEGAS_INITIAL;
@@ -288,7 +291,7 @@ static void
 vegas_ended(void *rule, const struct call *call, bool ok)
 {
 	struct clients *c = rule;
-	struct client *v = &c->items[call->agent];
+	struct client *v = &c->items[call->process];
 	int64_t ms = c->loop->now_ms - call->admitted_ms, queue;
 	int64_t step = v->limit < 100 ? 1 : v->limit < 1000 ? 2 : 3; /* log10 */
 	bool dropped = !ok && (double)(ms + SIM_SLOT_MS) > c->loop->scenario->timeout_s * 1000;
@@ -315,11 +318,38 @@ vegas_ended(void *rule, const struct call *call, bool ok)
 static const struct sim_breaker rule_vegas = { "vegas", clients_begin, mem_free, vegas_admits, NULL,
 	vegas_ended, NULL, NULL };
 
+static bool
+client_admits(void *rule, struct call *call)
+{
+	struct clients *c = rule;
+	struct client_breaker *breaker = &c->items[call->process].breaker;
+
+	if (!client_breaker_allows(breaker, c->loop->now_ms))
+		return false;
+	client_breaker_begin_probe(breaker, &client_breaker_defaults, c->loop->now_ms);
+	return true;
+}
+
+static void
+client_ended(void *rule, const struct call *call, bool ok)
+{
+	struct clients *c = rule;
+	struct client_breaker *breaker = &c->items[call->process].breaker;
+
+	if (ok)
+		client_breaker_success(breaker);
+	else
+		client_breaker_failure(breaker, &client_breaker_defaults, c->loop->now_ms, 0);
+}
+
+static const struct sim_breaker rule_client = { "client", clients_begin, mem_free, client_admits,
+	NULL, client_ended, NULL, NULL };
+
 const struct sim_breaker *
 sim_breaker_find(const char *name)
 {
 	static const struct sim_breaker *const rules[] = { &rule_regent, &rule_gobreaker,
-		&rule_resilience4j, &rule_envoy, &rule_google, &rule_vegas };
+		&rule_resilience4j, &rule_envoy, &rule_google, &rule_vegas, &rule_client };
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
 		if (strcmp(rules[i]->name, name) == 0)

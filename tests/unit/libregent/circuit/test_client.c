@@ -61,12 +61,16 @@ static bool
 apply_vector(struct client_breaker *breaker, const char *op, int64_t now_ms,
     uint32_t retry_after_ms)
 {
-	if (strcmp(op, "admit") == 0)
-		return client_breaker_admit(breaker, now_ms);
+	if (strcmp(op, "admit") == 0) {
+		if (!client_breaker_allows(breaker, now_ms))
+			return false;
+		client_breaker_begin_probe(breaker, &client_breaker_defaults, now_ms);
+		return true;
+	}
 	if (strcmp(op, "success") == 0)
 		client_breaker_success(breaker);
 	else if (strcmp(op, "failure") == 0)
-		client_breaker_failure(breaker, now_ms, retry_after_ms);
+		client_breaker_failure(breaker, &client_breaker_defaults, now_ms, retry_after_ms);
 	else
 		*breaker = (struct client_breaker){ .mode = strcmp(op, "force_open") == 0 ?
 			    REGENT_CIRCUIT_FORCED_OPEN :

@@ -1,5 +1,6 @@
 /* The breaker that each client library runs in its own process, and the choice of an
- * instance. regent-client-protocol(7) specifies both. Not thread-safe. */
+ * instance. regent-client-protocol(7) specifies both. The agent runs the same breaker for
+ * callers that have none. Not thread-safe. */
 #pragma once
 
 #include "base/base.h"
@@ -7,10 +8,16 @@
 
 enum { CLIENT_INSTANCES_MAX = 256 }; /* The most recently used ones are remembered. */
 
+struct client_breaker_settings {
+	uint32_t failures; /* The shortest run of failures that opens it; 0 = it never opens. */
+	uint32_t wait_ms, max_wait_ms; /* The wait for a probe doubles from one to the other. */
+};
+extern const struct client_breaker_settings client_breaker_defaults;
+
 struct client_breaker { /* All zeros is a closed breaker. */
 	bool is_open, is_probing; /* Half-open if both are set. */
 	enum regent_circuit_mode mode;
-	uint32_t run; /* Consecutive failures. */
+	uint64_t run; /* Consecutive failures. */
 	uint32_t noise; /* Hundredths of a call by which earlier failures raise the threshold. */
 	int64_t wait_ms, until_ms;
 };
@@ -19,14 +26,26 @@ struct client_breaker { /* All zeros is a closed breaker. */
 enum regent_circuit_state client_breaker_state(const struct client_breaker *breaker);
 
 /* Returns true if a call may be made. If the breaker is not closed, that call is a probe. */
-bool client_breaker_admit(struct client_breaker *breaker, int64_t now_ms);
+bool client_breaker_allows(const struct client_breaker *breaker, int64_t now_ms);
+
+/* Starts the wait for the next probe, unless the breaker is closed. */
+void client_breaker_begin_probe(struct client_breaker *breaker,
+    const struct client_breaker_settings *settings, int64_t now_ms);
+
+/* Returns true if the process has no evidence of its own for an outage that others have
+ * reported: its last call did not fail, and too few are `in_flight` to suggest a hang. */
+bool client_breaker_doubts_outage(const struct client_breaker *breaker, uint64_t in_flight);
+
+/* Opens a closed breaker. */
+void client_breaker_open(struct client_breaker *breaker,
+    const struct client_breaker_settings *settings, int64_t now_ms);
 
 /* Records a successful attempt. */
 void client_breaker_success(struct client_breaker *breaker);
 
 /* Records a failed attempt. `retry_after_ms` is 0 if the service asked for no pause. */
-void client_breaker_failure(struct client_breaker *breaker, int64_t now_ms,
-    uint32_t retry_after_ms);
+void client_breaker_failure(struct client_breaker *breaker,
+    const struct client_breaker_settings *settings, int64_t now_ms, uint32_t retry_after_ms);
 
 struct client_instances { /* All zeros is an empty set. */
 	size_t n, next; /* `next` is the position of the rotation in the caller's list. */

@@ -1,6 +1,6 @@
 /* A consecutive-failure breaker whose threshold rises with earlier failures, and round
  * robin with ejection. The constants are those of regent-client-protocol(7). */
-#include "libregent/circuit/client_breaker.h"
+#include "api/client_breaker.h"
 
 enum {
 	RUN_MIN = 5,
@@ -14,6 +14,9 @@ enum {
 	ISOLATED_RUN = 3, /* Two dead instances then add four failures, which open nothing. */
 };
 
+const struct client_breaker_settings client_breaker_defaults = { RUN_MIN, WAIT_MIN_MS,
+	WAIT_MAX_MS };
+
 enum regent_circuit_state
 client_breaker_state(const struct client_breaker *b)
 {
@@ -25,38 +28,58 @@ client_breaker_state(const struct client_breaker *b)
 }
 
 bool
-client_breaker_admit(struct client_breaker *b, int64_t now_ms)
+client_breaker_allows(const struct client_breaker *b, int64_t now_ms)
+{
+	return b->is_open ? now_ms >= b->until_ms : b->mode != REGENT_CIRCUIT_FORCED_OPEN;
+}
+
+void
+client_breaker_begin_probe(struct client_breaker *b, const struct client_breaker_settings *settings,
+    int64_t now_ms)
 {
 	if (!b->is_open)
-		return b->mode != REGENT_CIRCUIT_FORCED_OPEN;
-	if (now_ms < b->until_ms)
-		return false;
+		return;
 	b->is_probing = true;
-	b->wait_ms = MIN(2 * b->wait_ms, (int64_t)WAIT_MAX_MS);
+	b->wait_ms = MIN(2 * b->wait_ms, (int64_t)settings->max_wait_ms);
 	b->until_ms = now_ms + b->wait_ms;
-	return true;
+}
+
+bool
+client_breaker_doubts_outage(const struct client_breaker *b, uint64_t in_flight)
+{
+	return b->run == 0 && in_flight < RUN_MIN;
+}
+
+void
+client_breaker_open(struct client_breaker *b, const struct client_breaker_settings *settings,
+    int64_t now_ms)
+{
+	b->is_open = true;
+	b->wait_ms = settings->wait_ms;
+	b->until_ms = now_ms + b->wait_ms;
 }
 
 void
 client_breaker_success(struct client_breaker *b)
 {
-	uint32_t noise = b->noise * (NOISE_DECAY - 1) / NOISE_DECAY + NOISE_PER_CALL * b->run;
+	uint64_t noise = b->noise * (NOISE_DECAY - 1) / NOISE_DECAY + NOISE_PER_CALL * b->run;
 
-	*b = (struct client_breaker){ .mode = b->mode, .noise = MIN(noise, (uint32_t)NOISE_MAX) };
+	*b = (struct client_breaker){ .mode = b->mode,
+		.noise = (uint32_t)MIN(noise, (uint64_t)NOISE_MAX) };
 }
 
 void
-client_breaker_failure(struct client_breaker *b, int64_t now_ms, uint32_t retry_after_ms)
+client_breaker_failure(struct client_breaker *b, const struct client_breaker_settings *settings,
+    int64_t now_ms, uint32_t retry_after_ms)
 {
-	if (b->mode != REGENT_CIRCUIT_AUTO)
+	if (b->mode != REGENT_CIRCUIT_AUTO || settings->failures == 0)
 		return;
 	if (!b->is_open) {
-		if (++b->run < RUN_MIN + (b->noise + NOISE_PER_CALL - 1) / NOISE_PER_CALL)
+		if (++b->run <
+		    settings->failures + (b->noise + NOISE_PER_CALL - 1) / NOISE_PER_CALL)
 			return;
-		b->wait_ms = WAIT_MIN_MS;
-		b->until_ms = now_ms + WAIT_MIN_MS;
+		client_breaker_open(b, settings, now_ms);
 	}
-	b->is_open = true;
 	b->is_probing = false;
 	b->until_ms = MAX(b->until_ms, now_ms + MIN(retry_after_ms, (uint32_t)PAUSE_MAX_MS));
 }
@@ -116,10 +139,10 @@ client_instance_choose(struct client_instances *instances, const char *const *na
 			struct client_breaker *b = client_instance_breaker(instances,
 			    names[(first + skipped) % n]);
 
-			if (!b->is_open ||
-			    (now_ms >= b->until_ms + EJECTION_MS &&
-				client_breaker_admit(b, now_ms)))
+			if (!b->is_open || now_ms >= b->until_ms + EJECTION_MS) {
+				client_breaker_begin_probe(b, &client_breaker_defaults, now_ms);
 				break;
+			}
 		}
 	}
 	instances->next = first + skipped + 1;
