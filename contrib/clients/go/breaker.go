@@ -7,15 +7,22 @@ import (
 
 // The constants of the local breaker, from the manual's client protocol.
 const (
-	minRun    = 5
 	noiseUnit = 100
 	maxNoise  = 14500
-	firstWait = 250 * time.Millisecond
-	maxWait   = 5 * time.Second
 )
+
+// A tuning is the field "breaker" of a snapshot.
+type tuning struct {
+	Failures int          // The shortest run that opens the breaker. 0 turns it off.
+	Wait     Milliseconds `json:"wait_ms"`
+	MaxWait  Milliseconds `json:"max_wait_ms"`
+}
+
+var defaultTuning = tuning{Failures: 5, Wait: 250, MaxWait: 5000}
 
 // A breaker opens on a run of failures that is improbable after the failures before it.
 type breaker struct {
+	tuning
 	tripped     State // Empty while it is closed.
 	run, noise  int
 	wait, until time.Duration
@@ -23,6 +30,9 @@ type breaker struct {
 }
 
 func (b *breaker) closed() bool { return b.tripped == "" }
+
+// rejects says whether admit would fail. It does not use up the probe.
+func (b *breaker) rejects(clock func() time.Duration) bool { return !b.closed() && clock() < b.until }
 
 func (b *breaker) admit(clock func() time.Duration) bool {
 	if b.closed() {
@@ -32,7 +42,7 @@ func (b *breaker) admit(clock func() time.Duration) bool {
 	if now < b.until {
 		return false
 	}
-	b.tripped, b.wait = HalfOpen, least(2*b.wait, maxWait)
+	b.tripped, b.wait = HalfOpen, least(2*b.wait, b.MaxWait.Duration())
 	b.until = now + b.wait
 	return true
 }
@@ -44,10 +54,10 @@ func (b *breaker) success() {
 
 func (b *breaker) failure(now, retryAfter time.Duration) {
 	if b.closed() {
-		if b.run++; b.run < minRun+(b.noise+noiseUnit-1)/noiseUnit {
+		if b.run++; b.run < b.Failures+(b.noise+noiseUnit-1)/noiseUnit {
 			return
 		}
-		b.wait, b.until = firstWait, now+firstWait
+		b.wait, b.until = b.Wait.Duration(), now+b.Wait.Duration()
 	}
 	b.tripped = Open
 	if until := now + least(retryAfter, maxRetryAfter); until > b.until {

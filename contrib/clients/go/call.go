@@ -56,7 +56,7 @@ func CallWithFallback[T any](ctx context.Context, c *Circuit, fn func(context.Co
 // Allow admits an operation of unbounded length, such as a stream. No settings apply, and the
 // operation does not count as hanging. The caller must call report; only the first call counts.
 func (c *Circuit) Allow(ctx context.Context) (report func(err error, latency time.Duration), err error) {
-	a := &attempt{circuit: c, parent: ctx}
+	a := &attempt{circuit: c, parent: ctx, start: monotonic()}
 	if _, err := a.enter(false); err != nil {
 		return nil, err
 	}
@@ -153,10 +153,10 @@ func (a *attempt) enter(limited bool) (settings Settings, err error) {
 	if a.http && len(c.list) == 0 {
 		err = c.admitHost(a.instance)
 	}
-	if err == nil {
-		a.permit, err = c.admit(ctx)
-	}
-	if err == nil {
+	for again := err == nil; again; again = err == errOvertaken {
+		if a.permit, err = c.admit(ctx); err != nil {
+			break
+		}
 		s, limit := c.status.Load(), int64(0)
 		if settings = c.effective(s.Settings); limited {
 			if limit = settings.MaxConcurrency; s.Limit > 0 && (limit == 0 || s.Limit < limit) {
@@ -203,8 +203,20 @@ func (a *attempt) try(fn func(*attempt) verdict) (v verdict) {
 
 func (a *attempt) reportStart() {
 	if p := a.permit; a.outer == nil && !p.fromAgent && p.subject.watched {
-		p.subject.reports.addStarted(p.generation)
+		p.subject.reports.addStarted(p.generation, a.allowed())
 	}
+}
+
+// allowed returns the time from the attempt's start to its earliest deadline, or 0 without one.
+func (a *attempt) allowed() time.Duration {
+	deadline := a.deadline
+	if own, ok := a.parent.Deadline(); ok && (deadline == 0 || own.Sub(epoch) < deadline) {
+		deadline = own.Sub(epoch)
+	}
+	if deadline <= a.start {
+		return 0
+	}
+	return deadline - a.start
 }
 
 // finish counts and reports the attempt.

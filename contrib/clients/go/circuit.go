@@ -15,6 +15,7 @@ const (
 	noGeneration = -1
 	checkTimeout = time.Second
 	maxChanges   = 1024 // That wait for a slow listener.
+	maxTrials    = 5    // The calls in flight with which a process tests an outage that only others have seen.
 )
 
 // State is the state of a circuit.
@@ -82,6 +83,8 @@ type status struct {
 	Reason             string
 	Settings           Settings
 	Limit              int64
+	Breaker            tuning
+	Outage             bool // The circuit is open only because other processes have tripped.
 	Passive, Instances bool
 	known              bool // It is a snapshot.
 }
@@ -89,14 +92,16 @@ type status struct {
 // UnmarshalJSON keeps an entry without admit from rejecting every call.
 func (s *status) UnmarshalJSON(text []byte) error {
 	type fields status
-	s.Admit = admitAll
+	s.Admit, s.Breaker = admitAll, defaultTuning
 	return json.Unmarshal(text, (*fields)(s))
 }
 
 // lapsed returns what remains of s without a snapshot.
 func (s *status) lapsed() *status {
-	return &status{Generation: noGeneration, Admit: admitAll, Settings: s.Settings, Passive: s.Passive}
+	return &status{Generation: noGeneration, Admit: admitAll, Settings: s.Settings, Passive: s.Passive, Breaker: s.Breaker}
 }
+
+var noSnapshot = (&status{Breaker: defaultTuning}).lapsed()
 
 // circuitState is shared by the Circuits with one name.
 type circuitState struct {
@@ -128,7 +133,7 @@ type circuitState struct {
 
 func newCircuit(client *Client, name string, watched bool) *Circuit {
 	c := &circuitState{client: client, name: name, watched: watched, state: Closed, ready: make(chan struct{})}
-	c.status.Store(new(status).lapsed())
+	c.store(noSnapshot)
 	if !watched {
 		c.update(nil)
 	}
@@ -138,7 +143,7 @@ func newCircuit(client *Client, name string, watched bool) *Circuit {
 // update stores a line of the watch. Nil means that the circuit does not exist.
 func (c *circuitState) update(s *status) {
 	if s == nil {
-		s = new(status).lapsed()
+		s = noSnapshot
 	} else {
 		s.known = true
 	}
@@ -149,8 +154,8 @@ func (c *circuitState) update(s *status) {
 func (c *circuitState) store(s *status) {
 	c.mu.Lock()
 	defer c.unlock()
-	if old := c.status.Swap(s); old.known != s.known || s.Passive || s.Admit < admitAll {
-		c.breaker = breaker{}
+	if c.status.Store(s); s.Passive || s.Breaker != c.breaker.tuning {
+		c.breaker = breaker{tuning: s.Breaker}
 	}
 }
 
@@ -209,7 +214,7 @@ func (c *Circuit) Force(state State) {
 	}
 	c.mu.Lock()
 	defer c.unlock()
-	c.forced, c.breaker = state, breaker{}
+	c.forced, c.breaker = state, breaker{tuning: c.breaker.tuning}
 }
 
 // Metrics describe a circuit in this process.
@@ -259,8 +264,8 @@ func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 		key, _ := a.parent.Value(callerKey).(string)
 		ignored = ignored || key != ""
 	}
-	feed := func(b *breaker, failed bool) {
-		if failed {
+	feed := func(b *breaker) {
+		if v.outcome.failed() {
 			b.failure(c.client.clock(), v.retryAfter)
 		} else {
 			b.success()
@@ -270,14 +275,15 @@ func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	defer c.unlock()
 	if !ignored && a.instance != "" && (a.outer == nil || a.outer.instance != a.instance) {
 		b := c.instance(a.instance)
-		feed(b, v.outcome.failed())
+		feed(b)
 		ignored, hidden = c.isolated(a, b)
 	}
 	if a.outer != nil {
 		return false
 	}
-	if s := c.status.Load(); !ignored && c.forced == "" && !s.Passive && s.Admit >= admitAll {
-		feed(&c.breaker, v.outcome.failed() && (!s.known || v.retryAfter > 0))
+	if s := c.status.Load(); !ignored && c.forced == "" && !s.Passive && s.Breaker.Failures > 0 {
+		a.permit.urgent = a.permit.urgent || !c.breaker.closed()
+		feed(&c.breaker)
 	}
 	switch v.outcome {
 	case Success:
@@ -298,30 +304,51 @@ type permit struct {
 	subject    *circuitState // Under whose name it is reported.
 	generation int64
 	fromAgent  bool // The agent has counted the attempt, and waits for its outcome.
+	exception  bool // The policy lets it pass the local breaker.
+	trial      bool // It passes an outage that only other processes have seen.
+	urgent     bool // Its outcome can close the local breaker.
 }
 
 func (p permit) report(outcome Outcome, duration time.Duration, retry bool) {
 	if p.subject.watched {
 		p.subject.reports.addOutcome(p.generation, outcome, duration, retry)
-		if p.fromAgent || outcome.failed() {
+		if p.fromAgent || p.trial || p.urgent || outcome.failed() {
 			p.subject.client.urgent.notify()
 		}
 	}
 }
 
+// tripped says whether failures have opened the local breaker.
+func (c *circuitState) tripped() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.breaker.closed()
+}
+
+// admit decides about a call, apart from the concurrency limit. See also acquire.
 func (c *circuitState) admit(ctx context.Context) (permit, error) {
 	var denial *status
 	c.mu.Lock()
-	s, forced := c.status.Load(), c.forced
-	if forced == Open {
-		denial = &status{Reason: "forced open by the program"}
-	} else if !c.breaker.admit(c.client.clock) {
-		denial = &status{Reason: "recent calls of this process failed",
-			RetryAfter: Milliseconds(c.breaker.until-c.client.clock()) / 1e6}
-	}
-	c.unlock()
+	s, forced, b := c.status.Load(), c.forced, c.breaker
+	c.mu.Unlock()
 	p := permit{subject: c, generation: s.Generation}
-	if denial == nil && forced == "" {
+	switch {
+	case forced == Open:
+		denial = &status{Reason: "forced open by the program"}
+	case forced == Closed:
+	case b.rejects(c.client.clock):
+		denial = &status{Reason: "recent calls of this process failed",
+			RetryAfter: Milliseconds(b.until-c.client.clock()) / 1e6}
+		if metadata, key := describe(ctx); len(metadata) > 0 && s.known {
+			if answer := c.requestCheck(ctx, metadata, key, true); answer != nil {
+				if p.generation, p.fromAgent = answer.Generation, true; answer.Allow {
+					p.exception, denial = true, nil
+				}
+			}
+		}
+	case s.Outage && s.Admit < admitAll && b.run == 0 && c.inFlight.Load() < maxTrials:
+		p.generation, p.trial = noGeneration, true
+	default:
 		p, denial = c.decide(ctx, s)
 	}
 	if denial == nil {
@@ -352,45 +379,64 @@ func (c *circuitState) decide(ctx context.Context, s *status) (permit, *status) 
 	return p, s
 }
 
-// acquire counts an admitted call as in flight, unless that exceeds a limit above 0.
+// errOvertaken means that concurrent calls have taken what admit saw, so that it must decide again.
+var errOvertaken = errors.New("another call was admitted first")
+
+// acquire counts an admitted call as in flight, unless that exceeds a limit above 0. Only such a
+// call uses up the local breaker's probe.
 func (c *circuitState) acquire(p permit, limit int64) error {
-	for n := c.inFlight.Load(); limit <= 0 || n < limit; n = c.inFlight.Load() {
-		if c.inFlight.CompareAndSwap(n, n+1) {
-			return nil
-		}
+	c.mu.Lock()
+	defer c.unlock()
+	n := c.inFlight.Load()
+	fits := limit <= 0 || n < limit
+	if fits && (!p.trial || n < maxTrials) && (p.exception || c.breaker.admit(c.client.clock)) {
+		c.inFlight.Add(1)
+		return nil
 	}
 	if p.fromAgent {
 		p.report(Neutral, 0, false) // This frees a probe permit.
+	}
+	if fits {
+		return errOvertaken
 	}
 	c.reports.addRejected()
 	return &RejectedError{Circuit: c.name, Reason: fmt.Sprintf("the limit is %d", limit), Err: ErrConcurrencyLimit}
 }
 
+// describe returns the values of WithMetadata and WithKey.
+func describe(ctx context.Context) (metadata map[string]any, key string) {
+	metadata, _ = ctx.Value(metadataKey).(map[string]any)
+	key, _ = ctx.Value(callerKey).(string)
+	return metadata, key
+}
+
 // check returns the agent's decision on a call, or nil if the client has to decide.
 func (c *circuitState) check(ctx context.Context, s *status) *status {
-	metadata, _ := ctx.Value(metadataKey).(map[string]any)
-	key, _ := ctx.Value(callerKey).(string)
+	metadata, key := describe(ctx)
 	if len(metadata) > 0 || key != "" && s.Admit > 0 {
-		return c.requestCheck(ctx, metadata, key)
+		return c.requestCheck(ctx, metadata, key, false)
 	}
 	if !s.Probe || c.probeDenied.Load() == s || c.probing.Swap(true) {
 		return nil
 	}
 	defer c.probing.Store(false)
-	answer := c.requestCheck(ctx, nil, key)
+	answer := c.requestCheck(ctx, nil, key, false)
 	if answer == nil || !answer.Allow {
 		c.probeDenied.Store(s)
 	}
 	return answer
 }
 
-func (c *circuitState) requestCheck(ctx context.Context, metadata map[string]any, key string) *status {
+func (c *circuitState) requestCheck(ctx context.Context, metadata map[string]any, key string, tripped bool) *status {
 	path := "/v1/circuits/" + escape(c.name)
 	var body any
 	if len(metadata) > 0 {
 		fields := map[string]any{"request": map[string]any{"metadata": metadata}}
 		if key != "" {
 			fields["key"] = key
+		}
+		if tripped {
+			fields["tripped"] = true
 		}
 		path, body = path+"/check", fields
 	} else if key != "" {

@@ -50,7 +50,7 @@ func start(t *testing.T, status, reports string) *Circuit {
 }
 
 func TestConcurrentCallsAreAllReported(t *testing.T) {
-	c := start(t, agenttest.WithRetries("5xx"), "failed:800 ok:800 started:1600")
+	c := start(t, `{"state":"closed","breaker":{"failures":0}}`, "failed:800 ok:800 started:1600")
 	var callers sync.WaitGroup
 	for i := 0; i < 8; i++ {
 		callers.Add(1)
@@ -109,7 +109,7 @@ func TestLocalBreakerVectors(t *testing.T) {
 		for ; times > 0; times-- {
 			switch a := (&attempt{circuit: c}); operation {
 			case "admit":
-				if _, err := c.admit(background); err == nil {
+				if p, err := c.admit(background); err == nil && c.acquire(p, 0) == nil {
 					want--
 				}
 			case "success":
@@ -212,10 +212,10 @@ func TestFullBufferCountsDrops(t *testing.T) {
 	c := start(t, agenttest.Closed, "").client
 	var b buffer
 	for i := int64(0); i < maxGroups+3; i++ {
-		b.addStarted(i)
+		b.addStarted(i, 0)
 	}
 	b.recent[kindStarted].count = maxCount + 1
-	equal(t, len(c.drain(nil, &b, item{})), maxGroups+1)
+	equal(t, len(c.drain(nil, &b, func() item { return item{} })), maxGroups+1)
 	equal(t, c.Dropped(), 3)
 }
 

@@ -18,6 +18,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -59,6 +60,7 @@ type Config struct {
 // A Client is a connection to an agent. It is safe for concurrent use. Most programs need only
 // the package's functions, which use the Default client.
 type Client struct {
+	source     string // A random ID, by which the agent tells processes apart.
 	config     Config
 	transport  *http.Transport
 	ctx        context.Context // Ends at Close.
@@ -104,6 +106,7 @@ func New(config Config) *Client {
 		}
 	}
 	c := &Client{
+		source: strconv.FormatUint(random(), 16),
 		config: config,
 		// Unlike http.DefaultTransport, this ignores proxy variables. It closes idle connections
 		// before the agent does, because a report that loses that race is not sent again.

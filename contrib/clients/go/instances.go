@@ -23,7 +23,7 @@ func Instance(ctx context.Context) string {
 
 // instance returns the breaker of an instance. The caller holds c.mu.
 func (c *circuitState) instance(name string) *breaker {
-	return c.instances.use(name, maxInstances, func() *breaker { return new(breaker) })
+	return c.instances.use(name, maxInstances, func() *breaker { return &breaker{tuning: defaultTuning} })
 }
 
 // avoids says whether b is ejected, and the ejection applies among the names in list, or else

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
 )
@@ -54,12 +53,11 @@ type target struct {
 }
 
 func (c *Client) signalLoop() {
-	source := strconv.FormatUint(random(), 16)
 	for sleep(c.ctx, signalInterval) {
 		c.forgetIdle(monotonic())
 		for _, t := range snapshot(c, c.targets) {
 			average := t.inFlight.takeAverage(monotonic())
-			body := map[string]any{"target": t.name, "source": source, "in_flight": average}
+			body := map[string]any{"target": t.name, "source": c.source, "in_flight": average}
 			err := c.request(c.ctx, reportTimeout, "/v1/signals", body, nil)
 			if err != nil && c.ctx.Err() == nil {
 				c.warn("cannot report in-flight requests: target=%q error=%v", t.name, err)

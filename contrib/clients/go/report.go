@@ -45,7 +45,8 @@ type group struct {
 type tally struct {
 	group
 	count   int64
-	totalMS float64
+	timed   int64   // Those with a time above 0.
+	totalMS float64 // Of the durations, or of the timeouts of started attempts.
 }
 
 // A buffer aggregates the reports of one circuit or target.
@@ -56,8 +57,8 @@ type buffer struct {
 	dropped int64
 }
 
-func (b *buffer) addStarted(generation int64) {
-	b.add(group{generation: generation, kind: kindStarted}, 0)
+func (b *buffer) addStarted(generation int64, timeout time.Duration) {
+	b.add(group{generation: generation, kind: kindStarted}, float64(least(timeout, maxDuration))/1e6)
 }
 
 func (b *buffer) addRejected() { b.add(group{generation: noGeneration, kind: kindRejected}, 0) }
@@ -101,7 +102,10 @@ func (b *buffer) add(g group, ms float64) {
 		b.recent[g.kind] = t
 	}
 	t.count++
-	t.totalMS += ms
+	if ms > 0 {
+		t.timed++
+		t.totalMS += ms
+	}
 }
 
 // An item is an element of POST /v1/outcomes.
@@ -113,6 +117,8 @@ type item struct {
 	Generation *int64   `json:"generation,omitempty"`
 	OK         *bool    `json:"ok,omitempty"`
 	DurationMS *float64 `json:"duration_ms,omitempty"`
+	TimeoutMS  float64  `json:"timeout_ms,omitempty"`
+	Tripped    bool     `json:"tripped,omitempty"`
 	Started    bool     `json:"started,omitempty"`
 	Neutral    bool     `json:"neutral,omitempty"`
 	Overload   bool     `json:"overload,omitempty"`
@@ -120,11 +126,15 @@ type item struct {
 	Retry      bool     `json:"retry,omitempty"`
 }
 
-// fill completes an item that has only its circuit or target.
+// fill completes an item that has only its circuit or target, and whether that has tripped.
 func (t *tally) fill(it item) item {
 	it.kind, it.Count, it.Retry = t.kind, t.count, t.retry
 	it.Started, it.Rejected = t.kind == kindStarted, t.kind == kindRejected
 	it.Neutral, it.Overload = t.kind == kindNeutral, t.kind == kindOverload
+	it.Tripped = it.Tripped && t.kind >= kindFailure
+	if it.Started && t.timed > 0 {
+		it.TimeoutMS = t.totalMS / float64(t.timed)
+	}
 	if t.generation != noGeneration {
 		it.Generation = &t.generation
 	}
@@ -139,7 +149,7 @@ func (t *tally) fill(it item) item {
 }
 
 // drain empties a buffer and appends its reports to items.
-func (c *Client) drain(items []item, b *buffer, subject item) []item {
+func (c *Client) drain(items []item, b *buffer, describe func() item) []item {
 	b.mu.Lock()
 	tallies, dropped := b.tallies, b.dropped
 	b.tallies, b.recent, b.dropped = nil, [kinds]*tally{}, 0
@@ -147,6 +157,7 @@ func (c *Client) drain(items []item, b *buffer, subject item) []item {
 	if dropped > 0 {
 		c.warn("outcome buffer is full: dropped_total=%d", c.dropped.Add(dropped))
 	}
+	subject := describe() // Only now, so that the failure that trips a breaker says so.
 	for _, t := range tallies {
 		it := t.fill(subject)
 		for ; it.Count > maxCount; it.Count -= maxCount {
@@ -182,10 +193,12 @@ func (c *Client) reportLoop() {
 func (c *Client) flush() bool {
 	var items []item
 	for _, circuit := range snapshot(c, c.circuits) {
-		items = c.drain(items, &circuit.reports, item{Circuit: circuit.name})
+		items = c.drain(items, &circuit.reports, func() item {
+			return item{Circuit: circuit.name, Tripped: circuit.tripped()}
+		})
 	}
 	for _, target := range snapshot(c, c.targets) {
-		items = c.drain(items, &target.reports, item{Target: target.name})
+		items = c.drain(items, &target.reports, func() item { return item{Target: target.name} })
 	}
 	sort.Slice(items, func(i, j int) bool { return items[i].kind < items[j].kind })
 	for i := 0; i < len(items); i += maxItems {
@@ -193,7 +206,7 @@ func (c *Client) flush() bool {
 		if len(batch) > maxItems {
 			batch = batch[:maxItems]
 		}
-		body := map[string]any{"outcomes": batch}
+		body := map[string]any{"source": c.source, "outcomes": batch}
 		var result struct {
 			Dropped int64
 			Why     string // Absent if only names are unknown, which is logged elsewhere.

@@ -47,6 +47,7 @@ class Check(NamedTuple):
     metadata: Mapping[str, object] | None = None
     key: str = ""
     probe: bool = False
+    tripped: bool = False  # Only a policy's exception lets the call pass the local breaker.
 
 
 request = ContextVar("regent.request", default=Check())
@@ -95,7 +96,7 @@ class Admission:
 
     def reset(self) -> None:
         """Creates the state that a forked child must not inherit."""
-        self.counters = Counters("circuit", self.name, self.sweep)
+        self.counters = Counters("circuit", self.name, self.sweep, self.breaker.is_tripped)
         self.lock = self.counters.lock
         self.totals = dict.fromkeys(Metrics._fields[3:], 0)
         self.budget = RetryBudget()
@@ -122,9 +123,10 @@ class Admission:
     def _replace(self, snapshot: Snapshot) -> None:
         with self.lock:
             if not self.breaker.forced and (
-                snapshot.live != self.snapshot.live or snapshot.passive or not snapshot.admits_all
+                snapshot.passive or snapshot.tuning != self.breaker.tuning
             ):
                 self.breaker.force(None)
+            self.breaker.tuning = snapshot.tuning
             self.snapshot, self.waiting = snapshot, False
             self.refresh_state()
         self.notify()
@@ -210,11 +212,14 @@ class Admission:
 
     def ask(self, check: Check) -> dict[str, Any] | None:
         """Returns the agent's decision, or None if there is none. It blocks: do not lock."""
-        path, body = f"/v1/circuits/{quote(self.name, safe='')}", None
+        path = f"/v1/circuits/{quote(self.name, safe='')}"
+        body: dict[str, object] | None = None
         try:
             if check.metadata:
                 path += "/check"
                 body = {"request": {"metadata": dict(check.metadata)}, "key": check.key}
+                if check.tripped:
+                    body["tripped"] = True
             elif check.key:
                 path += f"?key={quote(check.key, safe='')}"
             decision: dict[str, Any] = self.client._agent.request(path, body, CHECK_TIMEOUT_S)

@@ -1,21 +1,27 @@
 """The local breaker of the client protocol. Times are milliseconds."""
-from typing import Literal
+from typing import Literal, NamedTuple
 
 State = Literal["closed", "open", "half_open"]
 
-RUN_MIN = 5
 NOISE_MAX = 14500  # In hundredths of a failure, so that 150 failures always open the breaker.
-WAIT_MIN_MS = 250
-WAIT_MAX_MS = 5000
 RETRY_AFTER_MAX_MS = 10000
+
+
+class Tuning(NamedTuple):
+    """The field `breaker` of a snapshot."""
+
+    failures: int = 5  # The shortest run that opens the breaker. 0 turns it off.
+    wait_ms: int = 250
+    max_wait_ms: int = 5000
 
 
 class LocalBreaker:
     """Opens on a run of failures that is improbable after the earlier ones. Not thread-safe."""
 
-    __slots__ = ("state", "forced", "until", "run", "_noise", "_wait")
+    __slots__ = ("tuning", "state", "forced", "until", "run", "_noise", "_wait")
 
     def __init__(self) -> None:
+        self.tuning = Tuning()
         self.force(None)
 
     def force(self, state: State | None) -> None:
@@ -24,12 +30,19 @@ class LocalBreaker:
         self.forced = state is not None
         self.run = self._noise = self._wait = self.until = 0
 
+    def rejects(self, now: int) -> bool:
+        """Returns true if admit() would fail. It does not use up the probe."""
+        return self.state != "closed" and (self.forced or now < self.until)
+
+    def is_tripped(self) -> bool:
+        return self.state != "closed" and not self.forced
+
     def admit(self, now: int) -> bool:
         if self.state == "closed":
             return True
-        if self.forced or now < self.until:
+        if self.rejects(now):
             return False
-        self.state, self._wait = "half_open", min(2 * self._wait, WAIT_MAX_MS)
+        self.state, self._wait = "half_open", min(2 * self._wait, self.tuning.max_wait_ms)
         self.until = now + self._wait
         return True
 
@@ -39,12 +52,12 @@ class LocalBreaker:
             self.state, self.run = "closed", 0
 
     def failure(self, now: int, retry_after: int) -> None:
-        if self.forced:
+        if self.forced or not self.tuning.failures:
             return
         if self.state == "closed":
             self.run += 1
-            if self.run < RUN_MIN + (self._noise + 99) // 100:
+            if self.run < self.tuning.failures + (self._noise + 99) // 100:
                 return
-            self._wait, self.until = WAIT_MIN_MS, now + WAIT_MIN_MS
+            self._wait, self.until = self.tuning.wait_ms, now + self.tuning.wait_ms
         self.state = "open"
         self.until = max(self.until, now + min(retry_after, RETRY_AFTER_MAX_MS))

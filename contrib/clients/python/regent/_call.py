@@ -28,6 +28,7 @@ EJECTION_MS = 10000
 IN_USE_MS = 60_000  # A host that is no longer called hides an outage from the agent for this long.
 POLL_INTERVAL_S = 0.002
 TIMER_RESOLUTION_S = 0.001
+TRIALS_MAX = 5  # The calls in flight with which a process tests an outage that only others see.
 TIMEOUTS = (TimeoutError, asyncio.TimeoutError)  # They differ before Python 3.11.
 REPORTS = {"successes": "ok", "failures": "failed", "neutral": "neutral"}
 
@@ -83,7 +84,7 @@ class Call:
         "answered",
         "deadline",
         "outer_deadline",
-        "asked",
+        "urgent",
         "active",
         "running",
         "admitted",
@@ -107,7 +108,7 @@ class Call:
         self.retries = 0
         self.first_start = self.answered = 0.0
         self.deadline = self.outer_deadline = inf
-        self.asked = False  # The agent admitted the attempt.
+        self.urgent = False  # The agent waits for the attempt's outcome.
         self.active = False  # The function is executing.
         self.running = False  # The attempt has not been counted.
         self.admitted = False  # The call has a place in the concurrency limit.
@@ -142,28 +143,41 @@ class Call:
                     self.chosen = self.owner.chosen
                     self._choose()
                 else:
+                    if self.kind.address and not self.options.instances:
+                        self._admit_host()
                     self._admit()
         finally:
             if admission.events:
                 admission.notify()
 
+    def _admit_host(self) -> None:
+        admission, now = self.admission, self.admission.client._clock()
+        own = admission.instance(self.kind.address, now).breaker
+        if own.state != "closed" and admission.honors_ejections(()) and not own.admit(now):
+            reason = f"instance {self.kind.address} is ejected"
+            raise self._reject(self.kind.open_error, reason, (own.until - now) / 1000, False)
+
     def _admit(self) -> None:
-        admission, breaker, check = self.admission, self.admission.breaker, None
-        if self.kind.address and not self.options.instances:
-            own = admission.instance(self.kind.address, admission.client._clock()).breaker
-            if own.state != "closed" and admission.honors_ejections(()):
-                self._ask_breaker(own, f"instance {self.kind.address} is ejected", report=False)
-        if breaker.state != "closed":
-            self._ask_breaker(
-                breaker,
-                "forced open by the application" if breaker.forced else "the local breaker is open",
-                report=True,
-            )
-        elif not self.snapshot.admits_all and not breaker.forced:
-            check = admission.plan_check()
-            if not check:
+        admission, breaker = self.admission, self.admission.breaker
+        snapshot, trial = admission.snapshot, False
+        if breaker.state != "closed" and breaker.rejects(admission.client._clock()):
+            if breaker.forced or not (snapshot.live and request.get().metadata):
+                raise self._reject_locally(report=True)
+            return self._plan(admission, request.get()._replace(tripped=True))
+        if not snapshot.admits_all and not breaker.forced:
+            if snapshot.outage and not breaker.run and self.counters.in_flight < TRIALS_MAX:
+                self.urgent = trial = True
+            elif check := admission.plan_check():
+                return self._plan(admission, check)
+            else:
                 self._take_share()
+        self._acquire(None, permitted=not trial)
+
+    def _acquire(self, decision: dict[str, Any] | None, permitted: bool = True) -> None:
+        """Applies the concurrency limit. Only a call that is made uses up the breaker's probe."""
+        admission = self.admission
         if self.counters.in_flight >= self.limits.concurrency:
+            self._return_permit(decision)
             raise self._reject(
                 self.kind.limit_error,
                 f"the limit of {self.limits.concurrency} calls is reached",
@@ -172,19 +186,22 @@ class Call:
             )
         self.counters.in_flight += 1
         self.admitted = True
-        if check:
-            self._plan(admission, check)
-        elif self.kind.address or self.options.instances:
-            self._choose()
-        else:
-            self._begin(admission, None)
+        if admission.breaker.state != "closed":
+            admission.breaker.admit(admission.client._clock())
+            admission.refresh_state()
+        self._choose(decision, permitted)
 
-    def _ask_breaker(self, breaker: LocalBreaker, reason: str, report: bool) -> None:
-        now = self.admission.client._clock()
-        if not breaker.admit(now):
-            delay = 0 if breaker.forced else (breaker.until - now) / 1000
-            raise self._reject(self.kind.open_error, reason, delay, report)
-        self.admission.refresh_state()
+    def _return_permit(self, decision: dict[str, Any] | None) -> None:
+        if decision:
+            self.counters.record("neutral", decision.get("generation"), False, 0)
+            self.admission.client._reporter.urgent.set()
+
+    def _reject_locally(self, report: bool) -> RejectedError:
+        breaker = self.admission.breaker
+        if breaker.forced:
+            return self._reject(self.kind.open_error, "forced open by the application", 0, report)
+        delay = max(breaker.until - self.admission.client._clock(), 0) / 1000
+        return self._reject(self.kind.open_error, "the local breaker is open", delay, report)
 
     def _take_share(self) -> None:
         if not self.admission.take_share():
@@ -214,8 +231,12 @@ class Call:
         with self.admission.lock:
             if self.check and self.check.probe:
                 subject.end_probe(self.snapshot, allowed)
-            self.check = None
-            if subject is self.admission:
+            tripped, self.check = self.check and self.check.tripped, None
+            if tripped:
+                if not allowed:
+                    raise self._reject_locally(report=not decision)
+                self._acquire(decision)
+            elif subject is self.admission:
                 if not decision:
                     self._take_share()
                 elif not allowed:
@@ -225,18 +246,23 @@ class Call:
                         decision.get("retry_after_ms", 0) / 1000,
                         False,
                     )
-                self._choose(decision)
+                if subject.breaker.rejects(subject.client._clock()):  # It changed during the check.
+                    self._return_permit(decision)
+                    self._admit()
+                else:
+                    self._acquire(decision)
             elif allowed or (not decision and subject.take_share()):
                 self._begin(subject, decision)
             else:
                 self.denied += (subject.name,)
                 self._choose()
+        self.admission.notify()
 
-    def _choose(self, decision: dict[str, Any] | None = None) -> None:
+    def _choose(self, decision: dict[str, Any] | None = None, permitted: bool = True) -> None:
         """Picks the instance, and begins the attempt or sets `check`."""
         admission, names = self.admission, self.options.instances
         if not names and (self.owner or not self.kind.address):
-            return self._begin(admission, decision)
+            return self._begin(admission, decision, permitted)
         names, now = tuple(names), admission.client._clock()  # The application may change them.
         candidates, first = names or (self.kind.address,), admission.rotation
         uses_remotes = (
@@ -259,7 +285,7 @@ class Call:
                     continue
             remote = each.remote
             if not (uses_remotes and remote and remote.snapshot.live):
-                return self._begin(admission, decision)
+                return self._begin(admission, decision, permitted)
             if remote.snapshot.admits_all:
                 return self._begin(remote, None)
             if last_resort:
@@ -281,14 +307,15 @@ class Call:
         limits = self.limits
         self.deadline = now + limits.try_timeout
         if decision:  # The agent counts the attempts that it admits.
-            self.asked, self.generation = True, decision.get("generation")
+            self.urgent, self.generation = True, decision.get("generation")
         else:
             self.generation = subject.snapshot.generation if permitted else None
+            timeout = min(limits.try_timeout, self.kind.timeout, self.outer_deadline - now)
             if subject is self.admission:  # Its lock is held.
-                subject.counters.start(self.generation)
+                subject.counters.start(self.generation, timeout)
             else:
                 with subject.lock:
-                    subject.counters.start(self.generation)
+                    subject.counters.start(self.generation, timeout)
         if self.retries:
             self.admission.totals["retries"] += 1
             self.deadline = min(self.deadline, self.first_start + limits.timeout)
@@ -376,8 +403,9 @@ class Call:
         if self.owner:
             self.owner.nested = outcome
             return
-        if telling and snapshot.admits_all and not snapshot.passive:
-            self._feed(admission.breaker, failed and (not snapshot.live or outcome.retry_after > 0))
+        if telling and not snapshot.passive:
+            self.urgent |= admission.breaker.state != "closed"
+            self._feed(admission.breaker, failed)
             if failed or admission.state != "closed":
                 admission.refresh_state()
         admission.totals[metric] += 1
@@ -387,7 +415,7 @@ class Call:
         else:
             with counters.lock:
                 counters.record(report, self.generation, retry, self.answered - self.start)
-        if failed or self.asked:
+        if failed or self.urgent:
             admission.client._reporter.urgent.set()
 
     def _feed(self, breaker: LocalBreaker, failed: bool) -> None:
@@ -458,6 +486,6 @@ class Call:
             if not self._may_retry(monotonic()):
                 return False
             self.retries += 1
-            self.asked, self.nested, self.denied = False, None, ()
+            self.urgent, self.nested, self.denied = False, None, ()
             self._choose()
         return True

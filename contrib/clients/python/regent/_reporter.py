@@ -31,17 +31,27 @@ FIELDS = {
 class Counters:
     """The calls of one circuit or target in this process. Hold `lock` to change them."""
 
-    def __init__(self, kind: str, name: str, before_drain: Callable[[], object] = int) -> None:
+    def __init__(
+        self,
+        kind: str,
+        name: str,
+        before_drain: Callable[[], object] = int,
+        is_tripped: Callable[[], bool] = bool,
+    ) -> None:
         self.subject = {kind: name}
-        self._before_drain = before_drain
+        self._before_drain, self._is_tripped = before_drain, is_tripped
         self.lock = threading.RLock()  # A finalizer or signal handler may end a call.
         self.in_flight = self.rejected = self.dropped = 0
         self.started: dict[int | None, int] = {}
+        self._timed, self._timeouts = 0, 0.0  # The started attempts with a timeout, and its sum.
         self._ended: dict[tuple[str, int | None, bool, int], int] = {}
 
-    def start(self, generation: int | None) -> None:
-        """Counts an attempt that the client admitted itself."""
+    def start(self, generation: int | None, timeout: float = math.inf) -> None:
+        """Counts an attempt that the client admitted itself, and may take `timeout` seconds."""
         self.started[generation] = self.started.get(generation, 0) + 1
+        if 0 < timeout < math.inf:
+            self._timed += 1
+            self._timeouts += timeout
 
     def record(self, outcome: str, generation: int | None, retry: bool, seconds: float) -> None:
         """Counts an attempt. `outcome` is a key of FIELDS."""
@@ -63,6 +73,9 @@ class Counters:
         with self.lock:
             started, ended, self.started, self._ended = self.started, self._ended, {}, {}
             rejected, dropped, self.rejected, self.dropped = self.rejected, self.dropped, 0, 0
+            timed, timeouts, self._timed, self._timeouts = self._timed, self._timeouts, 0, 0.0
+            tripped = {"tripped": True} if self._is_tripped() else {}
+        timeout = {"timeout_ms": min(1000 * timeouts / timed, DURATION_MAX_MS)} if timed else {}
         items: list[dict[str, Any]] = []
 
         def add(count: int, generation: int | None, **fields: object) -> None:
@@ -72,7 +85,7 @@ class Counters:
                 items.append({**self.subject, **fields, "count": min(left, ITEM_COUNT_MAX)})
 
         for generation, count in started.items():
-            add(count, generation, started=True)
+            add(count, generation, started=True, **timeout)
         for (outcome, generation, retry, bucket), count in ended.items():
             duration_ms = 1000 * DURATION_MIN_S * 2 ** (bucket / BUCKETS_PER_DOUBLING)
             add(
@@ -80,9 +93,10 @@ class Counters:
                 generation,
                 duration_ms=min(round(duration_ms, 4), DURATION_MAX_MS),
                 **FIELDS[outcome],
+                **(tripped if outcome in ("failed", "overload") else {}),
                 **({"retry": True} if retry else {}),
             )
-        add(rejected, None, rejected=True)
+        add(rejected, None, rejected=True, **tripped)
         return items, dropped
 
 
@@ -148,9 +162,8 @@ class Reporter:
                 self._drop(dropped, "the buffer is full")
             while items:
                 try:
-                    result = self._agent.request(
-                        "/v1/outcomes", {"outcomes": items[:BATCH_ITEMS_MAX]}, REPORT_TIMEOUT_S
-                    )
+                    body = {"source": self._id, "outcomes": items[:BATCH_ITEMS_MAX]}
+                    result = self._agent.request("/v1/outcomes", body, REPORT_TIMEOUT_S)
                     self._drop(result.get("dropped", 0), result)
                 except ERRORS as error:
                     self._drop(sum(i["count"] for i in items if "started" not in i), error)

@@ -3,7 +3,7 @@ from collections.abc import Callable, Mapping, Sequence
 from math import inf
 from typing import Any, TypedDict
 
-from ._breaker import State
+from ._breaker import State, Tuning
 from ._outcome import Classify
 
 SLOW_MS = 5000
@@ -38,6 +38,11 @@ class Limits:
         )
 
 
+def _tuning(fields: Mapping[str, Any]) -> Tuning:
+    breaker = fields.get("breaker", {})
+    return Tuning(**{key: breaker[key] for key in Tuning._fields if key in breaker})
+
+
 def validate(fields: Mapping[str, Any]) -> None:
     """Raises an exception for an entry of the watch that would break or reject calls."""
     settings = fields.get("settings", {})
@@ -55,6 +60,7 @@ def validate(fields: Mapping[str, Any]) -> None:
         retries.get("per_try_timeout_ms", 0),
         budget["ratio"],
         budget["min_per_second"],
+        *_tuning(fields),
     )
     if not all(number >= 0 for number in numbers) or not isinstance(retries["on"], (list, tuple)):
         raise ValueError("the agent sent invalid settings")
@@ -70,6 +76,8 @@ class Snapshot:
         self.admit = float(fields.get("admit", 100))
         self.admits_all = self.admit >= 100
         self.probe = bool(fields.get("probe"))
+        self.outage = bool(fields.get("outage"))
+        self.tuning = _tuning(fields)
         self.passive = bool(fields.get("passive"))
         self.instances = bool(fields.get("instances"))
         self.limit: float = fields.get("limit") or inf
@@ -77,7 +85,9 @@ class Snapshot:
         self.retry_after: float = fields.get("retry_after_ms", 0) / 1000
         self.settings: dict[str, Any] | None = fields.get("settings")
         self.lasting = {
-            key: fields[key] for key in ("settings", "slow_ms", "passive") if key in fields
+            key: fields[key]
+            for key in ("settings", "slow_ms", "passive", "breaker")
+            if key in fields
         }
         self.overrides = dict(self.settings or {})
         if "slow_ms" in fields:

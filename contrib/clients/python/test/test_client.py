@@ -189,7 +189,7 @@ def test_function_is_retried_only_if_declared(admission, options, failures):
     async def fail():
         raise ValueError
 
-    admission.update({"settings": RETRIES})
+    admission.update({"settings": RETRIES, "breaker": {"failures": 0}})
     pytest.raises(ValueError, regent.circuit("payments", **options)(int), "ten")
     pytest.raises(ValueError, asyncio.run, fail())
     assert drain(admission.counters, ok=False) == 2 * failures
