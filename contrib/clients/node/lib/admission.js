@@ -12,7 +12,10 @@ const CHECK_TIMEOUT_MS = 1000;
 const FIRST_LINE_WAIT_MS = 1000;
 const EJECTION_MS = 10_000; // Added to a breaker's wait, because others can take the calls.
 const IN_USE_MS = 60_000; // A host that is no longer called hides an outage from the agent for this long.
+const TRIALS_MAX = 5; // The calls in flight with which a process tests an outage that only others have seen.
 const NO_SNAPSHOT = { known: false, state: 'closed', generation: undefined, admit: 100, settings: null };
+
+const hasEntries = (object) => Boolean(object) && Object.keys(object).length > 0;
 
 // Calls that a listener makes are not part of the attempt that changed the state.
 const outsideOfCalls = new AsyncResource('RegentListener');
@@ -21,7 +24,8 @@ const outsideOfCalls = new AsyncResource('RegentListener');
  * What all calls through one circuit share.
  *
  * A permit allows one attempt. It has the `subject` under whose name that is reported, a
- * `generation`, and `fromAgent` if the agent has counted it. A denial also has a `denial`.
+ * `generation`, and `fromAgent` if the agent has counted it. It is an `exception` if the policy lets
+ * it pass the local breaker, and `urgent` if its outcome can end an outage. A denial has a `denial`.
  */
 class Admission {
   snapshot = NO_SNAPSHOT;
@@ -47,7 +51,7 @@ class Admission {
   /** `link` has a clock and, if the circuit is watched, the agent, reporter, watch and track(). */
   constructor(name, link) {
     this.name = name;
-    this.counters = new Counters({ circuit: name });
+    this.counters = new Counters({ circuit: name }, () => !this.#breaker.closed);
     this.#link = link;
   }
 
@@ -62,14 +66,14 @@ class Admission {
   }
 
   disconnect() {
-    const { settings, slow_ms, passive } = this.snapshot;
+    const { settings, slow_ms, passive, breaker } = this.snapshot;
     this.#connected = false;
-    this.#store({ ...NO_SNAPSHOT, settings, slow_ms, passive });
+    this.#store({ ...NO_SNAPSHOT, settings, slow_ms, passive, breaker });
   }
 
   #store(snapshot) {
-    if (snapshot.known !== this.snapshot.known || snapshot.passive || snapshot.admit < 100) {
-      this.#breaker = new Breaker();
+    if (snapshot.passive || !this.#breaker.hasTuning(snapshot.breaker)) {
+      this.#breaker = new Breaker(snapshot.breaker);
     }
     this.snapshot = snapshot;
     this.#announce();
@@ -77,7 +81,7 @@ class Admission {
 
   force(state) {
     this.#forced = state;
-    this.#breaker = new Breaker();
+    this.#breaker = new Breaker(this.snapshot.breaker);
     this.#announce();
   }
 
@@ -125,17 +129,33 @@ class Admission {
       }
     }
     if (this.#forced) return this.#forced === 'open' ? deny('forced open by the program') : this.permit();
-    if (!this.#breaker.admit(clock)) return deny('recent calls of this process failed', this.#breaker);
-    this.#announce();
+    const { known, outage, admit } = this.snapshot;
+    if (this.#breaker.rejects(clock)) {
+      const tripped = deny('recent calls of this process failed', this.#breaker);
+      const { metadata, key } = options;
+      return known && hasEntries(metadata) ? this.#ask({ metadata, key, tripped }) : tripped;
+    }
+    if (outage && admit < 100 && this.#breaker.run === 0 && this.counts.in_flight < TRIALS_MAX) {
+      return { subject: this, urgent: true };
+    }
     return this.decide(options);
   }
 
-  /** Counts a call as in flight, or throws its rejection. */
+  /** Gives a permit back and returns true if the local breaker began to reject during its check. */
+  overtaken(permit) {
+    if (permit.denial || permit.exception || !this.#breaker.rejects(this.#link.clock)) return false;
+    if (permit.fromAgent) this.report(permit, Outcome.NEUTRAL, false, 0);
+    return true;
+  }
+
+  /** Counts a call as in flight, or throws its rejection. Only the former uses up the breaker's probe. */
   acquire(permit, maxConcurrency) {
     const { denial, fromAgent } = permit;
     const limit = Math.min(maxConcurrency || Infinity, this.snapshot.limit || Infinity);
     if (!denial && this.counts.in_flight < limit) {
       this.counts.in_flight++;
+      this.#breaker.admit(this.#link.clock);
+      this.#announce();
       return;
     }
     this.counts.rejected++;
@@ -158,27 +178,29 @@ class Admission {
   decide({ metadata, key }) {
     const { snapshot } = this;
     if (snapshot.admit >= 100) return this.permit();
-    if (metadata && Object.keys(metadata).length > 0) return this.#ask({ metadata, key });
+    if (hasEntries(metadata)) return this.#ask({ metadata, key });
     if (key && snapshot.admit > 0) return this.#ask({ key });
     const probe = snapshot.probe && !this.#probing && snapshot !== this.#probeDeniedAt;
     return probe ? this.#ask({ key, probe }) : this.#decideLocally();
   }
 
-  async #ask({ metadata, key, probe }) {
+  // `tripped` is the local breaker's denial, which stands unless the policy makes an exception.
+  async #ask({ metadata, key, probe, tripped }) {
     const { snapshot } = this;
     let path = `/v1/circuits/${encodeURIComponent(this.name)}`;
     if (metadata) path += '/check';
     else if (key) path += `?key=${encodeURIComponent(key)}`;
     if (probe) this.#probing = true;
-    const body = metadata && { request: { metadata }, key };
+    const body = metadata && { request: { metadata }, key, tripped: tripped && true };
     const decision = await this.#link.agent.request(path, body, CHECK_TIMEOUT_MS).catch(() => null);
     if (probe) {
       this.#probing = false;
       this.#probeDeniedAt = decision?.allow ? null : snapshot;
     }
-    if (typeof decision?.allow !== 'boolean') return this.#decideLocally();
+    if (typeof decision?.allow !== 'boolean') return tripped ?? this.#decideLocally();
     const { allow, generation } = decision;
-    return { subject: this, generation, fromAgent: true, denial: allow ? null : decision };
+    const denial = allow ? null : tripped?.denial ?? decision;
+    return { subject: this, generation, fromAgent: true, exception: Boolean(tripped), denial };
   }
 
   // Admits `admit` percent of the calls, evenly spaced.
@@ -244,8 +266,9 @@ class Admission {
     if (outer) return false;
     counts[failed ? 'failures' : outcome === 'neutral' ? 'neutral' : 'successes']++;
     if (retry) counts.retries++;
-    if (ignored || this.#forced || snapshot.passive || snapshot.admit < 100) return hidden;
-    this.#feed(this.#breaker, failed && (!snapshot.known || retryAfterMs > 0), retryAfterMs);
+    if (ignored || this.#forced || snapshot.passive) return hidden;
+    if (!this.#breaker.closed) this.#link.reporter?.expedite();
+    this.#feed(this.#breaker, failed, retryAfterMs);
     this.#announce();
     return false;
   }
@@ -256,9 +279,9 @@ class Admission {
     else breaker.success();
   }
 
-  report({ subject, generation, fromAgent }, outcome, retry, durationMs) {
+  report({ subject, generation, fromAgent, urgent }, outcome, retry, durationMs) {
     subject.counters.record(outcome, generation, retry && outcome !== Outcome.NEUTRAL, durationMs);
-    if (fromAgent || outcome.fields.ok === false) this.#link.reporter?.expedite();
+    if (fromAgent || urgent || outcome.fields.ok === false) this.#link.reporter?.expedite();
   }
 }
 

@@ -1,11 +1,10 @@
 'use strict';
 // The local breaker of the manual's client protocol, and the breakers of a circuit's instances.
 
-const MIN_RUN = 5;
+// The field `breaker` of a snapshot. `failures` is the shortest run that opens it; 0 turns it off.
+const DEFAULT_TUNING = { failures: 5, wait_ms: 250, max_wait_ms: 5000 };
 const NOISE_UNIT = 100;
 const NOISE_MAX = 14_500;
-const FIRST_WAIT_MS = 250;
-const WAIT_MAX_MS = 5000;
 const RETRY_AFTER_MAX_MS = 10_000;
 const INSTANCES_MAX = 256;
 const ISOLATED_RUN = 3; // Two dead instances then add four failures to a run, which opens nothing.
@@ -19,8 +18,21 @@ class Breaker {
   #noise = 0;
   #wait = 0;
 
+  constructor(tuning) {
+    this.tuning = { ...DEFAULT_TUNING, ...tuning };
+  }
+
+  hasTuning(tuning) {
+    return Object.entries(DEFAULT_TUNING).every(([key, usual]) => this.tuning[key] === (tuning?.[key] ?? usual));
+  }
+
   get closed() {
     return this.state === 'closed';
+  }
+
+  /** Says whether admit() would fail. It does not use up the probe. */
+  rejects(clock) {
+    return !this.closed && clock() < this.until;
   }
 
   admit(clock) {
@@ -28,7 +40,7 @@ class Breaker {
     const now = clock();
     if (now < this.until) return false;
     this.state = 'half_open';
-    this.#wait = Math.min(2 * this.#wait, WAIT_MAX_MS);
+    this.#wait = Math.min(2 * this.#wait, this.tuning.max_wait_ms);
     this.until = now + this.#wait;
     return true;
   }
@@ -40,10 +52,11 @@ class Breaker {
   }
 
   failure(now, retryAfterMs = 0) {
+    if (!this.tuning.failures) return;
     if (this.closed) {
-      if (++this.run < MIN_RUN + Math.ceil(this.#noise / NOISE_UNIT)) return;
-      this.#wait = FIRST_WAIT_MS;
-      this.until = now + FIRST_WAIT_MS;
+      if (++this.run < this.tuning.failures + Math.ceil(this.#noise / NOISE_UNIT)) return;
+      this.#wait = this.tuning.wait_ms;
+      this.until = now + this.#wait;
     }
     this.state = 'open';
     this.until = Math.max(this.until, now + Math.min(retryAfterMs, RETRY_AFTER_MAX_MS));

@@ -150,7 +150,10 @@ async function run(admission, fn, options, http) {
     const wait = admission.firstWait();
     if (wait) await abortable(wait, signal);
     permit = admission.admit(options, !list && http?.host);
-    if (permit.then) permit = await permit;
+    while (permit.then) {
+      permit = await permit;
+      if (admission.overtaken(permit)) permit = admission.admit(options);
+    }
     try {
       admission.acquire(permit, admission.snapshot.settings?.max_concurrency ?? defaults?.max_concurrency);
     } catch (error) {
@@ -174,7 +177,9 @@ async function run(admission, fn, options, http) {
       attempt.deadline = Math.min(deadline, start + (policy?.per_try_timeout_ms || Infinity));
       if (policy && retries === 0) admission.budget.deposit(start);
       // The agent counts the attempts that it admits.
-      if (!outer && !attempt.permit.fromAgent) attempt.permit.subject.counters.start(attempt.permit.generation);
+      if (!outer && !attempt.permit.fromAgent) {
+        attempt.permit.subject.counters.start(attempt.permit.generation, attempt.deadline - start);
+      }
       try {
         attempt.running = true;
         result = await attempt.run(invoke, signal);

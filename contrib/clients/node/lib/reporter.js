@@ -30,19 +30,26 @@ class Counters {
   #generations = new Map();
   #entries = 0;
   #dropped = 0;
+  #isTripped;
 
-  constructor(subject) {
+  constructor(subject, isTripped = () => false) {
+    this.#isTripped = isTripped;
     this.subject = subject;
   }
 
   #of(generation) {
     let counts = this.#generations.get(generation);
-    if (!counts) this.#generations.set(generation, (counts = { started: 0, ended: new Map() }));
+    if (!counts) this.#generations.set(generation, (counts = { started: 0, timed: 0, timeouts: 0, ended: new Map() }));
     return counts;
   }
 
-  start(generation) {
-    this.#of(generation).started++;
+  start(generation, timeoutMs) {
+    const counts = this.#of(generation);
+    counts.started++;
+    if (timeoutMs > 0 && timeoutMs < Infinity) {
+      counts.timed++;
+      counts.timeouts += Math.min(timeoutMs, DURATION_MAX_MS);
+    }
   }
 
   record(outcome, generation, retry, durationMs) {
@@ -59,12 +66,13 @@ class Counters {
   /** Moves the counts to `items`, and returns the number of dropped outcomes. */
   drain(items) {
     const add = (count, fields) => {
+      if ((fields.rejected || fields.ok === false) && this.#isTripped()) fields.tripped = true;
       for (let left = count; left > 0; left -= ITEM_COUNT_MAX) {
         items.push({ ...this.subject, ...fields, count: Math.min(left, ITEM_COUNT_MAX) });
       }
     };
-    for (const [generation, { started }] of this.#generations) {
-      add(started, { started: true, generation });
+    for (const [generation, { started, timed, timeouts }] of this.#generations) {
+      add(started, { started: true, generation, timeout_ms: timed ? timeouts / timed : undefined });
     }
     for (const [generation, { ended }] of this.#generations) {
       for (const { outcome, retry, bucket, count } of ended.values()) {
@@ -172,8 +180,8 @@ class Reporter {
     for (const counters of this.sources) this.#drop(counters.drain(items), 'the buffer is full');
     try {
       for (; items.length > 0; items.splice(0, BATCH_ITEMS_MAX)) {
-        const outcomes = items.slice(0, BATCH_ITEMS_MAX);
-        const result = await this.#agent.request('/v1/outcomes', { outcomes }, REPORT_TIMEOUT_MS);
+        const body = { source: this.#id, outcomes: items.slice(0, BATCH_ITEMS_MAX) };
+        const result = await this.#agent.request('/v1/outcomes', body, REPORT_TIMEOUT_MS);
         this.#drop(result.dropped, JSON.stringify(result));
       }
     } catch (error) {

@@ -8,9 +8,10 @@ const RECONNECT_MIN_MS = 50;
 const RECONNECT_MAX_MS = 1000;
 
 /** Says whether an entry can be applied without breaking or rejecting calls by accident. */
-function isValid({ admit, limit = 0, slow_ms: slowMs = 0, settings = {} }) {
+function isValid({ admit, limit = 0, slow_ms: slowMs = 0, settings = {}, breaker = {} }) {
   const { timeout_ms: timeoutMs = 0, max_concurrency: concurrency = 0, retries } = settings;
-  const numbers = [admit, limit, slowMs, timeoutMs, concurrency];
+  const { failures = 0, wait_ms: waitMs = 0, max_wait_ms: maxWaitMs = 0 } = breaker;
+  const numbers = [admit, limit, slowMs, timeoutMs, concurrency, failures, waitMs, maxWaitMs];
   if (retries) numbers.push(retries.max, retries.backoff_ms, retries.max_backoff_ms, retries.per_try_timeout_ms ?? 0);
   return numbers.every((n) => typeof n === 'number' && n >= 0) && (!retries || Array.isArray(retries.on));
 }

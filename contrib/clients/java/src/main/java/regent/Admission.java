@@ -21,8 +21,8 @@ final class Admission {
   // Two dead instances then add four failures to a run, which opens nothing.
   private static final int ISOLATED_RUN = 3;
 
-  /** Why the agent decides on a call. */
-  enum Check { NONE, REQUEST, PROBE }
+  /** Why the agent decides on a call. TRIPPED asks for an exception from the local breaker. */
+  enum Check { NONE, REQUEST, PROBE, TRIPPED }
 
   final String name;
   final RegentClient client;
@@ -72,7 +72,7 @@ final class Admission {
 
   private void replace(Snapshot next) {
     synchronized (counters) {
-      if (!breaker.forced && (next.present != snapshot.present || next.passive || !next.admitsAll())) {
+      if ((breaker.tune(next) || next.passive) && !breaker.forced) {
         breaker.force(null);
       }
       snapshot = next;
@@ -104,6 +104,7 @@ final class Admission {
 
   /** Derives the state, and queues a change for the listeners. */
   void publish() {
+    counters.tripped = breaker.isTripped();
     State old = state;
     State next = breaker.forced || !breaker.isClosed() ? breaker.state : snapshot.state;
     if (next != old) {
@@ -127,18 +128,17 @@ final class Admission {
     } else {
       neutral++;
     }
-    Snapshot seen = snapshot;
-    if (!isolated && !seen.passive && seen.admitsAll()) {
-      feed(breaker, verdict, options, seen.present);
+    if (!isolated && !snapshot.passive) {
+      feed(breaker, verdict, options);
       publish();
     }
   }
 
   /** Returns true if that was a failure for the breaker. */
-  boolean feed(LocalBreaker target, Verdict verdict, Options options, boolean agentJudges) {
+  boolean feed(LocalBreaker target, Verdict verdict, Options options) {
     if (verdict.kind == Counters.Kind.NEUTRAL || (verdict.status == 429 && !options.key.isEmpty())) {
       return false;
-    } else if (verdict.isFailure() && (!agentJudges || verdict.retryAfterNanos > 0)) {
+    } else if (verdict.isFailure()) {
       target.failure(client.clock.getAsLong(), NANOSECONDS.toMillis(verdict.retryAfterNanos));
       return true;
     }
@@ -195,7 +195,7 @@ final class Admission {
   /** Yields the agent's decision, or null if there is none. Call it without the monitor. */
   CompletableFuture<Snapshot> ask(Check check, Snapshot seen, Options options) {
     return CompletableFuture.completedFuture(options)
-        .thenCompose(this::request)
+        .thenCompose(asked -> request(asked, check == Check.TRIPPED))
         .thenApply(fields -> new Snapshot(fields, true))
         .handle((decision, error) -> {
           if (check == Check.PROBE) {
@@ -217,13 +217,14 @@ final class Admission {
     }
   }
 
-  private CompletableFuture<Map<String, Object>> request(Options options) {
+  private CompletableFuture<Map<String, Object>> request(Options options, boolean tripped) {
     String path = "/v1/circuits/" + Agent.encode(name);
     if (options.metadata.isEmpty()) {
       String query = options.key.isEmpty() ? "" : "?key=" + Agent.encode(options.key);
       return client.agent.request(path + query, null, CHECK_TIMEOUT);
     }
-    var body = Map.of("request", Map.of("metadata", options.metadata), "key", options.key);
+    var body = Map.of(
+        "request", Map.of("metadata", options.metadata), "key", options.key, "tripped", tripped);
     return client.agent.request(path + "/check", Json.write(body), CHECK_TIMEOUT);
   }
 }

@@ -29,6 +29,8 @@ final class Call {
   private static final long IN_USE_MS = 60_000;
   // HTTP clients round their timeouts to milliseconds, so one can expire that much early.
   private static final long RETRY_TIME_MIN_NS = MILLISECONDS.toNanos(2);
+  // The calls in flight with which a process tests an outage that only others have seen.
+  private static final int TRIALS_MAX = 5;
   private static final int CAUSES_MAX = 8; // A chain of causes can be a cycle.
   private static final Set<String> IDEMPOTENT_METHODS =
       Set.of("GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE");
@@ -43,6 +45,8 @@ final class Call {
   /** How the last attempt ended. */
   Verdict verdict;
   boolean idempotent;
+  /** How long the HTTP client waits for a response by itself. It is only reported. */
+  long readTimeoutNanos = UNLIMITED;
   private String host;
   private long callerStart;
   private long callerLimit = UNLIMITED;
@@ -58,6 +62,7 @@ final class Call {
   private Admission gate; // The circuit or the instance under whose name it is reported.
   private Snapshot decision;
   private boolean byAgent;
+  private boolean urgent; // Its outcome can end an outage.
   private String instance;
   private int skipped;
   private Check check = Check.NONE;
@@ -126,13 +131,16 @@ final class Call {
       }
     }
     LocalBreaker breaker = admission.breaker;
-    if (check == Check.NONE && (breaker.forced || settings.admitsAll())) {
-      decision = settings.admitsAll() ? settings : Snapshot.NONE;
-      if (!breaker.isClosed() && !breaker.admit(clock())) {
-        throw reject(open(breaker, breaker.forced ? "forced open by the code"
-            : "the local breaker is open"), true);
+    if (check == Check.TRIPPED || (!breaker.isClosed() && breaker.rejects(clock()))) {
+      if (!admitException()) {
+        return false;
       }
-      admission.publish();
+    } else if (check == Check.NONE && (breaker.forced || settings.admitsAll())) {
+      decision = settings.admitsAll() ? settings : Snapshot.NONE;
+    } else if (check == Check.NONE && settings.outage && breaker.run == 0
+        && admission.inFlight < TRIALS_MAX) {
+      decision = Snapshot.NONE;
+      urgent = true;
     } else if (!decide()) {
       if (check != Check.NONE) {
         return false;
@@ -147,6 +155,10 @@ final class Call {
       throw reject(
           new ConcurrencyLimitException(admission.name, limit + " calls are in flight"), true);
     }
+    if (!breaker.isClosed()) { // Only a call that is made uses up the probe.
+      breaker.admit(clock());
+      admission.publish();
+    }
     admission.inFlight++;
     admitted = holdsSlot = true;
     firstStart = now;
@@ -154,6 +166,29 @@ final class Call {
       admission.budget.deposit(now);
     }
     return true;
+  }
+
+  /**
+   * Throws the local breaker's rejection, unless the policy makes an exception. Returns false if
+   * the agent must be asked first.
+   */
+  private boolean admitException() {
+    LocalBreaker breaker = admission.breaker;
+    boolean asked = check == Check.TRIPPED;
+    decision = check == Check.NONE ? null : answer.join();
+    check = Check.NONE;
+    if (asked && decision != null && decision.allow) {
+      byAgent = true;
+      return true;
+    }
+    admission.returnPermit(decision); // The breaker began to reject during another kind of check.
+    boolean denied = decision != null && !decision.allow;
+    if (asked || denied || breaker.forced || !settings.present || options.metadata.isEmpty()) {
+      throw reject(open(breaker, breaker.forced ? "forced open by the code"
+          : "the local breaker is open"), !denied);
+    }
+    check = Check.TRIPPED;
+    return false;
   }
 
   /** Tells whether the gate admits the attempt. If it sets {@code check}, the agent must say. */
@@ -229,7 +264,7 @@ final class Call {
     attempt = new Attempt(this, instance, now, Math.min(total, pick(settings.tryTimeoutNanos, 0)));
     admission.retries += retries > 0 ? 1 : 0;
     if (!byAgent) { // The agent counts the attempts that it admits.
-      report(Kind.STARTED, false, 0);
+      report(Kind.STARTED, false, Math.min(attempt.limit, Math.min(callerLimit, readTimeoutNanos)));
     }
   }
 
@@ -309,7 +344,7 @@ final class Call {
       Kind kind = outcome.kind;
       if (instance != null && (outer == null || !instance.equals(outer.instance))) {
         LocalBreaker own = admission.instance(instance);
-        isolated = admission.feed(own, outcome, options, false)
+        isolated = admission.feed(own, outcome, options)
             && admission.isIsolated(own, options.instances, Long.MIN_VALUE);
         if (isolated && options.instances.isEmpty() && gate == admission
             && admission.isIsolated(own, List.of(), clock() - IN_USE_MS)) {
@@ -320,6 +355,7 @@ final class Call {
         outer.nested = outcome;
         return GIVE_UP;
       }
+      urgent |= admission.breaker.isTripped();
       admission.count(outcome, options, isolated);
       report(kind, retries > 0 && kind != Kind.NEUTRAL, now - attempt.start);
       delay = mayRetry ? backoff(now) : GIVE_UP;
@@ -327,7 +363,7 @@ final class Call {
         release();
       }
     }
-    if ((byAgent || outcome.isFailure()) && gate.counters.reported) {
+    if ((byAgent || urgent || outcome.isFailure()) && gate.counters.reported) {
       admission.client.reporter.expedite();
     }
     return delay;

@@ -35,6 +35,8 @@ class Counters {
   final String name;
   /** False while no reporter drains it. Nothing is then recorded. */
   volatile boolean reported;
+  /** Failures have opened the circuit's local breaker. */
+  boolean tripped;
   private final String type;
   private final Map<Entry, Entry> entries = new HashMap<>();
   private final Entry[] recent = new Entry[Kind.values().length];
@@ -50,15 +52,19 @@ class Counters {
     add(kind, generation, false, 0);
   }
 
-  /** Counts the start of an attempt, or its end with a duration. */
+  /** Counts the start of an attempt with its timeout, or its end with its duration. */
   void record(Kind kind, long generation, boolean retry, long nanos) {
     int bits = Float.floatToRawIntBits(Math.max(nanos, DURATION_MIN_NS));
-    add(kind, generation, retry, kind == Kind.STARTED ? 0 : bits >> BUCKET_SHIFT);
+    Entry entry = add(kind, generation, retry, kind == Kind.STARTED ? 0 : bits >> BUCKET_SHIFT);
+    if (entry != null && kind == Kind.STARTED && nanos > 0 && nanos != Call.UNLIMITED) {
+      entry.timed++;
+      entry.timeoutsMillis += Math.min(nanos / 1e6, DURATION_MAX_MS);
+    }
   }
 
-  private void add(Kind kind, long generation, boolean retry, int bucket) {
+  private Entry add(Kind kind, long generation, boolean retry, int bucket) {
     if (!reported) {
-      return;
+      return null;
     }
     Entry entry = recent[kind.ordinal()];
     if (entry == null || !entry.matches(generation, retry, bucket)) {
@@ -72,6 +78,7 @@ class Counters {
     } else {
       dropped++;
     }
+    return entry;
   }
 
   /** Moves the counts to {@code items}, and returns the number of dropped outcomes. */
@@ -98,6 +105,12 @@ class Counters {
     if (entry.retry) {
       item.put("retry", true);
     }
+    if (tripped && (entry.kind == Kind.REJECTED || Boolean.FALSE.equals(item.get("ok")))) {
+      item.put("tripped", true);
+    }
+    if (entry.timed > 0) {
+      item.put("timeout_ms", entry.timeoutsMillis / entry.timed);
+    }
     if (entry.bucket != 0) {
       float middle = Float.intBitsToFloat((2 * entry.bucket + 1) << (BUCKET_SHIFT - 1));
       item.put("duration_ms", Math.min(middle / 1e6, DURATION_MAX_MS));
@@ -111,6 +124,8 @@ class Counters {
     final boolean retry;
     final int bucket;
     long count;
+    long timed; // The started attempts that have a timeout.
+    double timeoutsMillis;
 
     Entry(Kind kind, long generation, boolean retry, int bucket) {
       this.kind = kind;

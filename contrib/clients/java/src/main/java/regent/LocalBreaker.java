@@ -4,10 +4,7 @@ import regent.Circuit.State;
 
 /** The local breaker of the client protocol. Times are milliseconds. It is not thread-safe. */
 final class LocalBreaker {
-  private static final int RUN_MIN = 5;
   private static final int NOISE_MAX = 14_500; // In hundredths of a call, so a run is at most 150.
-  private static final long WAIT_MIN_MS = 250;
-  private static final long WAIT_MAX_MS = 5000;
   private static final long RETRY_AFTER_MAX_MS = 10_000;
 
   State state = State.CLOSED;
@@ -18,6 +15,15 @@ final class LocalBreaker {
   int run;
   private int noise;
   private long wait;
+  private Snapshot tuning = Snapshot.NONE;
+
+  /** Adopts the field {@code breaker} of a snapshot. Returns true if its values have changed. */
+  boolean tune(Snapshot next) {
+    boolean changed = next.tripFailures != tuning.tripFailures
+        || next.waitMillis != tuning.waitMillis || next.maxWaitMillis != tuning.maxWaitMillis;
+    tuning = next;
+    return changed;
+  }
 
   /** Fixes the state, or releases and resets the breaker if that is null. */
   void force(State fixed) {
@@ -31,12 +37,21 @@ final class LocalBreaker {
     return state == State.CLOSED;
   }
 
+  boolean isTripped() {
+    return !isClosed() && !forced;
+  }
+
+  /** Tells whether {@link #admit} would fail. It does not use up the probe. */
+  boolean rejects(long now) {
+    return !isClosed() && (forced || now < until);
+  }
+
   boolean admit(long now) {
-    if (isClosed() || forced || now < until) {
+    if (isClosed() || rejects(now)) {
       return isClosed();
     }
     state = State.HALF_OPEN;
-    wait = Math.min(2 * wait, WAIT_MAX_MS);
+    wait = Math.min(2 * wait, tuning.maxWaitMillis);
     until = now + wait;
     return true;
   }
@@ -50,10 +65,11 @@ final class LocalBreaker {
   }
 
   void failure(long now, long retryAfter) {
-    if (forced || (isClosed() && ++run < RUN_MIN + (noise + 99) / 100)) {
+    if (forced || tuning.tripFailures <= 0
+        || (isClosed() && ++run < tuning.tripFailures + (noise + 99) / 100)) {
       return;
     } else if (isClosed()) {
-      wait = WAIT_MIN_MS;
+      wait = tuning.waitMillis;
       until = now + wait;
     }
     state = State.OPEN;

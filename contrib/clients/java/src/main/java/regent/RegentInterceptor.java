@@ -51,6 +51,9 @@ public final class RegentInterceptor implements Interceptor {
     Call call = new Call(streamed ? circuit.withRetry(false) : circuit).http(
         request.method(), request.header("Idempotency-Key"), host(url) + ":" + url.port(),
         timeout > 0 ? (long) (timeout * CALL_TIMEOUT_SHARE) : Call.UNLIMITED);
+    if (chain.readTimeoutMillis() > 0) {
+      call.readTimeoutNanos = MILLISECONDS.toNanos(chain.readTimeoutMillis());
+    }
     try {
       var exchange = new Exchange(call, chain);
       return exchange.withBody(exchange.run());

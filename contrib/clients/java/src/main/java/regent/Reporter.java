@@ -65,7 +65,7 @@ final class Reporter {
     try {
       while (!items.isEmpty()) {
         var batch = items.subList(0, Math.min(items.size(), BATCH_ITEMS_MAX));
-        Map<String, Object> result = post("/v1/outcomes", Map.of("outcomes", batch));
+        Map<String, Object> result = post("/v1/outcomes", Map.of("source", id, "outcomes", batch));
         drop((long) Json.number(result, "dropped", 0), result);
         batch.clear();
       }
