@@ -1,4 +1,4 @@
-/* The discrete-event simulation loop: Poisson arrivals, timeouts, retries and
+/* The discrete-event simulation loop: Poisson arrivals, batch jobs, timeouts, retries and
  * the run's statistics. Pending events wait in a timing wheel with slots of
  * SIM_SLOT_MS. Only the last SECONDS seconds are kept, so the memory does not
  * grow with the length of the run. */
@@ -16,7 +16,7 @@ enum {
 };
 #define RECOVERED_RATIO 0.9
 
-enum event_kind { TRY, LATE, SUCCEEDED, FAILED };
+enum event_kind { JOB_CALL, TRY, LATE, SUCCEEDED, FAILED };
 
 struct event {
 	struct call call;
@@ -46,6 +46,7 @@ struct run {
 	int64_t recovering_s; /* End of the last event; 0 after the recovery. */
 	double next; /* Expected calls until the next arrival. */
 	uint32_t calls;
+	uint32_t job_calls[SIM_SCENARIO_EVENTS_MAX]; /* Made so far, per event. */
 	unsigned desired;
 };
 
@@ -72,6 +73,15 @@ schedule(struct run *r, int64_t after_ms, const struct call *call, enum event_ki
 	vec_push(slot, ((struct event){ *call, kind }));
 }
 
+/* Ends a call after its last attempt. A job's worker then goes on to its next call. */
+static void
+finish(struct run *r, const struct call *call)
+{
+	if (call->job != 0)
+		schedule(r, 0, &(struct call){ .process = call->process, .job = call->job },
+		    JOB_CALL);
+}
+
 static void
 schedule_retry(struct run *r, const struct call *call)
 {
@@ -79,11 +89,14 @@ schedule_retry(struct run *r, const struct call *call)
 		.first_s = call->first_s,
 		.agent = call->agent,
 		.process = call->process,
+		.job = call->job,
 		.tries = (uint8_t)(call->tries + 1) };
 
 	if (next.tries < r->loop.scenario->tries)
 		schedule(r, RETRY_DELAY_MS + (int64_t)rng_below(&r->retry_rng, RETRY_JITTER_MS),
 		    &next, TRY);
+	else
+		finish(r, call);
 }
 
 static void
@@ -136,6 +149,8 @@ attempt(struct run *r, struct call *call)
 			scaler->denied(r->scaler, call);
 		if (scenario->retry_rejected != 0)
 			schedule_retry(r, call);
+		else
+			finish(r, call);
 		return;
 	}
 	report_step(r, call, SIM_ADMITTED);
@@ -149,6 +164,25 @@ attempt(struct run *r, struct call *call)
 		schedule(r, slow_ms, call, LATE);
 	call->late = duration_ms > slow_ms;
 	schedule(r, duration_ms, call, ok ? SUCCEEDED : FAILED);
+}
+
+static void
+begin_call(struct run *r, struct call *call, struct rng *rng)
+{
+	call->agent = (uint16_t)(call->process / r->loop.scenario->processes);
+	call->first_s = (uint32_t)(r->loop.now_ms / SECOND_MS);
+	call->session = (uint32_t)rng_below(rng, SIM_SESSIONS);
+	second_at(r, call->first_s)->calls++;
+	attempt(r, call);
+}
+
+static void
+continue_job(struct run *r, struct call *call)
+{
+	const struct sim_event *e = &r->loop.scenario->events[call->job - 1];
+
+	if ((double)r->loop.now_ms < e->to_s * 1000 && r->job_calls[call->job - 1]++ < e->job_calls)
+		begin_call(r, call, &r->retry_rng);
 }
 
 static void
@@ -169,6 +203,9 @@ handle_event(struct run *r, struct event *e)
 	bool ok = e->kind == SUCCEEDED;
 
 	switch (e->kind) {
+	case JOB_CALL:
+		continue_job(r, &e->call);
+		return;
 	case TRY:
 		attempt(r, &e->call);
 		return;
@@ -188,6 +225,7 @@ handle_event(struct run *r, struct event *e)
 		o->scaler->ended(r->scaler, &e->call, ok);
 	if (ok) {
 		second_at(r, e->call.first_s)->good++;
+		finish(r, &e->call);
 	} else {
 		second_at(r, r->loop.now_ms / SECOND_MS)->failed++;
 		schedule_retry(r, &e->call);
@@ -235,16 +273,31 @@ static void
 call_once(struct run *r)
 {
 	const struct sim_scenario *s = r->loop.scenario;
-	struct call call = { .first_s = (uint32_t)(r->loop.now_ms / SECOND_MS) };
+	struct call call = { 0 };
 	double place = rng_double(&r->arrival_rng);
 
 	for (int i = 0; i < (int)s->skew; i++)
 		place *= rng_double(&r->arrival_rng);
 	call.process = (uint16_t)(place * s->agents * s->processes);
-	call.agent = (uint16_t)(call.process / s->processes);
-	call.session = (uint32_t)rng_below(&r->arrival_rng, SIM_SESSIONS);
-	second_at(r, call.first_s)->calls++;
-	attempt(r, &call);
+	begin_call(r, &call, &r->arrival_rng);
+}
+
+/* Spreads the workers of the jobs that begin in this second evenly over the processes. */
+static void
+begin_jobs(struct run *r, int64_t at_s)
+{
+	const struct sim_scenario *s = r->loop.scenario;
+
+	for (size_t i = 0; i < s->n_events; i++) {
+		const struct sim_event *e = &s->events[i];
+
+		for (unsigned k = 0; at_s == (int64_t)e->from_s && k < e->job_workers; k++)
+			schedule(r, 0,
+			    &(struct call){
+				.process = (uint16_t)(k % (unsigned)(s->agents * s->processes)),
+				.job = (uint8_t)(i + 1) },
+			    JOB_CALL);
+	}
 }
 
 /* Advancing time */
@@ -278,6 +331,7 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 	enum err e = OK;
 
 	service_advance(r->service, r->loop.now_ms);
+	begin_jobs(r, at_s);
 	r->loop.cpu = service_take_utilization(r->service);
 	*now = (struct sim_second){ .replicas = service_replicas(r->service)->size,
 		.ready = service_replicas(r->service)->ready };

@@ -28,6 +28,7 @@ struct call {
 	uint16_t agent, instance;
 	uint16_t process; /* Among those of all agents. */
 	uint8_t tries;
+	uint8_t job; /* 1 + the index of the event whose worker makes the call, or 0. */
 	bool instance_only; /* Rejected for this instance only. */
 	bool late; /* The call has lasted longer than sim_ctx.slow_ms. */
 };

@@ -27,7 +27,7 @@ struct service {
 	unsigned desired; /* A rolling update adds surge instances. */
 	/* The effects of the current events. */
 	double rate; /* Calls per millisecond per instance. */
-	double slower_ms, fails, tenants;
+	double slower_ms, fails, tenants, endpoint;
 	unsigned bad_instance, bad_agent, bad_process;
 	bool refuses, hangs;
 };
@@ -65,6 +65,7 @@ apply_event(struct service *s, const struct sim_event *e, double at_s, double *c
 	s->refuses |= e->refuses != 0;
 	s->hangs |= e->hangs != 0;
 	s->bad_process = MAX(s->bad_process, (unsigned)e->process);
+	s->endpoint = MIN(s->endpoint, e->endpoint);
 	if (e->every_s > 0) {
 		double rounds = (at_s - e->from_s) / e->every_s;
 
@@ -90,6 +91,7 @@ service_advance(struct service *s, int64_t now_ms)
 	s->slower_ms = s->fails = s->tenants = 0;
 	s->bad_instance = s->bad_agent = s->bad_process = 0;
 	s->refuses = s->hangs = false;
+	s->endpoint = 1;
 	for (size_t i = 0; i < scenario->n_events; i++)
 		apply_event(s, &scenario->events[i], (double)now_ms / 1000, &capacity, &surge);
 	s->rate = MAX(capacity, 0.001) / 1000;
@@ -105,6 +107,12 @@ void
 service_set_desired(struct service *service, unsigned replicas)
 {
 	service->desired = replicas;
+}
+
+static bool
+is_down(const struct service *s)
+{
+	return s->refuses || (s->hangs && s->endpoint == 1 && s->bad_process == 0);
 }
 
 static bool
@@ -130,9 +138,10 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 {
 	double now = (double)s->now_ms, work = 1 / s->rate, wait;
 	struct instance *at;
-	bool hangs;
 	double latency = LATENCY_MS + LATENCY_JITTER_MS * rng_double(rng);
 	double size = 0.5 + rng_double(rng);
+	bool is_affected = call->session < s->endpoint * SIM_SESSIONS &&
+	    (s->bad_process == 0 || s->bad_process == call->process + 1U);
 
 	if (s->replicas.ready == 0) {
 		*ret_ms = (int64_t)latency;
@@ -141,11 +150,8 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 	at = &s->items[call->instance];
 	s->turn = call->instance + 1U;
 	wait = MAX(at->free_ms - now, 0);
-	hangs = s->hangs && (s->bad_process == 0 || s->bad_process == call->process + 1U);
-	*ret_ms = hangs ? NEVER_MS : (int64_t)latency;
-	if (hangs && s->bad_process != 0)
-		return false;
-	if (hangs || s->refuses) {
+	*ret_ms = s->hangs && is_affected ? NEVER_MS : (int64_t)latency;
+	if (is_down(s)) {
 		at->work_ms -= wait;
 		at->free_ms = now;
 		return false;
@@ -155,11 +161,11 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 		at->work_ms += s->scenario->refusal * work;
 		return false;
 	}
-	if (fails(s, call, rng))
+	if (*ret_ms == NEVER_MS || fails(s, call, rng))
 		return false;
 	at->free_ms = now + wait + size * work;
 	at->work_ms += size * work;
-	*ret_ms = (int64_t)(latency + wait + work + s->slower_ms);
+	*ret_ms = (int64_t)(latency + wait + work + (is_affected ? s->slower_ms : 0));
 	return true;
 }
 
@@ -188,7 +194,5 @@ service_take_utilization(struct service *s)
 double
 service_capacity(const struct service *service)
 {
-	return service->refuses || (service->hangs && service->bad_process == 0) ?
-	    0 :
-	    service->replicas.ready * service->rate * 1000;
+	return is_down(service) ? 0 : service->replicas.ready * service->rate * 1000;
 }

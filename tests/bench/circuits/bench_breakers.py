@@ -1,17 +1,18 @@
-"""Compares Regent's circuit breaker with gobreaker, opossum, a Vegas limiter and no breaker, on
-real processes.
+"""Compares Regent's circuit breaker with its own client without an agent, gobreaker, opossum, a
+Vegas limiter and no breaker, on real processes.
 
     caller (go/caller, node/caller.js) -> dependency (go/dependency)
-       `-> one regent-agent per client -> regentd
+       `-> regent-agents, each for one or more clients -> regentd
 
 All scenarios, rounds and contenders run at once. Each contender has its own caller and dependency,
 and each run its own region of one controller. Regent has its default settings and the library's
-policy. The libraries have their defaults, except for a reset timeout of 5 s. Five rounds
+policy. The libraries have their defaults, except for a reset timeout of 5 s. Two rounds
 need about one idle core.
 
-The load is open-loop. Each caller prints `ready`, reads the run's plan as JSON, and prints
-`PLANNED START END ok|failed|rejected [LAST_TRY]` per call, in seconds since the start of the fault.
-The clients of one caller share nothing but the process.
+The load is open-loop, unless a scenario has `workers`. Each caller prints `ready`, reads the run's
+plan as JSON, and prints `PLANNED START END ok|failed|rejected LAST_TRY CLIENT` per call, in seconds
+since the start of the fault. A client stands for one process: it has its own connections, breaker
+and watch.
 
 Prints the arguments of `row` in contrib/bench, `NAME VALUE UNIT [OPERATOR FLOOR [GOAL]]`, with the
 median of the rounds, and the worst round as NAME.worst. Ratios compare the contenders of one run.
@@ -32,6 +33,7 @@ import statistics
 import subprocess
 import sys
 import time
+import typing
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -39,34 +41,65 @@ from harness import fleet as fleet_module
 from harness.fleet import SOURCE, Fleet, make_bundle, wait_until
 
 LIBRARIES = ("gobreaker", "opossum")
-CONTENDERS = ("regent", *LIBRARIES, "vegas", "none")
+CONTENDERS = ("regent", "client", *LIBRARIES, "vegas", "none")
 RESET_S = 5
 PAUSE_S = 0.1  # between the tries of a call
-CAPACITY = 50  # requests/s of the overloaded dependency
 AFTER_S = 30  # of load after a repair, and so the most that last_rejection can show
 MAX_LAG_MS = 100  # If calls start later than this, the machine is too busy for valid results.
 
-# The rates are requests/s per client, outside and during the fault.
-Scenario = collections.namedtuple(
-    "Scenario",
-    "seconds measures clients warm_rate rate timeout_s tries is_repaired instances",
-    defaults=(1, 10, 10, 1, 1, False, 1),
+
+class Scenario(typing.NamedTuple):
+    fault: str  # of go/dependency
+    seconds: float
+    measures: tuple
+    clients: int = 1
+    agents: int = 1
+    warm_rate: float = 10  # requests/s per client, outside the fault
+    rate: float = 10  # the same, during the fault
+    timeout_s: float = 1
+    tries: int = 1
+    is_repaired: bool = False
+    instances: int = 1
+    faulty_client: int = -1  # Only this client's calls have the fault.
+    workers: int = 0  # They make the calls of the fault as fast as they can, each one at a time.
+    capacity: float = 50  # requests/s, if the fault is "queue"
+
+
+DOWN = Scenario(
+    "down", 120, ("reached", "last_rejection"), clients=20, warm_rate=2, rate=2, is_repaired=True
 )
+OVERLOAD = Scenario(
+    "queue",
+    60,
+    ("goodput", "median_latency", "last_loss"),
+    warm_rate=25,
+    rate=150,
+    tries=3,
+    is_repaired=True,
+)
+NEIGHBOR = Scenario("down", 60, ("rejected", "faulty_calls"), clients=2, faulty_client=0)
+BLIP = Scenario("down", 0.8, ("last_rejection",), clients=8, is_repaired=True)
+JOB = Scenario("queue", 60, ("rejected",), rate=50, workers=600)
 SCENARIOS = {
-    "hang": Scenario(120, ("latency", "reached", "last_rejection"), is_repaired=True),
-    "down": Scenario(
-        120, ("reached", "last_rejection"), clients=20, warm_rate=2, rate=2, is_repaired=True
+    "hang": Scenario("hang", 120, ("latency", "reached", "last_rejection"), is_repaired=True),
+    "down": DOWN._replace(agents=20),
+    "down_shared": DOWN._replace(agents=5),
+    "errors": Scenario("errors", 600, ("served",)),
+    "slow": Scenario("slow", 120, ("served",), timeout_s=10),
+    "instance": Scenario("down", 120, ("served",), warm_rate=50, rate=50, instances=5),
+    "overload": OVERLOAD,
+    "overload_shared": OVERLOAD._replace(
+        clients=20, agents=5, capacity=100, warm_rate=2.5, rate=15, tries=1
     ),
-    "errors": Scenario(600, ("served",)),
-    "slow": Scenario(120, ("served",), timeout_s=10),
-    "instance": Scenario(120, ("served",), warm_rate=50, rate=50, instances=5),
-    "overload": Scenario(
-        60,
-        ("goodput", "median_latency", "last_loss"),
-        warm_rate=CAPACITY / 2,
-        rate=3 * CAPACITY,
-        tries=3,
-        is_repaired=True,
+    "failing_process": NEIGHBOR,
+    "hanging_process": NEIGHBOR._replace(fault="hang"),
+    "blip": BLIP,
+    "blip_fleet": BLIP._replace(agents=4),
+    # The job's calls wait for 12 s.
+    "job": JOB._replace(timeout_s=60),
+    "job_near_timeout": JOB._replace(timeout_s=15),
+    "endpoint": Scenario(
+        "endpoint", 80, ("served", "last_rejection"), warm_rate=30, rate=30, is_repaired=True
     ),
 }
 # The unit of each measure, and the direction in which it is better.
@@ -74,12 +107,14 @@ MEASURES = {
     "latency": ("ms", "<="),
     "reached": ("calls", "<="),
     "last_rejection": ("s", "<="),
+    "rejected": ("calls", "<="),
+    "faulty_calls": ("calls", "<="),
     "served": ("%", ">="),
     "goodput": ("capacity", ">="),
     "median_latency": ("ms", "<="),
     "last_loss": ("s", "<="),
 }
-BASELINES = {"over_best_library": LIBRARIES, "over_none": ("none",), "over_vegas": ("vegas",)}
+BASELINES = {"over_best_library": LIBRARIES} | {f"over_{name}": (name,) for name in CONTENDERS}
 FLOORS = {
     "hang.latency.over_best_library": 1.1,
     "hang.reached.over_best_library": 1.1,
@@ -93,9 +128,21 @@ FLOORS = {
     "overload.median_latency.over_vegas": 1,
     "overload.last_loss.regent": 3,
     "overload.goodput.over_best_library": 1.5,
+    "overload_shared.goodput.regent": 0.9,
+    "down_shared.reached.over_gobreaker": 0.5,
+    "failing_process.rejected.regent": 0,
+    "failing_process.faulty_calls.over_client": 1.5,
+    "hanging_process.rejected.regent": 0,
+    "hanging_process.faulty_calls.over_client": 1.5,
+    "blip.last_rejection.regent": 1.5,
+    "blip_fleet.last_rejection.regent": 1.5,
+    "job.rejected.regent": 0,
+    "job_near_timeout.rejected.regent": 0,
+    "endpoint.served.over_client": 0.97,
+    "endpoint.last_rejection.regent": 3,
 }
 
-Call = collections.namedtuple("Call", "planned start end result last_try")
+Call = collections.namedtuple("Call", "planned start end result last_try client")
 
 
 def print_row(name, values, unit, operator, floor=None, goal=None):
@@ -134,11 +181,11 @@ class Run:
 
     def __init__(self, fleet, options, name, index):
         self.fleet, self.options, self.name, self.scenario = fleet, options, name, SCENARIOS[name]
-        self.region = f"{name}-{index + 1}"
+        self.region = f"{name.replace('_', '-')}-{index + 1}"
         self.key = f"{self.region}/shop/circuit/payments"
         self.random = random.Random(f"{options.seed} {self.region}")
-        self.seconds = options.duration or self.scenario.seconds
-        if self.scenario.is_repaired:
+        self.seconds = min(options.duration, self.scenario.seconds)
+        if self.scenario.is_repaired and self.seconds > RESET_S:
             # The rounds spread the repair over one cycle of waiting and probing.
             self.seconds += (
                 (index + self.random.random())
@@ -147,6 +194,8 @@ class Run:
             )
         self.end = self.seconds + AFTER_S * self.scenario.is_repaired
         self.plan = self.plan_calls()
+        if self.scenario.workers:
+            self.plan = [call | {"at": min(call["at"], 0)} for call in self.plan]
         self.start, self.agents, self.callers, self.calls, self.arrivals = None, [], {}, {}, {}
 
     def plan_calls(self):
@@ -176,7 +225,7 @@ class Run:
         # The test fixture changes the default of --observe-interval.
         self.agents = [
             self.fleet.agent(f"{self.region}-{i}", self.region, "--observe-interval", "5s", hook=())
-            for i in range(self.scenario.clients)
+            for i in range(self.scenario.agents)
         ]
         for agent in self.agents:
             wait_until(lambda a=agent: a.peek("payments"), 60, f"{agent.name} has the circuit")
@@ -186,15 +235,15 @@ class Run:
 
     def start_callers(self, stack, commands):
         for contender in self.options.contenders:
-            if contender == "opossum" and self.scenario.instances > 1:
-                continue  # Its caller cannot choose an instance.
+            if contender == "opossum" and (self.scenario.instances > 1 or self.scenario.workers):
+                continue  # Its caller cannot choose an instance, and has no workers.
             self.callers[contender], _ = spawn(
                 stack, commands[contender], self.path(contender, "calls")
             )
 
     def start_load(self, stack, commands, longest):
         self.start = time.time() + self.options.warm_up + self.random.uniform(3, 8)
-        if self.name == "overload":
+        if self.scenario.fault == "queue":
             # It needs the most CPU time, so it overlaps as few other scenarios as possible.
             self.start += longest - self.end
         for contender, caller in self.callers.items():
@@ -204,10 +253,11 @@ class Run:
                     stack,
                     [
                         *commands["dependency"],
-                        f"-fault={self.name * (i == 0)}",
+                        f"-fault={self.scenario.fault * (i == 0)}",
+                        f"-client={self.scenario.faulty_client}",
                         f"-start={self.start}",
                         f"-duration={self.seconds}",
-                        f"-capacity={CAPACITY}",
+                        f"-capacity={self.scenario.capacity}",
                     ],
                     self.path(contender, f"arrivals{i or ''}"),
                 )[1]
@@ -219,7 +269,9 @@ class Run:
                         "contender": contender,
                         "start": self.start,
                         "urls": [f"http://127.0.0.1:{port}/" for port in ports],
-                        "agents": [f"http://127.0.0.1:{agent.http}" for agent in self.agents],
+                        "agents": [f"http://127.0.0.1:{agent.http}" for agent in self.agents]
+                        * (self.scenario.clients // self.scenario.agents),
+                        "workers": self.scenario.workers,
                         "clients": self.scenario.clients,
                         "timeout": self.scenario.timeout_s,
                         "tries": self.scenario.tries,
@@ -237,7 +289,7 @@ class Run:
             rows = [line.split() for line in read_lines(self.path(contender, "calls"))[1:]]
             assert status == 0 and len(rows) == len(self.plan), f"{self.region}: {contender} failed"
             self.calls[contender] = [
-                Call(*map(float, row[:3]), row[3], float((row[4:] or row[1:])[0])) for row in rows
+                Call(*map(float, row[:3]), row[3], float(row[4]), int(row[5])) for row in rows
             ]
             self.arrivals[contender] = [
                 float(line) for line in read_lines(self.path(contender, "arrivals"))[1:]
@@ -250,7 +302,13 @@ class Run:
         """Returns the MEASURES. All but the last rejection and loss cover the time of the fault."""
         calls = [call for call in self.calls[contender] if 0 <= call.planned < self.seconds]
         served = [call for call in calls if call.result == "ok"]
+        faulty = self.scenario.faulty_client
+        rejected = collections.Counter(
+            call.client for call in calls if call.result == "rejected" and call.client != faulty
+        )
         return {
+            "rejected": max(rejected.values(), default=0),  # of the healthy client that fares worst
+            "faulty_calls": sum(c.client == faulty and c.result != "rejected" for c in calls),
             "latency": 1000 * statistics.fmean(call.end - call.start for call in calls),
             "reached": sum(0 <= at < self.seconds for at in self.arrivals[contender]),
             "last_rejection": max(
@@ -268,7 +326,9 @@ class Run:
             "median_latency": 1000
             * statistics.median([call.end - call.last_try for call in served] or [math.inf]),
             "served": 100 * len(served) / len(calls),
-            "goodput": sum(call.end < self.seconds for call in served) / self.seconds / CAPACITY,
+            "goodput": sum(call.end < self.seconds for call in served)
+            / self.seconds
+            / self.scenario.capacity,
         }
 
     def lag_ms(self):
@@ -276,7 +336,12 @@ class Run:
         return (
             1000
             * statistics.quantiles(
-                (call.start - call.planned for calls in self.calls.values() for call in calls),
+                (
+                    call.start - call.planned
+                    for calls in self.calls.values()
+                    for call in calls
+                    if call.planned < 0 or not self.scenario.workers
+                ),
                 n=100,
             )[-1]
         )
@@ -376,7 +441,7 @@ def parse_options():
     add = parser.add_argument
     add("--scenario", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
     add("--contenders", nargs="+", choices=CONTENDERS, default=CONTENDERS)
-    add("--duration", type=float, help="seconds of the fault (default: as the scenario says)")
+    add("--duration", type=float, default=math.inf, help="the most seconds that a fault lasts")
     add("--warm-up", type=float, default=35, help="seconds of healthy load (default: 35)")
     add("--rounds", type=int, default=1, help="concurrent runs of each scenario (default: 1)")
     add("--build", default=fleet_module.BUILD, help="the build directory (default: $builddir or .)")

@@ -116,6 +116,29 @@ draw_outage(struct dependency *d)
 	d->is_dead = true;
 }
 
+/* A job whose workers queue up for 5% to 90% of the timeout, beside the usual load. */
+static void
+draw_job(struct dependency *d)
+{
+	double spare = d->load / d->utilization - d->load, workers;
+
+	d->timeout_s = fmin(d->timeout_s * log_uniform(d, 1, 10), 60);
+	workers = fmin(ceil(spare * d->timeout_s * uniform(d, 0.05, 0.9)), 2000);
+	add_key(d, "job_workers", workers);
+	add_key(d, "job_calls", fmin(ceil(workers * log_uniform(d, 3, 100)), 9999));
+}
+
+/* One endpoint hangs or is slow, and the others are as fast as ever. */
+static void
+draw_bad_endpoint(struct dependency *d)
+{
+	add_key(d, "endpoint", uniform(d, 0.05, 0.9));
+	if (chance(d, 0.6))
+		add_key(d, "hangs", 1);
+	else
+		add_duration(d, "added_latency", uniform(d, 0.2, 1) * d->timeout_s);
+}
+
 static const struct {
 	const char *name;
 	void (*draw)(struct dependency *d);
@@ -128,6 +151,8 @@ static const struct {
 	{ "instance", draw_bad_instance },
 	{ "tenants", draw_bad_tenants },
 	{ "outage", draw_outage },
+	{ "job", draw_job },
+	{ "endpoint", draw_bad_endpoint },
 };
 
 /* Draws the healthy dependency, and returns the capacity of an instance. */

@@ -31,16 +31,16 @@ function newClient() {
   });
 }
 
-async function call(breaker, { at, draw }) {
+async function call(breaker, { at, draw, client }) {
   const start = now();
-  const attempt = () => breaker.fire(`/?${draw}`).then(
+  const attempt = () => breaker.fire(`/?${draw},${client}`).then(
     () => "ok", (error) => (error.code === "EOPENBREAKER" ? "rejected" : "failed"));
   let result = await attempt();
   for (let tries = 1; result !== "ok" && tries < plan.tries; tries++) {
     await sleep(plan.pause * 1000);
     result = await attempt();
   }
-  fs.writeSync(1, `${at} ${start} ${now()} ${result}\n`);
+  fs.writeSync(1, `${at} ${start} ${now()} ${result} ${start} ${client}\n`);
 }
 
 async function main() {

@@ -1,5 +1,5 @@
 // Command caller plays a plan of bench_breakers.py, which describes its input and output, through
-// Regent's client, gobreaker, a Vegas limiter or no breaker.
+// Regent's client with or without an agent, gobreaker, a Vegas limiter or no breaker.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 type plan struct {
 	Contender                    string
 	Agents, URLs                 []string
-	Clients, Tries               int
+	Clients, Tries, Workers               int
 	Start, Timeout, Pause, Reset float64
 	Calls                        []struct {
 		At, Draw float64
@@ -75,6 +75,8 @@ func (p *plan) newClient(index int) func(url string) error {
 		return nil
 	}
 	switch p.Contender {
+	case "client":
+		client.Transport = regent.NewLocal().Circuit("payments").Transport(client.Transport)
 	case "regent":
 		circuit := regent.New(regent.Config{URL: p.Agents[index]}).Circuit("payments")
 		// A client that failed open would pass the scenarios in which a breaker can only do harm.
@@ -120,13 +122,19 @@ func main() {
 		clients = append(clients, p.newClient(i))
 	}
 	var calls sync.WaitGroup
+	if p.Workers == 0 {
+		p.Workers = len(p.Calls)
+	}
+	busy := make(chan struct{}, p.Workers)
 	for i, call := range p.Calls {
 		time.Sleep(seconds(call.At - p.now()))
+		busy <- struct{}{}
 		calls.Go(func() {
+			defer func() { <-busy }()
 			// A caller that can choose takes the instances in turn, and skips a rejected one.
 			attempt := func() (err error) {
 				for k := range p.URLs {
-					err = clients[call.Client](fmt.Sprintf("%s?%f", p.URLs[(i+k)%len(p.URLs)], call.Draw))
+					err = clients[call.Client](fmt.Sprintf("%s?%f,%d", p.URLs[(i+k)%len(p.URLs)], call.Draw, call.Client))
 					if result(err) != "rejected" {
 						break
 					}
@@ -140,7 +148,7 @@ func main() {
 				last = p.now()
 				err = attempt()
 			}
-			fmt.Printf("%f %f %f %s %f\n", call.At, start, p.now(), result(err), last)
+			fmt.Printf("%f %f %f %s %f %d\n", call.At, start, p.now(), result(err), last, call.Client)
 		})
 	}
 	calls.Wait()

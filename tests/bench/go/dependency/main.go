@@ -10,13 +10,14 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strconv"
 	"time"
 )
 
 const (
 	healthyLatency = 20 * time.Millisecond
 	slowLatency    = 4 * time.Second
+	endpointLatency = 300 * time.Millisecond
+	endpointShare = 0.8 // of the calls go to the endpoint that hangs
 	errorRate      = 0.4
 	serviceTime    = 100 * time.Millisecond // of a worker
 	maxQueue       = 1 << 20                // More than a run sends.
@@ -42,10 +43,11 @@ func work(queue <-chan job) {
 }
 
 func main() {
-	fault := flag.String("fault", "", "hang, down, errors, slow, instance or overload; none if empty")
+	fault := flag.String("fault", "", "hang, down, errors, slow, endpoint or queue; none if empty")
+	client := flag.Int("client", -1, "the only client whose calls have the fault; all if negative")
 	start := flag.Float64("start", 0, "Unix time at which the fault starts")
 	duration := flag.Float64("duration", 0, "length of the fault in seconds")
-	capacity := flag.Float64("capacity", 50, "requests per second, for overload")
+	capacity := flag.Float64("capacity", 50, "requests per second, for queue")
 	flag.Parse()
 	queue := make(chan job, maxQueue)
 	for range int(*capacity * serviceTime.Seconds()) {
@@ -62,26 +64,32 @@ func main() {
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		now := float64(time.Now().UnixMicro())/1e6 - *start
 		fmt.Printf("%.3f\n", now)
+		// The plan supplies the random number, so that all contenders have the same luck.
+		var draw float64
+		var from int
+		fmt.Sscanf(req.URL.RawQuery, "%f,%d", &draw, &from)
+		healthy := *fault == "" || now < 0 || now >= *duration || (*client >= 0 && from != *client)
 		switch {
-		case *fault == "overload":
+		case *fault == "queue":
 			done := make(chan struct{})
 			queue <- job{time.Now(), done}
 			select {
 			case <-done:
 			case <-req.Context().Done():
 			}
-		case *fault == "" || now < 0 || now >= *duration:
+		case *fault == "endpoint" && draw < endpointShare && healthy:
+			time.Sleep(endpointLatency)
+		case *fault == "endpoint" && draw >= endpointShare, healthy:
 			time.Sleep(healthyLatency)
-		case *fault == "hang":
+		case *fault == "hang" || *fault == "endpoint":
 			<-req.Context().Done()
-		case *fault == "down" || *fault == "instance":
+		case *fault == "down":
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case *fault == "slow":
 			time.Sleep(slowLatency)
 		case *fault == "errors":
 			time.Sleep(healthyLatency)
-			// The plan supplies the random number, so that all contenders have the same luck.
-			if draw, _ := strconv.ParseFloat(req.URL.RawQuery, 64); draw < errorRate {
+			if draw < errorRate {
 				w.WriteHeader(http.StatusInternalServerError)
 			}
 		}
