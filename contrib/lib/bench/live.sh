@@ -27,7 +27,7 @@ group_live_breakers() {
 	prepare_go caller
 	prepare_go dependency
 	# shellcheck disable=SC2086 # BREAKER_FLAGS is a list of words.
-	live_rows circuits/bench_breakers --rounds "${ROUNDS:-5}" --no-compile --timeline 5 \
+	live_rows circuits/bench_breakers --rounds "${ROUNDS:-3}" --no-compile --timeline 5 \
 		${BREAKER_FLAGS:-}
 }
 

@@ -6,7 +6,7 @@ Vegas limiter and no breaker, on real processes.
 
 All scenarios, rounds and contenders run at once. Each contender has its own caller and dependency,
 and each run its own region of one controller. Regent has its default settings and the library's
-policy. The libraries have their defaults, except for a reset timeout of 5 s. Two rounds
+policy. The libraries have their defaults, except for a reset timeout of 5 s. Three rounds
 need about one idle core.
 
 The load is open-loop, unless a scenario has `workers`. Each caller prints `ready`, reads the run's

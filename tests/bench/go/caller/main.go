@@ -22,7 +22,7 @@ import (
 type plan struct {
 	Contender                    string
 	Agents, URLs                 []string
-	Clients, Tries, Workers               int
+	Clients, Tries, Workers      int
 	Start, Timeout, Pause, Reset float64
 	Calls                        []struct {
 		At, Draw float64
@@ -76,7 +76,7 @@ func (p *plan) newClient(index int) func(url string) error {
 	}
 	switch p.Contender {
 	case "client":
-		client.Transport = regent.NewLocal().Circuit("payments").Transport(client.Transport)
+		client.Transport = regent.NewLocal(nil).Circuit("payments").Transport(client.Transport)
 	case "regent":
 		circuit := regent.New(regent.Config{URL: p.Agents[index]}).Circuit("payments")
 		// A client that failed open would pass the scenarios in which a breaker can only do harm.

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	healthyLatency = 20 * time.Millisecond
-	slowLatency    = 4 * time.Second
+	healthyLatency  = 20 * time.Millisecond
+	slowLatency     = 4 * time.Second
 	endpointLatency = 300 * time.Millisecond
-	endpointShare = 0.8 // of the calls go to the endpoint that hangs
-	errorRate      = 0.4
-	serviceTime    = 100 * time.Millisecond // of a worker
-	maxQueue       = 1 << 20                // More than a run sends.
+	endpointShare   = 0.8 // of the calls go to the endpoint that hangs
+	errorRate       = 0.4
+	serviceTime     = 100 * time.Millisecond // of a worker
+	maxQueue        = 1 << 20                // More than a run sends.
 )
 
 type job struct {
