@@ -63,6 +63,7 @@ EXTRA_DIST += \
 tests_unit_decision_backtest_test_change_log_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_backtest_test_pipeline_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_probe_assignment_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_trip_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_state_machine_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_limiter_SOURCES = \
 	tests/unit/decision/breaker/test_limiter.c $(sim_baselines)

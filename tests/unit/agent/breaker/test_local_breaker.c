@@ -490,7 +490,7 @@ TEST(agent_without_a_turn_probes_only_at_first)
 		report(&fixture, 0, cases[i].failed_before, NOW_S);
 		/* The error rate opens the circuit first, which ends the agent's own trip. */
 		set_row(&fixture, 4, "\"state\":\"open\",\"since\":1900000000000000000");
-		local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
+		local_trip_flush(fixture.breakers, NOW_S * NS_PER_S, NOW_S);
 		set_row(&fixture, 5,
 		    arena_printf(fixture.arena,
 			"\"state\":\"open\","

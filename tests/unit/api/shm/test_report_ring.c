@@ -100,7 +100,7 @@ TEST(identical_calls_share_a_word)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
-	const unsigned n = 3000000; /* exceeds one word's counter */
+	const unsigned n = 12 * RING_COUNT_MAX; /* exceeds one word's counter */
 	unsigned i;
 
 	shm_env_init(&env, "");

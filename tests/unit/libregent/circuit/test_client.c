@@ -141,7 +141,39 @@ make_calls(struct regent_circuit *circuit, const struct regent_call_options *opt
 	return metrics;
 }
 
-TEST(lost_agent_leaves_a_breaker_unless_in_observe_mode)
+/* Publishes the state with the default settings of the local breaker, and a live agent. */
+static void
+publish_for(struct shm_env *env, unsigned state, enum circuit_audience audience)
+{
+	env->entry.trip_failures = client_breaker_defaults.failures;
+	env->entry.trip_wait_ms = client_breaker_defaults.wait_ms;
+	env->entry.trip_max_wait_ms = client_breaker_defaults.max_wait_ms;
+	env->entry.audience = audience;
+	shm_env_publish(env, state, env->entry.generation);
+	circuit_table_heartbeat(env->table, clock_mono_ns() + 3600 * NS_PER_S);
+}
+
+TEST(failures_of_others_stop_no_process_whose_calls_succeed)
+{
+	struct regent_circuit_decision decision;
+	struct regent_circuit *circuit;
+	struct shm_env env;
+
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	publish_for(&env, CIRCUIT_OPEN, CIRCUIT_FOR_FAILING);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 8).rejected, 0);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 7);
+	publish_for(&env, CIRCUIT_OPEN, CIRCUIT_FOR_NONE);
+	assert_false(regent_circuit_check(circuit, &decision));
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 8).rejected, 7);
+	publish_for(&env, CIRCUIT_OPEN, CIRCUIT_FOR_ALL);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 8).rejected, 15);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+TEST(local_breaker_always_runs_unless_in_observe_mode)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
@@ -149,14 +181,14 @@ TEST(lost_agent_leaves_a_breaker_unless_in_observe_mode)
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	circuit->clock = stopped_clock;
-	circuit_table_heartbeat(env.table, clock_mono_ns() + 3600 * NS_PER_S);
-	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 0);
-	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	publish_for(&env, CIRCUIT_CLOSED, CIRCUIT_FOR_ALL);
 	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
+	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 11);
 	env.entry.observe = true;
 	shm_env_publish(&env, CIRCUIT_CLOSED, env.entry.generation);
 	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
-	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 11);
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
 }
