@@ -13,6 +13,8 @@
 #include "bench/harm/harm.h"
 
 enum {
+	AGENTS_MAX = 20,
+	PROCESSES_MAX = 6, /* Per agent. */
 	RECOVERY_S = 30,
 	FAULT_MIN_S = 20,
 	FAULT_MAX_S = 1200,
@@ -26,6 +28,8 @@ struct dependency {
 	unsigned instances, agents;
 	bool is_dead; /* It never recovers: any breaker needs a probe to notice that. */
 	bool names_instances;
+	bool needs_neighbor; /* Each agent has at least two processes. */
+	double blip_s; /* The duration of a brief fault, or 0. */
 };
 
 static double
@@ -139,6 +143,23 @@ draw_bad_endpoint(struct dependency *d)
 		add_duration(d, "added_latency", uniform(d, 0.2, 1) * d->timeout_s);
 }
 
+/* A fault of the first process, which is the busiest one if the load is skewed. */
+static void
+draw_bad_process(struct dependency *d)
+{
+	add_key(d, chance(d, 0.5) ? "hangs" : "fails", 1);
+	add_key(d, "process", 1);
+	d->needs_neighbor = true;
+}
+
+/* A reload or a failover. */
+static void
+draw_blip(struct dependency *d)
+{
+	add_key(d, "refuses", 1);
+	d->blip_s = uniform(d, 0.1, 1);
+}
+
 static const struct {
 	const char *name;
 	void (*draw)(struct dependency *d);
@@ -153,6 +174,8 @@ static const struct {
 	{ "outage", draw_outage },
 	{ "job", draw_job },
 	{ "endpoint", draw_bad_endpoint },
+	{ "process", draw_bad_process },
+	{ "blip", draw_blip },
 };
 
 /* Draws the healthy dependency, and returns the capacity of an instance. */
@@ -163,7 +186,7 @@ draw_service(struct dependency *d)
 
 	d->load = chance(d, 0.15) ? log_uniform(d, 1.0 / 60, 3) : log_uniform(d, 3, 2000);
 	d->instances = (unsigned)log_uniform(d, 1, MIN(MAX(d->load, 2), 30));
-	d->agents = (unsigned)log_uniform(d, 1, 21);
+	d->agents = (unsigned)log_uniform(d, 1, AGENTS_MAX + 1);
 	d->utilization = uniform(d, 0.2, 0.85);
 	capacity = MAX(d->load / d->utilization / d->instances, 0.5);
 	/* The network, and the mean response time of an M/M/1 queue. */
@@ -188,6 +211,8 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	to_s = log_uniform(&d, FAULT_MIN_S, 300);
 	to_s = from_s +
 	    floor(d.load < 3 ? FAULT_MAX_S : MAX(MIN(to_s, FAULT_CALLS_MAX / d.load), FAULT_MIN_S));
+	if (d.blip_s != 0)
+		to_s = from_s + d.blip_s;
 	buf_printf(&json,
 	    "{\"about\": \"%s\", \"load\": %.4g, \"instances\": %u, \"agents\": %u, \"capacity\": "
 	    "%.4g, \"timeout\": \"%s\", \"slow_call_duration\": \"5s\", \"anonymous\": 1, ",
@@ -199,12 +224,14 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	buf_printf(&json, "\"tries\": %d, ", chance(&d, 0.4) ? 3 : 1);
 	buf_printf(&json, "\"retry_rejected\": %d, ", chance(&d, 0.5));
 	buf_printf(&json, "\"skew\": %d, ", chance(&d, 0.3));
+	buf_printf(&json, "\"processes\": %d, ",
+	    (int)log_uniform(&d, 1 + d.needs_neighbor, PROCESSES_MAX + 1));
 	buf_printf(&json,
 	    "\"circuit\": {%s}, \"from\": \"%.0fs\", \"to\": \"%.0fs\", \"duration\": \"%.0fs\", "
-	    "\"events\": [{\"from\": \"%.0fs\", \"to\": \"%.0fs\"%s}]}",
+	    "\"events\": [{\"from\": \"%.0fs\", \"to\": \"%.0fms\"%s}]}",
 	    d.names_instances ? "\"each\": \"instance\"" : "", from_s,
 	    to_s + (d.is_dead ? 0 : RECOVERY_S), to_s + RECOVERY_S + ceil(d.timeout_s), from_s,
-	    to_s + (d.is_dead ? 2 * RECOVERY_S + d.timeout_s : 0), buf_cstr(&d.event));
+	    1000 * (to_s + (d.is_dead ? 2 * RECOVERY_S + d.timeout_s : 0)), buf_cstr(&d.event));
 	ret = arena_printf(arena, "%s", buf_cstr(&json));
 	buf_fini(&json);
 	buf_fini(&d.event);
@@ -214,8 +241,30 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 struct run {
 	const struct sim_scenario *scenario;
 	uint64_t calls; /* In the measured period. */
+	uint64_t steps[AGENTS_MAX * PROCESSES_MAX][SIM_FAILED + 1]; /* By process and kind. */
 	bool is_verbose;
 };
+
+static void
+on_step(void *ctx, const struct sim_step *step)
+{
+	struct run *run = ctx;
+	double at_s = (double)step->at_ms / 1000;
+
+	if (at_s >= run->scenario->from_s && at_s < run->scenario->to_s)
+		run->steps[step->process][step->kind]++;
+}
+
+/* Prints the attempts of each process, because a sum hides the harm to a small one. */
+static void
+print_processes(const struct run *run)
+{
+	for (size_t i = 0; i < (size_t)(run->scenario->agents * run->scenario->processes); i++)
+		printf("%s{\"ok\": %llu, \"failed\": %llu, \"rejected\": %llu}", i == 0 ? "" : ", ",
+		    (unsigned long long)run->steps[i][SIM_SUCCEEDED],
+		    (unsigned long long)run->steps[i][SIM_FAILED],
+		    (unsigned long long)run->steps[i][SIM_REJECTED]);
+}
 
 static void
 on_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *note)
@@ -241,21 +290,25 @@ try_dependency(struct arena *arena, const char *json, char **breakers, bool is_v
 	if (e == OK)
 		e = sim_scenario_read(arena, value, &scenario, diag);
 	for (printf("{"); e == OK && *breakers != NULL; breakers++) {
-		struct run run = { &scenario, 0, is_verbose };
+		struct run run = { .scenario = &scenario, .is_verbose = is_verbose };
 		const struct sim_run_options options = { .seed = 1,
 			.policy = policy_default(),
 			.breaker = sim_breaker_find(*breakers),
 			.circuit = VALUE_UNDEF,
 			.target = VALUE_UNDEF,
 			.second = on_second,
+			.step = on_step,
 			.ctx = &run };
 		struct sim_run_result r = { 0 };
 
 		if (options.breaker == NULL && strcmp(*breakers, "none") != 0)
 			return err_set(diag, ERR_NOTFOUND, "unknown breaker %s", *breakers);
 		e = sim_run_scenario(&scenario, &options, &r, diag);
-		printf("\"%s\": {\"calls\": %llu, \"good\": %.3f, \"p50_ms\": %.0f}, ", *breakers,
-		    (unsigned long long)run.calls, 100 * r.good, r.p50_latency_ms);
+		printf(
+		    "\"%s\": {\"calls\": %llu, \"good\": %.3f, \"p50_ms\": %.0f, \"processes\": [",
+		    *breakers, (unsigned long long)run.calls, 100 * r.good, r.p50_latency_ms);
+		print_processes(&run);
+		printf("]}, ");
 	}
 	printf("\"scenario\": %s}\n", json);
 	return e;
