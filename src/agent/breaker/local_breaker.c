@@ -248,6 +248,23 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena, struc
 	    { "until", now.state == ROW_CLOSED ? VALUE_UNDEF : value_int(now.until_ns) });
 }
 
+/* Describes the processes whose own breakers are open, or returns undefined if there are none. */
+static struct value
+tripped_processes_status(struct arena *arena, const struct local_breaker *local)
+{
+	struct metric_processes processes = trip_count_processes(&local->trip, clock_wall_ns());
+
+	if (processes.tripped == 0)
+		return VALUE_UNDEF;
+	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state, ROW_OPEN) },
+	    { "decided_by", value_string_c("trip_failures") },
+	    { "reason",
+		value_string_c(arena_printf(arena,
+		    "%llu of %llu processes stopped calling, because their own calls fail",
+		    (unsigned long long)processes.tripped,
+		    (unsigned long long)processes.calling)) });
+}
+
 struct value
 local_breaker_report(struct breakers *breakers, struct arena *arena)
 {
@@ -259,11 +276,15 @@ local_breaker_report(struct breakers *breakers, struct arena *arena)
 
 	while (n < LOCAL_REPORTED_MAX && (e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct local_breaker *local = e->data;
+		struct value status = VALUE_UNDEF;
 
-		/* A confirmed outage would list every agent. */
-		if (local->trip.breaker.state != ROW_CLOSED && local->trip.schedule.since_ns == 0)
-			list[n++] = value_object_with(arena,
-			    local_breaker_status(breakers, arena, e->key), value_string_c("key"),
+		/* A circuit that is open for the fleet would list every agent. */
+		if (local->trip.cause == TRIP_RUN || local->trip.cause == TRIP_RATE)
+			status = local_breaker_status(breakers, arena, e->key);
+		else if (state_cache_circuit(breakers->cache, e->key)->state == ROW_CLOSED)
+			status = tripped_processes_status(arena, local);
+		if (value_defined(status))
+			list[n++] = value_object_with(arena, status, value_string_c("key"),
 			    value_string_c(arena_strdup(arena, local->key)));
 	}
 	n += concurrency_report(breakers, arena, list + n, LOCAL_REPORTED_MAX - n);
