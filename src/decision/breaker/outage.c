@@ -88,6 +88,8 @@ outage_begin(struct breaker_ctx *m)
 {
 	const struct breaker_settings *s = m->input->settings;
 	struct breaker *b = m->breaker;
+	const struct str *agents;
+	size_t n_first;
 	const char *reason;
 	bool admits_all = b->state == ROW_CLOSED || b->stage == BREAKER_TRIAL ||
 	    b->stage == BREAKER_INEFFECTIVE;
@@ -99,7 +101,8 @@ outage_begin(struct breaker_ctx *m)
 	/* `ramp_s` and `max_open_ms` prescribe a different recovery. */
 	take_turns = s->ramp_s < 0 && s->max_open_ms == 0;
 	reason = take_turns || admits_all ? confirm_trips(m) : NULL;
-	if (reason == NULL)
+	/* The news of an agent can precede its first regular report, which a turn requires. */
+	if (reason == NULL || m->input->agents(m->input->ctx, &agents, &n_first) == 0)
 		return false;
 	if (b->state == ROW_CLOSED) {
 		b->rate_before = m->input->rate;
