@@ -716,6 +716,35 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     )
 
 
+def test_tripped_process_is_reported_and_stops_no_neighbor(fleet):
+    key = "c4/shop/circuit/pay"
+    fleet.regent_json("circuit", "put", key, "-", stdin="service: pay")
+    agent = fleet.agent("c4-1", "c4")
+    wait_until(lambda: agent.peek("pay"), 30, "the agent is in sync")
+
+    def output_after_calls(*command):
+        for source, item in (
+            ("healthy", {"ok": True}),
+            ("faulty", {"rejected": True, "count": 50, "tripped": True}),
+        ):
+            body = {"source": source, "outcomes": [{"circuit": "pay"} | item]}
+            assert agent.post("/v1/outcomes", body)[0] == 200
+        assert agent.peek("pay")["allow"]
+        return fleet.leader().regent(*command).out
+
+    wait_until(
+        lambda: "1 of 2 processes stopped calling" in output_after_calls("explain", "circuit", key),
+        60,
+        "explain counts the processes",
+    )
+    wait_until(
+        lambda: "a local breaker is open on agent c4-1"
+        in " ".join(output_after_calls("status").split()),
+        90,
+        "status names the agent",
+    )
+
+
 def test_agent_without_cached_state_waits_unhealthy(make_fleet):
     fleet = make_fleet(0)
     controller = fleet.any()

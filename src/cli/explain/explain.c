@@ -320,8 +320,10 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 			show_text(breaker.agent, out);
 			buf_add_c(out, ": ");
 			show_text(breaker.state, out);
-			buf_add_c(out, " until ");
-			show_time(breaker.until, out);
+			if (value_defined(breaker.until)) {
+				buf_add_c(out, " until ");
+				show_time(breaker.until, out);
+			}
 			buf_add_c(out, ", decided by ");
 			show_text(breaker.decided_by, out);
 		}

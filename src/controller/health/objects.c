@@ -356,6 +356,37 @@ check_limits(const struct object_check *s)
 	return true;
 }
 
+/* Returns true if some callers have stopped calling. Their failures then no longer show in the
+ * error rate. */
+static bool
+check_local_breakers(const struct object_check *s)
+{
+	struct value agents;
+
+	if (!(chart_series_get(&s->object->metrics, "rejected_rate", s->object->tick_s) > 0))
+		return false;
+	agents = local_breakers_get(s->scan->sources->registry, s->arena,
+	    str_from_c(s->object->key));
+	for (uint32_t i = 0; i < agents.len; i++) {
+		if (!value_defined(wire_get(agents.items[i], "state")))
+			continue;
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_HIGH_ERROR_RATE,
+			.delay_s = TRIP_S,
+			.hold_s = CIRCUIT_HOLD_S,
+			.summary = arena_printf(s->arena,
+			    "Some callers of %s have stopped, because their calls fail", s->name),
+			.cause = arena_printf(s->arena,
+			    "The circuit is closed, but a local breaker is open on agent " STR_FMT
+			    ".",
+			    STR_ARG(value_str(wire_get(agents.items[i], "agent")))),
+			.remedy =
+			    "Check the release, the credentials and the network of those callers." });
+		return true;
+	}
+	return false;
+}
+
 static void
 check_circuit(const struct object_check *s)
 {
@@ -370,7 +401,7 @@ check_circuit(const struct object_check *s)
 
 	if (s->facts->mode == BREAKER_AUTO && s->facts->computed_state != ROW_CLOSED)
 		add_open_circuit(s);
-	else if (s->facts->mode != BREAKER_AUTO || !check_limits(s))
+	else if (s->facts->mode != BREAKER_AUTO || !(check_limits(s) || check_local_breakers(s)))
 		check_error_rate(s,
 		    (struct problem){ .cause = modes[s->facts->mode],
 			.delay_s = s->facts->mode == BREAKER_AUTO ? TRIP_S : ERRORS_S,
