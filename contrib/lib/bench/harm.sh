@@ -29,6 +29,8 @@ harm_circuits() {
 		dependencies) row harm "circuit.$name" "$value" dependencies ;;
 		holds.regent)
 			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 98.7 -1.1 "$size")" 99 ;;
+		healthy_process.rejected) row harm "circuit.$name" "$value" calls '<=' 0 ;;
+		faulty_process.over_client) row harm "circuit.$name" "$value" x '<=' 1.5 ;;
 		*) row harm "circuit.$name" "$value" % ;;
 		esac
 	done <harm.out
