@@ -16,7 +16,7 @@
  *       failed ? REGENT_CALL_FAILED : REGENT_CALL_OK, now() - begin);
  *
  * A check fails open: without an agent, or for an unknown circuit, calls are
- * allowed. regent_circuit_call() then runs a local breaker. An agent or circuit
+ * allowed. regent_circuit_call() still runs its local breaker. An agent or circuit
  * that appears later is detected within about a second, without reopening.
  *
  * All functions except regent_circuit_close() are thread-safe. After fork(),
