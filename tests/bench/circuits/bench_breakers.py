@@ -116,10 +116,10 @@ MEASURES = {
 }
 BASELINES = {"over_best_library": LIBRARIES} | {f"over_{name}": (name,) for name in CONTENDERS}
 FLOORS = {
-    "hang.latency.over_best_library": 1.1,
-    "hang.reached.over_best_library": 1.1,
+    "hang.latency.over_best_library": 1.25,
+    "hang.reached.over_best_library": 1.25,
     "hang.last_rejection.regent": 6,
-    "down.reached.over_best_library": 0.25,
+    "down.reached.over_best_library": 0.5,
     "down.last_rejection.regent": 6,
     "errors.served.over_none": 0.97,
     "slow.served.regent": 95,

@@ -148,7 +148,9 @@ TEST(fleet_sends_one_probe_at_a_time)
 	for (uint64_t seed = 1; seed <= 3; seed++) {
 		struct sim_run_result r = run_default(seed, text);
 
-		assert_in_range(r.sent * 4800, 20, 140);
+		/* Each agent has 5 failures, 3 probes of its own, and 2 more before the fleet opens.
+		 * The turns add one probe every 4 s. */
+		assert_in_range(r.sent * 4800, 20, 20 * (5 + 3 + 2) + 120 / 4);
 		assert_in_range(r.recovery_s, 0, 11);
 		assert_int_equal(r.opened, 1);
 	}
