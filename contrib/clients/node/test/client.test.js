@@ -85,7 +85,7 @@ test('one probe is requested at a time, and none after a denial', async () => {
 
 test('fetch repeats only bodies that can be replayed', async (t) => {
   const url = await serve(t, (request, response) => request.pipe(response.status(503)));
-  const { circuit, drain } = setUp({ settings: RETRIES });
+  const { circuit, drain } = setUp({ settings: RETRIES, breaker: { failures: 0 } });
   const init = { method: 'POST', headers: { 'Idempotency-Key': '1' }, body: 'body' };
   const stream = { ...init, body: new Blob(['body']).stream(), duplex: 'half' };
   const noKey = { ...init, headers: { 'Idempotency-Key': '' } };
@@ -154,6 +154,11 @@ test('a call whose body is unread ends before the exit', async (t) => {
 test('the local breaker passes the vectors', () => {
   let now = 0;
   const admission = new Admission('payments', { clock: () => now });
+  const isAdmitted = () => {
+    const permit = admission.admit({});
+    if (!permit.denial) admission.acquire(permit);
+    return !permit.denial;
+  };
   const vectors = process.env.VECTORS ??
     path.join(__dirname, '../../../../tests/integration/clients/local_breaker.txt');
   for (const line of readFileSync(vectors, 'utf8').match(/^\w.*/gm)) {
@@ -161,7 +166,7 @@ test('the local breaker passes the vectors', () => {
     let admitted = 0;
     now = Number(time);
     for (let i = 0; i < times; i++) {
-      if (operation === 'admit') admitted += !admission.admit({}).denial;
+      if (operation === 'admit') admitted += isAdmitted();
       else if (/^(reset|force_)/.test(operation)) admission.force(operation.split('_')[1] ?? null);
       else admission.record({}, { outcome: operation, retryAfterMs: Number(retryAfterMs) });
     }

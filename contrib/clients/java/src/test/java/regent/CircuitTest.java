@@ -321,7 +321,7 @@ class CircuitTest {
 
   @Test
   void checkedExceptionIsRetriedOnlyIfDeclaredSafe() {
-    Circuit circuit = circuit(RETRIES);
+    Circuit circuit = circuit("{'breaker':{'failures':0}," + RETRIES.substring(1));
     var error = new IOException();
     Map.of(3L, circuit.withRetry(true), 1L, circuit,
         0L, circuit.withRetry(true).withClassifier((result, e) -> Circuit.Outcome.SUCCESS))
