@@ -25,6 +25,8 @@ type breaker struct {
 	tuning
 	tripped     State // Empty while it is closed.
 	run, noise  int
+	trips       int  // How often it has opened.
+	broken      bool // The last failure was that of a stream, after its first byte.
 	wait, until time.Duration
 	called      time.Duration // The last call to a host.
 }
@@ -49,15 +51,31 @@ func (b *breaker) admit(clock func() time.Duration) bool {
 
 func (b *breaker) success() {
 	b.noise = least(b.noise*31/32+noiseUnit*b.run, maxNoise)
-	b.tripped, b.run = "", 0
+	b.tripped, b.run, b.wait = "", 0, 0
 }
 
-func (b *breaker) failure(now, retryAfter time.Duration) {
-	if b.closed() {
+// needsProbe says whether confirm would end a rejection or a run of failures.
+func (b *breaker) needsProbe() bool { return !b.closed() || b.run > 0 && !b.broken }
+
+// confirm counts a stream that has begun well. So did those that broke, so their run remains.
+func (b *breaker) confirm() {
+	if b.tripped = ""; !b.broken {
+		b.success()
+	}
+}
+
+func (b *breaker) failure(now, retryAfter time.Duration, broken bool) {
+	if b.broken = broken; b.closed() {
+		if b.wait != 0 && now >= b.until+b.MaxWait.Duration() { // The confirmed stream has lasted.
+			b.run, b.wait = 0, 0
+		}
 		if b.run++; b.run < b.Failures+(b.noise+noiseUnit-1)/noiseUnit {
 			return
 		}
-		b.wait, b.until = b.Wait.Duration(), now+b.Wait.Duration()
+		if b.trips++; b.wait == 0 {
+			b.wait = b.Wait.Duration()
+		}
+		b.until = now + b.wait
 	}
 	b.tripped = Open
 	if until := now + least(retryAfter, maxRetryAfter); until > b.until {

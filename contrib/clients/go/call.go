@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -53,28 +52,12 @@ func CallWithFallback[T any](ctx context.Context, c *Circuit, fn func(context.Co
 	return value, err
 }
 
-// Allow admits an operation of unbounded length, such as a stream. No settings apply, and the
-// operation does not count as hanging. The caller must call report; only the first call counts.
-func (c *Circuit) Allow(ctx context.Context) (report func(err error, latency time.Duration), err error) {
-	a := &attempt{circuit: c, parent: ctx, start: monotonic()}
-	if _, err := a.enter(false); err != nil {
-		return nil, err
-	}
-	var once sync.Once
-	return func(err error, latency time.Duration) {
-		once.Do(func() {
-			a.reportStart()
-			a.finish(judge[any](a, nil, err), latency)
-			a.leave()
-		})
-	}, nil
-}
-
 // An attempt is also the context of its function, through which nested calls find it.
 type attempt struct {
 	context.Context
 	cancel          context.CancelFunc
-	timer           *time.Timer // The deadline of an HTTP request, which an event stream stops.
+	timer           *time.Timer // The deadline of what may be a stream.
+	flow            *flow       // Set at the first byte of a stream.
 	circuit         *Circuit
 	parent          context.Context
 	outer           *attempt // Set in a nested call.
@@ -99,7 +82,7 @@ func (a *attempt) late() bool { return a.deadline != 0 && monotonic() >= a.deadl
 // cancel the last attempt, and finish and leave it if the verdict is pending.
 func (c *Circuit) run(ctx context.Context, host string, fn func(*attempt) verdict) (*attempt, verdict, error) {
 	a := &attempt{circuit: c, parent: ctx, instance: host, http: host != ""}
-	settings, err := a.enter(true)
+	settings, err := a.enter()
 	if err != nil {
 		return nil, verdict{}, err
 	}
@@ -138,7 +121,7 @@ func earlier(deadline, start time.Duration, timeout Milliseconds) time.Duration 
 }
 
 // enter admits the call whose first attempt is a, and returns its settings.
-func (a *attempt) enter(limited bool) (settings Settings, err error) {
+func (a *attempt) enter() (settings Settings, err error) {
 	c, ctx := a.circuit, a.parent
 	if outer, ok := ctx.Value(c.circuitState).(*attempt); ok && outer.running.Load() {
 		if a.outer = outer; a.instance == "" {
@@ -157,11 +140,11 @@ func (a *attempt) enter(limited bool) (settings Settings, err error) {
 		if a.permit, err = c.admit(ctx); err != nil {
 			break
 		}
-		s, limit := c.status.Load(), int64(0)
-		if settings = c.effective(s.Settings); limited {
-			if limit = settings.MaxConcurrency; s.Limit > 0 && (limit == 0 || s.Limit < limit) {
-				limit = s.Limit
-			}
+		s := c.status.Load()
+		settings = c.effective(s.Settings)
+		limit := settings.MaxConcurrency
+		if s.Limit > 0 && (limit == 0 || s.Limit < limit) {
+			limit = s.Limit
 		}
 		err = c.acquire(a.permit, limit)
 	}
@@ -181,7 +164,7 @@ func (a *attempt) leave() {
 func (a *attempt) try(fn func(*attempt) verdict) (v verdict) {
 	a.choose()
 	a.reportStart()
-	if a.deadline != 0 && !a.http {
+	if a.deadline != 0 && !a.http && !a.circuit.opensStream {
 		a.Context, a.cancel = context.WithDeadline(a.parent, epoch.Add(a.deadline))
 	} else if a.Context, a.cancel = context.WithCancel(a.parent); a.deadline != 0 {
 		timer, cancel := time.AfterFunc(a.deadline-monotonic(), a.cancel), a.cancel
@@ -227,7 +210,7 @@ func (a *attempt) finish(v verdict, duration time.Duration) {
 	if a.outer != nil {
 		nested := v
 		a.outer.nested.Store(&nested)
-	} else {
+	} else if a.flow.isNews(v.outcome) {
 		a.permit.report(v.outcome, duration, a.retry)
 	}
 }

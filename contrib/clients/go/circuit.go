@@ -266,13 +266,16 @@ func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	}
 	feed := func(b *breaker) {
 		if v.outcome.failed() {
-			b.failure(c.client.clock(), v.retryAfter)
+			b.failure(c.client.clock(), v.retryAfter, a.flow != nil)
 		} else {
 			b.success()
 		}
 	}
 	c.mu.Lock()
 	defer c.unlock()
+	if v.outcome.failed() && a.flow.isOutdated(&c.breaker) {
+		ignored, hidden = true, true
+	}
 	if !ignored && a.instance != "" && (a.outer == nil || a.outer.instance != a.instance) {
 		b := c.instance(a.instance)
 		feed(b)

@@ -82,18 +82,19 @@ func TestBodyHoldsTheSlotAndTheContext(t *testing.T) {
 	send(t, client, req)
 }
 
-func TestUnreadBodyAndEventStreamEndTheCall(t *testing.T) {
+func TestUnreadBodyAndStreamFreeTheirPlace(t *testing.T) {
 	for _, kind := range []string{"text/plain", "text/event-stream"} {
 		kind, c := kind, NewLocal(nil).Circuit("a")
 		resp := send(t, &http.Client{Transport: c.Transport(nil)}, get(serve(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", kind)
 			io.WriteString(w, "text")
 		})))
-		for kind == "text/plain" && c.Metrics().InFlight > 0 {
+		for c.Metrics().InFlight > 0 {
 			time.Sleep(10 * time.Millisecond)
 		}
-		equal(t, c.Metrics(), Metrics{State: Closed, Source: "local", Successes: 1})
+		equal(t, c.Metrics().Successes == 1, kind == "text/plain")
 		text, _ := io.ReadAll(resp.Body)
+		equal(t, c.Metrics(), Metrics{State: Closed, Source: "local", Successes: 1})
 		equal(t, string(text), "text")
 	}
 }

@@ -8,6 +8,7 @@ import "time"
 type Circuit struct {
 	*circuitState
 	retry, noRetry bool
+	opensStream    bool
 	defaults       Settings
 	classifiers    []Classifier
 	list           []string

@@ -30,7 +30,8 @@ func PerHostTransport(base http.RoundTripper, options func(*Circuit) *Circuit) h
 // Transport returns a RoundTripper that guards base. A nil base means http.DefaultTransport.
 //
 // A rejected request fails with a *RejectedError. A call ends with its response body, so the timeouts
-// and the concurrency limit apply until then, and a body that breaks off is a failure.
+// and the concurrency limit apply until then, and a body that breaks off is a failure. For a
+// stream, such as server-sent events or NDJSON, they apply only until its first byte.
 func (c *Circuit) Transport(base http.RoundTripper) http.RoundTripper {
 	return newTransport(base, func(string, string, string) *Circuit { return c })
 }
@@ -86,7 +87,7 @@ func (t *transport) RoundTrip(req *http.Request) (resp *http.Response, err error
 		v := judge(a, resp, err)
 		safe := c.retry || !c.noRetry && (isIdempotent(req) || v.outcome == ConnectFailure)
 		v.final = v.final || !safe || sendsBody && req.GetBody == nil
-		v.pending = err == nil && !v.outcome.failed() && hasBody(resp) && !isEventStream(resp)
+		v.pending = err == nil && !v.outcome.failed() && hasBody(resp)
 		return v
 	})
 	switch {
@@ -98,10 +99,7 @@ func (t *transport) RoundTrip(req *http.Request) (resp *http.Response, err error
 	case err != nil || !hasBody(resp):
 		last.cancel()
 	default:
-		if last.timer != nil && !v.outcome.failed() && isEventStream(resp) {
-			last.timer.Stop()
-		}
-		resp.Body = newBody(resp, last, v)
+		resp.Body = newBody(resp.Body, last, v, v.pending && isStream(resp))
 	}
 	return resp, err
 }
@@ -140,10 +138,6 @@ func hasBody(resp *http.Response) bool {
 		resp.StatusCode != http.StatusSwitchingProtocols
 }
 
-func isEventStream(resp *http.Response) bool {
-	return strings.HasPrefix(strings.ToLower(resp.Header.Get("Content-Type")), "text/event-stream")
-}
-
 // discard closes a response that a retry replaces. Draining it could take the rest of the timeout.
 func discard(resp *http.Response) {
 	if resp != nil && resp.Body != nil {
@@ -155,6 +149,7 @@ func discard(resp *http.Response) {
 type body struct {
 	io.ReadCloser
 	attempt *attempt
+	stream  bool
 
 	mu             sync.Mutex
 	verdict        verdict // By the headers.
@@ -164,14 +159,51 @@ type body struct {
 	idle           *time.Timer
 }
 
-func newBody(resp *http.Response, a *attempt, v verdict) *body {
-	b := &body{ReadCloser: resp.Body, attempt: a, verdict: v, ended: !v.pending, progress: monotonic()}
-	if v.pending {
-		b.mu.Lock()
-		defer b.mu.Unlock()
+func newBody(source io.ReadCloser, a *attempt, v verdict, stream bool) *body {
+	b := &body{ReadCloser: source, attempt: a, stream: stream, verdict: v, ended: !v.pending, progress: monotonic()}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if stream {
+		wait := unreadTime
+		if a.timer != nil && a.timer.Stop() { // The first byte may be there before the caller reads it.
+			wait = least(wait, a.deadline-monotonic())
+		}
+		b.idle = time.AfterFunc(wait, b.awaitFirstByte)
+	} else if v.pending {
 		b.idle = time.AfterFunc(unreadTime, b.endIfIdle)
 	}
 	return b
+}
+
+// awaitFirstByte lets a quiet stream begin, unless the caller waits for it under a timeout.
+func (b *body) awaitFirstByte() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if a := b.attempt; b.reading && a.deadline != 0 {
+		b.idle = time.AfterFunc(a.deadline-monotonic(), a.cancel)
+	} else {
+		b.beginFlow()
+	}
+}
+
+// beginFlow needs b.mu.
+func (b *body) beginFlow() {
+	a := b.attempt
+	if !b.stream || b.ended || a.flow != nil {
+		return
+	}
+	if b.idle.Stop(); a.Err() != nil { // It was ended before its first byte.
+		b.verdict, _ = a.interrupted(a.Err())
+		b.end()
+	} else if a.beginFlow(b.progress - a.start) {
+		b.idle = time.AfterFunc(confirmTime, func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			if !b.ended {
+				a.confirmFlow(b.verdict.outcome)
+			}
+		})
+	}
 }
 
 func (b *body) endIfIdle() {
@@ -189,34 +221,55 @@ func (b *body) end() {
 	if !b.ended {
 		b.ended = true
 		b.idle.Stop()
-		b.attempt.finish(b.verdict, b.progress-b.attempt.start)
-		b.attempt.leave()
+		if a := b.attempt; a.flow != nil {
+			a.finish(b.verdict, a.flow.latency)
+		} else {
+			a.finish(b.verdict, b.progress-a.start)
+			a.leave()
+		}
 	}
 }
 
 func (b *body) Read(p []byte) (int, error) {
-	b.mu.Lock()
-	b.reading, b.begun = true, true
-	b.mu.Unlock()
+	b.beforeRead()
 	n, err := b.ReadCloser.Read(p)
+	return n, b.afterRead(n > 0, err)
+}
+
+func (b *body) beforeRead() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.reading, b.progress = false, monotonic()
-	if err == nil {
-		return n, nil
+	b.reading, b.begun = true, true
+}
+
+// afterRead returns the error that the caller gets.
+func (b *body) afterRead(hasData bool, err error) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.reading, b.progress = false, monotonic(); hasData {
+		b.beginFlow()
 	}
-	defer b.attempt.cancel()
-	cause := b.attempt.explain(err)
+	if err == nil {
+		return nil
+	}
+	a := b.attempt
+	defer a.cancel()
+	cause := a.explain(err)
 	if err = cause; err == io.EOF {
 		cause = nil
 	}
-	if v, ok := b.attempt.interrupted(cause); ok {
+	switch v, interrupted := a.interrupted(cause); {
+	case b.ended:
+	case interrupted && v.outcome == Neutral && a.flow != nil: // Canceling a stream closes it.
+	case interrupted:
 		b.verdict = v
-	} else if cause != nil {
+	case !a.http:
+		b.verdict = judge[any](a, nil, cause)
+	case cause != nil:
 		b.verdict = verdict{outcome: Failure}
 	}
 	b.end()
-	return n, err
+	return err
 }
 
 func (b *body) Close() error {

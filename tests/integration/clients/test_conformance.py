@@ -444,6 +444,19 @@ OUTCOME_CASES = [
     ({"via": "function", "fallback": True}, [500], "fallback", {"failures": 1}),
 ]
 
+STREAM_CASES = [
+    ({}, ["ndjson:byte"], 200, {"successes": 1}),
+    ({}, ["events:byte,cut"], "error", {"failures": 1}),
+    ({"defaults": {"timeout_ms": 200}}, ["ndjson:byte,pause,byte"], 200, {"successes": 1}),
+    ({"defaults": {"timeout_ms": 200}}, ["events:hold"], "timeout", {"failures": 1}),
+    (
+        {"cancel_ms": 200, "defaults": {"slow_ms": 1}},
+        ["events:byte,hold"],
+        "canceled",
+        {"successes": 1},
+    ),
+]
+
 
 def test_outcomes(node, service):
     def observe(fields, responses):
@@ -457,7 +470,7 @@ def test_outcomes(node, service):
         metrics = node.client.request("state", **local)["metrics"]
         return result, {name: value for name, value in metrics.items() if value}
 
-    for fields, responses, *expected in OUTCOME_CASES:
+    for fields, responses, *expected in OUTCOME_CASES + STREAM_CASES * (node.language != "c"):
         # A stall can end a call before it begins, or make a cancellation look like a deadline.
         wait_until(
             lambda f=fields, r=responses, e=tuple(expected): observe(f, r) == e,
@@ -509,6 +522,83 @@ def test_retry_after_pauses_calls_unless_it_concerns_one_key_or_is_overridden(no
         ["open"] * 3, node.circuit(None, settings={"min_volume": 10000}), url, count=3
     )
     assert node.client.call(node.circuit("closed"), url, count=8) == [429] * 8
+
+
+# -- Streams -----------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def http_node(node):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent has no HTTP integration")
+    return node
+
+
+@contextlib.contextmanager
+def in_background(service, function, *args, **fields):
+    """Yields the future of calls that `service` holds until the block ends."""
+    service.release.clear()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        try:
+            yield pool.submit(function, *args, **fields)
+        finally:
+            service.release.set()
+
+
+@pytest.mark.main_path
+def test_broken_streams_open_the_local_breaker(http_node, service):
+    client, local, url = http_node.client, http_node.local(), service.url("events:byte,cut")
+    assert client.call(url=url, count=6, **local) == ["error"] * 5 + ["open"]
+    assert client.request("state", **local)["metrics"]["successes"] == 0
+
+
+def test_stream_outlasts_its_timeout_and_fails_if_it_breaks_after_a_long_silence(
+    http_node, service
+):
+    """Another body would count as a success after 10 s, and the agent as hung after 5 s."""
+    name, url = http_node.circuit(None, timeout="5s"), service.url("ndjson:byte,hold,cut")
+    client = http_node.client
+    assert client.call(name, service.url(200), count=30) == [200] * 30
+    with in_background(service, client.call, name, url, count=4, concurrency=4) as results:
+        assert_always(lambda: not results.done(), 11, "the streams stay open")
+        assert not http_node.metrics(name)["slow_rate"]
+    assert results.result() == ["error"] * 4
+    wait_until(lambda: http_node.metrics(name)["error_rate"] > 0.1, 60, "4 of 34 calls failed")
+    assert http_node.metrics(name)["p99_latency_ms"] < 5000
+
+
+def test_streams_that_break_together_cost_one_wait(http_node, service):
+    with ScriptedAgent({}) as agent, http_node.start_client(REGENT_AGENT_URL=agent.url) as client:
+        client.wait_state("feed", "closed")
+        url = service.url("events:byte,hold,cut")
+        with in_background(service, client.call, "feed", url, count=20, concurrency=20):
+            wait_until(lambda: agent.count("feed", "neutral") == 20, 60, "all streams have begun")
+        with in_background(service, call_until_admitted, client, "feed", url):
+            wait_until(lambda: agent.count("feed", "ok"), 60, "the probe succeeds before its end")
+        # The probe broke like the others, so the breaker opens without another run.
+        wait_until(
+            lambda: client.request("state", circuit="feed")["events"]
+            == ["open", "half_open", "closed", "open"],
+            60,
+            "the listener is called",
+        )
+        assert client.request("state", circuit="feed")["metrics"]["failures"] == 21
+    assert sum(item["count"] for item in agent.outcomes if item.get("ok") is False) == 5 + 1
+
+
+def test_endless_stream_ends_an_outage(http_node, service):
+    name, client, bad = http_node.circuit(None), http_node.client, service.url(500)
+    wait_until(
+        lambda: client.call(name, bad) and http_node.agent.peek(name)["state"] != "closed",
+        60,
+        "the circuit opens",
+    )
+    with in_background(service, call_until_admitted, client, name, service.url("events:byte,hold")):
+        wait_until(lambda: http_node.agent.peek(name)["state"] == "closed", 60, "it closes")
+
+
+def call_until_admitted(client, name, url):
+    wait_until(lambda: client.call(name, url) != ["open"], 60, "a call is admitted")
 
 
 # -- Instances and hosts -----------------------------------------------------------------------

@@ -184,6 +184,9 @@ class Dependency(http.server.ThreadingHTTPServer):
     status, "STATUS+RETRY_AFTER", "reset", or "hang", which responds once `release` is set.
     "cut" and "stall" send status 200 and part of the body, and then close or wait for `release`.
     "flaky" alternates between 500 and 200.
+
+    "events:STEPS" and "ndjson:STEPS" are streams, such as "events:byte,hold,cut". After the
+    headers, "byte" sends data, "pause" waits for 0.4 s, "hold" for `release`, and "cut" breaks off.
     """
 
     request_queue_size = 128
@@ -218,6 +221,10 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
         arrivals.append(time.monotonic())
         status, _, retry_after = self.path.split("/")[2:][: len(arrivals)][-1].partition("+")
         status = self.server.override or status
+        if ":" in str(status):
+            with contextlib.suppress(OSError):
+                self.stream(*status.split(":"))
+            return
         if status == "reset":
             # Some HTTP libraries repeat a request by themselves if they received nothing.
             self.wfile.write(b"broken\r\n\r\n")
@@ -242,6 +249,23 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
             self.end_headers()
 
     do_POST = do_PUT = do_PATCH = do_GET
+
+    def stream(self, kind, steps):
+        types = {"events": b"text/event-stream; charset=utf-8", "ndjson": b"application/x-ndjson"}
+        # After this header, the fetch() of Node.js takes a broken body for a complete one.
+        close = b"" if "cut" in steps else b"Connection: close\r\n"
+        self.wfile.write(
+            b"HTTP/1.1 200 OK\r\n%sTransfer-Encoding: chunked\r\n"
+            b"Content-Type: %s\r\n\r\n" % (close, types[kind])
+        )
+        for step in steps.split(","):
+            if step == "cut":
+                return
+            if step == "byte":
+                self.wfile.write(b"1\r\n\n\r\n")
+            else:
+                self.server.release.wait(0.4 if step == "pause" else None)
+        self.wfile.write(b"0\r\n\r\n")
 
     def log_message(self, *args):
         pass

@@ -4,11 +4,11 @@
 package regentgrpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"slices"
-	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -35,47 +35,44 @@ func UnaryClientInterceptor(circuit *regent.Circuit, retryable ...string) grpc.U
 	}
 }
 
-// StreamClientInterceptor guards the opening of streams. The first message received is a success;
-// without one, the final status decides. A stream may rightly be idle for hours, so its latency is
-// the time to open it, and the circuit's settings do not apply.
+// StreamClientInterceptor guards streams, and never retries them. The timeout and the concurrency
+// limit apply until the first message arrives, and the final status is the outcome. If the client
+// streams too, the server may be waiting for it, so they apply only until the stream is open.
 func StreamClientInterceptor(circuit *regent.Circuit) grpc.StreamClientInterceptor {
-	circuit = circuit.WithClassifier(classify)
+	circuit = circuit.WithClassifier(classify).WithRetry(false)
 	return func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 		open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-		report, err := circuit.Allow(ctx)
+		var opened grpc.ClientStream
+		finished, finish := context.WithCancelCause(context.Background())
+		onFinish := grpc.OnFinish(func(err error) { finish(cmp.Or(err, io.EOF)) })
+		guard, err := circuit.OpenStream(ctx, func(ctx context.Context) (err error) {
+			opened, err = open(ctx, desc, conn, method, append([]grpc.CallOption{onFinish}, opts...)...)
+			return err
+		})
 		if err != nil {
 			return nil, withStatus(err)
 		}
-		start := time.Now()
-		var latency atomic.Int64
-		measure := func() { latency.CompareAndSwap(0, int64(time.Since(start))) }
-		finish := func(err error) {
-			measure()
-			report(err, time.Duration(latency.Load()))
+		if desc.ClientStreams {
+			guard.Begin()
 		}
-		opened, err := open(ctx, desc, conn, method, append([]grpc.CallOption{grpc.OnFinish(finish)}, opts...)...)
-		if err != nil {
-			finish(err)
-			return nil, err
-		}
-		measure()
-		return &stream{ClientStream: opened, finish: finish}, nil
+		// A stream can also end outside of RecvMsg, as when it is canceled.
+		context.AfterFunc(finished, func() { guard.End(context.Cause(finished)) })
+		return &stream{opened, guard, !desc.ServerStreams}, nil
 	}
 }
 
 type stream struct {
 	grpc.ClientStream
-	finish   func(error)
-	received bool
+	guard       *regent.Stream
+	hasOneReply bool
 }
 
 func (s *stream) RecvMsg(message any) error {
-	err := s.ClientStream.RecvMsg(message)
-	if err == nil && !s.received {
-		s.received = true
-		s.finish(nil)
+	err := s.guard.Receive(func() error { return s.ClientStream.RecvMsg(message) })
+	if s.hasOneReply {
+		s.guard.End(err)
 	}
-	return err
+	return withStatus(err)
 }
 
 // classify follows the HTTP mapping of google.rpc.Code.

@@ -3,6 +3,7 @@ package regentgrpc
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"testing"
 
@@ -28,9 +29,13 @@ func (s service) Check(ctx context.Context, _ *pb.HealthCheckRequest) (*pb.Healt
 	return &pb.HealthCheckResponse{}, status.Error(s.code, "")
 }
 
-func (s service) Watch(_ *pb.HealthCheckRequest, stream pb.Health_WatchServer) error {
-	if s.code == codes.OK {
+func (s service) Watch(req *pb.HealthCheckRequest, stream pb.Health_WatchServer) error {
+	if req.Service == "talking" {
 		stream.Send(&pb.HealthCheckResponse{})
+	}
+	if _, ok := stream.Context().Deadline(); ok {
+		return status.Error(codes.Internal, "the timeout would end the whole stream")
+	} else if s.code == codes.DeadlineExceeded {
 		<-stream.Context().Done()
 	}
 	return status.Error(s.code, "")
@@ -54,6 +59,17 @@ func streaming(ctx context.Context, client pb.HealthClient) error {
 	stream, err := client.Watch(ctx, &pb.HealthCheckRequest{})
 	if err == nil {
 		_, err = stream.Recv()
+	}
+	return err
+}
+
+// talking reads a stream that has one message before its status.
+func talking(ctx context.Context, client pb.HealthClient) error {
+	stream, err := client.Watch(ctx, &pb.HealthCheckRequest{Service: "talking"})
+	for err == nil {
+		if _, err = stream.Recv(); err == io.EOF {
+			return nil
+		}
 	}
 	return err
 }
@@ -95,7 +111,9 @@ func TestInterceptors(t *testing.T) {
 		"overload":                {unary, retries, codes.ResourceExhausted, "failed:1 overload:1 started:1"},
 		"timeout":                 {unary, timeout, codes.DeadlineExceeded, "failed:1 started:1"},
 		"open":                    {unary, agenttest.Open, codes.Unavailable, "rejected:1"},
-		"stream without end":      {streaming, timeout, codes.OK, "ok:1 started:1"},
+		"stream ends":             {talking, agenttest.WithSettings(`"timeout_ms":600000`), codes.OK, "neutral:1 ok:1 started:1"},
+		"stream breaks":           {talking, retries, codes.Unavailable, "failed:1 neutral:1 started:1"},
+		"stream stays silent":     {streaming, agenttest.WithSettings(`"timeout_ms":300`), codes.DeadlineExceeded, "failed:1 started:1"},
 		"stream is not retried":   {streaming, retries, codes.Unavailable, "failed:1 started:1"},
 		"stream canceled":         {streaming, retries, codes.Canceled, "neutral:1 started:1"},
 		"stream rejected":         {streaming, agenttest.Open, codes.Unavailable, "rejected:1"},

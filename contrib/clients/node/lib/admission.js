@@ -250,15 +250,42 @@ class Admission {
     if (subject) attempt.permit = { subject };
   }
 
+  /**
+   * Frees the place of a stream at its first byte, and returns its flow: the `latencyMs` until then,
+   * the breaker's `trips`, and what the agent was told before the end. A probe is not `reported` yet.
+   */
+  beginFlow({ instance, outer, permit }, latencyMs) {
+    const flow = { latencyMs, trips: this.#breaker.trips, reported: Outcome.NEUTRAL };
+    if (outer) return flow;
+    this.counts.in_flight--;
+    if (permit.fromAgent || permit.subject.snapshot.state !== 'closed' || this.#breaker.needsProbe ||
+      this.#instances.use(instance).needsProbe) return { ...flow, reported: null };
+    this.report(permit, flow.reported, false, latencyMs); // This tells the agent that it does not hang.
+    return flow;
+  }
+
+  /** Reports a probe with the verdict on its headers, so that no circuit waits for its end. */
+  confirmFlow({ instance, permit, retry, flow }, { outcome }) {
+    if (outcome === 'success') {
+      this.#instances.use(instance).confirm();
+      this.#breaker.confirm();
+      this.#announce();
+    }
+    flow.reported = outcome === 'success' ? Outcome.OK : Outcome.NEUTRAL;
+    this.report({ ...permit, urgent: true }, flow.reported, retry, flow.latencyMs);
+  }
+
   /** Feeds an attempt to the metrics and the local breakers. Returns true to report it as neutral. */
-  record({ instance, list, outer, retry, permit }, { outcome, retryAfterMs, quota }, key) {
+  record({ instance, list, outer, retry, permit, flow }, { outcome, retryAfterMs, quota }, key) {
     const { counts, snapshot } = this;
     let ignored = outcome === 'neutral' || (quota && key);
     const failed = outcome === 'failure';
-    let hidden = false;
+    // A stream that breaks together with those that tripped the breaker says nothing new.
+    let hidden = failed && Boolean(flow) && this.#breaker.trips > flow.trips;
+    ignored ||= hidden;
     if (!ignored && instance && instance !== outer?.instance) {
       const breaker = this.#instances.use(instance);
-      this.#feed(breaker, failed, retryAfterMs);
+      this.#feed(breaker, failed, retryAfterMs, flow);
       ignored = this.#instances.isolated(breaker, list);
       hidden = ignored && !list && permit?.subject === this &&
         this.#instances.isolated(breaker, null, this.#link.clock() - IN_USE_MS);
@@ -268,14 +295,14 @@ class Admission {
     if (retry) counts.retries++;
     if (ignored || this.#forced || snapshot.passive) return hidden;
     if (!this.#breaker.closed) this.#link.reporter?.expedite();
-    this.#feed(this.#breaker, failed, retryAfterMs);
+    this.#feed(this.#breaker, failed, retryAfterMs, flow);
     this.#announce();
     return false;
   }
 
-  #feed(breaker, failed, retryAfterMs) {
+  #feed(breaker, failed, retryAfterMs, flow) {
     const { clock } = this.#link;
-    if (failed) breaker.failure(clock(), retryAfterMs);
+    if (failed) breaker.failure(clock(), retryAfterMs, Boolean(flow));
     else breaker.success();
   }
 

@@ -15,6 +15,8 @@ class Breaker {
   until = 0;
   run = 0;
   called = 0; // The last call to a host.
+  trips = 0; // How often it has opened.
+  #broken = false; // The last failure was that of a stream, after its first byte.
   #noise = 0;
   #wait = 0;
 
@@ -48,14 +50,29 @@ class Breaker {
   success() {
     this.#noise = Math.min(Math.floor(this.#noise * 31 / 32) + NOISE_UNIT * this.run, NOISE_MAX);
     this.state = 'closed';
-    this.run = 0;
+    this.run = this.#wait = 0;
   }
 
-  failure(now, retryAfterMs = 0) {
+  /** Says whether confirm() would end a rejection or a run of failures. */
+  get needsProbe() {
+    return !this.closed || (this.run > 0 && !this.#broken);
+  }
+
+  /** Counts a stream that has begun well. So did those that broke, so their run remains. */
+  confirm() {
+    if (this.#broken) this.state = 'closed';
+    else this.success();
+  }
+
+  failure(now, retryAfterMs = 0, broken = false) {
     if (!this.tuning.failures) return;
+    this.#broken = broken;
     if (this.closed) {
+      // The run that confirm() has left ends once that stream has lasted.
+      if (this.#wait && now >= this.until + this.tuning.max_wait_ms) this.run = this.#wait = 0;
       if (++this.run < this.tuning.failures + Math.ceil(this.#noise / NOISE_UNIT)) return;
-      this.#wait = this.tuning.wait_ms;
+      this.trips++;
+      this.#wait ||= this.tuning.wait_ms;
       this.until = now + this.#wait;
     }
     this.state = 'open';

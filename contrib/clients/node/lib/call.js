@@ -26,6 +26,7 @@ class Attempt {
   timedOut = false;
   nested = null; // The verdict on the last nested call.
   list = null; // From which its instance was chosen.
+  flow = null; // Set at the first byte of a stream. See Admission.beginFlow().
   start = 0;
   deadline = Infinity;
   #controller = null;
@@ -98,7 +99,9 @@ class Attempt {
     if (verdict.condition && !hidden) {
       outcome = verdict.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;
     }
-    this.admission.report(this.permit, outcome, this.retry, end - this.start);
+    const { flow } = this;
+    if (flow?.reported && (outcome === flow.reported || outcome === Outcome.NEUTRAL)) return;
+    this.admission.report(this.permit, outcome, this.retry, flow?.latencyMs ?? end - this.start);
   }
 }
 
@@ -194,7 +197,7 @@ async function run(admission, fn, options, http) {
       if (hasBody && !verdict.condition) {
         result = http.follow(result, attempt, verdict, (last, end) => {
           attempt.finish(last, key, end);
-          leave();
+          if (!attempt.flow) leave();
         });
         pending = true;
         break;

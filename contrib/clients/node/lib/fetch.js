@@ -7,6 +7,8 @@ const { failure, interrupted } = require('./outcome');
 
 const IDEMPOTENT_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 const TIMEOUT_CODES = new Set(['UND_ERR_HEADERS_TIMEOUT', 'ETIMEDOUT']);
+const STREAM_TYPES = /^(text\/event-stream|application\/(x-)?(ndjson|jsonl|jsonlines|json-seq|stream\+json))\s*(;|$)/i;
+const CONFIRM_MS = 250; // A stream that is a probe succeeds this long after its first byte.
 const DEFAULT_PORTS = { 'http:': '80', 'https:': '443' };
 
 // A caller that does not finish with a body must not hold a place in the concurrency limit forever.
@@ -44,8 +46,7 @@ async function send(request, first, dispatcher, attempt) {
 
 // The Response constructor refuses a status above 599, which is a failure anyway.
 function hasBody({ body, status, headers }) {
-  return Boolean(body) && status < 600 && headers.get('content-length') !== '0' &&
-    !/^text\/event-stream/i.test(headers.get('content-type'));
+  return Boolean(body) && status < 600 && headers.get('content-length') !== '0';
 }
 
 /** Gives `copy` the properties of `original` that the Response constructor cannot. */
@@ -57,10 +58,24 @@ function imitate(copy, { url, redirected, type, statusText, headers }) {
   return copy;
 }
 
-/** Returns a copy of `response` whose body has the attempt's deadline, and calls `onEnd` once. */
+/**
+ * Returns a copy of `response` whose body has the attempt's deadline, and calls `onEnd` once.
+ * A stream has that deadline only until its first byte.
+ */
 function follow(response, attempt, signal, verdict, onEnd) {
   let progress = performance.now();
   let reader, reading, expiry; // An unlocked body is canceled when it is collected.
+  const isStream = onEnd && STREAM_TYPES.test(response.headers.get('content-type'));
+  const beginFlow = () => {
+    if (!isStream || !onEnd || attempt.flow) return;
+    clearInterval(idle);
+    clearTimeout(expiry);
+    openBodies.delete(endIfIdle);
+    attempt.deadline = Infinity;
+    attempt.flow = attempt.admission.beginFlow(attempt, progress - attempt.start);
+    if (attempt.flow.reported) return;
+    setTimeout(() => onEnd && attempt.admission.confirmFlow(attempt, verdict), CONFIRM_MS).unref();
+  };
   const end = (last = verdict) => {
     clearInterval(idle);
     openBodies.delete(endIfIdle);
@@ -70,12 +85,17 @@ function follow(response, attempt, signal, verdict, onEnd) {
   const endIfIdle = () => reading || end();
   if (onEnd) openBodies.add(endIfIdle);
   const idle = onEnd && setInterval(() => {
-    if (!reader || performance.now() - progress >= PAUSED_MS) endIfIdle();
+    if (isStream) {
+      if (!expiry) beginFlow(); // It may be quiet, unless the caller waits for it under a timeout.
+    } else if (!reader || performance.now() - progress >= PAUSED_MS) endIfIdle();
   }, UNREAD_MS).unref();
   const close = (last) => {
     clearTimeout(expiry);
     end(last ?? undefined);
   };
+  if (isStream) { // No timer ends a stream that is canceled between two reads.
+    signal.addEventListener('abort', () => reading || close(interrupted(attempt, true, signal)));
+  }
   async function pull(controller) {
     if (!reader && attempt.deadline !== Infinity) {
       // A body that the caller turns to only after the deadline may have arrived in time.
@@ -94,6 +114,7 @@ function follow(response, attempt, signal, verdict, onEnd) {
     }
     reading = false;
     progress = performance.now();
+    if (!chunk.done) beginFlow();
     if (!chunk.done) return controller.enqueue(new Uint8Array(chunk.value)); // It takes the buffer.
     close(interrupted(attempt, false, signal));
     controller.close();

@@ -42,8 +42,9 @@ function interrupted(attempt, threw, signal) {
 
 // The caller's own timeout must count, or a hanging dependency would never open the circuit.
 // One that is a timer around abort() can be recognized only by its length.
-function canceled({ start, slowMs }, reason) {
+function canceled({ start, slowMs, flow }, reason) {
   const timeout = reason?.name === 'TimeoutError' || reason?.code === 'ETIMEDOUT';
+  if (flow && !timeout) return SUCCESS; // Canceling a stream closes it.
   return timeout || performance.now() - start >= slowMs ? failure('timeout', { final: true }) : NEUTRAL;
 }
 

@@ -102,7 +102,8 @@ class Admission:
         self.budget = RetryBudget()
         self.ready = threading.Event()
         self.probing = False
-        self.unread: dict[Call, float] = {}  # When each ends unless its body is read.
+        # For each call with a body, its next step unless a read comes first, and when that is due.
+        self.timers: dict[Call, tuple[float, Callable[[], None]]] = {}
         self.events: deque[tuple[State, State]] = deque()
         self._notifying = threading.Lock()
         self._next_sweep = self._wait_end = 0.0
@@ -174,12 +175,12 @@ class Admission:
             )
 
     def sweep(self) -> None:
-        """Ends the calls whose bodies nobody reads. Doing so on use needs no timer."""
-        if self.unread and (now := monotonic()) >= self._next_sweep:
+        """Runs the timers that are due. Doing so on use needs no thread."""
+        if self.timers and (now := monotonic()) >= self._next_sweep:
             self._next_sweep = now + SWEEP_INTERVAL_S
-            for call, end in self.unread.copy().items():
-                if now >= end and self.unread.pop(call, None) is not None:
-                    call.end()
+            for call, (due, _) in self.timers.copy().items():
+                if now >= due and (timer := self.timers.pop(call, None)):
+                    timer[1]()
 
     def must_wait(self) -> bool:
         """Returns true while calls have to wait for the first line."""

@@ -10,7 +10,7 @@ from . import _errors
 from ._call import Call, instance
 from ._circuit import HTTPGuard
 from ._client import Client
-from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome
+from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome, is_stream
 from ._run import Body, run_async, until
 from ._settings import Defaults, Options
 
@@ -42,7 +42,7 @@ class _Request(HTTPKind):
     def deliver(self, result: Any, call: Call) -> None:
         # aiohttp releases the connection when the body is complete or the caller closes it.
         if result.connection and self.has_body(result.status, result.headers):
-            body = Body(call)
+            body = Body(call, is_stream(result.headers))
             result.connection.add_callback(body.close)
             result.content = _Content(result.content, body)
         else:
@@ -60,10 +60,18 @@ class _Content:
     def __init__(self, reader: aiohttp.StreamReader, body: Body) -> None:
         self._reader, self._body = reader, body
 
+    async def _await_first_byte(self) -> None:
+        reader = self._reader  # It has no public way to wait for data without consuming it.
+        with self._body:
+            if not (reader.total_bytes or reader.is_eof() or reader.exception()):
+                await until(self._body.deadline, reader._wait("read"))
+
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._reader, name)
 
         async def read(*args: Any, **kwargs: Any) -> Any:
+            if self._body.awaits_first_byte:
+                await self._await_first_byte()
             with self._body:
                 return await until(self._body.deadline, attribute(*args, **kwargs))
 

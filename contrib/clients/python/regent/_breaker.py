@@ -18,7 +18,7 @@ class Tuning(NamedTuple):
 class LocalBreaker:
     """Opens on a run of failures that is improbable after the earlier ones. Not thread-safe."""
 
-    __slots__ = ("tuning", "state", "forced", "until", "run", "_noise", "_wait")
+    __slots__ = ("tuning", "state", "forced", "until", "run", "trips", "_broken", "_noise", "_wait")
 
     def __init__(self) -> None:
         self.tuning = Tuning()
@@ -28,7 +28,8 @@ class LocalBreaker:
         """Holds a state. None releases and resets the breaker."""
         self.state: State = state or "closed"
         self.forced = state is not None
-        self.run = self._noise = self._wait = self.until = 0
+        self.run = self._noise = self._wait = self.until = self.trips = 0
+        self._broken = False  # The last failure was that of a stream, after its first byte.
 
     def rejects(self, now: int) -> bool:
         """Returns true if admit() would fail. It does not use up the probe."""
@@ -49,15 +50,31 @@ class LocalBreaker:
     def success(self) -> None:
         if self.run or self._noise:  # Neither is set while forced.
             self._noise = min(self._noise * 31 // 32 + 100 * self.run, NOISE_MAX)
-            self.state, self.run = "closed", 0
+            self.state, self.run, self._wait = "closed", 0, 0
 
-    def failure(self, now: int, retry_after: int) -> None:
+    def needs_probe(self) -> bool:
+        """Returns true if confirm() would end a rejection or a run of failures."""
+        return self.is_tripped() or (self.run > 0 and not self._broken)
+
+    def confirm(self) -> None:
+        """Counts a stream that has begun well. So did those that broke, so their run remains."""
+        if self._broken:
+            self.state = "closed"
+        else:
+            self.success()
+
+    def failure(self, now: int, retry_after: int, broken: bool = False) -> None:
         if self.forced or not self.tuning.failures:
             return
+        self._broken = broken
         if self.state == "closed":
+            if self._wait and now >= self.until + self.tuning.max_wait_ms:
+                self.run = self._wait = 0  # The confirmed stream has lasted.
             self.run += 1
             if self.run < self.tuning.failures + (self._noise + 99) // 100:
                 return
-            self._wait, self.until = self.tuning.wait_ms, now + self.tuning.wait_ms
+            self.trips += 1
+            self._wait = self._wait or self.tuning.wait_ms
+            self.until = now + self._wait
         self.state = "open"
         self.until = max(self.until, now + min(retry_after, RETRY_AFTER_MAX_MS))

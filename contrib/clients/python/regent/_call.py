@@ -24,6 +24,7 @@ from ._outcome import (
 )
 from ._settings import Options
 
+CONFIRM_S = 0.25  # A stream that is a probe succeeds this long after its first byte.
 EJECTION_MS = 10000
 IN_USE_MS = 60_000  # A host that is no longer called hides an outage from the agent for this long.
 POLL_INTERVAL_S = 0.002
@@ -62,6 +63,15 @@ def instance() -> str | None:
     return call.chosen if call else None
 
 
+class Flow:
+    """An attempt whose stream has had its first byte."""
+
+    def __init__(self, latency: float, trips: int) -> None:
+        self.latency = latency  # Until the first byte.
+        self.trips = trips  # Of the local breaker, at that time.
+        self.reported = ""  # What the agent was told before the end.
+
+
 class Call:
     """One call. admit() comes first, and apply() must follow whenever `check` is set."""
 
@@ -92,6 +102,7 @@ class Call:
         "limits",
         "start",
         "generation",
+        "flow",
     )
 
     def __init__(self, admission: Admission, options: Options, kind: Kind) -> None:
@@ -101,6 +112,7 @@ class Call:
         self.owner: Call | None = None  # The enclosing call on this circuit, which has the permit.
         self.nested: Outcome | None = None  # Of the last call that this one owns.
         self.check: Check | None = None
+        self.flow: Flow | None = None
         self.instance: Instance | None = None
         self.chosen: str | None = None
         self.denied: tuple[str, ...] = ()  # The instances that the agent refused for this attempt.
@@ -131,7 +143,7 @@ class Call:
         admission, now = self.admission, monotonic()
         if now >= self.outer_deadline:
             raise self.timeout_error()
-        if admission.unread:
+        if admission.timers:
             admission.sweep()
         if now >= (watch := admission.client._watch).expires:
             watch.disconnect()
@@ -351,6 +363,8 @@ class Call:
     def judge_error(self, error: BaseException) -> Outcome:
         self.answered = now = monotonic()
         if not isinstance(error, Exception):
+            if self.flow:  # Canceling a stream closes it.
+                return self.outcome
             timed_out = isinstance(error, asyncio.CancelledError) and (
                 now - self.start >= self.limits.slow
                 or now + TIMER_RESOLUTION_S >= min(self.deadline, self.outer_deadline)
@@ -388,6 +402,10 @@ class Call:
         failed = metric == "failures"
         telling = outcome is not NEUTRAL and not (status == 429 and request.get().key)
         report = "overload" if status else REPORTS[metric]
+        flow = self.flow
+        if flow and failed and admission.breaker.trips > flow.trips:
+            # It broke together with those that tripped the breaker, so it says nothing new.
+            telling, report = False, "neutral"
         if telling and self.instance:
             self._feed(self.instance.breaker, failed)
             if failed and admission.is_isolated(self.instance, self.options.instances):
@@ -409,20 +427,28 @@ class Call:
             if failed or admission.state != "closed":
                 admission.refresh_state()
         admission.totals[metric] += 1
+        self.urgent |= failed
+        if not flow:
+            self._report(report, self.answered - self.start)
+        elif not flow.reported or report not in ("neutral", flow.reported):
+            self._report(report, flow.latency)
+
+    def _report(self, report: str, seconds: float) -> None:
         retry, counters = self.retries > 0 and report != "neutral", self.subject.counters
         if counters is self.counters:  # Its lock is held, and taking it again slows every call.
-            counters.record(report, self.generation, retry, self.answered - self.start)
+            counters.record(report, self.generation, retry, seconds)
         else:
             with counters.lock:
-                counters.record(report, self.generation, retry, self.answered - self.start)
-        if failed or self.urgent:
-            admission.client._reporter.urgent.set()
+                counters.record(report, self.generation, retry, seconds)
+        if self.urgent:
+            self.admission.client._reporter.urgent.set()
 
     def _feed(self, breaker: LocalBreaker, failed: bool) -> None:
         if failed:
             breaker.failure(
                 self.admission.client._clock(),
                 int(min(self.outcome.retry_after * 1000, RETRY_AFTER_MAX_MS)),
+                broken=self.flow is not None,
             )
         else:
             breaker.success()
@@ -439,6 +465,43 @@ class Call:
             self.admitted, self.check, self.outer = False, None, None
         if admission.events:
             admission.notify()
+
+    # -- Streams -----------------------------------------------------------------------------
+
+    def begin_flow(self) -> None:
+        """Ends the timeout and the permit at the first byte of a stream. It is idempotent."""
+        admission = self.admission
+        with self.counters.lock:
+            if self.flow:
+                return
+            self.flow = flow = Flow(self.answered - self.start, admission.breaker.trips)
+            self.deadline = self.outer_deadline = inf
+            self.counters.in_flight -= self.admitted
+            self.admitted = False
+            if self.owner or not self.running:
+                return
+            if (
+                self.urgent
+                or self.subject.snapshot.state != "closed"
+                or admission.breaker.needs_probe()
+                or (self.instance and self.instance.breaker.needs_probe())
+            ):
+                admission.timers[self] = monotonic() + CONFIRM_S, self._confirm_flow
+            else:  # This tells the agent that the call does not hang.
+                flow.reported = "neutral"
+                self._report(flow.reported, flow.latency)
+
+    def _confirm_flow(self) -> None:
+        """Reports a probe as a success, so that no circuit waits for its end."""
+        with self.counters.lock:
+            if self.running and self.flow:
+                if self.instance:
+                    self.instance.breaker.confirm()
+                self.admission.breaker.confirm()
+                self.admission.refresh_state()
+                self.flow.reported, self.urgent = "ok", True
+                self._report("ok", self.flow.latency)
+        self.admission.notify()
 
     # -- Retries -----------------------------------------------------------------------------
 

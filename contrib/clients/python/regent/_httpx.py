@@ -1,7 +1,9 @@
 """The transports for httpx."""
+import socket
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from math import inf
+from time import monotonic
 from typing import Any
 
 import httpx
@@ -10,8 +12,8 @@ from . import _errors
 from ._call import Call, instance, remaining
 from ._circuit import HTTPGuard
 from ._client import Client
-from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome
-from ._run import Body, run, run_async, until
+from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome, is_stream
+from ._run import Body, interrupt, run, run_async, until
 from ._settings import Defaults, Options
 
 
@@ -73,18 +75,41 @@ class _Request(HTTPKind):
 
     def deliver(self, result: httpx.Response, call: Call) -> None:
         if not result.is_closed and self.has_body(result.status_code, result.headers):
-            result.stream = _Stream(result.stream, Body(call))
+            result.stream = _Stream(result, Body(call, is_stream(result.headers)), self)
         else:
-            self._timeouts["read"] = self._own.get("read")
+            self.restore_read_timeout()
             call.end()
+
+    def restore_read_timeout(self) -> None:
+        self._timeouts["read"] = self._own.get("read")
 
 
 class _Stream(httpx.SyncByteStream, httpx.AsyncByteStream):
-    def __init__(self, stream: Any, body: Body) -> None:
-        self._stream, self._body = stream, body
+    def __init__(self, response: httpx.Response, body: Body, request: _Request) -> None:
+        self._stream: Any = response.stream
+        self._extensions, self._body, self._request = response.extensions, body, request
+
+    def _shut_down(self) -> None:
+        if network := self._extensions.get("network_stream"):
+            socket.socket.shutdown(network.get_extra_info("socket"), socket.SHUT_RDWR)
+
+    def _first_of_stream(self, chunks: Iterator[bytes]) -> bytes:
+        """With HTTP/1, httpcore keeps the first read's timeout, so a timer has the deadline."""
+        with self._body, ExitStack() as after:
+            after.callback(self._request.restore_read_timeout)
+            if self._body.deadline == inf:
+                self._request.restore_read_timeout()
+            elif self._extensions.get("http_version") != b"HTTP/2":
+                self._request.restore_read_timeout()
+                after.callback(interrupt(self._shut_down, self._body.deadline - monotonic()).cancel)
+            chunk = next(chunks, b"")
+            self._body.check_deadline()  # An interrupted body can look complete.
+        return chunk
 
     def __iter__(self) -> Iterator[bytes]:
         chunks = iter(self._stream)
+        if self._body.is_stream:
+            yield self._first_of_stream(chunks)
         while True:
             with self._body:
                 self._body.check_deadline()

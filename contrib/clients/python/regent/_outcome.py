@@ -1,4 +1,5 @@
 """The outcomes of attempts, and how the kinds of calls differ."""
+import re
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -13,6 +14,10 @@ if TYPE_CHECKING:
 
 IDEMPOTENT_METHODS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"})
 DEFAULT_PORTS = {"http": 80, "https": 443, "ws": 80, "wss": 443}
+STREAM_TYPES = re.compile(
+    r"(text/event-stream|application/(x-)?(ndjson|jsonl|jsonlines|json-seq|stream\+json))\s*(;|$)",
+    re.IGNORECASE,
+)
 PLAIN_TYPES = frozenset({type(None), bool, int, float, str, bytes, tuple, list, dict})
 
 Classify = Callable[[Any, Exception | None], Literal["success", "failure", "neutral"] | None]
@@ -89,8 +94,11 @@ class HTTPKind(Kind):
             self._method == "HEAD"
             or status in (101, 204, 304)
             or headers.get("Content-Length") == "0"
-            or headers.get("Content-Type", "").lower().startswith("text/event-stream")
         )
+
+
+def is_stream(headers: Mapping[str, str]) -> bool:
+    return bool(STREAM_TYPES.match(headers.get("Content-Type", "")))
 
 
 def response_outcome(result: Any) -> Outcome | None:

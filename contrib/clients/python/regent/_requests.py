@@ -12,11 +12,11 @@ import urllib3
 from requests.adapters import HTTPAdapter
 
 from . import _errors
-from ._call import Call, instance, remaining
+from ._call import TIMER_RESOLUTION_S, Call, instance, remaining
 from ._circuit import HTTPGuard
 from ._client import Client
-from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome
-from ._run import Body, run
+from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome, is_stream
+from ._run import Body, interrupt, run
 from ._settings import Defaults, Options
 
 
@@ -37,7 +37,7 @@ class _Request(HTTPKind):
     limit_error = ConcurrencyLimitError
     timeout_error = CallTimeoutError
 
-    def __init__(self, request: requests.PreparedRequest, stream: bool, timeout: Any) -> None:
+    def __init__(self, request: requests.PreparedRequest, timeout: Any) -> None:
         self.url = url = urlsplit(str(request.url))
         super().__init__(
             request.method,
@@ -47,10 +47,11 @@ class _Request(HTTPKind):
             url.hostname,
             url.port,
         )
-        self._stream = stream
-        self._read_timeout = timeout[1] if isinstance(timeout, tuple) else timeout
-        if isinstance(self._read_timeout, (int, float)):
-            self.timeout = self._read_timeout
+        read = timeout[1] if isinstance(timeout, tuple) else timeout
+        if isinstance(read, urllib3.Timeout):
+            read = getattr(read, "_read", None)  # read_timeout can raise before a connection.
+        if isinstance(read, (int, float)):
+            self.timeout = read
 
     def error(self, error: Exception) -> Outcome:
         cause = error.args[0] if error.args else None
@@ -63,13 +64,11 @@ class _Request(HTTPKind):
         return FINAL if timed_out else ERROR
 
     def deliver(self, result: requests.Response, call: Call) -> None:
-        if self._stream and self.has_body(result.status_code, result.headers):
-            result.raw = _Raw(result.raw, Body(call))
-            return
-        if self._stream:  # The deadline does not apply to a stream of events.
-            with suppress(AttributeError, TypeError, OSError):
-                result.raw.connection.sock.settimeout(self._read_timeout)
-        call.end()
+        is_loaded = getattr(result, "_content_consumed", False)
+        if not is_loaded and self.has_body(result.status_code, result.headers):
+            result.raw = _Raw(result.raw, Body(call, is_stream(result.headers)), self.timeout)
+        else:
+            call.end()
 
 
 class _Raw:
@@ -77,10 +76,12 @@ class _Raw:
 
     _raw: Any
     _body: Body
+    _read_timeout: float  # The caller's own.
+    _is_unread = True
     _timer: threading.Timer | None = None
 
-    def __init__(self, raw: Any, body: Body) -> None:
-        vars(self).update(_raw=raw, _body=body)
+    def __init__(self, raw: Any, body: Body, read_timeout: float) -> None:
+        vars(self).update(_raw=raw, _body=body, _read_timeout=read_timeout)
 
     def __setattr__(self, name: str, value: Any) -> None:
         setattr(self._raw, name, value)
@@ -96,9 +97,25 @@ class _Raw:
 
         return read if name in ("read", "read1", "readinto", "readline", "readlines") else attribute
 
+    def _await_first_byte(self) -> None:
+        """urllib3 has no public way to do so, and its reads wait until a buffer is full."""
+        own = self._read_timeout
+        with self._body, suppress(AttributeError):  # A test double has no socket.
+            file = self._raw._fp.fp
+            sock, left = file.raw._sock, max(self._body.deadline - monotonic(), TIMER_RESOLUTION_S)
+            with self._raw._error_catcher():
+                sock.settimeout(None if own == left == inf else min(own, left))
+                file.peek(1)
+                sock.settimeout(None if own == inf else own)
+
     def _read(self, function: Callable[[], Any]) -> Any:
-        if not self._timer and self._body.deadline != inf:
-            vars(self)["_timer"] = _interrupt(self._raw, self._body.deadline - monotonic())
+        if self._is_unread:
+            vars(self)["_is_unread"] = False
+            if self._body.is_stream:
+                self._await_first_byte()
+            elif (left := self._body.deadline - monotonic()) != inf:
+                raw = self._raw
+                vars(self)["_timer"] = interrupt(lambda: raw.shutdown(), left)
         with self._body:
             data = function()
             self._body.check_deadline()  # An interrupted body can look complete.
@@ -156,7 +173,7 @@ class CircuitAdapter(HTTPAdapter):
         *args: Any,
         **kwargs: Any,
     ) -> requests.Response:
-        send, kind = super().send, _Request(request, stream, timeout)
+        send, kind = super().send, _Request(request, timeout)
 
         def attempt() -> requests.Response:
             sent = request
@@ -166,7 +183,7 @@ class CircuitAdapter(HTTPAdapter):
                 sent.headers.setdefault("Host", kind.url.netloc.rpartition("@")[2])
             response = send(sent, stream, _limit(timeout), *args, **kwargs)
             response.request, response.url = request, str(request.url)
-            if not stream:
+            if not stream and not is_stream(response.headers):  # The session loads a stream.
                 _read_body(response)
             return response
 
@@ -186,26 +203,12 @@ def _limit(timeout: Any) -> Any:
     return urllib3.Timeout(total=left, connect=connect, read=read)
 
 
-def _interrupt(raw: Any, seconds: float) -> threading.Timer:
-    """Ends the reading of a body after `seconds`. A socket timeout restarts with every byte."""
-
-    def shut_down() -> None:
-        # The read may have ended, and urllib3 before 2.3 has no shutdown().
-        with suppress(OSError, RuntimeError, ValueError, AttributeError):
-            raw.shutdown()
-
-    timer = threading.Timer(seconds, shut_down)
-    timer.daemon = True
-    timer.start()
-    return timer
-
-
 def _read_body(response: requests.Response) -> bytes | None:
     """Loads the body by the deadline."""
     left = remaining()
     if left is None:
         return response.content
-    deadline, timer = monotonic() + left, _interrupt(response.raw, left)
+    deadline, timer = monotonic() + left, interrupt(lambda: response.raw.shutdown(), left)
     try:
         body = response.content
     finally:

@@ -1,6 +1,7 @@
 """Executes calls, in the caller's thread or task."""
 import asyncio
 import inspect
+import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import inf
@@ -170,19 +171,48 @@ async def until(deadline: float, awaitable: Awaitable[T]) -> T:
         raise
 
 
-class Body:
-    """Ends a call with its response body. Each read happens inside `with body`."""
+def interrupt(shut_down: Callable[[], object], seconds: float) -> threading.Timer:
+    """Ends the reading of a body after `seconds`. A socket timeout restarts with every byte."""
 
-    def __init__(self, call: Call) -> None:
-        self._call = call
-        self.deadline = min(call.deadline, call.outer_deadline)
+    def expire() -> None:
+        # The read may have ended, and urllib3 before 2.3 has no shutdown().
+        with suppress(OSError, RuntimeError, ValueError, AttributeError):
+            shut_down()
+
+    timer = threading.Timer(seconds, expire)
+    timer.daemon = True
+    timer.start()
+    return timer
+
+
+class Body:
+    """Ends a call with its response body. Each read happens inside `with body`.
+
+    The first read of a stream must return at its first byte.
+    """
+
+    def __init__(self, call: Call, is_stream: bool) -> None:
+        self._call, self._timers = call, call.admission.timers
+        self.is_stream = is_stream and call.outcome.metric != "failures"
+        self._unread_at = monotonic() + UNREAD_BODY_S
         if call.running and call.outcome.metric == "successes":
-            call.admission.unread[call] = monotonic() + UNREAD_BODY_S
+            self._timers[call] = self._unread_at, call.begin_flow if is_stream else call.end
         else:
             call.end()
 
+    @property
+    def deadline(self) -> float:
+        return min(self._call.deadline, self._call.outer_deadline)
+
+    @property
+    def awaits_first_byte(self) -> bool:
+        return self.is_stream and not self._call.flow
+
     def __enter__(self) -> None:
-        self._call.admission.unread.pop(self._call, None)
+        if self.awaits_first_byte and monotonic() >= min(self._unread_at, self.deadline):
+            self._call.begin_flow()  # The first byte may have been there in time.
+        if not self.is_stream or self.deadline != inf:  # Without a timeout, a stream may be quiet.
+            self._timers.pop(self._call, None)
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if error and not isinstance(error, (StopIteration, StopAsyncIteration)):
@@ -191,9 +221,12 @@ class Body:
                 self._call.end()
             if isinstance(error, Exception) and monotonic() + TIMER_RESOLUTION_S >= self.deadline:
                 raise self._call.timeout_error() from error
-        elif self._call.running:
+        elif self.awaits_first_byte:
+            self._call.answered = monotonic()
+            self._call.begin_flow()
+        elif self._call.running and not self.is_stream:
             self._call.answered = now = monotonic()
-            self._call.admission.unread[self._call] = now + PAUSED_BODY_S
+            self._timers[self._call] = now + PAUSED_BODY_S, self._call.end
 
     def check_deadline(self) -> None:
         if monotonic() > self.deadline:
@@ -202,10 +235,10 @@ class Body:
     def close(self) -> None:
         """Ends the call as a success, unless a read has failed."""
         call = self._call
-        if call.admission.unread.pop(call, None) is None:
+        if self._timers.pop(call, None) is None:
             call.answered = monotonic()
         call.end()
 
     def __del__(self) -> None:
         if self._call.running:  # A finalizer can run anywhere, so it takes no lock.
-            self._call.admission.unread[self._call] = 0
+            self._timers[self._call] = 0, self._call.end

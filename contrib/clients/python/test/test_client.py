@@ -52,12 +52,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if self.path == "/hang":
                 self.rfile.read()
             self.send_response(503 if self.path == "/503" else 200)
-            if self.path == "/cut":
+            if self.path.endswith("/cut"):
                 self.send_header("Content-Length", "99")
-            if self.path == "/events":
+            if self.path.startswith("/events"):
                 self.send_header("Content-Type", "text/event-stream")
             self.end_headers()
             self.wfile.write(body)
+            if self.path == "/events/silent":
+                self.rfile.read()
+            if self.path == "/events/pause":
+                time.sleep(0.4)
+                self.wfile.write(body)
             while self.path in ("/drip", "/events"):
                 self.wfile.write(b".")
                 time.sleep(0.01)
@@ -343,12 +348,29 @@ def test_unfinished_body_frees_its_place(admission, url, monkeypatch, ending):
         assert response.raw.read(1) and admission.metrics().in_flight == 1
     if ending == "pause":
         assert response.raw.read(1)
-    if ending == "close":
+    if ending == "events":
+        assert response.raw.read(1) and admission.metrics()[2:5] == (0, 0, 0)
+    if ending in ("close", "events"):
         response.close()
     if ending == "abandon":
         del response
         gc.collect()
     assert admission.metrics()[2:5] == (0, 1, 0)
+
+
+@pytest.mark.parametrize(
+    "post", [post_requests, post_requests_streamed, post_aiohttp, post_httpx, post_httpx_async]
+)
+def test_stream_has_a_timeout_until_its_first_byte_and_fails_if_it_breaks(admission, url, post):
+    pytest.raises(Exception, post, url + "/events/cut", content=b"a")
+    admission.update({"settings": {"timeout_ms": 200}, "breaker": {"failures": 0}})
+    pytest.raises(regent.CallTimeoutError, post, url + "/events/silent")
+    assert admission.metrics()[2:5] == (0, 0, 2)
+    for _ in range(20):  # A stall can delay the first byte.
+        with contextlib.suppress(regent.CallTimeoutError):
+            assert post(url + "/events/pause", content=b"a").text == "aa"
+            break
+    assert admission.metrics()[2:4] == (0, 1)
 
 
 def test_first_call_waits_once_for_a_silent_agent(client, monkeypatch):

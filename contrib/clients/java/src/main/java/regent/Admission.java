@@ -120,7 +120,7 @@ final class Admission {
   }
 
   /** Counts the outcome of an attempt, and passes it to the local breaker unless it is isolated. */
-  void count(Verdict verdict, Options options, boolean isolated) {
+  void count(Verdict verdict, Call call, boolean isolated) {
     if (verdict.kind == Counters.Kind.OK) {
       successes++;
     } else if (verdict.isFailure()) {
@@ -129,17 +129,18 @@ final class Admission {
       neutral++;
     }
     if (!isolated && !snapshot.passive) {
-      feed(breaker, verdict, options);
+      feed(breaker, verdict, call);
       publish();
     }
   }
 
   /** Returns true if that was a failure for the breaker. */
-  boolean feed(LocalBreaker target, Verdict verdict, Options options) {
-    if (verdict.kind == Counters.Kind.NEUTRAL || (verdict.status == 429 && !options.key.isEmpty())) {
+  boolean feed(LocalBreaker target, Verdict verdict, Call call) {
+    if (verdict.kind == Counters.Kind.NEUTRAL || (verdict.status == 429 && !call.options.key.isEmpty())) {
       return false;
     } else if (verdict.isFailure()) {
-      target.failure(client.clock.getAsLong(), NANOSECONDS.toMillis(verdict.retryAfterNanos));
+      target.failure(client.clock.getAsLong(), NANOSECONDS.toMillis(verdict.retryAfterNanos),
+          call.flowing);
       return true;
     }
     target.success();

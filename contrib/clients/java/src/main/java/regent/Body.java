@@ -4,28 +4,49 @@ import static java.util.concurrent.TimeUnit.SECONDS;
 
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
+import java.util.regex.Pattern;
 
-/** Ends an attempt when its response body ends, misses the deadline or is left unread. */
+/**
+ * Ends an attempt when its response body ends, misses the deadline or is left unread. A stream has
+ * the deadline only until its first byte, and may be left unread.
+ */
 abstract class Body {
+  private static final Pattern STREAM_TYPES = Pattern.compile(
+      "(text/event-stream|application/(x-)?(ndjson|jsonl|jsonlines|json-seq|stream\\+json))\\s*([;,]|$)",
+      Pattern.CASE_INSENSITIVE);
   private static final long UNREAD_NS = SECONDS.toNanos(1);
   /** Since the last read. A test lowers it. */
   static volatile long pausedNanos = SECONDS.toNanos(10);
 
   /** Completes before the reader learns of the end. A CallTimeoutException must stop the reader. */
   final CompletableFuture<Void> ended = new CompletableFuture<>();
+  final boolean isStream;
+  private final CompletableFuture<Long> firstByte = new CompletableFuture<>(); // Of a stream.
   private final long headersAt = System.nanoTime();
   /** When the caller last received data. */
-  volatile long progress = headersAt;
+  private volatile long progress = headersAt;
   private volatile Future<?> timer;
 
-  static boolean endsWithHeaders(String method, int status, String length, String type) {
-    return method.equals("HEAD") || status == 101 || status == 204 || status == 304
-        || "0".equals(length) || isEventStream(type);
+  Body(String type) {
+    isStream = isStream(type);
   }
 
-  static boolean isEventStream(String type) {
-    String events = "text/event-stream";
-    return type != null && type.regionMatches(true, 0, events, 0, events.length());
+  static boolean endsWithHeaders(String method, int status, String length) {
+    return method.equals("HEAD") || status == 101 || status == 204 || status == 304
+        || "0".equals(length);
+  }
+
+  /** Tests the value of a Content-Type or Accept header, which may be null. */
+  static boolean isStream(String types) {
+    return types != null && STREAM_TYPES.matcher(types).find();
+  }
+
+  /** Notes that data has arrived. */
+  final void advance() {
+    progress = System.nanoTime();
+    if (isStream) {
+      firstByte.complete(progress);
+    }
   }
 
   /** Tells whether the caller has not begun to read. */
@@ -40,6 +61,7 @@ abstract class Body {
 
   /** Takes over a call whose caller receives the response. */
   final void follow(Call call) {
+    firstByte.thenAccept(call::beginFlow);
     ended.whenComplete((none, error) -> {
       call.end(error == null ? Verdict.SUCCESS : classify(call, error).withoutRetry(), true);
       cancelTimer();
@@ -52,7 +74,9 @@ abstract class Body {
       return;
     }
     timer = Threads.schedule(Math.min(UNREAD_NS, call.attempt.remaining()), () -> {
-      if (isUnread()) {
+      if (isStream && (firstByte.isDone() || isUnread() || !call.attempt.hasDeadline())) {
+        firstByte.complete(headersAt); // It may be quiet, unless the caller waits under a timeout.
+      } else if (isUnread()) {
         call.end(Verdict.SUCCESS, false, headersAt);
       } else if (call.attempt.remaining() <= 0) {
         ended.completeExceptionally(new CallTimeoutException(call.admission.name));

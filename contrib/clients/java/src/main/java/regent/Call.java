@@ -24,6 +24,8 @@ final class Call {
 
   private static final long RETRY_AFTER_MAX_NS = SECONDS.toNanos(10);
   private static final long SLOW_DEFAULT_NS = SECONDS.toNanos(5);
+  // A stream that is a probe succeeds this long after its first byte.
+  private static final long CONFIRM_NS = MILLISECONDS.toNanos(250);
   private static final long EJECTION_MS = 10_000;
   // A host that is no longer called hides an outage from the agent for this long.
   private static final long IN_USE_MS = 60_000;
@@ -67,6 +69,12 @@ final class Call {
   private int skipped;
   private Check check = Check.NONE;
   private CompletableFuture<Snapshot> answer;
+
+  /** The response is a stream that has had its first byte. */
+  volatile boolean flowing;
+  private long flowLatency; // Until the first byte.
+  private long flowTrips; // Of the local breaker, at that time.
+  private Kind flowReported; // What the agent was told before the end, or null.
 
   Call(Circuit circuit) {
     admission = circuit.admission;
@@ -316,6 +324,9 @@ final class Call {
 
   /** Classifies a cancellation, which can be the deadline of a caller such as an executor. */
   Verdict canceled() {
+    if (flowing) { // Canceling a stream closes it.
+      return Verdict.SUCCESS;
+    }
     long slow = pick(settings.slowNanos, options.defaults.slowNanos);
     boolean lasted = System.nanoTime() - attempt.start >= (slow == UNLIMITED ? SLOW_DEFAULT_NS : slow);
     return lasted ? Verdict.ABANDONED : Verdict.NEUTRAL;
@@ -324,7 +335,7 @@ final class Call {
   /** Ends the attempt with a result or an error. Returns the time before a retry, or GIVE_UP. */
   long end(Verdict outcome, boolean hasResult) {
     long now = System.nanoTime();
-    boolean late = now - attempt.start >= attempt.limit;
+    boolean late = !flowing && now - attempt.start >= attempt.limit;
     boolean mayRetry = outcome.isFailure() && !outcome.condition.equals(Verdict.FINAL)
         && !(late && hasResult);
     boolean keep = !late || outcome == Verdict.ABANDONED;
@@ -342,9 +353,13 @@ final class Call {
       verdict = outcome;
       boolean isolated = false;
       Kind kind = outcome.kind;
-      if (instance != null && (outer == null || !instance.equals(outer.instance))) {
+      if (flowing && outcome.isFailure() && admission.breaker.trips > flowTrips) {
+        // It broke together with those that tripped the breaker, so it says nothing new.
+        isolated = true;
+        kind = Kind.NEUTRAL;
+      } else if (instance != null && (outer == null || !instance.equals(outer.instance))) {
         LocalBreaker own = admission.instance(instance);
-        isolated = admission.feed(own, outcome, options)
+        isolated = admission.feed(own, outcome, this)
             && admission.isIsolated(own, options.instances, Long.MIN_VALUE);
         if (isolated && options.instances.isEmpty() && gate == admission
             && admission.isIsolated(own, List.of(), clock() - IN_USE_MS)) {
@@ -356,8 +371,10 @@ final class Call {
         return GIVE_UP;
       }
       urgent |= admission.breaker.isTripped();
-      admission.count(outcome, options, isolated);
-      report(kind, retries > 0 && kind != Kind.NEUTRAL, now - attempt.start);
+      admission.count(outcome, this, isolated);
+      if (flowReported == null || (kind != Kind.NEUTRAL && kind != flowReported)) {
+        report(kind, retries > 0 && kind != Kind.NEUTRAL, flowing ? flowLatency : now - attempt.start);
+      }
       delay = mayRetry ? backoff(now) : GIVE_UP;
       if (delay == GIVE_UP) {
         release();
@@ -367,6 +384,42 @@ final class Call {
       admission.client.reporter.expedite();
     }
     return delay;
+  }
+
+  /** Ends the timeout and the permit at the first byte of a stream. */
+  void beginFlow(long at) {
+    synchronized (admission.counters) {
+      flowing = true;
+      flowLatency = at - attempt.start;
+      flowTrips = admission.breaker.trips;
+      release();
+      if (outer != null || attempt.ended) {
+        return;
+      } else if (byAgent || gate.snapshot.state != Circuit.State.CLOSED
+          || admission.breaker.needsProbe() || admission.instance(instance).needsProbe()) {
+        Threads.schedule(CONFIRM_NS, this::confirmFlow);
+      } else { // This tells the agent that the call does not hang.
+        flowReported = Kind.NEUTRAL;
+        report(flowReported, false, flowLatency);
+      }
+    }
+  }
+
+  /** Reports a probe as a success, so that no circuit waits for its end. */
+  private void confirmFlow() {
+    synchronized (admission.counters) {
+      if (attempt.ended) {
+        return;
+      }
+      admission.instance(instance).confirm();
+      admission.breaker.confirm();
+      admission.publish();
+      flowReported = Kind.OK;
+      report(flowReported, retries > 0, flowLatency);
+    }
+    if (gate.counters.reported) {
+      admission.client.reporter.expedite();
+    }
   }
 
   private void report(Kind kind, boolean retry, long nanos) {

@@ -19,7 +19,7 @@ import java.util.concurrent.atomic.AtomicLong;
  * caller's handler, which may write to a file, never sees a response that is retried.
  */
 final class HttpAttempt<T> implements BodyHandler<T> {
-  /** Completes with the headers if they end the attempt, or else when the response is available. */
+  /** Completes with the headers if they end the attempt or begin a stream, or else with the response. */
   final CompletableFuture<HttpAttempt<T>> classified = new CompletableFuture<>();
   /** The outcome according to the headers. */
   volatile Verdict verdict;
@@ -71,13 +71,15 @@ final class HttpAttempt<T> implements BodyHandler<T> {
     }
     BodySubscriber<T> target = handler.apply(info);
     if (verdict != Verdict.SUCCESS || Body.endsWithHeaders(method, info.statusCode(),
-        info.headers().firstValue("Content-Length").orElse(null),
-        info.headers().firstValue("Content-Type").orElse(null))) {
+        info.headers().firstValue("Content-Length").orElse(null))) {
       classified.complete(this);
       return target;
     }
-    var observed = new ObservedBody(target);
+    var observed = new ObservedBody(target, info.headers().firstValue("Content-Type").orElse(null));
     body = observed;
+    if (observed.isStream) {
+      classified.complete(this);
+    }
     return observed;
   }
 
@@ -91,8 +93,14 @@ final class HttpAttempt<T> implements BodyHandler<T> {
     private volatile long received;
     private boolean done;
 
-    ObservedBody(BodySubscriber<T> target) {
+    ObservedBody(BodySubscriber<T> target, String type) {
+      super(type);
       this.target = target;
+    }
+
+    @Override
+    Verdict classify(Call call, Throwable error) {
+      return response.isCancelled() ? call.canceled() : super.classify(call, error);
     }
 
     // An InputStream requests data once by itself, and again only as the caller reads.
@@ -144,7 +152,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
     @Override
     public synchronized void onNext(List<ByteBuffer> buffers) {
       if (!done) {
-        progress = System.nanoTime();
+        advance();
         received++;
         target.onNext(buffers);
       }

@@ -13,6 +13,9 @@ final class LocalBreaker {
   /** The last call to a host. */
   long called;
   int run;
+  /** How often it has opened. */
+  long trips;
+  private boolean broken; // The last failure was that of a stream, after its first byte.
   private int noise;
   private long wait;
   private Snapshot tuning = Snapshot.NONE;
@@ -31,6 +34,7 @@ final class LocalBreaker {
     state = forced ? fixed : State.CLOSED;
     run = noise = 0;
     wait = until = 0;
+    broken = false;
   }
 
   boolean isClosed() {
@@ -60,16 +64,38 @@ final class LocalBreaker {
     if (!forced) {
       noise = Math.min(noise * 31 / 32 + 100 * run, NOISE_MAX);
       state = State.CLOSED;
-      run = 0;
+      wait = run = 0;
     }
   }
 
-  void failure(long now, long retryAfter) {
-    if (forced || tuning.tripFailures <= 0
-        || (isClosed() && ++run < tuning.tripFailures + (noise + 99) / 100)) {
+  /** Tells whether {@link #confirm} would end a rejection or a run of failures. */
+  boolean needsProbe() {
+    return isTripped() || (run > 0 && !broken);
+  }
+
+  /** Counts a stream that has begun well. So did those that broke, so their run remains. */
+  void confirm() {
+    if (broken) {
+      state = State.CLOSED;
+    } else {
+      success();
+    }
+  }
+
+  void failure(long now, long retryAfter, boolean brokenStream) {
+    if (forced || tuning.tripFailures <= 0) {
       return;
-    } else if (isClosed()) {
-      wait = tuning.waitMillis;
+    }
+    broken = brokenStream;
+    if (isClosed()) {
+      if (wait != 0 && now >= until + tuning.maxWaitMillis) { // The confirmed stream has lasted.
+        wait = run = 0;
+      }
+      if (++run < tuning.tripFailures + (noise + 99) / 100) {
+        return;
+      }
+      trips++;
+      wait = wait != 0 ? wait : tuning.waitMillis;
       until = now + wait;
     }
     state = State.OPEN;

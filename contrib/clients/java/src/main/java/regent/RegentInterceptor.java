@@ -89,7 +89,7 @@ public final class RegentInterceptor implements Interceptor {
       }
       Chain limited = chain;
       long limit = call.attempt.remaining();
-      if (call.hasTryTimeout() && !Body.isEventStream(request.header("Accept"))) {
+      if (call.hasTryTimeout() && !Body.isStream(request.header("Accept"))) {
         // A canceled call cannot be retried, so the socket enforces per_try_timeout_ms.
         limited = chain.withConnectTimeout(lower(chain.connectTimeoutMillis(), limit), MILLISECONDS)
             .withWriteTimeout(lower(chain.writeTimeoutMillis(), limit), MILLISECONDS)
@@ -133,7 +133,7 @@ public final class RegentInterceptor implements Interceptor {
       if (!hasBody(response)) {
         return response;
       }
-      var body = new Body() {
+      var body = new Body(response.header("Content-Type")) {
         @Override
         boolean isUnread() {
           return !begun;
@@ -165,6 +165,7 @@ public final class RegentInterceptor implements Interceptor {
           begun = true;
           try {
             long count = super.read(sink, limit);
+            body.advance();
             if (count < 0 || (left -= count) == 0) {
               body.ended.complete(null);
             }
@@ -173,7 +174,6 @@ public final class RegentInterceptor implements Interceptor {
             body.ended.completeExceptionally(error);
             throw translate(error);
           } finally {
-            body.progress = System.nanoTime();
             reading = false;
           }
         }
@@ -190,7 +190,7 @@ public final class RegentInterceptor implements Interceptor {
 
     private static boolean hasBody(Response response) {
       return !Body.endsWithHeaders(response.request().method(), response.code(),
-          response.header("Content-Length"), response.header("Content-Type"));
+          response.header("Content-Length"));
     }
 
     private void expire() {

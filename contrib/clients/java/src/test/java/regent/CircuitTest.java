@@ -69,7 +69,8 @@ class CircuitTest {
         request.startAsync().dispatch("/503");
       } else if (path.equals("/hang")) {
         request.startAsync().setTimeout(0);
-      } else if (path.equals("/cut")) {
+      } else if (path.startsWith("/cut")) {
+        response.setContentType(path.endsWith("/events") ? "text/event-stream" : "text/plain");
         response.setContentLength(9);
         response.setHeader("Connection", "close");
         response.getOutputStream().write(1);
@@ -173,7 +174,7 @@ class CircuitTest {
         switch (fields[0]) {
           case "admit": admitted += breaker.admit(now) ? 1 : 0; break;
           case "success": breaker.success(); break;
-          case "failure": breaker.failure(now, Long.parseLong(fields[2])); break;
+          case "failure": breaker.failure(now, Long.parseLong(fields[2]), false); break;
           case "reset": breaker.force(null); break;
           default:
             breaker.force(Circuit.State.valueOf(fields[0].substring(6).toUpperCase(Locale.ROOT)));
@@ -242,6 +243,9 @@ class CircuitTest {
       do { // A stall makes the body count as unread.
         assertThrows(IOException.class, () -> open(okHttp, cut, "/cut").readAllBytes());
       } while (outcomes(cut).get(1) == 0);
+      Circuit broken = circuit(RETRIES);
+      assertThrows(IOException.class, () -> open(okHttp, broken, "/cut/events").readAllBytes());
+      await(() -> broken.metrics().failures > 0);
       Circuit slow = circuit(TIMEOUT);
       while (outcomes(slow).get(1) == 0) {
         try {
@@ -259,7 +263,8 @@ class CircuitTest {
       open(okHttp, circuit, "/stall/200").close();
       assertEquals(List.of(1L, 0L, 0L), outcomes(circuit));
       try (InputStream events = open(okHttp, circuit, "/stall/events")) {
-        assertEquals(0, circuit.metrics().inFlight);
+        assertEquals(1, events.read());
+        assertEquals(List.of(1L, 0L, 0L), outcomes(circuit));
       }
       try (InputStream unread = open(okHttp, circuit, "/stall/200")) {
         assertEquals(List.of(3L, 0L, 0L), outcomes(circuit));

@@ -1,0 +1,115 @@
+package regent
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// A stream that is a probe succeeds once it has lasted this long after its first byte.
+const confirmTime = 250 * time.Millisecond
+
+func isStream(resp *http.Response) bool {
+	kind, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
+	switch strings.Replace(strings.ToLower(strings.TrimSpace(kind)), "/x-", "/", 1) {
+	case "text/event-stream", "application/ndjson", "application/jsonl", "application/jsonlines",
+		"application/json-seq", "application/stream+json":
+		return true
+	}
+	return false
+}
+
+// A Stream is a call of unbounded length. Its timeout and its place in the concurrency limit end
+// with its first message, and its outcome comes at its end. It is safe for concurrent use.
+type Stream struct{ body *body }
+
+// OpenStream is like Do, for a function that opens a stream. The function's context lasts until
+// the stream ends. A Transport recognizes HTTP streams by itself.
+func (c Circuit) OpenStream(ctx context.Context, open func(context.Context) error) (s *Stream, err error) {
+	c.opensStream = true
+	last, v, refusal := c.run(ctx, "", func(a *attempt) verdict {
+		if err = a.explain(open(a)); err == nil {
+			return verdict{outcome: Success, pending: true}
+		}
+		v := judge[any](a, nil, err)
+		v.final = v.final || !c.retry
+		return v
+	})
+	if refusal != nil {
+		return nil, refusal
+	} else if err != nil {
+		last.cancel()
+		return nil, err
+	}
+	return &Stream{newBody(nil, last, v, true)}, nil
+}
+
+// Receive calls a function that waits for the next message. Its error ends the stream, and io.EOF
+// is a success. A timeout before the first message becomes context.DeadlineExceeded.
+func (s *Stream) Receive(receive func() error) error {
+	s.body.beforeRead()
+	err := receive()
+	return s.body.afterRead(err == nil, err)
+}
+
+// Begin takes the place of the first message, if the server need not send one soon.
+func (s *Stream) Begin() { s.body.afterRead(true, nil) }
+
+// End ends the stream with an error or nil, unless it has ended.
+func (s *Stream) End(err error) {
+	if err == nil {
+		err = io.EOF
+	}
+	s.body.afterRead(false, err)
+}
+
+// A flow describes an attempt whose stream has had its first byte.
+type flow struct {
+	latency  time.Duration // Until the first byte.
+	trips    int           // Of the local breaker, at that time.
+	reported Outcome       // What the agent was told before the end.
+}
+
+// beginFlow ends the timeout and the permit. It returns true for a probe, which confirmFlow or the
+// stream's end reports. For another stream, it tells the agent that the call does not hang.
+func (a *attempt) beginFlow(latency time.Duration) (probe bool) {
+	c, p := a.circuit, a.permit
+	a.leave()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a.deadline, a.flow = 0, (&flow{latency: latency, trips: c.breaker.trips}); a.outer != nil {
+		return false
+	}
+	if s := p.subject.status.Load(); p.fromAgent || s.known && s.State != Closed || c.breaker.needsProbe() ||
+		a.instance != "" && c.instance(a.instance).needsProbe() {
+		return true
+	}
+	a.flow.reported = Neutral
+	p.report(Neutral, latency, false)
+	return false
+}
+
+// confirmFlow reports a probe with the outcome of its headers, so that no circuit waits for its end.
+func (a *attempt) confirmFlow(outcome Outcome) {
+	c := a.circuit
+	c.mu.Lock()
+	defer c.unlock()
+	if outcome == Success {
+		if c.breaker.confirm(); a.instance != "" {
+			c.instance(a.instance).confirm()
+		}
+	}
+	a.flow.reported, a.permit.urgent = outcome, true
+	a.permit.report(outcome, a.flow.latency, a.retry)
+}
+
+// isOutdated says whether the breaker has tripped since the stream began. The streams that break
+// together with those that tripped it say nothing about new calls.
+func (f *flow) isOutdated(b *breaker) bool { return f != nil && b.trips > f.trips }
+
+// isNews says whether the agent needs the outcome with which an attempt ended.
+func (f *flow) isNews(outcome Outcome) bool {
+	return f == nil || f.reported == Undecided || outcome != Neutral && outcome != f.reported
+}
