@@ -524,6 +524,113 @@ def test_retry_after_pauses_calls_unless_it_concerns_one_key_or_is_overridden(no
     assert node.client.call(node.circuit("closed"), url, count=8) == [429] * 8
 
 
+# -- The local breaker beside an agent ---------------------------------------------------------
+
+ONE_LONG_WAIT = {"trip_failures": 3, "open_duration": "5m"}
+
+
+@pytest.mark.main_path
+def test_policy_tunes_the_local_breaker_and_lets_calls_pass_it(node, service):
+    name, url = node.circuit(None, settings=ONE_LONG_WAIT), service.url(500)
+    assert node.client.call(name, url, count=5) == [500] * 3 + ["open"] * 2
+    node.wait_results([500] * 3, name, url, count=3, metadata={"role": "admin"})
+    assert node.client.call(name, url, metadata={"role": "user"}) == ["open"]
+    node.force(name, "closed")
+    node.wait_results([500] * 8, name, url, count=8)
+
+
+def test_tuned_local_breaker_stays_open_when_the_agent_is_lost(node, service):
+    name, url = node.circuit(None, settings=ONE_LONG_WAIT), service.url(500)
+    assert node.client.call(name, url, count=3) == [500] * 3
+    with node.agent_stopped():
+        wait_until(
+            lambda: node.client.request("state", circuit=name)["source"] == "local",
+            60,
+            "the client gives up the agent",
+        )
+        assert node.client.call(name, url, metadata={"role": "admin"}) == ["open"]
+
+
+@pytest.mark.parametrize("spec", [{"mode": "observe"}, {"settings": {"trip_failures": 0}}])
+def test_local_breaker_can_be_turned_off(node, service, spec):
+    assert node.client.call(node.circuit(None, **spec), service.url(500), count=20) == [500] * 20
+
+
+def test_faulty_process_costs_a_healthy_one_on_its_agent_no_call(node, service):
+    name, good, bad = node.circuit(None), service.url(200), service.url(500)
+    with node.start_client() as faulty:
+        faulty.wait_state(name, "closed")
+        assert node.client.call(name, good) == [200]
+        start = time.monotonic()
+        assert_always(
+            lambda: faulty.call(name, bad, count=20) and node.client.call(name, good) == [200],
+            3,
+            "the healthy process is admitted",
+        )
+        # Five failures, and then probes after waits that double from 250 ms to 5 s.
+        assert service.attempts(bad) <= 5 + 5 + (time.monotonic() - start) // 5
+
+
+def test_process_without_failures_passes_an_outage_and_ends_it(node, service):
+    name, bad = node.circuit(None), service.url(500)
+    with node.start_client() as faulty:
+        faulty.wait_state(name, "closed")
+        wait_until(
+            lambda: faulty.call(name, bad)
+            and node.client.request("state", circuit=name)["state"] != "closed",
+            60,
+            "the fleet opens",
+        )
+        assert node.client.call(name, service.url(200), count=8) == [200] * 8
+        node.client.wait_state(name, "closed")
+
+
+@contextlib.contextmanager
+def scripted(node, **fields):
+    """Yields a ScriptedAgent and its client, once that knows the circuit "pay"."""
+    if node.language == "c":
+        pytest.skip("not applicable: libregent uses shared memory")
+    with ScriptedAgent({"pay": fields}) as agent:
+        with node.start_client(REGENT_AGENT_URL=agent.url) as client:
+            client.wait_state("pay", fields.get("state", "closed"))
+            yield agent, client
+
+
+def test_outage_applies_after_a_failure_or_five_calls_in_flight(node, service):
+    with scripted(node, state="open", admit=0, outage=True) as (agent, client):
+        url = service.url("hang")
+        with in_background(service, client.call, "pay", url, count=8, concurrency=8) as results:
+            wait_until(lambda: agent.count("pay", "rejected") == 3, 60, "the excess is rejected")
+        assert results.result().count(200) == 5
+        assert client.call("pay", service.url(500), count=2) == [500, "open"]
+    assert not any("generation" in item for item in agent.outcomes)
+
+
+def test_only_one_call_that_is_made_is_the_local_probe(node, service):
+    local, url = node.local(), service.url("hang")
+    assert node.client.call(url=service.url(500), count=5, **local) == [500] * 5
+    local.update(now_ms=250, count=8, concurrency=8, defaults={"timeout_ms": 200})
+    assert sorted(node.client.call(url=url, **local)) == ["open"] * 7 + ["timeout"]
+    if node.language == "c":
+        return  # libregent uses shared memory.
+    with scripted(node, breaker={"failures": 1, "wait_ms": 1}) as (agent, client):
+        assert client.call("pay", service.url(500)) == [500]
+        agent.circuits["pay"].update(state="open", admit=0, settings={"max_concurrency": 9})
+        wait_until(lambda: client.request("state", circuit="pay")["settings"], 60, "the snapshot")
+        assert client.call("pay", url, count=20) == ["open"] * 20
+        assert client.request("state", circuit="pay")["state"] == "open"  # Not half-open.
+
+
+def test_reports_name_the_process_its_timeout_and_its_trip(node, service):
+    with scripted(node, breaker={"failures": 1, "wait_ms": 600000}) as (agent, client):
+        client.call("pay", service.url(200))
+        wait_until(lambda: agent.count("pay", "ok"), 60, "the first report")
+        client.call("pay", service.url(500), count=2, defaults={"timeout_ms": 40000})
+    timeouts = [item.get("timeout_ms") for item in agent.outcomes if item.get("started")]
+    assert timeouts == [None, pytest.approx(40000)]
+    assert agent.count("pay", "tripped") == 2 and len(agent.sources) == 1
+
+
 # -- Streams -----------------------------------------------------------------------------------
 
 
@@ -568,21 +675,20 @@ def test_stream_outlasts_its_timeout_and_fails_if_it_breaks_after_a_long_silence
 
 
 def test_streams_that_break_together_cost_one_wait(http_node, service):
-    with ScriptedAgent({}) as agent, http_node.start_client(REGENT_AGENT_URL=agent.url) as client:
-        client.wait_state("feed", "closed")
+    with scripted(http_node) as (agent, client):
         url = service.url("events:byte,hold,cut")
-        with in_background(service, client.call, "feed", url, count=20, concurrency=20):
-            wait_until(lambda: agent.count("feed", "neutral") == 20, 60, "all streams have begun")
-        with in_background(service, call_until_admitted, client, "feed", url):
-            wait_until(lambda: agent.count("feed", "ok"), 60, "the probe succeeds before its end")
+        with in_background(service, client.call, "pay", url, count=20, concurrency=20):
+            wait_until(lambda: agent.count("pay", "neutral") == 20, 60, "all streams have begun")
+        with in_background(service, call_until_admitted, client, "pay", url):
+            wait_until(lambda: agent.count("pay", "ok"), 60, "the probe succeeds before its end")
         # The probe broke like the others, so the breaker opens without another run.
         wait_until(
-            lambda: client.request("state", circuit="feed")["events"]
+            lambda: client.request("state", circuit="pay")["events"]
             == ["open", "half_open", "closed", "open"],
             60,
             "the listener is called",
         )
-        assert client.request("state", circuit="feed")["metrics"]["failures"] == 21
+        assert client.request("state", circuit="pay")["metrics"]["failures"] == 21
     assert sum(item["count"] for item in agent.outcomes if item.get("ok") is False) == 5 + 1
 
 
@@ -708,6 +814,7 @@ def test_malformed_snapshot_fails_no_call(node, service):
     entries = [
         {"admit": None},
         {"limit": -1},
+        {"breaker": {"failures": -1, "wait_ms": "1s"}},
         {"settings": {"timeout_ms": "1s"}},
         {"settings": {"max_concurrency": -1}},
         {"settings": {"retries": {"max": 2}}},

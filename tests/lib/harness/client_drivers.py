@@ -280,6 +280,7 @@ class ScriptedAgent(http.server.ThreadingHTTPServer):
     def __init__(self, circuits):
         super().__init__(("127.0.0.1", 0), ScriptedAgentHandler)
         self.circuits, self.outcomes, self.closed = circuits, [], threading.Event()
+        self.sources = set()
         self.url = f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
@@ -325,6 +326,7 @@ class ScriptedAgentHandler(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.server.sources.add(body["source"])
         self.server.outcomes += body["outcomes"]
         with contextlib.suppress(OSError):
             self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
