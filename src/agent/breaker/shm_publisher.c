@@ -170,15 +170,16 @@ static const unsigned mode_numbers[] = {
 	[ROW_FORCED_CLOSED] = REGENT_CIRCUIT_FORCED_CLOSED,
 };
 
-/* Sets the fields for processes with a breaker of their own. A circuit gets its settings with
- * its first call, because most agents never call most circuits. */
+/* Sets the fields for processes with a breaker of their own. A circuit without `settings` gets
+ * those of its policy with its first call, because most agents never call most circuits. */
 static void
-set_own_breaker(struct breakers *breakers, const struct admission_result *result,
-    struct circuit_entry *entry)
+set_own_breaker(struct breakers *breakers, const struct row_circuit *row,
+    const struct admission_result *result, struct circuit_entry *entry)
 {
 	struct client_breaker_settings settings = client_breaker_defaults;
 
-	if (map_has(&breakers->local_breakers, scoped_name_without_instance(result->key)))
+	if (value_object_find(row->spec.raw, "settings") != NULL ||
+	    map_has(&breakers->local_breakers, scoped_name_without_instance(result->key)))
 		settings = local_trip_settings(breakers, result->key);
 	entry->trip_failures = settings.failures;
 	entry->trip_wait_ms = settings.wait_ms;
@@ -217,7 +218,7 @@ publish_circuit(struct breakers *breakers, struct str key, const struct row_circ
 	if (value_defined(result.settings))
 		value_to_json(result.settings, JSON_COMPACT, &text);
 	entry.settings = buf_str(&text);
-	set_own_breaker(breakers, &result, &entry);
+	set_own_breaker(breakers, row, &result, &entry);
 	published = circuit_table_put(breakers->shm->table, key, &entry);
 	buf_fini(&text);
 	if (published && entry.permits != 0 &&
