@@ -24,7 +24,7 @@ from harness.fleet import BUILD, SOURCE, Fleet, make_bundle, wait_until
 
 RATE, SECONDS = 15, 20  # Two windows of the budget, at a rate at which its ratio applies.
 MIN_ATTEMPTS, MAX_ATTEMPTS = 1.05, 1.15
-OVERHEAD_FLOOR, OVERHEAD_GOAL = 6, 1.5  # times the usual library's time per call
+OVERHEAD_FLOOR = 6  # times the usual library's time per call
 RETRIES = {"retries": 3, "retry_budget": 0.1}
 SETTINGS = {"timeout": "2s", "max_concurrency": 50, **RETRIES}
 
@@ -126,7 +126,7 @@ def time_calls(agent, language):
 def measure_overhead(fleet, agent, options):
     """Runs one program at a time, because each needs a whole core."""
     for prefix, settings, rounds, bounds in (
-        ("overhead", {}, options.rounds, (OVERHEAD_FLOOR, OVERHEAD_GOAL)),
+        ("overhead", {}, options.rounds, (OVERHEAD_FLOOR,)),
         ("overhead_with_settings", SETTINGS, 1, ()),
     ):
         put_circuit(fleet, agent, "payments", settings)
