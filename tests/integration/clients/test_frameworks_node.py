@@ -9,7 +9,7 @@ from harness.client_drivers import PEERS, Dependency, ScriptedAgent
 from harness.fleet import SLOW, SOURCE, is_sanitized, wait_until
 
 LIBRARY = f"{SOURCE}/contrib/clients/node"
-TOOLS = f"{PEERS}/node-client-1/node_modules"
+TOOLS = f"{PEERS}/node-client-2/node_modules"
 AXIOS = f"{PEERS}/axios-1.21.1/node_modules/axios"
 
 

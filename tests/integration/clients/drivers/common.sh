@@ -6,8 +6,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 language=${here##*/}
 top=$(realpath "$here/../../../../..")
 library=$top/contrib/clients/$language
-peer=$(realpath -m "${PEERS:-$top/build/peers}/$language-client-1")
-[ "$language" != java ] || peer=${peer%-*}-2
+declare -A peer_versions=([python]=1 [node]=2 [java]=3)
+peer=$(realpath -m "${PEERS:-$top/build/peers}/$language-client-${peer_versions[$language]}")
 out=$(realpath -m "${1:?usage: $0 OUT}")
 mkdir -p "$out"
 
