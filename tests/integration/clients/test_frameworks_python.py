@@ -7,11 +7,11 @@ import subprocess
 import sys
 
 import pytest
-from harness.client_drivers import PEERS, Dependency
+from harness.client_drivers import PEERS, Dependency, ScriptedAgent
 from harness.fleet import SLOW, SOURCE, Process, http_get, is_sanitized, wait_until, write
 
 LIBRARY = f"{SOURCE}/contrib/clients/python"
-FOLDERS = [f"{PEERS}/python-client-1", f"{PEERS}/python-frameworks-1"]
+FOLDERS = [f"{PEERS}/python-client-1", f"{PEERS}/python-frameworks-2"]
 KEY = "eu/shop/circuit/payments"
 
 pytestmark = [
@@ -135,3 +135,44 @@ def test_celery_prefork(dev, env, service, tmp_path):
         force(dev, "closed")
         wait_until(lambda: worker.log_text().count("succeeded") == len(urls), 90, "the tasks end")
     assert [service.attempts(url) for url in urls] == [1] * len(urls)
+
+
+GUNICORN = "gunicorn -k gevent --preload -b 127.0.0.1:{} green_app:handle"
+
+
+@pytest.mark.parametrize(
+    "command, patch_first",
+    [
+        pytest.param(GUNICORN, "", id="gunicorn", marks=pytest.mark.main_path),
+        pytest.param(GUNICORN, "gevent", id="gunicorn_patched_before_the_fork"),
+        pytest.param("green_app gevent {}", "", id="gevent_patched_late"),
+        pytest.param("green_app eventlet {}", "", id="eventlet_patched_late"),
+        pytest.param("green_app none {}", "eventlet", id="eventlet"),
+    ],
+)
+def test_green_threads_follow_the_agent_and_report_once(command, patch_first, tmp_path):
+    server = Process("server", [], tmp_path / "log")
+    server.argv = [sys.executable, "-m", *command.format(server.http).split()]
+
+    def metrics(circuit):
+        status, body = http_get(server.http, f"/{circuit}")
+        assert status == 200
+        return json.loads(body)
+
+    with ScriptedAgent({}) as agent:
+        server.env = {
+            "HOME": str(tmp_path),  # gunicorn puts its control socket there.
+            "PATCH_FIRST": patch_first,
+            "REGENT_AGENT_URL": agent.url,
+            "PYTHONPATH": ":".join(
+                [LIBRARY, f"{SOURCE}/tests/integration/clients/drivers/python", *FOLDERS]
+            ),
+        }
+        with running(server):
+            wait_until(lambda: http_get(server.http, "/first")[0], 60, "the server responds")
+            assert metrics("payments").items() >= {"source": "agent", "successes": 4}.items()
+            wait_until(lambda: agent.count("payments", "ok") == 4, 60, "the calls are reported")
+            agent.circuits["payments"] = {"state": "open", "admit": 0}
+            wait_until(lambda: metrics("payments")["rejected"], 60, "the circuit opens")
+        assert agent.count("startup", "ok") == 1  # A patched gunicorn master reports at its exit.
+    assert "Traceback" not in server.log_text()

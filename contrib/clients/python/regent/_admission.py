@@ -1,4 +1,5 @@
 """The state that all calls through one circuit share."""
+import asyncio
 import threading
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -9,11 +10,11 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 from urllib.parse import quote
 
-from ._agent import ERRORS, log
+from ._agent import log
 from ._breaker import LocalBreaker, State
 from ._reporter import Counters
 from ._retry import RetryBudget
-from ._settings import Snapshot
+from ._settings import Snapshot, validate
 
 if TYPE_CHECKING:
     from ._call import Call
@@ -159,7 +160,7 @@ class Admission:
                     for listener in self.listeners:
                         try:
                             listener(old, new)
-                        except Exception:
+                        except (Exception, asyncio.CancelledError):
                             log.exception("a state listener failed: circuit=%s", self.name)
             finally:
                 self._notifying.release()
@@ -224,8 +225,9 @@ class Admission:
             elif check.key:
                 path += f"?key={quote(check.key, safe='')}"
             decision: dict[str, Any] = self.client._agent.request(path, body, CHECK_TIMEOUT_S)
+            validate({"admit": 0, **decision})
             return decision if isinstance(decision["allow"], bool) else None
-        except ERRORS as error:
+        except Exception as error:  # Encoding the metadata can raise anything.
             log.debug("cannot check a call: circuit=%s error=%s", self.name, error)
             return None
 

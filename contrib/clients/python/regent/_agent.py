@@ -1,19 +1,31 @@
 """HTTP connections to the agent."""
+import copy
 import http.client
 import json
 import logging
+import os
 import selectors
+import socket
 import ssl
+import weakref
 from collections import deque
+from contextlib import suppress
 from typing import Any
 from urllib.parse import urlsplit
 
 BODY_BYTES_MAX = 8 << 20
 IDLE_CONNECTIONS_MAX = 4
-ERRORS = (OSError, http.client.HTTPException, ValueError, LookupError, TypeError, AttributeError)
-"""What an unreachable agent or a malformed response can raise."""
 
-log = logging.getLogger("regent")
+
+class _Log(logging.LoggerAdapter):  # type: ignore[type-arg]  # It is generic since Python 3.11.
+    """Keeps a broken handler or filter from failing a call or ending a thread."""
+
+    def log(self, *args: Any, **kwargs: Any) -> None:
+        with suppress(Exception):
+            super().log(*args, stacklevel=2, **kwargs)
+
+
+log = _Log(logging.getLogger("regent"))
 
 
 class Agent:
@@ -25,10 +37,42 @@ class Agent:
         self._url = urlsplit(url)
         if self._url.scheme not in ("http", "https") or not self._url.hostname:
             raise ValueError(f"invalid agent URL {url!r}: expected http://HOST:PORT")
-        secure = self._url.scheme == "https"
-        self._tls = ssl.create_default_context(cafile=ca_file) if secure else None
         self._token, self._token_file = token, token_file
+        self._ca: str | None = None
+        self._reset()
+        if ca_file and self._url.scheme == "https":
+            with open(ca_file, encoding="ascii", errors="ignore") as file:
+                self._ca = file.read() or " "  # No text at all would select the system's CAs.
+            self._context()
+
+    def _reset(self) -> None:
+        self._tls: ssl.SSLContext | None = None
         self._idle: deque[http.client.HTTPConnection] = deque()
+        self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+        self._abandoned = False
+
+    def _context(self) -> ssl.SSLContext:
+        self._tls = self._tls or ssl.create_default_context(cadata=self._ca)
+        return self._tls
+
+    def renewed(self) -> "Agent":
+        """Returns a pool that shares only the configuration with this one."""
+        agent = copy.copy(self)
+        agent._reset()
+        return agent
+
+    def abandon(self) -> None:
+        """Cuts a forked child off from its parent's connections, without ending them.
+
+        Green threads survive a fork, and may still use a descriptor. If it were closed, its number
+        could pass to a file of the application, so it is pointed at an unconnected socket instead.
+        """
+        self._abandoned = True
+        with suppress(OSError), socket.socket() as unconnected:
+            for inherited in self._sockets:
+                if inherited.fileno() >= 0:
+                    os.dup2(unconnected.fileno(), inherited.fileno(), inheritable=False)
+        self.close()
 
     def connect(self, timeout: float) -> http.client.HTTPConnection:
         """Returns a connection, which the caller owns."""
@@ -44,11 +88,16 @@ class Agent:
                     return connection
             connection.close()
         address = self._url.netloc
-        if self._tls:
-            connection = http.client.HTTPSConnection(address, timeout=timeout, context=self._tls)
+        if self._url.scheme == "https":
+            context = self._context()
+            connection = http.client.HTTPSConnection(address, timeout=timeout, context=context)
         else:
             connection = http.client.HTTPConnection(address, timeout=timeout)
         connection.connect()
+        if self._abandoned:
+            connection.close()
+            raise OSError("the connection belongs to the parent process")
+        self._sockets.add(connection.sock)
         return connection
 
     def _headers(self) -> dict[str, str]:
@@ -90,7 +139,7 @@ class Agent:
         return result
 
     def close(self) -> None:
-        """Closes the idle connections. After a fork, the parent's copies stay open."""
+        """Closes the idle connections."""
         idle, self._idle = self._idle, deque()
         for connection in list(idle):
             connection.close()

@@ -106,6 +106,7 @@ class Call:
     )
 
     def __init__(self, admission: Admission, options: Options, kind: Kind) -> None:
+        admission.client._resume()
         self.admission = self.subject = admission  # The subject is the name that is reported.
         self.options, self.kind, self.counters = options, kind, admission.counters
         self.outer: Call | None = None  # The call in whose function this one began.

@@ -29,29 +29,33 @@ class Circuit:
         self._admission = admission
         self._options = options
 
+    def _resumed(self) -> Admission:
+        self._admission.client._resume()
+        return self._admission
+
     @property
     def state(self) -> State:
         """The state as this process sees it."""
-        return self._admission.state
+        return self._resumed().state
 
     @property
     def settings(self) -> dict[str, Any] | None:
         """A copy of the last known call settings, including `custom`."""
-        return copy.deepcopy(self._admission.snapshot.settings)
+        return copy.deepcopy(self._resumed().snapshot.settings)
 
     def ready(self, timeout: float = 1) -> bool:
         """Blocks until the agent has sent the state. Returns false after `timeout` seconds."""
-        return not self._admission.client._local and self._admission.ready.wait(timeout)
+        return not self._admission.client._local and self._resumed().ready.wait(timeout)
 
     def metrics(self) -> Metrics:
-        return self._admission.metrics()
+        return self._resumed().metrics()
 
     def on_state_change(self, listener: Listener) -> Callable[[], None]:
         """Calls listener(old, new) at each change. Returns a function that removes it.
 
         It runs in the thread of a call or of the watch, so it must not block.
         """
-        admission = self._admission
+        admission = self._resumed()
 
         def remove() -> None:
             with admission.lock:
@@ -103,6 +107,7 @@ class HTTPGuard:
         self._admission = None if name == PER_HOST else self._client._admission(name)
 
     def call(self, kind: HTTPKind) -> Call:
+        self._client._resume()
         return Call(self._admission or self._client._host(kind.host_name), self._options, kind)
 
 

@@ -1,8 +1,16 @@
-"""The registry of circuits and targets, and its life cycle across fork and exit."""
+"""The registry of circuits and targets, and its life cycle across fork and exit.
+
+A forked child starts its threads at its first use of the client, and not in the fork. It may be
+about to call exec(), or, like a worker of `gunicorn -k gevent --preload`, to replace threads, locks
+and sockets with green ones. The two kinds cannot be mixed, so a client that finds the standard
+library patched creates all of its own again.
+"""
+import _thread
 import atexit
 import multiprocessing.util
 import os
 import re
+import socket
 import threading
 import time
 import weakref
@@ -19,6 +27,7 @@ CIRCUITS_MAX = 256  # Names in the watch.
 IMPLICIT_MAX = 128  # Hosts and instances among them.
 IMPLICIT_IDLE_MS = 300_000  # Then one of those yields its place.
 UNWATCHED_MAX = 1024
+THREAD_RETRY_S = 1
 NAME = re.compile(r"[!-+\--~]{1,255}")  # Visible ASCII except the comma.
 
 _lock = threading.RLock()
@@ -58,9 +67,9 @@ class Client:
         self._unwatched: OrderedDict[str, Admission] = OrderedDict()
         self._all: weakref.WeakValueDictionary[str, Admission] = weakref.WeakValueDictionary()
         self._targets: dict[str, Target] = {}
-        self._warned = self._local
+        self._warned = self._closed = self._local
         with _lock:
-            self._start()
+            self._reset()
             _clients.add(self)
         if self._local:
             return
@@ -91,7 +100,7 @@ class Client:
 
     def close(self) -> None:
         """Flushes and disconnects. Local breakers then decide. It also runs at exit."""
-        _clients.discard(self)
+        self._closed = True
         atexit.unregister(self.close)
         self._watch.close()
         self._reporter.close()
@@ -100,7 +109,8 @@ class Client:
     def _flush_at_child_exit(self) -> None:
         multiprocessing.util.Finalize(None, self.flush, exitpriority=0)
 
-    def _start(self) -> None:
+    def _reset(self) -> None:
+        """Creates everything that has a lock, a socket or a thread. It starts no thread."""
         self._reporter = Reporter(self._agent)
         self._watch = Watch(self._agent, self._circuits)
         self._targets = {name: Target(name) for name in self._targets}
@@ -108,15 +118,48 @@ class Client:
             admission.reset()
         for counters in (*self._targets.values(), *(c.counters for c in self._circuits.values())):
             self._report(counters)
-        if not self._local:
-            self._reporter.start()
-            self._watch.start()
+        self._unstarted = [self._reporter.run, self._watch.run]
+        self._watch.failing = self._closed
+        self._next_start = 0.0
+        self._socket_class = socket.socket
+
+    def _renew(self) -> None:
+        """Replaces what a fork or a patch has made unusable."""
+        old = self._watch
+        old.abandon()
+        self._reporter.retire()
+        self._agent = self._agent.renewed()
+        for admission in self._circuits.values():
+            admission.waiting = not self._closed  # Its snapshot may be old by the first call.
+        self._reset()
+        self._watch.expires = old.expires
+
+    def _resume(self) -> None:
+        """Starts the threads that do not run. Every use of the client begins with this."""
+        if self._closed or (not self._unstarted and self._socket_class is socket.socket):
+            return
+        with _lock:
+            if self._socket_class is not socket.socket:
+                self._renew()
+            if time.monotonic() < self._next_start:
+                return
+            try:
+                while self._unstarted:
+                    # A threading.Thread that ends after a patch prints a KeyError.
+                    _thread.start_new_thread(self._unstarted[-1], ())
+                    self._unstarted.pop()
+            except RuntimeError as error:  # The process is at its limit, or is exiting.
+                first, self._next_start = not self._next_start, time.monotonic() + THREAD_RETRY_S
+                self._watch.failing = True
+                if first:
+                    log.warning("cannot start a thread, using local breakers meanwhile: %s", error)
 
     def _report(self, counters: Counters) -> None:
         if not self._local:
             self._reporter.sources += (counters,)
 
     def _admission(self, name: str) -> Admission:
+        self._resume()
         with _lock:
             self._implicit.pop(name, None)
             return self._circuits.get(name) or self._add(_validate(name), implicit=False)
@@ -179,6 +222,7 @@ class Client:
             return self._host(name) if fits else None
 
     def _target(self, name: str) -> Target:
+        self._resume()
         with _lock:
             if name not in self._targets:
                 self._targets[name] = Target(_validate(name))
@@ -190,7 +234,11 @@ def default_client() -> Client:
     """Returns the client that the environment configures, and creates it on first use."""
     global _default
     with _lock:
-        _default = _default or Client()
+        try:
+            _default = _default or Client()
+        except (OSError, ValueError) as error:
+            _default = Client.local()
+            log.error("cannot use the REGENT_AGENT_* variables, using local breakers: %s", error)
         return _default
 
 
@@ -207,9 +255,9 @@ def _after_fork() -> None:
     global _lock
     _lock = threading.RLock()
     for client in _clients:
-        client._watch.abandon()
-        client._agent.close()
-        client._start()
+        client._reporter.sources = ()  # The parent reports these.
+        client._agent.abandon()
+        client._renew()
 
 
 if hasattr(os, "register_at_fork"):

@@ -2,11 +2,12 @@
 import math
 import os
 import threading
+import time
 from collections.abc import Callable
-from time import monotonic, sleep
+from time import monotonic
 from typing import Any
 
-from ._agent import ERRORS, Agent, log
+from ._agent import Agent, log
 
 FLUSH_INTERVAL_S = 0.25
 FLUSH_GAP_S = 0.025
@@ -146,8 +147,9 @@ class Reporter:
         self._closed = False
         self._next_warning = 0.0
 
-    def start(self) -> None:
-        threading.Thread(target=self._run, name="regent-reporter", daemon=True).start()
+    def retire(self) -> None:
+        """Lets the thread end silently after its next flush. It takes no lock."""
+        self._closed, self._next_warning = True, math.inf
 
     def close(self) -> None:
         self._closed = True
@@ -165,7 +167,7 @@ class Reporter:
                     body = {"source": self._id, "outcomes": items[:BATCH_ITEMS_MAX]}
                     result = self._agent.request("/v1/outcomes", body, REPORT_TIMEOUT_S)
                     self._drop(result.get("dropped", 0), result)
-                except ERRORS as error:
+                except Exception as error:
                     self._drop(sum(i["count"] for i in items if "started" not in i), error)
                     return
                 del items[:BATCH_ITEMS_MAX]
@@ -186,18 +188,19 @@ class Reporter:
                 if isinstance(target, Target):
                     body = {**target.subject, "source": self._id, "in_flight": target.average()}
                     self._agent.request("/v1/signals", body, REPORT_TIMEOUT_S)
-        except ERRORS as error:
+        except Exception as error:
             self._warn("cannot report in-flight requests to the Regent agent:", error)
 
-    def _run(self) -> None:
+    def run(self) -> None:
         next_signal = monotonic() + SIGNAL_INTERVAL_S
         while True:
             self.urgent.wait(min(FLUSH_INTERVAL_S - FLUSH_GAP_S, next_signal - monotonic()))
             self.urgent.clear()
-            if self._closed:
-                return
+            last = self._closed
             self.flush()
+            if last:
+                return
             if monotonic() >= next_signal:
                 next_signal = monotonic() + SIGNAL_INTERVAL_S
                 self._signal()
-            sleep(FLUSH_GAP_S)
+            time.sleep(FLUSH_GAP_S)

@@ -2,10 +2,11 @@
 import asyncio
 import inspect
 import threading
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import inf
-from time import monotonic, sleep
+from time import monotonic
 from types import CoroutineType
 from typing import Any, TypeVar, cast
 
@@ -24,7 +25,7 @@ def run(call: Call, function: Callable[..., T], args: tuple[Any, ...], kwargs: d
     try:
         if call.admission.waiting:
             for pause in call.waits():
-                sleep(pause)
+                time.sleep(pause)
         call.admit()
         while True:
             while call.check:
@@ -78,7 +79,9 @@ async def run_async(
         while True:
             while call.check:
                 decision = None
-                with suppress(asyncio.TimeoutError):  # This includes the wait for a free thread.
+                # The timeout includes the wait for a free thread. RuntimeError means that there
+                # is none, because of a limit or because the interpreter is exiting.
+                with suppress(asyncio.TimeoutError, RuntimeError):
                     decision = await until(
                         monotonic() + CHECK_TIMEOUT_S,
                         asyncio.to_thread(call.subject.ask, call.check),
@@ -126,7 +129,7 @@ async def run_async(
 def _retry(call: Call) -> bool:
     if (delay := call.fail()) is None:
         return False
-    sleep(delay)
+    time.sleep(delay)  # gevent may have replaced the function since the import.
     return call.retry()
 
 
@@ -181,7 +184,8 @@ def interrupt(shut_down: Callable[[], object], seconds: float) -> threading.Time
 
     timer = threading.Timer(seconds, expire)
     timer.daemon = True
-    timer.start()
+    with suppress(RuntimeError):  # Without a thread, the socket's timeout still applies.
+        timer.start()
     return timer
 
 

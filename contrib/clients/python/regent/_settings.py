@@ -7,6 +7,7 @@ from ._breaker import State, Tuning
 from ._outcome import Classify
 
 SLOW_MS = 5000
+NUMBER_MAX = 1e12  # A timeout of more milliseconds could overflow that of a socket.
 RETRIES = {
     "backoff_ms": 25,
     "max_backoff_ms": 250,
@@ -52,6 +53,7 @@ def validate(fields: Mapping[str, Any]) -> None:
         fields["admit"],
         fields.get("limit", 0),
         fields.get("slow_ms", 0),
+        fields.get("retry_after_ms", 0),
         settings.get("timeout_ms", 0),
         settings.get("max_concurrency", 0),
         retries["max"],
@@ -62,7 +64,12 @@ def validate(fields: Mapping[str, Any]) -> None:
         budget["min_per_second"],
         *_tuning(fields),
     )
-    if not all(number >= 0 for number in numbers) or not isinstance(retries["on"], (list, tuple)):
+    if not (
+        all(0 <= number <= NUMBER_MAX for number in numbers)
+        and isinstance(retries["on"], (list, tuple))
+        and isinstance(fields.get("generation", 0), int)
+        and isinstance(fields.get("state", ""), str)
+    ):
         raise ValueError("the agent sent invalid settings")
 
 

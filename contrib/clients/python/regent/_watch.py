@@ -1,6 +1,6 @@
 """The thread that streams circuit states from the agent."""
+import _socket
 import json
-import os
 import random
 import socket
 import threading
@@ -33,29 +33,26 @@ class Watch:
         # Calls check this, because the thread can be in a listener, or lost in a fork from C.
         self.expires = inf
 
-    def start(self) -> None:
-        threading.Thread(target=self._run, name="regent-watch", daemon=True).start()
-
     def reopen(self) -> None:
         """Reconnects with the current names. The known states stay in force meanwhile."""
-        stream = self._socket
+        stream: Any = self._socket
         self._reopen.set()
-        if stream:
-            with suppress(OSError):
+        with suppress(Exception):  # The thread then reconnects after the next line.
+            if isinstance(stream, _socket.socket):
                 # SSLSocket's own method would discard the TLS state under the other thread.
-                socket.socket.shutdown(stream, socket.SHUT_RDWR)
+                _socket.socket.shutdown(stream, socket.SHUT_RDWR)
+            elif stream:  # It is a socket of gevent or eventlet.
+                stream.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self._closed = True
         self.reopen()
 
     def abandon(self) -> None:
-        """Closes a child's copy of the socket without ending the parent's stream."""
-        if self._socket:
-            with suppress(OSError):
-                os.close(self._socket.detach())
+        """Leaves the circuits to another watch. It takes no lock, so it is safe after a fork."""
+        self._closed, self._circuits = True, {}
 
-    def _run(self) -> None:
+    def run(self) -> None:
         while not self._closed:
             if not self._circuits:
                 self._reopen.wait()
@@ -63,7 +60,7 @@ class Watch:
             try:
                 self._stream()
             except Exception as error:  # If this thread ended, an open circuit would stay open.
-                if self._reopen.is_set():
+                if self._reopen.is_set() or self._closed:
                     continue
                 if self._backoff == RECONNECT_MIN_S:
                     log.warning("cannot watch the Regent agent, using local breakers: %s", error)
@@ -88,6 +85,8 @@ class Watch:
             with self._agent.send(connection, f"/v1/watch?circuits={names}") as response:
                 while not self._reopen.is_set():
                     line = response.readline(BODY_BYTES_MAX)
+                    if self._closed:
+                        return
                     if not line:
                         raise OSError("the agent closed the connection")
                     self._apply(circuits, json.loads(line)["circuits"])

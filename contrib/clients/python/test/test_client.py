@@ -78,8 +78,8 @@ def url():
 @pytest.fixture
 def client(monkeypatch):
     """Installs a default client whose threads do nothing."""
-    monkeypatch.setattr("regent._watch.Watch._run", lambda self: None)
-    monkeypatch.setattr("regent._reporter.Reporter._run", lambda self: None)
+    monkeypatch.setattr("regent._watch.Watch.run", lambda self: None)
+    monkeypatch.setattr("regent._reporter.Reporter.run", lambda self: None)
     with contextlib.closing(regent.Client(REFUSED)) as instance:
         monkeypatch.setattr("regent._client._default", instance)
         instance._watch.failing = True
