@@ -96,6 +96,18 @@ func (s *status) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*fields)(s))
 }
 
+// A decision is the response to a check.
+type decision status
+
+// UnmarshalJSON keeps a response without allow from rejecting the call.
+func (d *decision) UnmarshalJSON(text []byte) error {
+	var required struct{ Allow *bool }
+	if json.Unmarshal(text, &required) != nil || required.Allow == nil {
+		return errors.New("the response has no decision")
+	}
+	return (*status)(d).UnmarshalJSON(text)
+}
+
 // lapsed returns what remains of s without a snapshot.
 func (s *status) lapsed() *status {
 	return &status{Generation: noGeneration, Admit: admitAll, Settings: s.Settings, Passive: s.Passive, Breaker: s.Breaker}
@@ -446,7 +458,7 @@ func (c *circuitState) requestCheck(ctx context.Context, metadata map[string]any
 		path += "?key=" + escape(key)
 	}
 	answer := &status{Generation: noGeneration}
-	if err := c.client.request(ctx, checkTimeout, path, body, answer); err != nil {
+	if err := c.client.request(ctx, checkTimeout, path, body, (*decision)(answer)); err != nil {
 		if ctx.Err() == nil {
 			c.client.warn("cannot check a call with the agent: circuit=%q error=%v", c.name, err)
 		}

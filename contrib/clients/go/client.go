@@ -97,6 +97,11 @@ func New(config Config) *Client {
 	if config.Logf == nil {
 		config.Logf = log.Printf
 	}
+	logf := config.Logf
+	config.Logf = func(format string, args ...any) {
+		defer func() { _ = recover() }() // On one of the client's goroutines, it would end the program.
+		logf(format, args...)
+	}
 	if path := os.Getenv("REGENT_AGENT_CA_FILE"); config.TLS == nil && path != "" && config.URL != noAgent {
 		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		if pem, err := os.ReadFile(path); err != nil {
@@ -286,7 +291,7 @@ func (c *Client) open(ctx context.Context, path string, body any) (io.ReadCloser
 	method, encoded := http.MethodGet, new(bytes.Buffer)
 	if body != nil {
 		method = http.MethodPost
-		if err := json.NewEncoder(encoded).Encode(body); err != nil {
+		if err := encode(encoded, body); err != nil {
 			return nil, err
 		}
 	}
@@ -318,6 +323,16 @@ func (c *Client) open(ctx context.Context, path string, body any) (io.ReadCloser
 		return nil, fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(text))
 	}
 	return resp.Body, nil
+}
+
+// encode writes JSON. Metadata can have a MarshalJSON method that panics.
+func encode(w io.Writer, value any) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("cannot encode the request: %v", cause)
+		}
+	}()
+	return json.NewEncoder(w).Encode(value)
 }
 
 // request is like open, but decodes the response into result, unless that is nil.

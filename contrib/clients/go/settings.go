@@ -1,12 +1,20 @@
 package regent
 
-import "time"
+import (
+	"math"
+	"time"
+)
+
+// maxMilliseconds is about 30 years. An overflow would put a deadline into the past.
+const maxMilliseconds = 1e12
 
 // Milliseconds is a duration in the unit that policies use.
 type Milliseconds float64
 
 // Duration converts m.
-func (m Milliseconds) Duration() time.Duration { return time.Duration(m * 1e6) }
+func (m Milliseconds) Duration() time.Duration {
+	return time.Duration(math.Min(float64(m), maxMilliseconds) * 1e6)
+}
 
 // Settings are a circuit's call settings. A zero field is off.
 type Settings struct {

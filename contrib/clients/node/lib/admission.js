@@ -2,7 +2,7 @@
 // The state of a circuit, and the decision whether to admit a call.
 
 const { AsyncResource } = require('node:async_hooks');
-const { warn } = require('./agent');
+const { describe, warn } = require('./agent');
 const { Breaker, Instances } = require('./breaker');
 const { CircuitOpenError, ConcurrencyLimitError } = require('./errors');
 const { Counters, Outcome } = require('./reporter');
@@ -16,6 +16,9 @@ const TRIALS_MAX = 5; // The calls in flight with which a process tests an outag
 const NO_SNAPSHOT = { known: false, state: 'closed', generation: undefined, admit: 100, settings: null };
 
 const hasEntries = (object) => Boolean(object) && Object.keys(object).length > 0;
+
+// The buffer replaces half of a surrogate pair, for which encodeURIComponent would throw.
+const encodeKey = (key) => encodeURIComponent(Buffer.from(describe(key)).toString());
 
 // Calls that a listener makes are not part of the attempt that changed the state.
 const outsideOfCalls = new AsyncResource('RegentListener');
@@ -92,7 +95,7 @@ class Admission {
     this.state = to;
     for (const listener of this.listeners) {
       outsideOfCalls.runInAsyncScope(() => Promise.resolve().then(() => listener(from, to))
-        .catch((error) => warn(`a listener failed: circuit=${this.name} error=${error}`)));
+        .catch((error) => warn(`a listener failed: circuit=${this.name} error=${describe(error)}`)));
     }
   }
 
@@ -189,7 +192,7 @@ class Admission {
     const { snapshot } = this;
     let path = `/v1/circuits/${encodeURIComponent(this.name)}`;
     if (metadata) path += '/check';
-    else if (key) path += `?key=${encodeURIComponent(key)}`;
+    else if (key) path += `?key=${encodeKey(key)}`;
     if (probe) this.#probing = true;
     const body = metadata && { request: { metadata }, key, tripped: tripped && true };
     const decision = await this.#link.agent.request(path, body, CHECK_TIMEOUT_MS).catch(() => null);

@@ -10,6 +10,15 @@ const CONNECTIONS_MAX = 16;
 
 const warn = (message) => process.emitWarning(message, 'RegentWarning');
 
+/** Returns the text of whatever was thrown, which need not be convertible to a string. */
+function describe(error) {
+  try {
+    return String(error);
+  } catch {
+    return typeof error;
+  }
+}
+
 async function readText(response) {
   let text = '';
   for await (const chunk of response) {
@@ -81,4 +90,4 @@ class Agent {
   }
 }
 
-module.exports = { Agent, BODY_LENGTH_MAX, warn };
+module.exports = { Agent, BODY_LENGTH_MAX, describe, warn };

@@ -3,6 +3,7 @@
 
 const { AsyncLocalStorage } = require('node:async_hooks');
 const { performance } = require('node:perf_hooks');
+const { Readable } = require('node:stream');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { RETRY_AFTER_MAX_MS } = require('./breaker');
 const { CallTimeoutError } = require('./errors');
@@ -58,13 +59,14 @@ class Attempt {
     if (this.deadline === Infinity && !signal) return fn(this);
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
-      let timer;
+      let timer, abandoned;
       const settle = (callback, value) => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', cancel);
         callback(value);
       };
       const abandon = (reason) => {
+        abandoned = true;
         settle(reject, reason);
         this.abort(reason);
       };
@@ -73,7 +75,7 @@ class Attempt {
       if (this.deadline !== Infinity) timer = this.expireIn(this.deadline - this.start, abandon);
       try {
         Promise.resolve(fn(this))
-          .then((value) => settle(resolve, value), (error) => settle(reject, error));
+          .then((value) => (abandoned ? discard(value) : settle(resolve, value)), (error) => settle(reject, error));
       } catch (error) {
         settle(reject, error);
       }
@@ -132,10 +134,25 @@ function abortable(promise, signal) {
   });
 }
 
-/** Frees the connection of a response that a retry replaces. */
+/**
+ * Returns the stream in a result that the caller does not have, if any. Nobody else can listen to
+ * its errors, and one without a listener would end the process.
+ */
+function muteErrors(result) {
+  try {
+    const body = result?.headers ? result.body ?? result.data ?? result : result;
+    if (body instanceof Readable) return body.on('error', () => {});
+    return body instanceof ReadableStream ? body : null;
+  } catch {
+    return null; // The getters of an arbitrary result can throw.
+  }
+}
+
+/** Frees the connection of a response that the caller will not receive. */
 function discard(result) {
-  if (result instanceof Response) result.body?.cancel().catch(() => {});
-  else if (result?.headers) (result.body ?? result).resume?.();
+  const body = muteErrors(result);
+  if (body instanceof ReadableStream) body.cancel().catch(() => {});
+  else if (body && result.headers) body.resume();
 }
 
 /**
@@ -206,7 +223,12 @@ async function run(admission, fn, options, http) {
       if (!verdict.condition) break;
       const safe = http ? http.safe(verdict.condition) : options.retry === true;
       const delayMs = safe ? backoffMs(policy, retries, verdict) : Infinity;
-      if (!await awaitRetry(admission, settings?.retry_budget, delayMs, deadline, signal)) {
+      const retrying = awaitRetry(admission, settings?.retry_budget, delayMs, deadline, signal);
+      if (!threw && delayMs !== Infinity) {
+        muteErrors(result);
+        retrying.catch(() => discard(result));
+      }
+      if (!await retrying) {
         if (hasBody && attempt.deadline !== Infinity) result = http.follow(result, attempt);
         break;
       }

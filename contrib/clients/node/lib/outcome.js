@@ -5,7 +5,7 @@
 // `retryAfterMs`, `quota` if it may concern only the call's key, and `final` to prevent a retry.
 
 const { performance } = require('node:perf_hooks');
-const { warn } = require('./agent');
+const { describe, warn } = require('./agent');
 const { RejectedError } = require('./errors');
 
 const warned = new WeakSet();
@@ -21,6 +21,14 @@ function parseRetryAfter(text) {
 
 // Recognizes the responses of fetch, node:http, undici and axios.
 function judgeResponse(result) {
+  try {
+    return judgeStatus(result);
+  } catch {
+    return null; // The getters of an arbitrary result can throw.
+  }
+}
+
+function judgeStatus(result) {
   const headers = result?.headers;
   const status = headers && (result.status ?? result.statusCode);
   if (!Number.isInteger(status)) return null;
@@ -54,9 +62,12 @@ function classify(attempt, classifier, threw, result, usual) {
     if (outcome === undefined || outcome === null || outcome === usual.outcome) return usual;
     if (outcome === 'failure') return failure('error');
     if (outcome === 'success' || outcome === 'neutral') return { outcome };
+    if (outcome instanceof Promise) outcome.catch(() => {}); // Its rejection would end the process.
     throw new TypeError(`expected "success", "failure", "neutral" or undefined, not ${outcome}`);
   } catch (error) {
-    if (!warned.has(attempt.admission)) warn(`a classifier failed: circuit=${attempt.circuit} error=${error}`);
+    if (!warned.has(attempt.admission)) {
+      warn(`a classifier failed: circuit=${attempt.circuit} error=${describe(error)}`);
+    }
     warned.add(attempt.admission);
     return NEUTRAL;
   }

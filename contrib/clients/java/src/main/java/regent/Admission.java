@@ -99,7 +99,7 @@ final class Admission {
         });
       }
     }
-    return firstLine.copy().completeOnTimeout(null, limitNanos, NANOSECONDS);
+    return Threads.endAfter(firstLine.copy(), limitNanos);
   }
 
   /** Derives the state, and queues a change for the listeners. */
@@ -197,7 +197,7 @@ final class Admission {
   CompletableFuture<Snapshot> ask(Check check, Snapshot seen, Options options) {
     return CompletableFuture.completedFuture(options)
         .thenCompose(asked -> request(asked, check == Check.TRIPPED))
-        .thenApply(fields -> new Snapshot(fields, true))
+        .thenApply(fields -> fields.get("allow") instanceof Boolean ? new Snapshot(fields, true) : null)
         .handle((decision, error) -> {
           if (check == Check.PROBE) {
             synchronized (counters) {

@@ -46,6 +46,7 @@ final class Agent {
     this.tokenFile = tokenFile;
     HttpClient.Builder builder = HttpClient.newBuilder()
         .version(HttpClient.Version.HTTP_1_1)
+        .executor(Threads.CALLBACKS)
         .proxy(HttpClient.Builder.NO_PROXY);
     if (secure && caFile != null) {
       builder.sslContext(trust(caFile));
@@ -54,7 +55,11 @@ final class Agent {
   }
 
   static void warn(String message) {
-    System.getLogger("regent").log(Level.WARNING, message);
+    try {
+      System.getLogger("regent").log(Level.WARNING, message);
+    } catch (RuntimeException | LinkageError broken) {
+      // A broken logger must neither fail a call nor end the watch or the reports.
+    }
   }
 
   static String encode(String text) {
@@ -65,14 +70,14 @@ final class Agent {
   <T> CompletableFuture<HttpResponse<T>> send(
       String path, String body, Duration timeout, BodyHandler<T> handler) {
     HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(url + path)).timeout(timeout);
-    if (token != null) {
-      request.header("Authorization", "Bearer " + token.trim());
-    } else if (tokenFile != null) {
+    if (token != null || tokenFile != null) {
       try { // Kubernetes replaces the file before its token expires.
-        request.header("Authorization", "Bearer " + Files.readString(tokenFile).trim());
+        String text = token != null ? token : Files.readString(tokenFile);
+        request.header("Authorization", "Bearer " + text.trim());
       } catch (IOException | IllegalArgumentException error) {
         if (!warned.getAndSet(true)) { // The error's message could quote the token.
-          warn("cannot read a token from " + tokenFile + ": " + error.getClass().getSimpleName());
+          warn("cannot use the token" + (token != null ? "" : " in " + tokenFile) + ": "
+              + error.getClass().getSimpleName());
         }
       }
     }

@@ -1,7 +1,5 @@
 package regent;
 
-import static java.util.concurrent.TimeUnit.NANOSECONDS;
-
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
@@ -87,7 +85,7 @@ abstract class AsyncCall<T> {
     if (delay == Call.GIVE_UP) {
       finish(value, error);
     } else {
-      var pause = new CompletableFuture<>().completeOnTimeout(null, delay, NANOSECONDS);
+      var pause = Threads.endAfter(new CompletableFuture<>(), delay);
       Threads.cancelOnFailure(result, pause);
       pause.whenCompleteAsync((none, canceled) -> retry(value, error), Threads.CALLBACKS);
     }

@@ -70,7 +70,7 @@ abstract class BlockingCall<T, E extends Exception> {
       return false;
     }
     try {
-      await(new CompletableFuture<>().completeOnTimeout(null, delay, NANOSECONDS));
+      await(Threads.endAfter(new CompletableFuture<>(), delay));
     } catch (CancellationException canceled) {
       Verdict.discard(value);
       throw canceled;

@@ -307,7 +307,7 @@ final class Call {
       }
       return outcome == null ? usual
           : outcome == Circuit.Outcome.SUCCESS ? Verdict.SUCCESS : Verdict.NEUTRAL;
-    } catch (RuntimeException | Error broken) {
+    } catch (Exception | Error broken) {
       return Verdict.NEUTRAL;
     }
   }

@@ -188,7 +188,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
 
     HeldBody(ResponseInfo info) {
       target = accepted.thenApply(ignored -> handler.apply(info));
-      body = target.thenComposeAsync(BodySubscriber::getBody); // A mapping function may block.
+      body = target.thenComposeAsync(BodySubscriber::getBody, Threads.CALLBACKS); // It may block.
       subscribed = target;
     }
 
@@ -205,7 +205,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
           subscription.cancel();
         }
       });
-      classified.completeAsync(() -> HttpAttempt.this);
+      classified.completeAsync(() -> HttpAttempt.this, Threads.CALLBACKS);
     }
 
     @Override

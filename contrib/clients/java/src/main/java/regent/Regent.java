@@ -57,11 +57,17 @@ public final class Regent {
   private static synchronized RegentClient create() {
     if (shared == null) {
       String url = env("REGENT_AGENT_URL").orElse("http://127.0.0.1:7420");
-      shared = url.equals("none") ? RegentClient.local() : new RegentClient(
-          URI.create(url),
-          env("REGENT_AGENT_TOKEN").orElse(null),
-          env("REGENT_AGENT_CA_FILE").map(Path::of).orElse(null),
-          env("REGENT_AGENT_TOKEN_FILE").map(Path::of).orElse(null));
+      try {
+        shared = url.equals("none") ? RegentClient.local() : new RegentClient(
+            URI.create(url),
+            env("REGENT_AGENT_TOKEN").orElse(null),
+            env("REGENT_AGENT_CA_FILE").map(Path::of).orElse(null),
+            env("REGENT_AGENT_TOKEN_FILE").map(Path::of).orElse(null));
+      } catch (RuntimeException | VirtualMachineError error) { // Such as a limit of threads or files.
+        shared = RegentClient.local();
+        Agent.warn("cannot create a client from the REGENT_AGENT_* variables, using local breakers: "
+            + error);
+      }
     }
     return shared;
   }

@@ -32,7 +32,7 @@ final class Reporter {
 
   Reporter(Agent agent) {
     this.agent = agent;
-    thread.start();
+    Threads.start(thread);
   }
 
   void add(Counters source) {

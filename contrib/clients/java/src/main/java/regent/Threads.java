@@ -7,23 +7,37 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.function.Supplier;
 
-/** The daemon threads that all clients share. They end when idle. */
+/**
+ * The daemon threads that all clients share. They end when idle. A process at its limit of threads
+ * gets an OutOfMemoryError when it starts another, which must not reach a call.
+ */
 final class Threads {
   private static final int CALLBACK_THREADS_MAX = 1024;
   private static final int IDLE_S = 30;
+  private static final long START_RETRY_NS = SECONDS.toNanos(1);
   private static final ScheduledThreadPoolExecutor TIMER =
       new ScheduledThreadPoolExecutor(1, task -> daemon("regent-timer", task));
   private static final Future<?> NEVER = CompletableFuture.completedFuture(null);
 
-  /** Runs what may block. If all threads are busy the submitter does, so no call is refused. */
-  static final Executor CALLBACKS = new ThreadPoolExecutor(
+  private static final Executor POOL = new ThreadPoolExecutor(
       0, CALLBACK_THREADS_MAX, IDLE_S, SECONDS, new SynchronousQueue<>(),
-      task -> daemon("regent-callback", task), new ThreadPoolExecutor.CallerRunsPolicy());
+      task -> daemon("regent-callback", task));
+
+  /** Runs what may block. If there is no thread for it the submitter does, so no call is refused. */
+  static final Executor CALLBACKS = task -> {
+    try {
+      POOL.execute(task);
+    } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+      task.run();
+    }
+  };
 
   static {
     TIMER.setRemoveOnCancelPolicy(true);
@@ -42,8 +56,36 @@ final class Threads {
 
   /** Runs a task after a delay, unless that is UNLIMITED. One that blocks delays no other. */
   static Future<?> schedule(long delayNanos, Runnable task) {
-    return delayNanos == Call.UNLIMITED ? NEVER
-        : TIMER.schedule(() -> CALLBACKS.execute(task), delayNanos, NANOSECONDS);
+    if (delayNanos == Call.UNLIMITED) {
+      return NEVER;
+    }
+    var cancelable = new FutureTask<Void>(task, null);
+    try {
+      return TIMER.schedule(() -> CALLBACKS.execute(cancelable), delayNanos, NANOSECONDS);
+    } catch (OutOfMemoryError noThread) {
+      return cancelable; // It is queued, and runs when a later use has started the timer.
+    }
+  }
+
+  /** Completes a wait after a delay, or at once if the timer has no thread to do that. */
+  static CompletableFuture<Void> endAfter(CompletableFuture<Void> wait, long delayNanos) {
+    try {
+      TIMER.prestartCoreThread();
+      Future<?> timer = schedule(delayNanos, () -> wait.complete(null));
+      wait.whenComplete((none, canceled) -> timer.cancel(false));
+    } catch (OutOfMemoryError noThread) {
+      wait.complete(null);
+    }
+    return wait;
+  }
+
+  /** Starts a thread, now or as soon as the process can have another. */
+  static void start(Thread thread) {
+    try {
+      thread.start();
+    } catch (OutOfMemoryError noThread) {
+      schedule(START_RETRY_NS, () -> start(thread));
+    }
   }
 
   /** Fails a future that is not complete after a delay. */
