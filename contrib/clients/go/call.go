@@ -150,6 +150,7 @@ func (a *attempt) enter() (settings Settings, err error) {
 	}
 	if err != nil {
 		c.rejected.Add(1)
+		c.observeRejection(ctx, err)
 	}
 	return settings, err
 }
@@ -204,6 +205,9 @@ func (a *attempt) allowed() time.Duration {
 
 // finish counts and reports the attempt.
 func (a *attempt) finish(v verdict, duration time.Duration) {
+	if a.outer == nil {
+		a.circuit.observeAttempt(a.parent, v.outcome, duration)
+	}
 	if a.circuit.record(a, v) {
 		v.outcome = Neutral
 	}

@@ -72,6 +72,7 @@ type Client struct {
 	absent     atomic.Pointer[signal] // Closed while calls must not wait for the agent.
 	clock      func() time.Duration   // Of the local breakers.
 	warnedFull atomic.Bool
+	observer   atomic.Pointer[Observer]
 
 	mu        sync.RWMutex
 	circuits  map[string]*Circuit

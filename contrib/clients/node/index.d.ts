@@ -7,6 +7,14 @@ export const fetchPerHost: Fetch;
 /** Returns Express middleware that reports requests for the scaling target `target`. */
 export function middleware(target: string): Middleware;
 
+/** `Client.publishMetrics` of the default client. */
+export function publishMetrics(provider: MeterProvider): void;
+
+/** OpenTelemetry's type of that name, from `@opentelemetry/api` 1.7 or newer. */
+export interface MeterProvider {
+  getMeter(name: string): unknown;
+}
+
 /** Closes the default client. Await it before `process.exit()` to report the last outcomes. */
 export function close(): Promise<void>;
 
@@ -30,6 +38,8 @@ export class Client {
   /** Like `Circuit.fetch`, with the circuit HOST, or HOST-PORT unless the port is the default. */
   readonly fetchPerHost: Fetch;
   middleware(target: string): Middleware;
+  /** Records the calls of all circuits through OpenTelemetry from now on. It replaces an earlier provider. */
+  publishMetrics(provider: MeterProvider): void;
   /** Sends the buffered outcomes. It never rejects. */
   flush(): Promise<void>;
   /** Flushes and disconnects. Local breakers then decide. */

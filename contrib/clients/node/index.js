@@ -21,9 +21,10 @@ function defaultClient() {
 const circuit = (name, options) => defaultClient().circuit(name, options);
 const fetchPerHost = (input, init, options) => defaultClient().fetchPerHost(input, init, options);
 const middleware = (target) => defaultClient().middleware(target);
+const publishMetrics = (provider) => defaultClient().publishMetrics(provider);
 const close = async () => shared?.close();
 
 module.exports = {
-  circuit, fetchPerHost, middleware, close, defaultClient, Client,
+  circuit, fetchPerHost, middleware, publishMetrics, close, defaultClient, Client,
   CallTimeoutError, CircuitOpenError, ConcurrencyLimitError, RejectedError,
 };

@@ -11,7 +11,8 @@ clients_tests = \
 	tests/integration/clients/test_protocol.py
 TESTS += $(clients_tests)
 EXTRA_DIST += $(clients_tests) \
-	tests/integration/clients/drivers tests/integration/clients/local_breaker.txt
+	tests/integration/clients/drivers tests/integration/clients/local_breaker.txt \
+	tests/integration/clients/metrics.txt
 # It takes an hour, so only contrib/check --long runs it.
 EXTRA_DIST += tests/integration/clients/test_soak.py
 

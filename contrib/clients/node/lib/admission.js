@@ -51,10 +51,11 @@ class Admission {
   #waiters = new Set();
   #warned = false;
 
-  /** `link` has a clock and, if the circuit is watched, the agent, reporter, watch and track(). */
+  /** `link` has a clock, telemetry and, if the circuit is watched, the agent, reporter, watch and track(). */
   constructor(name, link) {
     this.name = name;
     this.counters = new Counters({ circuit: name }, () => !this.#breaker.closed);
+    this.telemetry = link.telemetry;
     this.#link = link;
   }
 
@@ -162,6 +163,7 @@ class Admission {
       return;
     }
     this.counts.rejected++;
+    this.telemetry?.rejected(this.name, denial ? 'open' : 'concurrency_limit');
     if (!denial || !(fromAgent || permit.unreported)) this.counters.rejected++;
     if (denial) throw new CircuitOpenError(this.name, denial.reason || denial.state, denial.retry_after_ms);
     if (fromAgent) this.report(permit, Outcome.NEUTRAL, false, 0); // This frees a probe permit.

@@ -97,6 +97,7 @@ class Attempt {
       this.outer = null; // Else a chain of calls that start each other would never be freed.
       return;
     }
+    this.admission.telemetry?.attempted(this.circuit, verdict.outcome, this.flow?.latencyMs ?? end - this.start);
     let outcome = verdict.outcome === 'success' ? Outcome.OK : Outcome.NEUTRAL;
     if (verdict.condition && !hidden) {
       outcome = verdict.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;

@@ -8,6 +8,7 @@ const { useRecent } = require('./breaker');
 const { Circuit } = require('./circuit');
 const { endIdleBodies, fetchThrough } = require('./fetch');
 const { Reporter, Target } = require('./reporter');
+const { Telemetry } = require('./telemetry');
 const { Watch } = require('./watch');
 
 const DEFAULT_URL = 'http://127.0.0.1:7420';
@@ -29,7 +30,7 @@ class Client {
   #agent;
   #reporter;
   #watch;
-  #link = { clock: () => Math.floor(performance.now()) };
+  #link = { clock: () => Math.floor(performance.now()), telemetry: new Telemetry() };
   #circuits = new Map();
   #derived = new Set();
   #unwatched = new Map();
@@ -136,6 +137,10 @@ class Client {
       else response.once('close', end);
       next?.();
     };
+  }
+
+  publishMetrics(provider) {
+    this.#link.telemetry.publish(provider, this.#circuits);
   }
 
   async flush() {

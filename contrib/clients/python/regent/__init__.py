@@ -9,6 +9,7 @@ from ._client import Client, default_client
 from ._errors import CallTimeoutError, CircuitOpenError, ConcurrencyLimitError, RejectedError
 from ._middleware import ASGIMiddleware, WSGIMiddleware
 from ._settings import Defaults
+from ._telemetry import publish_metrics
 
 __all__ = [
     "PER_HOST",
@@ -25,6 +26,7 @@ __all__ = [
     "circuit",
     "default_client",
     "instance",
+    "publish_metrics",
     "remaining",
     "request_context",
 ]

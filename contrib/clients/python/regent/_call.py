@@ -226,6 +226,8 @@ class Call:
     ) -> RejectedError:
         name = self.admission.name
         self.admission.totals["rejected"] += 1
+        if publisher := self.admission.client._publisher:
+            publisher.rejected(name, error)
         self.counters.rejected += report
         return error(
             f"circuit {name} rejected the call: {reason}",
@@ -429,10 +431,11 @@ class Call:
                 admission.refresh_state()
         admission.totals[metric] += 1
         self.urgent |= failed
-        if not flow:
-            self._report(report, self.answered - self.start)
-        elif not flow.reported or report not in ("neutral", flow.reported):
-            self._report(report, flow.latency)
+        seconds = flow.latency if flow else self.answered - self.start
+        if publisher := admission.client._publisher:
+            publisher.attempted(admission.name, metric, seconds)
+        if not flow or not flow.reported or report not in ("neutral", flow.reported):
+            self._report(report, seconds)
 
     def _report(self, report: str, seconds: float) -> None:
         retry, counters = self.retries > 0 and report != "neutral", self.subject.counters

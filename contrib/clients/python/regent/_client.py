@@ -16,11 +16,15 @@ import time
 import weakref
 from collections import OrderedDict
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from ._admission import Admission
 from ._agent import Agent, log
 from ._reporter import Counters, Reporter, Target
 from ._watch import Watch
+
+if TYPE_CHECKING:
+    from ._telemetry import Publisher
 
 DEFAULT_URL = "http://127.0.0.1:7420"
 CIRCUITS_MAX = 256  # Names in the watch.
@@ -67,6 +71,7 @@ class Client:
         self._unwatched: OrderedDict[str, Admission] = OrderedDict()
         self._all: weakref.WeakValueDictionary[str, Admission] = weakref.WeakValueDictionary()
         self._targets: dict[str, Target] = {}
+        self._publisher: Publisher | None = None
         self._warned = self._closed = self._local
         with _lock:
             self._reset()

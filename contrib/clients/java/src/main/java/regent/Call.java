@@ -284,6 +284,7 @@ final class Call {
   private RejectedException reject(RejectedException rejection, boolean report) {
     wasRejected = true;
     admission.rejected++;
+    admission.client.telemetry.rejected(admission, rejection);
     if (report) {
       admission.counters.count(Kind.REJECTED, Counters.NO_GENERATION);
     }
@@ -372,8 +373,10 @@ final class Call {
       }
       urgent |= admission.breaker.isTripped();
       admission.count(outcome, this, isolated);
+      long nanos = flowing ? flowLatency : now - attempt.start;
+      admission.client.telemetry.attempted(admission, outcome, nanos);
       if (flowReported == null || (kind != Kind.NEUTRAL && kind != flowReported)) {
-        report(kind, retries > 0 && kind != Kind.NEUTRAL, flowing ? flowLatency : now - attempt.start);
+        report(kind, retries > 0 && kind != Kind.NEUTRAL, nanos);
       }
       delay = mayRetry ? backoff(now) : GIVE_UP;
       if (delay == GIVE_UP) {

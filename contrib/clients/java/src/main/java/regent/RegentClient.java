@@ -28,6 +28,7 @@ public final class RegentClient implements AutoCloseable {
 
   /** The milliseconds of the local breakers. */
   final LongSupplier clock;
+  final Telemetry telemetry = new Telemetry();
   // These three are null in a local client.
   final Agent agent;
   final Reporter reporter;
@@ -74,7 +75,12 @@ public final class RegentClient implements AutoCloseable {
   /** Returns the circuit with this name. It does not wait for the agent. */
   public Circuit circuit(String name) {
     Circuit circuit = circuits.get(name);
-    return circuit != null ? circuit : register(name);
+    return circuit != null ? circuit : tracked(register(name));
+  }
+
+  private Circuit tracked(Circuit circuit) {
+    telemetry.track(circuit.admission);
+    return circuit;
   }
 
   /** Like {@link Circuit#wrap}, with a circuit for each host. The operator adds options to it. */
@@ -118,7 +124,7 @@ public final class RegentClient implements AutoCloseable {
   /** Returns the circuit of a host. The port is -1 if the URL has none. */
   Circuit host(String scheme, String host, int port) {
     String suffix = port < 0 || port == defaultPort(scheme) ? "" : "-" + port;
-    return new Circuit(derived(host.toLowerCase(Locale.ROOT) + suffix), NO_OPTIONS);
+    return tracked(new Circuit(derived(host.toLowerCase(Locale.ROOT) + suffix), NO_OPTIONS));
   }
 
   static int defaultPort(String scheme) {
