@@ -20,7 +20,8 @@ func (c *Circuit) Do(ctx context.Context, fn func(context.Context) error) error 
 }
 
 // Call is like Circuit.Do, for a function that returns a value. An *http.Response is classified by
-// its status, and keeps the context until its body is closed.
+// its status, and keeps the context until its body is closed. A channel or an iterator is refused
+// with ErrLazyResult.
 func Call[T any](ctx context.Context, c *Circuit, fn func(context.Context) (T, error)) (T, error) {
 	return CallWithFallback(ctx, c, fn, nil)
 }
@@ -29,11 +30,19 @@ func Call[T any](ctx context.Context, c *Circuit, fn func(context.Context) (T, e
 // it returns the result of fallback instead. That does not change the outcome.
 func CallWithFallback[T any](ctx context.Context, c *Circuit, fn func(context.Context) (T, error),
 	fallback func(error) (T, error)) (value T, err error) {
+	if err := c.refuseLazy(value); err != nil { // Unless T is an interface, fn need not run.
+		return value, err
+	}
 	var resp *http.Response
 	last, v, refusal := c.run(ctx, "", func(a *attempt) verdict {
 		discard(resp)
 		value, err = fn(a)
 		resp, _ = any(value).(*http.Response)
+		if err == nil {
+			if err = c.refuseLazy(value); err != nil {
+				return verdict{outcome: Neutral}
+			}
+		}
 		v := judge(a, value, err)
 		v.final = v.final || !c.retry
 		return v

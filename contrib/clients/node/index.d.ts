@@ -65,7 +65,7 @@ export interface Circuit {
     fn: (this: This, ...args: Args) => Result,
     options?: CallOptions<Fallback> | ((...args: Args) => CallOptions<Fallback>),
   ): (this: This, ...args: Args) => Promise<Awaited<Result | Fallback>>;
-  /** Calls `fn` through the circuit. */
+  /** Calls `fn` through the circuit. It rejects with a TypeError if that returns a generator, stream or Observable. */
   call<Result, Fallback = never>(
     fn: (attempt: Attempt) => Result,
     options?: CallOptions<Fallback>,

@@ -7,6 +7,7 @@ const { Readable } = require('node:stream');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { RETRY_AFTER_MAX_MS } = require('./breaker');
 const { CallTimeoutError } = require('./errors');
+const { refuseLazy } = require('./lazy');
 const { judge } = require('./outcome');
 const { Outcome } = require('./reporter');
 
@@ -210,6 +211,11 @@ async function run(admission, fn, options, http) {
         threw = true;
       }
       attempt.running = false;
+      const refusal = !http && !threw && refuseLazy(admission.name, result);
+      if (refusal) {
+        attempt.finish({ outcome: 'neutral' }, key);
+        throw refusal;
+      }
       verdict = judge(attempt, threw, result, options, http);
       const hasBody = http && !threw && http.hasBody(result);
       if (hasBody && !verdict.condition) {

@@ -9,6 +9,7 @@ from ._admission import Admission, Listener, Metrics
 from ._breaker import State
 from ._call import Call
 from ._client import Client, default_client
+from ._lazy import ITERATE
 from ._outcome import Classify, HTTPKind, Kind
 from ._run import run, run_async
 from ._settings import Defaults, Options
@@ -86,7 +87,7 @@ class Circuit:
     def __call__(self, function: F) -> F:
         """Decorates a function or a coroutine function."""
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError("cannot guard a generator: decorate the calls that it makes")
+            raise TypeError(f"cannot see whether a generator fails: {ITERATE}")
         admission, options = self._admission, self._options
 
         def guarded(*args: Any, **kwargs: Any) -> Any:

@@ -7,12 +7,12 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import inf
 from time import monotonic
-from types import CoroutineType
 from typing import Any, TypeVar, cast
 
 from ._admission import CHECK_TIMEOUT_S
 from ._call import TIMER_RESOLUTION_S, Call, current
-from ._outcome import NEUTRAL, response_outcome
+from ._lazy import refuse_lazy
+from ._outcome import PLAIN_TYPES, response_outcome
 
 UNREAD_BODY_S = 1
 PAUSED_BODY_S = 10  # Since the last read.
@@ -45,11 +45,8 @@ def run(call: Call, function: Callable[..., T], args: tuple[Any, ...], kwargs: d
                 if late:
                     raise call.timeout_error() from error
                 raise
-            if isinstance(result, CoroutineType):
-                result.close()
-                call.judge_result(None)
-                call.outcome = NEUTRAL
-                raise TypeError("the function returned a coroutine: use call_async()")
+            if type(result) not in PLAIN_TYPES:
+                refuse_lazy(call, result, awaited=False)
             if not (call.judge_result(result).condition and _retry(call)):
                 call.kind.deliver(result, call)
                 return result
@@ -90,7 +87,9 @@ async def run_async(
             try:
                 token, call.active = current.set(call), True
                 try:
-                    result = await until(call.deadline, function(*args, **kwargs))
+                    result: Any = function(*args, **kwargs)
+                    if inspect.isawaitable(result):  # An asynchronous generator is not.
+                        result = await until(call.deadline, result)
                 finally:
                     call.active = False
                     with suppress(ValueError):  # The garbage collector has another context.
@@ -103,18 +102,18 @@ async def run_async(
                 if late:
                     raise call.timeout_error() from error
                 raise
+            if type(result) not in PLAIN_TYPES:
+                refuse_lazy(call, result, awaited=True)
             discard = True  # Cancellation during backoff must also free the connection.
             try:
                 discard = bool(call.judge_result(result).condition) and await _retry_async(call)
                 if not discard:
                     call.kind.deliver(result, call)
-                    return result
+                    return cast(T, result)
             finally:
                 if discard and response_outcome(result):
                     with suppress(Exception):
-                        await _resolve(
-                            (getattr(result, "aclose", None) or cast(Any, result).close)()
-                        )
+                        await _resolve((getattr(result, "aclose", None) or result.close)())
     except BaseException as error:
         call.end()
         if (

@@ -317,14 +317,14 @@ def test_task_shares_a_permit_only_while_the_outer_attempt_runs(client):
     @payments
     async def outer():
         await asyncio.create_task(payments.call_async(asyncio.sleep, 0))
-        return asyncio.create_task(later())
+        return [asyncio.create_task(later())]  # A bare task would be refused.
 
     async def later():
         assert regent.remaining() is None and payments.metrics().successes == 1
         await payments.call_async(asyncio.sleep, 0)
 
     async def main():
-        await (await outer())
+        await (await outer())[0]
 
     asyncio.run(main())
     assert payments.metrics().successes == 2

@@ -152,6 +152,7 @@ public final class Circuit {
    *
    * @throws E what the last attempt threw
    * @throws RejectedException if the call was not made
+   * @throws IllegalArgumentException if the result is a future or a publisher; see {@link #callAsync}
    * @throws CallTimeoutException if the last attempt timed out on the executor
    * @throws CancellationException if the thread was interrupted while it waited; its flag stays set
    */
@@ -171,6 +172,12 @@ public final class Circuit {
           boolean inline = options.executor == null
               || (call.outer != null && call.outer.call.options.executor == options.executor);
           return inline ? Attempt.within(call.attempt, function) : handOff(call.attempt, function);
+        }
+
+        @Override
+        boolean follow(T value, Verdict verdict) {
+          LazyResults.refuse(admission.name, value);
+          return false;
         }
       }.run();
     } catch (Exception error) {
@@ -205,6 +212,12 @@ public final class Circuit {
       @Override
       CompletableFuture<T> attempt() {
         return function.get().toCompletableFuture();
+      }
+
+      @Override
+      boolean follow(T value, Verdict verdict) {
+        LazyResults.refuse(admission.name, value);
+        return false;
       }
     }.start();
   }
