@@ -174,9 +174,6 @@
 # Choose what circuits do while no controller is reachable: hold (keep the last state), closed (fail open) or local (use a local breaker).
 #on-disconnect: hold
 
-# Limit the policy evaluation for one request. After the timeout, the circuit's state decides. Reloadable.
-#policy-timeout: 1ms
-
 # Keep a circuit open for this long past its open time while no controller is reachable. Reloadable.
 #disconnect-grace-period: 10s
 

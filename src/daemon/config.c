@@ -94,9 +94,7 @@ set_number(uint64_t *field, const struct config_key *key, const char *text, stru
 static enum err
 set_duration(uint64_t *field, const struct config_key *key, const char *text, struct diag *diag)
 {
-	int64_t unit_ns = strcmp(key->unit, "us") == 0 ? NS_PER_US :
-	    strcmp(key->unit, "ms") == 0	       ? NS_PER_MS :
-							 NS_PER_S;
+	int64_t unit_ns = strcmp(key->unit, "ms") == 0 ? NS_PER_MS : NS_PER_S;
 	uint64_t bare; /* Passed as a number, it gets an error that shows the missing unit. */
 	struct value v = str_to_u64(str_from_c(text), &bare) && bare <= INT64_MAX ?
 	    value_int((int64_t)bare) :

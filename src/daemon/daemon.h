@@ -25,7 +25,7 @@ enum config_type {
 	CONFIG_WORDS,
 	CONFIG_BOOL, /* bool */
 	CONFIG_NUMBER, /* uint64_t between min and max */
-	CONFIG_DURATION, /* uint64_t in the key's unit: "us", "ms" or "s" */
+	CONFIG_DURATION, /* uint64_t in the key's unit: "ms" or "s" */
 	CONFIG_SIZE, /* uint64_t in MiB, written with MiB, GiB or TiB */
 	/* struct value with any YAML. The flag takes YAML text, such as {a: [1, 2]}. */
 	CONFIG_TREE,

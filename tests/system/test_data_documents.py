@@ -371,7 +371,7 @@ def open_circuit(fleet, folder, policy):
     write(folder, "breaker.rego", policy)
     fleet.regent_json("bundle", "push", folder, "--region", "a1")
     fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=LONG_OPEN_SPEC)
-    agent = fleet.agent("a1-1", "a1", "--policy-timeout", "500ms")
+    agent = fleet.agent("a1-1", "a1")
     wait_until(lambda: agent.circuit("mail"), 30, "the agent knows the circuit")
 
     def opened():

@@ -13,9 +13,8 @@ agent_api_open(const struct agent_runtime *runtime, const struct agent_state *st
 	api->bundles = agent_state_bundles(state);
 	api->breakers = breakers;
 	api->shares = input_status_share_observer(agent_state_inputs(state));
-	e = request_policy_open(api, diag);
-	if (e == OK)
-		e = agent_opa_open(api, diag);
+	request_policy_open(api);
+	e = agent_opa_open(api, diag);
 	if (e == OK)
 		*ret = api;
 	else

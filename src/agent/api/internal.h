@@ -15,8 +15,8 @@ struct agent_api {
 	struct opa_service *opa_service;
 };
 
-/* Starts the worker and the deadline timer for per-request checks. */
-MUST_CHECK enum err request_policy_open(struct agent_api *api, struct diag *diag);
+/* Starts the workers for per-request checks. */
+void request_policy_open(struct agent_api *api);
 
 /* Cancels pending evaluations, responds to their requests, and stops the worker. */
 void request_policy_close(struct agent_api *api);

@@ -1,15 +1,11 @@
 /* Per-request policy evaluation, which can admit a single request that its
  * circuit denies.
  *
- * The policy runs on a worker. If it has not finished within `policy-timeout`,
- * it is canceled and the circuit's result is sent. All requests have the same
- * timeout, so a FIFO queue is ordered by deadline. A timerfd fires for the
- * first one, because libuv's millisecond timers are too coarse.
+ * An evaluation is limited in steps and not in time, so its result does not depend on the
+ * load of the host. Most policies need few steps, and run on the event loop. The others
+ * start again on a worker, with a higher limit.
  *
  * The policy is not consulted while an operator's override is in effect. */
-#include <sys/timerfd.h>
-#include <unistd.h>
-
 #include "agent/api/internal.h"
 #include "base/scoped_name.h"
 
@@ -17,20 +13,16 @@ enum {
 	BODY_BYTES_MAX = 64 << 10, /* Bytes of the request body. */
 	BODY_DEPTH_MAX = 32, /* JSON nesting depth of the request. */
 	WORKER_THREADS = 2, /* A namespace gets one at a time, which leaves one to the rest. */
-	QUEUE_MAX = 64, /* Requests waiting for a worker. */
 	REASON_MAX = 480, /* Bytes of the policy's reason. */
 };
 
 struct check { /* One request being evaluated. */
-	struct check_queue *queue;
-	struct http_deferred *deferred; /* NULL once the response has been sent. */
-	struct check *next; /* In deadline order. */
+	struct agent_api *api;
+	struct http_deferred *deferred; /* NULL unless a worker evaluates it. */
 	struct arena *arena;
 	struct compiled_bundle *policy;
-	struct value input;
+	struct policy_eval_options options;
 	struct admission_result admission; /* The circuit's result. */
-	int64_t now_ns, deadline_ns; /* Wall-clock and monotonic time, respectively. */
-	atomic_bool cancel;
 	/* The policy's result. */
 	enum err e;
 	bool allow;
@@ -38,22 +30,16 @@ struct check { /* One request being evaluated. */
 };
 
 struct check_queue {
-	struct agent_api *api;
 	struct net_pool *pool;
-	struct check *first, **last; /* The checks that have no response yet. */
-	int fd; /* The timerfd. */
-	uv_poll_t poll;
-	struct arena *arena; /* Scratch space for one response. */
+	atomic_bool closing; /* Cancels all evaluations. */
 };
 
-/* -- Worker thread ---------------------------------------------------------- */
+/* -- Evaluation ------------------------------------------------------------- */
 
 static enum err
 eval_query(struct check *check, enum policy_query query, struct value *ret)
 {
-	const struct policy_eval_options options = { check->input, check->now_ns, &check->cancel };
-
-	return compiled_bundle_eval(check->policy, query, &options, check->arena, ret, NULL);
+	return compiled_bundle_eval(check->policy, query, &check->options, check->arena, ret, NULL);
 }
 
 static void
@@ -77,101 +63,37 @@ check_run(void *data)
 
 /* -- Responses -------------------------------------------------------------- */
 
-/* Sends the response. `result` is NULL to use the policy's result, or else the
- * metric label for ignoring it. The check's own arena is not used, because the
- * worker may still own it. */
+/* Replaces the circuit's result with the policy's, unless the policy has failed. */
 static void
-check_respond(struct check *check, const char *result)
+check_apply(const struct check *check, struct admission_result *admission)
 {
-	struct agent_api *api = check->queue->api;
-	struct arena *arena = check->queue->arena;
-	struct admission_result admission = check->admission;
-	struct http_response response;
+	const char *result = check->e != OK ? "failed" : check->allow ? "allow" : "deny";
 
-	if (result == NULL) {
-		admission.allow = check->allow;
-		admission.reason = check->reason.len != 0 ?
-		    arena_strndup(arena, check->reason.p, check->reason.len) :
-		    check->allow ? "the policy admits this request" :
-				   admission.reason;
-		if (admission.allow)
-			admission.retry_after_ms = 0;
-		result = admission.allow ? "allow" : "deny";
+	metric_add(check->api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
+	if (check->allow) {
+		admission->allow = true;
+		admission->reason = "the policy admits this request";
+		admission->retry_after_ms = 0;
 	}
-	metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
-	http_response_init(&response);
-	agent_response_write_admission(api->runtime->metrics, api->breakers, arena, &admission,
-	    &response);
-	http_deferred_complete(check->deferred, &response);
-	check->deferred = NULL;
-	arena_reset(arena);
+	if (check->reason.len != 0)
+		admission->reason = arena_strndup(check->arena, check->reason.p, check->reason.len);
 }
 
-static void
-check_free(struct check *check)
-{
-	compiled_bundle_unref(check->policy);
-	arena_free(check->arena);
-	mem_free(check);
-}
-
-static void
-queue_arm_timer(struct check_queue *queue)
-{
-	struct itimerspec when = { 0 };
-
-	if (queue->first != NULL) {
-		when.it_value.tv_sec = queue->first->deadline_ns / NS_PER_S;
-		when.it_value.tv_nsec = queue->first->deadline_ns % NS_PER_S;
-	}
-	MUST(timerfd_settime(queue->fd, TFD_TIMER_ABSTIME, &when, NULL) == 0);
-}
-
-static void
-queue_remove(struct check_queue *queue, struct check *check)
-{
-	struct check **at = &queue->first;
-
-	while (*at != check)
-		at = &(*at)->next;
-	*at = check->next;
-	if (queue->last == &check->next)
-		queue->last = at;
-}
-
-/* Runs when the worker has finished, even after the deadline. */
+/* Responds when the worker has finished, and frees the check. */
 static void
 check_done(void *data)
 {
 	struct check *check = data;
-	struct check_queue *queue = check->queue;
+	struct agent_api *api = check->api;
+	struct http_response response;
 
-	if (check->deferred != NULL) {
-		queue_remove(queue, check);
-		check_respond(check, check->e == OK ? NULL : "failed");
-		queue_arm_timer(queue);
-	}
-	check_free(check);
-}
-
-static void
-on_deadline(uv_poll_t *poll, int status, int events)
-{
-	struct check_queue *queue = poll->data;
-	int64_t now = clock_mono_ns();
-	uint64_t expirations;
-
-	UNUSED(status);
-	UNUSED(events);
-	IGNORE_RESULT(read(queue->fd, &expirations, sizeof(expirations)));
-	while (queue->first != NULL && queue->first->deadline_ns <= now) {
-		struct check *check = queue->first;
-
-		queue_remove(queue, check);
-		atomic_store(&check->cancel, true);
-		check_respond(check, "late"); /* The check is freed when the worker finishes. */
-	}
-	queue_arm_timer(queue);
+	check_apply(check, &check->admission);
+	http_response_init(&response);
+	agent_response_write_admission(api->runtime->metrics, api->breakers, check->arena,
+	    &check->admission, &response);
+	http_deferred_complete(check->deferred, &response);
+	compiled_bundle_unref(check->policy);
+	arena_free(check->arena);
 }
 
 /* -- Requests --------------------------------------------------------------- */
@@ -238,40 +160,39 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 		{ "time", time_text(arena, now_ns) }, { "request", request }));
 }
 
-/* Submits the check to the worker, where the circuits' namespaces take turns. Returns false
- * if the namespace has filled its share of the queue. */
+/* Evaluates the policy. Returns true if a worker does so, which then owns `arena` and responds.
+ * Otherwise `admission` holds the result. The circuits' namespaces take turns on the workers. */
 static bool
 check_submit(struct agent_api *api, struct arena *arena, const struct http_request *request,
-    const struct admission_result *admission, struct value input, int64_t now_ns)
+    struct admission_result *admission, struct value input, int64_t now_ns)
 {
-	struct check_queue *queue = api->checks;
-	struct check *check = mem_zalloc(sizeof(*check));
+	struct check *check = arena_alloc(arena, sizeof(*check));
 	struct str namespace = scoped_name_namespace(admission->key);
-	const struct namespace_share share = { "queued policy checks", QUEUE_MAX, api->shares };
+	const struct namespace_share share = { "queued policy checks", OPA_JOBS_MAX, api->shares };
 
-	check->queue = queue;
-	check->arena = arena;
-	check->policy = compiled_bundle_ref(bundle_cache_current(api->bundles));
-	check->input = input;
-	check->admission = *admission;
+	*check = (struct check){ .api = api,
+		.arena = arena,
+		.policy = bundle_cache_current(api->bundles),
+		.options = { input, now_ns, &api->checks->closing, .quick = true },
+		.admission = *admission };
+	if (request->body.len <= OPA_FAST_BODY) {
+		check_run(check);
+		if (check->e == OK) {
+			check_apply(check, admission);
+			return false;
+		}
+	}
+	check->options.quick = false;
 	check->admission.key = str_from(arena_strndup(arena, admission->key.p, admission->key.len),
 	    admission->key.len);
 	check->admission.settings = value_copy(arena, admission->settings);
-	check->now_ns = now_ns;
-	check->deadline_ns = clock_mono_ns() +
-	    (int64_t)api->runtime->config->policy_timeout_us * NS_PER_US;
-	if (net_pool_submit_for(queue->pool, namespace, check_run, check_done, check) != OK) {
+	if (net_pool_submit_for(api->checks->pool, namespace, check_run, check_done, check) != OK) {
 		namespace_share_refuse(&share, namespace, NULL);
-		compiled_bundle_unref(check->policy);
-		mem_free(check);
 		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy", NULL, 1);
 		return false;
 	}
+	compiled_bundle_ref(check->policy);
 	check->deferred = http_defer(request);
-	*queue->last = check;
-	queue->last = &check->next;
-	if (queue->first == check)
-		queue_arm_timer(queue);
 	return true;
 }
 
@@ -355,48 +276,20 @@ request_policy_handle_check(struct agent_api *api, struct str name,
 
 /* -- Life cycle ------------------------------------------------------------- */
 
-enum err
-request_policy_open(struct agent_api *api, struct diag *diag)
+void
+request_policy_open(struct agent_api *api)
 {
-	struct check_queue *queue = mem_zalloc(sizeof(*queue));
-
-	queue->api = api;
-	queue->last = &queue->first;
-	queue->fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
-	if (queue->fd < 0) {
-		mem_free(queue);
-		return err_errno(diag, "timerfd");
-	}
-	MUST(uv_poll_init(api->runtime->loop, &queue->poll, queue->fd) == 0);
-	queue->poll.data = queue;
-	MUST(uv_poll_start(&queue->poll, UV_READABLE, on_deadline) == 0);
-	queue->pool = net_pool_new(api->runtime->loop, WORKER_THREADS, QUEUE_MAX);
-	queue->arena = arena_new();
-	api->checks = queue;
-	return OK;
-}
-
-static void
-on_queue_closed(uv_handle_t *handle)
-{
-	struct check_queue *queue = handle->data;
-
-	close(queue->fd);
-	arena_free(queue->arena);
-	mem_free(queue);
+	api->checks = mem_zalloc(sizeof(*api->checks));
+	api->checks->pool = net_pool_new(api->runtime->loop, WORKER_THREADS, OPA_JOBS_MAX);
 }
 
 void
 request_policy_close(struct agent_api *api)
 {
-	struct check_queue *queue = api->checks;
-	struct check *check;
-
-	if (queue == NULL)
+	if (api->checks == NULL)
 		return;
-	for (check = queue->first; check != NULL; check = check->next)
-		atomic_store(&check->cancel, true);
-	net_pool_close(queue->pool); /* Responds to the pending requests. */
-	uv_close((uv_handle_t *)&queue->poll, on_queue_closed);
+	atomic_store(&api->checks->closing, true);
+	net_pool_close(api->checks->pool); /* Responds to the pending requests. */
+	mem_free(api->checks);
 	api->checks = NULL;
 }

@@ -154,8 +154,7 @@ void local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict);
 /* Cancels the running batch, delivers its verdicts, and stops the worker. */
 void local_policy_fini(struct breakers *breakers);
 
-/* Starts a batch of queries. If the previous batch is still running, cancels it and
- * returns false. */
+/* Starts a batch of queries. If the previous batch is still running, returns false. */
 bool local_policy_begin(struct breakers *breakers, int64_t now_ns);
 
 /* Fills `query` with the circuit's input document and call counts. The caller has set

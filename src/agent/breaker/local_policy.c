@@ -1,9 +1,9 @@
 /* Batched policy evaluation for the local breakers, on a worker thread.
  *
- * Each tick submits its queries as one batch, which is canceled if it is still
- * running at the next tick. Each evaluation also has little fuel, so that a
- * runaway policy costs only the worker's time. A verdict carries the ID of its
- * query, because the breaker may have been reset in the meantime. */
+ * Each tick submits its queries as one batch, unless the previous batch is still
+ * running. Each evaluation has little fuel, so that a runaway policy costs only the
+ * worker's time. A verdict carries the ID of its query, because the breaker may have
+ * been reset in the meantime. */
 
 #include "agent/breaker/internal.h"
 
@@ -46,10 +46,8 @@ local_policy_begin(struct breakers *breakers, int64_t now_ns)
 	struct local_policy *worker = breakers->local_policy;
 	struct batch *batch;
 
-	if (worker->running) {
-		atomic_store(&worker->batch->cancel, true);
+	if (worker->running)
 		return false;
-	}
 	batch = mem_zalloc(sizeof(*batch));
 	batch->breakers = breakers;
 	batch->arena = arena_new();

@@ -160,10 +160,6 @@ static const struct config_key agent_keys[] = {
 	KEY("on-disconnect", TEXT, on_disconnect, "hold", 0, 0, "",
 	    "Choose what circuits do while no controller is reachable: hold (keep the last state), "
 	    "closed (fail open) or local (use a local breaker)."),
-	KEY("policy-timeout", DURATION, policy_timeout_us, "1ms", 100, 1000000, "us",
-	    "Limit the policy evaluation for one request. After the timeout, the circuit's state "
-	    "decides.",
-	    CONFIG_RELOADABLE),
 	KEY("disconnect-grace-period", DURATION, disconnect_grace_ms, "10s", 0, 3600000, "ms",
 	    "Keep a circuit open for this long past its open time while no controller is "
 	    "reachable.",

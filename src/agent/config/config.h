@@ -43,7 +43,7 @@ struct agent_config {
 	uint64_t resources_per_namespace;
 	bool insecure, verbose;
 	bool kubernetes;
-	uint64_t observe_ms, hook_ms, controller_timeout_ms, disconnect_grace_ms, policy_timeout_us;
+	uint64_t observe_ms, hook_ms, controller_timeout_ms, disconnect_grace_ms;
 	struct value plugins; /* Parsed by plugins.h. */
 };
 

@@ -1,6 +1,6 @@
 # Per-request policy for bench_request_policy. The circuit opens on errors. While it is
 # open, service `quick` admits administrators, and the rule for `endless` always exceeds
-# its time limit.
+# its limit of steps.
 package circuit_breaker
 
 open := input.metrics.error_rate >= 0.1

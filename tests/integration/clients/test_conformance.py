@@ -45,9 +45,7 @@ class Node:
 
     def __init__(self, fleet, language):
         self.fleet, self.language, self.path = fleet, language, build_driver(language)
-        self.agent = fleet.agent(
-            language, "eu", "--socket", f"{fleet.home}/{language}.sock", "--policy-timeout", "1s"
-        )
+        self.agent = fleet.agent(language, "eu", "--socket", f"{fleet.home}/{language}.sock")
         self.client = self.start_client()
 
     def start_client(self, **env):

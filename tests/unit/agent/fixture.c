@@ -401,8 +401,7 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 		.observe_ms = 100,
 		.hook_ms = 5000,
 		.controller_timeout_ms = 1000,
-		.disconnect_grace_ms = 300,
-		.policy_timeout_us = 20000000 };
+		.disconnect_grace_ms = 300 };
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As the daemons do. */
 	assert_int_equal(uv_loop_init(&fixture->loop), 0);

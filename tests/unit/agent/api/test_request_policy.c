@@ -19,7 +19,7 @@ static const char admins[] =
     "deny if input.request.path == \"/never\"\n"
     "reason := sprintf(\"%v failed\", [input.metrics.error_rate]) if input.service == \"pay\"\n";
 
-/* This policy exceeds any deadline. */
+/* This policy exceeds the limit of steps. */
 static const char endless[] = "package circuit_breaker\n"
 			      "import rego.v1\n"
 			      "allow if {\n"
@@ -162,19 +162,31 @@ TEST(policy_is_skipped_for_closed_or_overridden_circuit)
 	end(&test);
 }
 
-TEST(policy_timeout_returns_circuit_result)
+TEST(step_limit_returns_circuit_result)
 {
 	struct test_case test;
 	int i;
 
 	begin(&test, endless, open_row);
-	test.fixture.config.policy_timeout_us = 1000;
 	for (i = 0; i < 5; i++) {
 		post(&test, "payments", "{\"request\":{}}");
 		assert_body_contains(&test, "\"allow\":false");
 		assert_body_contains(&test, "the circuit is open");
 	}
-	assert_true(checks(&test, "late") + checks(&test, "failed") == 5);
+	assert_true(checks(&test, "failed") == 5);
+	end(&test);
+}
+
+TEST(policy_that_needs_a_worker_is_awaited)
+{
+	struct test_case test;
+
+	begin(&test,
+	    "package circuit_breaker\n"
+	    "allow if count([i | some i in numbers.range(1, input.request.n)]) > 0\n",
+	    open_row);
+	post(&test, "payments", "{\"request\":{\"n\":20000}}");
+	assert_body_contains(&test, "\"allow\":true");
 	end(&test);
 }
 
@@ -230,7 +242,7 @@ TEST(policy_error_returns_circuit_result)
 	    open_row);
 	post(&test, "payments", "{\"request\":{}}");
 	assert_body_contains(&test, "the circuit is open");
-	assert_true(checks(&test, "failed") == 1 || checks(&test, "late") == 1);
+	assert_true(checks(&test, "failed") == 1);
 	end(&test);
 }
 
