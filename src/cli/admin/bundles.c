@@ -13,6 +13,7 @@ static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL,
 	    "Validate the bundle and evaluate it on live input, but do not store it", NULL },
+	{ "v0-compatible", 0, OPTION_FLAG, AT(v0), NULL, "Also accept policies in Rego v0", NULL },
 	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
 	    "Store the bundle as a new version without activating it", NULL },
 	OPTION_NEW_REGION(AT(new_region)), CONFIRM_OPTIONS(struct resource_options, confirm),
@@ -50,7 +51,7 @@ static MUST_CHECK enum err
 pack_bundle(const struct call *call, const char *path, struct buf *out, struct diag *diag)
 {
 	const struct resource_options *options = call->options;
-	struct bundle_options opts = { 0 };
+	struct bundle_options opts = { .v0 = options->v0 };
 	enum err e;
 
 	e = signing_verifier(call->arena, &options->signing, &opts.verifier, diag);

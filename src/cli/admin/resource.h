@@ -19,7 +19,7 @@ struct resource_options {
 	uint64_t version, limit;
 	uint64_t if_revision, replicas; /* UINT64_MAX if unset */
 	int64_t override_ns; /* -1 if unset */
-	bool no_activate, new_region, force, all;
+	bool no_activate, new_region, force, all, v0;
 	int64_t every_ns; /* polling interval of a bundle source */
 	bool verbose;
 	struct signing_options signing; /* for bundle push and signing keys */

@@ -205,7 +205,7 @@ static enum exit_code
 load_policies(struct replay_job *job)
 {
 	const char *path = job->source;
-	const struct bundle_options opts = { .unverified = true };
+	const struct bundle_options opts = { .unverified = true, .v0 = job->options->v0 };
 	struct str region = str_from_c(job->options->region);
 	struct str external = str_from_c(backtest_external_digest(job->shards[0].candidate));
 	struct buf archive = { 0 }, baseline = { 0 }, documents = { 0 };

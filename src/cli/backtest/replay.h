@@ -15,7 +15,7 @@ struct replay_options {
 	const char *region, *target, *fail_if;
 	int64_t since_ns;
 	unsigned output;
-	bool exact;
+	bool exact, v0;
 };
 
 /* Downloads a bundle archive or data snapshot of `region` into `ret`, which

@@ -19,6 +19,7 @@ static const char *const replay_outputs[] = { "text", "html", NULL };
 static const struct option replay_table[] = {
 	{ "exact", 0, OPTION_FLAG, AT(exact), NULL,
 	    "Re-evaluate each recorded decision and verify that the result is identical", NULL },
+	{ "v0-compatible", 0, OPTION_FLAG, AT(v0), NULL, "Also accept policies in Rego v0", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
 	    "Exit with status 3 if the condition is true, such as 'reversals > 5 or replica_hours "
 	    "> 1.2 * baseline'",

@@ -38,6 +38,7 @@ static const struct option simulate_table[] = {
 	{ "json", 'j', OPTION_FLAG, AT(json), NULL, "Print JSON", NULL },
 	{ "ignore", 0, OPTION_COMMA_LIST, AT(ignore), "PATTERN,...",
 	    "Ignore files and directories that match these patterns", NULL },
+	{ "v0-compatible", 0, OPTION_FLAG, AT(v0), NULL, "Also accept policies in Rego v0", NULL },
 	{ "trace", 0, OPTION_TEXT, AT(trace.file), "FILE.csv",
 	    "Run the recorded load in this file instead of scenarios", NULL },
 	{ "compare", 0, OPTION_COMMA_LIST, AT(trace.compare), "NAME,...",
@@ -301,9 +302,10 @@ static enum exit_code
 read_policy(const struct call *call, const char *path, struct policy **ret)
 {
 	const struct simulate_options *options = call->options;
-	const struct bundle_options opts = {
-		.unverified = true, .ignore = options->ignore.items, .n_ignore = options->ignore.n
-	};
+	const struct bundle_options opts = { .unverified = true,
+		.v0 = options->v0,
+		.ignore = options->ignore.items,
+		.n_ignore = options->ignore.n };
 	struct rego_errors errors = { .arena = call->arena };
 	struct diag diag = { 0 };
 	struct buf out = { 0 };

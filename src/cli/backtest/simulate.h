@@ -18,7 +18,7 @@ struct simulate_options {
 	struct option_list only, ignore;
 	uint64_t seed;
 	unsigned output; /* An enum simulate_output. */
-	bool json;
+	bool json, v0;
 	struct simulate_trace_options trace;
 };
 

@@ -6,7 +6,10 @@
 #include <unistd.h>
 
 #include "opa/bundle/files.h"
+#include "rego/syntax/parse.h"
 #include "rego/tool.h"
+
+#define V0_ADVICE "set \"rego_version\": 0 in the bundle's .manifest"
 
 static int
 by_path(const void *a, const void *b)
@@ -54,6 +57,42 @@ add_sources(const struct bundle_files *files, struct bundle *bundle, struct diag
 	bundle->version_stated = stated;
 	bundle->n_sources = n;
 	return e;
+}
+
+/* Gives each module that does not parse the version v0 in the manifest, where controllers and
+ * agents look it up. The other modules keep their version, so a bundle may mix both. */
+static MUST_CHECK enum err
+declare_v0(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
+{
+	struct arena *arena = files->arena;
+	struct value key = value_string_c("file_rego_versions");
+	struct value versions = value_get(bundle->manifest, key);
+	struct buf text = { 0 };
+	size_t at = 0;
+
+	if (!value_defined(versions))
+		versions = value_object_from(NULL, 0);
+	for (size_t i = 0; i < bundle->n_sources; i++) {
+		const struct rego_source *source = &bundle->sources[i];
+		struct ast_module *module;
+
+		if (parse_module(arena, source->file, source->text, source->version, &module,
+			&(struct rego_errors){ .arena = arena }) != OK)
+			versions = value_object_with(arena, versions,
+			    value_string_c(arena_printf(arena, "/%s", source->file)),
+			    value_int(REGO_V0));
+	}
+	if (versions.len > BUNDLE_GLOBS_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d files are Rego v0: " V0_ADVICE,
+		    BUNDLE_GLOBS_MAX);
+	bundle->manifest = value_object_with(arena, bundle->manifest, key, versions);
+	value_to_json(bundle->manifest, JSON_COMPACT, &text);
+	while (at < files->list.n && files->list.items[at].kind != BUNDLE_MANIFEST)
+		at++;
+	if (at == files->list.n)
+		bundle_files_add(files, ".manifest", STR(""));
+	files->list.items[at].content = buf_move(arena, &text);
+	return add_sources(files, bundle, diag);
 }
 
 /* Records the paths of the data files and parses the signatures file. */
@@ -139,6 +178,8 @@ build(struct bundle_files *files, const struct bundle_options *options, struct b
 	if (e != OK)
 		return e;
 	e = add_sources(files, &bundle, diag);
+	if (e == OK && options->v0 && bundle.n_sources != 0)
+		e = declare_v0(files, &bundle, diag);
 	if (e != OK)
 		return e;
 	if (files->list.n == 0 && !options->empty)
@@ -256,6 +297,42 @@ pack_dir(struct arena *arena, const char *path, const struct bundle_options *opt
 	return e;
 }
 
+static MUST_CHECK enum err
+read_all(struct bundle_files *files, const char *path, struct diag *diag)
+{
+	struct buf bytes = { 0 };
+	enum err e;
+
+	if (is_dir(path))
+		return bundle_walk(files, path, diag);
+	e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, &bytes, diag);
+	if (e == OK)
+		e = bundle_unpack(files, buf_str(&bytes), diag);
+	buf_fini(&bytes);
+	return e;
+}
+
+/* Packs an archive again, with the manifest that `options` give it. */
+static MUST_CHECK enum err
+repack_archive(struct arena *arena, const char *path, const struct bundle_options *options,
+    struct buf *out, struct diag *diag)
+{
+	struct bundle_files files = { .arena = arena, .all = true, .where = path };
+	struct bundle bundle;
+	enum err e = read_all(&files, path, diag);
+
+	if (e == OK)
+		e = build(&files, options, &bundle, diag);
+	if (e == OK && value_defined(bundle.signatures))
+		e = err_set(diag, ERR_REFUSED,
+		    "cannot change the Rego version of a signed bundle: " V0_ADVICE
+		    ", and sign it again");
+	if (e == OK)
+		e = bundle_pack(&files, out, diag);
+	bundle_files_fini(&files);
+	return e;
+}
+
 enum err
 bundle_pack_path(const char *path, const struct bundle_options *options, struct buf *out,
     struct diag *diag)
@@ -267,6 +344,8 @@ bundle_pack_path(const char *path, const struct bundle_options *options, struct 
 
 	if (is_dir(path)) {
 		e = pack_dir(arena, path, options, out, diag);
+	} else if (options->v0) {
+		e = repack_archive(arena, path, options, out, diag);
 	} else {
 		e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, out, diag);
 		if (e == OK && !options->unverified)
@@ -288,21 +367,6 @@ by_walk(const void *a, const void *b)
 	const struct bundle_file *x = a, *y = b;
 
 	return bundle_walk_cmp(x->path, y->path);
-}
-
-static MUST_CHECK enum err
-read_all(struct bundle_files *files, const char *path, struct diag *diag)
-{
-	struct buf bytes = { 0 };
-	enum err e;
-
-	if (is_dir(path))
-		return bundle_walk(files, path, diag);
-	e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, &bytes, diag);
-	if (e == OK)
-		e = bundle_unpack(files, buf_str(&bytes), diag);
-	buf_fini(&bytes);
-	return e;
 }
 
 /* Returns the name of the working directory's ancestor `n` levels up. */

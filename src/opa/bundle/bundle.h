@@ -78,6 +78,7 @@ struct bundle_options {
 	bool delta; /* Accept a delta bundle. */
 	bool empty; /* Accept a bundle without files. */
 	bool links; /* Follow symbolic links to files. */
+	bool v0; /* Declare in the manifest that modules which do not parse are Rego v0. */
 	/* Shell patterns for base names to skip when reading a directory. */
 	const char *const *ignore;
 	size_t n_ignore;
@@ -119,7 +120,8 @@ MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch, struct
 /* Appends the bundle at `path` as a .tar.gz. Each file is read once, so the
  * output is exactly what was validated. An archive is copied as is, and parsed
  * only to verify its signature. A directory is packed reproducibly, without its
- * signature, which also covers files that are left out. */
+ * signature, which also covers files that are left out. With `v0`, an archive is
+ * packed like a directory, and a signed one yields ERR_REFUSED. */
 MUST_CHECK enum err bundle_pack_path(const char *path, const struct bundle_options *options,
     struct buf *out, struct diag *diag);
 

@@ -213,8 +213,8 @@ default_hint(struct parser *p, const struct ast_head *head)
 	print_term(head->ref, &name);
 	hint = arena_printf(p->arena,
 	    "a default must be a constant, such as `default " STR_FMT
-	    " := 0`; to compute the value, drop this line and end the last rule for it with `else "
-	    ":= " STR_FMT "`",
+	    " := 0`; to compute the value, drop this line, chain its rules with `else`, and "
+	    "end them with `else := " STR_FMT "`",
 	    STR_ARG(buf_str(&name)), STR_ARG(head->value->loc->text));
 	buf_fini(&name);
 	return hint;

@@ -120,8 +120,8 @@ static const struct {
 	{ REGO_V0, "package t\ndefault p = input.x",
 	    "illegal default rule (value cannot contain ref)\n"
 	    "\tdefault p = input.x\n\t^\n\thint: a default must be a "
-	    "constant, such as `default p := 0`; to compute the value, drop this line and end the "
-	    "last rule for it with `else := input.x`" },
+	    "constant, such as `default p := 0`; to compute the value, drop this line, chain its "
+	    "rules with `else`, and end them with `else := input.x`" },
 	{ REGO_V1, "package t\nq := 1 +",
 	    "t.rego:2: rego_parse_error: unexpected eof token\n\tq := 1 +\n\t       ^" },
 	{ REGO_V1, "package t\np { true }\nq[1]\nr[x] { x = 1 }",
