@@ -15,6 +15,10 @@ failing if too_many_errors
 
 failing if too_slow
 
+# Calls are rejected only as far as that helps. Remove this rule to reject all calls
+# whenever `open` is true.
+strategy := "adaptive"
+
 # Undefined without an error rate, so that missing metrics change nothing.
 open if {
 	failing

@@ -39,6 +39,10 @@ failing if input.metrics.error_rate >= limit(thresholds.settings.circuit_error_r
 
 failing if input.metrics.slow_rate >= limit(thresholds.settings.circuit_slow_rate)
 
+# Calls are rejected only as far as that helps. Remove this rule to reject all calls
+# whenever `open` is true.
+strategy := "adaptive"
+
 # Undefined without an error rate, so that missing metrics change nothing.
 open if {
 	failing

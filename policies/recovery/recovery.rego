@@ -16,6 +16,10 @@ steps := data.steps if {
 	is_array(data.steps)
 } else := defaults
 
+# Calls are rejected only as far as that helps. Remove this rule to reject all calls
+# whenever `open` is true.
+strategy := "adaptive"
+
 open := circuit_breaker.open
 
 waited_ns := time.parse_rfc3339_ns(input.time) - time.parse_rfc3339_ns(input.circuit.since)

@@ -55,6 +55,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/series.h \
 	src/decision/pipeline/series_circuit.c \
 	src/decision/policy/call_settings_check.c \
+	src/decision/policy/circuit_rules.c \
 	src/decision/policy/default_policy.c \
 	src/decision/policy/input.c \
 	src/decision/policy/internal.h \

@@ -11,6 +11,7 @@ system_tests = \
 	tests/system/test_bundle_signatures.py \
 	tests/system/test_bundle_sources.py \
 	tests/system/test_bundle_validation.py \
+	tests/system/test_article.py \
 	tests/system/test_call_settings.py \
 	tests/system/test_cluster.py \
 	tests/system/test_daemon_lifecycle.py \

@@ -56,7 +56,7 @@ check_run(void *data)
 		check->e = eval_query(check, POLICY_REASON, &reason);
 	if (check->e != OK)
 		return;
-	check->allow = allow.tag == VALUE_TRUE && deny.tag != VALUE_TRUE;
+	check->allow = allow.tag == VALUE_TRUE && !policy_denies(deny);
 	if (reason.tag == VALUE_STRING && reason.len <= REASON_MAX)
 		check->reason = value_str(reason);
 }

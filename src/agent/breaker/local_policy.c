@@ -80,7 +80,7 @@ local_policy_is_available(const struct breakers *breakers, const char **ret_reas
 
 	*ret_reason = policy == NULL ? "no bundle is loaded" :
 				       "the bundle has no rule for circuits";
-	return policy != NULL && policy_has_circuits(policy);
+	return policy != NULL && policy_has_verdict(policy);
 }
 
 void

@@ -45,7 +45,8 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 /* clang-format on */
 #define ROW_SCOPES(X) /* breaker scopes */ X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
 #define ROW_ENFORCEMENTS(X) /* enforcement modes */ X(ENFORCE, "enforce") X(OBSERVE, "observe")
-#define ROW_STRATEGIES(X) /* breaker strategies */ X(ADAPTIVE, "adaptive") X(THRESHOLD, "threshold")
+#define ROW_STRATEGIES(X) /* breaker strategies */ \
+	X(ADAPTIVE, "adaptive") X(THRESHOLD, "threshold") X(AS_WRITTEN, "as_written")
 #define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
 	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
 #define ROW_SIZES(X) /* what a target's desired count is based on */ \

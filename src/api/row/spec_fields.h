@@ -81,7 +81,8 @@
 	FIELD(zone, STR, "zone of the circuit", IS_STRING) \
 	FIELD(strategy, ENUM(strategy), \
 	    "adaptive rejects calls only as far as that helps; " \
-	    "threshold opens, waits, probes and closes", \
+	    "as_written obeys the verdict; threshold does so without a concurrency limit " \
+	    "(default: as_written for your own verdict, otherwise adaptive)", \
 	    IS_ENUM(ROW_STRATEGIES)) \
 	FIELD(error_percent, NUMBER(0), \
 	    "error rate above which the circuit trips, instead of " \

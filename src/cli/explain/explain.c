@@ -522,6 +522,11 @@ explain_circuit_now(const struct evaluation *now, struct buf *out)
 		show_text(reasons.items[i], out);
 		buf_add_byte(out, '\n');
 	}
+	if (now->strategy.tag == VALUE_STRING) {
+		buf_add_c(out, "strategy: ");
+		show_text(now->strategy, out);
+		buf_add_byte(out, '\n');
+	}
 }
 
 /* Appends one line per metric with its state, source and age. */

@@ -41,6 +41,7 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
 	FIELD(state, ANY, OPTIONAL, "circuits only") \
 	FIELD(explanation, ANY, OPTIONAL, "a target's rule conditions or a circuit's reasons") \
+	FIELD(strategy, ANY, OPTIONAL, "a circuit's strategy, and the reason for it") \
 	FIELD(input, ANY, OPTIONAL, "the policy's current input")
 WIRE_STRUCT(evaluation, EVALUATION)
 

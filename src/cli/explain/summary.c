@@ -313,6 +313,8 @@ summarize_circuit(struct summary *s)
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");
+	add_field(&s->line, "", s->now.strategy, "");
+	end_topic(s, "Strategy:");
 	if (circuit.stop.known)
 		stop_lines(circuit.stop.raw, "to end it: ", &s->line);
 	if (circuit.override.known) {

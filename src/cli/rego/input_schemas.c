@@ -7,6 +7,7 @@
 
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
+#include "decision/policy/policy.h"
 
 enum { ERRORS_MAX = 10 }; /* errors reported per bundle */
 
@@ -190,6 +191,8 @@ input_schemas_check_bundle(struct arena *arena, const struct client_options *opt
 			policy_format_errors(&errors, true, out);
 		}
 	}
+	if (policy != NULL)
+		policy_warn_circuit_rules(policy, bundle->circuit, out);
 	rego_policy_unref(policy);
 	return EXIT_OK;
 }

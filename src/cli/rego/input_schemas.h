@@ -15,6 +15,7 @@ enum exit_code input_schemas_add(struct arena *arena, const struct policy_paths 
 
 /* Appends the input type errors of `bundle` for `region`, formatted as by
  * `regent check`. Appends nothing if the bundle also fails to compile without
- * schemas, because the controller reports that. */
+ * schemas, because the controller reports that. Also warns of circuit rules
+ * that do less than they appear to. */
 enum exit_code input_schemas_check_bundle(struct arena *arena, const struct client_options *options,
     const char *region, const struct bundle *bundle, struct buf *out);

@@ -4,9 +4,9 @@
  * nothing does I/O. The functions are thread-safe as long as their arguments
  * are not shared.
  *
- * A circuit rejects calls only while that helps. The policy decides whether the
- * dependency is unhealthy, and a quorum of agents must agree. The response then
- * depends on the calls:
+ * The policy decides whether the dependency is unhealthy, and a quorum of agents
+ * must agree. That opens the circuit, unless its strategy is adaptive. Then it
+ * rejects calls only while that helps, and the response depends on the calls:
  *
  * - Almost no call gets a response. The circuit opens, then admits a few probes
  *   (half-open) until they succeed. Settings give the duration and the number.
@@ -162,6 +162,9 @@ struct breaker_input {
 	 * are called only after an "open" verdict, and use the same window. */
 	size_t (*voters)(void *ctx, const struct window_share **ret_shares);
 	bool (*agrees)(void *ctx, const struct window_share *share);
+	/* Returns why the verdict would open a closed circuit on `total` probes of
+	 * which `failed` have failed, or NULL. The callback itself may be NULL. */
+	const char *(*judge_probes)(void *ctx, uint64_t failed, uint64_t total);
 	/* Returns the metric, value and threshold behind the last verdict, and
 	 * the sample size followed by `detail`. Called only for transitions. */
 	const char *(*cause)(void *ctx, const char *detail);

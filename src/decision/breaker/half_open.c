@@ -57,6 +57,23 @@ describe_outcomes(const struct breaker_ctx *m, uint64_t carried)
 	    (unsigned long long)total, ramp ? "calls during the ramp" : "probes");
 }
 
+/* Opens the circuit again if a verdict that applies as written still holds for the calls of
+ * this generation. Closing would admit all calls, only to open again. */
+static bool
+reopen_by_verdict(struct breaker_ctx *m)
+{
+	const struct breaker_input *in = m->input;
+	uint64_t total = in->probes_ok + m->breaker->carried + in->probes_failed;
+	const char *cause;
+
+	if (in->settings->strategy != ROW_AS_WRITTEN || in->judge_probes == NULL || total == 0)
+		return false;
+	cause = in->judge_probes(in->ctx, in->probes_failed, total);
+	if (cause != NULL)
+		breaker_open(m, cause);
+	return cause != NULL;
+}
+
 /* Ramp */
 
 /* Percent per step; then the circuit closes. */
@@ -121,22 +138,24 @@ ramp_tick(struct breaker_ctx *m)
 		    (unsigned long long)in->probes_failed);
 	if (failing && (expired || total >= (uint64_t)s->successes))
 		breaker_open(m, describe_outcomes(m, 0));
-	else if (expired && b->step < ARRAY_LEN(ramp_shares) && s->ramp_s > 0)
+	else if (!expired || reopen_by_verdict(m))
+		return;
+	else if (b->step < ARRAY_LEN(ramp_shares) && s->ramp_s > 0)
 		start_ramp_step(m, b->step + 1, describe_outcomes(m, 0));
-	else if (expired)
+	else
 		breaker_close(m, describe_outcomes(m, 0));
 }
 
 /* Probes */
 
 /* Handles a failed round of probes. Partial success may lead to a trial, unless
- * `ramp_s` prescribes the recovery. */
+ * the strategy or `ramp_s` prescribes the recovery. */
 static void
 probes_failed(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 
-	if (in->settings->ramp_s >= 0 ||
+	if (in->settings->strategy != ROW_ADAPTIVE || in->settings->ramp_s >= 0 ||
 	    !load_shedding_on_probe_failure(m, in->probes_ok + m->breaker->carried,
 		in->probes_failed))
 		breaker_open(m, describe_outcomes(m, 0));
@@ -192,6 +211,8 @@ half_open_tick(struct breaker_ctx *m)
 	if (total != 0 && !failing && (ok + b->carried >= needed || total >= permits)) {
 		const char *reason = describe_outcomes(m, b->carried);
 
+		if (reopen_by_verdict(m))
+			return;
 		if (s->ramp_s > 0)
 			start_ramp_step(m, 1, reason);
 		else

@@ -534,7 +534,9 @@ policy_share_tick(struct breaker_ctx *m)
 	m->ret->outcome = in->evaluate(in->ctx, false, &verdict);
 	if (m->ret->outcome == POLICY_FAILED)
 		m->ret->limited_by = "failed";
-	if (m->ret->outcome != POLICY_DEFINED)
+	/* With calls to judge, an undefined share means that its condition has ended. */
+	if (m->ret->outcome == POLICY_FAILED ||
+	    (m->ret->outcome == POLICY_UNDEFINED && in->evidence.samples == 0))
 		return;
 	if (!verdict.open) {
 		breaker_close(m, in->cause(in->ctx, ""));

@@ -15,7 +15,7 @@
  *
  *   (*) If at least half fail, it stays half-open and admits all calls.
  *
- * With `strategy: threshold` there is no trial: the policy's verdict
+ * Only the adaptive strategy has trials. Otherwise the policy's verdict
  * opens the circuit, and successful probes close it.
  *
  * The policy is evaluated only while the circuit is closed and there is
@@ -269,8 +269,9 @@ state_tick(struct breaker_ctx *m)
 		observe_tick(m);
 	else if (b->state == ROW_OPEN && b->scheduled_ns != 0)
 		outage_tick(m);
-	else if (!adaptive && b->stage != BREAKER_PROBES)
-		breaker_open(m, "the strategy changed to threshold during load shedding");
+	else if (!adaptive && (b->stage == BREAKER_TRIAL || b->stage == BREAKER_INEFFECTIVE))
+		breaker_close(m,
+		    "the strategy is no longer adaptive, so the verdict on new calls decides");
 	else if (b->state == ROW_HALF_OPEN && b->stage != BREAKER_PROBES)
 		load_shedding_tick(m);
 	else if (!adaptive || !load_shedding_close_if_only_slow(m))

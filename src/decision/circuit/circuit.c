@@ -82,9 +82,52 @@ flows(void *ctx)
 
 /* Per-agent evaluation */
 
+/* Returns the fleet's window as it would be if all calls had the outcomes of `share`. It keeps
+ * the fleet's request rate and percentiles, to which a written verdict may refer. */
+static struct window_stats
+extrapolate(const struct window_stats *fleet, const struct window_share *share)
+{
+	struct window_stats stats = *fleet;
+	/* A whole factor keeps the ratios exact. */
+	uint64_t factor = MAX((fleet->sums.requests + share->requests - 1) /
+		MAX(share->requests, 1),
+	    1);
+
+	stats.sums.requests = share->requests * factor;
+	stats.sums.errors = share->errors * factor;
+	stats.sums.slow = share->slow * factor;
+	stats.sums.rejected = share->rejected * factor;
+	stats.sums.retries = share->retries * factor;
+	stats.sums.overloads = share->overloads * factor;
+	return stats;
+}
+
+static const char *
+judge_probes(void *ctx, uint64_t failed, uint64_t total)
+{
+	struct circuit_ctx *d = ctx;
+	struct window_stats stats = *d->probe_stats;
+	struct object scratch = d->object;
+	struct breaker closed = d->breaker;
+	struct breaker_verdict verdict;
+	struct value input;
+
+	stats.sums = (struct metric_sums){ .requests = total,
+		.errors = failed,
+		.slow = stats.sums.slow * total / MAX(stats.sums.requests, 1),
+		.overloads = MIN(stats.sums.overloads, failed) };
+	closed.state = ROW_CLOSED;
+	input = input_circuit(&scratch, &stats, 0, &closed);
+	/* A share takes effect after the circuit has closed. */
+	if (evaluate_circuit_policy(&scratch, input, &verdict) != POLICY_DEFINED || !verdict.open ||
+	    verdict.has_admit)
+		return NULL;
+	return evaluate_circuit_cause(&scratch, input, ", as probes");
+}
+
 /* Evaluates the policy over one agent's calls, or over a custom sum.
  * Percentiles are not stored per agent, so they are absent unless the share
- * covers all calls. */
+ * covers all calls or is extrapolated. */
 static bool
 agrees(void *ctx, const struct window_share *share)
 {
@@ -100,14 +143,9 @@ agrees(void *ctx, const struct window_share *share)
 	uint64_t streak = share->errors == 0 ? 0 : d->streak;
 	struct breaker_verdict verdict;
 
-	if (share->requests == set->sums.requests)
+	if (share->requests == set->sums.requests || d->settings.strategy == ROW_AS_WRITTEN)
 		agent_stats = *set;
-	agent_stats.sums.requests = share->requests;
-	agent_stats.sums.errors = share->errors;
-	agent_stats.sums.slow = share->slow;
-	agent_stats.sums.rejected = share->rejected;
-	agent_stats.sums.retries = share->retries;
-	agent_stats.sums.overloads = share->overloads;
+	agent_stats = extrapolate(&agent_stats, share);
 	if (share->agent.len != 0)
 		streak = circuit_agent_streak(d, share->agent);
 	else if (d->in.processes.all.tripped != 0 && share->errors == share->requests)
@@ -244,6 +282,7 @@ demand_read(struct circuit_ctx *d)
 	if (window_s < 1)
 		return;
 	window_store_read(d->object.tick->windows, d->metric_key, (unsigned)window_s, at_s, &stats);
+	d->probe_stats = arena_memdup(d->object.arena, &stats, sizeof(stats));
 	d->in.evidence.warm = window_is_complete(&stats);
 	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
 	/* If callers do not consult the circuit, their ordinary calls serve as
@@ -266,6 +305,7 @@ init_breaker_input(struct circuit_ctx *d)
 	d->in.flows = flows;
 	d->in.voters = voters;
 	d->in.agrees = agrees;
+	d->in.judge_probes = judge_probes;
 	d->in.agents = agents;
 	d->in.demands = demands;
 	d->in.ctx = d;
@@ -862,6 +902,7 @@ build_explanation(struct breaker_set *set)
 	return OBJECT(arena,
 	    { "state", row_enum_value(ROW_ENUM_state, (int)circuit_effective_state(&set->row)) },
 	    { "explanation", texts_value(arena, lines, set->n) },
+	    { "strategy", value_string_c(circuit_explain_strategy(&set->items[0])) },
 	    { "thresholds", evaluate_circuit_thresholds(&set->items[0].object, input) },
 	    { "input", input });
 }

@@ -79,7 +79,7 @@ bool pipeline_local_trip_settings(const struct policy *policy, struct pipeline_l
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena,
     struct client_breaker_settings *ret);
 
-/* Returns true if an agent may limit the circuit's calls in flight: its strategy is adaptive,
- * and the policy would open it if all calls failed. */
+/* Returns true if an agent may limit the circuit's calls in flight: its strategy is not
+ * threshold, and the policy does not ask to admit all calls even if they all fail. */
 bool pipeline_local_allows_limit(const struct policy *policy, const struct row_circuit *row,
     const struct breaker_settings *settings, int64_t now_ns);

@@ -157,12 +157,52 @@ explain_half_open(const struct circuit_ctx *d, struct buf *out)
 		    (unsigned long long)(ok + d->previous.carried), (unsigned long long)failed);
 }
 
+/* Says so if the strategy admits other calls than the current verdict asks for. */
+static void
+explain_departure(const struct circuit_ctx *d, struct buf *out)
+{
+	struct object object = d->object;
+	struct value input = input_circuit(&object, &d->stats, d->streak, &d->previous);
+	const char *limited_by = d->decision.limited_by;
+	bool admits_all = d->breaker.share == 100 ||
+	    (d->breaker.state == ROW_CLOSED && d->decision.evaluated &&
+		strcmp(limited_by, "quorum") != 0);
+	struct breaker_verdict verdict;
+
+	object.all_or_none = false;
+	if (object.override != NULL || d->in.per_instance ||
+	    evaluate_circuit_policy(&object, input, &verdict) != POLICY_DEFINED || !verdict.open)
+		return;
+	if (verdict.has_admit && verdict.admit > 0 && (d->object.all_or_none || d->in.local))
+		buf_printf(out,
+		    "the verdict is to admit %.3g%% of the calls, but %s admits all or none; ",
+		    100 * verdict.admit,
+		    d->in.local ? "an agent's breaker" : "the threshold strategy");
+	else if (admits_all && d->settings.strategy == ROW_ADAPTIVE)
+		buf_printf(out,
+		    "the verdict is to open, at %s, but the adaptive strategy admits the calls; ",
+		    evaluate_circuit_cause(&object, input, ""));
+}
+
+const char *
+circuit_explain_strategy(const struct circuit_ctx *d)
+{
+	const struct policy *policy = d->object.tick->active.policy;
+
+	return arena_printf(d->object.arena, "%s, because %s%s",
+	    row_enum_name(ROW_ENUM_strategy, (int)d->settings.strategy), d->object.strategy_origin,
+	    d->object.errors_only && policy != NULL && policy_has_verdict(policy) ?
+		"; error_percent replaces the policy's verdict" :
+		"");
+}
+
 const char *
 circuit_explain(const struct circuit_ctx *d)
 {
 	struct buf text = { 0 };
 	const char *line;
 
+	explain_departure(d, &text);
 	if (d->object.override != NULL)
 		buf_add_c(&text, object_override_text(&d->object));
 	else if (d->in.local)

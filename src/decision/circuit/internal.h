@@ -23,6 +23,7 @@ struct circuit_ctx {
 	unsigned window_s; /* Length of the window in `stats`. */
 	/* The metrics of the last evaluation: `stats`, or the last few seconds. */
 	const struct window_stats *evaluated;
+	const struct window_stats *probe_stats; /* Half-open: the calls of this generation. */
 	const char *settings_error; /* As in struct tick_result. */
 	uint64_t streak; /* Consecutive failures. */
 	struct window_streak *streaks; /* Consecutive failures per agent, loaded on first use. */
@@ -81,6 +82,8 @@ bool outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 /* Returns a one-line explanation of the state. Call it after the breaker has
  * decided. */
 const char *circuit_explain(const struct circuit_ctx *d);
+/* Returns the strategy in effect, and the reason for it. */
+const char *circuit_explain_strategy(const struct circuit_ctx *d);
 
 /* Circuit windows (circuit_window.c) */
 

@@ -136,9 +136,10 @@ pipeline_local_allows_limit(const struct policy *policy, const struct row_circui
 		.key = row->key, .spec = row->spec.raw, .errors = (uint64_t)settings->min_volume
 	};
 	struct arena *arena = arena_new();
-	bool allowed = settings->strategy == ROW_ADAPTIVE &&
-	    pipeline_local_allows_trip(policy, &local, settings, now_ns, arena);
 
+	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, settings, now_ns, arena));
 	arena_free(arena);
-	return allowed;
+	return settings->strategy != ROW_THRESHOLD &&
+	    (local.outcome == POLICY_UNDEFINED ||
+		(local.outcome == POLICY_DEFINED && local.admit < 1));
 }

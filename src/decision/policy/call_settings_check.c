@@ -65,9 +65,8 @@ descend(struct checker *c, struct position *at, const struct ast_term *key)
 	return !c->failed;
 }
 
-/* Returns the name that a part of a ref contributes, or "" if it is computed. */
-static struct str
-ref_part(const struct ast_list *ref, size_t i)
+struct str
+policy_ref_part(const struct ast_list *ref, size_t i)
 {
 	const struct ast_term *part = ref->items[i];
 
@@ -78,12 +77,12 @@ ref_part(const struct ast_list *ref, size_t i)
 	    STR("");
 }
 
-static bool
-ref_starts_with(const struct ast_list *ref, const struct ast_list *prefix)
+bool
+policy_ref_starts_with(const struct ast_list *ref, const struct ast_list *prefix)
 {
 	for (size_t i = 0; i < prefix->n; i++)
-		if (i == ref->n || ref_part(ref, i).len == 0 ||
-		    !str_eq(ref_part(ref, i), ref_part(prefix, i)))
+		if (i == ref->n || policy_ref_part(ref, i).len == 0 ||
+		    !str_eq(policy_ref_part(ref, i), policy_ref_part(prefix, i)))
 			return false;
 	return true;
 }
@@ -105,7 +104,7 @@ check_rules(struct checker *c, struct position from, const struct ast_list *ref)
 
 		at.rule = rego_policy_rule_ast(c->rego, i);
 		path = &at.rule->path;
-		if (!ref_starts_with(path, ref))
+		if (!policy_ref_starts_with(path, ref))
 			continue;
 		while (k < path->n && descend(c, &at, path->items[k]))
 			k++;
@@ -120,11 +119,11 @@ check_ref(struct checker *c, struct position at, const struct ast_term *ref)
 {
 	struct value v = c->data;
 
-	if (!str_eq_c(ref_part(&ref->list, 0), "data"))
+	if (!str_eq_c(policy_ref_part(&ref->list, 0), "data"))
 		return;
 	at.names_only |= has_conditions(at.rule);
 	for (size_t i = 1; i < ref->list.n; i++)
-		v = value_get(v, value_string(ref_part(&ref->list, i)));
+		v = value_get(v, value_string(policy_ref_part(&ref->list, i)));
 	if (value_defined(v))
 		check_value(c, at, ref, v);
 	check_rules(c, at, &ref->list);
@@ -151,7 +150,8 @@ check_var(struct checker *c, struct position at, struct str name)
 			continue;
 		args = expr->call.items;
 		op = &args[0]->list;
-		if (expr->call.n == 3 && str_eq_c(ref_part(op, 0), "eq") && is_var(args[1], name)) {
+		if (expr->call.n == 3 && str_eq_c(policy_ref_part(op, 0), "eq") &&
+		    is_var(args[1], name)) {
 			check_term(c, at, args[2]);
 			return;
 		}
@@ -159,8 +159,8 @@ check_var(struct checker *c, struct position at, struct str name)
 			continue;
 		at.names_only = true;
 		check_ref(c, at, args[0]);
-		if (expr->call.n == 4 && op->n == 2 && str_eq_c(ref_part(op, 0), "object") &&
-		    str_eq_c(ref_part(op, 1), "union")) {
+		if (expr->call.n == 4 && op->n == 2 && str_eq_c(policy_ref_part(op, 0), "object") &&
+		    str_eq_c(policy_ref_part(op, 1), "union")) {
 			check_term(c, at, args[1]);
 			check_term(c, at, args[2]);
 		}

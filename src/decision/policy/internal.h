@@ -26,6 +26,25 @@ enum {
 #undef X
 };
 
+/* The kinds of rules in a package for circuits (circuit_rules.c). */
+struct circuit_rules {
+	bool has_open; /* A rule `decision` or `open` exists. */
+	bool has_admit; /* A rule `admit` exists. */
+	bool allow_decides; /* `allow` and `deny` give the verdict on the circuit. */
+	bool can_deny; /* `allow` can be false, or `deny` exists. */
+	bool has_exceptions; /* An `allow` or `deny` needs input.request. */
+	bool is_adaptive; /* The package has `strategy := "adaptive"`. */
+	/* Rules that do less than they appear to, or NULL. */
+	const struct ast_rule *request_deny, *bad_strategy;
+};
+
+/* Classifies the rules of `package`. The result borrows from `rego`. */
+struct circuit_rules circuit_rules_analyze(const struct rego_policy *rego, const char *package);
+/* Returns the name that a part of a ref contributes, or "" if it is computed. */
+struct str policy_ref_part(const struct ast_list *ref, size_t i);
+/* Returns true if `ref` begins with the constant parts `prefix`. */
+bool policy_ref_starts_with(const struct ast_list *ref, const struct ast_list *prefix);
+
 struct policy {
 	struct arena *arena; /* Owns `data`. */
 	const char *scaling, *circuit; /* Entry point packages. */
@@ -40,9 +59,7 @@ struct policy {
 	struct map targets, circuits;
 	bool has_scaling; /* The entry point for targets exists. */
 	bool has_self_tuning; /* It has a rule `self_tuning`, like the default policy. */
-	bool has_open_rule; /* A rule `decision` or `open` exists. */
-	bool has_circuits; /* Any rule that can decide a circuit exists. */
-	bool has_admit_rule; /* A rule `admit` exists. */
+	struct circuit_rules rules;
 	bool has_settings; /* A rule `settings` for clients exists. */
 	bool has_rollout_rules; /* A rule data.regent.rollout.deny exists. */
 };
@@ -106,6 +123,7 @@ struct object {
 	 * policy's verdict, or 0; and whether a verdict cannot be a share. */
 	int64_t error_percent;
 	bool all_or_none;
+	const char *strategy_origin; /* Why the circuit has its strategy; static. */
 	bool errors_only; /* The user set `error_percent`, so slow calls do not count. */
 	/* Outcome of the last evaluation. */
 	enum query query;

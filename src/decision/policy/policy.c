@@ -154,13 +154,9 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	}
 	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
 	policy->has_self_tuning = has_rule(policy, scaling, "self_tuning");
-	policy->has_open_rule = has_rule(policy, circuit, "decision") ||
-	    has_rule(policy, circuit, "open");
+	policy->rules = circuit_rules_analyze(policy->rego, circuit);
 	policy->has_settings = has_rule(policy, circuit, "settings");
-	policy->has_admit_rule = has_rule(policy, circuit, "admit");
 	policy->has_rollout_rules = has_rule(policy, POLICY_ROLLOUT, "deny");
-	policy->has_circuits = policy->has_open_rule || policy->has_admit_rule ||
-	    has_rule(policy, circuit, "allow") || has_rule(policy, circuit, "deny");
 	return e;
 }
 
@@ -343,7 +339,13 @@ policy_circuit(const struct policy *policy)
 bool
 policy_has_circuits(const struct policy *policy)
 {
-	return policy->has_circuits;
+	return policy_has_verdict(policy) || policy->rules.has_exceptions;
+}
+
+bool
+policy_has_verdict(const struct policy *policy)
+{
+	return policy->rules.has_open || policy->rules.has_admit || policy->rules.allow_decides;
 }
 
 static void
@@ -475,6 +477,32 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 	scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
 }
 
+/* Returns the circuit's strategy, and records the reason for it. */
+static enum row_strategy
+choose_strategy(struct object *object, const struct row_circuit_spec *spec)
+{
+	const struct policy *policy = object->tick->active.policy;
+
+	if (wire_get(object->spec, "strategy").tag == VALUE_STRING) {
+		object->strategy_origin = "the spec asks for it";
+		return spec->strategy;
+	}
+	if (spec->error_percent != 0) {
+		object->strategy_origin = "the spec has error_percent";
+		return ROW_AS_WRITTEN;
+	}
+	if (policy == NULL || !policy_has_verdict(policy)) {
+		object->strategy_origin = "the built-in policy gives the verdict";
+		return ROW_ADAPTIVE;
+	}
+	if (policy->rules.is_adaptive) {
+		object->strategy_origin = "the policy has `strategy := \"adaptive\"`";
+		return ROW_ADAPTIVE;
+	}
+	object->strategy_origin = "the policy has its own verdict";
+	return ROW_AS_WRITTEN;
+}
+
 void
 object_breaker_settings(struct object *object, struct breaker_settings *ret)
 {
@@ -486,7 +514,7 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 
 	row_circuit_spec_read(object->spec, &spec);
 	breaker_settings_init(ret);
-	ret->strategy = spec.strategy;
+	ret->strategy = choose_strategy(object, &spec);
 	ret->error_percent = spec.error_percent;
 	layers_get(object, ROW_CIRCUIT, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
@@ -499,7 +527,7 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 		return;
 	ret->ramp_s = MAX(ret->ramp_s, 0);
 	if (ret->error_percent == 0 &&
-	    (active->policy == NULL ? active->version == 0 : !active->policy->has_circuits))
+	    (active->policy == NULL ? active->version == 0 : !policy_has_verdict(active->policy)))
 		object->error_percent = ret->error_percent = DEFAULT_ERROR_PERCENT;
 }
 

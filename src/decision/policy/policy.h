@@ -13,8 +13,8 @@
  *               evaluated at each tick while it is below 1
  *   E.decision  "allow", or "deny" or "open_circuit" to open
  *   E.open      a boolean
- *   E.allow     false opens, as does undefined with E.deny true; used
- *               only without a rule E.decision or E.open
+ *   E.allow     false opens, as does E.deny; used only without a rule E.decision
+ *               or E.open, and not if they only make exceptions (circuit_rules.c)
  *
  * E.settings holds call settings (api/row/call_settings.h). It is evaluated at
  * each change and every ten seconds, and does not outlive its bundle version.
@@ -109,6 +109,13 @@ const struct policy *policy_for_scaling(const struct policy_active *active);
 
 /* Returns true if the policy has any rule for circuits. */
 bool policy_has_circuits(const struct policy *policy);
+/* Returns true if those rules give a verdict, which replaces the built-in one. */
+bool policy_has_verdict(const struct policy *policy);
+/* Returns true if `deny`, the value of that rule, is true or a set with any message. */
+bool policy_denies(struct value deny);
+/* Appends a warning for each kind of rule in `package` that does less than it appears to. */
+void policy_warn_circuit_rules(const struct rego_policy *rego, const char *package,
+    struct buf *out);
 
 /* Settings */
 

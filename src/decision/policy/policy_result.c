@@ -302,28 +302,34 @@ undefined_verdict(struct object *object)
 	return POLICY_UNDEFINED;
 }
 
-/* Evaluates `allow` without a request. False opens the circuit, and so does
- * undefined if `deny` is true. */
+bool
+policy_denies(struct value deny)
+{
+	return deny.tag == VALUE_TRUE || (deny.tag == VALUE_SET && deny.len != 0);
+}
+
+/* Evaluates `deny` and `allow` without a request. As for a request, `deny` takes precedence. */
 static enum policy_outcome
 evaluate_allow(struct object *object, struct value input, bool *ret_open)
 {
 	struct value v;
+	bool has_deny;
 
-	if (!run_query(object, QUERY_ALLOW, input, &v))
-		return POLICY_FAILED;
-	if (value_defined(v)) {
-		*ret_open = v.tag == VALUE_FALSE;
-		return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "allow", v);
-	}
 	if (!run_query(object, QUERY_DENY, input, &v))
 		return POLICY_FAILED;
-	*ret_open = true;
-	return v.tag == VALUE_TRUE ? POLICY_DEFINED : undefined_verdict(object);
+	has_deny = v.tag == VALUE_FALSE || v.tag == VALUE_SET;
+	*ret_open = policy_denies(v);
+	if (*ret_open)
+		return POLICY_DEFINED;
+	if (!run_query(object, QUERY_ALLOW, input, &v))
+		return POLICY_FAILED;
+	if (!value_defined(v))
+		return has_deny ? POLICY_DEFINED : undefined_verdict(object);
+	*ret_open = v.tag == VALUE_FALSE;
+	return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "allow", v);
 }
 
-/* Evaluates `decision`, then `open`. It falls back to `allow` only if neither
- * rule exists. Otherwise `allow` may be meant for requests, and would open the
- * circuit of a healthy service. */
+/* Evaluates `decision`, then `open`, then `allow` unless that is meant for requests. */
 static enum policy_outcome
 evaluate_open(struct object *object, struct value input, bool *ret_open)
 {
@@ -335,7 +341,7 @@ evaluate_open(struct object *object, struct value input, bool *ret_open)
 		return read_decision(object, v, ret_open);
 	if (!run_query(object, QUERY_OPEN, input, &v))
 		return POLICY_FAILED;
-	if (!value_defined(v) && !object->tick->active.policy->has_open_rule)
+	if (!value_defined(v) && object->tick->active.policy->rules.allow_decides)
 		return evaluate_allow(object, input, ret_open);
 	if (!value_defined(v))
 		return undefined_verdict(object);
@@ -364,7 +370,7 @@ uses_rego(const struct object *object)
 	const struct policy_active *active = &object->tick->active;
 
 	return object->error_percent == 0 &&
-	    (active->policy == NULL ? active->version != 0 : active->policy->has_circuits);
+	    (active->policy == NULL ? active->version != 0 : policy_has_verdict(active->policy));
 }
 
 /* The built-in circuit policy: `error_percent`, or else the thresholds of the policy
@@ -404,7 +410,7 @@ evaluate_circuit_policy(struct object *object, struct value input, struct breake
 	*ret = (struct breaker_verdict){ .open = false };
 	if (!uses_rego(object))
 		return evaluate_default(object, input, &ret->open, &cause);
-	if (policy != NULL && policy->has_admit_rule && !run_query(object, QUERY_ADMIT, input, &v))
+	if (policy != NULL && policy->rules.has_admit && !run_query(object, QUERY_ADMIT, input, &v))
 		return POLICY_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
 				  evaluate_open(object, input, &ret->open);

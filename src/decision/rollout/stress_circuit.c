@@ -400,7 +400,7 @@ overload_goodput(struct model *m, enum stress_version version)
 		double admitted = run.decided[0].share;
 
 		/* The agents' concurrency limit keeps the calls at the capacity. */
-		if (m->settings[version].strategy == ROW_ADAPTIVE)
+		if (m->settings[version].strategy != ROW_THRESHOLD)
 			admitted = MIN(admitted, OVERLOAD_CAPACITY);
 		overload.errors = 1 - pow(OVERLOAD_CAPACITY / MAX(admitted, OVERLOAD_CAPACITY), 2);
 		good += admitted * (1 - overload.errors);

@@ -32,7 +32,7 @@ struct scale_settings {
 #include "decision/settings/settings.def"
 };
 struct breaker_settings {
-	enum row_strategy strategy; /* These two are fields of the spec. */
+	enum row_strategy strategy; /* The one in effect, also if the spec names none. */
 	int64_t error_percent; /* 0 if the policy decides. */
 	bool has_open_ms; /* A layer sets `open_ms`, which then also applies to the first probe. */
 #define CIRCUIT(field, name, level, initial, type, help) int64_t field;

@@ -752,8 +752,8 @@ spec:
                     x-kubernetes-int-or-string: true
               strategy:
                 type: string
-                description: 'adaptive rejects calls only as far as that helps; threshold opens, waits, probes and closes'
-                enum: [adaptive, threshold]
+                description: 'adaptive rejects calls only as far as that helps; as_written obeys the verdict; threshold does so without a concurrency limit (default: as_written for your own verdict, otherwise adaptive)'
+                enum: [adaptive, threshold, as_written]
               timeout:
                 type: string
                 description: 'timeout of a whole call, including retries and backoff; at most 1d'

@@ -112,6 +112,105 @@ TEST(threshold_comes_from_spec_then_policy_then_default)
 	}
 }
 
+#define ADMINS "allow if input.request.role == \"admin\"\n"
+#define ADAPTIVE "strategy := \"adaptive\"\n"
+
+/* At 30% errors, the adaptive strategy starts a trial, which is half-open. */
+TEST(only_a_written_verdict_opens_on_a_partial_failure)
+{
+	static const struct {
+		const char *rules, *spec, *state;
+	} cases[] = {
+		{ "open if " RATE " > 0.1", "", "open" },
+		{ "open if " RATE " > 0.1", "\"strategy\": \"adaptive\"", "half_open" },
+		{ ADAPTIVE "open if " RATE " > 0.1", "", "half_open" },
+		{ ADAPTIVE "open if " RATE " > 0.1", "\"strategy\": \"as_written\"", "open" },
+		{ ADAPTIVE "open := false", "\"error_percent\": 20", "open" },
+		{ "open if { input.service == \"mail\"; " RATE " > 0.1 }", "", "closed" },
+		{ "open if { input.metrics.request_rate > 200; " RATE " > 0.1 }", "", "open" },
+		{ ADMINS "allow if " RATE " < 0.1\ndeny if not allow", "", "open" },
+		{ ADMINS "else := " RATE " < 0.1", "", "open" },
+		{ "default allow := true\ndeny if " RATE " > 0.1", "", "open" },
+		{ "deny contains \"errors\" if " RATE " > 0.1", "", "open" },
+		{ ADMINS "deny if { not allow; " RATE " > 0.1 }", "", "open" },
+		{ "deny if { not input.request.admin; " RATE " > 0.1 }", "", "open" },
+		{ "default allow := false", "", "open" },
+		{ ADMINS, "", "half_open" },
+		{ ADMINS "else := false", "", "half_open" },
+		{ ADMINS "default allow := false\ndeny if not allow", "", "half_open" },
+		{ "import input.request\ndefault vip := false\nvip if request.vip\nallow := vip",
+		    "", "half_open" },
+		{ "settings := {}", "", "half_open" },
+	};
+	struct arena *arena = arena_new();
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		circuit_fixture(&w, arena_printf(arena, CIRCUIT "%s", cases[i].rules),
+		    arena_printf(arena, ROW_WITH("%s"), cases[i].spec));
+		fail_until_tripped(&w, 30);
+		if (!is_in(&w, cases[i].state))
+			fail_msg("%s: %s", cases[i].rules, state_of(&w));
+		fixture_fini(&w);
+	}
+	arena_free(arena);
+}
+
+TEST(written_verdict_judges_the_probes)
+{
+	struct fixture w;
+
+	for (uint64_t failed = 0; failed <= 5; failed++) {
+		circuit_fixture(&w, CIRCUIT "open if " RATE " > 0.1", ROW_WITH(""));
+		half_open_it(&w, 1);
+		probing_second(&w, 1, 10 - failed, failed);
+		assert_string_equal(state_of(&w), failed <= 1 ? "closed" : "open");
+		fixture_fini(&w);
+	}
+}
+
+TEST(written_share_lasts_as_long_as_its_condition)
+{
+	struct fixture w;
+
+	circuit_fixture(&w, CIRCUIT "admit := 0.4 if " RATE " > 0.1", ROW_WITH(""));
+	for (int i = 0; i < 60; i++)
+		second(&w, 3, 100, 30);
+	assert_int_equal(fixture_int(fixture_get(w.row, "permits"), "share"), 40);
+	for (int i = 0; i < 60; i++)
+		second(&w, 3, 100, 0);
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+TEST(only_threshold_or_a_verdict_to_admit_turns_the_limiter_off)
+{
+	static const struct {
+		const char *policy, *row;
+		bool limits;
+	} cases[] = {
+		{ CIRCUIT "open if " RATE " > 0.1", ROW_WITH(""), true },
+		{ CIRCUIT "open if input.metrics.p99_latency_ms > 500", ROW_WITH(""), true },
+		{ CIRCUIT "admit := 0.7", ROW_WITH(""), true },
+		{ CIRCUIT ADMINS, ROW_WITH(""), true },
+		{ CIRCUIT "open := false", ROW_WITH(""), false },
+		{ BY_ERRORS, ROW_WITH(THRESHOLD), false },
+	};
+	struct breaker_settings settings;
+	struct row_circuit row;
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		circuit_fixture(&w, cases[i].policy, cases[i].row);
+		row_circuit_read(w.row, &row);
+		policy_breaker_settings(w.tick.active.policy, row.key, row.spec.raw, &settings);
+		assert_int_equal(pipeline_local_allows_limit(w.tick.active.policy, &row, &settings,
+				     w.tick.tick_ns),
+		    cases[i].limits);
+		fixture_fini(&w);
+	}
+}
+
 TEST(threshold_opens_on_a_hang_unless_error_percent_is_set)
 {
 	struct fixture w;
