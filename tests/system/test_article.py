@@ -65,6 +65,7 @@ test_high_latency_adds_a_replica {{
 }}
 """
 CIRCUIT = "eu/production/circuit/payments"
+SLOW = {"target": "checkout", "ok": True, "duration_ms": 1200, "count": 20}
 V0 = "--v0-compatible"
 
 
@@ -73,7 +74,7 @@ def push(fleet, path, *args):
 
 
 def post(agent, path, body):
-    return json.loads(agent.post(path, body)[1])
+    return json.loads(agent.post(path, body)[1] or "{}")
 
 
 def write_and_push(fleet, folder):
@@ -93,16 +94,10 @@ def write_and_push(fleet, folder):
     assert result.code == OK and "Warning" not in result.err, result
 
 
-def scale_out(fleet, agent):
+def create_target(fleet, agent):
     spec = "{min: 1, max: 10, replicas: 3, actuator: {agent: n1}, settings: {window: 10s}}"
     agent.observe(3)
     fleet.regent_json("target", "put", "eu/production/deployment/checkout", "-", stdin=spec)
-
-    def has_grown():
-        agent.outcomes({"target": "checkout", "ok": True, "duration_ms": 1200, "count": 20})
-        return any(call["desired"] == 4 for call in agent.hook_calls())
-
-    wait_until(has_grown, 60, "the high latency adds a replica")
 
 
 def break_circuit(fleet, agent):
@@ -115,6 +110,7 @@ def break_circuit(fleet, agent):
         """Makes calls, of which `failing` in ten fail, until the command prints `text`."""
 
         def is_printed():
+            agent.outcomes(SLOW)
             for _ in range(20):
                 answer = check("guest")
                 if answer.get("allow"):
@@ -127,7 +123,10 @@ def break_circuit(fleet, agent):
         wait_until(is_printed, 60, text)
 
     def put(**spec):
-        spec.update(service="payments", settings={"open_duration": "1s"})
+        spec.update(
+            service="payments",
+            settings={"open_duration": "500ms", "max_open_duration": "500ms", "min_volume": 40},
+        )
         fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=json.dumps(spec))
 
     history = ("circuit", "history", "--all")
@@ -154,8 +153,13 @@ def test_article_from_start_to_end(make_fleet, tmp_path):
         return post(agent, "/v1/data/scaling/desired_replicas", {"input": INPUT}).get("result")
 
     wait_until(lambda: desired() == 4, 30, "the OPA API evaluates the article's input")
+    create_target(fleet, agent)
     break_circuit(fleet, agent)
-    scale_out(fleet, agent)
+    wait_until(
+        lambda: agent.outcomes(SLOW) and any(call["desired"] == 4 for call in agent.hook_calls()),
+        60,
+        "the high latency adds a replica",
+    )
     # A new version is replayed on the history, activated, and rolled back.
     write(folder, "circuit_breaker.rego", BREAKER.replace("0.10", "0.12"))
     result = fleet.regent("policy", "replay", folder, "--region", "eu", V0)

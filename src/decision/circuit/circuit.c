@@ -107,22 +107,13 @@ judge_probes(void *ctx, uint64_t failed, uint64_t total)
 {
 	struct circuit_ctx *d = ctx;
 	struct window_stats stats = *d->probe_stats;
-	struct object scratch = d->object;
-	struct breaker closed = d->breaker;
-	struct breaker_verdict verdict;
-	struct value input;
 
 	stats.sums = (struct metric_sums){ .requests = total,
 		.errors = failed,
 		.slow = stats.sums.slow * total / MAX(stats.sums.requests, 1),
 		.overloads = MIN(stats.sums.overloads, failed) };
-	closed.state = ROW_CLOSED;
-	input = input_circuit(&scratch, &stats, 0, &closed);
-	/* A share takes effect after the circuit has closed. */
-	if (evaluate_circuit_policy(&scratch, input, &verdict) != POLICY_DEFINED || !verdict.open ||
-	    verdict.has_admit)
-		return NULL;
-	return evaluate_circuit_cause(&scratch, input, ", as probes");
+	return evaluate_circuit_probes(&d->object,
+	    input_circuit(&d->object, &stats, 0, &d->breaker));
 }
 
 /* Evaluates the policy over one agent's calls, or over a custom sum.

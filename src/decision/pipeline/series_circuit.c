@@ -313,6 +313,29 @@ describe_cause(void *ctx, const char *detail)
 	return evaluate_circuit_cause(&t->object, t->input, detail);
 }
 
+/* Returns the test's input with the outcomes of `share`, at the fleet's rate and latency. */
+static struct value
+with_outcomes(struct circuit_tick *t, const struct window_share *share)
+{
+	struct arena *arena = t->s->arena;
+	struct value metrics = metrics_with(arena, build_metrics(t, share),
+	    OBJECT(arena, { "request_rate", wire_get(t->metrics.raw, "request_rate") }));
+
+	return ROW_REWRITE(arena, t->input, input,
+	    .metrics = metrics_with(arena, t->metrics.raw, metrics));
+}
+
+static const char *
+judge_probes(void *ctx, uint64_t failed, uint64_t total)
+{
+	struct circuit_tick *t = ctx;
+	struct value input = with_outcomes(t,
+	    &(struct window_share){ .requests = total, .errors = failed });
+
+	return evaluate_circuit_probes(&t->object,
+	    ROW_REWRITE(t->s->arena, input, input, .window = build_window(t, total)));
+}
+
 static bool
 agrees(void *ctx, const struct window_share *share)
 {
@@ -320,9 +343,12 @@ agrees(void *ctx, const struct window_share *share)
 	struct arena *arena = t->s->arena;
 	struct object scratch = t->object;
 	struct value input = t->input;
+	bool is_part = t->by_agent && share->requests != t->sum.requests;
 	struct breaker_verdict verdict;
 
-	if (t->by_agent && share->requests != t->sum.requests) {
+	if (is_part && t->settings.strategy == ROW_AS_WRITTEN) {
+		input = with_outcomes(t, share);
+	} else if (is_part) {
 		input = value_object_with(arena, input, value_string_c("metrics"),
 		    build_metrics(t, share));
 		input = value_object_with(arena, input, value_string_c("window"),

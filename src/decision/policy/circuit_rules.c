@@ -131,6 +131,7 @@ classify(struct search *search, const struct ast_rule *rule, bool is_deny,
 {
 	struct reads reads = scan_rule(search, rule);
 
+	rules->deny_is_set |= is_deny && rule->head.contains;
 	rules->can_deny |= is_deny || !rule->head.generated_value || rule->else_rule != NULL;
 	if (rule->is_default || (reads.allow && !reads.others))
 		return;

@@ -32,6 +32,7 @@ struct circuit_rules {
 	bool has_admit; /* A rule `admit` exists. */
 	bool allow_decides; /* `allow` and `deny` give the verdict on the circuit. */
 	bool can_deny; /* `allow` can be false, or `deny` exists. */
+	bool deny_is_set; /* `deny` is a set of messages. */
 	bool has_exceptions; /* An `allow` or `deny` needs input.request. */
 	bool is_adaptive; /* The package has `strategy := "adaptive"`. */
 	/* Rules that do less than they appear to, or NULL. */
@@ -202,6 +203,9 @@ struct value evaluate_circuit_thresholds(const struct object *object, struct val
  * (120 calls in 30 s)". `detail` is added inside the parentheses. */
 const char *evaluate_circuit_cause(const struct object *object, struct value input,
     const char *detail);
+/* Returns why the policy would open a closed circuit on `input`, which describes the probes of a
+ * half-open one. Returns NULL if it would not. */
+const char *evaluate_circuit_probes(const struct object *object, struct value input);
 /* Evaluates the call settings into *ret, which is undefined if the policy has none.
  * Returns NULL, or why they are unusable. That is not a failure of the breaker. */
 const char *evaluate_call_settings(const struct object *object, struct value input,

@@ -521,6 +521,23 @@ evaluate_circuit_cause(const struct object *object, struct value input, const ch
 	return line;
 }
 
+const char *
+evaluate_circuit_probes(const struct object *object, struct value input)
+{
+	struct arena *arena = object->arena;
+	struct object scratch = *object;
+	struct breaker_verdict verdict;
+
+	input = value_merge(arena,
+	    OBJECT(arena, { "circuit", OBJECT(arena, { "state", value_string_c("closed") }) }),
+	    input);
+	/* A share takes effect after the circuit has closed. */
+	if (evaluate_circuit_policy(&scratch, input, &verdict) != POLICY_DEFINED || !verdict.open ||
+	    verdict.has_admit)
+		return NULL;
+	return evaluate_circuit_cause(object, input, ", as probes");
+}
+
 /* Prefixes `text` with the location of the first `settings` rule. */
 static const char *
 locate_settings_error(const struct object *object, const char *text)

@@ -182,6 +182,7 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 	struct value result = value_bool(false);
 	struct breaker_settings settings;
 	struct rego_query *query = NULL;
+	bool deny_is_set = circuit_rules_analyze(policy->rego, policy->request).deny_is_set;
 	struct ast_term *unknown;
 	enum err e = parse_term_text(arena, STR("input.request"), &unknown, &errors);
 
@@ -189,8 +190,9 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
 	if (e == OK)
 		e = rego_prepare(policy->rego,
-		    str_from_c(arena_printf(arena, "%s.allow; not %s.deny", policy->request,
-			policy->request)),
+		    str_from_c(arena_printf(arena,
+			deny_is_set ? "%s.allow; count(%s.deny) == 0" : "%s.allow; not %s.deny",
+			policy->request, policy->request)),
 		    &(struct rego_options){ .partial_query = true }, &query, &errors);
 	if (e == OK)
 		e = rego_query_partial_eval(query,

@@ -181,6 +181,7 @@ TEST(invalid_step_fails_with_its_position)
 
 #define BREAKER_POLICY \
 	"package circuit_breaker\n" \
+	"strategy := \"adaptive\"\n" \
 	"open := input.metrics.error_rate > 0.1\n" \
 	"settings := {\"retries\": 1}\n" \
 	"other.decision := \"open_circuit\"\n" \
@@ -273,7 +274,12 @@ static const struct {
 	  "\"1\"}, \"settings\": {\"window\": \"20s\"}, \"entry\": \"circuit_breaker.row\"}, "
 	  "[{\"time\": 5000000000, \"input\": {}, \"agents\": {\"a\": {\"requests\": 200, "
 	  "\"errors\": 50, \"slow\": 100}}}])]",
-	    "[\"half_open\"]" },
+	    "[\"open\"]" },
+	/* A written verdict also judges the probes. */
+	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", \"strategy\": "
+	  "\"as_written\", \"settings\": {\"jitter_percent\": 0, \"open_duration\": \"2s\"}}, " RATES(
+	      "[0.2, 0, 0, 0]", ", \"probes\": {\"ok\": 8, \"failed\": 2}") ")]",
+	    "[\"open\",\"open\",\"half_open\",\"open\"]" },
 };
 
 TEST(circuit_runs_the_state_machine)

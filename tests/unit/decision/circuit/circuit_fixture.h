@@ -15,7 +15,8 @@
 	" \"ramp_step_duration\": \"5s\"}}}"
 #define CIRCUIT "package circuit_breaker\n"
 #define BY_ERRORS \
-	CIRCUIT "open if input.metrics.error_rate >= 0.1\n" \
+	CIRCUIT "strategy := \"adaptive\"\n" \
+		"open if input.metrics.error_rate >= 0.1\n" \
 		"else := false if input.metrics.error_rate\n"
 
 static inline void

@@ -161,7 +161,9 @@ TEST(written_verdict_judges_the_probes)
 	struct fixture w;
 
 	for (uint64_t failed = 0; failed <= 5; failed++) {
-		circuit_fixture(&w, CIRCUIT "open if " RATE " > 0.1", ROW_WITH(""));
+		circuit_fixture(&w,
+		    CIRCUIT "open if " RATE " > 0.1\nopen if input.circuit.state != \"closed\"",
+		    ROW_WITH(""));
 		half_open_it(&w, 1);
 		probing_second(&w, 1, 10 - failed, failed);
 		assert_string_equal(state_of(&w), failed <= 1 ? "closed" : "open");
