@@ -89,6 +89,7 @@ PUBLIC_HEADERS = {
         "rego/host/host.h",
         "rego/builtin/jwk.h",
         "rego/syntax/parse.h",
+        "rego/syntax/visit.h",
     ],
     "opa": [
         "opa/bundle/bundle.h",

@@ -7,7 +7,7 @@
 
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
-#include "decision/policy/policy.h"
+#include "decision/pipeline/pipeline.h"
 
 enum { ERRORS_MAX = 10 }; /* errors reported per bundle */
 

@@ -253,6 +253,14 @@ on_override_end(struct breaker_ctx *m)
 	b->forced_closed_ns = 0;
 }
 
+/* Returns true if a written verdict has opened the circuit. That must not turn into an outage,
+ * which a single success would end. */
+static bool
+is_held_by_verdict(const struct breaker_ctx *m)
+{
+	return m->input->settings->strategy == ROW_AS_WRITTEN && m->breaker->state != ROW_CLOSED;
+}
+
 static void
 state_tick(struct breaker_ctx *m)
 {
@@ -261,7 +269,7 @@ state_tick(struct breaker_ctx *m)
 
 	if (!adaptive)
 		b->failure_floor = 0;
-	if (outage_begin(m))
+	if (!is_held_by_verdict(m) && outage_begin(m))
 		return;
 	else if (b->state == ROW_CLOSED)
 		closed_tick(m);
@@ -302,7 +310,7 @@ breaker_decide(struct arena *arena, const struct breaker_input *input, struct br
 	} else if (input->is_event) {
 		if (breaker->state == ROW_OPEN && breaker->scheduled_ns != 0)
 			outage_tick(&m);
-		else if (!input->local)
+		else if (!input->local && !is_held_by_verdict(&m))
 			IGNORE_RESULT(outage_begin(&m));
 	} else if (!input->local) {
 		state_tick(&m);

@@ -304,7 +304,7 @@ init_breaker_input(struct circuit_ctx *d)
 	d->in.is_event = d->object.tick->is_event;
 	d->in.stopped = d->object.stop->known;
 	circuit_window_read(d);
-	d->evaluated = &d->stats;
+	d->evaluated = d->probe_stats = &d->stats;
 	if (d->breaker.state == ROW_CLOSED && !d->in.local)
 		circuit_read_streak(d);
 	d->in.consecutive_failures = d->streak;

@@ -1,7 +1,8 @@
 /* Decides the state of a circuit at one tick, for the fleet or for one agent.
  *
  * Before a circuit opens, the policy is evaluated again for each agent's own
- * calls. Those inputs have slow_rate but no latency percentiles. */
+ * calls. Those inputs have slow_rate but no latency percentiles, except that the
+ * strategy as_written gives them the fleet's percentiles and request rate. */
 #pragma once
 
 #include "api/client_breaker.h"

@@ -410,6 +410,7 @@ init_breaker_input(struct circuit_tick *t)
 	in->flows = flows;
 	in->voters = voters;
 	in->agrees = agrees;
+	in->judge_probes = judge_probes;
 	in->cause = describe_cause;
 	in->agents = agents;
 	in->demands = demands;

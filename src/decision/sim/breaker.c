@@ -385,7 +385,7 @@ end_in_process(struct regent *r, const struct call *call, bool ok)
 	client_breaker_failure(&process->breaker, &r->trip_settings, now_ms, 0);
 	if (wall_ns(call->admitted_ms) < r->trips[call->agent].trip.breaker.since_ns)
 		return;
-	if (r->settings.strategy == ROW_ADAPTIVE &&
+	if (r->settings.strategy != ROW_THRESHOLD &&
 	    limiter_explains(&r->limits[call->agent].limiter, (double)(now_ms - call->admitted_ms),
 		wall_ns(now_ms)))
 		report_process(r, call, (struct trip_calls){ .overloaded = 1 });

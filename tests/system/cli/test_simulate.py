@@ -29,6 +29,7 @@ reasons contains "high call volume"
 """
 CIRCUIT = """\
 package circuit_breaker
+strategy := "adaptive"
 open if input.metrics.error_rate > 0.5
 """
 

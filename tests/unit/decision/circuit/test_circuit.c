@@ -862,7 +862,10 @@ TEST(hang_opens_after_an_explained_wait)
 	const struct generation_flow hung = { .flow = { .admitted = 200, .late = 200 } };
 	struct fixture w;
 
-	circuit_fixture(&w, CIRCUIT "open := input.metrics.slow_rate >= 0.5", ROW);
+	circuit_fixture(&w,
+	    CIRCUIT "strategy := \"adaptive\"\n"
+		    "open := input.metrics.slow_rate >= 0.5",
+	    ROW);
 	w.tick.explain = true;
 	for (int i = 0; i < 50; i++)
 		second(&w, 1, 1, 0);
