@@ -275,7 +275,12 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     known |= set(re.findall(r'"(\w+)"', read("src/api/row/builtin_metrics.def")))
     known |= set(re.findall(r"regent_\w+", read("include/regent/circuit.h")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
-    known |= {"slow_ms", "interval_s"}  # Of the client and plugin protocols.
+    known |= {
+        "slow_ms",
+        "wait_ms",
+        "max_wait_ms",
+        "interval_s",
+    }  # Of the client and plugin protocols.
     for path in (
         "src/cli/backtest/simulate_trace.c",
         "src/api/row/request_histogram.c",

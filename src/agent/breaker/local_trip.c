@@ -280,7 +280,7 @@ local_trip_add_outcome(struct breakers *breakers, struct str key, const struct o
 	else if (is_old_failure(local, outcome, now_ns))
 		return;
 	else if (outcome->overload ||
-	    (local->settings.strategy == ROW_ADAPTIVE &&
+	    (local->settings.strategy != ROW_THRESHOLD &&
 		concurrency_explains(breakers, key, outcome)))
 		local->batch.overloaded += outcome->count;
 	else

@@ -380,8 +380,7 @@ check_local_breakers(const struct object_check *s)
 			    "The circuit is closed, but a local breaker is open on agent " STR_FMT
 			    ".",
 			    STR_ARG(value_str(wire_get(agents.items[i], "agent")))),
-			.remedy =
-			    "Check the release, the credentials and the network of those callers." });
+			.remedy = "Check the release and the network of those callers." });
 		return true;
 	}
 	return false;

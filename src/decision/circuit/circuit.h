@@ -50,6 +50,7 @@ struct pipeline_local {
 	 * the input. `requests` is 0 if it is too early to evaluate. */
 	uint64_t requests, errors;
 	struct value input;
+	bool are_slow; /* For pipeline_local_allows_trip(): the failed calls are also very slow. */
 	/* Set by pipeline_local_evaluate(). */
 	enum policy_outcome outcome;
 	bool open; /* Valid with POLICY_DEFINED. */
@@ -74,13 +75,13 @@ bool pipeline_local_allows_trip(const struct policy *policy, struct pipeline_loc
 
 /* Sets `*ret` to the settings of the callers' breakers. They open after the shortest run of
  * failures, from `trip_failures` on, at which the policy rejects all calls, and never if it admits
- * calls after any run. Returns true if the policy has confirmed such a run. Usually evaluates
- * the policy once, and at most a dozen times. */
+ * all calls however they end. Returns true if the policy has confirmed such a run. Usually
+ * evaluates the policy once, and at most a dozen times. */
 bool pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local *local,
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena,
     struct client_breaker_settings *ret);
 
 /* Returns true if an agent may limit the circuit's calls in flight: its strategy is not
- * threshold, and the policy does not ask to admit all calls even if they all fail. */
+ * threshold, and the policy does not ask to admit all calls however they end. */
 bool pipeline_local_allows_limit(const struct policy *policy, const struct row_circuit *row,
     const struct breaker_settings *settings, int64_t now_ns);

@@ -3,6 +3,7 @@
 #include "decision/circuit/internal.h"
 
 enum { TRIP_FUEL = 20000 }; /* Steps per query, or about a millisecond. */
+enum { SLOW_CALL_US = 600000000 }; /* Ten minutes exceed any threshold for a call. */
 
 /* Builds a circuit row without any decision from the agent's copy. */
 static void
@@ -68,7 +69,7 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena)
 {
 	const struct policy_active active = { .policy = policy };
-	const struct window_stats stats = { .known = true,
+	struct window_stats stats = { .known = true,
 		.coverage = 1,
 		.window_s = (unsigned)settings->window_s,
 		.known_s = (unsigned)settings->window_s,
@@ -80,6 +81,10 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
 	struct object object;
 
 	tick.fuel = TRIP_FUEL;
+	if (local->are_slow) {
+		stats.sums.slow = local->errors;
+		hist_add(&stats.latency, hist_index(SLOW_CALL_US), local->errors);
+	}
 	build_row(local, &row);
 	if (!object_init_circuit(&object, &tick, &row, arena))
 		return false;
@@ -88,6 +93,18 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
 	object_fini(&object);
 	pipeline_local_evaluate(&tick, local, arena);
 	return local->outcome == POLICY_DEFINED && local->open && local->admit == 0;
+}
+
+/* Returns true if the policy says to admit all calls even when they all time out. A verdict that
+ * tests only errors or only latency does not say that, and neither does an error of the policy. */
+static bool
+admits_regardless(const struct policy *policy, struct pipeline_local local,
+    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena)
+{
+	local.errors = (uint64_t)MAX(settings->min_volume, (int64_t)BREAKER_LONG_RUN);
+	local.are_slow = true;
+	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, settings, now_ns, arena));
+	return local.outcome == POLICY_DEFINED && local.admit >= 1;
 }
 
 bool
@@ -111,8 +128,7 @@ pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local 
 		return true;
 	local->errors = high;
 	if (!pipeline_local_allows_trip(policy, local, settings, now_ns, arena)) {
-		/* Only a verdict switches the breakers off, and not an error of the policy. */
-		if (local->outcome == POLICY_DEFINED)
+		if (admits_regardless(policy, *local, settings, now_ns, arena))
 			ret->failures = 0;
 		return false;
 	}
@@ -132,14 +148,11 @@ bool
 pipeline_local_allows_limit(const struct policy *policy, const struct row_circuit *row,
     const struct breaker_settings *settings, int64_t now_ns)
 {
-	struct pipeline_local local = {
-		.key = row->key, .spec = row->spec.raw, .errors = (uint64_t)settings->min_volume
-	};
+	const struct pipeline_local local = { .key = row->key, .spec = row->spec.raw };
 	struct arena *arena = arena_new();
+	bool allowed = settings->strategy != ROW_THRESHOLD &&
+	    !admits_regardless(policy, local, settings, now_ns, arena);
 
-	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, settings, now_ns, arena));
 	arena_free(arena);
-	return settings->strategy != ROW_THRESHOLD &&
-	    (local.outcome == POLICY_UNDEFINED ||
-		(local.outcome == POLICY_DEFINED && local.admit < 1));
+	return allowed;
 }

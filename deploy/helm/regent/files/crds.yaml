@@ -706,7 +706,7 @@ spec:
                     maximum: 1000000000
                     minimum: 1
                   openDuration:
-                    description: 'initial duration of the open state (100ms to 1h); default "5s"'
+                    description: 'initial duration of the open state; unless it is set, a breaker that has tripped first probes after 250ms, and doubles that wait up to the default (100ms to 1h); default "5s"'
                     pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
                   probeErrorPercent:
@@ -743,7 +743,7 @@ spec:
                     x-kubernetes-int-or-string: true
                   tripFailures:
                     type: integer
-                    description: 'fewest consecutive failures at which an agent stops calling at once; 0 = never; default 5'
+                    description: 'fewest consecutive failures at which a process or proxy stops calling; 0 = never; default 5'
                     maximum: 1000000
                     minimum: 0
                   window:

@@ -372,7 +372,8 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 		{ "open := input.metrics.consecutive_failures >= 2", true, 5 },
 		{ "open := input.metrics.consecutive_failures >= 23", true, 23 },
 		{ "open := false", false, 0 }, { "open := \"yes\"", false, 5 },
-		{ "admit := 0.6", false, 0 },
+		{ "admit := 0.6", false, 5 },
+		{ "default open := false\nopen if input.metrics.p99_latency_ms > 500", false, 5 },
 		{ "unrelated := 1", true, 5 }, /* The built-in policy applies. */
 	};
 	struct arena *arena = arena_new();
