@@ -638,6 +638,39 @@ def test_policy_opens_local_breaker(fleet):
     assert "decided by policy" in text and "c2-2" not in text
 
 
+def report_overload(agent):
+    """Reports fast calls, slow ones, and then timeouts until the agent reacts."""
+
+    def report(ok, duration_ms):
+        agent.outcomes({"circuit": "pay", "ok": ok, "count": 30, "duration_ms": duration_ms})
+
+    def has_reacted():
+        report(True, 900)
+        for _ in range(5):
+            report(False, 1000)
+        return agent.log_text().count("concurrency limit") > before
+
+    before = agent.log_text().count("concurrency limit")
+    report(True, 10)
+    wait_until(has_reacted, 30, "the agent sees the overload")
+
+
+def test_observe_mode_records_what_a_limit_would_have_rejected(fleet):
+    put_circuit(fleet, "observed", spec="{service: pay, mode: observe}")
+    agent = fleet.agent("observed-1", "observed")
+    wait_until(lambda: agent.peek("pay"), 30, "the agent is in sync")
+    report_overload(agent)
+    assert "limit" not in agent.peek("pay")
+    agent.outcomes({"circuit": "pay", "ok": True, "count": 1000, "duration_ms": 10})
+    wait_until(lambda: "limit would have ended" in agent.log_text(), 30, "the overload ends")
+    wait_until(
+        lambda: "agent observed-1 would have rejected about "
+        in fleet.any().regent("explain", "circuit", circuit_key("observed")).out,
+        30,
+        "explain shows the rejections",
+    )
+
+
 def test_explain_shows_the_concurrency_limit(fleet):
     put_circuit(fleet, "limit", spec="{service: pay, settings: {min_volume: 1000000}}")
     agent = fleet.agent("limit-1", "limit")
@@ -646,10 +679,7 @@ def test_explain_shows_the_concurrency_limit(fleet):
     def explanation():
         # The limit ends by itself if the test stalls, so start it again if necessary.
         if not agent.peek("pay").get("limit"):
-            for ok, count, duration_ms in (True, 10, 10), (True, 5, 50000), (False, 30, 60000):
-                agent.outcomes(
-                    {"circuit": "pay", "ok": ok, "count": count, "duration_ms": duration_ms}
-                )
+            report_overload(agent)
         agent.outcomes({"circuit": "pay", "rejected": True, "count": 90})
         text = fleet.any().regent("explain", "circuit", circuit_key("limit")).out
         return (

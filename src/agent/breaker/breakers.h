@@ -152,6 +152,10 @@ int64_t local_slow_ms(struct breakers *breakers, struct str key);
 void concurrency_add_outcome(struct breakers *breakers, struct str key,
     const struct outcome *outcome);
 
+/* Adds the time that a caller allowed its calls. It replaces the circuit's timeout, which the
+ * caller may have shortened. */
+void concurrency_add_timeout(struct breakers *breakers, struct str key, double timeout_ms);
+
 /* Ends the batch, and updates the limits of its circuits. A change runs the callback of
  * local_trip_watch(). */
 void concurrency_commit(struct breakers *breakers);

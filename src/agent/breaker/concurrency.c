@@ -12,6 +12,14 @@
 /* A checked call holds its place for at most this long after the timeout, in case its outcome
  * is lost. It covers the usual interval of access logs. */
 enum { REPORT_DELAY_MS = 1000 };
+/* The circuit's own timeout applies if no caller has reported one for this long. */
+enum { REPORTED_TIMEOUT_S = 10 };
+
+struct observed { /* What limits would have done since observe mode began. */
+	double rejected;
+	int64_t last_ns; /* Wall-clock time of the last such rejection. */
+	bool is_logged; /* The log has the start of the current limit. */
+};
 
 struct concurrency {
 	struct breakers *breakers;
@@ -20,6 +28,9 @@ struct concurrency {
 	uint32_t limit; /* The published limit; 0 = none. */
 	bool is_open; /* The circuit admits almost no calls. */
 	bool is_uncommitted;
+	int64_t reported_until_ns; /* Until then, the callers' own timeouts apply. */
+	bool is_observed; /* Only observe mode prevents the current limit. */
+	struct observed observed;
 };
 
 static struct concurrency *
@@ -58,8 +69,9 @@ concurrency_add_started(struct breakers *breakers, struct str key, uint32_t n)
 void
 concurrency_add_outcome(struct breakers *breakers, struct str key, const struct outcome *outcome)
 {
-	/* What a process's own breaker rejects is no sign that the limit is too low. */
-	if (outcome->health || outcome->neutral || (outcome->rejected && outcome->tripped))
+	/* What a process's own breaker rejects is demand too. A limit that ended without it would
+	 * bring the overload back as soon as those breakers close. */
+	if (outcome->health || outcome->neutral)
 		return;
 	if (outcome->rejected)
 		limiter_add_rejected(join_batch(breakers, key), outcome->count);
@@ -68,11 +80,33 @@ concurrency_add_outcome(struct breakers *breakers, struct str key, const struct 
 		    outcome->duration_ms, clock_mono_ns());
 }
 
+void
+concurrency_add_timeout(struct breakers *breakers, struct str key, double timeout_ms)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	limiter_add_timeout(join_batch(breakers, key), timeout_ms, now_ns);
+	find(breakers, key)->reported_until_ns = now_ns + REPORTED_TIMEOUT_S * NS_PER_S;
+}
+
+/* Returns the time that the call settings allow one attempt, or 0 if they set no limit. */
+static uint32_t
+attempt_timeout_ms(const struct row_circuit *row)
+{
+	struct call_settings settings = { 0 };
+	uint32_t per_try_ms;
+
+	call_settings_read(row->settings, &settings);
+	per_try_ms = settings.retries.per_try_timeout_ms;
+	if (per_try_ms == 0 || settings.timeout_ms == 0)
+		return MAX(per_try_ms, settings.timeout_ms);
+	return MIN(per_try_ms, settings.timeout_ms);
+}
+
 /* A bundle that is not loaded yet might forbid rejections. */
 static bool
-policy_allows(void *ctx)
+policy_allows(const struct concurrency *c)
 {
-	const struct concurrency *c = ctx;
 	const struct breakers *breakers = c->breakers;
 	struct str key = str_from_c(c->key);
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
@@ -88,10 +122,15 @@ policy_allows(void *ctx)
 }
 
 static bool
-mode_allows(const struct breakers *breakers, struct str key)
+may_enforce(void *ctx)
 {
-	return mode_effective(breakers, state_cache_circuit(breakers->cache, key),
-		   clock_wall_ns()) == BREAKER_AUTO &&
+	struct concurrency *c = ctx;
+	const struct breakers *breakers = c->breakers;
+	enum breaker_mode mode = mode_effective(breakers,
+	    state_cache_circuit(breakers->cache, str_from_c(c->key)), clock_wall_ns());
+
+	c->is_observed = mode == BREAKER_OBSERVE && policy_allows(c);
+	return mode == BREAKER_AUTO && policy_allows(c) &&
 	    (!connectivity_is_disconnected(breakers->connectivity) ||
 		strcmp(breakers->runtime->config->on_disconnect, "closed") != 0);
 }
@@ -109,15 +148,40 @@ set_limit(struct breakers *breakers, struct concurrency *c, uint32_t limit)
 }
 
 static void
+record_observed(struct concurrency *c)
+{
+	struct observed *o = &c->observed;
+
+	if (o->is_logged && c->limiter.phase != LIMITER_OBSERVING) {
+		log_info("concurrency limit would have ended: circuit=%s rejected_total=%.0f",
+		    c->key, o->rejected);
+		o->is_logged = false;
+	}
+	if (!c->is_observed || c->limiter.excess == 0)
+		return;
+	if (!o->is_logged)
+		log_warn("concurrency limit would have started: circuit=%s limit=%u", c->key,
+		    limiter_get(&c->limiter));
+	o->is_logged = true;
+	o->rejected += c->limiter.excess;
+	o->last_ns = clock_wall_ns();
+	metric_add(c->breakers->runtime->metrics, METRIC_OBSERVED_REJECTIONS, c->key, NULL,
+	    c->limiter.excess);
+}
+
+static void
 commit(struct breakers *breakers, struct concurrency *c)
 {
 	struct str key = str_from_c(c->key);
-	uint32_t limit = limiter_enforce(&c->limiter, c->is_open, policy_allows, c,
-	    clock_mono_ns());
+	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
+	int64_t now_ns = clock_mono_ns();
+	uint32_t limit;
 
+	if (c->limiter.batch.started != 0 && now_ns >= c->reported_until_ns)
+		limiter_add_timeout(&c->limiter, attempt_timeout_ms(row), now_ns);
+	limit = limiter_enforce(&c->limiter, c->is_open, may_enforce, c, now_ns);
 	c->is_uncommitted = false;
-	if (limit != 0 && !mode_allows(breakers, key))
-		limit = 0;
+	record_observed(c);
 	if (limit == c->limit)
 		return;
 	if (c->limit == 0)
@@ -156,10 +220,15 @@ concurrency_flush(struct breakers *breakers)
 	concurrency_commit(breakers);
 	while ((e = map_next(&breakers->limits, &i)) != NULL) {
 		struct concurrency *c = e->data;
+		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
 
-		if (!state_cache_circuit(breakers->cache, e->key)->known) {
+		if (!mode_is_observe(row))
+			c->observed = (struct observed){ 0 };
+		if (!row->known) {
 			IGNORE_RESULT(map_delete(&breakers->limits, e->key));
 			set_limit(breakers, c, 0);
+			metric_remove(breakers->runtime->metrics, METRIC_OBSERVED_REJECTIONS,
+			    c->key, NULL);
 			concurrency_free(c);
 		} else if (c->limiter.limit != 0) {
 			commit(breakers, c);
@@ -195,6 +264,15 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 				    "calls queued up at the service; latency %.0f ms, normally "
 				    "%.0f ms",
 				    c->limiter.latency_ms, c->limiter.normal_ms)) });
+	}
+	for (i = 0; n < max && (e = map_next(&breakers->limits, &i)) != NULL;) {
+		const struct concurrency *c = e->data;
+
+		if (c->observed.rejected != 0)
+			list[n++] = OBJECT(arena,
+			    { "key", value_string_c(arena_strdup(arena, c->key)) },
+			    { "would_reject", value_int((int64_t)c->observed.rejected) },
+			    { "until", value_int(c->observed.last_ns) });
 	}
 	return n;
 }

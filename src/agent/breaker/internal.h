@@ -125,7 +125,8 @@ void concurrency_flush(struct breakers *breakers);
 /* Returns this agent's limit, or 0 if there is none. */
 uint32_t concurrency_limit(const struct breakers *breakers, struct str key);
 
-/* Describes up to `max` limits in `list`, allocated in `arena`, and returns their number. */
+/* Describes up to `max` limits in `list`, allocated in `arena`, and returns their number. Those
+ * that observe mode has recorded come last. */
 uint32_t concurrency_report(const struct breakers *breakers, struct arena *arena,
     struct value *list, uint32_t max);
 

@@ -303,6 +303,8 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 		count_unknown(counts, posted->name);
 		return;
 	}
+	if (target == NULL && posted->timeout_ms > 0)
+		concurrency_add_timeout(ingest->breakers, key, posted->timeout_ms);
 	if (posted->started) {
 		admission_record_started(ingest->breakers, key, posted->generation, outcome.count);
 		counts->accepted++;

@@ -294,6 +294,7 @@ explain_sub_breakers(struct value zones, const char *kind, struct buf *out)
 #define LOCAL_BREAKER(FIELD) \
 	FIELD(agent, ANY, REQUIRED, "agent ID") \
 	FIELD(limit, ANY, OPTIONAL, "calls in flight, if the item is a concurrency limit") \
+	FIELD(would_reject, ANY, OPTIONAL, "calls above such limits in observe mode") \
 	FIELD(state, ANY, OPTIONAL, "state of the local breaker") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(decided_by, ANY, OPTIONAL, "policy or thresholds") \
@@ -315,6 +316,13 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 			show_text(breaker.agent, out);
 			buf_add_c(out, " rejects calls above a concurrency limit of ");
 			show_text(breaker.limit, out);
+		} else if (value_defined(breaker.would_reject)) {
+			buf_add_c(out, "agent ");
+			show_text(breaker.agent, out);
+			buf_add_c(out, " would have rejected about ");
+			show_text(breaker.would_reject, out);
+			buf_add_c(out, " calls above a concurrency limit, most recently ");
+			show_time(breaker.until, out);
 		} else {
 			buf_add_c(out, "local breaker on agent ");
 			show_text(breaker.agent, out);

@@ -8,7 +8,8 @@
  * 1. Errors, timeouts or a constant latency alone never start a limit.
  * 2. A limit that lowers the goodput, but not the latency, is raised again.
  * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due.
- * 4. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls,
+ * 4. While no call fails, only answers that take over a third of a stated timeout start one.
+ * 5. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls,
  *    and even if the calls are so slow that most of them time out. */
 #include "decision/breaker/limiter.h"
 
@@ -25,10 +26,6 @@ enum {
 	/* A delay that lasts this long is the new base: without a limit it has cost no calls, and
 	 * with one it has not yielded. It exceeds the usual timeouts of up to 30 s twice. */
 	QUEUE_MAX_S = 60,
-	SURGE_CALLS = 20, /* Successes that show the capacity to within 22% (1 / sqrt(20)). */
-	/* The delay at which a surge is limited while the timeout is unknown. At threefold
-	 * load, six seconds of work are queued by then: a tenth of a one-minute overload. */
-	SURGE_DELAY_MS = 2000,
 	/* At N times the capacity, N timeouts of work are queued when the first call times
 	 * out. The dependency gets this many to answer again. */
 	DRAIN_TIMEOUTS = 5,
@@ -45,22 +42,24 @@ enum {
 	/* Time in which the limits of several agents converge to equal shares: four slow rounds,
 	 * each of which halves the distance. */
 	STEADY_S = 4,
-	MISTAKES_MAX = 4, /* Doublings of that time, which take it to about QUEUE_MAX_S. */
 	FITTING_CALLS = 2 * ROUND_CALLS, /* Calls that must fit, for a second, to end the limit. */
 	IDLE_S = 10, /* Twice the default `open_ms`, so that a pause between probes is shorter. */
+	HANG_MEMORY_S = 10, /* Twice the longest pause between the probes of a hanging process. */
 	ANSWER_WAIT_S = 10, /* Bounds the effect of calls whose outcomes were lost. */
 	POLICY_MS = 500, /* Below the agent's flush interval, so that each flush asks. */
 	LIMIT_MAX = 1000000, /* More calls than one host can have in flight. */
 };
-/* Multiple of the base latency from which a call is delayed. The mean of SURGE_CALLS calls
+/* Multiple of the base latency from which a call is delayed. The mean of 20 calls
  * reaches it by chance only beyond two standard errors. */
 #define DELAY_FACTOR 1.5
 /* The queue that keeps a dependency busy, with one call more. It lies below the middle between
  * no delay and DELAY_FACTOR, so that a regulated queue does not count as a delay. */
 #define TARGET_FACTOR 1.2
-/* Demand, as a multiple of the capacity, that is limited before any call fails. Below it, a
- * surge of 20 s queues less than twice a timeout of 15 s, and most callers outwait it. */
-#define SURGE_FACTOR 2.5
+#define MOST 0.75 /* The share of the successes that a queue delays, at least. */
+#define NEARLY 0.8 /* The last answers from a growing queue take this share of the timeout. */
+/* This share of the calls may bypass a queue, as cached answers do. It is as much as the
+ * controllers give up when they open a circuit. */
+#define FEW_FAST 0.05
 #define MANY_FAIL (1.0 / 3) /* Twofold load fails half of the calls; this leaves a margin. */
 /* A share of the calls that is no incident: the error rate that the default policy accepts. */
 #define FEW_LOST 0.1
@@ -69,6 +68,12 @@ static double
 seconds(int64_t from_ns, int64_t to_ns)
 {
 	return (double)(to_ns - from_ns) / (double)NS_PER_S;
+}
+
+static double
+age_s(const struct limiter *l, int64_t then_ns)
+{
+	return seconds(then_ns, l->now_ns);
 }
 
 static bool
@@ -81,7 +86,7 @@ is_delayed(const struct limiter *l, double duration_ms)
 static bool
 is_timeout(const struct limiter *l, double duration_ms)
 {
-	return is_delayed(l, duration_ms) && duration_ms >= 0.8 * l->latency_ms;
+	return is_delayed(l, duration_ms) && duration_ms >= NEARLY * l->latency_ms;
 }
 
 static double
@@ -103,30 +108,22 @@ is_near_timeout(const struct limiter *l, double duration_ms)
 	return l->timeout_ms != 0 && duration_ms > l->timeout_ms / 2;
 }
 
-/* One delayed success may be chance, unless it was nearly too late, or its delay or the demand
- * is twice as high. */
-static bool
-has_queue(const struct limiter *l)
-{
-	return l->queued.ok >= 2 ||
-	    (l->queued.ok >= 1 &&
-		(is_near_timeout(l, l->latency_ms) || is_delayed(l, l->latency_ms / 2) ||
-		    l->demand >= 2 * normal_goodput(l)));
-}
-
-static bool
-queue_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
-{
-	return (l->limit != 0 || has_queue(l)) && is_timeout(l, duration_ms) &&
-	    1000 * seconds(l->succeeded_ns, now_ns) < DRAIN_TIMEOUTS * duration_ms;
-}
-
 /* Input */
 
 void
 limiter_add_started(struct limiter *l, uint64_t n)
 {
 	l->batch.started += (double)n;
+	l->calls.started += (double)n;
+}
+
+void
+limiter_add_timeout(struct limiter *l, double timeout_ms, int64_t now_ns)
+{
+	if (timeout_ms < l->deadline_ms && 1000 * seconds(l->stated_ns, now_ns) < l->deadline_ms)
+		return;
+	l->deadline_ms = timeout_ms;
+	l->stated_ns = now_ns;
 }
 
 void
@@ -140,6 +137,7 @@ add_ended(const struct limiter *l, struct limiter_calls *to, double n, bool ok, 
 {
 	*(ok ? &to->ok : &to->failed) += n;
 	*(ok ? &to->ok_ms : &to->failed_ms) += n * ms;
+	to->ok_squares += ok ? n * ms * ms : 0;
 	to->delayed += ok && is_delayed(l, ms) ? n : 0;
 	to->timeouts += !ok && is_timeout(l, ms) ? n : 0;
 }
@@ -148,15 +146,12 @@ void
 limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, int64_t now_ns)
 {
 	add_ended(l, &l->batch, (double)n, ok, duration_ms);
+	add_ended(l, &l->calls, (double)n, ok, duration_ms);
 	if (!ok && is_timeout(l, duration_ms))
 		l->timeout_ms = duration_ms;
-	if (l->limit == 0)
-		return;
 	/* Calls from before the limit say nothing about it. */
-	if (duration_ms > 1000 * seconds(l->since_ns, now_ns)) {
-		add_ended(l, &l->backlog, (double)n, ok, duration_ms);
+	if (l->limit == 0 || duration_ms > 1000 * seconds(l->since_ns, now_ns))
 		return;
-	}
 	add_ended(l, &l->round, (double)n, ok, duration_ms);
 	if (ok && !is_delayed(l, duration_ms))
 		l->slow = (struct limiter_calls){ 0 };
@@ -170,43 +165,79 @@ limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, in
 
 /* Adds successes that met no standing queue to the base latency and the normal goodput. */
 static void
-learn(struct limiter *l, double ok, double ok_ms, double elapsed_s)
+learn(struct limiter *l, const struct limiter_calls *c)
 {
 	double memory = MAX(BASE_MEMORY_CALLS, BASE_MEMORY_S * normal_goodput(l));
-	double kept = MIN(memory / (l->normal_ok + ok), 1);
+	double total = l->normal_ok + c->ok, kept = MIN(memory / total, 1);
 
-	l->base_ms += (ok_ms / ok - l->base_ms) * ok / (l->normal_ok + ok);
-	l->normal_ok = (l->normal_ok + ok) * kept;
-	l->normal_s = (l->normal_s + elapsed_s) * kept;
+	l->base_ms += (c->ok_ms - c->ok * l->base_ms) / total;
+	l->base_squares += (c->ok_squares - c->ok * l->base_squares) / total;
+	l->normal_ok = total * kept;
+	l->normal_s = (l->normal_s + age_s(l, l->learned_ns)) * kept;
+	l->learned_ns = l->now_ns;
 }
 
-static void
-track_queue(struct limiter *l, int64_t now_ns)
+static bool
+is_batch_delayed(const struct limiter *l)
 {
-	struct limiter_calls *q = &l->queued;
-	const struct limiter_calls *b = &l->batch;
-	double elapsed_s = seconds(q->since_ns, now_ns);
-
-	l->latency_ms = b->ok_ms / b->ok;
-	if (l->normal_ok >= BASE_CALLS && b->delayed >= 0.75 * b->ok) {
-		q->ok += b->ok;
-		q->ok_ms += b->ok_ms;
-		if (elapsed_s < QUEUE_MAX_S || q->ok < CHANCE_CALLS)
-			return;
-		l->normal_ok = l->normal_s = 0;
-		learn(l, q->ok, q->ok_ms, elapsed_s);
-	} else if (q->ok < CHANCE_CALLS) {
-		learn(l, q->ok + b->ok, q->ok_ms + b->ok_ms, elapsed_s);
-	}
-	*q = (struct limiter_calls){ .since_ns = now_ns };
-	l->is_slow = false;
+	return l->normal_ok >= BASE_CALLS && l->batch.delayed > 0 &&
+	    l->batch.delayed >= MOST * l->batch.ok;
 }
 
-/* A dependency that has a queue works at its capacity. */
+/* Returns true if more than a few calls of this phase succeeded without a delay. */
+static bool
+has_fast_calls(const struct limiter *l)
+{
+	return l->calls.ok - l->calls.delayed > FEW_FAST * (l->calls.ok + l->calls.failed);
+}
+
+static bool
+is_fast_again(const struct limiter *l)
+{
+	return l->batch.ok != 0 && !is_batch_delayed(l) && has_fast_calls(l);
+}
+
+static double
+queued_ok(const struct limiter *l)
+{
+	return l->onset.ok + l->calls.ok;
+}
+
 static double
 queued_goodput(const struct limiter *l)
 {
-	return l->queued.ok / MAX(seconds(l->queued.since_ns, l->succeeded_ns), l->base_ms / 1000);
+	/* The callers may have been idle before the first delayed calls. */
+	double onset_s = MIN(seconds(l->learned_ns, l->calls.since_ns),
+	    1 + l->onset.ok_ms / l->onset.ok / 1000);
+
+	return queued_ok(l) /
+	    MAX(onset_s + seconds(l->calls.since_ns, l->succeeded_ns), l->base_ms / 1000);
+}
+
+static bool
+has_delay_lasted(const struct limiter *l)
+{
+	return l->batch.ok != 0 && l->calls.ok >= CHANCE_CALLS &&
+	    age_s(l, l->learned_ns) >= QUEUE_MAX_S;
+}
+
+/* Returns true if the latest successes were slow enough for their queue to cause timeouts after
+ * `timeout_ms`. They must also be slower than the usual slow calls, three standard deviations
+ * above the mean, because only those remain when a fast endpoint hangs. */
+static bool
+is_queue_long(const struct limiter *l, double timeout_ms)
+{
+	double usual_ms = l->base_ms + 3 * sqrt(MAX(l->base_squares - l->base_ms * l->base_ms, 0));
+
+	return l->latency_ms >= MIN(MAX(usual_ms, timeout_ms / 3), NEARLY * timeout_ms);
+}
+
+static bool
+queue_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
+{
+	return l->phase != LIMITER_NORMAL && (l->limit != 0 || is_queue_long(l, duration_ms)) &&
+	    is_timeout(l, duration_ms) &&
+	    1000 * seconds(l->succeeded_ns, now_ns) < DRAIN_TIMEOUTS * duration_ms;
 }
 
 /* Returns true if the demand is significantly above twice `goodput`. The square root is the
@@ -226,100 +257,155 @@ has_subsided(const struct limiter *l, double goodput)
 	return l->demand + 3 * sqrt(goodput / 2) < goodput / 2 && l->demand > normal_goodput(l) / 2;
 }
 
-/* Returns true if it is too early to act on failures. A new limit rejects all calls until the
- * queue is gone, even if the overload has already ended. A queue that took twice its delay to
- * grow has less than twice the load, so waiting adds little to it. The failures must then first
- * last as long as the rejections would, beyond SURGE_DELAY_MS (the ski rental rule). */
+/* Returns true if the answers take a third of the stated timeout, and the queue has grown by
+ * more than the dependency serves in the rest of it. At threefold load, both happen together.
+ * The queue of a pool of workers does not grow, however long it is. */
 static bool
-may_drain(const struct limiter *l, int64_t now_ns)
+will_time_out(const struct limiter *l)
 {
-	return l->queued.ok >= SURGE_CALLS &&
-	    1000 * seconds(l->queued.since_ns, l->served_ns) >= 2 * l->latency_ms &&
-	    1000 * seconds(l->served_ns, now_ns) < l->latency_ms - SURGE_DELAY_MS;
+	double growth = l->calls.started - l->calls.ok - l->calls.failed;
+
+	return l->deadline_ms != 0 && l->latency_ms > l->deadline_ms / 3 &&
+	    l->onset.ok_ms / l->onset.ok + 1000 * growth / queued_goodput(l) > l->deadline_ms;
 }
 
 /* Returns true if the dependency serves more than usual, yet at most half of the demand, and
  * calls fail or soon will. */
 static bool
-is_surge(const struct limiter *l, int64_t now_ns)
+is_surge(const struct limiter *l)
 {
-	/* At threefold load, new calls time out when the answers take a third of the timeout. */
-	double delay_ms = l->timeout_ms == 0 ? SURGE_DELAY_MS :
-					       MIN(l->timeout_ms / 3, SURGE_DELAY_MS);
-	double goodput;
+	double goodput = queued_goodput(l);
 
-	if (l->queued.ok < SURGE_CALLS)
+	if (queued_ok(l) < ROUND_CALLS || goodput < 1.1 * normal_goodput(l) ||
+	    !has_doubled(l, goodput))
 		return false;
-	goodput = queued_goodput(l);
-	if (goodput < 1.1 * normal_goodput(l) || !has_doubled(l, goodput))
-		return false;
-	/* Once calls fail, the demand includes their retries. */
-	if (l->failing >= FEW_LOST && may_drain(l, now_ns))
-		return false;
-	return (l->latency_ms >= l->base_ms + delay_ms && l->demand >= SURGE_FACTOR * goodput) ||
-	    (l->failing >= MANY_FAIL && seconds(l->queued.since_ns, l->succeeded_ns) >= 1);
+	/* The start of a job doubles the demand too, but only before its queue is seen. */
+	return will_time_out(l) ||
+	    (l->failing >= MANY_FAIL && l->calls.started >= 1.5 * l->calls.ok &&
+		seconds(l->learned_ns, l->succeeded_ns) >= 1);
+}
+
+/* Returns true if a call has succeeded that began well after those that time out now. A queue
+ * would not allow that. The factor leaves a margin for late reports. */
+static bool
+was_overtaken(const struct limiter *l)
+{
+	return 1000 * age_s(l, l->served_ns) < l->timeout_ms * 0.6;
+}
+
+/* Returns true if calls have lately timed out for a reason of their own. */
+static bool
+do_calls_hang(const struct limiter *l)
+{
+	return l->hung_ns != 0 && age_s(l, l->hung_ns) < HANG_MEMORY_S;
 }
 
 /* Returns true if a queue makes two thirds of the calls time out, so that a wrong limit loses
- * little. An agent with few calls may have seen no success from the queue. It then needs a run
- * of failures, and twice its usual demand. */
+ * little. */
 static bool
-is_collapse(const struct limiter *l, int64_t now_ns)
+is_collapse(const struct limiter *l)
 {
-	if (l->timing_out < 2.0 / 3)
+	if (was_overtaken(l))
 		return false;
-	/* Some slow calls succeed, but none behind a queue that outlasts the timeout. */
-	if (l->is_slow && l->silent.failed < SLOW_FAILURES)
+	/* While an endpoint hangs, it takes a run of delayed successes, and a nearly late one. */
+	if (do_calls_hang(l) &&
+	    (queued_ok(l) < CHANCE_CALLS || l->latency_ms < NEARLY * l->timeout_ms))
 		return false;
-	if (queue_explains(l, l->timeout_ms, now_ns))
-		return !may_drain(l, now_ns) && !has_subsided(l, queued_goodput(l));
-	return l->silent.failed >= CHANCE_CALLS && has_doubled(l, normal_goodput(l));
+	return l->timing_out >= 2.0 / 3 && queue_explains(l, l->timeout_ms, l->now_ns) &&
+	    !has_subsided(l, queued_goodput(l));
+}
+
+/* Some slow calls succeed, but none behind a queue that outlasts the timeout. */
+static bool
+is_total_collapse(const struct limiter *l)
+{
+	return l->silent.failed >= SLOW_FAILURES && is_collapse(l);
 }
 
 static void
-begin_limit(struct limiter *l, int64_t now_ns)
+begin_queue(struct limiter *l)
 {
-	double goodput = l->queued.ok != 0 ? queued_goodput(l) : normal_goodput(l);
+	l->onset = l->batch;
+}
 
-	l->limit = MIN(goodput * TARGET_FACTOR * l->base_ms / 1000 + 1, LIMIT_MAX);
-	l->capacity = MAX(goodput, normal_goodput(l));
-	l->since_ns = l->rejected_ns = l->ended_ns = now_ns;
-	l->round = l->fitting = l->backlog = (struct limiter_calls){ .since_ns = now_ns };
-	l->surge_goodput = is_surge(l, now_ns) ? goodput : 0;
-	l->steady_ms = l->delayed_s = 0;
-	l->increases = l->mistakes = 0;
-	l->slow = (struct limiter_calls){ 0 };
-	l->normal_ms = l->base_ms;
+/* A few delayed successes were ordinary variation, which is part of the base. */
+static void
+end_queue(struct limiter *l)
+{
+	if (l->onset.ok + l->calls.delayed < CHANCE_CALLS ||
+	    l->calls.delayed < MOST * l->calls.ok) {
+		learn(l, &l->onset);
+		learn(l, &l->calls);
+	}
+	l->learned_ns = l->now_ns;
 }
 
 static void
-detect_overload(struct limiter *l, int64_t now_ns)
+accept_delay(struct limiter *l)
+{
+	l->normal_ok = l->normal_s = 0;
+	learn(l, &l->calls);
+}
+
+static void
+note_served(struct limiter *l, double duration_ms)
+{
+	l->served_ns = MAX(l->served_ns, l->now_ns - (int64_t)(duration_ms * NS_PER_MS));
+}
+
+static void
+watch_calls(struct limiter *l)
 {
 	const struct limiter_calls *b = &l->batch;
 	double ended = b->ok + b->failed;
 	/* The shares cover a quarter of a second. Four calls take them to two thirds. */
-	double weight = ended / (ended + MAX(3, normal_goodput(l) / 4));
+	double memory = ended + MAX(3, normal_goodput(l) / 4);
 
-	if (ended == 0)
-		return;
-	l->failing += weight * (b->failed / ended - l->failing);
-	l->timing_out += weight * (b->timeouts / ended - l->timing_out);
-	if (l->failing < MANY_FAIL)
-		l->served_ns = now_ns;
-	if (b->ok != 0)
-		track_queue(l, now_ns);
-	if (is_surge(l, now_ns) || is_collapse(l, now_ns))
-		begin_limit(l, now_ns);
+	l->failing += (b->failed - ended * l->failing) / memory;
+	l->timing_out += (b->timeouts - ended * l->timing_out) / memory;
+	if (is_batch_delayed(l)) {
+		l->latency_ms = b->ok_ms / b->ok;
+	} else if (b->ok != 0 && l->phase == LIMITER_NORMAL) {
+		l->latency_ms = b->ok_ms / b->ok;
+		learn(l, b);
+	}
+	if (b->ok > b->delayed && (l->phase == LIMITER_NORMAL || has_fast_calls(l)))
+		note_served(l, MIN(l->base_ms, l->latency_ms));
+	else if (is_batch_delayed(l))
+		note_served(l, l->latency_ms);
+	if (b->timeouts != 0 && was_overtaken(l))
+		l->hung_ns = l->now_ns;
 }
 
 /* With a limit */
 
 static void
-end_limit(struct limiter *l, int64_t now_ns)
+restart_limit(struct limiter *l)
+{
+	l->limit = MIN(l->queued_goodput * TARGET_FACTOR * l->base_ms / 1000 + 1, LIMIT_MAX);
+	l->capacity = MAX(l->queued_goodput, normal_goodput(l));
+	l->since_ns = l->rejected_ns = l->ended_ns = l->now_ns;
+	l->round = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
+	l->steady_ms = l->delayed_s = 0;
+	l->increases = 0;
+	l->slow = (struct limiter_calls){ 0 };
+}
+
+static void
+begin_limit(struct limiter *l)
+{
+	l->queued_goodput = queued_goodput(l);
+	l->normal_ms = l->base_ms;
+	l->was_slow = l->phase == LIMITER_SLOW;
+	restart_limit(l);
+}
+
+static void
+end_limit(struct limiter *l)
 {
 	l->base_ms = MIN(l->base_ms, l->normal_ms);
 	l->limit = l->demand = l->failing = l->timing_out = 0;
-	l->queued = (struct limiter_calls){ .since_ns = now_ns };
+	l->learned_ns = l->now_ns;
 }
 
 /* Returns true if the goodput has fallen significantly while the latency stayed the same. The
@@ -338,7 +424,7 @@ only_costs_goodput(struct limiter *l, double elapsed_s)
 	l->steady_ok = decay * l->steady_ok + l->round.ok + l->round.timeouts;
 	l->steady_s = decay * l->steady_s + elapsed_s;
 	l->steady_for_s += elapsed_s;
-	if (l->steady_for_s < STEADY_S * (1 << l->mistakes))
+	if (l->steady_for_s < STEADY_S)
 		return false;
 	deviation = sqrt(l->steady_ok);
 	l->capacity = MAX(l->capacity, (l->steady_ok - 2 * deviation) / l->steady_s);
@@ -377,10 +463,10 @@ follow_latency(struct limiter *l, double goal_ms, double elapsed_s)
 }
 
 static void
-end_round(struct limiter *l, int64_t now_ns)
+end_round(struct limiter *l)
 {
 	const struct limiter_calls *r = &l->round;
-	double elapsed_s = seconds(r->since_ns, now_ns), ended = r->ok + r->failed;
+	double elapsed_s = age_s(l, r->since_ns), ended = r->ok + r->failed;
 	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
 	double weight = l->steady_ms == 0 ? 1 : r->ok / (r->ok + ROUND_CALLS / 4.0);
 	double ok_ms = r->ok_ms / r->ok;
@@ -391,103 +477,180 @@ end_round(struct limiter *l, int64_t now_ns)
 	    ((r->ok_ms + timeouts * l->timeout_ms) / (r->ok + timeouts) - l->latency_ms);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
 	 * the same base. */
-	if (timeouts != 0 && l->base_ms > l->normal_ms) {
-		l->base_ms = l->normal_ms;
-		l->mistakes = MIN(l->mistakes + 1, (unsigned)MISTAKES_MAX);
-	}
+	if (timeouts != 0)
+		l->base_ms = MIN(l->base_ms, l->normal_ms);
 	l->delayed_s = is_delayed(l, l->latency_ms) ? l->delayed_s + elapsed_s : 0;
 	if ((only_costs_goodput(l, elapsed_s) || l->delayed_s >= QUEUE_MAX_S) && !fits &&
 	    l->latency_ms > l->base_ms)
 		rebase(l);
 	else
-		follow_latency(l, MAX(target_ms(l), fits ? l->timeout_ms / 2 : 0), elapsed_s);
+		follow_latency(l,
+		    MAX(target_ms(l),
+			fits ? (l->timeout_ms != 0 ? l->timeout_ms : l->deadline_ms) / 2 : 0),
+		    elapsed_s);
 	/* The base was measured with a queue, or while the dependency was slower. */
 	if (l->latency_ms < l->base_ms / DELAY_FACTOR)
 		l->base_ms += (l->latency_ms - l->base_ms) * r->ok / (r->ok + BASE_MEMORY_CALLS);
 	l->limit = MIN(MAX(l->limit, 1), LIMIT_MAX);
 	l->fitting.ok += r->ok;
 	if (!fits || is_delayed(l, l->latency_ms))
-		l->fitting = (struct limiter_calls){ .since_ns = now_ns };
-	l->round = (struct limiter_calls){ .since_ns = now_ns };
+		l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
+	l->round = (struct limiter_calls){ .since_ns = l->now_ns };
 }
 
-/* Returns true if the calls from before the limit show that it is not needed. After
- * timeouts, most of them succeed. After a surge, they succeed much faster than the supposed
- * capacity allows, as a batch of slow calls does, or the surge ends before any times out. */
+/* Returns true if the calls from before the limit show that it is not needed: the surge ends
+ * before any times out, or they succeed much faster than the supposed capacity allows, as a
+ * batch of slow calls does. */
 static bool
-was_false_alarm(const struct limiter *l, int64_t now_ns)
+was_false_alarm(const struct limiter *l)
 {
 	/* Access logs deliver a second of outcomes at once. */
-	double possible = l->surge_goodput * MAX(seconds(l->since_ns, now_ns), 1);
+	double possible = l->queued_goodput * MAX(age_s(l, l->since_ns), 1);
 
-	if (l->surge_goodput == 0)
-		return l->backlog.ok >= CHANCE_CALLS && l->backlog.ok > l->backlog.timeouts;
-	if (l->backlog.timeouts == 0 && has_subsided(l, l->surge_goodput))
+	if (l->calls.timeouts == 0 && has_subsided(l, l->queued_goodput))
 		return true;
 	/* A surge has twice the demand, so the threshold lies between the two cases. */
-	return l->backlog.ok > 1.5 * possible + 3 * sqrt(possible);
+	return l->calls.ok > 1.5 * possible + 3 * sqrt(possible);
 }
 
 /* Returns true if the limit rejects nothing, or gets no outcomes to follow. At LIMIT_MAX, the
  * rejections have another cause, such as an ejected instance or `max_concurrency`. */
 static bool
-is_idle(const struct limiter *l, int64_t now_ns)
+is_idle(const struct limiter *l)
 {
-	return seconds(l->rejected_ns, now_ns) >= IDLE_S || l->limit >= LIMIT_MAX ||
-	    seconds(l->ended_ns, now_ns) >= IDLE_S + MAX(l->timeout_ms, l->latency_ms) / 1000;
+	return age_s(l, l->rejected_ns) >= IDLE_S || l->limit >= LIMIT_MAX ||
+	    age_s(l, l->ended_ns) >= IDLE_S + MAX(l->timeout_ms, l->latency_ms) / 1000;
 }
 
 /* Returns true if calls at the usual demand still time out when a queue would have
  * drained. If the timeouts then return in full, the next limit stays. */
 static bool
-is_only_slow(const struct limiter *l, int64_t now_ns)
+is_only_slow(const struct limiter *l)
 {
 	double normal = normal_goodput(l);
 
-	return !l->is_slow && l->slow.timeouts > l->slow.ok / 4 &&
+	return !l->was_slow && l->slow.timeouts > l->slow.ok / 4 &&
 	    is_near_timeout(l, l->latency_ms) &&
-	    1000 * seconds(l->slow.since_ns, now_ns) >= SLOW_TIMEOUTS * l->timeout_ms &&
+	    1000 * age_s(l, l->slow.since_ns) >= SLOW_TIMEOUTS * l->timeout_ms &&
 	    normal * l->timeout_ms / 1000 >= SLOW_COST * limiter_get(l) &&
 	    l->demand < normal + 3 * sqrt(normal);
 }
 
 static void
-adjust_limit(struct limiter *l, int64_t now_ns)
+adjust_limit(struct limiter *l)
 {
 	struct limiter_calls *r = &l->round;
-	double round_ms = 1000 * seconds(r->since_ns, now_ns);
+	double round_ms = 1000 * age_s(l, r->since_ns);
 
 	r->rejected += l->batch.rejected;
 	if (l->batch.rejected != 0)
-		l->rejected_ns = now_ns;
+		l->rejected_ns = l->now_ns;
 	if (l->batch.ok + l->batch.failed != 0)
-		l->ended_ns = now_ns;
+		l->ended_ns = l->now_ns;
 	if (r->ok != 0 &&
 	    round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS, r->ok_ms / r->ok)) {
-		end_round(l, now_ns);
+		end_round(l);
 	} else if (r->ok == 0 && r->timeouts != 0 &&
 	    2 * round_ms >= DRAIN_TIMEOUTS * l->timeout_ms) {
 		l->limit = MAX(l->limit / 2, 1);
-		*r = (struct limiter_calls){ .since_ns = now_ns };
+		*r = (struct limiter_calls){ .since_ns = l->now_ns };
 	}
-	if (is_only_slow(l, now_ns)) {
-		l->is_slow = true;
-		end_limit(l, now_ns);
-	} else if (is_idle(l, now_ns) || was_false_alarm(l, now_ns) ||
-	    (l->fitting.ok >= FITTING_CALLS && seconds(l->fitting.since_ns, r->since_ns) >= 1)) {
-		end_limit(l, now_ns);
+}
+
+/* A limit would admit as many calls as the dependency serves, and reject the others. */
+static void
+count_excess(struct limiter *l)
+{
+	struct limiter_calls *c = &l->calls;
+	double excess = floor(MAX(c->started, c->ok + c->failed) -
+	    l->queued_goodput * age_s(l, c->since_ns));
+
+	if (excess <= c->rejected)
+		return;
+	l->excess = excess - c->rejected;
+	c->rejected = excess;
+	l->rejected_ns = l->ended_ns = l->now_ns;
+}
+
+static bool
+has_drained(const struct limiter *l)
+{
+	/* The first success may already have ended a round. */
+	return l->round.ok != 0 || l->steady_ms != 0;
+}
+
+static bool
+do_calls_fit(const struct limiter *l)
+{
+	return l->fitting.ok >= FITTING_CALLS &&
+	    seconds(l->fitting.since_ns, l->round.since_ns) >= 1;
+}
+
+static bool
+is_forbidden(const struct limiter *l)
+{
+	return l->is_forbidden;
+}
+
+static bool
+is_allowed(const struct limiter *l)
+{
+	return !is_forbidden(l);
+}
+
+/* The phases */
+
+#define IN(phase) (1U << LIMITER_##phase)
+/* After each batch, the first row that matches applies. */
+static const struct transition {
+	unsigned from;
+	enum limiter_phase to;
+	bool (*when)(const struct limiter *l);
+	void (*action)(struct limiter *l); /* May be NULL. */
+} transitions[] = {
+	{ IN(NORMAL), LIMITER_QUEUED, is_batch_delayed, begin_queue },
+	{ IN(QUEUED) | IN(SLOW), LIMITER_NORMAL, is_fast_again, end_queue },
+	{ IN(QUEUED) | IN(SLOW), LIMITER_DRAINING, is_surge, begin_limit },
+	{ IN(QUEUED), LIMITER_DRAINING, is_collapse, begin_limit },
+	{ IN(SLOW), LIMITER_DRAINING, is_total_collapse, begin_limit },
+	{ IN(QUEUED) | IN(SLOW), LIMITER_NORMAL, has_delay_lasted, accept_delay },
+	{ IN(OBSERVING) | IN(DRAINING) | IN(REGULATING), LIMITER_NORMAL, is_idle, end_limit },
+	{ IN(DRAINING) | IN(REGULATING), LIMITER_OBSERVING, is_forbidden, NULL },
+	{ IN(OBSERVING), LIMITER_NORMAL, is_fast_again, end_limit },
+	{ IN(OBSERVING), LIMITER_DRAINING, is_allowed, restart_limit },
+	{ IN(DRAINING), LIMITER_NORMAL, was_false_alarm, end_limit },
+	{ IN(DRAINING), LIMITER_REGULATING, has_drained, NULL },
+	{ IN(REGULATING), LIMITER_SLOW, is_only_slow, end_limit },
+	{ IN(REGULATING), LIMITER_NORMAL, do_calls_fit, end_limit },
+};
+
+static void
+change_phase(struct limiter *l)
+{
+	for (size_t i = 0; i < ARRAY_LEN(transitions); i++) {
+		const struct transition *t = &transitions[i];
+
+		if ((t->from & 1U << l->phase) == 0 || !t->when(l))
+			continue;
+		if (t->action != NULL)
+			t->action(l);
+		l->phase = t->to;
+		l->calls = (struct limiter_calls){ .since_ns = l->now_ns };
+		return;
 	}
 }
 
 void
 limiter_commit(struct limiter *l, bool is_open, int64_t now_ns)
 {
+	l->now_ns = now_ns;
 	if (is_open)
 		l->ended_ns = now_ns;
-	if (l->queued.since_ns == 0)
-		l->queued.since_ns = l->batch.since_ns = now_ns;
+	if (l->learned_ns == 0)
+		l->learned_ns = l->batch.since_ns = now_ns;
 	l->demand = l->demand * exp(-seconds(l->batch.since_ns, now_ns)) + l->batch.started +
 	    (l->limit != 0 ? l->batch.rejected : 0);
+	l->excess = 0;
 	l->silent.started += l->batch.started;
 	l->silent.failed += l->batch.failed;
 	if (l->batch.ok != 0) {
@@ -495,24 +658,27 @@ limiter_commit(struct limiter *l, bool is_open, int64_t now_ns)
 		l->silent = (struct limiter_calls){ .since_ns = now_ns };
 	}
 	if (l->limit == 0)
-		detect_overload(l, now_ns);
+		watch_calls(l);
+	else if (l->phase == LIMITER_OBSERVING)
+		count_excess(l);
 	else
-		adjust_limit(l, now_ns);
+		adjust_limit(l);
+	change_phase(l);
 	l->batch = (struct limiter_calls){ .since_ns = now_ns };
 }
 
 uint32_t
-limiter_enforce(struct limiter *l, bool is_open, bool (*policy_allows)(void *ctx), void *ctx,
+limiter_enforce(struct limiter *l, bool is_open, bool (*may_enforce)(void *ctx), void *ctx,
     int64_t now_ns)
 {
 	bool had_limit = l->limit != 0;
 
 	limiter_commit(l, is_open, now_ns);
 	if (l->limit != 0 && (!had_limit || now_ns - l->asked_ns >= POLICY_MS * NS_PER_MS)) {
-		l->is_allowed = policy_allows(ctx);
+		l->is_forbidden = !may_enforce(ctx);
 		l->asked_ns = now_ns;
 	}
-	return l->is_allowed ? limiter_get(l) : 0;
+	return l->is_forbidden ? 0 : limiter_get(l);
 }
 
 uint32_t

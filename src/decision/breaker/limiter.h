@@ -1,19 +1,42 @@
 /* The adaptive concurrency limit: how many calls one agent's callers may have in flight while
  * a dependency is overloaded. It has no I/O, so that agents and the simulator share it.
  *
- * There is no limit until a queue costs calls, because a queue that every caller outwaits
- * loses none. A queue delays all successes before calls time out, which tells an overload from
- * an outage. The limit then starts at goodput times normal latency (Little's law), follows the
- * latency as in TCP Vegas, and ends when calls fit again.
+ * There is no limit until a queue costs calls or is about to, because a queue that every caller
+ * outwaits loses none. A queue delays all successes before calls time out, which tells an
+ * overload from an outage, a hung endpoint or one faulty caller. The limit starts at goodput
+ * times normal latency (Little's law), and follows the latency as in TCP Vegas.
+ *
+ *             successes               calls fail,               calls under the
+ *            are delayed             or soon will                limit succeed
+ *   NORMAL <-------------> QUEUED ----------------> DRAINING ------------------> REGULATING
+ *      ^                                             |    ^                        |  |  |
+ *      |                                             |    | it may be enforced,    |  |  |
+ *      |                                             |    v or not                 |  |  |
+ *      |                                             |  OBSERVING <----------------'  |  |
+ *      |       the limit is not needed any more      |    |                           |  |
+ *      +---------------------------------------------+----+---------------------------'  |
+ *      |                                                                                 |
+ *      '--------------------------------- SLOW <-----------------------------------------'
+ *          successes are fast again         |          the limit does not remove the delay
+ *                                           '--> DRAINING, if calls stop succeeding
  *
  * Agents need no coordination: they wait in the same queue, so each converges to its share. */
 #pragma once
 
 #include "base/base.h"
 
+enum limiter_phase {
+	LIMITER_NORMAL, /* It learns the base latency and the normal goodput. */
+	LIMITER_QUEUED, /* It measures the capacity, at which a dependency with a queue works. */
+	LIMITER_SLOW, /* The same, but a limit was tried, and the delay is the dependency's own. */
+	LIMITER_OBSERVING, /* It counts the calls that a limit would reject. */
+	LIMITER_DRAINING, /* There is a limit, and the calls from before it are still queued. */
+	LIMITER_REGULATING, /* The limit follows the latency. */
+};
+
 struct limiter_calls { /* Sums over a period. */
 	int64_t since_ns;
-	double ok, ok_ms;
+	double ok, ok_ms, ok_squares; /* The last sums the squared durations. */
 	double failed, failed_ms;
 	double delayed; /* Successes that seem to have waited in a queue. */
 	double timeouts; /* Failures that took as long as those, or longer. */
@@ -21,10 +44,16 @@ struct limiter_calls { /* Sums over a period. */
 };
 
 struct limiter { /* All zeros is a limiter without a limit or a history. */
+	enum limiter_phase phase;
+	int64_t now_ns; /* Time of the latest commit. */
+	struct limiter_calls calls; /* Calls since the phase began. */
 	double limit; /* Calls in flight for the whole agent; 0 = no limit. */
 	double base_ms; /* The mean latency without a queue. */
+	double base_squares; /* The mean of its square. */
 	double latency_ms; /* The mean latency of recent successes. */
 	double timeout_ms; /* The duration of the last call that timed out, or 0. */
+	double deadline_ms; /* The longest timeout that a caller has stated, or 0. */
+	int64_t stated_ns; /* When it did so. */
 	int64_t succeeded_ns; /* Time of the last success. */
 	struct limiter_calls batch; /* Calls since the last commit. */
 	struct limiter_calls silent; /* Calls since the last batch with a success. */
@@ -32,23 +61,24 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	double normal_ok, normal_s; /* Decaying sums of successes and time without a queue. */
 	double demand; /* Calls per second. */
 	double failing, timing_out; /* Shares of the recent calls. */
-	int64_t served_ns; /* The last time at which few calls failed. */
-	struct limiter_calls queued; /* Successes since the last one without a delay. */
-	bool is_slow; /* A limit did not remove the current delay. */
+	int64_t served_ns; /* When the youngest of the successful calls began. */
+	int64_t learned_ns; /* The successes until then are part of the base, or never will be. */
+	struct limiter_calls onset; /* The batch that began the phase QUEUED. */
+	int64_t hung_ns; /* The last timeout of a call that a success had overtaken, or 0. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
-	bool is_allowed; /* The policy's answer at `asked_ns`. */
+	bool was_slow; /* It began in the phase SLOW, and does not return there. */
+	bool is_forbidden; /* The answer of `may_enforce` at `asked_ns`. */
 	int64_t asked_ns;
 	int64_t ended_ns; /* Time of the last outcome, or at which none was due. */
-	double surge_goodput; /* The supposed capacity if a surge began it; 0 if timeouts did. */
-	struct limiter_calls backlog; /* Calls that began before it. */
+	double queued_goodput; /* The capacity that was measured before it. */
+	double excess; /* Calls of the last batch above that capacity, while OBSERVING. */
 	struct limiter_calls slow; /* Its calls since the first of a run of delayed successes. */
 	double capacity; /* The best goodput under it, in calls per second. */
 	unsigned increases; /* Consecutive rounds without a queue. */
 	struct limiter_calls round; /* Calls since the last adjustment. */
 	struct limiter_calls fitting; /* Calls since the last round that rejected many. */
 	double normal_ms; /* The base latency at its start. */
-	unsigned mistakes; /* Higher bases that led to timeouts. */
 	double steady_ms, steady_for_s; /* The latency of the last rounds, and their duration. */
 	double delayed_s; /* For how long every round has been delayed. */
 	double steady_ok, steady_s; /* Decaying sums over those rounds. */
@@ -58,6 +88,10 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 
 /* Adds `n` calls that began to the current batch. */
 void limiter_add_started(struct limiter *limiter, uint64_t n);
+
+/* States that current calls may take `timeout_ms`; 0 means unknown. Of different timeouts the
+ * longest counts, so that an impatient caller starts no limit until calls really fail. */
+void limiter_add_timeout(struct limiter *limiter, double timeout_ms, int64_t now_ns);
 
 /* Adds `n` calls that were not made. */
 void limiter_add_rejected(struct limiter *limiter, uint64_t n);
@@ -71,9 +105,9 @@ void limiter_add_ended(struct limiter *limiter, uint64_t n, bool ok, double dura
  * calls, so that no outcomes are due. The limit then remains for its recovery. */
 void limiter_commit(struct limiter *limiter, bool is_open, int64_t now_ns);
 
-/* Commits the batch, and returns the limit to enforce, or 0. Calls `policy_allows` when a limit
+/* Commits the batch, and returns the limit to enforce, or 0. Calls `may_enforce` when a limit
  * starts, and then up to twice a second. */
-uint32_t limiter_enforce(struct limiter *limiter, bool is_open, bool (*policy_allows)(void *ctx),
+uint32_t limiter_enforce(struct limiter *limiter, bool is_open, bool (*may_enforce)(void *ctx),
     void *ctx, int64_t now_ns);
 
 /* Returns the limit in whole calls, or 0 if there is none. */

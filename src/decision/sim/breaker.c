@@ -412,9 +412,10 @@ regent_admits(void *rule, struct call *call)
 	call->generation = verdict->generation;
 	call->instance_only = fits && verdict->generation >= METRIC_INSTANCE_GEN_MIN;
 	process->in_flight += admitted;
+	limiter_add_timeout(&limit->limiter, 1000 * r->loop->scenario->timeout_s,
+	    wall_ns(r->loop->now_ms));
 	limiter_add_started(&limit->limiter, admitted);
-	limiter_add_rejected(&limit->limiter,
-	    !admitted && !call->instance_only && !process->breaker.is_open);
+	limiter_add_rejected(&limit->limiter, !admitted && !call->instance_only);
 	if (admitted) {
 		client_breaker_begin_probe(&process->breaker, &r->trip_settings, r->loop->now_ms);
 		buckets_add_admitted(to.buckets, to.key, call->generation, 1, to.now_s);

@@ -573,11 +573,13 @@ uint32_t
 fixture_overload(struct fixture *fixture, const char *key)
 {
 	/* The durations are long, so that a stall of the test changes nothing. */
-	static const struct outcome batches[] = { { .count = 10, .duration_ms = 10 },
-		{ .count = 5, .duration_ms = 50000 },
+	static const struct outcome batches[] = { { .count = 5, .duration_ms = 10 },
+		{ .count = 20, .duration_ms = 50000 },
 		{ .count = 30, .duration_ms = 60000, .error = true } };
 
 	for (size_t i = 0; i < ARRAY_LEN(batches); i++) {
+		concurrency_add_timeout(fixture->breakers, str_from_c(key), 60000);
+		concurrency_add_started(fixture->breakers, str_from_c(key), 100000);
 		concurrency_add_outcome(fixture->breakers, str_from_c(key), &batches[i]);
 		local_trip_add_outcome(fixture->breakers, str_from_c(key), &batches[i],
 		    clock_wall_ns());

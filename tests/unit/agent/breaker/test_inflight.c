@@ -145,6 +145,41 @@ TEST(limit_only_tightens_the_settings)
 	fixture_stop(&fixture);
 }
 
+/* The queue grows, its answers take 50 s, and no call has failed yet. */
+TEST(limit_uses_the_callers_timeout_or_else_the_circuits)
+{
+	static const struct {
+		const char *spec;
+		double reported_ms;
+		bool is_limited;
+	} cases[] = {
+		{ "", 0, false },
+		{ "\"timeout\":\"60s\"", 0, true },
+		{ "\"timeout\":\"200s\"", 0, false },
+		{ "\"timeout\":\"200s\"", 60000, true },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture fixture;
+
+		begin(&fixture, cases[i].spec);
+		for (int batch = 0; batch < 3; batch++) {
+			const struct outcome answers = { .count = batch == 0 ? 5 : 100,
+				.duration_ms = batch == 0 ? 10 : 50000 };
+
+			if (cases[i].reported_ms != 0)
+				concurrency_add_timeout(fixture.breakers, STR(KEY),
+				    cases[i].reported_ms);
+			concurrency_add_started(fixture.breakers, STR(KEY), 10000000);
+			concurrency_add_outcome(fixture.breakers, STR(KEY), &answers);
+			concurrency_commit(fixture.breakers);
+		}
+		assert_int_equal(concurrency_limit(fixture.breakers, STR(KEY)) != 0,
+		    cases[i].is_limited);
+		fixture_stop(&fixture);
+	}
+}
+
 TEST(only_an_enforced_adaptive_circuit_has_a_limit)
 {
 	static const char *const specs[] = { "\"mode\":\"observe\"", "\"strategy\":\"threshold\"" };

@@ -75,6 +75,12 @@ TEST(faults_without_a_fatal_queue_reject_nothing)
 		"agents: 1, events: [{from: 30s, added_latency: 600ms}]",
 		"agents: 1, timeout: 10s, events: [{from: 30s, added_latency: 4s, fails: 0.3}]",
 		"agents: 1, timeout: 30s, events: [{from: 30s, to: 60s, load: 2.6}]",
+		/* The workers wait for a fifth of the timeout, and for three quarters. */
+		"agents: 1, timeout: 60s, events: [{from: 30s, load: 0, job_workers: 600}]",
+		"agents: 1, timeout: 20s, events: [{from: 30s, load: 0, job_workers: 750}]",
+		"agents: 4, timeout: 4s, events: [{from: 30s, to: 50s, load: 0, job_workers: 100}]",
+		"agents: 1, timeout: 60s, events: [{from: 30s, job_workers: 900, fails: 0.05}]",
+		"agents: 1, timeout: 60s, events: [{from: 30s, to: 40s, load: 6}]",
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
@@ -120,6 +126,93 @@ TEST(only_timeouts_after_a_queue_start_a_limit)
 		assert_false(limiter_explains(&limiter, 1000, now_ns + 5 * NS_PER_S));
 		limiter_commit(&limiter, false, now_ns + 10 * NS_PER_S);
 		assert_int_equal(limiter_get(&limiter), 0);
+	}
+}
+
+/* Offers three times the capacity, from two callers with these timeouts. No call fails. Returns
+ * the latency at which a limit starts, or 0. */
+static int
+surge(struct limiter *limiter, int64_t *now_ns, double timeout_ms, double other_timeout_ms)
+{
+	for (int i = 0; i < 50; i++) {
+		*now_ns += 100 * NS_PER_MS;
+		report(limiter, now_ns, true, 50);
+	}
+	for (int i = 0; i < 500; i++) {
+		int latency_ms = 50 + 200 * i / 3;
+
+		limiter_add_timeout(limiter, i % 10 == 0 ? other_timeout_ms : timeout_ms, *now_ns);
+		limiter_add_started(limiter, 20);
+		report(limiter, now_ns, true, latency_ms);
+		if (limiter_get(limiter) != 0)
+			return latency_ms;
+	}
+	return 0;
+}
+
+TEST(surge_is_limited_at_a_third_of_the_longest_timeout)
+{
+	static const int timeouts_ms[][2] = { { 3000, 3000 }, { 60000, 60000 }, { 3000, 60000 },
+		{ 60000, 3000 }, { 0, 0 } };
+
+	for (size_t i = 0; i < ARRAY_LEN(timeouts_ms); i++) {
+		const int *ms = timeouts_ms[i];
+		struct limiter limiter = { 0 };
+		int64_t now_ns = NS_PER_S;
+
+		assert_in_range(surge(&limiter, &now_ns, ms[0], ms[1]), MAX(ms[0], ms[1]) / 3,
+		    MAX(ms[0], ms[1]) * 2 / 5);
+	}
+}
+
+TEST(forbidden_limit_counts_the_calls_above_the_capacity)
+{
+	struct limiter limiter = { .is_forbidden = true };
+	int64_t now_ns = NS_PER_S;
+	double excess = 0;
+
+	surge(&limiter, &now_ns, 3000, 3000);
+	for (int i = 0; i < 300; i++) {
+		limiter_add_started(&limiter, 20);
+		report(&limiter, &now_ns, false, 3000);
+		excess += limiter.excess;
+	}
+	assert_in_range((int)excess, 5900, 6100);
+	limiter.is_forbidden = false;
+	report(&limiter, &now_ns, false, 3000);
+	assert_int_equal(limiter.phase, LIMITER_DRAINING);
+}
+
+/* The calls to one endpoint, or those of one process, hang for 80 s and may be retried. The others
+ * stay as they were, which may be faster or slower than the first kind. */
+TEST(hung_calls_beside_healthy_ones_start_no_limit)
+{
+	for (uint64_t seed = 0; seed < 300; seed++) {
+		struct limiter limiter = { 0 };
+		double rate, share, usual_ms[2];
+		struct rng rng;
+
+		rng_seed(&rng, seed);
+		rate = 10 * pow(10, rng_double(&rng));
+		share = 0.5 + 0.4 * rng_double(&rng);
+		for (int i = 0; i < 2; i++)
+			usual_ms[i] = 10 * pow(40, rng_double(&rng));
+		for (int64_t ms = 10; ms < 130000; ms += 10) {
+			bool is_faulty = rng_double(&rng) < share;
+			bool hangs = is_faulty && ms > 25000 && ms < 105000;
+			uint64_t n = hangs ? 1 + seed % 3 : 1;
+
+			if (rng_double(&rng) > rate / 100)
+				continue;
+			limiter_add_timeout(&limiter, 1000, ms * NS_PER_MS);
+			limiter_add_started(&limiter, n);
+			limiter_add_ended(&limiter, n, !hangs,
+			    hangs ? 1000 : usual_ms[is_faulty] * (0.5 + rng_double(&rng)),
+			    ms * NS_PER_MS);
+			limiter_commit(&limiter, false, ms * NS_PER_MS);
+			if (limiter_get(&limiter) != 0)
+				fail_msg("seed %d: a limit starts at %d ms", (int)seed, (int)ms);
+		}
 	}
 }
 
@@ -296,6 +389,7 @@ run_host(const struct host *h)
 			limiter_add_rejected(&limiter, 1);
 			continue;
 		}
+		limiter_add_timeout(&limiter, h->timeout_ms, ms * NS_PER_MS);
 		limiter_add_started(&limiter, 1);
 		in_flight[process]++;
 		calls[begun].process = process;
@@ -318,7 +412,8 @@ TEST(processes_use_the_capacity)
 		{ 10, 1, 8, 50, 1000, 0.75 },
 		{ 50, 1, 8, 50, 1000, 0.7 },
 		/* A batch of slow calls looks like a surge, but meets no queue. */
-		{ 1, 1, CALLS_MAX, 3000, 60000, 0.97 },
+		{ 1, 1, CALLS_MAX, 3000, 60000, 0.999 },
+		{ 1, 1, CALLS_MAX, 3000, 4000, 0.999 },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(hosts); i++) {
