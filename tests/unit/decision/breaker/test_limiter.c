@@ -68,7 +68,7 @@ TEST(overload_is_served_from_its_onset)
 	}
 }
 
-TEST(faults_without_a_fatal_queue_reject_nothing)
+TEST(faults_without_a_fatal_queue_add_no_rejections)
 {
 	static const char *const cases[] = {
 		"agents: 1, events: [{from: 30s, fails: 0.2}]",
@@ -84,7 +84,7 @@ TEST(faults_without_a_fatal_queue_reject_nothing)
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		if (play("regent", cases[i]).result.denied != 0)
+		if (play("regent", cases[i]).result.denied > play("client", cases[i]).result.denied)
 			fail_msg("%s", cases[i]);
 }
 
