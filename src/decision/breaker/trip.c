@@ -10,6 +10,10 @@ enum {
 	 * 1.75 s by default. A brief failure therefore ends without the controllers. The fleet's
 	 * turns follow after 4 and 8 s, about when a client would probe next. */
 	OWN_PROBES_WAIT_MS = 1000,
+	/* A success after this many failures shows that the failure is partial. The process then
+	 * counts as succeeding until every tripped breaker has had a probe. */
+	PARTIAL_RUN = 2,
+	PARTIAL_S = 5,
 	NOISE_STEPS_MAX = 128, /* So many successes leave 2% of the noise: (31/32)^128. */
 };
 
@@ -21,6 +25,8 @@ struct trip_process {
 	uint64_t id;
 	enum process_state state;
 	int64_t seen_ns; /* Time of its last report. */
+	uint64_t run; /* Failures since its last report with a success. */
+	int64_t partial_until_ns; /* Until then, it counts as succeeding in any state. */
 };
 
 /* Returns the process's entry. A new one replaces the oldest, if that is idle or there is no
@@ -63,7 +69,8 @@ trip_count_processes(const struct trip *trip, int64_t now_ns)
 		counts.calling++;
 		if (age_s >= WINDOW_ACTIVE_S)
 			continue;
-		counts.succeeding += process->state == PROCESS_SUCCEEDING;
+		counts.succeeding += process->state == PROCESS_SUCCEEDING ||
+		    now_ns < process->partial_until_ns;
 		counts.tripped += process->state == PROCESS_TRIPPED;
 	}
 	return counts;
@@ -100,6 +107,9 @@ record_process(struct trip *trip, uint64_t id, const struct trip_calls *calls, i
 		is_tripped = true;
 	process->state = next_state(process->state, calls, is_tripped);
 	process->seen_ns = now_ns;
+	if (process->run >= PARTIAL_RUN && calls->ok > process->run / BREAKER_DOWN_DIVISOR)
+		process->partial_until_ns = now_ns + PARTIAL_S * NS_PER_S;
+	process->run = calls->ok != 0 ? 0 : process->run + calls->failed + calls->overloaded;
 	if (was_tripped != (process->state == PROCESS_TRIPPED))
 		trip->has_news = true;
 }

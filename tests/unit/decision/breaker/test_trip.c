@@ -54,6 +54,18 @@ TEST(process_that_an_overload_tripped_is_no_sign_of_an_outage)
 	trip_fini(&trip);
 }
 
+TEST(success_between_failures_outlasts_the_next_ones)
+{
+	struct trip trip = default_trip();
+
+	RECORD(&trip, 1, 0, .failed = 4);
+	RECORD(&trip, 1, 1000, .ok = 1);
+	RECORD(&trip, 1, 2000, .failed = 9, .is_tripped = true);
+	assert_counts(&trip, 5900, 1, 1, 1);
+	assert_counts(&trip, 6000, 1, 0, 1);
+	trip_fini(&trip);
+}
+
 TEST(many_processes_are_sampled)
 {
 	struct trip trip = default_trip();
