@@ -29,6 +29,8 @@ enum {
 	/* At N times the capacity, N timeouts of work are queued when the first call times
 	 * out. The dependency gets this many to answer again. */
 	DRAIN_TIMEOUTS = 5,
+	/* Retries and probes can double that queue. Only a longer silence is an outage. */
+	SILENT_TIMEOUTS = 2 * DRAIN_TIMEOUTS,
 	/* A call that succeeds met less than a timeout of queued work. Under a limit, that is
 	 * gone within this many timeouts. */
 	SLOW_TIMEOUTS = 2,
@@ -237,7 +239,7 @@ queue_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
 {
 	return l->phase != LIMITER_NORMAL && (l->limit != 0 || is_queue_long(l, duration_ms)) &&
 	    is_timeout(l, duration_ms) &&
-	    1000 * seconds(l->succeeded_ns, now_ns) < DRAIN_TIMEOUTS * duration_ms;
+	    1000 * seconds(l->succeeded_ns, now_ns) < SILENT_TIMEOUTS * duration_ms;
 }
 
 /* Returns true if the demand is significantly above twice `goodput`. The square root is the
@@ -305,14 +307,16 @@ do_calls_hang(const struct limiter *l)
 static bool
 is_collapse(const struct limiter *l)
 {
-	if (was_overtaken(l))
+	if (l->timing_out < 2.0 / 3 || was_overtaken(l))
 		return false;
 	/* While an endpoint hangs, it takes a run of delayed successes, and a nearly late one. */
 	if (do_calls_hang(l) &&
 	    (queued_ok(l) < CHANCE_CALLS || l->latency_ms < NEARLY * l->timeout_ms))
 		return false;
-	return l->timing_out >= 2.0 / 3 && queue_explains(l, l->timeout_ms, l->now_ns) &&
-	    !has_subsided(l, queued_goodput(l));
+	/* An agent with few calls may get only an early answer before the others time out. */
+	if (has_doubled(l, normal_goodput(l)))
+		return true;
+	return queue_explains(l, l->timeout_ms, l->now_ns) && !has_subsided(l, queued_goodput(l));
 }
 
 /* Some slow calls succeed, but none behind a queue that outlasts the timeout. */

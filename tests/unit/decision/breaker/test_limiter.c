@@ -123,7 +123,7 @@ TEST(only_timeouts_after_a_queue_start_a_limit)
 		/* 100 calls per second of 50 ms each, and a short queue. */
 		assert_in_range(limiter_get(&limiter), has_queue * 6, has_queue * 7);
 		/* A dependency that stays silent is dead after all. */
-		assert_false(limiter_explains(&limiter, 1000, now_ns + 5 * NS_PER_S));
+		assert_false(limiter_explains(&limiter, 1000, now_ns + 10 * NS_PER_S));
 		limiter_commit(&limiter, false, now_ns + 10 * NS_PER_S);
 		assert_int_equal(limiter_get(&limiter), 0);
 	}
