@@ -165,9 +165,11 @@ def test_sample_recovers_and_rarely_loses_calls():
 
 
 def test_sample_of_circuits_loses_no_calls():
-    results = circuit_summary.run(f"{BUILD}/tests/bench/harm/bench_circuit_harm", 1, 16, ["regent"])
-    figures = circuit_summary.summarize(results, ["regent"])
-    assert figures["dependencies"] >= 8 and figures["holds.regent"] == 100, figures
+    breakers = ["regent", "client"]
+    results = circuit_summary.run(f"{BUILD}/tests/bench/harm/bench_circuit_harm", 1, 24, breakers)
+    figures = circuit_summary.summarize(results, breakers)
+    assert figures["dependencies"] >= 8 and figures["each_process.holds"] == 100, figures
+    assert figures["healthy_process.rejected"] == 0, figures
     assert figures["good.all.regent"] > figures["good.all.none"], figures
 
 
