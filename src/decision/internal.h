@@ -152,6 +152,8 @@ void load_shedding_tick(struct breaker_ctx *m);
 /* Closes an open or probing circuit if the calls that seemed to hang succeed
  * after all. Returns true if it did. */
 bool load_shedding_close_if_only_slow(struct breaker_ctx *m);
+/* Opens a circuit that admits all calls if almost all of them fail. Returns true if it did. */
+bool load_shedding_open_if_down(struct breaker_ctx *m);
 
 /* Hashing */
 

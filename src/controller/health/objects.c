@@ -322,7 +322,7 @@ add_open_circuit(const struct object_check *s)
 		.cause = circuit.reason.len == 0 ?
 		    "The policy opened the circuit." :
 		    arena_strndup(s->arena, circuit.reason.p, circuit.reason.len),
-		.remedy = "Fix the service. The circuit closes when its probes succeed." });
+		.remedy = "Fix the service. The circuit closes when calls succeed again." });
 }
 
 /* Returns true if concurrency limits reject many calls, which then fail for their callers. */

@@ -375,6 +375,9 @@ load_shedding_choose(struct breaker_ctx *m, bool sudden)
 
 	if (!caused_by_failures(m))
 		return LOAD_SHEDDING_OPEN;
+	/* The failures are then those of faulty processes, which have already stopped calling. */
+	if (m->input->processes.all.tripped != 0 && m->input->processes.all.succeeding != 0)
+		return LOAD_SHEDDING_WAIT;
 	now = sum_recent(m, sudden ? BREAKER_SUDDEN_S - 1 : 5, 30, 100);
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
 	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s, (int64_t)WINDOW_EXACT_S),
@@ -429,12 +432,16 @@ load_shedding_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t fail
 	return true;
 }
 
-/* Opens the circuit, because almost all calls of `f` fail. */
-static void
-reopen(struct breaker_ctx *m, struct metric_flow f)
+bool
+load_shedding_open_if_down(struct breaker_ctx *m)
 {
+	struct metric_flow f = sum_conclusive(m);
+
+	if (!is_down(m, f))
+		return false;
 	m->breaker->failures_before = rounded(failure_ratio(f));
 	breaker_open(m, describe_successes(m, f, 5));
+	return true;
 }
 
 /* Records that shedding is ineffective. The circuit stays half-open if most calls fail. */
@@ -471,14 +478,14 @@ trial_tick(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 	int duration_s = seconds_since(m, b->stage_ns / NS_PER_S);
 	struct metric_flow all = sum_last(m, duration_s);
-	struct metric_flow now = sum_conclusive(m);
-	struct metric_flow result = sum_recent(m, 1, duration_s, 100);
+	/* The first half still has the timeouts of calls that queued up before the limits. */
+	struct metric_flow result = sum_recent(m, 1, TRIAL_S / 2, 100);
 
-	if (is_down(m, now))
-		reopen(m, now);
-	else if (duration_s < TRIAL_S)
+	if (load_shedding_open_if_down(m) || duration_s < TRIAL_S)
 		return;
-	else if (count(all) < MIN_CALLS)
+	if (count(result) < MIN_CALLS)
+		result = all;
+	if (count(all) < MIN_CALLS)
 		breaker_close(m,
 		    arena_printf(m->arena, "too few calls for a conclusion: %.0f < %d", count(all),
 			MIN_CALLS));
@@ -497,12 +504,9 @@ static void
 ineffective_tick(struct breaker_ctx *m)
 {
 	struct metric_flow now = sum_recent(m, BREAKER_SUDDEN_S, 30, 100);
-	struct metric_flow last = sum_conclusive(m);
 
-	if (is_down(m, last)) {
-		reopen(m, last);
+	if (load_shedding_open_if_down(m))
 		return;
-	}
 	m->ret->limited_by = "no_help";
 	if (count(now) >= MIN_CALLS && !majority_fails(now, -2))
 		breaker_close(m, describe_successes(m, now, 50));

@@ -225,8 +225,8 @@ closed_tick(struct breaker_ctx *m)
 /* Running one tick */
 
 /* Advances a circuit in observe mode. No call is rejected, so probes and
- * trials would measure nothing. The circuit records its first transition, and
- * closes when the policy no longer wants it open. */
+ * trials would measure nothing. The circuit records its first transition and an
+ * outage, and closes when the policy no longer wants it open. */
 static void
 observe_tick(struct breaker_ctx *m)
 {
@@ -234,6 +234,8 @@ observe_tick(struct breaker_ctx *m)
 	struct breaker_verdict verdict = { .open = false };
 	bool sudden;
 
+	if (m->breaker->stage == BREAKER_TRIAL && e->warm && load_shedding_open_if_down(m))
+		return;
 	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm && e->samples != 0 &&
 	    !policy_wants_open(m, &verdict, &sudden) && m->ret->outcome == POLICY_DEFINED)
 		breaker_close(m, m->input->cause(m->input->ctx, ""));

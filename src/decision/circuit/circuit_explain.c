@@ -89,6 +89,8 @@ explain_closed(const struct circuit_ctx *d, struct buf *out)
 		buf_printf(out, "the policy returned no verdict: %s", d->object.text);
 	else if (strcmp(decision->limited_by, "quorum") == 0)
 		buf_add_c(out, "the policy would open the circuit, but too few agents agree");
+	else if (d->in.processes.all.tripped != 0 && d->in.processes.all.succeeding != 0)
+		buf_add_c(out, "some processes have tripped, but others succeed");
 	else if (decision->n_trace != 0 && strncmp(decision->trace[0], "policy open", 11) == 0)
 		buf_add_c(out,
 		    "the policy would open the circuit, but late calls may still succeed or the "
@@ -219,8 +221,8 @@ circuit_explain(const struct circuit_ctx *d)
 		explain_closed(d, &text);
 	else if (d->previous.scheduled_ns != 0 && d->previous.mode == BREAKER_AUTO)
 		buf_add_c(&text,
-		    "no call succeeds; the agents send one probe at a time, and the first success "
-		    "closes the circuit");
+		    "no call has succeeded yet; callers make one probe at a time, and the first "
+		    "success closes the circuit");
 	else if (d->previous.state == ROW_OPEN)
 		explain_open(d, &text);
 	else

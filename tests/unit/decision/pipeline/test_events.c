@@ -338,6 +338,33 @@ TEST(outage_needs_a_quorum_of_processes_and_no_success)
 	fixture_fini(&w);
 }
 
+TEST(probes_of_a_faulty_process_start_no_trial)
+{
+	struct fixture w;
+
+	circuit_fixture(&w, NULL, DEFAULT_CIRCUIT(""));
+	for (int s = 0; s < 40; s++) {
+		report_processes(&w, agents[0], 2, 1, 1);
+		second(&w, 1, 10, 2);
+		assert_string_equal(state_of(&w), "closed");
+	}
+	fixture_fini(&w);
+}
+
+TEST(observed_trial_becomes_an_outage)
+{
+	struct fixture w;
+
+	circuit_fixture(&w, NULL, DEFAULT_CIRCUIT(", \"mode\": \"observe\""));
+	for (int s = 0; s < 10; s++)
+		second(&w, 2, 100, 30);
+	assert_string_equal(state_of(&w), "half_open");
+	for (int s = 0; s < 10; s++)
+		second(&w, 2, 100, 100);
+	assert_string_equal(state_of(&w), "open");
+	fixture_fini(&w);
+}
+
 TEST(busy_faulty_processes_do_not_open_the_circuit_by_its_error_rate)
 {
 	struct fixture w;
