@@ -541,17 +541,20 @@ is_only_slow(const struct limiter *l)
 }
 
 static void
-adjust_limit(struct limiter *l)
+adjust_limit(struct limiter *l, bool is_open)
 {
 	struct limiter_calls *r = &l->round;
 	double round_ms = 1000 * age_s(l, r->since_ns);
 
-	r->rejected += l->batch.rejected;
 	if (l->batch.rejected != 0)
 		l->rejected_ns = l->now_ns;
 	if (l->batch.ok + l->batch.failed != 0)
 		l->ended_ns = l->now_ns;
-	if (r->ok != 0 &&
+	r->rejected += l->batch.rejected;
+	if (is_open) {
+		/* The rejections are the circuit's, and its few calls meet no queue. */
+		*r = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
+	} else if (r->ok != 0 &&
 	    round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS, r->ok_ms / r->ok)) {
 		end_round(l);
 	} else if (r->ok == 0 && r->timeouts != 0 &&
@@ -666,7 +669,7 @@ limiter_commit(struct limiter *l, bool is_open, int64_t now_ns)
 	else if (l->phase == LIMITER_OBSERVING)
 		count_excess(l);
 	else
-		adjust_limit(l);
+		adjust_limit(l, is_open);
 	change_phase(l);
 	l->batch = (struct limiter_calls){ .since_ns = now_ns };
 }

@@ -129,6 +129,25 @@ TEST(only_timeouts_after_a_queue_start_a_limit)
 	}
 }
 
+TEST(exceptions_from_an_open_circuit_do_not_raise_the_limit)
+{
+	struct limiter limiter = { 0 };
+	int64_t now_ns = NS_PER_S;
+	uint32_t limit;
+
+	for (int i = 0; i < 60; i++)
+		report(&limiter, &now_ns, i < 50, i >= 40 ? MIN(100 * (i - 40), 1000) : 50);
+	limit = limiter_get(&limiter);
+	assert_int_not_equal(limit, 0);
+	for (int i = 0; i < 100; i++) {
+		now_ns += 100 * NS_PER_MS;
+		limiter_add_rejected(&limiter, 30);
+		limiter_add_ended(&limiter, 1, true, 50, now_ns);
+		limiter_commit(&limiter, true, now_ns);
+	}
+	assert_int_equal(limiter_get(&limiter), limit);
+}
+
 /* Offers three times the capacity, from two callers with these timeouts. No call fails. Returns
  * the latency at which a limit starts, or 0. */
 static int
