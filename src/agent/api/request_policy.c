@@ -42,6 +42,21 @@ eval_query(struct check *check, enum policy_query query, struct value *ret)
 	return compiled_bundle_eval(check->policy, query, &check->options, check->arena, ret, NULL);
 }
 
+/* Returns true if `deny` holds for the circuit. A request for which it does not is an exception,
+ * as in `deny if { too_many_errors; not is_admin }`. */
+static bool
+denies_without_request(struct check *check)
+{
+	struct value deny = VALUE_UNDEF;
+	struct policy_eval_options options = check->options;
+
+	options.input = value_object_with(check->arena, options.input, value_string_c("request"),
+	    value_object_from(NULL, 0));
+	check->e = compiled_bundle_eval(check->policy, POLICY_DENY, &options, check->arena, &deny,
+	    NULL);
+	return check->e == OK && policy_denies(deny);
+}
+
 static void
 check_run(void *data)
 {
@@ -56,7 +71,8 @@ check_run(void *data)
 		check->e = eval_query(check, POLICY_REASON, &reason);
 	if (check->e != OK)
 		return;
-	check->allow = allow.tag == VALUE_TRUE && !policy_denies(deny);
+	check->allow = !policy_denies(deny) &&
+	    (value_defined(allow) ? allow.tag == VALUE_TRUE : denies_without_request(check));
 	if (reason.tag == VALUE_STRING && reason.len <= REASON_MAX)
 		check->reason = value_str(reason);
 }

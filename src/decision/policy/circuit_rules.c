@@ -18,6 +18,8 @@ struct search {
 	const char *package;
 	size_t steps;
 	unsigned depth;
+	/* The rule, or one that it uses, has that word in a reference or as a string. */
+	bool names_request, names_metrics;
 };
 
 /* What the body of one rule reads. */
@@ -71,7 +73,7 @@ follow_ref(struct reads *reads, const struct ast_list *ref)
 		if (rule->is_default)
 			all = all && is_constant(rule, value_bool(false));
 		else
-			all = all && !rule->head.contains && scan_rule(search, rule).needs_request;
+			all &= scan_rule(search, rule).needs_request && !rule->head.contains;
 	}
 	reads->needs_request |= found && all;
 	reads->allow |= is_allow;
@@ -84,7 +86,10 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	struct reads *reads = visitor->ctx;
 	const struct ast_list *ref = &term->list;
 
-	if (term->kind == TERM_REF && str_eq_c(policy_ref_part(ref, 0), "data")) {
+	if (term->kind == TERM_SCALAR) {
+		reads->search->names_request |= value_eq(term->scalar, value_string_c("request"));
+		reads->search->names_metrics |= value_eq(term->scalar, value_string_c("metrics"));
+	} else if (term->kind == TERM_REF && str_eq_c(policy_ref_part(ref, 0), "data")) {
 		follow_ref(reads, ref);
 	} else if (term->kind == TERM_REF && str_eq_c(policy_ref_part(ref, 0), "input")) {
 		reads->others = true;
@@ -129,8 +134,14 @@ static void
 classify(struct search *search, const struct ast_rule *rule, bool is_deny,
     struct circuit_rules *rules)
 {
-	struct reads reads = scan_rule(search, rule);
+	struct reads reads;
 
+	search->names_request = search->names_metrics = false;
+	reads = scan_rule(search, rule);
+	/* With object.get(), `not` or a default, an exception also has a value without a request.
+	 * As a verdict, that value would never change, and could keep a healthy circuit open. */
+	if (!is_deny && search->names_request && !search->names_metrics)
+		reads.needs_request = true;
 	rules->deny_is_set |= is_deny && rule->head.contains;
 	rules->can_deny |= is_deny || !rule->head.generated_value || rule->else_rule != NULL;
 	if (rule->is_default || (reads.allow && !reads.others))
