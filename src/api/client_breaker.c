@@ -9,6 +9,7 @@ enum {
 	NOISE_DECAY = 32, /* Each success removes 1/32 of the noise. */
 	WAIT_MIN_MS = 250,
 	WAIT_MAX_MS = 5000,
+	OUTAGE_WAIT_MS = 60000, /* Processes with a fault of their own may take all permits. */
 	PAUSE_MAX_MS = 10000, /* The longest Retry-After that is honored. */
 	EJECTION_MS = 10000, /* Added to the wait: with alternatives, a probe can only lose. */
 	ISOLATED_RUN = 3, /* Two dead instances then add four failures, which open nothing. */
@@ -45,9 +46,9 @@ client_breaker_begin_probe(struct client_breaker *b, const struct client_breaker
 }
 
 bool
-client_breaker_doubts_outage(const struct client_breaker *b, uint64_t in_flight)
+client_breaker_passes_outage(const struct client_breaker *b, int64_t now_ms)
 {
-	return b->run == 0 && in_flight < RUN_MIN;
+	return !b->is_open || now_ms >= b->until_ms + OUTAGE_WAIT_MS;
 }
 
 void

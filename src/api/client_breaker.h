@@ -32,9 +32,9 @@ bool client_breaker_allows(const struct client_breaker *breaker, int64_t now_ms)
 void client_breaker_begin_probe(struct client_breaker *breaker,
     const struct client_breaker_settings *settings, int64_t now_ms);
 
-/* Returns true if the process has no evidence of its own for an outage that others have
- * reported: its last call did not fail, and too few are `in_flight` to suggest a hang. */
-bool client_breaker_doubts_outage(const struct client_breaker *breaker, uint64_t in_flight);
+/* Returns true if the process may call without a permit during an outage. An outage only thins
+ * out the probes of breakers that have tripped, and leaves each of them one a minute. */
+bool client_breaker_passes_outage(const struct client_breaker *breaker, int64_t now_ms);
 
 /* Opens a closed breaker. */
 void client_breaker_open(struct client_breaker *breaker,

@@ -187,9 +187,10 @@ admission_poll(struct breakers *breakers)
 	drop_pools(breakers, false);
 	while ((e = map_next(&breakers->limits, &i)) != NULL) {
 		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
+		struct admission_result result = admission_peek_process(breakers, e->key, row,
+		    clock_wall_ns());
 
-		concurrency_set_open(breakers, e->key,
-		    !admission_peek(breakers, e->key, row, clock_wall_ns()).allow);
+		concurrency_set_open(breakers, e->key, !result.allow && result.share == 0);
 	}
 }
 
@@ -610,8 +611,10 @@ peek(const struct breakers *breakers, struct str key, const struct row_circuit *
 	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_OBSERVE) &&
 	    local.cause != TRIP_NONE && !(local.cause == TRIP_RUN && has_own_breaker))
 		apply_local_breaker(&result, &local, now_ns);
-	result.is_outage = mode == BREAKER_AUTO && local.cause == TRIP_OUTAGE;
-	if (result.is_outage)
+	/* Calls that hang without a timeout never trip their process's breaker. */
+	result.is_outage = mode == BREAKER_AUTO && local.spares_healthy &&
+	    !inflight_is_hanging(breakers, key);
+	if (mode == BREAKER_AUTO && local.cause == TRIP_OUTAGE)
 		result.reason = "the circuit is open";
 	/* A half-open circuit with a share of 100% denies nothing. */
 	if (result.share == CIRCUIT_ALL) {

@@ -55,7 +55,7 @@ struct admission_result {
 	 * valid until the state cache changes. */
 	struct value settings;
 	bool passive; /* Observe mode or forced closed: clients reject nothing by themselves. */
-	bool is_outage; /* Only the trips of processes opened the circuit. */
+	bool is_outage; /* A process with a breaker obeys a denial only if it has tripped. */
 	bool counted; /* The call is accounted for elsewhere, or is not made. */
 };
 
@@ -170,6 +170,7 @@ struct value admission_limited_settings(struct arena *arena, const struct admiss
 struct local_breaker_state {
 	enum row_state state;
 	enum trip_cause cause;
+	bool spares_healthy; /* Processes whose own breakers are closed may continue to call. */
 	int64_t until_ns; /* End of the open time, or the probe deadline. */
 	uint64_t generation; /* Generation of the probes. */
 	uint32_t permits;

@@ -193,8 +193,8 @@ struct local_breaker { /* This agent's breaker for one circuit. */
 	struct trip_calls batch; /* Outcomes since the last commit. */
 	bool is_uncommitted;
 	struct metric_sums collected; /* A collector's counts in this second. */
-	bool policy_agrees; /* The policy has confirmed `trip.settings`. */
-	int64_t asked_ns; /* When a failure last made the agent ask it. */
+	int64_t tuned_ns; /* When a failure last made the agent renew `trip.settings`. */
+	int64_t refused_ns; /* When the policy last refused to open. */
 
 	/* The error rate. */
 	int64_t used_s; /* The last second with calls in the metric window. */

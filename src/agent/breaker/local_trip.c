@@ -137,23 +137,40 @@ build_query(const struct breakers *breakers, const struct local_breaker *local)
 	return (struct pipeline_local){ .key = local->trip.key,
 		.spec = row->spec.raw,
 		.zone = zone != NULL && row->spec.scope == ROW_ZONE ? str_from_c(zone) : STR(""),
-		.errors = MAX(local->trip.settings.failures, 1U),
+		.errors = MAX(local->trip.backoff.run,
+		    (uint64_t)MAX(local->trip.settings.failures, 1U)),
 		.breaker = { .since_ns = local->trip.breaker.since_ns, .opens = local->opens } };
 }
 
-/* Asks the policy after how many failures callers stop. A bundle that is not loaded yet might
- * forbid opening, so the built-in policy does not confirm a trip in its place. */
 static void
-ask_policy(const struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
+tune(const struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
+{
+	local->trip.settings = pipeline_local_trip_settings(current_policy(breakers),
+	    build_query(breakers, local), &local->settings, now_ns);
+}
+
+/* Returns true if the policy lets the agent trip after `failed` more failures. A bundle that is
+ * not loaded yet might forbid that, so the built-in policy does not stand in for it. */
+static bool
+policy_agrees(const struct breakers *breakers, struct local_breaker *local, uint64_t failed,
+    int64_t now_ns)
 {
 	struct pipeline_local query = build_query(breakers, local);
-	struct arena *arena = arena_new();
+	struct arena *arena;
+	bool agrees;
 
-	local->policy_agrees = pipeline_local_trip_settings(current_policy(breakers), &query,
-	    &local->settings, now_ns, arena, &local->trip.settings);
-	if (current_policy(breakers) == NULL && bundle_cache_is_expected(breakers->bundles))
-		local->policy_agrees = false;
+	query.errors = local->trip.backoff.run + failed;
+	if (query.errors < local->trip.settings.failures ||
+	    llabs(now_ns - local->refused_ns) < POLICY_PAUSE_MS * NS_PER_MS ||
+	    (current_policy(breakers) == NULL && bundle_cache_is_expected(breakers->bundles)))
+		return false;
+	arena = arena_new();
+	agrees = pipeline_local_allows_trip(current_policy(breakers), &query, &local->settings,
+	    now_ns, arena);
 	arena_free(arena);
+	if (!agrees)
+		local->refused_ns = now_ns;
+	return agrees;
 }
 
 static void
@@ -167,7 +184,7 @@ read_settings(const struct breakers *breakers, struct local_breaker *local,
 	if (new->trip_failures != old.trip_failures || new->open_ms != old.open_ms ||
 	    new->consecutive_failures != old.consecutive_failures ||
 	    new->has_open_ms != old.has_open_ms || new->max_open_ms != old.max_open_ms)
-		ask_policy(breakers, local, now_ns);
+		tune(breakers, local, now_ns);
 }
 
 struct local_breaker *
@@ -236,13 +253,15 @@ local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
 	/* Failures that have waited for a stalled agent may belong to an outage that is over. */
 	if (calls->ok == 0 && buckets_are_outdated(breakers->buckets, clock_wall_ns() / NS_PER_S))
 		return;
-	/* The answer can change with the bundle, a document or the time, but matters only now. */
+	/* The settings can change with the bundle or a document, but matter only now. */
 	if ((calls->failed + calls->overloaded != 0 || calls->is_tripped) &&
-	    llabs(now_ns - local->asked_ns) >= POLICY_PAUSE_MS * NS_PER_MS) {
-		local->asked_ns = now_ns;
-		ask_policy(breakers, local, now_ns);
+	    llabs(now_ns - local->tuned_ns) >= POLICY_PAUSE_MS * NS_PER_MS) {
+		local->tuned_ns = now_ns;
+		tune(breakers, local, now_ns);
 	}
-	trip->may_trip = local->enabled && local->policy_agrees;
+	trip->may_trip = process == TRIP_NO_PROCESS && local->enabled && trip->cause == TRIP_NONE &&
+	    calls->ok == 0 && calls->failed != 0 &&
+	    policy_agrees(breakers, local, calls->failed, now_ns);
 	trip_record(trip, process, calls, now_ns);
 	if (before.state == ROW_CLOSED && trip->cause == TRIP_RUN)
 		IGNORE_RESULT(snprintf(reason, sizeof(reason), "consecutive failures %llu >= %u",
@@ -408,6 +427,19 @@ local_trip_has_schedule(const struct breakers *breakers, struct str key)
 	return local != NULL && local->trip.schedule.since_ns != 0;
 }
 
+/* An agent's error rate may be that of some of its processes. Only a written verdict then stops
+ * the others. */
+static bool
+spares_healthy(const struct local_breaker *local)
+{
+	struct metric_processes processes;
+
+	if (local->trip.cause != TRIP_RATE || local->settings.strategy != ROW_ADAPTIVE)
+		return local->trip.cause == TRIP_OUTAGE;
+	processes = trip_count_processes(&local->trip, clock_wall_ns());
+	return processes.calling > 1 || processes.tripped != 0;
+}
+
 struct local_breaker_state
 local_breaker_get(const struct breakers *breakers, struct str key)
 {
@@ -426,6 +458,7 @@ local_breaker_get(const struct breakers *breakers, struct str key)
 		until_ns = MIN(until_ns, clock_wall_ns() + local->settings.open_ms * NS_PER_MS);
 	return (struct local_breaker_state){ .state = b->state,
 		.cause = local->trip.cause,
+		.spares_healthy = spares_healthy(local),
 		.until_ns = until_ns,
 		.generation = b->generation,
 		.probe_ns = probe_ns,

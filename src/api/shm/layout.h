@@ -135,7 +135,7 @@ slot_status_unpack(uint64_t word)
 /* Which processes with a breaker of their own obey the state. A bare check always does. */
 enum circuit_audience {
 	CIRCUIT_FOR_ALL,
-	CIRCUIT_FOR_FAILING, /* an outage: those whose own calls fail */
+	CIRCUIT_FOR_FAILING, /* an outage: those that have tripped */
 	CIRCUIT_FOR_NONE, /* the agent has tripped for callers without a breaker */
 };
 

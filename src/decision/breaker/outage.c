@@ -43,8 +43,8 @@ confirm_trips(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 	const struct metric_processes *processes = &in->processes.all;
-	const struct window_share failures = { .requests = BREAKER_LONG_RUN,
-		.errors = BREAKER_LONG_RUN };
+	uint64_t failed = MAX(processes->tripped * (uint64_t)in->settings->trip_failures, in->bad);
+	const struct window_share failures = { .requests = failed, .errors = failed };
 
 	if (processes->succeeding != 0 ||
 	    processes->tripped < quorum_required(m, (size_t)processes->calling) ||

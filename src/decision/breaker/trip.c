@@ -213,8 +213,12 @@ count_run(struct trip *trip, const struct trip_calls *calls, int64_t now_ns)
 		backoff->run += (i + 1) * failed / calls->ok - i * failed / calls->ok;
 		client_breaker_success(backoff);
 	}
-	if (calls->ok != 0 || failed == 0 || !trip->may_trip)
+	if (calls->ok != 0 || failed == 0)
 		return;
+	if (!trip->may_trip) {
+		backoff->run += failed;
+		return;
+	}
 	backoff->run += failed - 1;
 	client_breaker_failure(backoff, &trip->settings, now_ns / NS_PER_MS, 0);
 	if (backoff->is_open) {

@@ -9,7 +9,8 @@
  *
  *   cause   opens when                       rejects              closes when
  *   RUN     callers without a breaker fail   only those callers   one of them succeeds
- *   OUTAGE  the controllers confirm one      all callers          any call succeeds
+ *   OUTAGE  the controllers confirm one      tripped processes,   any call succeeds
+ *                                            and proxies
  *   RATE    the policy says so               all callers          a round of probes succeeds
  *
  * RUN can become OUTAGE. Every other change leads through NONE, the closed state. */

@@ -50,7 +50,9 @@ struct pipeline_local {
 	 * the input. `requests` is 0 if it is too early to evaluate. */
 	uint64_t requests, errors;
 	struct value input;
-	bool are_slow; /* For pipeline_local_allows_trip(): the failed calls are also very slow. */
+	/* For pipeline_local_allows_trip(): the run of failures ends a busy window in which every
+	 * call timed out. */
+	bool is_worst_case;
 	/* Set by pipeline_local_evaluate(). */
 	enum policy_outcome outcome;
 	bool open; /* Valid with POLICY_DEFINED. */
@@ -73,13 +75,11 @@ void pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *loc
 bool pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *local,
     const struct breaker_settings *settings, int64_t now_ns, struct arena *arena);
 
-/* Sets `*ret` to the settings of the callers' breakers. They open after the shortest run of
- * failures, from `trip_failures` on, at which the policy rejects all calls, and never if it admits
- * all calls however they end. Returns true if the policy has confirmed such a run. Usually
+/* Returns the settings of the callers' breakers. They open after `trip_failures`, or later if
+ * the policy's verdict waits for more consecutive failures. No verdict switches them off. Usually
  * evaluates the policy once, and at most a dozen times. */
-bool pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local *local,
-    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena,
-    struct client_breaker_settings *ret);
+struct client_breaker_settings pipeline_local_trip_settings(const struct policy *policy,
+    struct pipeline_local local, const struct breaker_settings *settings, int64_t now_ns);
 
 /* Returns true if an agent may limit the circuit's calls in flight: its strategy is not
  * threshold, and the policy does not ask to admit all calls however they end. */

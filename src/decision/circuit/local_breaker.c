@@ -3,7 +3,8 @@
 #include "decision/circuit/internal.h"
 
 enum { TRIP_FUEL = 20000 }; /* Steps per query, or about a millisecond. */
-enum { SLOW_CALL_US = 600000000 }; /* Ten minutes exceed any threshold for a call. */
+/* A million calls of ten minutes each exceed any threshold for volume or latency. */
+enum { WORST_CALLS = 1000000, WORST_CALL_US = 600000000 };
 
 /* Builds a circuit row without any decision from the agent's copy. */
 static void
@@ -81,9 +82,9 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
 	struct object object;
 
 	tick.fuel = TRIP_FUEL;
-	if (local->are_slow) {
-		stats.sums.slow = local->errors;
-		hist_add(&stats.latency, hist_index(SLOW_CALL_US), local->errors);
+	if (local->is_worst_case) {
+		stats.sums.requests = stats.sums.errors = stats.sums.slow = WORST_CALLS;
+		hist_add(&stats.latency, hist_index(WORST_CALL_US), WORST_CALLS);
 	}
 	build_row(local, &row);
 	if (!object_init_circuit(&object, &tick, &row, arena))
@@ -95,53 +96,60 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
 	return local->outcome == POLICY_DEFINED && local->open && local->admit == 0;
 }
 
-/* Returns true if the policy says to admit all calls even when they all time out. A verdict that
- * tests only errors or only latency does not say that, and neither does an error of the policy. */
+/* Returns true if the policy says to admit all calls after `run` consecutive failures, however
+ * bad the other metrics are. An error or an undefined result counts as `otherwise`. */
 static bool
-admits_regardless(const struct policy *policy, struct pipeline_local local,
-    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena)
+admits_run(const struct policy *policy, struct pipeline_local local, uint32_t run, bool otherwise,
+    const struct breaker_settings *settings, int64_t now_ns)
 {
-	local.errors = (uint64_t)MAX(settings->min_volume, (int64_t)BREAKER_LONG_RUN);
-	local.are_slow = true;
+	struct arena *arena = arena_new();
+
+	local.errors = run;
+	local.is_worst_case = true;
+	local.outcome = POLICY_FAILED;
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, settings, now_ns, arena));
-	return local.outcome == POLICY_DEFINED && local.admit >= 1;
+	arena_free(arena);
+	return local.outcome == POLICY_DEFINED ? local.admit >= 1 : otherwise;
 }
 
-bool
-pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local *local,
-    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena,
-    struct client_breaker_settings *ret)
+static uint32_t
+find_trip_failures(const struct policy *policy, struct pipeline_local local,
+    const struct breaker_settings *settings, int64_t now_ns)
 {
 	uint32_t low = (uint32_t)MAX(settings->trip_failures, settings->consecutive_failures);
 	uint32_t high = MAX(low, (uint32_t)BREAKER_LONG_RUN);
 
-	*ret = (struct client_breaker_settings){ .failures = settings->trip_failures == 0 ? 0 : low,
-		.wait_ms = settings->has_open_ms ? (uint32_t)settings->open_ms :
-						   client_breaker_defaults.wait_ms,
-		.max_wait_ms = (uint32_t)(settings->max_open_ms != 0 ? settings->max_open_ms :
-								       settings->open_ms) };
-	ret->wait_ms = MIN(ret->wait_ms, ret->max_wait_ms);
-	if (ret->failures == 0)
-		return false;
-	local->errors = low;
-	if (pipeline_local_allows_trip(policy, local, settings, now_ns, arena))
-		return true;
-	local->errors = high;
-	if (!pipeline_local_allows_trip(policy, local, settings, now_ns, arena)) {
-		if (admits_regardless(policy, *local, settings, now_ns, arena))
-			ret->failures = 0;
-		return false;
-	}
+	if (settings->trip_failures == 0)
+		return 0;
+	if (!admits_run(policy, local, low, true, settings, now_ns) ||
+	    admits_run(policy, local, high, true, settings, now_ns))
+		return low;
 	/* The policy accepts `low` failures, but not `high`. Bisection finds its threshold. */
 	while (high - low > 1) {
-		local->errors = low + (high - low) / 2;
-		if (pipeline_local_allows_trip(policy, local, settings, now_ns, arena))
-			high = (uint32_t)local->errors;
+		uint32_t middle = low + (high - low) / 2;
+
+		if (admits_run(policy, local, middle, true, settings, now_ns))
+			low = middle;
 		else
-			low = (uint32_t)local->errors;
+			high = middle;
 	}
-	ret->failures = high;
-	return true;
+	return high;
+}
+
+struct client_breaker_settings
+pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local local,
+    const struct breaker_settings *settings, int64_t now_ns)
+{
+	int64_t wait_ms = settings->has_open_ms ? settings->open_ms :
+						  client_breaker_defaults.wait_ms;
+	int64_t max_wait_ms = settings->max_open_ms != 0 ? settings->max_open_ms :
+							   settings->open_ms;
+
+	return (struct client_breaker_settings){
+		.failures = find_trip_failures(policy, local, settings, now_ns),
+		.wait_ms = (uint32_t)MIN(wait_ms, max_wait_ms),
+		.max_wait_ms = (uint32_t)max_wait_ms,
+	};
 }
 
 bool
@@ -149,10 +157,7 @@ pipeline_local_allows_limit(const struct policy *policy, const struct row_circui
     const struct breaker_settings *settings, int64_t now_ns)
 {
 	const struct pipeline_local local = { .key = row->key, .spec = row->spec.raw };
-	struct arena *arena = arena_new();
-	bool allowed = settings->strategy != ROW_THRESHOLD &&
-	    !admits_regardless(policy, local, settings, now_ns, arena);
 
-	arena_free(arena);
-	return allowed;
+	return settings->strategy != ROW_THRESHOLD &&
+	    !admits_run(policy, local, BREAKER_LONG_RUN, false, settings, now_ns);
 }

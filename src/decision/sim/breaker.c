@@ -169,9 +169,9 @@ apply_settings(struct regent *r)
 	policy_breaker_settings(r->loop->options->policy, row.key, row.spec.raw, &settings);
 	r->settings = settings;
 	if (!r->is_observed)
-		IGNORE_RESULT(pipeline_local_trip_settings(r->loop->options->policy,
-		    &(struct pipeline_local){ .key = row.key, .spec = row.spec.raw }, &settings,
-		    SIM_BEGIN_S * NS_PER_S, r->loop->arena, &r->trip_settings));
+		r->trip_settings = pipeline_local_trip_settings(r->loop->options->policy,
+		    (struct pipeline_local){ .key = row.key, .spec = row.spec.raw }, &settings,
+		    SIM_BEGIN_S * NS_PER_S);
 	for (size_t i = 0; i < (size_t)r->loop->scenario->agents; i++)
 		r->trips[i].trip.settings = r->trip_settings;
 	if (settings.slow_ms != 0)
@@ -273,12 +273,11 @@ advance_trip(struct regent *r, const struct verdict *verdict, size_t agent)
 }
 
 static bool
-passes_outage(struct agent_trip *agent, const struct process *process)
+passes_outage(struct agent_trip *agent, const struct process *process, int64_t now_ms)
 {
 	const struct breaker *breaker = &agent->trip.breaker;
 
-	if (breaker->state == ROW_CLOSED ||
-	    client_breaker_doubts_outage(&process->breaker, process->in_flight))
+	if (breaker->state == ROW_CLOSED || client_breaker_passes_outage(&process->breaker, now_ms))
 		return true;
 	if (breaker->state == ROW_OPEN || agent->probed_generation == breaker->generation)
 		return false;
@@ -293,7 +292,8 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	struct str caller = { (const char *)&call->session, sizeof(call->session) };
 
 	if (advance_trip(r, verdict, call->agent))
-		return passes_outage(&r->trips[call->agent], &r->processes[call->process]);
+		return passes_outage(&r->trips[call->agent], &r->processes[call->process],
+		    r->loop->now_ms);
 	if (verdict->state == ROW_CLOSED || r->is_observed)
 		return true;
 	if (verdict->share != 0)
@@ -326,7 +326,7 @@ advance_limit(struct regent *r, const struct call *call)
 	struct agent_limit *agent = &r->limits[call->agent];
 	const struct verdict *all = &received_update(r, call)->all;
 	bool is_open = r->trips[call->agent].trip.breaker.state != ROW_CLOSED ||
-	    (all->state != ROW_CLOSED && all->share != CIRCUIT_ALL);
+	    (all->state != ROW_CLOSED && all->share == 0);
 
 	if (r->loop->now_ms - agent->reported_ms <
 	    (agent->limiter.batch.failed != 0 ? REPORT_FAILURE_MS : REPORT_MS))

@@ -348,8 +348,7 @@ call_check(struct guarded_call *call, struct regent_circuit_decision *decision)
 	const struct client_view view = calls->view;
 	bool is_forced = calls->breaker.mode != REGENT_CIRCUIT_AUTO, is_tripped;
 	bool passes_table = view.admits_all ||
-	    (view.is_outage &&
-		client_breaker_doubts_outage(&calls->breaker, calls->metrics.in_flight));
+	    (view.is_outage && client_breaker_passes_outage(&calls->breaker, now_ms));
 
 	*decision = (struct regent_circuit_decision){ .allow = true };
 	if (!is_forced && view.ticket != 0)

@@ -203,14 +203,15 @@ record_probes(struct fleet *f, struct fleet_object *o, const struct row_circuit 
     struct trip *trip, struct metric_bucket *bucket)
 {
 	uint64_t failed = bucket->sums.errors, ok = bucket->sums.requests - failed;
+	struct pipeline_local query = { .key = row->key, .spec = row->spec.raw };
 	int64_t now_ns = f->now_s * NS_PER_S;
 
-	if (failed != 0 || row->state != ROW_CLOSED)
-		trip->may_trip = pipeline_local_trip_settings(o->policy,
-				     &(struct pipeline_local){
-					 .key = row->key, .spec = row->spec.raw },
-				     &o->settings, now_ns, f->scratch, &trip->settings) &&
-		    may_trip(row);
+	query.errors = trip->backoff.run + failed;
+	if (ok == 0)
+		trip->settings = pipeline_local_trip_settings(o->policy, query, &o->settings,
+		    now_ns);
+	trip->may_trip = ok == 0 && may_trip(row) &&
+	    pipeline_local_allows_trip(o->policy, &query, &o->settings, now_ns, f->scratch);
 	trip_record(trip, TRIP_NO_PROCESS,
 	    &(struct trip_calls){ .ok = ok, .failed = failed, .rejected = bucket->sums.rejected },
 	    now_ns);

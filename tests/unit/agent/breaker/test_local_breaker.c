@@ -370,9 +370,10 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 	} cases[] = {
 		{ "open := input.metrics.error_rate > 0.9", true, 5 },
 		{ "open := input.metrics.consecutive_failures >= 2", true, 5 },
-		{ "open := input.metrics.consecutive_failures >= 23", true, 23 },
-		{ "open := false", false, 0 }, { "open := \"yes\"", false, 5 },
-		{ "admit := 0.6", false, 5 },
+		{ "open := input.metrics.consecutive_failures >= 23", false, 23 },
+		{ "open := false", false, 5 },
+		{ "open if input.metrics.request_rate >= 10", false, 5 },
+		{ "open := \"yes\"", false, 5 }, { "admit := 0.6", false, 5 },
 		{ "default open := false\nopen if input.metrics.p99_latency_ms > 500", false, 5 },
 		{ "unrelated := 1", true, 5 }, /* The built-in policy applies. */
 	};
@@ -388,7 +389,7 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 			.data = value_object_from(NULL, 0),
 			.scaling = "data.s",
 			.circuit = "data.p" };
-		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data };
+		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data, .errors = 5 };
 		struct client_breaker_settings own;
 		struct rego_errors errors = { .arena = arena };
 		struct policy *policy;
@@ -396,8 +397,9 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 
 		assert_int_equal(policy_new(&bundle, &policy, &errors, NULL), OK);
 		policy_breaker_settings(policy, query.key, query.spec, &settings);
-		assert_int_equal(pipeline_local_trip_settings(policy, &query, &settings,
-				     NOW_S * NS_PER_S, arena, &own),
+		own = pipeline_local_trip_settings(policy, query, &settings, NOW_S * NS_PER_S);
+		assert_int_equal(pipeline_local_allows_trip(policy, &query, &settings,
+				     NOW_S * NS_PER_S, arena),
 		    cases[i].trips);
 		assert_int_equal(own.failures, cases[i].failures);
 		policy_free(policy);

@@ -153,17 +153,30 @@ publish_for(struct shm_env *env, unsigned state, enum circuit_audience audience)
 	circuit_table_heartbeat(env->table, clock_mono_ns() + 3600 * NS_PER_S);
 }
 
+static int64_t
+read_clock(void *arg)
+{
+	return *(int64_t *)arg;
+}
+
 TEST(failures_of_others_stop_no_process_whose_calls_succeed)
 {
+	int64_t now_ms = 0;
 	struct regent_circuit_decision decision;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
+	circuit->clock = read_clock;
+	circuit->clock_arg = &now_ms;
 	publish_for(&env, CIRCUIT_OPEN, CIRCUIT_FOR_FAILING);
 	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 8).rejected, 0);
-	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 7);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
+	now_ms = 59000;
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 4).rejected, 7);
+	now_ms = 61000;
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 4).rejected, 7);
 	publish_for(&env, CIRCUIT_OPEN, CIRCUIT_FOR_NONE);
 	assert_false(regent_circuit_check(circuit, &decision));
 	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_OK, 8).rejected, 7);
