@@ -145,6 +145,26 @@ TEST(policy_admits_admins_and_explains_denials)
 	end(&test);
 }
 
+TEST(request_that_makes_deny_false_is_an_exception)
+{
+	static const char policy[] =
+	    "package circuit_breaker\nimport rego.v1\n"
+	    "deny if { input.metrics.error_rate > 0.1; not input.request.admin }\n";
+	struct test_case test;
+
+	begin(&test, policy, open_row);
+	post(&test, "payments", "{\"request\":{\"admin\":true}}");
+	assert_body_contains(&test, "\"allow\":true");
+	post(&test, "payments", "{\"request\":{\"admin\":false}}");
+	assert_body_contains(&test, "\"allow\":false");
+	end(&test);
+	/* This rule has not opened the circuit, so it makes no exception. */
+	begin(&test, policy, ROW("open", "auto", ""));
+	post(&test, "payments", "{\"request\":{\"admin\":false}}");
+	assert_body_contains(&test, "\"allow\":false");
+	end(&test);
+}
+
 TEST(policy_is_skipped_for_closed_or_overridden_circuit)
 {
 	static const char *const request = "{\"request\":{\"role\":\"guest\",\"path\":\"/never\"}}";

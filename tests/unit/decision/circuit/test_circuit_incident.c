@@ -140,6 +140,10 @@ TEST(only_a_written_verdict_opens_on_a_partial_failure)
 		{ ADMINS "default allow := false\ndeny if not allow", "", "half_open" },
 		{ "import input.request\ndefault vip := false\nvip if request.vip\nallow := vip",
 		    "", "half_open" },
+		{ "allow := object.get(input, [\"request\", \"role\"], \"\") == \"admin\"", "",
+		    "half_open" },
+		{ "default role := \"user\"\nrole := input.request.role\nallow := role == \"admin\"",
+		    "", "half_open" },
 		{ "settings := {}", "", "half_open" },
 	};
 	struct arena *arena = arena_new();
