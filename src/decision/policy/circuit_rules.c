@@ -142,6 +142,8 @@ classify(struct search *search, const struct ast_rule *rule, bool is_deny,
 	 * As a verdict, that value would never change, and could keep a healthy circuit open. */
 	if (!is_deny && search->names_request && !search->names_metrics)
 		reads.needs_request = true;
+	rules->deny_exempts |= is_deny && search->names_request && !reads.needs_request &&
+	    !reads.allow;
 	rules->deny_is_set |= is_deny && rule->head.contains;
 	rules->can_deny |= is_deny || !rule->head.generated_value || rule->else_rule != NULL;
 	if (rule->is_default || (reads.allow && !reads.others))

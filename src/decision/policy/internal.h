@@ -34,6 +34,7 @@ struct circuit_rules {
 	bool can_deny; /* `allow` can be false, or `deny` exists. */
 	bool deny_is_set; /* `deny` is a set of messages. */
 	bool has_exceptions; /* An `allow` or `deny` needs input.request. */
+	bool deny_exempts; /* A request can make a `deny` false, without any `allow`. */
 	bool is_adaptive; /* The package has `strategy := "adaptive"`. */
 	/* Rules that do less than they appear to, or NULL. */
 	const struct ast_rule *request_deny, *bad_strategy;

@@ -167,6 +167,19 @@ residual_value(const struct partial_result *residual, struct value data, struct 
 	return value_set_from(parts.items, parts.n);
 }
 
+/* Returns the query that holds for a request which passes an open circuit. */
+static const char *
+exception_query(const struct policy *policy, struct arena *arena)
+{
+	struct circuit_rules rules = circuit_rules_analyze(policy->rego, policy->request);
+	const char *not_denied = arena_printf(arena,
+	    rules.deny_is_set ? "count(%s.deny) == 0" : "not %s.deny", policy->request);
+
+	if (rules.deny_exempts && !rules.has_exceptions)
+		return not_denied;
+	return arena_printf(arena, "%s.allow; %s", policy->request, not_denied);
+}
+
 /* Returns the conditions on input.request under which an agent admits a call while all calls
  * fail. Returns false if it admits none, and undefined if the rules exceed a limit. */
 static struct value
@@ -182,17 +195,13 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 	struct value result = value_bool(false);
 	struct breaker_settings settings;
 	struct rego_query *query = NULL;
-	bool deny_is_set = circuit_rules_analyze(policy->rego, policy->request).deny_is_set;
 	struct ast_term *unknown;
 	enum err e = parse_term_text(arena, STR("input.request"), &unknown, &errors);
 
 	policy_breaker_settings(policy, key, version->spec, &settings);
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
 	if (e == OK)
-		e = rego_prepare(policy->rego,
-		    str_from_c(arena_printf(arena,
-			deny_is_set ? "%s.allow; count(%s.deny) == 0" : "%s.allow; not %s.deny",
-			policy->request, policy->request)),
+		e = rego_prepare(policy->rego, str_from_c(exception_query(policy, arena)),
 		    &(struct rego_options){ .partial_query = true }, &query, &errors);
 	if (e == OK)
 		e = rego_query_partial_eval(query,
