@@ -15,7 +15,8 @@ const (
 	noGeneration = -1
 	checkTimeout = time.Second
 	maxChanges   = 1024 // That wait for a slow listener.
-	maxTrials    = 5    // The calls in flight with which a process tests an outage that only others have seen.
+
+	outageWait = time.Minute // An outage adds this to the wait of a tripped breaker.
 )
 
 // State is the state of a circuit.
@@ -320,14 +321,13 @@ type permit struct {
 	generation int64
 	fromAgent  bool // The agent has counted the attempt, and waits for its outcome.
 	exception  bool // The policy lets it pass the local breaker.
-	trial      bool // It passes an outage that only other processes have seen.
-	urgent     bool // Its outcome can close the local breaker.
+	urgent     bool // Its outcome can end an outage or close the local breaker.
 }
 
 func (p permit) report(outcome Outcome, duration time.Duration, retry bool) {
 	if p.subject.watched {
 		p.subject.reports.addOutcome(p.generation, outcome, duration, retry)
-		if p.fromAgent || p.trial || p.urgent || outcome.failed() {
+		if p.fromAgent || p.urgent || outcome.failed() {
 			p.subject.client.urgent.notify()
 		}
 	}
@@ -361,8 +361,8 @@ func (c *circuitState) admit(ctx context.Context) (permit, error) {
 				}
 			}
 		}
-	case s.Outage && s.Admit < admitAll && b.run == 0 && c.inFlight.Load() < maxTrials:
-		p.generation, p.trial = noGeneration, true
+	case s.Outage && s.Admit < admitAll && (b.closed() || c.client.clock() >= b.until+outageWait):
+		p.generation, p.urgent = noGeneration, true
 	default:
 		p, denial = c.decide(ctx, s)
 	}
@@ -402,9 +402,8 @@ var errOvertaken = errors.New("another call was admitted first")
 func (c *circuitState) acquire(p permit, limit int64) error {
 	c.mu.Lock()
 	defer c.unlock()
-	n := c.inFlight.Load()
-	fits := limit <= 0 || n < limit
-	if fits && (!p.trial || n < maxTrials) && (p.exception || c.breaker.admit(c.client.clock)) {
+	fits := limit <= 0 || c.inFlight.Load() < limit
+	if fits && (p.exception || c.breaker.admit(c.client.clock)) {
 		c.inFlight.Add(1)
 		return nil
 	}

@@ -594,13 +594,16 @@ def scripted(node, **fields):
             yield agent, client
 
 
-def test_outage_applies_after_a_failure_or_five_calls_in_flight(node, service):
-    with scripted(node, state="open", admit=0, outage=True) as (agent, client):
-        url = service.url("hang")
+def test_outage_applies_only_to_a_process_that_has_tripped(node, service):
+    outage = {"state": "open", "admit": 0, "outage": True}
+    with scripted(node, **outage, breaker={"failures": 2, "wait_ms": 1}) as (agent, client):
+        url, bad = service.url("hang"), service.url(500)
+        assert client.call("pay", bad) == [500]
         with in_background(service, client.call, "pay", url, count=8, concurrency=8) as results:
-            wait_until(lambda: agent.count("pay", "rejected") == 3, 60, "the excess is rejected")
-        assert results.result().count(200) == 5
-        assert client.call("pay", service.url(500), count=2) == [500, "open"]
+            wait_until(lambda: service.attempts(url) == 8, 60, "the whole burst is admitted")
+        assert results.result() == [200] * 8
+        assert client.call("pay", bad, count=3) == [500] * 3  # The stray failure adds one.
+        assert_always(lambda: client.call("pay", bad) == ["open"], 0.2, "it does not probe")
     assert not any("generation" in item for item in agent.outcomes)
 
 

@@ -12,7 +12,7 @@ const CHECK_TIMEOUT_MS = 1000;
 const FIRST_LINE_WAIT_MS = 1000;
 const EJECTION_MS = 10_000; // Added to a breaker's wait, because others can take the calls.
 const IN_USE_MS = 60_000; // A host that is no longer called hides an outage from the agent for this long.
-const TRIALS_MAX = 5; // The calls in flight with which a process tests an outage that only others have seen.
+const OUTAGE_WAIT_MS = 60_000; // An outage adds this to the wait of a tripped breaker.
 const NO_SNAPSHOT = { known: false, state: 'closed', generation: undefined, admit: 100, settings: null };
 
 const hasEntries = (object) => Boolean(object) && Object.keys(object).length > 0;
@@ -139,7 +139,7 @@ class Admission {
       const { metadata, key } = options;
       return known && hasEntries(metadata) ? this.#ask({ metadata, key, tripped }) : tripped;
     }
-    if (outage && admit < 100 && this.#breaker.run === 0 && this.counts.in_flight < TRIALS_MAX) {
+    if (outage && admit < 100 && (this.#breaker.closed || clock() >= this.#breaker.until + OUTAGE_WAIT_MS)) {
       return { subject: this, urgent: true };
     }
     return this.decide(options);

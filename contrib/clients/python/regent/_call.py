@@ -27,9 +27,9 @@ from ._settings import Options
 CONFIRM_S = 0.25  # A stream that is a probe succeeds this long after its first byte.
 EJECTION_MS = 10000
 IN_USE_MS = 60_000  # A host that is no longer called hides an outage from the agent for this long.
+OUTAGE_WAIT_MS = 60_000  # An outage adds this to the wait of a tripped breaker.
 POLL_INTERVAL_S = 0.002
 TIMER_RESOLUTION_S = 0.001
-TRIALS_MAX = 5  # The calls in flight with which a process tests an outage that only others see.
 TIMEOUTS = (TimeoutError, asyncio.TimeoutError)  # They differ before Python 3.11.
 REPORTS = {"successes": "ok", "failures": "failed", "neutral": "neutral"}
 
@@ -178,7 +178,7 @@ class Call:
                 raise self._reject_locally(report=True)
             return self._plan(admission, request.get()._replace(tripped=True))
         if not snapshot.admits_all and not breaker.forced:
-            if snapshot.outage and not breaker.run and self.counters.in_flight < TRIALS_MAX:
+            if snapshot.outage and not breaker.rejects(admission.client._clock() - OUTAGE_WAIT_MS):
                 self.urgent = trial = True
             elif check := admission.plan_check():
                 return self._plan(admission, check)

@@ -31,8 +31,8 @@ final class Call {
   private static final long IN_USE_MS = 60_000;
   // HTTP clients round their timeouts to milliseconds, so one can expire that much early.
   private static final long RETRY_TIME_MIN_NS = MILLISECONDS.toNanos(2);
-  // The calls in flight with which a process tests an outage that only others have seen.
-  private static final int TRIALS_MAX = 5;
+  // An outage adds this to the wait of a tripped breaker.
+  private static final long OUTAGE_WAIT_MS = 60_000;
   private static final int CAUSES_MAX = 8; // A chain of causes can be a cycle.
   private static final Set<String> IDEMPOTENT_METHODS =
       Set.of("GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE");
@@ -145,8 +145,8 @@ final class Call {
       }
     } else if (check == Check.NONE && (breaker.forced || settings.admitsAll())) {
       decision = settings.admitsAll() ? settings : Snapshot.NONE;
-    } else if (check == Check.NONE && settings.outage && breaker.run == 0
-        && admission.inFlight < TRIALS_MAX) {
+    } else if (check == Check.NONE && settings.outage
+        && !breaker.rejects(clock() - OUTAGE_WAIT_MS)) {
       decision = Snapshot.NONE;
       urgent = true;
     } else if (!decide()) {
