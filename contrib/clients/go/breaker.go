@@ -26,6 +26,8 @@ type breaker struct {
 	tripped     State // Empty while it is closed.
 	run, noise  int
 	trips       int  // How often it has opened.
+	streams     int  // Those that are open. A reset keeps them.
+	breaks      int  // The streams that broke since the last success.
 	broken      bool // The last failure was that of a stream, after its first byte.
 	wait, until time.Duration
 	called      time.Duration // The last call to a host.
@@ -51,11 +53,10 @@ func (b *breaker) admit(clock func() time.Duration) bool {
 
 func (b *breaker) success() {
 	b.noise = least(b.noise*31/32+noiseUnit*b.run, maxNoise)
-	b.tripped, b.run, b.wait = "", 0, 0
+	b.tripped, b.run, b.wait, b.breaks = "", 0, 0, 0
 }
 
-// needsProbe says whether confirm would end a rejection or a run of failures.
-func (b *breaker) needsProbe() bool { return !b.closed() || b.run > 0 && !b.broken }
+func (b *breaker) reset(t tuning) { *b = breaker{tuning: t, streams: b.streams} }
 
 // confirm counts a stream that has begun well. So did those that broke, so their run remains.
 func (b *breaker) confirm() {
@@ -67,7 +68,12 @@ func (b *breaker) confirm() {
 func (b *breaker) failure(now, retryAfter time.Duration, broken bool) {
 	if b.broken = broken; b.closed() {
 		if b.wait != 0 && now >= b.until+b.MaxWait.Duration() { // The confirmed stream has lasted.
-			b.run, b.wait = 0, 0
+			b.run, b.wait, b.breaks = 0, 0, 0
+		}
+		if broken {
+			if b.breaks++; b.breaks <= b.streams {
+				return
+			}
 		}
 		if b.run++; b.run < b.Failures+(b.noise+noiseUnit-1)/noiseUnit {
 			return

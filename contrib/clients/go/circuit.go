@@ -168,7 +168,7 @@ func (c *circuitState) store(s *status) {
 	c.mu.Lock()
 	defer c.unlock()
 	if c.status.Store(s); s.Passive || s.Breaker != c.breaker.tuning {
-		c.breaker = breaker{tuning: s.Breaker}
+		c.breaker.reset(s.Breaker)
 	}
 }
 
@@ -227,7 +227,8 @@ func (c *Circuit) Force(state State) {
 	}
 	c.mu.Lock()
 	defer c.unlock()
-	c.forced, c.breaker = state, breaker{tuning: c.breaker.tuning}
+	c.forced = state
+	c.breaker.reset(c.breaker.tuning)
 }
 
 // Metrics describe a circuit in this process.
@@ -286,6 +287,11 @@ func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	}
 	c.mu.Lock()
 	defer c.unlock()
+	if a.flow != nil {
+		for _, b := range a.flow.breakers {
+			b.streams--
+		}
+	}
 	if v.outcome.failed() && a.flow.isOutdated(&c.breaker) {
 		ignored, hidden = true, true
 	}

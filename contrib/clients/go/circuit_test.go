@@ -49,6 +49,19 @@ func start(t *testing.T, status, reports string) *Circuit {
 	return c
 }
 
+func TestTrippedProcessProbesOnceAMinuteInAnOutage(t *testing.T) {
+	c := start(t, `{"state":"open","admit":0,"outage":true,"breaker":{"failures":1,"wait_ms":250,"max_wait_ms":5000}}`,
+		"failed:2 rejected:2 started:2 tripped:4")
+	var now time.Duration
+	c.client.clock = func() time.Duration { return now }
+	is(t, c.Do(background, fail), io.EOF)
+	now = time.Minute
+	is(t, c.Do(background, fail), ErrOpen)
+	now += 250 * time.Millisecond
+	is(t, c.Do(background, fail), io.EOF)
+	is(t, c.Do(background, fail), ErrOpen)
+}
+
 func TestConcurrentCallsAreAllReported(t *testing.T) {
 	c := start(t, `{"state":"closed","breaker":{"failures":0}}`, "failed:800 ok:800 started:1600")
 	var callers sync.WaitGroup

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A stream that is a probe succeeds once it has lasted this long after its first byte.
+// A stream is reported as a success once it has lasted this long after its first byte.
 const confirmTime = 250 * time.Millisecond
 
 func isStream(resp *http.Response) bool {
@@ -69,47 +69,55 @@ func (s *Stream) End(err error) {
 type flow struct {
 	latency  time.Duration // Until the first byte.
 	trips    int           // Of the local breaker, at that time.
+	breakers []*breaker    // Those that count it as open.
 	reported Outcome       // What the agent was told before the end.
 }
 
-// beginFlow ends the timeout and the permit. It returns true for a probe, which confirmFlow or the
-// stream's end reports. For another stream, it tells the agent that the call does not hang.
-func (a *attempt) beginFlow(latency time.Duration) (probe bool) {
-	c, p := a.circuit, a.permit
+// beginFlow ends the timeout and the permit. It returns false for a nested call, which is not reported.
+func (a *attempt) beginFlow(latency time.Duration) bool {
+	c := a.circuit
 	a.leave()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a.deadline, a.flow = 0, (&flow{latency: latency, trips: c.breaker.trips}); a.outer != nil {
 		return false
 	}
-	if s := p.subject.status.Load(); p.fromAgent || s.known && s.State != Closed || c.breaker.needsProbe() ||
-		a.instance != "" && c.instance(a.instance).needsProbe() {
-		return true
+	if a.flow.breakers = []*breaker{&c.breaker}; a.instance != "" {
+		a.flow.breakers = append(a.flow.breakers, c.instance(a.instance))
 	}
-	a.flow.reported = Neutral
-	p.report(Neutral, latency, false)
-	return false
+	for _, b := range a.flow.breakers {
+		b.streams++
+	}
+	// This tells the agent that the call does not hang. A probe keeps its permit instead.
+	if s := a.permit.subject.status.Load(); !a.permit.fromAgent && (!s.known || s.State == Closed) {
+		a.flow.reported = Neutral
+		a.permit.report(Neutral, latency, false)
+	}
+	return true
 }
 
-// confirmFlow reports a probe with the outcome of its headers, so that no circuit waits for its end.
+// confirmFlow reports a stream with the outcome of its headers, so that no circuit waits for its end.
 func (a *attempt) confirmFlow(outcome Outcome) {
 	c := a.circuit
 	c.mu.Lock()
 	defer c.unlock()
-	if outcome == Success {
-		if c.breaker.confirm(); a.instance != "" {
-			c.instance(a.instance).confirm()
+	a.permit.urgent = a.permit.urgent || !c.breaker.closed()
+	if outcome == Success && !a.flow.isOutdated(&c.breaker) {
+		for _, b := range a.flow.breakers {
+			b.confirm()
 		}
 	}
-	a.flow.reported, a.permit.urgent = outcome, true
-	a.permit.report(outcome, a.flow.latency, a.retry)
+	if a.flow.isNews(outcome) {
+		a.flow.reported = outcome
+		a.permit.report(outcome, a.flow.latency, a.retry)
+	}
 }
 
 // isOutdated says whether the breaker has tripped since the stream began. The streams that break
 // together with those that tripped it say nothing about new calls.
 func (f *flow) isOutdated(b *breaker) bool { return f != nil && b.trips > f.trips }
 
-// isNews says whether the agent needs the outcome with which an attempt ended.
+// isNews says whether the agent needs an outcome, after what it was told before.
 func (f *flow) isNews(outcome Outcome) bool {
 	return f == nil || f.reported == Undecided || outcome != Neutral && outcome != f.reported
 }

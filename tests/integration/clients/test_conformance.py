@@ -22,6 +22,7 @@ from harness.client_drivers import (
     Driver,
     ScriptedAgent,
     build_driver,
+    in_background,
     policy_metrics,
 )
 from harness.fleet import SLOW, assert_always, free_port, http_get, wait_until, write
@@ -642,46 +643,57 @@ def http_node(node):
     return node
 
 
-@contextlib.contextmanager
-def in_background(service, function, *args, **fields):
-    """Yields the future of calls that `service` holds until the block ends."""
-    service.release.clear()
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        try:
-            yield pool.submit(function, *args, **fields)
-        finally:
-            service.release.set()
-
-
 @pytest.mark.main_path
 def test_broken_streams_open_the_local_breaker(http_node, service):
     client, local, url = http_node.client, http_node.local(), service.url("events:byte,cut")
-    assert client.call(url=url, count=6, **local) == ["error"] * 5 + ["open"]
+    wait_until(lambda: client.call(url=url, **local) == ["open"], 60, "the breaker trips")
     assert client.request("state", **local)["metrics"]["successes"] == 0
+
+
+@pytest.mark.parametrize("callers", [1, 10])
+def test_streams_that_all_break_late_open_the_local_breaker(http_node, service, callers):
+    client, local, url = http_node.client, http_node.local(), service.url("events:byte,pause,cut")
+    service.release.clear()
+    assert "open" in client.call(url=url, count=10 * callers, concurrency=callers, **local)
+    assert client.request("state", **local)["metrics"]["successes"] == 0
+
+
+def test_running_streams_outweigh_a_few_broken_ones(http_node):
+    with scripted(http_node) as (agent, client), Dependency() as host:
+        url = host.url(*["events:byte,hold"] * 20, "events:byte,cue,cut")
+        with in_background(host, client.call, "pay", url, count=28, concurrency=28):
+            wait_until(lambda: agent.count("pay", "ok") == 28, 60, "running streams are successes")
+            host.cue.set()
+            wait_until(lambda: agent.failures() >= 8, 60, "the breaks are reported")
+        assert not client.request("state", circuit="pay")["events"]
+    assert agent.count("pay", "ok") == 28 and not agent.count("pay", "tripped")
 
 
 def test_stream_outlasts_its_timeout_and_fails_if_it_breaks_after_a_long_silence(
     http_node, service
 ):
-    """Another body would count as a success after 10 s, and the agent as hung after 5 s."""
-    name, url = http_node.circuit(None, timeout="5s"), service.url("ndjson:byte,hold,cut")
-    client = http_node.client
-    assert client.call(name, service.url(200), count=30) == [200] * 30
-    with in_background(service, client.call, name, url, count=4, concurrency=4) as results:
-        assert_always(lambda: not results.done(), 11, "the streams stay open")
-        assert not http_node.metrics(name)["slow_rate"]
-    assert results.result() == ["error"] * 4
-    wait_until(lambda: http_node.metrics(name)["error_rate"] > 0.1, 60, "4 of 34 calls failed")
-    assert http_node.metrics(name)["p99_latency_ms"] < 5000
+    """Another body would count as a success after 10 s. A stream's duration leaves them out."""
+    url = service.url("ndjson:byte,hold,cut")
+    with scripted(http_node, settings={"timeout_ms": 10000}) as (agent, client):
+        with in_background(service, client.call, "pay", url) as results:
+            wait_until(lambda: agent.count("pay", "neutral"), 60, "the agent knows it has begun")
+            assert_always(lambda: not results.done(), 11, "the stream stays open")
+        assert results.result() == ["error"]
+        wait_until(lambda: agent.failures() == 1, 60, "the break is reported")
+        assert client.request("state", circuit="pay")["metrics"]["successes"] == 0
+    assert all(item.get("duration_ms", 0) < 11000 for item in agent.outcomes)
 
 
 def test_streams_that_break_together_cost_one_wait(http_node, service):
-    with scripted(http_node) as (agent, client):
+    breaker = {"failures": 5, "wait_ms": 250, "max_wait_ms": 600000}  # No stall ends the run.
+    with scripted(http_node, breaker=breaker) as (agent, client):
         url = service.url("events:byte,hold,cut")
         with in_background(service, client.call, "pay", url, count=20, concurrency=20):
-            wait_until(lambda: agent.count("pay", "neutral") == 20, 60, "all streams have begun")
+            wait_until(lambda: agent.count("pay", "ok") == 20, 60, "all streams have begun")
+        # Half of them are outnumbered by running ones, and five more trip the breaker.
+        wait_until(lambda: agent.failures() == 10 + 5, 60, "the breaker trips")
         with in_background(service, call_until_admitted, client, "pay", url):
-            wait_until(lambda: agent.count("pay", "ok"), 60, "the probe succeeds before its end")
+            wait_until(lambda: agent.count("pay", "ok") == 21, 60, "the running probe succeeds")
         # The probe broke like the others, so the breaker opens without another run.
         wait_until(
             lambda: client.request("state", circuit="pay")["events"]
@@ -690,7 +702,7 @@ def test_streams_that_break_together_cost_one_wait(http_node, service):
             "the listener is called",
         )
         assert client.request("state", circuit="pay")["metrics"]["failures"] == 21
-    assert sum(item["count"] for item in agent.outcomes if item.get("ok") is False) == 5 + 1
+        wait_until(lambda: agent.failures() == 10 + 5 + 1, 60, "the probe is reported")
 
 
 def test_endless_stream_ends_an_outage(http_node, service):

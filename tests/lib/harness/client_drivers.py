@@ -35,6 +35,7 @@ new states that a listener has received since the driver first used the circuit.
   instances       a list of HOST:PORT; the chosen one replaces that of the URL
   per_host        if true, the HTTP integration uses a circuit per host instead of `circuit`
 """
+import concurrent.futures
 import contextlib
 import fcntl
 import hashlib
@@ -186,7 +187,8 @@ class Dependency(http.server.ThreadingHTTPServer):
     "flaky" alternates between 500 and 200.
 
     "events:STEPS" and "ndjson:STEPS" are streams, such as "events:byte,hold,cut". After the
-    headers, "byte" sends data, "pause" waits for 0.4 s, "hold" for `release`, and "cut" breaks off.
+    headers, "byte" sends data, "pause" waits for 0.4 s, "hold" for `release`, "cue" for `cue`,
+    and "cut" breaks off.
     """
 
     request_queue_size = 128
@@ -195,7 +197,7 @@ class Dependency(http.server.ThreadingHTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), DependencyHandler)
         self.arrivals = {}  # URL to the monotonic times of its requests.
-        self.release = threading.Event()
+        self.release, self.cue = threading.Event(), threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def url(self, *responses):
@@ -210,6 +212,7 @@ class Dependency(http.server.ThreadingHTTPServer):
 
     def server_close(self):
         self.release.set()
+        self.cue.set()
         self.shutdown()
         super().server_close()
 
@@ -263,12 +266,25 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
                 return
             if step == "byte":
                 self.wfile.write(b"1\r\n\n\r\n")
+            elif step == "cue":
+                self.server.cue.wait()
             else:
                 self.server.release.wait(0.4 if step == "pause" else None)
         self.wfile.write(b"0\r\n\r\n")
 
     def log_message(self, *args):
         pass
+
+
+@contextlib.contextmanager
+def in_background(service, function, *args, **fields):
+    """Yields the future of calls that `service` holds until the block ends."""
+    service.release.clear()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        try:
+            yield pool.submit(function, *args, **fields)
+        finally:
+            service.release.set()
 
 
 class ScriptedAgent(http.server.ThreadingHTTPServer):
@@ -283,6 +299,9 @@ class ScriptedAgent(http.server.ThreadingHTTPServer):
         self.sources = set()
         self.url = f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def failures(self):
+        return sum(item["count"] for item in self.outcomes if item.get("ok") is False)
 
     def count(self, circuit, field):
         return sum(

@@ -95,6 +95,16 @@ func connect(t *testing.T, circuit *regent.Circuit, code codes.Code) pb.HealthCl
 	return pb.NewHealthClient(conn)
 }
 
+func TestBrokenStreamIsOneFailure(t *testing.T) {
+	client := regent.New(regent.Config{URL: agenttest.Start(t, agenttest.WithRetries("gateway_error")).URL})
+	defer client.Close()
+	circuit := client.Circuit("payments")
+	err := talking(t.Context(), connect(t, circuit, codes.Unavailable))
+	if m := circuit.Metrics(); status.Code(err) != codes.Unavailable || m.Failures != 1 || m.Successes != 0 {
+		t.Errorf("got %v and %+v", err, m)
+	}
+}
+
 func TestInterceptors(t *testing.T) {
 	retries, timeout := agenttest.WithRetries("gateway_error"), agenttest.WithSettings(`"timeout_ms":1`)
 	for name, test := range map[string]struct {
@@ -112,7 +122,6 @@ func TestInterceptors(t *testing.T) {
 		"timeout":                 {unary, timeout, codes.DeadlineExceeded, "failed:1 started:1"},
 		"open":                    {unary, agenttest.Open, codes.Unavailable, "rejected:1"},
 		"stream ends":             {talking, agenttest.WithSettings(`"timeout_ms":600000`), codes.OK, "neutral:1 ok:1 started:1"},
-		"stream breaks":           {talking, retries, codes.Unavailable, "failed:1 neutral:1 started:1"},
 		"stream stays silent":     {streaming, agenttest.WithSettings(`"timeout_ms":300`), codes.DeadlineExceeded, "failed:1 started:1"},
 		"stream is not retried":   {streaming, retries, codes.Unavailable, "failed:1 started:1"},
 		"stream canceled":         {streaming, retries, codes.Canceled, "neutral:1 started:1"},

@@ -77,7 +77,7 @@ class Admission {
 
   #store(snapshot) {
     if (snapshot.passive || !this.#breaker.hasTuning(snapshot.breaker)) {
-      this.#breaker = new Breaker(snapshot.breaker);
+      this.#breaker.reset(snapshot.breaker);
     }
     this.snapshot = snapshot;
     this.#announce();
@@ -85,7 +85,7 @@ class Admission {
 
   force(state) {
     this.#forced = state;
-    this.#breaker = new Breaker(this.snapshot.breaker);
+    this.#breaker.reset(this.snapshot.breaker);
     this.#announce();
   }
 
@@ -257,27 +257,32 @@ class Admission {
 
   /**
    * Frees the place of a stream at its first byte, and returns its flow: the `latencyMs` until then,
-   * the breaker's `trips`, and what the agent was told before the end. A probe is not `reported` yet.
+   * the breaker's `trips`, the `breakers` that count it as open, and what was `reported` before its end.
    */
   beginFlow({ instance, outer, permit }, latencyMs) {
-    const flow = { latencyMs, trips: this.#breaker.trips, reported: Outcome.NEUTRAL };
+    const flow = { latencyMs, trips: this.#breaker.trips, breakers: [], reported: null };
     if (outer) return flow;
     this.counts.in_flight--;
-    if (permit.fromAgent || permit.subject.snapshot.state !== 'closed' || this.#breaker.needsProbe ||
-      this.#instances.use(instance).needsProbe) return { ...flow, reported: null };
-    this.report(permit, flow.reported, false, latencyMs); // This tells the agent that it does not hang.
+    flow.breakers = [this.#breaker, this.#instances.use(instance)];
+    for (const breaker of flow.breakers) breaker.streams++;
+    // This tells the agent that the call does not hang. A probe keeps its permit instead.
+    if (!permit.fromAgent && permit.subject.snapshot.state === 'closed') {
+      flow.reported = Outcome.NEUTRAL;
+      this.report(permit, flow.reported, false, latencyMs);
+    }
     return flow;
   }
 
-  /** Reports a probe with the verdict on its headers, so that no circuit waits for its end. */
-  confirmFlow({ instance, permit, retry, flow }, { outcome }) {
-    if (outcome === 'success') {
-      this.#instances.use(instance).confirm();
-      this.#breaker.confirm();
+  /** Reports a stream with the verdict on its headers, so that no circuit waits for its end. */
+  confirmFlow({ permit, retry, flow }, { outcome }) {
+    if (!this.#breaker.closed) this.#link.reporter?.expedite();
+    if (outcome === 'success' && this.#breaker.trips === flow.trips) {
+      for (const breaker of flow.breakers) breaker.confirm();
       this.#announce();
     }
+    if (outcome !== 'success' && flow.reported) return;
     flow.reported = outcome === 'success' ? Outcome.OK : Outcome.NEUTRAL;
-    this.report({ ...permit, urgent: true }, flow.reported, retry, flow.latencyMs);
+    this.report(permit, flow.reported, retry, flow.latencyMs);
   }
 
   /** Feeds an attempt to the metrics and the local breakers. Returns true to report it as neutral. */
@@ -285,6 +290,7 @@ class Admission {
     const { counts, snapshot } = this;
     let ignored = outcome === 'neutral' || (quota && key);
     const failed = outcome === 'failure';
+    if (flow) for (const breaker of flow.breakers) breaker.streams--;
     // A stream that breaks together with those that tripped the breaker says nothing new.
     let hidden = failed && Boolean(flow) && this.#breaker.trips > flow.trips;
     ignored ||= hidden;

@@ -11,16 +11,22 @@ const ISOLATED_RUN = 3; // Two dead instances then add four failures to a run, w
 
 /** Opens on a run of failures that is improbable after the failures before it. */
 class Breaker {
+  tuning = DEFAULT_TUNING;
   state = 'closed';
   until = 0;
   run = 0;
   called = 0; // The last call to a host.
   trips = 0; // How often it has opened.
+  streams = 0; // Those that are open. A reset keeps them.
   #broken = false; // The last failure was that of a stream, after its first byte.
+  #breaks = 0; // The streams that broke since the last success.
   #noise = 0;
   #wait = 0;
 
-  constructor(tuning) {
+  reset(tuning) {
+    this.state = 'closed';
+    this.until = this.run = this.#breaks = this.#noise = this.#wait = 0;
+    this.#broken = false;
     this.tuning = { ...DEFAULT_TUNING, ...tuning };
   }
 
@@ -50,12 +56,7 @@ class Breaker {
   success() {
     this.#noise = Math.min(Math.floor(this.#noise * 31 / 32) + NOISE_UNIT * this.run, NOISE_MAX);
     this.state = 'closed';
-    this.run = this.#wait = 0;
-  }
-
-  /** Says whether confirm() would end a rejection or a run of failures. */
-  get needsProbe() {
-    return !this.closed || (this.run > 0 && !this.#broken);
+    this.run = this.#wait = this.#breaks = 0;
   }
 
   /** Counts a stream that has begun well. So did those that broke, so their run remains. */
@@ -69,7 +70,8 @@ class Breaker {
     this.#broken = broken;
     if (this.closed) {
       // The run that confirm() has left ends once that stream has lasted.
-      if (this.#wait && now >= this.until + this.tuning.max_wait_ms) this.run = this.#wait = 0;
+      if (this.#wait && now >= this.until + this.tuning.max_wait_ms) this.run = this.#wait = this.#breaks = 0;
+      if (broken && ++this.#breaks <= this.streams) return;
       if (++this.run < this.tuning.failures + Math.ceil(this.#noise / NOISE_UNIT)) return;
       this.trips++;
       this.#wait ||= this.tuning.wait_ms;

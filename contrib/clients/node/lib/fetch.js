@@ -8,7 +8,7 @@ const { failure, interrupted } = require('./outcome');
 const IDEMPOTENT_METHODS = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 const TIMEOUT_CODES = new Set(['UND_ERR_HEADERS_TIMEOUT', 'ETIMEDOUT']);
 const STREAM_TYPES = /^(text\/event-stream|application\/(x-)?(ndjson|jsonl|jsonlines|json-seq|stream\+json))\s*(;|$)/i;
-const CONFIRM_MS = 250; // A stream that is a probe succeeds this long after its first byte.
+const CONFIRM_MS = 250; // A stream is reported as a success this long after its first byte.
 const DEFAULT_PORTS = { 'http:': '80', 'https:': '443' };
 
 // A caller that does not finish with a body must not hold a place in the concurrency limit forever.
@@ -73,7 +73,7 @@ function follow(response, attempt, signal, verdict, onEnd) {
     openBodies.delete(endIfIdle);
     attempt.deadline = Infinity;
     attempt.flow = attempt.admission.beginFlow(attempt, progress - attempt.start);
-    if (attempt.flow.reported) return;
+    if (attempt.outer) return;
     setTimeout(() => onEnd && attempt.admission.confirmFlow(attempt, verdict), CONFIRM_MS).unref();
   };
   const end = (last = verdict) => {

@@ -52,6 +52,17 @@ test('import and require yield the same exports', async () => {
   for (const name of Object.keys(regent)) assert.equal(imported[name], regent[name]);
 });
 
+test('a tripped process probes once a minute in an outage', async () => {
+  let now;
+  const admission = new Admission('payments', { clock: () => now });
+  admission.update({ state: 'open', admit: 0, outage: true, breaker: { failures: 1 } });
+  const fail = new Circuit(admission).wrap(JSON.parse);
+  for (const [at, made] of [[0, true], [60_249, false], [60_250, true], [120_000, false]]) {
+    now = at;
+    await assert.rejects(fail('{'), made ? SyntaxError : regent.CircuitOpenError);
+  }
+});
+
 test('wrap passes this and arguments, and retries only if that is declared', async () => {
   const { circuit, drain } = setUp({ settings: RETRIES });
   assert.equal(await circuit.wrap(String.prototype.repeat).call('a', 2), 'aa');

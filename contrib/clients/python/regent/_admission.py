@@ -101,6 +101,8 @@ class Admission:
         self.lock = self.counters.lock
         self.totals = dict.fromkeys(Metrics._fields[3:], 0)
         self.budget = RetryBudget()
+        for breaker in (self.breaker, *(each.breaker for each in self._instances.values())):
+            breaker.streams = 0
         self.ready = threading.Event()
         self.probing = False
         # For each call with a body, its next step unless a read comes first, and when that is due.

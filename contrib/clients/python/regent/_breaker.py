@@ -18,10 +18,23 @@ class Tuning(NamedTuple):
 class LocalBreaker:
     """Opens on a run of failures that is improbable after the earlier ones. Not thread-safe."""
 
-    __slots__ = ("tuning", "state", "forced", "until", "run", "trips", "_broken", "_noise", "_wait")
+    __slots__ = (
+        "tuning",
+        "state",
+        "forced",
+        "until",
+        "run",
+        "trips",
+        "streams",
+        "_breaks",
+        "_broken",
+        "_noise",
+        "_wait",
+    )
 
     def __init__(self) -> None:
         self.tuning = Tuning()
+        self.streams = 0  # Those that are open. A reset keeps them.
         self.force(None)
 
     def force(self, state: State | None) -> None:
@@ -29,6 +42,7 @@ class LocalBreaker:
         self.state: State = state or "closed"
         self.forced = state is not None
         self.run = self._noise = self._wait = self.until = self.trips = 0
+        self._breaks = 0  # The streams that broke since the last success.
         self._broken = False  # The last failure was that of a stream, after its first byte.
 
     def rejects(self, now: int) -> bool:
@@ -48,13 +62,10 @@ class LocalBreaker:
         return True
 
     def success(self) -> None:
+        self._breaks = 0
         if self.run or self._noise:  # Neither is set while forced.
             self._noise = min(self._noise * 31 // 32 + 100 * self.run, NOISE_MAX)
             self.state, self.run, self._wait = "closed", 0, 0
-
-    def needs_probe(self) -> bool:
-        """Returns true if confirm() would end a rejection or a run of failures."""
-        return self.is_tripped() or (self.run > 0 and not self._broken)
 
     def confirm(self) -> None:
         """Counts a stream that has begun well. So did those that broke, so their run remains."""
@@ -69,7 +80,10 @@ class LocalBreaker:
         self._broken = broken
         if self.state == "closed":
             if self._wait and now >= self.until + self.tuning.max_wait_ms:
-                self.run = self._wait = 0  # The confirmed stream has lasted.
+                self.run = self._wait = self._breaks = 0  # The confirmed stream has lasted.
+            self._breaks += broken
+            if broken and self._breaks <= self.streams:
+                return
             self.run += 1
             if self.run < self.tuning.failures + (self._noise + 99) // 100:
                 return

@@ -24,7 +24,7 @@ from ._outcome import (
 )
 from ._settings import Options
 
-CONFIRM_S = 0.25  # A stream that is a probe succeeds this long after its first byte.
+CONFIRM_S = 0.25  # A stream is reported as a success this long after its first byte.
 EJECTION_MS = 10000
 IN_USE_MS = 60_000  # A host that is no longer called hides an outage from the agent for this long.
 OUTAGE_WAIT_MS = 60_000  # An outage adds this to the wait of a tripped breaker.
@@ -69,6 +69,7 @@ class Flow:
     def __init__(self, latency: float, trips: int) -> None:
         self.latency = latency  # Until the first byte.
         self.trips = trips  # Of the local breaker, at that time.
+        self.breakers: list[LocalBreaker] = []  # Those that count it as open.
         self.reported = ""  # What the agent was told before the end.
 
 
@@ -405,7 +406,9 @@ class Call:
         failed = metric == "failures"
         telling = outcome is not NEUTRAL and not (status == 429 and request.get().key)
         report = "overload" if status else REPORTS[metric]
-        flow = self.flow
+        if flow := self.flow:
+            for breaker in flow.breakers:
+                breaker.streams -= 1
         if flow and failed and admission.breaker.trips > flow.trips:
             # It broke together with those that tripped the breaker, so it says nothing new.
             telling, report = False, "neutral"
@@ -484,26 +487,25 @@ class Call:
             self.admitted = False
             if self.owner or not self.running:
                 return
-            if (
-                self.urgent
-                or self.subject.snapshot.state != "closed"
-                or admission.breaker.needs_probe()
-                or (self.instance and self.instance.breaker.needs_probe())
-            ):
-                admission.timers[self] = monotonic() + CONFIRM_S, self._confirm_flow
-            else:  # This tells the agent that the call does not hang.
+            flow.breakers = [each.breaker for each in (admission, self.instance) if each]
+            for breaker in flow.breakers:
+                breaker.streams += 1
+            admission.timers[self] = monotonic() + CONFIRM_S, self._confirm_flow
+            # This tells the agent that the call does not hang. A probe keeps its permit instead.
+            if not self.urgent and self.subject.snapshot.state == "closed":
                 flow.reported = "neutral"
                 self._report(flow.reported, flow.latency)
 
     def _confirm_flow(self) -> None:
-        """Reports a probe as a success, so that no circuit waits for its end."""
+        """Reports a stream as a success, so that no circuit waits for its end."""
         with self.counters.lock:
             if self.running and self.flow:
-                if self.instance:
-                    self.instance.breaker.confirm()
-                self.admission.breaker.confirm()
-                self.admission.refresh_state()
-                self.flow.reported, self.urgent = "ok", True
+                self.urgent |= self.admission.breaker.is_tripped()
+                if self.admission.breaker.trips <= self.flow.trips:
+                    for breaker in self.flow.breakers:
+                        breaker.confirm()
+                    self.admission.refresh_state()
+                self.flow.reported = "ok"
                 self._report("ok", self.flow.latency)
         self.admission.notify()
 

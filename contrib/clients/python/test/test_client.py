@@ -373,6 +373,14 @@ def test_stream_has_a_timeout_until_its_first_byte_and_fails_if_it_breaks(admiss
     assert admission.metrics()[2:4] == (0, 1)
 
 
+def test_tripped_process_probes_once_a_minute_in_an_outage(client, admission):
+    admission.update({"state": "open", "admit": 0, "outage": True, "breaker": {"failures": 1}})
+    for now, made in (0, True), (60_249, False), (60_250, True), (120_000, False):
+        client._clock = lambda now=now: now
+        with pytest.raises(ValueError if made else regent.CircuitOpenError):
+            regent.circuit("payments").call(lambda: int("x"))
+
+
 def test_first_call_waits_once_for_a_silent_agent(client, monkeypatch):
     monkeypatch.setattr("regent._admission.FIRST_LINE_WAIT_S", 0.05)
     client._watch.failing, start = False, time.monotonic()

@@ -24,7 +24,7 @@ final class Call {
 
   private static final long RETRY_AFTER_MAX_NS = SECONDS.toNanos(10);
   private static final long SLOW_DEFAULT_NS = SECONDS.toNanos(5);
-  // A stream that is a probe succeeds this long after its first byte.
+  // A stream is reported as a success this long after its first byte.
   private static final long CONFIRM_NS = MILLISECONDS.toNanos(250);
   private static final long EJECTION_MS = 10_000;
   // A host that is no longer called hides an outage from the agent for this long.
@@ -74,6 +74,7 @@ final class Call {
   volatile boolean flowing;
   private long flowLatency; // Until the first byte.
   private long flowTrips; // Of the local breaker, at that time.
+  private List<LocalBreaker> flowBreakers = List.of(); // Those that count it as open.
   private Kind flowReported; // What the agent was told before the end, or null.
 
   Call(Circuit circuit) {
@@ -352,6 +353,9 @@ final class Call {
       }
       attempt.ended = true;
       verdict = outcome;
+      if (flowing) {
+        flowBreakers.forEach(breaker -> breaker.streams--);
+      }
       boolean isolated = false;
       Kind kind = outcome.kind;
       if (flowing && outcome.isFailure() && admission.breaker.trips > flowTrips) {
@@ -396,31 +400,34 @@ final class Call {
       flowLatency = at - attempt.start;
       flowTrips = admission.breaker.trips;
       release();
-      if (outer != null || attempt.ended) {
-        return;
-      } else if (byAgent || gate.snapshot.state != Circuit.State.CLOSED
-          || admission.breaker.needsProbe() || admission.instance(instance).needsProbe()) {
+      if (outer == null && !attempt.ended) {
+        flowBreakers = List.of(admission.breaker, admission.instance(instance));
+        flowBreakers.forEach(breaker -> breaker.streams++);
         Threads.schedule(CONFIRM_NS, this::confirmFlow);
-      } else { // This tells the agent that the call does not hang.
-        flowReported = Kind.NEUTRAL;
-        report(flowReported, false, flowLatency);
+        // This tells the agent that the call does not hang. A probe keeps its permit instead.
+        if (!byAgent && gate.snapshot.state == Circuit.State.CLOSED) {
+          flowReported = Kind.NEUTRAL;
+          report(flowReported, false, flowLatency);
+        }
       }
     }
   }
 
-  /** Reports a probe as a success, so that no circuit waits for its end. */
+  /** Reports a stream as a success, so that no circuit waits for its end. */
   private void confirmFlow() {
     synchronized (admission.counters) {
       if (attempt.ended) {
         return;
       }
-      admission.instance(instance).confirm();
-      admission.breaker.confirm();
-      admission.publish();
+      urgent |= admission.breaker.isTripped();
+      if (admission.breaker.trips == flowTrips) {
+        flowBreakers.forEach(LocalBreaker::confirm);
+        admission.publish();
+      }
       flowReported = Kind.OK;
       report(flowReported, retries > 0, flowLatency);
     }
-    if (gate.counters.reported) {
+    if ((byAgent || urgent) && gate.counters.reported) {
       admission.client.reporter.expedite();
     }
   }

@@ -15,6 +15,9 @@ final class LocalBreaker {
   int run;
   /** How often it has opened. */
   long trips;
+  /** The streams that are open. A reset keeps them. */
+  int streams;
+  private long breaks; // The streams that broke since the last success.
   private boolean broken; // The last failure was that of a stream, after its first byte.
   private int noise;
   private long wait;
@@ -33,7 +36,7 @@ final class LocalBreaker {
     forced = fixed != null;
     state = forced ? fixed : State.CLOSED;
     run = noise = 0;
-    wait = until = 0;
+    wait = until = breaks = 0;
     broken = false;
   }
 
@@ -64,13 +67,8 @@ final class LocalBreaker {
     if (!forced) {
       noise = Math.min(noise * 31 / 32 + 100 * run, NOISE_MAX);
       state = State.CLOSED;
-      wait = run = 0;
+      wait = breaks = run = 0;
     }
-  }
-
-  /** Tells whether {@link #confirm} would end a rejection or a run of failures. */
-  boolean needsProbe() {
-    return isTripped() || (run > 0 && !broken);
   }
 
   /** Counts a stream that has begun well. So did those that broke, so their run remains. */
@@ -89,7 +87,10 @@ final class LocalBreaker {
     broken = brokenStream;
     if (isClosed()) {
       if (wait != 0 && now >= until + tuning.maxWaitMillis) { // The confirmed stream has lasted.
-        wait = run = 0;
+        wait = breaks = run = 0;
+      }
+      if (broken && ++breaks <= streams) {
+        return;
       }
       if (++run < tuning.tripFailures + (noise + 99) / 100) {
         return;

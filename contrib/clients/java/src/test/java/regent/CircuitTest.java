@@ -186,6 +186,16 @@ class CircuitTest {
   }
 
   @Test
+  void trippedProcessProbesAfterAMinuteInAnOutage() throws Exception {
+    Circuit circuit = circuit("{'state': 'open', 'admit': 0, 'outage': true}");
+    circuit.admission.breaker.state = Circuit.State.OPEN;
+    circuit.admission.breaker.until = client.clock.getAsLong();
+    assertThrows(CircuitOpenException.class, () -> circuit.call(() -> "made"));
+    circuit.admission.breaker.until -= 60_000;
+    assertEquals("made", circuit.call(() -> "made"));
+  }
+
+  @Test
   void lateFunctionKeepsItsThreadAndItsResult() throws Exception {
     Circuit circuit = circuit(TIMEOUT);
     assertSame(Thread.currentThread(), circuit.call(() -> {
