@@ -4,10 +4,10 @@ Vegas limiter and no breaker, on real processes.
     caller (go/caller, node/caller.js) -> dependency (go/dependency)
        `-> regent-agents, each for one or more clients -> regentd
 
-All scenarios, rounds and contenders run at once. Each contender has its own caller and dependency,
-and each run its own region of one controller. Regent has its default settings and the library's
-policy. The libraries have their defaults, except for a reset timeout of 5 s. Three rounds
-need about one idle core.
+All rounds and contenders of a scenario run at once, and so do as many scenarios as two cores allow.
+Each contender has its own caller and dependency, and each run its own region of one controller.
+Regent has its default settings and the library's policy. The libraries have their defaults, except
+for a reset timeout of 5 s.
 
 The load is open-loop, unless a scenario has `workers`. Each caller prints `ready`, reads the run's
 plan as JSON, and prints `PLANNED START END ok|failed|rejected LAST_TRY CLIENT` per call, in seconds
@@ -45,6 +45,7 @@ CONTENDERS = ("regent", "client", *LIBRARIES, "vegas", "none")
 RESET_S = 5
 PAUSE_S = 0.1  # between the tries of a call
 AFTER_S = 30  # of load after a repair, and so the most that last_rejection can show
+CLIENTS_AT_ONCE = 60  # Per contender. Three times as many made calls start seconds late.
 MAX_LAG_MS = 100  # If calls start later than this, the machine is too busy for valid results.
 
 
@@ -465,17 +466,10 @@ def parse_options():
     return parser.parse_args()
 
 
-def main():
-    options = parse_options()
-    fleet_module.BUILD = os.path.abspath(options.build)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    commands = prepare_commands(options)
-    print(f"seed {options.seed}", file=sys.stderr)
+def run_scenarios(names, options, commands):
     with contextlib.closing(Fleet(1)) as fleet, contextlib.ExitStack() as stack:
         runs = [
-            Run(fleet, options, name, index)
-            for name in options.scenario
-            for index in range(options.rounds)
+            Run(fleet, options, name, index) for name in names for index in range(options.rounds)
         ]
         if "regent" in options.contenders:
             fleet.start()
@@ -491,8 +485,24 @@ def main():
             if options.timeline:
                 run.print_timeline(options.timeline)
         assert "regent" not in options.contenders or fleet.find_leader(), fleet.logs()
-        for name in options.scenario:
+        for name in names:
             print_results(name, [run for run in runs if run.name == name])
+
+
+def main():
+    options = parse_options()
+    fleet_module.BUILD = os.path.abspath(options.build)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    commands = prepare_commands(options)
+    print(f"seed {options.seed}", file=sys.stderr)
+    batch = []
+    for name in sorted(options.scenario, key=lambda name: SCENARIOS[name].clients):
+        clients = options.rounds * sum(SCENARIOS[each].clients for each in (*batch, name))
+        if batch and clients > CLIENTS_AT_ONCE:
+            run_scenarios(batch, options, commands)
+            batch = []
+        batch.append(name)
+    run_scenarios(batch, options, commands)
 
 
 if __name__ == "__main__":
