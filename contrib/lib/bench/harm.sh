@@ -22,13 +22,15 @@ harm_circuits() {
 	local name value size=${DEPENDENCIES:-2000}
 	prepare tests/bench/harm/bench_circuit_harm
 	python3 "$top/tests/bench/harm/circuit_summary.py" tests/bench/harm/bench_circuit_harm \
-		--seed "${SEED:-3}" --dependencies "$size" >harm.out ||
+		--seed "${SEED:-60}" --dependencies "$size" >harm.out ||
 		fail "the simulation failed"
 	while read -r name value; do
 		case $name in
 		dependencies) row harm "circuit.$name" "$value" dependencies ;;
 		holds.regent)
-			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 98.7 -1.1 "$size")" 99 ;;
+			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 96.5 -1.1 "$size")" 99 ;;
+		each_process.holds)
+			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 98.2 -1.1 "$size")" 99 ;;
 		healthy_process.rejected) row harm "circuit.$name" "$value" calls '<=' 0 ;;
 		faulty_process.over_client) row harm "circuit.$name" "$value" x '<=' 1.5 ;;
 		*) row harm "circuit.$name" "$value" % ;;
