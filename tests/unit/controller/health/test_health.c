@@ -143,7 +143,7 @@ TEST(rejections_are_a_problem_while_an_agent_limits_calls)
 	static const struct {
 		uint64_t rejected;
 		const char *item, *problems;
-	} steps[] = { { 200, "\"state\":\"open\"", "" }, { 1, "\"limit\":4", "" },
+	} steps[] = { { 200, "\"state\":\"open\"", "high_error_rate" }, { 1, "\"limit\":4", "" },
 		{ 300, "\"limit\":4", "high_error_rate" } };
 	struct wire_report report;
 
