@@ -70,7 +70,7 @@ type flow struct {
 	latency  time.Duration // Until the first byte.
 	trips    int           // Of the local breaker, at that time.
 	breakers []*breaker    // Those that count it as open.
-	reported Outcome       // What the agent was told before the end.
+	reported Outcome       // What was reported to the agent before the end.
 }
 
 // beginFlow ends the timeout and the permit. It returns false for a nested call, which is not reported.

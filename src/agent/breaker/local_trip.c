@@ -183,7 +183,7 @@ read_settings(const struct breakers *breakers, struct local_breaker *local,
 	policy_breaker_settings(current_policy(breakers), local->trip.key, row->spec.raw, new);
 	if (new->trip_failures != old.trip_failures || new->open_ms != old.open_ms ||
 	    new->consecutive_failures != old.consecutive_failures ||
-	    new->has_open_ms != old.has_open_ms || new->max_open_ms != old.max_open_ms)
+	    new->stated_open_ms != old.stated_open_ms || new->max_open_ms != old.max_open_ms)
 		tune(breakers, local, now_ns);
 }
 

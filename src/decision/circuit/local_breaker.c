@@ -140,8 +140,8 @@ struct client_breaker_settings
 pipeline_local_trip_settings(const struct policy *policy, struct pipeline_local local,
     const struct breaker_settings *settings, int64_t now_ns)
 {
-	int64_t wait_ms = settings->has_open_ms ? settings->open_ms :
-						  client_breaker_defaults.wait_ms;
+	int64_t wait_ms = settings->stated_open_ms != 0 ? settings->open_ms :
+							  client_breaker_defaults.wait_ms;
 	int64_t max_wait_ms = settings->max_open_ms != 0 ? settings->max_open_ms :
 							   settings->open_ms;
 

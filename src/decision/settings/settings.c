@@ -358,6 +358,7 @@ static const struct scale_settings scale_initial = {
 #include "decision/settings/settings.def"
 };
 static const struct breaker_settings breaker_initial = {
+	.open_ms = 5000,
 #define CIRCUIT(field, name, level, initial, type, help) .field = (initial),
 #include "decision/settings/settings.def"
 };
@@ -389,11 +390,9 @@ scale_settings_apply(struct scale_settings *settings, const struct setting_layer
 void
 breaker_settings_apply(struct breaker_settings *settings, const struct setting_layer *layer)
 {
-	struct breaker_settings only_layer = { 0 };
-
 	if (layer == NULL)
 		return;
 	settings_apply(settings, layer);
-	settings_apply(&only_layer, layer);
-	settings->has_open_ms |= only_layer.open_ms != 0;
+	settings->open_ms = settings->stated_open_ms != 0 ? settings->stated_open_ms :
+							    breaker_initial.open_ms;
 }

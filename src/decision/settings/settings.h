@@ -34,7 +34,7 @@ struct scale_settings {
 struct breaker_settings {
 	enum row_strategy strategy; /* The one in effect, also if the spec names none. */
 	int64_t error_percent; /* 0 if the policy decides. */
-	bool has_open_ms; /* A layer sets `open_ms`, which then also applies to the first probe. */
+	int64_t open_ms; /* `stated_open_ms`, or the value of auto. */
 #define CIRCUIT(field, name, level, initial, type, help) int64_t field;
 #include "decision/settings/settings.def"
 };

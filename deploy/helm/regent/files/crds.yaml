@@ -706,8 +706,8 @@ spec:
                     maximum: 1000000000
                     minimum: 1
                   openDuration:
-                    description: 'initial duration of the open state; unless it is set, a breaker that has tripped first probes after 250ms, and doubles that wait up to the default (100ms to 1h); default "5s"'
-                    pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
+                    description: 'initial duration of the open state; auto = 5s, but after a run of failures 250ms, which doubles up to 5s (100ms to 1h); default "auto"'
+                    pattern: '^auto$|^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
                   probeErrorPercent:
                     type: integer

@@ -223,7 +223,7 @@ TEST(harmless_changes_pass_and_are_listed)
 		{ TIMEOUT(2000), TIMEOUT(1800), "timeout 2s -> 1800ms", .latency_ms = 1900 },
 		{ ERRORS(0.1), CALLS("\"max_concurrency\": 50"), "none -> 50", .ticks = 5 },
 		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 2}"), "retries.max", .ticks = 5 },
-		{ ERRORS(0.1), ERRORS(0.1), "open_duration 5s -> 6s",
+		{ ERRORS(0.1), ERRORS(0.1), "open_duration auto -> 6s",
 		    .data = CIRCUITS("\"open_duration\": \"6s\"") },
 		{ ERRORS(0.1), BREAKER "open := true", "open",
 		    .rules = "{\"max_affected_calls_percent\": 100}" },
