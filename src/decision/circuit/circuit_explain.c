@@ -117,7 +117,9 @@ explain_open(const struct circuit_ctx *d, struct buf *out)
 		d->previous.mode == BREAKER_OBSERVE ? "next evaluation at " :
 						      "next probes at ");
 	append_time(d->previous.open_until_ns, out);
-	if (expired)
+	if (expired && d->previous.mode == BREAKER_OBSERVE)
+		buf_add_c(out, ", and it closes when the verdict changes");
+	else if (expired)
 		buf_add_c(out, ", but no agent is available to probe");
 }
 
