@@ -112,7 +112,7 @@ size_t quorum_required(const struct breaker_ctx *m, size_t n_calling);
 /* Opens a closed circuit, after reducing the backoff for the time that it was closed. */
 void breaker_trip(struct breaker_ctx *m, const char *reason);
 
-/* Opens the circuit and returns true if a quorum of agents has tripped. */
+/* Opens the circuit and returns true if a quorum of processes has tripped. */
 bool outage_begin(struct breaker_ctx *m);
 
 /* Advances an open circuit whose agents take turns to probe. */
