@@ -147,12 +147,15 @@ storm := {
 
 never["open"] := false
 
-last_minute(entry) := result.minutes[1] if {
-	scenario := object.union(storm, {"circuit": {"entry": entry}})
+# No verdict switches off a process's own breaker, but this setting does.
+unprotected := {"entry": "circuit_breaker_pipeline_test.never", "settings": {"trip_failures": 0}}
+
+last_minute(circuit) := result.minutes[1] if {
+	scenario := object.union(storm, {"circuit": circuit})
 	result := regent.simulate(scenario) with data.thresholds as thresholds.defaults with data.regent as {}
 }
 
 test_circuit_ends_a_retry_storm if {
-	last_minute("circuit_breaker").good > 0.9
-	last_minute("circuit_breaker_pipeline_test.never").good < 0.1
+	last_minute({"entry": "circuit_breaker"}).good > 0.9
+	last_minute(unprotected).good < 0.1
 }
