@@ -374,7 +374,6 @@ on_record(void *owner, const struct circuit_record *record)
 		.neutral = record->neutral,
 		.retry = record->retry,
 		.overload = record->overload,
-		.tripped = record->denied && record->has_own_breaker,
 		.count = record->count,
 		.admission_counted = !record->denied,
 		.duration_ms = record->latency < 0 ?

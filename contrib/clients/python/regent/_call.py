@@ -70,7 +70,7 @@ class Flow:
         self.latency = latency  # Until the first byte.
         self.trips = trips  # Of the local breaker, at that time.
         self.breakers: list[LocalBreaker] = []  # Those that count it as open.
-        self.reported = ""  # What the agent was told before the end.
+        self.reported = ""  # What was reported before the end.
 
 
 class Call:
