@@ -288,7 +288,7 @@ drop_unassigned(struct actuator *actuator)
 			continue;
 		target->claimed = false;
 		target->lease_until_ns = 0;
-		if (target->scaling)
+		if (target_is_scaling(target))
 			continue;
 		IGNORE_RESULT(map_delete(&actuator->targets, e->key));
 		if (!state_cache_target(actuator->cache, str_from_c(target->key))->known)
@@ -338,13 +338,15 @@ actuator_refresh(struct actuator *actuator)
 		};
 		target->takeover.decided_id = row->takeover;
 		resumed = takeover_refresh_stop(target, row);
+		if (resumed)
+			observer_outdate_pending(target);
 		lease_refresh(target, row);
 		moved = backend_refresh(target, row);
 		/* A failure does not persist while nothing is tried. */
 		if (!target->enforce || target->stopped || target->status.yielded)
 			target->failing_ns = target->busy_ns = 0;
 		if (resumed || moved ||
-		    (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran))
+		    (target->size != ROW_SIZE_CONFIRMED && target->observation == OBSERVATION_NONE))
 			reconciler_observe(target);
 		reconciler_run(target);
 	}

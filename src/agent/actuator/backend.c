@@ -94,9 +94,7 @@ leave_backend(struct managed_target *target)
 	if (had_status)
 		target_set_problem(target, "", "");
 	observer_forget(target);
-	target->takeover = (struct takeover){ .decided_id = target->takeover.decided_id,
-		.unchecked = true,
-		.awaits_observation = true };
+	takeover_reset(target);
 }
 
 bool
@@ -105,7 +103,8 @@ backend_refresh(struct managed_target *target, const struct row_target *row)
 	size_t i = choose(target, row);
 	const struct actuator_backend *backend = backends[i], *old = target->backend;
 
-	target->awaits_backend = backend != old && (target->scaling || target->observing);
+	target->awaits_backend = backend != old &&
+	    (target_is_scaling(target) || target->observer != NULL);
 	if (target->awaits_backend)
 		return false;
 	if (backend != old) {

@@ -16,6 +16,7 @@ struct scale_run {
 struct actuator_backend {
 	size_t state_size; /* Of a target's `state`, which starts zeroed. */
 	bool checks_namespace; /* It decides whose targets it serves; otherwise the scope does. */
+	bool identifies_workloads; /* It calls takeover_track(). */
 	bool runs_when_equal; /* A run has a purpose even if the platform has the count. */
 	bool volatile_journal; /* The journal only has to survive a crash of the process. */
 
@@ -31,7 +32,8 @@ struct actuator_backend {
 	bool (*accepts)(const struct managed_target *target, const struct row_target *row);
 	/* Follows a change of the state cache or the configuration. Optional. */
 	void (*refresh)(struct managed_target *target, const struct row_target *row);
-	/* Frees what `state` owns. If it cancels a run, it clears `scaling`. Optional. */
+	/* Frees what `state` owns, and cancels a run in progress. A back end without this
+	 * operation lets the run end. Optional. */
 	void (*release)(struct managed_target *target);
 
 	/* Starts an observation, and reconciles the target when it ends. Optional. */

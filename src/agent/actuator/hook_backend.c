@@ -37,11 +37,10 @@ hook_backend_observe(struct managed_target *target, const struct hook_command *c
 	struct run_queue *queue = &target->actuator->observe_queue;
 	enum err e;
 
-	if (target->observing || !run_queue_enter(queue, target))
+	if (target->observer != NULL || !run_queue_enter(queue, target))
 		return OK;
-	target->overlapped = target->scaling;
+	observer_begin(target);
 	e = hook_backend_run(target, command, run, &target->observer, diag);
-	target->observing = e == OK;
 	if (e != OK) {
 		enum log_level level = observer_fail(target, diag->text);
 
@@ -87,13 +86,11 @@ hook_backend_on_observed(void *owner, const struct hook_result *result)
 	struct managed_target *target = owner;
 
 	target->observer = NULL;
-	target->observing = false;
 	if (target->closing) {
 		reconciler_close_target(target);
 		return;
 	}
 	run_queue_leave(&target->actuator->observe_queue, target);
-	target->observer_ran = true;
 	record_output(target, result);
 	reconciler_run(target);
 }

@@ -38,17 +38,57 @@ struct target_status {
 	bool sampled; /* The platform measures the workload. */
 };
 
+/* The progress of a scale run. Only target_set_run() changes it.
+ *
+ * A run passes through JOURNALING, WRITING_FILE and SCALING, and skips those that it does not
+ * need. One that does not succeed is followed by BACKING_OFF. Each phase returns to IDLE, where
+ * the reconciler checks again whether it may continue. */
+enum run_phase {
+	RUN_IDLE,
+	RUN_JOURNALING, /* It has a slot in the run queue, and waits for its journal record. */
+	RUN_WRITING_FILE, /* The decision is being written to scale-dir. */
+	RUN_SCALING, /* The back end is changing the size. */
+	RUN_BACKING_OFF, /* The last run did not succeed, and the retry timer is pending. */
+};
+
+/* What is known about the size of a workload. Only observer.c changes it.
+ *
+ *   NONE -> FAILED -> OUTDATED <-> CURRENT
+ *
+ * The first count skips FAILED. A change of the workload returns to NONE. */
+enum observation_phase {
+	OBSERVATION_NONE, /* No observation has ended. */
+	OBSERVATION_FAILED, /* Some have ended, but none with a count. */
+	OBSERVATION_OUTDATED, /* The count may not show the effect of the last scale run. */
+	OBSERVATION_CURRENT, /* The observation began after the last scale run had ended. */
+};
+
+/* Whether the size must be checked for a change that someone made while Regent could not act.
+ * Only takeover.c changes it.
+ *
+ *   a lease is gained:         LEASE_OBSERVING -> LEASE_UNCHECKED -> CHECKED
+ *   an emergency stop ends:    STOP_OBSERVING  -> STOP_UNCHECKED  -> CHECKED
+ *
+ * The first step is the end of an observation, with any result. The second one is a count that
+ * can be compared with the decision. The check after a stop includes the one after a lease. */
+enum takeover_phase {
+	TAKEOVER_CHECKED,
+	TAKEOVER_LEASE_OBSERVING,
+	TAKEOVER_LEASE_UNCHECKED,
+	TAKEOVER_STOP_OBSERVING,
+	TAKEOVER_STOP_UNCHECKED,
+};
+
+/* The bit of a phase in a row of a transition table. */
+#define PHASE_BIT(phase) (1u << (phase))
+
 /* The handshake by which the leader starts from the live size (takeover.c). */
 struct takeover {
+	enum takeover_phase phase;
 	uint64_t id; /* 0 before the first one, and while Regent has no control. */
 	uint64_t decided_id; /* The ID on which the latest decision is based. */
-	bool has_identity; /* takeover_track() starts one for each gain of control. */
 	bool needs_new_id; /* The next one cannot continue that of the row. */
-	bool unchecked; /* The size may have been changed while there was no lease. */
-	bool after_stop; /* The size has not been checked since an emergency stop ended. */
-	bool awaits_observation; /* None has ended since the lease was gained, or that end. */
-	bool has_known_size;
-	uint64_t known_size; /* A live size that needs no further takeover. */
+	uint64_t known_size; /* A live size that needs no further takeover, or UINT64_MAX. */
 };
 
 /* A target assigned to this agent. It outlives the actuator while a command runs. */
@@ -56,8 +96,7 @@ struct managed_target {
 	struct actuator *actuator; /* Invalid once `closing` is set. */
 	char *key;
 	char *journal_path; /* NULL without a data directory. */
-	bool awaits_journal; /* It has a slot for a run, which `retry` starts. */
-	char *file_path; /* The file in scale-dir that is being written, or NULL. */
+	char *file_path; /* The file in scale-dir during RUN_WRITING_FILE, or else NULL. */
 	bool closing; /* Freed when its last command has ended. */
 
 	const struct actuator_backend *backend; /* NULL until the first refresh. */
@@ -88,15 +127,14 @@ struct managed_target {
 	bool dirty; /* The size may have been changed since `applied`. */
 	struct drift drift;
 
-	bool scaling; /* A scale run is in progress. */
+	enum run_phase run;
 	struct replica_decision running; /* The decision of the newest run. */
 	uint64_t running_token; /* The token under which that run started. */
 	unsigned failures; /* Consecutive failed runs. */
 	unsigned deferrals; /* Consecutive runs that found the platform busy. */
 	/* The first failure, and the first busy run, since a success (monotonic), or 0. */
 	int64_t failing_ns, busy_ns;
-	bool backing_off; /* The retry timer is pending. */
-	struct net_timer *retry;
+	struct net_timer *retry; /* Ends RUN_JOURNALING and RUN_BACKING_OFF. */
 
 	/* Result of the last scale run, for the controllers. */
 	struct {
@@ -108,14 +146,11 @@ struct managed_target {
 		char *errors;
 	} last_run;
 
-	bool observing; /* `observer` is running. */
+	enum observation_phase observation;
 	bool overlapped; /* The observation in progress overlaps a scale run. */
-	bool observed_since_run; /* The last one began after the last scale run had ended. */
 	struct hook *observer; /* The running observe-command, or NULL. */
-	bool observer_ran; /* An observation has ended, with any result. */
 	char *observe_error; /* NULL if no observation has failed; "" after a recovery. */
 	int64_t unobserved_ns, failure_logged_ns; /* Monotonic; 0 while observations succeed. */
-	bool has_observed;
 	uint64_t observed; /* The existing replicas. */
 	uint64_t requested, ready; /* Either may be ACTUATOR_READY_UNKNOWN. */
 	int64_t observed_ns, observed_mono_ns;
@@ -167,6 +202,24 @@ target_row_enforces(const struct row_target *row)
 {
 	return row->spec.mode != ROW_OBSERVE && !scaling_spec_is_suspended(&row->spec);
 }
+
+/* Returns true if a scale run is in progress, so that the size may still change. */
+static inline bool
+target_is_scaling(const struct managed_target *target)
+{
+	return target->run == RUN_WRITING_FILE || target->run == RUN_SCALING;
+}
+
+/* Returns true if the target has an observed count, of any age. */
+static inline bool
+target_has_count(const struct managed_target *target)
+{
+	return target->observation == OBSERVATION_OUTDATED ||
+	    target->observation == OBSERVATION_CURRENT;
+}
+
+/* Moves the run to the next phase. Asserts that the transition exists. */
+void target_set_run(struct managed_target *target, enum run_phase next);
 
 /* Returns the target's row in the state cache. */
 const struct row_target *target_row(const struct managed_target *target);
@@ -245,6 +298,18 @@ void journal_remove(const struct managed_target *target);
 
 /* -- takeover.c ----------------------------------------------------------- */
 
+/* Forgets all but the ID of the latest decision, for a new target or another back end. */
+void takeover_reset(struct managed_target *target);
+
+/* Forgets the size that needed no takeover, because it was that of another workload. */
+void takeover_forget_size(struct managed_target *target);
+
+/* Records that the lease was gained, so that no decision runs before an observation ends. */
+void takeover_on_lease(struct managed_target *target);
+
+/* Records that an observation has ended, with any result. */
+void takeover_on_observation(struct managed_target *target);
+
 /* Starts a takeover if Regent has gained control of the workload `name`, which is NULL while
  * it is not observed. `variant` tells apart two ways of controlling it. */
 void takeover_track(struct managed_target *target, const char *name, bool variant);
@@ -283,10 +348,22 @@ int64_t run_queue_delay_ms(const struct run_queue *queue);
 
 /* -- observer.c ----------------------------------------------------------- */
 
+/* Records that an observation begins, whose result will arrive later. */
+void observer_begin(struct managed_target *target);
+
+/* Records that the observation in progress, if any, is too old to be compared with a decision. */
+void observer_outdate_pending(struct managed_target *target);
+
+/* Records that the back end is about to change the size, which outdates all observations. */
+void observer_on_scale(struct managed_target *target);
+
 /* Records a replica count. Drift detection ignores a count that `overlapped` a scale
  * run, because it does not show the effect of that run. */
 void observer_record(struct managed_target *target, const struct wire_counted *counts,
     bool overlapped);
+
+/* Records an observation that the platform has declined for now. That is not a failure. */
+void observer_record_busy(struct managed_target *target);
 
 /* Records a failed observation. Returns the level at which the caller logs it. */
 enum log_level observer_fail(struct managed_target *target, const char *error);

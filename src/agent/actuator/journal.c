@@ -127,7 +127,7 @@ on_written(void *owner, const struct diag *error)
 		log_warn("cannot write the journal, so a restart may repeat the last decision: "
 			 "target=%s path=%s error=%s",
 		    target->key, target->journal_path, error->text);
-	if (target->awaits_journal && !journal_is_pending(target))
+	if (target->run == RUN_JOURNALING && !journal_is_pending(target))
 		net_timer_start(target->retry, 0, 0);
 }
 

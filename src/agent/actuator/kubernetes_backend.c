@@ -66,7 +66,6 @@ static void
 release(struct managed_target *target)
 {
 	workloads_untrack(get_workloads(target->actuator), str_from_c(target->key));
-	target->scaling = false;
 }
 
 /* Returns true if a rolling update explains why the pods differ from the requested count:
@@ -94,7 +93,6 @@ observe(struct managed_target *target)
 	track(target);
 	if (!workload->observed)
 		return;
-	target->observer_ran = true;
 	target->status.rolling = is_rolling(target);
 	observer_record(target,
 	    &(struct wire_counted){ .replicas = workload->existing,
@@ -203,6 +201,7 @@ unsubscribe(void *shared)
 
 const struct actuator_backend kubernetes_backend = {
 	.state_size = sizeof(struct kubernetes_target),
+	.identifies_workloads = true,
 	/* It is a dry run, which reveals a missing permission before it matters. */
 	.runs_when_equal = true,
 	/* Scaling is idempotent and always observed, so thousands of fsyncs would buy nothing. */

@@ -116,7 +116,7 @@ extend_lease(struct managed_target *target, uint64_t fence, int64_t until_ns)
 	target->fence = MAX(target->fence, fence);
 	target->lease_until_ns = MAX(target->lease_until_ns, until_ns);
 	if (gained) {
-		target->takeover.unchecked = target->takeover.awaits_observation = true;
+		takeover_on_lease(target);
 		reconciler_observe(target);
 	}
 	reconciler_run(target);

@@ -2,7 +2,36 @@
  * and drift detection. */
 #include "agent/actuator/internal.h"
 
+#include <assert.h>
+
 enum { FAILURE_LOG_INTERVAL_S = 60 };
+
+/* The phases that may follow each phase. Only observer_forget() loses a count. */
+static const unsigned observation_next[] = {
+	[OBSERVATION_NONE] = PHASE_BIT(OBSERVATION_FAILED) | PHASE_BIT(OBSERVATION_OUTDATED) |
+	    PHASE_BIT(OBSERVATION_CURRENT),
+	[OBSERVATION_FAILED] = PHASE_BIT(OBSERVATION_NONE) | PHASE_BIT(OBSERVATION_OUTDATED) |
+	    PHASE_BIT(OBSERVATION_CURRENT),
+	[OBSERVATION_OUTDATED] = PHASE_BIT(OBSERVATION_NONE) | PHASE_BIT(OBSERVATION_CURRENT),
+	[OBSERVATION_CURRENT] = PHASE_BIT(OBSERVATION_NONE) | PHASE_BIT(OBSERVATION_OUTDATED),
+};
+
+static void
+set_phase(struct managed_target *target, enum observation_phase next)
+{
+	assert(next == target->observation ||
+	    (observation_next[target->observation] & PHASE_BIT(next)));
+	target->observation = next;
+}
+
+/* Records the end of an observation without a count. An earlier count stays, and ages. */
+static void
+end_without_count(struct managed_target *target)
+{
+	if (target->observation == OBSERVATION_NONE)
+		set_phase(target, OBSERVATION_FAILED);
+	takeover_on_observation(target);
+}
 
 /* Keeps the error, or "", for the controllers. Its start and its end are reported at once. */
 static void
@@ -28,9 +57,29 @@ void
 observer_forget(struct managed_target *target)
 {
 	observer_clear_error(target);
-	target->has_observed = target->observer_ran = target->observed_since_run = false;
-	target->takeover.has_known_size = false;
+	set_phase(target, OBSERVATION_NONE);
+	takeover_forget_size(target);
 	drift_reset(&target->drift, target->drift.converged, clock_mono_ns());
+}
+
+void
+observer_begin(struct managed_target *target)
+{
+	target->overlapped = target_is_scaling(target);
+}
+
+void
+observer_outdate_pending(struct managed_target *target)
+{
+	target->overlapped = true;
+}
+
+void
+observer_on_scale(struct managed_target *target)
+{
+	observer_outdate_pending(target);
+	if (target->observation == OBSERVATION_CURRENT)
+		set_phase(target, OBSERVATION_OUTDATED);
 }
 
 void
@@ -39,7 +88,8 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	if (target->failure_logged_ns != 0)
 		log_info("observation succeeds again: target=%s", target->key);
 	observer_clear_error(target);
-	target->has_observed = true;
+	set_phase(target,
+	    overlapped || target_is_scaling(target) ? OBSERVATION_OUTDATED : OBSERVATION_CURRENT);
 	target->observed = counts->replicas;
 	target->requested = counts->requested;
 	target->ready = counts->ready == ACTUATOR_READY_UNKNOWN ?
@@ -47,10 +97,9 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	    MIN(counts->ready, counts->replicas);
 	target->observed_ns = clock_wall_ns();
 	target->observed_mono_ns = clock_mono_ns();
-	target->takeover.awaits_observation = false;
-	target->observed_since_run = !overlapped && !target->scaling;
+	takeover_on_observation(target);
 	/* Without a requested count, the surplus of a deployment would look like a change. */
-	if (!target->observed_since_run ||
+	if (target->observation != OBSERVATION_CURRENT ||
 	    (target->status.rolling && target->requested == ACTUATOR_READY_UNKNOWN))
 		return;
 	takeover_check_size(target);
@@ -60,6 +109,13 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 		journal_save(target);
 }
 
+void
+observer_record_busy(struct managed_target *target)
+{
+	observer_clear_error(target);
+	end_without_count(target);
+}
+
 /* A failure can repeat every few seconds for hours, so it is a warning at first and then once
  * per minute. */
 enum log_level
@@ -67,7 +123,7 @@ observer_fail(struct managed_target *target, const char *error)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	target->takeover.awaits_observation = false;
+	end_without_count(target);
 	set_error(target, error);
 	if (target->failure_logged_ns == 0)
 		target->unobserved_ns = now_ns;

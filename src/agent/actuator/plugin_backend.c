@@ -97,8 +97,7 @@ record_busy(struct managed_target *target, const char *why)
 {
 	struct plugin_target *state = target->state;
 
-	observer_clear_error(target);
-	target->takeover.awaits_observation = false;
+	observer_record_busy(target);
 	if (state->throttled_ns == 0)
 		state->throttled_ns = clock_mono_ns();
 	if (clock_mono_ns() - state->throttled_ns < THROTTLED_S * NS_PER_S)
@@ -133,7 +132,6 @@ record_result(struct managed_target *target, struct plugin_response result, stru
 	struct diag diag = { 0 };
 	enum log_level level;
 
-	target->observer_ran = true;
 	if (result.e == ERR_BUSY) {
 		record_busy(target, result.text);
 		return;
@@ -193,7 +191,7 @@ send_batch(void *data)
 		struct managed_target *target = map_delete(&batcher->waiting, entry->key);
 		const struct plugin_target *state = target->state;
 
-		target->overlapped = target->scaling;
+		observer_begin(target);
 		resources[batcher->n] = value_string_c(state->resource);
 		batcher->batch[batcher->n++] = target;
 	}
@@ -352,10 +350,7 @@ release(struct managed_target *target)
 	struct plugin_target *state = target->state;
 
 	leave_batcher(target);
-	if (state->call != NULL) {
-		plugin_cancel(state->call);
-		target->scaling = false;
-	}
+	plugin_cancel(state->call);
 	mem_free(state->id);
 	mem_free(state->rival);
 	mem_free(state->problem);
@@ -367,7 +362,8 @@ release(struct managed_target *target)
 static bool
 may_scale(const struct managed_target *target)
 {
-	return target->observed_since_run && target_is_observed(target) && !target->status.yielded;
+	return target->observation == OBSERVATION_CURRENT && target_is_observed(target) &&
+	    !target->status.yielded;
 }
 
 static void
@@ -456,6 +452,7 @@ close_shared(void *data)
 const struct actuator_backend plugin_backend = {
 	.state_size = sizeof(struct plugin_target),
 	.checks_namespace = true,
+	.identifies_workloads = true,
 	.is_configured = is_configured,
 	.open = open_shared,
 	.prepare = collect_claims,

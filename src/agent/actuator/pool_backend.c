@@ -153,14 +153,14 @@ observe(struct managed_target *target)
 		run.until_ns = target->lease_until_ns;
 		run.timeout_ms = reconciler_timeout_ms(target);
 	}
-	if (!target->scaling && hook_backend_observe(target, &command, &run, &diag) != OK)
+	if (!target_is_scaling(target) && hook_backend_observe(target, &command, &run, &diag) != OK)
 		set_problem(target, str_from_c(diag.text));
 }
 
 static bool
 may_scale(const struct managed_target *target)
 {
-	return !target->observing;
+	return target->observer == NULL;
 }
 
 static enum err

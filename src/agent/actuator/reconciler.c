@@ -21,14 +21,17 @@ detach_target(struct managed_target *target)
 	run_queue_leave(&target->actuator->scale_queue, target);
 	run_queue_leave(&target->actuator->observe_queue, target);
 	journal_detach(target);
-	if (target->file_path != NULL) {
+	if (target->run == RUN_WRITING_FILE) {
 		file_writer_detach(target->actuator->directory_writer, target->file_path);
 		mem_free(target->file_path);
 		target->file_path = NULL;
-		target->scaling = false;
+		target_set_run(target, RUN_IDLE);
 	}
-	if (target->backend->release != NULL)
+	if (target->backend->release != NULL) {
 		target->backend->release(target);
+		if (target->run == RUN_SCALING)
+			target_set_run(target, RUN_IDLE);
+	}
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
 		metric_remove(target->actuator->runtime->metrics, METRIC_HOOK_RUNS, target->key,
 		    results[i]);
@@ -44,7 +47,7 @@ reconciler_close_target(struct managed_target *target)
 	target->retry = NULL;
 	if (target->observer != NULL)
 		hook_kill(target->observer);
-	if (target->scaling || target->observing)
+	if (target_is_scaling(target) || target->observer != NULL)
 		return;
 	mem_free(target->observe_error);
 	mem_free(target->last_run.errors);
@@ -68,9 +71,10 @@ static void
 on_retry_timer(void *data)
 {
 	struct managed_target *target = data;
+	bool was_journaling = target->run == RUN_JOURNALING;
 
-	target->backing_off = false;
-	if (target->awaits_journal)
+	target_set_run(target, RUN_IDLE);
+	if (was_journaling)
 		resume_run(target);
 	else
 		reconciler_run(target);
@@ -84,6 +88,7 @@ reconciler_new_target(struct actuator *actuator, struct str key)
 	target->actuator = actuator;
 	target->key = mem_memdup0(key.p, key.len);
 	target->retry = net_timer_new(actuator->runtime->loop, on_retry_timer, target);
+	takeover_reset(target);
 	journal_load(target, actuator->runtime->config->data_dir);
 	return target;
 }
@@ -98,7 +103,7 @@ schedule_retry(struct managed_target *target, bool busy)
 		*since_ns = clock_mono_ns();
 	if (busy)
 		ms = MIN(ms, (int64_t)BUSY_RETRY_MAX_MS);
-	target->backing_off = true;
+	target_set_run(target, RUN_BACKING_OFF);
 	net_timer_start(target->retry, (uint64_t)ms, 0);
 }
 
@@ -165,7 +170,7 @@ reconciler_on_scaled(void *owner, const struct hook_result *result)
 	char text[HOOK_TEXT_MAX];
 	struct managed_target *target = owner;
 
-	target->scaling = false;
+	target_set_run(target, RUN_IDLE);
 	if (result->e == OK && !target->closing)
 		mark_applied(target, false);
 	/* The target was only kept until this run ended. */
@@ -228,16 +233,16 @@ awaits_adoption(const struct managed_target *target)
 			target->applied.desired != 0);
 	/* The guards did not start from the live size, so they cannot have limited a scale-in. */
 	return target_has_observer(target) &&
-	    (!target->observer_ran ||
-		(target->has_observed && target->latest.desired < target_size(target)));
+	    (target->observation == OBSERVATION_NONE ||
+		(target_has_count(target) && target->latest.desired < target_size(target)));
 }
 
 /* Returns true if a run may start now. */
 static bool
 may_run(const struct managed_target *target)
 {
-	return target->assigned && target->enforce && !target->stopped && !target->scaling &&
-	    !awaits_adoption(target) && !target->awaits_backend &&
+	return target->assigned && target->enforce && !target->stopped &&
+	    !target_is_scaling(target) && !awaits_adoption(target) && !target->awaits_backend &&
 	    target->backend->may_scale != NULL && target->backend->may_scale(target) &&
 	    target_has_lease(target) && !takeover_is_pending(target);
 }
@@ -247,7 +252,7 @@ may_run(const struct managed_target *target)
 static void
 adopt_applied(struct managed_target *target)
 {
-	if (target->scaling || target->applied_by_any.revision == 0 ||
+	if (target_is_scaling(target) || target->applied_by_any.revision == 0 ||
 	    !is_newer(&target->applied_by_any, &target->applied))
 		return;
 	target->applied = target->applied_by_any;
@@ -278,8 +283,10 @@ needs_run(struct managed_target *target)
 	    !target->dirty && !overridden && target->latest.desired == target->applied.desired)
 		target->applied = target->latest;
 	if (is_newer(&target->latest, &target->applied))
-		return !target->backing_off || is_newer(&target->latest, &target->running);
-	return !target->backing_off && target->applied_here && reconciler_has_drifted(target);
+		return target->run != RUN_BACKING_OFF ||
+		    is_newer(&target->latest, &target->running);
+	return target->run != RUN_BACKING_OFF && target->applied_here &&
+	    reconciler_has_drifted(target);
 }
 
 unsigned
@@ -298,7 +305,7 @@ reconciler_timeout_ms(const struct managed_target *target)
 static bool
 has_desired_count(const struct managed_target *target)
 {
-	return !target->backend->runs_when_equal && target->observed_since_run &&
+	return !target->backend->runs_when_equal && target->observation == OBSERVATION_CURRENT &&
 	    target_is_observed(target) && target->requested == target->running.desired;
 }
 
@@ -315,12 +322,16 @@ start_step(struct managed_target *target, file_written_fn *on_written)
 		record_result(target, &(struct hook_result){ .e = OK, .errors = STR("") });
 		return;
 	}
-	e = on_written != NULL ? scale_input_write(target, on_written, &diag) :
-				 target->backend->scale(target, &run, &diag);
-	target->scaling = e == OK;
-	target->overlapped = true;
-	target->observed_since_run &= on_written != NULL;
-	if (e != OK)
+	if (on_written != NULL) {
+		observer_outdate_pending(target);
+		e = scale_input_write(target, on_written, &diag);
+	} else {
+		observer_on_scale(target);
+		e = target->backend->scale(target, &run, &diag);
+	}
+	if (e == OK)
+		target_set_run(target, on_written != NULL ? RUN_WRITING_FILE : RUN_SCALING);
+	else
 		record_start_failure(target, &diag);
 }
 
@@ -341,13 +352,13 @@ on_file_written(void *owner, const struct diag *error)
 			.errors = STR(""), .e = is_complete ? OK : ERR_CANCELLED });
 		return;
 	}
-	target->scaling = false;
+	target_set_run(target, RUN_IDLE);
 	if (error != NULL)
 		record_start_failure(target, error);
 	else if (may_run(target) && target->token == target->running_token &&
 	    target->latest.desired == target->running.desired)
 		start_step(target, NULL);
-	if (target->scaling)
+	if (target_is_scaling(target))
 		return;
 	run_queue_leave(&target->actuator->scale_queue, target);
 	reconciler_run(target);
@@ -365,8 +376,6 @@ start_run(struct managed_target *target)
 		target->failures = 0;
 	target->running = target->latest;
 	target->running_token = target->token;
-	target->backing_off = false;
-	net_timer_stop(target->retry);
 	takeover_on_run(target);
 	start_step(target, target->actuator->directory_writer != NULL ? on_file_written : NULL);
 }
@@ -393,28 +402,32 @@ is_due(struct managed_target *target)
 static void
 resume_run(struct managed_target *target)
 {
-	target->awaits_journal = false;
 	if (is_due(target))
 		start_run(target);
-	if (!target->scaling)
+	if (!target_is_scaling(target))
 		run_queue_leave(&target->actuator->scale_queue, target);
 }
 
 void
 reconciler_run(struct managed_target *target)
 {
-	if (target->awaits_journal || !is_due(target) ||
+	if (target->run == RUN_JOURNALING || !is_due(target) ||
 	    !run_queue_enter(&target->actuator->scale_queue, target))
 		return;
+	if (target->run == RUN_BACKING_OFF) { /* A newer decision does not wait (invariant 4). */
+		net_timer_stop(target->retry);
+		target_set_run(target, RUN_IDLE);
+	}
 	if (!target->dirty) {
 		target->dirty = true;
 		journal_save(target);
-		target->awaits_journal = journal_is_pending(target);
+		if (journal_is_pending(target)) {
+			target_set_run(target, RUN_JOURNALING);
+			net_timer_start(target->retry, JOURNAL_WAIT_MS, 0);
+			return;
+		}
 	}
-	if (target->awaits_journal)
-		net_timer_start(target->retry, JOURNAL_WAIT_MS, 0);
-	else
-		resume_run(target);
+	resume_run(target);
 }
 
 /* Makes a decision older than all others if it cannot have led to `latest`. */

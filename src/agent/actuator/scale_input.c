@@ -18,7 +18,8 @@ scale_input(const struct managed_target *target, uint64_t desired, struct arena 
 		.previous = target->applied.revision != 0 ?
 		    wire_u64(arena, target->applied.desired) :
 		    VALUE_UNDEF,
-		.observed = target->has_observed ? wire_u64(arena, target->observed) : VALUE_UNDEF,
+		.observed = target_has_count(target) ? wire_u64(arena, target->observed) :
+						       VALUE_UNDEF,
 		.ready = target_ready_value(target, arena),
 		.revision = wire_u64(arena, target->latest.revision),
 		.timeline = wire_u64(arena, target->latest.timeline),

@@ -14,6 +14,7 @@
  * the lease can keep the ID in the target's row. */
 #include "agent/actuator/backend.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -22,6 +23,65 @@ enum {
 	TAKEOVER_NONCE_BITS = 20, /* The part that changes each time. */
 	IDENTITY_HEX_DIGITS = 7,
 };
+
+/* The phases that may follow each phase. Only a check ends the phases after a stop. */
+static const unsigned takeover_next[] = {
+	[TAKEOVER_CHECKED] = PHASE_BIT(TAKEOVER_LEASE_OBSERVING) |
+	    PHASE_BIT(TAKEOVER_LEASE_UNCHECKED) | PHASE_BIT(TAKEOVER_STOP_OBSERVING),
+	[TAKEOVER_LEASE_OBSERVING] = PHASE_BIT(TAKEOVER_LEASE_UNCHECKED) |
+	    PHASE_BIT(TAKEOVER_CHECKED) | PHASE_BIT(TAKEOVER_STOP_OBSERVING),
+	[TAKEOVER_LEASE_UNCHECKED] = PHASE_BIT(TAKEOVER_CHECKED) |
+	    PHASE_BIT(TAKEOVER_LEASE_OBSERVING) | PHASE_BIT(TAKEOVER_STOP_OBSERVING),
+	[TAKEOVER_STOP_OBSERVING] = PHASE_BIT(TAKEOVER_STOP_UNCHECKED),
+	[TAKEOVER_STOP_UNCHECKED] = PHASE_BIT(TAKEOVER_CHECKED) |
+	    PHASE_BIT(TAKEOVER_LEASE_UNCHECKED) | PHASE_BIT(TAKEOVER_STOP_OBSERVING),
+};
+
+static void
+set_phase(struct takeover *takeover, enum takeover_phase next)
+{
+	assert(next == takeover->phase || (takeover_next[takeover->phase] & PHASE_BIT(next)));
+	takeover->phase = next;
+}
+
+static bool
+is_after_stop(const struct takeover *takeover)
+{
+	return takeover->phase == TAKEOVER_STOP_OBSERVING ||
+	    takeover->phase == TAKEOVER_STOP_UNCHECKED;
+}
+
+void
+takeover_reset(struct managed_target *target)
+{
+	target->takeover = (struct takeover){ .phase = TAKEOVER_LEASE_OBSERVING,
+		.decided_id = target->takeover.decided_id,
+		.known_size = UINT64_MAX };
+}
+
+void
+takeover_forget_size(struct managed_target *target)
+{
+	target->takeover.known_size = UINT64_MAX;
+}
+
+void
+takeover_on_lease(struct managed_target *target)
+{
+	set_phase(&target->takeover,
+	    is_after_stop(&target->takeover) ? TAKEOVER_STOP_OBSERVING : TAKEOVER_LEASE_OBSERVING);
+}
+
+void
+takeover_on_observation(struct managed_target *target)
+{
+	struct takeover *takeover = &target->takeover;
+
+	if (takeover->phase == TAKEOVER_LEASE_OBSERVING)
+		set_phase(takeover, TAKEOVER_LEASE_UNCHECKED);
+	else if (takeover->phase == TAKEOVER_STOP_OBSERVING)
+		set_phase(takeover, TAKEOVER_STOP_UNCHECKED);
+}
 
 /* Starts a takeover under a new ID, with `identity` as its upper bits. */
 static void
@@ -45,7 +105,6 @@ takeover_track(struct managed_target *target, const char *name, bool variant)
 	char hex[SHA256_HEX_SIZE];
 	uint64_t identity;
 
-	takeover->has_identity = true;
 	if (!target->enforce || target->status.yielded) {
 		takeover->id = 0;
 		takeover->needs_new_id = true;
@@ -68,8 +127,7 @@ takeover_track(struct managed_target *target, const char *name, bool variant)
 static void
 remember_size(struct managed_target *target)
 {
-	target->takeover.has_known_size = target->has_observed;
-	target->takeover.known_size = target_size(target);
+	target->takeover.known_size = target_has_count(target) ? target_size(target) : UINT64_MAX;
 }
 
 /* Returns true if someone else has chosen the observed size. Missing replicas that were not
@@ -79,7 +137,7 @@ is_foreign_size(const struct managed_target *target)
 {
 	uint64_t size = target_size(target);
 
-	if (target->takeover.has_known_size && size == target->takeover.known_size)
+	if (size == target->takeover.known_size)
 		return false;
 	return target->requested != ACTUATOR_READY_UNKNOWN ? size != target->latest.desired :
 							     size > target->latest.desired;
@@ -101,7 +159,7 @@ static bool
 can_take_over(const struct managed_target *target)
 {
 	return target->enforce && target->override_revision == 0 &&
-	    (!target->takeover.has_identity || target->takeover.id != 0);
+	    (!target->backend->identifies_workloads || target->takeover.id != 0);
 }
 
 /* Returns true if the leader would keep a count that ignores the live size. */
@@ -132,9 +190,7 @@ takeover_refresh_stop(struct managed_target *target, const struct row_target *ro
 	target->stopped = stopped;
 	if (ended) {
 		drift_reset(&target->drift, target->drift.converged, clock_mono_ns());
-		target->takeover.after_stop = true;
-		target->takeover.awaits_observation = true;
-		target->overlapped = true; /* An observation in progress may be too old. */
+		set_phase(&target->takeover, TAKEOVER_STOP_OBSERVING);
 	}
 	return ended;
 }
@@ -143,19 +199,18 @@ void
 takeover_check_size(struct managed_target *target)
 {
 	struct takeover *takeover = &target->takeover;
-	bool confirmed = target_has_lease(target), unchecked = takeover->unchecked;
-	bool after_stop = takeover->after_stop;
+	bool confirmed = target_has_lease(target), after_stop = is_after_stop(takeover);
+	bool unchecked = takeover->phase != TAKEOVER_CHECKED;
 
 	if (target->stopped)
 		return;
-	takeover->unchecked = !confirmed;
-	takeover->after_stop = false;
+	set_phase(takeover, confirmed ? TAKEOVER_CHECKED : TAKEOVER_LEASE_UNCHECKED);
 	/* The leader may have missed a short stop, or adopted an observation from its middle. */
 	if (after_stop && can_take_over(target) && target_size(target) != target->latest.desired) {
 		take_over(target, "during an emergency stop");
 	} else if (target->applied.revision != 0 &&
 	    target_size(target) == target->applied.desired) {
-		takeover->has_known_size = false;
+		takeover_forget_size(target);
 	} else if (!needs_handshake(target)) {
 		remember_size(target);
 	} else if ((unchecked || !confirmed) && is_foreign_size(target)) {
@@ -168,7 +223,8 @@ takeover_check_size(struct managed_target *target)
 void
 takeover_on_run(struct managed_target *target)
 {
-	target->takeover.unchecked = false;
+	if (!is_after_stop(&target->takeover))
+		set_phase(&target->takeover, TAKEOVER_CHECKED);
 	remember_size(target);
 }
 
@@ -176,11 +232,13 @@ bool
 takeover_is_pending(const struct managed_target *target)
 {
 	const struct takeover *takeover = &target->takeover;
+	bool awaits_observation = takeover->phase == TAKEOVER_LEASE_OBSERVING ||
+	    takeover->phase == TAKEOVER_STOP_OBSERVING;
 
 	/* The count of `target override --replicas` does not depend on an earlier size. */
 	if (target->override_revision != 0)
 		return false;
-	return (takeover->awaits_observation && target_has_observer(target)) ||
-	    (takeover->after_stop && target_is_observed(target)) ||
+	return (awaits_observation && target_has_observer(target)) ||
+	    (is_after_stop(takeover) && target_is_observed(target)) ||
 	    (takeover->id != 0 && takeover->id != takeover->decided_id);
 }

@@ -1,10 +1,29 @@
 /* Facts about one target that all other files of the actuator use. */
 #include "agent/actuator/backend.h"
 
+#include <assert.h>
+
 enum {
 	/* An observation is fresh for this many intervals, plus OBSERVED_SLACK_MS. */
 	OBSERVED_INTERVALS = 2,
 };
+
+/* The phases that may follow each phase of a run. */
+static const unsigned run_next[] = {
+	[RUN_IDLE] = PHASE_BIT(RUN_JOURNALING) | PHASE_BIT(RUN_WRITING_FILE) |
+	    PHASE_BIT(RUN_SCALING) | PHASE_BIT(RUN_BACKING_OFF),
+	[RUN_JOURNALING] = PHASE_BIT(RUN_IDLE),
+	[RUN_WRITING_FILE] = PHASE_BIT(RUN_IDLE),
+	[RUN_SCALING] = PHASE_BIT(RUN_IDLE),
+	[RUN_BACKING_OFF] = PHASE_BIT(RUN_IDLE),
+};
+
+void
+target_set_run(struct managed_target *target, enum run_phase next)
+{
+	assert(run_next[target->run] & PHASE_BIT(next));
+	target->run = next;
+}
 
 const struct row_target *
 target_row(const struct managed_target *target)
@@ -44,7 +63,7 @@ target_is_observed(const struct managed_target *target)
 	    OBSERVED_INTERVALS * target_observe_period(target) *
 		target->actuator->runtime->config->observe_ms;
 
-	if (!target->has_observed)
+	if (!target_has_count(target))
 		return false;
 	return target->backend->is_fresh != NULL ?
 	    target->backend->is_fresh(target) :
@@ -60,7 +79,7 @@ target_size(const struct managed_target *target)
 struct value
 target_ready_value(const struct managed_target *target, struct arena *arena)
 {
-	return target->has_observed && target->ready != ACTUATOR_READY_UNKNOWN ?
+	return target_has_count(target) && target->ready != ACTUATOR_READY_UNKNOWN ?
 	    wire_u64(arena, target->ready) :
 	    VALUE_UNDEF;
 }
