@@ -67,6 +67,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/tick.c \
 	src/decision/policy/tick.h \
 	src/decision/target/anomaly.c \
+	src/decision/target/bounds.c \
 	src/decision/target/forecast_input.c \
 	src/decision/target/group_budget.c \
 	src/decision/target/group_budget.h \

@@ -19,8 +19,8 @@ from invariants import AUTHORITY_S, CONVERGENCE_S
 from workloads import BOUNDS, FORCED, circuit_key, now, target_key
 
 NEXT_VERSION = program("tests/system/regentd-next")
-# An agent delays repeated corrections of drift, until the size has been stable for 120 s.
-DRIFT_BACKOFF_S = 170
+# A third change by hand within 20 minutes of the last is a Conflict, which outlasts the run.
+CHANGES_BY_HAND_MAX = 2
 DAMAGED_BYTES_MAX = 8
 
 
@@ -77,15 +77,11 @@ def delete_and_enroll_agent(run):
 
 def scale_by_hand(run, count):
     sizes = {name: run.rng.randint(*BOUNDS[name]) for name in run.rng.sample(sorted(BOUNDS), 3)}
-    due = [
-        name
-        for name in sizes
-        if name not in run.scaled_by_hand or now() > run.scaled_by_hand[name] + DRIFT_BACKOFF_S
-    ]
+    due = [name for name in sizes if run.scaled_by_hand.get(name, 0) < CHANGES_BY_HAND_MAX]
     for name in due[:count]:
         run.log(f"  {name} is scaled to {sizes[name]} by hand")
         run.workloads[name].scale_by_hand(sizes[name])
-        run.scaled_by_hand[name] = now()
+        run.scaled_by_hand[name] = run.scaled_by_hand.get(name, 0) + 1
 
 
 def drift(run):

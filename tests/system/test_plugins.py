@@ -190,10 +190,8 @@ def test_success_without_effect_is_reported(cloud):
     cloud.resize("web", 3)
     cloud.script(scale={"ignored": True})
     cloud.start()
-    cloud.put("web", min=5)
-    cloud.wait_explained("web", "accepted a count of 5, but the platform has 3")
-    cloud.resize("web", 5)
-    wait_until(lambda: "accepted a count" not in cloud.explain("web"), 60, "the problem ends")
+    cloud.put("web", min=5, settings={"progress_deadline": "1s"})
+    cloud.wait_explained("web", "most recently to 3")
 
 
 def test_deadline_leaves_half_of_the_timeout_for_reads(cloud):

@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import re
 import runpy
 import shutil
 import signal
@@ -282,6 +283,28 @@ def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
         agent.stop()
 
 
+def test_no_target_or_override_exceeds_the_max_of_its_pool(make_fleet):
+    fleet, key = make_fleet(0, "--scaling-interval", "1s"), "eu/shop/pool/mail"
+    pools = [{"target": "mail", "command": "sleep 600", "max": 2}]
+    agent = fleet.agent("n1", "eu", "--pools", json.dumps(pools), hook=())
+    spec = {"min": 5, "max": 4096, "replicas": 5, "actuator": {"agent": "n1"}}
+    fleet.regent_json("target", "put", key, "-", stdin=json.dumps(spec))
+    try:
+        wait_explained(fleet, key, "2 replicas (2 running")
+        wait_until(
+            lambda: "has 2 replicas, below its min of 5" in fleet.regent("status").out,
+            60,
+            lambda: fleet.regent("status").out,
+        )
+        fleet.regent_json("target", "override", key, "--replicas", "6")
+        wait_explained(fleet, key, "the platform does not allow 6")
+        with open(agent.log, encoding="utf-8") as log:
+            assert set(re.findall(r"scaled target.*replicas=(\d+)", log.read())) <= {"2"}
+    finally:
+        fleet.regent_json("target", "override", key, "--replicas", "0")
+        wait_explained(fleet, key, "0 replicas (0 running")
+
+
 def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     with Site("haproxy", "command", free_port()) as site:
@@ -320,6 +343,7 @@ def site():
 def hook_config(site):
     return site.pool | {
         "end_port": site.ports.stop,
+        "max": 64,
         "directory": f"{site.folder}/state",
         "ready_timeout": 0,
         "drain_timeout": 1,
@@ -442,6 +466,7 @@ def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
         ({"port": 9001}, "pools[0] has the same port"),
         ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
         ({"backend": "a; shutdown"}, "backend must be a name"),
+        ({"max": 5000}, "max must be at most 4096"),
         ({"drain_timeout": 30}, "needs a unit"),
         ({"stop_timeout": "0s"}, "stop_timeout: 0s is not between"),
         ({"busy_file": "/{replica}"}, "is for workers"),

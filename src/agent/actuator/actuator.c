@@ -1,5 +1,7 @@
 /* Tracks which targets are assigned to this agent, and builds the actuator's part of the
  * reports. */
+#include <inttypes.h>
+
 #include "agent/actuator/backend.h"
 #include "agent/config/plugins.h"
 #include "api/row/summary.h"
@@ -35,6 +37,24 @@ unsuccessful_since_ns(const struct managed_target *target)
 	return target->unobserved_ns != 0 ? target->unobserved_ns : target->busy_ns;
 }
 
+/* Returns the message of a conflict over the size, or NULL. A failure is more urgent. */
+static const char *
+describe_conflict(const struct managed_target *target, struct arena *arena)
+{
+	const struct drift_resets *resets = &target->drift.resets;
+
+	if (!drift_is_conflict(&target->drift, clock_mono_ns()) || !target->enforce ||
+	    target->status.read_only || target->failing_ns != 0 || target->unobserved_ns != 0)
+		return NULL;
+	return arena_printf(arena,
+	    "something else has changed the size %u times, most recently to %" PRIu64
+	    ". If a GitOps or deployment tool sets the count, remove it from the manifest, or "
+	    "have the tool ignore it. Otherwise look for another autoscaler, a limit of the "
+	    "platform, or replicas that exit. To choose the size yourself, use regent target "
+	    "override",
+	    resets->n, resets->size);
+}
+
 struct value
 actuator_collect_results(struct actuator *actuator, struct arena *arena)
 {
@@ -50,6 +70,7 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		const struct target_status *status = &target->status;
 		bool has_run = target->last_run.result != NULL && !status->read_only;
 		int64_t since_ns = unsuccessful_since_ns(target);
+		const char *conflict;
 
 		if (!target->assigned ||
 		    (!has_run && !status->known && target->observe_error == NULL) ||
@@ -58,11 +79,12 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 			    (since_ns != 0 ? FAILURE_REPEAT_S : RESULT_REPEAT_S) * NS_PER_S))
 			continue;
 		target->last_run.reported_ns = now;
+		conflict = status->reason == NULL ? describe_conflict(target, arena) : NULL;
 		list[n++] = wire_object(arena,
 		    WIRE_FIELDS(hook, .key = value_string_c(target->key),
 			.result = has_run ? value_string_c(target->last_run.result) : VALUE_UNDEF,
-			.reason = text_value(arena, status->reason),
-			.message = text_value(arena, status->message),
+			.reason = text_value(arena, conflict != NULL ? "Conflict" : status->reason),
+			.message = text_value(arena, conflict != NULL ? conflict : status->message),
 			.autoscaler = text_value(arena, status->autoscaler),
 			.plugin = text_value(arena, status->plugin),
 			.failing_s = since_ns == 0 ? VALUE_UNDEF :
@@ -115,7 +137,8 @@ actuator_record_replicas(struct actuator *actuator, struct str key, uint64_t req
 	if (target == NULL || !target->assigned || target_has_observer(target))
 		return false;
 	observer_record(target,
-	    &(struct wire_counted){ .replicas = replicas, .requested = requested, .ready = ready },
+	    &(struct wire_counted){
+		.replicas = replicas, .requested = requested, .ready = ready, .max = UINT64_MAX },
 	    false);
 	reconciler_run(target);
 	return true;
@@ -132,6 +155,13 @@ requested_value(const struct managed_target *target, struct arena *arena)
 		!target->dirty && !target->drift.converged ?
 	    wire_u64(arena, target->running.desired) :
 	    VALUE_UNDEF;
+}
+
+/* Returns `n`, or undefined if it is the field's default. */
+static struct value
+count_unless(struct arena *arena, uint64_t n, uint64_t absent)
+{
+	return n == absent ? VALUE_UNDEF : wire_u64(arena, n);
 }
 
 struct value
@@ -152,8 +182,12 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 			.replicas = wire_u64(arena, target->observed),
 			.requested = requested_value(target, arena),
 			.ready = target_ready_value(target, arena),
-			.takeover = target->takeover.id == 0 ? VALUE_UNDEF :
-							       wire_u64(arena, target->takeover.id),
+			.min = count_unless(arena, target->platform_min, 0),
+			.max = count_unless(arena, target->platform_max, UINT64_MAX),
+			.correction_time = count_unless(arena, (uint64_t)target->correction_ns, 0),
+			.corrected_from = count_unless(arena, target->corrected_from, 0),
+			.busy = target->busy_ns != 0 ? value_bool(true) : VALUE_UNDEF,
+			.takeover = count_unless(arena, target->takeover.id, 0),
 			.yielded = target->status.yielded ? value_bool(true) : VALUE_UNDEF,
 			.delegated = target->status.delegated ? value_bool(true) : VALUE_UNDEF,
 			.rolling = target->status.rolling ? value_bool(true) : VALUE_UNDEF,
@@ -326,7 +360,7 @@ actuator_refresh(struct actuator *actuator)
 		if (target == NULL)
 			continue;
 		target->assigned = true;
-		target->enforce = target_row_enforces(row);
+		target->enforce = scaling_spec_is_enforced(&row->spec);
 		target->in_scope = row_agent_actuates(base, key, row->namespace_assigned);
 		target->size = row->size;
 		target->override_revision = override_revision(row);

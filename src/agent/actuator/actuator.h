@@ -26,19 +26,22 @@
  *     one runs only if there is nothing to observe, or the observation agrees. While
  *     observations fail, it must not be below the last one.
  *  8. If the target drifts (drift.h), the agent that applied the decision applies it
- *     again under the same token. Another lease holder first requests a new revision.
+ *     again under the same token, and reports that for the decision log. Another lease holder
+ *     first requests a new revision.
  *  9. A Kubernetes workload or a plugin's resource is written only while it is observed and
  *     has no other autoscaler, and never with a decision from before Regent took it over.
  * 10. No platform maintains a pool, so each observation also applies the latest decision
  *     if a scale run could. It therefore never overlaps a scale run. Otherwise it only
  *     replaces replicas that have exited, which needs no lease.
- * 11. A size that someone set while this agent had no lease, or a requested count that someone
+ * 11. A size that someone set while this agent had no lease, or a count that someone
  *     has raised, is not overwritten by a decision that did not start from it (takeover.c).
  * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
  *     set during it, unless a `target override --replicas` is still in effect.
  * 13. The platform is not written if an observation since the last run shows that it was
  *     already asked for the count. The decision then counts as applied. Kubernetes gets
- *     a dry run instead, and for pools 10 holds. */
+ *     a dry run instead, and for pools 10 holds.
+ * 14. A count outside the platform's own bounds never runs. The leader's next decision is
+ *     within them. */
 #pragma once
 
 #include "agent/state/agent_state.h"

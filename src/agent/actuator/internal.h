@@ -126,9 +126,13 @@ struct managed_target {
 	bool applied_here; /* This agent applied it, under `token`. */
 	bool dirty; /* The size may have been changed since `applied`. */
 	struct drift drift;
+	/* The latest correction of a reset, which the leader logs as a decision. */
+	int64_t correction_ns; /* Wall time; 0 if there was none. */
+	uint64_t corrected_from;
 
 	enum run_phase run;
 	struct replica_decision running; /* The decision of the newest run. */
+	uint64_t running_from; /* The observed size when that run started. */
 	uint64_t running_token; /* The token under which that run started. */
 	unsigned failures; /* Consecutive failed runs. */
 	unsigned deferrals; /* Consecutive runs that found the platform busy. */
@@ -153,6 +157,7 @@ struct managed_target {
 	int64_t unobserved_ns, failure_logged_ns; /* Monotonic; 0 while observations succeed. */
 	uint64_t observed; /* The existing replicas. */
 	uint64_t requested, ready; /* Either may be ACTUATOR_READY_UNKNOWN. */
+	uint64_t platform_min, platform_max; /* 0 and UINT64_MAX if the platform has none. */
 	int64_t observed_ns, observed_mono_ns;
 	uint64_t reported_hash; /* Of the last reported observation, without its time. */
 	uint64_t reported_round;
@@ -196,13 +201,6 @@ struct actuator {
 
 /* -- target.c ------------------------------------------------------------- */
 
-/* Returns true if Regent applies the decisions of a target with this row. */
-static inline bool
-target_row_enforces(const struct row_target *row)
-{
-	return row->spec.mode != ROW_OBSERVE && !scaling_spec_is_suspended(&row->spec);
-}
-
 /* Returns true if a scale run is in progress, so that the size may still change. */
 static inline bool
 target_is_scaling(const struct managed_target *target)
@@ -239,6 +237,9 @@ bool target_is_observed(const struct managed_target *target);
 /* Returns the observed size to compare with a decision: the requested count, or
  * else the existing one. */
 uint64_t target_size(const struct managed_target *target);
+
+/* Returns true if the observations show at once whether the platform has accepted a count. */
+bool target_reports_requested(const struct managed_target *target);
 
 /* Returns the observed number of ready replicas, or undefined if it is unknown. */
 struct value target_ready_value(const struct managed_target *target, struct arena *arena);

@@ -97,7 +97,8 @@ observe(struct managed_target *target)
 	observer_record(target,
 	    &(struct wire_counted){ .replicas = workload->existing,
 		.requested = workload->requested,
-		.ready = workload->ready },
+		.ready = workload->ready,
+		.max = UINT64_MAX },
 	    false);
 	reconciler_run(target);
 }

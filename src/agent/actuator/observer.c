@@ -59,6 +59,7 @@ observer_forget(struct managed_target *target)
 	observer_clear_error(target);
 	set_phase(target, OBSERVATION_NONE);
 	takeover_forget_size(target);
+	target->drift.resets = (struct drift_resets){ 0 };
 	drift_reset(&target->drift, target->drift.converged, clock_mono_ns());
 }
 
@@ -92,6 +93,8 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	    overlapped || target_is_scaling(target) ? OBSERVATION_OUTDATED : OBSERVATION_CURRENT);
 	target->observed = counts->replicas;
 	target->requested = counts->requested;
+	target->platform_min = counts->min;
+	target->platform_max = counts->max;
 	target->ready = counts->ready == ACTUATOR_READY_UNKNOWN ?
 	    counts->ready :
 	    MIN(counts->ready, counts->replicas);
@@ -105,7 +108,7 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	takeover_check_size(target);
 	if (target->applied.revision != 0 &&
 	    drift_observe(&target->drift, target_size(target), target->applied.desired,
-		target_progress_s(target), target->observed_mono_ns))
+		target->observed_mono_ns))
 		journal_save(target);
 }
 

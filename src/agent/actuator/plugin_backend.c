@@ -3,8 +3,6 @@
  *
  * As on Kubernetes, a resource is written only while it is observed and has no other
  * autoscaler, and each gain of control starts a takeover. */
-#include <inttypes.h>
-
 #include "agent/actuator/backend.h"
 #include "agent/config/plugins.h"
 
@@ -106,24 +104,6 @@ record_busy(struct managed_target *target, const char *why)
 	update_status(target, false);
 }
 
-/* Returns the plugin's problem, or else that a successful run had no effect, or "". */
-static const char *
-find_problem(const struct managed_target *target, struct value body, uint64_t requested,
-    struct arena *arena)
-{
-	const char *problem = plugin_text(arena, body, "problem");
-
-	if (problem[0] != '\0' || !target->enforce || !target->applied_here || target->dirty ||
-	    target->drift.converged || requested == ACTUATOR_READY_UNKNOWN ||
-	    requested == target->applied.desired ||
-	    clock_mono_ns() - target->drift.since_ns < DRIFT_GRACE_S * NS_PER_S)
-		return problem;
-	return arena_printf(arena,
-	    "the plugin accepted a count of %" PRIu64 ", but the platform has %" PRIu64
-	    ": check its limits, and what else changes the count",
-	    target->applied.desired, requested);
-}
-
 static void
 record_result(struct managed_target *target, struct plugin_response result, struct arena *arena)
 {
@@ -149,8 +129,7 @@ record_result(struct managed_target *target, struct plugin_response result, stru
 	}
 	target_set_text(target, &target->status.autoscaler,
 	    plugin_text(arena, result.body, "autoscaler"));
-	target_set_text(target, &state->problem,
-	    find_problem(target, result.body, counts.requested, arena));
+	target_set_text(target, &state->problem, plugin_text(arena, result.body, "problem"));
 	target->status.rolling = plugin_text(arena, result.body, "deploying")[0] != '\0';
 	update_status(target, true);
 	observer_record(target, &counts, target->overlapped);
@@ -274,7 +253,7 @@ collect_claims(void *data)
 		struct claim *claim;
 		struct str id;
 
-		if (!accepts(NULL, row) || !target_row_enforces(row) ||
+		if (!accepts(NULL, row) || !scaling_spec_is_enforced(&row->spec) ||
 		    plugins_find(actuator->plugins, row->spec.actuator.plugin, key, row, &plugin,
 			NULL) != OK)
 			continue;

@@ -5,9 +5,13 @@
 
 #include <inttypes.h>
 
+#include "base/backoff.h"
+
 enum {
 	/* Longest delay of a run by its journal record. Capacity matters more than the record. */
 	JOURNAL_WAIT_MS = 1000,
+	RETRY_MIN_MS = 1000,
+	RETRY_MAX_MS = 60000,
 	BUSY_RETRY_MAX_MS = 8000, /* About half a default tick, so that waiting costs little. */
 };
 
@@ -97,14 +101,13 @@ static void
 schedule_retry(struct managed_target *target, bool busy)
 {
 	int64_t *since_ns = busy ? &target->busy_ns : &target->failing_ns;
-	int64_t ms = drift_backoff_ms(busy ? target->deferrals++ : target->failures++);
+	uint64_t ms = busy ? backoff_delay(RETRY_MIN_MS, BUSY_RETRY_MAX_MS, target->deferrals++) :
+			     backoff_delay(RETRY_MIN_MS, RETRY_MAX_MS, target->failures++);
 
 	if (*since_ns == 0)
 		*since_ns = clock_mono_ns();
-	if (busy)
-		ms = MIN(ms, (int64_t)BUSY_RETRY_MAX_MS);
 	target_set_run(target, RUN_BACKING_OFF);
-	net_timer_start(target->retry, (uint64_t)ms, 0);
+	net_timer_start(target->retry, ms, 0);
 }
 
 static const char *
@@ -155,6 +158,13 @@ mark_applied(struct managed_target *target, bool converged)
 {
 	bool same_token = target->token == target->running_token;
 
+	/* A rerun for a target that has never reached its size is not a reaction to a reset. */
+	if (!is_newer(&target->running, &target->applied) && target->drift.converged &&
+	    target->running_from != target->running.desired) {
+		drift_record_reset(&target->drift, target->running_from, clock_mono_ns());
+		target->correction_ns = clock_wall_ns();
+		target->corrected_from = target->running_from;
+	}
 	target->applied = target->running;
 	target->dirty = !same_token;
 	target->applied_here = same_token;
@@ -172,7 +182,7 @@ reconciler_on_scaled(void *owner, const struct hook_result *result)
 
 	target_set_run(target, RUN_IDLE);
 	if (result->e == OK && !target->closing)
-		mark_applied(target, false);
+		mark_applied(target, target_reports_requested(target));
 	/* The target was only kept until this run ended. */
 	if (!target->closing && !target->assigned)
 		IGNORE_RESULT(map_delete(&target->actuator->targets, str_from_c(target->key)));
@@ -237,12 +247,21 @@ awaits_adoption(const struct managed_target *target)
 		(target_has_count(target) && target->latest.desired < target_size(target)));
 }
 
+static bool
+is_within_platform_bounds(const struct managed_target *target)
+{
+	return !target_has_count(target) ||
+	    (target->latest.desired >= target->platform_min &&
+		target->latest.desired <= target->platform_max);
+}
+
 /* Returns true if a run may start now. */
 static bool
 may_run(const struct managed_target *target)
 {
 	return target->assigned && target->enforce && !target->stopped &&
-	    !target_is_scaling(target) && !awaits_adoption(target) && !target->awaits_backend &&
+	    !target_is_scaling(target) && !awaits_adoption(target) &&
+	    is_within_platform_bounds(target) && !target->awaits_backend &&
 	    target->backend->may_scale != NULL && target->backend->may_scale(target) &&
 	    target_has_lease(target) && !takeover_is_pending(target);
 }
@@ -301,12 +320,18 @@ reconciler_timeout_ms(const struct managed_target *target)
 }
 
 /* Returns true if the platform was already asked for the count of the run (invariant 13). The
- * number of existing replicas cannot show that: it may be on its way to another count. */
+ * number of existing replicas may be on its way to another count. It shows this only if someone
+ * has raised it from a count that it had reached. */
 static bool
 has_desired_count(const struct managed_target *target)
 {
-	return !target->backend->runs_when_equal && target->observation == OBSERVATION_CURRENT &&
-	    target_is_observed(target) && target->requested == target->running.desired;
+	bool was_raised = target->applied.revision != 0 && target->drift.converged &&
+	    target->observed > target->applied.desired && target->override_revision == 0;
+
+	if (target->backend->runs_when_equal || target->observation != OBSERVATION_CURRENT ||
+	    !target_is_observed(target) || target_size(target) != target->running.desired)
+		return false;
+	return target->requested != ACTUATOR_READY_UNKNOWN || was_raised;
 }
 
 /* Starts writing the file in scale-dir if `on_written` is set, or else the scaler. */
@@ -367,14 +392,13 @@ on_file_written(void *owner, const struct diag *error)
 static void
 start_run(struct managed_target *target)
 {
-	if (!is_newer(&target->latest, &target->applied)) {
+	if (!is_newer(&target->latest, &target->applied))
 		log_info("correcting drift: target=%s observed=%" PRIu64 " desired=%" PRIu64,
 		    target->key, target_size(target), target->latest.desired);
-		target->drift.corrections++;
-	}
 	if (is_newer(&target->latest, &target->running))
 		target->failures = 0;
 	target->running = target->latest;
+	target->running_from = target_size(target);
 	target->running_token = target->token;
 	takeover_on_run(target);
 	start_step(target, target->actuator->directory_writer != NULL ? on_file_written : NULL);

@@ -146,13 +146,26 @@ is_foreign_size(const struct managed_target *target)
 /* Returns true if someone has asked the platform for more replicas than were decided. To revert
  * that as drift would bypass the scale-in guards. An autoscaler that applies the decisions may
  * only lag behind them. Without `requested`, extra replicas may still be draining, so they count
- * only during a pause, in which people are expected to set the size. */
+ * only once the decided size had been reached, or during a pause, in which people set the size. */
 static bool
 was_raised(const struct managed_target *target)
 {
+	bool had_reached_size = target->drift.converged && target->applied.revision != 0 &&
+	    target_size(target) > target->applied.desired;
+
 	return !target->status.delegated &&
-	    (target->requested != ACTUATOR_READY_UNKNOWN || target->paused) &&
+	    (target->requested != ACTUATOR_READY_UNKNOWN || had_reached_size || target->paused) &&
 	    target_size(target) > target->latest.desired && is_foreign_size(target);
+}
+
+/* A person who scales out step by step is no conflict. A tool returns to the same size. */
+static void
+record_raise(struct managed_target *target)
+{
+	if (target_size(target) != target->drift.resets.size)
+		target->drift.resets.n = 0;
+	drift_record_reset(&target->drift, target_size(target), clock_mono_ns());
+	target->last_run.reported_ns = 0;
 }
 
 static bool
@@ -216,6 +229,7 @@ takeover_check_size(struct managed_target *target)
 	} else if ((unchecked || !confirmed) && is_foreign_size(target)) {
 		take_over(target, "while this agent had no lease");
 	} else if (was_raised(target)) {
+		record_raise(target);
 		take_over(target, "on the platform");
 	}
 }

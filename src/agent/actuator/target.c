@@ -76,6 +76,14 @@ target_size(const struct managed_target *target)
 	return target->requested != ACTUATOR_READY_UNKNOWN ? target->requested : target->observed;
 }
 
+/* An HPA that applies the decisions sets the requested count only at its next sync. */
+bool
+target_reports_requested(const struct managed_target *target)
+{
+	return target_has_count(target) && target->requested != ACTUATOR_READY_UNKNOWN &&
+	    !target->status.delegated;
+}
+
 struct value
 target_ready_value(const struct managed_target *target, struct arena *arena)
 {

@@ -18,14 +18,17 @@ enum {
 	STOP_TIMEOUT_S = 3600,
 	/* Default for a server's process, which is already drained. It is that of systemd. */
 	SERVER_STOP_TIMEOUT_S = 90,
-	/* More than a node can run, so that workers that finish their jobs leave numbers free. */
-	POOL_WORKERS_MAX = 4096,
+	/* Default `max`. It suffices for one replica per core of a large host, and a larger pool
+	 * should be its owner's choice. */
+	POOL_REPLICAS_DEFAULT = 64,
+	POOL_WORKERS_MAX = 4096, /* More than a node can run. */
 };
 
 #define POOL_KEYS(FIELD) \
 	FIELD(target, STR, REQUIRED, "the target's key or name") \
 	FIELD(unit, STR, OPTIONAL, "systemd template unit") \
 	FIELD(command, ANY, OPTIONAL, "command, with {port} or {replica}") \
+	FIELD(max, U64, NO_DEFAULT, "most replicas, including those that are stopping") \
 	FIELD(port, U64, OPTIONAL, "first port; workers have none") \
 	FIELD(haproxy, STR, OPTIONAL, "HAProxy's runtime socket") \
 	FIELD(backend, STR, OPTIONAL, "HAProxy's backend") \
@@ -143,6 +146,8 @@ entry_error(const struct pool_entry *pool)
 	if (has_unit &&
 	    (!is_word(pool->unit, "@-_.:") || !str_ends_with(pool->unit, STR("@.service"))))
 		return "unit must be a template, such as checkout@.service";
+	if (pool->max != UINT64_MAX && pool->max > POOL_WORKERS_MAX)
+		return "max must be at most 4096";
 	return has_workers(pool) ? workers_error(pool) : servers_error(pool);
 }
 
@@ -228,6 +233,8 @@ parse_entry(struct arena *arena, const struct agent_config *config, uint32_t ind
 	}
 	v = value_object_with(arena, v, value_string_c("end_port"),
 	    wire_u64(arena, has_workers(&pool) ? POOL_WORKERS_MAX + 1 : end_port));
+	v = value_object_with(arena, v, value_string_c("max"),
+	    wire_u64(arena, pool.max == UINT64_MAX ? POOL_REPLICAS_DEFAULT : pool.max));
 	v = value_object_with(arena, v, value_string_c("directory"),
 	    value_string_c(arena_printf(arena, "%s/pools/%s", config->data_dir,
 		directory_name(arena, &pool))));

@@ -1,5 +1,6 @@
 /* The operator's control loop, its poll of the leader, and its hooks into the actuator. */
 #include "agent/operator/internal.h"
+#include "decision/pipeline/pipeline.h"
 
 enum {
 	PASS_MS = 1000,
@@ -55,7 +56,9 @@ set_limit(struct resource *r, const struct wire_target_health *health)
 	const struct row_target *row = state_cache_target(r->type->op->cache, health->key);
 
 	cause_clear(&r->limit);
-	if (row->desired == row->spec.max && health->proposed > row->spec.max)
+	if (row->size == ROW_SIZE_HELD)
+		cause_set(&r->limit, "Held", "%s", pipeline_size_text(row->size));
+	else if (row->desired >= row->spec.max && health->proposed > row->spec.max)
 		cause_set(&r->limit, "MaxReplicas", "the policy proposes more than max");
 	for (size_t i = 0; i < ARRAY_LEN(guards); i++)
 		if (str_eq_c(health->guard, guards[i][0]))

@@ -256,7 +256,7 @@ target_fields(struct status_ctx *c)
 	    { "bundleVersion", count_if(c, row->version != 0, row->version) },
 	    { "currentReplicas", count_if(c, w->observed, w->requested) },
 	    { "readyReplicas", count_if(c, w->observed, w->ready) },
-	    { "desiredReplicas", count_if(c, row->size != ROW_SIZE_UNKNOWN, row->desired) });
+	    { "desiredReplicas", count_if(c, !row_size_is_placeholder(row->size), row->desired) });
 }
 
 static struct value

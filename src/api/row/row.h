@@ -53,7 +53,8 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	X(SIZE_CONFIRMED, "confirmed") /* an observation, or `target override --replicas` */ \
 	X(SIZE_PROVISIONAL, "provisional") /* applies while nothing is observed */ \
 	X(SIZE_OUTDATED, "outdated") /* a backup, or an override that has ended */ \
-	X(SIZE_UNKNOWN, "unknown") /* nothing: the count is a placeholder */
+	X(SIZE_UNKNOWN, "unknown") /* nothing: the count is a placeholder */ \
+	X(SIZE_HELD, "held") /* nothing yet, because a new target's max is far below its size */
 /* clang-format off */
 #define ROW_ROLES(X) /* RBAC roles; each includes the earlier ones */ \
 	X(VIEWER, "viewer") X(OPERATOR, "operator") X(AUTHOR, "author") \
@@ -250,6 +251,10 @@ ROW_KINDS(K)
  * all fields that this needs, and read the row's `size` instead. */
 enum row_size row_target_size(const struct row_target *target);
 
+/* Returns true if going from `before` to `after` replicas is below `min_replicas_percent`.
+ * With NULL for `rules`, the default percentage applies. */
+bool row_size_is_collapse(const struct row_rollout_rules *rules, uint64_t before, uint64_t after);
+
 /* Returns the lease of a target; its agent is empty if nobody holds it. The lease of a
  * named actuator follows from the spec, so that it costs no write. */
 struct row_lease row_target_lease(const struct row_target *target);
@@ -277,6 +282,13 @@ static inline bool
 row_size_is_usable(enum row_size size)
 {
 	return size == ROW_SIZE_CONFIRMED || size == ROW_SIZE_PROVISIONAL;
+}
+
+/* Returns true if a count with this basis has never described the workload. */
+static inline bool
+row_size_is_placeholder(enum row_size size)
+{
+	return size == ROW_SIZE_UNKNOWN || size == ROW_SIZE_HELD;
 }
 
 /* Returns `size` as a row's value, which is undefined for the default. */

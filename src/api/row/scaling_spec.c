@@ -181,3 +181,9 @@ scaling_spec_paused_replicas(const struct row_target_spec *spec)
 {
 	return wire_u64_or(spec->paused, "replicas", UINT64_MAX);
 }
+
+bool
+scaling_spec_is_enforced(const struct row_target_spec *spec)
+{
+	return spec->mode != ROW_OBSERVE && !scaling_spec_is_suspended(spec);
+}

@@ -26,6 +26,9 @@ scaling_spec_is_paused(const struct row_target_spec *spec)
 	return spec->paused.tag == VALUE_TRUE || spec->paused.tag == VALUE_OBJECT;
 }
 
+/* Returns true if Regent sets the size: the spec neither observes nor has `paused: true`. */
+bool scaling_spec_is_enforced(const struct row_target_spec *spec);
+
 /* Returns true if the spec is paused without a size, so that others may set one. */
 static inline bool
 scaling_spec_is_suspended(const struct row_target_spec *spec)

@@ -35,11 +35,24 @@ row_target_size(const struct row_target *target)
 	if (!target->decided.known && target->changed.known)
 		return target->spec.replicas != UINT64_MAX ? ROW_SIZE_PROVISIONAL :
 							     ROW_SIZE_UNKNOWN;
-	if (status.size == ROW_SIZE_UNKNOWN)
-		return ROW_SIZE_UNKNOWN;
+	if (row_size_is_placeholder(status.size))
+		return status.size;
 	/* A pause must not revive the count of a recreated target. */
 	if ((status.override_time != 0 && !override->known) || is_recreated(target) ||
 	    has_left_observe_mode(target, &status))
 		return ROW_SIZE_OUTDATED;
 	return status.size;
+}
+
+bool
+row_size_is_collapse(const struct row_rollout_rules *rules, uint64_t before, uint64_t after)
+{
+	struct row_rollout_rules defaults;
+
+	if (rules == NULL) {
+		row_rollout_rules_read(VALUE_UNDEF, &defaults);
+		rules = &defaults;
+	}
+	return after < before && after * 100 < before * rules->min_replicas_percent &&
+	    (before - after > 1 || after == 0);
 }

@@ -28,7 +28,7 @@ enum {
 	WIRE_AGENT_MAX = 1 << 20, /* bytes of a message to or from an agent */
 	WIRE_DEPTH_MAX = 64,
 	WIRE_ITEMS_MAX = 1 << 20, /* values in one message */
-	WIRE_FIELDS_MAX = 16, /* fields of one message */
+	WIRE_FIELDS_MAX = 24, /* fields of one message or nested map */
 	WIRE_TEXT_MAX = 1024, /* bytes of a name shown in an error */
 };
 
@@ -288,7 +288,9 @@ enum { WIRE_REPORTS_MAX = 60 }; /* Reports in one message. Each is the body of t
 	FIELD(requested, U64, NO_DEFAULT, \
 	    "number of replicas that the " \
 	    "platform was asked for") \
-	FIELD(ready, U64, NO_DEFAULT, "number of ready replicas")
+	FIELD(ready, U64, NO_DEFAULT, "number of ready replicas") \
+	FIELD(min, U64, OPTIONAL, "fewest replicas that the platform allows") \
+	FIELD(max, U64, NO_DEFAULT, "most replicas that the platform allows")
 WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 
 /* Message structs */

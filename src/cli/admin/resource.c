@@ -229,6 +229,8 @@ resource_override(const struct call *call, enum row_object kind, struct value va
 	code = resource_call(&request, call->command->name,
 	    FIELDS({ "key", value_string(key) },
 		{ kind == ROW_TARGET ? "replicas" : "state", value },
+		{ "approve",
+		    is_stop ? VALUE_UNDEF : wire_text_c(options->confirm.rollout.approve) },
 		{ "for_ns",
 		    options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) }),
 	    &result);

@@ -6,6 +6,8 @@
 static const struct option override_table[] = { CLIENT_OPTIONS,
 	{ "replicas", 0, OPTION_NUMBER, AT(replicas), "N",
 	    "Run this many replicas (default: keep the current count)", NULL },
+	{ "approve", 0, OPTION_TEXT, AT(confirm.rollout.approve), "REASON",
+	    "Exceed max even if other targets of the group lose replicas", NULL },
 	OPTIONS_OVERRIDE, { 0 } };
 
 static enum exit_code
@@ -26,7 +28,7 @@ for_display(struct arena *arena, struct value rows)
 
 		items[i] = rows.items[i];
 		row_target_read(items[i], &target);
-		if (row_target_size(&target) == ROW_SIZE_UNKNOWN)
+		if (row_size_is_placeholder(row_target_size(&target)))
 			items[i] = value_object_with(arena, items[i], value_string_c("desired"),
 			    value_string_c("unknown"));
 		if (target.stop.known)
@@ -85,8 +87,9 @@ run_target_override(const struct call *call)
 	if (!resource_has_key(call))
 		return command_usage(call->command,
 		    "--replicas needs the KEY of one target; an emergency stop keeps every size");
-	if (options->replicas > INT32_MAX)
-		return command_usage(call->command, "--replicas must be at most %d", INT32_MAX);
+	if (options->replicas > SCALE_REPLICAS_MAX)
+		return command_usage(call->command, "--replicas must be at most %d",
+		    SCALE_REPLICAS_MAX);
 	return resource_override(call, ROW_TARGET, value_int((int64_t)options->replicas));
 }
 
@@ -108,7 +111,7 @@ RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
     resource_delete_table);
 RESOURCE_STOP_COMMAND(target_override, "target override", "[KEY]", 1,
     "Pause scaling or set a size by hand; --all is the emergency stop", override_table,
-    "The target keeps its replica count, or runs --replicas. To end the override, run regent "
+    "The target keeps its replica count, or runs --replicas, which may exceed max. To end the override, run regent "
     "target release. " STOP_START_ABOUT "Regent changes no size.");
 RESOURCE_STOP_COMMAND(target_release, "target release", "[KEY]", 1,
     "End an override or an emergency stop, and resume scaling", resource_release_table,

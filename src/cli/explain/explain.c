@@ -494,7 +494,7 @@ explain_unusable_count(const struct row_target *target, const struct evaluation 
 
 	if (row_size_is_usable(size) || target->stop.known)
 		return NULL;
-	if (!value_defined(now->observed))
+	if (size == ROW_SIZE_HELD || !value_defined(now->observed))
 		return pipeline_size_text(size);
 	return target->override.known ?
 	    "Regent leaves the running size as it is until the override ends" :

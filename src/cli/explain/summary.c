@@ -190,7 +190,7 @@ add_size(struct summary *s, const struct row_target *target)
 {
 	bool applies = explain_count_applies(target, &s->now);
 	bool would_run = target->spec.mode == ROW_OBSERVE &&
-	    row_target_size(target) != ROW_SIZE_UNKNOWN;
+	    !row_size_is_placeholder(row_target_size(target));
 	uint64_t size = target->desired;
 	struct buf *out = s->out;
 
@@ -205,8 +205,11 @@ add_size(struct summary *s, const struct row_target *target)
 	add_field(out, "", s->now.observed,
 	    value_defined(s->now.ready) ? " running, " : " running; ");
 	add_field(out, "", s->now.ready, " ready; ");
-	buf_printf(out, "min %llu, max %llu).", (unsigned long long)target->spec.min,
+	buf_printf(out, "min %llu, max %llu", (unsigned long long)target->spec.min,
 	    (unsigned long long)target->spec.max);
+	add_field(out, "; platform min ", wire_get(target->status, "platform_min"), "");
+	add_field(out, "; platform max ", wire_get(target->status, "platform_max"), "");
+	buf_add_c(out, ").");
 	add_field(out, " The policy recommends ", s->now.proposed, ".");
 	if (value_is_number(s->now.desired) && applies &&
 	    value_to_double(s->now.desired) != (double)target->desired)

@@ -187,7 +187,7 @@ find_harm(const struct run *run, const struct finding *f)
 			return arena_strdup(run->arena, text);
 		}
 	}
-	if (after >= before || !difference_is_collapse(&run->rules, f->peak.replicas, after))
+	if (after >= before || !row_size_is_collapse(&run->rules, f->peak.replicas, after))
 		return NULL;
 	/* This is a collapse from the size at which a failing policy left the target. */
 	if (f->peak.replicas == before)
@@ -238,7 +238,7 @@ require_metrics(const struct run *run, struct finding *f)
 	row_target_read(f->object->rows[BEFORE], &target);
 	if (f->text != NULL || !f->blind ||
 	    f->difference.results[BEFORE] != f->difference.results[AFTER] ||
-	    !difference_is_collapse(&run->rules, target.desired, target.spec.min))
+	    !row_size_is_collapse(&run->rules, target.desired, target.spec.min))
 		return;
 	f->verdict = ROW_VERDICT_INCONCLUSIVE;
 	f->text = "the change may remove replicas, and the leader has no metrics yet";

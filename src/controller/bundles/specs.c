@@ -12,7 +12,6 @@
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
-#include "decision/rollout/difference.h"
 #include "decision/target/group_budget.h"
 #include "storage/state/object.h"
 
@@ -33,26 +32,12 @@ struct edit {
 
 /* The size of a target */
 
-static bool
-is_enforced(const struct row_target_spec *spec)
-{
-	return spec->mode != ROW_OBSERVE && !scaling_spec_is_suspended(spec);
-}
-
 /* Returns true if the target's agent applies its stored count. */
 static bool
 is_applied(const struct row_target *target)
 {
-	return is_enforced(&target->spec) && row_size_is_usable(row_target_size(target));
-}
-
-static bool
-is_collapse(uint64_t before, uint64_t after)
-{
-	struct row_rollout_rules defaults;
-
-	row_rollout_rules_read(VALUE_UNDEF, &defaults);
-	return difference_is_collapse(&defaults, before, after);
+	return scaling_spec_is_enforced(&target->spec) &&
+	    row_size_is_usable(row_target_size(target));
 }
 
 /* Returns true if `paused` or an override fixes the target's size under `spec`. */
@@ -82,9 +67,9 @@ describe_fixed(const struct edit *edit)
 static uint64_t
 size_limit(const struct row_target *target, const struct row_target_spec *spec, uint64_t desired)
 {
-	uint64_t limit = desired < target->desired ? desired : spec->max;
+	uint64_t limit = desired < target->desired ? desired : MAX(spec->max, desired);
 
-	if (!is_enforced(spec))
+	if (!scaling_spec_is_enforced(spec))
 		return UINT64_MAX;
 	if (is_fixed(target, spec))
 		return desired;
@@ -102,23 +87,24 @@ find_size_harm(const struct edit *edit, const struct pipeline_observed *observed
 	struct arena *arena = edit->request->arena;
 	uint64_t before = observed->requested_known ? observed->requested : observed->replicas;
 	uint64_t after = size_limit(target, spec, edit->desired);
+	bool is_held = row_target_size(target) == ROW_SIZE_HELD;
 
-	if (edit->change.kind != ROW_TARGET || !is_enforced(spec))
+	if (edit->change.kind != ROW_TARGET || !scaling_spec_is_enforced(spec))
 		return NULL;
-	if (!observed->known && !is_enforced(&target->spec) && is_fixed(target, spec) &&
-	    after != spec->max)
+	if (!observed->known && !scaling_spec_is_enforced(&target->spec) &&
+	    is_fixed(target, spec) && after != spec->max)
 		return arena_printf(arena, "an unknown size -> %" PRIu64 " replicas%s", after,
 		    describe_fixed(edit));
 	/* A count that is not applied is only a guess at the size. */
 	if (is_applied(target) || !observed->known)
 		before = MAX(before, target->desired);
 	/* What the old spec removes anyway is no harm, unless the edit is the first to apply it. */
-	if (is_applied(target) || !is_fixed(target, spec))
+	if (is_applied(target) || (!is_fixed(target, spec) && !is_held))
 		before = MIN(before, size_limit(target, &target->spec, target->desired));
 	if (after > MAX(before, spec->max))
 		return arena_printf(arena, "%" PRIu64 " replicas%s, exceed max (%" PRIu64 ")",
 		    after, describe_fixed(edit), spec->max);
-	if (!target->known || !is_collapse(before, after))
+	if (!row_size_is_collapse(NULL, before, after))
 		return NULL;
 	return arena_printf(arena, "%" PRIu64 " -> %" PRIu64 " replicas at once%s", before, after,
 	    describe_fixed(edit));
@@ -173,21 +159,17 @@ add_if_other_member(void *data, struct value row, struct arena *arena)
 		group_budgets_add_steady(&check->budgets, check->arena, &target);
 }
 
-/* Returns the collapse that the edit would cause in the target's group, or NULL. */
+/* Returns how a member of the group of `edited` would lose replicas at once, or NULL. Only a
+ * collapse counts, unless `counts_any_loss` is set. */
 static const char *
-find_group_harm(const struct edit *edit)
+find_group_loss(struct request *request, const struct row_target *edited, bool counts_any_loss)
 {
-	const struct str key = edit->request->routing.key;
-	const struct state_list_query region = { .region = state_path_scope(key).region };
-	struct group_check check = { .arena = edit->request->arena,
-		.edited = member_row(edit, &edit->spec, edit->desired) };
+	const struct state_list_query region = { .region = state_path_scope(edited->key).region };
+	struct group_check check = { .arena = request->arena, .edited = *edited };
 	struct diag diag = { 0 };
 	struct state_view *view;
-	enum err e;
+	enum err e = replica_open_view(request->replica, &view, &diag);
 
-	if (!may_take_from_group(edit))
-		return NULL;
-	e = replica_open_view(edit->request->replica, &view, &diag);
 	if (e == OK) {
 		e = table_scan_part(view, STATE_TABLE_TARGET, region, NULL, add_if_other_member,
 		    &check, &diag);
@@ -200,14 +182,25 @@ find_group_harm(const struct edit *edit)
 	for (size_t i = 0; i < check.budgets.members.n; i++) {
 		const struct group_member *m = &check.budgets.members.items[i];
 
-		if (m->allowance.known && is_collapse(m->claim.wanted, m->allowance.replicas))
+		if (m->allowance.known &&
+		    (counts_any_loss ||
+			row_size_is_collapse(NULL, m->claim.wanted, m->allowance.replicas)))
 			return arena_printf(check.arena,
 			    "group " STR_FMT " would take " STR_FMT " from %" PRIu32 " to %" PRIu64
 			    " replicas at once",
-			    STR_ARG(edit->spec.group.name), STR_ARG(m->key), m->claim.wanted,
+			    STR_ARG(edited->spec.group.name), STR_ARG(m->key), m->claim.wanted,
 			    m->allowance.replicas);
 	}
 	return NULL;
+}
+
+/* Returns the collapse that the edit would cause in the target's group, or NULL. */
+static const char *
+find_group_harm(const struct edit *edit)
+{
+	const struct row_target edited = member_row(edit, &edit->spec, edit->desired);
+
+	return may_take_from_group(edit) ? find_group_loss(edit->request, &edited, false) : NULL;
 }
 
 /* Returns false if the edit is harmless at any size, so that the windows are not needed. */
@@ -351,6 +344,9 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 	struct state_view *view;
 
 	if (dry_run_take_approval(arena, &args)) {
+		if (is_target)
+			args = value_object_with(arena, args, value_string_c("approved"),
+			    value_bool(true));
 		request_propose(request, kind, args);
 		return;
 	}
@@ -379,4 +375,45 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 		start_dry_run(service, edit);
 	else
 		request_propose(request, kind, args);
+}
+
+/* Overrides */
+
+/* Returns what the rest of its group would lose to an override of `target`, or NULL. Within `max`,
+ * the group's authors have already agreed to that. */
+static const char *
+find_override_harm(struct request *request, struct row_target target, uint64_t replicas)
+{
+	if (!target.spec.group.known || !scaling_spec_is_enforced(&target.spec) ||
+	    replicas <= MAX(target.spec.max, target.desired) || replicas > SCALE_REPLICAS_MAX)
+		return NULL;
+	target.desired = replicas;
+	target.override = (struct row_override){ .known = true, .kind = ROW_OVERRIDE_SET };
+	target.fence = 0; /* The override confirms the size even of a restored target. */
+	return find_group_loss(request, &target, true);
+}
+
+/* An override must not wait behind dry runs, so its rare check runs on the event loop. */
+void
+override_admit(struct request *request, struct value args)
+{
+	struct value row = VALUE_UNDEF;
+	struct row_target target;
+	struct state_view *view;
+	const char *harm;
+
+	if (!dry_run_take_approval(request->arena, &args)) {
+		view = request_view(request);
+		if (view == NULL)
+			return;
+		IGNORE_RESULT(state_get(view, STATE_TABLE_TARGET, request->routing.key,
+		    request->arena, &row, NULL));
+		state_view_close(view);
+	}
+	row_target_read(row, &target);
+	harm = find_override_harm(request, target, wire_u64_or(args, "replicas", 0));
+	if (harm == NULL)
+		request_propose(request, STATE_OVERRIDE_TARGET, args);
+	else
+		dry_run_refuse(request, &(struct dry_run_result){ .reason = str_from_c(harm) });
 }

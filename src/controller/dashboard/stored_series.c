@@ -106,7 +106,7 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 		.guard = limiting_guard(arena, row.trace),
 		.proposed = (uint32_t)proposed,
 		.desired = (uint32_t)row.desired,
-		.size_unknown = status.size == ROW_SIZE_UNKNOWN,
+		.size_unknown = row_size_is_placeholder(status.size),
 		/* A stored 0 can also mean that nothing was observed. */
 		.observed = status.observed == 0 ? UINT32_MAX : (uint32_t)status.observed };
 }

@@ -364,7 +364,7 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 	    &(struct status_step){ .tick_s = tick_s,
 		.proposed = result->proposed,
 		.desired = result->desired,
-		.size_unknown = result->size == ROW_SIZE_UNKNOWN,
+		.size_unknown = row_size_is_placeholder(result->size),
 		.observed = observed->known ? observed->replicas : UINT32_MAX,
 		.guard = result->guard == NULL ? "" : result->guard });
 	plot_target(cache, object, tick_s, result->input);

@@ -108,6 +108,7 @@ tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result
 	set_failure(facts, result);
 	set_metrics(facts, result);
 	facts->spec = result->spec;
+	facts->is_held = result->size == ROW_SIZE_HELD;
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
 	facts->proven = get_metric(capacity, "proven", 0);

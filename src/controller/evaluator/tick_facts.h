@@ -33,6 +33,7 @@ struct tick_facts { /* all zeros is empty */
 	bool has_metrics, has_source_error;
 	bool lacks_query_result; /* a missing metric comes from a query */
 	bool had_all_metrics; /* at some tick of this leader */
+	bool is_held; /* its size is ROW_SIZE_HELD */
 	bool stuck, budget_unmet, has_failed_trial;
 
 	/* Circuits */

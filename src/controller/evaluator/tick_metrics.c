@@ -134,13 +134,15 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 {
 	struct gauge_object *object = get_object(gauges, ROW_TARGET, key, tick);
 	bool usable = row_size_is_usable(result->size);
-	const double now[GAUGES_MAX] = { usable ? result->proposed : NAN,
+	/* A target that is switched off lacks metrics and replicas, which must raise no alert. */
+	bool is_on = !platform_is_switched_off(&result->spec.platform);
+	const double now[GAUGES_MAX] = { usable && is_on ? result->proposed : NAN,
 		usable ? result->desired : NAN, observed->known ? observed->replicas : NAN,
-		result->stuck, result->frozen, result->evidence.coverage,
+		result->stuck, is_on && result->frozen, result->evidence.coverage,
 		result->compared ? result->agreement : NAN, result->capped ? 1 : NAN,
 		observed->known && observed->ready_known ? observed->ready : NAN,
 		result->anomaly != NULL ? 1 : NAN, result->candidate_divergence != NULL ? 1 : NAN,
-		result->evidence.warm && result->evidence.n_missing_metrics != 0 ?
+		is_on && result->evidence.warm && result->evidence.n_missing_metrics != 0 ?
 		    (double)result->evidence.n_missing_metrics :
 		    NAN,
 		observed->known && observed->requested_known ? observed->requested : NAN };

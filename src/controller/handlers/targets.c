@@ -1,6 +1,7 @@
 /* Admin commands for scaling targets: put, list, show, find, delete and
  * overrides. */
 #include "api/row/scaling_spec.h"
+#include "api/row/stop.h"
 #include "controller/handlers/internal.h"
 #include "controller/replica/eval_inputs.h"
 
@@ -228,7 +229,10 @@ run_target_delete(struct request *request)
 static void
 run_target_override(struct request *request)
 {
-	propose_override(request, STATE_OVERRIDE_TARGET);
+	if (stop_is_key(request->routing.key))
+		propose_override(request, STATE_OVERRIDE_TARGET);
+	else
+		override_admit(request, request->args);
 }
 
 static void

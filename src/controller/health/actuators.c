@@ -305,7 +305,7 @@ health_check_actuator(struct object_check *s)
 			.summary = arena_printf(s->arena, "The workload %s has a problem", s->name),
 			.cause = workload,
 			.remedy = remedy != NULL ? remedy : "Fix the workload on its platform." });
-	else if (s->step->size_unknown && s->facts->spec.enforcing)
+	else if (s->step->size_unknown && !s->facts->is_held && s->facts->spec.enforcing)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
 			.delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),

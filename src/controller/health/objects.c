@@ -191,17 +191,20 @@ check_input(const struct object_check *s)
 		    s->tick_s);
 }
 
+/* Reports a target that needs more replicas than one of its limits allows. */
 static void
 check_maximum(const struct object_check *s)
 {
 	const struct tick_facts *facts = s->facts;
+	const struct platform_bounds *platform = &facts->spec.platform;
 	const struct status_step *step = s->step;
 	bool grouped = strcmp(step->guard, "group") == 0;
+	bool by_platform = platform->has_max && step->desired >= platform->max;
 	bool capped = step->proposed > step->desired && facts->spec.min < facts->spec.max;
 	bool slow = facts->misses_slo && facts->calls >= SLO_CALLS_MIN;
+	const char *limit = grouped ? "its group's limit" : "its max";
 
-	if (facts->spec.overridden || step->size_unknown || (!capped && !slow) ||
-	    (step->desired < facts->spec.max && !grouped))
+	if ((!capped && !slow) || (step->desired < facts->spec.max && !grouped && !by_platform))
 		return;
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
@@ -209,12 +212,76 @@ check_maximum(const struct object_check *s)
 		.hold_s = 3 * s->tick_s,
 		.summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
 		    slow ? "violates its SLO" : "is capped",
-		    grouped ? "its group's limit" : "its max", step->desired),
+		    by_platform ? "its platform's maximum" : limit, step->desired),
 		.cause = slow ?
 		    arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is %.0f ms.",
 			facts->p99_ms, facts->spec.slo_ms) :
 		    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
-		.remedy = "If this lasts, raise max, or reduce the load or its cost." });
+		.remedy = by_platform ?
+		    "If this lasts, raise the maximum on the platform, or that of the agent's pool." :
+		    "If this lasts, raise max, or reduce the load or its cost." });
+}
+
+/* Reports a size that someone else has set outside the target's bounds, and returns true. */
+static bool
+check_outside_bounds(const struct object_check *s)
+{
+	const struct target_summary *spec = &s->facts->spec;
+	uint32_t size = s->step->desired;
+	bool is_above = size > spec->max;
+	bool by_platform = is_above ? size == spec->platform.min :
+				      spec->platform.has_max && spec->platform.max < spec->min;
+	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX };
+
+	if (!is_above && !by_platform)
+		return false;
+	problem.summary = arena_printf(s->arena, "%s has %u replicas, %s of %u", s->name, size,
+	    is_above ? "above its max" : "below its min", is_above ? spec->max : spec->min);
+	if (by_platform) {
+		problem.cause = "The platform's own bounds take precedence.";
+		problem.remedy = "Change the bounds of the target, or those of the platform or "
+				 "the agent's pool, so that they overlap.";
+	} else {
+		problem.cause = arena_printf(s->arena,
+		    "Someone else has added them, and the policy recommends %u. Regent removes "
+		    "those that the policy does not need, and does not add them again.",
+		    s->step->proposed);
+		problem.remedy = "If the load lasts, raise max.";
+	}
+	object_problem_add(s, problem);
+	return true;
+}
+
+static void
+check_bounds(const struct object_check *s)
+{
+	const struct tick_facts *facts = s->facts;
+
+	if (facts->is_held)
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_CHANGE_HELD,
+			.summary = arena_printf(s->arena,
+			    "%s is not scaled, because its max of %u is far below its size",
+			    s->name, facts->spec.max),
+			.cause = "The target is new, and max would remove most of its replicas.",
+			.remedy = "Raise max. If it is right, repeat regent target put with "
+				  "--approve REASON, or set the size once with this command.",
+			.command = arena_printf(s->arena,
+			    "regent target override %s --replicas %u --for 5m", s->object->key,
+			    facts->spec.max) });
+	else if (!facts->spec.overridden && !s->step->size_unknown && !check_outside_bounds(s))
+		check_maximum(s);
+}
+
+/* Without replicas, missing metrics and unmet demand are expected. */
+static void
+add_switched_off(const struct object_check *s)
+{
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_TARGET_SWITCHED_OFF,
+		.summary = arena_printf(s->arena, "%s is switched off", s->name),
+		.cause = "The platform's own maximum is 0.",
+		.remedy = "Scaling resumes when that maximum is raised." });
 }
 
 static void
@@ -515,9 +582,13 @@ health_check_objects(struct health_scan *scan)
 			continue;
 		}
 		health_check_actuator(&s);
+		if (platform_is_switched_off(&s.facts->spec.platform)) {
+			add_switched_off(&s);
+			continue;
+		}
 		check_input(&s);
 		check_error_rate(&s, (struct problem){ .cause = "", .hold_s = s.tick_s });
-		check_maximum(&s);
+		check_bounds(&s);
 		check_size(&s);
 	}
 	map_fini(&s.source_errors);

@@ -207,7 +207,7 @@ check_replicas(struct request *request, struct state_view *view, uint64_t replic
 		return;
 	row_target_read(row, &target);
 	if (state_is_decided(&target) && replicas != target.spec.replicas &&
-	    replicas != target.desired && row_target_size(&target) != ROW_SIZE_UNKNOWN)
+	    replicas != target.desired && !row_size_is_placeholder(row_target_size(&target)))
 		request_add_note(request,
 		    "replicas is only the initial count: the target stays at %" PRIu64
 		    "; use `regent target override --replicas` to change it",

@@ -84,6 +84,15 @@ observed_replicas_update(struct map *map, struct str agent, struct value list, i
 		observed->requested = report.requested;
 		observed->ready = report.ready;
 		observed->takeover = MIN(report.takeover, (uint64_t)INT64_MAX);
+		observed->platform = (struct platform_bounds){
+			.min = (uint32_t)MIN(MIN(report.min, report.max),
+			    (uint64_t)SCALE_REPLICAS_MAX),
+			.has_max = report.max < SCALE_REPLICAS_MAX,
+			.max = (uint32_t)report.max
+		};
+		observed->correction = (struct drift_correction){ MAX(report.correction_time, 0),
+			(uint32_t)MIN(report.corrected_from, (uint64_t)SCALE_REPLICAS_MAX) };
+		observed->busy = report.busy;
 		observed->yielded = report.yielded;
 		observed->delegated = report.delegated;
 		observed->rolling = report.rolling;
@@ -148,6 +157,9 @@ observed_replicas_get(const struct map *map, struct str key)
 		.ready_known = observed->ready != UINT64_MAX,
 		.ready = (uint32_t)MIN(observed->ready, replicas),
 		.takeover = observed->takeover,
+		.platform = observed->platform,
+		.correction = observed->correction,
+		.busy = observed->busy,
 		.delegated = observed->delegated,
 		.yielded = observed->yielded,
 		.rolling = observed->rolling,

@@ -16,7 +16,9 @@ struct observed_replicas {
 	uint64_t replicas, revision;
 	uint64_t requested, ready; /* UINT64_MAX if not reported */
 	uint64_t takeover; /* these are as in struct pipeline_observed */
-	bool yielded, delegated, rolling;
+	struct platform_bounds platform;
+	struct drift_correction correction;
+	bool yielded, delegated, rolling, busy;
 	uint64_t token; /* of the agent's lease */
 	int64_t at_ns; /* time of the last report */
 	int64_t since_ns; /* time of the last change; 0 if there was none */

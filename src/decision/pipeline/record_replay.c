@@ -17,10 +17,16 @@ enum {
 	OBSERVED_SINCE,
 	OBSERVED_READY,
 	OBSERVED_REQUESTED,
-	OBSERVED_TAKEOVER, /* The parts from here on are omitted if all are 0. */
+	OBSERVED_TAKEOVER, /* From here on, trailing parts that are 0 are omitted. */
 	OBSERVED_YIELDED,
 	OBSERVED_ROLLING,
 	OBSERVED_DELEGATED,
+	OBSERVED_BUSY,
+	OBSERVED_MIN,
+	OBSERVED_HAS_MAX,
+	OBSERVED_MAX,
+	OBSERVED_CORRECTION_TIME,
+	OBSERVED_CORRECTED_FROM,
 	OBSERVED_PARTS,
 };
 
@@ -28,6 +34,7 @@ static struct value
 observed_value(struct arena *arena, const struct pipeline_observed *observed)
 {
 	struct value *parts = arena_array(arena, OBSERVED_PARTS, sizeof(*parts));
+	size_t n = OBSERVED_PARTS;
 
 	if (!observed->known)
 		return VALUE_UNDEF;
@@ -41,11 +48,15 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	parts[OBSERVED_YIELDED] = value_int(observed->yielded);
 	parts[OBSERVED_ROLLING] = value_int(observed->rolling);
 	parts[OBSERVED_DELEGATED] = value_int(observed->delegated);
-	return value_array(parts,
-	    observed->takeover != 0 || observed->yielded || observed->rolling ||
-		    observed->delegated ?
-		OBSERVED_PARTS :
-		OBSERVED_TAKEOVER);
+	parts[OBSERVED_BUSY] = value_int(observed->busy);
+	parts[OBSERVED_MIN] = value_int(observed->platform.min);
+	parts[OBSERVED_HAS_MAX] = value_int(observed->platform.has_max);
+	parts[OBSERVED_MAX] = value_int(observed->platform.has_max ? observed->platform.max : 0);
+	parts[OBSERVED_CORRECTION_TIME] = value_int(observed->correction.time_ns);
+	parts[OBSERVED_CORRECTED_FROM] = value_int(observed->correction.from);
+	while (n > OBSERVED_TAKEOVER && value_eq(parts[n - 1], value_int(0)))
+		n--;
+	return value_array(parts, n);
 }
 
 static struct value
@@ -280,6 +291,13 @@ decode_observed(struct value parts)
 		.yielded = get_element(parts, OBSERVED_YIELDED, 1) != 0,
 		.delegated = get_element(parts, OBSERVED_DELEGATED, 1) != 0,
 		.rolling = get_element(parts, OBSERVED_ROLLING, 1) != 0,
+		.busy = get_element(parts, OBSERVED_BUSY, 1) != 0,
+		.platform.min = (uint32_t)get_element(parts, OBSERVED_MIN, UINT32_MAX),
+		.platform.has_max = get_element(parts, OBSERVED_HAS_MAX, 1) != 0,
+		.platform.max = (uint32_t)get_element(parts, OBSERVED_MAX, UINT32_MAX),
+		.correction.time_ns = get_element(parts, OBSERVED_CORRECTION_TIME, INT64_MAX),
+		.correction.from = (uint32_t)get_element(parts, OBSERVED_CORRECTED_FROM,
+		    UINT32_MAX),
 		.at_ns = get_element(parts, OBSERVED_AT, INT64_MAX),
 		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),
 		.ready_known = value_is_number(value_get(parts, value_int(OBSERVED_READY))),

@@ -125,8 +125,22 @@ struct observe_sample {
 	int64_t window_s;
 };
 
+struct platform_bounds { /* The platform's own limits on a size. All zeros is none. */
+	uint32_t min;
+	bool has_max;
+	uint32_t max;
+};
+
+/* Returns true if the platform allows no replica, as for a group that is off at night. */
+static inline bool
+platform_is_switched_off(const struct platform_bounds *platform)
+{
+	return platform->has_max && platform->max == 0;
+}
+
 struct target_summary { /* The parts of a spec that the health model needs. */
 	uint32_t min, max;
+	struct platform_bounds platform;
 	double slo_ms; /* 0 without an SLO. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
 	bool enforcing;

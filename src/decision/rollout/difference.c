@@ -236,13 +236,6 @@ difference_is_healthy(const struct difference *d)
 }
 
 bool
-difference_is_collapse(const struct row_rollout_rules *rules, uint64_t before, uint64_t after)
-{
-	return after < before && after * 100 < before * rules->min_replicas_percent &&
-	    (before - after > 1 || after == 0);
-}
-
-bool
 difference_exceeds(const struct difference *d, enum difference_kind kind,
     const struct row_rollout_rules *rules)
 {
@@ -260,7 +253,7 @@ difference_exceeds(const struct difference *d, enum difference_kind kind,
 		    candidate * 100 > MAX(d->allowed, 1U) * rules->max_replicas_percent;
 	case DIFFERENCE_FEWER:
 		return has_reference && (d->needed > 1 || d->has_traffic) &&
-		    difference_is_collapse(rules, d->needed, candidate);
+		    row_size_is_collapse(rules, d->needed, candidate);
 	case DIFFERENCE_ADMITS:
 		return candidate == 0 && baseline > rules->max_affected_calls_percent &&
 		    d->bad_percent > FAILING_PERCENT && !d->nearly_opens;

@@ -71,9 +71,6 @@ void difference_set_settings(struct difference *difference, const char *changes)
 /* Returns true if hardly any of a circuit's calls fail or are slow. */
 bool difference_is_healthy(const struct difference *difference);
 
-/* Returns true if going from `before` to `after` replicas is below `min_replicas_percent`. */
-bool difference_is_collapse(const struct row_rollout_rules *rules, uint64_t before, uint64_t after);
-
 /* Returns true if there is a difference of this kind, and it is beyond the limits. */
 bool difference_exceeds(const struct difference *difference, enum difference_kind kind,
     const struct row_rollout_rules *rules);

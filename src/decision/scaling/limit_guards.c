@@ -452,14 +452,14 @@ guard_bounds(struct guard_ctx *g)
 
 	if (g->n < in->min) {
 		g->n = in->min;
-		g->reason = "the minimum";
+		g->reason = in->min_reason != NULL ? in->min_reason : "the minimum";
 	} else if (g->n > in->max) {
 		g->n = in->max;
-		g->reason = "the maximum";
+		g->reason = in->max_reason != NULL ? in->max_reason : "the maximum";
 	}
 }
 
-/* Keeps the current count, but never outside the spec's bounds. */
+/* Keeps the current count, but never outside the bounds. */
 void
 guard_freeze(struct guard_ctx *g)
 {
@@ -485,7 +485,7 @@ guard_group(struct guard_ctx *g)
 }
 
 /* An override takes precedence over the policy and the settings, but usually not
- * over the spec's bounds. It is traced even if it changes nothing. */
+ * over the bounds. It is traced even if it changes nothing. */
 void
 guard_override(struct guard_ctx *g)
 {

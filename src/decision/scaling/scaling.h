@@ -12,7 +12,7 @@
  * stopped.
  *
  * Invariants (tested in tests/unit/decision/scaling):
- * 1. A decision is within the target's bounds.
+ * 1. A decision is within the input's `min` and `max`.
  * 2. Without evidence, no replica is removed.
  * 3. The count differs from the count at the start of the period by no more
  *    than the rate limits allow. Additions and removals are netted, as in the
@@ -95,7 +95,10 @@ struct scale_input {
 	bool observe; /* Another autoscaler acts, so Regent waits for nothing. */
 	enum scale_emulation emulate; /* The setting, if it applies to the proposal. */
 	bool hpa_abstains; /* It lacks a metric, and the others ask for fewer replicas. */
-	uint32_t min, max; /* Bounds from the target's spec. */
+	/* The bounds of this decision (decision/target/bounds.c). The reasons are for the trace,
+	 * and are NULL for a bound that is the spec's own. */
+	uint32_t min, max;
+	const char *min_reason, *max_reason;
 	/* Describes an operator's override for the trace (user and reason), or NULL. */
 	const char *override;
 	uint32_t override_replicas;

@@ -37,9 +37,12 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */
 	bool adopted; /* The observed size replaced the stored count. */
+	uint32_t min, max; /* As the target states them. Those of `in` apply to the decision. */
+	struct platform_bounds platform;
 	bool found_out_of_bounds; /* The guards start from min or max instead of that size. */
 	uint64_t takeover; /* These are from the last valid pipeline_observed. */
-	bool yielded, rolling;
+	bool yielded, rolling, busy;
+	struct drift_correction correction; /* Its time is 0 unless it has not been logged yet. */
 	struct row_status before; /* Status at the previous tick. */
 	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
 	 * a divergent candidate, or NULL; and the baseline if it changed. */
@@ -56,6 +59,10 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value inverse; /* The result of scaling_spec_inverse(). */
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
+/* Sets the guards' bounds for a workload that has `size` replicas (bounds.c). */
+void target_set_bounds(struct target_ctx *target, uint32_t size);
+/* Returns the count that is nearest to `n` within the platform's bounds (bounds.c). */
+uint32_t target_within_platform(const struct target_ctx *target, uint32_t n);
 /* Fills the guards' input from the spec, the settings and the tick. */
 void target_begin(struct target_ctx *target, uint32_t desired);
 /* Evaluates the policy on `input` and runs the guards. */

@@ -414,10 +414,11 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->tick_ns = tick->tick_ns;
 	in->period_ns = tick->period_ns;
 	in->activation = tick->active.activation;
-	in->min = clamp_replicas(spec->min);
-	in->max = MAX(clamp_replicas(spec->max), in->min);
+	d->min = clamp_replicas(spec->min);
+	d->max = MAX(clamp_replicas(spec->max), d->min);
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
+	target_set_bounds(d, desired);
 	in->has_metric_source = has_metric_source(spec);
 	d->inverse = scaling_spec_inverse(object->arena, spec);
 	in->lacks_inverse_metric = d->inverse.len == 0;
@@ -425,6 +426,15 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->emulate = target_emulation(d);
 	in->metric = metric;
 	in->ctx = d;
+}
+
+/* Returns true if the platform or the spec gives a reason why the size is not reached. */
+static bool
+is_delay_intended(const struct target_ctx *d)
+{
+	return (d->rolling && d->in.requested == d->in.desired) || d->busy ||
+	    platform_is_switched_off(&d->platform) ||
+	    scaling_spec_is_suspended(&d->object.target->spec);
 }
 
 void
@@ -447,8 +457,7 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 		in->observed_known ? in->observed : in->desired);
 	target_size_propose(d);
 	scale_decide(object->arena, in, d->memory, ret);
-	if ((d->rolling && in->requested == in->desired) ||
-	    scaling_spec_is_suspended(&object->target->spec))
+	if (is_delay_intended(d))
 		ret->stuck = false;
 	target_size_end(d, ret);
 }
@@ -486,6 +495,23 @@ has_imputed(const struct window_stats *stats)
 	return window_request_rate(stats, true) != window_request_rate(stats, false);
 }
 
+/* An emergency stop keeps the count. Any other override yields to the platform's bounds. */
+static void
+read_override(struct target_ctx *d)
+{
+	struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+	uint32_t wanted = clamp_replicas(object->override->replicas);
+
+	in->override = object_override_text(object);
+	in->override_unbounded = object->override->unbounded || object->stop->known;
+	in->override_replicas = object->stop->known ? in->desired :
+						      target_within_platform(d, wanted);
+	if (!object->stop->known && in->override_replicas != wanted)
+		in->override = arena_printf(object->arena, "%s; the platform does not allow %u",
+		    in->override, wanted);
+}
+
 static void
 build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 {
@@ -495,13 +521,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_begin(d, clamp_replicas(object->target->desired));
 	target_read_observation(d, observed);
 	target_size_begin(d, observed->at_ns);
-	if (object->override != NULL) {
-		in->override = object_override_text(object);
-		in->override_unbounded = object->override->unbounded || object->stop->known;
-		in->override_replicas = object->stop->known ?
-		    in->desired :
-		    clamp_replicas(object->override->replicas);
-	}
+	if (object->override != NULL)
+		read_override(d);
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
 	target_apply_allowance(d);
 	/* The input contains the observed count, never the desired one.
@@ -532,9 +553,23 @@ optional_text(const char *mark)
 	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
 }
 
+/* Returns true until the live size is within a lowered `max`. Before that, a takeover must not
+ * mistake Regent's own replicas for someone else's. */
+static bool
+is_max_pending(const struct target_ctx *d)
+{
+	const struct scale_input *in = &d->in;
+	uint32_t live = in->requested_known ? in->requested : in->observed;
+
+	return d->before.max_lowered && !in->observe && (!in->observed_known || live > d->max);
+}
+
 static struct value
 status_value(const struct target_ctx *d, const struct scale_decision *decision)
 {
+	int64_t correction_ns = d->correction.time_ns != 0 ? d->correction.time_ns :
+							     d->before.correction_time;
+
 	return ROW_WRITE(d->object.arena, status,
 	    .agrees = decision->compared ? value_bool(decision->agrees) : VALUE_UNDEF,
 	    .failure = failure_value(&d->object), .size = row_size_value(d->size),
@@ -546,6 +581,12 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .requested = d->in.requested_known ? value_int(d->in.requested) : VALUE_UNDEF,
 	    .observed = d->in.observed_known ? value_int(d->in.existing) : VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
+	    .platform_min = d->platform.min != 0 ? value_int(d->platform.min) : VALUE_UNDEF,
+	    .platform_max = d->platform.has_max ? value_int(d->platform.max) : VALUE_UNDEF,
+	    .max_lowered = is_max_pending(d) ? value_bool(true) : VALUE_UNDEF,
+	    .correction_time = correction_ns != 0 ? value_int(correction_ns) : VALUE_UNDEF,
+	    .corrected_from = d->correction.time_ns != 0 ? value_int(d->correction.from) :
+							   VALUE_UNDEF,
 	    .allowance = allowance_value(d->object.arena, &d->object.tick->allowance),
 	    .anomaly = optional_text(d->anomaly),
 	    .candidate_divergence = optional_text(d->candidate_divergence),
@@ -586,6 +627,9 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 	if (was_resized_by_command(object) && object->override == NULL)
 		buf_printf(&text, "the target was changed by " STR_FMT "; ",
 		    STR_ARG(object->changed->user));
+	if (d->correction.time_ns != 0)
+		buf_printf(&text, "corrected drift: something else had changed the size to %u; ",
+		    d->correction.from);
 	if (d->adopted || d->found_out_of_bounds)
 		buf_printf(&text, "found %u running, starting from %u; ", d->in.existing,
 		    d->in.desired);
@@ -647,7 +691,7 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 
 /* Builds the row. A decision is recorded if the count, the limiting guard, the
  * override or the version changed, or if the target became stuck or anomalous.
- * So is the start or end of a query error, which the reason names.
+ * So are a correction of drift and the start or end of a query error, which the reason names.
  * Otherwise the row is quiet and only updates state, or is omitted. */
 static struct value
 build_row(struct target_ctx *d, const struct scale_decision *decision,
@@ -662,8 +706,9 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 	if (*ret_memory_only)
 		return VALUE_UNDEF;
 	*ret_memory_only = !size_changed(d, decision) && object->override_ended == NULL &&
-	    !object_has_new_override(object) && strcmp(previous->cause, decision->cause) == 0 &&
-	    decision->stuck == d->before.stuck && d->has_query_error == d->before.query_error &&
+	    d->correction.time_ns == 0 && !object_has_new_override(object) &&
+	    strcmp(previous->cause, decision->cause) == 0 && decision->stuck == d->before.stuck &&
+	    d->has_query_error == d->before.query_error &&
 	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
 	    object->version == object->tick->active.version;
@@ -725,8 +770,9 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 	ret->errors = d->windows->long_window.sums.errors;
 	ret->has_source_error = d->has_query_error;
 	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
-	ret->spec = (struct target_summary){ .min = d->in.min,
-		.max = d->in.max,
+	ret->spec = (struct target_summary){ .min = d->min,
+		.max = d->max,
+		.platform = d->platform,
 		.changed_s = target->changed.time / NS_PER_S,
 		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,

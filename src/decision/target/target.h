@@ -15,6 +15,11 @@ struct own_size {
 	struct scale_memory memory;
 };
 
+struct drift_correction { /* The agent has restored a size that something else had changed. */
+	int64_t time_ns; /* By the agent's clock, so it only tells corrections apart; 0 = none. */
+	uint32_t from; /* The changed size. */
+};
+
 struct pipeline_observed { /* The actuator's latest report. */
 	bool known;
 	uint32_t replicas; /* Those that exist, ready or not. */
@@ -42,6 +47,9 @@ struct pipeline_observed { /* The actuator's latest report. */
 	bool yielded; /* The actuator leaves the size to someone else. */
 	bool delegated; /* An HPA applies the decisions. */
 	bool rolling; /* A rolling update explains `replicas`. */
+	bool busy; /* The platform has deferred the latest scale run. */
+	struct platform_bounds platform;
+	struct drift_correction correction; /* The latest one. */
 	struct own_size *own_size; /* It affects only the result's sample; may be NULL. */
 };
 

@@ -3,7 +3,10 @@
  * The stored count of a new or restored target, or of one whose override has
  * ended, may not match the workload. Neither may that of a target whose size
  * someone else has set until now. The first observation replaces it.
- * Until then it is published only if an operator or the policy asks for it. */
+ * Until then it is published only if an operator or the policy asks for it.
+ *
+ * Admission cannot compare a new target's `max` with its workload, which no agent observes yet.
+ * That check is made here instead, at the first observation. */
 #include "decision/target/internal.h"
 
 #include "api/wire/wire.h"
@@ -43,6 +46,10 @@ target_read_observation(struct target_ctx *d, const struct pipeline_observed *ob
 		return;
 	in->delegated = observed->delegated;
 	d->rolling = observed->rolling;
+	d->busy = observed->busy;
+	d->platform = observed->platform;
+	if (observed->correction.time_ns != d->before.correction_time)
+		d->correction = observed->correction;
 	in->ready_known = observed->ready_known;
 	in->ready = in->ready_known ? observed->ready : 0;
 	in->observed = observed->replicas;
@@ -96,18 +103,40 @@ target_has_own_override(const struct object *object)
 	return object->target->override.known && object->override_ended == NULL;
 }
 
+/* Continues from the observed size. A new target is held instead if its `max` is far below that
+ * size, because such a `max` is more likely a mistake than an instruction. */
+static void
+adopt_live_size(struct target_ctx *d, bool is_new)
+{
+	const struct scale_input *in = &d->in;
+	uint32_t stored = in->desired, live = in->requested_known ? in->requested : in->observed;
+
+	if (is_new && !in->observe && !d->before.max_lowered &&
+	    row_size_is_collapse(NULL, live, d->max)) {
+		d->size = ROW_SIZE_HELD;
+		return;
+	}
+	target_set_bounds(d, live);
+	start_from(d, live);
+	d->found_out_of_bounds = in->desired != live;
+	d->adopted = in->desired != stored;
+	d->size = ROW_SIZE_CONFIRMED;
+}
+
 void
 target_size_begin(struct target_ctx *d, int64_t reported_ns)
 {
 	const struct object *object = &d->object;
 	const struct scale_input *in = &d->in;
-	uint32_t stored = in->desired;
+	bool is_new;
 
 	read_restore(d);
+	target_set_bounds(d, in->desired);
 	d->size = row_target_size(object->target);
+	is_new = row_size_is_placeholder(d->size) || d->size == ROW_SIZE_PROVISIONAL;
 	if (d->takeover != 0 && d->takeover != d->before.takeover) {
 		d->memory->used = false; /* The stabilization window starts again. */
-		if (d->size != ROW_SIZE_UNKNOWN)
+		if (!row_size_is_placeholder(d->size))
 			d->size = ROW_SIZE_OUTDATED;
 	}
 	if (target_has_own_override(object)) {
@@ -116,7 +145,8 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 		return;
 	}
 	/* During an emergency stop, people set the size. */
-	if ((object->override_ended != NULL || object->stop->known) && d->size != ROW_SIZE_UNKNOWN)
+	if ((object->override_ended != NULL || object->stop->known) &&
+	    !row_size_is_placeholder(d->size))
 		d->size = ROW_SIZE_OUTDATED;
 	if (object->stop->known)
 		return;
@@ -124,12 +154,7 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	 * from before the target was deleted, or its agent stopped. */
 	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known &&
 	    reported_ns >= in->tick_ns - NS_PER_S) {
-		uint32_t live = in->requested_known ? in->requested : in->observed;
-
-		start_from(d, live);
-		d->found_out_of_bounds = in->desired != live;
-		d->adopted = in->desired != stored;
-		d->size = ROW_SIZE_CONFIRMED;
+		adopt_live_size(d, is_new);
 	} else if (d->size == ROW_SIZE_UNKNOWN && object->target->spec.replicas != UINT64_MAX) {
 		start_from(d, object->target->spec.replicas);
 		d->size = ROW_SIZE_PROVISIONAL;
@@ -162,7 +187,7 @@ target_size_end(struct target_ctx *d, const struct scale_decision *decision)
 	    (decision->raw >= decision->desired || d->memory->no_evidence_ns == 0);
 	bool instructed = decision->desired != in->desired; /* By a schedule, for example. */
 
-	if (lacks_size(d) && (proposed || instructed))
+	if (lacks_size(d) && d->size != ROW_SIZE_HELD && (proposed || instructed))
 		d->size = ROW_SIZE_PROVISIONAL;
 }
 
@@ -190,6 +215,8 @@ pipeline_size_text(enum row_size size)
 	case ROW_SIZE_OUTDATED:
 		return "no size has been observed since a restore, a takeover or an override, so "
 		       "none is applied";
+	case ROW_SIZE_HELD:
+		return "max is far below the running size, so the new target is held";
 	case ROW_SIZE_CONFIRMED:
 	case ROW_SIZE_PROVISIONAL:
 		break;

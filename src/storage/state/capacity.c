@@ -42,7 +42,10 @@ earlier_value(struct apply *a, const struct undone_change *change, struct str ob
 		return e;
 	if (decision.time < a->time - RESTORE_AGE_S_MAX * NS_PER_S)
 		return ERR_NOTFOUND;
-	*ret = decision.before;
+	/* The size before a correction of drift was not Regent's. */
+	*ret = value_eq(decision.before, wire_get(decision.status, "corrected_from")) ?
+	    wire_u64(arena, decision.desired) :
+	    decision.before;
 	return OK;
 }
 

@@ -284,8 +284,8 @@ check_pin(struct value value, struct diag *diag)
 
 	args_override_target_read(value, &args);
 	raw_numbers_read(value, &raw);
-	if (is_present(raw.replicas) && args.replicas > UINT32_MAX)
-		return err_set(diag, ERR_INVAL, "replicas: value is too large");
+	if (is_present(raw.replicas) && args.replicas > SCALE_REPLICAS_MAX)
+		return err_set(diag, ERR_INVAL, "replicas: must be at most %d", SCALE_REPLICAS_MAX);
 	return check_override_duration(value, args.for_ns, diag);
 }
 

@@ -43,6 +43,16 @@ check_override(const struct decision_ctx *d, bool overridden)
 	return NULL;
 }
 
+static bool
+has_platform_bounds(struct value status)
+{
+	struct row_status parsed;
+
+	row_status_read(status, &parsed);
+	return parsed.platform_min != 0 || parsed.platform_max != UINT64_MAX;
+}
+
+/* The spec's bounds are not checked, because the platform and other people may overrule them. */
 static const char *
 check_target(const struct decision_ctx *d, bool overridden)
 {
@@ -51,11 +61,9 @@ check_target(const struct decision_ctx *d, bool overridden)
 
 	if (target->stop.known && desired != target->desired)
 		return "an emergency stop keeps the replica count";
-	if (overridden && desired != target->desired && desired != target->override.replicas)
+	if (overridden && desired != target->desired && desired != target->override.replicas &&
+	    !has_platform_bounds(d->row.status) && !has_platform_bounds(target->status))
 		return "an override sets a different replica count";
-	if ((desired < target->spec.min || desired > target->spec.max) &&
-	    !(overridden && target->override.unbounded) && !target->stop.known)
-		return "the count is outside of the target's min and max";
 	if (value_defined(d->row.circuit))
 		return "a target's decision contains a circuit state";
 	return NULL;
@@ -244,7 +252,8 @@ find_applied(struct apply *a, const struct decision_ctx *d, struct applied_count
 
 /* Gets the size from which a decision changes the workload. That is not the stored count if
  * a command has changed the count since the last decision, or if Regent has not been setting
- * the size. A decision that only adopts the live size shows how that differs from the count. */
+ * the size. A decision that only adopts the live size shows how that differs from the count.
+ * One that only logs a correction starts from the size that was corrected. */
 static enum err
 previous_size(struct apply *a, const struct decision_ctx *d, uint64_t *ret)
 {
@@ -254,7 +263,9 @@ previous_size(struct apply *a, const struct decision_ctx *d, uint64_t *ret)
 	struct applied_count applied;
 	enum err e;
 
-	*ret = target->desired;
+	*ret = d->row.desired == target->desired ?
+	    wire_u64_or(d->row.status, "corrected_from", target->desired) :
+	    target->desired;
 	if (!is_applied(d->row.stop, d->row.status) ||
 	    (!is_set && !starts_from_live_size(d) &&
 		target->changed.revision < target->decided.revision))

@@ -268,6 +268,32 @@ clamp(uint64_t n, const struct row_target_spec *spec)
 	return MAX(MIN(n, spec->max), spec->min);
 }
 
+/* Returns `n` within the bounds of `spec`, which replaces that of `target`. Replicas that someone
+ * else has added above `max` remain, unless the edit lowers it. */
+static uint64_t
+clamp_for_edit(uint64_t n, const struct row_target *target, const struct row_target_spec *spec)
+{
+	bool keeps_excess = target->known && spec->max >= target->spec.max;
+
+	return MAX(clamp(n, spec), keeps_excess ? MIN(n, target->desired) : 0);
+}
+
+/* Returns the target's status after an edit, or undefined to keep it. The live size may differ from
+ * the stored count, so decisions that start from it must apply a lowered `max` too. An
+ * approval has that effect if it puts `max` in force for the first time. */
+static struct value
+status_for_spec(struct apply *a, const struct row_target *target,
+    const struct row_target_spec *spec, bool approved)
+{
+	bool was_in_force = target->known && scaling_spec_is_enforced(&target->spec) &&
+	    !row_size_is_placeholder(row_target_size(target));
+
+	if ((target->known && spec->max < target->spec.max) || (approved && !was_in_force))
+		return ROW_REWRITE(a->arena, target->status, status,
+		    .max_lowered = value_bool(true));
+	return VALUE_UNDEF;
+}
+
 /* Returns true if the new spec selects a different actuator. A change of labels
  * does not count: the lease stays until the leader moves it safely. */
 static bool
@@ -348,9 +374,10 @@ state_desired_for_spec(const struct row_target *target, const struct row_target_
 		return target->desired;
 	/* The override's count returns as soon as the bounds allow it. */
 	if (target->override.known && !target->override.from_spec)
-		return target->override.unbounded ? target->override.replicas :
-						    clamp(target->override.replicas, spec);
-	return is_initial ? initial_replicas(spec) : clamp(target->desired, spec);
+		return target->override.unbounded ?
+		    target->override.replicas :
+		    clamp_for_edit(target->override.replicas, target, spec);
+	return is_initial ? initial_replicas(spec) : clamp_for_edit(target->desired, target, spec);
 }
 
 /* A paused spec is an override that lasts as long as the spec says so. Returns the
@@ -413,6 +440,7 @@ apply_put_target(struct apply *a, const struct state_command *c, struct value *r
 	e = object_put(a, &o, ROW_TARGET,
 	    ROW_REWRITE(a->arena, o.row, target, .managed_by = manager_or_none(args.managed_by),
 		.spec = args.spec, .desired = desired,
+		.status = status_for_spec(a, &o.target, &spec, args.approved),
 		.namespace_assigned = assigned_by(&o.target, &spec,
 		    args.yield_name.tag == VALUE_TRUE),
 		.override = override_for_spec(a, &o.target, &spec, desired),
@@ -460,12 +488,11 @@ apply_override_target(struct apply *a, const struct state_command *c, struct val
 		return paused_by_spec(a, &o);
 	set = args.replicas != UINT64_MAX;
 	replicas = set ? args.replicas : o.target.desired;
-	unbounded = replicas == 0 && (set || o.target.override.unbounded);
-	if (!unbounded && replicas != clamp(replicas, spec))
+	unbounded = set ? replicas == 0 || replicas > spec->max : o.target.override.unbounded;
+	if (set && !unbounded && replicas < spec->min)
 		return err_set(a->diag, ERR_REFUSED,
-		    "%llu is outside of the target's bounds, %llu to %llu",
-		    (unsigned long long)replicas, (unsigned long long)clamp(0, spec),
-		    (unsigned long long)clamp(UINT32_MAX, spec));
+		    "%llu is below the target's min of %llu: lower min, or set 0",
+		    (unsigned long long)replicas, (unsigned long long)spec->min);
 	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note), override,
 	    .replicas = wire_u64(a->arena, replicas),
 	    .unbounded = unbounded ? value_bool(true) : VALUE_UNDEF,
@@ -479,6 +506,10 @@ apply_override_target(struct apply *a, const struct state_command *c, struct val
 	if (e == OK && set && spec->mode == ROW_OBSERVE)
 		*ret = result_with_warning(a, *ret,
 		    "the target only observes, so the size changes only if you set mode: enforce");
+	if (e == OK && set && replicas > spec->max)
+		*ret = result_with_warning(a, *ret,
+		    arena_printf(a->arena, "%llu exceeds the target's max of %llu",
+			(unsigned long long)replicas, (unsigned long long)spec->max));
 	return e;
 }
 
@@ -504,7 +535,7 @@ apply_release_target(struct apply *a, const struct state_command *c, struct valu
 		    arena_printf(a->arena, STR_FMT " is neither paused nor set", STR_ARG(o.text)));
 	e = object_put(a, &o, ROW_TARGET,
 	    ROW_REWRITE(a->arena, o.row, target,
-		.desired = wire_u64(a->arena, clamp(o.target.desired, &o.target.spec)),
+		.desired = wire_u64(a->arena, MAX(o.target.desired, o.target.spec.min)),
 		.override = VALUE_NIL, .changed = changed_by(a)));
 	return e == OK ? override_result(a, o.text, ret) : e;
 }
@@ -628,7 +659,8 @@ restored_count(const struct row_target *current, const struct row_target *saved,
 	bool is_set = overridden && saved->override.kind == ROW_OVERRIDE_SET;
 	uint64_t n = is_set || !current->known ? saved->desired : current->desired;
 
-	return overridden && saved->override.unbounded ? n : clamp(n, &saved->spec);
+	return overridden && saved->override.unbounded ? n :
+							 clamp_for_edit(n, current, &saved->spec);
 }
 
 /* An existing target keeps its lease if its actuator is unchanged. A recreated target gets the

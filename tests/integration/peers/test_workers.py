@@ -32,6 +32,7 @@ class Hook:
         self.config = {
             "target": "mail",
             "end_port": 100,
+            "max": 64,
             "stop_timeout": 3600,
             "directory": f"{folder}/state",
         }

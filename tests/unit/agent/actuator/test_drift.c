@@ -11,7 +11,7 @@ static struct drift drift;
 static bool
 observe(uint64_t observed, int64_t at_s)
 {
-	IGNORE_RESULT(drift_observe(&drift, observed, 6, PROGRESS_S, at_s * NS_PER_S));
+	IGNORE_RESULT(drift_observe(&drift, observed, 6, at_s * NS_PER_S));
 	return drift_needs_correction(&drift, PROGRESS_S, at_s * NS_PER_S);
 }
 
@@ -49,28 +49,46 @@ TEST(drifted_target_is_corrected_after_grace)
 	assert_true(observe(9, 16));
 }
 
-TEST(ineffective_corrections_back_off)
+/* The manual promises a correction every 15 s, however often a tool resets the size. */
+TEST(corrections_in_a_fight_do_not_back_off)
 {
-	int64_t now = 0, waits[10];
+	int64_t now = 1000;
 
 	drift = (struct drift){ 0 };
-	for (unsigned i = 0; i < ARRAY_LEN(waits); i++) {
-		int64_t from = now;
+	for (unsigned i = 0; i < 10; i++) {
+		int64_t corrected = now;
 
+		drift_record_reset(&drift, 2, now * NS_PER_S);
 		begin(true, now);
-		while (!observe(2, now))
-			now++;
-		waits[i] = now - from;
-		drift.corrections++;
+		assert_false(observe(6, now));
+		for (now += 5; !observe(2, now); now++)
+			continue;
+		assert_int_equal(now - corrected, 15);
 	}
-	assert_int_equal(waits[0], 15);
-	assert_int_equal(waits[1], 16);
-	assert_int_equal(waits[4], 23);
-	assert_int_equal(waits[9], 75);
-	/* The backoff resets once the count has been stable. */
-	begin(true, now);
-	assert_false(observe(6, now));
-	assert_false(observe(6, now + PROGRESS_S));
-	assert_false(observe(2, now + PROGRESS_S + 1));
-	assert_true(observe(2, now + PROGRESS_S + 16));
+}
+
+static bool
+is_conflict(int64_t at_s)
+{
+	return drift_is_conflict(&drift, at_s * NS_PER_S);
+}
+
+TEST(third_reset_is_a_conflict_until_three_intervals_are_quiet)
+{
+	drift = (struct drift){ 0 };
+	for (int64_t at_s = 100; at_s <= 220; at_s += 60) {
+		assert_false(is_conflict(at_s));
+		drift_record_reset(&drift, 2, at_s * NS_PER_S);
+	}
+	assert_true(is_conflict(220 + 179));
+	assert_false(is_conflict(220 + 180));
+}
+
+TEST(resets_that_are_far_apart_are_no_conflict)
+{
+	drift = (struct drift){ 0 };
+	for (int64_t at_s = 0; at_s < 10000; at_s += DRIFT_SERIES_GAP_S + 1) {
+		drift_record_reset(&drift, 2, at_s * NS_PER_S);
+		assert_false(is_conflict(at_s));
+	}
 }

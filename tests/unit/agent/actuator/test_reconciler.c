@@ -616,7 +616,7 @@ set_pool_size(struct fixture *fixture, const char *n)
 
 #define QUICK ",\"settings\":{\"progress_deadline\":\"1s\"}"
 
-TEST(drift_is_corrected_with_backoff)
+TEST(drift_is_corrected_until_the_target_only_observes)
 {
 	struct fixture fixture;
 	struct value items[16];
@@ -630,10 +630,7 @@ TEST(drift_is_corrected_with_backoff)
 	wait_runs(&fixture, 2, items);
 	assert_int_equal(wire_u64_or(items[1], "revision", 0), 4);
 	assert_int_equal(wire_u64_or(items[1], "observed", 0), 2);
-	/* The correction did not help, so the next one backs off. */
-	fixture_run_for(&fixture, 1300);
-	assert_int_equal(runs(&fixture, items), 2);
-	wait_runs(&fixture, 3, items);
+	wait_runs(&fixture, 3, items); /* The correction did not help. */
 	/* A target in observe mode is not corrected. */
 	decide(&fixture, 5, 7, QUICK ",\"mode\":\"observe\"");
 	fixture_run_for(&fixture, 3500);

@@ -1,0 +1,49 @@
+/* Computes the bounds of one decision from the target's own, its size, and its platform's.
+ *
+ * With `min: 2` and `max: 8`:
+ *
+ *   size   platform   bounds
+ *   5      none       2 to 8
+ *   16     none       2 to 16   Someone else has added replicas. Regent only stops adding.
+ *   5      4 to 6     4 to 6    The target stays within both.
+ *   0      0 to 0     0 to 0    In a conflict, the platform's bounds win.
+ *
+ * Regent never exceeds `max` itself, and an edit that lowers `max` also lowers the stored count.
+ * A size above `max` is therefore always someone else's. */
+#include "decision/target/internal.h"
+
+uint32_t
+target_within_platform(const struct target_ctx *d, uint32_t n)
+{
+	n = MAX(n, d->platform.min);
+	return d->platform.has_max ? MIN(n, d->platform.max) : n;
+}
+
+/* Moves a bound into the platform's range, and changes its reason if that moves it. */
+static void
+apply_platform(const struct target_ctx *d, uint32_t *bound, const char **reason)
+{
+	uint32_t allowed = target_within_platform(d, *bound);
+
+	if (allowed != *bound)
+		*reason = allowed < *bound ? "the platform's maximum" : "the platform's minimum";
+	*bound = allowed;
+}
+
+void
+target_set_bounds(struct target_ctx *d, uint32_t size)
+{
+	struct scale_input *in = &d->in;
+
+	in->min = d->min;
+	in->max = d->max;
+	in->min_reason = in->max_reason = NULL;
+	/* In observe mode, the count is what Regent would run on its own. */
+	if (size > d->max && !in->observe && !d->before.max_lowered) {
+		in->max = size;
+		in->max_reason = arena_printf(d->object.arena,
+		    "above the maximum of %u, no replica is added", d->max);
+	}
+	apply_platform(d, &in->min, &in->min_reason);
+	apply_platform(d, &in->max, &in->max_reason);
+}

@@ -1,0 +1,296 @@
+"""Tests how a target shares its workload with people, deployment tools and the platform's bounds."""
+import json
+import os
+import re
+import sys
+import threading
+
+import pytest
+from harness.fixtures import running_fleet
+from harness.fleet import OK, REFUSED, SCRIPTED_PLUGIN, http_get, wait_until, write
+
+SESSIONS_PER_REPLICA = 10
+
+
+class Workload:
+    """A target in a namespace of its own, whose policy wants `wanted` replicas."""
+
+    def __init__(self, site, name):
+        self.site, self.fleet, self.name = site, site.fleet, name
+        self.key, self.wanted = f"eu/{name.partition('-')[0]}/group/{name}", None
+        self.actuator = {"agent": "n1", "plugin": "cloud", "resource": name}
+
+    def resize(self, count, **members):
+        """Changes the size on the platform, as a person or a tool would."""
+        content = json.dumps({"requested": count, "replicas": count, **members})
+        os.replace(write(self.site.folder, ".new", content), f"{self.site.folder}/{self.name}")
+
+    def size(self):
+        with open(f"{self.site.folder}/{self.name}", encoding="utf-8") as file:
+            return json.load(file)["requested"]
+
+    def writes(self):
+        """Returns the counts that Regent has asked the platform for."""
+        with open(f"{self.site.folder}/log", encoding="utf-8") as file:
+            rows = [json.loads(line) for line in file if line.endswith("\n")]
+        return [
+            row["desired"]
+            for row in rows
+            if row["event"] == "request" and row.get("resource") == self.name
+        ]
+
+    def put(self, *options, expect=OK, settings=None, **spec):
+        spec = {
+            "min": 2,
+            "max": 8,
+            "actuator": self.actuator,
+            "metrics": [{"name": "sessions", "per_replica": SESSIONS_PER_REPLICA}],
+            "settings": {
+                "window": "10s",
+                "scale_down": {"stabilization": "2s", "tolerance": 0},
+                **(settings or {}),
+            },
+            **spec,
+        }
+        result = self.fleet.regent("target", "put", self.key, "-", *options, stdin=json.dumps(spec))
+        assert result.code == expect, result
+        return result
+
+    def start(self, size, wanted, **spec):
+        self.resize(size)
+        self.wanted = wanted
+        self.put(**spec)
+        self.wait_decided(size)
+
+    def show(self):
+        return self.fleet.regent_json("target", "show", self.key)
+
+    def explain(self):
+        return self.fleet.regent("explain", "target", self.key).out
+
+    def wait_explained(self, text):
+        wait_until(lambda: text in self.explain(), 60, self.explain)
+
+    def wait_decided(self, count):
+        """Waits until Regent and the platform agree on the count."""
+
+        def agree():
+            row = self.show()
+            status = row.get("status", {})
+            return "size" not in status and row["desired"] == status.get("requested") == count
+
+        wait_until(agree, 60, self.explain)
+
+    def problems(self):
+        problems = self.fleet.any().status().get("problems", [])
+        return {p["type"]: p for p in problems if p.get("key") == self.key}
+
+    def wait_problem(self, kind, text):
+        def find():
+            problem = self.problems().get(kind)
+            return text in json.dumps(problem) and problem
+
+        return wait_until(find, 60, lambda: str(self.problems()))
+
+
+class Site:
+    """One agent with the scripted plugin, and a thread that reports each workload's load."""
+
+    def __init__(self, fleet, folder):
+        self.fleet, self.folder, self.workloads = fleet, str(folder), []
+        write(self.folder, "log", "")
+        command = [sys.executable, "-S", SCRIPTED_PLUGIN, self.folder]
+        config = json.dumps({"plugins": [{"name": "cloud", "command": command}]})
+        self.agent = fleet.agent("n1", "eu", "--config", write(self.folder, "agent.yaml", config))
+        self.done = threading.Event()
+        self.reporter = threading.Thread(target=self.report_load)
+
+    def add(self, name):
+        self.workloads.append(Workload(self, name))
+        return self.workloads[-1]
+
+    def report_load(self):
+        while not self.done.wait(0.5):
+            for each in list(self.workloads):
+                if each.wanted is not None:
+                    gauges = {"sessions": each.wanted * SESSIONS_PER_REPLICA}
+                    body = json.dumps({"target": each.name, "gauges": gauges})
+                    http_get(self.agent.http, "/v1/signals", "POST", body)
+
+
+@pytest.fixture(scope="module")
+def running_site(tmp_path_factory):
+    with running_fleet(0, "--scaling-interval", "1s") as fleet:
+        fleet.any().approves_holds = False
+        site = Site(fleet, tmp_path_factory.mktemp("platform"))
+        site.reporter.start()
+        yield site
+        site.done.set()
+        site.reporter.join()
+
+
+@pytest.fixture
+def site(running_site):
+    yield running_site
+    while running_site.workloads:
+        running_site.fleet.regent("target", "delete", running_site.workloads.pop().key)
+
+
+def test_replicas_that_a_person_adds_above_max_stay_while_the_policy_wants_them(site):
+    web = site.add("incident")
+    web.start(8, wanted=20)
+    web.wait_explained("recommends 20")
+    web.resize(16)
+    web.wait_problem("target_at_max", "has 16 replicas, above its max of 8")
+    web.put(labels={"edit": "unrelated"})
+    web.put(max=10)
+    site.fleet.wait_ticks("scale", 3)
+    assert web.writes() == []
+
+    # Regent removes what the policy no longer wants, and does not add it again.
+    web.wanted = 12
+    web.wait_decided(12)
+    web.wanted = 20
+    web.wait_explained("above the maximum of 10, no replica is added")
+    assert web.writes() == sorted(web.writes(), reverse=True) and web.size() == 12
+
+    web.put(max=9)
+    web.wait_decided(9)
+
+
+def test_replicas_above_max_stay_without_a_requested_count(site):
+    web = site.add("hooked")
+    web.actuator, web.wanted = {"agent": "n1"}, 20
+    site.agent.observe(8)
+    web.put(settings={"progress_deadline": "2s"})
+    web.wait_explained("scaling to 8 replicas: ok")
+    site.fleet.wait_ticks("scale", 2)
+    runs = len(site.agent.hook_calls())
+    site.agent.observe(16)
+    web.wait_explained("scaling to 16 replicas: ok")
+    # A run for 16 would make the surge of a rolling update the size, again and again.
+    assert len(site.agent.hook_calls()) == runs
+
+
+def test_max_that_is_lowered_during_an_emergency_stop_applies_afterward(site):
+    web = site.add("lowered")
+    web.start(8, wanted=8)
+    scope = "--region", "eu", "--namespace", "lowered"
+    site.fleet.regent_json("target", "override", *scope)
+    web.put(max=6)
+    site.fleet.wait_ticks("scale", 2)
+    assert web.size() == 8
+    site.fleet.regent_json("target", "release", *scope)
+    web.wait_decided(6)
+
+    web.resize(8)  # The edit does not limit a later change.
+    web.wait_decided(8)
+
+
+def test_override_exceeds_max_and_its_replicas_outlast_it(site):
+    web = site.add("override")
+    web.start(8, wanted=16)
+    result = site.fleet.regent("target", "override", web.key, "--replicas", "16")
+    assert result.code == OK and "exceeds the target's max" in result.out + result.err, result
+    web.wait_decided(16)
+    site.fleet.regent_json("target", "override", web.key)
+    site.fleet.regent_json("target", "release", web.key)
+    web.wait_problem("target_at_max", "has 16 replicas, above its max of 8")
+    assert web.writes() == [16]
+
+
+def test_override_above_max_needs_an_approval_to_take_from_its_group(site):
+    web, jobs = site.add("budget-web"), site.add("budget-jobs")
+    for each in web, jobs:
+        each.start(8, wanted=8, group={"name": "db", "max": 20})
+    site.fleet.regent_json("target", "override", web.key, "--replicas", "12")
+    override = "target", "override", web.key, "--replicas", "14"
+    result = site.fleet.regent(*override)
+    assert result.code == REFUSED and f"{jobs.key} from 8 to 6" in result.err, result
+    assert web.show()["desired"] == 12
+    site.fleet.regent_json(*override, "--approve", "incident")
+    web.wait_decided(14)
+    jobs.wait_decided(6)
+
+
+@pytest.mark.parametrize("remedy", ["raise", "approve", "command"])
+def test_new_target_with_a_max_far_below_its_size_is_held(site, remedy):
+    web = site.add(f"held-{remedy}")
+    web.resize(40)
+    web.wanted = 40
+    web.put(max=4)
+    problem = web.wait_problem("change_held", "max of 4 is far below its size")
+    assert "40 -> 4 replicas" in web.put(max=4, expect=REFUSED).err
+    assert "is held" in web.explain() and web.writes() == []
+    if remedy == "raise":
+        web.put(max=50)
+    elif remedy == "approve":
+        web.put("--approve", "it is right", max=4)
+    else:
+        assert site.fleet.regent(*problem["command"].split()[1:]).code == OK
+    web.wait_decided(40 if remedy == "raise" else 4)
+    wait_until(lambda: "change_held" not in web.problems(), 60, lambda: str(web.problems()))
+
+
+def test_corrections_are_logged_and_repeated_ones_are_a_conflict(site):
+    web = site.add("gitops")
+    web.start(8, wanted=8, settings={"progress_deadline": "2s"})
+    web.wait_explained("scaling to 8 replicas: ok")
+
+    def logged():
+        decisions = site.fleet.regent("decisions", "--target", web.key).out
+        return len(re.findall(r"2 -> 8 .*corrected drift", decisions))
+
+    for resets in 1, 2, 3:
+        assert "workload_problem" not in web.problems()
+        web.resize(2)
+        wait_until(lambda: logged() == resets, 60, web.explain)
+    problem = web.wait_problem("workload_problem", "Conflict")
+    assert "remove it from the manifest" in problem["cause"] and web.writes() == [8] * 3
+
+
+def test_target_stays_within_the_bounds_of_its_platform(site):
+    web = site.add("bounded")
+    web.resize(4, min=3, max=6)
+    web.wanted = 8
+    web.put()
+    web.wait_problem("target_at_max", "at its platform's maximum of 6")
+    site.fleet.regent_json("target", "override", web.key, "--replicas", "7")
+    web.wait_explained("the platform does not allow 7")
+    site.fleet.regent_json("target", "release", web.key)
+    web.wait_decided(6)
+    assert web.writes() == [6]
+
+    web.resize(6, min=10, max=12)  # In a conflict, the platform's bounds win.
+    web.wait_decided(10)
+    web.wait_problem("target_at_max", "platform's own bounds take precedence")
+
+
+def test_group_that_is_switched_off_for_the_night_is_no_problem(site):
+    web = site.add("night")
+    web.start(4, wanted=4, settings={"progress_deadline": "1s"})
+    web.resize(0, min=0, max=0)
+    web.wanted = None
+    web.wait_decided(0)
+    web.wait_explained("sessions")  # Its metric is missing by now.
+    wait_until(
+        lambda: list(web.problems()) == ["target_switched_off"], 60, lambda: str(web.problems())
+    )
+    metrics = http_get(site.fleet.any().http, "/metrics")[1]
+    assert f'regent_target_stuck{{target="{web.key}"}} 0' in metrics
+    assert f'regent_target_missing_metrics{{target="{web.key}"}}' not in metrics
+    assert web.writes() == []
+    web.resize(0, min=0, max=10)
+    web.wait_decided(2)
+
+
+def test_busy_platform_does_not_make_a_target_stuck(site):
+    web = site.add("busy")
+    web.start(4, wanted=4, settings={"progress_deadline": "3s"})
+    script = write(site.folder, ".new", json.dumps({"scale": {"busy": "a deployment runs"}}))
+    os.replace(script, f"{site.folder}/script")
+    site.fleet.regent_json("target", "override", web.key, "--replicas", "6")
+    wait_until(lambda: len(web.writes()) >= 4, 60, "the agent has retried for seven seconds")
+    metrics = http_get(site.fleet.any().http, "/metrics")[1]
+    os.remove(f"{site.folder}/script")
+    assert f'regent_target_stuck{{target="{web.key}"}} 0' in metrics
