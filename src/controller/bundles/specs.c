@@ -104,7 +104,8 @@ find_size_harm(const struct edit *edit, const struct pipeline_observed *observed
 	if (after > MAX(before, spec->max))
 		return arena_printf(arena, "%" PRIu64 " replicas%s, exceed max (%" PRIu64 ")",
 		    after, describe_fixed(edit), spec->max);
-	if (!row_size_is_collapse(NULL, before, after))
+	/* A new target is checked at its first observation (decision/target/target_size.c). */
+	if (!target->known || !row_size_is_collapse(NULL, before, after))
 		return NULL;
 	return arena_printf(arena, "%" PRIu64 " -> %" PRIu64 " replicas at once%s", before, after,
 	    describe_fixed(edit));

@@ -233,7 +233,7 @@ check_outside_bounds(const struct object_check *s)
 				      spec->platform.has_max && spec->platform.max < spec->min;
 	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX };
 
-	if (!is_above && !by_platform)
+	if (!spec->enforcing || (!is_above && !by_platform))
 		return false;
 	problem.summary = arena_printf(s->arena, "%s has %u replicas, %s of %u", s->name, size,
 	    is_above ? "above its max" : "below its min", is_above ? spec->max : spec->min);

@@ -269,11 +269,14 @@ clamp(uint64_t n, const struct row_target_spec *spec)
 }
 
 /* Returns `n` within the bounds of `spec`, which replaces that of `target`. Replicas that someone
- * else has added above `max` remain, unless the edit lowers it. */
+ * else has added above `max` remain, unless this edit or a pending one lowers it. */
 static uint64_t
 clamp_for_edit(uint64_t n, const struct row_target *target, const struct row_target_spec *spec)
 {
-	bool keeps_excess = target->known && spec->max >= target->spec.max;
+	bool is_lowered = spec->max < target->spec.max ||
+	    wire_bool_or(target->status, "max_lowered", false);
+	/* While others set the size, the stored count does not describe the workload. */
+	bool keeps_excess = target->known && scaling_spec_is_enforced(&target->spec) && !is_lowered;
 
 	return MAX(clamp(n, spec), keeps_excess ? MIN(n, target->desired) : 0);
 }

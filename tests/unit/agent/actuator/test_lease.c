@@ -83,7 +83,8 @@ TEST(unchanged_size_and_lost_replicas_need_no_takeover)
 	/* Under the lease, a lower count is drift, and so are replicas that nobody requested. */
 	assert_false(value_defined(wire_get(observe_counts(&fixture, 3, 3), "takeover")));
 	assert_false(value_defined(wire_get(observe_counts(&fixture, 7, 15), "takeover")));
-	assert_false(value_defined(wire_get(observe_counts(&fixture, ACTUATOR_READY_UNKNOWN, 15),
+	/* Without a requested count, only a person explains more replicas than were reached. */
+	assert_true(value_defined(wire_get(observe_counts(&fixture, ACTUATOR_READY_UNKNOWN, 15),
 	    "takeover")));
 	fixture_stop(&fixture);
 }

@@ -149,8 +149,6 @@ TEST(stale_decision_is_dropped_with_reason)
 
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)), "the object was deleted");
 	put_target(f, CHECKOUT, 1, 10);
-	assert_string_equal(decide(f, decision(f, 1, 0, 10, 11)),
-	    "the count is outside of the target's min and max");
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)), "");
 	/* This decision was computed before the previous one. */
 	assert_string_equal(decide(f, decision(f, 1, 0, 20, 8)),

@@ -149,7 +149,7 @@ TEST(killed_member_has_only_complete_entries)
 
 /* Reference model of a target. */
 struct model {
-	bool exists;
+	bool exists, is_max_lowered;
 	uint64_t min, max, desired, revision;
 	int64_t tick;
 };
@@ -157,8 +157,7 @@ struct model {
 static void
 model_decide(struct model *m, uint64_t revision, int64_t tick, uint64_t desired, uint64_t now)
 {
-	if (!m->exists || m->revision != revision || tick <= m->tick || desired < m->min ||
-	    desired > m->max)
+	if (!m->exists || m->revision != revision || tick <= m->tick)
 		return;
 	m->desired = desired;
 	m->revision = now;
@@ -176,7 +175,7 @@ TEST(target_matches_reference_model)
 	for (int i = 0; i < 1500; i++) {
 		uint64_t next = status_of(f).revision + 1;
 		uint64_t from = m.revision - (rng_below(&rng, 4) == 0);
-		uint64_t desired = rng_below(&rng, 14);
+		uint64_t desired = rng_below(&rng, 14), old_max = m.max;
 		int64_t tick = i - (int64_t)rng_below(&rng, 3);
 		struct value row;
 
@@ -184,13 +183,15 @@ TEST(target_matches_reference_model)
 		case 0:
 			m.min = rng_below(&rng, 4);
 			m.max = m.min + rng_below(&rng, 9);
+			m.is_max_lowered = m.exists && (m.is_max_lowered || m.max < old_max);
 			put_target(f, CHECKOUT, (int)m.min, (int)m.max);
 			if (!m.exists) {
-				m.desired = MAX(m.min, 1);
+				m.desired = MIN(MAX(m.min, 1), m.max);
 				m.tick = INT64_MIN;
 			}
 			m.exists = true;
-			m.desired = MAX(MIN(m.desired, m.max), m.min);
+			m.desired = MAX(m.is_max_lowered ? MIN(m.desired, m.max) : m.desired,
+			    m.min);
 			m.revision = next;
 			break;
 		case 1:

@@ -82,7 +82,7 @@ TEST(override_takes_effect_immediately)
 	    ERR_REFUSED);
 }
 
-TEST(override_outside_bounds_is_refused)
+TEST(override_below_min_is_refused_and_new_bounds_apply)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -91,9 +91,8 @@ TEST(override_outside_bounds_is_refused)
 			     ->code,
 	    ERR_NOTFOUND);
 	put_target(f, CHECKOUT, 2, 10);
-	r = apply(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":11}"));
+	r = apply(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":1}"));
 	assert_int_equal(r->code, ERR_REFUSED);
-	assert_string_equal(r->text, "11 is outside of the target's bounds, 2 to 10");
 	assert_int_equal(desired(f), 2);
 	/* New bounds also apply to an overridden target. */
 	pin(f, ",\"replicas\":9");
@@ -102,6 +101,17 @@ TEST(override_outside_bounds_is_refused)
 	assert_true(value_defined(wire_get(target(f), "override")));
 	put_target(f, CHECKOUT, 2, 10);
 	assert_int_equal(desired(f), 9);
+}
+
+TEST(override_above_max_outlasts_edits)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 2, 10);
+	pin(f, ",\"replicas\":16");
+	assert_int_equal(desired(f), 16);
+	put_target(f, CHECKOUT, 2, 5);
+	assert_int_equal(desired(f), 16);
 }
 
 TEST(pause_keeps_the_size_when_the_minimum_falls_again)
