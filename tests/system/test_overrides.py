@@ -62,13 +62,12 @@ def test_pause_is_displayed_and_expires(fleet):
     assert any("override expired: paused by" in row["reason"] for row in rows), rows
 
 
-def test_set_fixes_size_within_bounds(fleet):
+def test_set_fixes_size_and_refuses_less_than_min(fleet):
     key = put_target(fleet, "p2/shop/deployment/web")
     assert fleet.regent("target", "override", key, "--replicas", "7").code == OK
     assert fleet.regent_json("target", "show", key)["desired"] == 7
-    for n in ("1", "10"):
-        result = fleet.regent("target", "override", key, "--replicas", n)
-        assert result.code == REFUSED and "2 to 9" in result.err, result
+    result = fleet.regent("target", "override", key, "--replicas", "1")
+    assert result.code == REFUSED and "min of 2" in result.err, result
     for n in ("-1", "x", "3.5", ""):
         assert fleet.regent("target", "override", "--", "--replicas", key, n).code == USAGE
     assert fleet.regent_json("target", "show", key)["desired"] == 7

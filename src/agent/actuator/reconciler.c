@@ -320,18 +320,20 @@ reconciler_timeout_ms(const struct managed_target *target)
 }
 
 /* Returns true if the platform was already asked for the count of the run (invariant 13). The
- * number of existing replicas may be on its way to another count. It shows this only if someone
- * has raised it from a count that it had reached. */
+ * number of existing replicas may be on its way to another count, so it shows this only if the
+ * decision adopts someone's increase. That may be the surge of a rolling update, which a run
+ * would make the new size, again and again. */
 static bool
 has_desired_count(const struct managed_target *target)
 {
-	bool was_raised = target->applied.revision != 0 && target->drift.converged &&
-	    target->observed > target->applied.desired && target->override_revision == 0;
+	bool adopts_increase = target->drift.resets.n != 0 &&
+	    target->drift.resets.size == target->running.desired &&
+	    target->running.desired > target->applied.desired && target->override_revision == 0;
 
 	if (target->backend->runs_when_equal || target->observation != OBSERVATION_CURRENT ||
 	    !target_is_observed(target) || target_size(target) != target->running.desired)
 		return false;
-	return target->requested != ACTUATOR_READY_UNKNOWN || was_raised;
+	return target->requested != ACTUATOR_READY_UNKNOWN || adopts_increase;
 }
 
 /* Starts writing the file in scale-dir if `on_written` is set, or else the scaler. */

@@ -111,8 +111,8 @@ RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
     resource_delete_table);
 RESOURCE_STOP_COMMAND(target_override, "target override", "[KEY]", 1,
     "Pause scaling or set a size by hand; --all is the emergency stop", override_table,
-    "The target keeps its replica count, or runs --replicas, which may exceed max. To end the override, run regent "
-    "target release. " STOP_START_ABOUT "Regent changes no size.");
+    "The target keeps its replica count, or runs --replicas, which may exceed max. To end the "
+    "override, run regent target release. " STOP_START_ABOUT "Regent changes no size.");
 RESOURCE_STOP_COMMAND(target_release, "target release", "[KEY]", 1,
     "End an override or an emergency stop, and resume scaling", resource_release_table,
     STOP_END_ABOUT);

@@ -218,7 +218,7 @@ check_maximum(const struct object_check *s)
 			facts->p99_ms, facts->spec.slo_ms) :
 		    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
 		.remedy = by_platform ?
-		    "If this lasts, raise the maximum on the platform, or that of the agent's pool." :
+		    "If this lasts, raise the maximum of the platform or the agent's pool." :
 		    "If this lasts, raise max, or reduce the load or its cost." });
 }
 
