@@ -2,23 +2,30 @@
 import argparse
 import os
 import sys
+import threading
 from dataclasses import dataclass
 from urllib.parse import quote
 
 import nomad
 from nomad.api.exceptions import BaseNomadException
 
-from .protocol import Busy, Failure, check_deadline, check_token, check_unchanged, describe, serve
+from .protocol import (
+    Busy,
+    Failure,
+    attempt,
+    attempt_all,
+    check_deadline,
+    check_token,
+    check_unchanged,
+    describe,
+    serve,
+)
 
 ENDED = ("successful", "failed", "cancelled")  # Any other deployment blocks scaling.
 # Nomad reports these transient states only in the text of a response.
 TRANSIENT = ("due to active deployment", "conflicting job modify index", "No cluster leader")
 TOO_MANY_REQUESTS = 429
-API_TIMEOUT_S = 20  # Less than the 30 s for which an agent waits by default.
-
-
-class Unreachable(Failure):
-    """A request got no response."""
+API_TIMEOUT_S = 10  # A write must end within 15 s of its deadline.
 
 
 def call(endpoint, namespace, *path, body=None, **params):
@@ -36,7 +43,7 @@ def call(endpoint, namespace, *path, body=None, **params):
     except BaseNomadException as error:
         response = error.nomad_resp
     if isinstance(response, Exception):
-        raise Unreachable(f"cannot reach Nomad: check NOMAD_ADDR and NOMAD_CACERT: {response}")
+        raise Failure(f"cannot reach Nomad: check NOMAD_ADDR and NOMAD_CACERT: {response}")
     text = response.text.strip()
     if response.status_code == TOO_MANY_REQUESTS or any(part in text for part in TRANSIENT):
         raise Busy(f"Nomad answered: {text}")
@@ -192,7 +199,7 @@ class Plugin:
         )
         # Maps (namespace, job) to its indexes and the Job. Only observe() uses it. It has at
         # most one entry for each job that Nomad lists.
-        self.settled = {}
+        self.settled, self.lock = {}, threading.Lock()
 
     def list_jobs(self, namespace):
         return call(self.client.jobs, namespace, filter='Type == "service"')
@@ -215,34 +222,28 @@ class Plugin:
         )
         return Job(spec, allocations, deployment, scaling)
 
-    def read_jobs(self, namespace, names):
-        """Returns a Job or an exception for each name. Reads only the jobs that have changed."""
-        try:
-            indexes = {
-                stub["ID"]: (stub["ModifyIndex"], stub["JobSummary"]["ModifyIndex"])
-                for stub in self.list_jobs(namespace)
-            }
-        except (Busy, Failure) as error:
-            return dict.fromkeys(names, error)
-        self.settled = {
-            key: entry
-            for key, entry in self.settled.items()
-            if key[0] != namespace or entry[0] == indexes.get(key[1])
+    def read_indexes(self, namespace):
+        """Returns the indexes of each job, which show a change. Forgets the changed jobs."""
+        indexes = {
+            stub["ID"]: (stub["ModifyIndex"], stub["JobSummary"]["ModifyIndex"])
+            for stub in self.list_jobs(namespace)
         }
-        jobs, overload = {}, None
-        for name in names:
-            if (namespace, name) in self.settled:
-                jobs[name] = self.settled[namespace, name][1]
-                continue
-            try:
-                jobs[name] = job = overload or self.read(namespace, name)
-                if not overload and name in indexes and job.is_settled():
-                    self.settled[namespace, name] = indexes[name], job
-            except (Busy, Unreachable) as error:
-                jobs[name] = overload = error  # More requests would only add load or timeouts.
-            except Failure as error:
-                jobs[name] = error
-        return jobs
+        with self.lock:
+            self.settled = {
+                key: entry
+                for key, entry in self.settled.items()
+                if key[0] != namespace or entry[0] == indexes.get(key[1])
+            }
+        return indexes
+
+    def read_if_changed(self, namespace, name, indexes):
+        known_indexes, job = self.settled.get((namespace, name), (None, None))
+        if job is None or known_indexes != indexes:
+            job = self.read(namespace, name)
+            if indexes and job.is_settled():
+                with self.lock:
+                    self.settled[namespace, name] = indexes, job
+        return job
 
     def placement_failure(self, job, name):
         """Returns why the scheduler cannot place the group's allocations, or None."""
@@ -259,8 +260,6 @@ class Plugin:
         return None
 
     def counts(self, job, name):
-        if isinstance(job, Exception):
-            return describe(job)
         group, placed = job.group(name), job.placed(name)
         result = {
             "requested": group["Count"],
@@ -278,22 +277,34 @@ class Plugin:
             problem = self.placement_failure(job, name)
         return {**result, "problem": problem} if problem else result
 
+    def observe_job(self, namespace, name, groups, indexes):
+        """Returns the counts or an exception for each group. `indexes` may be an exception."""
+        if isinstance(indexes, Exception):
+            return indexes
+        job = self.read_if_changed(namespace, name, indexes.get(name))
+        return {group: attempt(self.counts, job, group) for group in groups}
+
     def observe(self, resources):
-        results, namespaces = {}, {}
-        for resource in resources:
-            try:
-                namespace, job, group = parse(resource)
-                namespaces.setdefault(namespace, {})[resource] = job, group
-            except Failure as error:
-                results[resource] = describe(error)
-        for namespace, wanted in namespaces.items():
-            jobs = self.read_jobs(namespace, dict.fromkeys(job for job, _ in wanted.values()))
-            for resource, (job, group) in wanted.items():
-                try:
-                    results[resource] = self.counts(jobs[job], group)
-                except Failure as error:
-                    results[resource] = describe(error)
-        return [results[resource] for resource in resources]
+        found, wanted = {resource: attempt(parse, resource) for resource in resources}, {}
+        for namespace, job, group in (each for each in found.values() if isinstance(each, list)):
+            wanted.setdefault((namespace, job), []).append(group)
+        indexes = attempt_all({key[0]: (self.read_indexes, key[0]) for key in wanted})
+        jobs = attempt_all(
+            {
+                key: (self.observe_job, *key, groups, indexes[key[0]])
+                for key, groups in wanted.items()
+            }
+        )
+        for (namespace, job), groups in wanted.items():
+            results = jobs[namespace, job]
+            for group in groups:
+                found[f"{namespace}/{job}/{group}"] = (
+                    results if isinstance(results, Exception) else results[group]
+                )
+        return [
+            describe(result) if isinstance(result, Exception) else result
+            for result in map(found.get, resources)
+        ]
 
     def check_events(self, request, namespace, job, group):
         """Refuses a fencing token below that of the target's latest scaling event."""

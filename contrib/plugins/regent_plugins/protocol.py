@@ -2,9 +2,10 @@
 
 `regent help plugin` is the specification. This module needs only the standard library.
 """
+import concurrent.futures
 import json
 import os
-import queue
+import random
 import sys
 import threading
 import time
@@ -12,6 +13,10 @@ import time
 VERSION = 1
 METHODS = ("observe", "scale", "metrics", "discover")
 TEXT_MAX = 1000  # The agent keeps no more characters of a reason or an error.
+# The agent waits 30 s for an answer, and an observation may have two rounds of reads. A call's own
+# timeout should be shorter than a round, so that a call that hangs is reported as such.
+ROUND_S = 11
+ROUND_THREADS = 8
 
 
 class Busy(Exception):
@@ -26,6 +31,32 @@ def describe(error):
     """Returns the members of a response, or of one of its results, for an exception."""
     text = str(error) if isinstance(error, (Busy, Failure)) else f"{type(error).__name__}: {error}"
     return {"busy" if isinstance(error, Busy) else "error": text[:TEXT_MAX]}
+
+
+def attempt(function, *args):
+    """Returns the result of a call, or its exception, so that it spoils no other result."""
+    try:
+        return function(*args)
+    except Exception as error:
+        return error
+
+
+def attempt_all(calls):
+    """Runs attempt(*call) for each value of a dictionary, and returns the results by its keys.
+
+    The calls run concurrently, so a slow one spoils no other. After ROUND_S, the rest are Busy.
+    """
+    keys = random.sample(list(calls), len(calls))  # The same ones must not always be left out.
+    pool = concurrent.futures.ThreadPoolExecutor(ROUND_THREADS)
+    futures = {key: pool.submit(attempt, *calls[key]) for key in keys}
+    done = concurrent.futures.wait(futures.values(), ROUND_S).done
+    pool.shutdown(wait=False, cancel_futures=True)
+    return {
+        key: futures[key].result()
+        if futures[key] in done
+        else Busy(f"the platform did not answer within {ROUND_S} s")
+        for key in calls
+    }
 
 
 def check_deadline(request):
@@ -58,8 +89,9 @@ def serve(plugin):
     """Answers requests with the methods of `plugin`, and ends the process with its input.
 
     observe(resources), metrics(queries) and discover() return a list of results, and
-    scale(request) returns nothing. Each method has its own thread, so that a slow read
-    delays no write. `plugin.interval_s`, if it exists, is the shortest polling interval.
+    scale(request) returns nothing. Each request has its own thread, so that a slow one delays
+    no other, and the methods must be thread-safe. The agent never sends two scale requests for
+    one resource at once. `plugin.interval_s`, if it exists, is the shortest polling interval.
     """
     output, sys.stdout = sys.stdout, sys.stderr  # A library's print() must not corrupt a line.
     lock = threading.Lock()
@@ -75,18 +107,13 @@ def serve(plugin):
         with lock:
             print(line, file=output, flush=True)
 
-    def work(method, requests):
-        while True:
-            request = requests.get()
-            try:
-                respond(request, calls[method](request))
-            except Exception as error:  # The agent reports it, and retries.
-                respond(request, describe(error))
+    def work(request):
+        try:
+            respond(request, calls[request["method"]](request))
+        except Exception as error:  # The agent reports it, and retries.
+            respond(request, describe(error))
 
-    # The agent limits its outstanding requests, which bounds these queues.
-    queues = {method: queue.SimpleQueue() for method in METHODS if hasattr(plugin, method)}
-    for item in queues.items():
-        threading.Thread(target=work, args=item, daemon=True).start()
+    methods = [method for method in METHODS if hasattr(plugin, method)]
     for line in sys.stdin:
         request = json.loads(line)
         method = request.get("method")
@@ -95,12 +122,13 @@ def serve(plugin):
                 request,
                 {
                     "version": VERSION,
-                    "methods": list(queues),
+                    "methods": methods,
                     "interval_s": getattr(plugin, "interval_s", 0),
                 },
             )
-        elif method in queues:
-            queues[method].put(request)
+        elif method in methods:
+            # The agent limits its open requests, which bounds the threads.
+            threading.Thread(target=work, args=(request,), daemon=True).start()
         else:
             respond(request, {"error": f"unknown method: {method}"})
-    os._exit(0)  # Without an agent, no queued write may start.
+    os._exit(0)  # Without an agent, no further write may start.

@@ -70,7 +70,7 @@ def plugin(aws, clock, monkeypatch):
     monkeypatch.setattr(
         api, "CONFIG", api.CONFIG.merge(Config(connect_timeout=99, read_timeout=99))
     )
-    monkeypatch.setattr(api, "ROUND_S", 99)
+    monkeypatch.setattr(protocol, "ROUND_S", 99)
     return plugin.Plugin(aws.session)
 
 
@@ -588,8 +588,8 @@ def test_failing_queue_spoils_no_other(aws, plugin):
     assert read(plugin, queries[1]) == [0]
 
 
-def test_slow_reads_are_busy_before_the_agent_kills_the_plugin(aws, plugin, monkeypatch):
-    from regent_plugins.aws import api
+def test_slow_reads_are_busy_before_the_request_times_out(aws, plugin, monkeypatch):
+    from regent_plugins import protocol
 
     answered = threading.Event()
 
@@ -597,7 +597,7 @@ def test_slow_reads_are_busy_before_the_agent_kills_the_plugin(aws, plugin, monk
         answered.wait(10)
         raise Failure(action)
 
-    monkeypatch.setattr(api, "ROUND_S", 0.01)
+    monkeypatch.setattr(protocol, "ROUND_S", 0.01)
     monkeypatch.setattr(plugin.api, "call", hang)
     assert read(plugin, ("sqs/messages", "queue=a"), ("cloudwatch/A/B", "")) == ["busy"] * 2
     assert list(observe(plugin, "ecs/a/web")) == ["busy"]

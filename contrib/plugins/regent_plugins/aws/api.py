@@ -1,5 +1,4 @@
 """Calls to AWS, with timeouts, exponential backoff, and a deadline for writes."""
-import concurrent.futures
 import random
 import threading
 import time
@@ -28,39 +27,10 @@ THROTTLED = {
 BACKOFF_MIN_S = 5  # This is below the polling interval, so one failure skips no poll.
 BACKOFF_MAX_S = 60
 PAGES_MAX = 100
-# The agent kills a plugin that takes 30 s to answer, and an observation has two rounds of reads.
-ROUND_S = 11  # This is above the read timeout, so that a call that hangs is reported as such.
-THREADS = 8  # boto3 keeps 10 connections for each service.
 
 
 def chunks(items, size):
     return [items[i : i + size] for i in range(0, len(items), size)]
-
-
-def attempt(function, *args):
-    """Returns the result of a call, or its exception, so that it spoils no other result."""
-    try:
-        return function(*args)
-    except Exception as error:
-        return error
-
-
-def attempt_all(calls):
-    """Runs attempt(*call) for each value of a dictionary, and returns the results by its keys.
-
-    The calls run concurrently, so a slow one spoils no other. After ROUND_S, the rest are Busy.
-    """
-    keys = random.sample(list(calls), len(calls))  # The same ones must not always be left out.
-    pool = concurrent.futures.ThreadPoolExecutor(THREADS)
-    futures = {key: pool.submit(attempt, *calls[key]) for key in keys}
-    done = concurrent.futures.wait(futures.values(), ROUND_S).done
-    pool.shutdown(wait=False, cancel_futures=True)
-    return {
-        key: futures[key].result()
-        if futures[key] in done
-        else Busy(f"AWS did not answer all reads within {ROUND_S} s")
-        for key in calls
-    }
 
 
 class Api:

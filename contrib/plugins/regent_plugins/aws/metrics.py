@@ -4,8 +4,8 @@ import re
 import threading
 import time
 
-from ..protocol import Busy, Failure, describe
-from .api import attempt, attempt_all, chunks
+from ..protocol import Busy, Failure, attempt, attempt_all, describe
+from .api import chunks
 
 VISIBLE, IN_FLIGHT = "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"
 SQS_METRICS = {
@@ -102,7 +102,7 @@ class CpuLoad:
 
 
 class Metrics:
-    """record() and read() may run on different threads."""
+    """Thread-safe."""
 
     def __init__(self, api, locate):
         self.api, self.locate = api, locate
@@ -186,14 +186,14 @@ class Metrics:
 
     def read_sources(self, sources):
         """Returns the data or an exception for each Series and queue."""
-        if time.monotonic() >= self.points_expire:
-            self.points, self.points_expire = {}, time.monotonic() + CACHE_S
+        with self.lock:
+            if time.monotonic() >= self.points_expire:
+                self.points, self.points_expire = {}, time.monotonic() + CACHE_S
+            points = self.points  # Another request may start a new cache meanwhile.
         queues = [source for source in sources if not isinstance(source, Series)]
         batches = chunks(
             tuple(
-                source
-                for source in sources
-                if isinstance(source, Series) and source not in self.points
+                source for source in sources if isinstance(source, Series) and source not in points
             ),
             BATCH_SIZE,
         )
@@ -205,8 +205,8 @@ class Metrics:
             if isinstance(found := data.pop(batch), Exception):
                 data |= dict.fromkeys(batch, found)
             else:
-                self.points.update(zip(batch, found))
-        return self.points | data
+                points.update(zip(batch, found))
+        return points | data
 
     def get_metric_data(self, batch):
         end = int(time.time()) // 60 * 60  # The current minute is incomplete.

@@ -8,12 +8,14 @@ from ..protocol import (
     TEXT_MAX,
     Busy,
     Failure,
+    attempt,
+    attempt_all,
     check_deadline,
     check_token,
     check_unchanged,
     describe,
 )
-from .api import Api, attempt, attempt_all
+from .api import Api
 from .groups import Groups
 from .metrics import Metrics
 from .services import Services
