@@ -24,6 +24,7 @@ from harness.fleet import (
     wait_until,
     write,
 )
+from harness.rolling_update import assert_steady_in_rolling_update
 
 needs_prometheus = pytest.mark.skipif(
     shutil.which("prometheus") is None, reason="prometheus is not installed"
@@ -535,6 +536,11 @@ def wait_metrics(client, name, holds):
 
 
 @needs_prometheus
+def assert_queries_are_steady(targets, folder):
+    entries = [entry for spec in targets.values() for entry in spec.get("metrics", ())]
+    assert_steady_in_rolling_update([entry["query"] for entry in entries], folder)
+
+
 def test_init_prefers_the_metrics_of_a_proxy(project):
     with scraping(project.parent, ProxyExporter) as (_, url):
         regent("init", project, "--prometheus", url)
@@ -558,6 +564,7 @@ def test_init_prefers_the_metrics_of_a_proxy(project):
                 )
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert not [key for key in targets if "docker" in key]
+    assert_queries_are_steady(targets, project.parent)
     assert any(
         entry["name"] == "request_rate" and "haproxy_" in entry["query"]
         for entry in targets["local/shop/deployment/haproxied"]["metrics"]
@@ -700,6 +707,7 @@ def test_init_proposes_workers_for_each_queue(project):
         )
         for name in (*running_jobs, "later", "retried")
     }
+    assert_queries_are_steady(targets, project.parent)
     commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
     pools = yaml.safe_load(commented.replace("\n#", "\n"))
     assert [pool["target"] for pool in pools] == list(targets)

@@ -9,6 +9,7 @@ import subprocess
 import pytest
 import yaml
 from harness import SOURCE
+from harness.rolling_update import assert_steady_in_rolling_update
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 TOP = pathlib.Path(SOURCE)
@@ -452,6 +453,8 @@ def test_prometheus_evaluates_the_broker_queries(tmp_path):
         )
     )
     subprocess.run(["promtool", "test", "rules", tmp_path / "test.yaml"], check=True, timeout=120)
+    queries = [metric["query"] for metric in metrics if "=~" not in metric["query"]]
+    assert_steady_in_rolling_update(queries, tmp_path)
 
 
 # Complete triggers of every type that has a translation.
