@@ -166,6 +166,10 @@ class Session:
         require_counts(result)
         return result.get("requested", result["replicas"])
 
+    def bounds(self):
+        (result,) = self.observe(self.resource())
+        return result.get("min"), result.get("max")
+
     def size_to_scale(self):
         self.need("scale")
         if not self.options.allow_scale:
@@ -200,7 +204,9 @@ class Session:
         )
 
     def resize(self, desired, requested):
+        bounds = self.bounds()
         response = self.scale_patiently(desired, requested)
+        require(self.bounds() == bounds, "scaling must not change min or max", self.bounds())
         require(
             "error" not in response and "busy" not in response,
             f"scaling to {desired} must succeed",
@@ -218,6 +224,12 @@ def require_counts(result):
     )
     require_members(result, is_count, "an integer of at least 0", "replicas", "requested", "ready")
     require_members(result, is_text, "a text", "autoscaler", "deploying", "problem")
+    require_bounds(result)
+
+
+def require_bounds(result):
+    require_members(result, is_count, "an integer of at least 0", "min", "max")
+    require(result.get("min", 0) <= result.get("max", math.inf), "min must not exceed max", result)
 
 
 def require_error(answer, subject):
@@ -244,6 +256,10 @@ def hello_states_version_and_methods(session):
         "interval_s",
     )
     session.methods = methods
+
+
+def hello_may_be_repeated(session):
+    hello_states_version_and_methods(session)
 
 
 def unknown_method_is_an_error(session):
@@ -303,8 +319,8 @@ def discovered_resources_can_be_observed(session):
             "resource, kind and name must be texts",
             entry,
         )
-        require_members(entry, is_count, "an integer of at least 0", "requested", "min", "max")
-        require(entry.get("min", 0) <= entry.get("max", math.inf), "min must not exceed max", entry)
+        require_members(entry, is_count, "an integer of at least 0", "requested")
+        require_bounds(entry)
         require_members(entry, is_text, "a text", "autoscaler")
         require_members(
             entry,
@@ -375,6 +391,7 @@ def plugin_exits_at_end_of_input(session):
 
 CHECKS = [
     hello_states_version_and_methods,
+    hello_may_be_repeated,
     unknown_method_is_an_error,
     requests_may_overlap,
     unknown_members_are_ignored,

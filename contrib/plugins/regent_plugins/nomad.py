@@ -14,6 +14,7 @@ from .protocol import (
     Failure,
     attempt,
     attempt_all,
+    check_bounds,
     check_deadline,
     check_token,
     check_unchanged,
@@ -74,6 +75,12 @@ def autoscaler(group):
     if scaling.get("Enabled") and scaling.get("Policy"):
         return {"autoscaler": "the Nomad Autoscaler, until the scaling block has enabled = false"}
     return {}
+
+
+def bounds(group):
+    """Returns the members `min` and `max`. Nomad enforces them even if the block is disabled."""
+    scaling = group.get("Scaling")
+    return {"min": scaling["Min"], "max": scaling["Max"]} if scaling else {}
 
 
 def shortage(failure):
@@ -265,6 +272,7 @@ class Plugin:
             "requested": group["Count"],
             "replicas": len(placed),
             "ready": sum(map(job.is_ready, placed)),
+            **bounds(group),
             **autoscaler(group),
         }
         if job.failed_scaling(name):
@@ -340,23 +348,16 @@ class Plugin:
     def allowed_count(self, job, name, desired):
         """Returns the count closest to `desired` that can be set, and why it differs."""
         group, failed = job.group(name), job.failed_scaling(name)
-        allowed, why, limits = desired, None, group.get("Scaling")
-        if limits and not limits["Min"] <= desired <= limits["Max"]:
-            # Nomad rejects a count outside the limits, which would leave an overload unanswered.
-            allowed = min(max(desired, limits["Min"]), limits["Max"])
-            why = (
-                f"the group's scaling block allows {limits['Min']} to {limits['Max']} "
-                f"replicas, not {desired}: change it, or the target's min and max"
-            )
         # Missing capacity takes back at most Regent's own failed step.
         floor = max(failed["PreviousCount"] if failed else group["Count"], len(job.placed(name)))
-        if allowed > floor:
-            # A count that does not fit would block scaling until its deployment fails.
-            fitting, cause = self.plan(job, name, allowed)
-            if cause:
-                allowed = max(fitting, floor)
-                why = f"{cause}: the count is {allowed}, not {desired}, until you add capacity"
-        return allowed, why
+        if desired <= floor:
+            return desired, None
+        # A count that does not fit would block scaling until its deployment fails.
+        fitting, cause = self.plan(job, name, desired)
+        if not cause:
+            return desired, None
+        allowed = max(fitting, floor)
+        return allowed, f"{cause}: the count is {allowed}, not {desired}, until you add capacity"
 
     def scale(self, request):
         namespace, name, group_name = parse(request["resource"])
@@ -369,6 +370,8 @@ class Plugin:
         check_unchanged(request, count)
         if autoscaler(group):
             raise Failure(f"the group is scaled by {autoscaler(group)['autoscaler']}")
+        if limits := bounds(group):
+            check_bounds(request, limits["min"], limits["max"])
         if job.is_deploying():
             raise Busy(job.needs_operator() or job.deploying())
         if job.needs_operator():
@@ -411,7 +414,7 @@ class Plugin:
             namespace, name = stub["Namespace"], stub["ID"]
             groups = call(self.client.job, namespace, name)["TaskGroups"]
             for group in groups:
-                resource, limits = f"{namespace}/{name}/{group['Name']}", group.get("Scaling")
+                resource = f"{namespace}/{name}/{group['Name']}"
                 if resource.count("/") == 2:
                     found.append(
                         {
@@ -420,7 +423,7 @@ class Plugin:
                             "requested": group["Count"],
                             "name": name if len(groups) == 1 else f"{name}-{group['Name']}",
                             "aliases": service_names(group),
-                            **({"min": limits["Min"], "max": limits["Max"]} if limits else {}),
+                            **bounds(group),
                             **autoscaler(group),
                         }
                     )

@@ -71,6 +71,12 @@ def check_unchanged(request, count):
         raise Busy(f"someone else has changed the count from {request['requested']} to {count}")
 
 
+def check_bounds(request, low, high):
+    """Raises Busy if `desired` is outside the platform's bounds, which `observe` then reports."""
+    if not low <= request["desired"] <= high:
+        raise Busy(f"the platform allows {low} to {high} replicas, not {request['desired']}")
+
+
 def check_token(request, stored, remedy):
     """Raises Failure if `stored`, the fencing token on the platform, is above the request's.
 

@@ -27,6 +27,7 @@ PATIENT_COMMAND = [
     "api.CONFIG = api.CONFIG.merge(api.Config(connect_timeout=99, read_timeout=99))\nmain()",
 ]
 KEY = "eu/shop/asg/web"
+BOUNDS = {"min": 0, "max": 10}  # Those of the emulator's groups.
 DESCRIBE, WRITE = "autoscaling:DescribeAutoScalingGroups", "autoscaling:SetDesiredCapacity"
 POLICIES, REFRESHES = "autoscaling:DescribePolicies", "autoscaling:DescribeInstanceRefreshes"
 POLICY = json.loads(re.search(r"```json\n(.*?)```", guide("aws"), re.S)[1])
@@ -186,7 +187,7 @@ def test_invalid_or_missing_resource_spoils_no_other(aws, plugin, name):
         [*bad, aws.create_group(name), aws.create_service(name)]
     )
     assert all(list(result) == ["error"] for result in errors)
-    assert group == service == {"requested": 2, "replicas": 2, "ready": 2}
+    assert service == {"requested": 2, "replicas": 2, "ready": 2} and group == service | BOUNDS
 
 
 def test_100_idle_groups_take_7_calls_a_minute(aws, plugin, clock):
@@ -252,7 +253,8 @@ def test_details_of_many_unsettled_groups_are_read_in_turn(aws, plugin, clock, n
 def test_group_counts_the_capacity_that_can_serve(aws, plugin, name, instances, replicas, ready):
     resource = aws.create_group(name)
     set_instances(plugin, resource, *instances)
-    assert observe(plugin, resource) == {"requested": 2, "replicas": replicas, "ready": ready}
+    counts = {"requested": 2, "replicas": replicas, "ready": ready}
+    assert observe(plugin, resource) == counts | BOUNDS
 
 
 @pytest.mark.parametrize("members", [{"DesiredCapacityType": "vcpu"}, {"Status": "Deleting"}])
@@ -264,16 +266,19 @@ def test_group_in_other_units_or_being_deleted_is_refused(aws, plugin, name, mem
         scale(plugin, resource, 3)
 
 
-def test_bounds_of_the_group_are_reached_and_never_changed(aws, plugin, name):
+def bounds(plugin, resource):
+    result = observe(plugin, resource)
+    return result["min"], result["max"]
+
+
+def test_bounds_of_the_group_are_reported_and_never_changed(aws, plugin, name):
     resource = aws.create_group(name, MinSize=1, MaxSize=3)
-    for requested in (2, 3):
-        with pytest.raises(Failure, match="maximum in AWS is 3"):
-            scale(plugin, resource, 9, requested)
-        assert aws.size(resource) == 3
-    for requested in (3, 1):
-        with pytest.raises(Busy, match="minimum in AWS is 1"):
-            scale(plugin, resource, 0, requested)
-        assert aws.size(resource) == 1
+    for desired in 0, 4:
+        with pytest.raises(Busy, match="allows 1 to 3"):
+            scale(plugin, resource, desired)
+    assert WRITE not in aws.calls
+    scale(plugin, resource, 3)
+    assert aws.size(resource) == 3 and bounds(plugin, resource) == (1, 3)
 
 
 def test_instance_refresh_blocks_only_scale_in(aws, plugin, name):
@@ -425,6 +430,11 @@ def test_scheduled_action_counts_only_if_it_sets_the_size(aws, plugin, clock, na
     }
     aws.autoscaling.put_scheduled_update_group_action(**action, MinSize=1)
     assert "autoscaler" not in observe(plugin, resource)
+    aws.autoscaling.put_scheduled_update_group_action(
+        **action, MinSize=1, MaxSize=1, DesiredCapacity=1
+    )
+    clock.s += 120
+    assert "autoscaler" not in observe(plugin, resource)
     aws.autoscaling.put_scheduled_update_group_action(**action, DesiredCapacity=1)
     clock.s += 120
     assert_left_alone(aws, plugin, resource, "scheduled action night")
@@ -461,9 +471,11 @@ def test_application_auto_scaling_counts_until_it_is_suspended(aws, plugin, cloc
     )
     clock.s += 120
     assert "autoscaler" not in observe(plugin, resource)
-    with pytest.raises(Failure, match="maximum in AWS is 4"):
+    assert bounds(plugin, resource) == (1, 4)
+    with pytest.raises(Busy, match="allows 1 to 4"):
         scale(plugin, resource, 9)
-    assert aws.size(resource) == 4
+    aws.ecs.update_service(cluster=name, service="web", desiredCount=6)
+    assert bounds(plugin, resource) == (1, 6)  # A person's count is not taken back.
 
 
 def test_change_by_a_person_during_a_scale_in_is_kept(aws, plugin, name):

@@ -177,15 +177,18 @@ class Nomad(Process):
 
 
 class Proxy(http.server.ThreadingHTTPServer):
-    """Records requests. It can throttle them, or call `before_write` before a job is scaled."""
+    """Records requests. It can throttle them, or call `before_write` before a job is scaled.
+    Requests for the job `hung` wait for `released`."""
 
     def __init__(self, nomad):
         self.paths, self.throttles, self.before_write = [], False, lambda: None
-        proxy = self
+        proxy, self.released = self, threading.Event()
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self, data=None):
                 proxy.paths.append(self.path)
+                if "/job/hung" in self.path:
+                    proxy.released.wait(TIMEOUT_S)
                 status, text = (
                     (429, b"slow down")
                     if proxy.throttles
@@ -292,6 +295,18 @@ def test_idle_jobs_cost_one_request_and_changes_are_seen(nomad, proxy, plugin):
     assert "busy" in plugin.scale(resources[0], 1)
 
 
+def test_job_that_hangs_delays_no_other(nomad, proxy, plugin):
+    hung, other = nomad.run("hung", 0), nomad.run("other", 0)
+    try:
+        first, second = plugin.call("observe", resources=[hung, other])["results"]
+        assert "replicas" not in first and second == steady(0)
+        request = {"id": 2, "method": "scale", "resource": hung}
+        print(json.dumps(request), file=plugin.process.stdin, flush=True)
+        assert plugin.scale(other, 1) == {}  # This is the first response.
+    finally:
+        proxy.released.set()
+
+
 def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin):
     web = nomad.run("web", 1, update={})
     nomad.finish("web")
@@ -378,8 +393,9 @@ def test_job_that_is_submitted_during_a_request_is_left_alone(nomad, proxy, plug
 
 def test_limits_autoscalers_and_other_job_types(nomad, plugin):
     limited = nomad.run("limited", 0, Scaling={"Min": 0, "Max": 1, "Enabled": True})
-    assert "0 to 1" in plugin.scale(limited, 5)["error"]
-    assert nomad.count("limited") == 1
+    assert "0 to 1" in plugin.scale(limited, 5)["busy"]
+    assert plugin.observe(limited) == steady(0) | {"min": 0, "max": 1}
+    assert plugin.scale(limited, 1) == {} and nomad.count("limited") == 1
     policy = {"Min": 0, "Max": 4, "Policy": {"cooldown": "1m"}}
     auto = nomad.run("auto", 0, Scaling={**policy, "Enabled": True})
     assert "autoscaler" in plugin.observe(auto) and "Autoscaler" in plugin.scale(auto, 1)["error"]
@@ -396,7 +412,7 @@ def test_limits_autoscalers_and_other_job_types(nomad, plugin):
         for entry in plugin.call("discover")["results"]
     } == {"limited": (1, False), "auto": (4, True)}
     nomad.run("auto", 0, Scaling={**policy, "Enabled": False})
-    assert plugin.observe(auto) == steady(0)
+    assert plugin.observe(auto) == steady(0) | {"min": 0, "max": 4}
     assert "scale-job" in plugin.observe("default/web/app")["error"]
 
 

@@ -37,6 +37,12 @@ def is_active(policy):
     )
 
 
+def sets_size(action):
+    """Returns false if a scheduled action only moves the bounds, or does no more than they do."""
+    size = action.get("DesiredCapacity")
+    return size is not None and not action.get("MinSize", 0) == size == action.get("MaxSize")
+
+
 class Groups:
     """Plugin describes the methods that each kind of resource has."""
 
@@ -109,7 +115,7 @@ class Groups:
         for action in self.api.items(
             "autoscaling:DescribeScheduledActions", "ScheduledUpdateGroupActions", **scope
         ):
-            if "DesiredCapacity" in action:  # Any other only moves the bounds.
+            if sets_size(action):
                 found[action["AutoScalingGroupName"]] = {
                     "autoscaler": f"the scheduled action {action['ScheduledActionName']}"
                 }

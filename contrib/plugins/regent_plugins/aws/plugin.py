@@ -10,6 +10,7 @@ from ..protocol import (
     Failure,
     attempt,
     attempt_all,
+    check_bounds,
     check_deadline,
     check_token,
     check_unchanged,
@@ -154,6 +155,7 @@ class Plugin:
             "requested": workload.requested,
             "replicas": workload.replicas,
             "ready": workload.ready,
+            **workload.bounds(),
             **{name: text[:TEXT_MAX] for name, text in texts.items() if text},
         }
 
@@ -171,22 +173,15 @@ class Plugin:
         if autoscalers is None:
             autoscalers = kind.autoscalers(name)
         workload = self.parse(kind, name, kind.read([name]), autoscalers)
-        size = choose_size(request, workload)
-        if size < workload.requested:
+        check_request(request, workload)
+        if request["desired"] < workload.requested:
             autoscalers, details = kind.autoscalers(name), kind.details(workload)
             # AWS has no conditional write, so the count is read as late as possible.
             workload = self.parse(kind, name, kind.read([name]), autoscalers)
-            size = choose_size(request, dataclasses.replace(workload, **details))
-        if size != workload.requested:
+            check_request(request, dataclasses.replace(workload, **details))
+        if request["desired"] != workload.requested:
             store_token(request, kind, workload)
-            kind.resize(workload, size)
-        # The agent would take a success for the whole step, and neither retry nor report it.
-        if size > request["desired"]:
-            raise Busy(f"the minimum in AWS is {workload.min}; lower it, or raise the target's min")
-        if size < request["desired"]:
-            raise Failure(
-                f"the maximum in AWS is {workload.max}; raise it, or lower the " "target's max"
-            )
+            kind.resize(workload, request["desired"])
 
     def discover(self):
         """Skips a kind that the credentials do not cover, unless that is every kind."""
@@ -235,27 +230,24 @@ def store_token(request, kind, workload):
             )
 
 
-def choose_size(request, workload):
-    """Returns the count to request from AWS. Raises Busy or Failure if none may be."""
+def check_request(request, workload):
+    """Raises Busy or Failure unless AWS may be asked for the request's count."""
     desired, current = request["desired"], workload.requested
     check_tag(request, workload)
     if desired == current:
-        return current
+        return
     if workload.autoscaler:
         raise Busy(f"{workload.autoscaler} controls the size")
     check_unchanged(request, current)
+    if bounds := workload.bounds():
+        check_bounds(request, bounds["min"], bounds["max"])
     if desired > current:
         if workload.no_scale_out:
             raise Failure(workload.no_scale_out)
-        return desired if workload.max is None else max(min(desired, workload.max), current)
-    size = max(desired, workload.min)
-    if size >= current:
-        return current
-    if reason := workload.no_scale_in or workload.deploying:
+    elif reason := workload.no_scale_in or workload.deploying:
         raise Busy(f"scale-in waits: {reason}")
-    if workload.starting and 0 < size < workload.replicas:
+    elif workload.starting and 0 < desired < workload.replicas:
         raise Busy("scale-in waits: AWS could remove ready replicas, and keep those that start")
-    return size
 
 
 def proposal(resource, workload):

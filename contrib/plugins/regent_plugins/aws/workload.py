@@ -24,5 +24,12 @@ class Workload:
     no_scale_out: str = ""
     no_scale_in: str = ""
 
+    def bounds(self):
+        """Returns `min` and `max`, if it has them. ECS lets a person set a count beyond those of
+        Application Auto Scaling, and Regent must not take that back."""
+        if self.max is None:
+            return {}
+        return {"min": min(self.min, self.requested), "max": max(self.max, self.requested)}
+
     def is_settled(self):
         return self.requested == self.replicas == self.ready
