@@ -95,6 +95,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/operator/resources.c \
 	src/agent/operator/status.c \
 	src/agent/operator/status_writer.c \
+	src/agent/plugin/batcher.c \
+	src/agent/plugin/batcher.h \
 	src/agent/plugin/plugin.c \
 	src/agent/plugin/plugin.h \
 	src/agent/plugin/process.c \

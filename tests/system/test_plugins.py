@@ -13,6 +13,8 @@ from harness.fixtures import running_fleet
 from harness.fleet import OK, SCRIPTED_PLUGIN, SLOW, scaled_count, wait_until, write
 
 SEED = int(os.environ.get("PLUGIN_SEED", "1"))
+TIMEOUT = f"{3000 * SLOW:.0f}ms"
+BLOG = "blog/group/blog"  # A target of another team.
 
 
 @pytest.fixture(scope="module")
@@ -57,11 +59,14 @@ class Platform:
             rows = [json.loads(line) for line in file if line.endswith("\n")]
         return [row for row in rows if row["method"] == method and row["event"] == event]
 
+    def runs(self):
+        return len({row["pid"] for row in self.log("hello")})
+
     def key(self, name):
         return f"{self.region}/{name}" if "/" in name else f"{self.region}/shop/group/{name}"
 
     def spec(self, name, plugin="cloud", resource=None, **spec):
-        actuator = {"plugin": plugin, "resource": resource or name} if plugin else {}
+        actuator = {"plugin": plugin, "resource": resource or name.split("/")[-1]} if plugin else {}
         return {"min": 1, "max": 500, "actuator": {"agent": self.region, **actuator}, **spec}
 
     def put(self, name, **spec):
@@ -258,12 +263,128 @@ def test_reload_applies_namespaces_and_commands(cloud):
 def test_hung_plugin_is_killed_and_restarted(cloud):
     cloud.resize("web", 3)
     cloud.script(scale="hang")
-    cloud.start()
-    cloud.put("web", min=5, hook_timeout=f"{int(1000 * SLOW)}ms")
+    cloud.start("--hook-timeout", TIMEOUT)
+    cloud.put("web", min=5)
     hung = wait_until(lambda: cloud.log("scale"), 60, "a run starts")[0]
     cloud.script()
     cloud.wait_size("web", 5)
     wait_until(lambda: not is_running(hung["pid"]), 30, "the hung plugin is gone")
+
+
+def start_two_teams(cloud, *options, **blog_spec):
+    cloud.resize("web", 3)
+    cloud.resize("blog", 3)
+    cloud.put(BLOG, **blog_spec)
+    cloud.put("web")
+    cloud.start(*options)
+    for name in BLOG, "web":
+        cloud.wait_explained(name, "scaling to 3 replicas: ok")
+
+
+def hang_in_scale(cloud, **script):
+    """Makes the plugin hang in a scale request for BLOG, and returns that request."""
+    cloud.script(hold={"scale": ["blog"]}, **script)
+    cloud.set(BLOG, 4)
+    return wait_until(lambda: cloud.log("scale"), 60, "a run starts")[0]
+
+
+def test_short_hook_timeout_of_a_target_kills_no_plugin(cloud):
+    start_two_teams(cloud, hook_timeout="100ms")
+    hang_in_scale(cloud, concurrent=True)
+    cloud.set("web", 5)
+    cloud.wait_size("web", 5)
+    cloud.script()
+    cloud.wait_size("blog", 4)
+    assert cloud.runs() == 1 and len(cloud.log("scale")) == 2
+
+
+def test_overdue_scale_fails_alone_and_is_not_repeated_until_it_is_answered(cloud):
+    start_two_teams(cloud, "--hook-timeout", f"{5000 * SLOW:.0f}ms")
+    hang_in_scale(cloud, concurrent=True)
+    cloud.wait_explained(BLOG, "did not answer scale in time")
+    cloud.set(BLOG, 6)
+    cloud.set("web", 5)
+    cloud.wait_size("web", 5)
+    assert [row["resource"] for row in cloud.log("scale")] == ["blog", "web"]
+    cloud.script()
+    cloud.wait_size("blog", 6)
+    assert cloud.runs() == 1
+
+
+@pytest.mark.parametrize("end", ["moved", "unconfirmed", "unanswered"])
+def test_late_scale_is_killed_with_its_lease_or_after_some_timeouts(fleet, tmp_path, end):
+    cloud = Platform(fleet, end, tmp_path)
+    start_two_teams(cloud, "--hook-timeout", TIMEOUT)
+    hung = hang_in_scale(cloud, concurrent=True)
+    cloud.wait_explained(BLOG, "did not answer scale in time")
+    if end == "moved":
+        cloud.put(BLOG, actuator={"agent": "other", "plugin": "cloud", "resource": "blog"})
+    elif end == "unconfirmed":
+        fleet.any().send(signal.SIGSTOP)
+    try:
+        wait_until(lambda: not is_running(hung["pid"]), 60, "the plugin is killed")
+    finally:
+        fleet.any().send(signal.SIGCONT)
+    cloud.agent.stop()
+    assert ("may no longer write" in cloud.agent.log_text()) == (end != "unanswered")
+
+
+def test_target_that_blocks_a_sequential_plugin_lets_others_go_first(cloud):
+    start_two_teams(cloud, "--hook-timeout", TIMEOUT)
+    hang_in_scale(cloud)
+    cloud.set("web", 5)
+    cloud.wait_size("web", 5)
+    cloud.wait_explained(BLOG, "other targets go first")
+    cloud.script()
+    cloud.wait_size("blog", 4)
+
+
+def test_namespaces_take_turns_at_a_sequential_plugin(cloud):
+    flood = [f"b{i}" for i in range(8)]
+    for name in flood:
+        cloud.resize(name, 3)
+        cloud.put(f"blog/group/{name}", min=4)
+    cloud.resize("web", 3)
+    cloud.put("web", min=4)
+    cloud.script(scale="slow")
+    cloud.start()
+    cloud.wait_size("web", 4)
+    order = [row["resource"] for row in cloud.log("scale", "write")]
+    assert order.index("web") < len(flood) - 2, order
+    for name in flood:
+        cloud.wait_size(name, 4)
+    assert cloud.runs() == 1
+
+
+@pytest.mark.parametrize("kind", ["concurrent", "sequential"])
+@pytest.mark.parametrize("method", ["observe", "metrics"])
+def test_read_that_hangs_hides_no_other(fleet, tmp_path, method, kind):
+    cloud, names = Platform(fleet, f"{method}-{kind}", tmp_path), [f"g{i}" for i in range(10)]
+    for name in names:
+        source = {"name": "cloud", "metric": "depth", "selector": name}
+        cloud.resize(name, 3, value=12)
+        cloud.put(name, metrics=[{"name": "jobs", "plugin": source, "per_replica": 3}])
+    cloud.script(hold={method: names[:1]}, concurrent=kind == "concurrent")
+    cloud.start("--hook-timeout", TIMEOUT)
+    for name in names[1:]:
+        cloud.wait_size(name, 4)
+    cloud.script()
+    cloud.wait_size(names[0], 4)
+    member = {"observe": "resources", "metrics": "queries"}[method]
+    wait_until(lambda: len(cloud.log(method)[-1][member]) == len(names), 60, "one batch again")
+    cloud.agent.stop()
+
+
+def test_slow_platform_gets_no_request_for_each_target(cloud):
+    names = [f"g{i}" for i in range(16)]
+    for name in names:
+        cloud.resize(name, 3)
+        cloud.put(name)
+    cloud.script(hold={"observe": names}, concurrent=True)
+    cloud.start()
+    # The agent probes a silent plugin whenever a request has become slow.
+    wait_until(lambda: len(cloud.log("hello")) >= 4, 60, "three probes")
+    assert 1 < len(cloud.log("observe")) <= 1 + 8
 
 
 def test_check_greets_each_plugin(cloud):

@@ -1,23 +1,13 @@
-/* The back end for plugins (agent/plugin). It observes a plugin's targets in batches, with one
- * request in progress at a time.
+/* The back end for plugins (agent/plugin). It observes a plugin's targets in batches.
  *
  * As on Kubernetes, a resource is written only while it is observed and has no other
  * autoscaler, and each gain of control starts a takeover. */
 #include "agent/actuator/backend.h"
 #include "agent/config/plugins.h"
+#include "agent/plugin/batcher.h"
 
 /* Throttling is a problem once a target has been without a size for four default ticks. */
 enum { THROTTLED_S = 60 };
-
-/* The observations of one plugin. */
-struct batcher {
-	struct plugin *plugin;
-	struct map waiting; /* Targets by key, in the order of their requests. */
-	struct managed_target *batch[PLUGIN_BATCH_MAX]; /* NULL if it has left. */
-	size_t n;
-	struct plugin_call *call;
-	struct net_timer *timer; /* Lets the requests of one loop iteration share a batch. */
-};
 
 /* The first two enforcing targets of the region that name a resource. */
 struct claim {
@@ -26,19 +16,21 @@ struct claim {
 
 struct plugin_shared {
 	struct actuator *actuator;
-	VEC(struct batcher *) batchers;
+	struct plugin_batcher *batcher;
 	struct arena *arena; /* Holds `claims`. */
 	struct map claims; /* By resource_id(). */
 };
 
 struct plugin_target {
-	struct batcher *batcher; /* NULL if the plugin is unknown or forbidden. */
+	struct plugin *plugin; /* NULL if it is unknown or forbidden. */
+	struct plugin_read observation;
+	bool observes_again; /* Another observation is due when that one ends. */
 	char *id; /* See resource_id(). */
 	const char *resource; /* The end of `id`. */
 	char *rival; /* Another target that names the resource, or NULL. */
 	char *problem; /* From the last observation, or NULL. */
 	int64_t throttled_ns; /* Since when observations are busy (monotonic), or 0. */
-	struct plugin_call *call; /* The scale run. */
+	struct plugin_call *call; /* The scale run. It may stay open after it has timed out. */
 };
 
 /* Returns PLUGIN/RESOURCE. */
@@ -136,61 +128,38 @@ record_result(struct managed_target *target, struct plugin_response result, stru
 }
 
 static void
-on_observed(void *owner, const struct plugin_response *response)
-{
-	struct batcher *batcher = owner;
-	struct arena *arena = arena_new();
-
-	for (size_t i = 0; i < batcher->n; i++) {
-		struct managed_target *target = batcher->batch[i];
-
-		if (target == NULL)
-			continue;
-		record_result(target, plugin_result(arena, response, i, batcher->n), arena);
-		reconciler_run(target);
-	}
-	batcher->call = NULL;
-	batcher->n = 0;
-	net_timer_start(batcher->timer, 0, 0);
-	arena_free(arena);
-}
-
-static void
-send_batch(void *data)
-{
-	struct batcher *batcher = data;
-	struct value resources[PLUGIN_BATCH_MAX];
-	struct value_pair member = { .key = value_string_c("resources") };
-	struct map_entry *entry;
-
-	if (batcher->call != NULL || batcher->waiting.n == 0)
-		return;
-	for (size_t i = 0;
-	     batcher->n < PLUGIN_BATCH_MAX && (entry = map_next(&batcher->waiting, &i)) != NULL;) {
-		struct managed_target *target = map_delete(&batcher->waiting, entry->key);
-		const struct plugin_target *state = target->state;
-
-		observer_begin(target);
-		resources[batcher->n] = value_string_c(state->resource);
-		batcher->batch[batcher->n++] = target;
-	}
-	member.val = value_array(resources, batcher->n);
-	batcher->call = plugin_call(batcher->plugin,
-	    &(struct plugin_request){ .method = "observe",
-		.members = value_object_from(&member, 1),
-		.done = on_observed,
-		.owner = batcher });
-}
-
-static void
 observe(struct managed_target *target)
 {
-	const struct plugin_target *state = target->state;
+	const struct plugin_shared *shared = target->shared;
+	struct plugin_target *state = target->state;
+	struct plugin_read *read = &state->observation;
 
-	if (state->batcher == NULL)
+	state->observes_again = read->state != PLUGIN_READ_IDLE &&
+	    read->state != PLUGIN_READ_QUEUED;
+	if (state->plugin == NULL || state->observes_again)
 		return;
-	IGNORE_RESULT(map_put(&state->batcher->waiting, str_from_c(target->key), target));
-	net_timer_start(state->batcher->timer, 0, 0);
+	observer_begin(target);
+	if (read->state == PLUGIN_READ_QUEUED)
+		return;
+	read->plugin = state->plugin;
+	read->target = target->key;
+	read->item = value_string_c(state->resource);
+	read->owner = target;
+	plugin_read_start(shared->batcher, read);
+}
+
+static void
+on_observed(void *owner, const struct plugin_response *result)
+{
+	struct managed_target *target = owner;
+	const struct plugin_target *state = target->state;
+	struct arena *arena = arena_new();
+
+	record_result(target, *result, arena);
+	reconciler_run(target);
+	if (state->observes_again)
+		observe(target);
+	arena_free(arena);
 }
 
 static uint64_t
@@ -198,37 +167,16 @@ interval_ms(const struct managed_target *target)
 {
 	const struct plugin_target *state = target->state;
 
-	return state->batcher == NULL ? 0 : plugin_interval_ms(state->batcher->plugin);
+	return state->plugin == NULL ? 0 : plugin_interval_ms(state->plugin);
 }
 
 static void
-leave_batcher(struct managed_target *target)
+cancel_observation(struct managed_target *target)
 {
+	const struct plugin_shared *shared = target->shared;
 	struct plugin_target *state = target->state;
-	struct batcher *batcher = state->batcher;
 
-	if (batcher == NULL)
-		return;
-	IGNORE_RESULT(map_delete(&batcher->waiting, str_from_c(target->key)));
-	for (size_t i = 0; i < batcher->n; i++)
-		if (batcher->batch[i] == target)
-			batcher->batch[i] = NULL;
-	state->batcher = NULL;
-}
-
-static struct batcher *
-get_batcher(struct plugin_shared *shared, struct plugin *plugin)
-{
-	struct batcher *batcher;
-
-	for (size_t i = 0; i < shared->batchers.n; i++)
-		if (shared->batchers.items[i]->plugin == plugin)
-			return shared->batchers.items[i];
-	batcher = mem_zalloc(sizeof(*batcher));
-	batcher->plugin = plugin;
-	batcher->timer = net_timer_new(shared->actuator->runtime->loop, send_batch, batcher);
-	vec_push(&shared->batchers, batcher);
-	return batcher;
+	plugin_read_cancel(shared->batcher, &state->observation);
 }
 
 /* -- Following the rows --------------------------------------------------- */
@@ -278,15 +226,15 @@ find_rival(const struct managed_target *target, const char *id)
 	    claim->keys[strcmp(claim->keys[0], target->key) == 0];
 }
 
-/* Starts over with another resource or plugin, or with none if `batcher` is NULL. */
+/* Starts over with another resource or plugin, or with none if `plugin` is NULL. */
 static void
-bind_resource(struct managed_target *target, struct batcher *batcher, const char *id)
+bind_resource(struct managed_target *target, struct plugin *plugin, const char *id)
 {
 	struct plugin_target *state = target->state;
 
-	leave_batcher(target);
+	cancel_observation(target);
 	observer_forget(target);
-	state->batcher = batcher;
+	state->plugin = plugin;
 	state->throttled_ns = 0;
 	target_set_text(target, &state->id, id);
 	state->resource = strchr(state->id, '/') + 1;
@@ -306,11 +254,10 @@ refresh(struct managed_target *target, const struct row_target *row)
 	struct diag diag = { 0 };
 	enum err e = plugins_find(target->actuator->plugins, name, str_from_c(target->key), row,
 	    &plugin, &diag);
-	struct batcher *batcher = e == OK ? get_batcher(shared, plugin) : NULL;
 	const char *reason = e == ERR_DENIED ? "Forbidden" : "UnknownPlugin";
 
-	if (state->id == NULL || strcmp(id, state->id) != 0 || batcher != state->batcher)
-		bind_resource(target, batcher, id);
+	if (state->id == NULL || strcmp(id, state->id) != 0 || plugin != state->plugin)
+		bind_resource(target, plugin, id);
 	target_set_text(target, &target->status.plugin,
 	    arena_strndup(shared->arena, name.p, name.len));
 	target_set_text(target, &state->rival, find_rival(target, id));
@@ -328,7 +275,7 @@ release(struct managed_target *target)
 {
 	struct plugin_target *state = target->state;
 
-	leave_batcher(target);
+	cancel_observation(target);
 	plugin_cancel(state->call);
 	mem_free(state->id);
 	mem_free(state->rival);
@@ -341,8 +288,34 @@ release(struct managed_target *target)
 static bool
 may_scale(const struct managed_target *target)
 {
-	return target->observation == OBSERVATION_CURRENT && target_is_observed(target) &&
-	    !target->status.yielded;
+	const struct plugin_target *state = target->state;
+
+	return state->call == NULL && target->observation == OBSERVATION_CURRENT &&
+	    target_is_observed(target) && !target->status.yielded;
+}
+
+static void
+end_run(struct managed_target *target, enum err e, const char *text)
+{
+	bool failed = e != OK && e != ERR_BUSY && e != ERR_CANCELLED;
+
+	reconciler_on_scaled(target,
+	    &(struct hook_result){ .e = failed ? ERR_DENIED : e,
+		.status = e == OK ? 0 : -1,
+		.errors = str_from_c(text) });
+}
+
+/* The run fails at its timeout, which frees its slot. No other starts until the plugin answers. */
+static bool
+on_overdue(void *owner)
+{
+	struct managed_target *target = owner;
+	bool may_write = target_has_lease(target) && target->token == target->running_token &&
+	    !target->stopped;
+
+	if (target->run == RUN_SCALING)
+		end_run(target, ERR_TIMEOUT, "the plugin did not answer scale in time");
+	return may_write;
 }
 
 static void
@@ -350,15 +323,16 @@ on_scaled(void *owner, const struct plugin_response *response)
 {
 	struct managed_target *target = owner;
 	struct plugin_target *state = target->state;
-	bool failed = response->e == ERR_REFUSED || response->e == ERR_IO;
 
 	state->call = NULL;
+	if (target->run != RUN_SCALING) {
+		observer_on_scale(target); /* The run has timed out, but may have had its effect. */
+		observe(target);
+		return;
+	}
 	if (response->e == ERR_CANCELLED)
 		observe(target); /* The next run needs it. */
-	reconciler_on_scaled(target,
-	    &(struct hook_result){ .e = failed ? ERR_DENIED : response->e,
-		.status = response->e == OK ? 0 : -1,
-		.errors = str_from_c(response->text) });
+	end_run(target, response->e, response->text);
 }
 
 /* A hook that starts in time may write until its timeout, and the lease is held for that long.
@@ -381,14 +355,16 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 							      wire_u64(arena, target->requested) });
 
 	UNUSED(diag);
-	state->call = plugin_call(state->batcher->plugin,
+	state->call = plugin_call(state->plugin,
 	    &(struct plugin_request){ .method = "scale",
 		.members = value_merge(arena, own,
 		    scale_input(target, target->latest.desired, arena)),
+		.target = target->key,
 		.until_ns = run->until_ns,
 		.deadline_ns = write_deadline_ns(run),
 		.timeout_ms = run->timeout_ms,
 		.done = on_scaled,
+		.overdue = on_overdue,
 		.owner = target });
 	arena_free(arena);
 	return OK;
@@ -406,6 +382,8 @@ open_shared(struct actuator *actuator)
 	struct plugin_shared *shared = mem_zalloc(sizeof(*shared));
 
 	shared->actuator = actuator;
+	shared->batcher = plugin_batcher_new(actuator->runtime, "observe", "resources",
+	    on_observed);
 	return shared;
 }
 
@@ -414,15 +392,7 @@ close_shared(void *data)
 {
 	struct plugin_shared *shared = data;
 
-	for (size_t i = 0; i < shared->batchers.n; i++) {
-		struct batcher *batcher = shared->batchers.items[i];
-
-		plugin_cancel(batcher->call);
-		net_timer_free(batcher->timer);
-		map_fini(&batcher->waiting);
-		mem_free(batcher);
-	}
-	vec_fini(&shared->batchers);
+	plugin_batcher_free(shared->batcher);
 	map_fini(&shared->claims);
 	arena_free(shared->arena);
 	mem_free(shared);

@@ -1,6 +1,12 @@
 /* The plugin supervisor: starts each program on demand, matches responses to calls, and
  * enforces their timeouts.
  *
+ * Many targets share a plugin, so a timeout fails only its own call. The call stays open until
+ * the plugin answers it. The program is killed only if:
+ *  1. it answers nothing for hook-timeout, not even a liveness probe;
+ *  2. an overdue write could outlast its lease; or
+ *  3. it has left a call open for several timeouts, since only that frees the call's resource.
+ *
  * A call that fails is completed by its own timer, so no callback runs while a plugin's calls
  * are being iterated. */
 #include "agent/plugin/plugin.h"
@@ -17,16 +23,30 @@
 enum {
 	RESTART_MIN_MS = 1000,
 	RESTART_MAX_MS = 16000, /* About one scaling tick. */
+	CHECK_MS = 250,
+	WRITES_MAX = 8, /* Of one namespace, not counting the slow ones. */
+	/* These are relative to hook-timeout. */
+	SLOW_DIVISOR = 6,
+	OPEN_TIMEOUTS_MAX = 4,
+	SUSPENSION_TIMEOUTS_MAX = 4,
 };
 
 struct plugin_call {
 	struct plugin *plugin;
 	uint64_t id;
 	struct arena *arena; /* Holds the call, its members and its failure. */
-	struct plugin_request request; /* `done` is NULL once it is canceled. */
-	bool sent;
+	struct plugin_request request; /* `done` is NULL once it is canceled, or has run. */
+	int64_t sent_ns; /* Monotonic, or 0. */
+	bool is_overdue;
 	struct plugin_response failure; /* Unless `e` is OK, the timer delivers it. */
 	struct net_timer *timer;
+};
+
+/* Keeps back a target's requests of one method, after one has blocked other targets. */
+struct suspension {
+	int64_t until_ns; /* Monotonic. */
+	unsigned repeats;
+	char key[]; /* See suspension_key(). */
 };
 
 struct plugin {
@@ -41,6 +61,10 @@ struct plugin {
 	struct plugin_call *hello; /* NULL unless it is starting. */
 	struct arena *methods_arena;
 	struct plugin_hello offered; /* Its last answer to hello. */
+	bool is_concurrent; /* It has answered out of order. */
+	int64_t answered_ns; /* Monotonic. */
+	uint64_t probe_id; /* Of the last liveness probe. */
+	struct map suspensions; /* By their keys. */
 
 	unsigned failures; /* Since the last response other than to hello. */
 	int64_t restart_ns; /* Monotonic. Until then, calls fail with `error`. */
@@ -59,6 +83,54 @@ static struct str
 id_key(const uint64_t *id)
 {
 	return str_from((const char *)id, sizeof(*id));
+}
+
+static int64_t
+timeout_ns(const struct plugin *plugin)
+{
+	return (int64_t)plugin->runtime->config->hook_ms * NS_PER_MS;
+}
+
+bool
+plugin_is_slow(const struct plugin *plugin, int64_t sent_ns)
+{
+	return clock_mono_ns() - sent_ns >= timeout_ns(plugin) / SLOW_DIVISOR;
+}
+
+bool
+plugin_is_concurrent(const struct plugin *plugin)
+{
+	return plugin->is_concurrent;
+}
+
+/* Returns true if the program owes an answer to the call. */
+static bool
+is_open(const struct plugin_call *call)
+{
+	return call->sent_ns != 0 && call->failure.e == OK;
+}
+
+/* Returns the open call that was sent first, or NULL. */
+static struct plugin_call *
+oldest_call(const struct plugin *plugin)
+{
+	struct plugin_call *oldest = NULL;
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&plugin->calls, &i)) != NULL;) {
+		struct plugin_call *call = entry->data;
+
+		if (is_open(call) && (oldest == NULL || call->sent_ns < oldest->sent_ns))
+			oldest = call;
+	}
+	return oldest;
+}
+
+static const char *
+suspension_key(const struct plugin_call *call)
+{
+	return arena_printf(call->arena, "%s %s", call->request.method,
+	    call->request.target != NULL ? call->request.target : "");
 }
 
 static void
@@ -89,6 +161,7 @@ stop(struct plugin *plugin, const char *why)
 
 	plugin_process_kill(plugin->process);
 	plugin->process = NULL;
+	plugin->is_concurrent = false;
 	plugin_cancel(plugin->hello);
 	plugin->hello = NULL;
 	buf_printf(&error, "the plugin %.*s", PLUGIN_TEXT_MAX, why);
@@ -112,21 +185,41 @@ on_failure(void *owner, const char *why)
 	    plugin->error);
 }
 
-/* A request that is overdue may still write, so the program dies before its caller learns. */
+static void
+stop_write(struct plugin_call *call)
+{
+	if (is_open(call))
+		on_failure(call->plugin, "did not answer scale in time, and may no longer write");
+}
+
 static void
 on_call_timer(void *data)
 {
 	struct plugin_call *call = data;
-	const char *why;
+	struct plugin_request *request = &call->request;
+	struct plugin_response timeout = { .e = ERR_TIMEOUT };
+	plugin_fn *done = request->done;
 
-	if (call->failure.e == OK) {
-		why = arena_printf(call->arena, "did not answer %s within %" PRIu64 " ms",
-		    call->sent ? call->request.method : "hello", call->request.timeout_ms);
-		fail_call(call, ERR_TIMEOUT, arena_printf(call->arena, "the plugin %s", why));
-		if (call->sent)
-			on_failure(call->plugin, why);
+	if (call->failure.e != OK) {
+		finish_call(call, &call->failure);
+		return;
 	}
-	finish_call(call, &call->failure);
+	call->is_overdue = true;
+	if (is_open(call) && request->overdue != NULL) {
+		net_timer_start(call->timer, CHECK_MS, 0);
+		if (done == NULL || !request->overdue(request->owner))
+			stop_write(call);
+		return;
+	}
+	timeout.text = arena_printf(call->arena,
+	    "the plugin did not answer %s within %" PRIu64 " ms",
+	    is_open(call) ? request->method : "hello", request->timeout_ms);
+	if (!is_open(call)) {
+		finish_call(call, &timeout);
+	} else if (done != NULL) {
+		request->done = NULL;
+		done(request->owner, &timeout);
+	}
 }
 
 struct plugin_call *
@@ -141,6 +234,8 @@ plugin_call(struct plugin *plugin, const struct plugin_request *request)
 		.request = *request,
 		.timer = net_timer_new(plugin->runtime->loop, on_call_timer, call) };
 	call->request.members = value_copy(arena, request->members);
+	if (request->target != NULL)
+		call->request.target = arena_strdup(arena, request->target);
 	if (request->timeout_ms == 0)
 		call->request.timeout_ms = plugin->runtime->config->hook_ms;
 	IGNORE_RESULT(map_put(&plugin->calls, id_key(&call->id), call));
@@ -155,8 +250,10 @@ plugin_cancel(struct plugin_call *call)
 	if (call == NULL)
 		return;
 	call->request.done = NULL;
-	if (!call->sent)
+	if (call->sent_ns == 0)
 		fail_call(call, ERR_CANCELLED, "the request was canceled");
+	else if (call->is_overdue && call->request.overdue != NULL)
+		stop_write(call);
 }
 
 static void
@@ -182,10 +279,24 @@ send_call(struct plugin_call *call)
 	else if (line.len > PLUGIN_LINE_MAX)
 		fail_call(call, ERR_REFUSED, "the request is longer than 1 MiB");
 	else if (plugin_process_write(call->plugin->process, buf_str(&line)))
-		call->sent = true;
+		call->sent_ns = clock_mono_ns();
 	else
 		on_failure(call->plugin, "does not read its input");
 	buf_fini(&line);
+}
+
+static void
+on_answer(struct plugin_call *call, const struct plugin_response *response)
+{
+	struct plugin *plugin = call->plugin;
+
+	plugin->answered_ns = clock_mono_ns();
+	plugin->is_concurrent |= oldest_call(plugin)->sent_ns < call->sent_ns;
+	if (call != plugin->hello && call->id != plugin->probe_id)
+		plugin->failures = 0;
+	mem_free(map_delete(&plugin->suspensions, str_from_c(suspension_key(call))));
+	finish_call(call, response);
+	net_timer_start(plugin->dispatcher, 0, 0);
 }
 
 static void
@@ -198,16 +309,12 @@ on_line(void *owner, struct str line)
 	struct diag diag = { 0 };
 	uint64_t id;
 
-	if (plugin_parse_response(arena, line, &id, &response, &diag) != OK) {
+	if (plugin_parse_response(arena, line, &id, &response, &diag) != OK)
 		on_failure(plugin, diag.text);
-	} else if ((call = map_get(&plugin->calls, id_key(&id))) == NULL || !call->sent ||
-	    call->failure.e != OK) {
+	else if ((call = map_get(&plugin->calls, id_key(&id))) == NULL || !is_open(call))
 		on_failure(plugin, "answered a request twice, or one that was not sent");
-	} else {
-		if (call != plugin->hello)
-			plugin->failures = 0;
-		finish_call(call, &response);
-	}
+	else
+		on_answer(call, &response);
 	arena_free(arena);
 }
 
@@ -223,7 +330,7 @@ on_hello(void *owner, const struct plugin_response *response)
 	plugin->hello = NULL;
 	if ((response->e == OK ?
 		    plugin_parse_hello(response->body, &hello, &diag) :
-		    err_set(&diag, response->e, "refused to start: %s", response->text)) != OK) {
+		    err_set(&diag, response->e, "did not start: %s", response->text)) != OK) {
 		on_failure(plugin, diag.text);
 		return;
 	}
@@ -232,13 +339,25 @@ on_hello(void *owner, const struct plugin_response *response)
 	hello.methods = value_copy(plugin->methods_arena, hello.methods);
 	plugin->offered = hello;
 	log_debug("started plugin: plugin=%s", plugin->name);
-	net_timer_start(plugin->dispatcher, 0, 0);
+}
+
+static struct plugin_call *
+send_hello(struct plugin *plugin, plugin_fn *done)
+{
+	struct value_pair version = { value_string_c("version"), value_int(PLUGIN_PROTOCOL) };
+	struct plugin_call *call = plugin_call(plugin,
+	    &(struct plugin_request){ .method = "hello",
+		.members = value_object_from(&version, 1),
+		.done = done,
+		.owner = plugin });
+
+	send_call(call);
+	return call;
 }
 
 static void
 start(struct plugin *plugin)
 {
-	struct value_pair version = { value_string_c("version"), value_int(PLUGIN_PROTOCOL) };
 	struct diag diag = { 0 };
 
 	if (plugin_process_start(plugin->runtime->loop,
@@ -251,12 +370,133 @@ start(struct plugin *plugin)
 		on_failure(plugin, diag.text);
 		return;
 	}
-	plugin->hello = plugin_call(plugin,
-	    &(struct plugin_request){ .method = "hello",
-		.members = value_object_from(&version, 1),
-		.done = on_hello,
-		.owner = plugin });
-	send_call(plugin->hello);
+	plugin->hello = send_hello(plugin, on_hello);
+}
+
+/* -- Hangs ---------------------------------------------------------------- */
+
+/* Returns true if a call for another target is open. */
+static bool
+blocks_others(const struct plugin_call *call)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&call->plugin->calls, &i)) != NULL;) {
+		const struct plugin_call *other = entry->data;
+
+		if (is_open(other) && other->id != call->plugin->probe_id &&
+		    (other->request.target == NULL ||
+			strcmp(other->request.target, call->request.target) != 0))
+			return true;
+	}
+	return false;
+}
+
+/* Without this, the retry would block the next run of the program too. */
+static void
+suspend(const struct plugin_call *call)
+{
+	struct plugin *plugin = call->plugin;
+	struct str key = str_from_c(suspension_key(call));
+	struct suspension *suspension = map_get(&plugin->suspensions, key);
+	uint64_t first_ns = (uint64_t)timeout_ns(plugin);
+
+	if (suspension == NULL) {
+		suspension = mem_zalloc(sizeof(*suspension) + key.len + 1);
+		memcpy(suspension->key, key.p, key.len);
+		IGNORE_RESULT(map_put(&plugin->suspensions, str_from_c(suspension->key),
+		    suspension));
+	}
+	suspension->until_ns = clock_mono_ns() +
+	    (int64_t)backoff_delay(first_ns, SUSPENSION_TIMEOUTS_MAX * first_ns,
+		suspension->repeats++);
+}
+
+static bool
+is_suspended(const struct plugin_call *call)
+{
+	const struct suspension *suspension = map_get(&call->plugin->suspensions,
+	    str_from_c(suspension_key(call)));
+
+	return suspension != NULL && clock_mono_ns() < suspension->until_ns;
+}
+
+/* Frees the suspensions that have ended before `end_ns`. */
+static void
+forget_suspensions(struct plugin *plugin, int64_t end_ns)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&plugin->suspensions, &i)) != NULL;)
+		if (((const struct suspension *)entry->data)->until_ns < end_ns)
+			mem_free(map_delete(&plugin->suspensions, entry->key));
+}
+
+static bool
+has_timely_write(const struct plugin *plugin)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&plugin->calls, &i)) != NULL;) {
+		const struct plugin_call *call = entry->data;
+
+		if (is_open(call) && call->request.overdue != NULL && !call->is_overdue)
+			return true;
+	}
+	return false;
+}
+
+/* Probes a silent program, and applies the rules 1 and 3. The latter waits for a while if it
+ * would interrupt a write. */
+static void
+check_liveness(struct plugin *plugin)
+{
+	const struct plugin_call *oldest = oldest_call(plugin);
+	int64_t now_ns = clock_mono_ns(), limit_ns = timeout_ns(plugin), silent_ns;
+
+	if (oldest == NULL || plugin->hello != NULL)
+		return;
+	silent_ns = MAX(plugin->answered_ns, oldest->sent_ns);
+	if (plugin_is_slow(plugin, silent_ns) &&
+	    !map_has(&plugin->calls, id_key(&plugin->probe_id))) {
+		plugin->probe_id = send_hello(plugin, NULL)->id;
+		return;
+	}
+	if (now_ns - silent_ns < limit_ns &&
+	    now_ns - oldest->sent_ns < (OPEN_TIMEOUTS_MAX + has_timely_write(plugin)) * limit_ns)
+		return;
+	forget_suspensions(plugin, now_ns - 2 * OPEN_TIMEOUTS_MAX * limit_ns);
+	if (oldest->request.target != NULL && blocks_others(oldest))
+		suspend(oldest);
+	on_failure(plugin,
+	    arena_printf(oldest->arena, "did not answer %s within %" PRId64 " ms",
+		oldest->request.method, (now_ns - oldest->sent_ns) / NS_PER_MS));
+}
+
+/* -- Dispatching ---------------------------------------------------------- */
+
+/* Returns true if a write has to wait for one to the same resource, or for its namespace's. A
+ * program that works through its input in order thus serves the namespaces in turn. */
+static bool
+must_wait(const struct plugin_call *write)
+{
+	const struct plugin *plugin = write->plugin;
+	struct str namespace = scoped_name_namespace(str_from_c(write->request.target));
+	struct value resource = wire_get(write->request.members, "resource");
+	struct map_entry *entry;
+	unsigned n = 0;
+
+	for (size_t i = 0; (entry = map_next(&plugin->calls, &i)) != NULL;) {
+		const struct plugin_call *call = entry->data;
+
+		if (!is_open(call) || call->request.overdue == NULL)
+			continue;
+		if (value_eq(resource, wire_get(call->request.members, "resource")))
+			return true;
+		n += str_eq(namespace, scoped_name_namespace(str_from_c(call->request.target))) &&
+		    !(plugin->is_concurrent && plugin_is_slow(plugin, call->sent_ns));
+	}
+	return n >= (plugin->is_concurrent ? WRITES_MAX : 1);
 }
 
 /* Sends or fails the calls that wait, or starts the program for them. */
@@ -266,13 +506,17 @@ dispatch(void *data)
 	struct plugin *plugin = data;
 	struct map_entry *entry;
 
+	check_liveness(plugin);
 	for (size_t i = 0;
 	     plugin->hello == NULL && (entry = map_next(&plugin->calls, &i)) != NULL;) {
 		struct plugin_call *call = entry->data;
 
-		if (call->sent || call->failure.e != OK)
+		if (call->sent_ns != 0 || call->failure.e != OK)
 			continue;
-		if (plugin->process == NULL && plugin->config != NULL &&
+		if (is_suspended(call))
+			fail_call(call, ERR_TIMEOUT,
+			    "this target's last request hung, so other targets go first");
+		else if (plugin->process == NULL && plugin->config != NULL &&
 		    clock_mono_ns() >= plugin->restart_ns)
 			start(plugin);
 		else if (plugin->process == NULL)
@@ -281,9 +525,13 @@ dispatch(void *data)
 			fail_call(call, ERR_REFUSED,
 			    arena_printf(call->arena, "the plugin has no method %s",
 				call->request.method));
-		else
+		else if (call->request.overdue == NULL || !must_wait(call))
 			send_call(call);
+		else if (clock_boot_ns() + 2 * CHECK_MS * NS_PER_MS >= call->request.until_ns)
+			fail_call(call, ERR_BUSY, "the plugin has not finished earlier requests");
 	}
+	if (plugin->calls.n != 0)
+		net_timer_start(plugin->dispatcher, CHECK_MS, 0);
 }
 
 /* -- The set of plugins --------------------------------------------------- */
@@ -361,9 +609,11 @@ plugins_close(struct plugins *plugins)
 
 		plugin_process_kill(plugin->process);
 		for (size_t j = 0; (call = map_next(&plugin->calls, &j)) != NULL;) {
-			plugin_cancel(call->data);
+			((struct plugin_call *)call->data)->request.done = NULL;
 			finish_call(call->data, NULL);
 		}
+		forget_suspensions(plugin, INT64_MAX);
+		map_fini(&plugin->suspensions);
 		map_fini(&plugin->calls);
 		net_timer_free(plugin->dispatcher);
 		arena_free(plugin->methods_arena);

@@ -4,6 +4,7 @@
 #include <sys/queue.h>
 
 #include "agent/kubernetes/workloads.h"
+#include "agent/plugin/batcher.h"
 #include "agent/polled_metrics/polled_metrics.h"
 #include "agent/polled_metrics/pod_sample.h"
 #include "api/row/metric_entry.h"
@@ -23,7 +24,6 @@ struct poll {
 	struct arena *arena;
 	struct map readings;
 	struct k8s_call *call;
-	struct poll **batch_slot; /* Its place in a request that it shares with others. */
 	int64_t min_interval_ns; /* Before the next run, if the source asks for one. */
 };
 
@@ -40,6 +40,7 @@ struct source {
 	struct resource_query query;
 	unsigned port;
 	struct pod_scraper *scraper; /* NULL before the first scrape. */
+	struct plugin_read plugin_read;
 
 	int64_t added_ns; /* Monotonic. */
 	int64_t read_ns; /* Monotonic; 0 before the first result. */
@@ -80,7 +81,7 @@ struct polled_metrics {
 	struct agent_state *state;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	struct plugins *plugins;
-	LIST_HEAD(, plugin_batch) plugin_batches;
+	struct plugin_batcher *plugin_batcher;
 	struct http_client *http; /* For scrapes; it has no credentials. */
 	struct net_timer *timer;
 	struct map targets, namespaces;
@@ -116,11 +117,8 @@ void adapter_poll_start(struct poll *poll);
 /* Adds a source to the next request to its plugin, and leads to one poll_finish(). */
 void plugin_poll_start(struct poll *poll);
 
-/* Sends the requests that plugin_poll_start() has filled. Call it before removing a source. */
-void plugin_batches_send(struct polled_metrics *metrics);
-
-/* Cancels and frees all requests. Call it after removing all sources. */
-void plugin_batches_cancel(struct polled_metrics *metrics);
+/* Stores the result of that request for the source `owner`. */
+void plugin_poll_on_result(void *owner, const struct plugin_response *result);
 
 /* Scraping (pod_scraper.c) */
 

@@ -68,8 +68,6 @@ poll_reset(struct poll *poll)
 	fair_queue_remove(&queue->turns, &poll->turn);
 	queue->cost -= poll->cost;
 	k8s_call_cancel(poll->call);
-	if (poll->batch_slot != NULL)
-		*poll->batch_slot = NULL;
 	map_fini(&poll->readings);
 	arena_free(poll->arena);
 	*poll = (struct poll){ poll->metrics, poll->from };
@@ -154,6 +152,7 @@ source_fini(struct source *source)
 	if (--source->target->namespace->n_sources[source->poll.from] == 0)
 		source->poll.metrics->queues[source->poll.from].n_namespaces--;
 	pod_scraper_free(source->scraper);
+	plugin_read_cancel(source->poll.metrics->plugin_batcher, &source->plugin_read);
 	poll_reset(&source->poll);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		mem_free(texts[i]);
@@ -351,7 +350,6 @@ on_timer(void *data)
 	}
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
 		queue_run(metrics, from);
-	plugin_batches_send(metrics);
 	uv_update_time(metrics->runtime->loop);
 	net_timer_start(metrics->timer,
 	    (uint64_t)(1000 + MARGIN_MS - clock_wall_ns() / NS_PER_MS % 1000), 0);
@@ -364,6 +362,8 @@ polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *stat
 	struct polled_metrics *metrics = mem_alloc(sizeof(*metrics));
 
 	*metrics = (struct polled_metrics){ runtime, state, kubernetes, plugins,
+		.plugin_batcher = plugin_batcher_new(runtime, "metrics", "queries",
+		    plugin_poll_on_result),
 		.http = kubernetes == NULL ? NULL : http_client_new(runtime->loop),
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
 	TAILQ_INIT(&metrics->unsent);
@@ -382,7 +382,7 @@ polled_metrics_free(struct polled_metrics *metrics)
 		return;
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;)
 		target_remove(metrics, entry->data);
-	plugin_batches_cancel(metrics);
+	plugin_batcher_free(metrics->plugin_batcher);
 	map_fini(&metrics->targets);
 	map_fini(&metrics->namespaces);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)

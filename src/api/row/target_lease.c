@@ -8,6 +8,9 @@ row_target_hook_ms(const struct row_target_spec *spec, uint64_t fallback)
 {
 	int64_t ms = spec_duration(spec->hook_timeout, NS_PER_MS);
 
+	/* Only killing a plugin would end its write sooner, and other targets share it. */
+	if (ms != 0 && spec->actuator.plugin.len != 0)
+		ms = MAX(ms, (int64_t)WIRE_LEASE_HOOK_MS);
 	return ms == 0 ? fallback : (uint64_t)ms;
 }
 

@@ -17,7 +17,7 @@ struct plugin_response {
 	/* OK, or one of:
 	 * - ERR_BUSY: the request was not completed, and a later one may succeed;
 	 * - ERR_REFUSED: the plugin answered with an error, or lacks the method;
-	 * - ERR_TIMEOUT: it did not answer in time, and was killed;
+	 * - ERR_TIMEOUT: it did not answer in time;
 	 * - ERR_IO: it is not running, has exited, or broke the protocol;
 	 * - ERR_CANCELLED: `until_ns` had passed, so the request was not sent. */
 	enum err e;
