@@ -751,3 +751,40 @@ def test_agent_observes_a_group_and_then_scales_it_on_a_queue(aws, make_fleet, t
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({**spec, "mode": "enforce"}))
     wait_for("observed", 4)
     assert aws.size(resource) == 4
+
+
+def test_agent_follows_the_bounds_of_a_group_through_a_night(aws, make_fleet, tmp_path, name):
+    resource, fleet = aws.create_group(name, MinSize=1, MaxSize=3), make_fleet(0)
+    put_metric(aws, time.time() - 90, 30, "AWS/EC2", "CPUUtilization", AutoScalingGroupName=name)
+    config = {"plugins": [{"name": "aws", "command": COMMAND, "namespaces": ["shop"]}]}
+    path = write(tmp_path, "agent.yaml", json.dumps(config))
+    fleet.agent("n1", "eu", "--config", path, hook=(), env=aws.env)
+    cpu = {"name": "aws", "metric": "cpu", "selector": resource}
+    spec = {
+        "min": 5,
+        "max": 9,
+        "actuator": {"agent": "n1", "plugin": "aws", "resource": resource},
+        "metrics": [{"name": "total_cpu", "plugin": cpu, "per_replica": 60}],
+    }
+    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(spec))
+
+    def wait_for(size):
+        wait_until(
+            lambda: aws.size(resource)
+            == size
+            == fleet.regent_json("target", "show", KEY)["desired"],
+            180,
+            lambda: fleet.regent("explain", "target", KEY).out,
+        )
+
+    def problems():
+        return [p for p in fleet.any().status().get("problems", []) if p["severity"] != "info"]
+
+    wait_for(3)
+    aws.autoscaling.update_auto_scaling_group(
+        AutoScalingGroupName=name, MinSize=0, MaxSize=0, DesiredCapacity=0
+    )
+    wait_for(0)
+    wait_until(lambda: not problems(), 60, problems)
+    aws.autoscaling.update_auto_scaling_group(AutoScalingGroupName=name, MaxSize=10)
+    wait_for(5)
