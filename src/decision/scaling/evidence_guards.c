@@ -27,12 +27,22 @@ serving_replicas(const struct scale_input *in)
 	return in->ready_known ? in->ready : current_replicas(in);
 }
 
+/* Returns true if the actuator has not yet asked the platform for the decided scale-in, as while
+ * it waits for busy pods. A larger proposal then replaces that step, and is not added to it. */
+static bool
+is_scale_in_deferred(const struct scale_input *in)
+{
+	return !in->delegated && in->requested_known && in->requested > in->desired &&
+	    in->observed == in->requested;
+}
+
 /* Returns true if `n` exceeds the desired count but not the observed one. Such
  * a proposal does not ask for more capacity. */
 static bool
 is_already_running(const struct scale_input *in, uint32_t n)
 {
-	return in->observed_known && !in->observe && n > in->desired && n <= in->observed;
+	return in->observed_known && !in->observe && n > in->desired && n <= in->observed &&
+	    !is_scale_in_deferred(in);
 }
 
 /* Freshness and significance */
@@ -256,7 +266,8 @@ guard_in_progress(struct guard_ctx *g)
 	}
 	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired)
 		return;
-	if (!is_relative_step(in, false, in->proposal.replicas))
+	if ((g->n > in->desired && is_scale_in_deferred(in)) ||
+	    !is_relative_step(in, false, in->proposal.replicas))
 		return;
 	if (!is_stuck(g) || g->n == in->observed || is_already_running(in, g->n))
 		guard_keep(g,
@@ -309,7 +320,7 @@ short_window_count(const struct guard_ctx *g, bool *ret_undefined)
 	if (proposal_tolerance(in, &short_window) >= 0 ||
 	    is_already_running(in, short_window.replicas))
 		return in->desired;
-	if (short_window.replicas > in->desired && !in->observe &&
+	if (short_window.replicas > in->desired && !in->observe && !is_scale_in_deferred(in) &&
 	    (current_replicas(in) != in->desired || is_unmeasured(in)) &&
 	    is_relative_step(in, true, short_window.replicas))
 		return MAX(MIN(g->n, short_window.replicas), in->desired);

@@ -351,6 +351,24 @@ TEST(steps_are_not_added_to_steps)
 	bench_fini(&b);
 }
 
+TEST(scale_in_that_was_not_requested_yet_can_be_withdrawn)
+{
+	struct bench b;
+
+	bench_init(&b, 5);
+	b.relative = true;
+	b.input.observed_known = b.input.requested_known = true;
+	b.input.observed = 7;
+	b.input.requested = 5;
+	assert_int_equal(decide(&b, step(&b, 7)), 5);
+	assert_string_equal(b.decision.cause, "in_progress");
+	b.input.requested = 7;
+	b.narrow = 7;
+	b.settings.windows = SCALE_WINDOWS_BOTH;
+	assert_int_equal(decide(&b, step(&b, 7)), 7);
+	bench_fini(&b);
+}
+
 /* The last replicas appeared three seconds ago, so the short window predates them. */
 TEST(next_step_waits_for_measurements)
 {
