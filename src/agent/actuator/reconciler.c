@@ -192,8 +192,11 @@ reconciler_on_scaled(void *owner, const struct hook_result *result)
 	}
 	run_queue_leave(&target->actuator->scale_queue, target);
 	if (result->e == ERR_CANCELLED) {
-		log_warn("lease expired before the scale run started: target=%s revision=%" PRIu64,
-		    target->key, target->running.revision);
+		log_line(target_has_lease(target) ? LOG_INFO : LOG_WARN,
+		    "scale run was canceled: target=%s revision=%" PRIu64 " has_lease=%s",
+		    target->key, target->running.revision,
+		    target_has_lease(target) ? "true" : "false");
+		reconciler_observe(target); /* Someone may have set the size during the run. */
 		reconciler_run(target); /* The lease may have been renewed meanwhile. */
 		return;
 	}
