@@ -75,6 +75,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/ingest/source_sums.h \
 	src/agent/kubernetes/autoscalers.c \
 	src/agent/kubernetes/create_failures.c \
+	src/agent/kubernetes/deletion_cost.c \
 	src/agent/kubernetes/internal.h \
 	src/agent/kubernetes/kubernetes.c \
 	src/agent/kubernetes/kubernetes.h \
@@ -82,6 +83,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/objects.h \
 	src/agent/kubernetes/pods.c \
 	src/agent/kubernetes/pods.h \
+	src/agent/kubernetes/removal_plan.c \
+	src/agent/kubernetes/removal_plan.h \
 	src/agent/kubernetes/resource_watch.c \
 	src/agent/kubernetes/scale.c \
 	src/agent/kubernetes/workload_state.c \

@@ -107,6 +107,9 @@ rbac:
   # Resources with a /scale subresource, in addition to the built-in workloads.
   scalableResources:
   - {apiGroup: argoproj.io, resources: [rollouts]}
+  # Let the agent patch pods. A target that scrapes its pods' running jobs needs this to remove
+  # idle pods first. Kubernetes cannot limit the right to annotations.
+  patchPods: false
   # Add ScalingTargets and Circuits to the built-in roles view, edit and admin.
   aggregateToUserRoles: true
 

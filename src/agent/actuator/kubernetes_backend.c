@@ -3,6 +3,7 @@
 #include "agent/actuator/backend.h"
 #include "agent/kubernetes/kubernetes.h"
 #include "agent/kubernetes/workloads.h"
+#include "api/row/scaling_spec.h"
 
 struct kubernetes_target {
 	const struct workload *workload;
@@ -101,6 +102,9 @@ observe(struct managed_target *target)
 		.max = UINT64_MAX },
 	    false);
 	reconciler_run(target);
+	if (reconciler_allowed_action(target) == BACKEND_SCALE)
+		workloads_maintain_costs(get_workloads(target->actuator), str_from_c(target->key),
+		    scaling_spec_scrapes_jobs(&target_row(target)->spec), target->lease_until_ns);
 }
 
 static bool
@@ -155,6 +159,20 @@ on_scaled(void *owner, enum err e, const char *error)
 		.e = e, .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
 }
 
+/* A scale-in can take some seconds to prepare, so each of its writes checks again that the agent
+ * has the lease, and that the count is still wanted. */
+static int64_t
+write_deadline_ns(void *owner)
+{
+	enum { EXPIRED_NS = 1 }; /* For a request, 0 would mean no deadline. */
+	const struct managed_target *target = owner;
+	bool is_current = target->assigned && target->enforce && !target->stopped &&
+	    target->token == target->running_token &&
+	    target->latest.desired == target->running.desired;
+
+	return is_current && target_has_lease(target) ? target->lease_until_ns : EXPIRED_NS;
+}
+
 static enum err
 scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
 {
@@ -163,8 +181,10 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 	kube->scaled_from = kube->workload->requested;
 	return workloads_scale(get_workloads(target->actuator), str_from_c(target->key),
 	    &(struct workload_write){ .replicas = target->latest.desired,
-		.until_ns = run->until_ns,
 		.timeout_ms = run->timeout_ms,
+		.idle_first = scaling_spec_scrapes_jobs(&target_row(target)->spec),
+		.hold_s = target->override_revision != 0 ? 0 : target_progress_s(target),
+		.deadline_ns = write_deadline_ns,
 		.done = on_scaled,
 		.owner = target },
 	    diag);

@@ -23,6 +23,25 @@ struct api_failure {
 	char *message;
 };
 
+/* The deletion costs of a workload's pods. Times are monotonic, and 0 for never. */
+struct deletion_costs {
+	struct net_timer *timer; /* NULL unless a scale-in is being prepared. */
+	unsigned rounds;
+	int64_t started_ns, ended_ns; /* Of the last attempt to prepare one. */
+	int64_t first_attempt_ns; /* Of a scale-in that has not been written yet. */
+	char *outcome; /* Why the last attempt put a job at risk, or NULL. */
+
+	struct cost_patch *patches; /* Of the last round. */
+	size_t n_patches, n_pending;
+	int64_t patched_ns;
+	char *patch_error;
+
+	struct k8s_call *check_call; /* The dry run that tests the permission. */
+	int64_t checked_ns;
+	bool may_patch;
+	char *denial;
+};
+
 /* A tracked key. */
 struct workload_entry {
 	struct workload public; /* Owns its strings. */
@@ -51,6 +70,7 @@ struct workload_entry {
 	bool write_retried;
 	struct k8s_call *write_call;
 	struct api_failure write_failure;
+	struct deletion_costs costs;
 };
 
 struct create_failures {
@@ -71,6 +91,7 @@ struct workloads {
 	struct autoscalers *autoscalers;
 	struct create_failures create_failures;
 	VEC(struct workloads_subscriber) subscribers;
+	struct workloads_scraper scraper;
 	struct net_timer *flush_timer, *poll_timer;
 	int64_t shared_pods_checked_ns; /* Monotonic. */
 };
@@ -120,8 +141,27 @@ void resource_watch_release(struct workload_entry *entry);
  * before that, or the error of the last read. */
 MUST_CHECK enum err scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag);
 
+/* Returns true if the entry's write is still allowed, and the workload is as it was when the
+ * write began. */
+bool scale_is_current(const struct workload_entry *entry);
+
+/* Writes the size if `e` is OK, and otherwise ends the write. The entry may be freed. */
+void scale_on_prepared(struct workload_entry *entry, enum err e, const char *error);
+
 /* Cancels the entry's requests without callbacks, and frees their state. */
 void scale_fini(struct workload_entry *entry);
+
+/* -- deletion_cost.c ------------------------------------------------------ */
+
+/* Starts to prepare the pods for the entry's write, or returns false if it needs no
+ * preparation. scale_on_prepared() follows in a later loop iteration. */
+bool deletion_costs_prepare(struct workload_entry *entry);
+
+/* Returns why idle pods cannot be, or recently were not, removed first; or NULL. */
+const char *deletion_costs_problem(const struct deletion_costs *costs);
+
+/* Cancels the requests without callbacks, and frees their state. */
+void deletion_costs_fini(struct deletion_costs *costs);
 
 /* -- create_failures.c ---------------------------------------------------- */
 

@@ -2,6 +2,7 @@
  * index from each label, and each namespace, to the sets that have it. */
 #include "agent/kubernetes/pods.h"
 
+#include <stdlib.h>
 #include <sys/queue.h>
 
 #include "kubernetes/client/informer.h"
@@ -48,6 +49,12 @@ const char *
 pod_resource_name(enum pod_resource resource)
 {
 	return resource == POD_CPU ? "cpu" : "memory";
+}
+
+bool
+pod_is_active(const struct pod *pod)
+{
+	return !pod->terminating && pod->phase != POD_SUCCEEDED && pod->phase != POD_FAILED;
 }
 
 /* The label index */
@@ -145,7 +152,8 @@ static const char *const pod_fields[] = { "metadata.labels", "metadata.deletionT
 	"spec.resources.requests", "spec.overhead", "spec.hostNetwork", "status.phase",
 	"status.podIP", "status.startTime", "status.conditions.type", "status.conditions.status",
 	"status.conditions.reason", "status.conditions.message",
-	"status.conditions.lastTransitionTime", NULL };
+	"status.conditions.lastTransitionTime", ("metadata.annotations." POD_COST_ANNOTATION),
+	("metadata.annotations." POD_MARK_ANNOTATION), NULL };
 
 /* A pod whose parts are still in an arena. */
 struct pod_builder {
@@ -287,6 +295,22 @@ status_parse(struct pod_builder *builder, struct value status)
 	pod->unschedulable = builder_text(builder, message);
 }
 
+static void
+cost_parse(struct pod_builder *builder, struct value annotations)
+{
+	struct value cost = value_get(annotations, value_string_c(POD_COST_ANNOTATION));
+	bool is_marked = value_defined(value_get(annotations, value_string_c(POD_MARK_ANNOTATION)));
+	const char *text;
+
+	if (cost.tag != VALUE_STRING)
+		return;
+	text = arena_strndup(builder->arena, cost.text, cost.len);
+	builder->pod.cost_owner = is_marked && strcmp(text, POD_MARK_COST) == 0 ? POD_COST_REGENT :
+										  POD_COST_FOREIGN;
+	/* The API server accepts only an int32. */
+	builder->pod.deletion_cost = (int32_t)strtol(text, NULL, 10);
+}
+
 /* Copies a string to `*at`, which it advances, and repoints `*text` to the copy. */
 static void
 text_move(const char **text, char **at)
@@ -306,7 +330,8 @@ builder_finish(const struct pod_builder *builder, const char **key)
 	struct pod_container *containers = (void *)(cached + 1);
 	char *at = (void *)(containers + builder->containers.n);
 	struct pod *pod = &cached->pod;
-	const char **texts[] = { key, &pod->name, &pod->uid, &pod->ip, &pod->unschedulable };
+	const char **texts[] = { key, &pod->name, &pod->uid, &pod->ip, &pod->version,
+		&pod->unschedulable };
 
 	*pod = builder->pod;
 	pod->containers = containers;
@@ -345,7 +370,10 @@ on_upsert(void *owner, struct str key, struct value object)
 
 	builder.pod.name = builder_text(&builder, k8s_string(object, "metadata.name"));
 	builder.pod.uid = builder_text(&builder, k8s_string(object, "metadata.uid"));
+	builder.pod.version = builder_text(&builder,
+	    k8s_string(object, "metadata.resourceVersion"));
 	builder.pod.terminating = k8s_string(object, "metadata.deletionTimestamp").len != 0;
+	cost_parse(&builder, k8s_field(object, "metadata.annotations"));
 	spec_parse(&builder, k8s_field(object, "spec"));
 	status_parse(&builder, k8s_field(object, "status"));
 	cached = builder_finish(&builder, &own_key);
@@ -463,7 +491,7 @@ pod_cache_summarize(struct pod_cache *cache, const char *namespace, const char *
 	for (size_t i = 0; i < pods.n; i++) {
 		const struct pod *pod = pods.items[i];
 
-		if (pod->terminating || pod->phase == POD_SUCCEEDED || pod->phase == POD_FAILED)
+		if (!pod_is_active(pod))
 			continue;
 		summary.total++;
 		summary.ready += pod->readiness == POD_READY_TRUE;

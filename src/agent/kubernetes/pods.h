@@ -8,6 +8,11 @@
 
 #include "value/value.h"
 
+#define POD_COST_ANNOTATION "controller.kubernetes.io/pod-deletion-cost"
+/* Regent sets the cost only to POD_MARK_COST, and together with this annotation. */
+#define POD_MARK_ANNOTATION "regent.example/scale-in"
+#define POD_MARK_COST "-1"
+
 struct k8s_client;
 struct pod_cache;
 
@@ -15,6 +20,9 @@ enum pod_phase { POD_PENDING, POD_RUNNING, POD_SUCCEEDED, POD_FAILED, POD_PHASE_
 
 /* The status of a pod's Ready condition. */
 enum pod_readiness { POD_READY_ABSENT, POD_READY_TRUE, POD_READY_FALSE, POD_READY_UNKNOWN };
+
+/* Who has set a pod's deletion cost. */
+enum pod_cost_owner { POD_COST_UNSET, POD_COST_REGENT, POD_COST_FOREIGN };
 
 enum pod_resource { POD_CPU, POD_MEMORY, POD_RESOURCES };
 
@@ -27,9 +35,12 @@ struct pod_container {
 /* Strings are empty, never NULL, if the pod lacks the field. */
 struct pod {
 	const char *name, *uid, *ip;
+	const char *version; /* its resourceVersion */
 	const char *unschedulable; /* the scheduler's message */
 	enum pod_phase phase;
 	enum pod_readiness readiness;
+	enum pod_cost_owner cost_owner;
+	int32_t deletion_cost;
 	bool terminating, host_network;
 	int64_t start_ms, ready_change_ms; /* Unix time; 0 if not set */
 	double requests[POD_RESOURCES]; /* of the whole pod; -1 if a container has none */
@@ -42,7 +53,7 @@ struct pod_list {
 	size_t n, cap;
 };
 
-/* Counts of the selected pods that are neither terminating nor finished. */
+/* Counts of the selected pods that are active. */
 struct pod_summary {
 	int64_t total, ready, unschedulable;
 	const char *unschedulable_cause; /* of one such pod, or NULL */
@@ -50,6 +61,9 @@ struct pod_summary {
 
 /* Returns "cpu" or "memory". */
 const char *pod_resource_name(enum pod_resource resource);
+
+/* Returns true if the pod is neither terminating nor finished. */
+bool pod_is_active(const struct pod *pod);
 
 /* Creates a cache of the pods in `namespaces`, which are separated by commas, or
  * in all for "". The arguments must outlive it. */

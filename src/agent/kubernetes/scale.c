@@ -102,7 +102,7 @@ send_patch(struct workload_entry *entry, struct diag *diag)
 		.verb = K8S_JSON_PATCH,
 		.priority = K8S_URGENT,
 		.dry_run = unchanged,
-		.until_ns = unchanged ? 0 : entry->write.until_ns,
+		.until_ns = unchanged ? 0 : entry->write.deadline_ns(entry->write.owner),
 		.timeout_ms = entry->write.timeout_ms,
 		.fn = on_patched,
 	};
@@ -159,6 +159,25 @@ on_patched(void *owner, const struct k8s_response *response)
 		finish_write(entry, response->e, response->error);
 }
 
+bool
+scale_is_current(const struct workload_entry *entry)
+{
+	return clock_boot_ns() < entry->write.deadline_ns(entry->write.owner) &&
+	    entry->public.writable && strcmp(entry->public.uid, entry->expected.uid) == 0 &&
+	    entry->public.requested == entry->expected.requested;
+}
+
+void
+scale_on_prepared(struct workload_entry *entry, enum err e, const char *error)
+{
+	struct diag diag = { 0 };
+
+	if (e != OK)
+		entry->write.done(entry->write.owner, e, error);
+	else if (send_patch(entry, &diag) != OK)
+		finish_write(entry, ERR_IO, diag.text);
+}
+
 enum err
 workloads_scale(struct workloads *workloads, struct str key, const struct workload_write *write,
     struct diag *diag)
@@ -177,7 +196,7 @@ workloads_scale(struct workloads *workloads, struct str key, const struct worklo
 	workload_object_fini(&entry->expected);
 	entry->expected.uid = mem_strdup(entry->public.uid);
 	entry->expected.requested = entry->public.requested;
-	return send_patch(entry, diag);
+	return deletion_costs_prepare(entry) ? OK : send_patch(entry, diag);
 }
 
 void
@@ -185,6 +204,7 @@ scale_fini(struct workload_entry *entry)
 {
 	k8s_call_cancel(entry->read_call);
 	k8s_call_cancel(entry->write_call);
+	deletion_costs_fini(&entry->costs);
 	workload_object_fini(&entry->scale);
 	workload_object_fini(&entry->expected);
 	mem_free(entry->read_failure.message);

@@ -203,6 +203,17 @@ check_progress(struct evaluation *ev, const struct workload_object *object)
 }
 
 static void
+check_deletion_costs(struct evaluation *ev)
+{
+	const char *problem = deletion_costs_problem(&ev->entry->costs);
+
+	if (problem == NULL || !ev->state.writable)
+		return;
+	ev->entry->polled = true; /* The problem expires. */
+	report(ev, "FailedPodDeletionCost", "%s", problem);
+}
+
+static void
 check_unmanaged(struct evaluation *ev)
 {
 	const struct workload_entry *entry = ev->entry;
@@ -243,6 +254,7 @@ workload_state_update(struct workload_entry *entry)
 		read_counts(&ev, object);
 		check_ownership(&ev);
 		check_progress(&ev, object);
+		check_deletion_costs(&ev);
 		check_unmanaged(&ev);
 	}
 #define X(field) changed |= assign(&state->field, str_from_c(ev.state.field));

@@ -187,6 +187,12 @@ workloads_unsubscribe(struct workloads *workloads, void *owner)
 	workloads->subscribers.n = n;
 }
 
+void
+workloads_set_scraper(struct workloads *workloads, struct workloads_scraper scraper)
+{
+	workloads->scraper = scraper;
+}
+
 struct workloads *
 workloads_new(const struct agent_kubernetes *kubernetes)
 {

@@ -36,8 +36,8 @@ struct workload {
 	/* The most important problem, as the reason and message of a condition. Both are
 	 * "" if there is none, and during the first read. The reasons are InvalidTarget,
 	 * UnknownKind, Forbidden, APIError, WorkloadNotFound, Conflict, AmbiguousSelector,
-	 * ScalingDisabled, ReplicaFailure, Unschedulable, ProgressDeadlineExceeded and
-	 * NoAutoscaler. */
+	 * ScalingDisabled, ReplicaFailure, Unschedulable, ProgressDeadlineExceeded,
+	 * FailedPodDeletionCost and NoAutoscaler. */
 	const char *reason, *message;
 };
 
@@ -56,6 +56,30 @@ void workloads_subscribe(struct workloads *workloads, workloads_fn *fn, void *ow
 /* Removes the callback of `owner`. */
 void workloads_unsubscribe(struct workloads *workloads, void *owner);
 
+/* -- For the pod scraper -------------------------------------------------- */
+
+struct workloads_scraper {
+	/* Starts to scrape the running jobs of a target's pods, unless that is in progress. */
+	void (*start)(void *owner, struct str key);
+	void *owner;
+};
+
+/* Sets the scraper. It must be set while any write has `idle_first`. */
+void workloads_set_scraper(struct workloads *workloads, struct workloads_scraper scraper);
+
+/* The result of one scrape of all pods. */
+struct pod_jobs {
+	int64_t started_ns; /* Monotonic. */
+	double per_replica; /* The jobs that a pod runs at once. */
+	/* Returns the jobs that a pod runs, or a negative number if it did not say. */
+	double (*get)(const void *arg, const char *pod);
+	const void *arg;
+};
+
+/* Passes a result to the target's write, if that waits for one. The write's `done` may run. */
+void workloads_report_jobs(struct workloads *workloads, struct str key,
+    const struct pod_jobs *jobs);
+
 /* -- For the actuator ----------------------------------------------------- */
 
 /* Starts tracking a key, or updates its target's properties. Unless `may_wake` is
@@ -69,9 +93,13 @@ void workloads_untrack(struct workloads *workloads, struct str key);
 
 struct workload_write {
 	uint64_t replicas;
-	int64_t until_ns; /* Nothing is written after this clock_boot_ns(); 0 = no limit. */
 	unsigned timeout_ms;
-	/* Receives the result: OK, ERR_CANCELLED after `until_ns`, or ERR_DENIED. */
+	bool idle_first; /* A scale-in first sets the deletion cost of the idlest pods. */
+	int64_t hold_s; /* If that fails, attempts end with ERR_BUSY for this long. */
+	/* Returns the clock_boot_ns() after which nothing may be written. It is never 0. */
+	int64_t (*deadline_ns)(void *owner);
+	/* Receives the result: OK, ERR_BUSY, ERR_DENIED, or ERR_CANCELLED if the deadline has
+	 * passed or the workload changed before its size was written. */
 	void (*done)(void *owner, enum err e, const char *error);
 	void *owner;
 };
@@ -80,3 +108,9 @@ struct workload_write {
  * `write`. The callback does not run after an error. */
 MUST_CHECK enum err workloads_scale(struct workloads *workloads, struct str key,
     const struct workload_write *write, struct diag *diag);
+
+/* Removes the deletion costs that earlier scale-ins have left on pods, until `until_ns`
+ * (clock_boot_ns). With `idle_first`, also checks the permission to set them. Call it every few
+ * seconds while workloads_scale() could be called. */
+void workloads_maintain_costs(struct workloads *workloads, struct str key, bool idle_first,
+    int64_t until_ns);

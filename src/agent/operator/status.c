@@ -179,7 +179,8 @@ has_problem(const struct workload *w, const char *type)
 {
 	static const char *const types[][2] = { { "ScalingDisabled", "Paused" },
 		{ "NoAutoscaler", "Paused" }, { "ReplicaFailure", "Limited" },
-		{ "Unschedulable", "Limited" }, { "ProgressDeadlineExceeded", "Limited" } };
+		{ "Unschedulable", "Limited" }, { "ProgressDeadlineExceeded", "Limited" },
+		{ "FailedPodDeletionCost", "Limited" } };
 
 	for (size_t i = 0; i < ARRAY_LEN(types); i++)
 		if (strcmp(w->reason, types[i][0]) == 0)

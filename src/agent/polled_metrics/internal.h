@@ -34,11 +34,13 @@ struct source {
 	char *name;
 	bool in_spec;
 	bool only_counts_calls; /* It is a scrape of request_rate without a goal. */
+	bool counts_jobs; /* It is a scrape with `running`. */
 	bool needs_pods; /* It is per pod, or is multiplied by the ready pods. */
 	char *container, *metric, *selector, *api_version, *kind, *path;
 	char *object; /* The name of the Kubernetes object, or of the plugin. */
 	struct resource_query query;
 	unsigned port;
+	double per_replica; /* 0 if the entry has none. */
 	struct pod_scraper *scraper; /* NULL before the first scrape. */
 	struct plugin_read plugin_read;
 

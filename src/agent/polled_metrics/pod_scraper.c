@@ -285,6 +285,14 @@ pods_sweep(struct pod_scraper *scraper)
 
 /* Rounds */
 
+static double
+get_jobs(const void *readings, const char *pod)
+{
+	const struct pod_reading *reading = map_get(readings, str_from_c(pod));
+
+	return reading != NULL && reading->value >= 0 ? reading->value / 1000 : -1;
+}
+
 static void
 round_finish(struct pod_scraper *scraper, enum err e, struct diag *diag)
 {
@@ -310,6 +318,11 @@ round_finish(struct pod_scraper *scraper, enum err e, struct diag *diag)
 			round->rates.errors * factor };
 	}
 	source_set(scraper->source, e, &sample, diag);
+	if (scraper->source->counts_jobs && e != ERR_BUSY)
+		workloads_report_jobs(agent_kubernetes_workloads(poll->metrics->kubernetes),
+		    str_from_c(scraper->source->target->key),
+		    &(struct pod_jobs){ poll->started_ns, scraper->source->per_replica, get_jobs,
+			&poll->readings });
 	poll_finish(poll, e, scraper->pods.n);
 }
 

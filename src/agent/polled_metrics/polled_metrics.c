@@ -129,6 +129,8 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 		.in_spec = in_spec,
 		.added_ns = clock_mono_ns(),
 		.only_counts_calls = metric_entry_only_counts_calls(entry),
+		.counts_jobs = entry->from == METRIC_FROM_SCRAPE && entry->running,
+		.per_replica = value_to_double(entry->per_replica),
 		.needs_pods = per_pod || value_defined(entry->value),
 		.container = text_copy(entry->container),
 		.metric = text_copy(k8s_string(entry->source, "metric")),
@@ -355,6 +357,19 @@ on_timer(void *data)
 	    (uint64_t)(1000 + MARGIN_MS - clock_wall_ns() / NS_PER_MS % 1000), 0);
 }
 
+/* Scrapes a target's running jobs ahead of their schedule, because a scale-in waits for them. */
+static void
+scrape_jobs_now(void *owner, struct str key)
+{
+	struct polled_metrics *metrics = owner;
+	struct polled_target *target = map_get(&metrics->targets, key);
+
+	for (size_t i = 0; target != NULL && i < target->n_sources; i++)
+		if (target->sources[i].counts_jobs)
+			poll_enqueue_if_due(&target->sources[i].poll, target->namespace, INT64_MAX);
+	queue_run(metrics, METRIC_FROM_SCRAPE);
+}
+
 struct polled_metrics *
 polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
     struct agent_kubernetes *kubernetes, struct plugins *plugins)
@@ -369,6 +384,9 @@ polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *stat
 	TAILQ_INIT(&metrics->unsent);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
 		fair_queue_init(&metrics->queues[from].turns);
+	if (kubernetes != NULL)
+		workloads_set_scraper(agent_kubernetes_workloads(kubernetes),
+		    (struct workloads_scraper){ scrape_jobs_now, metrics });
 	net_timer_start(metrics->timer, 0, 0);
 	return metrics;
 }

@@ -65,6 +65,17 @@ scaling_spec_scrapes_calls(const struct row_target_spec *spec)
 	return scaling_spec_entry(spec, STR("request_rate")).from == METRIC_FROM_SCRAPE;
 }
 
+bool
+scaling_spec_scrapes_jobs(const struct row_target_spec *spec)
+{
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; metric_entry_at(spec->metrics, i, &entry); i++)
+		if (entry.from == METRIC_FROM_SCRAPE && entry.running)
+			return true;
+	return false;
+}
+
 /* Adds a query of the histogram, unless the metric has a source of its own. */
 static struct value
 with_derived(struct arena *arena, const struct row_target_spec *spec, struct value queries,

@@ -63,6 +63,9 @@ bool scaling_spec_has_reader(const struct row_target_spec *spec, enum metric_rea
 /* Returns true if the target's calls and latencies come from scraping its pods. */
 bool scaling_spec_scrapes_calls(const struct row_target_spec *spec);
 
+/* Returns true if the running jobs of each pod are scraped, so that idle pods can go first. */
+bool scaling_spec_scrapes_jobs(const struct row_target_spec *spec);
+
 /* Returns {name: aggregation} for the gauges that agents report, like scaling_spec_queries(). */
 struct value scaling_spec_gauges(struct arena *arena, const struct row_target_spec *spec);
 

@@ -147,6 +147,12 @@ check_metrics(struct arena *arena, const struct row_target_spec *spec, struct di
 				return err_set(diag, ERR_INVAL,
 				    "metrics[%u]: metrics[%u] already has inverse for this metric",
 				    i, k);
+			if (m.running && earlier.running && m.from == METRIC_FROM_SCRAPE &&
+			    earlier.from == METRIC_FROM_SCRAPE)
+				return err_set(diag, ERR_INVAL,
+				    "metrics[%u]: only one scrape may have running, and "
+				    "metrics[%u] has it",
+				    i, k);
 			if ((m.forecast && earlier.forecast) ||
 			    (value_defined(m.drain) && value_defined(earlier.drain)))
 				return err_set(diag, ERR_INVAL,

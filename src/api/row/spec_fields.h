@@ -164,8 +164,8 @@
 	    IS(BOOL), ONLY(TOTALS | FROM(SCRAPE) | FROM(RESOURCE))) \
 	FIELD(running, BOOL, \
 	    "the metric counts running jobs, which keep replicas but add none; " \
-	    "needs per_replica", \
-	    IS(BOOL), ONLY(TOTALS)) \
+	    "needs per_replica; with scrape, a scale-in removes idle pods first", \
+	    IS(BOOL), ONLY(TOTALS | FROM(SCRAPE))) \
 	FIELD(activation, ANY, \
 	    "with min 0, the metric needs replicas only while it is above " \
 	    "this value", \

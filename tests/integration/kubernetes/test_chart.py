@@ -107,6 +107,16 @@ def test_invalid_values_are_refused(values, named):
     assert result.returncode != 0 and named in result.stderr
 
 
+def test_pods_can_be_patched_only_on_request():
+    def namespaces(*args):
+        rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["patch"]}
+        roles = [m for m in parse(template(*args)) if rule in m.get("rules", [])]
+        return [role["metadata"].get("namespace") for role in roles]
+
+    assert namespaces() == []
+    assert namespaces("--set", "rbac.patchPods=true,rbac.namespaces={shop}") == ["shop"]
+
+
 def test_agents_have_no_path_without_a_token():
     """tests/system/attack/test_agent_tenancy.py shows that such an agent has no other socket."""
     text = template("--set", "nodeAgents.enabled=true", *CERT_MANAGER)
@@ -381,6 +391,7 @@ def test_roles_are_minimal(installed, plane):
         ("agent", "get", "", "secrets", "regent", "regent-ca"),
         ("agent", "list", "", "configmaps", "shop"),
         ("agent", "patch", "apps", "deployments", "shop"),
+        ("agent", "patch", "", "pods", "shop"),
         ("agent", "patch", "regent.example", "scalingtargets", "shop"),
         ("controller", "list", "", "pods", "regent"),
         ("pki", "get", "", "secrets", "regent", "other"),

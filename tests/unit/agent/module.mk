@@ -17,6 +17,7 @@ agent_tests = \
 	tests/unit/agent/ingest/test_push_api \
 	tests/unit/agent/kubernetes/test_informer \
 	tests/unit/agent/kubernetes/test_objects \
+	tests/unit/agent/kubernetes/test_removal_plan \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/state/test_state_store \
 	tests/unit/agent/server/test_token_review \
@@ -37,6 +38,7 @@ tests_unit_agent_actuator_test_exec_hook_LDADD = src/libregent/libcircuit.la $(A
 tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(UV_LIBS) \
 	$(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_kubernetes_test_removal_plan_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_lease_SOURCES = \
 	tests/unit/agent/actuator/test_lease.c tests/unit/agent/fixture.c

@@ -270,7 +270,7 @@ spec:
                       required: [name, metric]
                     running:
                       type: boolean
-                      description: 'the metric counts running jobs, which keep replicas but add none; needs per_replica'
+                      description: 'the metric counts running jobs, which keep replicas but add none; needs per_replica; with scrape, a scale-in removes idle pods first'
                     scrape:
                       type: object
                       description: "metric that the workload's pods serve in the Prometheus text format"
@@ -339,8 +339,8 @@ spec:
                     rule: '!has(self.drain) || [has(self.resource), has(self.pods), has(self.object), has(self.external), has(self.scrape)].filter(x, x).size() == 0'
                   - message: 'forecast is not valid with: pods'
                     rule: '!has(self.forecast) || [has(self.pods)].filter(x, x).size() == 0'
-                  - message: 'running is not valid with: resource, pods, scrape'
-                    rule: '!has(self.running) || [has(self.resource), has(self.pods), has(self.scrape)].filter(x, x).size() == 0'
+                  - message: 'running is not valid with: resource, pods'
+                    rule: '!has(self.running) || [has(self.resource), has(self.pods)].filter(x, x).size() == 0'
                   - message: 'activation is not valid with: resource'
                     rule: '!has(self.activation) || [has(self.resource)].filter(x, x).size() == 0'
                 maxItems: 40

@@ -41,6 +41,10 @@ subjects:
 - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
 - {apiGroups: [metrics.k8s.io], resources: [pods], verbs: [list]}
 - {apiGroups: [custom.metrics.k8s.io, external.metrics.k8s.io], resources: ["*"], verbs: [get, list]}
+{{- if .Values.rbac.patchPods }}
+# The deletion cost of idle pods.
+- {apiGroups: [""], resources: [pods], verbs: [patch]}
+{{- end }}
 # Custom resources.
 - {apiGroups: [regent.example], resources: [scalingtargets, circuits], verbs: [list, watch]}
 - {apiGroups: [regent.example], resources: [scalingtargets/status, circuits/status], verbs: [patch]}
