@@ -13,6 +13,9 @@ group_containers() {
 	builddir=$build python3 "$top/tests/bench/containers/bench_containers.py" "$output" \
 		--seed "${SEED:-1}" ${CONTAINER_FLAGS:-} >containers.out 2>containers.log ||
 		fail "bench_containers.py failed: $(tail -n 5 containers.log)"
+	builddir=$build python3 "$top/tests/bench/containers/bench_idle_pods.py" "$output/idle-pods" \
+		--seed "${SEED:-1}" >>containers.out 2>containers.log ||
+		fail "bench_idle_pods.py failed: $(tail -n 5 containers.log)"
 	while read -r -a fields; do
 		row containers "${fields[@]}"
 	done <containers.out

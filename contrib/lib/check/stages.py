@@ -110,7 +110,7 @@ def opa_cases(build, *flags):
 
 def peers(tier):
     """Install the third-party programs that the integration tests use."""
-    group = {"": "default", "ci": "ci", "full": "ci", "long": "long"}[tier]
+    group = {"": "default", "ci": "ci", "full": "full", "long": "long"}[tier]
     command = [f"{TOP}/contrib/peers", group]
     result = step("contrib/peers", command, f"{BUILD}/peers.log", env={"PEERS": PEERS})
     if not tier:

@@ -68,6 +68,7 @@ class Testbed:
         self.platforms.append(project)
         if any(service.server == "pod" for service in self.services):
             cluster = KubeletCluster(tempfile.mkdtemp(prefix="cluster-"), logs).start()
+            cluster.start_metrics_server()
             namespace = pods.Namespace(cluster)
             self.platforms.append(namespace)
         for case in self.cases:

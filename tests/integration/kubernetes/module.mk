@@ -7,6 +7,7 @@ kubernetes_tests = \
 	tests/integration/kubernetes/test_idle_pods.py \
 	tests/integration/kubernetes/test_import.py \
 	tests/integration/kubernetes/test_keda_operator.py \
+	tests/integration/kubernetes/test_kubelet.py \
 	tests/integration/kubernetes/test_metrics.py \
 	tests/integration/kubernetes/test_report.py \
 	tests/integration/kubernetes/test_service_accounts.py \

@@ -1,4 +1,4 @@
-"""A Kubernetes cluster of one real node, with the kubelet and metrics-server.
+"""A Kubernetes cluster of one real node, with the kubelet and optionally metrics-server.
 
 `contrib/peers kubernetes kubelet metrics_server` installs it. Pods run on the containerd of a
 started DockerEngine, from its image. There is no kube-proxy or DNS: use the pods' addresses.
@@ -61,7 +61,6 @@ class KubeletCluster(ControlPlane):
             "--hostname-override=node-1",
             f"--node-ip={NODE_ADDRESS}",
         )
-        self.start_metrics_server()
         node = "/api/v1/nodes/node-1"
         wait_until(
             lambda: '"KubeletReady"' in json.dumps(self.request("GET", node)),
