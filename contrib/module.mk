@@ -7,9 +7,8 @@ EXTRA_DIST += contrib/bench contrib/chaos contrib/check contrib/deb contrib/demo
 
 if DAEMONS
 hooksdir = $(pkgdatadir)/hooks
-dist_hooks_SCRIPTS = contrib/integrations/hooks/compose contrib/integrations/hooks/http \
-	contrib/integrations/hooks/kubectl contrib/integrations/hooks/pool \
-	contrib/integrations/hooks/systemd
+dist_hooks_SCRIPTS = contrib/integrations/hooks/http contrib/integrations/hooks/kubectl \
+	contrib/integrations/hooks/pool contrib/integrations/hooks/systemd
 endif
 
 # The tests build and run the examples, which keeps them up to date.

@@ -1,8 +1,7 @@
 """Tests the scale and observe hooks in contrib/integrations/hooks.
 
-curl is real, and tests/integration/kubernetes covers the kubectl hook. Docker and systemd are rarely
-available, so scripts imitate the recorded behavior of Docker 20.10, Compose 1.29 and
-systemd 252.
+curl is real, and tests/integration/kubernetes covers the kubectl hook. systemd is rarely
+available, so a script imitates the recorded behavior of systemd 252.
 """
 import json
 import os
@@ -17,22 +16,6 @@ KEY = "eu/shop/deployment/web"
 # A reason that imitates the other JSON fields, to catch naive parsing.
 REASON = '"desired":99, "target":"eu/shop/deployment/other"'
 
-DOCKER = """#!/bin/sh
-[ "$1" = ps ] || exit 1 # it has no plugin
-case "$*" in
-*project=shop*service=web*) cat "$0.there" ;;
-esac
-"""
-COMPOSE = """#!/bin/sh
-shift 2 # --file compose.yaml
-[ "${*% *=* web}" = "--project-name shop up --detach --no-deps --no-recreate --scale" ] ||
-	exit 1
-for word; do
-	case $word in
-	web=*) yes "Up 2 seconds" | head -n "${word#web=}" >"${0%-compose}.there" ;;
-	esac
-done
-"""
 SYSTEMCTL = """#!/bin/sh
 cd "$0.units" || exit
 case $1 in
@@ -66,41 +49,24 @@ def install_fake(folder, name, text):
     os.chmod(write(folder, name, text), 0o755)
 
 
-def assert_scales(hook, *args, **kwargs):
+def assert_scales(hook, **kwargs):
     """Asserts that the hook scales out, in, to the same size, to zero and back, and
     that it refuses an older fencing token."""
     for size in (3, 12, 2, 2, 0, 1):
-        run(hook, "scale", *args, desired=size, **kwargs)
-        counts = json.loads(run(hook, "observe", *args, **kwargs))
+        run(hook, "scale", desired=size, **kwargs)
+        counts = json.loads(run(hook, "observe", **kwargs))
         assert counts.pop("requested", size) == size
         assert counts == {"replicas": size, "ready": size}
     with pytest.raises(subprocess.CalledProcessError):
-        run(hook, "scale", *args, desired=5, token=8, **kwargs)
-    assert json.loads(run(hook, "observe", *args, token=8, **kwargs))["replicas"] == 1
-    run(hook, "scale", *args, desired=1, token=10, **kwargs)
+        run(hook, "scale", desired=5, token=8, **kwargs)
+    assert json.loads(run(hook, "observe", token=8, **kwargs))["replicas"] == 1
+    run(hook, "scale", desired=1, token=10, **kwargs)
 
 
 def assert_observe_fails(hook, **kwargs):
     """Asserts that `observe` fails instead of reporting zero replicas."""
     with pytest.raises(subprocess.CalledProcessError):
         run(hook, "observe", **kwargs)
-
-
-def test_compose_hook_scales_and_observes(tmp_path):
-    install_fake(tmp_path, "docker", DOCKER)
-    install_fake(tmp_path, "docker-compose", COMPOSE)
-    assert_scales("compose", "--file", "compose.yaml", path=tmp_path)
-    write(
-        tmp_path,
-        "docker.there",
-        "Up 2 hours (unhealthy)\nUp 1 second "
-        "(health: starting)\nUp 3 days (Paused)\nUp 3 days (healthy)\n",
-    )
-    assert json.loads(run("compose", "observe", path=tmp_path)) == {"replicas": 4, "ready": 1}
-    for namespace in ("Shop", "sh.op"):  # Compose would take these for the project shop.
-        assert_observe_fails("compose", key=f"eu/{namespace}/deployment/web", path=tmp_path)
-    os.remove(tmp_path / "docker.there")
-    assert_observe_fails("compose", path=tmp_path)
 
 
 def test_systemd_hook_scales_and_observes(tmp_path):
