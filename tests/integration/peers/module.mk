@@ -14,6 +14,7 @@ peers_tests = \
 	tests/integration/peers/test_aws.py \
 	tests/integration/peers/test_nomad.py \
 	tests/integration/peers/test_docker.py \
+	tests/integration/peers/test_docker_files.py \
 	tests/integration/peers/test_hpa.py \
 	tests/integration/peers/test_opa_java_client.py \
 	tests/integration/peers/test_opa_javascript_sdk.py \
@@ -36,7 +37,7 @@ EXTRA_DIST += $(peers_tests) tests/integration/peers/conftest.py \
 	tests/integration/peers/hpa_trajectories.txt \
 	tests/integration/peers/hpa_workloads.py \
 	tests/integration/peers/trim-keda \
-	tests/integration/peers/fake_docker.py \
+	tests/integration/peers/docker_proxy.py \
 	tests/integration/peers/go/hpa/go.mod tests/integration/peers/go/hpa/go.sum \
 	tests/integration/peers/go/hpa/main.go \
 	tests/integration/peers/go/keda/go.mod tests/integration/peers/go/keda/go.sum \

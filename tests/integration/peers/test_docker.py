@@ -1,300 +1,546 @@
-"""Tests the Docker plugin with the real SDK and the real Compose, against an emulated engine."""
+"""Tests the Docker plugin on a real engine, with Compose and a Swarm of one node."""
+import concurrent.futures
 import contextlib
-import copy
+import importlib
+import json
+import os
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 
 import pytest
-import yaml
-from fake_docker import Engine, Refusal
-from harness.fleet import wait_until
-from harness.peers import peer
+from docker_proxy import Proxy
+from harness import SOURCE
+from harness.docker_engine import SHELL_IMAGE, isolated_engine, skip_unless_supported
+from harness.fleet import wait_until, write
+from harness.peers import installed, python_packages
 from harness.plugin_process import TIMEOUT_S, PluginProcess
 
-WEB = "compose/shop/web"
+WEB, OTHER = "compose/shop/web", "compose/shop/other"
+REQUEST = {"token": 5, "target": "eu/shop/service/web", "deadline": time.time() + 86400}
+NUMBER = "com.docker.compose.container-number"
+
+
+def shell(script):
+    return ["sh", "-c", script]
+
+
+def wait_for(file):
+    """Returns a script that waits until the test creates a file."""
+    return f"until test -e /out/{file}; do sleep 0.2; done"
+
+
+def server(on_stop=":"):
+    """Returns a command that survives SIGQUIT, and runs a script before it exits on SIGTERM."""
+    return shell(f"trap : QUIT; trap '{on_stop}; exit 0' TERM; while :; do sleep 999 & wait; done")
+
+
+class Project:
+    """The Compose project `shop`, whose containers have the folder `out` at /out."""
+
+    def __init__(self, env, folder):
+        self.env, self.folder, self.out = {**os.environ, **env}, folder, folder / "out"
+        self.command = ["docker", "compose"]
+        self.out.mkdir(parents=True)
+
+    def run(self, *argv, **env):
+        options = {"cwd": self.folder, "env": self.env | env, "timeout": TIMEOUT_S}
+        return subprocess.check_output(argv, text=True, **options).strip()
+
+    def docker(self, *args):
+        return self.run("docker", *args)
+
+    def compose(self, *args, **env):
+        return self.run(*self.command, *args, **env)
+
+    def write(self, web=(), top=(), **others):
+        services = {
+            name: {"image": SHELL_IMAGE, "command": server(), **dict(service)}
+            | {"volumes": ["./out:/out", *dict(service).get("volumes", ())]}
+            for name, service in {"web": web, **others}.items()
+        }
+        write(self.folder, "compose.yaml", json.dumps({"services": services, **dict(top)}))
+
+    def up(self, *args, **services):
+        self.write(*args, **services)
+        self.compose("up", "--detach")
+
+    def states(self):
+        lines = self.docker("ps", "--all", "--format={{.Names}} {{.State}}").splitlines()
+        return dict(line.removeprefix("shop-").split() for line in lines)
+
+    def wait_states(self, expected):
+        wait_until(lambda: self.states() == expected, 60, self.states)
+
+    def ids(self):
+        return set(self.docker("ps", "--all", "--quiet", "--no-trunc").split())
+
+    def inspect(self, name):
+        return json.loads(self.docker("inspect", name))[0]
+
+
+def running(*names):
+    return dict.fromkeys(names, "running")
+
+
+@pytest.fixture(scope="module")
+def engine():
+    with isolated_engine() as env:
+        yield env
 
 
 @pytest.fixture
-def engine():
-    # The path of a socket must be short.
-    with tempfile.TemporaryDirectory() as home, Engine(f"{home}/docker.sock") as server:
+def shop(engine, tmp_path):
+    project = Project(engine, tmp_path / "shop")
+    yield project
+    if ids := project.ids():  # A removal in progress makes this fail.
+        subprocess.run(["docker", "rm", "--force", *ids], env=project.env, check=False)
+    project.wait_states({})
+    project.docker("network", "prune", "--force")
+
+
+@pytest.fixture
+def proxy(engine):
+    engine_path = engine["DOCKER_HOST"].removeprefix("unix://")
+    with tempfile.TemporaryDirectory() as home, Proxy(f"{home}/docker.sock", engine_path) as server:
         yield server
         server.shutdown()
 
 
+def start_plugin(proxy):
+    """Starts the plugin without a PATH, so that it cannot run Compose."""
+    host = f"unix://{proxy.server_address}"
+    return contextlib.closing(PluginProcess("docker", DOCKER_HOST=host, PATH=""))
+
+
 @pytest.fixture
-def plugin(engine, tmp_path):
-    with contextlib.closing(
-        PluginProcess(
-            "docker",
-            DOCKER_HOST=f"unix://{engine.server_address}",
-            DOCKER_CONFIG=str(tmp_path),
-            PATH=f"{peer('compose')}/bin",
-        )
-    ) as process:
+def plugin(proxy, shop):
+    with start_plugin(proxy) as process:
         yield process
 
 
 @pytest.fixture
-def compose(plugin, tmp_path):
-    """Returns a function that writes a Compose file, and by default deploys it."""
-
-    def deploy(up=True, network=None, others=(), **web):
-        (tmp_path / "compose.yaml").write_text(
-            yaml.dump(
-                {
-                    "name": "shop",
-                    "networks": {"default": network},
-                    "services": {"web": {"image": "web:1", **web}, **dict(others)},
-                }
-            )
-        )
-        if up:
-            subprocess.run(
-                ["docker-compose", "up", "--detach"],
-                cwd=tmp_path,
-                env=plugin.env,
-                check=True,
-                timeout=TIMEOUT_S,
-            )
-
-    return deploy
+def in_process(engine, monkeypatch):
+    """Returns the plugin as an object, so that a test can shorten its time limits."""
+    monkeypatch.setenv("DOCKER_HOST", engine["DOCKER_HOST"])
+    with python_packages("python-docker"):
+        return importlib.import_module("regent_plugins.docker.plugin").Plugin()
 
 
-def states(engine):
-    return {
-        each["Name"].removeprefix("/shop-"): each["State"]["Status"]
-        for each in list(engine.containers)
-    }
+def test_compose_conformance(shop, engine):
+    shop.up()
+    with contextlib.closing(PluginProcess("docker", **engine)) as plugin:
+        plugin.check_conformance(WEB)
 
 
-def container(engine, name):
-    return next(each for each in engine.containers if each["Name"] == f"/shop-{name}")
-
-
-def writes(engine):
-    return [request for request in engine.requests if request[0] not in ("GET", "HEAD")]
-
-
-def add_service(engine, name, mode):
-    engine.services.append(
-        {
-            "ID": f"id-{name}",
-            "Version": {"Index": 7},
-            "Spec": {
-                "Name": name,
-                "Mode": mode,
-                "Labels": {"team": "shop"},
-                "AddedLater": [1],
-                "TaskTemplate": {"ContainerSpec": {"Image": "web:1", "AddedLater": {"a": 0}}},
-            },
-        }
-    )
-    return engine.services[-1]
-
-
-def test_conformance(engine, plugin, compose):
-    add_service(engine, "web", {"Replicated": {"Replicas": 2}})
-    assert "older token changes nothing" in plugin.check_conformance("swarm/web")
-    compose()
-    plugin.check_conformance(WEB)
-
-
-def test_compose_stops_the_unhealthy_first_and_scales_out_meanwhile(engine, plugin, compose):
-    compose(scale=3, stop_grace_period="5m")
-    container(engine, "web-1")["Text"] = "Up 2 minutes (unhealthy)"
-    job = copy.deepcopy(container(engine, "web-2"))
-    job["Config"]["Labels"]["com.docker.compose.oneoff"] = "True"
-    engine.containers.append({**job, "Id": "job", "Name": "/shop-web-run"})
-    assert plugin.observe(WEB) == {"requested": 3, "replicas": 3, "ready": 2}
-    drained = threading.Event()
-    engine.before = lambda _, path: path.endswith("/stop") and drained.wait(TIMEOUT_S)
-    assert plugin.scale(WEB, 2) == {}
-    assert plugin.observe(WEB) == {"requested": 2, "replicas": 2, "ready": 2}
-    assert plugin.scale(WEB, 3, requested=2) == {}
-    drained.set()
-    wait_until(
-        lambda: states(engine) == dict.fromkeys(("web-2", "web-3", "web-4", "web-run"), "running"),
-        60,
-        lambda: states(engine),
-    )
-    assert engine.stop_timeouts == ["300"]
-
-
-@pytest.mark.main_path
-def test_compose_scales_to_zero_and_back(engine, plugin, compose):
-    compose(scale=2)
+@pytest.mark.parametrize("program", ["current", "debian"])
+def test_compose_adopts_clones(shop, plugin, program):
+    if program == "debian":  # Debian 12 has 1.29.
+        shop.command = [installed("docker-compose")]
+    web = {"volumes": ["/data"], "networks": ["default", "back"]}
+    top = {"networks": {"back": {}}}
+    shop.up(web, top)
+    shop.compose("up", "--detach", "--force-recreate")  # Compose then names the anonymous volume.
+    first = shop.inspect(*shop.ids())["Name"]
+    assert plugin.scale(WEB, 3) == {}
+    ids = shop.ids()
+    containers = list(map(shop.inspect, ids))
+    assert {each["Name"] for each in containers} == {first[:-1] + n for n in "123"}
+    assert len({mount.get("Name") for each in containers for mount in each["Mounts"]} - {None}) == 3
+    assert set(shop.compose("ps", "--quiet").split()) == ids
+    shop.compose("up", "--detach", "--scale=web=3")
+    assert shop.ids() == ids
+    shop.compose("up", "--detach", "--scale=web=4")
+    assert shop.ids() > ids and plugin.observe(WEB)["ready"] == 4
+    shop.compose("up", "--detach", "--scale=web=2")
+    assert shop.ids() < ids and plugin.observe(WEB)["ready"] == 2
+    shop.write(web | {"environment": {"A": "1"}}, top)
+    shop.compose("up", "--detach", "--scale=web=2")
+    assert not shop.ids() & ids and plugin.observe(WEB)["ready"] == 2
     assert plugin.scale(WEB, 0) == {}
-    wait_until(lambda: states(engine) == {"web-1": "exited"}, 60, lambda: states(engine))
-    assert plugin.observe(WEB)["replicas"] == 0
-    restarted = PluginProcess("docker", **plugin.env)
-    with contextlib.closing(restarted):
-        assert restarted.scale(WEB, 1, previous=0) == {}
-    assert plugin.observe(WEB)["replicas"] == 1
-
-
-def test_compose_leaves_a_stopped_service_alone(engine, plugin, compose):
-    compose(scale=2)
-    subprocess.run(
-        ["docker-compose", "--project-name=shop", "stop"],
-        env=plugin.env,
-        check=True,
-        timeout=TIMEOUT_S,
-    )
-    engine.requests.clear()
-    engine.events.clear()  # Docker keeps only the latest ones.
-    for previous in (2, 0):  # A stopped service has no load, so its count may fall to 0.
-        assert "docker compose start" in plugin.scale(WEB, 2, previous=previous).get("busy", "")
-    assert not writes(engine)
-
-
-def test_compose_waits_for_a_stop_in_progress_but_restarts_after_a_crash(engine, plugin, compose):
-    compose()
-    web = container(engine, "web-1")
-    # The stop begins during Compose's dry run.
-    engine.before = lambda _, path: "/images/" in path and engine.add_event(web, "kill", "15")
-    assert "stopping" in plugin.scale(WEB, 2, previous=2).get("busy", "")
-    engine.before = lambda *_: None
-    engine.add_event(web, "start")
-    engine.add_event(web, "kill", "1")
-    web["State"] = {"Status": "exited", "ExitCode": 137, "OOMKilled": True}
-    assert plugin.scale(WEB, 1, previous=1) == {}
-    assert states(engine) == {"web-1": "running"}
-
-
-def test_compose_keeps_a_running_container_among_stopped_ones(engine, plugin, compose):
-    compose(scale=4)
-    for name in ("web-1", "web-2", "web-3"):
-        container(engine, name)["State"]["Status"] = "exited"
+    wait_until(lambda: list(shop.states().values()) == ["created"], 60, shop.states)
     assert plugin.scale(WEB, 2) == {}
-    assert list(states(engine).values()) == ["running"] * 2 and "web-4" in states(engine)
+    shop.compose("down")
+    assert not shop.ids() and "does not exist" in plugin.observe(WEB)["error"]
 
 
-@pytest.mark.parametrize("change", ["file", "network", "image"])
-def test_compose_does_not_deploy_a_change(engine, plugin, compose, change):
-    compose()
-    if change == "image":
-        engine.image = "sha256:" + "b" * 64
-    else:
-        compose(
-            up=False,
-            **{"file": {"environment": {"A": "1"}}, "network": {"network": {"internal": True}}}[
-                change
-            ],
-        )
-    engine.requests.clear()
-    wait_until(lambda: "differ" in plugin.observe(WEB).get("problem", ""), 60, "the dry run")
-    assert "differ" in plugin.scale(WEB, 2)["error"]
-    assert not writes(engine)
-
-
-def test_discover_lists_the_names_in_labels(engine, plugin, compose):
-    compose(labels={"traefik.http.services.store.loadbalancer.server.port": "80"})
-    service = add_service(engine, "blog_api", {"Replicated": {"Replicas": 2}})
-    service["Spec"]["Labels"]["com.docker.stack.namespace"] = "blog"
-    assert [each["aliases"] for each in plugin.call("discover")["results"]] == [["store"], ["api"]]
-
-
-def test_compose_refuses_single_containers_and_waits_for_a_deployment(engine, plugin, compose):
-    compose(
-        ports=["8000-8009:80", "81"],
-        others={
-            "port": {"image": "a", "ports": ["80:80"]},
-            "host": {"image": "a", "network_mode": "host"},
-            "name": {"image": "a", "container_name": "db"},
-        },
-    )
-    engine.requests.clear()
-    for name in ("port", "host", "name"):
-        assert name in plugin.scale(f"compose/shop/{name}", 2)["error"]
-    assert [entry["resource"] for entry in plugin.call("discover")["results"]] == [WEB]
-    container(engine, "web-1")["Name"] = "/0123456789ab_shop-web-1"
-    assert "deploying" in plugin.observe(WEB) and "busy" in plugin.scale(WEB, 2)
-    assert not writes(engine)
-
-
-def test_surplus_of_a_rolling_deployment_is_not_a_requested_count(engine, plugin, compose):
-    compose()
-    plugin.scale(WEB, 3)
-    new = container(engine, "web-3")
-    new.update(Image="sha256:next", CreatedAt=int(time.time()))
-    observed = plugin.observe(WEB)
-    assert "deploying" in observed and "requested" not in observed
-    assert "busy" in plugin.scale(WEB, 2)
-    new["CreatedAt"] -= 600  # The versions are meant to run side by side.
-    assert plugin.observe(WEB)["requested"] == 3
-
-
-@pytest.mark.main_path
-def test_swarm_changes_only_the_count_and_only_of_the_version_it_read(engine, plugin):
-    service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
-    expected = copy.deepcopy(service["Spec"])
-    assert plugin.scale("swarm/web", 3) == {}
-    expected["Mode"]["Replicated"]["Replicas"] = 3
-    expected["Labels"]["regent.example/fencing-token"] = "5 eu/shop/service/web"
-    assert service["Spec"] == expected
-    engine.before = lambda method, _: method == "POST" and service["Version"].update(Index=99)
-    assert "out of sequence" in plugin.scale("swarm/web", 4)["busy"]
-    assert service["Spec"] == expected
-
-
-def test_swarm_keeps_the_rollback_of_a_new_release_unless_capacity_is_needed(engine, plugin):
-    service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
-    release = {
-        "State": "completed",
-        "CompletedAt": time.strftime("%Y-%m-%dT%H:%M:%S.123456789Z", time.gmtime()),
+def test_clone_has_the_deployed_settings_and_its_own_identity(shop, plugin):
+    shop.docker("create", "--name=image", "--entrypoint=/bin/false", SHELL_IMAGE)
+    shop.docker("commit", "image", "app:v7")
+    shop.docker("rm", "image")
+    web = {
+        "image": "app:${TAG:?}",
+        "entrypoint": [""],
+        "environment": {"TAG": "$TAG"},
+        "ports": ["8000-8001:80", "81"],
+        "networks": {"default": {}, "back": {"aliases": ["api"]}},
+        "volumes": ["/data", "shared:/shared"],
+        "mem_limit": "64m",
+        "configs": [{"source": "inline", "target": "/etc/new/app.conf", "uid": "7", "mode": 0o400}],
+        "secrets": ["token", "mounted"],
+        "post_start": [{"command": shell("echo $$A $$PWD >/started"), "working_dir": "/data"}],
     }
-    service["UpdateStatus"] = release
-    assert "rollback" in plugin.scale("swarm/web", 1).get("busy", "") and not writes(engine)
-    assert plugin.scale("swarm/web", 3) == {}
-    service["UpdateStatus"] = {**release, "CompletedAt": "2020-01-01T00:00:00Z"}
-    assert plugin.scale("swarm/web", 1) == {}
-
-
-def test_swarm_states_that_prevent_scaling(engine, plugin):
-    service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
-    add_service(engine, "logs", {"Global": {}})
-    engine.tasks += [
-        {"ServiceID": "id-web", "NodeID": "n", "Status": {"State": "running"}},
-        {"ServiceID": "id-web", "Status": {"State": "pending", "Err": "no node"}},
-    ]
-    assert plugin.observe("swarm/web") == {
-        "requested": 2,
-        "replicas": 1,
-        "ready": 1,
-        "problem": "Swarm cannot place all tasks: no node",
+    web["post_start"][0]["environment"] = {"A": 1}
+    top = {
+        "networks": {"back": {}},
+        "volumes": {"shared": {}},
+        "configs": {"inline": {"content": "config"}},
+        "secrets": {"token": {"environment": "TOKEN"}, "mounted": {"file": "compose.yaml"}},
     }
-    for state, member, answer in (
-        ("updating", "deploying", "busy"),
-        ("paused", "problem", "error"),
-        ("rollback_started", "deploying", "busy"),
-        ("rollback_paused", "problem", "error"),
+    shop.write(web, top)
+    shop.compose("up", "--detach", TAG="v7", TOKEN="secret")
+    shop.docker("tag", SHELL_IMAGE, "app:v7")
+    shop.write(web | {"mem_limit": "1g"}, top)
+    assert plugin.observe(WEB) == {"requested": 1, "replicas": 1, "ready": 1, "max": 2}
+    assert plugin.scale(WEB, 2) == {} and "8000-8001" in plugin.scale(WEB, 3)["error"]
+
+    old, new = shop.inspect("shop-web-1"), shop.inspect("shop-web-2")
+    assert new["Image"] == old["Image"] and new["Config"]["Labels"][NUMBER] == "2"
+    assert new["Config"]["Hostname"] == new["Id"][:12]
+    for part, differences in ("Config", {"Hostname", "Image", "Labels"}), (
+        "HostConfig",
+        {"Mounts"},
     ):
-        service["UpdateStatus"] = {"State": state}
-        assert state in plugin.observe("swarm/web")[member]
-        assert state in plugin.scale("swarm/web", 3)[answer]
-    service["UpdateStatus"] = {"State": "completed"}
-    service["Spec"]["Labels"]["swarm.autoscaler"] = "true"
-    assert "autoscaler" in plugin.observe("swarm/web") and "error" in plugin.scale("swarm/web", 3)
-    assert "replicated" in plugin.scale("swarm/logs", 3)["error"]
-    (entry,) = plugin.call("discover")["results"]
-    assert entry["resource"] == "swarm/web" and "autoscaler" in entry
-    assert not writes(engine)
-
-
-def test_idle_services_cost_one_request_and_throttling_is_busy(engine, plugin):
-    for n in range(100):
-        add_service(engine, str(n), {"Replicated": {"Replicas": 0}})
-    resources = [f"swarm/{n}" for n in range(100)]
-    assert all(
-        each["requested"] == 0 for each in plugin.call("observe", resources=resources)["results"]
+        assert {key for key in old[part] if old[part][key] != new[part][key]} <= differences
+    for name, aliases in ("shop_default", {"web"}), ("shop_back", {"web", "api"}):
+        before, after = (each["NetworkSettings"]["Networks"][name] for each in (old, new))
+        assert set(after["Aliases"]) - {new["Id"][:12]} == aliases | {"shop-web-2"}
+        assert all(before[key] != after[key] for key in ("IPAddress", "MacAddress"))
+    read = "cat /etc/new/app.conf /run/secrets/token /started; :"
+    wait_until(
+        lambda: shop.docker("exec", "shop-web-2", *shell(read)) == "configsecret1 /data",
+        60,
+        "the clone has its files, and its hook has run",
     )
-    assert engine.requests == [("GET", "/version"), ("GET", "/services")]
+    as_owner = "exec", "--user=7", "shop-web-2", "cat", "/etc/new/app.conf"
+    assert shop.docker(*as_owner) == "config"
 
-    def throttle(*_):
-        raise Refusal(429, "slow down")
+    before, after = ({m["Destination"]: m.get("Name") for m in c["Mounts"]} for c in (old, new))
+    assert before["/shared"] == after["/shared"] and before["/data"] != after["/data"]
+    assert plugin.scale(WEB, 1) == {}
+    wait_until(lambda: after["/data"] not in shop.docker("volume", "ls"), 60, "its volume is gone")
 
-    engine.before = throttle
-    assert set(plugin.observe(resources[0])) == {"busy"}
+
+def test_services_with_one_container_report_that_and_can_scale_to_zero_and_back(shop, plugin):
+    singles = {
+        "port": {"ports": ["80:80"]},
+        "host": {"network_mode": "host"},
+        "name": {"container_name": "db"},
+        "IP": {"networks": {"fixed": {"ipv4_address": "10.9.0.9"}}},
+    }
+    shop.up(
+        {"labels": {"traefik.http.services.store.loadbalancer.server.port": "80"}},
+        {"networks": {"fixed": {"ipam": {"config": [{"subnet": "10.9.0.0/24"}]}}}},
+        **{name.lower(): service for name, service in singles.items()},
+    )
+    states = shop.states()
+    found = {each["name"]: each["aliases"] for each in plugin.call("discover")["results"]}
+    assert found == {"web": ["store"]}
+    for name in singles:
+        resource = f"compose/shop/{name.lower()}"
+        assert plugin.observe(resource)["max"] == 1 and name in plugin.scale(resource, 2)["error"]
+        assert plugin.scale(resource, 0) == {}
+        wait_until(lambda: plugin.scale(resource, 1) == {}, 60, shop.states)
+    shop.wait_states(states)
+    networks = shop.inspect("shop-ip-1")["NetworkSettings"]["Networks"]
+    assert networks["shop_fixed"]["IPAddress"] == "10.9.0.9"
+
+
+def test_clones_keep_their_network_mode_links_and_stated_host_name(shop, plugin):
+    others = {
+        "sidecar": {"network_mode": "service:web", "volumes_from": ["web"]},
+        "offline": {"network_mode": "none", "hostname": "stated"},
+        "linked": {"network_mode": "bridge", "links": ["web"]},
+    }
+    shop.up({"network_mode": "bridge", "volumes": ["/data"]}, **others)
+    for name in "web", *others:
+        assert plugin.scale(f"compose/shop/{name}", 2) == {}
+    shop.docker("exec", "shop-web-1", *shell("echo shared >/data/file"))
+    assert shop.docker("exec", "shop-sidecar-2", "cat", "/data/file") == "shared"
+    assert shop.inspect("shop-offline-2")["Config"]["Hostname"] == "stated"
+    assert "shop-web-1" in shop.docker("exec", "shop-linked-2", "cat", "/etc/hosts")
+
+
+def test_drain_survives_a_restart_and_delays_nothing(shop, proxy):
+    web = {
+        "command": server("cat /drained >/out/at-stop"),
+        "pre_stop": [{"command": shell(f": >/out/began; {wait_for('end')}; echo yes >/drained")}],
+        "scale": 2,
+    }
+    shop.up(web, other={"scale": 2})
+    with start_plugin(proxy) as plugin:
+        assert plugin.scale(WEB, 1) == {}
+        wait_until((shop.out / "began").exists, 60, "the hook runs")
+    with start_plugin(proxy) as plugin:
+        assert plugin.observe(WEB) == {"requested": 1, "replicas": 1, "ready": 1}
+        assert plugin.scale(WEB, 2) == plugin.scale(OTHER, 1) == {}
+        shop.wait_states(running("web-1", "web-2_removing", "web-3", "other-1"))
+        (shop.out / "end").touch()
+        shop.wait_states(running("web-1", "web-3", "other-1"))
+    assert (shop.out / "at-stop").read_text() == "yes\n"
+
+
+def test_unhealthy_container_goes_first_and_is_out_of_rotation_before_it_stops(shop, plugin, proxy):
+    check = {"test": "test ! -e /draining", "interval": "1s", "retries": 3}
+    labels = {"regent.example/pre-stop": "sh -c ': >/draining'"}
+    shop.up({"healthcheck": check, "labels": labels, "scale": 3})
+    shop.docker("exec", "shop-web-1", *shell(": >/draining"))
+    wait_until(lambda: "(unhealthy)" in shop.docker("ps"), 60, "one is unhealthy")
+    wait_until(lambda: plugin.observe(WEB)["ready"] == 2, 60, "the others are healthy")
+    health = []
+
+    def record_health(request):
+        if request.endswith("/stop"):
+            health.append(shop.inspect(request.split("/")[2])["State"]["Health"]["Status"])
+
+    proxy.before = record_health
+    assert plugin.scale(WEB, 1) == {}
+    shop.wait_states(running("web-2"))
+    assert health == ["unhealthy"] * 2
+
+
+def test_failed_hook_is_reported_and_unreadable_hook_prevents_scale_in(shop, plugin):
+    check = {"test": ":", "interval": "1s"}  # The drain must not wait for it to fail.
+    shop.up({"pre_stop": [{"command": shell("exit 3")}], "healthcheck": check, "scale": 2})
+    wait_until(lambda: plugin.observe(WEB)["ready"] == 2, 60, "both are healthy")
+    assert plugin.scale(WEB, 1) == {}
+    shop.wait_states(running("web-1"))
+    assert "status 3" in plugin.observe(WEB)["problem"]
+    (shop.folder / "compose.yaml").unlink()
+    assert "compose.yaml" in plugin.observe(WEB)["problem"]
+    assert plugin.scale(WEB, 2) == {} and "compose.yaml" in plugin.scale(WEB, 1)["error"]
+    assert shop.states() == running("web-1", "web-2")
+
+
+def test_hung_hook_times_out(shop, in_process, monkeypatch):
+    shop.up({"pre_stop": [{"command": "sleep 999"}], "stop_grace_period": "1s", "scale": 2})
+    monkeypatch.setattr("regent_plugins.docker.lifecycle.HOOK_TIMEOUT_S", 0)
+    in_process.scale({**REQUEST, "resource": WEB, "desired": 1})
+    shop.wait_states(running("web-1"))
+    assert "over 1 s" in in_process.observe([WEB])[0]["problem"]
+
+
+def test_scale_from_zero_keeps_the_volumes_but_not_the_drained_container(shop, proxy):
+    shop.up({"volumes": ["/data"], "pre_stop": [{"command": shell(": >/drained")}]})
+    shop.docker("exec", "shop-web-1", *shell("echo kept >/data/file"))
+    for _ in range(2):  # The second time, a clone is removed.
+        with start_plugin(proxy) as plugin:
+            assert plugin.scale(WEB, 0) == {}
+            shop.wait_states({"web-1": "created"})
+        with start_plugin(proxy) as plugin:
+            assert plugin.observe(WEB)["replicas"] == 0 and plugin.scale(WEB, 1) == {}
+        script = "test ! -e /drained && cat /data/file"
+        assert shop.docker("exec", "shop-web-1", *shell(script)) == "kept"
+
+
+def test_service_survives_if_its_other_containers_are_removed_during_a_drain(shop, plugin):
+    shop.up({"pre_stop": [{"command": shell(wait_for("end"))}], "scale": 2})
+    assert plugin.scale(WEB, 1) == {}
+    shop.docker("rm", "--force", "shop-web-1")
+    (shop.out / "end").touch()
+    shop.wait_states({"web-2": "created"})
+    assert plugin.scale(WEB, 1) == {}
+
+
+def test_incomplete_clone_is_removed_and_never_started(shop, plugin, proxy):
+    shop.up({"networks": ["default", "back"]}, {"networks": {"back": {}}})
+    proxy.before = lambda request: request.endswith("/connect") and 500
+    assert "refused" in plugin.scale(WEB, 2)["error"] and len(shop.ids()) == 2
+    assert plugin.observe(WEB)["replicas"] == 1
+    shop.wait_states(running("web-1"))
+
+
+def test_deleted_image_is_reported_before_a_scale_out(shop, plugin, proxy):
+    shop.up()
+    proxy.before = lambda request: "/images/" in request and 404
+    assert "deleted" in plugin.observe(WEB)["problem"]
+    assert "deleted" in plugin.scale(WEB, 2)["error"]
+
+
+def test_signals_and_crashes_do_not_prevent_a_scale_out(shop, plugin):
+    script = "trap : QUIT TERM; trap 'exit 2' USR1; while :; do sleep 999 & wait; done"
+    shop.up({"command": shell(script), "stop_grace_period": "1s"})
+    shop.docker("kill", "--signal=QUIT", "shop-web-1")
+    assert plugin.scale(WEB, 2) == {}
+    shop.docker("kill", "--signal=TERM", "shop-web-1")  # It outlives its grace period.
+    wait_until(lambda: plugin.scale(WEB, 3) == {}, 30, "the scale-out is accepted")
+    for name in "shop-web-1", "shop-web-2", "shop-web-3":
+        shop.docker("kill", "--signal=USR1", name)
+        shop.docker("wait", name)
+    wait_until(lambda: plugin.observe(WEB)["replicas"] == 0, 60, shop.states)
+    assert plugin.scale(WEB, 2) == {}
+    assert shop.states() == running("web-1", "web-2") | {"web-3": "exited"}
+
+
+def test_compose_stop_is_left_alone_in_each_of_its_phases(shop, plugin, proxy):
+    web = {
+        "command": server(f": >/out/signaled; {wait_for('exit')}; exit 1"),
+        "pre_stop": [{"command": shell(f": >/out/hooked; {wait_for('signal')}")}],
+        "stop_grace_period": "5m",
+    }
+    shop.up(web, other={})
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        stop = pool.submit(shop.compose, "stop")
+        answers = []
+        for reached, proceed in ("hooked", "signal"), ("signaled", "exit"):
+            wait_until((shop.out / reached).exists, 60, reached)
+            answers.append(plugin.scale(WEB, 2))
+            (shop.out / proceed).touch()
+        stop.result()
+    assert all("stopping" in each.get("busy", "") for each in answers), answers
+    with start_plugin(proxy) as restarted:
+        # A stopped service has no load, so the agent's previous count may be 0.
+        for resource in WEB, OTHER:
+            assert "compose start" in restarted.scale(resource, 2, previous=0).get("busy", "")
+    assert not proxy.writes()
+    shop.compose("start")
+    assert plugin.scale(WEB, 2) == {}
+
+
+def test_deployment_is_waited_for_and_its_surplus_is_not_requested(
+    shop, plugin, proxy, in_process, monkeypatch
+):
+    shop.up()
+    shop.compose("run", "--detach", "web")  # This is not a replica.
+    shop.docker("rename", "shop-web-1", "0123456789ab_shop-web-1")
+    assert "deploying" in plugin.observe(WEB) and "busy" in plugin.scale(WEB, 2)
+    shop.docker("rename", "0123456789ab_shop-web-1", "shop-web-1")
+    shop.write({"environment": {"VERSION": "2"}})
+    shop.compose("up", "--detach", "--no-recreate", "--scale=web=2")
+    observed = plugin.observe(WEB)
+    assert "deploying" in observed and "requested" not in observed and observed["replicas"] == 2
+    assert "busy" in plugin.scale(WEB, 1) and not proxy.writes()
+    monkeypatch.setattr("regent_plugins.docker.compose.ROLLOUT_STEP_S", 0)
+    assert in_process.observe([WEB])[0]["requested"] == 2  # The versions are meant to stay.
+
+
+def test_hung_engine_call_delays_no_other_resource(shop, plugin, proxy):
+    shop.up(other={})
+    hung, released = shop.inspect("shop-web-1")["Id"], threading.Event()
+
+    def hang(request):
+        if hung in request or request == "GET /services":
+            released.wait(TIMEOUT_S)
+
+    def observe():
+        return plugin.call("observe", resources=[WEB, "swarm/web", OTHER])["results"]
+
+    proxy.before = hang
+    web, swarm, other = observe()
+    assert "busy" in web and "busy" in swarm and other["ready"] == 1
+    assert plugin.scale(OTHER, 2) == {}
+    released.set()
+    wait_until(lambda: observe()[0].get("ready") == 1, 60, "the first is observed again")
+    proxy.before = lambda _: 429
+    assert set(plugin.observe(WEB)) == {"busy"}
+
+
+def test_examples_of_the_guide_lose_no_call():
+    skip_unless_supported()
+    installed("nginx")
+    script = f"{SOURCE}/tests/bench/containers/bench_drain.py"
+    output = subprocess.check_output([sys.executable, script, "--removals=5"], text=True)
+    rows = {name: float(value) for name, value, *_ in map(str.split, output.splitlines())}
+    for platform in "compose", "swarm":
+        assert rows[f"drain.{platform}.lost"] == 0 < rows[f"drain.{platform}.control.lost"], output
+
+
+class TestSwarm:
+    @pytest.fixture(scope="class", autouse=True)
+    def swarm(self, engine):
+        env = {**os.environ, **engine}
+        subprocess.check_call("docker swarm init --advertise-addr=172.17.0.1".split(), env=env)
+        yield
+        subprocess.check_call("docker swarm leave --force".split(), env=env)
+
+    @pytest.fixture
+    def service(self, shop):
+        """Returns a function that runs `docker service`, and removes the services afterward."""
+
+        def run(verb, name, *flags):
+            flags = "--detach", "--no-resolve-image", *flags
+            if verb == "create":
+                return shop.docker("service", verb, "--name", name, *flags, SHELL_IMAGE, *server())
+            return shop.docker("service", verb, *flags, name)
+
+        yield run
+        shop.docker("service", "rm", *shop.docker("service", "ls", "--quiet").split())
+
+    @staticmethod
+    def wait_observed(plugin, member, text):
+        def observe():
+            return plugin.observe("swarm/web")
+
+        wait_until(lambda: text in str(observe().get(member)), 60, observe)
+
+    def test_conformance(self, service, engine):
+        service("create", "web")
+        with contextlib.closing(PluginProcess("docker", **engine)) as plugin:
+            assert "older token changes nothing" in plugin.check_conformance("swarm/web")
+
+    def test_only_the_count_changes_and_only_in_the_version_that_was_read(
+        self, shop, service, plugin, proxy
+    ):
+        service("create", "web", "--label=com.docker.stack.namespace=blog", "--ulimit=nofile=99")
+        self.wait_observed(plugin, "ready", "1")
+        expected, ids = shop.inspect("web")["Spec"], shop.ids()
+        assert plugin.scale("swarm/web", 2) == {}
+        self.wait_observed(plugin, "ready", "2")
+        assert shop.ids() > ids
+        expected["Mode"]["Replicated"]["Replicas"] = 2
+        expected["Labels"]["regent.example/fencing-token"] = "5 eu/shop/service/web"
+        assert shop.inspect("web")["Spec"] == expected
+
+        def change_first(request):
+            if request.startswith("POST"):
+                service("update", "web", "--label-add=team=shop")
+
+        proxy.before = change_first
+        assert "out of sequence" in plugin.scale("swarm/web", 3)["busy"]
+
+    def test_updates_delay_scaling(self, shop, service, plugin, in_process, monkeypatch):
+        service(
+            "create",
+            "web",
+            "--update-monitor=1s",
+            "--mount=type=bind,dst=/out,src=" + str(shop.out),
+        )
+        self.wait_observed(plugin, "ready", "1")
+        check = "--health-cmd=test -e /out/healthy", "--health-interval=1s", "--health-retries=999"
+        service("update", "web", *check)
+        self.wait_observed(plugin, "deploying", "updating")
+        assert "updating" in plugin.scale("swarm/web", 2)["busy"]
+        (shop.out / "healthy").touch()
+        self.wait_observed(plugin, "deploying", "None")
+        assert "rollback" in plugin.scale("swarm/web", 0)["busy"]
+        assert plugin.scale("swarm/web", 2) == {}
+        service("update", "web", "--force")
+        wait_until(lambda: "CompletedAt" in shop.inspect("web").get("UpdateStatus", ()), 60, "done")
+        monkeypatch.setattr("regent_plugins.docker.swarm.ROLLBACK_WINDOW_S", 0)
+        in_process.scale({**REQUEST, "resource": "swarm/web", "desired": 1})
+        service("update", "web", "--entrypoint=/missing", "--restart-condition=none")
+        self.wait_observed(plugin, "problem", "paused")
+        assert "paused" in plugin.scale("swarm/web", 3)["error"]
+
+    def test_services_that_cannot_scale_say_why(self, service, plugin, proxy):
+        service("create", "web", "--replicas=2", "--replicas-max-per-node=1")
+        service("create", "logs", "--mode=global")
+        labels = "--label=swarm.autoscaler=true", "--label=com.docker.stack.namespace=blog"
+        service("create", "blog_api", "--replicas=0", *labels)
+        self.wait_observed(plugin, "problem", "cannot place")
+        assert "replicated" in plugin.scale("swarm/logs", 3)["error"]
+        assert "autoscaler" in plugin.scale("swarm/blog_api", 3)["error"]
+        found = {each["name"]: each for each in plugin.call("discover")["results"]}
+        assert found.keys() == {"web", "blog_api"} and found["blog_api"]["aliases"] == ["api"]
+        assert not proxy.writes()
+        proxy.requests.clear()
+        assert "autoscaler" in plugin.observe("swarm/blog_api")
+        assert proxy.requests == ["GET /services"]  # That is all for a service in a steady state.
+
+    def test_address_on_an_overlay_network_is_not_static(self, shop, service, plugin):
+        service("create", "idle", "--replicas=0")
+        shop.up((), {"networks": {"default": {"driver": "overlay", "attachable": True}}})
+        assert "max" not in plugin.observe(WEB) and plugin.scale(WEB, 2) == {}
+        assert shop.states() == running("web-1", "web-2")

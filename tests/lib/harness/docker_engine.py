@@ -2,22 +2,30 @@
 
 `contrib/peers docker docker_engine` installs it. There is no registry: the only image can just
 sleep, and a container gets its programs by mounting the machine's /usr read-only.
+
+A pytest test stays outside of the namespaces, and uses isolated_engine().
 """
+import contextlib
 import http.client
 import json
 import os
 import re
+import shutil
 import socket
+import subprocess
 import sys
 import tarfile
 import tempfile
 
+import pytest
 from harness import namespaces, peers
 from harness.fleet import Process, wait_until, write
 from harness.namespaces import run
 from harness.plugin_helpers import PACKAGE
 
 IMAGE = "localhost/base:1"
+SHELL_IMAGE = "localhost/shell:1"  # Only isolated_engine() has it.
+SLEEP_COMMAND = 'CMD ["/bin/sleep", "infinity"]'
 SOCKET = "/run/docker.sock"
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
 CNI_FOLDER = "/run/cni-networks"
@@ -34,6 +42,13 @@ cni = {{bin_dir = "/usr/lib/cni", conf_dir = "{CNI_FOLDER}"}}
 """
 
 
+def link_compose(config_folder):
+    """Makes `docker compose` work with that folder as DOCKER_CONFIG."""
+    os.mkdir(f"{config_folder}/cli-plugins")
+    program = f"{peers.peer('compose')}/bin/docker-compose"
+    os.symlink(program, f"{config_folder}/cli-plugins/docker-compose")
+
+
 class DockerEngine:
     """containerd and dockerd, which log to `log_folder` and end with the namespaces."""
 
@@ -44,34 +59,38 @@ class DockerEngine:
     def spawn(self, name, *args):
         return Process(name, [name, *args], f"{self.log_folder}/{name}.log").start()
 
-    def start(self):
-        """Starts the engine, and points the environment of this process at it."""
+    def start(self, *flags):
+        """Starts dockerd with further flags, and points the environment of this process at it."""
         os.environ.update(DOCKER_HOST=f"unix://{SOCKET}", DOCKER_CONFIG=self.folder)
-        os.mkdir(f"{self.folder}/cli-plugins")
-        os.symlink(
-            f"{peers.peer('compose')}/bin/docker-compose",
-            f"{self.folder}/cli-plugins/docker-compose",
-        )
+        link_compose(self.folder)
         namespaces.mount_tmpfs("/etc/docker")
         namespaces.create_cgroup("docker", CONTAINERS_CPU_WEIGHT)
         config = write(self.folder, "containerd.toml", CONTAINERD_CONFIG)
         containerd = self.spawn("containerd", "--config", config)
         wait_until(lambda: os.path.exists(CONTAINERD_SOCKET), 60, containerd.log_text)
-        dockerd = self.spawn("dockerd", "--containerd", CONTAINERD_SOCKET)
+        dockerd = self.spawn("dockerd", "--containerd", CONTAINERD_SOCKET, *flags)
         wait_until(lambda: "API listen on" in dockerd.log_text(), 60, dockerd.log_text)
         self.import_image()
         return self
 
-    def import_image(self):
-        """Creates IMAGE from `sleep` and its libraries, with the links of a merged /usr."""
+    def import_image(self, name=IMAGE, programs=(), files=(), changes=(SLEEP_COMMAND,)):
+        """Creates an image from programs of this machine, with the links of a merged /usr.
+
+        `files` maps further paths to their text, and `changes` has Dockerfile instructions.
+        """
         path = f"{self.folder}/image.tar"
-        libraries = re.findall(r"(/\S+) \(0x", run("ldd", "/bin/sleep"))
+        programs = list(map(shutil.which, ("sleep", *programs)))
+        libraries = re.findall(r"(/\S+) \(0x", run("ldd", *programs))
         with tarfile.open(path, "w") as tar:
             for entry in filter(os.path.exists, ("/bin", "/sbin", "/lib", "/lib64", "/tmp")):
                 tar.add(entry, recursive=False)
-            for file in "/bin/sleep", *libraries:
+            for file in programs:
+                tar.add(os.path.realpath(file), f"/usr/bin/{os.path.basename(file)}")
+            for file in set(libraries):
                 tar.add(os.path.realpath(file), "/usr" + file.removeprefix("/usr"))
-        run("docker", "import", "--change", 'CMD ["/bin/sleep", "infinity"]', path, IMAGE)
+            for file, text in dict(files).items():
+                tar.add(write(tempfile.mkdtemp(dir=self.folder), "file", text), file)
+        run("docker", "import", *(f"--change={each}" for each in changes), path, name)
 
     def get(self, path):
         """Returns a response of the Engine API. It is much cheaper than running `docker`."""
@@ -92,3 +111,43 @@ class DockerEngine:
         )
         os.chmod(path, 0o755)
         return path
+
+
+def skip_unless_supported():
+    """Skips a test if this machine cannot run an engine."""
+    peers.peer("compose")
+    peers.peer("python-docker")
+    if not shutil.which("dockerd", path=os.environ["PATH"] + ":/usr/sbin"):
+        pytest.skip("docker_engine is not installed; run contrib/peers")
+    if subprocess.run(["unshare", "--net", "true"], capture_output=True, check=False).returncode:
+        pytest.skip("cannot create network namespaces")
+    if not os.path.exists("/sys/fs/cgroup/cpuset"):
+        pytest.skip("the engine of the tests needs cgroup v1")
+
+
+@contextlib.contextmanager
+def isolated_engine():
+    """Runs an engine in its own namespaces, and yields the environment of a client."""
+    skip_unless_supported()
+    # The path of a socket must be short.
+    with tempfile.TemporaryDirectory() as folder, subprocess.Popen(
+        [sys.executable, __file__, folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as process:
+        assert process.stdout.readline(), "the engine did not start"
+        link_compose(folder)
+        yield {"DOCKER_HOST": f"unix://{folder}/docker.sock", "DOCKER_CONFIG": folder}
+
+
+def serve(folder):
+    """Runs the engine of isolated_engine() until the end of the input."""
+    namespaces.enter()
+    engine = DockerEngine(folder).start(
+        f"--host=unix://{SOCKET}", f"--host=unix://{folder}/docker.sock"
+    )
+    engine.import_image(SHELL_IMAGE, ["sh", "cat"])
+    print("ready", flush=True)
+    sys.stdin.read()
+
+
+if __name__ == "__main__":
+    serve(sys.argv[1])

@@ -1,0 +1,19 @@
+"""The Docker plugin: Compose and Swarm services (`regent help docker`)."""
+import argparse
+
+from ..protocol import serve
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        prog="regent-plugin-docker",
+        description="Scale Docker Compose and Swarm services for regent-agent. "
+        "See `regent help docker`.",
+        epilog="It reads DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.",
+    )
+    parser.parse_args()
+    try:
+        from .plugin import Plugin
+    except ImportError as error:
+        parser.error(f"{error}; install the extra: regent-plugins[docker]")
+    serve(Plugin())

@@ -1,0 +1,172 @@
+"""Creates a Compose container from the configuration of another, through the Engine API.
+
+A clone has the labels by which Compose recognizes a container as up to date. It does not get
+what Docker has generated for the original: the host name, addresses and anonymous volumes.
+The functions take containers as `docker inspect` shows them.
+"""
+import contextlib
+import copy
+import io
+import math
+import re
+import tarfile
+
+import docker
+
+from ..protocol import Failure
+from .compose_file import LABEL
+from .engine import send
+
+CLONE_LABEL = "regent.example/clone"
+REMOVING = "_removing"  # Docker cannot change a label, so the end of the name marks a container.
+ANONYMOUS_VOLUME = re.compile("[0-9a-f]{64}")
+ENDPOINT_SETTINGS = ("Links", "DriverOpts", "GwPriority")
+
+
+def name_of(container):
+    return container["Name"].lstrip("/").removesuffix(REMOVING)
+
+
+def name_prefix(container):
+    """Returns the name without its number, or None if Compose has not generated the name."""
+    labels = container["Config"]["Labels"]
+    service, number = re.escape(labels[LABEL + "service"]), labels[LABEL + "container-number"]
+    match = re.fullmatch(f"(.*[-_]{service}[-_]){number}", name_of(container))
+    return match and match[1]
+
+
+def static_addresses(api, network, endpoint):
+    """Returns an endpoint's IPAMConfig if the user has set it. Swarm also sets it, on overlays."""
+    addresses = endpoint.get("IPAMConfig") or {}
+    if any(addresses.values()) and api.inspect_network(network)["Scope"] != "swarm":
+        return addresses
+    return None
+
+
+def limit(api, container):
+    """Returns how many such containers can run at once, and the reason if there is a limit."""
+    host, limits = container["HostConfig"], [(math.inf, None)]
+    for bindings in (host.get("PortBindings") or {}).values():
+        for first, _, last in (each["HostPort"].partition("-") for each in bindings or ()):
+            if last:
+                limits.append((int(last) - int(first) + 1, f"the host ports {first}-{last}"))
+            elif first not in ("", "0"):
+                limits.append((1, f"the fixed host port {first}"))
+    if host["NetworkMode"] == "host":
+        limits.append((1, "network_mode: host"))
+    if not name_prefix(container):
+        limits.append((1, "a container_name"))
+    if container["Config"].get("MacAddress"):
+        limits.append((1, "a mac_address"))
+    if any(static_addresses(api, *each) for each in networks(container).items()):
+        limits.append((1, "a static IP address"))
+    return min(limits, key=lambda each: each[0])
+
+
+def image(api, container):
+    """Returns the name of a container's image, or its ID if the name now means another one."""
+    for reference in container["Config"]["Image"], container["Image"]:
+        with contextlib.suppress(docker.errors.NotFound):
+            if api.inspect_image(reference)["Id"] == container["Image"]:
+                return reference
+    raise Failure(
+        f"the image of {name_of(container)} was deleted, so no container can be added: "
+        "deploy the service again"
+    )
+
+
+def networks(container):
+    return container["NetworkSettings"]["Networks"] or {}
+
+
+def endpoints(api, original, name):
+    """Returns the settings of the clone in each network, the primary one first."""
+    result, primary = {}, original["HostConfig"]["NetworkMode"]
+    for network, endpoint in sorted(
+        networks(original).items(), key=lambda each: primary not in (each[0], each[1]["NetworkID"])
+    ):
+        result[network] = {key: endpoint[key] for key in ENDPOINT_SETTINGS if key in endpoint}
+        result[network]["IPAMConfig"] = static_addresses(api, network, endpoint)
+        result[network]["Aliases"] = [
+            name if alias == name_of(original) else alias
+            for alias in endpoint.get("Aliases") or ()
+            if alias != original["Id"][:12]
+        ]
+    return result
+
+
+def set_anonymous_volumes(host, original, inherit):
+    """Gives the clone new anonymous volumes, or with `inherit` those of the original.
+
+    When Compose recreates a container, it passes such volumes on by name: version 1 in Binds, and
+    later ones in Mounts.
+    """
+    volumes = {
+        each["Destination"]: each
+        for each in original["Mounts"]
+        if each["Type"] == "volume" and ANONYMOUS_VOLUME.fullmatch(each["Name"])
+    }
+    mounts = {each["Target"].rstrip("/"): each for each in host.get("Mounts") or ()}
+    binds = {each.split(":")[1].rstrip("/"): each for each in host.get("Binds") or ()}
+    for path, volume in volumes.items():
+        if binds.pop(path, None) or path in mounts or not host.get("VolumesFrom"):
+            mount = mounts.setdefault(path, {"Type": "volume", "Target": path})
+            mount["Source"] = volume["Name"] if inherit else ""
+    host.update(Mounts=list(mounts.values()), Binds=list(binds.values()))
+
+
+def configuration(original, number, inherit):
+    """Returns the body of the request that creates a clone, apart from its image and networks."""
+    config, host = copy.deepcopy((original["Config"], original["HostConfig"]))
+    config["Labels"].update({LABEL + "container-number": str(number), CLONE_LABEL: "true"})
+    config["Labels"].pop(LABEL + "replace", None)
+    config["Entrypoint"] = config.get("Entrypoint") or [""]  # Otherwise the image's would return.
+    if config["Hostname"] == original["Id"][:12] or host.get("UTSMode") == "host":
+        del config["Hostname"]
+    if host["NetworkMode"].startswith("container:"):  # Docker refuses these in a shared network.
+        config.update(Hostname="", ExposedPorts=None)
+    set_anonymous_volumes(host, original, inherit)
+    return {**config, "HostConfig": host}
+
+
+def copy_files(api, original, clone_id, paths):
+    """Copies the configs and secrets that Compose has written into a container, and not mounted."""
+    for path in set(paths) - {each["Destination"] for each in original["Mounts"]}:
+        try:
+            data = send(api, "GET", f"containers/{original['Id']}/archive", params={"path": path})
+        except docker.errors.NotFound:  # It was added to the Compose file after the deployment.
+            continue
+        archive = io.BytesIO()
+        with tarfile.open(fileobj=io.BytesIO(data.content)) as source:
+            member = source.next()
+            content = source.extractfile(member) if member.isfile() else None
+            member.name = path.lstrip("/")  # Docker then creates missing folders.
+            member.pax_headers.pop("path", None)
+            with tarfile.open(fileobj=archive, mode="w") as target:
+                target.addfile(member, content)
+        api.put_archive(clone_id, "/", archive.getvalue())
+
+
+def create(api, original, definition, number=None):
+    """Creates a clone, and returns its ID and the name that the caller must then give it.
+
+    Until then it is marked for removal, so an interruption leaves no incomplete container.
+    Without a number, it succeeds the original, and gets its name, number and anonymous volumes.
+    """
+    is_successor = number is None
+    if is_successor:
+        name, number = name_of(original), original["Config"]["Labels"][LABEL + "container-number"]
+    else:
+        name = f"{name_prefix(original)}{number}"
+    settings = list(endpoints(api, original, name).items())
+    body = configuration(original, number, inherit=is_successor)
+    # Before API version 1.44, a container is created with at most one network.
+    body.update(
+        Image=image(api, original), NetworkingConfig={"EndpointsConfig": dict(settings[:1])}
+    )
+    clone_id = api.create_container_from_config(body, f"{name}_new{REMOVING}")["Id"]
+    for network, endpoint in settings[1:]:
+        body = {"Container": clone_id, "EndpointConfig": endpoint}
+        send(api, "POST", f"networks/{network}/connect", json=body)
+    copy_files(api, original, clone_id, definition.paths)
+    return clone_id, name

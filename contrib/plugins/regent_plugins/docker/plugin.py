@@ -1,0 +1,71 @@
+"""Routes the agent's requests to Compose or Swarm, and keeps resources from delaying each other."""
+import concurrent.futures
+
+from ..protocol import Busy, Failure, describe
+from .compose import Compose
+from .engine import connect, explain, find, in_background
+from .swarm import Swarm
+
+OBSERVE_WAIT_S = 5  # One response has all resources, so it waits only this long for a slow one.
+
+
+class Plugin:
+    interval_s = 5
+
+    def __init__(self):
+        self.platforms = {"compose": Compose(), "swarm": Swarm()}
+        self.slow = set()  # The resources whose last observation came too late.
+
+    def parse(self, resource):
+        """Returns a resource's platform, and the key of its service."""
+        kind, *key = resource.split("/")
+        platform = self.platforms.get(kind)
+        if platform is None or len(key) != platform.parts:
+            raise Failure(
+                f"the resource {resource!r} must be compose/PROJECT/SERVICE or swarm/SERVICE"
+            )
+        return platform, tuple(key)
+
+    def start_observation(self, resource, lists):
+        """Returns the future of an observation. `lists` has that of each platform's services."""
+        try:
+            platform, key = self.parse(resource)
+        except Failure as error:
+            future = concurrent.futures.Future()
+            future.set_exception(error)
+            return future
+        if platform not in lists:
+            lists[platform] = in_background(platform.list)
+        return in_background(
+            lambda api: platform.observe(api, key, find(lists[platform].result(), key, resource))
+        )
+
+    def result(self, resource, future):
+        if not future.done():
+            self.slow.add(resource)
+            future.add_done_callback(lambda _: future.exception() or self.slow.discard(resource))
+            return describe(Busy(f"Docker is slow to answer for {resource}"))
+        self.slow.discard(resource)
+        return describe(explain(future.exception())) if future.exception() else future.result()
+
+    def observe(self, resources):
+        lists = {}
+        futures = {each: self.start_observation(each, lists) for each in set(resources)}
+        prompt = [future for resource, future in futures.items() if resource not in self.slow]
+        concurrent.futures.wait(prompt or futures.values(), OBSERVE_WAIT_S)
+        return [self.result(resource, futures[resource]) for resource in resources]
+
+    def scale(self, request):
+        platform, key = self.parse(request["resource"])
+        try:
+            with connect() as api:
+                platform.scale(api, key, request)
+        except Exception as error:
+            raise explain(error) from None
+
+    def discover(self):
+        try:
+            with connect() as api:
+                return [entry for each in self.platforms.values() for entry in each.discover(api)]
+        except Exception as error:
+            raise explain(error) from None

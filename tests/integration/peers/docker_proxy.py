@@ -1,0 +1,50 @@
+"""A proxy in front of a real Docker Engine, through which a test sees, delays and fails requests."""
+import contextlib
+import http.client
+import http.server
+import re
+import socket
+import socketserver
+import threading
+
+
+class Proxy(socketserver.ThreadingUnixStreamServer):
+    daemon_threads = True
+    request_queue_size = 1024  # A full backlog of a Unix socket refuses connections.
+
+    def __init__(self, path, engine_path):
+        super().__init__(path, Handler)
+        self.engine_path, self.requests = engine_path, []
+        # It gets "METHOD PATH", and can block, or return the status with which to refuse.
+        self.before = lambda request: None
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def writes(self):
+        return [request for request in self.requests if not request.startswith("GET")]
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def forward(self, body):
+        connection = http.client.HTTPConnection("localhost")
+        with socket.socket(socket.AF_UNIX) as connection.sock:
+            connection.sock.connect(self.server.engine_path)
+            connection.request(self.command, self.path, body, dict(self.headers))
+            response = connection.getresponse()
+            return response.status, response.read()
+
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+        request = self.command + " " + re.sub(r"^/v[\d.]+|\?.*", "", self.path)
+        self.server.requests.append(request)
+        status = self.server.before(request)
+        status, text = (status, b'{"message": "refused"}') if status else self.forward(body or None)
+        with contextlib.suppress(BrokenPipeError):  # The test may have ended the plugin.
+            self.send_response(status)
+            self.send_header("Content-Length", len(text))
+            self.end_headers()
+            self.wfile.write(text)
+
+    do_POST = do_PUT = do_DELETE = do_GET
+
+    def log_message(self, *args):
+        pass
