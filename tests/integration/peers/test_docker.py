@@ -394,9 +394,21 @@ def test_compose_stop_is_left_alone_in_each_of_its_phases(shop, plugin, proxy):
         # A stopped service has no load, so the agent's previous count may be 0.
         for resource in WEB, OTHER:
             assert "compose start" in restarted.scale(resource, 2, previous=0).get("busy", "")
-    assert not proxy.writes()
+    assert set(shop.states().values()) <= {"exited", "created"}
     shop.compose("start")
     assert plugin.scale(WEB, 2) == {}
+
+
+def test_compose_stop_during_a_scale_out_is_left_alone(shop, plugin, proxy):
+    def stop_first(request):
+        if request == "POST /containers/create":
+            shop.compose("stop")
+
+    shop.up()
+    proxy.before = stop_first
+    for _ in range(2):  # The second request finds a clone that is newer than the stop.
+        assert "compose start" in plugin.scale(WEB, 2).get("busy", "")
+    assert shop.states() == {"web-1": "exited", "web-2": "created"}
 
 
 def test_deployment_is_waited_for_and_its_surplus_is_not_requested(

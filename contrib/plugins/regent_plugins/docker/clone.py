@@ -18,6 +18,7 @@ from .compose_file import LABEL
 from .engine import send
 
 CLONE_LABEL = "regent.example/clone"
+ADDITION, SUCCESSOR = "addition", "successor"  # Its values.
 REMOVING = "_removing"  # Docker cannot change a label, so the end of the name marks a container.
 ANONYMOUS_VOLUME = re.compile("[0-9a-f]{64}")
 ENDPOINT_SETTINGS = ("Links", "DriverOpts", "GwPriority")
@@ -115,17 +116,18 @@ def set_anonymous_volumes(host, original, inherit):
     host.update(Mounts=list(mounts.values()), Binds=list(binds.values()))
 
 
-def configuration(original, number, inherit):
+def configuration(original, number, is_successor):
     """Returns the body of the request that creates a clone, apart from its image and networks."""
     config, host = copy.deepcopy((original["Config"], original["HostConfig"]))
-    config["Labels"].update({LABEL + "container-number": str(number), CLONE_LABEL: "true"})
+    config["Labels"][LABEL + "container-number"] = str(number)
+    config["Labels"][CLONE_LABEL] = SUCCESSOR if is_successor else ADDITION
     config["Labels"].pop(LABEL + "replace", None)
     config["Entrypoint"] = config.get("Entrypoint") or [""]  # Otherwise the image's would return.
     if config["Hostname"] == original["Id"][:12] or host.get("UTSMode") == "host":
         del config["Hostname"]
     if host["NetworkMode"].startswith("container:"):  # Docker refuses these in a shared network.
         config.update(Hostname="", ExposedPorts=None)
-    set_anonymous_volumes(host, original, inherit)
+    set_anonymous_volumes(host, original, inherit=is_successor)
     return {**config, "HostConfig": host}
 
 
@@ -159,7 +161,7 @@ def create(api, original, definition, number=None):
     else:
         name = f"{name_prefix(original)}{number}"
     settings = list(endpoints(api, original, name).items())
-    body = configuration(original, number, inherit=is_successor)
+    body = configuration(original, number, is_successor)
     # Before API version 1.44, a container is created with at most one network.
     body.update(
         Image=image(api, original), NetworkingConfig={"EndpointsConfig": dict(settings[:1])}

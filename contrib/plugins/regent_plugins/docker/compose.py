@@ -5,7 +5,8 @@ a restart of the plugin:
 
 1. A container whose name ends with REMOVING is not a replica. Whoever observes it drains and
    removes it.
-2. At zero replicas, a clone that was never started remains as the record of the service.
+2. At zero replicas, a successor of the last container remains as the record of the service. It has
+   never been started, which tells it from a container that a person has stopped.
 
 Containers are entries of Docker's list, unless a function has inspected them.
 """

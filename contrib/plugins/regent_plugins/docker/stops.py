@@ -10,7 +10,7 @@ import threading
 import time
 
 from ..protocol import Busy
-from .clone import CLONE_LABEL
+from .clone import ADDITION, CLONE_LABEL, SUCCESSOR
 from .engine import send, unix_time
 from .lifecycle import grace_period_s, runs_hook
 
@@ -26,6 +26,10 @@ def stop_signal(container):
 
 
 def last_change(container):
+    """Returns when a container exited or was created. An unfinished scale-out does not count."""
+    is_addition = container["Config"]["Labels"].get(CLONE_LABEL) == ADDITION
+    if is_addition and container["State"]["Status"] == "created":
+        return 0
     return max(unix_time(container["Created"]), unix_time(container["State"]["FinishedAt"]))
 
 
@@ -74,7 +78,7 @@ class StopDetector:
         last = max(containers, key=last_change)
         state, stop = last["State"], (last["Id"], last_change(last))
         if state["Status"] == "created":
-            is_stopped = CLONE_LABEL not in last["Config"]["Labels"]
+            is_stopped = last["Config"]["Labels"].get(CLONE_LABEL) != SUCCESSOR
         else:
             looks_stopped = state["ExitCode"] in STOP_EXIT_CODES and not state["OOMKilled"]
             is_stopped = looks_stopped or self.signaled_at(last) or self.stopped.get(key) == stop
