@@ -13,6 +13,8 @@ import time
 
 import pytest
 import yaml
+from harness import SOURCE
+from harness.consumer_group import SCRAPE_S, SHAPES, count_changes, run_under_keda
 from harness.fleet import (
     OK,
     HttpServer,
@@ -712,6 +714,40 @@ def test_init_proposes_workers_for_each_queue(project):
     pools = yaml.safe_load(commented.replace("\n#", "\n"))
     assert [pool["target"] for pool in pools] == list(targets)
     assert not [pool for pool in pools if "evil" in pool["command"]]
+
+
+def replay(folder, spec, size, lags):
+    """Returns the sizes that the default policy and the guards give a target for scraped lags."""
+    series = [
+        {
+            "time": (1700000000 + second) * 10**9,
+            "input": {"metrics": {"waiting": lags[second // SCRAPE_S], "running": 1, "stalled": 0}},
+        }
+        for second in range(0, len(lags) * SCRAPE_S, 10)
+    ]
+    target = {key: spec[key] for key in ("min", "max", "metrics", "settings")} | {"desired": size}
+    call = f"regent.pipeline({json.dumps(target)}, {json.dumps(series)})"
+    rule = f'test_replay if print("sizes", [tick.desired | some tick in {call}])'
+    path = write(str(folder), "replay_test.rego", f"package replay\n{rule}\n")
+    result = regent("policy", "test", "-v", f"{SOURCE}/policies/scaling/scaling.rego", path)
+    return [size, *json.loads(re.search(r"sizes (.*)", result.out)[1])]
+
+
+@needs_prometheus
+def test_consumers_change_size_no_more_often_than_under_keda(project):
+    with scraping(project.parent, QueueExporter) as (_, url):
+        regent("init", project, "--prometheus", url)
+    targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+    for name in "kafka", "unacked":
+        spec = targets[f"local/shop/worker/{name}"]
+        spec["metrics"][0]["per_replica"] = 10  # The threshold of keda_formula().
+        for shape in SHAPES:
+            lags, keda = run_under_keda(shape, name, 900)
+            sizes = replay(project, spec, keda[0], lags)
+            assert count_changes(sizes) <= count_changes(keda), (name, shape)
+        # The guide promises a scale-out at once, and a scale-in after five minutes.
+        sizes = replay(project, spec, 2, [20] * 4 + [100] * 4 + [20] * 21)
+        assert (sizes[6], sizes[7], sizes[-1], count_changes(sizes)) == (2, 10, 2, 2)
 
 
 @needs_prometheus

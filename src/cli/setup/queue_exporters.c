@@ -11,12 +11,15 @@
 
 #include "cli/setup/scaffold.h"
 
-enum {
-	REPLICAS_MAX = 10, /* As for a small service. */
-	/* Running jobs keep their workers, so the window only has to bridge the time between two
-	 * jobs, and two scrapes at the usual interval of 15 s. */
-	STABILIZATION_S = 30,
-};
+enum { REPLICAS_MAX = 10 }; /* As for a small service. */
+
+/* Running jobs keep their workers, so the window only has to bridge the time between two jobs,
+ * and two scrapes at the usual interval of 15 s. */
+#define WORKER_SCALE_IN "scale_down: {stabilization: 30s}"
+/* No metric shows how many consumers of a message broker are busy, and one that stops returns
+ * its prefetched messages or rebalances its group. The window is KEDA's. The tolerance ignores
+ * the noise of a backlog, and the cooldown joins the steps in which KEDA follows it down. */
+#define CONSUMER_SCALE_IN "scale_down: {stabilization: 5m, tolerance: 50}, cooldown: 5m"
 
 #define CHECK_CONCURRENCY "Set per_replica of running to the jobs that a worker takes at once."
 
@@ -30,7 +33,7 @@ const struct queue_exporter queue_exporters[] = {
 	    "max(rq_jobs{$Q,status=~\"started|JobStatus.STARTED\"})", 1, 2,
 	    "rq worker --url redis://127.0.0.1:6379 --with-scheduler --maintenance-interval 30 "
 	    "--worker-ttl 60 $Q",
-	    "Check that max suits your workers." },
+	    "Check that max suits your workers.", WORKER_SCALE_IN },
 	/* github.com/danihodovic/celery-exporter. It counts running tasks per host name, and drops
 	 * the series of a worker that has stopped. It sees neither tasks with an ETA nor those that
 	 * a crashed worker has left in Redis, which only another worker returns to the queue. */
@@ -44,7 +47,7 @@ const struct queue_exporter queue_exporters[] = {
 	    " Give the exporter --queues, so that it knows a queue without workers. One worker "
 	    "stays, because no metric shows delayed tasks or those of a crashed worker; before you "
 	    "set min: 0, see regent help queue-workers.",
-	    .hides_jobs = true },
+	    WORKER_SCALE_IN, .hides_jobs = true },
 	/* github.com/Strech/sidekiq-prometheus-exporter. A queue without processes has no series
 	 * of busy workers. By default, Sidekiq has 5 threads, and ends its jobs 25 s after SIGTERM;
 	 * the timeout here is just below a pool's stop_timeout. */
@@ -52,13 +55,14 @@ const struct queue_exporter queue_exporters[] = {
 	    "max(sidekiq_queue_enqueued_jobs{$Q} or sidekiq_scheduled_jobs{$B} + "
 	    "sidekiq_retry_jobs{$B} > bool 0)",
 	    "max(sidekiq_queue_busy_workers{$Q}) or 0 * max(sidekiq_queue_enqueued_jobs{$Q})", 5,
-	    10, "bundle exec sidekiq --queue $Q --timeout 3500", CHECK_CONCURRENCY },
+	    10, "bundle exec sidekiq --queue $Q --timeout 3500", CHECK_CONCURRENCY,
+	    WORKER_SCALE_IN },
 	/* The plugin rabbitmq_prometheus, and github.com/kbudde/rabbitmq_exporter. */
 	{ "RabbitMQ", "rabbitmq_queue_messages_ready", "queue", "vhost",
 	    "max(rabbitmq_queue_messages_ready{$Q})",
 	    "max(rabbitmq_queue_messages_unacked{$Q} or "
 	    "rabbitmq_queue_messages_unacknowledged{$Q})",
-	    1, 2, "/usr/local/bin/$B", CHECK_CONCURRENCY },
+	    1, 2, "/usr/local/bin/$B", CHECK_CONCURRENCY, CONSUMER_SCALE_IN },
 	/* github.com/danielqsj/kafka_exporter. The lag includes the records in progress, and is -1
 	 * without an offset. One job counts as running while the group commits offsets. The lag
 	 * per replica is KEDA's default. */
@@ -68,7 +72,7 @@ const struct queue_exporter queue_exporters[] = {
 	    "/usr/local/bin/$B",
 	    "Set max to the number of partitions, and per_replica of waiting to the lag that you "
 	    "accept.",
-	    .is_partitioned = true },
+	    CONSUMER_SCALE_IN, .is_partitioned = true },
 	{ NULL },
 };
 
@@ -115,10 +119,8 @@ queue_write_target(struct arena *arena, const struct job_queue *queue, const cha
 			queue->matchers, queue->broker_matchers),
 		    exporter->concurrency);
 	/* Without the fallback, no worker would start while the exporter or Prometheus is down. */
-	buf_printf(out,
-	    "    settings: {scale_to_zero: true, scale_down: {stabilization: %ds}, "
-	    "fallback_replicas: 1}\n",
-	    STABILIZATION_S);
+	buf_printf(out, "    settings: {scale_to_zero: true, %s, fallback_replicas: 1}\n",
+	    exporter->scale_in);
 }
 
 /* Returns a label value as one word of a command line. It must not be able to add arguments. */

@@ -18,6 +18,7 @@ struct queue_exporter {
 	unsigned waiting_per_replica;
 	const char *command; /* $Q is the name of the queue, and $B that of the target. */
 	const char *advice; /* What the user must check. */
+	const char *scale_in; /* The settings that delay a scale-in, as YAML. */
 	bool is_partitioned; /* A further replica cannot take what waits behind a long job. */
 	bool hides_jobs; /* Some jobs are in no metric until a worker runs, so `min` is 1. */
 };
