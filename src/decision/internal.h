@@ -19,6 +19,7 @@ struct guard_ctx {
 	const char *reason;
 	int64_t until_ns; /* End of the delay that the guard imposes; 0 if unknown. */
 	bool is_partial_hold; /* `freshness` has kept the count because of partial data. */
+	bool is_settling; /* Rate limits are ignored, as in scale_settle(). */
 	bool always_trace; /* Trace this guard even if it changed nothing. */
 };
 typedef void guard_function(struct guard_ctx *g);

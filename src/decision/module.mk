@@ -126,6 +126,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/guard_chain.c \
 	src/decision/settings/layers.c \
 	src/decision/settings/list_settings.c \
+	src/decision/settings/schedule.c \
 	src/decision/settings/schema.c \
 	src/decision/settings/settings.c \
 	src/decision/settings/settings.h \

@@ -152,3 +152,49 @@ def test_many_targets_take_turns_and_a_backlog_is_an_alert(make_fleet):
         lambda: f"all targets are scaled: {len(told(agent))}",
     )
     agent.stop()
+
+
+def test_schedule_moves_the_maximum_and_a_deep_cut_is_held(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1s")
+    agent = fleet.agent("n1", "eu")
+
+    def put_period(*flags, **period):
+        period = {"from": "2020-01-01", "to": "2099-12-31", **period}
+        spec = {"min": 0, "max": 10, "replicas": 8, "settings": {"schedule": [period]}}
+        spec["actuator"] = {"agent": "n1"}
+        return fleet.regent("target", "put", KEY, "-", *flags, stdin=json.dumps(spec))
+
+    def expect(count):
+        wait_until(lambda: told(agent)[-1:] == [count], 30, lambda: f"{count}: {show(fleet)}")
+        wait_confirmed(fleet, count)
+
+    assert "a max of its own" in str(put_period(min=12))
+    expect(10)
+    assert put_period(min=12, max=30).code == OK
+    expect(12)
+    assert "scheduled min 12; scheduled max 30" in fleet.regent("explain", "target", KEY).out
+
+    fleet.any().approves_holds = False
+    assert put_period(max=2).code == REFUSED
+    assert put_period("--approve", "holiday", max=0).code == OK
+    expect(0)
+    wait_until(lambda: "switched off" in fleet.regent("status").out, 30, "status explains it")
+    assert "will not occur again" in str(put_period("--approve", "over", to="2020-01-02", max=0))
+    expect(1)
+
+
+def test_deep_cut_in_a_distant_period_is_held(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1s")
+    fleet.any().approves_holds = False
+    spec = {"min": 1, "max": 40, "replicas": 12, "metrics": [{"name": "jobs", "per_replica": 5}]}
+
+    def put_period(maximum):
+        settings = {"schedule": [{"from": "2099-12-30", "to": "2099-12-30", "max": maximum}]}
+        return fleet.regent(
+            "target", "put", KEY, "-", stdin=json.dumps(spec | {"settings": settings})
+        )
+
+    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(spec))
+    assert put_period(80).code == OK and put_period(12).code == OK
+    held = put_period(2)
+    assert held.code == REFUSED and "2099-12-30" in held.err, held

@@ -58,7 +58,9 @@ set_limit(struct resource *r, const struct wire_target_health *health)
 	cause_clear(&r->limit);
 	if (row->size == ROW_SIZE_HELD)
 		cause_set(&r->limit, "Held", "%s", pipeline_size_text(row->size));
-	else if (row->desired >= row->spec.max && health->proposed > row->spec.max)
+	else if (str_eq_c(health->guard, "schedule") ?
+		health->proposed > row->desired :
+		row->desired >= row->spec.max && health->proposed > row->spec.max)
 		cause_set(&r->limit, "MaxReplicas", "the policy proposes more than max");
 	for (size_t i = 0; i < ARRAY_LEN(guards); i++)
 		if (str_eq_c(health->guard, guards[i][0]))

@@ -29,6 +29,8 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(queried_at, I64, OPTIONAL, "time of its Prometheus results") \
 	FIELD(proposed, ANY, OPTIONAL, "the policy's result") \
 	FIELD(reason, ANY, OPTIONAL, "the policy's reasons") \
+	FIELD(scheduled_min, ANY, OPTIONAL, "minimum of the current period") \
+	FIELD(scheduled_max, ANY, OPTIONAL, "maximum of the current period") \
 	FIELD(limit, ANY, OPTIONAL, "trace line of the limiting guard") \
 	FIELD(limit_since, I64, OPTIONAL, "when it began to limit the count") \
 	FIELD(limit_until, I64, OPTIONAL, "when it will end") \

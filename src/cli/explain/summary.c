@@ -207,6 +207,8 @@ add_size(struct summary *s, const struct row_target *target)
 	add_field(out, "", s->now.ready, " ready; ");
 	buf_printf(out, "min %llu, max %llu", (unsigned long long)target->spec.min,
 	    (unsigned long long)target->spec.max);
+	add_field(out, "; scheduled min ", s->now.scheduled_min, "");
+	add_field(out, "; scheduled max ", s->now.scheduled_max, "");
 	add_field(out, "; platform min ", wire_get(target->status, "platform_min"), "");
 	add_field(out, "; platform max ", wire_get(target->status, "platform_max"), "");
 	buf_add_c(out, ").");

@@ -135,7 +135,7 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 	struct gauge_object *object = get_object(gauges, ROW_TARGET, key, tick);
 	bool usable = row_size_is_usable(result->size);
 	/* A target that is switched off lacks metrics and replicas, which must raise no alert. */
-	bool is_on = !platform_is_switched_off(&result->spec.platform);
+	bool is_on = !result->spec.switched_off;
 	const double now[GAUGES_MAX] = { usable && is_on ? result->proposed : NAN,
 		usable ? result->desired : NAN, observed->known ? observed->replicas : NAN,
 		result->stuck, is_on && result->frozen, result->evidence.coverage,

@@ -368,6 +368,8 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 	    { "desired", value_int(result->desired) },
 	    { "failure", ok ? VALUE_UNDEF : value_string_c(tick_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) }, { "reason", reason },
+	    { "scheduled_min", value_get(result->explanation, value_string_c("scheduled_min")) },
+	    { "scheduled_max", value_get(result->explanation, value_string_c("scheduled_max")) },
 	    { "limit", value_get(result->explanation, value_string_c("limit")) },
 	    { "limit_until", value_get(result->explanation, value_string_c("limit_until")) },
 	    { "limit_since",

@@ -27,6 +27,38 @@ note_unknown_server(struct request *request)
 	}
 }
 
+/* Notes the periods of a valid spec that will not do what they say. They are no errors, because
+ * a period that is over, or a bound that is changed in a hurry, must not block an edit. */
+static void
+note_ineffective_periods(struct request *request)
+{
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	struct scale_settings settings;
+	struct setting_layer *layer;
+	struct row_target_spec spec;
+
+	row_target_spec_read(get_create_args(request).spec, &spec);
+	if (setting_layer_new(ROW_TARGET, spec.settings, &layer, NULL) != OK)
+		return;
+	scale_settings_init(&settings);
+	scale_settings_apply(&settings, layer);
+	for (size_t i = 0; i < settings.schedule.n; i++) {
+		const struct schedule_period *period = &settings.schedule.rows[i];
+		const char *note = NULL;
+
+		if (schedule_next_span(period, now_s).start_s == INT64_MAX)
+			note = "will not occur again";
+		else if (period->has_max && period->max < spec.min)
+			note = "stops at the target's min; lower that, and schedule the usual min";
+		else if (!period->has_max && period->min > spec.max)
+			note = "stops at the target's max; give the period a max of its own";
+		if (note != NULL)
+			request_add_note(request, "schedule[%zu]: the period %s %s", i,
+			    period->when, note);
+	}
+	setting_layer_free(layer);
+}
+
 /* Metrics without a goal. Such a metric is valid as input for a policy, but the built-in one
  * never scales on it. Policies may compute the names that they read, so a metric counts as read
  * if its name occurs in the region's bundle, or in the target's labels or settings. */
@@ -149,8 +181,10 @@ static void
 run_target_put(struct request *request)
 {
 	note_unknown_server(request);
-	if (check_object(request, STATE_PUT_TARGET))
-		check_goals(request, propose_target);
+	if (!check_object(request, STATE_PUT_TARGET))
+		return;
+	note_ineffective_periods(request);
+	check_goals(request, propose_target);
 }
 
 static void

@@ -233,7 +233,9 @@ check_outside_bounds(const struct object_check *s)
 				      spec->platform.has_max && spec->platform.max < spec->min;
 	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX };
 
-	if (!spec->enforcing || (!is_above && !by_platform))
+	/* Rate limits delay the step to a scheduled maximum. */
+	if (!spec->enforcing || (!is_above && !by_platform) ||
+	    strcmp(s->step->guard, "schedule") == 0)
 		return false;
 	problem.summary = arena_printf(s->arena, "%s has %u replicas, %s of %u", s->name, size,
 	    is_above ? "above its max" : "below its min", is_above ? spec->max : spec->min);
@@ -280,7 +282,8 @@ add_switched_off(const struct object_check *s)
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_TARGET_SWITCHED_OFF,
 		.summary = arena_printf(s->arena, "%s is switched off", s->name),
-		.cause = "The platform's own maximum is 0.",
+		.cause = s->facts->spec.max == 0 ? "Its maximum, or the scheduled one, is 0." :
+						   "The platform's own maximum is 0.",
 		.remedy = "Scaling resumes when that maximum is raised." });
 }
 
@@ -582,7 +585,7 @@ health_check_objects(struct health_scan *scan)
 			continue;
 		}
 		health_check_actuator(&s);
-		if (platform_is_switched_off(&s.facts->spec.platform)) {
+		if (s.facts->spec.switched_off) {
 			add_switched_off(&s);
 			continue;
 		}

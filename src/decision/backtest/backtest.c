@@ -241,7 +241,6 @@ decide(struct backtest *c, struct backtest_target *target)
 	struct value_pair queried = { value_string(target->key), target->queried };
 	struct pipeline_version_result baseline, candidate;
 	struct tick_result result;
-	const struct row_target_spec *spec = &target->row.spec;
 	struct difference difference;
 	uint32_t needed;
 
@@ -251,7 +250,7 @@ decide(struct backtest *c, struct backtest_target *target)
 	baseline = advance(c, target, &target->baseline, c->baseline, &result);
 	needed = baseline.failure != TICK_OK ?
 	    0 :
-	    (uint32_t)MIN(MAX((uint64_t)result.proposed, spec->min), spec->max);
+	    MIN(MAX(result.proposed, result.spec.min), result.spec.max);
 	candidate = advance(c, target, &target->candidate, c->candidate, &result);
 	difference_of_target(&baseline, &candidate, NULL, baseline.desired, &difference);
 	/* Replicas that only wait for a scale-in are not needed. Nor are more than really

@@ -283,6 +283,8 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "last_ready", m->last_ready);
 	add_u64(&builder, "measured", m->measured);
 	add_u64(&builder, "no_evidence", (uint64_t)m->no_evidence_ns);
+	if (m->has_own_max)
+		add(&builder, "own_max", value_int(m->own_max));
 	add_u64(&builder, "progress", m->progress);
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
 	add_events(&builder, "readied", m->readied, m->n_readied);
@@ -357,6 +359,8 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->woken_ns = get_int(map, "woken", INT64_MAX);
 	ret->measured = get_int(map, "measured", 1) != 0;
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);
+	ret->has_own_max = value_object_find(map, "own_max") != NULL;
+	ret->own_max = (uint32_t)get_int(map, "own_max", SCALE_REPLICAS_MAX);
 	ret->no_evidence_ns = get_int(map, "no_evidence", INT64_MAX);
 	ret->lacks_ready_ns = get_int(map, "lacks_ready", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);

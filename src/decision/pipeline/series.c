@@ -150,7 +150,7 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 		{ "time", time_value(s->arena, s->tick.tick_ns) },
 		{ "history", history_value(s->arena, &s->memory) },
 		{ "metrics", value_object_from(NULL, 0) },
-		{ "spec", spec_value(s->arena, &s->target.spec, &d->settings) },
+		{ "spec", spec_value(s->arena, &s->target.spec, in) },
 		{ "current_replicas", value_int(s->desired) }));
 	target_note_missing_agents(d);
 	in->observed_known = value_defined(d->parsed.current_replicas);

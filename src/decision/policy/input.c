@@ -140,18 +140,17 @@ settings_value(struct arena *arena, const struct scale_settings *settings)
 }
 
 struct value
-spec_value(struct arena *arena, const struct row_target_spec *spec,
-    const struct scale_settings *settings)
+spec_value(struct arena *arena, const struct row_target_spec *spec, const struct scale_input *in)
 {
 	double latency_ms, budget;
 
 	return OBJECT(arena,
 	    { "concurrency",
 		spec->concurrency == 0 ? VALUE_UNDEF : value_int((int64_t)spec->concurrency) },
-	    { "max", value_int(clamp_replicas(spec->max)) },
+	    { "max", value_int(in->scheduled.max) },
 	    { "metrics", scaling_spec_tracked(arena, spec) },
 	    { "min", value_int(clamp_replicas(spec->min)) }, { "parameters", spec->parameters },
-	    { "settings", settings_value(arena, settings) },
+	    { "settings", settings_value(arena, in->settings) },
 	    { "slo",
 		!scaling_spec_slo(spec, &latency_ms, &budget) ?
 		    VALUE_UNDEF :
@@ -229,7 +228,7 @@ input_target(struct object *object, const struct target_windows *windows, struct
 	    { "region", value_string(object->region) },
 	    { "requested_replicas", in->requested_known ? value_int(in->requested) : VALUE_UNDEF },
 	    { "service", row_text(object->service) },
-	    { "spec", spec_value(arena, &object->target->spec, in->settings) },
+	    { "spec", spec_value(arena, &object->target->spec, in) },
 	    { "time", time_value(arena, object->tick->tick_ns) },
 	    { "window", window_value(arena, &windows->long_window, short_window) });
 }

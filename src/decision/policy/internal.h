@@ -222,7 +222,7 @@ struct target_windows {
 struct value history_value(struct arena *arena, const struct scale_memory *memory);
 /* Returns input.spec, which borrows from `spec`. */
 struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
-    const struct scale_settings *settings);
+    const struct scale_input *in);
 
 /* Returns a target's query results by name, an error message for all, or undefined. */
 struct value object_query_results(const struct object *object);

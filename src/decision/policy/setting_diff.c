@@ -2,10 +2,10 @@
 #include "decision/policy/internal.h"
 
 static bool
-schedule_equal(const struct scale_floor *a, const struct scale_floor *b)
+schedule_equal(const struct schedule_period *a, const struct schedule_period *b)
 {
-	return str_eq(a->zone, b->zone) && a->days == b->days && a->from_min == b->from_min &&
-	    a->to_min == b->to_min && a->replicas == b->replicas;
+	return strcmp(a->when, b->when) == 0 && a->days == b->days && a->min == b->min &&
+	    a->has_max == b->has_max && a->max == b->max;
 }
 
 static bool

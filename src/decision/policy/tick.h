@@ -141,6 +141,7 @@ platform_is_switched_off(const struct platform_bounds *platform)
 struct target_summary { /* The parts of a spec that the health model needs. */
 	uint32_t min, max;
 	struct platform_bounds platform;
+	bool switched_off; /* Its own or its platform's maximum keeps it at zero replicas. */
 	double slo_ms; /* 0 without an SLO. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
 	bool enforcing;
@@ -210,7 +211,8 @@ struct tick_result {
 	const char *settings_error;
 	/* With `explain`, for a circuit: {state: the effective state, why: one
 	 * line per zone, input: the policy's current input, thresholds: by metric}.
-	 * For a target: {reason, limit, limit_until}. Otherwise undefined. */
+	 * For a target: {reason, scheduled_min, scheduled_max, limit, limit_until}. Otherwise
+	 * undefined. */
 	struct value explanation;
 };
 

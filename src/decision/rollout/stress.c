@@ -110,9 +110,13 @@ stress_hour_text(const struct stress *s, int64_t at_s)
 {
 	static const char *const days_from_epoch[] = { "Thursday", "Friday", "Saturday", "Sunday",
 		"Monday", "Tuesday", "Wednesday" };
+	struct tz_date date = date_from_days(at_s / 86400);
+	const char *day = at_s <= stress_hour_s(s, STRESS_HOURS) ?
+	    days_from_epoch[at_s / 86400 % 7] :
+	    arena_printf(s->arena, "%d-%02u-%02u", (int)date.year, date.month, date.day);
 
-	return arena_printf(s->arena, "on %s at %02d:00 UTC ", days_from_epoch[at_s / 86400 % 7],
-	    (int)(at_s / 3600 % 24));
+	return arena_printf(s->arena, "on %s at %02d:%02d UTC ", day, (int)(at_s / 3600 % 24),
+	    (int)(at_s / 60 % 60));
 }
 
 double

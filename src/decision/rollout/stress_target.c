@@ -618,6 +618,18 @@ is_worse_at(const struct model *m, enum harm harm, const struct run *active,
 	return n > NO_SCALE_IN_FACTOR * high && n - high > MAX(m->replicas / 2.0, GAP_REPLICAS);
 }
 
+/* Returns true if the candidate is at a scheduled maximum that leaves today's size. Like the
+ * target's `max`, that is meant to limit a peak. */
+static bool
+is_at_scheduled_max(const struct model *m, const struct run *candidate, int slot)
+{
+	const struct setting_schedule *schedule = &m->settings[STRESS_CANDIDATE].schedule;
+	struct schedule_bounds b = schedule_bounds_at(schedule, candidate->start_s + slot * SLOT_S,
+	    (uint32_t)m->spec.min, (uint32_t)m->spec.max);
+
+	return b.ceiling != NULL && b.max >= m->replicas && candidate->replicas[slot] == b.max;
+}
+
 /* Returns the slot by which the candidate has been worse for too long, or -1. A collapse
  * under load counts at once, because the model's replicas return faster than real ones. */
 static int
@@ -631,6 +643,7 @@ find_harm(const struct model *m, enum harm harm, const struct run *active,
 		    COLLAPSE_FACTOR * candidate->replicas[slot] < candidate->replicas[slot - 1];
 
 		if (is_worse_at(m, harm, active, candidate, slot, least) &&
+		    (harm > SATURATED || !is_at_scheduled_max(m, candidate, slot)) &&
 		    (collapses || left-- == 0))
 			return slot;
 	}
@@ -761,40 +774,63 @@ probe_time(struct model *m, enum stress_version version, int64_t at_s)
 }
 
 static bool
-active_responds_alike_nearby(struct model *m, int hour, uint64_t response)
+active_responds_alike_nearby(struct model *m, int64_t at_s, uint64_t response)
 {
-	for (int near = hour - STRESS_HOUR_MARGIN; near <= hour + STRESS_HOUR_MARGIN; near++)
-		if (probe_time(m, STRESS_ACTIVE, stress_hour_s(m->stress, near)) == response)
+	for (int near = -STRESS_HOUR_MARGIN; near <= STRESS_HOUR_MARGIN; near++)
+		if (probe_time(m, STRESS_ACTIVE, at_s + near * 3600) == response)
 			return true;
 	return false;
 }
 
-/* Single ticks find the hours at which the versions respond in a new way. */
+enum { PROBES_MAX = STRESS_HOURS / STRESS_HOUR_STRIDE + 1 + SETTING_LIST_MAX };
+
+/* Lists the present, hours of the next week, and the start of each of the candidate's periods that
+ * can remove replicas, however short or distant it is. Returns their number. */
+static size_t
+list_probe_times(const struct model *m, int64_t now_s, int64_t times_s[PROBES_MAX])
+{
+	const struct setting_schedule *schedule = &m->settings[STRESS_CANDIDATE].schedule;
+	size_t n = 0;
+
+	times_s[n++] = now_s;
+	for (int hour = STRESS_HOUR_STRIDE; hour <= STRESS_HOURS; hour += STRESS_HOUR_STRIDE)
+		times_s[n++] = stress_hour_s(m->stress, hour);
+	for (size_t i = 0; i < schedule->n; i++) {
+		const struct schedule_period *period = &schedule->rows[i];
+		int64_t start_s = schedule_next_span(period, now_s).start_s;
+
+		if ((period->has_max || schedule_has_dates(period)) && start_s > now_s &&
+		    start_s < INT64_MAX / NS_PER_S - STRESS_HOURS * 3600)
+			times_s[n++] = start_s;
+	}
+	return n;
+}
+
+/* Single ticks find the times at which the versions respond in a new way. */
 static void
 test_other_hours(struct model *m, int64_t now_s)
 {
 	struct stress *s = m->stress;
-	uint64_t seen[STRESS_HOURS / STRESS_HOUR_STRIDE + 2][STRESS_VERSIONS];
-	size_t n = 0;
+	uint64_t seen[PROBES_MAX][STRESS_VERSIONS];
+	int64_t times_s[PROBES_MAX];
+	size_t n_times = list_probe_times(m, now_s, times_s), n = 0;
 
 	s->scenario = other_hours.name;
-	for (int hour = 0; hour <= STRESS_HOURS && stress_is_running(s);
-	     hour += STRESS_HOUR_STRIDE) {
-		int64_t at_s = hour == 0 ? now_s : stress_hour_s(s, hour);
-		uint64_t active = probe_time(m, STRESS_ACTIVE, at_s);
-		uint64_t candidate = probe_time(m, STRESS_CANDIDATE, at_s);
+	for (size_t k = 0; k < n_times && stress_is_running(s); k++) {
+		uint64_t active = probe_time(m, STRESS_ACTIVE, times_s[k]);
+		uint64_t candidate = probe_time(m, STRESS_CANDIDATE, times_s[k]);
 		bool is_new = active != candidate;
 
 		s->result->differs |= is_new;
 		for (size_t i = 0; i < n; i++)
 			is_new &= seen[i][STRESS_ACTIVE] != active ||
 			    seen[i][STRESS_CANDIDATE] != candidate;
-		if (!is_new || (hour != 0 && active_responds_alike_nearby(m, hour, candidate)))
+		if (!is_new || (k != 0 && active_responds_alike_nearby(m, times_s[k], candidate)))
 			continue;
 		seen[n][STRESS_ACTIVE] = active;
 		seen[n++][STRESS_CANDIDATE] = candidate;
-		if (hour != 0)
-			test_scenario(m, &other_hours, at_s);
+		if (k != 0)
+			test_scenario(m, &other_hours, times_s[k]);
 	}
 }
 
@@ -802,13 +838,19 @@ void
 stress_target(struct stress *s)
 {
 	int64_t now_s = stress_now_s(s);
+	struct setting_layer *layer = NULL;
 	struct model m;
 
 	model_init(&m, s);
+	/* A schedule in the spec needs a layer that outlives the tests. */
+	IGNORE_RESULT(setting_layer_new(ROW_TARGET,
+	    wire_get(s->specs[STRESS_CANDIDATE], "settings"), &layer, NULL));
+	scale_settings_apply(&m.settings[STRESS_CANDIDATE], layer);
 	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)
 		if (!scenarios[i].opens_circuit || m.spec.depends_on.len != 0)
 			test_scenario(&m, &scenarios[i], now_s);
 	test_other_hours(&m, now_s);
 	if (!s->subject->only_outages)
 		compare_reaction(&m);
+	setting_layer_free(layer);
 }

@@ -238,6 +238,7 @@ scale_settle(struct arena *arena, const struct scale_input *in, const struct sca
 	struct guard_ctx g = { .arena = arena,
 		.input = in,
 		.memory = &copy,
+		.is_settling = true,
 		.n = in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas : in->desired };
 
 	for (size_t i = 0; i < ARRAY_LEN(lasting); i++)

@@ -270,8 +270,6 @@ is_above(const struct scale_input *in, const char *metric, double threshold)
 	    value > threshold;
 }
 
-static const struct scale_floor *current_floor(const struct scale_input *in);
-
 static bool
 receives_requests(const struct scale_input *in)
 {
@@ -283,9 +281,7 @@ receives_requests(const struct scale_input *in)
 static bool
 is_idle(const struct scale_input *in)
 {
-	const struct scale_floor *floor = current_floor(in);
-
-	if (in->woken || receives_requests(in) || (floor != NULL && floor->replicas != 0))
+	if (in->woken || receives_requests(in) || in->scheduled.min != 0)
 		return false;
 	return in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas == 0 :
 							!in->has_metric_source;
@@ -351,39 +347,37 @@ guard_fallback(struct guard_ctx *g)
 	    (long long)((g->input->tick_ns - no_evidence_ns) / NS_PER_S));
 }
 
-enum { DAY_S = 86400, WEEK = 7, THURSDAY = 4 /* 1970-01-01 */ };
-
-/* Returns true if the floor applies at `at_s` seconds since the epoch. */
-static bool
-floor_applies(const struct scale_floor *floor, int64_t at_s)
+static const char *
+period_text(struct arena *arena, const char *limit, uint32_t n,
+    const struct schedule_period *period)
 {
-	int64_t local = at_s + tz_at(floor->tz, at_s).seconds;
-	int64_t days = local / DAY_S - (local % DAY_S < 0);
-	int64_t minute = (local - days * DAY_S) / 60;
-	int64_t today = ((days + THURSDAY) % WEEK + WEEK) % WEEK;
-	bool begins = (floor->days >> today & 1) != 0;
-	bool started = (floor->days >> (today + WEEK - 1) % WEEK & 1) != 0;
-
-	if (floor->from_min < floor->to_min)
-		return begins && minute >= floor->from_min && minute < floor->to_min;
-	return (begins && minute >= floor->from_min) || (started && minute < floor->to_min);
+	return arena_printf(arena, "%s %u %s%s%s", limit, n, period->when,
+	    period->version == NULL ? "" : ", tz ", period->version == NULL ? "" : period->version);
 }
 
-/* Returns the highest floor that applies now, or NULL. */
-static const struct scale_floor *
-current_floor(const struct scale_input *in)
+/* Limits the count to the scheduled maximum. When the maximum falls, this removes the replicas
+ * that were within the previous one, as fast as the rate limits allow. Any others were added by
+ * someone else, and stay while the policy wants them. */
+static void
+limit_to_period(struct guard_ctx *g)
 {
-	const struct setting_schedule *schedule = &in->settings->schedule;
-	const struct scale_floor *highest = NULL;
+	const struct scale_input *in = g->input;
+	const struct schedule_period *ceiling = in->scheduled.ceiling;
+	struct scale_memory *m = g->memory;
+	uint32_t max = in->scheduled.max, before = g->n;
+	bool is_own = in->desired <= (m->has_own_max ? m->own_max : in->scheduled.usual_max);
+	uint32_t own_max = is_own ? MAX(max, in->desired) : max;
 
-	for (size_t i = 0; i < schedule->n; i++) {
-		const struct scale_floor *floor = &schedule->rows[i];
-
-		if ((highest == NULL || floor->replicas > highest->replicas) &&
-		    floor_applies(floor, in->tick_ns / NS_PER_S))
-			highest = floor;
-	}
-	return highest;
+	m->has_own_max = own_max != in->scheduled.usual_max;
+	m->own_max = m->has_own_max ? own_max : 0;
+	if (!is_own || g->n <= max || (ceiling == NULL && in->desired <= max))
+		return;
+	g->n = max;
+	g->reason = ceiling == NULL ? "the scheduled period has ended" :
+				      period_text(g->arena, "at most", ceiling->max, ceiling);
+	if (max < in->desired && !g->is_settling)
+		limit_down(g);
+	g->n = MIN(g->n, before);
 }
 
 /* Gives back the replicas of a period that has ended, if no metric ever could.
@@ -415,17 +409,15 @@ end_period(struct guard_ctx *g, uint32_t floor)
 void
 guard_schedule(struct guard_ctx *g)
 {
-	const struct scale_floor *floor = current_floor(g->input);
+	const struct schedule_period *floor = g->input->scheduled.floor;
+	uint32_t min = g->input->scheduled.min;
 
-	end_period(g, floor == NULL ? 0 : floor->replicas);
-	if (floor == NULL || g->n >= floor->replicas)
+	end_period(g, min);
+	limit_to_period(g);
+	if (g->n >= min)
 		return;
-	g->n = floor->replicas;
-	g->reason = arena_printf(g->arena,
-	    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s", floor->replicas,
-	    floor->from_min / 60, floor->from_min % 60, floor->to_min / 60, floor->to_min % 60,
-	    STR_ARG(floor->zone), floor->version == NULL ? "" : ", tz ",
-	    floor->version == NULL ? "" : floor->version);
+	g->n = min;
+	g->reason = period_text(g->arena, "at least", floor->min, floor);
 }
 
 /* The size also counts as a recommendation, so the stabilization window keeps it. */

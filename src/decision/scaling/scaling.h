@@ -109,6 +109,7 @@ struct scale_input {
 		uint64_t revision; /* Of the rollback. Later activations ignore it. */
 		struct str reason;
 	} restore;
+	struct schedule_bounds scheduled; /* At this tick. */
 	double rate_activation; /* Requests per second that need no replica. */
 	/* Describes the group that limits the count to `allowance`, or NULL. */
 	const char *group;
@@ -192,6 +193,10 @@ struct scale_memory {
 	int64_t idle_ns; /* With scale_to_zero_delay, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */
 	uint32_t floor; /* A scheduled minimum that the count may still reflect. */
+	/* A count up to `own_max` is Regent's to cut to a scheduled maximum. Someone else has
+	 * added what is above. Without `has_own_max`, the limit is the usual maximum. */
+	bool has_own_max;
+	uint32_t own_max;
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
 	/* Per built-in measure: 0 if it is not expected, SCALE_REPORTED_NOW while
 	 * it is present, and otherwise the time of its last sample. */

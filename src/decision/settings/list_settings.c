@@ -2,6 +2,7 @@
  * message starts with the position in the list, as in [0].from: ... */
 #include <assert.h>
 
+#include "base/ascii.h"
 #include "decision/internal.h"
 
 static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu", "fri", "sat" };
@@ -78,27 +79,82 @@ size_check(struct value v, enum value_tag tag, const char *expected, struct diag
 	return OK;
 }
 
-/* -- schedule: [{time_zone, days, from, to, min}] ------------------------- */
+/* -- schedule: [{time_zone, days, from, to, min, max}] -------------------- */
 
-/* Parses a time of day such as "08:30" into minutes. "24:00" is the end of the day. */
-static enum err
-minute_read(struct value row, const char *name, unsigned fallback, unsigned *ret, struct diag *diag)
+/* Consumes the start of `*text` if it has the `form`, in which 0 stands for any digit and each
+ * other character ends a number. Stores the numbers only then. */
+static bool
+form_read(struct str *text, const char *form, unsigned *const numbers[])
 {
-	struct value v = get(row, name);
-	unsigned digits[4], n = 0;
+	size_t len = strlen(form);
 
-	*ret = fallback;
-	if (!value_defined(v))
-		return OK;
-	for (uint32_t i = 0; v.tag == VALUE_STRING && v.len == 5 && i < 5; i++)
-		if (i != 2 && v.text[i] >= '0' && v.text[i] <= '9')
-			digits[n++] = (unsigned)(v.text[i] - '0');
-	if (n == 4 && v.text[2] == ':' && digits[2] < 6) {
-		*ret = (digits[0] * 10 + digits[1]) * 60 + digits[2] * 10 + digits[3];
-		if (*ret <= DAY_MIN)
-			return OK;
-	}
-	return err_set(diag, ERR_INVAL, ".%s: expected a time of day such as \"08:30\"", name);
+	for (size_t i = 0; i < len; i++)
+		if (i == text->len ||
+		    (form[i] == '0' ? !ascii_is_digit(text->p[i]) : text->p[i] != form[i]))
+			return false;
+	for (size_t i = 0, k = 0; i < len; i++)
+		if (form[i] == '0')
+			*numbers[k] = *numbers[k] * 10 + (unsigned)(text->p[i] - '0');
+		else
+			k++;
+	*text = str_from(text->p + len, text->len - len);
+	return true;
+}
+
+/* Parses "[[YYYY-]MM-DD] [HH:MM]". Without a time of day, the result has `default_minute`. */
+static enum err
+time_read(struct value v, const char *name, unsigned default_minute, struct schedule_time *ret,
+    struct diag *diag)
+{
+	struct str text = v.tag == VALUE_STRING ? value_str(v) : STR("");
+	struct schedule_time time = { .minute = default_minute };
+	unsigned hour = 0, minute = 0;
+	bool has_year = form_read(&text, "0000-00-00",
+	    (unsigned *[]){ &time.year, &time.month, &time.day });
+	bool has_date = has_year ||
+	    form_read(&text, "00-00", (unsigned *[]){ &time.month, &time.day });
+	bool has_separator = has_date &&
+	    (form_read(&text, " ", NULL) || form_read(&text, "T", NULL));
+	bool has_time = has_separator == has_date &&
+	    form_read(&text, "00:00", (unsigned *[]){ &hour, &minute });
+
+	if (has_time)
+		time.minute = hour * 60 + minute;
+	if (text.len != 0 || (!has_time && has_separator == has_date) || minute >= 60 ||
+	    time.minute > DAY_MIN)
+		return err_set(diag, ERR_INVAL,
+		    ".%s: expected a time of day or a date, such as \"08:30\", \"2030-11-29\", "
+		    "\"2030-11-29 08:30\", or \"12-24\" for every year",
+		    name);
+	if (has_date &&
+	    (!schedule_date_exists(time.year, time.month, time.day) ||
+		(has_year && time.year < 1970)))
+		return err_set(diag, ERR_INVAL,
+		    ".%s: \"" STR_FMT "\" is not a date%s; the month comes before the day", name,
+		    STR_ARG(value_str(v)), has_year ? "" : " of every year");
+	*ret = time;
+	return OK;
+}
+
+static enum err
+times_read(struct value from, struct value to, struct schedule_period *period, struct diag *diag)
+{
+	enum err e = time_read(from, "from", 0, &period->from, diag);
+
+	if (e == OK)
+		e = time_read(to, "to", DAY_MIN, &period->to, diag);
+	if (e != OK)
+		return e;
+	if (schedule_has_dates(period) != (period->to.month != 0) ||
+	    (period->from.year == 0) != (period->to.year == 0))
+		return err_set(diag, ERR_INVAL,
+		    ": if \"from\" or \"to\" has a date or a year, the other needs one too");
+	if (period->from.year != 0 &&
+	    schedule_local_s(&period->to, 0) <= schedule_local_s(&period->from, 0))
+		return err_set(diag, ERR_INVAL, ": \"to\" must be after \"from\"");
+	if (memcmp(&period->from, &period->to, sizeof(period->to)) == 0)
+		return err_set(diag, ERR_INVAL, ": \"from\" and \"to\" must differ");
+	return OK;
 }
 
 static enum err
@@ -125,18 +181,16 @@ days_read(struct value row, unsigned *ret, struct diag *diag)
 }
 
 static enum err
-zone_read(struct setting_layer *layer, struct value row, struct scale_floor *ret, struct diag *diag)
+zone_read(struct setting_layer *layer, struct value v, struct schedule_period *ret,
+    struct diag *diag)
 {
-	struct value v = get(row, "time_zone");
 	char version[TZ_VERSION_MAX];
 	struct diag cause = { 0 };
-	enum err e;
+	struct str zone = { 0 };
+	enum err e = name_read(layer, v, &zone, &cause);
 
-	if (!value_defined(v))
-		v = value_string_c("UTC");
-	e = name_read(layer, v, &ret->zone, &cause);
 	if (e == OK)
-		e = tz_load(ret->zone, &ret->tz, &cause);
+		e = tz_load(zone, &ret->tz, &cause);
 	if (e != OK)
 		return err_set(diag, ERR_INVAL, ".time_zone: %s", cause.text);
 	avec_push(layer->arena, &layer->zones, ret->tz);
@@ -146,34 +200,75 @@ zone_read(struct setting_layer *layer, struct value row, struct scale_floor *ret
 	return OK;
 }
 
+/* Reads `min` or `max`, which is 0 if it is absent. */
 static enum err
-floor_read(struct setting_layer *layer, struct value row, struct scale_floor *ret,
-    struct diag *diag)
+replicas_read(struct value row, const char *name, uint32_t *ret, struct diag *diag)
 {
-	static const char *const names[] = { "time_zone", "days", "from", "to", "min" };
-	const struct keys keys = { names, ARRAY_LEN(names) };
+	struct value v = get(row, name);
 	int64_t n = 0;
-	enum err e = keys_check(row, &keys, diag);
+
+	if (value_defined(v) && (!value_to_int64(v, &n) || n < 0 || n > SCALE_REPLICAS_MAX))
+		return err_set(diag, ERR_INVAL, ".%s: expected an integer from 0 to %d", name,
+		    SCALE_REPLICAS_MAX);
+	*ret = (uint32_t)n;
+	return OK;
+}
+
+static enum err
+bounds_read(struct value row, struct schedule_period *period, struct diag *diag)
+{
+	enum err e = replicas_read(row, "min", &period->min, diag);
 
 	if (e == OK)
-		e = minute_read(row, "from", 0, &ret->from_min, diag);
+		e = replicas_read(row, "max", &period->max, diag);
+	period->has_max = value_defined(get(row, "max"));
+	if (e == OK && !period->has_max && !value_defined(get(row, "min")))
+		e = err_set(diag, ERR_INVAL, ": expected \"min\", \"max\" or both");
+	if (e == OK && period->has_max && period->min > period->max)
+		e = err_set(diag, ERR_INVAL, ": min must not exceed max");
+	return e;
+}
+
+static struct value
+get_or(struct value row, const char *name, const char *fallback)
+{
+	return value_defined(get(row, name)) ? get(row, name) : value_string_c(fallback);
+}
+
+static enum err
+period_read(struct setting_layer *layer, struct value row, struct schedule_period *period,
+    struct diag *diag)
+{
+	static const char *const names[] = { "time_zone", "days", "from", "to", "min", "max" };
+	const struct keys keys = { names, ARRAY_LEN(names) };
+	struct value from, to, zone;
+	enum err e = keys_check(row, &keys, diag);
+
+	if (e != OK)
+		return e;
+	from = get_or(row, "from", "00:00");
+	to = get_or(row, "to", "24:00");
+	zone = get_or(row, "time_zone", "UTC");
+	e = times_read(from, to, period, diag);
+	if (e == OK && schedule_has_dates(period) && value_defined(get(row, "days")))
+		e = err_set(diag, ERR_INVAL, ".days: a period with dates has no weekdays");
 	if (e == OK)
-		e = minute_read(row, "to", DAY_MIN, &ret->to_min, diag);
-	if (e == OK && ret->from_min == ret->to_min)
-		e = err_set(diag, ERR_INVAL, ": \"from\" and \"to\" must differ");
+		e = days_read(row, &period->days, diag);
 	if (e == OK)
-		e = days_read(row, &ret->days, diag);
-	if (e == OK && (!value_to_int64(get(row, "min"), &n) || n < 0 || n > SCALE_REPLICAS_MAX))
-		e = err_set(diag, ERR_INVAL, ".min: expected an integer from 0 to %d",
-		    SCALE_REPLICAS_MAX);
-	ret->replicas = (uint32_t)n;
-	return e == OK ? zone_read(layer, row, ret, diag) : e;
+		e = bounds_read(row, period, diag);
+	if (e == OK)
+		e = zone_read(layer, zone, period, diag);
+	if (e == OK)
+		period->when = arena_printf(layer->arena,
+		    "from " STR_FMT " to " STR_FMT " " STR_FMT, STR_ARG(value_str(from)),
+		    STR_ARG(value_str(to)), STR_ARG(value_str(zone)));
+	return e;
 }
 
 static enum err
 schedule_read(struct setting_layer *layer, struct value v, struct diag *diag)
 {
-	struct scale_floor *rows;
+	struct schedule_period *rows;
 	enum err e = size_check(v, VALUE_ARRAY, "a list", diag);
 
 	if (e != OK)
@@ -182,7 +277,7 @@ schedule_read(struct setting_layer *layer, struct value v, struct diag *diag)
 	for (uint32_t i = 0; i < v.len; i++) {
 		struct diag cause = { 0 };
 
-		e = floor_read(layer, v.items[i], &rows[i], &cause);
+		e = period_read(layer, v.items[i], &rows[i], &cause);
 		if (e != OK)
 			return err_set(diag, e, "[%u]%s", i, cause.text);
 	}
@@ -191,20 +286,25 @@ schedule_read(struct setting_layer *layer, struct value v, struct diag *diag)
 	return OK;
 }
 
-#define TIME_OF_DAY "\"type\": \"string\", \"pattern\": \"^[0-2][0-9]:[0-5][0-9]$\""
+#define DATE "([0-9]{4}-)?[0-9]{2}-[0-9]{2}"
+#define TIME_OF_DAY "[0-2][0-9]:[0-5][0-9]"
+#define TIME "\"type\": \"string\", \"pattern\": \"^(" DATE "|(" DATE "[ T])?" TIME_OF_DAY ")$\""
+#define REPLICAS "\"type\": \"integer\", \"minimum\": 0, \"maximum\": 100000"
 const struct setting_list setting_list_schedule = { schedule_read,
 	"{\"type\": \"array\", \"maxItems\": 32, \"items\": {\"type\": \"object\", "
-	"\"required\": [\"min\"], \"additionalProperties\": false, \"properties\": {"
+	"\"anyOf\": [{\"required\": [\"min\"]}, {\"required\": [\"max\"]}], "
+	"\"additionalProperties\": false, \"properties\": {"
 	"\"time_zone\": {\"type\": \"string\", "
 	"\"description\": \"IANA time zone; UTC by default\"}, "
 	"\"days\": {\"type\": \"array\", "
 	"\"items\": {\"enum\": [\"sun\", \"mon\", \"tue\", \"wed\", \"thu\", \"fri\", \"sat\"]}, "
-	"\"description\": \"days on which the period starts; all by default\"}, "
-	"\"from\": {" TIME_OF_DAY ", \"description\": \"HH:MM; 00:00 by default\"}, "
-	"\"to\": {" TIME_OF_DAY ", "
-	"\"description\": \"HH:MM; 24:00 by default; a time before `from` is on the next day\"}, "
-	"\"min\": {\"type\": \"integer\", \"minimum\": 0, \"maximum\": 100000, "
-	"\"description\": \"minimum replicas during the period\"}}}}" };
+	"\"description\": \"days on which a period without dates starts; all by default\"}, "
+	"\"from\": {" TIME ", \"description\": \"[[YYYY-]MM-DD] [HH:MM]; 00:00 by default\"}, "
+	"\"to\": {" TIME ", \"description\": \"[[YYYY-]MM-DD] [HH:MM]; 24:00 by default; "
+	"if it is before `from`, on the next day or in the next year\"}, "
+	"\"min\": {" REPLICAS ", \"description\": \"minimum replicas during the period\"}, "
+	"\"max\": {" REPLICAS ", "
+	"\"description\": \"replaces the target's max during the period\"}}}}" };
 
 /* -- required_proposals: [NAME] ------------------------------------------- */
 

@@ -9,16 +9,24 @@ enum {
 	SETTING_NAME_MAX = 128, /* Bytes of a name in a list setting. */
 };
 
-struct scale_floor { /* A scheduled minimum for a time of day. */
+struct schedule_time { /* A local time at which a period starts or ends. */
+	unsigned year; /* 0 = every year. */
+	unsigned month, day; /* 0 in a weekly period. */
+	unsigned minute; /* Of the day, up to 24:00. */
+};
+/* An entry of the setting `schedule`. If it repeats, a `to` before `from` is on the next day,
+ * or in the next year. */
+struct schedule_period {
 	struct tz *tz;
-	struct str zone;
+	const char *when; /* "from 08:00 to 18:00 Europe/Berlin" */
 	const char *version; /* Time zone database version, or NULL. */
 	unsigned days; /* Start days as a bit mask; bit 0 is Sunday. */
-	unsigned from_min, to_min; /* Minutes of the day; from > to ends the next day. */
-	uint32_t replicas;
+	struct schedule_time from, to;
+	uint32_t min, max;
+	bool has_max;
 };
 struct setting_schedule {
-	const struct scale_floor *rows;
+	const struct schedule_period *rows;
 	size_t n;
 };
 struct setting_expects {
@@ -140,3 +148,35 @@ void setting_keys(struct str key, struct str ret[SETTING_LAYERS]);
 /* Returns ERR_INVAL if a spec has a setting at its top level, and says where it belongs. */
 MUST_CHECK enum err setting_check_misplaced(enum row_object kind, struct value spec,
     struct diag *diag);
+
+/* Schedules. Times are in seconds since the epoch. */
+
+/* Returns true unless the period repeats weekly. */
+static inline bool
+schedule_has_dates(const struct schedule_period *period)
+{
+	return period->from.month != 0;
+}
+
+/* Returns true if the date exists in `year`, or with 0 in every year. */
+bool schedule_date_exists(unsigned year, unsigned month, unsigned day);
+
+/* Returns a time with a date as if it were in UTC. `year` applies if it has none. */
+int64_t schedule_local_s(const struct schedule_time *time, int64_t year);
+
+struct schedule_span { /* One occurrence of a period. It excludes `end_s`. */
+	int64_t start_s, end_s;
+};
+/* Returns the first occurrence that ends after `at_s`, or one that starts at INT64_MAX. */
+struct schedule_span schedule_next_span(const struct schedule_period *period, int64_t at_s);
+
+struct schedule_bounds { /* The effect of a schedule on a target at one time. */
+	/* The periods with the highest `min` and the highest `max`; either may be NULL. */
+	const struct schedule_period *floor, *ceiling;
+	uint32_t min, max; /* `min` is 0 without a floor, and at most `max`. */
+	uint32_t usual_max; /* The maximum without a ceiling. */
+};
+/* Combines the periods that apply at `at_s` with a target's own `min` and `max`. Periods with dates
+ * suspend the weekly ones. A period's maximum yields to every minimum up to the target's `max`. */
+struct schedule_bounds schedule_bounds_at(const struct setting_schedule *schedule, int64_t at_s,
+    uint32_t min, uint32_t max);

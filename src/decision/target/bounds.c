@@ -9,7 +9,8 @@
  *   0      0 to 0     0 to 0    In a conflict, the platform's bounds win.
  *
  * Regent never exceeds `max` itself, and an edit that lowers `max` also lowers the stored count.
- * A size above `max` is therefore always someone else's. */
+ * A size above `max` is therefore someone else's, unless a schedule has lowered `max`. The guard
+ * `schedule` then removes Regent's own replicas. */
 #include "decision/target/internal.h"
 
 uint32_t
@@ -46,4 +47,17 @@ target_set_bounds(struct target_ctx *d, uint32_t size)
 	}
 	apply_platform(d, &in->min, &in->min_reason);
 	apply_platform(d, &in->max, &in->max_reason);
+}
+
+void
+target_read_bounds(struct target_ctx *d)
+{
+	const struct row_target_spec *spec = &d->object.target->spec;
+	struct scale_input *in = &d->in;
+
+	d->min = clamp_replicas(spec->min);
+	in->scheduled = schedule_bounds_at(&d->settings.schedule, in->tick_ns / NS_PER_S, d->min,
+	    MAX(clamp_replicas(spec->max), d->min));
+	d->max = in->scheduled.max;
+	target_set_bounds(d, in->desired);
 }

@@ -37,7 +37,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */
 	bool adopted; /* The observed size replaced the stored count. */
-	uint32_t min, max; /* As the target states them. Those of `in` apply to the decision. */
+	uint32_t min,
+	    max; /* From the spec and the schedule. Those of `in` apply to the decision. */
 	struct platform_bounds platform;
 	bool found_out_of_bounds; /* The guards start from min or max instead of that size. */
 	uint64_t takeover; /* These are from the last valid pipeline_observed. */
@@ -65,6 +66,8 @@ void target_set_bounds(struct target_ctx *target, uint32_t size);
 uint32_t target_within_platform(const struct target_ctx *target, uint32_t n);
 /* Fills the guards' input from the spec, the settings and the tick. */
 void target_begin(struct target_ctx *target, uint32_t desired);
+/* Reads the target's bounds from its spec and its schedule, and sets those of the guards. */
+void target_read_bounds(struct target_ctx *d);
 /* Evaluates the policy on `input` and runs the guards. */
 void target_decide(struct target_ctx *target, struct scale_decision *ret);
 /* Returns the parsed input. It is parsed on first use, since few ticks need it. */

@@ -107,11 +107,12 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
 	second.object.failure = TICK_OK;
 	second.object.text = "";
 	object_scale_settings(&second.object, &second.settings);
+	second.in.settings = &second.settings;
+	target_read_bounds(&second);
 	shadow->setting = policy_compare_targets(&first->settings, &second.settings);
 	if (shadow->setting.name != NULL)
 		second.input = value_object_with(arena, second.input, value_string_c("spec"),
-		    spec_value(arena, &second.object.target->spec, &second.settings));
-	second.in.settings = &second.settings;
+		    spec_value(arena, &second.object.target->spec, &second.in));
 	second.in.activation = shadow->active.activation;
 	second.in.ctx = &second;
 	second.memory = &memory;

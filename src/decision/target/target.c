@@ -414,11 +414,9 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->tick_ns = tick->tick_ns;
 	in->period_ns = tick->period_ns;
 	in->activation = tick->active.activation;
-	d->min = clamp_replicas(spec->min);
-	d->max = MAX(clamp_replicas(spec->max), d->min);
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
-	target_set_bounds(d, desired);
+	target_read_bounds(d);
 	in->has_metric_source = has_metric_source(spec);
 	d->inverse = scaling_spec_inverse(object->arena, spec);
 	in->lacks_inverse_metric = d->inverse.len == 0;
@@ -737,15 +735,20 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		.baseline = d->baseline });
 }
 
-/* Returns the policy's reasons, and the limiting guard with the time at which it ends. */
+/* Returns the policy's reasons, the scheduled bounds, and the limiting guard with its end. */
 static struct value
 build_explanation(struct target_ctx *d, const struct scale_decision *decision)
 {
+	const struct schedule_bounds *scheduled = &d->in.scheduled;
+
 	return OBJECT(d->object.arena,
 	    { "reason",
 		value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
 			evaluate_reasons(&d->object, d->input) :
 			d->object.text) },
+	    { "scheduled_min", scheduled->min == 0 ? VALUE_UNDEF : value_int(scheduled->min) },
+	    { "scheduled_max",
+		scheduled->ceiling == NULL ? VALUE_UNDEF : value_int(scheduled->max) },
 	    { "limit", optional_text(guard_line(decision)) },
 	    { "limit_until",
 		decision->until_ns == 0 ? VALUE_UNDEF : value_int(decision->until_ns) });
@@ -773,6 +776,8 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 	ret->spec = (struct target_summary){ .min = d->min,
 		.max = d->max,
 		.platform = d->platform,
+		.switched_off = platform_is_switched_off(&d->platform) ||
+		    (d->in.max == 0 && row_size_is_usable(d->size)),
 		.changed_s = target->changed.time / NS_PER_S,
 		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,

@@ -103,6 +103,15 @@ def test_controller_accepts_the_targets(plane, dev, tmp_path):
         ({"dependsOn": ["eu/other/circuit/db"]}, "spec.dependsOn"),
         ({"settings": {"scaleDown": {"stabilization": "1m"}, "cooldown": 0}}, None),
         ({"settings": {"scaleDown": {"percent": 101}}}, "spec.settings.scaleDown.percent"),
+        (
+            {
+                "settings": {
+                    "schedule": [{"from": "2030-11-29 06:00", "to": "2030-12-02", "max": 9}]
+                }
+            },
+            None,
+        ),
+        ({"settings": {"schedule": [{"from": "29.11.2030", "max": 9}]}}, "schedule[0].from"),
         ({"settings": {"cooldown": "soon"}}, "spec.settings.cooldown"),
         ({"settings": {"scale_up": {}}}, "spec.settings.scale_up"),
         ({"metrics": [{"value": 1}]}, "resource or name"),

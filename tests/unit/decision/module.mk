@@ -36,6 +36,7 @@ decision_tests = \
 	tests/unit/decision/scaling/test_guard_chain \
 	tests/unit/decision/scaling/test_limit_guards \
 	tests/unit/decision/scaling/test_trial \
+	tests/unit/decision/settings/test_schedule \
 	tests/unit/decision/settings/test_settings \
 	tests/unit/decision/sim/test_baseline_breakers \
 	tests/unit/decision/sim/test_event_loop \
@@ -99,6 +100,7 @@ tests_unit_decision_rollout_test_stress_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_guard_chain_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_limit_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_trial_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_settings_test_schedule_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_settings_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_baseline_breakers_SOURCES = \
 	tests/unit/decision/sim/test_baseline_breakers.c $(sim_baselines)

@@ -77,7 +77,7 @@ spec:
                 minimum: 0
               max:
                 type: integer
-                description: 'maximum replicas, regardless of the policy'
+                description: most replicas that Regent scales out to
                 maximum: 100000
                 minimum: 0
               agents:
@@ -488,7 +488,7 @@ spec:
                         minimum: 0
                   schedule:
                     type: array
-                    description: minimum replicas by weekday and time of day
+                    description: 'minimum and maximum replicas by weekday, date and time of day'
                     items:
                       type: object
                       properties:
@@ -497,22 +497,26 @@ spec:
                           description: minimum replicas during the period
                           maximum: 100000
                           minimum: 0
+                        max:
+                          type: integer
+                          description: "replaces the target's max during the period"
+                          maximum: 100000
+                          minimum: 0
                         days:
                           type: array
-                          description: 'days on which the period starts; all by default'
+                          description: 'days on which a period without dates starts; all by default'
                           items:
                             type: string
                             enum: [sun, mon, tue, wed, thu, fri, sat]
                         from:
                           type: string
-                          description: 'HH:MM; 00:00 by default'
-                          pattern: '^[0-2][0-9]:[0-5][0-9]$'
+                          description: '[[YYYY-]MM-DD] [HH:MM]; 00:00 by default'
+                          pattern: '^(([0-9]{4}-)?[0-9]{2}-[0-9]{2}|(([0-9]{4}-)?[0-9]{2}-[0-9]{2}[ T])?[0-2][0-9]:[0-5][0-9])$'
                         timeZone: {type: string, description: 'IANA time zone; UTC by default'}
                         to:
                           type: string
-                          description: 'HH:MM; 24:00 by default; a time before `from` is on the next day'
-                          pattern: '^[0-2][0-9]:[0-5][0-9]$'
-                      required: [min]
+                          description: '[[YYYY-]MM-DD] [HH:MM]; 24:00 by default; if it is before `from`, on the next day or in the next year'
+                          pattern: '^(([0-9]{4}-)?[0-9]{2}-[0-9]{2}|(([0-9]{4}-)?[0-9]{2}-[0-9]{2}[ T])?[0-2][0-9]:[0-5][0-9])$'
                     maxItems: 32
                   shortWindow:
                     description: 'length of the short metric window (1s to 1m); default "10s"'

@@ -179,6 +179,11 @@ TEST(guard_settings_fail_only_if_they_prevent_scaling)
 	    { "reaction time", .data = TARGETS("\"scale_up\": {\"stabilization\": \"100s\"}"),
 		.held = true },
 	    { "", .data = TARGETS("\"schedule\": [{\"min\": 3}]") },
+	    { "", .data = TARGETS("\"schedule\": [{\"max\": 6}]") },
+	    { PEAK, .data = TARGETS("\"schedule\": [{\"max\": 1}]") },
+	    { "other hours",
+		.data = TARGETS("\"schedule\": [{\"from\": \"2090-05-01 08:10\", "
+				"\"to\": \"2090-05-01 08:30\", \"max\": 1}]") },
 	    { "",
 		.data = TARGETS("\"scale_down\": {\"stabilization\": \"10m\", \"percent\": 10}") },
 	    { "",

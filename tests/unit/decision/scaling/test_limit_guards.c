@@ -1,4 +1,4 @@
-/* Tests of the rate, cooldown, schedule, zero and freeze guards. */
+/* Tests of the rate, cooldown, zero and freeze guards. */
 #include "unit/decision/scaling/fixture.h"
 
 enum { ROUNDS = 200, TICKS = 200 };
@@ -53,76 +53,6 @@ TEST(disabled_direction_does_not_undo_a_recent_step)
 		assert_int_equal(propose_count(&b, 20), size);
 		bench_fini(&b);
 	}
-}
-
-/* Schedules */
-
-static const struct {
-	const char *zone;
-	unsigned days, from_min, to_min;
-	int64_t at_s;
-	bool holds;
-} hours[] = {
-	/* 2025-03-14 is a Friday. Berlin is UTC+1, or UTC+2 in summer. */
-	{ "UTC", 1 << 5, 480, 1080, 1741939200 /* Fri 08:00 */, true },
-	{ "UTC", 1 << 5, 480, 1080, 1741939199, false },
-	{ "UTC", 1 << 5, 480, 1080, 1741975199 /* 17:59:59 */, true },
-	{ "UTC", 1 << 5, 480, 1080, 1741975200, false },
-	{ "UTC", 1 << 6, 480, 1080, 1741939200, false },
-	{ "Europe/Berlin", 1 << 5, 480, 1080, 1741935600 /* 07:00 UTC */, true },
-	{ "Europe/Berlin", 1 << 5, 480, 1080, 1741935599, false },
-	{ "Europe/Berlin", 1 << 1, 480, 1080, 1752472800 /* Mon 2025-07-14 06:00 UTC */, true },
-	{ "Europe/Berlin", 1 << 1, 480, 1080, 1752472799, false },
-	/* A period across midnight belongs to its start day. */
-	{ "UTC", 1 << 5, 1320, 360, 1741989600 /* Fri 22:00 */, true },
-	{ "UTC", 1 << 5, 1320, 360, 1742018399 /* Sat 05:59:59 */, true },
-	{ "UTC", 1 << 5, 1320, 360, 1742018400, false },
-	{ "UTC", 1 << 5, 1320, 360, 1741910400 /* Fri 00:00 */, false },
-	{ "UTC", 0x7f, 0, 1440, 1741910400, true },
-};
-
-TEST(a_schedule_follows_the_clocks_of_its_zone)
-{
-	for (size_t i = 0; i < ARRAY_LEN(hours); i++) {
-		struct scale_floor floor = { .zone = str_from_c(hours[i].zone),
-			.days = hours[i].days,
-			.from_min = hours[i].from_min,
-			.to_min = hours[i].to_min,
-			.replicas = 7 };
-		struct bench b;
-		uint32_t got;
-
-		bench_init(&b, 3);
-		assert_int_equal(tz_load(floor.zone, &floor.tz, NULL), OK);
-		b.settings.schedule = (struct setting_schedule){ &floor, 1 };
-		b.input.tick_ns = S(hours[i].at_s - PERIOD_S);
-		got = propose_count(&b, 3);
-		if (got != (hours[i].holds ? 7 : 3))
-			fail_msg("hour %zu: %u", i, got);
-		tz_free(floor.tz);
-		bench_fini(&b);
-	}
-}
-
-TEST(trace_names_the_schedule)
-{
-	struct scale_floor floors[] = {
-		{ .zone = STR("UTC"), .days = 0x7f, .to_min = 1440, .replicas = 5 },
-		{ .zone = STR("UTC"), .days = 0x7f, .to_min = 1440, .replicas = 9 }
-	};
-	struct bench b;
-
-	bench_init(&b, 3);
-	assert_int_equal(tz_load(STR("UTC"), &floors[0].tz, NULL), OK);
-	floors[1].tz = floors[0].tz;
-	b.settings.schedule = (struct setting_schedule){ floors, 2 };
-	assert_int_equal(propose_count(&b, 3), 9);
-	assert_trace(&b, "raw 3 → schedule 9 (at least 9 from 00:00 to 24:00 UTC) → final 9");
-	/* The spec's bounds take precedence. */
-	b.input.max = 6;
-	assert_int_equal(propose_count(&b, 3), 6);
-	tz_free(floors[0].tz);
-	bench_fini(&b);
 }
 
 /* Scale to zero */

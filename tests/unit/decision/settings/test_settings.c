@@ -139,9 +139,9 @@ TEST(lists_are_replaced_as_a_whole)
 	assert_true(str_eq(s.expects.rows[0], STR("c")));
 	assert_int_equal(s.schedule.n, 1);
 	assert_int_equal(s.schedule.rows[0].days, 1 << 1 | 1 << 6);
-	assert_int_equal(s.schedule.rows[0].from_min, 8 * 60 + 30);
-	assert_int_equal(s.schedule.rows[0].to_min, 24 * 60);
-	assert_int_equal(s.schedule.rows[0].replicas, 4);
+	assert_int_equal(s.schedule.rows[0].from.minute, 8 * 60 + 30);
+	assert_int_equal(s.schedule.rows[0].to.minute, 24 * 60);
+	assert_int_equal(s.schedule.rows[0].min, 4);
 	/* A replay needs the version of the time zone database. */
 	assert_true(s.schedule.rows[0].version == NULL || s.schedule.rows[0].version[0] == '2');
 	setting_layer_free(wide);
@@ -149,6 +149,9 @@ TEST(lists_are_replaced_as_a_whole)
 }
 
 /* Invalid settings, and the text that the error must contain. */
+#define BETWEEN(from, to) \
+	"{\"schedule\": [{\"min\": 1, \"from\": \"" from "\", \"to\": \"" to "\"}]}"
+
 static const struct {
 	enum row_object kind;
 	const char *text, *expected_error, *near;
@@ -173,7 +176,24 @@ static const struct {
 	{ ROW_TARGET, "{\"required_proposals\": [1]}", "proposals[0]", "name" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}", "schedule[0]",
 	    "\"from\"" },
-	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "integer" },
+	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0]", "\"max\"" },
+	{ ROW_TARGET, "{\"schedule\": [{\"max\": 1.5}]}", "schedule[0].max", "integer" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 3, \"max\": 2}]}", "schedule[0]", "exceed" },
+	{ ROW_TARGET, BETWEEN("2025-02-29", "2025-03-01"), "schedule[0].from", "not a date" },
+	{ ROW_TARGET, BETWEEN("2025-11-28", "2025-30-11"), "schedule[0].to", "month comes" },
+	{ ROW_TARGET, BETWEEN("0000-11-28", "11-29"), "schedule[0].from", "not a date" },
+	{ ROW_TARGET, BETWEEN("11-00", "11-29"), "schedule[0].from", "not a date" },
+	{ ROW_TARGET, BETWEEN("02-01", "02-29"), "schedule[0].to", "every year" },
+	{ ROW_TARGET, BETWEEN("2025-11-28T08:00Z", "2025-11-29"), "schedule[0].from", "such as" },
+	{ ROW_TARGET, BETWEEN("2025-11-28 ", "2025-11-29"), "schedule[0].from", "such as" },
+	{ ROW_TARGET, BETWEEN("11-2808:00", "11-29"), "schedule[0].from", "such as" },
+	{ ROW_TARGET, BETWEEN("", "08:00"), "schedule[0].from", "such as" },
+	{ ROW_TARGET, BETWEEN("2025-11-28", "18:00"), "schedule[0]", "the other" },
+	{ ROW_TARGET, BETWEEN("2025-12-24", "01-02"), "schedule[0]", "the other" },
+	{ ROW_TARGET, BETWEEN("2025-12-24", "2025-01-02"), "schedule[0]", "must be after" },
+	{ ROW_TARGET,
+	    "{\"schedule\": [{\"min\": 1, \"from\": \"12-24\", \"to\": \"12-26\", \"days\": []}]}",
+	    "schedule[0].days", "dates" },
 	{ ROW_TARGET, "{\"short_window\": \"1m\", \"window\": \"20s\"}",
 	    "short_window must not exceed window", "" },
 	{ ROW_CIRCUIT, "{\"open_duration\": \"2s\", \"max_open_duration\": \"1s\"}",

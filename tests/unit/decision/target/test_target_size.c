@@ -324,6 +324,118 @@ TEST(schedule_with_missing_metrics_keeps_its_size)
 	fixture_fini(&w);
 }
 
+/* The period lasts from the 5th tick to the 40th. The target's max is 50. */
+#define DURING(bounds, settings) \
+	"\"settings\": {" settings "\"schedule\": " \
+	"[{\"from\": \"2023-11-14 22:14\", \"to\": \"2023-11-14 22:20\", " bounds "}]}"
+#define PER_10 SCALING "desired_replicas := ceil(input.metrics.request_rate / 10)"
+
+/* Runs `n` ticks with a workload that follows each decision. */
+static uint32_t
+follow(struct fixture *w, int n, int rate)
+{
+	for (int i = 0; i < n; i++) {
+		uint32_t size = (uint32_t)fixture_int(w->row, "desired");
+
+		observe(w, size, size, size);
+		run(w, 1, rate);
+	}
+	return w->result.desired;
+}
+
+/* Runs the tick at which someone else has raised the size. */
+static uint32_t
+take_over(struct fixture *w, uint32_t size, int rate)
+{
+	observe(w, size, size, size);
+	w->observed.takeover = 1;
+	return run(w, 1, rate);
+}
+
+TEST(raised_maximum_applies_only_during_its_period)
+{
+	struct fixture w;
+
+	fixture_init(&w, PER_10, "{}", ROW("50", DURING("\"max\": 70", ""), DECIDED));
+	assert_int_equal(follow(&w, 4, 900), 50);
+	assert_int_equal(follow(&w, 1, 900), 70);
+	assert_int_equal(fixture_int(fixture_get(w.result.input, "spec"), "max"), 70);
+	assert_int_equal(follow(&w, 35, 900), 70);
+	assert_string_equal(w.result.guard, "schedule");
+	assert_int_equal(follow(&w, 1, 900), 50);
+	fixture_fini(&w);
+}
+
+TEST(lowered_maximum_cuts_on_time_and_then_lets_go)
+{
+	static const int rates[] = { 200, -1 }; /* It needs no metrics. */
+
+	for (size_t i = 0; i < ARRAY_LEN(rates); i++) {
+		struct fixture w;
+
+		fixture_init(&w, PER_10, "{}", ROW("20", DURING("\"max\": 0", ""), DECIDED));
+		assert_int_equal(follow(&w, 4, rates[i]), 20);
+		assert_int_equal(follow(&w, 1, rates[i]), 0);
+		assert_int_equal(follow(&w, 35, rates[i]), 0);
+		assert_int_equal(follow(&w, 1, rates[i]), rates[i] < 0 ? 1 : 20);
+		fixture_fini(&w);
+	}
+}
+
+TEST(lowered_maximum_obeys_the_rate_limits)
+{
+	static const uint32_t steps[] = { 14, 8, 4, 4 };
+	struct fixture w;
+
+	fixture_init(&w, PER_10, "{}",
+	    ROW("20",
+		DURING("\"max\": 4",
+		    "\"scale_down\": {\"replicas\": 6, \"percent\": 0, \"period\": \"10s\"}, "),
+		DECIDED));
+	follow(&w, 4, 200);
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+		assert_int_equal(follow(&w, 1, 200), steps[i]);
+	fixture_fini(&w);
+}
+
+TEST(scheduled_maximum_keeps_what_someone_adds_while_it_is_needed)
+{
+	struct fixture w;
+
+	fixture_init(&w, PER_10, AT_ONCE, ROW("20", DURING("\"max\": 4", ""), DECIDED));
+	assert_int_equal(follow(&w, 6, 200), 4);
+	assert_int_equal(take_over(&w, 12, 200), 12);
+	assert_int_equal(follow(&w, 6, 200), 12);
+	assert_int_equal(follow(&w, 12, 80), 8);
+	assert_int_equal(follow(&w, 8, 200), 8);
+	fixture_fini(&w);
+}
+
+TEST(start_of_a_period_keeps_what_someone_has_added_above_max)
+{
+	struct fixture w;
+
+	fixture_init(&w, PER_10, "{}", ROW("50", DURING("\"max\": 4", ""), DECIDED));
+	follow(&w, 1, 900);
+	assert_int_equal(take_over(&w, 80, 900), 80);
+	assert_int_equal(follow(&w, 10, 900), 80);
+	fixture_fini(&w);
+}
+
+TEST(group_limits_a_raised_maximum)
+{
+	struct fixture w;
+
+	fixture_init(&w, PER_10, "{}",
+	    ROW("50",
+		DURING("\"min\": 60, \"max\": 70",
+		    "") ", \"group\": {\"name\": \"db\", \"max\": 55}",
+		DECIDED));
+	w.tick.allowance = (struct row_allowance){ .known = true, .replicas = 55, .max = 55 };
+	assert_int_equal(follow(&w, 6, 900), 55);
+	fixture_fini(&w);
+}
+
 TEST(only_an_idle_target_goes_to_zero)
 {
 	struct fixture w;
