@@ -189,6 +189,7 @@ importer_sources = \
 	src/cli/kubernetes/keda.c \
 	src/cli/kubernetes/keda_broker.c \
 	src/cli/kubernetes/keda_cron.c \
+	src/cli/kubernetes/keda_identity.c \
 	src/cli/kubernetes/keda_rabbitmq.c \
 	src/cli/kubernetes/keda_served.c \
 	src/cli/kubernetes/source_field.c \

@@ -147,11 +147,11 @@ cluster_read(struct import_ctx *c)
 		if (kubectl_run(c->options,
 			arena_printf(arena, "get %s -o json%s", resource,
 			    c->options->all_namespaces ? " --all-namespaces" : ""),
-			&list, &diag) != OK)
-			report_error(c, &diag);
-		else
+			&list, &diag) == OK)
 			add_text(c, resource,
 			    str_from(arena_memdup(arena, list.data, list.len), list.len));
+		else if (strcmp(resource, IMPORTER_AUTHENTICATIONS) != 0)
+			report_error(c, &diag);
 		buf_clear(&list);
 	}
 	buf_fini(&served);

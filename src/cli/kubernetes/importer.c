@@ -65,7 +65,7 @@ struct run {
 	struct importer *importer;
 	bool name_servers;
 	struct map origins; /* from each key to the title of the object that it came from */
-	struct map keda_hpas;
+	struct keda_index keda;
 	struct map names, ignored_kinds; /* sets */
 	struct buf sections[ARRAY_LEN(result_kinds)];
 	size_t n_incomplete;
@@ -85,7 +85,9 @@ struct item {
 const char *
 importer_resource(size_t i)
 {
-	return i < ARRAY_LEN(source_kinds) ? source_kinds[i].resource : NULL;
+	if (i < ARRAY_LEN(source_kinds))
+		return source_kinds[i].resource;
+	return i == ARRAY_LEN(source_kinds) ? IMPORTER_AUTHENTICATIONS : NULL;
 }
 
 /* Input */
@@ -299,7 +301,7 @@ object_import(struct run *run, const struct source_kind *kind, struct value obje
 		.t = { .arena = arena,
 		    .reader.arena = arena,
 		    .name_servers = run->name_servers,
-		    .keda_hpas = &run->keda_hpas } };
+		    .keda = &run->keda } };
 	struct translation *t = &item.t;
 
 	item.object = (struct source_field){ &t->reader, object, "", false };
@@ -354,12 +356,11 @@ summary_write(const struct run *run)
 void
 importer_run(struct importer *importer)
 {
-	struct run run = { .importer = importer,
-		.name_servers = keda_uses_several_servers(importer->objects.items,
-		    importer->objects.n) };
+	struct run run = { .importer = importer };
 
-	keda_index_hpas(importer->arena, importer->objects.items, importer->objects.n,
-	    &run.keda_hpas);
+	keda_index_build(importer->arena, importer->objects.items, importer->objects.n, &run.keda);
+	run.name_servers = keda_uses_several_servers(importer->arena, &run.keda,
+	    importer->objects.items, importer->objects.n);
 	for (size_t i = 0; i < importer->objects.n; i++) {
 		struct value object = importer->objects.items[i];
 		struct str kind = wire_str_or(object, "kind", STR(""));
@@ -369,7 +370,7 @@ importer_run(struct importer *importer)
 			k++;
 		if (k < ARRAY_LEN(source_kinds))
 			object_import(&run, &source_kinds[k], object);
-		else
+		else if (!str_eq_c(kind, "TriggerAuthentication"))
 			map_put(&run.ignored_kinds, kind.len == 0 ? STR("(no kind)") : kind, &run);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(run.sections); i++) {
@@ -380,7 +381,8 @@ importer_run(struct importer *importer)
 	}
 	summary_write(&run);
 	map_fini(&run.origins);
-	map_fini(&run.keda_hpas);
+	map_fini(&run.keda.hpas);
+	map_fini(&run.keda.authentications);
 	map_fini(&run.names);
 	map_fini(&run.ignored_kinds);
 }

@@ -16,6 +16,9 @@ struct importer {
 	size_t n_imported, n_refused;
 };
 
+/* The one resource that is optional. Without it, more triggers stay with KEDA. */
+#define IMPORTER_AUTHENTICATIONS "triggerauthentications.keda.sh"
+
 /* Returns resource `i` of those to read from a cluster, as PLURAL.GROUP, or NULL after
  * the last one. */
 const char *importer_resource(size_t i);

@@ -47,7 +47,8 @@ server_location(struct str url)
 }
 
 bool
-keda_uses_several_servers(const struct value *objects, size_t n)
+keda_uses_several_servers(struct arena *arena, const struct keda_index *index,
+    const struct value *objects, size_t n)
 {
 	struct str first = { 0 };
 
@@ -60,7 +61,8 @@ keda_uses_several_servers(const struct value *objects, size_t n)
 									    "metadata"),
 			    "serverAddress", STR("")));
 
-			if (!str_eq_c(wire_str_or(trigger, "type", STR("")), "prometheus"))
+			if (!str_eq_c(wire_str_or(trigger, "type", STR("")), "prometheus") ||
+			    keda_identity_obstacle(arena, index, objects[i], trigger) != NULL)
 				continue;
 			if (first.p != NULL && !str_eq(first, server))
 				return true;
@@ -110,7 +112,7 @@ server_translate(struct translation *t, struct source_field address, struct valu
 static const struct keda_harmless *
 prometheus_read(struct translation *t, struct source_field metadata, struct metric_draft *draft)
 {
-	static const struct keda_harmless harmless = { "authenticationRef|awsRegion", "" };
+	static const struct keda_harmless harmless = { "authenticationRef", "" };
 	struct source_field headers = source_get(metadata, "customHeaders|cortexOrgID");
 	struct str query = str_from_c(source_text(source_get(metadata, "query"), NULL));
 	bool empty_is_zero = source_bool(source_get(metadata, "ignoreNullValues"), true);
@@ -215,7 +217,7 @@ unused_reject(struct source_field object, bool is_trigger, const struct keda_har
 
 /* Translates a trigger so that it needs no KEDA, or rejects fields. */
 static struct metric_draft
-trigger_read(struct translation *t, struct source_field trigger)
+trigger_read(struct translation *t, struct source_field trigger, struct source_field triggers)
 {
 	static const struct keda_harmless local = { "", "metricType=AverageValue" };
 	const struct keda_harmless *harmless = &local;
@@ -230,7 +232,7 @@ trigger_read(struct translation *t, struct source_field trigger)
 	if (is_resource)
 		resource_read(t->arena, type, metadata, &draft);
 	else if (is_cron)
-		keda_cron_translate(t, metadata);
+		keda_cron_translate(t, metadata, triggers);
 	else if (strcmp(type, "prometheus") == 0)
 		harmless = prometheus_read(t, metadata, &draft);
 	else
@@ -256,7 +258,7 @@ trigger_translate(struct keda_served *served, struct source_field trigger, uint3
 	struct translation *t = served->t;
 	const char *type = source_peek(source_get(trigger, "type"));
 	size_t n_periods = t->schedule.n;
-	struct metric_draft draft = trigger_read(t, trigger);
+	struct metric_draft draft = trigger_read(t, trigger, source_get(served->spec, "triggers"));
 	bool failed = translation_failed_since(t, draft.first_note);
 
 	if (failed || !source_matches("cpu|memory|cron|prometheus", type)) {
@@ -290,13 +292,23 @@ triggers_translate(struct keda_served *served, struct source_field triggers,
 		source_reject(triggers, "at least one trigger is required");
 	for (uint32_t i = 0; i < n; i++) {
 		struct source_field trigger = source_at(triggers, i);
-		bool is_resource = source_matches("cpu|memory",
-		    source_peek(source_get(trigger, "type")));
+		const char *type = source_peek(source_get(trigger, "type"));
+		bool is_resource = source_matches("cpu|memory", type);
+		/* For any other trigger, it is not Regent that connects to the source. */
+		const char *obstacle = strcmp(type, "prometheus") != 0 ?
+		    NULL :
+		    keda_identity_obstacle(served->t->arena, served->t->keda, served->object,
+			trigger.value);
 
-		if (has_formula && !is_resource)
+		if (has_formula && !is_resource) {
 			keda_served_use_trigger(trigger);
-		else
+		} else if (obstacle != NULL) {
+			source_remark(trigger, "KEDA keeps running this query, because %s",
+			    obstacle);
+			keda_served_translate_prometheus(served, trigger, i);
+		} else {
 			trigger_translate(served, trigger, i);
+		}
 		can_wake |= !is_resource;
 	}
 	if (has_formula)

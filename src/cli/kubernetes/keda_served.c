@@ -59,29 +59,36 @@ static const struct activation {
 	{ "redis*-streams", .key = "activationLagCount" },
 };
 
-/* Generated HPAs */
+/* Generated HPAs and TriggerAuthentications */
 
-static struct str
-owner_key(struct arena *arena, struct value object, struct str owner)
+struct str
+keda_index_key(struct arena *arena, struct value object, struct str name)
 {
 	struct str namespace = wire_str_or(wire_get(object, "metadata"), "namespace", STR(""));
 
 	return str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(namespace),
-	    STR_ARG(owner)));
+	    STR_ARG(name)));
 }
 
 void
-keda_index_hpas(struct arena *arena, struct value *objects, size_t n, struct map *index)
+keda_index_build(struct arena *arena, struct value *objects, size_t n, struct keda_index *index)
 {
 	for (size_t i = 0; i < n; i++) {
-		struct value owners = wire_get(wire_get(objects[i], "metadata"), "ownerReferences");
+		struct value metadata = wire_get(objects[i], "metadata");
+		struct value owners = wire_get(metadata, "ownerReferences");
+		struct str kind = wire_str_or(objects[i], "kind", STR(""));
 
-		if (!str_eq_c(wire_str_or(objects[i], "kind", STR("")), "HorizontalPodAutoscaler"))
+		if (str_eq_c(kind, "TriggerAuthentication"))
+			map_put(&index->authentications,
+			    keda_index_key(arena, objects[i],
+				wire_str_or(metadata, "name", STR(""))),
+			    &objects[i]);
+		if (!str_eq_c(kind, "HorizontalPodAutoscaler"))
 			continue;
 		for (uint32_t k = 0; owners.tag == VALUE_ARRAY && k < owners.len; k++)
 			if (str_eq_c(wire_str_or(owners.items[k], "kind", STR("")), "ScaledObject"))
-				map_put(index,
-				    owner_key(arena, objects[i],
+				map_put(&index->hpas,
+				    keda_index_key(arena, objects[i],
 					wire_str_or(owners.items[k], "name", STR(""))),
 				    &objects[i]);
 	}
@@ -92,12 +99,13 @@ keda_served_begin(struct translation *t, struct source_field object)
 {
 	struct source_field spec = source_get(object, "spec");
 	const char *name = source_peek(source_get(source_get(object, "metadata"), "name"));
-	const struct value *hpa = map_get(t->keda_hpas,
-	    owner_key(t->arena, object.value, str_from_c(name)));
+	const struct value *hpa = map_get(&t->keda->hpas,
+	    keda_index_key(t->arena, object.value, str_from_c(name)));
 	struct source_field root = { &t->reader, hpa != NULL ? *hpa : VALUE_UNDEF, "HPA", false };
 
 	return (struct keda_served){ .t = t,
 		.name = name,
+		.object = object.value,
 		.spec = spec,
 		.hpa_metrics = source_get(source_get(root, "spec"), "metrics"),
 		.reaches_zero = source_has(source_get(spec, "idleReplicaCount")) ||
@@ -234,6 +242,26 @@ keda_served_translate_trigger(struct keda_served *served, struct source_field tr
 		metric_add(served, &draft,
 		    source_peek(source_get(source_get(external, "metric"), "name")));
 	}
+	keda_served_use_trigger(trigger);
+}
+
+void
+keda_served_translate_prometheus(struct keda_served *served, struct source_field trigger,
+    uint32_t index)
+{
+	struct arena *arena = served->t->arena;
+	struct metric_draft draft = translation_begin_metric(trigger);
+
+	if (keda_serves_trigger(served, index)) {
+		keda_served_translate_trigger(served, trigger, index);
+		return;
+	}
+	draft.name = source_text(source_get(trigger, "name"), "prometheus");
+	keda_read_metric_type(&draft);
+	draft.target = source_quantity(source_get(source_get(trigger, "metadata"), "threshold"), 0);
+	if (served->reaches_zero)
+		activation_read(arena, "prometheus", &draft);
+	metric_add(served, &draft, arena_printf(arena, "s%u-prometheus", (unsigned)index));
 	keda_served_use_trigger(trigger);
 }
 

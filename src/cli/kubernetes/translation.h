@@ -7,11 +7,17 @@
 #include "cli/kubernetes/source_field.h"
 #include "value/duration.h"
 
+/* The objects on which ScaledObjects depend, by keda_index_key(). */
+struct keda_index {
+	struct map hpas; /* that KEDA generated, under the name of their ScaledObject */
+	struct map authentications;
+};
+
 struct translation {
 	struct arena *arena;
 	struct source_reader reader;
 	bool name_servers; /* The input uses more than one Prometheus server. */
-	const struct map *keda_hpas; /* from keda_index_hpas() */
+	const struct keda_index *keda;
 	const char *namespace; /* of the object, or "" */
 	struct value spec, workload; /* `workload` is the scaleTargetRef. */
 	VEC(struct value) metrics, schedule;
@@ -40,6 +46,7 @@ struct keda_harmless {
 struct keda_served {
 	struct translation *t;
 	const char *name;
+	struct value object;
 	struct source_field spec, hpa_metrics; /* The latter is absent without KEDA's HPA. */
 	bool reaches_zero; /* Activation thresholds apply. */
 	bool is_used; /* The target has a metric from KEDA. */
@@ -82,14 +89,23 @@ void hpa_translate_behavior(struct translation *t, struct source_field behavior)
 /* Translates a KEDA ScaledObject. */
 void keda_translate(struct translation *t, struct source_field object);
 
-/* Returns true if the `n` objects have triggers for more than one Prometheus server. */
-bool keda_uses_several_servers(const struct value *objects, size_t n);
+/* Returns true if Regent would query more than one Prometheus server for the `n` objects. */
+bool keda_uses_several_servers(struct arena *arena, const struct keda_index *index,
+    const struct value *objects, size_t n);
+
+/* Returns why Regent cannot authenticate like a Prometheus trigger of `object`, or NULL. */
+const char *keda_identity_obstacle(struct arena *arena, const struct keda_index *index,
+    struct value object, struct value trigger);
 
 /* Sets the draft's `target_key` from the `metricType` of a trigger or formula. */
 void keda_read_metric_type(struct metric_draft *draft);
 
-/* Adds the HPAs that KEDA generated to `index`, which borrows from `arena` and `objects`. */
-void keda_index_hpas(struct arena *arena, struct value *objects, size_t n, struct map *index);
+/* Returns the key of `name` in the namespace of `object`. */
+struct str keda_index_key(struct arena *arena, struct value object, struct str name);
+
+/* Fills `index`, which borrows from `arena` and `objects`. */
+void keda_index_build(struct arena *arena, struct value *objects, size_t n,
+    struct keda_index *index);
 
 /* Starts with a ScaledObject, and finds its HPA. */
 struct keda_served keda_served_begin(struct translation *t, struct source_field object);
@@ -99,6 +115,10 @@ bool keda_serves_trigger(const struct keda_served *served, uint32_t index);
 
 /* Adds the metrics of such a trigger. Rejects a field whose meaning would change. */
 void keda_served_translate_trigger(struct keda_served *served, struct source_field trigger,
+    uint32_t index);
+
+/* Adds the metric of a Prometheus trigger from KEDA, even if KEDA's HPA is not known. */
+void keda_served_translate_prometheus(struct keda_served *served, struct source_field trigger,
     uint32_t index);
 
 /* Uses a trigger that KEDA keeps evaluating. */
@@ -119,8 +139,10 @@ const struct keda_harmless *keda_broker_translate(const char *type, struct sourc
  * apply. Rejects one of them if it is not in the trigger itself. */
 struct source_field keda_rabbitmq_resolve(struct source_field trigger);
 
-/* Adds the periods of a cron trigger to the schedule, or rejects a field. */
-void keda_cron_translate(struct translation *t, struct source_field metadata);
+/* Adds the periods of a cron trigger to the schedule, or rejects a field. `triggers` are all
+ * those of its ScaledObject. */
+void keda_cron_translate(struct translation *t, struct source_field metadata,
+    struct source_field triggers);
 
 /* Translates the outlier detection of an Istio DestinationRule. */
 void istio_translate(struct translation *t, struct source_field object);

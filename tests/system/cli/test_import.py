@@ -306,7 +306,10 @@ def test_every_field_changes_the_result_or_is_named(name):
         scaled_object(CPU, trigger("redis", listName="a", listLengthFromEnv="LENGTH")),
         scaled_object(CPU, trigger("rabbitmq", queueName="a", mode="DeliverGetRate", value="2")),
         scaled_object(CPU, trigger("prometheus", query="x" * 5000, threshold="1")),
-        scaled_object(CPU, cron("0 0 24 12 *", "0 0 27 12 *")),
+        scaled_object(CPU, cron("0 0 1 * *", "0 0 2 * *")),
+        scaled_object(CPU, cron("0 0 24 12 *", "0 9 * * *")),
+        scaled_object(CPU, cron("0 0 24 12 1", "0 0 27 12 *")),
+        scaled_object(CPU, cron("0 0 28 2 *", "0 0 29 2 *")),
         scaled_object(CPU, cron("*/2 * * * *", "1/2 * * * *")),
         hpa(
             targetCPUUtilizationPercentage=50,
@@ -331,11 +334,20 @@ def test_untranslated_metric_blocks_scale_in_only(source):
         ("0 8,14 * * *", "30 9,15 * * ?", ["08:00 09:30", "14:00 15:30"]),
         ("0 18 * * MON-wed", "0 0 * * 2-4", ["18:00 24:00 mon tue wed"]),
         ("0 18 * * 5", "0 6 * * 1", ["18:00 24:00 fri", "00:00 24:00 sat sun", "00:00 06:00 mon"]),
+        ("30 18 24 DEC *", "0 6 2 1 ?", ["12-24 18:30 01-02 06:00"]),
     ],
 )
 def test_cron_becomes_a_schedule(start, end, rows):
     schedule = target_spec(scaled_object(CPU, cron(start, end)))["settings"]["schedule"]
     assert [" ".join([r["from"], r["to"], *r.get("days", [])]) for r in schedule] == rows
+
+
+@pytest.mark.parametrize("replicas, periods", [("2", 1), ("3", 2)])
+def test_yearly_cron_never_suspends_a_higher_weekly_one(replicas, periods):
+    yearly = cron("0 0 24 12 *", "0 0 27 12 *")
+    yearly["metadata"]["desiredReplicas"] = replicas
+    spec = target_spec(scaled_object(yearly, cron("0 8 * * *", "0 9 * * *")))
+    assert len(spec["settings"]["schedule"]) == periods
 
 
 def test_query_that_may_reach_the_wrong_data_is_never_zero():
@@ -698,7 +710,7 @@ def test_keda_serves_the_triggers_without_a_source_in_regent():
         trigger("prometheus", serverAddress="http://p", query="x", threshold="1"),
         trigger("redis", listName="a", activationListLength="3", activationValue="9"),
         {**trigger("postgresql", connectionFromEnv="URL"), "metricType": "Value", "name": "rows"},
-        cron("0 0 24 12 *", "0 0 27 12 *"),
+        cron("0 0 1 * *", "0 0 2 * *"),
         trigger("github-runner"),
         *[CPU] * 6,
         trigger("artemis-queue"),
@@ -742,6 +754,112 @@ def test_keda_serves_the_triggers_without_a_source_in_regent():
     objects[1]["metadata"]["namespace"] = "other"
     resources, notes = run_import(*objects)
     assert "external" not in str(resources) and "import from the cluster" in notes
+
+
+def authentication(**spec):
+    return {"kind": "TriggerAuthentication", "metadata": {"name": "a"}, "spec": spec}
+
+
+def secrets(*parameters):
+    return [{"parameter": parameter, "name": "s", "key": "k"} for parameter in parameters]
+
+
+TOKEN = authentication(secretTargetRef=secrets("bearerToken"))
+
+
+def authenticated(objects, **metadata):
+    """Returns a trigger that refers to the authentication "a", unless `objects` is None."""
+    source = trigger("prometheus", serverAddress="http://p", query="x", threshold="5", **metadata)
+    if objects is not None:
+        source["authenticationRef"] = {"name": "a", "kind": (objects or [TOKEN])[0]["kind"]}
+    return source
+
+
+@pytest.mark.parametrize("has_hpa", [True, False])
+@pytest.mark.parametrize(
+    "objects, metadata",
+    [
+        (None, {"awsRegion": "eu-west-1"}),
+        (None, {"identityOwner": "operator"}),
+        (None, {"credentialsFromEnv": "GOOGLE"}),
+        ([TOKEN], {"cloud": "AzureUSGovernmentCloud"}),
+        ([TOKEN], {"authModes": "tls, oauth"}),
+        ([], {"authModes": "bearer"}),
+        ([{**TOKEN, "metadata": {"name": "a", "namespace": "other"}}], {}),
+        ([{**TOKEN, "kind": "ClusterTriggerAuthentication"}, TOKEN], {}),
+        *(
+            ([authentication(podIdentity={"provider": provider})], {})
+            for provider in ("aws", "aws-eks", "azure-workload", "gcp", "novel")
+        ),
+        *(
+            ([authentication(secretTargetRef=secrets("ca", parameter))], {})
+            for parameter in ("awsAccessKeyID", "GoogleApplicationCredentials", "clientSecret")
+        ),
+        *(
+            ([authentication(**TOKEN["spec"], **{source: secrets("bearerToken")})], {})
+            for source in ("hashiCorpVault", "azureKeyVault", "boundServiceAccountToken", "novel")
+        ),
+    ],
+)
+def test_keda_keeps_a_query_whose_identity_regent_cannot_use(objects, metadata, has_hpa):
+    other = trigger("prometheus", serverAddress="http://other", query="y", threshold="1")
+    source, generated = with_generated_hpa(
+        scaled_object(other, authenticated(objects, activationThreshold="2", **metadata)),
+        ("s1-prometheus", {"averageValue": "5"}),
+    )
+    (resource,), notes = run_import(source, *[generated] * has_hpa, *(objects or ()))
+    plain, kept = resource["spec"]["metrics"]
+    assert plain["query"] == "y" and "server" not in plain
+    assert kept == {
+        "name": "prometheus_2",
+        "external": from_keda("s1-prometheus"),
+        "perReplica": 5,
+        "activation": 2,
+    }
+    assert "KEDA keeps running" in notes and "--prometheus-headers" not in notes
+
+
+@pytest.mark.parametrize(
+    "credentials, modes",
+    [
+        (TOKEN, "bearer"),
+        (
+            authentication(
+                podIdentity={"provider": "none"},
+                env=secrets("username", "password"),
+                secretTargetRef=secrets("ca", "cert", "key"),
+            ),
+            "tls, basic",
+        ),
+    ],
+)
+def test_fixed_credentials_keep_the_query(credentials, modes):
+    source = scaled_object(authenticated([credentials], authModes=modes))
+    objects = with_generated_hpa(source, ("s0-prometheus", {"averageValue": "5"}))
+    (resource,), notes = run_import(*objects, credentials)
+    assert resource["spec"]["metrics"][0]["query"] == "x" and "--prometheus-headers" in notes
+
+
+@pytest.mark.parametrize("source", [source for source, _ in BROKERS], ids=lambda s: s["type"])
+def test_keda_keeps_a_broker_with_a_pod_identity(source):
+    source = scaled_object({**source, "authenticationRef": {"name": "a"}}, minReplicaCount=1)
+    objects = with_generated_hpa(source, ("s0-a", {"averageValue": "5"}))
+    (resource,), _ = run_import(*objects, authentication(podIdentity={"provider": "aws"}))
+    assert resource["spec"]["metrics"][0]["external"] == from_keda("s0-a")
+
+
+@pytest.mark.parametrize("may_list, field", [(True, "query"), (False, "external")])
+def test_cluster_import_reads_authentications_if_it_may(tmp_path, may_list, field):
+    (tmp_path / "scaledobjects.keda.sh").write_text(json.dumps(scaled_object(authenticated([]))))
+    if may_list:
+        (tmp_path / "triggerauthentications.keda.sh").write_text(json.dumps(TOKEN))
+    (tmp_path / "kubectl").write_text(
+        f'#!/bin/sh\n[ "$1" = get ] && exec cat "{tmp_path}/$2"\n'
+        "printf '%s.keda.sh\\n' scaledobjects triggerauthentications\n"
+    )
+    (tmp_path / "kubectl").chmod(0o755)
+    result = regent("import", env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    assert field in yaml.safe_load(result.stdout)["spec"]["metrics"][0]
 
 
 def test_formula_replaces_all_triggers_but_cpu_and_memory():
