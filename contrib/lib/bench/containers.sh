@@ -17,6 +17,9 @@ group_containers() {
 	builddir=$build python3 "$top/tests/bench/containers/bench_idle_pods.py" "$output/idle-pods" \
 		--seed "${SEED:-1}" >>containers.out 2>containers.log ||
 		fail "bench_idle_pods.py failed: $(tail -n 5 containers.log)"
+	builddir=$build python3 "$top/tests/bench/containers/bench_shared_control.py" \
+		"$output/shared-control" >>containers.out 2>containers.log ||
+		fail "bench_shared_control.py failed: $(tail -n 5 containers.log)"
 	python3 "$top/tests/bench/containers/bench_drain.py" >>containers.out 2>drain.log ||
 		fail "bench_drain.py failed: $(tail -n 5 drain.log)"
 	while read -r -a fields; do

@@ -32,17 +32,40 @@ DELAY_GOAL_S, DELAY_FLOOR_S = 2, 5
 ARMS = {"regent": {"running": True}, "control": {}}
 
 
+def start_testbed(output, *controller_flags):
+    """Returns a cluster with a real kubelet, a fleet and its agent, in private namespaces."""
+    namespaces.enter(CPU_WEIGHT)
+    os.environ.update(GOMAXPROCS="1", GOGC="400")  # The Go programs then use less CPU time.
+    os.makedirs(output, exist_ok=True)
+    DockerEngine(output).start()
+    cluster = KubeletCluster(tempfile.mkdtemp(prefix="cluster-"), output).start()
+    cluster.namespace(PROJECT)
+    fleet = Fleet(1, *controller_flags)
+    flags = *cluster.agent_flags(), "--observe-interval", "5s"
+    agent = fleet.agent("kubernetes", "local", *flags, hook=(), start=False)
+    for process in fleet.processes():
+        process.log = f"{output}/regent-{process.id}.log"
+    fleet.start()
+    agent.start()
+    return cluster, fleet, agent
+
+
+def create_workers(cluster, name, count):
+    """Creates a Deployment of idle workers, and returns its path."""
+    spec = copy.deepcopy(pods.POD_SPEC)
+    command = ["/usr/bin/python3", "-IS", "/apps/worker_app.py"]
+    spec["containers"][0].update(command=command, resources={})
+    template = {"metadata": {"labels": {"app": name}}, "spec": spec}
+    return cluster.deployment(PROJECT, name, count, template=template)
+
+
 class Workers:
     """A Deployment of workers, and its target."""
 
     def __init__(self, cluster, fleet, name):
         self.cluster, self.fleet, self.name = cluster, fleet, name
         self.key = f"local/{PROJECT}/deployment/{name}"
-        spec = copy.deepcopy(pods.POD_SPEC)
-        command = ["/usr/bin/python3", "-IS", "/apps/worker_app.py"]
-        spec["containers"][0].update(command=command, resources={})
-        template = {"metadata": {"labels": {"app": name}}, "spec": spec}
-        self.path = cluster.deployment(PROJECT, name, WORKERS, template=template)
+        self.path = create_workers(cluster, name, WORKERS)
 
     def set_min(self, size):
         scrape = {"port": APP_PORT, "metric": "jobs_running"}
@@ -111,19 +134,7 @@ def main():
     parser.add_argument("--arms", nargs="+", choices=ARMS, default=list(ARMS))
     parser.add_argument("--seed", type=int, default=1, help="chooses the busy workers")
     options = parser.parse_args()
-    namespaces.enter(CPU_WEIGHT)
-    os.environ.update(GOMAXPROCS="1", GOGC="400")  # The Go programs then use less CPU time.
-    os.makedirs(options.output, exist_ok=True)
-    DockerEngine(options.output).start()
-    cluster = KubeletCluster(tempfile.mkdtemp(prefix="cluster-"), options.output).start()
-    cluster.namespace(PROJECT)
-    fleet = Fleet(1, "--scaling-interval", "1s")
-    flags = *cluster.agent_flags(), "--observe-interval", "5s"
-    agent = fleet.agent("kubernetes", "local", *flags, hook=(), start=False)
-    for process in fleet.processes():
-        process.log = f"{options.output}/regent-{process.id}.log"
-    fleet.start()
-    agent.start()
+    cluster, fleet, _ = start_testbed(options.output, "--scaling-interval", "1s")
     for name in options.arms:
         workers, generator = Workers(cluster, fleet, name), random.Random(options.seed)
         results = [workers.play_round(generator) for _ in range(options.rounds)]
