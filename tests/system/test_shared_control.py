@@ -170,6 +170,63 @@ def test_replicas_above_max_stay_without_a_requested_count(site):
     web.wait_explained("scaling to 16 replicas: ok")
     # A run for 16 would make the surge of a rolling update the size, again and again.
     assert len(site.agent.hook_calls()) == runs
+    site.agent.observe(8)
+    web.wait_explained("scaling to 8 replicas: ok")
+    assert {call["desired"] for call in site.agent.hook_calls()[runs:]} <= {8}
+
+
+def test_increase_during_a_scale_out_stays_without_a_requested_count(site):
+    web = site.add("stepping")
+    web.actuator, web.wanted = {"agent": "n1"}, 20
+    site.agent.observe(6)
+    web.put()
+    web.wait_explained("scaling to 8 replicas: ok")
+    site.agent.observe(16)
+    web.wait_explained("scaling to 16 replicas: ok")
+
+
+@pytest.mark.parametrize("size", [8, 2])
+def test_replicas_above_max_are_not_restored(site, size):
+    web = site.add(f"mistake-{size}")
+    web.start(8, wanted=20, settings={"scale_down": {"stabilization": "5m"}})
+    web.resize(80)
+    web.wait_explained("scaling to 80 replicas: ok")
+    web.resize(size)
+    web.wait_decided(8)
+    assert set(web.writes()) <= {8}
+
+
+def test_replicas_above_max_take_nothing_from_their_group(site):
+    web, jobs = site.add("priority-web"), site.add("priority-jobs")
+    web.start(8, wanted=20, group={"name": "db", "max": 20, "priority": 1})
+    jobs.start(8, wanted=8, group={"name": "db", "max": 20})
+    web.resize(18)
+    web.wait_decided(12)
+    assert jobs.writes() == []
+
+
+def test_lowered_max_spares_replicas_that_are_added_later_or_by_an_override(site):
+    web, scope = site.add("later"), ("--region", "eu", "--namespace", "later")
+    web.start(8, wanted=30)
+    site.fleet.regent_json("target", "override", *scope)
+    web.put(max=7)
+    web.resize(30)
+    site.fleet.regent_json("target", "release", *scope)
+    web.wait_decided(30)
+    site.fleet.regent_json("target", "override", web.key, "--replicas", "30")
+    web.put(max=4)
+    site.fleet.wait_ticks("scale", 2)
+    site.fleet.regent_json("target", "release", web.key)
+    web.wait_problem("target_at_max", "has 30 replicas, above its max of 4")
+    assert web.writes() == []
+
+
+def test_lowered_max_does_not_interrupt_a_scheduled_period(site):
+    web = site.add("sale")
+    sale = {"schedule": [{"from": "2000-01-01", "to": "2099-01-01", "max": 40}]}
+    web.start(12, wanted=12, settings=sale)
+    web.put(max=7, settings=sale)
+    assert web.show()["desired"] == 12
 
 
 def test_max_that_is_lowered_during_an_emergency_stop_applies_afterward(site):
@@ -247,6 +304,18 @@ def test_corrections_are_logged_and_repeated_ones_are_a_conflict(site):
         wait_until(lambda: logged() == resets, 60, web.explain)
     problem = web.wait_problem("workload_problem", "Conflict")
     assert "remove it from the manifest" in problem["cause"] and web.writes() == [8] * 3
+
+
+def test_resets_are_a_conflict_if_new_decisions_undo_them(site):
+    web = site.add("moving")
+    web.start(4, wanted=4)
+    for count in 5, 6, 7:
+        web.wait_explained(f"scaling to {count - 1} replicas: ok")
+        web.resize(2)
+        wait_until(lambda: web.show()["status"]["requested"] == 2, 60, web.explain)
+        web.put(min=count)
+        web.wait_decided(count)
+    web.wait_problem("workload_problem", "Conflict")
 
 
 def test_target_stays_within_the_bounds_of_its_platform(site):

@@ -132,7 +132,7 @@ struct managed_target {
 
 	enum run_phase run;
 	struct replica_decision running; /* The decision of the newest run. */
-	uint64_t running_from; /* The observed size when that run started. */
+	uint64_t running_from; /* The size when that run started, or UINT64_MAX if unknown. */
 	uint64_t running_token; /* The token under which that run started. */
 	unsigned failures; /* Consecutive failed runs. */
 	unsigned deferrals; /* Consecutive runs that found the platform busy. */
@@ -246,6 +246,9 @@ struct value target_ready_value(const struct managed_target *target, struct aren
 
 /* Returns the target's progress_deadline in seconds, from the bundle and its spec. */
 int64_t target_progress_s(const struct managed_target *target);
+
+/* Returns the target's `max`, or that of the scheduled period which replaces it now. */
+uint64_t target_max(const struct managed_target *target);
 
 /* Stores a copy of `text` in `field`, or NULL for "". Returns true if that is a change, which
  * makes the target's next report due. */

@@ -151,6 +151,20 @@ record_run(struct managed_target *target, const struct hook_result *result)
 	    target->last_run.result, 1);
 }
 
+/* Returns true if the current run has undone someone's change of a size that had been reached. It
+ * repeats the applied decision, or carries out a newer one for a workload that had lost replicas. */
+static bool
+has_corrected_reset(const struct managed_target *target)
+{
+	uint64_t from = target->running_from;
+
+	if (!target->drift.converged || from == UINT64_MAX)
+		return false;
+	if (!is_newer(&target->running, &target->applied))
+		return from != target->running.desired;
+	return from < target->applied.desired && from < target->running.desired;
+}
+
 /* Records the current run as applied. If the token has changed since it
  * started, another holder may have scaled the target. */
 static void
@@ -158,9 +172,7 @@ mark_applied(struct managed_target *target, bool converged)
 {
 	bool same_token = target->token == target->running_token;
 
-	/* A rerun for a target that has never reached its size is not a reaction to a reset. */
-	if (!is_newer(&target->running, &target->applied) && target->drift.converged &&
-	    target->running_from != target->running.desired) {
+	if (has_corrected_reset(target)) {
 		drift_record_reset(&target->drift, target->running_from, clock_mono_ns());
 		target->correction_ns = clock_wall_ns();
 		target->corrected_from = target->running_from;
@@ -403,7 +415,8 @@ start_run(struct managed_target *target)
 	if (is_newer(&target->latest, &target->running))
 		target->failures = 0;
 	target->running = target->latest;
-	target->running_from = target_size(target);
+	target->running_from = target->observation == OBSERVATION_CURRENT ? target_size(target) :
+									    UINT64_MAX;
 	target->running_token = target->token;
 	takeover_on_run(target);
 	start_step(target, target->actuator->directory_writer != NULL ? on_file_written : NULL);

@@ -145,17 +145,36 @@ is_foreign_size(const struct managed_target *target)
 
 /* Returns true if someone has asked the platform for more replicas than were decided. To revert
  * that as drift would bypass the scale-in guards. An autoscaler that applies the decisions may
- * only lag behind them. Without `requested`, extra replicas may still be draining, so they count
- * only once the decided size had been reached, or during a pause, in which people set the size. */
+ * only lag behind them. Without `requested`, extra replicas may still be draining. They count
+ * only if the last run cannot have left them, or during a pause, in which people set the size. */
 static bool
 was_raised(const struct managed_target *target)
 {
-	bool had_reached_size = target->drift.converged && target->applied.revision != 0 &&
-	    target_size(target) > target->applied.desired;
+	uint64_t left_by_run = target->drift.converged ?
+	    target->applied.desired :
+	    MAX(target->applied.desired, target->running_from);
+	bool has_grown = target->applied.revision != 0 && target_size(target) > left_by_run;
 
 	return !target->status.delegated &&
-	    (target->requested != ACTUATOR_READY_UNKNOWN || had_reached_size || target->paused) &&
+	    (target->requested != ACTUATOR_READY_UNKNOWN || has_grown || target->paused) &&
 	    target_size(target) > target->latest.desired && is_foreign_size(target);
+}
+
+/* Returns true if replicas that someone else had added are gone, and restoring them would be wrong.
+ * Regent adds none above `max`. And without `requested`, they may have been the surge of a
+ * rolling update. */
+static bool
+was_raise_undone(const struct managed_target *target)
+{
+	const struct drift_resets *resets = &target->drift.resets;
+	uint64_t size = target_size(target), desired = target->latest.desired;
+
+	if (size >= desired || size == target->takeover.known_size || target->paused ||
+	    target->status.delegated || desired <= target->platform_min)
+		return false;
+	return desired > target_max(target) ||
+	    (target->requested == ACTUATOR_READY_UNKNOWN && resets->n != 0 &&
+		resets->size == desired);
 }
 
 /* A person who scales out step by step is no conflict. A tool returns to the same size. */
@@ -189,6 +208,9 @@ take_over(struct managed_target *target, const char *when)
 		 " desired=%" PRIu64,
 	    when, target->key, target_size(target), target->latest.desired);
 	remember_size(target);
+	/* The difference from the applied count is now explained, so it is no drift. */
+	drift_reset(&target->drift, false, clock_mono_ns());
+	target->running_from = 0;
 	takeover_begin(target, target->takeover.id >> TAKEOVER_NONCE_BITS);
 }
 
@@ -230,6 +252,11 @@ takeover_check_size(struct managed_target *target)
 		take_over(target, "while this agent had no lease");
 	} else if (was_raised(target)) {
 		record_raise(target);
+		take_over(target, "on the platform");
+	} else if (was_raise_undone(target)) {
+		/* The rolling updates of a day are no series of resets. */
+		if (target->requested == ACTUATOR_READY_UNKNOWN)
+			target->drift.resets.n = 0;
 		take_over(target, "on the platform");
 	}
 }

@@ -92,15 +92,29 @@ target_ready_value(const struct managed_target *target, struct arena *arena)
 	    VALUE_UNDEF;
 }
 
+static const struct policy *
+current_policy(const struct managed_target *target)
+{
+	const struct compiled_bundle *bundle = bundle_cache_current(target->actuator->bundles);
+
+	return bundle == NULL ? NULL : bundle->policy;
+}
+
 int64_t
 target_progress_s(const struct managed_target *target)
 {
-	const struct compiled_bundle *policy = bundle_cache_current(target->actuator->bundles);
 	struct scale_settings settings;
 
-	policy_scale_settings(policy == NULL ? NULL : policy->policy, str_from_c(target->key),
+	policy_scale_settings(current_policy(target), str_from_c(target->key),
 	    target_row(target)->spec.raw, &settings);
 	return settings.progress_s;
+}
+
+uint64_t
+target_max(const struct managed_target *target)
+{
+	return policy_scale_max(current_policy(target), str_from_c(target->key),
+	    &target_row(target)->spec, clock_wall_ns() / NS_PER_S);
 }
 
 bool

@@ -432,22 +432,26 @@ forget_suspensions(struct plugin *plugin, int64_t end_ns)
 			mem_free(map_delete(&plugin->suspensions, entry->key));
 }
 
+/* Returns true if a restart would fail a call that can still succeed as usual. */
 static bool
-has_timely_write(const struct plugin *plugin)
+has_timely_call(const struct plugin *plugin)
 {
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(&plugin->calls, &i)) != NULL;) {
 		const struct plugin_call *call = entry->data;
 
-		if (is_open(call) && call->request.overdue != NULL && !call->is_overdue)
+		if (call->failure.e != OK || call->is_overdue || call->id == plugin->probe_id)
+			continue;
+		if (!is_open(call) || call->request.overdue != NULL ||
+		    !plugin_is_slow(plugin, call->sent_ns))
 			return true;
 	}
 	return false;
 }
 
-/* Probes a silent program, and applies the rules 1 and 3. The latter waits for a while if it
- * would interrupt a write. */
+/* Probes a silent program, and applies the rules 1 and 3. The latter is only a cleanup, so it waits
+ * for a while if it would interrupt another call, and the program restarts at once. */
 static void
 check_liveness(struct plugin *plugin)
 {
@@ -463,7 +467,7 @@ check_liveness(struct plugin *plugin)
 		return;
 	}
 	if (now_ns - silent_ns < limit_ns &&
-	    now_ns - oldest->sent_ns < (OPEN_TIMEOUTS_MAX + has_timely_write(plugin)) * limit_ns)
+	    now_ns - oldest->sent_ns < (OPEN_TIMEOUTS_MAX + has_timely_call(plugin)) * limit_ns)
 		return;
 	forget_suspensions(plugin, now_ns - 2 * OPEN_TIMEOUTS_MAX * limit_ns);
 	if (oldest->request.target != NULL && blocks_others(oldest))
@@ -471,6 +475,8 @@ check_liveness(struct plugin *plugin)
 	on_failure(plugin,
 	    arena_printf(oldest->arena, "did not answer %s within %" PRId64 " ms",
 		oldest->request.method, (now_ns - oldest->sent_ns) / NS_PER_MS));
+	if (now_ns - silent_ns < limit_ns)
+		plugin->restart_ns = now_ns;
 }
 
 /* -- Dispatching ---------------------------------------------------------- */

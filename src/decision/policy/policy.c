@@ -531,36 +531,57 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 		object->error_percent = ret->error_percent = DEFAULT_ERROR_PERCENT;
 }
 
-/* Computes scaling or breaker settings for an object outside a tick. */
+/* Prepares an object for computing its settings outside a tick. The caller must finish it. */
 static void
-compute_settings(const struct policy *policy, struct str key, struct value spec,
-    struct scale_settings *scale, struct breaker_settings *breaker)
+settings_object_init(struct object *object, const struct tick *tick, struct str key,
+    struct value spec)
 {
-	const struct policy_active active = { .policy = policy };
-	const struct tick tick = tick_init(NULL, 0, 0, &active);
 	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
-	struct object object = { .tick = &tick, .key = key, .spec = spec, .text = "" };
 
 	row_circuit_spec_read(spec, &parsed_spec);
-	object.settings = parsed_spec.settings;
-	object.scratch = object.arena = arena_new(); /* For the text of a failure. */
-	if (scale != NULL)
-		object_scale_settings(&object, scale);
-	if (breaker != NULL)
-		object_breaker_settings(&object, breaker);
-	object_fini(&object);
+	*object = (struct object){
+		.tick = tick, .key = key, .spec = spec, .text = "", .settings = parsed_spec.settings
+	};
+	object->scratch = object->arena = arena_new(); /* For the text of a failure. */
 }
 
 void
 policy_breaker_settings(const struct policy *policy, struct str key, struct value spec,
     struct breaker_settings *ret)
 {
-	compute_settings(policy, key, spec, NULL, ret);
+	const struct tick tick = tick_init(NULL, 0, 0, &(struct policy_active){ .policy = policy });
+	struct object object;
+
+	settings_object_init(&object, &tick, key, spec);
+	object_breaker_settings(&object, ret);
+	object_fini(&object);
 }
 
 void
 policy_scale_settings(const struct policy *policy, struct str key, struct value spec,
     struct scale_settings *ret)
 {
-	compute_settings(policy, key, spec, ret, NULL);
+	const struct tick tick = tick_init(NULL, 0, 0, &(struct policy_active){ .policy = policy });
+	struct object object;
+
+	settings_object_init(&object, &tick, key, spec);
+	object_scale_settings(&object, ret);
+	object_fini(&object);
+}
+
+uint32_t
+policy_scale_max(const struct policy *policy, struct str key, const struct row_target_spec *spec,
+    int64_t at_s)
+{
+	const struct tick tick = tick_init(NULL, 0, 0, &(struct policy_active){ .policy = policy });
+	struct scale_settings settings;
+	struct schedule_bounds bounds;
+	struct object object;
+
+	settings_object_init(&object, &tick, key, spec->raw);
+	object_scale_settings(&object, &settings);
+	bounds = schedule_bounds_at(&settings.schedule, at_s, clamp_replicas(spec->min),
+	    clamp_replicas(spec->max));
+	object_fini(&object);
+	return bounds.max;
 }

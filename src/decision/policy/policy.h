@@ -123,9 +123,13 @@ void policy_warn_circuit_rules(const struct rego_policy *rego, const char *packa
  * spec. Invalid spec settings are ignored. */
 void policy_breaker_settings(const struct policy *policy, struct str key, struct value spec,
     struct breaker_settings *ret);
-/* Computes a target's settings, like policy_breaker_settings(). */
+/* Computes a target's settings, like policy_breaker_settings(). Lists that the spec sets, such
+ * as the schedule, are not valid afterward, unless the caller applies a layer of its own. */
 void policy_scale_settings(const struct policy *policy, struct str key, struct value spec,
     struct scale_settings *ret);
+/* Returns a target's maximum at the Unix time `at_s`, which a scheduled period may replace. */
+uint32_t policy_scale_max(const struct policy *policy, struct str key,
+    const struct row_target_spec *spec, int64_t at_s);
 
 struct setting_difference { /* The first setting in which two versions differ. */
 	const char *name; /* Static; NULL if there is none. */

@@ -99,6 +99,7 @@ struct group_claim {
 	uint32_t floor; /* The group cannot reduce the target below this. */
 	uint32_t wanted; /* The count that the other guards allow. */
 	uint32_t held; /* Requested or existing before the tick. */
+	uint32_t excess; /* The part of `wanted` that someone else has added above `max`. */
 };
 
 /* What defines the needed capacity. The values are stored in rollups. */

@@ -9,8 +9,9 @@
  *   0      0 to 0     0 to 0    In a conflict, the platform's bounds win.
  *
  * Regent never exceeds `max` itself, and an edit that lowers `max` also lowers the stored count.
- * A size above `max` is therefore someone else's, unless a schedule has lowered `max`. The guard
- * `schedule` then removes Regent's own replicas. */
+ * A size above `max` is therefore someone else's, with two exceptions. The platform may not have
+ * applied a lowered `max` yet, which the status `lowered_from` shows. Or a schedule has lowered
+ * `max`, and the guard `schedule` then removes Regent's own replicas. */
 #include "decision/target/internal.h"
 
 uint32_t
@@ -40,7 +41,7 @@ target_set_bounds(struct target_ctx *d, uint32_t size)
 	in->max = d->max;
 	in->min_reason = in->max_reason = NULL;
 	/* In observe mode, the count is what Regent would run on its own. */
-	if (size > d->max && !in->observe && !d->before.max_lowered) {
+	if (size > d->max && !in->observe && size > d->before.lowered_from) {
 		in->max = size;
 		in->max_reason = arena_printf(d->object.arena,
 		    "above the maximum of %u, no replica is added", d->max);

@@ -30,7 +30,8 @@ target_group_claim(const struct target_ctx *d, uint32_t wanted)
 	/* A reduction would publish a size that no observation supports. */
 	if (in->override != NULL || !row_size_is_usable(d->size))
 		floor = wanted;
-	return (struct group_claim){ true, floor, wanted, MAX(in->desired, observed) };
+	return (struct group_claim){ true, floor, wanted, MAX(in->desired, observed),
+		wanted - MIN(wanted, MAX(target_within_platform(d, d->max), floor)) };
 }
 
 /* Returns the claim of a target that was not evaluated. */
@@ -177,22 +178,27 @@ count_peers(const struct group_member *members, size_t n)
 }
 
 /* Computes the shares as if replicas could move at once. Within a priority,
- * existing replicas come before new ones. */
+ * existing replicas come before new ones. Those above a target's `max` come last of all,
+ * because nobody has approved that they take from other members. */
 static void
 entitle(struct group_member *members, size_t n, int64_t spare)
 {
 	for (struct group_member *m = members; m < members + n; m++) {
 		m->share = m->claim.floor;
-		m->limit = MIN(m->claim.wanted, m->claim.held);
+		m->limit = MIN(m->claim.wanted - m->claim.excess, m->claim.held);
 		spare -= (int64_t)(m->share * m->weight);
 	}
 	for (size_t i = 0, k; i < n; i += k) {
 		k = count_peers(members + i, n - i);
 		spare = fill(members + i, k, spare);
 		for (size_t j = i; j < i + k; j++)
-			members[j].limit = members[j].claim.wanted;
+			members[j].limit = members[j].claim.wanted - members[j].claim.excess;
 		spare = fill(members + i, k, spare);
 	}
+	for (size_t i = 0; i < n; i++)
+		members[i].limit = members[i].claim.excess != 0 ? members[i].claim.wanted :
+								  members[i].share;
+	IGNORE_RESULT(fill(members, n, spare));
 	for (size_t i = 0; i < n; i++)
 		members[i].entitled = members[i].share;
 }

@@ -551,15 +551,18 @@ optional_text(const char *mark)
 	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
 }
 
-/* Returns true until the live size is within a lowered `max`. Before that, a takeover must not
- * mistake Regent's own replicas for someone else's. */
+/* Returns true until the live size is within a lowered `max`, or someone has raised it since the
+ * edit. Before that, a takeover must not mistake Regent's own replicas for someone else's. */
 static bool
 is_max_pending(const struct target_ctx *d)
 {
 	const struct scale_input *in = &d->in;
 	uint32_t live = in->requested_known ? in->requested : in->observed;
 
-	return d->before.max_lowered && !in->observe && (!in->observed_known || live > d->max);
+	if (d->before.lowered_from == 0 || in->observe)
+		return false;
+	return !in->observed_known ||
+	    (live > target_within_platform(d, d->max) && live <= d->before.lowered_from);
 }
 
 static struct value
@@ -581,7 +584,9 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
 	    .platform_min = d->platform.min != 0 ? value_int(d->platform.min) : VALUE_UNDEF,
 	    .platform_max = d->platform.has_max ? value_int(d->platform.max) : VALUE_UNDEF,
-	    .max_lowered = is_max_pending(d) ? value_bool(true) : VALUE_UNDEF,
+	    .scheduled_max = d->in.scheduled.ceiling != NULL ? value_int(d->max) : VALUE_UNDEF,
+	    .lowered_from = is_max_pending(d) ? wire_u64(d->object.arena, d->before.lowered_from) :
+						VALUE_UNDEF,
 	    .correction_time = correction_ns != 0 ? value_int(correction_ns) : VALUE_UNDEF,
 	    .corrected_from = d->correction.time_ns != 0 ? value_int(d->correction.from) :
 							   VALUE_UNDEF,

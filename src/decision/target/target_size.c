@@ -106,18 +106,22 @@ target_has_own_override(const struct object *object)
 /* Continues from the observed size. A new target is held instead if its `max` is far below that
  * size, because such a `max` is more likely a mistake than an instruction. */
 static void
-adopt_live_size(struct target_ctx *d, bool is_new)
+adopt_live_size(struct target_ctx *d, enum row_size basis)
 {
 	const struct scale_input *in = &d->in;
 	uint32_t stored = in->desired, live = in->requested_known ? in->requested : in->observed;
+	bool is_new = row_size_is_placeholder(basis) || basis == ROW_SIZE_PROVISIONAL;
+	/* Replicas above `max` that have gone are not added again, but the rest is drift. */
+	bool lost_excess = basis == ROW_SIZE_CONFIRMED && d->object.override_ended == NULL &&
+	    stored > d->max && live < d->max;
 
-	if (is_new && !in->observe && !d->before.max_lowered &&
+	if (is_new && !in->observe && live > d->before.lowered_from &&
 	    row_size_is_collapse(NULL, live, d->max)) {
 		d->size = ROW_SIZE_HELD;
 		return;
 	}
 	target_set_bounds(d, live);
-	start_from(d, live);
+	start_from(d, lost_excess ? d->max : live);
 	d->found_out_of_bounds = in->desired != live;
 	d->adopted = in->desired != stored;
 	d->size = ROW_SIZE_CONFIRMED;
@@ -128,12 +132,11 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 {
 	const struct object *object = &d->object;
 	const struct scale_input *in = &d->in;
-	bool is_new;
+	enum row_size basis = row_target_size(object->target);
 
 	read_restore(d);
 	target_set_bounds(d, in->desired);
-	d->size = row_target_size(object->target);
-	is_new = row_size_is_placeholder(d->size) || d->size == ROW_SIZE_PROVISIONAL;
+	d->size = basis;
 	if (d->takeover != 0 && d->takeover != d->before.takeover) {
 		d->memory->used = false; /* The stabilization window starts again. */
 		if (!row_size_is_placeholder(d->size))
@@ -154,7 +157,7 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	 * from before the target was deleted, or its agent stopped. */
 	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known &&
 	    reported_ns >= in->tick_ns - NS_PER_S) {
-		adopt_live_size(d, is_new);
+		adopt_live_size(d, basis);
 	} else if (d->size == ROW_SIZE_UNKNOWN && object->target->spec.replicas != UINT64_MAX) {
 		start_from(d, object->target->spec.replicas);
 		d->size = ROW_SIZE_PROVISIONAL;

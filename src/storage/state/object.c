@@ -269,32 +269,45 @@ clamp(uint64_t n, const struct row_target_spec *spec)
 }
 
 /* Returns `n` within the bounds of `spec`, which replaces that of `target`. Replicas that someone
- * else has added above `max` remain, unless this edit or a pending one lowers it. */
+ * else has added above `max` remain, unless this edit or a pending one lowers it. So do those
+ * within the maximum of a scheduled period, because only a tick can tell when that ends. */
 static uint64_t
 clamp_for_edit(uint64_t n, const struct row_target *target, const struct row_target_spec *spec)
 {
-	bool is_lowered = spec->max < target->spec.max ||
-	    wire_bool_or(target->status, "max_lowered", false);
-	/* While others set the size, the stored count does not describe the workload. */
-	bool keeps_excess = target->known && scaling_spec_is_enforced(&target->spec) && !is_lowered;
+	struct row_status status;
+	uint64_t kept = MIN(n, target->desired);
 
-	return MAX(clamp(n, spec), keeps_excess ? MIN(n, target->desired) : 0);
+	/* While others set the size, the stored count does not describe the workload. */
+	if (!target->known || !scaling_spec_is_enforced(&target->spec))
+		return clamp(n, spec);
+	row_status_read(target->status, &status);
+	if (spec->max < target->spec.max || target->desired <= status.lowered_from)
+		kept = MIN(kept, status.scheduled_max);
+	return MAX(clamp(n, spec), kept);
 }
 
-/* Returns the target's status after an edit, or undefined to keep it. The live size may differ from
- * the stored count, so decisions that start from it must apply a lowered `max` too. An
- * approval has that effect if it puts `max` in force for the first time. */
+/* Returns the target's status after an edit, or undefined to keep it. The platform may not have the
+ * stored count, so decisions that start from the live size must apply a lowered `max` too. An
+ * approval that puts `max` in force for the first time applies it to a workload of any size. */
 static struct value
 status_for_spec(struct apply *a, const struct row_target *target,
     const struct row_target_spec *spec, bool approved)
 {
 	bool was_in_force = target->known && scaling_spec_is_enforced(&target->spec) &&
 	    !row_size_is_placeholder(row_target_size(target));
+	/* Such an override has added the replicas, and no approval has covered their removal. */
+	bool is_overridden_above = target->override.unbounded && !target->override.from_spec &&
+	    target->override.replicas > target->spec.max;
+	uint64_t from;
 
-	if ((target->known && spec->max < target->spec.max) || (approved && !was_in_force))
-		return ROW_REWRITE(a->arena, target->status, status,
-		    .max_lowered = value_bool(true));
-	return VALUE_UNDEF;
+	if (approved && !was_in_force)
+		from = SCALE_REPLICAS_MAX;
+	else if (target->known && spec->max < target->spec.max && !is_overridden_above)
+		from = MAX(target->desired, wire_u64_or(target->status, "lowered_from", 0));
+	else
+		return VALUE_UNDEF;
+	return ROW_REWRITE(a->arena, target->status, status,
+	    .lowered_from = wire_u64(a->arena, from));
 }
 
 /* Returns true if the new spec selects a different actuator. A change of labels

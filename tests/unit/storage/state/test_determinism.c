@@ -149,8 +149,8 @@ TEST(killed_member_has_only_complete_entries)
 
 /* Reference model of a target. */
 struct model {
-	bool exists, is_max_lowered;
-	uint64_t min, max, desired, revision;
+	bool exists;
+	uint64_t min, max, lowered_from, desired, revision;
 	int64_t tick;
 };
 
@@ -183,15 +183,18 @@ TEST(target_matches_reference_model)
 		case 0:
 			m.min = rng_below(&rng, 4);
 			m.max = m.min + rng_below(&rng, 9);
-			m.is_max_lowered = m.exists && (m.is_max_lowered || m.max < old_max);
+			if (m.exists && m.max < old_max)
+				m.lowered_from = MAX(m.lowered_from, m.desired);
 			put_target(f, CHECKOUT, (int)m.min, (int)m.max);
 			if (!m.exists) {
 				m.desired = MIN(MAX(m.min, 1), m.max);
 				m.tick = INT64_MIN;
+				m.lowered_from = 0;
 			}
 			m.exists = true;
-			m.desired = MAX(m.is_max_lowered ? MIN(m.desired, m.max) : m.desired,
-			    m.min);
+			if (m.desired <= m.lowered_from)
+				m.desired = MIN(m.desired, m.max);
+			m.desired = MAX(m.desired, m.min);
 			m.revision = next;
 			break;
 		case 1:
