@@ -142,6 +142,8 @@ def test_replicas_that_a_person_adds_above_max_stay_while_the_policy_wants_them(
     web.wait_explained("recommends 20")
     web.resize(16)
     web.wait_problem("target_at_max", "has 16 replicas, above its max of 8")
+    night = {"schedule": [{"from": "2099-01-01", "to": "2099-01-01", "max": 2}]}
+    assert "16 -> 2 replicas" in web.put(settings=night, expect=REFUSED).err
     web.put(labels={"edit": "unrelated"})
     web.put(max=10)
     site.fleet.wait_ticks("scale", 3)
@@ -270,13 +272,15 @@ def test_override_above_max_needs_an_approval_to_take_from_its_group(site):
     jobs.wait_decided(6)
 
 
-@pytest.mark.parametrize("remedy", ["raise", "approve", "command"])
+@pytest.mark.parametrize("remedy", ["raise", "approve", "resize"])
 def test_new_target_with_a_max_far_below_its_size_is_held(site, remedy):
     web = site.add(f"held-{remedy}")
     web.resize(40)
     web.wanted = 40
-    web.put(max=4)
-    problem = web.wait_problem("change_held", "max of 4 is far below its size")
+    web.put(max=4, settings={"progress_deadline": "1s"})
+    web.wait_problem("change_held", "max of 4 is far below its size")
+    site.fleet.wait_ticks("scale", 3)
+    assert "target_stuck" not in web.problems()
     assert "40 -> 4 replicas" in web.put(max=4, expect=REFUSED).err
     assert "is held" in web.explain() and web.writes() == []
     if remedy == "raise":
@@ -284,7 +288,7 @@ def test_new_target_with_a_max_far_below_its_size_is_held(site, remedy):
     elif remedy == "approve":
         web.put("--approve", "it is right", max=4)
     else:
-        assert site.fleet.regent(*problem["command"].split()[1:]).code == OK
+        web.resize(4)
     web.wait_decided(40 if remedy == "raise" else 4)
     wait_until(lambda: "change_held" not in web.problems(), 60, lambda: str(web.problems()))
 

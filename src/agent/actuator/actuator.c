@@ -49,9 +49,9 @@ describe_conflict(const struct managed_target *target, struct arena *arena)
 	return arena_printf(arena,
 	    "something else has changed the size %u times, most recently to %" PRIu64
 	    ". If a GitOps or deployment tool sets the count, remove it from the manifest, or "
-	    "have the tool ignore it. Otherwise look for another autoscaler, a limit of the "
-	    "platform, or replicas that exit. To choose the size yourself, use regent target "
-	    "override",
+	    "have the tool keep the current one, as with docker compose up --scale. Otherwise "
+	    "look for another autoscaler, a limit of the platform, or replicas that exit. To "
+	    "choose the size yourself, use regent target override",
 	    resets->n, resets->size);
 }
 

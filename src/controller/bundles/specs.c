@@ -111,6 +111,63 @@ find_size_harm(const struct edit *edit, const struct pipeline_observed *observed
 	    describe_fixed(edit));
 }
 
+/* Its schedule */
+
+/* Reads the settings of a spec. Returns the layer from which they borrow, which the caller frees. */
+static struct setting_layer *
+read_settings(const struct row_target_spec *spec, struct scale_settings *ret)
+{
+	struct setting_layer *layer = NULL;
+
+	IGNORE_RESULT(setting_layer_new(ROW_TARGET, spec->settings, &layer, NULL));
+	scale_settings_init(ret);
+	scale_settings_apply(ret, layer);
+	return layer;
+}
+
+static uint64_t
+max_at(const struct scale_settings *settings, const struct row_target_spec *spec, int64_t at_s)
+{
+	return schedule_bounds_at(&settings->schedule, at_s, (uint32_t)spec->min,
+	    (uint32_t)spec->max)
+	    .max;
+}
+
+/* Returns the collapse of today's size that a new or lowered scheduled maximum would cause, now or
+ * when its period next begins, or NULL. The dry run sees that only if the policy has a result. */
+static const char *
+find_schedule_harm(const struct edit *edit)
+{
+	const struct row_target *target = &edit->target;
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	struct setting_layer *old_layer, *new_layer;
+	struct scale_settings old, new;
+	const char *harm = NULL;
+
+	if (!target->known || !is_applied(target) || !scaling_spec_is_enforced(&edit->spec) ||
+	    state_spec_is_rollback(edit->row, edit->change.spec, clock_wall_ns()))
+		return NULL;
+	old_layer = read_settings(&target->spec, &old);
+	new_layer = read_settings(&edit->spec, &new);
+	for (size_t i = 0; harm == NULL && i < new.schedule.n; i++) {
+		const struct schedule_period *period = &new.schedule.rows[i];
+		int64_t at_s = MAX(schedule_next_span(period, now_s).start_s, now_s);
+		uint64_t max;
+
+		if (!period->has_max || at_s == INT64_MAX)
+			continue;
+		max = max_at(&new, &edit->spec, at_s);
+		if (max < max_at(&old, &target->spec, at_s) &&
+		    row_size_is_collapse(NULL, target->desired, max))
+			harm = arena_printf(edit->request->arena,
+			    "%" PRIu64 " -> %" PRIu64 " replicas at once in the period %s",
+			    target->desired, max, period->when);
+	}
+	setting_layer_free(old_layer);
+	setting_layer_free(new_layer);
+	return harm;
+}
+
 /* The members of its group */
 
 struct group_check {
@@ -212,7 +269,7 @@ may_harm_size(const struct edit *edit)
 	const struct pipeline_observed largest = { .known = true, .replicas = UINT32_MAX };
 
 	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL ||
-	    may_take_from_group(edit);
+	    find_schedule_harm(edit) != NULL || may_take_from_group(edit);
 }
 
 /* The dry run */
@@ -293,6 +350,8 @@ dry_run_job(void *data)
 	if (edit->needs_dry_run && (!edit->change.is_new || stats.latency.total != 0))
 		edit->result = dry_run(&edit->options, arena);
 	harm = find_size_harm(edit, &observed);
+	if (harm == NULL)
+		harm = find_schedule_harm(edit);
 	if (harm == NULL)
 		harm = find_group_harm(edit);
 	if (harm == NULL)

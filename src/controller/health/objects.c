@@ -218,7 +218,8 @@ check_maximum(const struct object_check *s)
 			facts->p99_ms, facts->spec.slo_ms) :
 		    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
 		.remedy = by_platform ?
-		    "If this lasts, raise the maximum of the platform or the agent's pool." :
+		    "If this lasts, raise the bound of the group or the agent's pool. For a "
+		    "container, remove a fixed host port or name." :
 		    "If this lasts, raise max, or reduce the load or its cost." });
 }
 
@@ -231,7 +232,7 @@ check_outside_bounds(const struct object_check *s)
 	bool is_above = size > spec->max;
 	bool by_platform = is_above ? size == spec->platform.min :
 				      spec->platform.has_max && spec->platform.max < spec->min;
-	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX };
+	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX, .instance = STR("outside") };
 
 	/* Rate limits delay the step to a scheduled maximum. */
 	if (!spec->enforcing || (!is_above && !by_platform) ||
@@ -267,10 +268,7 @@ check_bounds(const struct object_check *s)
 			    s->name, facts->spec.max),
 			.cause = "The target is new, and max would remove most of its replicas.",
 			.remedy = "Raise max. If it is right, repeat regent target put with "
-				  "--approve REASON, or set the size once with this command.",
-			.command = arena_printf(s->arena,
-			    "regent target override %s --replicas %u --for 5m", s->object->key,
-			    facts->spec.max) });
+				  "--approve REASON, or scale the workload in by hand." });
 	else if (!facts->spec.overridden && !s->step->size_unknown && !check_outside_bounds(s))
 		check_maximum(s);
 }

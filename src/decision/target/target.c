@@ -426,12 +426,12 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->ctx = d;
 }
 
-/* Returns true if the platform or the spec gives a reason why the size is not reached. */
+/* Returns true if Regent does not apply the count, or the platform says why it is not reached. */
 static bool
 is_delay_intended(const struct target_ctx *d)
 {
 	return (d->rolling && d->in.requested == d->in.desired) || d->busy ||
-	    platform_is_switched_off(&d->platform) ||
+	    platform_is_switched_off(&d->platform) || d->size == ROW_SIZE_HELD ||
 	    scaling_spec_is_suspended(&d->object.target->spec);
 }
 

@@ -162,6 +162,10 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 		start_from(d, object->target->spec.replicas);
 		d->size = ROW_SIZE_PROVISIONAL;
 	}
+	if (d->size == ROW_SIZE_HELD) {
+		d->in.min = d->in.max = in->desired;
+		d->in.min_reason = d->in.max_reason = "the target is held";
+	}
 }
 
 static bool

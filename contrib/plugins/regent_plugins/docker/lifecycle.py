@@ -14,7 +14,8 @@ from .engine import send
 GRACE_PERIOD_S = 10  # Docker's default, for a service without stop_grace_period.
 HOOK_TIMEOUT_S = 60  # The hooks get this time in addition to the grace period.
 UNHEALTHY_TIMEOUT_S = 300  # Docker's default health check needs up to 180 s to fail.
-PROXY_DELAY_S = 5  # Traefik applies a change within 2 s, and its last calls must then arrive.
+# Traefik applies a change within 2 s. The rest is for a host that stalls, and for the last calls.
+PROXY_DELAY_S = 10
 POLL_S = 0.5
 
 
