@@ -152,7 +152,7 @@ record_run(struct managed_target *target, const struct hook_result *result)
 }
 
 /* Returns true if the current run has undone someone's change of a size that had been reached. It
- * repeats the applied decision, or carries out a newer one for a workload that had lost replicas. */
+ * repeats the applied decision, or applies a newer one to a workload that had lost replicas. */
 static bool
 has_corrected_reset(const struct managed_target *target)
 {

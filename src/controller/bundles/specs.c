@@ -113,7 +113,7 @@ find_size_harm(const struct edit *edit, const struct pipeline_observed *observed
 
 /* Its schedule */
 
-/* Reads the settings of a spec. Returns the layer from which they borrow, which the caller frees. */
+/* Reads the settings of a spec. They borrow from the returned layer, which the caller frees. */
 static struct setting_layer *
 read_settings(const struct row_target_spec *spec, struct scale_settings *ret)
 {
