@@ -2,8 +2,11 @@
  * like `opa bench`. */
 #include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -333,6 +336,22 @@ send_request(void *data, struct measure_stats *stats)
 	return ERR_EVAL;
 }
 
+/* The socket's file exists from bind() on, but connections are refused until listen(). */
+static bool
+is_listening(const char *path)
+{
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool connected;
+
+	if (fd < 0)
+		return false;
+	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s", path));
+	connected = connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+	IGNORE_RESULT(close(fd));
+	return connected;
+}
+
 /* Waits for the server's socket, then sends one warm-up request. */
 static MUST_CHECK enum err
 await_server(struct bench *b, pid_t pid)
@@ -341,7 +360,7 @@ await_server(struct bench *b, pid_t pid)
 	struct measure_stats unused = { 0 };
 	int status;
 
-	while (access(buf_cstr(&b->socket), F_OK) != 0) {
+	while (!is_listening(buf_cstr(&b->socket))) {
 		if (clock_mono_ns() > until || waitpid(pid, &status, WNOHANG) != 0) {
 			rego_error_add(&b->errors, REGO_OK, NULL,
 			    "the benchmark server did not start");
