@@ -342,10 +342,11 @@ def test_target_stays_within_the_bounds_of_its_platform(site):
 def test_group_that_is_switched_off_for_the_night_is_no_problem(site):
     web = site.add("night")
     web.start(4, wanted=4, settings={"progress_deadline": "1s"})
+    web.wait_explained("recommends 4")
     web.resize(0, min=0, max=0)
     web.wanted = None
     web.wait_decided(0)
-    web.wait_explained("sessions")  # Its metric is missing by now.
+    web.wait_explained("too few metrics")
     wait_until(
         lambda: list(web.problems()) == ["target_switched_off"], 60, lambda: str(web.problems())
     )
