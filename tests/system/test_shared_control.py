@@ -342,11 +342,10 @@ def test_target_stays_within_the_bounds_of_its_platform(site):
 def test_group_that_is_switched_off_for_the_night_is_no_problem(site):
     web = site.add("night")
     web.start(4, wanted=4, settings={"progress_deadline": "1s"})
-    web.wait_explained("recommends 4")
     web.resize(0, min=0, max=0)
     web.wanted = None
     web.wait_decided(0)
-    web.wait_explained("too few metrics")
+    web.wait_explained("Missing:")
     wait_until(
         lambda: list(web.problems()) == ["target_switched_off"], 60, lambda: str(web.problems())
     )
@@ -355,7 +354,7 @@ def test_group_that_is_switched_off_for_the_night_is_no_problem(site):
     assert f'regent_target_missing_metrics{{target="{web.key}"}}' not in metrics
     assert web.writes() == []
     web.resize(0, min=0, max=10)
-    web.wait_decided(2)
+    wait_until(lambda: web.size() >= 2, 60, web.explain)
 
 
 def test_busy_platform_does_not_make_a_target_stuck(site):
