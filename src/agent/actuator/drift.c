@@ -32,13 +32,17 @@ drift_observe(struct drift *drift, uint64_t observed, uint64_t desired, int64_t 
 }
 
 bool
+drift_is_observed(const struct drift *drift)
+{
+	return drift->min_distance != 0 && drift->min_distance != UINT64_MAX;
+}
+
+bool
 drift_needs_correction(const struct drift *drift, int64_t progress_s, int64_t now_ns)
 {
 	int64_t wait_s = drift->converged ? MIN(progress_s, (int64_t)DRIFT_GRACE_S) : progress_s;
 
-	if (drift->min_distance == 0 || drift->min_distance == UINT64_MAX)
-		return false;
-	return now_ns - drift->since_ns >= wait_s * NS_PER_S;
+	return drift_is_observed(drift) && now_ns - drift->since_ns >= wait_s * NS_PER_S;
 }
 
 void

@@ -40,6 +40,8 @@ struct drift { /* State since the last scale run. */
 void drift_reset(struct drift *drift, bool converged, int64_t now_ns);
 /* Records an observed count. Returns true when it first equals `desired`. */
 bool drift_observe(struct drift *drift, uint64_t observed, uint64_t desired, int64_t now_ns);
+/* Returns true if an observation since the last run differs from the desired count. */
+bool drift_is_observed(const struct drift *drift);
 /* Returns true if the target must be scaled again. */
 bool drift_needs_correction(const struct drift *drift, int64_t progress_s, int64_t now_ns);
 /* Records that Regent has reacted to a reset to `size`. */

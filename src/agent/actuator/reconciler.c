@@ -158,7 +158,7 @@ has_corrected_reset(const struct managed_target *target)
 {
 	uint64_t from = target->running_from;
 
-	if (!target->drift.converged || from == UINT64_MAX)
+	if (!target->drift.converged || !drift_is_observed(&target->drift))
 		return false;
 	if (!is_newer(&target->running, &target->applied))
 		return from != target->running.desired;
@@ -415,8 +415,7 @@ start_run(struct managed_target *target)
 	if (is_newer(&target->latest, &target->running))
 		target->failures = 0;
 	target->running = target->latest;
-	target->running_from = target->observation == OBSERVATION_CURRENT ? target_size(target) :
-									    UINT64_MAX;
+	target->running_from = target_has_count(target) ? target_size(target) : UINT64_MAX;
 	target->running_token = target->token;
 	takeover_on_run(target);
 	start_step(target, target->actuator->directory_writer != NULL ? on_file_written : NULL);
