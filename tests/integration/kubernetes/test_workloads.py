@@ -175,7 +175,7 @@ def test_emergency_stop_leaves_manual_scaling_alone(plane, fleet, namespace, tar
     assert generation(plane, path) == by_hand
 
 
-def test_manual_scale_out_is_kept_up_to_max(plane, namespace, target):
+def test_manual_scale_out_is_kept_even_above_max(plane, namespace, target):
     path = plane.deployment(namespace, "web", 2)
     web = target(max=5, settings={"progress_deadline": "1s"})
     web.wait_applied(2)
@@ -183,7 +183,8 @@ def test_manual_scale_out_is_kept_up_to_max(plane, namespace, target):
     web.wait_applied(4)
     assert generation(plane, path) == 2
     resize(plane, path, 6)
-    web.wait_applied(5)
+    web.wait_applied(6)
+    assert generation(plane, path) == 3
 
 
 def test_custom_resource_is_scaled_once_its_crd_exists(plane, namespace, target):
