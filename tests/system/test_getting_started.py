@@ -537,12 +537,12 @@ def wait_metrics(client, name, holds):
     wait_until(check, 60, lambda: f"other metrics of {name} than {dict(metrics)}")
 
 
-@needs_prometheus
 def assert_queries_are_steady(targets, folder):
     entries = [entry for spec in targets.values() for entry in spec.get("metrics", ())]
     assert_steady_in_rolling_update([entry["query"] for entry in entries], folder)
 
 
+@needs_prometheus
 def test_init_prefers_the_metrics_of_a_proxy(project):
     with scraping(project.parent, ProxyExporter) as (_, url):
         regent("init", project, "--prometheus", url)
