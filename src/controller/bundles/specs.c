@@ -25,6 +25,7 @@ struct edit {
 	struct row_target target;
 	struct row_target_spec spec;
 	uint64_t desired;
+	const char *schedule_harm; /* The result of find_schedule_harm(). */
 	bool needs_dry_run;
 	struct dry_run_options options;
 	struct dry_run_result result;
@@ -269,7 +270,7 @@ may_harm_size(const struct edit *edit)
 	const struct pipeline_observed largest = { .known = true, .replicas = UINT32_MAX };
 
 	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL ||
-	    find_schedule_harm(edit) != NULL || may_take_from_group(edit);
+	    edit->schedule_harm != NULL || may_take_from_group(edit);
 }
 
 /* The dry run */
@@ -351,7 +352,7 @@ dry_run_job(void *data)
 		edit->result = dry_run(&edit->options, arena);
 	harm = find_size_harm(edit, &observed);
 	if (harm == NULL)
-		harm = find_schedule_harm(edit);
+		harm = edit->schedule_harm;
 	if (harm == NULL)
 		harm = find_group_harm(edit);
 	if (harm == NULL)
@@ -428,6 +429,7 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 		row_target_read(edit->row, &edit->target);
 		row_target_spec_read(edit->change.spec, &edit->spec);
 		edit->desired = state_desired_for_spec(&edit->target, &edit->spec);
+		edit->schedule_harm = find_schedule_harm(edit);
 	}
 	edit->needs_dry_run = !is_duplicate && prepare_dry_run(edit, view);
 	state_view_close(view);
