@@ -16,10 +16,10 @@
 #include "agent/preflight.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
+#include "base/version.h"
 #include "daemon/cert_files.h"
 #include "daemon/preflight.h"
 #include "net/io/fd_budget.h"
-#include "regent/version.h"
 
 enum {
 	STOP_TIMEOUT_MS = 2000, /* Longest wait for the controllers at shutdown. */
@@ -354,7 +354,7 @@ agent_run(const struct agent_config *config, struct config_reloader *reloader, s
 	config_reloader_start(reloader, &agent.loop, agent.runtime->metrics, &reload_ops, &agent);
 	log_info("started regent-agent: version=%s agent=%s region=%s controllers=%zu address=%s "
 		 "socket=%s",
-	    REGENT_VERSION, config->id, config->region, agent.runtime->n_controllers,
+	    program_version(), config->id, config->region, agent.runtime->n_controllers,
 	    config->http_address, config->socket);
 	net_loop_set_low_latency();
 	daemon_notify("READY=1");

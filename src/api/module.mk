@@ -2,6 +2,9 @@ noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
 	src/api/client_breaker.c \
 	src/api/client_breaker.h \
+	src/api/format.c \
+	src/api/format.h \
+	src/api/format_additions.c \
 	src/api/problem.c \
 	src/api/problem.def \
 	src/api/problem.h \

@@ -58,6 +58,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/str.h \
 	src/base/typo_suggest.c \
 	src/base/typo_suggest.h \
+	src/base/version.c \
+	src/base/version.h \
 	src/base/telemetry.c \
 	src/base/telemetry.def \
 	src/base/telemetry.h \

@@ -17,6 +17,7 @@
 
 #include "base/log_output.h"
 #include "base/redact.h"
+#include "base/version.h"
 #include "controller/agents/enrollment.h"
 #include "controller/agents/gc.h"
 #include "controller/agents/lease_service.h"
@@ -48,7 +49,6 @@
 #include "daemon/reload.h"
 #include "net/io/fd_budget.h"
 #include "opa/bundle/bundle.h"
-#include "regent/version.h"
 
 enum {
 	STATUS_OK = 0,
@@ -297,7 +297,7 @@ stop(void *data)
 static void
 log_startup(const struct controller *c)
 {
-	log_info("regentd started: version=" REGENT_VERSION " member=%llu path=%s",
+	log_info("regentd started: version=%s member=%llu path=%s", program_version(),
 	    (unsigned long long)c->rt.config->id, c->rt.config->data_dir);
 	log_info("listening: admin_socket=%s agent_address=%s http_address=%s",
 	    c->rt.config->admin_socket, c->rt.config->agent_address, c->rt.config->http_address);

@@ -128,6 +128,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/objects.c \
 	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
+	src/controller/health/versions.c \
 	src/controller/health/watchdogs.c \
 	src/controller/notify/commands.c \
 	src/controller/notify/internal.h \

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "daemon/daemon.h"
+#include "base/version.h"
 #include "daemon/config_help.h"
-#include "regent/version.h"
 
 static const char *
 reload_label(const struct config_key *key)
@@ -153,7 +153,7 @@ void
 config_manual(const struct config_program *program, struct buf *out)
 {
 	buf_printf(out, ".TH %s 8 \"\" \"Regent %s\"\n.SH NAME\n%s \\- ", program->name,
-	    REGENT_VERSION, program->name);
+	    program_version(), program->name);
 	add_roff(out, program->summary);
 	buf_printf(out, "\n.SH SYNOPSIS\n.B %s\n", program->name);
 	for (const char *const *name = program->subcommands; name != NULL && *name != NULL; name++)
@@ -202,7 +202,7 @@ config_show(const struct config_program *program, int argc, char **argv)
 			return true;
 		}
 		if (strcmp(argv[i], "--version") == 0) {
-			printf("%s %s\n", program->name, REGENT_VERSION);
+			printf("%s %s\n", program->name, program_version());
 			return true;
 		}
 		if (strcmp(argv[i], "--example") == 0) {

@@ -92,7 +92,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/data_history.h \
 	src/storage/state/decisions.c \
 	src/storage/state/delete.c \
-	src/storage/state/entry_format.c \
+	src/storage/state/format.c \
 	src/storage/state/internal.h \
 	src/storage/state/join_tokens.c \
 	src/storage/state/lease.c \

@@ -3,8 +3,9 @@
 chaos_tests = tests/chaos/test_chaos.py tests/chaos/test_invariants.py \
 	tests/chaos/test_linearizability.py
 TESTS += $(chaos_tests)
-# contrib/check --ci and --full run these, without sanitizers. A plain `make check` omits them.
-ci_tests = tests/chaos/test_end_to_end.py
+# contrib/check --full runs these without sanitizers, and --ci those of their tests that have the
+# marker main_path. A plain `make check` omits them.
+ci_tests = tests/chaos/test_end_to_end.py tests/chaos/test_rolling_upgrade.py
 EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/agent_faults.py \
 	tests/chaos/chaos.py \
@@ -22,6 +23,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/porcupine/go.sum \
 	tests/chaos/porcupine/main.go \
 	tests/chaos/scale_hook \
+	tests/chaos/soak.py \
 	tests/chaos/workloads.py
 
 check_LTLIBRARIES = tests/chaos/disk_faults.la

@@ -42,16 +42,17 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct wire_backup header = {
 		.cluster = STR("c0ffee"), .program = STR("fuzz"), .timeline = 1, .revision = 1
 	};
+	struct format_addition need = { 0 };
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size), &diag));
+	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size), &need, &diag));
 	verify_audit_record(str_from((const char *)data, size));
 	wire_backup_begin(&header, &file);
 	buf_add(&file, data, size);
 	sha256_bytes(file.data, file.len, digest);
 	buf_add(&file, digest, sizeof(digest));
-	IGNORE_RESULT(state_verify_backup(buf_str(&file), &diag));
+	IGNORE_RESULT(state_verify_backup(buf_str(&file), &need, &diag));
 	buf_fini(&file);
 	return 0;
 }

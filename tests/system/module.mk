@@ -81,8 +81,17 @@ system_tests = \
 TESTS += $(system_tests)
 EXTRA_DIST += $(system_tests) tests/system/conftest.py
 
-# regentd of a simulated next version, for the upgrade test. next_format.c overrides
-# an object in the libraries.
-check_PROGRAMS += tests/system/regentd-next
-tests_system_regentd_next_SOURCES = src/controller/main.c tests/system/next_format.c
+# The daemons of a simulated next version, for the upgrade tests. Their own files override objects
+# in the libraries, or wrap functions.
+check_PROGRAMS += tests/system/regentd-next tests/system/regent-agent-next
+next_version_sources = tests/system/next_version/additions.c tests/system/next_version/version.c
+next_version_ldflags = $(AM_LDFLAGS) \
+	-Wl,--wrap=row_enum_parse,--wrap=spec_check,--wrap=setting_layer_new
+tests_system_regentd_next_SOURCES = src/controller/main.c $(next_version_sources) \
+	tests/system/next_version/decisions.c
+tests_system_regentd_next_LDFLAGS = $(next_version_ldflags) \
+	-Wl,--wrap=replica_submit,--wrap=state_command_scan_format,--wrap=wire_check
 tests_system_regentd_next_LDADD = $(CONTROLLER_LIBS)
+tests_system_regent_agent_next_SOURCES = src/agent/main.c $(next_version_sources)
+tests_system_regent_agent_next_LDFLAGS = $(next_version_ldflags)
+tests_system_regent_agent_next_LDADD = $(AGENT_LIBS)

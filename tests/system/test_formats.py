@@ -1,14 +1,17 @@
 """Tests on-disk compatibility: the current version starts from the data directory of each
 release, whichever version of libraft wrote it. tests/lib/data/make_archive.py creates the archives in
 tests/lib/data.
+
+Also tests that every name that members must agree on belongs to a cluster format.
 """
 import glob
 import os
+import re
 import shutil
 import zipfile
 
 import pytest
-from harness.fleet import OK, SOURCE, wait_until, write
+from harness.fleet import OK, SOURCE, run_regent, wait_until, write
 
 STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "lib", "data", "*.zip")))
 
@@ -72,3 +75,85 @@ def test_newer_format_is_refused_with_the_version_that_wrote_it(make_fleet):
     controller.start(wait=False)
     wait_until(lambda: not controller.is_running(), 20, "the controller exits")
     controller.wait_log("use regentd 9.8.7")
+
+
+def read_source(path):
+    """Returns a file of the repository without its C comments."""
+    with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
+        return re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
+
+
+def schema_names(path, schema):
+    """Yields the fields and the choices of a JSON Schema, as format_additions.c names them."""
+    for choice in schema.get("enum", ()):
+        yield f"{path}={choice}"
+    for name, field in schema.get("properties", {}).items():
+        yield f"{path}.{name}"
+        yield from schema_names(f"{path}.{name}", field)
+    if "items" in schema:
+        yield from schema_names(path, schema["items"])
+    for part in [*schema.get("anyOf", ()), *schema.get("oneOf", ())]:
+        yield from schema_names(path, part)
+
+
+def command_names():
+    def arguments(text):
+        return re.findall(r"\bARG\((\w+),", text)
+
+    table = read_source("src/storage/state/command.def")
+    for name, body in re.findall(r"^(?:COMMAND|FREEING)\(\w+, (\w+),(.*?)^END", table, re.M | re.S):
+        yield f"command.{name}"
+        yield from (f"command.{name}.{argument}" for argument in arguments(body))
+    for file, path in ("decision", "rows"), ("breaker", "rows.circuit"):
+        for name in arguments(read_source(f"src/storage/state/{file}_args.def")):
+            yield f"command.decide.{path}.{name}"
+    for name in re.findall(
+        r'^FORMAT\(\w+, "(\w+)"', read_source("src/api/notify_formats.def"), re.M
+    ):
+        yield f"command.add_receiver.format={name}"
+
+
+def enum_names():
+    """Yields the values of the enumerations that commands write to rows."""
+    header = read_source("src/api/row/row.h").replace("\\\n", "")
+    for macro, path in {
+        "STATES": "decide.rows.circuit.state",
+        "SIZES": "decide.rows.status.size",
+        "ROLES": "grant_role.role",
+        "STEPS": "record_verdict.step",
+        "PHASES": "record_verdict.to",
+        "VERDICTS": "record_verdict.verdict",
+    }.items():
+        [values] = re.findall(rf"#define ROW_{macro}\(X\)(.*)", header)
+        yield from (f"command.{path}={value}" for value in re.findall(r'"(\w+)"', values))
+
+
+def current_names():
+    schemas = {
+        name: run_regent("help", name, "--schema").json()
+        for name in ("target", "circuit", "settings")
+    }
+    bundle = schemas.pop("settings")["properties"]
+    builtins = re.findall(r'^X\(\w+, "(.+?)"', read_source("src/rego/builtin/builtin.def"), re.M)
+    return {
+        *command_names(),
+        *enum_names(),
+        *(name for kind, schema in schemas.items() for name in schema_names(kind, schema)),
+        *(f"bundle.{key}" for key in bundle),
+        *schema_names("rollout", bundle["rollout"]),
+        *(f"rego.{name}" for name in builtins),
+    }
+
+
+def test_every_name_has_a_cluster_format():
+    """Without its format, a new name would be accepted while a member cannot handle it."""
+    first = set(read_source("tests/lib/data/format-1.txt").split())
+    added = set(re.findall(r'\{ \d+, "(.+?)" \}', read_source("src/api/format_additions.c")))
+    names = current_names()
+    prefixes = tuple(name + separator for name in added for separator in ".=")
+    unlisted = [name for name in names - first - added if not name.startswith(prefixes)]
+    assert not sorted(unlisted), (
+        "list these in src/api/format_additions.c, or before the first release in "
+        "tests/lib/data/format-1.txt"
+    )
+    assert not sorted(first - names), "a release must keep the names of the previous ones"

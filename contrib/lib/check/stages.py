@@ -10,10 +10,11 @@ import dataclasses
 import glob
 import os
 import shutil
+import subprocess
 
 import gcov
 import selection
-from builds import configure, make, make_variable, step
+from builds import configure, environment, make, make_variable, step
 from commands import BUILD, CPUS, HERE, PEERS, TOP, progress, run
 from results import Result, count_cases, count_test, failure
 from runner import SLOTS_PER_CPU, Test, automake_tests, run_once, run_tests
@@ -278,6 +279,36 @@ def soak(_tier):
     yield from run_once("soak", tests)
 
 
+def previous_release():
+    """Returns the tag of the newest release, preferably of an earlier commit, or None."""
+    for commit in "HEAD^", "HEAD":
+        command = ["git", "-C", TOP, "describe", "--tags", "--abbrev=0", "--match=v[0-9]*", commit]
+        found = subprocess.run(command, text=True, capture_output=True, check=False)
+        if found.returncode == 0:
+            return found.stdout.strip()
+    return None
+
+
+def upgrade(_tier):
+    """Build the previous release, and upgrade from it and roll back under load and faults."""
+    if (tag := previous_release()) is None:
+        print("No release is tagged, so only the simulated next version tests upgrades.")
+        return
+    folder = f"{BUILD}/previous-{tag}"
+    os.makedirs(folder, exist_ok=True)
+    script = """
+        if [ ! -e Makefile ]; then
+            git -C "$1" archive "$2" | tar -x
+            autoreconf -fi
+            ./configure -q CFLAGS=-O1
+        fi
+        make -j"$3"
+    """
+    command = ["bash", "-euo", "pipefail", "-c", script, "bash", TOP, tag, str(CPUS)]
+    yield step(f"build {tag}", command, f"{folder}.log", folder, environment())
+    yield from run_in("gcc", ["tests/chaos/test_rolling_upgrade.py"], 1, {"PREVIOUS_BUILD": folder})
+
+
 def build_coverage(_tier):
     """Build with gcov instrumentation."""
     yield from configure_and_make("coverage", ["--enable-coverage", "CFLAGS=-O0"])
@@ -409,6 +440,7 @@ STAGES = [
     Stage("simulator", simulator, "build", lane=BACKGROUND),
     # The remaining stages have the normal priority, so they would slow down running tests.
     Stage("soak", soak, "build", after=SANITIZERS, uses_peers=True),
+    Stage("upgrade", upgrade, "build", after=SANITIZERS),
     Stage("build-coverage", build_coverage, "autoreconf", after=SANITIZERS),
     Stage("coverage", coverage, "build-coverage", uses_peers=True),
     Stage("build-no-daemons", build_no_daemons, "autoreconf", after=SANITIZERS),
@@ -423,5 +455,14 @@ TIER_STAGES = {
     "": ["quick"],
     "ci": ["test", "asan"],
     "full": FULL_STAGES,
-    "long": [*FULL_STAGES, "simulator", "soak", "coverage", "no-daemons", "distcheck", "arm64"],
+    "long": [
+        *FULL_STAGES,
+        "simulator",
+        "soak",
+        "upgrade",
+        "coverage",
+        "no-daemons",
+        "distcheck",
+        "arm64",
+    ],
 }

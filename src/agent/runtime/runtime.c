@@ -1,8 +1,7 @@
 /* Builds the agent's shared context: loads its certificate and validates the
  * controller addresses. */
 #include "agent/runtime/runtime.h"
-
-#include "regent/version.h"
+#include "base/version.h"
 
 /* Rejects a malformed address at start. Later it would look like an unreachable
  * controller. */
@@ -89,7 +88,7 @@ agent_runtime_open(uv_loop_t *loop, const struct agent_config *config, struct ag
 	runtime->config = config;
 	runtime->epoch = rng_os_u64() >> 1; /* The epoch must fit an int64. */
 	runtime->metrics = metrics_new();
-	metric_set(runtime->metrics, METRIC_INFO, "regent-agent", REGENT_VERSION, 1);
+	metric_set(runtime->metrics, METRIC_INFO, "regent-agent", program_version(), 1);
 	metric_set(runtime->metrics, METRIC_START_TIME, NULL, NULL,
 	    (double)clock_wall_ns() / (double)NS_PER_S);
 	e = open_credentials(runtime, diag);

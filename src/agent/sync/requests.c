@@ -5,7 +5,7 @@
  * and they are idempotent. At most one request of each kind is pending, so that
  * those that need a leader cannot crowd out the others. */
 #include "agent/sync/subscription.h"
-#include "regent/version.h"
+#include "base/version.h"
 
 enum {
 	ACK_INTERVAL_S = 5, /* Interval of acknowledgments while nothing changes. */
@@ -87,7 +87,8 @@ request_registration(struct subscription *sub)
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .program = value_string_c("regent-agent " REGENT_VERSION),
+	    .program = value_string_c(arena_printf(arena, "regent-agent %s", program_version())),
+	    .format = value_int(program_format()),
 	    .labels = agent_labels(sync->runtime->config, arena),
 	    .actuates = actuator_can_scale(sync->actuator) ? actuator_scope(sync->actuator, arena) :
 							     VALUE_UNDEF);

@@ -20,6 +20,7 @@ wire_backup_begin(const struct wire_backup *header, struct buf *out)
 	value_to_msgpack(OBJECT(arena, { "cluster", value_string(header->cluster) },
 			     { "ancestors", header->ancestors },
 			     { "program", value_string(header->program) },
+			     { "format", wire_u64(arena, header->format) },
 			     { "timeline", wire_u64(arena, header->timeline) },
 			     { "revision", wire_u64(arena, header->revision) },
 			     { "time", value_int(header->time) }),

@@ -370,6 +370,7 @@ uint64_t wire_change_digest(struct str kind, struct str key, struct value row);
 	FIELD(cluster, STR, REQUIRED, "cluster id, hexadecimal") \
 	FIELD(ancestors, LIST, OPTIONAL, "ids of the clusters that the state was restored from") \
 	FIELD(program, STR, REQUIRED, "program name and version") \
+	FIELD(format, U64, OPTIONAL, "cluster format of the state") \
 	FIELD(timeline, U64, REQUIRED, "current timeline") \
 	FIELD(revision, U64, REQUIRED, "revision of the state") \
 	FIELD(time, I64, REQUIRED, "time of the last change")

@@ -10,6 +10,7 @@ run_cluster_agent_list(const struct call *call)
 		{ "AGENT", "agent", false },
 		{ "REGION", "region", false },
 		{ "PROGRAM", "program", false },
+		{ "FORMAT", "format", false },
 		{ "REVISION", "revision", false },
 		{ "SYNCED", "liveness.revision", false },
 		{ "LEASES", "leases", false },

@@ -1,5 +1,5 @@
-/* regent cluster member add|remove, transfer-leader and recover: Raft membership
- * changes, leadership transfer and recovery from quorum loss. */
+/* regent cluster member add|remove, transfer-leader, recover and raise-format: Raft membership
+ * changes, leadership transfer, recovery from quorum loss, and the last step of an upgrade. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -69,6 +69,12 @@ run_transfer_leader(const struct call *call)
 	    call->n_args == 0 ? NULL : call->args[0], NULL);
 }
 
+static enum exit_code
+run_raise_format(const struct call *call)
+{
+	return send_request(call, "cluster raise-format", NULL, NULL);
+}
+
 #define MEMBERS(ident, words, arguments_, min, max, run_, table, summary_, about_) \
 	const struct command command_##ident = { \
 		.name = words, \
@@ -97,6 +103,12 @@ MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1, run_tr
     plain_table, "Transfer leadership to another member",
     "Without an ID, the leader chooses the best candidate. A controller also transfers leadership "
     "automatically when it shuts down.");
+MEMBERS(cluster_raise_format, "cluster raise-format", "", 0, 0, run_raise_format, change_table,
+    "Finish an upgrade by enabling what the new version adds",
+    "Until you run this command, an upgraded cluster refuses the fields, settings and commands that "
+    "the previous version does not know, and you can return to that version. Afterward, returning "
+    "needs a backup that was taken before. The request is rejected unless every controller is up "
+    "and runs the new version. See regent help upgrades.");
 MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_recover, plain_table,
     "Recover from permanent quorum loss with a single member",
     "Use this command only if a majority of the members is permanently lost. Run it against a "

@@ -103,6 +103,7 @@ run_cluster_status(const struct call *call)
 		{ "ID", "id", false },
 		{ "ADDRESS", "address", false },
 		{ "ROLE", "role", false },
+		{ "VERSION", "version", false },
 		{ "MEMBERSHIP", "membership", false },
 		{ "LAG", "lag", false },
 		{ "TERM", "term", false },
@@ -131,4 +132,4 @@ run_cluster_status(const struct call *call)
 }
 
 RESOURCE_COMMAND(cluster_status, "cluster status", "", 0,
-    "Show each member's role, term, applied index and state hash", client_table);
+    "Show each member's role, version, term, applied index and state hash", client_table);

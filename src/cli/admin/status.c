@@ -29,6 +29,7 @@ WIRE_STRUCT(member_status, MEMBER_STATUS)
 	FIELD(health, STR, REQUIRED, "healthy, degraded, critical or unknown") \
 	FIELD(problems, LIST, REQUIRED, "most severe first") \
 	FIELD(problems_omitted, U64, OPTIONAL, "problems that are not listed") \
+	FIELD(versions, MAP, OPTIONAL, "VERSIONS") \
 	FIELD(healthy_since, I64, OPTIONAL, "Unix seconds")
 WIRE_STRUCT(report, REPORT)
 #define OVERRIDDEN(FIELD) \
@@ -114,8 +115,64 @@ add_history(struct value value, struct buf *out)
 		    (double)history.bytes / (1 << 20));
 }
 
+#define VERSIONS(FIELD) \
+	FIELD(members, MAP, REQUIRED, "member ID -> version") \
+	FIELD(agents, MAP, REQUIRED, "version -> number of reporting agents") \
+	FIELD(cluster_format, U64, REQUIRED, "the replicated format") \
+	FIELD(supported_format, U64, REQUIRED, "the newest format that all members support")
+WIRE_STRUCT(versions, VERSIONS)
+
+/* Returns true if every controller and agent runs `version`. */
+static bool
+all_run(const struct versions *versions, struct str version)
+{
+	for (uint32_t i = 0; i < versions->members.len; i++)
+		if (!value_eq(versions->members.pairs[i].val, value_string(version)))
+			return false;
+	for (uint32_t i = 0; i < versions->agents.len; i++)
+		if (!value_eq(versions->agents.pairs[i].key, value_string(version)))
+			return false;
+	return true;
+}
+
+/* Describes an upgrade that is not finished. Otherwise the last line has the only version. */
 static void
-add_bundles_and_member(const struct member_status *status, struct buf *out)
+add_versions(const struct member_status *status, struct value value, struct buf *out)
+{
+	struct versions versions;
+
+	versions_read(value, &versions);
+	if (versions.members.tag != VALUE_OBJECT || versions.agents.tag != VALUE_OBJECT)
+		return;
+	if (!all_run(&versions, status->version)) {
+		buf_add_c(out, "\nVersions:");
+		for (uint32_t i = 0; i < versions.members.len; i++) {
+			buf_add_c(out, i == 0 ? " member " : ", member ");
+			show_text(versions.members.pairs[i].key, out);
+			buf_add_c(out, " runs ");
+			show_text(versions.members.pairs[i].val, out);
+		}
+		for (uint32_t i = 0; i < versions.agents.len; i++) {
+			struct value count = versions.agents.pairs[i].val;
+
+			buf_add_c(out, i == 0 ? "; " : ", ");
+			show_text(count, out);
+			buf_add_c(out,
+			    value_eq(count, value_int(1)) ? " agent runs " : " agents run ");
+			show_text(versions.agents.pairs[i].key, out);
+		}
+	}
+	if (versions.supported_format > versions.cluster_format)
+		buf_printf(out,
+		    "\nCluster format: %" PRIu64
+		    "; regent cluster raise-format enables format %" PRIu64
+		    " (see regent help upgrades)",
+		    versions.cluster_format, versions.supported_format);
+}
+
+static void
+add_bundles_and_member(const struct member_status *status, const struct report *report,
+    struct buf *out)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
@@ -134,6 +191,7 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 		    "No bundle is active: the built-in policy scales targets and opens "
 		    "circuits.\n");
 	add_history(status->history, out);
+	add_versions(status, report->versions, out);
 	buf_printf(out, "\nConnected to member %" PRIu64 ", version " STR_FMT, status->id,
 	    STR_ARG(status->version));
 	if (value_defined(status->certificate_until)) {
@@ -168,7 +226,7 @@ print_text(const struct member_status *status, const struct report *report, stru
 	}
 	add_problems(report, &out);
 	add_overrides(status, &out);
-	add_bundles_and_member(status, &out);
+	add_bundles_and_member(status, report, &out);
 	command_print(&out);
 	buf_fini(&out);
 }
@@ -179,6 +237,9 @@ with_report(struct arena *arena, struct value status, const struct report *repor
 	status = value_object_with(arena, status, value_string_c("health"),
 	    value_string(report->health));
 	status = value_object_with(arena, status, value_string_c("problems"), report->problems);
+	if (value_defined(report->versions))
+		status = value_object_with(arena, status, value_string_c("versions"),
+		    report->versions);
 	return value_object_with(arena, status, value_string_c("problems_omitted"),
 	    wire_u64(arena, report->problems_omitted));
 }

@@ -216,6 +216,7 @@ handle_register(struct agent_request *call)
 		.args = wire_object(call->arena,
 		    ARGS_FIELDS(register_agent, .agent = value_string(msg.agent),
 			.region = value_string(msg.region), .program = value_string(msg.program),
+			.format = msg.format == 0 ? VALUE_UNDEF : wire_u64(call->arena, msg.format),
 			.labels = msg.labels, .actuates = msg.actuates))));
 	request->owner = call;
 	request->respond = on_registered;

@@ -15,6 +15,7 @@
 #include "controller/bundles/signature.h"
 #include "controller/bundles/staging.h"
 #include "controller/bundles/validate.h"
+#include "controller/replica/admission.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
 
@@ -27,6 +28,7 @@ struct push {
 	char sha256[SHA256_HEX_SIZE];
 	struct signature_proof proof;
 	struct validation validation;
+	struct format_addition need; /* the newest cluster format that the bundle uses */
 	struct value files; /* file names, for display */
 	struct value queried; /* latest Prometheus results */
 	struct dry_run_result dry_run;
@@ -56,6 +58,15 @@ push_list_files(struct push *push, const struct bundle *bundle)
 	for (i = 0; i < bundle->n_sources; i++)
 		files[i] = value_string_c(arena_strdup(arena, bundle->sources[i].file));
 	push->files = value_array(files, bundle->n_sources);
+}
+
+static void
+push_scan_format(struct push *push, const struct bundle *bundle)
+{
+	format_scan_bundle_settings(wire_get(bundle->data, "regent"), &push->need);
+	/* Tests count too, because the leader runs them again whenever a document changes. */
+	for (size_t i = 0; i < bundle->n_sources; i++)
+		format_scan_rego(bundle->sources[i].text, &push->need);
 }
 
 /* Reads the documents that the region's policies see as data.external. */
@@ -168,6 +179,7 @@ validate_job(void *data)
 		validation_fail_diag(&push->validation, &diag);
 	} else {
 		push_list_files(push, &bundle);
+		push_scan_format(push, &bundle);
 		validate_bundle(&push->validation, push->bytes, external);
 		if (push->validation.code == OK)
 			add_notes(push, arena, &bundle);
@@ -435,9 +447,15 @@ static bool
 finish_early(struct push *push)
 {
 	struct request *request = push->request;
+	struct diag diag = { 0 };
+	const char *error;
 
+	if (push->validation.code == OK &&
+	    admission_check_format(request->replica, push->need, &diag) != OK)
+		validation_fail_diag(&push->validation, &diag);
 	/* The next poll tries again. */
-	if (must_hold(push) && push->source_revision != 0 && push->dry_run.may_pass_later)
+	if (push->validation.code == OK && must_hold(push) && push->source_revision != 0 &&
+	    push->dry_run.may_pass_later)
 		validation_fail(&push->validation, ERR_BUSY, STR_FMT,
 		    STR_ARG(push->dry_run.reason));
 	if (push->validation.code == OK && must_hold(push) && push->source_revision == 0 &&
@@ -447,9 +465,11 @@ finish_early(struct push *push)
 	}
 	if (push->validation.code == OK)
 		return finish_dry_run(push) || needs_confirmation(push);
-	log_info("rejected bundle: user=" STR_FMT " error=%s", STR_ARG(request->principal),
-	    buf_cstr(&push->validation.error));
-	request_fail(request, push->validation.code, "%s", buf_cstr(&push->validation.error));
+	error = buf_cstr(&push->validation.error);
+	log_info("rejected bundle: user=" STR_FMT " error=%s", STR_ARG(request->principal), error);
+	if (push->validation.code == ERR_REFUSED)
+		error = admission_explain_unknown(request->replica, error, request->arena);
+	request_fail(request, push->validation.code, "%s", error);
 	return true;
 }
 

@@ -1,5 +1,7 @@
 /* Proposes the decisions, rollout steps and checkpoints of a tick, and hands
  * the committed decisions to the decision log. */
+#include <stdio.h>
+
 #include "base/limit_events.h"
 #include "controller/evaluator/internal.h"
 #include "opa/server/opa.h"
@@ -176,6 +178,17 @@ tick_job_finish(struct tick_job *job)
 		job_log(job);
 }
 
+/* Reports a failure that the next tick is likely to repeat, unlike the loss of leadership. */
+static void
+note_refusal(struct tick_job *job, const char *error)
+{
+	struct status_refusal *refusal = status_cache_refusal(job->evaluator->status_cache);
+
+	log_warn("decisions were rejected: error=%s", error);
+	refusal->at_ns = clock_mono_ns();
+	IGNORE_RESULT(snprintf(refusal->error, sizeof(refusal->error), "%s", error));
+}
+
 static void
 on_decisions_done(enum err e, const struct state_result *result, void *data)
 {
@@ -185,7 +198,7 @@ on_decisions_done(enum err e, const struct state_result *result, void *data)
 	if (e != OK)
 		log_info("decisions were not committed: error=%s", err_text(e));
 	else if (result->code != OK)
-		log_warn("decisions were rejected: error=%s", result->text);
+		note_refusal(job, result->text);
 	job->committed = job->committed && e == OK && result->code == OK;
 	row_decisions_read(e == OK ? result->value : VALUE_UNDEF, &decoded);
 	for (uint32_t i = 0; decoded.dropped.tag == VALUE_ARRAY && i < decoded.dropped.len; i++) {
@@ -210,19 +223,23 @@ propose_rows(struct tick_job *job, const struct value *rows, const struct value 
 	struct state_command command = { .kind = STATE_DECIDE };
 	struct value recorded_inputs = VALUE_UNDEF;
 	struct diag diag = { 0 };
+	enum err e;
 
 	for (size_t i = 0; i < n; i++)
 		if (recordings[i].tag != VALUE_NULL)
 			recorded_inputs = value_array(recordings, n);
 	command.args = wire_object(job->arena,
 	    ARGS_FIELDS(decide, .rows = value_array(rows, n), .recorded_inputs = recorded_inputs));
-	if (replica_submit(job->evaluator->replica, &command, on_decisions_done, job, &diag) ==
-	    OK) {
+	e = replica_submit(job->evaluator->replica, &command, on_decisions_done, job, &diag);
+	if (e == OK) {
 		job->proposing++;
-	} else {
-		job->committed = false;
-		log_info("cannot propose decisions: error=%s", diag.text);
+		return;
 	}
+	job->committed = false;
+	if (e == ERR_REFUSED || e == ERR_INVAL || e == ERR_LIMIT)
+		note_refusal(job, diag.text);
+	else
+		log_info("cannot propose decisions: error=%s", diag.text);
 }
 
 /* Splits the rows into commands of limited size, which the replica batches into

@@ -28,6 +28,7 @@ struct status_cache {
 	VEC(struct status_object *) sorted; /* by key */
 	bool unsorted; /* `sorted` must be rebuilt */
 	int64_t last_tick_s[2]; /* by kind; 0 before the first */
+	struct status_refusal refusal;
 };
 
 /* Reads by other autoscalers */
@@ -405,6 +406,12 @@ int64_t
 status_cache_last_tick(const struct status_cache *cache, enum row_object kind)
 {
 	return cache->last_tick_s[kind];
+}
+
+struct status_refusal *
+status_cache_refusal(struct status_cache *cache)
+{
+	return &cache->refusal;
 }
 
 struct status_object *

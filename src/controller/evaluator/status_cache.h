@@ -91,6 +91,15 @@ void status_cache_set_visibility(struct status_cache *cache,
 /* Returns the Unix time of the latest complete tick of `kind` in this term, or 0. */
 int64_t status_cache_last_tick(const struct status_cache *cache, enum row_object kind);
 
+/* The latest time at which a tick's decisions could not be committed, although this member led. */
+struct status_refusal {
+	int64_t at_ns; /* monotonic; 0 if that has not happened */
+	char error[DIAG_TEXT_MAX];
+};
+
+/* Returns the latest refusal, which the evaluator updates in place. */
+struct status_refusal *status_cache_refusal(struct status_cache *cache);
+
 /* Returns the object, whether visible or not, or NULL. */
 struct status_object *status_cache_find(const struct status_cache *cache, struct str key);
 /* Returns the next object, whether visible or not, or NULL. Start with `*cursor` 0. */

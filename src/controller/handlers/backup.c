@@ -4,8 +4,8 @@
  * neither an LMDB snapshot nor memory. An abandoned backup is dropped after
  * BACKUP_IDLE_MS. No backup starts before its audit record is committed.
  *
- * A restore uploads its chunks through the Raft log like a bundle. One more
- * command then replaces the state. */
+ * A restore uploads its chunks through the Raft log like a bundle. The leader verifies
+ * them, and one more command then replaces the state. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "controller/handlers/internal.h"
+#include "controller/replica/admission.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/http_bridge.h"
 
@@ -283,10 +284,50 @@ run_restore_put(struct request *request)
 		    on_chunk_stored, request);
 }
 
+struct verification {
+	struct request *request;
+	struct format_addition need;
+	enum err e;
+	struct diag diag;
+};
+
+static void
+verify_job(void *data)
+{
+	struct verification *v = data;
+	struct request *request = v->request;
+	struct state_view *view;
+
+	v->e = replica_open_view(request->replica, &view, &v->diag);
+	if (v->e != OK)
+		return;
+	/* A retry gets its original result, although the upload may be gone. */
+	if (!state_is_duplicate(view, request->client, request->seq))
+		v->e = state_verify_restore(view, request->args, &v->need, &v->diag);
+	state_view_close(view);
+}
+
+/* The format is checked first, because it explains why a newer backup looks invalid. */
+static void
+on_verified(void *data)
+{
+	struct verification *v = data;
+
+	if (admission_check_format(v->request->replica, v->need, &v->diag) != OK || v->e != OK)
+		request_fail_diag(v->request, &v->diag);
+	else
+		propose_args(v->request, STATE_RESTORE_BACKUP);
+}
+
 static void
 run_restore(struct request *request)
 {
-	propose_args(request, STATE_RESTORE_BACKUP);
+	struct verification *v = arena_zalloc(request->arena, sizeof(*v));
+
+	v->request = request;
+	if (net_pool_submit_for(get_handlers(request)->rt->background_pool, STR("/backup"),
+		verify_job, on_verified, v) != OK)
+		request_fail(request, ERR_BUSY, "this member's job queue is full: try again later");
 }
 
 const struct rpc_command backup_commands[] = {

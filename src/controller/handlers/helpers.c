@@ -2,6 +2,7 @@
  * proposals. */
 #include "base/redact.h"
 #include "controller/handlers/internal.h"
+#include "controller/replica/admission.h"
 #include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
 
@@ -112,13 +113,16 @@ check_object(struct request *request, enum state_command_kind kind)
 	struct value spec = get_create_args(request).spec;
 	enum state_table table = kind == STATE_PUT_CIRCUIT ? STATE_TABLE_CIRCUIT :
 							     STATE_TABLE_TARGET;
+	enum row_object object = kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET;
+	struct format_addition need = { 0 };
 	struct state_key key;
 	struct diag diag = { 0 };
 
+	format_scan_spec(object, spec, &need);
 	if (spec.tag != VALUE_OBJECT)
 		request_fail(request, ERR_INVAL, "field \"spec\" is missing");
-	else if (policy_check_spec(kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec,
-		     &diag) != OK)
+	else if (policy_check_spec(object, spec, &diag) != OK ||
+	    admission_check_format(request->replica, need, &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (state_key_parse(request->routing.key, &key, &diag) != OK ||
 	    rbac_authorize_spec(request, table, spec, &diag) != OK ||

@@ -1,5 +1,5 @@
-/* Admin commands for Raft membership: add, remove, transfer leadership and
- * recover from quorum loss.
+/* Admin commands for Raft membership: add, remove, transfer leadership, recover from
+ * quorum loss, and raise the cluster format.
  *
  * The Raft layer decides whether a change is safe. The response does not wait
  * for the audit row, because a removed member loses its connections. */
@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "controller/handlers/internal.h"
+#include "controller/replica/admission.h"
 
 #define MEMBER_ARGS(FIELD) \
 	FIELD(member, U64, OPTIONAL, "member ID") \
@@ -250,7 +251,24 @@ run_cluster_recover(struct request *request)
 	respond_member(request, get_handlers(request)->rt->config->id);
 }
 
+/* Asks for the newest format of any member, so that admission names the members without it. */
+static void
+run_raise_format(struct request *request)
+{
+	unsigned format = admission_member_formats(request->replica).highest;
+
+	if (format <= replica_format(request->replica))
+		request_add_note(request,
+		    "the cluster already has the newest format of its version");
+	request_propose(request, STATE_RAISE_FORMAT,
+	    wire_object(request->arena,
+		ARGS_FIELDS(raise_format, .format = value_int(format),
+		    .note = wire_text(get_member_args(request).note))));
+}
+
 const struct rpc_command membership_commands[] = {
+	{ "cluster raise-format", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_raise_format,
+	    member_args_specs },
 	{ "cluster add", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_cluster_add,
 	    member_args_specs },
 	{ "cluster remove", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_cluster_remove,

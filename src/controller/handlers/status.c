@@ -8,7 +8,6 @@
 #include "controller/runtime/credentials.h"
 #include "daemon/host_status.h"
 #include "net/pki/deny_list.h"
-#include "regent/version.h"
 #include "storage/state/data_history.h"
 
 enum { MEMBER_TIMEOUT_MS = 1500 }; /* must fit within the reserve of a ROUTE_LEADER_CHECK command */
@@ -67,8 +66,8 @@ member_status(struct request *request)
 		!global ? VALUE_UNDEF : windows_status(get_handlers(request)->windows, arena) },
 	    { "history",
 		!global ? VALUE_UNDEF : history_status(replica_history(request->replica), arena) },
-	    { "version", value_string_c(REGENT_VERSION) },
-	    { "format", value_int(state_entry_format()) },
+	    { "version", value_string_c(program_version()) },
+	    { "format", value_int(program_format()) },
 	    { "certificate_until", credentials_expiry(get_handlers(request)->rt, arena) },
 	    { "uptime_s",
 		value_int((clock_wall_ns() - get_handlers(request)->rt->started_ns) / NS_PER_S) });
@@ -215,6 +214,8 @@ run_status(struct request *request)
 /* The fields of member_status() that the cluster status uses. */
 #define MEMBER_REPORT(FIELD) \
 	FIELD(role, ANY, OPTIONAL, "follower, candidate or leader") \
+	FIELD(version, ANY, OPTIONAL, "its program version") \
+	FIELD(format, ANY, OPTIONAL, "newest cluster format that it supports") \
 	FIELD(term, ANY, OPTIONAL, "Raft term") \
 	FIELD(applied, ANY, OPTIONAL, "index of the last applied entry") \
 	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
@@ -269,6 +270,7 @@ respond_cluster_status(struct survey *survey)
 		    { "role", responded ? report.role : value_string_c("unreachable") },
 		    { "term", responded ? report.term : wire_u64(arena, m->term) },
 		    { "applied", responded ? report.applied : wire_u64(arena, m->applied_index) },
+		    { "version", report.version }, { "format", report.format },
 		    { "revision", report.revision }, { "hash", report.hash },
 		    { "certificate_until", report.certificate_until }, { "node", report.node },
 		    { "contact_ms", value_int(m->contact_ms) }, { "membership", non_voter_role(m) },
@@ -286,6 +288,7 @@ respond_cluster_status(struct survey *survey)
 	request_done(survey->request,
 	    OBJECT(arena, { "leader", wire_u64(arena, survey->cluster.leader_id) },
 		{ "term", wire_u64(arena, survey->cluster.term) },
+		{ "cluster_format", value_int(replica_format(survey->request->replica)) },
 		{ "members", value_array(rows, survey->cluster.n_members) }),
 	    0);
 }

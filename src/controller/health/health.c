@@ -545,17 +545,26 @@ health_summary(const struct health *health, const struct health_report *report,
 static void
 run_health(struct request *request)
 {
+	struct health *health = request->service;
 	struct arena *arena = request->arena;
-	struct health_report report = health_report(request->service, request->access,
-	    REPORT_PROBLEMS_MAX, arena);
-	struct value *items = arena_array(arena, report.n, sizeof(*items));
+	struct health_report report = health_report(health, request->access, REPORT_PROBLEMS_MAX,
+	    arena);
+	struct value *items = arena_array(arena, report.n, sizeof(*items)), details;
+	struct health_scan scan = { .sources = &health->sources,
+		.reports = health->reports,
+		.arena = arena,
+		.view = request_view(request) };
 
+	if (scan.view == NULL)
+		return;
+	cluster_status(replica_cluster(request->replica), &scan.cluster);
 	for (size_t i = 0; i < report.n; i++)
 		items[i] = problem_to_value(report.problems[i], arena);
+	details = OBJECT(arena, { "problems", value_array(items, report.n) },
+	    { "versions", health_versions(&scan, request->access) });
+	state_view_close(scan.view);
 	request_done(request,
-	    value_object_with(arena,
-		health_summary(request->service, &report, request->access, arena),
-		value_string_c("problems"), value_array(items, report.n)),
+	    value_merge(arena, health_summary(health, &report, request->access, arena), details),
 	    0);
 }
 

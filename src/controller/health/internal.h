@@ -90,5 +90,9 @@ void health_check_objects(struct health_scan *scan);
 /* Adds the problems of notification receivers. */
 void health_check_receivers(struct health_scan *scan);
 
+/* Returns the versions of the members and of the agents that `access` can read, the cluster format,
+ * and the format that all members support, in the scan's arena. */
+struct value health_versions(const struct health_scan *scan, const struct state_access *access);
+
 /* Returns the number of other members that are unreachable now. */
 size_t count_unreachable_members(const struct cluster_status *status);

@@ -16,6 +16,7 @@ enum {
 
 #define REPORT(FIELD) \
 	FIELD(node, MAP, REQUIRED, "its NODE_STATUS") \
+	FIELD(version, STR, OPTIONAL, "its program version") \
 	FIELD(reads, MAP, OPTIONAL, "target key -> Unix time at which an HPA or KEDA read it") \
 	FIELD(agents, MAP, OPTIONAL, "region -> number of agents whose reports arrive") \
 	FIELD(transferred_s, ANY, OPTIONAL, "time since it gave up leadership; -1 = never") \
@@ -91,6 +92,7 @@ run_member_health(struct request *request)
 		    scan.found.n, PROBLEMS_MAX);
 	request_done(request,
 	    OBJECT(arena, { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
+		{ "version", value_string_c(program_version()) },
 		{ "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
 		{ "agents", count_agents(reports, arena) },
 		{ "transferred_s",
@@ -349,6 +351,14 @@ member_reports_status(const struct member_reports *reports, uint64_t id)
 	int i = find_slot(reports, id);
 
 	return i < 0 ? VALUE_UNDEF : reports->slots[i].report.node;
+}
+
+struct str
+member_reports_version(const struct member_reports *reports, uint64_t id)
+{
+	int i = find_slot(reports, id);
+
+	return i < 0 ? STR("") : reports->slots[i].report.version;
 }
 
 uint64_t

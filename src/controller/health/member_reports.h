@@ -25,5 +25,8 @@ bool member_reports_are_complete(const struct health_scan *scan);
  * until the event loop runs again. */
 struct value member_reports_status(const struct member_reports *reports, uint64_t id);
 
+/* Likewise returns the version that another member last reported, which is empty if it has not. */
+struct str member_reports_version(const struct member_reports *reports, uint64_t id);
+
 /* Returns an index that this member had applied long enough ago for all to have it. */
 uint64_t member_reports_due_index(const struct member_reports *reports);

@@ -41,6 +41,31 @@ add_stall(struct health_scan *scan, struct watchdogs *dogs, const char *cause, c
 		.command = "regent cluster status" });
 }
 
+/* A tick that finishes, but whose decisions are refused, has stalled too. The problem lasts until
+ * the next scaling tick has had its turn. It does not make this member unready, because the
+ * operator needs it for the remedy. */
+static void
+check_refusal(struct health_scan *scan)
+{
+	const struct status_refusal *refusal = status_cache_refusal(scan->sources->status_cache);
+	int64_t period_ns = (int64_t)scan->sources->rt->config->scale_ms * NS_PER_MS;
+	struct problem problem = { .type = PROBLEM_DECISIONS_STALLED,
+		.member = scan->cluster.id,
+		.summary = "The leader cannot commit its decisions",
+		.cause = "They are refused.",
+		.remedy =
+		    "Remove the cause. During an upgrade, transfer leadership to a controller "
+		    "of the previous version.",
+		.command = "regent cluster status" };
+
+	if (!scan->is_leader || refusal->at_ns == 0 ||
+	    clock_mono_ns() - refusal->at_ns > period_ns + STALL_S * NS_PER_S)
+		return;
+	problem_add_private_cause(scan, &problem, STR("*"),
+	    arena_printf(scan->arena, "The error is: %s.", refusal->error));
+	problem_add(scan, &problem);
+}
+
 void
 health_check_stalls(struct health_scan *scan, struct watchdogs *dogs)
 {
@@ -66,4 +91,5 @@ health_check_stalls(struct health_scan *scan, struct watchdogs *dogs)
 			    "Roll back a slow policy, or check the controller's CPU, disk and "
 			    "clock. regent cluster transfer-leader moves the work.");
 	}
+	check_refusal(scan);
 }

@@ -33,6 +33,7 @@ struct replica {
 	/* The event loop's copy of the position in the state. */
 	struct replica_position applied;
 	uint64_t timeline;
+	unsigned format;
 
 	uint64_t logged_map_mib; /* the size in the last warning about growth */
 
@@ -213,6 +214,8 @@ build_entry(const struct cluster_command commands[], size_t n, struct buf *entry
 	}
 	assert(i > 0);
 	map_fini(&subjects);
+	if (replica->applied.revision == 0) /* Only then can this be the cluster's first entry. */
+		batch.initial_format = (unsigned char)admission_member_formats(replica).lowest;
 	state_batch_finish(&batch, clock_wall_ns(), state_quota(replica->state), entry);
 	state_batch_fini(&batch);
 	return i;
@@ -332,6 +335,7 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque, void *
 	if (results != NULL && !results->skipped) {
 		replica->applied = (struct replica_position){ results->revision, index };
 		replica->timeline = results->timeline;
+		replica->format = MAX(replica->format, results->raised_format);
 		metric_set(replica->rt->metrics, METRIC_REVISION, NULL, NULL,
 		    (double)results->revision);
 		if (results->deny_list_changed)
@@ -398,6 +402,7 @@ reload_position(struct replica *replica, struct diag *diag)
 		return e;
 	replica->applied = (struct replica_position){ status.revision, status.index };
 	replica->timeline = status.timeline;
+	replica->format = status.format;
 	replica->digest = status.digest;
 	replica->digest_index = status.index;
 	return OK;
@@ -645,13 +650,14 @@ static enum err
 record_version(const char *dir, enum err e, struct diag *diag)
 {
 	struct buf text = { 0 };
-	char path[PATH_MAX], reason[DIAG_TEXT_MAX];
+	char path[PATH_MAX], own[VERSION_BYTES_MAX], reason[DIAG_TEXT_MAX];
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/version", dir));
+	IGNORE_RESULT(snprintf(own, sizeof(own), "%s\n", program_version()));
 	IGNORE_RESULT(file_read_regular(path, VERSION_BYTES_MAX, &text, NULL));
-	if (e == OK && !str_eq_c(buf_str(&text), REGENT_VERSION "\n")) {
-		e = file_write_atomic(path, REGENT_VERSION "\n", sizeof(REGENT_VERSION), diag);
-	} else if (e == ERR_VERSION && text.len > 1) {
+	if (e == OK && !str_eq_c(buf_str(&text), own)) {
+		e = file_write_atomic(path, own, strlen(own), diag);
+	} else if (e == ERR_VERSION && text.len > 1 && !str_eq_c(buf_str(&text), own)) {
 		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));
 		e = err_set(diag, e, "%s; use regentd %.*s, which wrote this directory", reason,
 		    (int)text.len - 1, text.data);
@@ -685,7 +691,7 @@ replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *dat
 		.election_timeout_ms = (unsigned)config->election_ms,
 		.heartbeat_ms = (unsigned)MAX(config->election_ms / 10, 20),
 		.snapshot_entries = (unsigned)config->snapshot_entries,
-		.format = state_entry_format(),
+		.format = program_format(),
 	};
 	enum err e = OK;
 
@@ -846,6 +852,12 @@ uint64_t
 replica_timeline(const struct replica *replica)
 {
 	return replica->timeline;
+}
+
+unsigned
+replica_format(const struct replica *replica)
+{
+	return replica->format;
 }
 
 uint64_t

@@ -69,7 +69,7 @@ void replica_restart(struct replica *replica);
 typedef void replica_done_fn(enum err e, const struct state_result *result, void *data);
 
 /* Proposes a command. If the result is OK, `done` is called exactly once.
- * Returns ERR_INVAL, ERR_LIMIT, ERR_NOTLEADER or ERR_BUSY otherwise. */
+ * Returns ERR_INVAL, ERR_LIMIT, ERR_REFUSED, ERR_NOTLEADER or ERR_BUSY otherwise. */
 MUST_CHECK enum err replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag);
 
@@ -104,6 +104,10 @@ uint64_t replica_revision(const struct replica *replica);
 
 /* Returns the timeline of the state, which a restore or a recovery changes. */
 uint64_t replica_timeline(const struct replica *replica);
+
+/* Returns the cluster format (api/format.h). Code that proposes commands by itself, as a tick does,
+ * must leave out what a newer format has added. */
+unsigned replica_format(const struct replica *replica);
 
 /* Returns the size limit of the state in bytes. */
 uint64_t replica_quota(const struct replica *replica);

@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "controller/replica/admission.h"
 #include "controller/rpc/http_bridge.h"
 #include "controller/rpc/internal.h"
 #include "controller/rpc/rbac.h"
@@ -149,7 +150,10 @@ request_fail_diag(struct request *request, const struct diag *diag)
 	    request->command->route == ROUTE_LEADER && request->command->role != ROW_VIEWER)
 		audit_denial(request, diag->text);
 	diag_format(diag, text, sizeof(text));
-	request_end(request, diag->code, text);
+	request_end(request, diag->code,
+	    diag->code != ERR_INVAL ?
+		text :
+		admission_explain_unknown(request->replica, text, request->arena));
 }
 
 void
@@ -516,7 +520,8 @@ request_start(struct request *request, const struct wire_message *message)
 		    RPC_TIMEOUT_MAX_MS);
 	find_command(request, msg.cmd);
 	if (request->command == NULL) {
-		request_fail(request, ERR_INVAL, "unknown command " STR_FMT, STR_ARG(msg.cmd));
+		err_set(&diag, ERR_INVAL, "unknown command " STR_FMT, STR_ARG(msg.cmd));
+		request_fail_diag(request, &diag);
 		return;
 	}
 	if (request->forwarding.forwarded && request->command->route != ROUTE_LOCAL_OR_PEER &&

@@ -155,6 +155,32 @@ check_actuator(struct request *request, struct state_view *view, struct str regi
 		    near.len == 0 ? "" : "?");
 }
 
+/* Adds a note for the first agent that does not know something in the spec. */
+static void
+check_agent_formats(struct request *request, struct state_view *view, struct str region,
+    struct format_addition need)
+{
+	const struct state_list_query query = { .region = region, .limit = AGENTS_COMPARED_MAX };
+	struct value rows;
+
+	if (need.format == 0 ||
+	    state_list(view, STATE_TABLE_AGENT, &query, request->arena, &rows, NULL) != OK)
+		return;
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_agent agent;
+
+		row_agent_read(rows.items[i], &agent);
+		if (agent.format >= need.format)
+			continue;
+		request_add_note(request,
+		    "agent " STR_FMT
+		    " does not know %s yet: upgrade it; regent help upgrades says what it does "
+		    "until then",
+		    STR_ARG(agent.agent), need.name);
+		return;
+	}
+}
+
 /* Adds a note for the first unknown circuit in depends_on. */
 static void
 check_circuits(struct request *request, struct state_view *view, struct value keys)
@@ -217,6 +243,7 @@ check_replicas(struct request *request, struct state_view *view, uint64_t replic
 void
 typo_check_object(struct request *request, enum state_table table, struct value raw_spec)
 {
+	struct format_addition need = { 0 };
 	struct row_target_spec spec;
 	struct state_view *view;
 	struct state_key key;
@@ -230,6 +257,8 @@ typo_check_object(struct request *request, enum state_table table, struct value 
 	if (spec.actuator.known)
 		check_actuator(request, view, key.region, &spec.actuator);
 	check_circuits(request, view, spec.depends_on);
+	format_scan_spec(table == STATE_TABLE_TARGET ? ROW_TARGET : ROW_CIRCUIT, raw_spec, &need);
+	check_agent_formats(request, view, key.region, need);
 	if (spec.known)
 		check_replicas(request, view, spec.replicas);
 	state_view_close(view);

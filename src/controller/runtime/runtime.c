@@ -3,7 +3,7 @@
 #include "controller/runtime/runtime.h"
 
 #include "base/resource_limits.h"
-#include "regent/version.h"
+#include "base/version.h"
 
 enum {
 	POOL_THREADS = 2,
@@ -19,7 +19,7 @@ runtime_init(struct runtime *rt, const struct controller_config *config, uv_loop
 	*rt = (struct runtime){ .config = config, .loop = loop };
 	rt->started_ns = clock_wall_ns();
 	rt->metrics = metrics_new();
-	metric_set(rt->metrics, METRIC_INFO, "regentd", REGENT_VERSION, 1);
+	metric_set(rt->metrics, METRIC_INFO, "regentd", program_version(), 1);
 	metric_set(rt->metrics, METRIC_START_TIME, NULL, NULL,
 	    (double)rt->started_ns / (double)NS_PER_S);
 	rt->pool = net_pool_new(loop, POOL_THREADS, POOL_JOBS_MAX);

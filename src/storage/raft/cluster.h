@@ -31,7 +31,7 @@ enum {
 	CLUSTER_ID_SIZE = 16,
 	CLUSTER_ERROR_MAX = 200, /* bytes of a connection error */
 	CLUSTER_NAME_MAX = 64, /* bytes of a cluster's name */
-	CLUSTER_FORMAT_MAX = 63, /* highest entry format that pings can carry */
+	CLUSTER_FORMAT_MAX = 63, /* highest cluster format that pings can carry */
 	CLUSTER_EXIT_STATUS = 75, /* EX_TEMPFAIL, for implementations of `die` */
 };
 
@@ -162,7 +162,7 @@ struct cluster_options {
 	const char *listen; /* NULL = this member's peer address */
 	struct pki *pki; /* borrowed; NULL = all members on this machine */
 	uint64_t applied_index; /* applied index of the owner's store */
-	/* Highest entry format that this member can apply, advertised to peers.
+	/* Newest cluster format that this member supports, advertised to peers.
 	 * At most CLUSTER_FORMAT_MAX. */
 	unsigned format;
 	unsigned election_timeout_ms; /* 0 = 1000 */
@@ -255,9 +255,8 @@ struct cluster_member {
 	uint64_t term, applied_index, last_index;
 	int64_t contact_ms; /* time since the last contact; -1 = never */
 	bool rejoining; /* resynchronizing, and not voting */
-	/* Highest entry format that it supports; 0 = unknown. */
+	/* Newest cluster format that it supports; 0 = unknown. */
 	unsigned format;
-	bool has_status; /* it has sent a status */
 	uint64_t differs_at; /* index at which its state diverged, or 0 */
 	int64_t clock_ms; /* its clock minus ours */
 	char refused[DIAG_TEXT_MAX]; /* reason why the connection is refused */

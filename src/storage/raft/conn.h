@@ -39,7 +39,7 @@ enum {
 enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8, FLAG_REMOVED = 16 };
 /* Flags in the second byte of a status message. */
 enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2 };
-/* The bits above the flags hold the supported entry format. */
+/* The bits above the flags hold the supported cluster format. */
 enum { PEER_STATUS_FORMAT_SHIFT = 2 };
 
 enum frame_kind {

@@ -905,7 +905,6 @@ peers_status(const struct peers *peers, struct cluster_member members[], size_t 
 			.last_index = peer->status.last_index,
 			.rejoining = peer->status.rejoining,
 			.format = peer->status.format,
-			.has_status = peer->first_status.received,
 			.contact_ms = peer->contact_ms == 0 ? -1 :
 							      (int64_t)(now - peer->contact_ms),
 		};

@@ -28,7 +28,7 @@ struct peer_status {
 	int64_t clock_ns;
 	bool has_clock;
 	bool rejoining, sole_survivor; /* see struct member */
-	unsigned format; /* supported entry format; 0 = unknown */
+	unsigned format; /* supported cluster format; 0 = unknown */
 };
 
 struct peers_events {

@@ -67,6 +67,7 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_REWIND_CLOCK] = apply_rewind_clock,
 	[STATE_RESTORE_BACKUP] = apply_restore_backup,
 	[STATE_RECOVER_CLUSTER] = apply_recover_cluster,
+	[STATE_RAISE_FORMAT] = apply_raise_format,
 };
 
 uint64_t
@@ -159,6 +160,11 @@ apply_command(struct apply *a, struct str bytes, struct state_result *result)
 		.text = "", .value = VALUE_UNDEF, .revision = a->counters.n[COUNTER_REVISION]
 	};
 	e = state_command_decode(a->arena, bytes, &c, a->diag);
+	/* The leader has applied this command, so skipping it would make the states diverge. */
+	if (e == ERR_VERSION)
+		return err_set(a->diag, e,
+		    "cannot apply entry %llu, because a newer version wrote it: %s",
+		    (unsigned long long)a->index, arena_strdup(a->arena, a->diag->text));
 	if (e != OK) {
 		result->code = e;
 		result->text = arena_strdup(a->arena, a->diag->text);
@@ -213,14 +219,19 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	/* The first entry sets the timeline from the clock, so that agents
 	 * prefer this cluster to an earlier one. Milliseconds are used because
 	 * scripts can recreate a cluster within a second. */
-	if (a->counters.n[COUNTER_TIME] == 0)
+	if (a->counters.n[COUNTER_TIME] == 0) {
 		a->counters.n[COUNTER_TIMELINE] = (uint64_t)MAX(entry.now / NS_PER_MS, (int64_t)1);
+		e = format_raise(a, entry.initial_format);
+	}
 	a->revision = a->counters.n[COUNTER_REVISION] + 1;
 	a->time = MAX((int64_t)a->counters.n[COUNTER_TIME] + 1, entry.now);
 	a->quota = entry.quota;
-	e = restore_blob_expire(a);
+	if (e == OK)
+		e = restore_blob_expire(a);
 	if (e == OK)
 		e = apply_commands(a, &entry, results);
+	if (e == OK)
+		e = format_check_supported(a->raised_format, a->diag);
 	if (e != OK)
 		return e;
 	if (a->changed)
@@ -230,6 +241,7 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	results->timeline = a->counters.n[COUNTER_TIMELINE];
 	results->time = a->time;
 	results->deny_list_changed = a->deny_list_changed;
+	results->raised_format = a->raised_format;
 	results->decided = a->decided.items;
 	results->n_decided = a->decided.n;
 	results->checkpoints = value_array(a->checkpoints.items, a->checkpoints.n);

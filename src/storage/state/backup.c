@@ -117,14 +117,18 @@ write_header(struct writer *w, struct state_view *view, struct str cluster, stru
 {
 	const uint64_t *n = view->counters.n;
 	struct wire_backup header = { .cluster = cluster,
-		.program = STR("regentd " REGENT_VERSION),
+		.program = str_from_c(arena_printf(arena, "regentd %s", program_version())),
 		.timeline = n[COUNTER_TIMELINE],
 		.revision = n[COUNTER_REVISION],
 		.time = (int64_t)n[COUNTER_TIME] };
-	enum err e = state_ancestor_clusters(view, arena, &header.ancestors, w->diag);
+	unsigned format;
+	enum err e = format_read(view->txn, &format, w->diag);
 
+	if (e == OK)
+		e = state_ancestor_clusters(view, arena, &header.ancestors, w->diag);
 	if (e != OK)
 		return e;
+	header.format = format;
 	w->summary.revision = header.revision;
 	w->summary.time = header.time;
 	wire_backup_begin(&header, &w->bytes);
@@ -161,7 +165,8 @@ state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink, v
 /* Verification before a restore. A restore is one log entry that
  * every member applies, so an error in the middle of it would stop the whole
  * cluster. The verifier checks everything that the restore relies on, using only
- * the file's bytes: row order, keys, references and counts. */
+ * the file's bytes: row order, keys, references and counts. It runs on the leader, before the
+ * proposal, because two versions may disagree about whether a spec is valid. */
 
 struct blob_info {
 	unsigned char digest[SHA256_SIZE];
@@ -172,7 +177,9 @@ struct verifier {
 	struct arena *arena; /* lives for the whole verification */
 	struct arena *row_arena; /* reset after each row */
 	struct diag *diag;
+	struct format_addition *need;
 	struct backup_row row;
+	uint64_t n_rows;
 	VEC(struct str) regions;
 	VEC(struct blob_info) blobs; /* sorted by digest */
 	struct sha256 *sha; /* running hash of the last blob */
@@ -454,6 +461,7 @@ verify_target(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_target_read(value, &row);
+	format_scan_spec(ROW_TARGET, row.spec.raw, v->need);
 	e = state_object_key(row.key, ROW_TARGET, &key, v->diag);
 	if (e == OK)
 		e = require_region(v, key.region);
@@ -473,6 +481,7 @@ verify_circuit(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_circuit_read(value, &row);
+	format_scan_spec(ROW_CIRCUIT, row.spec.raw, v->need);
 	e = state_object_key(row.key, ROW_CIRCUIT, &key, v->diag);
 	if (e == OK)
 		e = require_region(v, key.region);
@@ -552,14 +561,14 @@ rank(enum store_table table)
 }
 
 static enum err
-verify_rows(struct verifier *v, struct backup *backup)
+verify_rows(struct verifier *v, struct str rows)
 {
-	struct str rest = backup->rows, last = { NULL, 0 };
+	struct str rest = rows, last = { NULL, 0 };
 	size_t at = 0, next;
 	enum err e = OK;
 
 	while (e == OK && rest.len != 0) {
-		backup->n_rows++;
+		v->n_rows++;
 		if (!backup_next(&rest, &v->row))
 			return err_set(v->diag, ERR_INVAL, "the file ends early");
 		next = rank(v->row.table);
@@ -569,7 +578,6 @@ verify_rows(struct verifier *v, struct backup *backup)
 		e = verify_row(v);
 		at = next;
 		last = v->row.key;
-		backup->map_bytes += store_row_size(last.len, v->row.value.len);
 		arena_reset(v->row_arena);
 	}
 	return e == OK ? blob_end(v) : e;
@@ -581,40 +589,48 @@ is_plausible(const struct wire_backup *header)
 {
 	const uint64_t max = UINT64_C(1) << 56;
 
-	return header->revision < max && header->timeline < max && header->time >= 0 &&
-	    header->time < INT64_MAX / 2;
+	return header->format <= UINT8_MAX && header->revision < max && header->timeline < max &&
+	    header->time >= 0 && header->time < INT64_MAX / 2;
 }
 
 enum err
-backup_parse_and_verify(struct arena *arena, struct str file, struct backup *ret, struct diag *diag)
+state_verify_backup(struct str file, struct format_addition *need, struct diag *diag)
 {
 	struct diag cause = { 0 };
-	struct verifier v = { .arena = arena, .row_arena = arena_new(), .diag = &cause };
-	struct backup backup = { .n_rows = 0 };
-	enum err e = wire_backup_open(arena, file, &backup.header, &backup.rows, diag);
+	struct verifier v = {
+		.arena = arena_new(), .row_arena = arena_new(), .diag = &cause, .need = need
+	};
+	struct wire_backup header;
+	struct str rows;
+	enum err e = wire_backup_open(v.arena, file, &header, &rows, diag);
 
-	if (e == OK && !is_plausible(&backup.header))
+	if (e == OK && !is_plausible(&header))
 		e = err_set(diag, ERR_INVAL,
-		    "the backup has an implausible revision, timeline or time");
-	if (e == OK && verify_rows(&v, &backup) != OK)
+		    "the backup has an implausible format, revision, timeline or time");
+	if (e == OK && header.format > need->format)
+		*need = (struct format_addition){ (unsigned)header.format, "the backup" };
+	if (e == OK && verify_rows(&v, rows) != OK)
 		e = err_set(diag, ERR_INVAL, "cannot restore the backup: row %llu (%s): %s",
-		    (unsigned long long)backup.n_rows,
+		    (unsigned long long)v.n_rows,
 		    rank(v.row.table) == BACKUP_TABLES ? "unknown" : tables[v.row.table].label,
 		    cause.text);
 	sha256_free(v.sha);
 	arena_free(v.row_arena);
-	if (e == OK)
-		*ret = backup;
+	arena_free(v.arena);
 	return e;
 }
 
 enum err
-state_verify_backup(struct str file, struct diag *diag)
+backup_parse(struct arena *arena, struct str file, struct backup *ret, struct diag *diag)
 {
-	struct arena *arena = arena_new();
-	struct backup backup;
-	enum err e = backup_parse_and_verify(arena, file, &backup, diag);
+	struct backup backup = { .n_rows = 0 };
+	struct backup_row row;
+	enum err e = wire_backup_open(arena, file, &backup.header, &backup.rows, diag);
 
-	arena_free(arena);
-	return e;
+	if (e != OK)
+		return e;
+	for (struct str rest = backup.rows; backup_next(&rest, &row); backup.n_rows++)
+		backup.map_bytes += store_row_size(row.key.len, row.value.len);
+	*ret = backup;
+	return OK;
 }

@@ -1,7 +1,7 @@
 /* Encoding and validation of state machine commands and Raft log entries.
  *
- *   command: format (1) | map length (4) | map | body
- *   entry:   format (1) | unpadded length (4) | leader's clock (8) |
+ *   command: encoding (1) | map length (4) | map | body
+ *   entry:   initial cluster format (1) | unpadded length (4) | leader's clock (8) |
  *            quota (8) | command count (4) | (length (4) | command)... | zeros
  *
  * Numbers are big-endian and maps are canonical MessagePack. An entry is padded
@@ -95,18 +95,49 @@ state_command_from_name(struct str name, enum state_command_kind *ret)
 
 /* Validation */
 
-static enum err
-check_args(enum state_command_kind kind, struct value args, struct diag *diag)
+static const struct wire_spec *
+find_args_specs(enum state_command_kind kind, size_t *ret_n)
 {
 	size_t first = 0, n = 0, left = (size_t)kind;
-	char context[64];
 
 	while (args_specs[first].name != NULL || left-- > 0)
 		first++;
 	for (first++; first + n < ARRAY_LEN(args_specs) && args_specs[first + n].name != NULL; n++)
 		;
+	*ret_n = n;
+	return &args_specs[first];
+}
+
+static enum err
+check_args(enum state_command_kind kind, struct value args, struct diag *diag)
+{
+	size_t n;
+	const struct wire_spec *specs = find_args_specs(kind, &n);
+	char context[64];
+
 	snprintf(context, sizeof(context), "command %s", commands[kind].name);
-	return wire_check(args, &args_specs[first], n, context, diag);
+	return wire_check(args, specs, n, context, diag);
+}
+
+/* Returns true if the only fault of `map` is a field that `specs` do not have. */
+static bool
+has_unknown_field(struct value map, const struct wire_spec specs[], size_t n)
+{
+	return wire_check(map, specs, n, "", NULL) != OK &&
+	    wire_check_types(map, specs, n, NULL, NULL) == OK;
+}
+
+static bool
+has_unknown_argument(const struct state_command *c)
+{
+	struct value rows = c->kind == STATE_DECIDE ? wire_get(c->args, "rows") : VALUE_UNDEF;
+	size_t n;
+	const struct wire_spec *specs = find_args_specs(c->kind, &n);
+
+	for (uint32_t i = 0; rows.tag == VALUE_ARRAY && i < rows.len; i++)
+		if (has_unknown_field(rows.items[i], row_specs, ARRAY_LEN(row_specs)))
+			return true;
+	return has_unknown_field(c->args, specs, n);
 }
 
 /* A command has thousands of decisions, so only the checked fields are decoded. */
@@ -187,23 +218,6 @@ check_source(struct str url, uint64_t ns, struct diag *diag)
 			return err_set(diag, ERR_INVAL,
 			    "url: spaces and control characters must be percent-encoded");
 	return OK;
-}
-
-static enum err
-check_pull(const struct state_command *c, struct diag *diag)
-{
-	struct args_set_data_source document;
-	struct args_set_bundle_source bundle;
-	enum err e;
-
-	if (c->kind == STATE_SET_BUNDLE_SOURCE) {
-		args_set_bundle_source_read(c->args, &bundle);
-		e = check_source(bundle.url, bundle.every_ns, diag);
-		return e == OK ? state_name_check(bundle.region, "region", true, diag) : e;
-	}
-	args_set_data_source_read(c->args, &document);
-	e = check_source(document.url, document.every_ns, diag);
-	return e == OK ? check_document_path(document.region, document.path, diag) : e;
 }
 
 static enum err
@@ -440,7 +454,8 @@ check_comparison(struct value value, struct diag *diag)
 }
 
 /* clang-format off */
-/* Checks the constraints that command.def cannot express. */
+/* Checks the constraints that command.def cannot express, and on which the handlers rely. Every
+ * member runs these checks, so they must be the same in all versions. */
 static enum err
 check_semantics(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
@@ -453,7 +468,8 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	case STATE_PUSH_BUNDLE:
 		return check_bundle(c->args, diag);
 	case STATE_ACTIVATE_BUNDLE: case STATE_ROLLBACK_BUNDLE: case STATE_DELETE_BUNDLE:
-	case STATE_DELETE_BUNDLE_SOURCE: case STATE_RECORD_BUNDLE_ERROR:
+	case STATE_SET_BUNDLE_SOURCE: case STATE_DELETE_BUNDLE_SOURCE:
+	case STATE_RECORD_BUNDLE_ERROR:
 	case STATE_PAUSE_ROLLOUT: case STATE_RESUME_ROLLOUT: case STATE_ABORT_ROLLOUT:
 	case STATE_RECORD_VERDICT:
 		return state_name_check(common->region, "region", true, diag);
@@ -480,9 +496,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return e == OK ? command_key_check(c, ROW_CIRCUIT, diag) : e;
 	case STATE_PUT_DATA:
 		return check_document(c->args, diag);
-	case STATE_SET_DATA_SOURCE: case STATE_SET_BUNDLE_SOURCE:
-		return check_pull(c, diag);
-	case STATE_DELETE_DATA: case STATE_RECORD_DATA_ERROR:
+	case STATE_SET_DATA_SOURCE: case STATE_DELETE_DATA: case STATE_RECORD_DATA_ERROR:
 	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
 		return check_document_path(common->region, common->path, diag);
 	case STATE_DECIDE:
@@ -490,9 +504,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	case STATE_REGISTER_AGENT:
 		return check_agent(common, diag);
 	case STATE_ADD_SIGNING_KEY: case STATE_DELETE_SIGNING_KEY:
-		if (c->kind == STATE_ADD_SIGNING_KEY)
-			e = check_key(c->args, diag);
-		return e == OK ? check_key_name(common, diag) : e;
+		return check_key_name(common, diag);
 	case STATE_REVOKE_CERTIFICATE: case STATE_DELETE_REVOCATION:
 		return revocation_check(common->key, diag);
 	case STATE_ADD_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_RECORD_DELIVERY:
@@ -507,12 +519,27 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return check_rewind(c->args, diag);
 	case STATE_RESTORE_BACKUP:
 		return check_restore(c->args, diag);
-	case STATE_RECOVER_CLUSTER:
+	case STATE_RECOVER_CLUSTER: case STATE_RAISE_FORMAT:
 		break;
 	}
 	return OK;
 }
 /* clang-format on */
+
+/* Checks the values that a handler only stores. Only the leader runs these checks, so a later
+ * version may change them. */
+static enum err
+check_proposal(const struct state_command *c, struct diag *diag)
+{
+	struct args_set_bundle_source source; /* set_data_source has the same url and every_ns */
+
+	if (c->kind == STATE_ADD_SIGNING_KEY)
+		return check_key(c->args, diag);
+	if (c->kind != STATE_SET_BUNDLE_SOURCE && c->kind != STATE_SET_DATA_SOURCE)
+		return OK;
+	args_set_bundle_source_read(c->args, &source);
+	return check_source(source.url, source.every_ns, diag);
+}
 
 /* Checks the length of free-text arguments. */
 static enum err
@@ -614,6 +641,8 @@ state_command_encode(const struct state_command *c, struct buf *out, struct diag
 	size_t begin = out->len, n = 1, len;
 	enum err e = check_command(c, diag);
 
+	if (e == OK)
+		e = check_proposal(c, diag);
 	if (e != OK)
 		return e;
 	pairs[n].key = value_string(STR("c"));
@@ -636,7 +665,7 @@ state_command_encode(const struct state_command *c, struct buf *out, struct diag
 		pairs[n++] = (struct value_pair){ value_string_c("ns"), value_bool(c->namespaced) };
 	}
 	buf_add(out, "\0\0\0\0\0", COMMAND_HEADER);
-	out->data[begin] = (char)state_command_format(c);
+	out->data[begin] = REGENT_FORMAT_ENTRY;
 	value_to_msgpack(value_object_from(pairs, n), out);
 	len = out->len - begin - COMMAND_HEADER;
 	if (len > args_max(c->kind)) {
@@ -672,10 +701,10 @@ state_command_decode(struct arena *arena, struct str bytes, struct state_command
 
 	if (rest.len < COMMAND_HEADER)
 		return err_set(diag, ERR_INVAL, "command is truncated");
-	if ((unsigned char)rest.p[0] > state_entry_format())
+	if ((unsigned char)rest.p[0] > REGENT_FORMAT_ENTRY)
 		return err_set(diag, ERR_VERSION,
-		    "command has format %u, but this version supports up to %u",
-		    (unsigned char)rest.p[0], state_entry_format());
+		    "command has encoding %u, but this version supports up to %d",
+		    (unsigned char)rest.p[0], REGENT_FORMAT_ENTRY);
 	rest = str_from(rest.p + 1, rest.len - 1);
 	(void)store_key_read_u32(&rest, &len);
 	if (len > rest.len)
@@ -699,6 +728,8 @@ state_command_decode(struct arena *arena, struct str bytes, struct state_command
 	c.rbac_enforced = packed.rb;
 	c.namespaced = packed.ns;
 	e = check_command(&c, diag);
+	if (e != OK && has_unknown_argument(&c))
+		return ERR_VERSION;
 	if (e == OK)
 		*ret = c;
 	return e;
@@ -714,8 +745,6 @@ state_batch_add(struct state_batch *batch, struct str command)
 		return false;
 	buf_add_u32(&batch->bytes, (uint32_t)command.len);
 	buf_add_str(&batch->bytes, command);
-	if (command.len != 0)
-		batch->format = MAX(batch->format, (unsigned char)command.p[0]);
 	batch->n++;
 	return true;
 }
@@ -727,7 +756,7 @@ state_batch_finish(struct state_batch *batch, int64_t now_ns, uint64_t quota_byt
 	size_t begin = entry->len;
 	size_t len = STATE_ENTRY_HEADER + batch->bytes.len;
 
-	buf_add_byte(entry, (char)MAX(batch->format, (unsigned char)1));
+	buf_add_byte(entry, (char)MAX(batch->initial_format, (unsigned char)FORMAT_FIRST));
 	buf_add_u32(entry, (uint32_t)len);
 	buf_add_u64(entry, (uint64_t)now_ns);
 	buf_add_u64(entry, quota_bytes);
@@ -738,7 +767,6 @@ state_batch_finish(struct state_batch *batch, int64_t now_ns, uint64_t quota_byt
 		buf_add_byte(entry, 0);
 	assert(entry->len - begin <= STATE_ENTRY_MAX);
 	buf_clear(&batch->bytes);
-	batch->format = 0;
 	batch->n = 0;
 }
 
@@ -765,11 +793,7 @@ entry_read(struct str bytes, struct entry *ret, struct diag *diag)
 
 	if (bytes.len == 0)
 		return bad_length(diag);
-	if ((unsigned char)bytes.p[0] > state_entry_format())
-		return err_set(diag, ERR_VERSION,
-		    "a committed entry has format %u, but this version supports up to %u: a newer "
-		    "version wrote it",
-		    (unsigned char)bytes.p[0], state_entry_format());
+	entry.initial_format = (unsigned char)bytes.p[0];
 	rest = str_from(rest.p + 1, rest.len - 1);
 	if (!store_key_read_u32(&rest, &len) || len < STATE_ENTRY_HEADER || len > bytes.len ||
 	    bytes.len - len >= 8 || bytes.len > STATE_ENTRY_MAX)

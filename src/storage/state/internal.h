@@ -19,6 +19,7 @@ MUST_CHECK enum err state_pattern_parse(struct str text, struct state_key *ret_k
 /* Entries */
 
 struct entry { /* an entry being parsed */
+	unsigned initial_format; /* as in struct state_batch */
 	int64_t now; /* the leader's clock */
 	uint64_t quota;
 	uint32_t n; /* number of commands */
@@ -141,6 +142,7 @@ struct apply {
 	uint64_t quota;
 	bool changed;
 	bool deny_list_changed;
+	unsigned raised_format; /* 0 unless this entry has raised the cluster format */
 	struct str principal; /* principal of the current command */
 	uint32_t n_decisions; /* logged by this entry */
 	VEC(struct change) changes; /* allocated in `arena`, like the next two */
@@ -267,7 +269,7 @@ command_fn apply_approve_rollout, apply_set_region;
 command_fn apply_decide, apply_register_agent;
 command_fn apply_delete_bundle, apply_delete_region, apply_delete_agent;
 command_fn apply_grant_lease, apply_record_actuation;
-command_fn apply_rewind_clock, apply_restore_backup, apply_recover_cluster;
+command_fn apply_rewind_clock, apply_restore_backup, apply_recover_cluster, apply_raise_format;
 command_fn apply_grant_role, apply_revoke_role, apply_add_signing_key, apply_delete_signing_key;
 command_fn apply_revoke_certificate, apply_delete_revocation;
 command_fn apply_create_join_token, apply_use_join_token;
@@ -401,6 +403,17 @@ uint64_t restore_blob_bytes(struct store_txn *txn);
 /* Deletes STATE_RESTORE_BLOB if it has not been written for STATE_UPLOAD_S. */
 MUST_CHECK enum err restore_blob_expire(struct apply *a);
 
+/* The cluster format */
+
+/* Reads the cluster format. */
+MUST_CHECK enum err format_read(struct store_txn *txn, unsigned *ret, struct diag *diag);
+
+/* Stores `format` and sets `a->raised_format`, unless the cluster has it already. */
+MUST_CHECK enum err format_raise(struct apply *a, unsigned format);
+
+/* Returns ERR_VERSION if this version does not support a cluster with this format. */
+MUST_CHECK enum err format_check_supported(unsigned format, struct diag *diag);
+
 /* Backups */
 
 enum { BACKUP_TABLES = 16 };
@@ -416,10 +429,10 @@ struct backup { /* a parsed backup */
 	uint64_t n_rows, map_bytes; /* row count, and estimated bytes in the LMDB map */
 };
 
-/* Parses a backup and verifies that it can be restored completely. The result
- * borrows from `file` and `arena`. Returns ERR_INVAL or ERR_VERSION. */
-MUST_CHECK enum err backup_parse_and_verify(struct arena *arena, struct str file,
-    struct backup *ret, struct diag *diag);
+/* Parses a backup that state_verify_backup() has accepted. The result borrows from `file` and
+ * `arena`. Fails like wire_backup_open(). */
+MUST_CHECK enum err backup_parse(struct arena *arena, struct str file, struct backup *ret,
+    struct diag *diag);
 /* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);
 /* Restores a target or circuit from its backup row, at the entry's revision. */

@@ -1,6 +1,6 @@
 /* The restore command, which atomically replaces the configuration with a
  * backup in one log entry. The backup is uploaded beforehand as
- * STATE_RESTORE_BLOB.
+ * STATE_RESTORE_BLOB, and the leader has verified it.
  *
  * 1. Bundles, activations, documents, roles, keys, specs and overrides become
  *    exactly those of the backup.
@@ -13,7 +13,8 @@
  *    skips the revisions that followed the backup, as a recovery does.
  * 5. The deny list is merged. A role that this cluster has
  *    since revoked or lowered stays so, as an exception to rule 1.
- * 6. Emergency stops are merged, because a restore is often part of an incident. */
+ * 6. Emergency stops are merged, because a restore is often part of an incident.
+ * 7. The cluster format stays. It is at least that of the backup. */
 #include "api/row/stop.h"
 #include "storage/state/args.h"
 #include "storage/state/data_history.h"
@@ -654,30 +655,45 @@ check_restore_space(struct restore *r)
 	    (unsigned long long)a->quota >> 10);
 }
 
+/* Reads the uploaded backup. Its digest shows that it is the one that the command means. */
 static enum err
-restore_read(struct restore *r, struct str sha256, uint64_t size, struct buf *file)
+read_upload(struct store_txn *txn, const struct args_restore_backup *args, struct buf *file,
+    struct diag *diag)
 {
-	struct apply *a = r->a;
 	char found[SHA256_HEX_SIZE];
 	enum err e = OK;
 
-	for (uint32_t i = 0; e == OK && file->len < size; i++) {
+	for (uint32_t i = 0; e == OK && file->len < args->size; i++) {
 		struct store_key key = key_from_chunk(STR(STATE_RESTORE_BLOB), i);
 		struct str chunk_data;
 
-		e = store_get(a->txn, STORE_BLOB, &key, &chunk_data, a->diag);
+		e = store_get(txn, STORE_BLOB, &key, &chunk_data, diag);
 		if (e == OK)
 			buf_add_str(file, chunk_data);
 	}
 	if (e == OK)
 		sha256_hex(file->data, file->len, found);
-	if (e == ERR_NOTFOUND || (e == OK && !str_eq_c(sha256, found)))
-		return err_set(a->diag, e == OK ? ERR_CONFLICT : e,
+	if (e == ERR_NOTFOUND || (e == OK && !str_eq_c(args->sha256, found)))
+		return err_set(diag, e == OK ? ERR_CONFLICT : e,
 		    "the upload of the backup is incomplete, or another restore has replaced it: "
 		    "try again");
+	return e;
+}
+
+enum err
+state_verify_restore(struct state_view *view, struct value args, struct format_addition *need,
+    struct diag *diag)
+{
+	struct args_restore_backup decoded;
+	struct buf file = { 0 };
+	enum err e;
+
+	args_restore_backup_read(args, &decoded);
+	e = read_upload(view->txn, &decoded, &file, diag);
 	if (e == OK)
-		e = backup_parse_and_verify(r->arena, buf_str(file), &r->backup, a->diag);
-	return e == OK ? check_restore_space(r) : e;
+		e = state_verify_backup(buf_str(&file), need, diag);
+	buf_fini(&file);
+	return e;
 }
 
 static void
@@ -706,7 +722,11 @@ apply_restore_backup(struct apply *a, const struct state_command *c, struct valu
 	enum err e;
 
 	args_restore_backup_read(c->args, &args);
-	e = restore_read(&r, args.sha256, args.size, &file);
+	e = read_upload(a->txn, &args, &file, a->diag);
+	if (e == OK)
+		e = backup_parse(r.arena, buf_str(&file), &r.backup, a->diag);
+	if (e == OK)
+		e = check_restore_space(&r);
 	if (e == OK)
 		e = find_descent(&r);
 	if (e == OK)

@@ -33,6 +33,15 @@ state_grow(struct state *state, uint64_t bytes, uint64_t quota_max)
 		    MIN(2 * store_map_bytes(state->store), map_for_quota(quota_max)));
 }
 
+static enum err
+check_format(struct store_txn *view, struct diag *diag)
+{
+	unsigned format;
+	enum err e = format_read(view, &format, diag);
+
+	return e == OK ? format_check_supported(format, diag) : e;
+}
+
 enum err
 state_open(const char *dir, const struct store_options *options, struct state **ret_state,
     struct diag *diag)
@@ -43,7 +52,10 @@ state_open(const char *dir, const struct store_options *options, struct state **
 
 	if (e == OK)
 		e = store_view(store, &view, diag);
+	if (e == OK)
+		e = check_format(view, diag);
 	if (e != OK) {
+		store_abort(view);
 		store_close(store);
 		return e;
 	}
@@ -87,8 +99,10 @@ state_restore(struct state *state, struct str dump, struct diag *diag)
 	assert(state->txn == NULL);
 	e = store_restore(state->store, dump, diag);
 	/* Without a free view, the next entry makes the map grow. */
-	if (e == OK && store_view(state->store, &view, NULL) == OK)
+	if (e == OK && store_view(state->store, &view, NULL) == OK) {
 		bytes = quota_used_bytes(view);
+		e = check_format(view, diag);
+	}
 	store_abort(view);
 	/* A snapshot does not record the leader's quota. Grow now if the local quota would
 	 * stop decisions, and otherwise with the next entry. Add little room, because
@@ -162,14 +176,18 @@ state_status(struct state_view *view, struct state_status *ret, struct diag *dia
 {
 	const struct store_stamp *stamp = store_stamp(view->txn);
 	unsigned char hash[SHA256_SIZE];
+	unsigned format;
+	enum err e = format_read(view->txn, &format, diag);
 
-	UNUSED(diag);
+	if (e != OK)
+		return e;
 	store_state_hash(view->txn, hash);
 	*ret = (struct state_status){
 		.index = stamp->index,
 		.term = stamp->term,
 		.revision = view->counters.n[COUNTER_REVISION],
 		.timeline = view->counters.n[COUNTER_TIMELINE],
+		.format = format,
 		.time = (int64_t)view->counters.n[COUNTER_TIME],
 		.rows = stamp->rows,
 		.bytes = quota_used_bytes(view->txn),

@@ -7,6 +7,10 @@
  * command (not found, stale, over a limit) has an error result and changes no
  * object. Only storage failures are errors of apply, and they stop the process.
  *
+ * Members of two versions must reach the same state, so nothing that may differ between versions
+ * is decided here. The leader validates specs, backups and the cluster format before it proposes.
+ * A member stops at a format, a command or an argument that it does not know.
+ *
  * The revision is a global counter that increases with each entry that changes
  * an object. Each object records the revision of its last change. A region's
  * stream is the chain of revisions that affected it.
@@ -31,6 +35,7 @@
 
 #include "base/name_validation.h"
 #include "regent/version.h"
+#include "api/format.h"
 #include "api/row/row.h"
 #include "storage/kv/store.h"
 #include "api/wire/wire.h"
@@ -199,16 +204,15 @@ bool state_command_is_audited(enum state_command_kind kind);
 const char *state_command_name(enum state_command_kind kind);
 /* Looks up a command by name. Returns false if it is unknown. */
 bool state_command_from_name(struct str name, enum state_command_kind *ret);
-/* Returns the newest entry format that this version can apply. */
-unsigned state_entry_format(void);
-/* Returns the lowest entry format that can express the command. */
-unsigned state_command_format(const struct state_command *command);
+/* Looks for the additions of later formats in the command, like format_scan(). */
+void state_command_scan_format(const struct state_command *command, struct format_addition *need);
 
 /* Validates a command and appends its encoding to `out`. Returns ERR_INVAL or
  * ERR_LIMIT. Specs are validated separately. */
 MUST_CHECK enum err state_command_encode(const struct state_command *command, struct buf *out,
     struct diag *diag);
-/* Decodes and validates a command. The result borrows from `bytes` and `arena`. */
+/* Decodes a command, and checks what its handler relies on. The result borrows from `bytes` and
+ * `arena`. Returns ERR_VERSION for an unknown command or argument. */
 MUST_CHECK enum err state_command_decode(struct arena *arena, struct str bytes,
     struct state_command *ret, struct diag *diag);
 
@@ -228,7 +232,8 @@ uint64_t state_command_subject(const struct state_command *command);
 /* Collects commands for one entry. Initialize it with zeros. */
 struct state_batch {
 	struct buf bytes;
-	unsigned char format; /* highest format that a command needs */
+	/* The format with which the cluster starts if this is its first entry; 0 = the first. */
+	unsigned char initial_format;
 	uint32_t n;
 };
 
@@ -248,7 +253,8 @@ void state_batch_fini(struct state_batch *batch);
 
 struct state;
 
-/* Opens or creates the state in `dir`. Fails like store_open(). */
+/* Opens or creates the state in `dir`. Fails like store_open(), and with ERR_VERSION if
+ * this version does not support the cluster format. */
 MUST_CHECK enum err state_open(const char *dir, const struct store_options *options,
     struct state **ret_state, struct diag *diag);
 
@@ -296,6 +302,7 @@ struct state_results { /* results of one entry */
 	uint64_t digest; /* prefix of the state hash; never 0 */
 	bool skipped; /* already applied, so there are no results */
 	bool deny_list_changed;
+	unsigned raised_format; /* the new cluster format; 0 if it is unchanged */
 	size_t n;
 	const struct state_result *items;
 	size_t n_streams;
@@ -311,8 +318,8 @@ void state_results_free(struct state_results *results);
 
 /* Applies one committed entry in a transaction that state_commit() ends;
  * several entries may share it. The caller frees the results. Every error is
- * fatal and aborts the transaction: ERR_VERSION for an unsupported entry
- * format, ERR_CORRUPT or ERR_IO. */
+ * fatal and aborts the transaction: ERR_VERSION for an entry that needs a
+ * newer version, ERR_CORRUPT or ERR_IO. */
 MUST_CHECK enum err state_apply(struct state *state, uint64_t index, uint64_t term,
     struct str entry, struct state_results **ret_results, struct diag *diag);
 /* Commits the entries applied since the last call, if any. */
@@ -338,6 +345,7 @@ void state_view_close(struct state_view *view);
 struct state_status {
 	uint64_t index, term; /* last applied entry */
 	uint64_t revision, timeline;
+	unsigned format; /* the cluster format */
 	int64_t time; /* commit time of the last entry */
 	uint64_t rows, bytes; /* `bytes` count toward the quota */
 	uint64_t restore_bytes; /* of STATE_RESTORE_BLOB, which do not */
@@ -345,7 +353,7 @@ struct state_status {
 	uint64_t digest; /* prefix of `hash` */
 };
 
-/* Reads the view's applied index, revision, size and hash. Always returns OK. */
+/* Reads the view's applied index, revision, format, size and hash. */
 MUST_CHECK enum err state_status(struct state_view *view, struct state_status *ret,
     struct diag *diag);
 
@@ -602,9 +610,14 @@ struct state_backup { /* summary of a written backup */
  * `cluster` is this cluster's id. */
 MUST_CHECK enum err state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
     void *data, struct state_backup *ret, struct diag *diag);
-/* Verifies that a backup could be restored into an empty state. Returns
- * ERR_INVAL or ERR_VERSION. */
-MUST_CHECK enum err state_verify_backup(struct str file, struct diag *diag);
+/* Verifies that a backup could be restored into an empty state. Returns ERR_INVAL or ERR_VERSION.
+ * Also looks for the format that it needs, like format_scan(), even if it fails afterward. */
+MUST_CHECK enum err state_verify_backup(struct str file, struct format_addition *need,
+    struct diag *diag);
+/* Likewise verifies STATE_RESTORE_BLOB, given the arguments of restore_backup. The leader must do
+ * so before it proposes that command, which relies on it. */
+MUST_CHECK enum err state_verify_restore(struct state_view *view, struct value args,
+    struct format_addition *need, struct diag *diag);
 /* Gets the ids of the clusters that this state was restored from, as an array
  * of strings. */
 MUST_CHECK enum err state_ancestor_clusters(struct state_view *view, struct arena *arena,
@@ -621,5 +634,5 @@ MUST_CHECK enum err state_dump(struct state_view *view, struct buf *out, struct 
  * ERR_CORRUPT on a mismatch. */
 MUST_CHECK enum err state_check_dump(struct str dump, struct diag *diag);
 /* Replaces the state with a snapshot, after waiting for all views to close. On
- * ERR_CORRUPT or ERR_VERSION the old state stays in use. */
+ * ERR_CORRUPT the old state stays in use. Returns ERR_VERSION like state_open(). */
 MUST_CHECK enum err state_restore(struct state *state, struct str dump, struct diag *diag);

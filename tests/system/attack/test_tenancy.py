@@ -144,7 +144,7 @@ REGION_WRITES = {
 }
 CLUSTER_COMMANDS = {
     **dict.fromkeys(("pki revoke", "pki forget", "pki revocations"), {"subject": "serial/1"}),
-    **dict.fromkeys(("audit verify", "backup audit", "member health"), {}),
+    **dict.fromkeys(("audit verify", "backup audit", "member health", "cluster raise-format"), {}),
     **dict.fromkeys(("backup", "backup read", "restore put", "restore", "cluster recover"), {}),
     **dict.fromkeys(("cluster add", "cluster remove", "cluster transfer-leader"), {"member": 2}),
     **dict.fromkeys(

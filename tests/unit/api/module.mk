@@ -5,6 +5,7 @@ api_tests = \
 	tests/unit/api/shm/test_report_ring \
 	tests/unit/api/shm/test_sampling \
 	tests/unit/api/shm/test_circuit_table \
+	tests/unit/api/test_format \
 	tests/unit/api/wire/test_wire
 check_PROGRAMS += $(api_tests)
 TESTS += $(api_tests)
@@ -25,4 +26,5 @@ tests_unit_api_shm_test_sampling_LDADD = $(CIRCUIT_LIBS) $(TEST_LIBS)
 tests_unit_api_shm_test_circuit_table_SOURCES = tests/unit/api/shm/test_circuit_table.c \
 	tests/unit/api/shm/fixture.c
 tests_unit_api_shm_test_circuit_table_LDADD = $(CIRCUIT_LIBS) $(TEST_LIBS)
+tests_unit_api_test_format_LDADD = $(API_LIBS) $(TEST_LIBS)
 tests_unit_api_wire_test_wire_LDADD = $(API_LIBS) $(TEST_LIBS)

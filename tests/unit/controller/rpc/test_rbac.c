@@ -34,7 +34,8 @@ static const struct role_commands {
 		"notify delete", "notify test", "region set", "region delete", "agent delete",
 		"agent lease", "agent register", "backup", "backup read", "restore put", "restore",
 		"cluster add", "cluster remove", "cluster transfer-leader", "cluster recover",
-		"agent token", "agent enroll", "pki revoke", "pki forget", "backup audit" } },
+		"cluster raise-format", "agent token", "agent enroll", "pki revoke", "pki forget",
+		"backup audit" } },
 };
 
 static int

@@ -284,6 +284,8 @@ random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind, c
 		    rng_below(rng, 2) ? ",\"problem\":{}" : "");
 	if (kind == STATE_RECOVER_CLUSTER)
 		return json(f, "{\"member\":1}");
+	if (kind == STATE_RAISE_FORMAT)
+		return json(f, "{\"format\":%u}", program_format());
 	if (kind == STATE_RECORD_EVENT)
 		return json(f, "{\"event\":\"e\"}");
 	if (kind == STATE_RESTORE_BACKUP) /* placeholder; random_entry() handles restores */

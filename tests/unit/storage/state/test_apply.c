@@ -796,7 +796,7 @@ TEST(failed_entry_aborts_its_transaction)
 	assert_int_equal(state_apply(f->state, 1, 1, bytes, &results, &f->diag), OK);
 	state_results_free(results);
 	assert_int_equal(state_apply(f->state, 2, 1, STR("\2\2\3"), &results, &f->diag),
-	    ERR_VERSION);
+	    ERR_CORRUPT);
 	assert_int_equal(state_commit(f->state, &f->diag), OK);
 	after = status_of(f);
 	assert_same_status(&before, &after);

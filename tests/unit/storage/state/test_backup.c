@@ -3,6 +3,12 @@
 
 TEST_FIXTURE(setup, teardown);
 
+static enum err
+verify(struct fixture *f, struct str file)
+{
+	return state_verify_backup(file, &(struct format_addition){ 0 }, &f->diag);
+}
+
 static const struct state_result *
 restore(struct fixture *f, struct str file)
 {
@@ -147,7 +153,7 @@ TEST(unfinished_upload_does_not_corrupt_bundle)
 	assert_int_equal(bundle.len, 1000);
 	assert_int_equal(bundle.data[0], 'a');
 	buf_fini(&bundle);
-	assert_int_equal(state_verify_backup(backup_of(f, &made), &f->diag), OK);
+	assert_int_equal(verify(f, backup_of(f, &made)), OK);
 }
 
 TEST(restore_reverts_changes_and_advances_counters)
@@ -353,7 +359,7 @@ TEST(forged_backup_never_stops_a_member)
 		memcpy(copy, file.p, file.len);
 		copy[at] = (char)(copy[at] ^ 1 << rng_below(&rng, 8));
 		sha256_bytes(copy, len, (unsigned char *)copy + len);
-		if (state_verify_backup(str_from(copy, file.len), &f->diag) != OK)
+		if (verify(f, str_from(copy, file.len)) != OK)
 			continue;
 		must_restore(f, str_from(copy, file.len));
 		taken++;
@@ -411,8 +417,7 @@ TEST(oversized_row_is_refused)
 	fill(f);
 	file = backup_of(f, &made);
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-		assert_int_equal(state_verify_backup(with_long_row(f, file, tables[i]), &f->diag),
-		    ERR_INVAL);
+		assert_int_equal(verify(f, with_long_row(f, file, tables[i])), ERR_INVAL);
 		assert_non_null(strstr(f->diag.text, "too large"));
 	}
 }

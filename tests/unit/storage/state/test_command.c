@@ -120,15 +120,86 @@ TEST(malformed_command_does_not_stop_entry)
 	assert_int_equal(f->results->items[1].code, OK);
 }
 
-TEST(entry_has_the_highest_format_of_its_commands)
+/* Returns the encoding of a command that this version would refuse to encode. */
+static struct str
+unchecked_command(struct fixture *f, const char *text)
 {
-	const struct str commands[] = { STR("\1"), STR("\2"), STR("\1") };
+	struct buf bytes = { 0 };
 
-	assert_int_equal(entry(*state, commands, 1).p[0], 1);
-	assert_int_equal(entry(*state, commands, 3).p[0], 2);
+	buf_add(&bytes, "\1\0\0\0\0", 5);
+	value_to_msgpack(json(f, "%s", text), &bytes);
+	bytes.data[4] = (char)(bytes.len - 5);
+	return buf_move(f->arena, &bytes);
 }
 
-/* A corrupt or too new entry returns a fatal error and leaves the state unchanged. */
+/* Applies an entry that must stop this member, and checks that it changes nothing. */
+static void
+expect_stop(struct fixture *f, struct str bytes, const char *reason)
+{
+	struct state_status before = status_of(f), after;
+	struct state_results *results;
+
+	assert_int_equal(apply_and_commit(f->state, f->index + 1, 1, bytes, &results, &f->diag),
+	    ERR_VERSION);
+	assert_non_null(strstr(f->diag.text, reason));
+	after = status_of(f);
+	assert_same_status(&before, &after);
+}
+
+/* The version that wrote such a command applies it, so skipping it would split the states. */
+TEST(unknown_command_or_argument_stops_the_member)
+{
+	static const char *const commands[] = {
+		"{\"c\":\"fly\",\"a\":{}}",
+		"{\"c\":\"record_event\",\"a\":{\"event\":\"e\",\"later\":1}}",
+		"{\"c\":\"decide\",\"a\":{\"rows\":[{\"kind\":\"target\",\"key\":\"a/b/c/d\","
+		"\"revision\":1,\"activation\":0,\"version\":0,\"tick\":1,\"later\":1}]}}",
+	};
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
+		struct str c = unchecked_command(f, commands[i]);
+
+		expect_stop(f, entry(f, &c, 1), "a newer version wrote it");
+	}
+}
+
+TEST(value_that_only_the_leader_checks_is_applied)
+{
+	struct fixture *f = *state;
+	struct str c = unchecked_command(f,
+	    "{\"c\":\"add_signing_key\",\"a\":"
+	    "{\"region\":\"eu\",\"name\":\"k\",\"alg\":\"later\",\"pem\":\"\"}}");
+
+	apply_entry(f, entry(f, &c, 1));
+	assert_int_equal(f->results->items[0].code, OK);
+}
+
+TEST(unsupported_cluster_format_stops_the_member)
+{
+	struct fixture *f = *state;
+	struct str c = command(f, STATE_RAISE_FORMAT,
+	    json(f, "{\"format\":%u}", program_format() + 1), STR(""), "", 0);
+
+	put_circuit(f, PAYMENTS);
+	expect_stop(f, entry(f, &c, 1), "supports only format");
+}
+
+/* Every later entry may come from a newer leader, and must not raise the format. */
+TEST(only_the_first_entry_sets_the_cluster_format)
+{
+	struct fixture *f = *state;
+	struct str bytes = entry(f, NULL, 0);
+	char *newer = arena_memdup(f->arena, bytes.p, bytes.len);
+
+	newer[0] = (char)(program_format() + 1);
+	expect_stop(f, str_from(newer, bytes.len), "supports only format");
+	apply_entry(f, bytes);
+	apply_entry(f, str_from(newer, bytes.len));
+	assert_int_equal(status_of(f).format, FORMAT_FIRST);
+}
+
+/* A corrupt entry returns a fatal error and leaves the state unchanged. */
 TEST(corrupt_entry_is_fatal_and_changes_nothing)
 {
 	struct fixture *f = *state;
@@ -142,12 +213,6 @@ TEST(corrupt_entry_is_fatal_and_changes_nothing)
 
 	put_circuit(f, PAYMENTS);
 	before = status_of(f);
-	copy[0] = REGENT_FORMAT_ENTRY + 1;
-	assert_int_equal(apply_and_commit(f->state, 2, 1, str_from(copy, bytes.len), &results,
-			     &f->diag),
-	    ERR_VERSION);
-	assert_non_null(strstr(f->diag.text, "a newer version wrote it"));
-	copy[0] = REGENT_FORMAT_ENTRY;
 	for (size_t len = 0; len < (unsigned char)bytes.p[4]; len++)
 		assert_int_equal(apply_and_commit(f->state, 2, 1, str_from(bytes.p, len), &results,
 				     &f->diag),

@@ -1,0 +1,22 @@
+/* What each cluster format has added (format.h). The first format has no entries.
+ *
+ * A name is a path into a command, a spec or a bundle. Lists are skipped, `*` stands for any key,
+ * and `=` names a value of the field. A later release could have these entries:
+ *
+ *   { 2, "command.drain_target" },                  a command (storage/state/command.def)
+ *   { 2, "command.decide.rows.confidence" },        an argument, or a field inside one
+ *   { 2, "target.metrics.weight" },                 a field of a spec (row/spec_fields.h)
+ *   { 2, "target.mode=suggest" },                   a value of such a field
+ *   { 2, "target.settings.scale_down.grace" },      a setting, in a spec or in a bundle
+ *   { 2, "circuit.retries.hedge" },                 a call setting
+ *   { 2, "rollout.max_cost_percent" },              a rollout rule
+ *   { 2, "bundle.groups" },                         a key of data.regent
+ *   { 2, "rego.time.iso_week" },                    a built-in function, or another word of Rego
+ *
+ * tests/system/test_formats.py fails if the tables of the source have a name that is neither in the
+ * first format nor listed here. tests/system/next_version replaces this file. */
+#include "api/format.h"
+
+const struct format_addition format_additions[] = {
+	{ 0, NULL },
+};

@@ -1,0 +1,16 @@
+/* The version of the running program. tests/system/next_version replaces this file. */
+#include "base/version.h"
+
+#include "regent/version.h"
+
+const char *
+program_version(void)
+{
+	return REGENT_VERSION;
+}
+
+unsigned
+program_format(void)
+{
+	return REGENT_FORMAT_CLUSTER;
+}
