@@ -108,6 +108,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/wire/field.c \
 	src/api/wire/nested_map.def \
 	src/api/wire/message.def \
+	src/api/wire/parse.h \
 	src/api/wire/plugin_protocol.c \
 	src/api/wire/plugin_protocol.h \
 	src/api/wire/sample.h \

@@ -47,7 +47,6 @@ def frames():
         "a type that is not a string": wire.frame(b"\x01\0\0\0\x04\x81\xa1t\x05"),
         "broken UTF-8": wire.frame(wire.message("hello", protocol=1, program=b"a\xff")),
         "another protocol": wire.frame(wire.message("hello", protocol=99, program="x")),
-        "an unknown field": wire.frame(wire.message("hello", protocol=1, program="x", y=1)),
         "a missing field": wire.frame(wire.message("hello", protocol=1)),
         "a field of the wrong type": wire.frame(wire.message("hello", protocol="1", program="x")),
         "a request before the hello": wire.frame(wire.message("request", id=1, cmd="status")),

@@ -519,10 +519,11 @@ on_publication(void *owner, struct str bytes)
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct diag diag = { 0 };
+	enum err e = wire_decode(arena, bytes, WIRE_CHANNEL_FEED, &message, &diag);
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_FEED, &message, &diag) == OK)
+	if (e == OK)
 		handle_message(owner, &message, bytes.len);
-	else
+	else if (e != ERR_VERSION) /* That is a notification of a later version. */
 		log_warn("invalid publication: error=%s", diag.text);
 	arena_free(arena);
 }

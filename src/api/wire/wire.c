@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "api/wire/parse.h"
+
 /* The fields of all messages in one array. An entry without a name starts the
  * next message. */
 static const struct wire_spec specs[] = {
@@ -187,16 +189,21 @@ find_type(struct str name, enum wire_channel channel, enum wire_type *ret, struc
 	    (int)MIN(name.len, (size_t)WIRE_TEXT_MAX / 4), name.p);
 }
 
-/* Returns the map without its "t" field. */
+/* Returns the fields of `map` that the type declares. Some receivers read a message as another
+ * type, or pass its fields on, so an unknown field must not reach them. */
 static struct value
-without_type(struct arena *arena, struct value map)
+known_fields(struct arena *arena, enum wire_type type, struct value map)
 {
-	struct value_pair *pairs = arena_array(arena, map.len, sizeof(*pairs));
-	size_t n = 0;
+	size_t n_specs, n = 0;
+	const struct wire_spec *field_specs = type_specs(type, &n_specs);
+	struct value_pair *pairs = arena_array(arena, n_specs, sizeof(*pairs));
 
 	for (uint32_t i = 0; i < map.len; i++)
-		if (!value_eq(map.pairs[i].key, value_string(STR("t"))))
-			pairs[n++] = map.pairs[i];
+		for (size_t k = 0; map.pairs[i].key.tag == VALUE_STRING && k < n_specs; k++)
+			if (str_eq_c(value_str(map.pairs[i].key), field_specs[k].name)) {
+				assert(n < n_specs); /* The keys of a map are unique. */
+				pairs[n++] = map.pairs[i];
+			}
 	return value_object_from(pairs, n);
 }
 
@@ -234,21 +241,31 @@ split(struct str bytes, enum wire_channel channel, struct str *ret_map, struct s
 }
 
 enum err
-wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
-    struct wire_message *ret, struct diag *diag)
+wire_parse(struct arena *arena, struct str bytes, enum wire_channel channel, struct value *ret_map,
+    struct str *ret_body, struct diag *diag)
 {
 	const struct msgpack_limits limits = {
 		.bytes = channel_max[channel], .depth = WIRE_DEPTH_MAX, .items = WIRE_ITEMS_MAX
 	};
+	struct str text, body;
+	enum err e = split(bytes, channel, &text, &body, diag);
+
+	if (e == OK)
+		e = value_from_msgpack(arena, text, &limits, ret_map, diag);
+	if (e == OK)
+		*ret_body = body;
+	return e;
+}
+
+enum err
+wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
+    struct wire_message *ret, struct diag *diag)
+{
 	struct wire_message message;
 	struct value map;
-	struct str text, name;
-	enum err e;
+	struct str name;
+	enum err e = wire_parse(arena, bytes, channel, &map, &message.body, diag);
 
-	e = split(bytes, channel, &text, &message.body, diag);
-	if (e != OK)
-		return e;
-	e = value_from_msgpack(arena, text, &limits, &map, diag);
 	if (e != OK)
 		return e;
 	if (wire_get_str(map, "t", &name, NULL) != OK)
@@ -256,7 +273,9 @@ wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
 	e = find_type(name, channel, &message.type, diag);
 	if (e != OK)
 		return e;
-	message.fields = without_type(arena, map);
+	message.fields = message.type == WIRE_REQUEST ?
+	    value_object_without(arena, map, value_string_c("t")) :
+	    known_fields(arena, message.type, map);
 	e = check_fields(message.type, message.fields, diag);
 	if (e != OK)
 		return e;

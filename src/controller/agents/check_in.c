@@ -7,7 +7,7 @@
 #include "controller/agents/server_internal.h"
 #include "net/pki/deny_list.h"
 
-enum { CHECK_IN_BYTES_MAX = 640 }; /* larger messages are not decoded twice */
+enum { REFUSAL_BYTES_MAX = 640 };
 
 /* Returns the deny list without the agent identities of other regions. */
 static struct value
@@ -124,16 +124,14 @@ check_in_handle(struct agent_server *server, struct sp_request *request,
 	struct wire_message message;
 	struct wire_check_in msg;
 	struct diag diag = { 0 };
-	struct arena *arena;
-	bool valid;
-
-	if (bytes.len > CHECK_IN_BYTES_MAX)
-		return false;
-	arena = arena_new();
-	valid = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) == OK &&
+	struct arena *arena = arena_new();
+	bool valid = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) == OK &&
 	    message.type == WIRE_CHECK_IN && agent_peer_check(peer, message.fields, &diag) == OK;
+
 	if (valid) {
 		wire_check_in_read(message.fields, &msg);
+		if (msg.refusal.len > REFUSAL_BYTES_MAX)
+			msg.refusal = STR("an update or a controller, as its log explains");
 		respond(server, request, arena, &msg);
 	}
 	arena_free(arena);

@@ -5,6 +5,7 @@
  * blocks. */
 #include <stdio.h>
 
+#include "api/wire/parse.h"
 #include "base/fair_share.h"
 #include "base/name_validation.h"
 #include "base/resource_limits.h"
@@ -15,6 +16,7 @@
 enum {
 	BACKLOG_POLL_MS = 2, /* interval between attempts to drain the backlog */
 	BACKLOG_SLICE_MS = 5, /* time budget of one attempt */
+	PARTS_MAX = 4 * WIRE_REPORTS_MAX, /* of one message, with those of unknown types */
 };
 
 /* Reports */
@@ -269,24 +271,35 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer, struct
 	metric_add(server->rt->metrics, METRIC_REPORTS, results[outcome], NULL, 1);
 }
 
-/* Ingests the reports of a message, and returns the bytes after them, which may be a check-in. */
+/* Ingests the reports of a message, and returns the bytes after them, which may be a check-in.
+ * Skips the notifications of a later version. */
 static struct str
 ingest_message(struct agent_server *server, const struct agent_peer *peer, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct diag diag = { 0 };
+	size_t n_reports = 0;
 
-	for (size_t n = 0; n == 0 || (bytes.len != 0 && n < WIRE_REPORTS_MAX); n++) {
+	for (size_t n = 0;
+	     n == 0 || (bytes.len != 0 && n < PARTS_MAX && n_reports < WIRE_REPORTS_MAX); n++) {
 		enum err e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
 
-		if (e != OK || message.type != WIRE_REPORT) {
-			if (e != OK || n == 0)
-				reject_report(server, peer,
-				    e != OK ? diag.text : "invalid check-in");
+		if (e == OK && message.type == WIRE_REPORT) {
+			ingest_report(server, peer, arena, message.fields);
+			n_reports++;
+		} else if (e == ERR_VERSION) {
+			e = wire_parse(arena, bytes, WIRE_CHANNEL_REPORT, &message.fields,
+			    &message.body, NULL);
+		} else if (e == OK && agent_peer_check(peer, message.fields, &diag) == OK) {
+			break; /* It is a check-in. */
+		} else {
+			e = ERR_INVAL;
+		}
+		if (e != OK) {
+			reject_report(server, peer, diag.text);
 			break;
 		}
-		ingest_report(server, peer, arena, message.fields);
 		bytes = message.body;
 		arena_reset(arena);
 	}

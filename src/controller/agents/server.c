@@ -20,6 +20,9 @@ enum {
 	BUNDLE_WAIT_MS = 120000, /* for the validation of a bundle from an agent */
 	/* For the leader to answer. Slower renewals would leave gaps between the leases. */
 	LEASE_WAIT_MS = WIRE_LEASE_GIVE_UP_MS / 2,
+	/* A larger message is probably a report, so it goes to ingestion without being decoded
+	 * twice. That answers a check-in too, unless there is a backlog. */
+	PLAIN_CHECK_IN_BYTES = 640,
 };
 
 bool
@@ -631,7 +634,7 @@ on_report(void *owner, struct sp_request *request, const struct pki_identity *id
 {
 	const struct agent_peer peer = agent_peer_from(identity);
 
-	if (!check_in_handle(owner, request, &peer, bytes))
+	if (bytes.len > PLAIN_CHECK_IN_BYTES || !check_in_handle(owner, request, &peer, bytes))
 		ingest_handle_report(owner, request, identity, bytes);
 }
 

@@ -11,6 +11,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "api/wire/parse.h"
 #include "base/resource_limits.h"
 #include "controller/rpc/http_bridge.h"
 #include "controller/runtime/oidc.h"
@@ -417,6 +418,27 @@ recheck_certificate(struct session *session)
 	return false;
 }
 
+/* Handles a frame that wire_decode() has refused. A request, which has an id, gets the error as
+ * its response, and a notification of a later version is ignored. Returns false for any other. */
+static bool
+session_refuse(struct session *session, struct arena *arena, struct str frame,
+    const struct diag *error)
+{
+	struct value map;
+	struct str body;
+	uint64_t id;
+
+	if (wire_parse(arena, frame, WIRE_CHANNEL_ADMIN, &map, &body, NULL) != OK)
+		return false;
+	if (wire_get_u64(map, "id", &id, NULL) != OK)
+		return error->code == ERR_VERSION;
+	session_send(session, WIRE_RESPONSE,
+	    WIRE_FIELDS(response, .id = wire_u64(arena, id),
+		.code = value_string_c(err_name(error->code)), .text = value_string_c(error->text)),
+	    STR(""));
+	return true;
+}
+
 static void
 session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void *data)
 {
@@ -437,6 +459,10 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	session->last_active_ns = clock_mono_ns();
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
 	e = wire_decode(request->arena, copy, WIRE_CHANNEL_ADMIN, &message, &diag);
+	if (e != OK && session->welcome && session_refuse(session, request->arena, copy, &diag)) {
+		request_free(request);
+		return;
+	}
 	if (e == OK && !session->welcome && message.type != WIRE_HELLO)
 		e = err_set(&diag, ERR_INVAL, "the first message must be a hello");
 	if (e == OK && message.type == WIRE_REQUEST) {

@@ -6,6 +6,9 @@
  * reassembled separately, so heartbeats overtake a snapshot, which is sent
  * under flow control.
  *
+ * A later version may add kinds and flags, and append bytes to a status, or to a hello after a
+ * NUL. This version ignores all of those.
+ *
  * A connection carries no traffic until each side has accepted the other's
  * hello (member_check()). A refused peer receives the reason and redials
  * slowly.
@@ -419,7 +422,7 @@ handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *byte
 	struct peer_status *status = &conn->peer->status;
 	struct peers *peers = conn->peers;
 
-	if (len != PEER_STATUS_SIZE || bytes[0] > CLUSTER_LEADER) {
+	if (len < PEER_STATUS_SIZE || bytes[0] > CLUSTER_LEADER) {
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -475,6 +478,8 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void
 	flags = bytes[2];
 	bytes += PEER_HEADER;
 	len -= PEER_HEADER;
+	if (conn->ready && kind >= KIND__COUNT)
+		return;
 	if (!is_expected(conn, kind)) {
 		net_stream_close(stream);
 		return;

@@ -42,11 +42,15 @@ bool
 peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hello)
 {
 	const unsigned char *p = in;
+	size_t address_len;
 
-	if (len < PEER_HELLO_SIZE || len - PEER_HELLO_SIZE >= sizeof(hello->address))
+	if (len < PEER_HELLO_SIZE)
 		return false;
-	memcpy(hello->address, in + PEER_HELLO_SIZE, len - PEER_HELLO_SIZE);
-	hello->address[len - PEER_HELLO_SIZE] = 0;
+	address_len = strnlen((const char *)in + PEER_HELLO_SIZE, len - PEER_HELLO_SIZE);
+	if (address_len >= sizeof(hello->address))
+		return false;
+	memcpy(hello->address, in + PEER_HELLO_SIZE, address_len);
+	hello->address[address_len] = 0;
 	if (!is_address(hello->address))
 		return false;
 
