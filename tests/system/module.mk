@@ -84,12 +84,13 @@ EXTRA_DIST += $(system_tests) tests/system/conftest.py
 # The daemons of a simulated next version, for the upgrade tests. Their own files override objects
 # in the libraries, or wrap functions.
 check_PROGRAMS += tests/system/regentd-next tests/system/regent-agent-next
-next_version_sources = tests/system/next_version/additions.c tests/system/next_version/version.c
-next_version_ldflags = $(AM_LDFLAGS) \
+next_version_sources = tests/system/next_version/additions.c \
+	tests/system/next_version/messages.c tests/system/next_version/version.c
+next_version_ldflags = $(AM_LDFLAGS) -Wl,--wrap=wire_encode_fields,--wrap=sp_publish \
 	-Wl,--wrap=row_enum_parse,--wrap=spec_check,--wrap=setting_layer_new
 tests_system_regentd_next_SOURCES = src/controller/main.c $(next_version_sources) \
-	tests/system/next_version/decisions.c
-tests_system_regentd_next_LDFLAGS = $(next_version_ldflags) \
+	tests/system/next_version/decisions.c tests/system/next_version/peer_frames.c
+tests_system_regentd_next_LDFLAGS = $(next_version_ldflags) -Wl,--wrap=conn_send \
 	-Wl,--wrap=replica_submit,--wrap=state_command_scan_format,--wrap=wire_check
 tests_system_regentd_next_LDADD = $(CONTROLLER_LIBS)
 tests_system_regent_agent_next_SOURCES = src/agent/main.c $(next_version_sources)
