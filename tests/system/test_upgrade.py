@@ -181,9 +181,9 @@ def test_raised_format_enables_the_additions_and_ends_the_rollback(fleet, tmp_pa
 def test_backup_needs_its_format_and_changes_no_member_without_it(fleet, make_fleet, tmp_path):
     old, new = str(tmp_path / "old.backup"), str(tmp_path / "new.backup")
     newer = make_next_fleet(make_fleet, 1)
+    wait_until(lambda: cluster_format(newer) > cluster_format(fleet), 20, "it needs no raise")
     assert request(newer.any(), "target put", key=KEY, spec=SPEC | {"owner": "ann"})["code"] == "OK"
     newer.regent_json("cluster", "backup", new)
-    assert cluster_format(newer) == cluster_format(fleet) + 1  # A new cluster needs no raise.
 
     one, two, _ = fleet.controllers.values()
     install(fleet, NEXT, one)

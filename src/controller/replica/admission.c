@@ -106,7 +106,8 @@ check_raise(const struct replica *replica, const struct state_command *command, 
 	enum err e = OK;
 
 	args_raise_format_read(command->args, &args);
-	if (list_old_members(replica, (unsigned)args.format, &old))
+	if (args.format > replica_format(replica) &&
+	    list_old_members(replica, (unsigned)args.format, &old))
 		e = err_set(diag, ERR_REFUSED,
 		    "cannot raise the cluster format to %" PRIu64
 		    ": %s; upgrade and start every controller first",

@@ -487,6 +487,29 @@ propose_recovery(struct replica *replica)
 }
 
 static void
+on_first_entry_applied(enum err e, const struct state_result *result, void *data)
+{
+	UNUSED(e);
+	UNUSED(result);
+	UNUSED(data);
+}
+
+/* A new cluster takes its format from its first entry (build_entry()). This command changes
+ * nothing, and only makes that happen before a user's first request is admitted. If it fails, the
+ * next write has the same effect. */
+static void
+propose_first_entry(struct replica *replica)
+{
+	struct arena *arena = arena_new();
+	const struct state_command command = { .kind = STATE_RAISE_FORMAT,
+		.args = wire_object(arena,
+		    ARGS_FIELDS(raise_format, .format = value_int(FORMAT_FIRST))) };
+
+	IGNORE_RESULT(replica_submit(replica, &command, on_first_entry_applied, NULL, NULL));
+	arena_free(arena);
+}
+
+static void
 on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 {
 	static const char *const names[] = { "follower", "candidate", "leader" };
@@ -498,6 +521,9 @@ on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL, (double)term);
 	if (role == CLUSTER_LEADER && cluster_is_recovering(replica->cluster))
 		propose_recovery(replica);
+	if (role == CLUSTER_LEADER && replica->applied.index == 0 &&
+	    program_format() > FORMAT_FIRST)
+		propose_first_entry(replica);
 }
 
 static void
