@@ -24,6 +24,10 @@ struct send_completion {
 	int status;
 };
 
+/* The production transport sends only the entries that fit in a frame (codec_write()). The
+ * simulator's logs are short, so its limit is a small number of entries. */
+enum { MESSAGE_ENTRIES_MAX = 16 };
+
 static struct message *
 message_new(struct node *from, const struct raft_message *raft)
 {
@@ -35,6 +39,7 @@ message_new(struct node *from, const struct raft_message *raft)
 	message->epoch = from->epoch;
 	message->raft = *raft;
 	if (raft->type == RAFT_APPEND_ENTRIES) {
+		append->n_entries = MIN(append->n_entries, (unsigned)MESSAGE_ENTRIES_MAX);
 		message->n = append->n_entries;
 		message->entries = mem_calloc(message->n, sizeof(message->entries[0]));
 		for (unsigned i = 0; i < message->n; i++) {

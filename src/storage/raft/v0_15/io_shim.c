@@ -17,6 +17,18 @@ filter_install_snapshot(struct raft_shim *shim, const struct raft_install_snapsh
 	return true;
 }
 
+/* The core commits up to the end of its own log, and not of the message (Raft paper, figure 2). It
+ * expects a message to reach the leader's last entry, but the transport cuts a long one short. A
+ * former leader would then apply the entries that it never committed. */
+static void
+limit_commit_index(struct raft_shim *shim, struct raft_append_entries *append)
+{
+	raft_index last = append->prev_log_index + append->n_entries;
+
+	if (append->leader_commit > last && shim_rule_fires(shim, GUARD_COMMIT_MATCHED))
+		append->leader_commit = last;
+}
+
 bool
 shim_version_filter(struct raft_shim *shim, struct raft_message *message)
 {
@@ -26,6 +38,7 @@ shim_version_filter(struct raft_shim *shim, struct raft_message *message)
 
 	switch (message->type) {
 	case RAFT_APPEND_ENTRIES:
+		limit_commit_index(shim, &message->append_entries);
 		truncate_at = conf_truncation_index(raft, &message->append_entries);
 		if (truncate_at != 0 && shim_rule_fires(shim, GUARD_CUT_CONF))
 			conf_rollback(&shim->conf, raft, truncate_at);

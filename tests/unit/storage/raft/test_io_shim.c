@@ -47,6 +47,22 @@ TEST(follower_acks_only_matched_entries)
 	assert_int_equal(result->append_entries_result.last_log_index, 2);
 }
 
+/* A former leader has entries that were never committed. The new leader's message was cut short,
+ * so it ends before them, and its commit index says nothing about them. */
+TEST(follower_commits_only_matched_entries)
+{
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
+		.append_entries = {
+		    .term = 3, .prev_log_index = 2, .prev_log_term = 2, .leader_commit = 9 } };
+
+	node.log[0] = node.log[1] = 2; /* entries 2 and 3 */
+	node.n_log = 2;
+	node.disk_term = 2;
+	start(GUARD__COUNT);
+	receive(&message, 2);
+	assert_int_equal(node.raft.commit_index, 2);
+}
+
 TEST(matching_log_is_acked_in_full)
 {
 	const struct raft_message *result;
