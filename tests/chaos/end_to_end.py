@@ -71,8 +71,10 @@ else := built_in.desired_replicas + {extra}
 class EndToEndRun(Run):
     """Three members, three agents, and the monitor that checks them."""
 
+    options = "--scaling-interval", "1s", "--snapshot-entries", "512"  # Of the members.
+
     def __init__(self, seed, log):
-        super().__init__(seed, log, ("--scaling-interval", "1s", "--snapshot-entries", "512"))
+        super().__init__(seed, log, self.options)
         self.quiet, self.dependency_is_up = False, True
         self.revoked, self.damaged, self.throttled = set(), set(), set()  # Each holds IDs.
         self.load = {name: BOUNDS[name][0] + 2 for name in BOUNDS}  # In replicas.
