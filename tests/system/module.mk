@@ -65,6 +65,7 @@ system_tests = \
 	tests/system/test_staging.py \
 	tests/system/test_target_size.py \
 	tests/system/test_upgrade.py \
+	tests/system/test_version_skew.py \
 	tests/system/test_volumes.py \
 	tests/system/attack/test_agent_dos.py \
 	tests/system/attack/test_agent_port.py \

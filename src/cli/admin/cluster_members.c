@@ -105,10 +105,10 @@ MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1, run_tr
     "automatically when it shuts down.");
 MEMBERS(cluster_raise_format, "cluster raise-format", "", 0, 0, run_raise_format, change_table,
     "Finish an upgrade by enabling what the new version adds",
-    "Until you run this command, an upgraded cluster refuses the fields, settings and commands that "
-    "the previous version does not know, and you can return to that version. Afterward, returning "
-    "needs a backup that was taken before. The request is rejected unless every controller is up "
-    "and runs the new version. See regent help upgrades.");
+    "Until you run this command, an upgraded cluster refuses the fields, settings and commands "
+    "that the previous version does not know, and you can return to that version. Afterward, "
+    "returning needs a backup that was taken before. The request is rejected unless every "
+    "controller is up and runs the new version. See regent help upgrades.");
 MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_recover, plain_table,
     "Recover from permanent quorum loss with a single member",
     "Use this command only if a majority of the members is permanently lost. Run it against a "

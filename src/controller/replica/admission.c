@@ -91,8 +91,8 @@ admission_explain_unknown(const struct replica *replica, const char *error, stru
 		return error;
 	IGNORE_RESULT(list_old_members(replica, highest, &old));
 	error = arena_printf(arena,
-	    "%s (if that is new in the next version: %s; upgrade every controller, and then run " RAISE_COMMAND
-	    ")",
+	    "%s (if that is new in the next version: %s; upgrade every controller, and then "
+	    "run " RAISE_COMMAND ")",
 	    error, buf_cstr(&old));
 	buf_fini(&old);
 	return error;

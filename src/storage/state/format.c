@@ -62,8 +62,8 @@ format_check_supported(unsigned format, struct diag *diag)
 	if (format <= program_format())
 		return OK;
 	return err_set(diag, ERR_VERSION,
-	    "the cluster has format %u, but version %s supports only format %u: install the version "
-	    "of the other controllers; going back needs a backup (regent help upgrades)",
+	    "the cluster has format %u, but version %s supports only format %u: install the "
+	    "version of the other controllers; going back needs a backup (regent help upgrades)",
 	    format, program_version(), program_format());
 }
 
