@@ -12,6 +12,7 @@ agent_api_open(const struct agent_runtime *runtime, const struct agent_state *st
 	api->cache = agent_state_cache(state);
 	api->bundles = agent_state_bundles(state);
 	api->breakers = breakers;
+	api->field_warning.log = daemon_log_warning;
 	api->shares = input_status_share_observer(agent_state_inputs(state));
 	request_policy_open(api);
 	e = agent_opa_open(api, diag);

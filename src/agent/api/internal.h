@@ -3,6 +3,7 @@
 
 #include "agent/api/api.h"
 #include "agent/api/response.h"
+#include "agent/ingest/push_api.h"
 
 struct agent_api {
 	const struct agent_runtime *runtime;
@@ -11,6 +12,7 @@ struct agent_api {
 	struct breakers *breakers;
 	struct share_observer shares;
 
+	struct ratelimited_warning field_warning;
 	struct check_queue *checks;
 	struct opa_service *opa_service;
 };

@@ -230,7 +230,8 @@ policy_applies(const struct agent_api *api, const struct admission_result *admis
 WIRE_STRUCT(check_body, CHECK_BODY)
 
 static enum err
-parse_body(struct arena *arena, struct str body, struct check_body *ret, struct diag *diag)
+parse_body(struct agent_api *api, struct arena *arena, struct str body, struct check_body *ret,
+    struct diag *diag)
 {
 	static const struct wire_spec fields[] = { CHECK_BODY(WIRE_SPEC) };
 	const struct json_limits limits = { BODY_BYTES_MAX, BODY_DEPTH_MAX };
@@ -238,7 +239,8 @@ parse_body(struct arena *arena, struct str body, struct check_body *ret, struct 
 	enum err e = body.len == 0 ? OK : value_from_json(arena, body, &limits, &v, diag);
 
 	if (e == OK)
-		e = wire_check(v, fields, ARRAY_LEN(fields), "body", diag);
+		e = push_api_check_fields(&api->field_warning, v, fields, ARRAY_LEN(fields), "body",
+		    diag);
 	if (e == OK)
 		check_body_read(v, ret);
 	return e;
@@ -267,7 +269,7 @@ request_policy_handle_check(struct agent_api *api, struct str name,
 	char text[512];
 	bool deferred = false;
 
-	if (parse_body(arena, request->body, &decoded, &diag) != OK) {
+	if (parse_body(api, arena, request->body, &decoded, &diag) != OK) {
 		diag_format(&diag, text, sizeof(text));
 		http_fail(response, 400, "%s", text);
 	} else if (!check_circuit(api, arena, scoped_name(arena, request->namespace, name),

@@ -15,6 +15,7 @@ agent_ingest_open(const struct agent_runtime *runtime, const struct agent_state 
 	ingest->inputs = agent_state_inputs(state);
 	ingest->breakers = breakers;
 	ingest->actuator = actuator;
+	ingest->field_warning.log = daemon_log_warning;
 	ingest->limiter.items = (struct namespace_share){ "outcomes and signals per second",
 		PUSH_API_PER_S_MAX, input_status_share_observer(ingest->inputs) };
 	source_sums_init(&ingest->in_flight, input_status_share_observer(ingest->inputs));

@@ -19,6 +19,7 @@ struct agent_ingest {
 	struct actuator *actuator;
 
 	struct rate_limiter limiter;
+	struct ratelimited_warning field_warning;
 	struct source_sums in_flight; /* Requests in progress, by target and process. */
 	struct collector_set *collectors;
 };

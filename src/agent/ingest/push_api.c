@@ -1,9 +1,9 @@
 /* Parsing, validation and fixed-window rate limiting of the outcomes and
  * signals that applications push.
  *
- * One invalid field rejects the whole body, with the name of that field. Valid
- * items are counted individually: an outcome of an old generation is stale, and
- * an item for an unknown circuit or target is dropped. */
+ * The sender may be a later version. Unknown fields are therefore ignored, and items are
+ * counted individually: an outcome of an old generation is stale, and an item that is invalid
+ * or names an unknown circuit or target is dropped. */
 #include "agent/ingest/internal.h"
 
 #include "api/row/scaling_spec.h"
@@ -54,6 +54,25 @@ parse(struct arena *arena, struct str body, struct value *ret, struct diag *diag
 	const struct json_limits limits = { body.len, PUSH_API_DEPTH_MAX };
 
 	return value_from_json(arena, body, &limits, ret, diag);
+}
+
+enum err
+push_api_check_fields(struct ratelimited_warning *warning, struct value v,
+    const struct wire_spec fields[], size_t n_fields, const char *context, struct diag *diag)
+{
+	struct diag strict;
+	enum err e = wire_check(v, fields, n_fields, context, &strict);
+
+	if (e == OK)
+		return OK;
+	if (v.tag != VALUE_OBJECT)
+		return err_set(diag, e, "%s", strict.text);
+	e = wire_check_types(v, fields, n_fields, context, diag);
+	if (e == OK)
+		log_warn_ratelimited(warning,
+		    "ignoring a field that is misspelled or needs a later agent: cause=%s",
+		    strict.text);
+	return e;
 }
 
 /* Reads a number from 0 to `max`. An absent field yields -1. */
@@ -129,13 +148,15 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome, struct 
 }
 
 static enum err
-parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
+parse_outcome(struct agent_ingest *ingest, struct value v, struct reported_outcome *ret,
+    struct diag *diag)
 {
 	struct reported_outcome posted = { .has_generation = false };
 	struct outcome_body decoded;
 	enum err e;
 
-	e = wire_check(v, push_api_outcome_fields, push_api_outcome_n_fields, "outcome", diag);
+	e = push_api_check_fields(&ingest->field_warning, v, push_api_outcome_fields,
+	    push_api_outcome_n_fields, "outcome", diag);
 	outcome_body_read(v, &decoded);
 	if (e == OK)
 		e = parse_flags(&decoded, &posted.outcome, diag);
@@ -172,44 +193,6 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	return OK;
 }
 
-#define BODY(FIELD) \
-	FIELD(outcomes, LIST, REQUIRED, "call outcomes") \
-	FIELD(source, STR, OPTIONAL, "ID of a process that has its own breakers")
-WIRE_STRUCT(outcomes_body, BODY)
-
-static enum err
-parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **ret, size_t *ret_n,
-    uint64_t *ret_process, struct diag *diag)
-{
-	static const struct wire_spec fields[] = { BODY(WIRE_SPEC) };
-	struct outcomes_body decoded;
-	struct reported_outcome *posted;
-	struct diag inner = { 0 };
-	struct value root, list;
-	uint32_t i;
-	enum err e = parse(arena, body, &root, diag);
-
-	if (e == OK)
-		e = wire_check(root, fields, ARRAY_LEN(fields), "body", diag);
-	if (e != OK)
-		return e;
-	outcomes_body_read(root, &decoded);
-	list = decoded.outcomes;
-	if (list.len > PUSH_API_OUTCOMES_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d outcomes", PUSH_API_OUTCOMES_MAX);
-	posted = arena_array(arena, list.len, sizeof(*posted));
-	for (i = 0; i < list.len; i++) {
-		e = parse_outcome(list.items[i], &posted[i], &inner);
-		if (e != OK)
-			return err_set(diag, e, "outcomes[%u]: %.900s", i, inner.text);
-	}
-	*ret = posted;
-	*ret_n = list.len;
-	*ret_process = decoded.source.len == 0 ? TRIP_NO_PROCESS :
-						 hash_bytes(decoded.source.p, decoded.source.len);
-	return OK;
-}
-
 /* The reason for dropping a valid item with a known name. */
 static const char limit_reason[] =
     "the agent's limit or the namespace's share of circuits and targets, of gauges or sources, or "
@@ -219,10 +202,56 @@ struct push_counts {
 	struct str namespace; /* The sender's; empty for all. */
 	uint64_t process; /* The sender's ID, or TRIP_NO_PROCESS. */
 	uint64_t accepted, stale, dropped;
-	bool full;
+	const char *reason; /* Why an item was dropped, unless for its name. May be NULL. */
 	struct value unknown[PUSH_API_UNKNOWN_MAX];
 	size_t n_unknown;
 };
+
+#define BODY(FIELD) \
+	FIELD(outcomes, LIST, REQUIRED, "call outcomes") \
+	FIELD(source, STR, OPTIONAL, "ID of a process that has its own breakers")
+WIRE_STRUCT(outcomes_body, BODY)
+
+/* Returns the valid items, and counts the others as dropped. Fails if all are invalid. */
+static enum err
+parse_outcomes(struct agent_ingest *ingest, struct arena *arena, struct str body,
+    struct push_counts *counts, struct reported_outcome **ret, size_t *ret_n, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { BODY(WIRE_SPEC) };
+	struct outcomes_body decoded;
+	struct reported_outcome *posted;
+	struct diag inner = { 0 };
+	struct value root, list;
+	size_t n = 0;
+	enum err e = parse(arena, body, &root, diag);
+
+	if (e == OK)
+		e = push_api_check_fields(&ingest->field_warning, root, fields, ARRAY_LEN(fields),
+		    "body", diag);
+	if (e != OK)
+		return e;
+	outcomes_body_read(root, &decoded);
+	list = decoded.outcomes;
+	if (list.len > PUSH_API_OUTCOMES_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d outcomes", PUSH_API_OUTCOMES_MAX);
+	posted = arena_array(arena, list.len, sizeof(*posted));
+	for (uint32_t i = 0; i < list.len; i++) {
+		if (parse_outcome(ingest, list.items[i], &posted[n], &inner) == OK)
+			n++;
+		else if (counts->dropped++ == 0)
+			counts->reason = arena_printf(arena, "outcomes[%u]: %s", i, inner.text);
+	}
+	if (n == 0 && list.len != 0)
+		return err_set(diag, ERR_INVAL, "%s", counts->reason);
+	if (n != list.len)
+		metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "refused", NULL, 1);
+	*ret = posted;
+	*ret_n = n;
+	counts->process = decoded.source.len == 0 ?
+	    TRIP_NO_PROCESS :
+	    hash_bytes(decoded.source.p, decoded.source.len);
+	return OK;
+}
 
 static void
 count_unknown(struct push_counts *counts, struct str name)
@@ -322,7 +351,8 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 	counts->accepted += counted && !outcome.stale;
 	counts->stale += counted && outcome.stale;
 	counts->dropped += !counted;
-	counts->full |= !counted;
+	if (!counted)
+		counts->reason = limit_reason;
 }
 
 static enum err
@@ -362,7 +392,7 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena, struc
 	struct push_counts *counts = arena_zalloc(arena, sizeof(*counts));
 	struct reported_outcome *posted;
 	size_t n;
-	enum err e = parse_outcomes(arena, body, &posted, &n, &counts->process, diag);
+	enum err e = parse_outcomes(ingest, arena, body, counts, &posted, &n, diag);
 
 	counts->namespace = namespace;
 	if (e == OK)
@@ -375,7 +405,7 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena, struc
 	    { "unknown",
 		counts->n_unknown == 0 ? VALUE_UNDEF :
 					 value_array(counts->unknown, counts->n_unknown) },
-	    { "reason", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF });
+	    { "reason", wire_text_c(counts->reason) });
 	return OK;
 }
 
@@ -415,7 +445,8 @@ parse_named(struct value map, struct gauges *g, struct diag *diag)
 }
 
 static enum err
-parse_signals(struct arena *arena, struct str body, struct gauges *ret, struct diag *diag)
+parse_signals(struct agent_ingest *ingest, struct arena *arena, struct str body, struct gauges *ret,
+    struct diag *diag)
 {
 	struct gauges g = { 0 };
 	struct signal_body decoded;
@@ -423,8 +454,8 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret, struct d
 	enum err e = parse(arena, body, &root, diag);
 
 	if (e == OK)
-		e = wire_check(root, push_api_signal_fields, push_api_signal_n_fields, "signal",
-		    diag);
+		e = push_api_check_fields(&ingest->field_warning, root, push_api_signal_fields,
+		    push_api_signal_n_fields, "signal", diag);
 	signal_body_read(root, &decoded);
 	if (e == OK)
 		e = get_number(decoded.cpu, "cpu", METRIC_GAUGE_MAX, &g.cpu, diag);
@@ -560,7 +591,7 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena, struct
 	struct gauges gauges;
 	struct ignored_parts ignored;
 	bool counted;
-	enum err e = parse_signals(arena, body, &gauges, diag);
+	enum err e = parse_signals(ingest, arena, body, &gauges, diag);
 
 	if (e == OK)
 		e = rate_limiter_acquire(&ingest->limiter, namespace, 1, now_ns, diag);

@@ -1,15 +1,16 @@
-/* Push API for application metrics: POST /v1/outcomes and POST /v1/signals. A request
- * is validated completely before any of it is counted. Call on the event loop thread. */
+/* Push API for application metrics: POST /v1/outcomes and POST /v1/signals.
+ * Call on the event loop thread. */
 #pragma once
 
 #include "agent/ingest/ingest.h"
+#include "net/http/http.h"
 
 enum {
 	PUSH_API_OUTCOMES_MAX = 10000, /* Outcomes per request. */
 	/* Outcomes and signals per second: four small batches from each of 1,000 clients. */
 	PUSH_API_PER_S_MAX = 250000,
 	PUSH_API_SMALL_BATCH = 60, /* Requests up to this size are rejected last. */
-	PUSH_API_DEPTH_MAX = 8, /* JSON nesting depth. */
+	PUSH_API_DEPTH_MAX = 32, /* JSON nesting depth, with room for unknown fields. */
 	PUSH_API_UNKNOWN_MAX = 10, /* Unknown names listed in a response. */
 };
 
@@ -18,6 +19,10 @@ extern const struct wire_spec push_api_outcome_fields[];
 extern const size_t push_api_outcome_n_fields;
 extern const struct wire_spec push_api_signal_fields[];
 extern const size_t push_api_signal_n_fields;
+
+/* Checks an object from an application like wire_check(), but only logs an unknown field. */
+MUST_CHECK enum err push_api_check_fields(struct ratelimited_warning *warning, struct value v,
+    const struct wire_spec fields[], size_t n_fields, const char *context, struct diag *diag);
 
 /* An outcome as an application or a proxy reports it. */
 struct reported_outcome {
@@ -37,9 +42,9 @@ MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest, struct ar
     struct diag *diag);
 
 /* Counts the body of POST /v1/outcomes and builds the response in `arena`. Returns
- * ERR_SYNTAX, ERR_INVAL or ERR_LIMIT for an invalid body, and ERR_BUSY above the rate
- * limit. Nothing is counted after an error. Unless `namespace` is empty, the objects of
- * all others are unknown. */
+ * ERR_SYNTAX, ERR_INVAL or ERR_LIMIT if the body or all of its items are invalid, and
+ * ERR_BUSY above the rate limit. Nothing is counted after an error. Unless `namespace` is
+ * empty, the objects of all others are unknown. */
 MUST_CHECK enum err push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
     struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 

@@ -164,6 +164,28 @@ def test_in_flight_is_summed_over_processes_and_agents(dev, agent):
     other.stop()
 
 
+def test_unknown_fields_are_ignored_and_logged_and_unknown_requests_fail(agent):
+    later = {"later": {"list": [1]}}
+    items = [{"circuit": "pay", "ok": True, "durationms": 1}, {"circuit": "pay", "hedged": True}]
+    for url, body, expected in (
+        ("/v1/outcomes", {"outcomes": items}, {"accepted": 1, "dropped": 1}),
+        ("/v1/outcomes", {"outcomes": [], **later}, {"dropped": 0}),
+        ("/v1/signals", {"target": "web", "cpu": 0.5, **later}, {"accepted": 1}),
+        ("/v1/circuits/pay/check?later=1", later, {"allow": True}),
+    ):
+        with request(agent, "POST", url, body) as response:
+            assert expected.items() <= json.load(response).items()
+    wait_until(lambda: re.search("durationms.*duration_ms", agent.log_text()), 60, "a warning")
+    assert "hedged" not in agent.log_text()
+    for method, url, status in (
+        ("POST", "/v1/later", 404),
+        ("POST", "/v1/circuits/pay/later", 405),
+        ("DELETE", "/v1/outcomes", 405),
+    ):
+        with request(agent, method, url, {}) as response:
+            assert response.status == status and json.load(response)["error"]
+
+
 # -- OpenAPI -----------------------------------------------------------------------------------
 
 
@@ -177,7 +199,7 @@ EXCHANGES = [
     ("checkCircuit", "/v1/circuits/pay?key=k&instance=i&peek", None, 200),
     ("checkCircuit", "/v1/circuits/none", None, 404),
     ("checkRequest", "/v1/circuits/pay/check", {"request": {"metadata": {}}, "key": "k"}, 200),
-    ("checkRequest", "/v1/circuits/pay/check", {"metadata": {}}, 400),
+    ("checkRequest", "/v1/circuits/pay/check", {"key": 1}, 400),
     ("checkRequest", "/v1/circuits/none/check", {}, 404),
     ("watchCircuits", "/v1/watch?circuits=pay,none", None, 200),
     *(
@@ -263,6 +285,11 @@ def validator(document):
 @pytest.mark.main_path
 def test_served_document_is_the_installed_one(document):
     assert document == json.loads(pathlib.Path(BUILD, "openapi.json").read_bytes())
+
+
+@pytest.mark.main_path
+def test_document_leaves_room_for_later_fields_and_values(document):
+    assert not re.search(r'"additionalProperties": false|"enum":', json.dumps(document))
 
 
 @pytest.mark.main_path

@@ -268,7 +268,7 @@ TEST(policy_error_returns_circuit_result)
 
 TEST(invalid_check_request_is_rejected)
 {
-	static const char *const bad[] = { "{", "[]", "{\"reqest\":1}" };
+	static const char *const bad[] = { "{", "[]", "{\"key\":1}" };
 	struct test_case test;
 	size_t i;
 

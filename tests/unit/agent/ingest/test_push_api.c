@@ -1,4 +1,4 @@
-/* Tests the push API: atomic validation, errors that name the field, rate
+/* Tests the push API: validation, errors that name the field, rate
  * limiting and the JSON schemas. */
 #include "unit/agent/fixture.h"
 #include "agent/ingest/internal.h"
@@ -173,9 +173,7 @@ TEST(invalid_body_names_field_and_counts_nothing)
 		{ "[]", "map" },
 		{ "{}", "outcomes" },
 		{ "{\"outcomes\":{}}", "outcomes" },
-		{ "{\"outcomes\":[],\"more\":1}", "more" },
 		{ "{\"outcomes\":[3]}", "outcomes[0]" },
-		{ ONE("\"ok\":true,\"durationms\":3"), "durationms" },
 		{ ONE("\"ok\":1"), "ok" },
 		{ ONE("\"ok\":true,\"error\":true"), "exclude" },
 		{ ONE("\"duration_ms\":1"), "missing" },
@@ -190,9 +188,6 @@ TEST(invalid_body_names_field_and_counts_nothing)
 		{ ONE("\"ok\":true,\"target\":\"x\""), "target" },
 		{ ONE("\"ok\":true,\"generation\":-1"), "generation" },
 		{ "{\"outcomes\":[{\"ok\":true}]}", "circuit" },
-		{ "{\"outcomes\":[{\"circuit\":\"payments\",\"ok\":true},"
-		  "{\"circuit\":\"payments\"}]}",
-		    "outcomes[1]" },
 		{ "{\"outcomes\":[[[[[[[[[[[]]]]]]]]]]]}", "" },
 	};
 	struct fixture fixture;
@@ -212,6 +207,25 @@ TEST(invalid_body_names_field_and_counts_nothing)
 	fixture_stop(&fixture);
 }
 
+TEST(item_of_an_unknown_kind_is_dropped_alone)
+{
+	struct fixture fixture;
+	struct value response;
+
+	begin(&fixture);
+	response = post(&fixture,
+	    "{\"later\":1,\"outcomes\":["
+	    "{\"circuit\":\"payments\",\"ok\":true,\"later\":[[[[[[[[{}]]]]]]]]},"
+	    "{\"circuit\":\"payments\",\"hedged\":true},"
+	    "{\"circuit\":\"payments\",\"ok\":\"partly\"},"
+	    "{\"circuit\":\"payments\",\"ok\":false}]}");
+	assert_int_equal(wire_u64_or(response, "accepted", 0), 2);
+	assert_int_equal(wire_u64_or(response, "dropped", 0), 2);
+	assert_true(str_starts_with(wire_str_or(response, "reason", STR("")), STR("outcomes[1]")));
+	assert_int_equal(wire_u64_or(flush(&fixture).items[0], "requests", 0), 2);
+	fixture_stop(&fixture);
+}
+
 TEST(gauges_are_checked_and_counted)
 {
 	static const char *const bad[] = { "{}", "{\"target\":\"" TARGET "\"}",
@@ -220,7 +234,7 @@ TEST(gauges_are_checked_and_counted)
 		"{\"target\":\"" TARGET "\",\"replicas\":1.5}",
 		"{\"target\":\"" TARGET "\",\"cpu\":0.5,\"requested\":1}",
 		"{\"target\":\"" TARGET "\",\"replicas\":1,\"requested\":100001}",
-		"{\"target\":\"" TARGET "\",\"cpu\":0.5,\"load\":1}",
+		"{\"target\":\"" TARGET "\",\"load\":1}",
 		"{\"target\":\"" TARGET "\",\"gauges\":{\"q\":\"1\"}}",
 		"{\"target\":\"" TARGET "\",\"gauges\":{\"q\":1e16}}",
 		"{\"target\":\"" TARGET "\",\"gauges\":{\"\":1}}",
