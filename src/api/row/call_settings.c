@@ -158,7 +158,7 @@ set_duration(struct call_settings *s, const struct call_field *f, struct value v
 
 static enum err
 set_conditions(struct call_settings *s, const struct call_field *f, struct value v,
-    struct diag *diag)
+    enum call_form form, struct diag *diag)
 {
 	uint32_t bits = 0;
 
@@ -173,9 +173,10 @@ set_conditions(struct call_settings *s, const struct call_field *f, struct value
 		nearest_init(&nearest, value_str(v.items[i]));
 		for (; *name != NULL && !str_eq_c(nearest.name, *name); name++)
 			nearest_try(&nearest, str_from_c(*name));
-		if (*name == NULL)
+		if (*name != NULL)
+			bits |= 1u << (name - retry_condition_names);
+		else if (form == CALL_WRITTEN)
 			return nearest_fail(&nearest, "retry condition", diag);
-		bits |= 1u << (name - retry_condition_names);
 	}
 	MEMBER(uint32_t, s, f) = bits;
 	return OK;
@@ -263,7 +264,7 @@ set_field(struct call_settings *s, const struct call_field *f, struct value v, e
 		return form == CALL_WRITTEN ? set_duration(s, f, v, diag) :
 					      set_number(s, f, v, diag);
 	case CALL_FIELD_CONDITIONS:
-		return set_conditions(s, f, v, diag);
+		return set_conditions(s, f, v, form, diag);
 	case CALL_FIELD_MAP:
 		return set_map(s, f, v, diag);
 	case CALL_FIELD_FLAG:
@@ -276,7 +277,8 @@ set_field(struct call_settings *s, const struct call_field *f, struct value v, e
 	return set_number(s, f, v, diag);
 }
 
-/* Sets each valid field of `map`, and returns the first error. */
+/* Sets each valid field of `map`, and returns the first error. A later version may have written
+ * the normalized form, so an unknown name is no error there. */
 static enum err
 set_fields(struct call_settings *s, const char *group, struct value map, enum call_form form,
     struct diag *diag)
@@ -289,7 +291,7 @@ set_fields(struct call_settings *s, const char *group, struct value map, enum ca
 
 		if (f != NULL && set_field(&next, f, map.pairs[i].val, form, diag) == OK) {
 			*s = next;
-		} else {
+		} else if (f != NULL || form == CALL_WRITTEN) {
 			e = ERR_INVAL;
 			diag = NULL;
 		}

@@ -128,8 +128,8 @@ slot_status_unpack(uint64_t word)
 }
 
 /* Fast path: a slot is closed and has not been reused if its masked word equals
- * SLOT_CLOSED_WORD(incarnation). */
-#define SLOT_CLOSED_MASK (UINT64_C(0xffff) << 48 | 7)
+ * SLOT_CLOSED_WORD(incarnation). The mask also excludes the unassigned mode 3. */
+#define SLOT_CLOSED_MASK (UINT64_C(0xffff) << 48 | 15)
 #define SLOT_CLOSED_WORD(incarnation) ((uint64_t)(incarnation) << 48 | 1)
 
 /* Which processes with a breaker of their own obey the state. A bare check always does. */

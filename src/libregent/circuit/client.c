@@ -36,6 +36,15 @@ client_now_ns(void)
 
 /* -- Reading the table -- */
 
+/* Returns true unless the slot has a value that only a later version knows. */
+static bool
+is_understood(const struct client_slot *slot)
+{
+	return slot->mark.state <= CIRCUIT_HALF_OPEN &&
+	    slot->mark.mode <= REGENT_CIRCUIT_FORCED_CLOSED &&
+	    slot->numbers[CIRCUIT_AUDIENCE] <= CIRCUIT_FOR_NONE;
+}
+
 bool
 client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot, struct client_slot *ret,
     char *settings)
@@ -60,6 +69,8 @@ client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot, struct clie
 			break;
 		word = again;
 	}
+	if (!is_understood(ret))
+		return false;
 	/* If the retries ran out, the state is valid but its details may be torn. */
 	*ret_slot = (unsigned)(location >> 16);
 	return true;

@@ -118,7 +118,7 @@ struct client_slot {
 	uint64_t numbers[CIRCUIT__NUMBERS];
 };
 /* Reads the circuit's slot with a seqlock-style retry. Returns false if it is
- * not in the table. `settings` may be NULL. */
+ * not in the table, or has an unknown value. `settings` may be NULL. */
 bool client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot, struct client_slot *ret,
     char *settings);
 

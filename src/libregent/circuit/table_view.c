@@ -80,8 +80,19 @@ is_table(int fd, const struct stat *st)
 	    head.magic == CIRCUIT_TABLE_MAGIC && head.version == REGENT_FORMAT_CIRCUIT;
 }
 
+/* Drops the mapping of a table whose file is gone, once no agent maintains it. Its overrides
+ * would otherwise never end. */
+static void
+forget_table(struct regent_circuit *circuit)
+{
+	if (circuit->table_file.ino != 0 && !client_agent_is_alive(circuit, client_now_ns()) &&
+	    map_zeros((void *)(uintptr_t)circuit->table, sizeof(*circuit->table)) != MAP_FAILED)
+		circuit->table_file = (struct client_file){ 0 };
+}
+
 /* Maps the table if the file changed. A running agent recreates a deleted
- * table. Without one, deleting it is how an operator lifts an override. */
+ * table. Without one, deleting it is how an operator lifts an override. A table in
+ * another format counts as none. */
 static void
 find_table(struct regent_circuit *circuit)
 {
@@ -91,11 +102,8 @@ find_table(struct regent_circuit *circuit)
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE, circuit->dir));
 	if (stat(path, &st) != 0) {
-		if (errno == ENOENT && circuit->table_file.ino != 0 &&
-		    !client_agent_is_alive(circuit, client_now_ns()) &&
-		    map_zeros((void *)(uintptr_t)circuit->table, sizeof(*circuit->table)) !=
-			MAP_FAILED)
-			circuit->table_file = (struct client_file){ 0 };
+		if (errno == ENOENT)
+			forget_table(circuit);
 		return;
 	}
 	if (is_mapped(&circuit->table_file, &st))
@@ -106,6 +114,8 @@ find_table(struct regent_circuit *circuit)
 	if (fstat(fd, &st) == 0 && is_table(fd, &st))
 		IGNORE_RESULT(map_over((void *)(uintptr_t)circuit->table, sizeof(*circuit->table),
 		    fd, PROT_READ, &st, &circuit->table_file));
+	else
+		forget_table(circuit);
 	IGNORE_RESULT(close(fd));
 }
 

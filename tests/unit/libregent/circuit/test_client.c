@@ -13,6 +13,7 @@
 #include "api/shm/layout.h"
 #include "libregent/circuit/client.h"
 #include "libregent/circuit/response_parser.h"
+#include "regent/version.h"
 
 /* Reference implementation of the buckets in metrics/window/hist.h. */
 static unsigned
@@ -226,6 +227,93 @@ TEST(deleting_the_table_of_a_stopped_agent_lifts_an_override)
 		atomic_store(&circuit->refresh_ns, 0);
 		assert_int_equal(regent_circuit_check(circuit, &decision), !alive);
 	}
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+static enum regent_circuit_state
+refreshed_state(struct regent_circuit *circuit)
+{
+	struct regent_circuit_status status;
+
+	atomic_store(&circuit->refresh_ns, 0);
+	regent_circuit_get_status(circuit, &status);
+	return status.state;
+}
+
+TEST(table_of_another_format_fails_open_until_it_is_replaced)
+{
+	const struct circuit_table_header later = { CIRCUIT_TABLE_MAGIC,
+		REGENT_FORMAT_CIRCUIT + 1 };
+	struct regent_circuit_decision decision;
+	struct regent_circuit *circuit;
+	char path[CIRCUIT_PATH_MAX];
+	struct shm_env env;
+	FILE *file;
+
+	shm_env_init(&env, "");
+	env.entry.mode = REGENT_CIRCUIT_FORCED_OPEN;
+	env.entry.until_ns = INT64_MAX;
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
+	circuit = shm_env_open(&env, "payments");
+	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE, circuit->dir));
+	assert_int_equal(unlink(path), 0);
+	file = fopen(path, "w");
+	assert_int_equal(fwrite(&later, sizeof(later), 1, file), 1);
+	assert_int_equal(fclose(file), 0);
+	assert_int_equal(truncate(path, sizeof(struct circuit_table_map)), 0);
+	assert_int_equal(refreshed_state(circuit), REGENT_CIRCUIT_UNKNOWN);
+	assert_true(regent_circuit_check(circuit, &decision));
+
+	shm_env_restart(&env, "");
+	shm_env_publish(&env, CIRCUIT_OPEN, 2);
+	assert_int_equal(refreshed_state(circuit), REGENT_CIRCUIT_OPEN);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+TEST(unknown_value_makes_the_circuit_unknown)
+{
+	static const struct {
+		unsigned state, mode, audience;
+	} later[] = { { 3 }, { CIRCUIT_OPEN, 3 }, { CIRCUIT_CLOSED, 3 }, { CIRCUIT_OPEN, 0, 3 } };
+	struct regent_circuit_decision decision;
+	struct regent_circuit *circuit;
+	struct shm_env env;
+
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	for (size_t i = 0; i < ARRAY_LEN(later); i++) {
+		env.entry.mode = later[i].mode;
+		env.entry.audience = later[i].audience;
+		shm_env_publish(&env, later[i].state, i + 1);
+		assert_int_equal(refreshed_state(circuit), REGENT_CIRCUIT_UNKNOWN);
+		for (int n = 0; n < 2; n++) { /* The second check can take the fast path. */
+			assert_true(regent_circuit_check(circuit, &decision));
+			assert_int_equal(decision.mode, REGENT_CIRCUIT_AUTO);
+		}
+	}
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+TEST(unknown_settings_and_retry_conditions_are_skipped)
+{
+	struct regent_call_settings settings;
+	struct regent_circuit *circuit;
+	struct shm_env env;
+
+	shm_env_init(&env, "");
+	env.entry.settings = STR("{\"later\":{},\"retries\":{\"later\":1,\"max\":2,"
+				 "\"on\":[\"later\",\"timeout\"]},"
+				 "\"retry_budget\":{\"later\":[],\"ratio\":1}}");
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	circuit = shm_env_open(&env, "payments");
+	regent_circuit_get_settings(circuit, &settings);
+	assert_int_equal(settings.max_retries, 2);
+	assert_int_equal(settings.retry_on, REGENT_RESULT_TIMEOUT);
+	assert_true(settings.budget_ratio == 1);
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
 }
