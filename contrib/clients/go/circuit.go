@@ -93,7 +93,7 @@ type status struct {
 // UnmarshalJSON keeps an entry without admit from rejecting every call.
 func (s *status) UnmarshalJSON(text []byte) error {
 	type fields status
-	s.Admit, s.Breaker = admitAll, defaultTuning
+	s.State, s.Admit, s.Breaker = Closed, admitAll, defaultTuning
 	return json.Unmarshal(text, (*fields)(s))
 }
 
@@ -127,6 +127,7 @@ type circuitState struct {
 	readyOnce          sync.Once
 	waitUntil          atomic.Int64 // For the first line.
 	warnedUnknown      atomic.Bool
+	warnedUnusable     atomic.Bool
 	inFlight, rejected atomic.Int64
 	rotation           atomic.Uint64
 	credit             atomic.Uint64 // The sum of Admit over all calls, in thousandths of a percent.
@@ -161,8 +162,11 @@ func (c *circuitState) update(s *status) {
 		s.known = true
 	}
 	c.store(s)
-	c.readyOnce.Do(func() { close(c.ready) })
+	c.markReady()
 }
+
+// markReady ends the wait for the first line.
+func (c *circuitState) markReady() { c.readyOnce.Do(func() { close(c.ready) }) }
 
 func (c *circuitState) store(s *status) {
 	c.mu.Lock()

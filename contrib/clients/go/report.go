@@ -209,7 +209,7 @@ func (c *Client) flush() bool {
 		body := map[string]any{"source": c.source, "outcomes": batch}
 		var result struct {
 			Dropped int64
-			Why     string // Absent if only names are unknown, which is logged elsewhere.
+			Reason  string // Absent if only names are unknown, which is logged elsewhere.
 		}
 		if err := c.request(context.Background(), reportTimeout, "/v1/outcomes", body, &result); err != nil {
 			for _, it := range items[i:] {
@@ -218,8 +218,8 @@ func (c *Client) flush() bool {
 			c.warn("cannot report outcomes: dropped_total=%d error=%v", c.Dropped(), err)
 			break
 		}
-		if result.Why != "" {
-			c.warn("the agent dropped outcomes: dropped_total=%d error=%s", c.dropped.Add(result.Dropped), result.Why)
+		if result.Reason != "" {
+			c.warn("the agent dropped outcomes: dropped_total=%d error=%s", c.dropped.Add(result.Dropped), result.Reason)
 		}
 	}
 	return len(items) > 0

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/url"
 	"strings"
@@ -142,10 +143,11 @@ func (c *Client) readWatch(ctx context.Context, circuits []*Circuit, onLine func
 	lines := bufio.NewScanner(stream)
 	lines.Buffer(nil, maxResponseBytes)
 	for lines.Scan() {
-		if err := c.applyLine(circuits, lines.Bytes()); err != nil {
+		if isSnapshot, err := c.applyLine(circuits, lines.Bytes()); err != nil {
 			return err
+		} else if isSnapshot {
+			onLine()
 		}
-		onLine()
 	}
 	if err := lines.Err(); err != nil {
 		return err
@@ -153,19 +155,40 @@ func (c *Client) readWatch(ctx context.Context, circuits []*Circuit, onLine func
 	return io.EOF
 }
 
-func (c *Client) applyLine(circuits []*Circuit, text []byte) error {
-	var line struct{ Circuits map[string]*status }
-	if err := json.Unmarshal(text, &line); err != nil {
-		return err
+// applyLine stores a snapshot. Any other line is a notification of a later agent, and is ignored.
+func (c *Client) applyLine(circuits []*Circuit, text []byte) (isSnapshot bool, err error) {
+	var line struct{ Circuits map[string]json.RawMessage }
+	if err := json.Unmarshal(text, &line); err != nil || line.Circuits == nil {
+		return false, err
 	}
 	for _, circuit := range circuits {
-		status := line.Circuits[circuit.name]
+		status, err := parseEntry(line.Circuits[circuit.name])
+		if err != nil {
+			if !circuit.warnedUnusable.Swap(true) {
+				c.config.Logf("regent: cannot use the agent's entry, so the local breaker decides; "+
+					"upgrade this library: circuit=%q error=%v", circuit.name, err)
+			}
+			circuit.store(circuit.status.Load().lapsed())
+			circuit.markReady()
+			continue
+		}
 		if status == nil && circuit.expires.Load() == 0 && !circuit.warnedUnknown.Swap(true) {
 			c.config.Logf("regent: unknown circuit, so its local breaker decides: circuit=%q", circuit.name)
 		}
 		circuit.update(status)
 	}
-	return nil
+	return true, nil
+}
+
+// parseEntry returns nil for an unknown circuit, and an error if this version cannot use the entry.
+func parseEntry(text json.RawMessage) (s *status, err error) {
+	if text != nil {
+		err = json.Unmarshal(text, &s)
+	}
+	if err == nil && s != nil && s.State != Closed && s.State != Open && s.State != HalfOpen {
+		err = fmt.Errorf("unknown state %q", s.State)
+	}
+	return s, err
 }
 
 // escape encodes text for a path segment or a query.

@@ -6,6 +6,7 @@ clients_tests = \
 	tests/integration/clients/test_frameworks_java.py \
 	tests/integration/clients/test_frameworks_node.py \
 	tests/integration/clients/test_frameworks_python.py \
+	tests/integration/clients/test_later_agent.py \
 	tests/integration/clients/test_load.py \
 	tests/integration/clients/test_packages.py \
 	tests/integration/clients/test_protocol.py

@@ -162,6 +162,7 @@ def node(fleet, request):
     with instance.client:
         yield instance
     assert instance.agent.metric('regent_agent_outcomes_total{result="refused"}') == 0
+    assert "ignoring a field" not in instance.agent.log_text()
     instance.agent.stop()
 
 
@@ -832,11 +833,11 @@ def test_malformed_snapshot_fails_no_call(node, service):
         {"settings": {"max_concurrency": -1}},
         {"settings": {"retries": {"max": 2}}},
     ]
-    for entry in entries:  # One each, because a client may give up the whole watch.
-        with ScriptedAgent({"odd": entry}) as agent, node.start_client(
-            REGENT_AGENT_URL=agent.url
-        ) as client:
-            assert client.call("odd", service.url(200, 503), count=2) == [200, 503], entry
+    circuits = {f"odd-{i}": entry for i, entry in enumerate(entries)}
+    with ScriptedAgent(circuits) as agent, node.start_client(REGENT_AGENT_URL=agent.url) as client:
+        for name, entry in circuits.items():
+            assert client.call(name, service.url(200, 503), count=2) == [200, 503], entry
+        client.wait_state("sound", "closed")
 
 
 def test_stopped_agent_fails_open_and_blocks_nothing(node, service):

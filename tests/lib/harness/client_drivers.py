@@ -290,8 +290,12 @@ def in_background(service, function, *args, **fields):
 class ScriptedAgent(http.server.ThreadingHTTPServer):
     """Serves snapshots that a real agent would send only under a long, sustained fault.
 
-    `circuits` maps a name to the fields in which it differs from a closed circuit.
+    `circuits` maps a name to the fields in which it differs from a closed circuit. To act as a
+    later version, it adds the fields of `extra` to each snapshot and response, and sends the line
+    `notification` before and after each snapshot.
     """
+
+    extra, notification, lines = {}, None, 0
 
     def __init__(self, circuits):
         super().__init__(("127.0.0.1", 0), ScriptedAgentHandler)
@@ -332,23 +336,22 @@ class ScriptedAgentHandler(http.server.BaseHTTPRequestHandler):
         with contextlib.suppress(OSError):
             self.wfile.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
             while not self.server.closed.is_set():
-                line = json.dumps(
-                    {
-                        "circuits": {
-                            name: {**self.CLOSED, **self.server.circuits.get(name, {})}
-                            for name in names
-                        }
-                    }
-                )
-                self.wfile.write(f"{len(line) + 1:x}\r\n{line}\n\r\n".encode())
+                changed, around = dict(self.server.circuits), self.server.notification
+                circuits = {name: {**self.CLOSED, **changed.get(name, {})} for name in names}
+                lines = filter(None, (around, {"circuits": circuits, **self.server.extra}, around))
+                text = "".join(json.dumps(line) + "\n" for line in lines)
+                self.wfile.write(f"{len(text):x}\r\n{text}\r\n".encode())
+                self.server.lines += 1
                 self.server.closed.wait(0.2)
 
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         self.server.sources.add(body["source"])
         self.server.outcomes += body["outcomes"]
+        text = json.dumps(self.server.extra)
+        head = f"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {len(text)}\r\n\r\n"
         with contextlib.suppress(OSError):
-            self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+            self.wfile.write((head + text).encode())
 
 
 def policy_metrics(fleet, kind, key):

@@ -50,6 +50,7 @@ class Admission {
   #firstWait = null;
   #waiters = new Set();
   #warned = false;
+  #warnedUnusable = false;
 
   /** `link` has a clock, telemetry and, if the circuit is watched, the agent, reporter, watch and track(). */
   constructor(name, link) {
@@ -59,19 +60,30 @@ class Admission {
     this.#link = link;
   }
 
-  update(fields) {
+  /** Applies an entry of the watch, unless `fault` says why this version cannot use it. */
+  update(fields, fault) {
     if (!fields && !this.#warned && this.expires === Infinity) {
       this.#warned = true;
       warn(`unknown circuit, so its local breaker decides: circuit=${this.name}`);
     }
+    if (fault && !this.#warnedUnusable) {
+      this.#warnedUnusable = true;
+      warn("cannot use the agent's entry, so the local breaker decides; upgrade this library: "
+        + `circuit=${this.name} error=${fault}`);
+    }
     this.#connected = this.#answered = true;
-    this.#store({ ...NO_SNAPSHOT, ...fields, known: Boolean(fields) });
+    if (fault) this.#lapse();
+    else this.#store({ ...NO_SNAPSHOT, ...fields, known: Boolean(fields) });
     for (const wake of this.#waiters) wake();
   }
 
   disconnect() {
-    const { settings, slow_ms, passive, breaker } = this.snapshot;
     this.#connected = false;
+    this.#lapse();
+  }
+
+  #lapse() {
+    const { settings, slow_ms, passive, breaker } = this.snapshot;
     this.#store({ ...NO_SNAPSHOT, settings, slow_ms, passive, breaker });
   }
 

@@ -6,14 +6,17 @@ const { BODY_LENGTH_MAX, warn } = require('./agent');
 const SILENCE_MS = 5000;
 const RECONNECT_MIN_MS = 50;
 const RECONNECT_MAX_MS = 1000;
+const STATES = ['closed', 'open', 'half_open'];
 
-/** Says whether an entry can be applied without breaking or rejecting calls by accident. */
-function isValid({ admit, limit = 0, slow_ms: slowMs = 0, settings = {}, breaker = {} }) {
-  const { timeout_ms: timeoutMs = 0, max_concurrency: concurrency = 0, retries } = settings;
-  const { failures = 0, wait_ms: waitMs = 0, max_wait_ms: maxWaitMs = 0 } = breaker;
+/** Returns why an entry would break or reject calls by accident, or null if it can be applied. */
+function findFault({ state = 'closed', admit, limit = 0, slow_ms: slowMs = 0, settings, breaker }) {
+  if (!STATES.includes(state)) return `unknown state ${JSON.stringify(state)}`;
+  const { timeout_ms: timeoutMs = 0, max_concurrency: concurrency = 0, retries } = settings ?? {};
+  const { failures = 0, wait_ms: waitMs = 0, max_wait_ms: maxWaitMs = 0 } = breaker ?? {};
   const numbers = [admit, limit, slowMs, timeoutMs, concurrency, failures, waitMs, maxWaitMs];
   if (retries) numbers.push(retries.max, retries.backoff_ms, retries.max_backoff_ms, retries.per_try_timeout_ms ?? 0);
-  return numbers.every((n) => typeof n === 'number' && n >= 0) && (!retries || Array.isArray(retries.on));
+  const isValid = numbers.every((n) => typeof n === 'number' && n >= 0) && (!retries || Array.isArray(retries.on));
+  return isValid && breaker !== null ? null : 'invalid settings';
 }
 
 class Watch {
@@ -99,10 +102,14 @@ class Watch {
       const lines = (partial + chunk).split('\n');
       partial = lines.pop();
       if (partial.length > BODY_LENGTH_MAX) throw new Error('a line is too long');
-      if (lines.length === 0) continue;
-      const { circuits } = JSON.parse(lines.at(-1)); // Each line is a full snapshot.
-      if (!Object.values(circuits).filter(Boolean).every(isValid)) throw new Error('a line is invalid');
-      for (const admission of this.#admissions) admission.update(circuits[admission.name]);
+      // The last snapshot replaces all others. Any other line is a notification of a later agent.
+      let circuits;
+      while (!circuits && lines.length > 0) ({ circuits } = JSON.parse(lines.pop()));
+      if (!circuits) continue;
+      for (const admission of this.#admissions) {
+        const fields = circuits[admission.name];
+        admission.update(fields, fields && findFault(fields));
+      }
       this.#setAbsent(false);
       this.#backoffMs = RECONNECT_MIN_MS;
       this.#timer.refresh();

@@ -14,7 +14,7 @@ from ._agent import log
 from ._breaker import LocalBreaker, State
 from ._reporter import Counters
 from ._retry import RetryBudget
-from ._settings import Snapshot, validate
+from ._settings import Snapshot, read_entry, validate
 
 if TYPE_CHECKING:
     from ._call import Call
@@ -92,7 +92,7 @@ class Admission:
         self._instances: OrderedDict[str, Instance] = OrderedDict()
         self._credit = 0.0
         self._probe_denied_at: Snapshot | None = None
-        self._warned = False
+        self._warned = self._warned_unusable = False
         self.reset()
 
     def reset(self) -> None:
@@ -117,7 +117,19 @@ class Admission:
         if fields is None and not self._warned:
             self._warned = True
             log.warning("unknown Regent circuit, using a local breaker: circuit=%s", self.name)
-        self._replace(Snapshot(fields or {}, live=fields is not None))
+        try:
+            snapshot = Snapshot({}, live=False) if fields is None else read_entry(fields)
+        except Exception as error:  # The other circuits of the line must not be affected.
+            snapshot = Snapshot(self.snapshot.lasting, live=False)
+            if not self._warned_unusable:
+                self._warned_unusable = True
+                log.warning(
+                    "cannot use the Regent agent's entry, using a local breaker; "
+                    "upgrade this library: circuit=%s error=%r",
+                    self.name,
+                    error,
+                )
+        self._replace(snapshot)
         self.ready.set()
 
     def disconnect(self) -> None:
@@ -227,7 +239,7 @@ class Admission:
             elif check.key:
                 path += f"?key={quote(check.key, safe='')}"
             decision: dict[str, Any] = self.client._agent.request(path, body, CHECK_TIMEOUT_S)
-            validate({"admit": 0, **decision})
+            validate(decision)
             return decision if isinstance(decision["allow"], bool) else None
         except Exception as error:  # Encoding the metadata can raise anything.
             log.debug("cannot check a call: circuit=%s error=%s", self.name, error)

@@ -1,7 +1,7 @@
 """What the agent sends about a circuit, and what the code declares."""
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
-from typing import Any, TypedDict
+from typing import Any, TypedDict, get_args
 
 from ._breaker import State, Tuning
 from ._outcome import Classify
@@ -50,7 +50,7 @@ def validate(fields: Mapping[str, Any]) -> None:
     retries = settings.get("retries", {**RETRIES, "max": 0})
     budget = settings.get("retry_budget", RETRY_BUDGET)
     numbers = (
-        fields["admit"],
+        fields.get("admit", 100),
         fields.get("limit", 0),
         fields.get("slow_ms", 0),
         fields.get("retry_after_ms", 0),
@@ -99,6 +99,14 @@ class Snapshot:
         self.overrides = dict(self.settings or {})
         if "slow_ms" in fields:
             self.overrides["slow_ms"] = fields["slow_ms"]
+
+
+def read_entry(fields: Mapping[str, Any]) -> Snapshot:
+    """Returns an entry of the watch. Raises an exception if this version cannot use it."""
+    validate(fields)
+    if fields.get("state", "closed") not in get_args(State):
+        raise ValueError(f"unknown state {fields['state']}")
+    return Snapshot(fields, live=True)
 
 
 class Options:

@@ -12,7 +12,6 @@ from urllib.parse import quote
 
 from ._admission import Admission
 from ._agent import BODY_BYTES_MAX, Agent, log
-from ._settings import validate
 
 SILENCE_S = 5
 RECONNECT_MIN_S = 0.05
@@ -89,12 +88,12 @@ class Watch:
                         return
                     if not line:
                         raise OSError("the agent closed the connection")
-                    self._apply(circuits, json.loads(line)["circuits"])
-                    self._backoff = RECONNECT_MIN_S
+                    # Any other line is a notification of a later agent.
+                    if (states := json.loads(line).get("circuits")) is not None:
+                        self._apply(circuits, states)
+                        self._backoff = RECONNECT_MIN_S
 
     def _apply(self, circuits: dict[str, Admission], states: dict[str, Any]) -> None:
-        for fields in filter(None, states.values()):
-            validate(fields)
         for name, admission in circuits.items():
             self.failing, self.expires = False, monotonic() + SILENCE_S
             admission.update(states.get(name))

@@ -46,6 +46,7 @@ final class Admission {
   private boolean probing;
   private Snapshot probeDeniedAt;
   private boolean warned;
+  private boolean warnedUnusable;
 
   Admission(String name, RegentClient client) {
     this.name = name;
@@ -59,7 +60,13 @@ final class Admission {
       warned = true;
       Agent.warn("unknown Regent circuit, using the local breaker: circuit=" + name);
     }
-    replace(new Snapshot(fields, !fields.isEmpty()));
+    Snapshot next = new Snapshot(fields, !fields.isEmpty());
+    if (next.state == null && !warnedUnusable) {
+      warnedUnusable = true;
+      Agent.warn("cannot use the Regent agent's entry, using the local breaker; upgrade this library: "
+          + "circuit=" + name + " error=unknown state " + fields.get("state"));
+    }
+    replace(next.state == null ? snapshot.lapse() : next);
     ready.countDown();
   }
 

@@ -15,6 +15,7 @@ final class Snapshot {
 
   /** False if the local breaker decides alone. */
   final boolean present;
+  /** Null if only a later version knows it. */
   final State state;
   final long generation;
   final double admit;
@@ -45,7 +46,8 @@ final class Snapshot {
     this.present = present;
     String name = Objects.toString(fields.get("state"), "closed");
     state = name.equals("open") ? State.OPEN
-        : name.equals("half_open") ? State.HALF_OPEN : State.CLOSED;
+        : name.equals("half_open") ? State.HALF_OPEN
+        : name.equals("closed") ? State.CLOSED : null;
     generation = (long) Json.number(fields, "generation", Counters.NO_GENERATION);
     admit = Json.number(fields, "admit", 100);
     probe = Boolean.TRUE.equals(fields.get("probe"));

@@ -155,7 +155,11 @@ final class Watch {
 
     private void consume(byte next) {
       if (next == '\n') {
-        apply(this, Json.object(Json.parse(line.toString(UTF_8)), "circuits"));
+        Map<String, Object> message = Json.parse(line.toString(UTF_8));
+        // Any other line is a notification of a later agent.
+        if (message.get("circuits") != null) {
+          apply(this, Json.object(message, "circuits"));
+        }
         line.reset();
       } else if (line.size() < LINE_BYTES_MAX) {
         line.write(next);
