@@ -35,15 +35,16 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	enum { BATCH_MAX = 3 };
 	struct arena *arena = arena_new();
-	struct plugin_response response;
+	struct plugin_message message;
 	struct plugin_hello hello;
 	struct diag diag = { 0 };
-	uint64_t id;
 
-	if (plugin_parse_response(arena, str_from((const char *)data, size), &id, &response,
-		&diag) != OK) {
+	if (plugin_parse_message(arena, str_from((const char *)data, size), &message, &diag) !=
+	    OK) {
 		check_text(diag.text, false);
-	} else {
+	} else if (message.is_response) {
+		const struct plugin_response response = message.response;
+
 		if (response.e == OK && plugin_parse_hello(response.body, &hello, NULL) == OK &&
 		    hello.interval_ms > PLUGIN_INTERVAL_MAX_S * 1000)
 			abort();

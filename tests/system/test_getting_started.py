@@ -346,8 +346,10 @@ def plugin(folder, name, response):
         str(folder),
         f"regent-plugin-{name}",
         """read -r line
-echo '{"id": 1, "version": 1, "methods": ["discover"]}'
+printf '%s\\n' '{"method": "starting"}' '{"id": 1, "version": 1, "methods": ["discover"]}' '{}'
 read -r line
+echo '{"id": 2, "method": "get_secret"}'
+read -r refusal
 cat "$0.out"
 """,
     )

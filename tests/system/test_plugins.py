@@ -387,6 +387,27 @@ def test_slow_platform_gets_no_request_for_each_target(cloud):
     assert 1 < len(cloud.log("observe")) <= 1 + 8
 
 
+def test_plugin_of_a_later_version_works_and_an_unknown_value_affects_one_target(cloud):
+    later = {"later": {"list": [1]}}
+    cloud.script(
+        hello={"version": 1, "methods": ["observe", "scale", "drain"], "interval_s": 60, **later},
+        before=[{"method": "progress", **later}, {"id": 1, "method": "get_secret"}],
+    )
+    cloud.resize("web", 3, **later)
+    cloud.resize("shared", 3, autoscaler={"kind": "predictive"})
+    cloud.store("odd", {"error": {"code": "quota"}})
+    cloud.start()
+    for name in ("web", "shared", "odd"):
+        cloud.put(name)
+    cloud.wait_explained("odd", "quota")
+    cloud.wait_explained("shared", "predictive")
+    cloud.wait_explained("web", "scaling to 3 replicas: ok")
+    cloud.set("web", 5)
+    cloud.wait_size("web", 5)
+    assert cloud.runs() == 1
+    assert {"id": 1, "error": "unknown method"}.items() <= cloud.log(None, "response")[0].items()
+
+
 def test_check_greets_each_plugin(cloud):
     def check():
         agent = cloud.fleet.agent("check", "eu", "--config", cloud.config, hook=(), start=False)

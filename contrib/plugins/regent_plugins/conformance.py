@@ -22,6 +22,7 @@ UNITS_S = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 MISSING = "regent-conformance-missing"
 # A plugin may store the token. These are below any of a cluster, so they lock no agent out.
 OLD_TOKEN, TOKEN = 1, 2
+LATER_VERSION, LATER = 1000, {"added_in_a_later_version": {"a": [1]}}
 
 
 class Violation(Exception):
@@ -79,13 +80,32 @@ class Session:
             self.lines.put(line)
         self.lines.put(b"")
 
-    def receive(self):
+    def send(self, *messages):
         try:
-            line = self.lines.get(timeout=self.options.timeout)
+            self.process.stdin.write("".join(json.dumps(m) + "\n" for m in messages).encode())
+            self.process.stdin.flush()
+        except BrokenPipeError:
+            raise Broken("the plugin exited, or closed its input") from None
+
+    def receive(self):
+        """Returns the next response. Like the agent, it skips notifications and refuses requests."""
+        end = time.monotonic() + self.options.timeout
+        while True:
+            message = self.receive_message(end - time.monotonic())
+            if "id" in message and not is_text(message.get("method")):
+                return message
+            if "id" in message:
+                self.send({"id": message["id"], "error": "unknown method"})
+
+    def receive_message(self, timeout_s):
+        try:
+            if timeout_s <= 0:
+                raise queue.Empty
+            line = self.lines.get(timeout=timeout_s)
         except queue.Empty:
             raise Broken(
-                f"no response within {self.options.timeout:g} s; end each response "
-                "with a newline, and flush the output"
+                f"no response within {self.options.timeout:g} s; give each response an id and no "
+                "method, end it with a newline, and flush the output"
             ) from None
         if not line:
             raise Broken("the plugin exited, or closed its output")
@@ -103,15 +123,7 @@ class Session:
         """Sends the requests in one write, and returns their responses in the same order."""
         ids = range(self.last_id + 1, self.last_id + 1 + len(requests))
         self.last_id, responses = ids[-1], {}
-        try:
-            self.process.stdin.write(
-                "".join(
-                    json.dumps({"id": n, **request}) + "\n" for n, request in zip(ids, requests)
-                ).encode()
-            )
-            self.process.stdin.flush()
-        except BrokenPipeError:
-            raise Broken("the plugin exited, or closed its input") from None
+        self.send(*({"id": n, **request} for n, request in zip(ids, requests)))
         for _ in ids:
             response = self.receive()
             n = response.pop("id", None)
@@ -193,6 +205,7 @@ class Session:
                 "timeline": 1,
                 "reason": "conformance test",
                 "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+                **LATER,
                 **members,
             }
         )[0]
@@ -258,6 +271,16 @@ def hello_states_version_and_methods(session):
     session.methods = methods
 
 
+def later_agent_is_offered_a_version(session):
+    (response,) = session.exchange({"method": "hello", "version": LATER_VERSION, **LATER})
+    version = response.get("version")
+    require(
+        is_count(version) and VERSION <= version < LATER_VERSION,
+        "a later agent must be answered with the plugin's own version",
+        response,
+    )
+
+
 def hello_may_be_repeated(session):
     hello_states_version_and_methods(session)
 
@@ -271,7 +294,12 @@ def requests_may_overlap(session):
 
 
 def unknown_members_are_ignored(session):
-    session.observe(MISSING, added_in_a_later_version={"a": [1]})
+    session.observe(MISSING, **LATER)
+
+
+def notifications_are_ignored(session):
+    session.send({"method": MISSING, **LATER})
+    session.exchange({"method": "hello", "version": VERSION})
 
 
 def missing_resource_is_an_error(session):
@@ -301,7 +329,7 @@ def missing_metric_is_an_error(session):
 def metric_has_a_value(session):
     if session.options.metric is None:
         raise Skip("needs --metric")
-    query = {"metric": session.options.metric}
+    query = {"metric": session.options.metric, **LATER}
     if session.options.selector:
         query["selector"] = session.options.selector
     result, missing = session.batch("metrics", "queries", [query, {"metric": MISSING}])
@@ -392,9 +420,11 @@ def plugin_exits_at_end_of_input(session):
 CHECKS = [
     hello_states_version_and_methods,
     hello_may_be_repeated,
+    later_agent_is_offered_a_version,
     unknown_method_is_an_error,
     requests_may_overlap,
     unknown_members_are_ignored,
+    notifications_are_ignored,
     missing_resource_is_an_error,
     resource_has_counts,
     full_batch_is_answered_in_order,

@@ -109,7 +109,7 @@ def serve(plugin):
     }
 
     def respond(request, response):
-        line = json.dumps({"id": request.get("id"), **response}, allow_nan=False)
+        line = json.dumps({"id": request["id"], **response}, allow_nan=False)
         with lock:
             print(line, file=output, flush=True)
 
@@ -123,6 +123,8 @@ def serve(plugin):
     for line in sys.stdin:
         request = json.loads(line)
         method = request.get("method")
+        if request.get("id") is None or method is None:
+            continue  # Only a request is answered, and not a notification of a later agent.
         if method == "hello":
             respond(
                 request,

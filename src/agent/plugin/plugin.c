@@ -304,17 +304,22 @@ on_line(void *owner, struct str line)
 {
 	struct plugin *plugin = owner;
 	struct arena *arena = arena_new();
-	struct plugin_response response;
+	struct plugin_message message;
 	struct plugin_call *call;
 	struct diag diag = { 0 };
-	uint64_t id;
 
-	if (plugin_parse_response(arena, line, &id, &response, &diag) != OK)
+	if (plugin_parse_message(arena, line, &message, &diag) != OK) {
 		on_failure(plugin, diag.text);
-	else if ((call = map_get(&plugin->calls, id_key(&id))) == NULL || !is_open(call))
+	} else if (!message.is_response) {
+		if (message.refusal.len != 0 &&
+		    !plugin_process_write(plugin->process, message.refusal))
+			on_failure(plugin, "does not read its input");
+	} else if ((call = map_get(&plugin->calls, id_key(&message.id))) == NULL ||
+	    !is_open(call)) {
 		on_failure(plugin, "answered a request twice, or one that was not sent");
-	else
-		on_answer(call, &response);
+	} else {
+		on_answer(call, &message.response);
+	}
 	arena_free(arena);
 }
 

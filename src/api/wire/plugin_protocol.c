@@ -17,7 +17,15 @@ copy_text(struct arena *arena, struct str text, size_t max)
 const char *
 plugin_text(struct arena *arena, struct value object, const char *name)
 {
-	return copy_text(arena, wire_str_or(object, name, STR("")), PLUGIN_TEXT_MAX);
+	struct value v = wire_get(object, name);
+	struct buf json = { 0 };
+
+	if (v.tag == VALUE_STRING)
+		return copy_text(arena, value_str(v), PLUGIN_TEXT_MAX);
+	if (!value_defined(v) || v.tag == VALUE_NULL || v.tag == VALUE_FALSE)
+		return "";
+	value_to_json(v, JSON_COMPACT, &json);
+	return copy_text(arena, buf_move(arena, &json), PLUGIN_TEXT_MAX);
 }
 
 /* An outcome of any type counts, so that a malformed error is never taken for a success. */
@@ -42,21 +50,40 @@ classify(struct arena *arena, struct value object)
 	return (struct plugin_response){ .e = OK, .text = "", .body = object };
 }
 
+static struct str
+refuse(struct arena *arena, struct value id)
+{
+	struct buf line = { 0 };
+
+	value_to_json(OBJECT(arena, { "id", id }, { "error", value_string_c("unknown method") }),
+	    JSON_COMPACT, &line);
+	buf_add_byte(&line, '\n');
+	return buf_move(arena, &line);
+}
+
 enum err
-plugin_parse_response(struct arena *arena, struct str line, uint64_t *ret_id,
-    struct plugin_response *ret, struct diag *diag)
+plugin_parse_message(struct arena *arena, struct str line, struct plugin_message *ret,
+    struct diag *diag)
 {
 	static const struct json_limits limits = { .bytes = PLUGIN_LINE_MAX,
 		.depth = WIRE_DEPTH_MAX };
-	struct value v;
+	struct value v, id;
+	uint64_t number;
 
-	if (value_from_json(arena, line, &limits, &v, NULL) != OK || v.tag != VALUE_OBJECT ||
-	    wire_get_u64(v, "id", ret_id, NULL) != OK)
+	if (value_from_json(arena, line, &limits, &v, NULL) != OK || v.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "printed a line that is not a JSON object with an id (logs belong on standard "
-		    "error): %s",
+		    "printed a line that is not a JSON object (logs belong on standard error): %s",
 		    copy_text(arena, line, QUOTED_MAX));
-	*ret = classify(arena, v);
+	id = wire_get(v, "id");
+	if (!value_defined(id) || id.tag == VALUE_NULL)
+		*ret = (struct plugin_message){ .is_response = false };
+	else if (wire_get(v, "method").tag == VALUE_STRING)
+		*ret = (struct plugin_message){ .refusal = refuse(arena, id) };
+	else if (value_to_u64(id, &number))
+		*ret = (struct plugin_message){ true, number, classify(arena, v) };
+	else
+		return err_set(diag, ERR_INVAL, "printed a response whose id is not an integer: %s",
+		    copy_text(arena, line, QUOTED_MAX));
 	return OK;
 }
 
@@ -75,11 +102,10 @@ plugin_parse_hello(struct value body, struct plugin_hello *ret, struct diag *dia
 		    PLUGIN_PROTOCOL);
 	if (methods.tag != VALUE_ARRAY)
 		return err_set(diag, ERR_INVAL, "answered hello without a list of methods");
-	if (!(interval_s >= 0 && interval_s <= PLUGIN_INTERVAL_MAX_S))
-		return err_set(diag, ERR_INVAL,
-		    "answered hello with an interval_s that is not from 0 to %d",
-		    PLUGIN_INTERVAL_MAX_S);
-	*ret = (struct plugin_hello){ methods, (uint64_t)(interval_s * 1000) };
+	if (!(interval_s >= 0))
+		return err_set(diag, ERR_INVAL, "answered hello with an invalid interval_s");
+	*ret = (struct plugin_hello){ methods,
+		(uint64_t)(MIN(interval_s, (double)PLUGIN_INTERVAL_MAX_S) * 1000) };
 	return OK;
 }
 

@@ -30,9 +30,18 @@ struct plugin_hello {
 	uint64_t interval_ms;
 };
 
-/* Parses a line into `arena`. Returns ERR_INVAL unless it is an object with an `id`. */
-MUST_CHECK enum err plugin_parse_response(struct arena *arena, struct str line, uint64_t *ret_id,
-    struct plugin_response *ret, struct diag *diag);
+/* A line that a plugin has printed. Only later versions define requests and notifications. */
+struct plugin_message {
+	bool is_response;
+	uint64_t id; /* Of a response. */
+	struct plugin_response response;
+	struct str refusal; /* For a request, the line with which to answer it; otherwise empty. */
+};
+
+/* Parses a line into `arena`. Returns ERR_INVAL if it is not an object, or a response whose `id`
+ * is not an integer. */
+MUST_CHECK enum err plugin_parse_message(struct arena *arena, struct str line,
+    struct plugin_message *ret, struct diag *diag);
 
 /* Parses the response to hello, from which the result borrows. Returns ERR_VERSION for another
  * version of the protocol, and ERR_INVAL if it is malformed. */
@@ -48,5 +57,6 @@ bool plugin_hello_has_method(const struct plugin_hello *hello, const char *metho
 struct plugin_response plugin_result(struct arena *arena, const struct plugin_response *response,
     size_t index, size_t n);
 
-/* Returns a copy of a text member of a result, as bounded and valid UTF-8, or "". */
+/* Returns a copy of a text member of a result, as bounded and valid UTF-8. A member that is
+ * absent, null or false yields "", and one of another type its JSON. */
 const char *plugin_text(struct arena *arena, struct value object, const char *name);

@@ -119,15 +119,15 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 static enum err
 parse_response(struct arena *arena, struct str line, struct value *ret, struct diag *diag)
 {
-	struct plugin_response response;
+	struct plugin_message message;
 	struct diag cause = { 0 };
-	uint64_t id;
 
-	if (plugin_parse_response(arena, line, &id, &response, &cause) != OK)
+	if (plugin_parse_message(arena, line, &message, &cause) != OK)
 		return err_set(diag, cause.code, "it %s", printable(arena, str_from_c(cause.text)));
-	if (response.e != OK)
-		return err_set(diag, ERR_IO, "%s", printable(arena, str_from_c(response.text)));
-	*ret = response.body;
+	if (message.response.e != OK)
+		return err_set(diag, ERR_IO, "%s",
+		    printable(arena, str_from_c(message.response.text)));
+	*ret = message.response.body;
 	return OK;
 }
 
@@ -155,19 +155,48 @@ plugin_proposals_add(struct plugin_proposals *found, const char *plugin, struct 
 
 /* -- The child process ---------------------------------------------------- */
 
-/* Sends a request, and reads its response into `line`. */
+/* Moves lines from `input` to `arena` until one is no notification or request. Returns
+ * ERR_NOTFOUND if more input is needed. */
 static enum err
-call(struct admin_conn *conn, const char *request, struct buf *line, struct diag *diag)
+take_response(struct admin_conn *conn, struct arena *arena, struct buf *input, struct str *ret)
+{
+	struct plugin_message message;
+	ptrdiff_t end;
+	enum err e = OK;
+
+	while (e == OK && (end = str_find(buf_str(input), STR("\n"), 0)) >= 0) {
+		struct str line = str_from(arena_memdup(arena, input->data, (size_t)end + 1),
+		    (size_t)end);
+
+		input->len -= line.len + 1;
+		memmove(input->data, input->data + line.len + 1, input->len);
+		if (plugin_parse_message(arena, line, &message, NULL) != OK ||
+		    message.is_response) {
+			*ret = line;
+			return OK;
+		}
+		e = admin_conn_send(conn, message.refusal.p, message.refusal.len, NULL);
+	}
+	return e == OK ? ERR_NOTFOUND : e;
+}
+
+/* Sends a request, and returns its response in `arena`. `input` keeps what follows that. */
+static enum err
+call(struct admin_conn *conn, struct arena *arena, const char *request, struct buf *input,
+    struct str *ret, struct diag *diag)
 {
 	int64_t deadline = clock_mono_ns() + RESPONSE_TIMEOUT_S * NS_PER_S;
 	enum err e = admin_conn_send(conn, request, strlen(request), diag);
 
-	line->len = 0;
-	while (e == OK && (line->len == 0 || memchr(line->data, '\n', line->len) == NULL)) {
-		if (line->len > PLUGIN_LINE_MAX)
+	for (size_t n_read = 0;
+	     e == OK && (e = take_response(conn, arena, input, ret)) == ERR_NOTFOUND;) {
+		size_t before = input->len;
+
+		if (n_read > PLUGIN_LINE_MAX)
 			return err_set(diag, ERR_LIMIT, "its response exceeds %d bytes",
 			    PLUGIN_LINE_MAX);
-		e = admin_conn_read(conn, deadline, line, diag);
+		e = admin_conn_read(conn, deadline, input, diag);
+		n_read += input->len - before;
 	}
 	if (e == ERR_TIMEOUT)
 		return err_set(diag, e, "it did not respond within %d s", RESPONSE_TIMEOUT_S);
@@ -196,23 +225,25 @@ run_plugin(struct plugin_proposals *found, const char *name, const char *const a
     struct diag *diag)
 {
 	struct admin_conn conn;
-	struct buf line = { 0 };
+	struct buf input = { 0 };
+	struct str line = { 0 };
 	enum err e = admin_conn_open_command(argv, false, &conn, diag);
 
 	if (e != OK)
 		return e;
-	e = call(&conn,
+	e = call(&conn, found->arena,
 	    arena_printf(found->arena, "{\"id\":1,\"method\":\"hello\",\"version\":%d}\n",
 		PLUGIN_PROTOCOL),
-	    &line, diag);
+	    &input, &line, diag);
 	if (e == OK)
-		e = check_hello(found->arena, buf_str(&line), diag);
+		e = check_hello(found->arena, line, diag);
 	if (e == OK)
-		e = call(&conn, "{\"id\":2,\"method\":\"discover\"}\n", &line, diag);
+		e = call(&conn, found->arena, "{\"id\":2,\"method\":\"discover\"}\n", &input, &line,
+		    diag);
 	if (e == OK)
-		e = plugin_proposals_add(found, name, buf_str(&line), diag);
+		e = plugin_proposals_add(found, name, line, diag);
 	admin_conn_close(&conn);
-	buf_fini(&line);
+	buf_fini(&input);
 	return e;
 }
 

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 from harness.fleet import write
-from harness.plugin_helpers import conformance, guide
+from harness.plugin_helpers import PACKAGE, conformance, guide
 from regent_plugins.protocol import Failure, check_token
 
 EXAMPLE = re.search(r"```python\n(.*?)```", guide("plugins"), re.S)[1]
@@ -31,7 +31,7 @@ def run(folder, source, *options):
         sys.executable,
         "-S",
         write(folder, "plugin.py", source),
-        folder / "counts"
+        folder / "counts",
     )
 
 
@@ -42,6 +42,21 @@ def test_example_of_the_guide_conforms_and_keeps_its_size(tmp_path):
     assert status == 0 and "scaling is observed and idempotent" in lines["ok"], lines
     assert any("ignores fencing tokens" in line for line in lines["skip"])
     assert (tmp_path / "counts/web").read_text() == "3"
+
+
+LATER_PLUGIN = """from regent_plugins.protocol import serve
+print('{"method": "progress"}\\n{"id": "a", "method": "get_secret"}', flush=True)
+class Plugin:
+    def observe(self, resources):
+        return [{"error": "none", "code": "later"} for _ in resources]
+serve(Plugin())
+"""
+
+
+def test_library_conforms_and_a_plugin_may_send_notifications_and_requests(tmp_path):
+    source = f"import sys\nsys.path.append({PACKAGE!r})\n{LATER_PLUGIN}"
+    status, lines = conformance("--", sys.executable, "-S", write(tmp_path, "plugin.py", source))
+    assert status == 0 and "notifications are ignored" in lines["ok"], lines
 
 
 def test_only_a_higher_fencing_token_refuses_a_request():
@@ -61,6 +76,8 @@ def test_no_scale_request_is_sent_unless_allowed(tmp_path):
 
 MUTANTS = [
     ('"version": 1', '"version": 2', "version must be"),
+    ('"version": 1', '"version": request["version"]', "plugin's own version"),
+    ('if "id" in request:', "if True:", "notifications are ignored"),
     ('"methods"', '"verbs"', "methods must list"),
     ('"version": 1', '"version": 1, "interval_s": 60', "interval_s must be"),
     ("FOLDER = ", 'print("starting")\nFOLDER = ', "not a JSON object"),

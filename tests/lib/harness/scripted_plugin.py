@@ -3,6 +3,7 @@
 Each resource is a file with the result of observing it. The file `script` has a fixed response
 for a method, or a `seed` for random faults. A request waits while the script's `hold` lists its
 method with one of its resources. With `concurrent`, each has its own thread. Requests and writes are appended to `log`.
+The messages in `before` precede each response.
 """
 import json
 import os
@@ -116,6 +117,11 @@ def main():
     held = []
     for line in sys.stdin:
         request, script = json.loads(line), read("script")
+        if "method" not in request:
+            log("response", {**request, "method": None})
+            continue
+        for message in script.get("before", ()):
+            print(json.dumps(message), flush=True)
         fault = script.get(request["method"])
         if "seed" in script:
             dice = random.Random(f"{script['seed']} {request['id']}")
