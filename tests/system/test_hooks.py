@@ -14,7 +14,9 @@ from harness.fleet import HttpServer, wait_until, write
 
 KEY = "eu/shop/deployment/web"
 # A reason that imitates the other JSON fields, to catch naive parsing.
-REASON = '"desired":99, "target":"eu/shop/deployment/other"'
+REASON = '"desired":99, "target":"eu/shop/deployment/other" {'
+# A field of a later agent, with the same keys inside.
+LATER = [{"desired": 98, "lease": {"token": 1, "note": "}"}, "target": "eu/shop/deployment/other"}]
 
 SYSTEMCTL = """#!/bin/sh
 cd "$0.units" || exit
@@ -33,6 +35,7 @@ esac
 def run(hook, *args, desired=0, token=9, path=None, key=KEY):
     """Runs a hook and returns its stdout."""
     line = {"target": key, "desired": desired, "revision": 7, "token": token, "reason": REASON}
+    line["zones"] = LATER
     env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}", "STATE_DIRECTORY": f"{path}/state"}
     return subprocess.run(
         [os.path.join(SOURCE, "contrib", "integrations", "hooks", hook), *args],
