@@ -68,6 +68,8 @@ regent_SOURCES = \
 	src/cli/core/command.h \
 	src/cli/core/terminal_escape.c \
 	src/cli/core/terminal_escape.h \
+	src/cli/core/unknown_value.c \
+	src/cli/core/unknown_value.h \
 	src/cli/core/example.def \
 	src/cli/core/exit.def \
 	src/cli/core/input_file.c \

@@ -3,6 +3,7 @@
 #include "cli/admin/confirm.h"
 #include "cli/rollout/summary.h"
 #include "cli/rollout/wait.h"
+#include "cli/core/unknown_value.h"
 
 struct rollout_options {
 	struct client_options client;
@@ -124,8 +125,14 @@ print_status(const struct client_options *client, struct arena *arena, struct va
 		struct rollout_view view;
 
 		rollout_view_read(rows.items[i], &view);
-		items[i] = rollout_for_display(arena, &view.row);
 		buf_add_c(&out, i == 0 ? "" : "\n");
+		if (unknown_values_write(&row_rollout_table, rows.items[i], NULL)) {
+			items[i] = rows.items[i];
+			buf_printf(&out, STR_FMT ": ", STR_ARG(view.region));
+			unknown_values_write(&row_rollout_table, rows.items[i], &out);
+			continue;
+		}
+		items[i] = rollout_for_display(arena, &view.row);
 		rollout_write_status(arena, &view, &out);
 	}
 	if (rows.len == 0)

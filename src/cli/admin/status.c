@@ -56,9 +56,9 @@ add_problems(const struct report *report, struct buf *out)
 		if (str_eq_c(problem.type, problem_types[PROBLEM_OVERRIDE].name))
 			continue; /* add_overrides() has more detail. */
 		buf_add_c(out,
-		    str_eq_c(problem.severity, "critical")    ? "! " :
-			str_eq_c(problem.severity, "warning") ? "? " :
-								"= ");
+		    str_eq_c(problem.severity, "critical") ? "! " :
+			str_eq_c(problem.severity, "info") ? "= " :
+							     "? ");
 		show_text(value_string(problem.summary), out);
 		buf_add_c(out, ", since ");
 		show_time(value_int(problem.since), out);
@@ -209,11 +209,13 @@ print_text(const struct member_status *status, const struct report *report, stru
 	if (str_eq_c(report->health, "healthy")) {
 		buf_add_c(&out, "Healthy since ");
 		show_time(value_int(report->healthy_since * NS_PER_S), &out);
+	} else if (report->health.len == 0 || str_eq_c(report->health, "unknown")) {
+		buf_add_c(&out, "Unknown (no evaluation yet)");
 	} else {
-		buf_add_c(&out,
-		    str_eq_c(report->health, "critical")     ? "Critical" :
-			str_eq_c(report->health, "degraded") ? "Degraded" :
-							       "Unknown (no evaluation yet)");
+		buf_add_str(&out,
+		    str_eq_c(report->health, "critical")     ? STR("Critical") :
+			str_eq_c(report->health, "degraded") ? STR("Degraded") :
+							       report->health);
 	}
 	if (value_defined(response)) {
 		buf_add_c(&out, ": ");

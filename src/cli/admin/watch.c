@@ -58,7 +58,6 @@ static void
 write_summary(const struct change *change, struct buf *out)
 {
 	struct row_document document;
-	struct row_circuit circuit;
 	struct row_target target;
 	struct row_active active;
 
@@ -68,18 +67,21 @@ write_summary(const struct change *change, struct buf *out)
 		row_target_read(change->value, &target);
 		buf_printf(out, "%" PRIu64 " replicas", target.desired);
 	} else if (str_eq_c(change->kind, "circuit")) {
-		row_circuit_read(change->value, &circuit);
-		buf_add_c(out, row_enum_name(ROW_ENUM_state, (int)circuit.state));
-		if (circuit.mode != ROW_AUTO)
-			buf_printf(out, ", %s", row_enum_name(ROW_ENUM_mode, (int)circuit.mode));
+		struct str mode = wire_str_or(change->value, "mode", STR("auto"));
+
+		buf_add_str(out, wire_str_or(change->value, "state", STR("closed")));
+		if (!str_eq_c(mode, "auto"))
+			buf_printf(out, ", " STR_FMT, STR_ARG(mode));
 	} else if (str_eq_c(change->kind, "stop")) {
 		buf_add_c(out, "in effect");
 	} else if (str_eq_c(change->kind, "bundle")) {
 		row_active_read(change->value, &active);
 		buf_printf(out, "version %" PRIu64 " active", active.version);
-	} else {
+	} else if (str_eq_c(change->kind, "data")) {
 		row_document_read(change->value, &document);
 		buf_printf(out, "%" PRIu64 " bytes", document.size);
+	} else {
+		buf_add_c(out, "changed");
 	}
 }
 

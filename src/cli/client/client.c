@@ -146,12 +146,11 @@ client_send(struct client *client, struct str bytes)
 }
 
 static enum exit_code
-client_receive(struct client *client, int64_t deadline, struct wire_message *ret)
+receive_frame(struct client *client, int64_t deadline, struct str *ret)
 {
 	const unsigned char *p;
 	struct diag diag = { 0 };
 	size_t len = 0;
-	char *copy;
 
 	for (;;) {
 		p = (const unsigned char *)client->in.data;
@@ -166,12 +165,29 @@ client_receive(struct client *client, int64_t deadline, struct wire_message *ret
 		if (admin_conn_read(&client->link, deadline, &client->in, &diag) != OK)
 			return client_transport_error(client, &diag);
 	}
-	copy = arena_memdup(client->arena, p + FRAME_HEADER, len);
+	*ret = str_from(arena_memdup(client->arena, p + FRAME_HEADER, len), len);
 	client->in.len -= FRAME_HEADER + len;
 	memmove(client->in.data, client->in.data + FRAME_HEADER + len, client->in.len);
-	if (wire_decode(client->arena, str_from(copy, len), WIRE_CHANNEL_ADMIN, ret, &diag) != OK)
-		return client_fail(client, EXIT_UNREACHABLE, "invalid response: %s", diag.text);
 	return EXIT_OK;
+}
+
+/* Receives the next message of a known type. Any other is a notification of a later controller. */
+static enum exit_code
+client_receive(struct client *client, int64_t deadline, struct wire_message *ret)
+{
+	struct diag diag = { 0 };
+	struct str frame = { 0 };
+	enum err e;
+
+	do {
+		enum exit_code code = receive_frame(client, deadline, &frame);
+
+		if (code != EXIT_OK)
+			return code;
+		e = wire_decode(client->arena, frame, WIRE_CHANNEL_ADMIN, ret, &diag);
+	} while (e == ERR_VERSION && frame.p[0] == WIRE_FORMAT);
+	return e == OK ? EXIT_OK :
+			 client_fail(client, EXIT_UNREACHABLE, "invalid response: %s", diag.text);
 }
 
 /* -- Requests and responses ----------------------------------------------- */

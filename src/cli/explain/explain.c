@@ -663,9 +663,11 @@ explain_call_settings(const struct row_circuit *circuit, struct buf *out)
 	struct arena *arena = arena_new();
 	struct call_settings merged = { 0 };
 	struct row_status status;
+	struct diag unknown = { 0 };
 	struct value settings;
 
-	call_settings_read(call_settings_merge(arena, circuit->spec.raw, circuit->settings, NULL),
+	call_settings_read(call_settings_merge(arena, circuit->spec.raw, circuit->settings,
+			       &unknown),
 	    &merged);
 	settings = call_settings_value(arena, &merged, CALL_WRITTEN);
 	row_status_read(circuit->status, &status);
@@ -675,6 +677,9 @@ explain_call_settings(const struct row_circuit *circuit, struct buf *out)
 		show_text(settings.pairs[i].val, out);
 		buf_add_c(out, i + 1 < settings.len ? ", " : "\n");
 	}
+	if (unknown.code != OK) /* The controller has accepted them, so it is a later version. */
+		buf_printf(out, "not shown by this version of regent: %.*s\n",
+		    (int)strcspn(unknown.text, ";"), unknown.text);
 	if (status.settings_error.len != 0) {
 		buf_add_c(out, "invalid call settings, keeping the last valid ones: ");
 		show_text(value_string(status.settings_error), out);

@@ -2,6 +2,7 @@
  * never has more than eight. */
 #include "api/row/scaling_spec.h"
 #include "cli/explain/internal.h"
+#include "cli/core/unknown_value.h"
 
 enum { LINE_BYTES_MAX = 500 };
 
@@ -189,17 +190,18 @@ static void
 add_size(struct summary *s, const struct row_target *target)
 {
 	bool applies = explain_count_applies(target, &s->now);
-	bool would_run = target->spec.mode == ROW_OBSERVE &&
+	struct str mode = wire_str_or(target->spec.raw, "mode", STR("enforce"));
+	bool would_run = !str_eq_c(mode, "enforce") &&
 	    !row_size_is_placeholder(row_target_size(target));
 	uint64_t size = target->desired;
 	struct buf *out = s->out;
 
 	buf_printf(out, STR_FMT ": ", STR_ARG(target->key));
+	if (would_run)
+		buf_printf(out, "in " STR_FMT " mode, would run ", STR_ARG(mode));
 	if (applies || would_run || value_to_u64(s->now.requested, &size) ||
 	    value_to_u64(s->now.observed, &size))
-		buf_printf(out, "%s%llu replica%s (",
-		    would_run ? "in observe mode, would run " : "", (unsigned long long)size,
-		    size == 1 ? "" : "s");
+		buf_printf(out, "%llu replica%s (", (unsigned long long)size, size == 1 ? "" : "s");
 	else
 		buf_add_c(out, "size unknown (");
 	add_field(out, "", s->now.observed,
@@ -258,6 +260,7 @@ summarize_target(struct summary *s)
 
 	row_target_read(s->result->object, &target);
 	add_size(s, &target);
+	unknown_values_write(&row_target_table, target.raw, s->out);
 	add_field(&s->line, "", s->now.reason, "");
 	add_field(&s->line, "unavailable: ", s->result->now_error, "");
 	end_topic(s, "Policy:");
@@ -311,10 +314,11 @@ summarize_circuit(struct summary *s)
 		add_duration(s->out, "; the incident began ", s->now_ns - status.incident.start,
 		    " ago");
 	buf_add_c(s->out,
-	    circuit.spec.mode == ROW_OBSERVE ?
+	    str_eq_c(wire_str_or(circuit.spec.raw, "mode", STR("")), "observe") ?
 		" (observe mode: the state denies no calls, but timeouts, retries and "
 		"max_concurrency apply).\n" :
 		".\n");
+	unknown_values_write(&row_circuit_table, circuit.raw, s->out);
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");

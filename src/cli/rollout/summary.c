@@ -5,6 +5,7 @@
 
 #include "cli/client/client.h"
 #include "cli/rollout/evidence.h"
+#include "cli/core/unknown_value.h"
 
 enum { LISTED_KEYS_MAX = 10 }; /* in text; JSON has all of them */
 
@@ -73,6 +74,8 @@ rollout_write_completed_step(const struct rollout_view *view, uint32_t index, st
 	struct row_rollout_step step;
 
 	row_rollout_step_read(view->row.completed_steps.items[index], &step);
+	if (unknown_values_write(&row_rollout_step_table, step.raw, out))
+		return;
 	add_step_head(step.step, verdicts[step.verdict], out);
 	add_findings(step.reason, &step.comparison, out);
 	add_part("; advanced by ", step.user, out);

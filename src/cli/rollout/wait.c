@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "cli/rollout/summary.h"
+#include "cli/core/unknown_value.h"
 
 enum {
 	POLL_S = 1,
@@ -101,6 +102,14 @@ on_rollout(struct waiter *w, const struct rollout_view *view)
 		[ROLLOUT_STATE_ROLLED_BACK] = EXIT_WORSE,
 		[ROLLOUT_STATE_ABORTED] = EXIT_ABORTED };
 
+	/* A step that only the controller knows can still lead to a known verdict. */
+	if (unknown_values_write(&row_rollout_table, view->row.raw, NULL)) {
+		if (str_eq_c(wire_str_or(view->row.raw, "phase", STR("")), "in_progress"))
+			return;
+		unknown_values_write(&row_rollout_table, view->row.raw, &w->out);
+		finish(w, EXIT_UNKNOWN, "unknown", "rollout status --json");
+		return;
+	}
 	if (view->row.activation != w->activation && view->n_completed < w->n_printed) {
 		buf_add_c(&w->out, "The rollout was restarted.\n");
 		w->n_printed = 0;

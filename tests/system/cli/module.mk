@@ -7,6 +7,7 @@ system_cli_tests = \
 	tests/system/cli/test_help.py \
 	tests/system/cli/test_http_send.py \
 	tests/system/cli/test_import.py \
+	tests/system/cli/test_later_controller.py \
 	tests/system/cli/test_manual_queries.py \
 	tests/system/cli/test_lsp.py \
 	tests/system/cli/test_repl.py \
