@@ -65,7 +65,7 @@ state_file_decode(struct str *rest, struct arena *arena, struct state_record *re
 	IGNORE_RESULT(format_header(body, header));
 	if (memcmp(rest->p, header, len) != 0 ||
 	    value_from_msgpack(arena, body, NULL, &value, NULL) != OK ||
-	    wire_check(value, fields, ARRAY_LEN(fields), "state", NULL) != OK)
+	    wire_check_types(value, fields, ARRAY_LEN(fields), "state", NULL) != OK)
 		return false;
 	state_record_read(value, ret);
 	*rest = str_from(body.p + body.len, rest->len - len - body.len);

@@ -1,6 +1,7 @@
 /* Encodes and decodes the persisted state of guards and breakers. Zeros are
  * omitted, because the state is written with every decision. Decoding is
- * defensive: a damaged field reads as zero. */
+ * defensive: a damaged field reads as zero. It ignores the fields that a later version
+ * adds, and the numbers that it appends to a tuple. */
 #include <assert.h>
 
 #include "decision/internal.h"
@@ -76,7 +77,8 @@ row_value(struct arena *arena, int64_t at_ns, uint32_t a, const uint32_t *b)
 	return value_array(items, b != NULL ? 3 : 2);
 }
 
-/* Decodes list[i] into `ret`. Returns false unless it is a tuple of `n` numbers. */
+/* Decodes list[i] into `ret`. Returns false unless it is a tuple that starts with `n`
+ * numbers. */
 static bool
 history_row(struct value list, uint32_t i, uint32_t n, int64_t *ret)
 {
@@ -85,7 +87,7 @@ history_row(struct value list, uint32_t i, uint32_t n, int64_t *ret)
 	if (list.tag != VALUE_ARRAY || i >= list.len)
 		return false;
 	row = list.items[i];
-	if (row.tag != VALUE_ARRAY || row.len != n)
+	if (row.tag != VALUE_ARRAY || row.len < n)
 		return false;
 	for (uint32_t k = 0; k < n; k++)
 		if (!value_is_number(row.items[k]) || !value_to_int64(row.items[k], &ret[k]) ||
@@ -166,7 +168,7 @@ add_compared(struct builder *builder, const struct scale_memory *m)
 static void
 compared_read(struct value list, struct scale_memory *m)
 {
-	if (list.tag != VALUE_ARRAY || list.len != 4)
+	if (list.tag != VALUE_ARRAY || list.len < 4)
 		return;
 	m->compared = number(&list.items[0], 2) != 2;
 	m->agrees = number(&list.items[0], 2) == 1;
@@ -196,7 +198,7 @@ add_trial(struct builder *builder, const struct trial *t)
 static void
 trial_read(struct value list, struct trial *t)
 {
-	if (list.tag != VALUE_ARRAY || list.len != TRIAL_FIELDS ||
+	if (list.tag != VALUE_ARRAY || list.len < TRIAL_FIELDS ||
 	    list.items[0].tag != VALUE_STRING || list.items[0].len >= sizeof(t->metric) ||
 	    number(&list.items[1], TRIAL_PAUSED) == TRIAL_IDLE)
 		return;

@@ -14,7 +14,7 @@
  *
  * Payload integers are unsigned LEB128 varints; the header is little-endian. A
  * block with many keys has several records. Each record is validated completely
- * before any of it is applied. */
+ * before any of it is applied. A later version may append to the payload. */
 #include "base/region_key.h"
 #include "metrics/window/internal.h"
 
@@ -499,7 +499,7 @@ decode_record(struct arena *arena, struct reader *r, struct record *record)
 		record->n_series++;
 		decode_series(arena, r, record, &record->series[i]);
 	}
-	return !r->bad && r->p == r->end;
+	return !r->bad;
 }
 
 /* Decodes and validates a record. Call record_free() even on failure. */

@@ -222,7 +222,7 @@ parse_flow(struct value row, struct generation_flow *ret)
 		&ret->flow.failed, &ret->flow.late, &ret->flow.succeeded, &ret->flow.ended };
 	const struct metric_flow *flow = &ret->flow;
 
-	if (row.tag != VALUE_ARRAY || row.len != 1 + ARRAY_LEN(counts) ||
+	if (row.tag != VALUE_ARRAY || row.len < 1 + ARRAY_LEN(counts) ||
 	    !value_to_u64(row.items[0], &ret->generation))
 		return false;
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)

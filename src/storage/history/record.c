@@ -6,6 +6,7 @@
  *           position (4) | key | blob digests | body
  *   string: length (4) | bytes
  *
+ * A later version may append to a record.
  * A frame may refer to the last BATCH_PREFIX_BYTES of the segment's earlier records. */
 #include "storage/history/internal.h"
 
@@ -105,8 +106,7 @@ history_record_decode(struct str *bytes, struct history_record *ret)
 	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
 		ret->blobs[i] = decoder_string(&rest, SHA256_HEX_SIZE - 1);
 	ret->body = decoder_string(&rest, HISTORY_BODY_MAX);
-	if (all.bad || rest.bad || rest.p != rest.end ||
-	    (unsigned char)kind.p[0] >= HISTORY__COUNT || ret->number == 0)
+	if (all.bad || rest.bad || (unsigned char)kind.p[0] >= HISTORY__COUNT || ret->number == 0)
 		return false;
 	ret->kind = (enum history_kind)kind.p[0];
 	*bytes = str_from(all.p, (size_t)(all.end - all.p));
