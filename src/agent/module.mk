@@ -146,6 +146,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/state_file.c \
 	src/agent/state/state_file.h \
 	src/agent/state/state_store.c \
+	src/agent/state/unknown_parts.c \
+	src/agent/state/unknown_parts.h \
 	src/agent/sync/check_in.c \
 	src/agent/sync/clock_offset.h \
 	src/agent/sync/commands.c \

@@ -31,6 +31,7 @@ node_status_parse(struct value value)
 	status.sources = bounded_list(status.sources);
 	status.unknown = bounded_list(status.unknown);
 	status.limited = bounded_list(status.limited);
+	status.unusable = bounded_list(status.unusable);
 	return status;
 }
 
@@ -284,6 +285,29 @@ check_limited(const struct node *node, struct node_problems *out)
 	}
 }
 
+static void
+check_unusable(const struct node *node, struct node_problems *out)
+{
+	for (uint32_t i = 0; i < node->status.unusable.len; i++) {
+		struct node_check item;
+
+		node_check_read(node->status.unusable.items[i], &item);
+		if (item.name.len == 0 || item.error.len == 0)
+			continue;
+		add(out,
+		    &(struct node_problem){ .type = PROBLEM_AGENT_CONFLICT,
+			.instance = item.name,
+			.summary = arena_printf(out->arena,
+			    "Agent " STR_FMT "/" STR_FMT " cannot act on " STR_FMT,
+			    STR_ARG(node->region), STR_ARG(node->agent), STR_ARG(item.name)),
+			.cause = arena_printf(out->arena, STR_FMT ".", STR_ARG(item.error)),
+			.remedy =
+			    "Run the controllers' version on the agent, or undo the change that it "
+			    "does not support.",
+			.command = "regent help upgrades" });
+	}
+}
+
 enum problem_type
 limit_problem_type(enum limit_id id)
 {
@@ -325,6 +349,7 @@ node_check_all(const struct node *node, int64_t now_ns, struct node_problems *ou
 	check_sources(node, out);
 	check_unknown(node, out);
 	check_limited(node, out);
+	check_unusable(node, out);
 	check_limits(node, out);
 }
 

@@ -28,6 +28,7 @@ enum {
 	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
 	FIELD(unknown, LIST, OPTIONAL, "unknown objects for which it has received metrics") \
 	FIELD(limited, LIST, OPTIONAL, "recent refusals at a limit or a namespace's share") \
+	FIELD(unusable, LIST, OPTIONAL, "objects and messages that an agent cannot act on") \
 	FIELD(omitted, U64, OPTIONAL, "sources and objects that did not fit")
 WIRE_STRUCT(node_status, NODE_STATUS)
 
@@ -75,8 +76,8 @@ bool node_disk_is_low(const struct node_status *status);
 /* Adds the problems of the certificates and CAs that are expiring, or expired at `now_ns`. */
 void node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out);
 
-/* Adds the problems of the certificate, disk, configuration, sources, unknown objects and
- * limits. */
+/* Adds the problems of the certificate, disk, configuration, sources, unknown objects,
+ * unusable input and limits. */
 void node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out);
 
 /* Returns the number of controllers that work, or have failed for less than `grace_s`. */

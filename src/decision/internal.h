@@ -70,12 +70,6 @@ struct setting_list {
 #include "decision/settings/settings.def"
 extern const struct setting_list setting_list_canary_objects, setting_list_canary_labels;
 
-/* Returns the name of the map that contains the setting, or "". */
-struct str setting_group(const struct setting_info *s);
-
-/* Returns a word of an enumerated setting, or "" after the last. */
-struct str setting_choice(const struct setting_info *s, int64_t index);
-
 /* Returns true if the default of a duration is derived, and written `auto`. */
 static inline bool
 setting_allows_auto(const struct setting_info *s)

@@ -165,6 +165,11 @@ add_override(struct status_ctx *c, const struct row_override *override, const ch
 static void
 add_stop(struct status_ctx *c, const struct row_override *stop)
 {
+	if (stop->key.len == 0) { /* The state cache has made the object passive. */
+		add_notable(c, "Paused", "True", "UnknownValue",
+		    arena_printf(c->arena, STR_FMT "; upgrade the agent", STR_ARG(stop->note)));
+		return;
+	}
 	add_notable(c, "Paused", "True", "Override",
 	    arena_printf(c->arena, "emergency stop by " STR_FMT "%s" STR_FMT "; `%s` ends this",
 		STR_ARG(stop->user), stop->note.len == 0 ? "" : ": ", STR_ARG(stop->note),

@@ -175,6 +175,8 @@ void
 agent_state_poll(struct agent_state *state)
 {
 	bundle_cache_poll(state->bundles);
+	input_status_set_unusable(state->inputs, "the latest policy",
+	    bundle_cache_error(state->bundles));
 	input_status_poll(state->inputs);
 	state_cache_expire_instances(state->cache, has_recent_calls, state->buckets);
 	if (state->probe != NULL && !net_task_is_running(state->probe)) {

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "agent/state/bundle_cache.h"
+#include "agent/state/unknown_parts.h"
 
 enum {
 	POLICY_QUEUE = 4,
@@ -316,8 +317,10 @@ compile(const struct agent_config *config, const struct file_set *set, struct co
 
 	atomic_init(&compiled->refs, 1);
 	compiled->arena = arena_new();
-	if (e == OK)
+	if (e == OK) {
+		bundle.data = unknown_bundle_settings_drop(bundle.data, arena);
 		e = add_external_documents(arena, set, &bundle, diag);
+	}
 	if (e == OK)
 		e = prepare(compiled, &bundle, config->authz_decision, &errors, diag);
 	if (errors.list.n != 0) {
@@ -638,6 +641,12 @@ bool
 bundle_cache_is_expected(const struct bundle_cache *cache)
 {
 	return cache->wanted[0] != '\0';
+}
+
+const char *
+bundle_cache_error(const struct bundle_cache *cache)
+{
+	return cache->error[0] == '\0' ? NULL : cache->error;
 }
 
 struct value

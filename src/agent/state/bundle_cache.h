@@ -86,5 +86,8 @@ struct compiled_bundle *bundle_cache_current(const struct bundle_cache *cache);
 /* Returns true if the region has an active bundle, whether or not it is loaded. */
 bool bundle_cache_is_expected(const struct bundle_cache *cache);
 
+/* Returns why the region's latest bundle or documents cannot be loaded, or NULL. */
+const char *bundle_cache_error(const struct bundle_cache *cache);
+
 /* Returns the "policy" object of /health. It borrows from `arena` and `cache`. */
 struct value bundle_cache_status(const struct bundle_cache *cache, struct arena *arena);

@@ -13,7 +13,8 @@ enum {
 	LIMITED_MAX = 1024, /* Each limit for each namespace of a node with a hundred pods. */
 	ENTRY_TTL_S = 75, /* This exceeds the longest polling interval. */
 	ENTRY_OVERHEAD = 20, /* Bytes of an encoded entry besides its texts. */
-	LISTS_OVERHEAD = 64,
+	LISTS_OVERHEAD = 80,
+	PASSIVE_LISTED_MAX = 5, /* At most 340 bytes each. */
 };
 
 struct input {
@@ -27,6 +28,7 @@ struct input_status {
 	struct state_cache *cache;
 	struct map sources, unknown; /* The configuration limits the sources. */
 	struct map limited; /* By the text of the refusal. */
+	struct map unusable; /* Its names are constants. */
 	struct ratelimited_warning full_warning;
 };
 
@@ -72,6 +74,8 @@ input_status_free(struct input_status *inputs)
 	input_status_clear(inputs);
 	expire(&inputs->limited, ENTRY_TTL_S);
 	map_fini(&inputs->limited);
+	expire(&inputs->unusable, ENTRY_TTL_S);
+	map_fini(&inputs->unusable);
 	map_fini(&inputs->sources);
 	map_fini(&inputs->unknown);
 	mem_free(inputs);
@@ -100,6 +104,21 @@ input_status_set_source(struct input_status *inputs, const char *name, const cha
 	input->error = error == NULL ? NULL : mem_strdup(error);
 	if (error != NULL)
 		IGNORE_RESULT(redact_urls(input->error));
+}
+
+void
+input_status_set_unusable(struct input_status *inputs, const char *name, const char *error)
+{
+	struct input *input = map_get(&inputs->unusable, str_from_c(name));
+
+	if (error != NULL) {
+		input = touch(&inputs->unusable, str_from_c(name));
+		mem_free(input->error);
+		input->error = mem_strdup(error);
+	} else if (input != NULL) {
+		input->age_s = ENTRY_TTL_S;
+		expire(&inputs->unusable, 0);
+	}
 }
 
 void
@@ -157,6 +176,7 @@ input_status_poll(struct input_status *inputs)
 	expire(&inputs->sources, 1);
 	expire(&inputs->unknown, 1);
 	expire(&inputs->limited, 1);
+	expire(&inputs->unusable, 1);
 }
 
 struct value
@@ -227,28 +247,55 @@ list_refusals(struct listing *out, const struct map *refusals)
 	map_fini(&first);
 }
 
+static void
+list_passive(struct listing *out, const struct state_cache *cache)
+{
+	const char *reason;
+	struct str key;
+	size_t n = 0;
+
+	for (size_t i = 0; (reason = state_cache_next_passive(cache, &i, &key)) != NULL;)
+		if (n++ < PASSIVE_LISTED_MAX)
+			list_input(out, key, reason);
+	if (n > PASSIVE_LISTED_MAX)
+		list_input(out, STR("further objects"),
+		    arena_printf(out->arena, "%zu more have an unknown value, which its log names",
+			n - PASSIVE_LISTED_MAX));
+}
+
+/* Returns an empty listing that continues the budget of `previous`. */
+static struct listing
+listing_after(const struct listing *previous)
+{
+	return (struct listing){
+		.arena = previous->arena, .bytes = previous->bytes, .n_omitted = previous->n_omitted
+	};
+}
+
 struct value
 input_status_describe(const struct input_status *inputs, struct value status, struct arena *arena)
 {
-	struct listing unknown = { .arena = arena }, limited, sources;
+	struct listing unusable = { .arena = arena }, unknown, limited, sources;
 	struct buf encoded = { 0 };
 
 	value_to_msgpack(status, &encoded);
-	unknown.bytes = encoded.len + LISTS_OVERHEAD;
+	unusable.bytes = encoded.len + LISTS_OVERHEAD;
 	buf_fini(&encoded);
+	list_inputs(&unusable, &inputs->unusable, true);
+	list_passive(&unusable, inputs->cache);
+	unknown = listing_after(&unusable);
 	list_inputs(&unknown, &inputs->unknown, false);
-	limited = (struct listing){
-		.arena = arena, .bytes = unknown.bytes, .n_omitted = unknown.n_omitted
-	};
+	limited = listing_after(&unknown);
 	list_refusals(&limited, &inputs->limited);
-	sources = (struct listing){
-		.arena = arena, .bytes = limited.bytes, .n_omitted = limited.n_omitted
-	};
+	sources = listing_after(&limited);
 	list_inputs(&sources, &inputs->sources, true);
 	list_inputs(&sources, &inputs->sources, false);
 	return value_merge(arena, status,
 	    OBJECT(arena, { "sources", value_array(sources.items.items, sources.items.n) },
 		{ "unknown", value_array(unknown.items.items, unknown.items.n) },
 		{ "limited", value_array(limited.items.items, limited.items.n) },
+		{ "unusable",
+		    unusable.items.n == 0 ? VALUE_UNDEF :
+					    value_array(unusable.items.items, unusable.items.n) },
 		{ "omitted", wire_u64(arena, sources.n_omitted) }));
 }

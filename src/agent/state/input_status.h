@@ -1,6 +1,7 @@
 /* The status of the agent's metric inputs: the last result of each polled source, the
- * unknown objects for which metrics have arrived, and the refusals at limits. Entries expire
- * unless they are set again. Call all functions on the event loop thread. */
+ * unknown objects for which metrics have arrived, and the refusals at limits. It also lists what
+ * the agent receives from the controllers and cannot use. Entries expire unless they are set
+ * again. Call all functions on the event loop thread. */
 #pragma once
 
 #include "agent/state/state_cache.h"
@@ -18,6 +19,10 @@ void input_status_clear(struct input_status *inputs);
 
 /* Records the result of polling a source. `error` is NULL after a success. */
 void input_status_set_source(struct input_status *inputs, const char *name, const char *error);
+
+/* Records that the agent cannot use something that the controllers send, such as "the feed".
+ * A NULL `error` removes the record. */
+void input_status_set_unusable(struct input_status *inputs, const char *name, const char *error);
 
 /* Records that metrics were dropped, because the cache has no object with this name. */
 void input_status_add_unknown(struct input_status *inputs, enum row_object kind, struct str name);

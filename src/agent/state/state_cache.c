@@ -6,13 +6,17 @@
  * their summaries. Readers get a derived view: a zonal
  * circuit shows the state of this agent's zone, each requested instance has its
  * own row, and a circuit under an emergency stop is forced closed. The rest of the
- * agent therefore needs no knowledge of zones or of stopped circuits. */
+ * agent therefore needs no knowledge of zones or of stopped circuits.
+ *
+ * An object with a value that only a later version knows is passive: its view has a stop of its
+ * own. The stored row is unchanged, so an upgraded agent finds the value in its file. */
 #include "agent/state/state_cache_internal.h"
 
 #include <unistd.h>
 
 #include "agent/state/row_check.h"
 #include "agent/state/row_view.h"
+#include "agent/state/unknown_parts.h"
 #include "api/row/call_settings.h"
 #include "api/row/stop.h"
 #include "base/name_validation.h"
@@ -153,26 +157,61 @@ find_stop(const struct state_cache *cache, struct str key)
 	return stop;
 }
 
+/* Records and logs whether the object has an unknown value. */
+static void
+update_passive(struct row *row, enum row_object kind, struct str key)
+{
+	const char *before = row->passive == NULL ? "" : row->passive;
+	const char *unknown = row_is_summary(row->value) ?
+	    NULL :
+	    unknown_value_find(row->value, kind, row->arena);
+
+	row->passive = unknown == NULL ?
+	    NULL :
+	    arena_printf(row->arena, "%s, so the %s", unknown,
+		kind == ROW_CIRCUIT ? "circuit allows all calls" : "target is not scaled");
+	if (row->passive != NULL && strcmp(row->passive, before) != 0)
+		log_warn("object is passive until the agent is upgraded: key=" STR_FMT " error=%s",
+		    STR_ARG(key), row->passive);
+	else if (row->passive == NULL && before[0] != '\0')
+		log_info("object is no longer passive: key=" STR_FMT, STR_ARG(key));
+}
+
+/* Derives the view of a target or circuit. */
+static struct value
+object_view(const struct state_cache *cache, struct row *row, enum row_object kind)
+{
+	struct str key = str_from_c(strchr(row->id, ' ') + 1);
+	struct value view = row->value, stop = find_stop(cache, key);
+
+	update_passive(row, kind, key);
+	if (!row_is_summary(view))
+		view = unknown_settings_drop(view, kind, row->arena);
+	if (kind == ROW_CIRCUIT)
+		view = row_view_zone(view, cache->zone, row->arena);
+	if (!value_defined(stop) && row->passive != NULL)
+		stop = ROW_WRITE(row->arena, override, .note = value_string_c(row->passive));
+	return !value_defined(stop) ?
+	    view :
+	    row_view_stopped(view, kind, value_copy(row->arena, stop), row->arena);
+}
+
 /* Stores a copy of `value`, which may be the row's own, and derives the view. */
 static void
 row_set_value(const struct state_cache *cache, struct row *row, struct value value)
 {
 	struct str id = str_from_c(row->id);
-	bool is_circuit = str_starts_with(id, STR("circuit "));
 	struct arena *previous = row->arena;
-	struct value view, stop = VALUE_UNDEF;
+	struct value view;
 
 	row->arena = arena_new();
 	arena_start_tiny(row->arena);
 	view = row->value = value_copy(row->arena, value);
+	if (str_starts_with(id, STR("circuit ")))
+		view = object_view(cache, row, ROW_CIRCUIT);
+	else if (str_starts_with(id, STR("target ")))
+		view = object_view(cache, row, ROW_TARGET);
 	arena_free(previous);
-	if (is_circuit)
-		view = row_view_zone(view, cache->zone, row->arena);
-	if (is_circuit || str_starts_with(id, STR("target ")))
-		stop = find_stop(cache, str_from_c(strchr(row->id, ' ') + 1));
-	if (value_defined(stop))
-		view = row_view_stopped(view, is_circuit ? ROW_CIRCUIT : ROW_TARGET,
-		    value_copy(row->arena, stop), row->arena);
 	row_set_view(row, view);
 }
 
@@ -722,6 +761,22 @@ state_cache_next_target(const struct state_cache *cache, size_t *i, struct str *
 
 	*ret_row = target_from_row(cache, row);
 	return row != NULL;
+}
+
+const char *
+state_cache_next_passive(const struct state_cache *cache, size_t *i, struct str *ret_key)
+{
+	struct map_entry *e;
+
+	while ((e = map_next(&cache->rows, i)) != NULL) {
+		const struct row *row = e->data;
+
+		if (row->passive == NULL)
+			continue;
+		*ret_key = str_from_c(strchr(row->id, ' ') + 1);
+		return row->passive;
+	}
+	return NULL;
 }
 
 void

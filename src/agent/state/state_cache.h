@@ -50,6 +50,11 @@ void state_cache_set_zone(struct state_cache *cache, const char *zone);
  * `id` is borrowed. */
 void state_cache_set_agent(struct state_cache *cache, const char *id, bool syncs_resources);
 
+/* Iterates over the targets and circuits on which the agent does not act because of an unknown
+ * value. `*i` starts at 0. Returns the reason, or NULL at the end. */
+const char *state_cache_next_passive(const struct state_cache *cache, size_t *i,
+    struct str *ret_key);
+
 /* Sets whether updates come from the summary feed. After a change, the rows stay in use, but
  * only a snapshot can update them. */
 void state_cache_set_feed(struct state_cache *cache, bool summary);

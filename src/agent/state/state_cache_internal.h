@@ -19,6 +19,7 @@ struct row {
 	/* The decoded `view`. Each is NULL for rows of another kind. */
 	struct row_circuit *circuit;
 	struct row_target *target;
+	const char *passive; /* In `arena`: why the agent does not act on the object, or NULL. */
 };
 
 enum { N_INDEXED_KINDS = 2 };

@@ -259,14 +259,19 @@ on_response(void *arg, struct str bytes)
 	struct arena *arena = arena_new();
 	struct wire_checked_in msg;
 	struct wire_message message;
+	struct diag diag = { 0 };
 
 	peer->pending = false;
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
 	    message.type == WIRE_CHECKED_IN) {
 		wire_checked_in_read(message.fields, &msg);
 		reporter_measure_clock(peer->sync, (size_t)(peer - peer->sync->check_in->peers),
 		    msg.time);
 		handle_response(peer, arena, &msg);
+	} else if (diag.code != OK && bytes.len != 0 && bytes.p[0] == WIRE_FORMAT) {
+		/* A controller with a backlog responds with a text instead, as to a report. */
+		input_status_set_unusable(peer->sync->inputs, "the response \"checked_in\"",
+		    diag.text);
 	}
 	arena_free(arena);
 }

@@ -56,6 +56,33 @@ requests_send(struct subscription *sub, enum request_kind kind, enum wire_type t
 	buf_fini(&bytes);
 }
 
+bool
+requests_decode(struct subscription *sub, struct arena *arena, struct str bytes,
+    enum wire_type expected, struct wire_message *ret)
+{
+	const char *name = arena_printf(arena, "the response \"%s\"", wire_type_name(expected));
+	struct wire_acked response; /* Every response has a code and a text. */
+	struct wire_message message;
+	struct diag diag = { 0 };
+	bool is_expected = false;
+
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK) {
+		wire_acked_read(message.fields, &response);
+		is_expected = message.type == expected;
+		if (!is_expected || str_eq_c(response.code, err_name(ERR_INVAL)) ||
+		    str_eq_c(response.code, err_name(ERR_VERSION)))
+			err_set(&diag, ERR_INVAL, "The controller refuses the request: " STR_FMT,
+			    STR_ARG(reason_or_default(response.text)));
+	}
+	if (diag.code != OK)
+		log_warn("cannot use a response: type=%s error=%s", wire_type_name(expected),
+		    diag.text);
+	input_status_set_unusable(sub->sync->inputs, name, diag.code == OK ? NULL : diag.text);
+	if (is_expected)
+		*ret = message;
+	return is_expected;
+}
+
 /* -- Registration and acknowledgments --------------------------------------- */
 
 static void
@@ -64,10 +91,8 @@ on_registered(struct subscription *sub, struct str bytes)
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct wire_enrolled decoded;
-	struct diag diag = { 0 };
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
-	    message.type == WIRE_ENROLLED) {
+	if (requests_decode(sub, arena, bytes, WIRE_ENROLLED, &message)) {
 		wire_enrolled_read(message.fields, &decoded);
 		sub->registered = str_eq_c(decoded.code, "OK");
 		if (!sub->registered)
@@ -121,8 +146,7 @@ on_acked(struct subscription *sub, struct str bytes)
 	struct wire_message message;
 	struct wire_acked decoded;
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
-	    message.type == WIRE_ACKED) {
+	if (requests_decode(sub, arena, bytes, WIRE_ACKED, &message)) {
 		wire_acked_read(message.fields, &decoded);
 		set_duplicate_id(sub, decoded.duplicate_id);
 		/* The agent was deleted while running. A response from before its
@@ -197,13 +221,9 @@ on_leased(struct subscription *sub, struct str bytes)
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct wire_leased decoded = { .held_by_duplicate = false };
-	struct diag diag = { 0 };
 
 	bytes.p = arena_memdup(arena, bytes.p, bytes.len);
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) != OK ||
-	    message.type != WIRE_LEASED)
-		log_warn("invalid lease response: error=%s", diag.text);
-	else
+	if (requests_decode(sub, arena, bytes, WIRE_LEASED, &message))
 		wire_leased_read(message.fields, &decoded);
 	if (str_eq_c(decoded.code, "OK")) {
 		handle_id_lease(sub, decoded.held_by_duplicate, decoded.holder_is_stale);
@@ -285,8 +305,7 @@ on_certified(struct subscription *sub, struct str bytes)
 	struct wire_message message;
 	struct wire_certified decoded;
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
-	    message.type == WIRE_CERTIFIED) {
+	if (requests_decode(sub, arena, bytes, WIRE_CERTIFIED, &message)) {
 		wire_certified_read(message.fields, &decoded);
 		certificate_renewal_finish(sub->sync, &decoded);
 	}
@@ -314,13 +333,9 @@ on_fetched(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct diag diag = { 0 };
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
-	    message.type == WIRE_FETCHED)
+	if (requests_decode(sub, arena, bytes, WIRE_FETCHED, &message))
 		bundle_cache_on_chunk(sub->sync->bundles, &message);
-	else
-		log_warn("invalid download chunk: error=%s", diag.text);
 	arena_free(arena);
 }
 

@@ -271,11 +271,8 @@ collect_page(struct subscription *sub, struct str bytes, struct wire_caught_up *
 	if (sub->pages_arena == NULL)
 		sub->pages_arena = arena_new();
 	copy = str_from(arena_memdup(sub->pages_arena, bytes.p, bytes.len), bytes.len);
-	if (wire_decode(sub->pages_arena, copy, WIRE_CHANNEL_AGENT, &message, &diag) != OK ||
-	    message.type != WIRE_CAUGHT_UP) {
-		log_warn("invalid catch-up response: error=%s", diag.text);
+	if (!requests_decode(sub, sub->pages_arena, copy, WIRE_CAUGHT_UP, &message))
 		return false;
-	}
 	wire_caught_up_read(message.fields, decoded);
 	if (!str_eq_c(decoded->code, "OK")) {
 		log_info("cannot catch up yet: error=" STR_FMT,
@@ -516,15 +513,18 @@ handle_message(struct subscription *sub, const struct wire_message *message, siz
 static void
 on_publication(void *owner, struct str bytes)
 {
+	struct subscription *sub = owner;
 	struct arena *arena = arena_new();
 	struct wire_message message;
 	struct diag diag = { 0 };
 	enum err e = wire_decode(arena, bytes, WIRE_CHANNEL_FEED, &message, &diag);
 
-	if (e == OK)
-		handle_message(owner, &message, bytes.len);
-	else if (e != ERR_VERSION) /* That is a notification of a later version. */
+	if (e == OK) {
+		handle_message(sub, &message, bytes.len);
+	} else if (e != ERR_VERSION) { /* That is a notification of a later version. */
 		log_warn("invalid publication: error=%s", diag.text);
+		input_status_set_unusable(sub->sync->inputs, "a message of the feed", diag.text);
+	}
 	arena_free(arena);
 }
 

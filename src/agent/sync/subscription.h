@@ -86,6 +86,12 @@ void requests_send(struct subscription *sub, enum request_kind kind, enum wire_t
     const struct wire_field fields[],
     void (*on_response)(struct subscription *sub, struct str bytes));
 
+/* Decodes a response of the type `expected` into `arena`. Returns false if it is anything else,
+ * such as the error for a request that the controller cannot decode. That is logged and reported
+ * in the agent's status, and so is a response that calls the request invalid. */
+bool requests_decode(struct subscription *sub, struct arena *arena, struct str bytes,
+    enum wire_type expected, struct wire_message *ret);
+
 /* Sends the periodic requests that are due. Call once per second. */
 void requests_poll(struct subscription *sub);
 

@@ -182,18 +182,26 @@ record_full_windows(struct agent_server *server, struct str region, enum window_
 		region_limit_record(server->rt, scope.len != 0 ? scope : region, LIMIT_ID_WINDOWS);
 }
 
-/* Only a certificate can attribute an invalid report to an agent. */
+/* Attributes an invalid report to the agent of the certificate. Without certificates, it is
+ * attributed to the known agent that `fields` names. */
 static void
-reject_report(struct agent_server *server, const struct agent_peer *peer, const char *error)
+reject_report(struct agent_server *server, const struct agent_peer *peer, struct value fields,
+    const char *error)
 {
+	struct wire_agent_identity sender = { str_from_c(peer->agent), str_from_c(peer->region) };
 	struct agent_liveness *liveness;
 
 	log_debug("rejected report: error=%s", error);
 	metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL, 1);
-	if (!peer->authenticated)
-		return;
-	liveness = liveness_touch(server->registry,
-	    AGENT_KEY(str_from_c(peer->region), str_from_c(peer->agent)), clock_mono_ns());
+	if (!peer->authenticated) {
+		wire_agent_identity_read(fields, &sender);
+		if (!name_is_valid(NAME_ID, sender.region) ||
+		    !name_is_valid(NAME_ID, sender.agent) ||
+		    liveness_find(server->registry, AGENT_KEY(sender.region, sender.agent)) == NULL)
+			return;
+	}
+	liveness = liveness_touch(server->registry, AGENT_KEY(sender.region, sender.agent),
+	    clock_mono_ns());
 	liveness->reported_ns = liveness->last_ns; /* Its problem is not that it is down. */
 	liveness_mark_ignored(liveness,
 	    "Upgrade the controllers before the agents, and check the agent's `id` and `region`.",
@@ -240,7 +248,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer, struct
 
 	if (agent_peer_check(peer, fields, &diag) != OK ||
 	    metric_report_parse(arena, fields, &report, &diag) != OK) {
-		reject_report(server, peer, diag.text);
+		reject_report(server, peer, fields, diag.text);
 		return;
 	}
 	wire_report_read(fields, &msg);
@@ -297,7 +305,11 @@ ingest_message(struct agent_server *server, const struct agent_peer *peer, struc
 			e = ERR_INVAL;
 		}
 		if (e != OK) {
-			reject_report(server, peer, diag.text);
+			struct value map = VALUE_UNDEF;
+
+			IGNORE_RESULT(wire_parse(arena, bytes, WIRE_CHANNEL_REPORT, &map,
+			    &message.body, NULL));
+			reject_report(server, peer, map, diag.text);
 			break;
 		}
 		bytes = message.body;

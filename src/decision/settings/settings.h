@@ -101,6 +101,12 @@ const struct setting_table *setting_table(enum row_object kind);
 /* Returns the row with this dotted name, or NULL. */
 const struct setting_info *setting_find(const struct setting_table *table, const char *name);
 
+/* Returns the name of the map that contains the setting, or "". */
+struct str setting_group(const struct setting_info *s);
+
+/* Returns a word of an enumerated setting, or "" after the last. */
+struct str setting_choice(const struct setting_info *s, int64_t index);
+
 /* Returns the field value `n` of a scalar setting as a user writes it, in `arena`. */
 struct value setting_value(struct arena *arena, const struct setting_info *s, int64_t n);
 

@@ -30,6 +30,8 @@ def pack(value):
         return b"\xc3" if value else b"\xc2"
     if isinstance(value, int):
         return _pack_int(value)
+    if isinstance(value, float):
+        return b"\xcb" + struct.pack(">d", value)
     if isinstance(value, str):
         return _pack_text(value.encode())
     if isinstance(value, bytes):  # Encoded as a string, even if it is invalid UTF-8.

@@ -18,16 +18,16 @@ enum err __wrap_wire_encode_fields(enum wire_type type, const struct wire_field 
 enum err __real_sp_publish(struct sp_server *server, struct str name, struct str bytes);
 enum err __wrap_sp_publish(struct sp_server *server, struct str name, struct str bytes);
 
-/* The fields that hold a map with a schema, or a list of such maps. The others, such as labels,
- * rows and the arguments of commands, hold data. */
-static const char *const nested[] = { "changes", "cursor", "leases", "buckets", "observed", "hooks",
-	"local_breakers", "status", "expiring", "controllers", "sources", "unknown", "limited" };
+/* The fields that hold data, such as labels, rows and the arguments of commands. Every other map
+ * has a schema, to which a later version may add. */
+static const char *const data_fields[] = { "args", "gauges", "labels", "result", "revoked",
+	"value" };
 
 static bool
-is_nested(struct value name)
+is_data(struct value name)
 {
-	for (size_t i = 0; i < ARRAY_LEN(nested); i++)
-		if (value_eq(name, value_string_c(nested[i])))
+	for (size_t i = 0; i < ARRAY_LEN(data_fields); i++)
+		if (value_eq(name, value_string_c(data_fields[i])))
 			return true;
 	return false;
 }
@@ -55,7 +55,7 @@ extend(struct arena *arena, struct value v, unsigned levels)
 			inner = extend(arena, inner, levels - 1);
 		else if (value_eq(name, value_string_c("samples")))
 			inner = extend(arena, inner, 2);
-		else if (is_nested(name))
+		else if (!is_data(name))
 			inner = extend(arena, inner, 0);
 		else
 			continue;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "agent/state/input_status.h"
+#include "agent/state/unknown_parts.h"
+#include "base/sha256.h"
 
 #define ROWS \
 	"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":" \
@@ -181,6 +183,166 @@ TEST(rejected_update_changes_nothing)
 	assert_int_equal(state_cache_revision(fixture.cache), 9);
 	assert_true(value_defined(state_cache_get(fixture.cache, "circuit",
 	    STR("eu/a/circuit/b"))));
+	end(&fixture);
+}
+
+#define WEB "eu/a/deployment/web"
+#define PAY "eu/a/circuit/b"
+
+/* Publishes WEB or PAY with the JSON `members`, and an emergency stop for another namespace. */
+static void
+publish(struct cache_fixture *fixture, enum row_object kind, const char *members)
+{
+	uint64_t revision = state_cache_revision(fixture->cache);
+	struct value row = value_merge(fixture->arena,
+	    json(fixture, arena_printf(fixture->arena, "{%s}", members)),
+	    json(fixture,
+		kind == ROW_TARGET ? "{\"desired\":3,\"revision\":1}" :
+				     "{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3}"));
+	const struct value changes[] = {
+		OBJECT(fixture->arena, { "kind", row_enum_value(ROW_ENUM_object, (int)kind) },
+		    { "key", value_string_c(kind == ROW_TARGET ? WEB : PAY) }, { "value", row }),
+		json(fixture, "{\"kind\":\"later\",\"key\":\"k\",\"value\":[1]}"),
+		json(fixture, "{\"kind\":\"stop\",\"key\":\"eu/z/*/*\",\"value\":{}}"),
+	};
+
+	assert_int_equal(state_cache_apply_changes(fixture->cache, 2, revision, revision + 1,
+			     value_array(changes, ARRAY_LEN(changes)), NULL),
+	    STATE_CACHE_APPLIED);
+}
+
+/* Returns why an object is passive, or "", and checks that its view agrees. */
+static const char *
+passive_reason(struct cache_fixture *fixture, enum row_object kind)
+{
+	const struct row_circuit *circuit = state_cache_circuit(fixture->cache, STR(PAY));
+	struct str key;
+	const char *reason = state_cache_next_passive(fixture->cache, &(size_t){ 0 }, &key);
+
+	assert_int_equal(state_cache_target(fixture->cache, STR(WEB))->stop.known,
+	    kind == ROW_TARGET && reason != NULL);
+	assert_int_equal(circuit->mode == ROW_FORCED_CLOSED, kind == ROW_CIRCUIT && reason != NULL);
+	return reason == NULL ? "" : reason;
+}
+
+TEST(unknown_value_makes_only_its_object_passive)
+{
+	static const struct {
+		enum row_object kind;
+		const char *members, *path;
+	} cases[] = {
+		{ ROW_TARGET, "\"spec\":{\"mode\":\"x\"}", "spec.mode" },
+		{ ROW_TARGET, "\"spec\":{\"mode\":7},\"desired\":null", "spec.mode" },
+		{ ROW_TARGET, "\"spec\":{\"paused\":\"x\"}", "spec.paused" },
+		{ ROW_TARGET, "\"spec\":{\"metrics\":[{},{\"resource\":\"x\"}]}",
+		    "spec.metrics.resource" },
+		{ ROW_TARGET, "\"spec\":{\"metrics\":[{\"aggregate\":\"x\"}]}",
+		    "spec.metrics.aggregate" },
+		{ ROW_TARGET, "\"spec\":{\"settings\":{\"scale_up\":{\"select\":\"x\"}}}",
+		    "spec.settings.scale_up.select" },
+		{ ROW_TARGET, "\"size\":\"x\"", "size" },
+		{ ROW_TARGET, "\"override\":{\"kind\":\"x\"}", "override.kind" },
+		{ ROW_CIRCUIT, "\"state\":\"x\"", "state" },
+		{ ROW_CIRCUIT, "\"mode\":\"x\"", "mode" },
+		{ ROW_CIRCUIT, "\"spec\":{\"mode\":\"x\"}", "spec.mode" },
+		{ ROW_CIRCUIT, "\"spec\":{\"scope\":\"x\"}", "spec.scope" },
+		{ ROW_CIRCUIT, "\"spec\":{\"strategy\":\"x\"}", "spec.strategy" },
+		{ ROW_CIRCUIT, "\"spec\":{\"each\":\"x\"}", "spec.each" },
+		{ ROW_CIRCUIT, "\"spec\":{\"retries\":{\"on\":[\"5xx\",\"x\"]}}",
+		    "spec.retries.on" },
+		{ ROW_CIRCUIT, "\"settings\":{\"retries\":{\"on\":[\"x\"]}}",
+		    "settings.retries.on" },
+		{ ROW_CIRCUIT, "\"zones\":{\"n\":{\"state\":\"x\"}}", "zones.n.state" },
+		{ ROW_CIRCUIT, "\"instances\":{\"i\":{\"state\":\"x\"}}", "instances.i.state" },
+	};
+	struct cache_fixture fixture;
+
+	begin(&fixture);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const char *expected = arena_printf(fixture.arena, "%s has the unknown value ",
+		    cases[i].path);
+
+		publish(&fixture, cases[i].kind, cases[i].members);
+		save(&fixture);
+		assert_int_equal(reopen(&fixture), OK);
+		if (strncmp(passive_reason(&fixture, cases[i].kind), expected, strlen(expected)) !=
+		    0)
+			fail_msg("%s: %s", cases[i].path, passive_reason(&fixture, cases[i].kind));
+		publish(&fixture, cases[i].kind, "\"later\":\"x\",\"spec\":{\"later\":\"x\"}");
+		assert_string_equal(passive_reason(&fixture, cases[i].kind), "");
+	}
+	end(&fixture);
+}
+
+TEST(stop_with_an_unknown_value_stops)
+{
+	struct cache_fixture fixture;
+
+	begin(&fixture);
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
+			     json(&fixture,
+				 "[{\"kind\":\"stop\",\"key\":\"*/*/circuit/*\","
+				 "\"value\":{\"kind\":\"x\",\"later\":1}}]"),
+			     NULL),
+	    STATE_CACHE_APPLIED);
+	assert_int_equal(state_cache_circuit(fixture.cache, STR(PAY))->mode, ROW_FORCED_CLOSED);
+	end(&fixture);
+}
+
+TEST(unknown_setting_leaves_the_known_ones_in_effect)
+{
+	const struct row_circuit *circuit;
+	struct scale_settings settings;
+	struct cache_fixture fixture;
+
+	begin(&fixture);
+	publish(&fixture, ROW_TARGET,
+	    "\"spec\":{\"settings\":{\"later\":1,\"scale_up\":{\"later\":1},"
+	    "\"schedule\":[{\"min\":1,\"later\":1}],\"progress_deadline\":\"7s\"}}");
+	policy_scale_settings(NULL, STR(WEB), state_cache_target(fixture.cache, STR(WEB))->spec.raw,
+	    &settings);
+	assert_int_equal(settings.progress_s, 7);
+	publish(&fixture, ROW_CIRCUIT,
+	    "\"spec\":{\"retries\":{\"max\":2,\"later\":1}},"
+	    "\"settings\":{\"later\":1,\"retry_budget\":{\"min_per_second\":9,\"later\":1}}");
+	circuit = state_cache_circuit(fixture.cache, STR(PAY));
+	assert_int_equal(wire_u64_or(wire_get(circuit->settings, "retries"), "max", 0), 2);
+	assert_true(value_to_double(wire_get(wire_get(circuit->settings, "retry_budget"),
+			"min_per_second")) == 9);
+	assert_string_equal(passive_reason(&fixture, ROW_CIRCUIT), "");
+	assert_true(value_eq(
+	    unknown_bundle_settings_drop(
+		json(&fixture,
+		    "{\"own\":1,\"regent\":{\"later\":1,\"rollout\":{\"later\":1},\"targets\":"
+		    "{\"*\":{\"later\":1,\"emulate\":\"x\",\"window\":\"9s\"}}}}"),
+		fixture.arena),
+	    json(&fixture,
+		"{\"own\":1,\"regent\":{\"rollout\":{},\"targets\":{\"*\":{\"window\":\"9s\"}}}}")));
+	end(&fixture);
+}
+
+TEST(file_with_an_unknown_field_is_loaded)
+{
+	struct buf body = { 0 }, file = { 0 };
+	struct cache_fixture fixture;
+	char hex[SHA256_HEX_SIZE];
+
+	begin(&fixture);
+	value_to_msgpack(
+	    json(&fixture,
+		"{\"cluster\":\"c0ffee\",\"timeline\":2,\"revision\":77,\"previous\":0,"
+		"\"summary\":false,\"lossy\":false,\"later\":1,\"rows\":" ROWS "}"),
+	    &body);
+	sha256_hex(body.data, body.len, hex);
+	buf_printf(&file, "regent-agent state 1\n%s %08zx\n", hex, body.len);
+	buf_add_str(&file, buf_str(&body));
+	assert_int_equal(file_write_atomic(state_cache_path(fixture.cache), file.data, file.len,
+			     NULL),
+	    OK);
+	assert_int_equal(reopen(&fixture), OK);
+	assert_int_equal(state_cache_revision(fixture.cache), 77);
+	buf_fini(&body);
+	buf_fini(&file);
 	end(&fixture);
 }
 

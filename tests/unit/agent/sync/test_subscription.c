@@ -207,12 +207,12 @@ TEST(invalid_update_is_rejected_and_reported)
 
 	begin(&fixture, 1);
 	fixture.revision = 6;
-	fixture.rows = CHANGE("{\"state\":\"ajar\",\"mode\":\"auto\","
-			      "\"generation\":3}");
+	fixture.rows = CHANGE("{\"state\":\"open\",\"mode\":\"auto\","
+			      "\"generation\":-3}");
 	fixture_publish(&fixture, 5, 6, fixture.rows);
 	fixture_run_until(&fixture, rejection_was_reported);
 	assert_non_null(strstr(fixture.rejection, PAYMENTS));
-	assert_non_null(strstr(fixture.rejection, "state"));
+	assert_non_null(strstr(fixture.rejection, "generation"));
 	assert_int_equal(fixture.acked, 5);
 	assert_state(&fixture, PAYMENTS, "closed");
 	/* The rejected revision is not requested again. */

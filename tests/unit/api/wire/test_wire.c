@@ -102,6 +102,122 @@ TEST(every_message_type_encodes)
 	}
 }
 
+/* Returns a map with a valid value for each of the `n` fields. */
+static struct value
+example(const struct wire_spec specs[], size_t n)
+{
+	static const char *const values[] = { [WIRE_FIELD_STR] = "\"x\"",
+		[WIRE_FIELD_NAME] = "\"x\"",
+		[WIRE_FIELD_U64] = "1",
+		[WIRE_FIELD_I64] = "-1",
+		[WIRE_FIELD_BOOL] = "true",
+		[WIRE_FIELD_LIST] = "[{}]",
+		[WIRE_FIELD_MAP] = "{}",
+		[WIRE_FIELD_ANY] = "2" };
+	struct value map = json("{}");
+
+	for (size_t i = 0; i < n; i++)
+		map = value_object_with(arena, map, value_string_c(specs[i].name),
+		    json(values[specs[i].type]));
+	return map;
+}
+
+/* Adds more unknown fields than a message of this version may have. */
+static struct value
+with_unknown_fields(struct value map)
+{
+	for (int i = 0; i <= WIRE_FIELDS_MAX; i++)
+		map = value_object_with(arena, map,
+		    value_string_c(arena_printf(arena, "%c_later", 'a' + i)), json("{\"a\":[1]}"));
+	return map;
+}
+
+static void
+check_unknown_fields(enum wire_type type, struct value known)
+{
+	enum wire_channel channel = wire_type_channel(type);
+	struct wire_message message = { type, with_unknown_fields(known), STR("") };
+	struct buf map = { 0 }, bytes = { 0 };
+	enum err e;
+
+	assert_int_equal(wire_encode(&message, &bytes, &diag), ERR_INVAL);
+	value_to_msgpack(value_object_with(arena, message.fields, value_string_c("t"),
+			     value_string_c(wire_type_name(type))),
+	    &map);
+	if (channel != WIRE_CHANNEL_FEED) {
+		buf_add_byte(&bytes, WIRE_FORMAT);
+		buf_add_u32(&bytes, (uint32_t)map.len);
+	}
+	buf_add_str(&bytes, buf_str(&map));
+	e = wire_decode(arena, buf_str(&bytes), channel, &message, &diag);
+	if (type == WIRE_REQUEST)
+		assert_int_equal(e, ERR_INVAL);
+	else if (e != OK || message.type != type || !value_eq(message.fields, known))
+		fail_msg("%s: %s", wire_type_name(type), e == OK ? "fields differ" : diag.text);
+	buf_fini(&map);
+	buf_fini(&bytes);
+}
+
+TEST(every_message_but_an_admin_request_ignores_unknown_fields)
+{
+#define MESSAGE(ident, name, channel, help) \
+	{ \
+		const enum wire_type type = WIRE_##ident; \
+		static const struct wire_spec specs[] = {
+#define FIELD WIRE_SPEC
+#define END \
+	} \
+	; \
+	check_unknown_fields(type, example(specs, ARRAY_LEN(specs))); \
+	}
+#include "api/wire/message.def"
+#undef MESSAGE
+#undef FIELD
+#undef END
+}
+
+#define SAME_STR(a, b) str_eq(a, b)
+#define SAME_NAME SAME_STR
+#define SAME_U64(a, b) ((a) == (b))
+#define SAME_I64 SAME_U64
+#define SAME_BOOL SAME_U64
+#define SAME_ANY(a, b) value_eq(a, b)
+#define SAME_LIST SAME_ANY
+#define SAME_MAP SAME_ANY
+
+/* Defines a function for each nested map that returns an example of it. */
+#define ITEM(name, help) \
+	static struct value example_##name(void) \
+	{ \
+		static const struct wire_spec specs[] = {
+#define FIELD WIRE_SPEC
+#define END \
+	} \
+	; \
+	return example(specs, ARRAY_LEN(specs)); \
+	}
+#include "api/wire/nested_map.def"
+#undef ITEM
+#undef FIELD
+#undef END
+
+/* tests/system/test_version_skew.py shows that the daemons use no stricter reader. */
+TEST(every_nested_map_ignores_unknown_fields)
+{
+#define ITEM(name, help) \
+	{ \
+		struct wire_##name plain, extended; \
+		struct value map = example_##name(); \
+		wire_##name##_read(map, &plain); \
+		wire_##name##_read(with_unknown_fields(map), &extended);
+#define FIELD(name, type, need, help) assert_true(SAME_##type(plain.name, extended.name));
+#define END }
+#include "api/wire/nested_map.def"
+#undef ITEM
+#undef FIELD
+#undef END
+}
+
 static void
 expect_refused(enum wire_type type, const char *fields, const char *text)
 {
