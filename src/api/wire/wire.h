@@ -7,8 +7,11 @@
  *   format (1 byte) | map length (4, big-endian) | map | body
  *
  * The map is canonical MessagePack with the type name under "t". A feed message
- * is only the map. On a stream, each message is one length-prefixed frame. An
- * unknown format, type or field is rejected with an error that names it. The
+ * is only the map. On a stream, each message is one length-prefixed frame.
+ *
+ * A later version may add optional fields and message types. Decoding therefore drops unknown
+ * fields, except in an admin request, where ignoring one could change what a command does. The
+ * receiver of an unknown type ignores a notification, and answers a request with an error. The
  * functions keep no state and are thread-safe. */
 #pragma once
 
