@@ -5,7 +5,7 @@
 #include "api/row/call_settings.h"
 #include "api/row/spec.h"
 #include "api/wire/wire.h"
-#include "decision/settings/settings.h"
+#include "decision/pipeline/pipeline.h"
 
 enum { SHOWN_BYTES_MAX = 40 }; /* Of an unknown value, or of a name in its path. */
 
