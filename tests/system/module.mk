@@ -94,6 +94,7 @@ tests_system_regentd_next_SOURCES = src/controller/main.c $(next_version_sources
 tests_system_regentd_next_LDFLAGS = $(next_version_ldflags) -Wl,--wrap=conn_send \
 	-Wl,--wrap=replica_submit,--wrap=state_command_scan_format,--wrap=wire_check
 tests_system_regentd_next_LDADD = $(CONTROLLER_LIBS)
-tests_system_regent_agent_next_SOURCES = src/agent/main.c $(next_version_sources)
-tests_system_regent_agent_next_LDFLAGS = $(next_version_ldflags)
+tests_system_regent_agent_next_SOURCES = src/agent/main.c $(next_version_sources) \
+	tests/system/next_version/agent_mode.c
+tests_system_regent_agent_next_LDFLAGS = $(next_version_ldflags) -Wl,--wrap=unknown_value_find
 tests_system_regent_agent_next_LDADD = $(AGENT_LIBS)

@@ -233,6 +233,40 @@ def test_status_names_the_versions(make_fleet):
     assert "agent n2 does not know target.owner" in response["text"]
 
 
+def test_change_with_an_option_of_a_later_cli_is_refused(make_fleet):
+    member = make_fleet(0).any()
+    for cmd in "bundle push", "data put", "rollout abort", "cluster recover", "target delete":
+        response = request(member, cmd, key=KEY, only_if_idle=True)
+        assert response["code"] == "INVAL" and 'unknown field "only_if_idle"' in response["text"]
+
+
+def test_old_agent_does_not_enforce_a_new_mode(make_fleet):
+    fleet = make_next_fleet(make_fleet, 1)
+    member, agent = fleet.any(), fleet.agent("n1", "eu")
+    other = KEY + "-other"
+
+    def put(key, **fields):
+        spec = {"min": 4, "max": 9, "actuator": {"agent": agent.id}} | fields
+        assert request(member, "target put", key=key, spec=spec, approve="test")["code"] == "OK"
+
+    def conflicts():
+        return [p["summary"] for p in member.status()["problems"] if p["type"] == "agent_conflict"]
+
+    def scaled():
+        return {call["target"] for call in agent.hook_calls()}
+
+    agent.observe(1)
+    put(KEY, mode="suggest")
+    put(other, owner="ann", settings={"warm_replicas": 2})
+    wait_until(lambda: other in scaled(), 30, "the unknown field and setting are ignored")
+    assert wait_until(conflicts, 30, "the mode is reported") == [f"Agent eu/n1 cannot act on {KEY}"]
+    agent.stop()
+    agent.argv[0] = program(NEXT_AGENT)
+    agent.start()
+    wait_until(lambda: not conflicts(), 30, "the upgraded agent knows the mode")
+    assert scaled() == {other}
+
+
 def install_with_bug(fleet, member, bug):
     member.env = {"NEXT_VERSION_BUG": bug}
     install(fleet, NEXT, member)

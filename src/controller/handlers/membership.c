@@ -275,6 +275,7 @@ const struct rpc_command membership_commands[] = {
 	    member_args_specs },
 	{ "cluster transfer-leader", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
 	    run_cluster_transfer, member_args_specs },
-	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL, run_cluster_recover, NULL },
+	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL, run_cluster_recover,
+	    member_args_specs },
 	{ NULL },
 };

@@ -470,8 +470,20 @@ find_command(struct request *request, struct str name)
 	}
 }
 
+static bool
+has_spec(const struct wire_spec specs[], size_t n, struct value name)
+{
+	for (size_t i = 0; i < n; i++)
+		if (value_eq(name, value_string_c(specs[i].name)))
+			return true;
+	return false;
+}
+
+/* Checks the types of the arguments. A command that changes something also refuses an unknown
+ * argument, which may be an option of a later CLI that limits the change. The state machine does
+ * that for the arguments that are passed on to it, and so for all of a command without `args`. */
 static enum err
-check_arg_types(const struct request *request, struct diag *diag)
+check_args(const struct request *request, struct diag *diag)
 {
 	static const struct wire_spec routing[] = { REQUEST_ROUTING(WIRE_SPEC) };
 	const struct rpc_command *command = request->command;
@@ -483,6 +495,14 @@ check_arg_types(const struct request *request, struct diag *diag)
 		return e;
 	while (command->args[n].name != NULL)
 		n++;
+	for (uint32_t i = 0; command->role != ROW_VIEWER && i < request->args.len; i++) {
+		struct value name = request->args.pairs[i].key;
+
+		if (name.tag == VALUE_STRING && !has_spec(routing, ARRAY_LEN(routing), name) &&
+		    !has_spec(command->args, n, name) && !state_is_argument(value_str(name)))
+			return err_set(diag, ERR_INVAL, "%s: unknown field \"%.*s\"", command->name,
+			    (int)MIN(name.len, (uint32_t)NAME_ID_BYTES), name.text);
+	}
 	return wire_check_types(request->args, command->args, n, command->name, diag);
 }
 
@@ -531,7 +551,7 @@ request_start(struct request *request, const struct wire_message *message)
 		    request->command->name);
 		return;
 	}
-	if (check_arg_types(request, &diag) != OK) {
+	if (check_args(request, &diag) != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}

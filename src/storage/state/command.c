@@ -93,6 +93,15 @@ state_command_from_name(struct str name, enum state_command_kind *ret)
 	return false;
 }
 
+bool
+state_is_argument(struct str name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(args_specs); i++)
+		if (args_specs[i].name != NULL && str_eq_c(name, args_specs[i].name))
+			return true;
+	return false;
+}
+
 /* Validation */
 
 static const struct wire_spec *

@@ -204,6 +204,8 @@ bool state_command_is_audited(enum state_command_kind kind);
 const char *state_command_name(enum state_command_kind kind);
 /* Looks up a command by name. Returns false if it is unknown. */
 bool state_command_from_name(struct str name, enum state_command_kind *ret);
+/* Returns true if any command has an argument with this name. */
+bool state_is_argument(struct str name);
 /* Looks for the additions of later formats in the command, like format_scan(). */
 void state_command_scan_format(const struct state_command *command, struct format_addition *need);
 
