@@ -103,6 +103,7 @@ main(int argc, char **argv)
 	mem_tune_for_daemon();
 	daemon_configure_log(config.log_format, config.verbose);
 	log_output_start();
+	daemon_watch_stop_signals();
 	reloader = config_reloader_new(&agent_program, argc, argv, &config, sizeof(config));
 	status = agent_enroll(arena, &config, &diag) == OK ? run(&config, reloader) :
 							     print_error(&diag, STATUS_FAILED);

@@ -541,6 +541,7 @@ run(struct controller_config *config, struct config_reloader *reloader)
 	c->config = config;
 	c->reloader = reloader;
 	log_output_start();
+	daemon_watch_stop_signals();
 	plan_descriptors(config);
 	runtime_init(&c->rt, config, &c->loop);
 	if (start(c, &diag) != OK) {

@@ -113,10 +113,18 @@ void daemon_configure_log(const char *format_name, bool verbose);
  * nothing if NOTIFY_SOCKET is unset. */
 void daemon_notify(const char *text);
 
+/* Takes over SIGTERM and SIGINT, which from now on end the process with status 0, also
+ * as process 1 of a container. Call it once, before any thread that accepts signals starts. */
+void daemon_watch_stop_signals(void);
+
+/* Executes the program again, or exits if it is stopping. A stop signal that arrives meanwhile
+ * reaches the new program. It returns only on failure, and the caller must then exit. */
+void daemon_reexec(char **argv);
+
 /* Calls `stop` once on the loop's thread after SIGTERM or SIGINT. If the process is
  * still running 4 s after that signal, or gets a second one, it logs an error and exits,
- * whatever its threads are doing. SIGPIPE is ignored. Call it once per process; the loop
- * must never be closed. */
+ * whatever its threads are doing. SIGPIPE is ignored. Call it once, after
+ * daemon_watch_stop_signals(). The loop must never be closed. */
 void daemon_handle_stop_signals(uv_loop_t *loop, void (*stop)(void *data), void *data);
 
 /* Names the step of the shutdown that starts now, for the log line of a forced exit.

@@ -77,10 +77,12 @@ static void
 limit_child(const struct sandbox_limits *limits)
 {
 	const struct rlimit none = { 0 };
+	sigset_t no_signals;
 
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGKILL));
-	signal(SIGTERM, SIG_DFL); /* Drop the parent's handlers. */
+	signal(SIGTERM, SIG_DFL); /* Drop the parent's handlers and its signal mask. */
 	signal(SIGINT, SIG_DFL);
+	MUST(sigemptyset(&no_signals) == 0 && sigprocmask(SIG_SETMASK, &no_signals, NULL) == 0);
 	signal(SIGHUP, SIG_IGN); /* A reload may be signaled to the whole process group. */
 	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
 	IGNORE_RESULT(nice(limits->nice));

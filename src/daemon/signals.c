@@ -4,6 +4,9 @@
  * on the event loop could not, because any step may block the loop, and the loop may
  * already be blocked when the signal arrives.
  *
+ * All threads block the signals, and the watchdog reads them from a signalfd. An unread signal
+ * therefore stays pending across exec, whereas a handler could consume it just before.
+ *
  * The sd_notify(3) protocol is one datagram to NOTIFY_SOCKET, so libsystemd is
  * not needed. */
 #include <assert.h>
@@ -14,6 +17,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -26,12 +30,14 @@
 enum { SHUTDOWN_TIMEOUT_MS = 4000 };
 
 static struct {
-	int pipe[2]; /* Carries signal numbers from the handler to the thread. */
+	int signal_fd;
+	pthread_mutex_t lock; /* Held to read the first signal, to set `stop`, and across exec. */
+	bool stopping;
 	uv_async_t wakeup;
 	void (*stop)(void *data);
 	void *data;
 	_Atomic(const char *) step;
-} watchdog = { .step = "wait for the event loop" };
+} watchdog = { .lock = PTHREAD_MUTEX_INITIALIZER, .step = "wait for the event loop" };
 
 void
 daemon_exit(int status)
@@ -73,42 +79,51 @@ daemon_notify(const char *text)
 	close(fd);
 }
 
-static void
-on_signal(int number)
-{
-	unsigned char byte = (unsigned char)number;
-	int saved_errno = errno;
-
-	IGNORE_RESULT(write(watchdog.pipe[1], &byte, 1));
-	errno = saved_errno;
-}
-
-/* Returns the next signal's number, or 0 after `timeout_ms`, which may be -1 for none. */
-static int
+/* Returns true once a signal is pending, or false after `timeout_ms`, which may be -1 for none. */
+static bool
 wait_for_signal(int timeout_ms)
 {
-	struct pollfd readable = { .fd = watchdog.pipe[0], .events = POLLIN };
-	unsigned char byte = 0;
+	struct pollfd readable = { .fd = watchdog.signal_fd, .events = POLLIN };
 	int n;
 
 	do
 		n = poll(&readable, 1, timeout_ms);
 	while (n < 0 && errno == EINTR);
-	return n == 1 && read(readable.fd, &byte, 1) == 1 ? byte : 0;
+	return n == 1;
+}
+
+static int
+read_signal(void)
+{
+	struct signalfd_siginfo info;
+
+	MUST(read(watchdog.signal_fd, &info, sizeof(info)) == sizeof(info));
+	return (int)info.ssi_signo;
+}
+
+/* Both daemons recover from an exit at any point, so a stop need not wait for a start. */
+static NORETURN void
+exit_without_shutdown(void)
+{
+	log_info("stopped");
+	daemon_exit(EXIT_SUCCESS);
 }
 
 static void *
 run_watchdog(void *unused)
 {
-	int number;
-
 	UNUSED(unused);
-	MUST(wait_for_signal(-1) != 0);
+	MUST(wait_for_signal(-1));
+	pthread_mutex_lock(&watchdog.lock);
+	IGNORE_RESULT(read_signal());
+	watchdog.stopping = true;
+	if (watchdog.stop == NULL)
+		exit_without_shutdown();
+	pthread_mutex_unlock(&watchdog.lock);
 	MUST(uv_async_send(&watchdog.wakeup) == 0);
-	number = wait_for_signal(SHUTDOWN_TIMEOUT_MS);
-	if (number != 0) {
+	if (wait_for_signal(SHUTDOWN_TIMEOUT_MS)) {
 		log_error("forced exit on a second signal: step=%s", watchdog.step);
-		daemon_exit(128 + number);
+		daemon_exit(128 + read_signal());
 	}
 	/* Both daemons recover from an exit at any point, so the stop has not failed. */
 	log_error("forced exit after the shutdown timeout: timeout_ms=%d step=%s",
@@ -126,21 +141,46 @@ on_wakeup(uv_async_t *handle)
 }
 
 void
-daemon_handle_stop_signals(uv_loop_t *loop, void (*stop)(void *data), void *data)
+daemon_watch_stop_signals(void)
 {
-	const struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART };
+	sigset_t signals;
 	pthread_t thread;
 
-	assert(watchdog.stop == NULL);
-	watchdog.stop = stop;
-	watchdog.data = data;
-	MUST(pipe2(watchdog.pipe, O_CLOEXEC | O_NONBLOCK) == 0);
-	MUST(uv_async_init(loop, &watchdog.wakeup, on_wakeup) == 0);
+	MUST(sigemptyset(&signals) == 0 && sigaddset(&signals, SIGTERM) == 0 &&
+	    sigaddset(&signals, SIGINT) == 0 && pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0);
+	watchdog.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
+	MUST(watchdog.signal_fd >= 0);
 	MUST(pthread_create(&thread, NULL, run_watchdog, NULL) == 0);
 	IGNORE_RESULT(pthread_setname_np(thread, "stop-watchdog"));
 	MUST(pthread_detach(thread) == 0);
+}
+
+void
+daemon_handle_stop_signals(uv_loop_t *loop, void (*stop)(void *data), void *data)
+{
+	assert(watchdog.stop == NULL);
+	MUST(uv_async_init(loop, &watchdog.wakeup, on_wakeup) == 0);
 	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
-	MUST(sigaction(SIGTERM, &action, NULL) == 0 && sigaction(SIGINT, &action, NULL) == 0);
+	pthread_mutex_lock(&watchdog.lock);
+	watchdog.stop = stop;
+	watchdog.data = data;
+	pthread_mutex_unlock(&watchdog.lock);
+}
+
+void
+daemon_reexec(char **argv)
+{
+	enum { FILES_MAX = 65536 };
+
+	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
+		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
+	log_output_flush();
+	IGNORE_RESULT(signal(SIGHUP, SIG_IGN)); /* A handler does not survive the exec. */
+	pthread_mutex_lock(&watchdog.lock);
+	if (watchdog.stopping)
+		exit_without_shutdown();
+	IGNORE_RESULT(execv("/proc/self/exe", argv));
+	pthread_mutex_unlock(&watchdog.lock);
 }
 
 void

@@ -4,7 +4,6 @@
 #include "controller/replica/replica.h"
 
 #include <assert.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -115,14 +114,9 @@ die(const char *reason, void *data)
 static void
 restart(void *data)
 {
-	enum { FILES_MAX = 65536 };
 	const struct replica *replica = data;
 
-	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
-		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
-	log_output_flush();
-	IGNORE_RESULT(signal(SIGHUP, SIG_IGN)); /* A handler does not survive the exec. */
-	IGNORE_RESULT(execv("/proc/self/exe", replica->rt->config->argv));
+	daemon_reexec(replica->rt->config->argv);
 	die("cannot re-execute the process", data);
 }
 
