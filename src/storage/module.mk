@@ -68,6 +68,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/read_index.c \
 	src/storage/raft/rejoin.c \
 	src/storage/raft/rejoin.h \
+	src/storage/raft/rejoin_snapshot.c \
 	src/storage/raft/transport.c \
 	src/storage/raft/truncate.c \
 	src/storage/raft/truncate.h \

@@ -22,6 +22,7 @@ system_tests = \
 	tests/system/test_demo.py \
 	tests/system/test_disaster_recovery.py \
 	tests/system/test_disk_space.py \
+	tests/system/test_divergence.py \
 	tests/system/test_doctor.py \
 	tests/system/test_emergency_stop.py \
 	tests/system/test_enrollment.py \
@@ -81,6 +82,12 @@ system_tests = \
 	tests/system/attack/test_tenancy.py
 TESTS += $(system_tests)
 EXTRA_DIST += $(system_tests) tests/system/conftest.py
+
+# A regentd that applies some entries differently, for test_divergence.py.
+check_PROGRAMS += tests/system/regentd-diverging
+tests_system_regentd_diverging_SOURCES = src/controller/main.c tests/system/diverging_apply.c
+tests_system_regentd_diverging_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=state_apply
+tests_system_regentd_diverging_LDADD = $(CONTROLLER_LIBS)
 
 # The daemons of a simulated next version, for the upgrade tests. Their own files override objects
 # in the libraries, or wrap functions.

@@ -153,23 +153,37 @@ add_unreachable(struct health_scan *scan, const struct cluster_member *m)
 }
 
 static void
-check_replication(struct health_scan *scan, const struct cluster_member *m)
+add_diverged(struct health_scan *scan, const struct cluster_member *m)
+{
+	struct problem problem = { .type = PROBLEM_MEMBER_DIVERGED,
+		.member = m->id,
+		.command = STATUS_COMMAND,
+		.summary = arena_printf(scan->arena,
+		    "The state of controller %" PRIu64 " has diverged", m->id),
+		.cause = arena_printf(scan->arena,
+		    "Its hash differs from that of controller %" PRIu64 " since entry %" PRIu64 ".",
+		    scan->cluster.id, m->differs_at),
+		.remedy = "Start all controllers, so that the majority makes it resynchronize. "
+			  "Without a majority, see regent help disaster-recovery." };
+
+	if (is_unreachable(m)) {
+		problem.cause = arena_printf(scan->arena,
+		    "%s It is down. A controller stops if it diverges twice within an hour.",
+		    problem.cause);
+		problem.remedy = "Install the version that the others run, and check its disk and "
+				 "memory. Then run regentd rejoin there, and start it.";
+	}
+	problem_add(scan, &problem);
+}
+
+static void
+check_peer(struct health_scan *scan, const struct cluster_member *m)
 {
 	if (m->differs_at != 0)
-		problem_add(scan,
-		    &(struct problem){ .type = PROBLEM_MEMBER_DIVERGED,
-			.member = m->id,
-			.command = STATUS_COMMAND,
-			.summary = arena_printf(scan->arena,
-			    "The state of controller %" PRIu64 " has diverged", m->id),
-			.cause = arena_printf(scan->arena,
-			    "Its hash differs from that of controller %" PRIu64
-			    " since entry %" PRIu64 ".",
-			    scan->cluster.id, m->differs_at),
-			.remedy =
-			    "Start all controllers, so that the majority makes it resynchronize. "
-			    "Check its disk and memory." });
-	else if (scan->is_leader && !is_unreachable(m) &&
+		add_diverged(scan, m);
+	else if (is_unreachable(m))
+		add_unreachable(scan, m);
+	else if (scan->is_leader &&
 	    (m->rejoining || m->applied_index < member_reports_due_index(scan->reports)))
 		problem_add(scan,
 		    &(struct problem){ .type = PROBLEM_MEMBER_BEHIND,
@@ -254,13 +268,8 @@ health_check_members(struct health_scan *scan)
 	if (!scan->is_leader &&
 	    (scan->cluster.leader_id == 0 || !replica_is_healthy(scan->sources->replica)))
 		check_leader(scan);
-	for (size_t i = 1; i < scan->cluster.n_members; i++) {
-		const struct cluster_member *m = &scan->cluster.members[i];
-
-		if (is_unreachable(m))
-			add_unreachable(scan, m);
-		check_replication(scan, m);
-	}
+	for (size_t i = 1; i < scan->cluster.n_members; i++)
+		check_peer(scan, &scan->cluster.members[i]);
 	check_clocks(scan);
 	check_database(scan);
 	health_check_self(scan);

@@ -163,15 +163,17 @@ on_member_change(uint64_t id, const char *change, void *data)
 	}
 }
 
-/* Restarts at once, to resynchronize from the leader. */
+/* Restarts at once, to resynchronize from the leader. After a repeated divergence, that
+ * start fails and names the remedy. */
 static void
 on_data_lost(const char *reason, void *data)
 {
 	const struct replica *replica = data;
 
-	log_error(
-	    "local data is unusable, resynchronizing from the leader: reason=%s old_data=%s/before",
-	    reason, replica->rt->config->data_dir);
+	if (cluster_must_rejoin(replica->rt->config->data_dir))
+		log_error("local data is unusable, resynchronizing from the leader: reason=%s "
+			  "old_data=%s/before",
+		    reason, replica->rt->config->data_dir);
 	IGNORE_RESULT(sleep(1)); /* slows down a restart loop */
 	restart(data);
 }

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "storage/raft/disk.h"
@@ -291,6 +292,26 @@ cluster_has_previous_data(const char *dir)
 	return exists(dir, "before/member") || exists(dir, "before/raft");
 }
 
+/* Returns true if the previous rejoin also followed a divergence, less than an hour before this
+ * one. A member file is not written after it records a divergence, so its time is that of the
+ * divergence, and neither waiting nor restarting changes the result. */
+static bool
+has_diverged_again(const char *dir)
+{
+	enum { INTERVAL_S = 3600 };
+	char backup_dir[600], path[600], previous_path[600];
+	struct stat file, previous_file;
+	struct member previous;
+
+	snprintf(backup_dir, sizeof(backup_dir), "%s/before", dir);
+	snprintf(path, sizeof(path), "%s/member", dir);
+	snprintf(previous_path, sizeof(previous_path), "%s/before/member", dir);
+	return member_load(&previous, backup_dir, NULL) == OK &&
+	    previous.phase == MEMBER_DIVERGED && stat(path, &file) == 0 &&
+	    stat(previous_path, &previous_file) == 0 &&
+	    llabs(file.st_mtime - previous_file.st_mtime) < INTERVAL_S;
+}
+
 bool
 cluster_must_rejoin(const char *dir)
 {
@@ -298,7 +319,8 @@ cluster_must_rejoin(const char *dir)
 
 	return exists(dir, REJOIN_MARKER) ||
 	    (member_load(&member, dir, NULL) == OK &&
-		(member.phase == MEMBER_LOST || member.phase == MEMBER_LOST_AGAIN));
+		(member.phase == MEMBER_LOST || member.phase == MEMBER_LOST_AGAIN ||
+		    (member.phase == MEMBER_DIVERGED && !has_diverged_again(dir))));
 }
 
 enum err

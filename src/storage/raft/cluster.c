@@ -376,8 +376,10 @@ step(struct cluster *cluster)
 		read_index_start(cluster);
 	else
 		fail_waiting(cluster);
-	if ((cluster->queue != NULL || cluster->reads != NULL) && !cluster->inflight.active &&
-	    !cluster->quiescing && batch_is_ready(cluster) && shim_can_propose(cluster->shim))
+	/* In an idle cluster, a barrier is the entry that starts a requested snapshot. */
+	if ((cluster->queue != NULL || cluster->reads != NULL || cluster->fsm.snapshot_requested) &&
+	    !cluster->inflight.active && !cluster->quiescing && batch_is_ready(cluster) &&
+	    shim_can_propose(cluster->shim))
 		propose_next(cluster);
 	peers_run_callbacks(cluster->peers);
 }
@@ -454,6 +456,8 @@ on_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message 
 	struct cluster *cluster = CONTAINER_OF(disk, struct cluster, disk);
 
 	commit_notify_on_send(&cluster->commit_notifier, &cluster->raft, message);
+	if (rejoin_snapshot_is_pending(cluster, message->server_id))
+		return RAFT_NOCONNECTION;
 	return peers_send(cluster->peers, req, message, cb);
 }
 
@@ -554,6 +558,12 @@ load_identity(const struct cluster_options *options, struct member *member, stru
 		    "member %" PRIu64
 		    " was removed from its cluster. To add it again, run `regentd join` and "
 		    "`regent cluster member add`",
+		    member->id);
+	if (member->phase == MEMBER_DIVERGED && !cluster_must_rejoin(options->dir))
+		return err_set(diag, ERR_REFUSED,
+		    "the state of member %" PRIu64
+		    " has diverged twice within an hour. Install the version that the others "
+		    "run, and check this machine's disk and memory. " MEMBER_REJOIN_HINT,
 		    member->id);
 	return OK;
 }
@@ -749,6 +759,7 @@ start_peers(struct cluster *cluster, struct diag *diag)
 		.get_status = peer_monitor_get_status,
 		.on_status = peer_monitor_on_status,
 		.on_lost = cluster_require_resync,
+		.on_diverged = cluster_on_diverged,
 		.on_removed = membership_on_removed,
 	};
 	struct cluster_peer others[CLUSTER_MEMBERS_MAX];

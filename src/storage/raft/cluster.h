@@ -61,7 +61,8 @@ MUST_CHECK enum err cluster_rejoin(const char *dir, uint64_t id, const char *nam
 /* Returns true if cluster_rejoin() or cluster_join() has moved a member's files aside. */
 bool cluster_has_previous_data(const char *dir);
 /* Returns true if cluster_rejoin() must run before the member starts, because
- * it lost data or diverged. */
+ * it lost data or diverged. After a second divergence within an hour it returns false,
+ * and cluster_start() refuses until the operator has run cluster_rejoin(). */
 bool cluster_must_rejoin(const char *dir);
 /* Forces recovery from permanent quorum loss, like etcd's --force-new-cluster.
  * From its next start the member is the only voter, and returning peers must

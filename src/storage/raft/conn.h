@@ -37,6 +37,8 @@ enum {
  * and FLAG_REMOVED reports that it is not in the configuration whose index
  * follows. */
 enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8, FLAG_REMOVED = 16 };
+/* Accompanies FLAG_LOST if the reason is a state hash mismatch. */
+enum { FLAG_DIVERGED = 32 };
 /* Flags in the second byte of a status message. */
 enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2 };
 /* The bits above the flags hold the supported cluster format. */

@@ -146,7 +146,7 @@ refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
 	struct buf prefix = { 0 };
 	unsigned char index[8];
 
-	if (flags == FLAG_LOST) {
+	if (flags & FLAG_LOST) {
 		buf_add(&prefix, conn->peers->member->cluster_id, CLUSTER_ID_SIZE);
 		member_list_encode(conn->peers, &prefix);
 	} else if (flags == FLAG_REMOVED) {
@@ -272,10 +272,16 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 		return;
 	hello.newer = hello.conf_index > conf_index(peers);
 	e = member_check(peers->member, &hello, is_connected(peer, conn), &changed, &diag);
-	if (hello.rejoining)
+	if (hello.rejoining) {
 		peer->resync_reason[0] = 0;
-	if (e == OK && peer->resync_reason[0] != 0)
-		e = err_set(&diag, ERR_STALE, "%s", peer->resync_reason);
+		/* Raft messages may be sent to it before its first status arrives. */
+		peer->status.rejoining = true;
+		peer->status.last_index = hello.last_index;
+	}
+	if (e == OK && peer->resync_reason[0] != 0) {
+		refuse(conn, peer, FLAG_LOST | FLAG_DIVERGED, peer->resync_reason);
+		return;
+	}
 	if (e != OK) {
 		/* Let the peer check this member first. If the outdated disk is ours, the
 		 * peer disconnects and does not resynchronize needlessly. */
@@ -303,10 +309,13 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 	conn_ready(conn);
 }
 
+static void status_send(struct conn *conn, enum frame_kind kind);
+
 /* Handles an order to resynchronize. */
 static void
-handle_resync_order(struct peers *peers, const unsigned char cluster_id[CLUSTER_ID_SIZE],
-    const struct cluster_peer group[], size_t n, const char *text)
+handle_resync_order(struct peers *peers, unsigned flags,
+    const unsigned char cluster_id[CLUSTER_ID_SIZE], const struct cluster_peer group[], size_t n,
+    const char *text)
 {
 	struct member *member = peers->member;
 	struct diag diag = { 0 };
@@ -314,7 +323,15 @@ handle_resync_order(struct peers *peers, const unsigned char cluster_id[CLUSTER_
 	memcpy(member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
 	if (member_save_group(member->dir, group, n, &diag) != OK)
 		peers_log(peers, LOG_ERROR, "cannot save the member list: error=%s", diag.text);
-	peers->events.on_lost(text, peers->data);
+	if (!(flags & FLAG_DIVERGED)) {
+		peers->events.on_lost(text, peers->data);
+		return;
+	}
+	/* A last status lets every peer see the mismatch, and report why this member is gone. */
+	for (size_t i = 0; i < peers->n; i++)
+		if (peers->peers[i]->out != NULL && peers->peers[i]->out->ready)
+			status_send(peers->peers[i]->out, KIND_PING);
+	peers->events.on_diverged(text, peers->data);
 }
 
 /* Returns true if this member or a peer knows the configuration at `index` or a
@@ -339,7 +356,7 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes, si
 	char text[DIAG_TEXT_MAX];
 	size_t n, skipped = 0;
 
-	if (flags == FLAG_LOST && len > CLUSTER_ID_SIZE)
+	if ((flags & FLAG_LOST) && len > CLUSTER_ID_SIZE)
 		skipped = member_list_decode(bytes + CLUSTER_ID_SIZE, len - CLUSTER_ID_SIZE, group,
 		    &n);
 	if (skipped != 0)
@@ -358,8 +375,8 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes, si
 	net_stream_close(conn->stream);
 	if (skipped == 0 || conn->peer == NULL)
 		return;
-	if (flags == FLAG_LOST)
-		handle_resync_order(peers, prefix, group, n, text);
+	if (flags & FLAG_LOST)
+		handle_resync_order(peers, flags, prefix, group, n, text);
 	else if (conf_index(peers) != 0 && !knows_config(peers, bytes_get_u64(prefix)))
 		peers->events.on_removed(text, peers->data);
 }
@@ -806,6 +823,14 @@ peers_has(const struct peers *peers, uint64_t id)
 	return peers_get(peers, id) != NULL;
 }
 
+const struct peer_status *
+peers_last_status(const struct peers *peers, uint64_t id)
+{
+	const struct peer *peer = peers_get(peers, id);
+
+	return peer == NULL ? NULL : &peer->status;
+}
+
 static void
 free_all(struct peers *peers)
 {
@@ -887,9 +912,9 @@ peers_require_resync(struct peers *peers, uint64_t id, const char *reason)
 		return;
 	snprintf(peer->resync_reason, sizeof(peer->resync_reason), "%s", reason);
 	if (peer->in != NULL && peer->in->ready)
-		refuse(peer->in, peer, FLAG_LOST, reason);
+		refuse(peer->in, peer, FLAG_LOST | FLAG_DIVERGED, reason);
 	if (peer->out != NULL && peer->out->ready)
-		refuse(peer->out, peer, FLAG_LOST, reason);
+		refuse(peer->out, peer, FLAG_LOST | FLAG_DIVERGED, reason);
 }
 
 void

@@ -41,6 +41,8 @@ struct peers_events {
 	void (*on_status)(uint64_t from, const struct peer_status *status, void *data);
 	/* A peer detected that this member lost data and must resynchronize. */
 	void (*on_lost)(const char *reason, void *data);
+	/* A peer detected that this member's state differs from the majority's. */
+	void (*on_diverged)(const char *reason, void *data);
 	/* A peer reported that this member was removed. */
 	void (*on_removed)(const char *reason, void *data);
 };
@@ -59,6 +61,8 @@ void peers_set(struct peers *peers, const struct cluster_peer members[], size_t 
     uint64_t conf_index, bool settled);
 /* Returns true if `id` is a current peer. */
 bool peers_has(const struct peers *peers, uint64_t id);
+/* Returns the latest status of a peer, or NULL for an unknown id. */
+const struct peer_status *peers_last_status(const struct peers *peers, uint64_t id);
 /* Closes the listener and all connections. It is idempotent, and status queries
  * keep working. */
 void peers_close(struct peers *peers);

@@ -27,8 +27,8 @@ on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf, void **result
 	fsm->log_bytes += buf->len;
 	/* Large entries would exhaust memory before the entry count triggers a
 	 * snapshot. */
-	raft_set_snapshot_threshold(fsm->raft,
-	    fsm->log_bytes >= fsm->snapshot_bytes ? 1 : fsm->snapshot_entries);
+	if (fsm->log_bytes >= fsm->snapshot_bytes)
+		raft_set_snapshot_threshold(fsm->raft, 1);
 	if (index <= fsm->applied)
 		return 0; /* replayed at startup */
 	fsm->queued = index;
@@ -36,7 +36,8 @@ on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf, void **result
 	return 0;
 }
 
-/* Returns the number of trailing entries that fit in half of the log's byte limit. */
+/* Returns the number of trailing entries that fit in half of the log's byte limit. They
+ * exclude the first entry, so that a member with an empty log gets the snapshot. */
 static unsigned
 trailing_entries(const struct fsm *fsm)
 {
@@ -44,7 +45,7 @@ trailing_entries(const struct fsm *fsm)
 	size_t bytes = 0, at = log->back;
 	unsigned n = 0;
 
-	while (n < fsm->snapshot_trailing && at != log->front) {
+	while (n < fsm->snapshot_trailing && n + 1 < fsm->view_index && at != log->front) {
 		at = (at + log->size - 1) % log->size;
 		bytes += log->entries[at].buf.len;
 		if (bytes > fsm->snapshot_bytes / 2)
@@ -65,6 +66,7 @@ on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[], unsigned *n_b
 	fsm->view_term = shim_term_at(fsm->raft, fsm->view_index);
 	fsm->view = applier_view(fsm->applier);
 	fsm->log_bytes = 0;
+	fsm->snapshot_requested = false;
 	raft_set_snapshot_trailing(fsm->raft, trailing_entries(fsm));
 	raft_set_snapshot_threshold(fsm->raft, fsm->snapshot_entries);
 	fsm->buffers[0] = (struct raft_buffer){ NULL, 0 };
@@ -138,6 +140,13 @@ on_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
 	fsm->queued = index;
 	applier_restore(fsm->applier, index, buf->base, ENVELOPE_SIZE, buf->len - ENVELOPE_SIZE);
 	return 0;
+}
+
+void
+fsm_request_snapshot(struct fsm *fsm)
+{
+	fsm->snapshot_requested = true;
+	raft_set_snapshot_threshold(fsm->raft, 1);
 }
 
 void

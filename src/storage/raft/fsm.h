@@ -18,6 +18,7 @@ struct fsm {
 	uint64_t queued; /* last index queued to the applier */
 	unsigned snapshot_entries, snapshot_trailing;
 	size_t snapshot_bytes, log_bytes; /* since the last snapshot */
+	bool snapshot_requested; /* the next committed entry starts a snapshot */
 	struct applier_view *view; /* view of the snapshot in progress */
 	struct raft_buffer buffers[1];
 	uint64_t view_index, view_term;
@@ -25,3 +26,5 @@ struct fsm {
 
 /* Initializes the callbacks. The caller sets the other fields before raft_start(). */
 void fsm_init(struct fsm *fsm);
+/* Makes libraft take a snapshot, at the latest after the next committed entry. */
+void fsm_request_snapshot(struct fsm *fsm);

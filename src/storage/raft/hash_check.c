@@ -68,23 +68,26 @@ hash_check_get(const struct hash_check *check, uint64_t id)
 }
 
 struct hash_check_peer *
-hash_check_report(struct hash_check *check, uint64_t id, uint64_t index, uint64_t digest)
+hash_check_peer(struct hash_check *check, uint64_t id)
 {
-	struct hash_check_peer *peer = NULL;
-
 	assert(id != 0);
 	for (size_t i = 0; i < check->n; i++)
 		if (check->peers[i].id == id)
-			peer = &check->peers[i];
-	if (peer == NULL) {
-		assert(check->n < CLUSTER_MEMBERS_MAX);
-		peer = &check->peers[check->n++];
-		*peer = (struct hash_check_peer){ .id = id };
-	}
+			return &check->peers[i];
+	assert(check->n < CLUSTER_MEMBERS_MAX);
+	check->peers[check->n] = (struct hash_check_peer){ .id = id };
+	return &check->peers[check->n++];
+}
+
+struct hash_check_peer *
+hash_check_report(struct hash_check *check, uint64_t id, uint64_t index, uint64_t digest)
+{
+	struct hash_check_peer *peer = hash_check_peer(check, id);
+
 	/* Compare the pending report first. Otherwise a peer that is always
-	 * ahead would never be compared. */
+	 * ahead would never be compared. A report that a snapshot skipped is replaced. */
 	compare_pending(check, peer);
-	if (peer->digest != 0 && peer->index <= index &&
+	if (peer->digest != 0 && peer->index > check->complete && peer->index <= index &&
 	    index - peer->index < HASH_CHECK_ENTRIES / 2)
 		return peer;
 	peer->index = index;

@@ -18,6 +18,7 @@ struct hash_check_peer {
 	uint64_t index, digest; /* reported but not yet compared */
 	uint64_t equal_at; /* last index at which the digests matched */
 	uint64_t differs_at; /* first index at which they differed; 0 = none */
+	uint64_t snapshot_index; /* while it rejoins, its snapshot must cover this; 0 = not set */
 	bool logged; /* the mismatch was logged */
 	bool has_clock;
 	int64_t clock_ns; /* its wall clock minus ours */
@@ -50,6 +51,8 @@ struct hash_check_peer *hash_check_report(struct hash_check *check, uint64_t id,
 void hash_check_mark_diverged(const struct hash_check *check, struct hash_check_peer *peer);
 /* Removes a peer's record. */
 void hash_check_remove(struct hash_check *check, uint64_t id);
+/* Returns a peer's record, which it creates if there is none. */
+struct hash_check_peer *hash_check_peer(struct hash_check *check, uint64_t id);
 /* Returns a peer's record, or NULL. */
 const struct hash_check_peer *hash_check_get(const struct hash_check *check, uint64_t id);
 /* Returns true if a majority of `n_members` matches this member at or after the

@@ -1,5 +1,5 @@
-/* Internal state of a Raft node, shared by cluster.c, membership.c, read_index.c
- * and peer_monitor.c. Loop thread only. */
+/* Internal state of a Raft node, shared by cluster.c, membership.c, read_index.c,
+ * rejoin_snapshot.c and peer_monitor.c. Loop thread only. */
 #pragma once
 
 #include "storage/raft/hash_check.h"
@@ -128,9 +128,10 @@ struct cluster {
 
 /* Ends the process. `data` is the cluster. */
 void cluster_die(const char *reason, void *data);
-/* Records that this member must resynchronize because it lost data or diverged,
- * and ends the process. */
+/* Records that this member must resynchronize because it lost data, and ends the process. */
 void cluster_require_resync(const char *reason, void *data);
+/* Records that this member's state differs from the majority's, and ends the process. */
+void cluster_on_diverged(const char *reason, void *data);
 
 /* Formats a log message and passes it to the owner. */
 void cluster_log(const struct cluster *cluster, enum log_level level, const char *fmt, ...)
@@ -164,6 +165,12 @@ void read_index_start(struct cluster *cluster);
 /* Responds to a ReadIndex request. Returns false if the request is for the owner. */
 bool read_index_respond(struct cluster *cluster, const unsigned char *bytes, size_t len,
     struct cluster_reply *reply);
+
+/* rejoin_snapshot.c */
+
+/* Returns true if no Raft message may go to member `id` yet, because it is rejoining
+ * and this leader has no recent snapshot for it. Requests that snapshot. */
+bool rejoin_snapshot_is_pending(struct cluster *cluster, uint64_t id);
 
 /* peer_monitor.c */
 

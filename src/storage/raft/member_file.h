@@ -34,6 +34,7 @@ enum member_phase {
 	MEMBER_REJOINING, /* resynchronizing (rejoin.h) */
 	MEMBER_LOST_AGAIN, /* lost data while rejoining; the backup copy is kept */
 	MEMBER_REMOVED, /* removed from the cluster */
+	MEMBER_DIVERGED, /* its state differs from the majority's; see cluster_must_rejoin() */
 };
 
 struct member {

@@ -9,18 +9,28 @@
 /* Watchdog ticks between writes of the acknowledged indexes. */
 enum { ACKED_TICKS = 10 };
 
-void
-cluster_require_resync(const char *reason, void *data)
+static void
+give_up_data(struct cluster *cluster, enum member_phase phase, const char *reason)
 {
-	struct cluster *cluster = data;
 	struct diag diag = { 0 };
 
-	cluster->member.phase = cluster->member.phase == MEMBER_HEALTHY ? MEMBER_LOST :
-									  MEMBER_LOST_AGAIN;
+	cluster->member.phase = cluster->member.phase == MEMBER_HEALTHY ? phase : MEMBER_LOST_AGAIN;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
 	(cluster->ops->lost != NULL ? cluster->ops->lost : cluster->ops->die)(reason,
 	    cluster->data);
+}
+
+void
+cluster_require_resync(const char *reason, void *data)
+{
+	give_up_data(data, MEMBER_LOST, reason);
+}
+
+void
+cluster_on_diverged(const char *reason, void *data)
+{
+	give_up_data(data, MEMBER_DIVERGED, reason);
 }
 
 void
@@ -172,7 +182,9 @@ peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *da
 	other = hash_check_report(&cluster->hash_check, from, status->digest_index,
 	    status->rejoining ? 0 : status->digest);
 	if (status->rejoining) /* its previous state was discarded */
-		other->differs_at = other->equal_at = 0;
+		other->differs_at = other->equal_at = other->digest = 0;
+	else
+		other->snapshot_index = 0;
 	if (is_ahead_of_leader(cluster, status))
 		hash_check_mark_diverged(&cluster->hash_check, other);
 	/* Applied entries are in its log, whichever member led at the time. */

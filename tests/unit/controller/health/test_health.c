@@ -428,7 +428,9 @@ TEST(member_that_lags_or_diverges_is_listed)
 	assert_string_equal(after(10), "member_behind");
 	peer = (struct cluster_member){ .id = 2, .connected = true, .differs_at = 7 };
 	assert_string_equal(after(1), "member_diverged");
-	peer.differs_at = 0;
+	peer.connected = false; /* It has stopped, and the divergence says why. */
+	assert_string_equal(after(1), "member_diverged");
+	peer = (struct cluster_member){ .id = 2, .connected = true };
 	assert_string_equal(after(1), "");
 }
 

@@ -84,6 +84,13 @@ TEST(command_on_one_member_only_is_detected)
 	assert_int_equal(hash_check_report(&agree, 3, 103, 1100)->equal_at, 103);
 }
 
+TEST(report_that_a_snapshot_skipped_does_not_block_later_ones)
+{
+	assert_int_equal(hash_check_report(&agree, 2, 150, 1150)->equal_at, 0);
+	hash_check_restored(&agree, 200, 1200);
+	assert_int_equal(hash_check_report(&agree, 2, 200, 1200)->equal_at, 200);
+}
+
 /* This member never had the digests that the snapshot skipped. */
 TEST(digests_before_restore_are_unknown)
 {
