@@ -34,8 +34,10 @@ controller:
   initialReplicas: 0
   # With OnDelete, an upgrade restarts no controller until you delete its pod.
   updateStrategy: RollingUpdate
-  # Members restart one after another. Each waits at most this long for its turn.
-  restartWait: 3m
+  # An upgrade restarts the members one after another, and then the agents. Each pod waits
+  # at most this long for its turn, and 30s more for each pod before it. Keep it above
+  # Helm's --timeout, so that --rollback-on-failure acts before a second member stops.
+  restartWait: 6m
   persistence:
     size: 10Gi
     storageClass: "" # The default is the cluster's default class.

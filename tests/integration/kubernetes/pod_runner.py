@@ -70,7 +70,7 @@ class Pod:
         self.log = write(self.folder, "log", "")
         self.sandbox = self.ready = self.exit_status = self.started_at = self.stopped_at = None
         self.env, self.restarts, self.terminating = {}, 0, False
-        self.process, self.is_lost = None, False
+        self.process, self.ready_at, self.is_lost = None, None, False
         self.thread = spawn(self.run)
 
     def log_text(self):
@@ -327,6 +327,8 @@ class Pod:
 
     def set_status(self, ready=False, code=None):
         self.ready, self.exit_status = ready, code
+        if ready and not self.ready_at:
+            self.ready_at = time.monotonic()
         state = (
             {"running": {}}
             if code is None

@@ -107,6 +107,17 @@ def test_invalid_values_are_refused(values, named):
     assert result.returncode != 0 and named in result.stderr
 
 
+def test_pods_whose_turn_never_comes_stop_one_after_another():
+    """A member that is down for another reason must neither block an upgrade nor undo its order."""
+    manifests = parse(template())
+    workloads = specs(manifests, "StatefulSet") | specs(manifests, "Deployment")
+    waits = []
+    for pod in (workloads[name]["template"]["spec"] for name in MEMBERS + AGENTS):
+        waits.append(int(pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][4]))
+        assert waits[-1] < pod["terminationGracePeriodSeconds"]
+    assert waits == [360, 390, 420, 450, 480]
+
+
 def test_pods_can_be_patched_only_on_request():
     def namespaces(*args):
         rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["patch"]}
@@ -542,6 +553,7 @@ def upgraded(enforcing, drained, plane):
     enforcing.old_members = list(map(drained.pod, MEMBERS))
     enforcing.old_resizes = enforcing.resizes()
     old_agents, ca = list(map(enforcing.pod, AGENTS)), enforcing.secret("regent-ca", "tls.key")
+    enforcing.agents_before_upgrade = old_agents
     plane.namespace("team")
     plane.delete("/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io")
     plane.helm("upgrade", "regent", CHART, "-n", "regent", *ALL_OPTIONS)
@@ -562,6 +574,31 @@ def test_upgrade_restarts_one_member_at_a_time_and_keeps_sizes(upgraded, plane):
     assert not is_allowed(plane, "agent", "list", "", "pods", "default")
     upgraded.scale_with_load(12)
     assert "forbidden" not in upgraded.agent_logs().lower()
+
+
+def assert_stopped_after(cluster, old_pod, names):
+    for name in names:
+        assert cluster.pod(name).ready_at < old_pod.stopped_at, f"{old_pod.name} and {name}"
+
+
+def test_upgrade_restarts_one_agent_at_a_time_after_the_members(upgraded):
+    for count, old in enumerate(upgraded.agents_before_upgrade):
+        assert_stopped_after(upgraded, old, MEMBERS + AGENTS[:count])
+
+
+def test_upgrade_restarts_node_agents_after_the_members(upgraded, plane):
+    def node_agents():
+        pods = list(upgraded.runner.pods.values())
+        return {pod for pod in pods if "node-agent" in pod.name and pod.is_ready()}
+
+    upgraded.wait(lambda: len(node_agents()) == 2, "an agent on each node")
+    old_members, old_agents = list(map(upgraded.pod, MEMBERS)), node_agents()
+    values = "controller.podAnnotations.a=b,nodeAgents.podAnnotations.a=b"
+    plane.helm("upgrade", "regent", CHART, "-n", "regent", *ALL_OPTIONS, "--set", values)
+    upgraded.wait_ready(replaced=old_members)
+    upgraded.wait(lambda: len(node_agents() - old_agents) == 2, "new node agents")
+    for old in old_agents:
+        assert_stopped_after(upgraded, old, MEMBERS)
 
 
 def test_service_monitors_can_scrape(upgraded, plane):

@@ -85,6 +85,53 @@ shm-dir: ""
 log-format: json
 {{- end }}
 
+{{/*
+How long a terminating pod waits for its turn. Takes (list ROOT NUMBER_OF_EARLIER_PODS). Each earlier pod adds 30 s,
+so that pods whose turn never comes still restart one after another.
+*/}}
+{{- define "regent.restartWaitSeconds" -}}
+{{- $text := toString (first .).Values.controller.restartWait -}}
+{{- /* Templates can parse a duration only by adding it to a date. */ -}}
+{{- $start := toDate "2006-01-02" "2000-01-01" -}}
+{{- $seconds := sub (dateModify $text $start | unixEpoch) (unixEpoch $start) -}}
+{{- if or (not (regexMatch "^(0|([0-9]{1,6}[smh])+)$" $text)) (gt $seconds 3600) -}}
+  {{- fail "controller.restartWait must be a duration of at most 1h, such as 180s or 3m" -}}
+{{- end -}}
+{{- add $seconds (mul 30 (last .)) -}}
+{{- end }}
+
+{{/* The controllers' StatefulSets and the Deployments of the first COUNT agents, in the order of an upgrade. Takes (list ROOT COUNT). */}}
+{{- define "regent.workloads" -}}
+{{- $root := first . -}}
+{{- $name := include "regent.name" $root -}}
+{{- if $root.Values.controller.enabled }}
+{{- range $i := until (int $root.Values.controller.replicas) }}
+- statefulsets/{{ $name }}-controller-{{ add1 $i }}
+{{- end }}
+{{- end }}
+{{- range $i := until (last . | int) }}
+- deployments/{{ $name }}-agent-{{ add1 $i }}
+{{- end }}
+{{- end }}
+
+{{/* The grace period and the hook with which an agent waits for its turn. Takes (list ROOT WORKLOAD NUMBER_OF_EARLIER_AGENTS). */}}
+{{- define "regent.agentTurn" -}}
+{{- $root := first . -}}
+{{- $earlier := include "regent.workloads" (list $root (last .)) | fromYamlArray -}}
+{{- $wait := include "regent.restartWaitSeconds" (list $root (len $earlier)) -}}
+{{- $command := list "sh" "-c" ($root.Files.Get "files/agent-pre-stop.sh") "pre-stop" $wait $root.Release.Namespace (index . 1) -}}
+gracePeriod: {{ add $wait 30 }}
+lifecycle:
+  preStop: {exec: {command: {{ concat $command $earlier | toJson }}}}
+{{- end }}
+
+{{/* The rule that lets agent-pre-stop.sh read some workloads. Takes a list of RESOURCE/NAME. */}}
+{{- define "regent.agentTurnRules" -}}
+{{- $resources := list }}{{ $names := list }}
+{{- range . }}{{ $resources = append $resources (dir .) }}{{ $names = append $names (base .) }}{{ end -}}
+[{apiGroups: [apps], resources: {{ uniq $resources | toJson }}, resourceNames: {{ toJson $names }}, verbs: [get]}]
+{{- end }}
+
 {{/* The probes of a daemon. Without a leader, or with stalled decisions, it is live but not ready: a restart would not help. */}}
 {{- define "regent.probes" -}}
 startupProbe:

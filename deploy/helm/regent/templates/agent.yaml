@@ -11,6 +11,7 @@
 {{- $number := last . }}
 {{- with first . }}
 {{- $name := print (include "regent.name" .) "-agent" }}
+{{- $turn := include "regent.agentTurn" (list . (print "deployments/" $name "-" $number) (sub $number 1)) | fromYaml }}
 metadata:
   labels: {regent.example/agent: "{{ $number }}"}
   annotations: {checksum/config: {{ include "regent.agentFile" . | sha256sum | quote }}}
@@ -21,6 +22,7 @@ secrets:
   {{- end }}
 spec:
   serviceAccountName: {{ $name }}
+  terminationGracePeriodSeconds: {{ int $turn.gracePeriod }}
   affinity: {{- include "regent.antiAffinity" (list . "agent") | nindent 4 }}
   volumes:
   - {name: state, emptyDir: {}}
@@ -31,6 +33,7 @@ container:
   ports:
   - {name: http, containerPort: 7420}
   {{- include "regent.probes" . | nindent 2 }}
+  lifecycle: {{ toJson $turn.lifecycle }}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regent-agent}
   - {name: config, mountPath: /etc/regent, readOnly: true}

@@ -44,23 +44,12 @@ regentd.yaml: |
 {{ (.Files.Glob "files/start.sh").AsConfig }}
 {{- end }}
 
-{{- /* Templates can parse a duration only by adding it to a date. */}}
-{{- define "regent.restartWaitSeconds" -}}
-{{- $text := toString .Values.controller.restartWait -}}
-{{- $start := toDate "2006-01-02" "2000-01-01" -}}
-{{- $seconds := sub (dateModify $text $start | unixEpoch) (unixEpoch $start) -}}
-{{- if or (not (regexMatch "^(0|([0-9]{1,6}[smh])+)$" $text)) (gt $seconds 3600) -}}
-  {{- fail "controller.restartWait must be a duration of at most 1h, such as 180s or 3m" -}}
-{{- end -}}
-{{- $seconds -}}
-{{- end }}
-
 {{- /* Takes (list ROOT MEMBER_ID). */}}
 {{- define "regent.controllerPod" -}}
 {{- $id := last . }}
 {{- with $root := first . }}
 {{- $name := include "regent.name" . }}
-{{- $wait := include "regent.restartWaitSeconds" . | int }}
+{{- $wait := include "regent.restartWaitSeconds" (list . (sub $id 1)) | int }}
 metadata:
   labels: {regent.example/member: "{{ $id }}"}
   annotations: {checksum/config: {{ include "regent.controllerFiles" . | sha256sum | quote }}}
@@ -113,7 +102,7 @@ container:
   lifecycle:
     preStop:
       # The script is inline, because an upgrade replaces the ConfigMap before the pod.
-      exec: {command: [sh, -c, {{ .Files.Get "files/pre-stop.sh" | toJson }}, pre-stop.sh, "{{ $wait }}"]}
+      exec: {command: [sh, -c, {{ .Files.Get "files/controller-pre-stop.sh" | toJson }}, pre-stop, "{{ $wait }}"]}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regentd}
   - {name: config, mountPath: /etc/regent, readOnly: true}

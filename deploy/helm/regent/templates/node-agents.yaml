@@ -6,12 +6,14 @@
 {{- define "regent.nodeAgentPod" -}}
 {{- $name := print (include "regent.name" .) "-node-agent" }}
 {{- $host := print $name "." .Release.Namespace }}
+{{- $turn := include "regent.agentTurn" (list . (print "daemonsets/" $name) 0) | fromYaml }}
 metadata:
   annotations: {checksum/config: {{ include "regent.nodeAgentFile" . | sha256sum | quote }}}
 secrets:
   tokens: {{ include "regent.name" . }}-tokens-node-agent
 spec:
   serviceAccountName: {{ $name }}
+  terminationGracePeriodSeconds: {{ int $turn.gracePeriod }}
   volumes:
   - {name: state, emptyDir: {}}
   - {name: config, configMap: {name: {{ $name }}}}
@@ -39,6 +41,7 @@ container:
   ports:
   - {name: http, containerPort: 7420}
   {{- include "regent.probes" . | nindent 2 }}
+  lifecycle: {{ toJson $turn.lifecycle }}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regent-agent}
   - {name: config, mountPath: /etc/regent, readOnly: true}
@@ -55,6 +58,8 @@ kind: ServiceAccount
 {{- if .Values.rbac.create }}
 {{- include "regent.grant" (list $ "node-agent" "" "token-reviews"
     `[{apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}]`) }}
+{{- $workloads := append (include "regent.workloads" (list $ 0) | fromYamlArray) (print "daemonsets/" $name "-node-agent") }}
+{{- include "regent.grant" (list $ "node-agent" .Release.Namespace "node-agent-upgrade" (include "regent.agentTurnRules" $workloads)) }}
 {{- end }}
 ---
 apiVersion: v1
@@ -76,6 +81,8 @@ kind: Service
 {{ $metadata }}
 spec:
   internalTrafficPolicy: Local
+  # A terminating agent serves until it is its turn in an upgrade, and its node has no other.
+  publishNotReadyAddresses: true
   selector: {{- include "regent.selector" (list $ "node-agent") | nindent 4 }}
   ports:
   - {name: https, port: 7420}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Usage: pre-stop.sh SECONDS
+# Usage: controller-pre-stop.sh SECONDS
 #
 # Delays a controller's termination until it is its turn, for at most SECONDS. An upgrade
 # terminates the pods of all members at once. Member N proceeds when all members have been
