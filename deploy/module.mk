@@ -10,6 +10,7 @@ EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/debian/regent.install deploy/debian/regentd.examples \
 	deploy/debian/regentd.install deploy/debian/regentd.postrm \
 	deploy/debian/regentd.yaml deploy/debian/rules deploy/debian/sbom \
+	deploy/debian/regent-agent.postinst deploy/debian/regentd.postinst \
 	deploy/debian/version-bounds
 EXTRA_DIST += deploy/argocd deploy/helm deploy/istio # tested by tests/integration/kubernetes
 dist_check_SCRIPTS += deploy/check-units

@@ -2,6 +2,7 @@
 contrib_tests = \
 	tests/integration/contrib/test_bench.py \
 	tests/integration/contrib/test_check.py \
+	tests/integration/contrib/test_install.py \
 	tests/integration/contrib/test_linters.py \
 	tests/integration/contrib/test_release.py
 TESTS += $(contrib_tests)

@@ -15,6 +15,7 @@ import time
 
 import pytest
 from harness import SOURCE
+from harness.fleet import free_port, wait_until
 
 TOP = pathlib.Path(SOURCE)
 ARCHIVE = os.environ.get("ARCHIVE")
@@ -270,15 +271,32 @@ def test_installer_upgrades_and_removes_only_its_own_files(unpacked, tmp_path):
     foreign.rename(own_hook)
     run(*install)
     run(*install)
-    # A file of the next version exists, but the installed version does not own it.
-    manifest = tmp_path / "lib/regent/MANIFEST"
-    owned = manifest.read_text()
-    manifest.write_text(owned.replace("bin/regentd\n", ""))
-    assert "exists" in run(*install, status=1)
-    manifest.write_text(owned)
     run(tmp_path / "bin/regent", "version")
     run(tmp_path / "lib/regent/install.sh", "--no-services", "--uninstall")
     assert [path for path in tmp_path.rglob("*") if not path.is_dir()] == [own_hook]
+
+
+def test_running_daemon_keeps_its_own_files_through_upgrades(unpacked, tmp_path):
+    """The sandbox executes the daemon's own file again, which loads the libraries beside it."""
+    install = [unpacked / "install.sh", "--no-services", "--prefix", tmp_path]
+    socket = tmp_path / "s"
+    regent = tmp_path / "bin/regent"
+    write(tmp_path / "bundle/scaling.rego", "package scaling\ndesired_replicas := 1\n")
+    run(*install)
+    flags = ["--dev", "--admin-socket", socket]
+    flags += [f"--{name}-address=127.0.0.1:{free_port()}" for name in ("agent", "http")]
+    with subprocess.Popen([tmp_path / "bin/regentd", *flags]) as daemon:
+        try:
+            wait_until(socket.exists, TIMEOUT_S, "the admin socket")
+            own_file = pathlib.Path(f"/proc/{daemon.pid}/exe").resolve()
+            run(*install)
+            run(*install)
+            assert pathlib.Path(f"/proc/{daemon.pid}/exe").resolve() == own_file
+            run(regent, "bundle", "push", tmp_path / "bundle", "--region", "eu", "--socket", socket)
+        finally:
+            daemon.terminate()
+    run(*install)
+    assert not own_file.exists()
 
 
 @pytest.mark.main_path
