@@ -9,20 +9,26 @@ from harness import peers
 from harness.fleet import SOURCE
 
 
-def run_benchmark(name, *arguments):
-    """Returns the value of each row, as text."""
+def run_script(path, *arguments):
+    """Runs a script below tests/ that starts a kubelet, and returns its output."""
     if os.geteuid() != 0 or len(pathlib.Path("/proc/self/cgroup").read_text().splitlines()) == 1:
         pytest.skip("the kubelet's network namespaces need root and cgroup v1")
     for peer in "kubernetes", "kubelet", "compose":
         peers.peer(peer)
     result = subprocess.run(
-        [sys.executable, "-B", f"{SOURCE}/tests/bench/containers/{name}", *arguments],
+        [sys.executable, "-B", f"{SOURCE}/tests/{path}", *arguments],
         capture_output=True,
         text=True,
         check=False,
     )
     assert result.returncode == 0, result.stderr[-5000:]
-    return dict(line.split()[:2] for line in result.stdout.splitlines())
+    return result.stdout
+
+
+def run_benchmark(name, *arguments):
+    """Returns the value of each row, as text."""
+    output = run_script(f"bench/containers/{name}", *arguments)
+    return dict(line.split()[:2] for line in output.splitlines())
 
 
 def test_scale_in_from_ten_workers_to_five_kills_no_job(tmp_path):

@@ -45,6 +45,9 @@ def find_program(name):
 class ControlPlane(ApiClient):
     """A control plane in `folder`, and an API client with the administrator's token."""
 
+    # Where the API server listens, and where pods reach it.
+    BIND_ADDRESS = ADDRESS_FOR_PODS = "127.0.0.1"
+
     def __init__(self, folder, log_folder=None):
         self.folder, self.processes = os.path.abspath(folder), {}
         self.log_folder = log_folder or self.folder
@@ -127,7 +130,8 @@ class ControlPlane(ApiClient):
         )
 
     def write_credentials(self):
-        self.make_certificate("server", "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost")
+        names = f"IP:127.0.0.1,IP:{self.ADDRESS_FOR_PODS},DNS:localhost"
+        self.make_certificate("server", "-addext", f"subjectAltName={names}")
         self.make_certificate("front-proxy-ca")
         self.make_certificate(
             "front-proxy-client",
@@ -181,7 +185,7 @@ class ControlPlane(ApiClient):
             "apiserver",
             "kube-apiserver",
             f"--etcd-servers={client}",
-            "--bind-address=127.0.0.1",
+            f"--bind-address={self.BIND_ADDRESS}",
             "--advertise-address=127.0.0.1",
             f"--secure-port={self.port}",
             f"--tls-cert-file={self.ca_file}",

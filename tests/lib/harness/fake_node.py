@@ -237,16 +237,21 @@ class MetricsServer(http.server.ThreadingHTTPServer):
     request_queue_size = 128
 
 
-def main(folder):
-    with open(f"{folder}/plane.json", encoding="utf-8") as file:
-        plane = json.load(file)
+def serve_metrics(folder, port):
+    """Serves the metrics APIs on another thread."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(f"{folder}/server.crt", f"{folder}/server.key")
-    server = MetricsServer(("127.0.0.1", plane["metrics_port"]), MetricsHandler)
+    server = MetricsServer(("127.0.0.1", port), MetricsHandler)
     server.socket = context.wrap_socket(
         server.socket, server_side=True, do_handshake_on_connect=False
     )
     threading.Thread(target=server.serve_forever, daemon=True).start()
+
+
+def main(folder):
+    with open(f"{folder}/plane.json", encoding="utf-8") as file:
+        plane = json.load(file)
+    serve_metrics(folder, plane["metrics_port"])
     run_kubelet(ApiClient(plane["port"], f"{folder}/server.crt", plane["token"]))
 
 
