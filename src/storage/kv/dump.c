@@ -7,7 +7,11 @@
  *
  * Numbers are big-endian. The stamp replaces the table `meta`. A dump contains
  * no LMDB pages, so equal rows give equal bytes and a restore defragments the
- * file. */
+ * file.
+ *
+ * Members of two versions exchange dumps, and the later version may have more tables. Those come
+ * last, and stay empty until the cluster format is raised. A missing table therefore counts as
+ * empty, and an unknown empty one is skipped. */
 #include <assert.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -125,6 +129,7 @@ store_dump_stamp(struct str dump, struct store_stamp *ret_stamp, struct diag *di
 
 struct loader {
 	struct str rest; /* unread bytes, excluding the digest */
+	uint32_t n_tables; /* in the dump */
 	MDB_txn *txn;
 	const struct store_env *env;
 	struct store_stamp stamp; /* of the rows loaded so far */
@@ -132,20 +137,13 @@ struct loader {
 };
 
 /* Initializes the loader for a dump whose stamp has been validated. */
-static enum err
-loader_init(struct loader *loader, struct str dump, struct diag *diag)
+static void
+loader_init(struct loader *loader, struct str dump)
 {
-	const unsigned char *head = (const unsigned char *)dump.p;
-	uint32_t n = bytes_get_u32(head + DUMP_HEADER - 4);
-
-	if (n != DUMP_TABLES)
-		return err_set(diag, ERR_VERSION,
-		    "a dump has %u tables, but this version supports %d: another version wrote it",
-		    (unsigned)n, DUMP_TABLES);
 	*loader = (struct loader){
 		.rest = str_from(dump.p + DUMP_HEADER, dump.len - DUMP_HEADER - SHA256_SIZE),
+		.n_tables = bytes_get_u32((const unsigned char *)dump.p + DUMP_HEADER - 4),
 	};
-	return OK;
 }
 
 static enum err
@@ -194,8 +192,9 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 }
 
 static enum err
-load_table(struct loader *loader, enum store_table table, struct diag *diag)
+load_table(struct loader *loader, uint32_t position, struct diag *diag)
 {
+	enum store_table table;
 	struct str head, name, count;
 	uint64_t rows;
 	enum err e = OK;
@@ -204,11 +203,19 @@ load_table(struct loader *loader, enum store_table table, struct diag *diag)
 	    !consume(&loader->rest, (unsigned char)head.p[0], &name) ||
 	    !consume(&loader->rest, 8, &count))
 		return truncated_error(diag);
+	rows = bytes_get_u64((const unsigned char *)count.p);
+	if (position >= DUMP_TABLES && rows != 0)
+		return err_set(diag, ERR_VERSION,
+		    "the state dump has rows in the unknown table \"" STR_FMT
+		    "\": a newer version wrote it",
+		    STR_ARG(name));
+	if (position >= DUMP_TABLES)
+		return OK;
+	table = (enum store_table)(STORE_META + 1 + position);
 	if (!str_eq_c(name, store_table_name(table)))
 		return err_set(diag, ERR_VERSION,
 		    "the state dump has table \"" STR_FMT "\" instead of \"%s\"", STR_ARG(name),
 		    store_table_name(table));
-	rows = bytes_get_u64((const unsigned char *)count.p);
 	for (uint64_t i = 0; e == OK && i < rows; i++)
 		e = load_row(loader, table, diag);
 	return e;
@@ -219,8 +226,8 @@ load_rows(struct loader *loader, const struct store_stamp *stamp, struct diag *d
 {
 	enum err e = OK;
 
-	for (int i = STORE_META + 1; e == OK && i < STORE__COUNT; i++)
-		e = load_table(loader, (enum store_table)i, diag);
+	for (uint32_t i = 0; e == OK && i < loader->n_tables; i++)
+		e = load_table(loader, i, diag);
 	if (e != OK)
 		return e;
 	if (loader->rest.len != 0 || loader->stamp.rows != stamp->rows ||
@@ -303,10 +310,9 @@ store_dump_check(struct str dump, struct diag *diag)
 	struct store_stamp stamp;
 	enum err e = store_dump_stamp(dump, &stamp, diag);
 
-	if (e == OK)
-		e = loader_init(&loader, dump, diag);
 	if (e != OK)
 		return e;
+	loader_init(&loader, dump);
 	e = load_rows(&loader, &stamp, diag);
 	buf_fini(&loader.scratch);
 	return e;
@@ -326,9 +332,7 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 	sha256_bytes(dump.p, dump.len - SHA256_SIZE, digest);
 	if (memcmp(digest, dump.p + dump.len - SHA256_SIZE, SHA256_SIZE) != 0)
 		return err_set(diag, ERR_CORRUPT, "the state dump does not match its digest");
-	e = loader_init(&loader, dump, diag);
-	if (e != OK)
-		return e;
+	loader_init(&loader, dump);
 	e = file_remove_tree(store->next, diag);
 	if (e == OK)
 		e = build_new_env(store, &loader, &stamp, diag);

@@ -114,9 +114,33 @@ update_digest(struct buf *dump)
 	    (unsigned char *)dump->data + dump->len - SHA256_SIZE);
 }
 
-TEST(dump_with_more_tables_is_refused)
+/* The offset of the number of tables in a dump. */
+enum { STAMP_AT = 8, BYTES_AT = STAMP_AT + 20, TABLES_AT = BYTES_AT + 16 + 32 };
+
+/* Appends a table that this version does not know. Its rows are left out. */
+static void
+add_unknown_table(struct buf *dump, uint64_t n_rows)
 {
-	enum { STAMP = 8, BYTES = STAMP + 20, TABLES = BYTES + 16 + 32 };
+	static const char count_and_digest[8 + SHA256_SIZE];
+
+	dump->len -= SHA256_SIZE;
+	buf_add_c(dump, "\005later");
+	buf_add(dump, count_and_digest, sizeof(count_and_digest));
+	put_number(dump, dump->len - sizeof(count_and_digest), 8, n_rows);
+	put_number(dump, TABLES_AT, 4, STORE__COUNT);
+	update_digest(dump);
+}
+
+static void
+remove_last_table(struct buf *dump)
+{
+	dump->len -= 1 + strlen(store_table_name(STORE__COUNT - 1)) + 8;
+	put_number(dump, TABLES_AT, 4, STORE__COUNT - 2);
+	update_digest(dump);
+}
+
+TEST(dump_of_another_version_may_differ_in_empty_tables)
+{
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
 	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
 	struct buf dump = { 0 };
@@ -124,10 +148,20 @@ TEST(dump_with_more_tables_is_refused)
 
 	fill(one, 9, 30, 'a');
 	dump_of(one, &dump);
-	put_number(&dump, TABLES, 4, STORE__COUNT);
-	update_digest(&dump);
+	add_unknown_table(&dump, 0);
+	assert_int_equal(store_restore(two, buf_str(&dump), &diag), OK);
+	assert_int_equal(stamp_of(two).rows, 30);
+
+	fill(one, 10, 40, 'a');
+	dump_of(one, &dump);
+	remove_last_table(&dump);
+	assert_int_equal(store_restore(two, buf_str(&dump), &diag), OK);
+	assert_int_equal(stamp_of(two).rows, 40);
+
+	dump_of(one, &dump);
+	add_unknown_table(&dump, 1);
 	assert_int_equal(store_restore(two, buf_str(&dump), &diag), ERR_VERSION);
-	assert_non_null(strstr(diag.text, "another version wrote it"));
+	assert_non_null(strstr(diag.text, "unknown table \"later\""));
 	buf_fini(&dump);
 	store_close(one);
 	store_close(two);
