@@ -228,7 +228,9 @@ resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 	mem_free(r->key);
 	r->key = mem_memdup0(key.p, key.len);
 	row_target_spec_read(spec, &target);
-	r->passive = target.mode == ROW_OBSERVE || scaling_spec_is_suspended(&target);
+	/* The text is compared, because a later version may have further modes. */
+	r->passive = !str_eq_c(wire_str_or(spec, "mode", STR("enforce")), "enforce") ||
+	    scaling_spec_is_suspended(&target);
 	stored_json_set(&r->spec, spec, RESOURCE_SPEC_MAX);
 	if (r->spec == NULL)
 		cause_set(&r->invalid, "InvalidSpec", "spec: missing, or larger than %d bytes",

@@ -297,6 +297,8 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 		return;
 	}
 	conn->peer = peer;
+	/* The peer may have restarted with another version, which only its next status shows. */
+	peer->status.format = 0;
 	peer->conf_index = MAX(peer->conf_index, hello.conf_index);
 	set_alt_address(peer, hello.address);
 	if (conn->inbound) {
