@@ -102,14 +102,30 @@ has_word(struct str text, struct str word)
 	return false;
 }
 
+/* Returns true if each word of `path`, such as ".input.headroom", occurs in one of the texts. */
+static bool
+has_all_words(const struct str texts[], size_t n, const char *path)
+{
+	while (path[0] == '.') {
+		struct str word = str_from(path + 1, strcspn(path + 1, "."));
+		size_t i = 0;
+
+		while (i < n && !has_word(texts[i], word))
+			i++;
+		if (i == n)
+			return false;
+		path = word.p + word.len;
+	}
+	return true;
+}
+
 void
-format_scan_rego(struct str text, struct format_addition *need)
+format_scan_rego(const struct str texts[], size_t n, struct format_addition *need)
 {
 	for (const struct format_addition *a = format_additions; a->name != NULL; a++) {
 		const char *path = path_below(a, "rego");
 
-		if (path != NULL && a->format > need->format &&
-		    has_word(text, str_from_c(path + 1)))
+		if (path != NULL && a->format > need->format && has_all_words(texts, n, path))
 			*need = *a;
 	}
 }

@@ -35,6 +35,8 @@ void format_scan_spec(enum row_object kind, struct value spec, struct format_add
 /* Looks for additions in a bundle's `data.regent`, which may be undefined. */
 void format_scan_bundle_settings(struct value regent, struct format_addition *need);
 
-/* Looks for additions in the text of a Rego module. A word counts even in a comment, which at
- * worst delays a bundle until the format is raised. */
-void format_scan_rego(struct str text, struct format_addition *need);
+/* Looks for additions in the texts of a bundle's Rego modules. An addition counts if each part of
+ * its name occurs as a word, anywhere. That finds input["headroom"], and a name that is reached
+ * through an import or a variable. A false match only delays a bundle until the format is
+ * raised. */
+void format_scan_rego(const struct str texts[], size_t n, struct format_addition *need);

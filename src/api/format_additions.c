@@ -11,7 +11,9 @@
  *   { 2, "circuit.retries.hedge" },                 a call setting
  *   { 2, "rollout.max_cost_percent" },              a rollout rule
  *   { 2, "bundle.groups" },                         a key of data.regent
- *   { 2, "rego.time.iso_week" },                    a built-in function, or another word of Rego
+ *   { 2, "rego.time.iso_week" },                    a built-in function
+ *   { 2, "rego.input.metrics.headroom" },           a field of a policy's input
+ *   { 2, "rego.regent.scaling.safe_floor" },        a rule of the built-in policy
  *
  * tests/system/test_formats.py fails if the tables of the source have a name that is neither in the
  * first format nor listed here. tests/system/next_version replaces this file. */

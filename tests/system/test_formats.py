@@ -5,6 +5,7 @@ tests/lib/data.
 Also tests that every name that members must agree on belongs to a cluster format.
 """
 import glob
+import json
 import os
 import re
 import shutil
@@ -13,6 +14,7 @@ import zipfile
 import pytest
 from harness.fleet import OK, SOURCE, run_regent, wait_until, write
 
+LIMIT_KEYS = "minimum", "maximum", "maxLength", "maxItems", "maxProperties"
 STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "lib", "data", "*.zip")))
 
 
@@ -84,7 +86,14 @@ def read_source(path):
 
 
 def schema_names(path, schema):
-    """Yields the fields and the choices of a JSON Schema, as format_additions.c names them."""
+    """Yields the fields and the choices of a JSON Schema, as format_additions.c names them. Limits
+    are included as PATH:LIMITS, because an older member would refuse a value beyond its own.
+    """
+    limits = [f"{key}={schema[key]}" for key in LIMIT_KEYS if key in schema]
+    # Only the description has the range of a duration.
+    limits += re.findall(r"\((\w+) to (\w+)\)$", schema.get("description", ""))
+    if limits and not path.startswith("rego."):
+        yield f"{path}:" + ",".join(x if isinstance(x, str) else "..".join(x) for x in limits)
     for choice in schema.get("enum", ()):
         yield f"{path}={choice}"
     for name, field in schema.get("properties", {}).items():
@@ -128,20 +137,33 @@ def enum_names():
         yield from (f"command.{path}={value}" for value in re.findall(r'"(\w+)"', values))
 
 
+def rego_names():
+    """Yields what a policy can use: functions, fields of its input, and the built-in rules."""
+    for name in re.findall(r'^X\(\w+, "(.+?)"', read_source("src/rego/builtin/builtin.def"), re.M):
+        yield f"rego.{name}"
+    for kind in "scaling", "circuit":
+        for part, path in ("input", "rego.input"), ("answer", "rego"):
+            with open(f"{SOURCE}/src/decision/policy/schema/{kind}-{part}.json", "rb") as file:
+                yield from (n for n in schema_names(path, json.load(file)) if "=" not in n)
+    policy = read_source("policies/scaling/scaling.rego")
+    for name in re.findall(r"^(?:default )?([a-z]\w*)", policy, re.M):
+        if name not in ("package", "import", "else"):
+            yield f"rego.regent.scaling.{name}"
+
+
 def current_names():
     schemas = {
         name: run_regent("help", name, "--schema").json()
         for name in ("target", "circuit", "settings")
     }
     bundle = schemas.pop("settings")["properties"]
-    builtins = re.findall(r'^X\(\w+, "(.+?)"', read_source("src/rego/builtin/builtin.def"), re.M)
     return {
         *command_names(),
         *enum_names(),
         *(name for kind, schema in schemas.items() for name in schema_names(kind, schema)),
         *(f"bundle.{key}" for key in bundle),
         *schema_names("rollout", bundle["rollout"]),
-        *(f"rego.{name}" for name in builtins),
+        *rego_names(),
     }
 
 
@@ -150,10 +172,10 @@ def test_every_name_has_a_cluster_format():
     first = set(read_source("tests/lib/data/format-1.txt").split())
     added = set(re.findall(r'\{ \d+, "(.+?)" \}', read_source("src/api/format_additions.c")))
     names = current_names()
-    prefixes = tuple(name + separator for name in added for separator in ".=")
+    prefixes = tuple(name + separator for name in added for separator in ".=:")
     unlisted = [name for name in names - first - added if not name.startswith(prefixes)]
     assert not sorted(unlisted), (
         "list these in src/api/format_additions.c, or before the first release in "
         "tests/lib/data/format-1.txt"
     )
-    assert not sorted(first - names), "a release must keep the names of the previous ones"
+    assert not sorted(first - names), "a release must keep the earlier names and their limits"

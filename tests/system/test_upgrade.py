@@ -21,6 +21,7 @@ from harness.fleet import (
     program,
     run_regent,
     wait_until,
+    write,
 )
 
 NEXT = os.path.join("tests", "system", "regentd-next")
@@ -265,6 +266,41 @@ def test_old_agent_does_not_enforce_a_new_mode(make_fleet):
     agent.start()
     wait_until(lambda: not conflicts(), 30, "the upgraded agent knows the mode")
     assert scaled() == {other}
+
+
+def test_call_settings_of_a_policy_wait_for_the_format(make_fleet, tmp_path):
+    fleet, key = make_fleet(1, *OPTIONS), "eu/shop/circuit/pay"
+    fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
+    install(fleet, NEXT, fleet.any())
+    policy = """package circuit_breaker
+        should_trip := false
+        settings := {"retries": {"max": 2, "on": [concat("_", ["gateway", "error"])]}}
+    """
+    write(str(tmp_path), "pay.rego", policy)
+    fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
+
+    def show():
+        return fleet.regent_json("circuit", "show", key)
+
+    error = wait_until(lambda: show().get("status", {}).get("settings_error"), 30, "the error")
+    assert "needs cluster format" in error and "settings" not in show()
+    fleet.regent_json(*RAISE)
+    wait_until(lambda: "settings" in show(), 90, "the settings are delivered")
+
+
+def test_raise_does_not_trust_the_format_of_a_previous_run(fleet):
+    one, _, three = members = fleet.controllers.values()
+    install(fleet, NEXT, *members)
+    lead(fleet, one)
+    three.stop()
+    wait_until(lambda: "unreachable" in one.regent("cluster", "status").out, 20, "3 is missed")
+    three.argv[0] = program("regentd")
+    three.start(wait=False)
+    # The requests follow each other closely, so that some arrive before the first status does.
+    with wire.Admin(one.socket, seconds=30 * SLOW) as session:
+        while "unreachable" in (text := session.request("cluster raise-format").get("text", "")):
+            assert three.is_running()
+    assert "member 3 runs an older version" in text
 
 
 def install_with_bug(fleet, member, bug):

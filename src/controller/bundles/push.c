@@ -63,10 +63,13 @@ push_list_files(struct push *push, const struct bundle *bundle)
 static void
 push_scan_format(struct push *push, const struct bundle *bundle)
 {
+	struct str *texts = arena_array(push->request->arena, bundle->n_sources, sizeof(*texts));
+
 	format_scan_bundle_settings(wire_get(bundle->data, "regent"), &push->need);
 	/* Tests count too, because the leader runs them again whenever a document changes. */
 	for (size_t i = 0; i < bundle->n_sources; i++)
-		format_scan_rego(bundle->sources[i].text, &push->need);
+		texts[i] = bundle->sources[i].text;
+	format_scan_rego(texts, bundle->n_sources, &push->need);
 }
 
 /* Reads the documents that the region's policies see as data.external. */

@@ -802,6 +802,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	*tick = tick_init(windows_store(job->evaluator->windows), job->tick_ns, job->period_ns,
 	    NULL);
 	tick->queried = job->queried;
+	tick->cluster_format = job->cluster_format;
 	tick->store_baselines = true;
 	tick->learn = is_tick;
 	tick->is_event = job->is_event;

@@ -39,6 +39,7 @@ struct tick_job {
 	int64_t tick_ns; /* 0 only finds the latest evaluated tick */
 	int64_t period_ns; /* for circuits, it includes the ticks that were just missed */
 	uint64_t revision, timeline; /* of the state at its start */
+	unsigned cluster_format; /* likewise */
 	int64_t newest_ns; /* latest tick of any row */
 	int64_t started_ns; /* of this pass; monotonic */
 	int64_t elapsed_ns; /* in all finished passes */

@@ -272,6 +272,7 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	job->committed = true;
 	job->revision = replica_revision(evaluator->replica);
 	job->timeline = replica_timeline(evaluator->replica);
+	job->cluster_format = replica_format(evaluator->replica);
 	job->is_event = step->action == SCHEDULER_EVENTS;
 	job->watch = step->action == SCHEDULER_SUBSCRIBE;
 	job->kind = job->watch ? TICK_TARGETS : step->kind;

@@ -5,6 +5,7 @@
 
 #include <math.h>
 
+#include "api/format.h"
 #include "api/row/call_settings.h"
 
 /* Running one query */
@@ -560,6 +561,7 @@ const char *
 evaluate_call_settings(const struct object *object, struct value input, struct value *ret)
 {
 	struct object scratch = *object;
+	struct format_addition need = { 0 };
 	struct call_settings settings;
 	struct diag cause = { 0 };
 	struct value v = VALUE_UNDEF;
@@ -572,7 +574,13 @@ evaluate_call_settings(const struct object *object, struct value input, struct v
 		return one_line(object->arena,
 		    str_from_c(locate_settings_error(object, cause.text)));
 	}
-	*ret = !value_defined(v) ? v :
-				   value_to_json_value(object->arena, value_copy(object->arena, v));
+	if (value_defined(v))
+		v = value_to_json_value(object->arena, value_copy(object->arena, v));
+	/* A policy computes its settings, so the admission of its bundle cannot check them. */
+	format_scan_spec(ROW_CIRCUIT, v, &need);
+	if (object->tick->cluster_format != 0 && need.format > object->tick->cluster_format)
+		return arena_printf(object->arena,
+		    "%s needs cluster format %u: see regent help upgrades", need.name, need.format);
+	*ret = v;
 	return NULL;
 }

@@ -60,6 +60,7 @@ struct tick {
 	struct arena *scratch;
 	uint64_t *fuel_used; /* Accumulates the fuel spent; may be NULL. */
 	uint64_t fuel; /* Limit per evaluation; 0 = POLICY_FUEL. */
+	unsigned cluster_format; /* Limits the call settings of a policy; 0 = no limit. */
 	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	struct row_allowance allowance; /* Known if the target's group limits it. */

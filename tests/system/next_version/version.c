@@ -13,6 +13,7 @@ const struct format_addition format_additions[] = {
 	{ NEXT_FORMAT, "target.settings.warm_replicas" },
 	{ NEXT_FORMAT, "command.decide.confidence" },
 	{ NEXT_FORMAT, "command.set_bundle_source" },
+	{ NEXT_FORMAT, "circuit.retries.on=gateway_error" },
 	{ NEXT_FORMAT, "rego.uuid.parse" },
 	{ 0, NULL },
 };

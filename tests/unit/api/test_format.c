@@ -62,12 +62,15 @@ TEST(bundle_has_settings_and_rollout_rules)
 	assert_int_equal(needed(NULL, "{\"targets\":7}"), 0);
 }
 
-TEST(rego_is_searched_for_whole_words)
+TEST(rego_is_searched_for_each_whole_word)
 {
+	const struct str texts[] = { STR("x := time.weekday(0) + midweek"),
+		STR("y := t[\"week\"]") };
 	struct format_addition need = { 0 };
 
-	format_scan_rego(STR("runtime.week := time.weekday(0)"), &need);
+	format_scan_rego(&texts[0], 1, &need);
+	format_scan_rego(&texts[1], 1, &need);
 	assert_int_equal(need.format, 0);
-	format_scan_rego(STR("x := time.weekday(0) + time.week"), &need);
+	format_scan_rego(texts, 2, &need);
 	assert_string_equal(need.name, "rego.time.week");
 }

@@ -1,5 +1,6 @@
 /* Randomized determinism tests: the same entries give the same state despite
  * restarts, crashes, replays and snapshot restores. */
+#include <arpa/inet.h>
 #include <signal.h>
 #include <sys/wait.h>
 
@@ -98,6 +99,59 @@ TEST(replicas_converge_despite_restarts_and_restores)
 	buf_fini(&dump);
 	buf_fini(&other);
 	fixture_free(member);
+}
+
+/* The recorded log has the state's hash in hexadecimal, and then each entry after its length in
+ * four big-endian bytes. It is stored because a seed gives other entries once random.h changes. */
+#define RECORDED_LOG "tests/lib/data/format-1-log.bin"
+enum { RECORDED_LOG_MAX = 1 << 20, LENGTH_SIZE = 4, HASH_LENGTH = SHA256_HEX_SIZE - 1 };
+
+static void
+record_log(const char *path)
+{
+	struct fixture *f = fixture_new();
+	struct history *history;
+	struct buf log = { 0 };
+	struct rng rng;
+
+	rng_seed(&rng, 2025);
+	history = make_history(f, &rng);
+	buf_add_c(&log, history->after[ENTRIES].hash);
+	for (size_t i = 1; i <= ENTRIES; i++) {
+		uint32_t length = htonl((uint32_t)history->entries[i].len);
+
+		buf_add(&log, &length, LENGTH_SIZE);
+		buf_add(&log, history->entries[i].p, history->entries[i].len);
+	}
+	assert_int_equal(file_write_public(path, log.data, log.len, NULL), OK);
+	buf_fini(&log);
+	fixture_free(f);
+}
+
+/* Members of two versions apply the same log, so a released command must keep what it writes.
+ * Before the first release, RECORD_LOG=1 records the log again. */
+TEST(recorded_log_gives_the_recorded_state)
+{
+	struct fixture *f = *state;
+	const char *top = getenv("srcdir");
+	const char *path = arena_printf(f->arena, "%s/" RECORDED_LOG, top == NULL ? "." : top);
+	struct buf log = { 0 };
+	struct state_status status;
+
+	if (getenv("RECORD_LOG") != NULL)
+		record_log(path);
+	assert_int_equal(file_read(path, RECORDED_LOG_MAX, &log, NULL), OK);
+	for (size_t at = HASH_LENGTH; at < log.len;) {
+		uint32_t length;
+
+		memcpy(&length, log.data + at, LENGTH_SIZE);
+		apply_entry(f, str_from(log.data + at + LENGTH_SIZE, ntohl(length)));
+		at += LENGTH_SIZE + ntohl(length);
+	}
+	status = status_of(f);
+	assert_int_equal(status.index, ENTRIES);
+	assert_memory_equal(status.hash, log.data, HASH_LENGTH);
+	buf_fini(&log);
 }
 
 /* A member that is killed while applying has the state after some entry, and
