@@ -168,6 +168,12 @@ def run_in_terminal(dev, result, *args):
     return code, output.decode()
 
 
+def test_raise_format_prompts_because_it_ends_the_rollback(dev):
+    code, output = run_in_terminal(dev, b"n\n", "cluster", "raise-format")
+    assert code == REFUSED and "regent cluster backup" in output
+    assert run_in_terminal(dev, b"y\n", "cluster", "raise-format")[0] == OK
+
+
 def test_large_difference_prompts_before_activation(dev, tmp_path):
     assert push(dev, write_policy(tmp_path, 3), "a11").code == OK
     assert (

@@ -192,6 +192,7 @@ def test_backup_needs_its_format_and_changes_no_member_without_it(fleet, make_fl
         lead(fleet, leader)
         result = fleet.regent("cluster", "restore", new)
         assert result.code == REFUSED and "member 2 runs an older version" in result.err
+        assert "or restore a backup that was taken before" in result.err
     fleet.wait_converged()
     assert "owner" not in one.regent_json("target", "show", KEY)["spec"]
 
@@ -232,6 +233,8 @@ def test_status_names_the_versions(make_fleet):
     assert "Cluster format" not in one.regent("status").out
     response = request(one, "target put", key=KEY, spec=SPEC | {"owner": "ann"})
     assert "agent n2 does not know target.owner" in response["text"]
+    spec = SPEC | {"owner": "ann", "actuator": {"agent": "n1"}}
+    assert "does not know" not in request(one, "target put", key=KEY, spec=spec).get("text", "")
 
 
 def test_change_with_an_option_of_a_later_cli_is_refused(make_fleet):

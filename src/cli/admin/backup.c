@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "api/row/row.h"
-#include "cli/client/client.h"
+#include "cli/admin/confirm.h"
 
 enum {
 	BACKUP_BYTES_MAX = 512 << 20,
@@ -242,20 +242,16 @@ static bool
 confirm_restore(const struct call *call, const struct wire_backup *header)
 {
 	const struct backup_options *options = call->options;
-	char time[RFC3339_MAX], line[8] = "";
-	struct buf out = { 0 };
+	char time[RFC3339_MAX];
 
 	if (options->yes || !isatty(STDIN_FILENO) || strcmp(call->args[0], "-") == 0)
 		return true;
 	clock_format_rfc3339(header->time, time);
-	buf_printf(&out,
+	return confirm_prompt(arena_printf(call->arena,
 	    "This discards all changes made since %s to bundles, data, roles,\nsigning keys, "
 	    "targets and circuits. To keep them, run\n"
-	    "regent cluster backup first. Restore this backup? [y/N] ",
-	    time);
-	command_print_error(&out);
-	buf_fini(&out);
-	return fgets(line, sizeof(line), stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
+	    "regent cluster backup first. Restore this backup?",
+	    time));
 }
 
 /* Uploads the backup in chunks. The upload alone does not change the state. */

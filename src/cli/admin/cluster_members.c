@@ -3,17 +3,25 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
-#include "cli/client/client.h"
+#include "cli/admin/confirm.h"
 
 struct members_options {
 	struct client_options client;
 	const char *note;
+	bool yes;
 };
 
 static const struct option change_table[] = { CLIENT_OPTIONS,
 	{ "note", 0, OPTION_TEXT, offsetof(struct members_options, note), "TEXT",
 	    "Record a reason in the audit log", NULL },
+	{ 0 } };
+static const struct option raise_table[] = { CLIENT_OPTIONS,
+	{ "note", 0, OPTION_TEXT, offsetof(struct members_options, note), "TEXT",
+	    "Record a reason in the audit log", NULL },
+	{ "yes", 'y', OPTION_FLAG, offsetof(struct members_options, yes), NULL,
+	    "Do not prompt for confirmation", NULL },
 	{ 0 } };
 static const struct option plain_table[] = { CLIENT_OPTIONS, { 0 } };
 
@@ -72,6 +80,13 @@ run_transfer_leader(const struct call *call)
 static enum exit_code
 run_raise_format(const struct call *call)
 {
+	const struct members_options *options = call->options;
+
+	if (!options->yes && isatty(STDIN_FILENO) &&
+	    !confirm_prompt("Afterward, a return to the previous version needs a backup from "
+			    "before this step.\nTo take one, run regent cluster backup first. "
+			    "Raise the format?"))
+		return client_error(EXIT_REFUSED, "aborted; nothing was changed");
 	return send_request(call, "cluster raise-format", NULL, NULL);
 }
 
@@ -103,7 +118,7 @@ MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1, run_tr
     plain_table, "Transfer leadership to another member",
     "Without an ID, the leader chooses the best candidate. A controller also transfers leadership "
     "automatically when it shuts down.");
-MEMBERS(cluster_raise_format, "cluster raise-format", "", 0, 0, run_raise_format, change_table,
+MEMBERS(cluster_raise_format, "cluster raise-format", "", 0, 0, run_raise_format, raise_table,
     "Finish an upgrade by enabling what the new version adds",
     "Until you run this command, an upgraded cluster refuses the fields, settings and commands "
     "that the previous version does not know, and you can return to that version. Afterward, "

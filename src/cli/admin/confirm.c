@@ -15,6 +15,8 @@
 #include "cli/rego/input_schemas.h"
 #include "cli/rollout/wait.h"
 
+#define ACTIVATE_QUESTION "Activate this bundle anyway?"
+
 static void
 print_dry_run(struct value value)
 {
@@ -50,13 +52,13 @@ print_dry_run(struct value value)
 	buf_fini(&out);
 }
 
-static bool
-prompt_confirm(void)
+bool
+confirm_prompt(const char *question)
 {
 	struct buf out = { 0 };
 	char line[8] = "";
 
-	buf_add_c(&out, "Activate this bundle anyway? [y/N] ");
+	buf_printf(&out, "%s [y/N] ", question);
 	command_print_error(&out);
 	buf_fini(&out);
 	return fgets(line, sizeof(line), stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
@@ -102,7 +104,8 @@ confirm_input_fields(const struct confirm_options *confirm, const struct client_
 	code = input_schemas_check_bundle(arena, options, region, &bundle, &warnings);
 	if (code == EXIT_OK && warnings.len != 0) {
 		command_print_error(&warnings);
-		if (confirm->strict || (is_interactive(confirm) && !prompt_confirm()))
+		if (confirm->strict ||
+		    (is_interactive(confirm) && !confirm_prompt(ACTIVATE_QUESTION)))
 			code = client_error(EXIT_REFUSED, "aborted; nothing was changed");
 	}
 	buf_fini(&warnings);
@@ -147,7 +150,7 @@ confirm_and_call(const struct confirm_options *confirm, const struct client_opti
 	response_read(result, &response);
 	if (value_defined(response.dry_run)) {
 		print_dry_run(response.dry_run);
-		if (confirm->strict || (interactive && !prompt_confirm()))
+		if (confirm->strict || (interactive && !confirm_prompt(ACTIVATE_QUESTION)))
 			return client_error(EXIT_REFUSED, "aborted; nothing was changed");
 		if (interactive)
 			code = client_call(options, arena, cmd, args, body, &result);

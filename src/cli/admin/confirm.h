@@ -48,6 +48,9 @@ struct confirm_options {
 	"confirm. Otherwise the command continues unless --strict is set. A " \
 	"rollback skips the dry run and the prompt."
 
+/* Prints `question` on standard error, and returns true if the user answers yes. */
+bool confirm_prompt(const char *question);
+
 /* Type-checks the bundle in `archive` against the region's input schemas and
  * warns about unknown input fields. A dry run cannot detect those if the rule
  * has a default. Returns EXIT_REFUSED if there are warnings and --strict is set

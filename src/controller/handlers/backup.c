@@ -313,7 +313,11 @@ on_verified(void *data)
 {
 	struct verification *v = data;
 
-	if (admission_check_format(v->request->replica, v->need, &v->diag) != OK || v->e != OK)
+	if (admission_check_format(v->request->replica, v->need, &v->diag) != OK)
+		request_fail(v->request, ERR_REFUSED,
+		    "%s; or restore a backup that was taken before the format was raised",
+		    v->diag.text);
+	else if (v->e != OK)
 		request_fail_diag(v->request, &v->diag);
 	else
 		propose_args(v->request, STATE_RESTORE_BACKUP);

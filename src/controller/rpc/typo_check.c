@@ -155,10 +155,11 @@ check_actuator(struct request *request, struct state_view *view, struct str regi
 		    near.len == 0 ? "" : "?");
 }
 
-/* Adds a note for the first agent that does not know something in the spec. */
+/* Adds a note for the first agent that does not know something in the spec. If the spec names its
+ * actuator, only that agent acts on it. */
 static void
 check_agent_formats(struct request *request, struct state_view *view, struct str region,
-    struct format_addition need)
+    struct str actuator, struct format_addition need)
 {
 	const struct state_list_query query = { .region = region, .limit = AGENTS_COMPARED_MAX };
 	struct value rows;
@@ -170,7 +171,8 @@ check_agent_formats(struct request *request, struct state_view *view, struct str
 		struct row_agent agent;
 
 		row_agent_read(rows.items[i], &agent);
-		if (agent.format >= need.format)
+		if (agent.format >= need.format ||
+		    (actuator.len != 0 && !str_eq(agent.agent, actuator)))
 			continue;
 		request_add_note(request,
 		    "agent " STR_FMT
@@ -258,7 +260,7 @@ typo_check_object(struct request *request, enum state_table table, struct value 
 		check_actuator(request, view, key.region, &spec.actuator);
 	check_circuits(request, view, spec.depends_on);
 	format_scan_spec(table == STATE_TABLE_TARGET ? ROW_TARGET : ROW_CIRCUIT, raw_spec, &need);
-	check_agent_formats(request, view, key.region, need);
+	check_agent_formats(request, view, key.region, spec.actuator.agent, need);
 	if (spec.known)
 		check_replicas(request, view, spec.replicas);
 	state_view_close(view);
