@@ -2,6 +2,7 @@
  * without Raft. Include it in one file per test program. */
 #pragma once
 
+#include "api/format.h"
 #include "controller/replica/replica.h"
 
 struct replica {
@@ -34,6 +35,13 @@ struct replica_position
 replica_applied(const struct replica *replica)
 {
 	return (struct replica_position){ replica->revision, replica->index };
+}
+
+unsigned
+replica_format(const struct replica *replica)
+{
+	UNUSED(replica);
+	return FORMAT_FIRST;
 }
 
 uint64_t
