@@ -46,7 +46,7 @@ def commands():
         rows = re.findall(r"^(X|TOP|OPA)\((\w+)\)", file.read(), re.M)
     names = ["policy_" * (kind == "OPA") + name for kind, name in rows]
     assert "bundle_push" in names
-    hyphenated = "dial stdio|signing key|transfer leader"
+    hyphenated = "dial stdio|raise format|signing key|transfer leader"
     return [
         re.sub(hyphenated, lambda match: match[0].replace(" ", "-"), name.replace("_", " "))
         for name in names
