@@ -132,4 +132,4 @@ run_cluster_status(const struct call *call)
 }
 
 RESOURCE_COMMAND(cluster_status, "cluster status", "", 0,
-    "Show each member's role, version, term, applied index and state hash", client_table);
+    "Show each member's role, version, progress and state hash", client_table);
