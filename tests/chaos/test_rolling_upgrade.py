@@ -1,5 +1,5 @@
 """Upgrades three controllers and three agents, rolls them back and upgrades them again, under load
-and with a fault after each restart. Each order takes about eight minutes, most of them idle.
+and with a fault after each restart. That takes about eight minutes, most of them idle.
 
 The old side is this build, and the new one the simulated next version. If PREVIOUS_BUILD names the
 build of a release, that is the old side, and this build is the new one. CHAOS_SEED selects the
@@ -17,7 +17,6 @@ import time
 os.environ.setdefault("SYSTEM_TEST_SLOW", "2")
 
 import chaos
-import pytest
 from cluster_run import Violation
 from end_to_end import ALL_FAULTS, CLOCK_SETTINGS, SHORT_FAULT_S, EndToEndRun
 from faults import RECOVERY_TIMEOUT_S
@@ -169,12 +168,11 @@ class UpgradeRun(EndToEndRun):
             raise Violation(f"scaling paused for {pause_s:.0f} s")
 
 
-class AgentsFirstRun(UpgradeRun):
-    order = ("regent-agent", "regentd")
-
-
-@pytest.mark.parametrize("kind", [UpgradeRun, AgentsFirstRun], ids=["controllers", "agents"])
-def test_upgrade_and_rollback_lose_no_write_and_keep_scaling(kind, tmp_path):
+def run_upgrade(kind, folder):
     faults = [fault for fault in ALL_FAULTS if fault.description in FAULTS]
     assert len(faults) == len(FAULTS)
-    chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), None, faults, str(tmp_path), kind=kind)
+    chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), None, faults, str(folder), kind=kind)
+
+
+def test_upgrade_and_rollback_lose_no_write_and_keep_scaling(tmp_path):
+    run_upgrade(UpgradeRun, tmp_path)

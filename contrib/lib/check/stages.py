@@ -306,7 +306,8 @@ def upgrade(_tier):
     """
     command = ["bash", "-euo", "pipefail", "-c", script, "bash", TOP, tag, str(CPUS)]
     yield step(f"build {tag}", command, f"{folder}.log", folder, environment())
-    yield from run_in("gcc", ["tests/chaos/test_rolling_upgrade.py"], 1, {"PREVIOUS_BUILD": folder})
+    tests = [f"tests/chaos/test_rolling_upgrade{order}.py" for order in ("", "_agents_first")]
+    yield from run_in("gcc", tests, 1, {"PREVIOUS_BUILD": folder})
 
 
 def build_coverage(_tier):
