@@ -216,11 +216,13 @@ guide_topics += aws docker nomad plugins
 reference_topics = api circuit client-protocol commands configuration custom-resources \
 	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \
 	sources target
+manual_images = architecture
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	src/docs/concepts.md src/docs/glossary.md \
 	$(guide_topics:%=src/docs/guides/%.md) \
 	$(reference_topics:%=src/docs/reference/%.md) \
+	$(manual_images:%=src/docs/images/%.svg) \
 	src/cli/manual/manual.css src/cli/manual/manual.js
 cli_templates = src/cli/integrate/envoy.yaml.in src/cli/integrate/haproxy.cfg.in \
 	src/cli/integrate/nginx.conf.in src/cli/setup/member.in src/cli/setup/member_install.in \
