@@ -1,11 +1,13 @@
 /* Markdown rendering with libcmark-gfm. The library parses and renders; this file only
- * adapts the syntax tree to the output form in between: it resolves links, adds heading
- * anchors, and turns tables into lists where lines must wrap. */
+ * adapts the syntax tree to the output form in between: it resolves links, embeds or
+ * omits pictures, adds heading anchors, and turns tables into lists where lines must wrap. */
 #include "cli/manual/markdown.h"
 
 #include <cmark-gfm-core-extensions.h>
 #include <cmark-gfm.h>
 #include <ctype.h>
+
+#define IMAGE_FOLDER "images/"
 
 struct renderer {
 	struct arena *arena;
@@ -94,6 +96,32 @@ adapt_link(const struct renderer *r, cmark_node *link)
 			    arena_printf(r->arena, " (regent-%s(7))", target->name) :
 			    arena_printf(r->arena, " (regent help %s)", target->name))));
 	cmark_node_free(link);
+}
+
+/* Embeds a picture of src/docs/images in HTML as a data URL, which keeps the manual in one
+ * file and the picture's styles out of the page. Frees the node in all other cases. */
+static void
+adapt_image(const struct renderer *r, cmark_node *image)
+{
+	const char *path = strstr(cmark_node_get_url(image), IMAGE_FOLDER);
+	struct buf url = { 0 };
+	struct str svg;
+
+	if (r->form != MARKUP_HTML || path == NULL) {
+		cmark_node_free(image);
+		return;
+	}
+	svg = topic_file_text(path + strlen(IMAGE_FOLDER));
+	buf_add_c(&url, "data:image/svg+xml,");
+	for (size_t i = 0; i < svg.len; i++) {
+		/* The library escapes all other bytes that a URL cannot contain. */
+		if (svg.p[i] == '#' || svg.p[i] == '%')
+			buf_printf(&url, "%%%02X", (unsigned)svg.p[i]);
+		else
+			buf_add_byte(&url, svg.p[i]);
+	}
+	MUST(cmark_node_set_url(image, buf_cstr(&url)));
+	buf_fini(&url);
 }
 
 /* Converts a heading in place to the anchor that GitHub gives it. */
@@ -200,6 +228,10 @@ adapt(const struct renderer *r, cmark_node *node)
 	}
 	if (type == CMARK_NODE_LINK)
 		adapt_link(r, node);
+	else if (type == CMARK_NODE_IMAGE)
+		adapt_image(r, node);
+	else if (type == CMARK_NODE_PARAGRAPH && cmark_node_first_child(node) == NULL)
+		cmark_node_free(node); /* It held only a picture. */
 	else if (type == CMARK_NODE_HEADING)
 		adapt_heading(r, node);
 	else if (type == CMARK_NODE_CODE_BLOCK && r->form == MARKUP_TEXT)

@@ -5,7 +5,8 @@
 
 /* Appends `markdown`, which is all or part of `topic`, in the given form. Links to other
  * topics of `manual` become anchors in HTML and references to `regent help` or to man
- * pages otherwise. Links to other files of the repository keep only their text. */
+ * pages otherwise. Links to other files of the repository keep only their text.
+ * Only HTML has the pictures, which must be SVG files in src/docs/images. */
 void markdown_render(const struct manual *manual, const struct topic *topic, struct str markdown,
     enum markup_form form, struct buf *out);
 
