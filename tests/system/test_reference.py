@@ -9,6 +9,8 @@ import re
 import runpy
 import shlex
 import subprocess
+import urllib.request
+from html import unescape
 
 import pytest
 from harness.fleet import BUILD, OK, REFUSED, SLOW, SOURCE, USAGE, free_port, run_regent
@@ -111,6 +113,29 @@ def test_every_page_is_listed_and_rendered_in_every_form():
         assert re.search(rf"^  {topic}  +\S", listed, re.M), topic
     anchors = set(re.findall(r' id="([^"]+)"', html))
     assert set(re.findall(r'<a href="#([^"]+)"', html)) <= anchors
+
+
+def pictures(topic):
+    """Returns the description and the URL of each picture of a page."""
+    return re.findall(r"^!\[(.+)\]\((.+)\)$", read(PAGES[topic]), re.M)
+
+
+def test_html_embeds_every_picture_unchanged():
+    urls = re.findall(r'<img src="([^"]*)" alt="[^"]+"', run_regent("help", "--html").out)
+    assert all(url.startswith("data:image/svg+xml,") for url in urls)
+    embedded = {urllib.request.urlopen(unescape(url)).read().decode() for url in urls}
+    assert embedded == {read(path) for path in glob.glob(f"{DOCS}/images/*")}
+
+
+def test_text_and_man_pages_omit_pictures():
+    illustrated = list(filter(pictures, PAGES))
+    assert {"concepts", "autoscaling", "circuit-breaking", "rollout"} <= set(illustrated)
+    for topic in illustrated:
+        man_page = run_regent("help", topic, "--man").out
+        assert ".PP\n.PP\n" not in man_page and ".PP\n.SH" not in man_page, topic
+        for text in (help_text(topic), man_page):
+            assert "[IMAGE" not in text and ".svg" not in text, topic
+            assert not any(description in text for description, _ in pictures(topic)), topic
 
 
 @pytest.mark.parametrize(
@@ -364,6 +389,19 @@ def examples():
     for topic, path in PAGES.items():
         for section in re.findall(r"^## Example\n(.*)", read(path), re.M | re.S):
             yield "".join(shell_blocks(section)).replace("/tmp/example", f"/tmp/{topic}")
+
+
+@pytest.mark.parametrize(
+    "topic,chart", [("autoscaling", "autoscaling"), ("forecasting", "slo-steps")]
+)
+def test_chart_has_the_sizes_that_its_example_simulates(tmp_path, topic, chart):
+    """The text of the page explains these sizes, so correct it together with the chart."""
+    script = shell_blocks(read(PAGES[topic]))[-1].replace("/tmp/example", str(tmp_path))
+    env = {**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"}
+    output = subprocess.check_output(["bash", "-ec", script], env=env, text=True)
+    runs = [re.findall(r" -> (\d+): ", run) for run in output.split("built-in policy\n")[1:]]
+    lines = re.findall(r' d="M0 \d+((?: H\d+ V\d+)+) H', read(DOCS, f"images/{chart}.svg"))
+    assert runs and sorted(runs) == sorted(re.findall(r"V(\d+)", line) for line in lines)
 
 
 START_CONTROLLER = """\
