@@ -256,7 +256,7 @@ def test_issued_chains_pass_strict_verification(fleet, tmp_path):
                 name,
                 str(tmp_path / name),
                 "--host",
-                "regent.example,10.0.0.1",
+                "controller.example,10.0.0.1",
             ).code
             == OK
         )

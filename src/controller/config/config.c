@@ -59,7 +59,7 @@ static const struct config_key controller_keys[] = {
 	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens from this file, one ROLE TOKEN per line. The only role is viewer.",
 	    CONFIG_COMMON),
-	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0, "regent.example",
+	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0, "dashboard.example",
 	    "Accept these names in the Host header, in addition to the names of this host and its "
 	    "certificate."),
 	KEY_WITH_EXAMPLE("dashboard-links", TEXTS, dashboard_links, 0, 0,
