@@ -195,8 +195,9 @@ default_rollback_version(struct apply *a, struct str region, const struct row_ac
 	}
 	return err_set(a->diag, ERR_NOTFOUND,
 	    "no other version was active in region " STR_FMT
-	    " before version %llu: use `regent bundle activate`",
-	    STR_ARG(region), (unsigned long long)active->version);
+	    " before version %llu: to return to the default policy, use `regent bundle delete "
+	    "--region " STR_FMT "`; to choose a stored version, use `regent bundle activate`",
+	    STR_ARG(region), (unsigned long long)active->version, STR_ARG(region));
 }
 
 /* Gets the version that a rollback activates. See state_rollback_version(). */
