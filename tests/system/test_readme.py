@@ -1,5 +1,6 @@
 """Runs the commands and policies in README.md and the tutorial, and checks the claims of
-policies/README.md. tests/integration/peers/test_readme_haproxy.py runs the sections that need HAProxy."""
+policies/README.md. tests/integration/peers/test_haproxy_tutorial.py runs the tutorial with HAProxy.
+"""
 import json
 import os
 import re
@@ -20,13 +21,27 @@ trap 'exit 1' TERM
 set -ex
 """
 
-# The quick start must work without a bundle, and its decisions must be reproducible.
+# The tutorial must first scale without a bundle, and its decisions must be reproducible.
 CHECK_DEFAULT_POLICY = """\
 regent status | grep 'No bundle is active'
-until grep '"desired":5' /tmp/checkout.json; do sleep 0.2; done
+until grep '"desired":5' /tmp/tutorial/checkout.json; do sleep 0.2; done
 regent policy replay --exact --region eu
 regent explain target checkout --verbose
 """
+
+# What the README's example assumes: a controller, and an agent whose workload has two replicas.
+START_DAEMONS = r"""
+cd /tmp/
+export REGENT_SOCKET=/tmp/admin.sock
+echo '{"desired":2}' >/tmp/checkout.json
+regentd --dev --admin-socket $REGENT_SOCKET --scaling-interval 1s &
+until regent cluster status; do sleep 0.2; done
+regent-agent --id node-1 --region eu --data-dir /tmp/agent --shm-dir /tmp/shm \
+    --controllers 127.0.0.1:7410 --scale-command /usr/bin/tee /tmp/checkout.json \
+    --observe-command /bin/sed 's/.*"desired":\([0-9]*\).*/{"replicas": \1}/' /tmp/checkout.json &
+until curl -fs http://127.0.0.1:7420/health; do sleep 0.2; done
+"""
+ONE_FAST_CALL = '{"outcomes": [{"target": "checkout", "ok": true, "duration_ms": 20}]}'
 
 
 def run_script(script, folder):
@@ -37,7 +52,7 @@ def run_script(script, folder):
         lambda match: ports.setdefault(match[0], str(free_port())),
         PRELUDE + script,
     )
-    script = script.replace("/tmp/", f"{folder}/").replace("$PWD/build/quick:", "")
+    script = script.replace("/tmp/", f"{folder}/")
     result = subprocess.run(
         ["timeout", "--foreground", str(120 * SLOW), "bash", "-c", script],
         cwd=SOURCE,
@@ -50,40 +65,36 @@ def run_script(script, folder):
     return result.stdout
 
 
-def test_quick_start_scales_without_a_bundle(tmp_path):
-    script = "".join(code_blocks("README.md", "sh", "Quick start"))
-    output = run_script(script + CHECK_DEFAULT_POLICY, tmp_path)
+def test_every_command_of_the_tutorial_succeeds(tmp_path):
+    script = "".join(code_blocks("src/docs/tutorial/tutorial.md", "sh"))
+    first, rest = script.split("mkdir -p policy\n")
+    output = run_script(f"{first}{CHECK_DEFAULT_POLICY}mkdir -p policy\n{rest}", tmp_path)
     assert "queue_depth is 450 with a target of 100 per replica" in output
     assert "data.regent.scaling.desired_replicas" in output
-
-
-def test_every_command_of_the_tutorial_succeeds(tmp_path):
-    output = run_script("".join(code_blocks("src/docs/tutorial/tutorial.md", "sh")), tmp_path)
     assert "PASS: " in output and "p99 latency is too high" in output
 
 
-def test_example_policy_decides_as_described(tmp_path):
-    for i, module in enumerate(code_blocks("README.md", "rego")):
-        write(str(tmp_path), f"module{i}.rego", module)
-    assert run_regent("check", str(tmp_path)).code == 0
-    result = run_regent(
-        "eval",
-        "-d",
-        str(tmp_path),
-        "-I",
-        "-f",
-        "raw",
-        "[data.scaling.desired_replicas, data.circuit_breaker.open, data.circuit_breaker.allow]",
-        stdin=json.dumps(
-            {
-                "current_replicas": 3,
-                "metrics": {"error_rate": 0.2, "cpu_avg": 0.9},
-                "labels": {"tier": "critical"},
-                "request": {"metadata": {"role": "admin"}},
-            }
-        ),
+def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
+    (target,), (policy,), (commands,) = (
+        code_blocks("README.md", language, "The idea") for language in ("yaml", "rego", "sh")
     )
-    assert json.loads(result.out) == [6, True, True]
+    write(str(tmp_path), "targets.yaml", target)
+    write(str(tmp_path), "policy/scaling.rego", policy)
+    write(str(tmp_path), "previous/data.json", '{"regent": {}}')
+    apply, push, explain, rollback = commands.splitlines()
+    script = f"""{START_DAEMONS}
+        {apply}
+        regent bundle push previous --region eu
+        {push}
+        until grep '"desired":6' /tmp/checkout.json; do
+            curl -s http://127.0.0.1:7420/v1/outcomes -d '{ONE_FAST_CALL}'
+            sleep 0.2
+        done
+        {explain}
+        {rollback}
+        regent bundle show --region eu | grep 'version: 1'
+    """
+    assert "checkout: 6 replicas" in run_script(script, tmp_path)
 
 
 def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):

@@ -9,7 +9,7 @@ peers_tests = \
 	tests/integration/peers/test_workers.py \
 	tests/integration/peers/test_proxies.py \
 	tests/integration/peers/test_partial_metrics.py \
-	tests/integration/peers/test_readme_haproxy.py \
+	tests/integration/peers/test_haproxy_tutorial.py \
 	tests/integration/peers/test_plugin_conformance.py \
 	tests/integration/peers/test_aws.py \
 	tests/integration/peers/test_nomad.py \

@@ -1,4 +1,4 @@
-"""Runs the README's sections "Autoscale a service" and "Protect a call" with the real HAProxy.
+"""Runs the tutorial "Scale and protect a service behind HAProxy" with the real HAProxy.
 
 The code blocks run unchanged, except for ports and paths. The tests do what the text between
 them tells the reader to do, and check what it promises.
@@ -29,7 +29,9 @@ from harness.fleet import (
 
 pytestmark = pytest.mark.main_path
 
-# The README uses the default ports. These wrappers name them, so that they can be replaced.
+PAGE = "src/docs/tutorial/haproxy.md"
+
+# The tutorial uses the default ports. These wrappers name them, so that they can be replaced.
 # HAProxy otherwise allocates memory for as many connections as it may open files, and curl
 # otherwise gives it only 7 s to start. The shell exits when the test closes its input or dies.
 PRELUDE = """\
@@ -124,11 +126,11 @@ def terminal(tmp_path_factory):
     """Follows "Autoscale a service" until the project is applied."""
     haproxy = shutil.which("haproxy", path="/usr/sbin") or peers.installed("haproxy")
     (create, start), (pools,), (proxy,) = (
-        code_blocks("README.md", language, "Autoscale a service")
+        code_blocks(PAGE, language, "Autoscale a service")
         for language in ("sh", "yaml", "haproxy")
     )
     search_path = f"{BUILD}:{os.environ['PATH']}:{os.path.dirname(haproxy)}"
-    with contextlib.closing(Terminal(tmp_path_factory.mktemp("readme"), search_path)) as shell:
+    with contextlib.closing(Terminal(tmp_path_factory.mktemp("tutorial"), search_path)) as shell:
         shell.run(PRELUDE)
         shell.run(create)
         shell.run(f"cat >>shop/regent-agent.yaml <<'END'\n{pools}END")
@@ -162,8 +164,8 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
     terminal.run("sed -i 's/mode: observe/mode: enforce/' shop/targets.yaml; regent apply -f shop")
     wait_until(lambda: served_by() - first, 120, "a new replica gets requests")
 
-    readme = pathlib.Path(SOURCE, "README.md").read_text(encoding="utf-8")
-    terminal.run(re.search(r"`(regent target override checkout .*?)`", readme)[1])
+    text = pathlib.Path(SOURCE, PAGE).read_text(encoding="utf-8")
+    terminal.run(re.search(r"`(regent target override checkout .*?)`", text)[1])
     wait_until(lambda: not replicas(), 120, "all replicas end, including the first")
 
 
@@ -177,7 +179,7 @@ def test_calls_are_rejected_while_the_service_is_dead_and_then_recover(terminal)
 
         wait_until(holds, 120, lambda: (state, terminal.explain("circuit", "payments")))
 
-    (block,) = code_blocks("README.md", "sh", "Protect a call")
+    (block,) = code_blocks(PAGE, "sh", "Protect a call")
     terminal.start_service(9000)
     assert "HTTP/1.1 200" in terminal.run(block)
 
