@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import tempfile
+import urllib.error
 import urllib.request
 
 import pytest
@@ -101,7 +102,7 @@ def start_demo(installed):
 def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     port = free_port()
     demo = start_demo("--controllers=3", f"--port={port}")
-    url = demo.expect(rf"http://127.0.0.1:{port}/")[0]
+    url, token = demo.expect(rf"(http://127.0.0.1:{port}/)#token=(\w{{32}})$").groups()
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
     # The formula or a step against the overload explains the size.
     assert re.search("70% of concurrency 1|the next step is", scaled[2]), demo.output
@@ -121,6 +122,21 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     request = urllib.request.Request(url, headers={"Accept-Encoding": "gzip"})
     with urllib.request.urlopen(request, timeout=60) as page:
         assert page.headers.get_content_type() == "text/html"
+
+    def call_api(path, body=None, **headers):
+        request = urllib.request.Request(
+            f"{url}v1/regent/{path}", body, {"Regent-Action": "1", **headers}
+        )
+        try:
+            with urllib.request.urlopen(request, timeout=60) as response:
+                return response.status
+        except urllib.error.HTTPError as e:
+            return e.code
+
+    pause = b'{"key": "demo/shop/deployment/checkout", "for": "1s", "note": "a test"}'
+    for call in ("bundles/demo/2",), ("actions/target/override", pause):
+        assert call_api(*call) == 403
+        wait_until(lambda: call_api(*call, Authorization=f"Bearer {token}") == 200, 60, call[0])
 
     def output_of(argv):
         result = subprocess.run(argv, env=demo.env, input="", capture_output=True, text=True)

@@ -358,6 +358,57 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
         assert response[0] == status and re.search("role author|no rollout", response[1]), response
 
 
+def test_user_token_has_the_roles_of_its_user(fleet, listeners):
+    controller, agent = listeners
+    token, key = "eve-" + "z" * 20, "eu/shop/deployment/mail"
+    for listener in listeners:
+        listener.write_tokens(f"viewer {VIEWER}\ncaller {CALLER}\nuser {token} eve\n")
+        wait_until(lambda p=listener: p.status("/metrics", token) == 403, 20, "eve has no role")
+    fleet.regent_json("target", "put", key, "-", stdin="{min: 2, max: 9}")
+
+    def override(token):
+        body = json.dumps({"key": key, "replicas": 5, "note": "by token"})
+        path = "/v1/regent/actions/target/override"
+        return controller.status(path, token, body=body, **{"Regent-Action": "1"})
+
+    fleet.regent_json("auth", "role", "grant", "eve", "viewer", "--region", "eu")
+    assert controller.status("/metrics", token) == 200
+    assert controller.status("/v1/regent/bundles/us/1", token) == 403
+    assert [override(t) for t in (None, VIEWER, CALLER, token)] == [401, 403, 403, 403]
+    fleet.regent_json("auth", "role", "grant", "eve", "operator", "--region", "eu")
+    assert override(token) == 200
+    audit = fleet.regent_json("cluster", "audit", "list")
+    assert [row["user"] for row in audit if row.get("note") == "by token"] == ["eve"]
+    assert agent.status("/v1/circuits", token) == 403
+
+
+def test_user_token_works_through_a_published_container_port(tmp_path):
+    """The browser uses plain HTTP and a loopback address, but the listener is not on loopback."""
+    listener, token = Listener(str(tmp_path)), "eve-" + "z" * 20
+    listener.write_tokens(f"user {token} eve\n")
+    with running_fleet(1, *listener.options[:4], "--insecure") as fleet:
+        fleet.regent_json("auth", "role", "grant", "eve", "operator")
+        fleet.regent_json("target", "put", "eu/shop/deployment/web", "-", stdin="{min: 1, max: 9}")
+
+        def pause(**headers):
+            headers = {"Host": "127.0.0.1:7413", "Origin": "http://127.0.0.1:7413", **headers}
+            body = json.dumps({"key": "eu/shop/deployment/web", "for": "1h", "note": "a sale"})
+            request = urllib.request.Request(
+                f"http://127.0.0.1:{listener.port}/v1/regent/actions/target/override",
+                body.encode(),
+                {"Regent-Action": "1", **headers},
+            )
+            try:
+                with urllib.request.urlopen(request, timeout=20 * SLOW) as response:
+                    return response.status
+            except urllib.error.HTTPError as e:
+                return e.code
+
+        assert pause() == 401
+        assert pause(Authorization=f"Bearer {token}", Origin="http://evil.example") == 403
+        assert pause(Authorization=f"Bearer {token}") == 200
+
+
 def test_loopback_data_api_requires_credentials(tmp_path):
     listener = Listener(str(tmp_path))
     with running_fleet(1, "--http-tokens", listener.options[3]) as fleet:

@@ -1,6 +1,7 @@
 /* Program lookup, port reservation and configuration files for the demo's daemons. */
 #include "cli/demo/daemons.h"
 
+#include <inttypes.h>
 #include <limits.h>
 #include <netinet/in.h>
 #include <signal.h>
@@ -179,6 +180,16 @@ start_agent(struct demo_daemons *d, const char *controllers, struct diag *diag)
 	return demo_daemon_start(&d->agent, diag);
 }
 
+static enum err
+create_token(struct demo_daemons *d, struct diag *diag)
+{
+	const char *line;
+
+	d->token = arena_printf(d->arena, "%016" PRIx64 "%016" PRIx64, rng_os_u64(), rng_os_u64());
+	line = arena_printf(d->arena, "user %s " DEMO_USER "\n", d->token);
+	return file_write_atomic("tokens", line, strlen(line), diag);
+}
+
 enum err
 demo_daemons_start(struct demo_daemons *d, unsigned port, struct diag *diag)
 {
@@ -190,7 +201,8 @@ demo_daemons_start(struct demo_daemons *d, unsigned port, struct diag *diag)
 		return err_errno(diag, "/proc/self/exe");
 	d->cli = arena_strdup(d->arena, self);
 	if (find_program(d, "regentd", &regentd, diag) != OK ||
-	    find_program(d, "regent-agent", &d->agent.program, diag) != OK)
+	    find_program(d, "regent-agent", &d->agent.program, diag) != OK ||
+	    create_token(d, diag) != OK)
 		return diag->code;
 	/* The daemons must not report to the service manager that started this program. */
 	MUST(unsetenv("NOTIFY_SOCKET") == 0);
@@ -214,6 +226,7 @@ demo_daemons_start(struct demo_daemons *d, unsigned port, struct diag *diag)
 			    "cluster: demo\n"
 			    "admin-socket: %u.sock\n"
 			    "agent-address: 127.0.0.1:%u\n"
+			    "http-tokens: tokens\n"
 			    "db-max-size: 64MiB\n"
 			    "peers:\n%s",
 			    id, id, reserved, peers),

@@ -9,6 +9,7 @@
 
 #define DEMO_REGION "demo"
 #define DEMO_AGENT "node-1"
+#define DEMO_USER "visitor"
 
 enum { DEMO_CONTROLLERS_MAX = 5 };
 
@@ -25,6 +26,7 @@ struct demo_daemons {
 	const char *dir;
 	unsigned n_controllers;
 	const char *cli; /* absolute path of this program */
+	const char *token; /* of DEMO_USER, for the controllers' HTTP API */
 	struct demo_daemon controllers[DEMO_CONTROLLERS_MAX], agent;
 };
 

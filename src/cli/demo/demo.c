@@ -37,6 +37,7 @@ enum {
 	"    depends_on: [" DEMO_REGION "/shop/circuit/payments]\n" \
 	"circuits:\n" \
 	"  " DEMO_REGION "/shop/circuit/payments: {service: payments}\n"
+#define DASHBOARD_FORMAT "http://127.0.0.1:%u/#token=%s"
 #define BAD_RULE "desired_replicas := ceil(input.metrics.request_rate / 360)"
 
 struct demo_options {
@@ -255,6 +256,15 @@ objects_are_applied(struct demo *demo, struct diag *cause)
 }
 
 static enum err
+role_is_granted(struct demo *demo, struct diag *cause)
+{
+	return demo_run_program((const char *[]){ demo->daemons.cli, "auth", "role", "grant",
+				    DEMO_USER, "author", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
+}
+
+static enum err
 agent_is_registered(struct demo *demo, struct diag *cause)
 {
 	struct value rows;
@@ -375,15 +385,16 @@ start(struct demo *demo, struct diag *diag)
 	    shop_new(daemons->agent.http_port, &demo->shop, diag) != OK ||
 	    wait_for(demo, cluster_is_formed, diag) != OK ||
 	    wait_for(demo, objects_are_applied, diag) != OK ||
+	    wait_for(demo, role_is_granted, diag) != OK ||
 	    wait_for(demo, agent_is_registered, diag) != OK)
 		return diag->code;
 	print_text(
 	    "Started %u controller%s, an agent, and the service checkout, which calls "
 	    "payments.\nCheckout has %d replicas. Its target states that each serves one request "
 	    "at a time,\nand sets an SLO: a p99 latency of %d ms.\n"
-	    "Dashboard: http://127.0.0.1:%u/\n",
+	    "Dashboard: " DASHBOARD_FORMAT "\n",
 	    daemons->n_controllers, daemons->n_controllers == 1 ? "" : "s", SHOP_REPLICAS_INITIAL,
-	    SLO_MS, daemons->controllers[0].http_port);
+	    SLO_MS, daemons->controllers[0].http_port, daemons->token);
 	return OK;
 }
 
@@ -474,9 +485,10 @@ keep_running(struct demo *demo, struct diag *diag)
 		"circuit history payments", ("rollout status --region " DEMO_REGION),
 		"target override checkout --replicas 2 --for 30s" };
 
-	print_text("\nThe dashboard stays at http://127.0.0.1:%u/, with the stopped rollout as a "
-		   "warning.\nIn another terminal, try:\n",
-	    demo->daemons.controllers[0].http_port);
+	print_text(
+	    "\nThe dashboard shows the stopped rollout as a warning, and lets you abort it:\n"
+	    "  " DASHBOARD_FORMAT "\nIn another terminal, try:\n",
+	    demo->daemons.controllers[0].http_port, demo->daemons.token);
 	/* Unlike a variable, the flag overrides whatever selects the user's own cluster. */
 	for (size_t i = 0; i < ARRAY_LEN(examples); i++)
 		print_text("  %s -s %s %s\n", program_invocation_name,

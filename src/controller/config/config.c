@@ -57,7 +57,8 @@ static const struct config_key controller_keys[] = {
 	    "http-address. Empty disables it.",
 	    CONFIG_COMMON),
 	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
-	    "Read bearer tokens from this file, one ROLE TOKEN per line. The only role is viewer.",
+	    "Read bearer tokens from this file, one `viewer TOKEN` or `user TOKEN NAME` per "
+	    "line.",
 	    CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0, "dashboard.example",
 	    "Accept these names in the Host header, in addition to the names of this host and its "

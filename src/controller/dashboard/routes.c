@@ -494,7 +494,7 @@ dashboard_serve_action(struct dashboard *dashboard, const struct http_request *r
 		    ": 1 and cannot come from another site");
 	} else if (!view.viewer.authenticated) {
 		http_fail(response, 403,
-		    "actions require an operator certificate or an OIDC token; or use `regent %s`",
+		    "actions require a user's certificate or token; or use `regent %s`",
 		    actions[i].command);
 	} else {
 		view.arena = arena_new();

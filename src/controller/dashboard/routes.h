@@ -55,7 +55,7 @@
  *     `for` is a duration, such as "1h". Actions require a note and the header "Regent-Action: 1".
  *
  * An operator sees the objects for which it has a role, and has the same
- * permissions as in the CLI. A client with a static token, and an anonymous
+ * permissions as in the CLI. A client with a viewer token, and an anonymous
  * local client, can read all regions and change nothing. The anonymous client
  * sees policies and documents only with anonymous-data-api. */
 #pragma once

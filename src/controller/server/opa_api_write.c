@@ -67,7 +67,7 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc, const struct htt
 	http_get_principal(request, &client);
 	if (!principal_from_http(rt, &client, &principal)) {
 		fail(response, ERR_DENIED,
-		    "writing documents requires an operator certificate or an OIDC token; or use "
+		    "writing documents requires a user's certificate or token; or use "
 		    "`regent data put`");
 		return true;
 	}

@@ -223,6 +223,23 @@ warn_invalid_token(const struct http_listener *listener, const struct http_princ
 	    listener->config.address, principal->same_host ? "local" : principal->remote_host);
 }
 
+/* A user's token from the file has the role of that user's certificate. */
+static enum err
+authenticate_user(const struct http_listener_config *config, struct http_grant *grant,
+    struct diag *diag)
+{
+	struct http_principal *principal = &grant->principal;
+	struct pki_identity identity = { .kind = PKI_OPERATOR };
+
+	memcpy(identity.name, principal->user->name, sizeof(identity.name));
+	if (config->role != NULL)
+		principal->role = config->role(config->owner, &identity);
+	if (principal->role != HTTP_ANONYMOUS || grant->permission == HTTP_PUBLIC)
+		return OK;
+	return err_set(diag, ERR_REFUSED, "the token's user %s has no role on this server",
+	    identity.name);
+}
+
 /* Completes the grant's principal. A public route never waits for an identity provider, so it
  * refuses no token. */
 static enum err
@@ -241,8 +258,10 @@ authenticate(const struct http_listener *listener, struct str authorization,
 		return OK;
 	if (has_bearer && listener->tokens != NULL)
 		tokens_identify(listener->tokens, secret, principal);
-	if (principal->token != HTTP_ANONYMOUS)
+	if (principal->token_line != 0)
 		buf_add_str(&grant->authorization, authorization);
+	if (principal->user != NULL)
+		return authenticate_user(config, grant, diag);
 	if (!has_bearer || principal->token != HTTP_ANONYMOUS || grant->permission == HTTP_PUBLIC) {
 		principal->role = get_role(listener, principal, has_bearer);
 		return OK;
@@ -325,6 +344,12 @@ http_grant_is_due(const struct http_grant *grant, int64_t now_ns)
 	return now_ns - grant->checked_ns >= HTTP_RECHECK_S * NS_PER_S;
 }
 
+static const char *
+get_user_name(const struct http_principal *principal)
+{
+	return principal->user == NULL ? "" : principal->user->name;
+}
+
 bool
 http_grant_renew(const struct http_listener *listener, const struct http_principal *peer,
     struct http_grant *grant)
@@ -336,7 +361,7 @@ http_grant_renew(const struct http_listener *listener, const struct http_princip
 	/* The token file may now give the same token another meaning. */
 	bool is_same = strcmp(next.principal.namespace, old->namespace) == 0 &&
 	    (next.principal.token == HTTP_ANONYMOUS) == (old->token == HTTP_ANONYMOUS) &&
-	    (next.principal.user == NULL) == (old->user == NULL);
+	    strcmp(get_user_name(&next.principal), get_user_name(old)) == 0;
 
 	grant->checked_ns = next.checked_ns;
 	http_grant_fini(&next);

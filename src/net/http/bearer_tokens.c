@@ -8,10 +8,12 @@
 
 struct token {
 	unsigned char digest[SHA256_SIZE];
-	enum http_role role;
+	enum http_role role; /* HTTP_ANONYMOUS for a user's token */
 	unsigned line;
-	char namespace[NAME_ID_BYTES + 1];
+	char scope[NAME_ID_BYTES + 1]; /* the user's name, or else a namespace or "" */
 };
+
+_Static_assert((int)NAME_ID_BYTES < (int)HTTP_USER_NAME_MAX, "a user's name must fit");
 
 struct list {
 	struct token items[TOKENS_MAX];
@@ -75,21 +77,25 @@ next_line(struct str *text)
 /* Parses the rest of the line into the list's next token. A token has one scope, because a
  * second line must not widen the first unnoticed. */
 static MUST_CHECK enum err
-read_namespace(struct str line, struct list *list, struct diag *diag)
+read_scope(struct str line, struct list *list, struct diag *diag)
 {
 	struct token *token = &list->items[list->n];
-	struct str namespace = next_word(&line);
+	struct str scope = next_word(&line);
+	bool is_user = token->role == HTTP_ANONYMOUS;
 
-	if (next_word(&line).len != 0 || (namespace.len != 0 && !name_is_valid(NAME_ID, namespace)))
-		return err_set(diag, ERR_INVAL, "only one namespace may follow the token");
-	memcpy(token->namespace, namespace.p, namespace.len);
-	token->namespace[namespace.len] = '\0';
+	if (next_word(&line).len != 0 ||
+	    ((is_user || scope.len != 0) && !name_is_valid(NAME_ID, scope)))
+		return err_set(diag, ERR_INVAL, "%s follow the token",
+		    is_user ? "the name of one user must" : "only one namespace may");
+	memcpy(token->scope, scope.p, scope.len);
+	token->scope[scope.len] = '\0';
 	for (const struct token *other = list->items; other != token; other++)
 		if (memcmp(other->digest, token->digest, sizeof(token->digest)) == 0 &&
-		    strcmp(other->namespace, token->namespace) != 0)
+		    (strcmp(other->scope, token->scope) != 0 ||
+			(other->role == HTTP_ANONYMOUS) != is_user))
 			return err_set(diag, ERR_INVAL,
 			    "line %u has this token with another scope: use one token for each "
-			    "namespace",
+			    "namespace or user",
 			    other->line);
 	return OK;
 }
@@ -110,15 +116,16 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
 		if (str_eq_c(name, roles[i].name))
 			token->role = roles[i].role;
-	if (token->role == HTTP_ANONYMOUS)
+	if (token->role == HTTP_ANONYMOUS && !str_eq_c(name, "user"))
 		return err_set(diag, ERR_INVAL,
-		    "expected ROLE TOKEN [NAMESPACE], where ROLE is viewer or caller");
+		    "expected `viewer TOKEN [NAMESPACE]`, `caller TOKEN [NAMESPACE]` or "
+		    "`user TOKEN NAME`");
 	if (secret.len < TOKEN_BYTES_MIN || secret.len > TOKEN_BYTES_MAX)
 		return err_set(diag, ERR_INVAL, "a token must have %d to %d characters",
 		    TOKEN_BYTES_MIN, TOKEN_BYTES_MAX);
 	sha256_bytes(secret.p, secret.len, token->digest);
 	token->line = row;
-	e = read_namespace(line, list, diag);
+	e = read_scope(line, list, diag);
 	list->n += e == OK;
 	return e;
 }
@@ -213,6 +220,11 @@ tokens_identify(const struct tokens *tokens, struct str secret, struct http_prin
 			continue;
 		principal->token = MAX(principal->token, token->role);
 		principal->token_line = token->line;
-		memcpy(principal->namespace, token->namespace, sizeof(token->namespace));
+		if (token->role != HTTP_ANONYMOUS) {
+			memcpy(principal->namespace, token->scope, sizeof(token->scope));
+		} else if (principal->user == NULL) {
+			principal->user = mem_zalloc(sizeof(*principal->user));
+			memcpy(principal->user->name, token->scope, sizeof(token->scope));
+		}
 	}
 }

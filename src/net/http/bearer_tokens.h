@@ -13,8 +13,8 @@ enum {
 
 struct tokens;
 
-/* Loads a file of "ROLE TOKEN [NAMESPACE]" lines and '#' comments. Returns ERR_DENIED if
- * other users can read it, and ERR_INVAL or ERR_LIMIT with the line number. */
+/* Loads a file of "ROLE TOKEN [NAMESPACE]" and "user TOKEN NAME" lines, and '#' comments. Returns
+ * ERR_DENIED if other users can read it, and ERR_INVAL or ERR_LIMIT with the line number. */
 MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret, struct diag *diag);
 void tokens_free(struct tokens *tokens); /* Accepts NULL. */
 /* Reads the file once it has changed and stayed stable for two calls. If it is
@@ -23,6 +23,7 @@ MUST_CHECK enum err tokens_prepare_reload(struct tokens *tokens, struct diag *di
 /* Switches to the tokens that tokens_prepare_reload() has read. Returns false if
  * there are none. */
 bool tokens_commit_reload(struct tokens *tokens);
-/* Sets the principal's `token`, `token_line` and `namespace` if `secret` is in the file. */
+/* If `secret` is in the file, sets the principal's `token_line`, and either its `token` and
+ * `namespace` or its `user`, which the caller must free. */
 void tokens_identify(const struct tokens *tokens, struct str secret,
     struct http_principal *principal);

@@ -307,6 +307,19 @@ def test_unauthenticated_user_is_prompted_for_token(backend, chromium):
     chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
 
 
+def test_link_signs_in_and_its_token_leaves_the_address_bar(backend, chromium):
+    backend.token = "Bearer 5f0c"
+    chromium.open(backend.url + "#token=5f0c")
+    chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
+    assert chromium.run("location.href") == backend.url
+    # A new link in the same tab changes only the fragment, as after a restart of the demo.
+    backend.token, backend.alerts = "Bearer 77aa", []
+    chromium.run("location.hash = 'token=77aa'")
+    chromium.wait_for_text("All systems healthy", "h1")
+    assert chromium.run("location.href") == backend.url
+    chromium.errors()  # Discard those of requests with the old token.
+
+
 def test_html_in_api_text_is_escaped(backend, chromium):
     bad = "<img src=x onerror=alert(1)>\"'><script>document.title='no'</script>\u202e"
     backend.alerts[0].update(summary=bad, cause=bad, command=bad)

@@ -230,7 +230,7 @@ document.onpointermove = e => {
 	flag.classList.toggle('visible', inside);
 };
 onscroll = () => renderRows(true);
-onhashchange = route;
+onhashchange = () => takeLinkToken() ? location.reload() : route();
 onresize = () => view.draw && paint();
 setInterval(updateHeader, 1e3);
 setInterval(refresh, 5e3);
@@ -248,4 +248,5 @@ async function init() {
 		setTimeout(init, 3e3);
 	}
 }
+takeLinkToken();
 finishSignIn().then(init, promptForToken);

@@ -1,4 +1,4 @@
-/* Sign-in with a pasted bearer token, or with OpenID Connect: the authorization code flow with PKCE (RFC 7636).
+/* Sign-in with a bearer token, which is pasted or comes in a link, or with OpenID Connect: the authorization code flow with PKCE (RFC 7636).
  * The token stays in this tab's session storage. */
 
 const base64url = bytes => btoa(String.fromCharCode(...new Uint8Array(bytes))).replace(/[+/=]/g, c => ({ '+': '-', '/': '_' })[c] ?? '');
@@ -40,6 +40,15 @@ async function finishSignIn() {
 	if (!id_token || JSON.parse(atob(id_token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/'))).nonce !== started.nonce)
 		throw new Error('The provider returned no ID token for this sign-in');
 	sessionStorage.setItem('token', id_token);
+}
+
+/* Takes the token of a link such as /#token=TOKEN, and removes it from the address bar. A browser never sends the fragment. */
+function takeLinkToken() {
+	const token = /^#token=([!-~]+)$/.exec(location.hash)?.[1];
+	if (!token) return false;
+	sessionStorage.setItem('token', token);
+	history.replaceState(0, '', pageUrl);
+	return true;
 }
 
 function signOut() {

@@ -76,6 +76,11 @@ TEST(parse_error_has_line_but_no_token)
 		VIEWER_LINE "viewer 0123456789abcdeg shop blog",
 		VIEWER_LINE "viewer 0123456789abcdeg eu/shop",
 		VIEWER_LINE "viewer 0123456789abcdeg *",
+		VIEWER_LINE "user 0123456789abcdeg",
+		VIEWER_LINE "user 0123456789abcdeg root@1",
+		VIEWER_LINE "user 0123456789abcdeg oidc:ann",
+		"viewer 0123456789abcdef ann\nuser 0123456789abcdef ann",
+		"user 0123456789abcdef ann\nuser 0123456789abcdef bob",
 	};
 	struct tokens *tokens;
 
