@@ -87,6 +87,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/rollup_recorder.c \
 	src/controller/evaluator/scheduler.c \
 	src/controller/evaluator/scheduler.h \
+	src/controller/evaluator/sizing.c \
+	src/controller/evaluator/sizing.h \
 	src/controller/evaluator/status_cache.c \
 	src/controller/evaluator/status_cache.h \
 	src/controller/handlers/agents.c \

@@ -359,6 +359,7 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 	struct status_object *object = get_object(cache, ROW_TARGET, key);
 
 	tick_facts_set_target(&object->facts, result);
+	sizing_update(&object->sizing, result, tick_s);
 	set_signals(object, result);
 	add_override_step(object, tick_s, result);
 	step_add(object,

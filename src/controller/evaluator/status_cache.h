@@ -7,6 +7,7 @@
 #pragma once
 
 #include "controller/evaluator/chart_series.h"
+#include "controller/evaluator/sizing.h"
 #include "controller/evaluator/tick_facts.h"
 
 enum {
@@ -41,6 +42,7 @@ struct status_object {
 	struct status_group *group;
 	int64_t tick_s; /* of the last tick */
 	struct tick_facts facts; /* of that tick */
+	struct sizing sizing; /* targets only */
 	const char *alert; /* label of its worst problem, or ""; set by the health model */
 	const char *signals; /* as in wire_target_health; static, or NULL */
 	char *signals_detail; /* NULL if they are available */

@@ -17,6 +17,12 @@ enum {
 	METRIC_GAP_S = 70,
 	CIRCUIT_HOLD_S = 10,
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
+	OSCILLATION_S = 1800, /* in which SIZING_CYCLES cycles are an oscillation */
+	/* A target is oversized with this many replicas, below this utilization, for this long. */
+	OVERSIZED_REPLICAS_MIN = 4,
+	OVERSIZED_PERCENT = 25,
+	OVERSIZED_S = 900,
+	OVERSIZED_HOLD_S = 120, /* a short burst does not end the problem */
 };
 
 static void
@@ -319,6 +325,83 @@ check_capacity(const struct object_check *s)
 }
 
 static void
+check_oscillation(const struct object_check *s)
+{
+	const struct sizing *sizing = &s->object->sizing;
+	int64_t oldest_s = sizing->cycles_s[SIZING_CYCLES - 1];
+
+	if (oldest_s == 0 || s->object->tick_s - oldest_s > OSCILLATION_S)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_TARGET_OSCILLATING,
+		.hold_s = OSCILLATION_S / SIZING_CYCLES, /* until the next cycle of a slow one */
+		.summary = arena_printf(s->arena, "%s oscillates between %u and %u replicas",
+		    s->name, sizing->low, sizing->high),
+		.cause = arena_printf(s->arena,
+		    "At least %d scale-ins were reversed within %d minutes, although its load did "
+		    "not rise.",
+		    SIZING_CYCLES, OSCILLATION_S / 60),
+		.remedy = "Widen the gap between the policy's thresholds for scale-out and "
+			  "scale-in, or size the target by its load.",
+		.command = arena_printf(s->arena, "regent target history %s --since 1h",
+		    s->object->key) });
+}
+
+/* Returns the minimum that holds the target's size, or NULL. */
+static const char *
+find_minimum(const struct target_summary *spec, uint32_t size)
+{
+	if (size <= spec->min)
+		return "its min";
+	if (size <= spec->scheduled_min)
+		return "its schedule";
+	return size <= spec->platform.min ? "its platform's minimum" : NULL;
+}
+
+/* Other guards delay a scale-in for a time that the user has set, or for a reason that is a
+ * problem of its own. */
+static bool
+guard_can_hold_forever(const char *guard)
+{
+	return strcmp(guard, "untried_load") == 0 || strcmp(guard, "scale_in_check") == 0;
+}
+
+static void
+check_oversized(const struct object_check *s)
+{
+	const struct sizing *sizing = &s->object->sizing;
+	const struct status_step *step = s->step;
+	const char *minimum = find_minimum(&s->facts->spec, step->desired);
+	double percent = 100 * sizing->load.replicas / MAX(step->desired, 1u);
+	struct problem problem = { .delay_s = OVERSIZED_S, .hold_s = OVERSIZED_HOLD_S };
+
+	if (!s->facts->spec.enforcing || s->facts->spec.overridden || step->size_unknown ||
+	    sizing->has_other_load || percent < 0 || percent >= OVERSIZED_PERCENT ||
+	    step->desired < OVERSIZED_REPLICAS_MIN || sizing->scaled_in_s == s->object->tick_s)
+		return;
+	problem.cause = arena_printf(s->arena, "Its utilization is %.0f%%.", floor(percent));
+	if (minimum != NULL) {
+		problem.type = PROBLEM_TARGET_AT_MIN;
+		problem.summary = arena_printf(s->arena, "%s is kept at %u replicas by %s", s->name,
+		    step->desired, minimum);
+		problem.remedy = "Lower that minimum if the reserve is not needed.";
+	} else if (step->guard[0] == '\0' || guard_can_hold_forever(step->guard)) {
+		problem.type = PROBLEM_TARGET_OVERPROVISIONED;
+		problem.summary = arena_printf(s->arena,
+		    "%s has %u replicas, far more than its load needs", s->name, step->desired);
+		problem.cause = arena_printf(s->arena, "%s The policy recommends %u%s%s.",
+		    problem.cause, step->proposed,
+		    step->guard[0] == '\0' ? "" : ", but scale-in is held by the guard ",
+		    step->guard);
+		problem.remedy = "Check the policy, and the target's `concurrency` or goals. If "
+				 "the reserve is intended, state it as `min`.";
+	} else {
+		return;
+	}
+	object_problem_add(s, problem);
+}
+
+static void
 check_size(const struct object_check *s)
 {
 	static const char *const symptoms[] = {
@@ -352,6 +435,8 @@ check_size(const struct object_check *s)
 			.cause = "More headroom does not help.",
 			.remedy = "Raise max, fix the cause of the latency, or relax the SLO." });
 	check_capacity(s);
+	check_oscillation(s);
+	check_oversized(s);
 	if (texts[FACT_ANOMALY] != NULL)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_TARGET_ANOMALY,

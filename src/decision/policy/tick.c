@@ -1,5 +1,6 @@
 /* The tick schedule, and the per-tick context that targets and circuits share. */
 #include "api/row/stop.h"
+#include "api/wire/wire.h"
 #include "decision/policy/internal.h"
 
 #include <assert.h>
@@ -71,6 +72,7 @@ copy_text(const char *text, struct arena *arena)
 void
 tick_result_copy(struct tick_result *result, bool whole_input, struct arena *arena)
 {
+	static const char *const capacity_fields[] = { "concurrency", "metrics" };
 	const char **trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	struct row_input input;
 
@@ -95,10 +97,14 @@ tick_result_copy(struct tick_result *result, bool whole_input, struct arena *are
 	result->explanation = value_copy(arena, result->explanation);
 	row_input_read(result->input, &input);
 	if (!whole_input && input.known)
-		result->input = OBJECT(arena,
-		    { "capacity", value_get(result->input, value_string_c("capacity")) },
-		    { "forecast", value_get(result->input, value_string_c("forecast")) },
+		result->input = OBJECT(arena, { "capacity", wire_get(result->input, "capacity") },
+		    { "current_replicas", wire_get(result->input, "current_replicas") },
+		    { "forecast", wire_get(result->input, "forecast") },
 		    { "metrics", input.metrics },
+		    { "ready_replicas", wire_get(result->input, "ready_replicas") },
+		    { "spec",
+			wire_select_fields(arena, wire_get(result->input, "spec"), capacity_fields,
+			    ARRAY_LEN(capacity_fields)) },
 		    { "window", ROW_WRITE(arena, window, .recent = input.window.recent) });
 	result->input = value_copy(arena, result->input);
 }

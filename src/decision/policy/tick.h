@@ -142,10 +142,12 @@ platform_is_switched_off(const struct platform_bounds *platform)
 
 struct target_summary { /* The parts of a spec that the health model needs. */
 	uint32_t min, max;
+	uint32_t scheduled_min; /* 0 outside a period that has one. */
 	struct platform_bounds platform;
 	bool switched_off; /* Its own or its platform's maximum keeps it at zero replicas. */
 	double slo_ms; /* 0 without an SLO. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
+	uint64_t activation; /* Of the bundle that decides for it. */
 	bool enforcing;
 	bool namespace_assigned; /* As in the row. */
 	bool self_tuning; /* The default policy sizes it by the forecast and its symptoms. */
@@ -219,7 +221,7 @@ struct tick_result {
 };
 
 /* Copies a result into `arena`, so that the original arena can be reused.
- * Without `whole_input`, the input keeps only its metrics, short window, forecast and capacity. */
+ * Without `whole_input`, the input keeps only what describes the load and the capacity. */
 void tick_result_copy(struct tick_result *result, bool whole_input, struct arena *arena);
 
 /* Returns the key under which a target's traffic is reported:

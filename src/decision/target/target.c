@@ -780,10 +780,12 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
 	ret->spec = (struct target_summary){ .min = d->min,
 		.max = d->max,
+		.scheduled_min = d->in.scheduled.min,
 		.platform = d->platform,
 		.switched_off = platform_is_switched_off(&d->platform) ||
 		    (d->in.max == 0 && row_size_is_usable(d->size)),
 		.changed_s = target->changed.time / NS_PER_S,
+		.activation = d->object.tick->active.activation,
 		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),

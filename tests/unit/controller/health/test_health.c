@@ -171,6 +171,115 @@ TEST(queried_error_rate_is_weighed_by_the_request_rate)
 	assert_string_equal(after(1), "high_error_rate");
 }
 
+/* Gives the target a concurrency of 1 and calls of a second, so the rate is its need. */
+static void
+set_load(double rate)
+{
+	target.spec.enforcing = true;
+	target.before = target.desired;
+	target.input = json(m.f,
+	    "{\"spec\":{\"concurrency\":1},\"metrics\":{\"request_rate\":%g},"
+	    "\"capacity\":{\"rate\":%g,\"call_time_s\":1}}",
+	    rate, rate);
+}
+
+/* Changes the size at one tick, and returns the problems two minutes later. */
+static const char *
+resize(uint32_t proposed, uint32_t desired)
+{
+	target.proposed = proposed;
+	target.desired = desired;
+	IGNORE_RESULT(after(1));
+	target.before = desired;
+	return after(120);
+}
+
+TEST(three_reversed_scale_ins_at_a_steady_load_are_an_oscillation)
+{
+	set_load(2);
+	assert_string_equal(resize(2, 2), "");
+	for (int i = 1; i <= 3; i++) {
+		assert_string_equal(resize(5, 5), "");
+		assert_string_equal(resize(2, 2), i < 3 ? "" : "target_oscillating");
+	}
+	assert_true(report_has("web oscillates between 2 and 5 replicas"));
+	assert_string_equal(after(1800), "");
+}
+
+TEST(reversals_with_a_cause_are_no_oscillation)
+{
+	enum { LOAD, FORECAST, SCHEDULE, GROUP, OVERRIDE, PUSH, GAUGE, N_CAUSES };
+
+	for (int cause = 0; cause < N_CAUSES; cause++)
+		for (int i = 0; i < 5; i++) {
+			set_load(2);
+			if (cause == GAUGE)
+				set_metrics("\"request_rate\":2,\"jobs\":7");
+			assert_string_equal(resize(cause == GROUP ? 5 : 2, 2), "");
+			if (cause == LOAD)
+				set_load(2.3);
+			target.spec.overridden = cause == OVERRIDE;
+			target.spec.activation += cause == PUSH;
+			assert_string_equal(resize(cause == SCHEDULE ? 2 : 5, 5), "");
+			target.spec.overridden = false;
+			if (cause == FORECAST) /* The load arrives after the replicas. */
+				set_load(4);
+			assert_string_equal(after(10), "");
+		}
+}
+
+TEST(lasting_low_utilization_is_reported_unless_a_scale_in_is_under_way)
+{
+	target.proposed = target.desired = 9;
+	set_load(2.25); /* exactly 25% */
+	assert_string_equal(after(1000), "");
+	set_load(1);
+	target.proposed = 2;
+	target.guard = "stabilization";
+	assert_string_equal(after(1000), "");
+	target.guard = "untried_load";
+	assert_string_equal(after(600), "");
+	assert_string_equal(resize(2, 8), "");
+	assert_string_equal(after(770), "");
+	assert_string_equal(after(20), "target_overprovisioned");
+	assert_true(report_has("Its utilization is 12%") && report_has("\"degraded\""));
+	target.spec.overridden = true;
+	assert_string_equal(after(1000), "");
+}
+
+TEST(minimum_that_keeps_idle_replicas_is_named_and_healthy)
+{
+	set_load(0);
+	target.proposed = 1;
+	target.spec.scheduled_min = 4;
+	target.guard = "untried_load";
+	assert_string_equal(after(910), "target_at_min");
+	assert_true(report_has("by its schedule") && report_has("\"healthy\""));
+	target.spec.min = 4;
+	assert_string_equal(after(1), "target_at_min");
+	assert_true(report_has("web is kept at 4 replicas by its min"));
+}
+
+TEST(utilization_is_that_of_the_highest_goal)
+{
+	static const struct {
+		const char *metrics;
+		double utilization;
+	} cases[] = { { "\"cpu_avg\":0.4,\"jobs\":10", 0.25 }, /* Half of the replicas are ready. */
+		{ "\"cpu_avg\":0.4,\"jobs\":60", 1.5 }, { "\"jobs\":60", -1 } };
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		target.input = json(m.f,
+		    "{\"current_replicas\":4,\"ready_replicas\":2,\"metrics\":{%s},"
+		    "\"spec\":{\"metrics\":[{\"resource\":\"cpu\",\"utilization\":80},"
+		    "{\"name\":\"jobs\",\"per_replica\":10}]}}",
+		    cases[i].metrics);
+		tick_target(WEB);
+		assert_float_equal(status_cache_find(m.seen, STR(WEB))->sizing.utilization,
+		    cases[i].utilization, 1e-6);
+	}
+}
+
 TEST(new_target_has_time_for_its_first_metrics)
 {
 	set_metrics("");
