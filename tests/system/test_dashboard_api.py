@@ -93,7 +93,7 @@ def test_every_member_serves_dashboard_api(fleet):
         overview = api_get(c, "overview")
         assert overview["leader"] == leader
         assert [group["name"] for group in overview["groups"]] == ["eu/shop", "us/mail"]
-        assert "us new bundle" in [annotation["label"] for annotation in overview["annotations"]]
+        assert "us policy pushed" in [annotation["label"] for annotation in overview["annotations"]]
         first = api_get(c, "objects?limit=1")
         rest = api_get(c, "objects?after=" + first["next"])
         assert len(first["objects"] + rest["objects"]) == 3
@@ -107,6 +107,22 @@ def test_every_member_serves_dashboard_api(fleet):
         assert len(cluster["members"]) == 3
         assert api_get(c, "agents")["count"] == 0
         assert api_get(c, "whoami") == {"can_write": False, "roles": {"*": "viewer"}}
+
+
+def test_row_has_the_bounds_the_utilization_and_the_cause_of_the_last_change(make_fleet):
+    fleet = make_fleet(1, "--scaling-interval", "1s")
+    spec = "{min: 2, max: 9, replicas: 2, metrics: [{name: jobs, per_replica: 10}]}"
+    fleet.regent_json("target", "put", WEB, "-", stdin=spec)
+    agent = fleet.agent("node-1", "eu")
+
+    def scaled_row():
+        agent.post("/v1/signals", {"target": "web", "gauges": {"jobs": 45}})
+        rows = api_get(fleet.any(), "objects")["objects"]
+        return rows and rows[0].get("utilization") == {"share": 0.9, "of": "goal"} and rows[0]
+
+    row = wait_until(scaled_row, 60, "45 jobs use 90% of five replicas")
+    assert (row["min"], row["max"], row["decided"][2]) == (2, 9, 5)
+    assert "jobs is 45" in row["reason"]
 
 
 def test_missing_metrics_are_explained_without_the_built_in_policy(make_fleet):

@@ -16,24 +16,24 @@ static const struct {
 	enum state_command_kind command;
 	const char *kind, *label;
 } annotations[] = {
-	{ STATE_PUSH_BUNDLE, "bundle", "new bundle" },
-	{ STATE_ACTIVATE_BUNDLE, "bundle", "bundle" },
-	{ STATE_ROLLBACK_BUNDLE, "bundle", "rolled back to bundle" },
-	{ STATE_PUT_DATA, "data", "new document" },
+	{ STATE_PUSH_BUNDLE, "bundle", "policy pushed" },
+	{ STATE_ACTIVATE_BUNDLE, "bundle", "policy set to version" },
+	{ STATE_ROLLBACK_BUNDLE, "bundle", "policy rolled back to version" },
+	{ STATE_PUT_DATA, "data", "document changed" },
 	{ STATE_DELETE_DATA, "data", "document deleted" },
 	{ STATE_APPROVE_DATA, "data", "document approved" },
 	{ STATE_ROLLBACK_DATA, "data", "document rolled back" },
-	{ STATE_PUT_TARGET, "operator", "put" },
+	{ STATE_PUT_TARGET, "operator", "configured" },
 	{ STATE_DELETE_TARGET, "operator", "deleted" },
 	{ STATE_OVERRIDE_TARGET, "operator", "overridden" },
 	{ STATE_RELEASE_TARGET, "operator", "released" },
-	{ STATE_PUT_CIRCUIT, "operator", "put" },
+	{ STATE_PUT_CIRCUIT, "operator", "configured" },
 	{ STATE_DELETE_CIRCUIT, "operator", "deleted" },
 	{ STATE_OVERRIDE_CIRCUIT, "operator", "overridden" },
 	{ STATE_RELEASE_CIRCUIT, "operator", "released" },
 };
 
-/* Returns a label such as "checkout overridden to 12" or "eu rolled back to bundle 14". */
+/* Returns a label such as "checkout overridden to 12" or "eu policy set to version 14". */
 static const char *
 short_text(struct arena *arena, struct str key, const char *label, struct value args)
 {

@@ -13,17 +13,20 @@
  *     Severity 0 is critical, 1 is a warning and 2 is intentional.
  *     An annotation's kind is bundle, data or operator.
  *   GET objects?group=&filter=&after=&limit=
- *     {from, to, step, next, objects: [{key, circuit, alert, desired, observed, max,
+ *     {from, to, step, next, objects: [{key, circuit, alert, desired, observed, min, max,
  *      override: {user, note, until}, guard, state, reason,
  *      decided: [t, before, after], steps, current, goals: [NAME], thresholds,
- *      signals: {error_rate}}]}
+ *      utilization: {share, of: goal or concurrency}, signals: {NAME: [number or null]}}]}
  *     Returns at most 100 objects, those with alerts first. Pass `next` as
- *     `after` to get the next page. `decided` may have only t. `goals` names the metrics
- *     that a target scales on. Only circuits have `signals`.
+ *     `after` to get the next page. `decided` is the last change of the size or state,
+ *     and `reason` is its cause, or else that of the latest decision. `goals` names the
+ *     metrics that a target scales on. `signals` has a target's request_rate, or a
+ *     circuit's error_rate.
  *   GET history/KEY?from=&to=&points=
  *     {from, to, step, known_since, measured_until, truncated, steps,
  *      signals: {NAME: [number or null]},
- *      current: {NAME: number}, thresholds: {NAME: number}, forecast, limits: {min, max}}
+ *      current: {NAME: number}, thresholds: {NAME: number}, utilization, forecast,
+ *      limits: {min, max}}
  *     A step is [s, proposed, desired, observed, guard], or [s, state] for a
  *     circuit, and starts s seconds after `from`. None is known before `known_since`.
  *     Point i is the maximum of the `step` seconds from `from` + i * `step`. `current`

@@ -114,27 +114,78 @@ current_value(const struct response_ctx *ctx, const struct status_object *object
 	return chart_series_at(&object->metrics, object->measured_s, ctx->arena);
 }
 
-/* Returns the last change of the desired count as [time, before, after], or as
- * [time]. */
-static struct value
-decided_value(struct arena *arena, const struct status_object *object, const struct row_target *row)
-{
-	struct value *items = arena_array(arena, 3, sizeof(*items));
-	const struct status_step *steps = object->steps.items;
-	size_t i = object->steps.n;
+struct last_change {
+	int64_t tick_s; /* 0 if no change is known */
+	struct value before, after; /* sizes, or states of a circuit */
+	struct value reason; /* undefined unless a stored decision made the change */
+};
 
-	while (i > 1 && steps[i - 1].desired == steps[i - 2].desired)
-		i--;
-	if (i > 1 && !steps[i - 2].size_unknown) {
-		items[0] = value_int(steps[i - 1].tick_s);
-		items[1] = value_int(steps[i - 2].desired);
-		items[2] = value_int(steps[i - 1].desired);
-		return value_array(items, 3);
+static struct value
+step_value(enum row_object kind, const struct status_step *step)
+{
+	return kind == ROW_CIRCUIT ? row_enum_value(ROW_ENUM_state, (int)step->state) :
+				     value_int(step->desired);
+}
+
+/* Returns the last change of an object's size or state. The object's own reason is that of its
+ * latest decision, which may have changed nothing. */
+static struct last_change
+find_last_change(struct response_ctx *ctx, const struct status_object *object)
+{
+	const struct state_decision_query query = { .key = str_from_c(object->key),
+		.limit = object->kind == ROW_CIRCUIT ? SPARKLINE_DECISIONS_MAX : 1,
+		.only_changes = true };
+	const struct status_step *steps = object->steps.items;
+	struct last_change change = { .after = step_value(object->kind, &vec_last(&object->steps)),
+		.reason = VALUE_UNDEF };
+	struct arena *scratch = arena_new(); /* because inputs are large */
+	size_t n = object->steps.n;
+	struct value rows;
+
+	while (n > 1 && value_eq(step_value(object->kind, &steps[n - 2]), change.after))
+		n--;
+	if (n > 1 && !steps[n - 2].size_unknown) {
+		change.tick_s = steps[n - 1].tick_s;
+		change.before = step_value(object->kind, &steps[n - 2]);
 	}
-	if (row->decided.time == 0)
-		return VALUE_UNDEF;
-	items[0] = value_int(row->decided.time / NS_PER_S);
-	return value_array(items, 1);
+	if (state_decisions(ctx->filter.view, &query, scratch, &rows, NULL) != OK)
+		rows = value_array(NULL, 0);
+	for (uint32_t i = 0; i < rows.len && !value_defined(change.reason); i++) {
+		struct status_step step = step_from_decision(scratch, object->kind, rows.items[i]);
+		struct row_decision row;
+
+		row_decision_read(rows.items[i], &row);
+		if (step.tick_s < change.tick_s || step.size_unknown ||
+		    !value_eq(step_value(object->kind, &step), change.after))
+			break;
+		if (value_defined(row.before) && !value_eq(row.before, change.after))
+			change = (struct last_change){ step.tick_s,
+				value_copy(ctx->arena, row.before), change.after,
+				value_copy(ctx->arena, value_string(row.reason)) };
+	}
+	arena_free(scratch);
+	return change;
+}
+
+static struct value
+decided_value(struct arena *arena, const struct last_change *change)
+{
+	const struct value items[] = { value_int(change->tick_s), change->before, change->after };
+
+	return change->tick_s == 0 ?
+	    VALUE_UNDEF :
+	    value_array(arena_memdup(arena, items, sizeof(items)), ARRAY_LEN(items));
+}
+
+static struct value
+utilization_value(struct arena *arena, const struct status_object *object)
+{
+	return object->kind == ROW_CIRCUIT || object->sizing.utilization < 0 ?
+	    VALUE_UNDEF :
+	    OBJECT(arena,
+		{ "share",
+		    metric_round(arena, MIN(object->sizing.utilization, METRIC_NUMBER_MAX)) },
+		{ "of", value_string_c(object->sizing.is_by_goal ? "goal" : "concurrency") });
 }
 
 /* Describes an override: its user, note and expiry. */
@@ -198,6 +249,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	const struct status_object all = with_older_steps(ctx, object, span->from_s,
 	    SPARKLINE_DECISIONS_MAX);
 	const struct status_step *step = &vec_last(&object->steps);
+	const struct last_change change = find_last_change(ctx, &all);
 	struct arena *arena = ctx->arena;
 	bool is_circuit = object->kind == ROW_CIRCUIT;
 	struct row_circuit circuit;
@@ -212,6 +264,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	    { "observed",
 		is_circuit || step->observed == UINT32_MAX ? VALUE_UNDEF :
 							     value_int(step->observed) },
+	    { "min", target.known ? wire_u64(arena, target.spec.min) : VALUE_UNDEF },
 	    { "max",
 		!target.known || target.spec.max == UINT32_MAX ? VALUE_UNDEF :
 								 wire_u64(arena, target.spec.max) },
@@ -223,15 +276,19 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	    { "guard", row_text(str_from_c(step->guard)) },
 	    { "state",
 		is_circuit ? row_enum_value(ROW_ENUM_state, (int)step->state) : VALUE_UNDEF },
-	    { "reason", row_text(is_circuit ? circuit.reason : target.reason) },
-	    { "decided", is_circuit ? VALUE_UNDEF : decided_value(arena, &all, &target) },
+	    { "reason",
+		value_defined(change.reason) ?
+		    change.reason :
+		    row_text(is_circuit ? circuit.reason : target.reason) },
+	    { "decided", decided_value(arena, &change) },
+	    { "utilization", utilization_value(arena, object) },
 	    { "steps", status_object_steps(&all, span, arena) },
 	    { "current", current_value(ctx, object) },
 	    { "goals", target.known ? goals_value(arena, &target.spec) : VALUE_UNDEF },
 	    { "thresholds", target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
 	    { "signals",
-		is_circuit ? chart_series_read(&object->metrics, span, "error_rate", arena) :
-			     VALUE_UNDEF });
+		chart_series_read(&object->metrics, span,
+		    is_circuit ? "error_rate" : "request_rate", arena) });
 }
 
 static enum err
@@ -326,6 +383,7 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	    { "steps", status_object_steps(&all, &span, arena) },
 	    { "signals", chart_series_read(&object->metrics, &span, NULL, arena) },
 	    { "current", current_value(ctx, object) },
+	    { "utilization", utilization_value(arena, object) },
 	    { "forecast", status_object_forecast(object, &span, arena) },
 	    { "thresholds", target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
 	    { "limits",

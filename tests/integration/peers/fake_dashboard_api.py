@@ -17,7 +17,9 @@ WORKER, SILENT = "eu/shop/deployment/catalog", "us/media/deployment/transcoder"
 CALLS = {
     "current": {"request_rate": 139, "p99_latency_ms": 1180, "error_rate": 0.006},
     "thresholds": {"p99_latency_ms": 800},
+    "utilization": {"share": 0.93, "of": "concurrency"},
 }
+LONG_REASON = "; ".join(["139 calls/s x 0.2 s / (70% of concurrency 5) = 7.94 replicas"] * 4)
 WITHOUT_CALLS = {
     WORKER: {"current": {"cpu_avg": 0.2, "jobs": 450}, "goals": ["jobs"]},
     SILENT: {"current": {}, "goals": ["videos"]},
@@ -108,7 +110,7 @@ def annotations():
             "region": "eu",
             "user": "ci",
             "note": "scale checkout on errors too",
-            "label": "eu bundle 14",
+            "label": "eu policy set to version 14",
         },
     ]
 
@@ -218,7 +220,9 @@ def object_row(key, alert=""):
         "alert": alert,
         "desired": last[2],
         "observed": last[3],
-        "reason": "p99 latency 1180 ms is above 800 ms",
+        "min": 1,
+        "max": 12,
+        "reason": LONG_REASON if key == CHECKOUT else "jobs is 9; scale_in_check 4 (3 are too few)",
         "decided": [FROM + last[0], last[2] - 1, last[2]],
         **series,
         **WITHOUT_CALLS.get(key, CALLS),

@@ -28,6 +28,7 @@ peers_tests = \
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/integration/peers/conftest.py \
 	tests/integration/peers/browser.py \
+	tests/integration/peers/dashboard_picture.py \
 	tests/integration/peers/Client.java \
 	tests/integration/peers/client.js \
 	tests/integration/peers/oidc_provider.mjs \

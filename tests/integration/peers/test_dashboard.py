@@ -1,11 +1,9 @@
 """Browser tests of the dashboard in a real Chromium.
 
 Most run against fake_dashboard_api.py, and the last ones against real controllers.
-PICTURE=FILE saves a screenshot for README.md.
 """
 import http.client
 import json
-import os
 import re
 import threading
 import time
@@ -23,8 +21,6 @@ from harness.fleet import (
     wait_until,
     write,
 )
-
-PICTURE = os.environ.get("PICTURE")
 
 URL_HASH = "location.hash"
 FOCUSED_TEXT = "document.activeElement.innerText"
@@ -175,21 +171,76 @@ def test_anomaly_shows_icon_and_baseline(backend, chromium):
     chromium.wait_for_text("The baseline is about 4 to 6 at this hour", ".head")
 
 
-def row_metrics(chromium, key):
-    return " ".join(chromium.text(f"a.row[href='#/{key}'] .metrics").split())
+def row_cells(chromium, key):
+    """Returns the text of each column of a row, by the column's heading."""
+    cells = chromium.run(
+        "[...document.querySelectorAll(a[0])].map(e => [e.dataset.label, e.innerText])",
+        f"a.row[href='#/{key}'] .cell",
+    )
+    return {label: " ".join(text.split()) for label, text in cells if text}
+
+
+# Returns the text in rows that is clipped, or that extends below its row.
+CUT_TEXT = """[...document.querySelectorAll('a.row > span')].filter(e => e.scrollWidth > e.clientWidth ||
+e.getBoundingClientRect().bottom > e.parentElement.getBoundingClientRect().bottom).map(e => e.innerText)"""
 
 
 @pytest.mark.parametrize("width", [1280, 412])
 def test_rows_show_metrics_and_a_readable_chart(backend, chromium, width):
-    chromium.emulate(width, 3000)
+    chromium.emulate(width, 4000)
     chromium.wait_for_text("transcoder", ".rows")
-    assert row_metrics(chromium, CHECKOUT) == "load 139/s p99 latency 1.18 s errors 0.6%"
-    assert chromium.text(f"a.row[href='#/{CHECKOUT}'] .metrics .warn") == "1.18 s"
-    assert row_metrics(chromium, WORKER) == "jobs 450"
-    assert row_metrics(chromium, SILENT) == "No metrics reported for videos"
+    cells = row_cells(chromium, CHECKOUT)
+    assert cells == {
+        "Replicas or state": "7 of 8 min 1, max 12",
+        "Load": "139/s calls",
+        "p99 latency": "1.18 s above SLO 800 ms",
+        "Errors": "0.6%",
+        "Utilization": "93% of its concurrency",
+    }
+    if width > 900:
+        assert set(cells) < set(chromium.text(".axis").splitlines())
+    assert chromium.text(f"a.row[href='#/{CHECKOUT}'] .cell .warn") == "1.18 s"
+    assert row_cells(chromium, WORKER)["Load"] == "450 jobs"
+    assert row_cells(chromium, SILENT)["Load"] == "No metrics reported for videos"
+    assert chromium.text(f"a.row[href='#/{CHECKOUT}'] .description") == (
+        f"Scaled 7 → 8 at 03:06: {fake_dashboard_api.LONG_REASON}."
+    )
+    assert chromium.run(CUT_TEXT) == []
     assert chromium.run("$('.sparkline').getBoundingClientRect().height") >= 50
     # The list reserves the height of its rows, or scrolling would skip some.
     chromium.wait("$('.rows').offsetHeight === $('.rows > div').offsetHeight")
+
+
+@pytest.mark.parametrize("at", ["", "@2026-12-21T02:51:00Z"])
+def test_each_reason_is_stated_once(backend, chromium, at):
+    chromium.open(f"{backend.url}#/{CHECKOUT}{at}")
+    chromium.wait_for_text("Policy input")
+    assert chromium.text().count("p99 latency 1180 ms is above 800 ms") == 1
+    assert chromium.text().count("circuit payments is open") == (1 if at else 0)
+
+
+def test_pages_show_no_raw_keys(backend, chromium):
+    bundles = backend.static_responses["bundles"] = backend.bundles()
+    replay = {"short_minutes": {"current": 0, "candidate": 2}}
+    bundles["eu"]["rollout"]["comparison"]["replay"] = replay
+    for view in VIEWS:
+        chromium.navigate(view)
+        # A policy's source keeps its own names.
+        text = chromium.text("main").replace(chromium.text(".diff"), "")
+        assert re.findall(r"\w+_\w+", text) == [], view
+
+
+@pytest.mark.parametrize("view, line", [("/", ".sparkline"), ("/" + CHECKOUT, ".timeline")])
+def test_charts_fit_a_short_history(backend, chromium, view, line):
+    series = {"from": NOW - 200, "to": NOW, "step": 10, "steps": [[0, 3, 3, 3, ""]]}
+    series["known_since"], series["limits"] = series["from"], {"min": 1, "max": 30}
+    row = {"key": CHECKOUT, "desired": 3, **series}
+    backend.static_responses["objects"] = {**series, "objects": [row]}
+    backend.static_responses["history/" + CHECKOUT] = series
+    chromium.open(f"{backend.url}#{view}")
+    share = """(([area, chart]) => area && area.width > .7 * chart.width && area.height > 40)(
+        [a[0] + ' .observed-area', a[0]].map(s => $(s)?.getBoundingClientRect()))"""
+    chromium.wait(share, line)
 
 
 def test_missing_metrics_are_named_in_plain_words(backend, chromium):
@@ -705,7 +756,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     rows[:] = calls(failed=4)
     wait_for_lane(chromium, "error_rate", "value", "100%")
     chromium.navigate("/")
-    chromium.wait_for_text("100%", f"a.row[href='#/{PAYMENTS}'] [data-metric=error_rate]")
+    chromium.wait_for_text("100%", f"a.row[href='#/{PAYMENTS}'] [data-column=errors]")
     rows.clear()
     wait_until(lambda: "No calls reported" in chromium.text(".rows"), 90, "the rate is unknown")
     before = eventually(lambda: read_charts(time.time()))
@@ -729,7 +780,6 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
 @pytest.mark.main_path
 def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp_path):
     """Uses real controllers; a follower serves the dashboard."""
-    seconds = 100 if PICTURE else 0
     fleet = make_fleet(3, *FAST_ELECTION, "--scaling-interval", "1s", "--anonymous-data-api")
     bundle = make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 800}})
     leader = fleet.leader()
@@ -760,7 +810,6 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     paid = {"circuit": "payments", "ok": True, "count": 10}
     rows = [row("checkout", 9, 240), row("search", 7, 310), row("cart", 5, 90), paid]
     traffic(agents, rows)
-    time.sleep(seconds * 0.5)
     leader.regent_json(
         "target",
         "override",
@@ -772,18 +821,13 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
         "--note",
         "until the fix is out",
     )
-    time.sleep(seconds * 0.15)
     make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 700}})
     leader.regent_json("bundle", "push", bundle, "--region", "eu", "--note", "sooner")
-    time.sleep(seconds * 0.05)
     rows[0], paid["ok"] = row("checkout", 9, 1100), False
     chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
     chromium.wait_for_text("search is set to 5")
-    time.sleep(seconds * 0.3)
     chromium.wait_for_text("is above 700 ms", ".rows")
-    chromium.wait_for_text("/s", f"a.row[href='#/{CHECKOUT}'] [data-metric=request_rate]")
-    if PICTURE:
-        chromium.screenshot(PICTURE)
+    chromium.wait_for_text("/s", f"a.row[href='#/{CHECKOUT}'] [data-column=load]")
     chromium.navigate("/" + CHECKOUT)
     chromium.wait_for_text("Policy input")
     chromium.wait_for_text("limit 700 ms")
@@ -855,8 +899,6 @@ def test_lost_leader_and_lost_quorum_are_shown(make_fleet, chromium):
     chromium.wait_for_text("no leader", "header")
     assert "0 targets" not in chromium.text()  # An unknown count is not shown as zero.
     assert chromium.run("document.documentElement.scrollWidth") <= 412
-    if PICTURE:
-        chromium.screenshot(PICTURE)
     for c in leader, other:
         c.start()
     chromium.wait_for_text("All systems healthy", "h1")

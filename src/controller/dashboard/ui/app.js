@@ -225,7 +225,7 @@ document.onpointermove = e => {
 	line.setAttribute('x1', x);
 	line.setAttribute('x2', x);
 	flag.setAttribute('transform', `translate(${x})`);
-	if (inside) flag.lastElementChild.textContent = formatClock(axisStart() + x / width * axisRange, axisRange < 600);
+	if (inside) flag.lastElementChild.textContent = formatClock(axisStart() + x / width * axisRange, axisRange < 900);
 	line.classList.toggle('visible', inside);
 	flag.classList.toggle('visible', inside);
 };

@@ -7,10 +7,12 @@ const withAbsoluteTimes = (object, { from, to, step }) =>
 /* Converts lists with one value per interval to steps, with a column for each list. */
 const sampleRows = ({ from, step }, ...lists) => [...lists[0], null].map((_, i) => [from + i * step, ...lists.map(l => l[i])]);
 
-/* Maps each selectable time range to its tick interval, in seconds. */
-const RANGES = { 120: 30, 600: 120, 1800: 300, 3600: 600, 10800: 1800, 86400: 14400, 604800: 86400 };
-/* Returns the shortest range that includes the time `since`, up to `max`. */
-const fitRange = (since, max = 604800) => Math.min(max, Object.keys(RANGES).find(s => serverTime() - since < s) ?? max);
+/* The selectable time ranges and the possible tick intervals, in seconds. */
+const RANGES = [120, 600, 1800, 3600, 10800, 86400, 604800], TICKS = [10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400];
+/* Returns the range from the time `since` until `to`, but at least a minute and at most `max`. */
+const fitRange = (since, to, max) => Math.max(60, Math.min(max, to - since));
+/* Returns the shortest tick interval whose labels do not touch in `width` pixels. */
+const tickInterval = (range, width) => TICKS.find(s => s / range * width >= (s < 60 ? 80 : 60) + width / 25) ?? 2 * TICKS.at(-1);
 const formatRange = s => s < 3600 ? `${s / 60} min` : s < 172800 ? `${s / 3600} h` : `${s / 86400} days`;
 
 const px = v => v.toFixed(1);
@@ -70,7 +72,7 @@ function stateShape(state, left, right, y, height, title) {
 	return html`<rect class="${cls}" x="${px(left)}" width="${px(Math.max(1, right - left))}" y="${px(y + height - h)}" height="${px(h)}"><title>${title}</title></rect>`;
 }
 const stateBand = (rows, x, y, end, height) => findRuns(rows, r => r[1], end).map(([a, b, state]) =>
-	stateShape(state, x(a), x(b), y, height, `${humanize(state)} from ${formatClock(a, 1)} to ${formatClock(b, 1)}`));
+	stateShape(state, x(a), x(b), y, height, `${labelOf(state)} from ${formatClock(a, 1)} to ${formatClock(b, 1)}`));
 
 /* Draws the observed replicas, the proposal where it differs from the decision, and the desired replicas. */
 function replicaChart(rows, x, y, base, end) {

@@ -1,11 +1,11 @@
 /* Detail page of one target or circuit: its timeline, and the explanation of the selected decision. */
 
-const FINE_RANGE = 3600, LANE_ORDER = ['error_rate', 'p99_latency_ms', 'request_rate'];
+const FINE_RANGE = 3600, LANE_ORDER = ['p99_latency_ms', 'error_rate'];
 let selectedRange = 0; /* Selected time range in seconds; 0 fits the available history. */
 const limitCache = new Map; /* By key, because the explanation of a past decision may lack them. */
 
 async function loadObject(key, at) {
-	if (at && view.data?.at !== at && fitRange(at) > (selectedRange || FINE_RANGE)) selectedRange = fitRange(at);
+	if (at && view.data?.at !== at && serverTime() - at > (selectedRange || FINE_RANGE)) selectedRange = RANGES.find(s => serverTime() - at < s) ?? RANGES.at(-1);
 	const from = Math.floor(serverTime()) - (selectedRange || FINE_RANGE);
 	const [series, explanation] = await Promise.all([
 		request(`history/${encodeKey(key)}?from=${from}`).catch(e => e.status === 404 ? { error: e, to: serverTime() } : Promise.reject(e)),
@@ -30,14 +30,14 @@ class Lanes {
 	}
 	add(name, height, value, note, body) {
 		const { y, width } = this;
-		this.out.push(html`<g data-lane="${name}"><text class="lane-label" x="0" y="${y + 19}">${humanize(name.replace(/_ms$/, ''))}
+		this.out.push(html`<g data-lane="${name}"><text class="lane-label" x="0" y="${y + 19}">${labelOf(name)}
 <tspan class="lane-value" dx="8">${value}</tspan></text><text class="lane-note anchor-end" x="${width - 8}" y="${y + 19}">${note}</text>${body(y + 31, height)}</g>`);
 		this.y += height + 39;
 	}
-	/* Adds a lane with a value axis. `limits` has rows [label, value]. One far above the data is named but not drawn. */
-	chart({ name, unit = name, height = 96, values, value, limits = [] }, body) {
+	/* Adds a lane with a value axis. `limits` has rows [label, value]. A maximum far above the data is named but not drawn. */
+	chart({ name, unit = name, height = 72, values, value, limits = [] }, body) {
 		const known = limits.filter(l => l[1] != null), numbers = values.filter(v => v != null), peak = Math.max(0, ...numbers);
-		const drawn = known.filter(([label, v]) => label !== 'max' || v <= 10 * Math.max(peak, 2));
+		const drawn = known.filter(([label, v]) => label !== 'max' || v <= 2 * peak);
 		const low = -roundUp(-Math.min(0, ...numbers)), top = roundUp(Math.max(peak, ...drawn.map(l => l[1]))) || 1;
 		this.add(name, height, value, known.map(([label, v]) => `${label} ${formatMetric(unit, v)}`).join(', '), (y, h) => {
 			const at = v => y + h - (v - low) / (top - low) * h;
@@ -46,63 +46,76 @@ class Lanes {
 <text class="value-tick anchor-end" x="${this.left - 6}" y="${px(at(v))}" dy="4">${formatMetric(unit, v)}</text>`)}${body(at)}${drawn.map(l => line('limit', l[1]))}`;
 		});
 	}
-	metric(name, rows, limit, value) {
-		this.chart({ name, values: rows.map(r => r[1]), value: value == null ? 'no data' : formatMetric(name, value), limits: [limit] }, y => {
+	/* `forecast` has rows as for forecast(). A metric that is always zero and has no limit needs no chart. */
+	metric(name, rows, limit, value, forecast = []) {
+		const text = value == null ? 'no data' : formatMetric(name, value), values = [...rows, ...forecast].flatMap(r => r.slice(1));
+		if (limit[1] == null && value === 0 && !values.some(Boolean)) return this.add(name, -12, text + ' throughout', '', () => '');
+		this.chart({ name, values, value: text, limits: [limit] }, y => {
 			const above = rows.map(([t, v]) => [t, v > limit[1] ? v : null]);
-			return html`<path class="over-limit" d="${areaPath(stepSegments(above, 1, this.x, y, this.to), y(limit[1]))}"/>
+			return html`${this.band(forecast, y)}<path class="over-limit" d="${areaPath(stepSegments(above, 1, this.x, y, this.to), y(limit[1]))}"/>
 <path class="metric" d="${linePath(stepSegments(rows, 1, this.x, y, this.to))}"/>`;
 		});
 	}
 	/* `rows` has the load, the expected peak and the provisioned load. */
 	forecast(signal, rows) {
 		const { x, to } = this, value = signal === 'cpu' ? 'in replicas of CPU' : '';
-		this.chart({ name: 'forecast', unit: signal, height: 120, values: rows.flatMap(r => r.slice(1)), value }, y => html`<path class="forecast-band" d="${
-			findRuns(rows, r => r[2] != null && r[3] != null && r, to).map(([a, b, r]) => `M${px(x(a))} ${px(y(r[2]))}V${px(y(r[3]))}H${px(x(b))}V${px(y(r[2]))}z`)}"/>
-<path class="load" d="${linePath(stepSegments(rows, 1, x, y, to))}"/>`);
+		this.chart({ name: 'forecast', unit: signal, values: rows.flatMap(r => r.slice(1)), value },
+			y => html`${this.band(rows, y)}<path class="load" d="${linePath(stepSegments(rows, 1, x, y, to))}"/>`);
+	}
+	band(rows, y) {
+		const { x, to } = this;
+		return rows.length > 0 && html`<path class="forecast-band" d="${findRuns(rows, r => r[2] != null && r[3] != null && r, to).map(([a, b, r]) =>
+			`M${px(x(a))} ${px(y(r[2]))}V${px(y(r[3]))}H${px(x(b))}V${px(y(r[2]))}z`)}"/>`;
 	}
 	replicas(rows, row, { min, max } = {}) {
 		const values = [4, ...new Set(rows.flatMap(r => r.slice(1, 4)))];
-		this.chart({ name: 'replicas', height: 150, values, value: formatReplicas(row), limits: [['min', min], ['max', max]] },
+		this.chart({ name: 'replicas', height: 120, values, value: formatReplicas(row), limits: [['min', min], ['max', max]] },
 			y => replicaChart(rows, this.x, y, y(0), this.to));
 		for (const guard of new Set(rows.map(r => r[4]).filter(Boolean)))
-			this.add({ undefined: 'no policy result', failed: 'policy error' }[guard] ?? 'limited by ' + guard, 0, row[4] === guard && row[2], '', y =>
+			this.add(describeGuard(guard), 0, row[4] === guard && row[2], '', y =>
 				findRuns(rows, r => r[4] === guard, this.to).map(([a, b]) => html`<rect class="fill-override" y="${y - 5}" height="10"
 x="${px(this.x(a))}" width="${px(Math.max(1, this.x(b) - this.x(a)))}"/>`));
 	}
 }
-const formatReplicas = ([, , decided, observed]) => decided == null ? observed ?? '–' : observed == null || observed === decided ? decided : `${observed} of ${decided}`;
+const formatReplicas = ([, , decided, observed]) => decided == null ? observed ?? '–' : observed == null || observed === decided ? decided :
+	`${observed} ${observed < decided ? 'of' : '→'} ${decided}`;
 
-/* Adds a lane for each metric, starting with those that have a threshold. Minor ones are left out while they are zero. */
+/* Adds a lane for each metric: the request rate with its forecast, and then those that have a threshold. Minor ones are left out while they
+ * are zero. */
 function addMetrics(lanes, data) {
-	const { series, from, to, at } = data, { forecast } = series, rowsOf = (...lists) => clipRows(sampleRows(series, ...lists), from, to);
-	const rank = name => (findLimit(data, name)[1] == null) * 9 + (LANE_ORDER.indexOf(name) + 1 || 8);
-	for (const name of Object.keys(series.signals ?? {}).sort((a, b) => rank(a) - rank(b))) {
-		const rows = rowsOf(series.signals[name]);
-		if (/^(slow|rejected)_rate$/.test(name) && !rows.some(r => r[1])) continue;
-		lanes.metric(name, rows, findLimit(data, name), at ? rows.findLast(r => r[0] < at)?.[1] : series.current?.[name]);
+	const { series, from, to, at } = data, { forecast, signals = {} } = series, rowsOf = (...lists) => clipRows(sampleRows(series, ...lists), from, to);
+	const rank = name => name === 'request_rate' ? 0 : (findLimit(data, name)[1] == null) * 9 + (LANE_ORDER.indexOf(name) + 1 || 8);
+	const expected = forecast?.load && rowsOf(forecast.load, forecast.expected ?? [], forecast.provisioned ?? []);
+	const isShared = forecast?.signal === 'request_rate' && 'request_rate' in signals;
+	for (const name of Object.keys(signals).sort((a, b) => rank(a) - rank(b))) {
+		const rows = rowsOf(signals[name]);
+		if (name === 'scrapes_answered' || /^(slow_rate|rejected_rate|scrapes_timed_out)$/.test(name) && !rows.some(r => r[1])) continue;
+		lanes.metric(name, rows, findLimit(data, name), at ? rows.findLast(r => r[0] < at)?.[1] : series.current?.[name],
+			isShared && name === 'request_rate' ? expected : []);
 	}
-	if (forecast?.load) lanes.forecast(forecast.signal, rowsOf(forecast.load, forecast.expected ?? [], forecast.provisioned ?? []));
+	if (expected && !isShared) lanes.forecast(forecast.signal, expected);
 }
 
 function viewObject(data) {
 	const { key, at, to, series, explanation } = data, { forecast } = series, id = parseKey(key);
-	const span = selectedRange || fitRange(Math.min(series.known_since ?? to, at ?? to), FINE_RANGE);
+	const firstPoints = Object.values(series.signals ?? {}).map(list => list.findIndex(v => v != null)).filter(i => i >= 0);
+	const span = selectedRange || fitRange(Math.min(series.known_since ?? to, at ?? to, ...firstPoints.map(i => series.from + i * series.step)), to, FINE_RANGE);
 	const from = data.from = to - span, rows = clipRows(series.steps, from, to), t = Math.min(to, Math.max(from, at ?? to));
 	const row = rows.findLast(r => r[0] <= t) ?? [], last = rows.at(-1) ?? [0, explanation.object?.state, explanation.object?.desired];
 	const alerts = overview.alerts.filter(n => n.key === key), [alert] = alerts, lanes = new Lanes(main.clientWidth, from, to);
-	if (id.circuit) lanes.add('state', 18, humanize(row[1] ?? 'unknown'), '', (y, h) => stateBand(rows, lanes.x, y, to, h));
+	if (id.circuit) lanes.add('state', 18, labelOf(row[1] ?? 'unknown'), '', (y, h) => stateBand(rows, lanes.x, y, to, h));
 	else lanes.replicas(rows, row, series.limits);
 	addMetrics(lanes, data);
-	const title = id.circuit ? `${id.name} is ${humanize(last[1] ?? 'in an unknown state')} in ${id.region}` :
+	const title = id.circuit ? `${id.name} is ${labelOf(last[1] ?? 'in an unknown state')} in ${id.region}` :
 		last[2] == null ? `The size of ${id.name} is unknown` : `${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
-	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status)}${title}</h1>
+	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status, SEVERITY_TEXT[alert.severity])}${title}</h1>
+${series.utilization && html`<p>Its load uses ${formatUtilization(series.utilization)} of its ${series.utilization.of}.</p>`}
 ${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(a.since)}: `}${sentence(a.summary)}</b> ${renderAdvice(a.cause, a.remedy)}</div>`)}
 <div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${!explanation.object?.spec?.paused && renderActions(id, key, last[2] ?? 1, alerts.some(a => a.status === 'override'))}</div></section>
-<div class="toolbar">${Object.keys(RANGES).map(s => html`<button data-span="${s}" aria-pressed="${+s === span}">${formatRange(s)}</button>`)}
+<div class="toolbar">${[0, ...RANGES].map(s => html`<button data-span="${s}" aria-pressed="${s === selectedRange}">${s ? formatRange(s) : 'Fit'}</button>`)}
 <button data-go="-1">← previous decision</button><button data-go="1">next →</button>
 ${id.circuit ? html`<div class="legend">${['closed', 'half_open', 'open'].map(state =>
-		html`<span><svg>${stateShape(state, 0, 22, 0, 12)}</svg>${humanize(state)}</span>`)}</div>` : legend(html`<span><svg><path class="fill-override" d="M1 2H21V10H1z"/></svg>limited by a guard</span>${forecast && html`
-<span><svg><path class="load" d="M0 6H22"/></svg>load</span>
+		html`<span><svg>${stateShape(state, 0, 22, 0, 12)}</svg>${labelOf(state)}</span>`)}</div>` : legend(html`<span><svg><path class="fill-override" d="M1 2H21V10H1z"/></svg>limited by a guard</span>${forecast && html`
 <span><svg><path class="forecast-band" d="M1 2H21V10H1z"/></svg>forecast: expected peak to provisioned</span>`}`)}</div>
 ${renderTimeline(lanes, key, id, t)}
 <p class="dim small">${series.step > 10 ? `Each point is the highest 10 s value in ${formatDuration(series.step)}.` : 'Each point covers 10 s.'}
@@ -125,11 +138,11 @@ function renderAnnotations({ x, width, from, y }, key, region) {
 }
 
 function renderTimeline(lanes, key, id, t) {
-	const { x, width, left, plot, from, to, y } = lanes, every = RANGES[Math.round(to - from)] * (width > 700 ? 1 : 2), ticks = [];
+	const { x, width, left, plot, from, to, y } = lanes, every = tickInterval(to - from, plot), ticks = [];
 	const flag = Math.min(left + plot - 32, Math.max(left + 32, x(t)));
 	for (const h of timeTicks(from, to, every))
 		if (Math.abs(x(h) - flag) > 60 && x(h) < width - 26) ticks.push(html`<line class="grid" x1="${px(x(h))}" x2="${px(x(h))}" y1="58" y2="${y}"/>
-<text class="time-tick anchor-middle" x="${px(x(h))}" y="54">${to - from > 172800 ? formatDate(h).slice(5) : formatClock(h, to - from < 600)}</text>`);
+<text class="time-tick anchor-middle" x="${px(x(h))}" y="54">${every >= 86400 ? formatDate(h).slice(5) : formatClock(h, every < 60)}</text>`);
 	return html`<svg class="timeline" width="${width}" height="${y}" data-left="${left}" data-plot="${plot}" role="img"
 aria-label="Timeline of ${key}; the arrow keys select a decision">${ticks}${lanes.out}${renderAnnotations(lanes, key, id.region)}
 <line class="selected-time" x1="${px(x(t))}" x2="${px(x(t))}" y1="58" y2="${y}"/><rect class="time-label" x="${px(flag - 32)}" y="40" width="64" height="19" rx="3"/>
@@ -139,51 +152,72 @@ aria-label="Timeline of ${key}; the arrow keys select a decision">${ticks}${lane
 /* Splits a trace line such as "freeze 6 (circuit payments is open)" into guard, count and text. */
 const parseTraceLine = text => /^(\S+) ?(.*?) ?(?:\((.*)\))?$/.exec(text)?.slice(1) ?? [text];
 
-/* Renders the guard trace from the proposal to the decision, like `regent explain`. */
-function renderTrace(trace, reason) {
+/* Renders the guard trace from the proposal to the decision, like `regent explain`. It omits the text `stated`, which the page has already. */
+function renderTrace(trace, reason, stated) {
 	const lines = trace.map(parseTraceLine), top = Math.max(1, ...lines.map(l => parseFloat(l[1]) || 0));
-	return html`<ol class="trace">${lines.map(([guard, number, text]) => html`<li>
+	return html`<ol class="trace">${lines.map(([guard, number, text = guard === 'raw' && reason]) => html`<li>
 <span class="${guard === 'raw' && 'policy'}">${{ raw: 'proposed', final: 'desired' }[guard] ?? humanize(guard)}</span><b>${number}</b>
 <svg viewBox="0 0 100 10" preserveAspectRatio="none"><rect class="${guard === 'raw' ? 'fill-policy' : 'fill-text'}" width="${px((parseFloat(number) || 0) / top * 100)}" height="10"/></svg>
-<span class="dim">${text ?? (guard === 'raw' && reason)}</span></li>`)}</ol>`;
+<span class="dim">${text !== stated && text}</span></li>`)}</ol>`;
+}
+
+/* Returns the lead sentence of a target's explanation, its reason, and the details. */
+function explainTarget(c, row, shown, data) {
+	const trace = shown.trace ?? [], proposed = row[1] ?? shown.proposed, desired = row.length ? row[2] : shown.desired;
+	const hasMetrics = Object.keys(shown.input?.metrics ?? data.series.current ?? {}).length > 0;
+	const lacksMetrics = shown.failure === 'undefined' && (shown.missing_metrics ?? (!hasMetrics && 'none are reported'));
+	/* A stored reason repeats the line of the limiting guard. */
+	const policyReason = trace.reduce((text, line) => text?.replace('; ' + line, ''), shown.reason);
+	const reason = lacksMetrics || (trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? policyReason);
+	const lead = desired == null ? `No data for ${c}` : lacksMetrics ? `At ${c} metrics were missing, and the count stayed at ${desired}` :
+		proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :
+		proposed === desired ? `At ${c} the policy chose ${pluralize(desired, 'replica')}` : `At ${c} the policy proposed ${proposed}, and the decision was ${desired}`;
+	return [lead, reason, html`<h2>From the proposal to the decision</h2>${renderTrace(trace, policyReason, reason)}`];
+}
+
+/* Does the same for a circuit. The current evaluation has lines of its own, whereas a stored decision has a reason and a trace. */
+function explainCircuit(c, row, shown, { at, explanation }) {
+	const state = row[1] ?? shown.state, { start, end, cause } = shown.status?.incident ?? {}, isCurrent = !at && Array.isArray(explanation.now?.explanation);
+	const [reason, ...lines] = isCurrent ? shown.explanation : [withoutTransition(shown.reason), ...shown.trace ?? []];
+	return [`At ${c} the circuit was ${labelOf(state ?? 'in an unknown state')}`, reason,
+		html`<h2>Details</h2><ol class="details">${lines.filter(l => l !== state && !reason?.includes(l)).map(l => html`<li>${sentence(l)}`)}
+${end > 0 && html`<li>The last outage began at ${formatTime(start / 1e9)} and lasted ${formatDuration((end - start) / 1e9)}: ${sentence(cause)}`}</ol>`];
 }
 
 /* Explains the decision at the selected time, or the latest evaluation if no time is selected. */
 function renderExplanation(id, t, row, data) {
 	const { at, explanation } = data;
 	const { decision = {} } = explanation, shown = at || !explanation.now ? decision : { ...decision, input: undefined, ...explanation.now };
-	const trace = shown.trace?.length ? shown.trace : Array.isArray(shown.explanation) ? shown.explanation : [], c = formatClock(t, 1);
-	const proposed = row[1] ?? shown.proposed, desired = row.length ? row[2] : shown.desired;
-	const hasMetrics = Object.keys(shown.input?.metrics ?? data.series.current ?? {}).length > 0;
-	const lacksMetrics = shown.failure === 'undefined' && (shown.missing_metrics ?? (!hasMetrics && 'none are reported'));
-	const limitedBy = lacksMetrics || (trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? shown.reason);
-	const lead = id.circuit ? `At ${c} the circuit was ${humanize(row[1] ?? shown.state ?? 'in an unknown state')}` :
-		desired == null ? `No data for ${c}` : lacksMetrics ? `At ${c} metrics were missing, and the count stayed at ${desired}` :
-		proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :
-		`At ${c} the policy proposed ${proposed}, and the decision was ${desired}`;
-	return html`<section class="explanation"><p class="lead">${lead}${limitedBy && ': ' + limitedBy}.</p>
-<div><h2>${id.circuit ? 'Trace' : 'Guard trace'}</h2>
-${id.circuit ? html`<ol>${trace.map(l => html`<li>${l}</li>`)}</ol>` : renderTrace(trace, shown.reason)}
-<p class="dim small">${explanation.error?.message ?? lastChange(id, decision)}</p></div>
+	const [lead, reason, details] = (id.circuit ? explainCircuit : explainTarget)(formatClock(t, 1), row, shown, data);
+	const rules = Object.values((Array.isArray(shown.explanation) ? null : shown.explanation) ?? explanation.explanation ?? {}).join('\n');
+	return html`<section class="explanation"><p class="lead"><b>${lead}${reason ? ':' : '.'}</b> ${sentence(reason)}</p>
+<div>${details}${rules && html`<details><summary>Rules that applied</summary><pre>${rules}</pre></details>`}
+<p class="dim small">${explanation.error?.message ?? renderDecision(id, data, decision)}</p>
+${renderJson('Rule values of that decision', explanation.rules)}</div>
 <div><h2>Policy input${shown.input?.window?.seconds && `, over ${shown.input.window.seconds} s`}</h2>${renderInput(shown, explanation, data)}</div></section>`;
 }
 
-function lastChange(id, { time: ns, before, desired, reason, version, status }) {
-	const change = before != null && desired != null && before !== desired ? `${before} → ${desired}` : 'Decided';
-	return ns && `${change} at ${formatClock(ns / 1e9, 1)} by ${version ? `version ${version} of ${id.region}'s` : 'the built-in'} policy${reason ? ': ' + reason : ''}${status?.candidate_divergence ? '; ' + status.candidate_divergence : ''}.`;
+/* Names the stored decision and its policy. Its reason is one click away. */
+function renderDecision(id, { key, at }, { time: ns, before, desired, circuit, version, status }) {
+	const after = desired ?? circuit?.state, isChange = before != null && after != null && before !== after;
+	return ns && html`${at ? 'Recorded' : 'Last'} ${isChange ? 'change' : 'decision'}: <a href="#/${key}@${formatIso(Math.ceil(ns / 1e9))}">${
+		isChange && `${labelOf(String(before))} → ${labelOf(String(after))} `}at ${formatClock(ns / 1e9, 1)}</a>, by ${version ?
+		html`<a href="#/policies/${id.region}/${version}">version ${version} of the policy</a>` : 'the built-in policy'}${status?.candidate_divergence && '; ' + status.candidate_divergence}.`;
 }
 
-function renderInput({ input, explanation: rules }, explanation, data) {
-	const conditions = Object.values((Array.isArray(rules) ? null : rules) ?? explanation.explanation ?? {}).join('\n');
-	const more = (title, value) => value && html`<details><summary>${title}</summary><pre>${JSON.stringify(value, null, 2)}</pre></details>`;
+const renderJson = (title, value) => value && html`<details><summary>${title}</summary><pre>${JSON.stringify(value, null, 2)}</pre></details>`;
+
+function renderInput({ input }, explanation, data) {
 	const limit = name => { const [label, l] = findLimit(data, name); return l != null && `${label} ${formatMetric(name, l)}`; };
 	const status = input?.metric_status ?? {}, metrics = Object.keys({ ...input?.metrics, ...status }).map(name => [name, input.metrics?.[name]]);
 	const origin = ({ state, source, age_s: age, coverage, error } = {}) => html`<td class="${state && state !== 'fresh' ? SEVERITY_TEXT[1] : 'dim'}">${
-		[state !== 'fresh' && state, source, age != null && `${age} s old`, coverage != null && `${Math.round(100 * coverage)}% of the replicas`, error].filter(Boolean).join(', ')}`;
+		[state !== 'fresh' && state, source && `from ${{ push: 'agents', promql: 'Prometheus' }[source] ?? source}`, age > 0 && `${age} s old`,
+			coverage != null && `${Math.round(100 * coverage)}% of the replicas`, error].filter(Boolean).join(', ')}`;
 	return html`${metrics.length ? html`<table class="table">${metrics.map(([name, v]) =>
-		html`<tr><td>${name}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}${origin(status[name])}`)}</table>` : input ? html`<p class="dim">No ${parseKey(data.key).circuit ? 'calls' : 'metrics'} are reported.</p>` :
+		html`<tr><td title="input.metrics.${name}">${labelOf(name)}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}${origin(status[name])}`)}</table>` :
+		input ? html`<p class="dim">No ${parseKey(data.key).circuit ? 'calls' : 'metrics'} are reported.</p>` :
 		html`<p class="dim">${explanation.rules_error ?? 'Input not stored: it is kept only for decisions that changed something'}.</p>`}
-${conditions && html`<pre>${conditions}</pre>`}${more('Rule values', explanation.rules)}${more('Full input', input)}`;
+${renderJson('Full input, as the policy reads it', input)}`;
 }
 
 function selectTime(t) { /* undefined selects the latest decision. */

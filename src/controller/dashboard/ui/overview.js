@@ -1,13 +1,14 @@
 /* Overview page: active alerts, and a paginated, virtualized list of targets and circuits. */
 
-const PAGE_SIZE = 100, ANNOTATION_SYMBOLS = { bundle: '▲', data: '▲', operator: '◆' };
-const CALL_METRICS = { request_rate: 'load', p99_latency_ms: 'p99 latency', error_rate: 'errors' }, ROW_METRICS_MAX = 3;
+const PAGE_SIZE = 100, FEW_OBJECTS = 5, ANNOTATION_SYMBOLS = { bundle: '▲', data: '▲', operator: '◆' };
+const COLUMNS = { size: 'Replicas or state', load: 'Load', latency: 'p99 latency', errors: 'Errors', utilization: 'Utilization' }, ROW_METRICS_MAX = 3;
 const SEVERITY_TEXT = ['critical', 'warn', 'policy'], SPARKLINE_RANGE = 1800;
 const lists = new Map; /* Maps each query to the objects loaded so far. */
 const expandedGroups = new Map; /* Groups that the user expanded or collapsed. */
 let filter = '', mode = 'all', selected = -1, items = [];
 let itemTops = [0]; /* The offset of each item in pixels, and then the height of the list. */
-let axisRange = SPARKLINE_RANGE; /* Range of the time axis; shorter for a new cluster. */
+const rowHeights = new Map; /* By key, as last rendered. A row is as high as its text needs. */
+let axisRange = SPARKLINE_RANGE; /* Range of the time axis; shorter while there is less data. */
 
 const axisStart = () => serverTime() - axisRange;
 const axisPercent = t => Math.max(0, Math.min(100, (t - axisStart()) / axisRange * 100)).toFixed(2);
@@ -16,10 +17,10 @@ const annotationLabel = mark => `${ANNOTATION_SYMBOLS[mark.kind] ?? '◆'} ${mar
 
 /* Draws the time ticks, and as many annotation labels as fit, newest first. */
 function renderAxis() {
-	const width = innerWidth > 1100 ? 430 : innerWidth > 760 ? 280 : main.clientWidth, every = RANGES[axisRange] * (width > 400 ? 1 : 2), hours = [], names = [];
+	const width = innerWidth > 1180 ? 380 : innerWidth > 900 ? 220 : main.clientWidth, every = tickInterval(axisRange, width), hours = [], names = [];
 	let right = width;
-	for (const t of timeTicks(axisStart(), serverTime() - axisRange / 30, every))
-		hours.push(html`<text class="anchor-middle" x="${axisPercent(t)}%" y="30">${formatClock(t, axisRange < 600)}</text>`);
+	for (const t of timeTicks(axisStart() + axisRange * 20 / width, serverTime() - axisRange * 20 / width, every))
+		hours.push(html`<text class="anchor-middle" x="${axisPercent(t)}%" y="30">${formatClock(t, every < 60)}</text>`);
 	for (const m of visibleAnnotations().toReversed()) {
 		const w = annotationLabel(m).length * 6.4, x = axisPercent(m.time) / 100 * width, left = Math.min(x - 4, right - w);
 		if (left < 0 || left < x - w + 4) continue;
@@ -35,7 +36,7 @@ function renderAlert(alert, i) {
 		alert.agent || /^agent/.test(alert.type) ? '#/agents' : alert.status === 'missing' ? '#/cluster' : '';
 	const title = alert.summary + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
 	return html`<li data-n="${i}" class="${i === selected && 'selected'}">
-<div class="status ${SEVERITY_TEXT[alert.severity]}">${icon(alert.status)}<span>${alert.status}<small>${alert.since && formatDuration(serverTime() - alert.since)}</small></span></div>
+<div class="status ${SEVERITY_TEXT[alert.severity]}">${icon(alert.status, SEVERITY_TEXT[alert.severity])}<span>${alert.status}<small>${alert.since && formatDuration(serverTime() - alert.since)}</small></span></div>
 <div class="message">${to ? html`<a href="${to}">${title}</a>` : html`<b>${title}</b>`}
 ${renderAdvice(alert.cause, alert.remedy, alert.command)}</div></li>`;
 }
@@ -62,10 +63,14 @@ function viewOverview() {
 <p class="dim small">${overview.problems_omitted > 0 && `${pluralize(overview.problems_omitted, 'more problem')} not shown.`}</p>
 <div class="section tools"><h2>Targets and circuits</h2>
 <input id="filter" type="search" placeholder="Filter: eu checkout, override …" aria-label="Filter" value="${filter}">
-${Object.entries(modes).map(([k, t]) => html`<button data-mode="${k}" aria-pressed="${mode === k}">${t}</button>`)}${legend()}</div>
-<div class="page"><svg class="annotations" aria-hidden="true"><line class="cursor" data-keep y1="44" y2="100%"/>
+${Object.entries(modes).map(([k, t]) => html`<button data-mode="${k}" aria-pressed="${mode === k}">${t}</button>`)}
+<div class="legend"><span><svg><path class="observed-area" d="M0 1H22V12H0z"/><path class="desired" d="M0 1H22"/></svg>replicas</span>
+${[['proposed', 'proposed'], ['load-line', 'load'], ['error-line', 'errors']].map(([cls, text]) => html`<span><svg><path class="${cls}" d="M0 6H22"/></svg>${text}</span>`)}
+<span><svg>${stateShape('open', 0, 22, 0, 12)}</svg>circuit open</span></div></div>
+<div class="page ${overview.groups.reduce((n, g) => n + g.targets + g.circuits, 0) <= FEW_OBJECTS && 'few'}"><svg class="annotations" aria-hidden="true"><line class="cursor" data-keep y1="44" y2="100%"/>
 ${visibleAnnotations().map(m => html`<line x1="${axisPercent(m.time)}%" x2="${axisPercent(m.time)}%" y1="44" y2="100%"/>`)}</svg>
-<div class="axis">${renderAxis()}</div><div class="rows" data-keep><div></div></div></div>`;
+<div class="axis"><span class="name">Name</span>${Object.values(COLUMNS).map(title => html`<span>${title}</span>`)}${renderAxis()}</div>
+<div class="rows" data-keep><div></div></div></div>`;
 }
 
 /* Returns the query string for the current filter and mode. */
@@ -96,7 +101,7 @@ async function loadPage(q, from = getList(q).rows.length) {
 	list.busy = false;
 	if (view.draw !== viewOverview) return;
 	const previous = axisRange;
-	axisRange = fitRange(Math.min(...list.rows.map(o => o.steps[0]?.[0] ?? serverTime())), SPARKLINE_RANGE);
+	axisRange = fitRange(Math.min(...list.rows.map(o => o.steps[0]?.[0] ?? serverTime())), serverTime(), SPARKLINE_RANGE);
 	previous === axisRange ? renderRows() : paint();
 }
 
@@ -124,49 +129,66 @@ function buildItems() {
 	const style = getComputedStyle(document.documentElement);
 	const [row, group] = ['--row-height', '--group-height'].map(name => parseInt(style.getPropertyValue(name)));
 	itemTops = [0];
-	for (const item of items) itemTops.push(itemTops.at(-1) + (item.group ? group : row));
+	for (const item of items) itemTops.push(itemTops.at(-1) + (item.group ? group : rowHeights.get(item.key) ?? row));
 }
 
-/* Returns the icon, value and reason for an object's row. */
-function describeObject(object) {
-	if (object.circuit) {
-		const { state, reason } = object;
-		return { icon: { open: 'open', half_open: 'half' }[state] ?? (object.alert || 'closed'), number: humanize(state),
-			cls: object.alert === 'override' ? 'policy' : object.alert || state !== 'closed' ? 'critical' : 'dim', reason };
-	}
-	const [t, before, after] = object.decided ?? [], converged = object.observed == null || object.observed === object.desired;
-	return { icon: object.alert || 'target', number: object.desired == null ? object.observed ?? '–' : converged ? object.desired : `${object.observed} of ${object.desired}`,
-		cls: { '': 'dim', stuck: 'critical', override: 'policy' }[object.alert ?? ''] ?? 'warn',
-		/* The reason belongs to the latest decision, which may not be the one that changed the count. */
-		reason: [before != null && `${before} → ${after} at ${formatTime(t)}`, object.reason].filter(Boolean).join('; ') };
+/* Returns the icon of an object's row, and the color of its most severe alert. */
+function rowStatus({ key, circuit, state, alert }) {
+	const severity = overview.alerts.find(a => a.key === key)?.severity ?? (alert === 'override' ? 2 : 1);
+	return { sign: { open: 'open', half_open: 'half' }[state] ?? (alert || (circuit ? 'closed' : 'target')), cls: alert ? SEVERITY_TEXT[severity] : 'dim' };
 }
 
-/* Returns the metrics that a row shows. A target without calls shows its goal metrics, or else those that it has. */
-function rowMetrics({ circuit, current = {}, goals = [] }) {
-	const calls = Object.keys(CALL_METRICS);
-	if (circuit) return 'request_rate' in current || 'error_rate' in current ? ['request_rate', 'rejected_rate', 'error_rate'] : [];
-	if (goals.length && !current.request_rate && !('error_rate' in current)) return goals;
-	return calls.some(name => name in current) ? calls : Object.keys(current);
+/* Describes the last change of the size or state with its cause, and the guard that holds a target now. */
+function describeChange({ circuit, decided: [t, before, after] = [], reason, guard }) {
+	const change = t && (circuit ? `${{ open: 'Opened', closed: 'Closed' }[after] ?? 'Half-opened'}` : `Scaled ${before} → ${after}`);
+	/* A target's reason quotes the trace line of a guard, such as "cooldown 4 (the last change was 20 s ago)". */
+	const cause = withoutTransition(reason)?.replace(/; [a-z_]+ (\d+) \(/, '; limited to $1 (');
+	return html`${change ? html`<b>${change} at ${formatTime(t)}${cause ? ':' : '.'}</b> ` : cause && html`<b>Latest decision:</b> `}${sentence(cause)}
+${guard && guard !== 'override' && html`<b>Now: ${describeGuard(guard)}.</b>`}`;
+}
+const describeGuard = guard => ({ undefined: 'no policy result', failed: 'policy error' })[guard] ?? 'limited by ' + humanize(guard);
+
+const cell = (value, note, cls) => html`<b class="${cls}">${value}</b> <small class="${cls}">${note}</small>`;
+const meter = share => html`<svg class="meter" viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true"><rect width="1" height="1"/>
+<rect class="fill-observed" width="${Math.min(1, share).toFixed(2)}" height="1"/></svg>`;
+
+/* A target without calls shows its goal metrics as its load, or else those that it has. */
+function loadCell({ circuit, current = {}, goals = [] }) {
+	const hasCalls = current.request_rate || 'error_rate' in current || 'request_rate' in current && !goals.length;
+	const names = hasCalls || circuit ? ['request_rate'] : goals.length ? goals : Object.keys(current);
+	const [first, ...others] = names.filter(name => name in current).slice(0, ROW_METRICS_MAX);
+	if (!first) return cell('', circuit ? 'No calls reported' : `No metrics reported${names.length ? ' for ' + names.map(labelOf).join(', ') : ''}`);
+	return cell(formatMetric(first, current[first]),
+		[first === 'request_rate' ? 'calls' : labelOf(first), ...others.map(name => `${labelOf(name)} ${formatMetric(name, current[name])}`)].join(', '));
 }
 
-function renderRowMetrics(object) {
-	const { current = {}, thresholds = {} } = object, names = rowMetrics(object).slice(0, ROW_METRICS_MAX);
-	if (!names.some(name => name in current))
-		return html`<span class="metrics missing dim">${object.circuit ? 'No calls reported' : `No metrics reported${names.length ? ' for ' + names.join(', ') : ''}`}</span>`;
-	return html`<span class="metrics">${names.map(name => html`<span data-metric="${name}"
-title="${name}${name in thresholds && `, goal ${formatMetric(name, thresholds[name])}`}"><small>${CALL_METRICS[name] ?? humanize(name.replace(/_ms$|(?<=rejected)_rate$/, ''))}</small>
-<b class="${name === 'p99_latency_ms' && current[name] > thresholds[name] && 'warn'}">${formatMetric(name, current[name])}</b></span>`)}</span>`;
+/* Returns the content of each column that applies to the object. */
+function rowCells(object) {
+	const { circuit, state, desired, observed, min, max, utilization, current = {} } = object;
+	const p99 = current.p99_latency_ms, slo = object.thresholds?.p99_latency_ms, isSlow = p99 > slo;
+	return {
+		size: circuit ? cell(labelOf(state), '', state !== 'closed' && 'critical') :
+			cell(html`${formatReplicas([0, 0, desired, observed])}${max > 0 && meter((desired ?? observed ?? 0) / max)}`, formatBounds(min, max)),
+		load: loadCell(object),
+		latency: (p99 ?? slo) != null && cell(html`${formatMetric('_ms', p99)}${p99 <= slo && icon('ok', 'observed')}`,
+			slo && `${isSlow ? 'above ' : ''}SLO ${formatMetric('_ms', slo)}`, isSlow && 'warn'),
+		errors: (current.error_rate ?? current.rejected_rate) != null && cell(formatMetric('error_rate', current.error_rate),
+			current.rejected_rate > 0 && `${formatMetric('rejected_rate', current.rejected_rate)} rejected`),
+		utilization: utilization && cell(formatUtilization(utilization), `of its ${utilization.of}`),
+	};
 }
+const formatBounds = (min, max) => [min != null && `min ${min}`, max != null && `max ${max}`].filter(Boolean).join(', ');
 
-/* Draws a row's chart, and left of it the top of its scale. A circuit's error rate is on a fixed scale, so that rows can be compared. */
+/* Draws a row's chart, and left of it the top of its scale. A circuit's error rate is on a fixed scale, so that rows can be compared.
+ * A target's load has no scale, and shows only its shape. */
 function sparkline(object) {
-	const end = object.to, x = timeScale(axisStart(), serverTime(), 400), part = clipRows(object.steps, axisStart(), end);
-	const errors = clipRows(sampleRows(object, object.signals?.error_rate ?? []), axisStart(), end), height = 56;
-	const top = object.circuit ? '100%' : roundUp(Math.max(4, ...part.flatMap(r => r.slice(1, 4))));
+	const end = object.to, x = timeScale(axisStart(), serverTime(), 400), part = clipRows(object.steps, axisStart(), end), height = 56;
+	const signal = clipRows(sampleRows(object, object.signals?.[object.circuit ? 'error_rate' : 'request_rate'] ?? []), axisStart(), end);
+	const top = object.circuit ? '100%' : roundUp(Math.max(4, ...part.flatMap(r => r.slice(1, 4)))), peak = Math.max(0, ...signal.map(r => r[1] ?? 0)) || 1;
+	const line = (cls, y) => html`<path class="${cls}" d="${linePath(stepSegments(signal, 1, x, y, end))}"/>`;
 	return html`<small class="scale">${top}</small><svg class="sparkline" viewBox="0 0 400 ${height}" preserveAspectRatio="none" aria-hidden="true">
-<path class="grid" d="M0 0H400"/>${object.circuit ? html`${stateBand(part, x, height - 8, end, 8)}
-<path class="metric" d="${linePath(stepSegments(errors, 1, x, v => (1 - v) * (height - 11), end))}"/>` :
-		replicaChart(part, x, v => (1 - v / top) * height, height, end)}</svg>`;
+<path class="grid" d="M0 0H400"/>${object.circuit ? [stateBand(part, x, height - 10, end, 10), line('error-line', v => (1 - v) * (height - 13))] :
+		[replicaChart(part, x, v => (1 - v / top) * height, height, end), line('load-line', v => (1 - .65 * v / peak) * height)]}</svg>`;
 }
 
 function renderRow(item, i) {
@@ -175,18 +197,28 @@ function renderRow(item, i) {
 		const { name, targets, circuits, alerts } = item.group;
 		const size = [targets && pluralize(targets, 'target'), circuits && pluralize(circuits, 'circuit')].filter(Boolean);
 		return html`<button class="row group ${mark}" data-i="${i}" data-group="${name}" aria-expanded="${item.open}">${icon('more')}
-<b>${name}</b><span class="dim">${alerts ? `${alerts} affected` : 'healthy'}</span><span class="description">${size.join(', ')}</span></button>`;
+<b>${name}</b><span class="dim">${size.join(', ')}${alerts > 0 && `; ${alerts} with problems`}</span></button>`;
 	}
 	if (!item.key) return html`<span class="row dim" data-i="${i}"><i></i><span>${getList(item.more).failed || '…'}</span></span>`;
-	const { icon: sign, cls, number, reason } = describeObject(item);
-	return html`<a class="row ${mark}" data-i="${i}" href="#/${item.key}">${icon(sign, cls)}<b>${parseKey(item.key).name}</b>
-<span class="${item.alert && cls}">${number}</span>${renderRowMetrics(item)}<span class="description" title="${reason}">${reason}</span>${sparkline(item)}</a>`;
+	const { sign, cls } = rowStatus(item), cells = rowCells(item);
+	return html`<a class="row ${mark}" data-i="${i}" href="#/${item.key}">${icon(sign, cls)}
+<span class="name"><b>${parseKey(item.key).name}</b><small class="${item.alert && cls}">${item.alert || item.key.split('/')[2]}</small></span>
+${Object.entries(COLUMNS).map(([name, title]) => html`<span class="cell" data-column="${name}" data-label="${title}">${cells[name]}</span>`)}
+<span class="description">${describeChange(item)}</span>${sparkline(item)}</a>`;
 }
 
 /* Only the visible rows exist in the DOM. */
 function visibleRange() {
 	const { top } = $('.rows').getBoundingClientRect(), indexAt = y => itemTops.findLastIndex(t => t <= y - top);
 	return [Math.max(0, indexAt(0) - 4), Math.min(items.length, indexAt(innerHeight) + 5)];
+}
+
+/* Records the heights of the rendered rows, and returns true if the list has reserved other ones. */
+function measureRows() {
+	return [...document.querySelectorAll('a.row')].filter(({ dataset: { i }, offsetHeight }) => {
+		rowHeights.set(items[i].key, offsetHeight);
+		return offsetHeight !== itemTops[+i + 1] - itemTops[i];
+	}).length > 0;
 }
 
 let renderedRange; /* The indexes of the rendered rows. */
@@ -201,6 +233,7 @@ function renderRows(scrolled) {
 	box.firstElementChild.style.top = itemTops[first] + 'px';
 	render(box.firstElementChild, html`${visible.map((o, i) => renderRow(o, first + i))}
 ${!items.length && html`<p class="dim small">No matches.</p>`}`);
+	if (measureRows()) return renderRows();
 	if (scrolled) refreshRows();
 	for (const o of visible) if ('more' in o && !getList(o.more).failed) loadPage(o.more);
 }

@@ -2,11 +2,13 @@
 
 const DIFF_MAX = 4e6; /* Limit on the line pairs that are compared. */
 
+const splitLines = text => text ? text.replace(/\n$/, '').split('\n') : [];
+
 /* Computes a line diff by longest common subsequence, with three lines of context. */
 function diff(a, b) {
 	const out = [], tail = [];
-	a = a.split('\n');
-	b = b.split('\n');
+	a = splitLines(a);
+	b = splitLines(b);
 	while (a.length && b.length && a.at(-1) === b.at(-1)) { tail.unshift([' ', a.pop()]); b.pop(); }
 	while (a.length && a[0] === b[0]) { out.push([' ', a.shift()]); b.shift(); }
 	const all = a.length * b.length > DIFF_MAX, lcs = Array.from({ length: a.length + 1 }, () => new Uint16Array(all ? 0 : b.length + 1));
@@ -42,15 +44,16 @@ async function loadPolicies(region, version, other) {
 }
 
 function viewPolicies({ names, region, r, active, shown, base, two: pair, files }) {
-	if (!r) return html`<section class="head"><h1>No policy ${region ? 'in ' + region : 'yet'}</h1>
-<div class="commands">${commandButton(`regent bundle push DIR --region ${region ?? 'REGION'}`)}</div></section>`;
+	if (!r) return html`<section class="head"><h1>The built-in policy decides${region && ' in ' + region}</h1>
+<p>No policy of your own has been pushed. A policy can extend the built-in rules, or replace them.</p>
+<div class="commands">${commandButton('regent policy default')}${commandButton(`regent bundle push DIR --region ${region ?? 'REGION'}`)}</div></section>`;
 	const rest = r.versions.filter(v => v !== shown), [a, b] = pair, back = r.versions.find(v => active && v.version < active.version);
 	return html`<section class="head"><h1>${active ? `Version ${active.version}` : 'No version'} is active in ${region}</h1>
 <p>${active && `Since ${formatTime(r.since)}${active.note ? `: “${active.note}”` : ''}, by ${active.user}.`}</p>${viewRollout(region, r.rollout)}
 <div class="commands">${back && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback --region ${region}`)}${canOperate(region) && actionButton('rollback', region)}
 <span class="dim">reactivates the previous version</span>`}</div></section>
-<div class="toolbar">${names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
-${viewAnalysis(region, r, shown)}<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
+<div class="toolbar">${names.length > 1 && names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
+<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
 <button data-href="#/policies/${region}/${v.version}" aria-pressed="${v === shown}"><b>${v.version}</b>
 <span>${v.note || html`<span class="dim">no note</span>`}</span>${rolloutTag(r.rollout, v.version) || html`
 <span class="tag observed">${v === active && html`${icon('ok')}active`}</span>`}
@@ -59,13 +62,13 @@ ${viewAnalysis(region, r, shown)}<div class="columns"><ol class="versions">${r.v
 ${rest.length > 0 && html`<label class="dim">compare ${shown.version} with
 <select data-compare="${region}/${shown.version}">${rest.map(v => html`<option ${v === base && 'selected'}>${v.version}`)}</select></label>`}
 ${shown !== active && commandButton(`regent bundle activate --region ${region} --version ${shown.version}`)}</div>
-${files instanceof Error ? html`<p class="dim">${files.message}.</p>` : renderDiff(...files)}</div></div>`;
+${files instanceof Error ? html`<p class="dim">${files.message}.</p>` : renderDiff(...files)}</div></div>${viewAnalysis(region, r, shown)}`;
 }
 
 /* Renders the diff between two versions, or the files of a single one. */
 function renderDiff(A, B) {
 	const names = [...new Set([...Object.keys(A), ...Object.keys(B)])].sort();
-	const all = names.map(f => [f, A === B ? B[f].split('\n').map(l => [' ', l]) : diff(A[f] ?? '', B[f] ?? '')]).filter(f => f[1].length);
+	const all = names.map(f => [f, A === B ? splitLines(B[f]).map(l => [' ', l]) : diff(A[f], B[f])]).filter(f => f[1].length);
 	if (!all.length) return html`<p class="dim">The files are identical.</p>`;
 	return html`<div class="diff"><pre>${all.map(([name, lines]) => html`<span class="file-name">${name}</span>${lines.map(([sign, text]) =>
 		html`<span class="${{ '+': 'added', '-': 'removed' }[sign]}">${sign} ${text}</span>`)}`)}</pre></div>`;

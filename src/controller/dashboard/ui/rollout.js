@@ -50,7 +50,7 @@ function viewRollout(region, rollout) {
 	const canary = rules?.canary_objects ?? (rules?.canary_labels ? [JSON.stringify(rules.canary_labels)] : rollout.canary ?? []);
 	const shorten = list => list.slice(0, 10).join(', ') + (list.length > 10 ? ` and ${list.length - 10} more` : '');
 	const names = rollout.rolled_back ? ['abort'] : approved_by ? ['promote', 'abort'] : ['approve', 'promote', 'abort'];
-	return html`<p><b>Version ${version}</b> ${describeRollout(rollout)}</p>${renderSteps(rollout)}
+	return html`<p><b>Version ${version}</b> ${withArrows(describeRollout(rollout))}</p>${renderSteps(rollout)}
 ${approved_by && html`<p>Approved by ${approved_by}: ${rollout.approval}</p>`}${canary.length > 0 && html`<p>Canary objects: ${shorten(canary)}</p>`}
 ${restored.length > 0 && html`<p>Restored ${shorten(restored.map(([key, n]) => `${key} to ${pluralize(n, 'replica')}`))}.</p>`}
 ${rollout.phase !== 'done' && !rollout.aborted && html`<div class="commands">${names.map(name => canOperate(region, '', actions[name].role) ?
@@ -81,7 +81,7 @@ function comparisonChart(periods, version, activeVersion) {
 	const from = periods[0].from, to = periods.at(-1).to, share = timeScale(from, to, 100), x = t => px(share(t)) + '%';
 	const rows = periods.flatMap(p => [[p.from, p.current / p.ticks, p.candidate / p.ticks], [p.to]]);
 	const top = Math.max(1, ...rows.flatMap(r => r.slice(1))), y = v => 96 - v / top * 80;
-	const every = [60, 300, 900, 3600, 7200, 21600].find(s => to - from <= s * 7) ?? 43200, hours = timeTicks(from, to, every);
+	const hours = timeTicks(from, to, Math.max(60, tickInterval(to - from, main.clientWidth)));
 	return html`<svg width="100%" height="156" role="img" aria-label="Replicas of both versions over time">
 <text y="10">total proposed replicas (peak ${Math.round(top)})</text><text y="112">share of differing decisions</text>
 <svg viewBox="0 0 100 156" preserveAspectRatio="none"><path class="grid" d="M0 96H100"/>
@@ -94,7 +94,7 @@ ${hours.map(t => html`<text class="${t > from && 'anchor-middle'}" x="${x(t)}" y
 }
 
 const evidenceTable = (heads, rows) => rows?.length > 0 && html`<div class="scroll"><table class="table evidence"><tr>${heads.map(h => html`<th>${h}`)}</tr>
-${rows.map(cells => html`<tr>${cells.map(cell => html`<td>${cell ?? '-'}`)}</tr>`)}</table></div>`;
+${rows.map(cells => html`<tr>${cells.map(cell => html`<td>${typeof cell === 'string' ? withArrows(cell) : cell ?? '-'}`)}</tr>`)}</table></div>`;
 const objectLink = ({ key, at }) => html`<a href="#/${key}${at > 0 && '@' + formatIso(at)}">${key}</a>`;
 const formatFigure = (v, unit = '', scale = 1, divisor = 1) => v == null ? '-' : Math.round(v * scale) / divisor + unit;
 const OUTCOME_FIGURES = [['calls'], ['error_rate', '%', 1000, 10], ['rejected_rate', '%', 1000, 10], ['p50_latency_ms', ' ms'], ['p99_latency_ms', ' ms']];
@@ -104,15 +104,15 @@ function outcomeRow([title, { verdict, before, during }]) {
 		[before, during].map(period => formatFigure(period?.[name], ...format)).join(' → ').replace('- → -', '-'))];
 }
 
-/* Renders the verdict and the evidence of one rollout step. */
-function renderStepResult({ step, status, reason, advancedBy, note, comparison: c = {} }, version, baseline) {
+/* Renders the verdict and the evidence of one rollout step. The page's header has the reason `stated` already. */
+function renderStepResult({ step, status, reason, advancedBy, note, comparison: c = {} }, version, baseline, stated) {
 	const periods = (c.periods ?? []).map(([from, to, ticks, targets, differing, current, candidate]) => ({ from, to, ticks, targets, differing, current, candidate }));
 	const outcomes = [['new version', c.canary], ['other objects', c.control], ...(c.outcomes ?? []).map(o => [objectLink(o), o])].filter(o => o[1]);
-	return html`<section class="analysis"><h2>${STEP_TITLES[step]} ${verdictTag(status)}</h2><p>${reason ?? c.summary}</p>
+	return html`<section class="analysis"><h2>${STEP_TITLES[step]} ${verdictTag(status)}</h2><p>${(!reason || reason !== stated) && withArrows(reason ?? c.summary)}</p>
 ${c.waiting_for && !reason && html`<p class="warn">Missing evidence: ${c.waiting_for}</p>`}${advancedBy && html`<p>Advanced by ${advancedBy}: ${note}</p>`}
 ${c.objects > 0 && html`<p class="dim">Objects: ${c.objects} compared, ${c.with_traffic ?? 0} with traffic, ${c.changed ?? 0} treated differently</p>`}
-${evidenceTable(['replay', 'current', 'candidate'], Object.entries(c.replay ?? {}).map(([name, s]) => [name, ...[s.current, s.candidate].map(v => formatFigure(v, '', 100, 100))]))}
-${evidenceTable(['differences', 'verdict', 'ticks', 'largest'], c.divergences?.map(d => [objectLink(d), verdictTag(d.verdict), d.ticks, d.summary]))}
+${evidenceTable(['in the replay', `version ${baseline}`, `version ${version}`], Object.entries(c.replay ?? {}).map(([name, s]) => [labelOf(name), ...[s.current, s.candidate].map(v => formatFigure(v, '', 100, 100))]))}
+${evidenceTable(['differences', 'verdict', 'evaluations', 'largest'], c.divergences?.map(d => [objectLink(d), verdictTag(d.verdict), d.ticks, d.summary]))}
 ${evidenceTable(['stress tests', 'verdict', 'scenario', 'result'], c.stress?.map(s => [objectLink(s), verdictTag(s.verdict), s.scenario, s.summary]))}
 ${evidenceTable(['outcomes', 'verdict', 'calls', 'errors', 'rejected', 'p50', 'p99'], outcomes.map(outcomeRow))}
 ${periods.length > 1 && [renderPeriods(periods, baseline), comparisonChart(periods, version, baseline)]}</section>`;
@@ -121,6 +121,6 @@ ${periods.length > 1 && [renderPeriods(periods, baseline), comparisonChart(perio
 /* Renders the results of all rollout steps, newest first. */
 function viewAnalysis(region, { rollout, active }, shown) {
 	if (rollout?.version !== shown.version) return null;
-	return html`${listSteps(rollout).reverse().map(step => renderStepResult(step, rollout.version, rollout.baseline ?? active))}
+	return html`${listSteps(rollout).reverse().map(step => renderStepResult(step, rollout.version, rollout.baseline ?? active?.version, rollout.reason))}
 <div class="commands analysis">${commandButton(`regent rollout status --region ${region}`)}</div>`;
 }

@@ -28,7 +28,18 @@ const formatDuration = s => s < 90 ? `${Math.max(0, s | 0)} s` : s < 5400 ? `${M
 	s < 172800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} days`;
 const pluralize = (n, one, more = one + 's') => `${n.toLocaleString('en')} ${n === 1 ? one : more}`;
 const humanize = t => t.replaceAll('_', ' ');
-const sentence = t => t && (/[.!?]$/.test(t) ? t : t + '.');
+const withArrows = t => t?.replaceAll(' -> ', ' → ');
+const sentence = t => t && withArrows(/[.!?]$/.test(t) ? t : t + '.');
+/* A circuit's reason can begin with its transition, which the pages state themselves. */
+const withoutTransition = reason => reason?.replace(/^\w+ -> \w+: /, '');
+
+/* The API's names that are not plain words without their underscores and their unit. */
+const LABELS = {
+	cpu_avg: 'CPU', cpu_usage: 'CPU', memory_avg: 'memory', memory_usage: 'memory', rejected_rate: 'rejected calls', slow_rate: 'slow calls',
+	retry_rate: 'retried calls', overload_rate: 'overload responses', half_open: 'half-open',
+	changes: 'size changes', reversals: 'changes of direction', replica_hours: 'replica-hours', short_minutes: 'minutes with too few replicas',
+};
+const labelOf = name => Object.hasOwn(LABELS, name) ? LABELS[name] : humanize(name.replace(/_ms$/, ''));
 
 /* Formats a metric in the unit that its name implies: p99_latency_ms, error_rate, request_rate. */
 function formatMetric(name, v) {
@@ -42,10 +53,12 @@ function formatMetric(name, v) {
 	return (Math.abs(v) < 1e4 ? round(v) : v.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 })) + unit;
 }
 
-/* A problem without an icon of its own gets the warning sign. */
+const formatUtilization = ({ share }) => `${Math.round(share * 100)}%`;
+
+/* A problem without an icon of its own gets the warning sign, unless it is an intended state. */
 const ICONS = new Set([...document.querySelectorAll('symbol')].map(s => s.id));
 const icon = (name, cls = '', id = name.replace(' ', '')) =>
-	html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${ICONS.has(id) ? id : 'stuck'}"/></svg>`;
+	html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${ICONS.has(id) ? id : cls === 'policy' ? 'info' : 'stuck'}"/></svg>`;
 const commandButton = c => html`<button class="command" data-copy="${c}" title="Copy"><code>${c}</code>${icon('copy')}</button>`;
 const renderAdvice = (cause, remedy, command) => html`<span class="dim">${sentence(cause)}</span>
 ${remedy && html`<div class="remedy">${remedy}</div>`}${command && html`<div>${commandButton(command)}</div>`}`;

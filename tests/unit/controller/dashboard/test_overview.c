@@ -282,7 +282,7 @@ TEST(operator_changes_are_annotated)
 	expect_json(now, "annotations/1/note", "\"a sale\"");
 	expect_json(now, "annotations/1/user", "\"1000@1\"");
 	expect_json(now, "annotations/1/region", "\"eu\"");
-	expect_json(now, "annotations/4/label", "\"web put\"");
+	expect_json(now, "annotations/4/label", "\"web configured\"");
 }
 
 /* Alerts beyond the limit are only counted. */
@@ -473,6 +473,30 @@ TEST(older_steps_come_from_stored_decisions)
 	expect_json(v, "objects/0/reason", "\"busy\"");
 }
 
+TEST(reason_is_that_of_the_last_change)
+{
+	static const char *const reasons[] = { "busy", "calm" };
+	unsigned long long activation, revision = 1;
+	struct value v;
+
+	push(m.f, "eu", 'a', true);
+	activation = m.f->results->revision;
+	for (int i = 0; i < 2; i++) {
+		does(m.f, STATE_DECIDE,
+		    json(m.f,
+			"{\"rows\":[{\"kind\":\"target\",\"key\":\"" WEB "\",\"revision\":%llu,"
+			"\"activation\":%llu,\"version\":1,\"tick\":%lld,\"desired\":7,"
+			"\"reason\":\"%s\"}]}",
+			revision, activation, (long long)(tick_s + 1) * NS_PER_S, reasons[i]));
+		revision = m.f->results->revision;
+		tick_s++;
+		tick_target(WEB, 7, "", false);
+	}
+	v = run_command("dashboard objects", "{\"filter\":\"web\"}");
+	expect_json(v, "objects/0/decided/2", "7");
+	expect_json(v, "objects/0/reason", "\"busy\"");
+}
+
 /* A decision has only the fields that changed, so an absent state is not "closed". */
 TEST(stored_circuit_decision_gives_the_effective_state)
 {
@@ -551,7 +575,7 @@ TEST(bundles_are_listed_by_region)
 	does(m.f, STATE_START_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"version\":1}"));
 	expect_json(run_command("dashboard bundles", "{}"), "eu/rollout/step", "\"replay\"");
 	v = run_command("dashboard overview", "{}");
-	expect_json(v, "annotations/0/label", "\"us new bundle\"");
+	expect_json(v, "annotations/0/label", "\"us policy pushed\"");
 	expect_json(v, "alerts", "[]");
 	fail_rollout("it halves all");
 	v = run_command("dashboard overview", "{}");
