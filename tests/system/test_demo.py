@@ -103,6 +103,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     port = free_port()
     demo = start_demo("--controllers=3", f"--port={port}")
     url, token = demo.expect(rf"(http://127.0.0.1:{port}/)#token=(\w{{32}})$").groups()
+    with pytest.raises(ConnectionRefusedError):  # A listener on all addresses would accept this.
+        socket.create_connection(("127.0.0.2", port))
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
     # The formula or a step against the overload explains the size.
     assert re.search("70% of concurrency 1|the next step is", scaled[2]), demo.output

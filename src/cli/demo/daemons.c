@@ -144,18 +144,24 @@ demo_daemon_kill(struct demo_daemon *daemon)
 	daemon->pid = 0;
 }
 
-/* Writes a daemon's configuration: the keys that both programs have, and `keys`. */
+/* Writes a daemon's configuration: the keys that both programs have, and `keys`. The container
+ * image sets REGENT_DEMO_HOST, which takes the dashboard off loopback. It then needs the token. */
 static enum err
 configure(struct demo_daemons *d, struct demo_daemon *daemon, unsigned port, const char *keys,
     struct diag *diag)
 {
+	const char *host = daemon == &d->controllers[0] ? getenv("REGENT_DEMO_HOST") : NULL;
 	const char *text;
 
 	if (reserve_preferred_port(port, &daemon->http_port, diag) != OK)
 		return diag->code;
+	if (host == NULL || host[0] == '\0')
+		host = "127.0.0.1";
+	else
+		keys = arena_printf(d->arena, "insecure: true\n%s", keys);
 	daemon->config = arena_printf(d->arena, "%s/%s.yaml", d->dir, daemon->name);
 	daemon->log = arena_printf(d->arena, "%s.log", daemon->name);
-	text = arena_printf(d->arena, "data-dir: %s\nhttp-address: 127.0.0.1:%u\n%s", daemon->name,
+	text = arena_printf(d->arena, "data-dir: %s\nhttp-address: %s:%u\n%s", daemon->name, host,
 	    daemon->http_port, keys);
 	return file_write(daemon->config, text, strlen(text), diag);
 }
