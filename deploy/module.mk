@@ -1,7 +1,7 @@
-# systemd units, Debian packaging, the archive and Kubernetes manifests.
+# systemd units, Debian packaging, the archive, the image, and manifests for Kubernetes and Compose.
 EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/regent-agent.sysusers deploy/regentd.sysusers \
-	deploy/regent.tmpfiles deploy/archive \
+	deploy/regent.tmpfiles deploy/archive deploy/Dockerfile \
 	deploy/debian/control deploy/debian/copyright \
 	deploy/debian/libregent-dev.examples \
 	deploy/debian/libregent-dev.install deploy/debian/libregent1.install \

@@ -45,7 +45,7 @@ jobs:
         with:
           persist-credentials: false
       - run: contrib/release image
-      - run: docker run --rm "$(docker images regent --format '{{.ID}}')" regent demo --exit
+      - run: docker run --rm "$(docker images regent --format '{{.ID}}')" demo --exit
       - uses: actions/upload-artifact@v4
         with:
           name: image-${{ runner.arch }}

@@ -50,7 +50,7 @@ test_lifecycle() {
 	cat "$at/log"
 }
 
-# Executes the last stage of the Dockerfile without a container engine. Only the
+# Executes the stage `runtime` of the Dockerfile without a container engine. Only the
 # instructions that it uses are supported.
 # shellcheck disable=SC2317 # A check calls this function by name.
 build_image() {
@@ -59,13 +59,14 @@ build_image() {
 	# shellcheck disable=SC2162,SC2086
 	while read instruction rest; do
 		case $instruction in
-		'' | '#'* | ARG | FROM | CMD) ;;
+		'' | '#'* | LABEL | EXPOSE | ENV | HEALTHCHECK | ENTRYPOINT | CMD) ;;
 		COPY) (cd "$out" && cp ${rest% *} "$out/image${rest##* }") ;;
 		RUN) chroot "$out/image" /bin/sh -c "$rest" </dev/null ;;
 		USER) user=$rest ;;
 		*) echo "unsupported Dockerfile instruction: $instruction" && return 1 ;;
 		esac || return 1
-	done < <(sed '1,/^FROM [^ ]*$/d; s|--from=build /src/build/deb/||' "$top/Dockerfile")
+	done < <(sed '1,/^FROM .* AS runtime$/d; /^FROM /,$d; s|--from=build /src/build/deb/||' \
+		"$top/deploy/Dockerfile")
 }
 
 # Starts a controller in the image as its unprivileged user, without capabilities and
@@ -75,8 +76,8 @@ test_image() {
 	quietly "$out/image.log" build_image || return 1
 	cat >"$out/image/try" <<-'EOF'
 		set -e
-		# The Helm chart runs these programs.
-		for name in regent-agent date getent sleep; do command -v $name; done
+		# The Helm chart and the health check run these programs.
+		for name in regent-agent curl date getent sleep; do command -v $name; done
 		member="--id 1 --peers 1=127.0.0.1:7414"
 		regentd init $member
 		regentd $member &

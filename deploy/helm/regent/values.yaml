@@ -5,7 +5,7 @@ fullnameOverride: ""
 # Labels for all objects.
 commonLabels: {}
 
-# The image that the repository's Dockerfile builds.
+# The image that deploy/Dockerfile builds.
 image:
   repository: regent
   tag: "" # The default is the chart's appVersion.

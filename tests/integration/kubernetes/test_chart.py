@@ -148,7 +148,8 @@ def test_agents_have_no_path_without_a_token():
 def test_default_image_is_the_dockerfiles():
     version = parse(read(f"{CHART}/Chart.yaml"))[0]["appVersion"]
     assert f"[{version}]" in read("configure.ac")
-    assert f"-t regent:{version} " in read("Dockerfile")
+    assert f"-t regent:{version} " in read("deploy/Dockerfile")
+    assert f'image.version="{version}"' in read("deploy/Dockerfile")
 
 
 def test_cert_manager_issues_what_the_job_does():
