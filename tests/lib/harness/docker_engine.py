@@ -6,6 +6,7 @@ sleep, and a container gets its programs by mounting the machine's /usr read-onl
 A pytest test stays outside of the namespaces, and uses isolated_engine().
 """
 import contextlib
+import glob
 import http.client
 import json
 import os
@@ -73,15 +74,18 @@ class DockerEngine:
         self.import_image()
         return self
 
-    def import_image(self, name=IMAGE, programs=(), files=(), changes=(SLEEP_COMMAND,)):
+    @staticmethod
+    def import_image(name=IMAGE, programs=(), files=(), changes=(SLEEP_COMMAND,), folders=()):
         """Creates an image from programs of this machine, with the links of a merged /usr.
 
-        `files` maps further paths to their text, and `changes` has Dockerfile instructions.
+        `files` maps further paths to their text, and `changes` has Dockerfile instructions. `folders`
+        maps paths to folders of this machine, whose shared objects also get their libraries.
         """
-        path = f"{self.folder}/image.tar"
         programs = list(map(shutil.which, ("sleep", *programs)))
-        libraries = re.findall(r"(/\S+) \(0x", run("ldd", *programs))
-        with tarfile.open(path, "w") as tar:
+        modules = [so for each in dict(folders).values() for so in glob.glob(f"{each}/*/*.so")]
+        libraries = re.findall(r"(/\S+) \(0x", run("ldd", *programs, *modules))
+        with tempfile.TemporaryDirectory() as scratch:
+            tar = tarfile.open(path := f"{scratch}/image.tar", "w")
             for entry in filter(os.path.exists, ("/bin", "/sbin", "/lib", "/lib64", "/tmp")):
                 tar.add(entry, recursive=False)
             for file in programs:
@@ -89,8 +93,11 @@ class DockerEngine:
             for file in set(libraries):
                 tar.add(os.path.realpath(file), "/usr" + file.removeprefix("/usr"))
             for file, text in dict(files).items():
-                tar.add(write(tempfile.mkdtemp(dir=self.folder), "file", text), file)
-        run("docker", "import", *(f"--change={each}" for each in changes), path, name)
+                tar.add(write(scratch, "file", text), file)
+            for target, folder in dict(folders).items():
+                tar.add(folder, target)
+            tar.close()
+            run("docker", "import", *(f"--change={each}" for each in changes), path, name)
 
     def get(self, path):
         """Returns a response of the Engine API. It is much cheaper than running `docker`."""
@@ -126,21 +133,26 @@ def skip_unless_supported():
 
 
 @contextlib.contextmanager
-def isolated_engine():
-    """Runs an engine in its own namespaces, and yields the environment of a client."""
+def isolated_engine(cpu_weight=1):
+    """Runs an engine in its own namespaces, and yields the environment of a client.
+
+    The engine and its containers together have the CPU weight of `cpu_weight` processes.
+    """
     skip_unless_supported()
     # The path of a socket must be short.
     with tempfile.TemporaryDirectory() as folder, subprocess.Popen(
-        [sys.executable, __file__, folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        [sys.executable, __file__, folder, str(cpu_weight)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
     ) as process:
         assert process.stdout.readline(), "the engine did not start"
         link_compose(folder)
         yield {"DOCKER_HOST": f"unix://{folder}/docker.sock", "DOCKER_CONFIG": folder}
 
 
-def serve(folder):
+def serve(folder, cpu_weight):
     """Runs the engine of isolated_engine() until the end of the input."""
-    namespaces.enter()
+    namespaces.enter(cpu_weight)
     engine = DockerEngine(folder).start(
         f"--host=unix://{SOCKET}", f"--host=unix://{folder}/docker.sock"
     )
@@ -150,4 +162,4 @@ def serve(folder):
 
 
 if __name__ == "__main__":
-    serve(sys.argv[1])
+    serve(sys.argv[1], int(sys.argv[2]))

@@ -1,0 +1,2 @@
+circuits:
+  local/example/circuit/payments: {service: payments}
