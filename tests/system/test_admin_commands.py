@@ -5,6 +5,7 @@ import hashlib
 import json
 import os
 import pty
+import re
 import select
 import socket
 import subprocess
@@ -14,6 +15,7 @@ import time
 import pytest
 from harness import wire
 from harness.fleet import (
+    BUILD,
     FAILED,
     NOTFOUND,
     OK,
@@ -666,7 +668,7 @@ def test_apply_creates_updates_and_prunes_objects(dev, tmp_path):
     def apply(*args, code=OK):
         response = dev.regent("apply", "-f", str(tmp_path), "--name", "shop", *args)
         assert response.code == code, response
-        return response.out + response.err
+        return response.err if code == REFUSED else response.out
 
     def specs():
         return {
@@ -719,6 +721,48 @@ def test_apply_creates_updates_and_prunes_objects(dev, tmp_path):
     result = dev.regent("apply", "-f", str(tmp_path / "no"))
     assert result.code == REFUSED and "/no: No such file" in result.err, result
     assert dev.regent("apply", "-f", str(tmp_path), "--prune").code == USAGE
+
+
+def test_apply_names_its_leftovers_and_a_command_that_deletes_only_them(dev, tmp_path):
+    folder = tmp_path / "Ann's $HOME"  # The shell must not interpret this name.
+
+    def manifest(*names):
+        return json.dumps({"targets": {f"g9/shop/job/{n}": {"min": 1, "max": 1} for n in names}})
+
+    def apply(path, *args, stdin=""):
+        """Returns the names of the leftovers, and the commands that are offered."""
+        result = dev.regent("apply", "-f", str(path), *args, stdin=stdin)
+        assert result.code == OK, result
+        return (
+            sorted(re.findall(r"g9/shop/\w+/(\w+) is no longer", result.err)),
+            re.findall("run: (.*)", result.err),
+        )
+
+    def paste(command):
+        subprocess.run(["sh", "-c", f"PATH={BUILD}; {command}"], check=True)
+        return sorted(
+            row["key"].rpartition("/")[2]
+            for kind in ("target", "circuit")
+            for row in dev.regent_json(kind, "list", "--region", "g9")
+        )
+
+    targets = write(folder, "targets.yaml", manifest("web", "db"))
+    write(folder, "circuits.yaml", "circuits: {g9/shop/circuit/pay: {service: pay}}")
+    assert apply(folder, "--name", "ann") == ([], [])
+    assert apply("-", "--name", "bob", stdin=manifest("bobs")) == ([], [])
+    assert apply("-", stdin=manifest("unnamed")) == ([], [])
+    assert apply(targets, "--name", "ann") == ([], [])
+
+    # With only one of the files, or with an empty standard input, --prune would delete more.
+    write(folder, "targets.yaml", manifest("web"))
+    assert apply(targets, "--name", "ann") == (["db"], [])
+    assert apply("-", "--name", "ann", stdin=manifest("web")) == (["db", "pay"], [])
+
+    names, (command,) = apply(folder, "--name", "ann", "--dry-run")
+    assert names == ["db"] and command.endswith("--prune --dry-run")
+    names, (command,) = apply(folder, "--name", "ann")
+    assert names == ["db"] and paste(command) == ["bobs", "pay", "unnamed", "web"]
+    assert apply(folder, "--name", "ann") == ([], [])
 
 
 def relay(listener, path, before_write):

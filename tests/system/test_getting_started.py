@@ -782,7 +782,7 @@ def test_init_proposes_an_slo_that_slow_calls_can_meet(project):
 
 
 def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
-    regent("init", project, "--region", "eu")
+    assert " --name eu-shop " in regent("init", project, "--region", "eu").out
     (project / "policy/data.json").write_text('{"limit": 3}')
     jobs = yaml.safe_load((project / ".github/workflows/regent.yaml").read_text())["jobs"]
     steps = {
@@ -797,6 +797,9 @@ def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
     with controller(project, free_port()) as client:
         assert "eu/shop/circuit/checkout" in client("circuit", "list").out
         client("bundle", "show", "--region", "eu")
+        (project / "circuits.yaml").unlink()
+        assert "circuit/checkout" in client("apply", "-f", ".", "--name", "eu-shop").err
+        assert "delete circuit" in client(*steps["deploy"][0]).out
 
 
 def test_init_overwrites_nothing(tmp_path):

@@ -1,6 +1,10 @@
 /* regent apply: declarative (GitOps) management of targets and circuits. Diffs
  * manifest files against the cluster and writes each change with
  * compare-and-swap. */
+#include <glob.h>
+#include <libgen.h>
+#include <sys/stat.h>
+
 #include "cli/client/client.h"
 #include "cli/admin/capacity_notice.h"
 #include "cli/admin/confirm.h"
@@ -19,6 +23,7 @@ struct apply_options {
 	struct option_list files;
 	const char *name, *note, *approve;
 	bool dry_run, prune, new_region;
+	const char *prune_command; /* set by run_apply() from the flags; may be NULL */
 };
 
 #define AT(field) offsetof(struct apply_options, field)
@@ -30,7 +35,9 @@ static const struct option apply_table[] = {
 	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
 	    "Show the changes without applying them; exit with status 1 if there are any", NULL },
 	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
-	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER, NULL },
+	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER
+	    ", and report those with that name that are no longer in the files",
+	    NULL },
 	{ "prune", 0, OPTION_FLAG, AT(prune), NULL,
 	    "Delete objects that are owned by --name and no longer appear in the files", NULL },
 	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", "Record a reason in the audit log", NULL },
@@ -115,6 +122,88 @@ print_changes(const struct apply_ctx *a, size_t n)
 	else
 		command_print(&out);
 	buf_fini(&out);
+}
+
+/* -- Leftovers ------------------------------------------------------------ */
+
+/* Returns this invocation with --prune as a line for the shell. Returns NULL if the line could
+ * not read the same manifests again, because they came from standard input or a pipe. */
+static const char *
+format_prune_command(const struct apply_options *options, struct arena *arena)
+{
+	const struct client_options *client = &options->client;
+	struct buf line = { 0 };
+	struct stat status;
+
+	for (size_t i = 0; i < options->files.n; i++)
+		if (strcmp(options->files.items[i], "-") == 0 ||
+		    str_starts_with(str_from_c(options->files.items[i]), STR("/dev/std")) ||
+		    stat(options->files.items[i], &status) != 0 || S_ISFIFO(status.st_mode))
+			return NULL;
+	buf_add_c(&line, "regent apply");
+	for (size_t i = 0; i < options->files.n; i++)
+		shell_flag_add(&line, "file", options->files.items[i]);
+	shell_flag_add(&line, "name", options->name);
+	shell_flag_add(&line, "socket", client->socket);
+	for (size_t i = 0; i < client->servers.n; i++)
+		shell_flag_add(&line, "server", client->servers.items[i]);
+	shell_flag_add(&line, "pki-dir", client->pki);
+	shell_flag_add(&line, "token-file", client->token_file);
+	shell_flag_add(&line, "context", client->context);
+	buf_add_c(&line, options->dry_run ? " --prune --dry-run" : " --prune");
+	return buf_move(arena, &line).p;
+}
+
+/* Adds the manifests in the directory of `path`, unless `path` is itself a directory. */
+static void
+add_siblings(struct manifest_set *siblings, const char *path)
+{
+	static const char *const extensions[] = { "yaml", "yml", "json" };
+	const char *directory = dirname(arena_strdup(siblings->arena, path));
+	struct stat status;
+	glob_t found;
+
+	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode))
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(extensions); i++) {
+		if (glob(arena_printf(siblings->arena, "%s/*.%s", directory, extensions[i]), 0,
+			NULL, &found) == 0)
+			for (size_t k = 0; k < found.gl_pathc; k++)
+				manifests_add_path(siblings, found.gl_pathv[k]);
+		globfree(&found);
+	}
+}
+
+/* Names the leftovers, and the command that deletes them. If the user has applied only one file
+ * of a directory, the objects of its other files are not leftovers. --prune would delete them
+ * too, so no command is offered then. */
+static void
+print_leftovers(const struct apply_ctx *a)
+{
+	const char *command = a->options->prune_command, *name = a->options->name;
+	struct manifest_set siblings = { .arena = a->call->arena };
+	size_t n = 0;
+
+	for (size_t i = 0; i < a->options->files.n; i++)
+		add_siblings(&siblings, a->options->files.items[i]);
+	for (size_t i = 0; i < a->changes.leftovers.n; i++) {
+		const struct object_change *object = &a->changes.leftovers.items[i];
+
+		if (map_has(&siblings.files, object->key))
+			continue;
+		IGNORE_RESULT(client_error(EXIT_OK,
+		    "note: %s " STR_FMT " is no longer in the files, but is still applied",
+		    row_enum_name(ROW_ENUM_object, (int)object->kind), STR_ARG(object->key)));
+		n++;
+	}
+	if (n == a->changes.leftovers.n && command != NULL)
+		IGNORE_RESULT(client_error(EXIT_OK, "note: to delete %s, run: %s",
+		    n == 1 ? "it" : "them", command));
+	else if (n != 0)
+		IGNORE_RESULT(client_error(EXIT_OK,
+		    "note: to delete %s, apply all the files of --name %s with --prune",
+		    n == 1 ? "it" : "them", name));
+	manifests_fini(&siblings);
 }
 
 /* -- Applying changes ----------------------------------------------------- */
@@ -284,6 +373,8 @@ apply_in_cluster(const struct call *call, const struct manifest_set *objects,
 		code = apply_changes(&a);
 	if (code == EXIT_OK && !a.options->dry_run)
 		print_capacity_notices(&a);
+	if ((code == EXIT_OK || a.options->dry_run) && a.changes.leftovers.n != 0)
+		print_leftovers(&a);
 	*changed = a.n_done != 0;
 	return code;
 }
@@ -291,8 +382,9 @@ apply_in_cluster(const struct call *call, const struct manifest_set *objects,
 static enum exit_code
 run_apply(const struct call *call)
 {
-	const struct apply_options *options = call->options;
+	struct apply_options *options = arena_memdup(call->arena, call->options, sizeof(*options));
 	struct manifest_set objects = { .arena = call->arena, .owner = options->name };
+	struct call with_command = *call;
 	struct diag diag = { 0 };
 	enum exit_code code;
 
@@ -304,9 +396,13 @@ run_apply(const struct call *call)
 	if (options->name != NULL &&
 	    state_name_check(str_from_c(options->name), "--name", false, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
+	/* The command is formatted here, because each cluster gets its own --context. */
+	options->prune_command = format_prune_command(options, call->arena);
+	with_command.options = options;
 	code = read_objects(&options->files, &objects);
 	if (code == EXIT_OK)
-		code = multi_cluster_apply(call, &objects, options->dry_run, apply_in_cluster);
+		code = multi_cluster_apply(&with_command, &objects, options->dry_run,
+		    apply_in_cluster);
 	manifests_fini(&objects);
 	return code;
 }
@@ -323,8 +419,11 @@ const struct command command_apply = {
 	    "error is reported and nothing is changed. Differences are shown field by field and "
 	    "applied one object at a time. If another client modifies an object concurrently, the "
 	    "command leaves that object unchanged and stops; run it again to continue. It also "
-	    "stops at an edit that is held, unless --approve is set. --prune never deletes an "
-	    "object that was replaced without the --name label. Below a directory, hidden files, "
+	    "stops at an edit that is held, unless --approve is set.\n"
+	    "An object that you remove from the files stays applied. If you always apply the files "
+	    "with the same --name, the command reports such objects, and --prune deletes them. It "
+	    "never deletes an object that was replaced without the --name label, or that a "
+	    "Kubernetes resource owns.\nBelow a directory, hidden files, "
 	    "regentd.yaml, regent-agent.yaml and directories with a .manifest are skipped. If "
 	    "contexts list regions, each object goes to the cluster of its region; see regent help "
 	    "multi-region.",

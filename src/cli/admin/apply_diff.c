@@ -130,7 +130,7 @@ add_declared(struct diff_ctx *ctx, enum row_object kind)
 }
 
 static void
-add_pruned(struct diff_ctx *ctx, enum row_object kind)
+add_leftovers(struct diff_ctx *ctx, enum row_object kind, bool prune)
 {
 	const struct manifest_set *objects = ctx->objects;
 	struct map_entry *entry;
@@ -138,9 +138,13 @@ add_pruned(struct diff_ctx *ctx, enum row_object kind)
 	for (size_t i = 0; (entry = map_next(&ctx->rows[kind], &i)) != NULL;) {
 		const struct object_change *row = entry->data;
 
-		if (!map_has(&objects->files, row->key) &&
-		    str_eq_c(manifest_owner(row->before), objects->owner))
+		if (row->is_managed || map_has(&objects->files, row->key) ||
+		    !str_eq_c(manifest_owner(row->before), objects->owner))
+			continue;
+		if (prune)
 			add_change(ctx, row);
+		else
+			avec_push(objects->arena, &ctx->changes->leftovers, *row);
 	}
 }
 
@@ -159,6 +163,7 @@ index_rows(struct diff_ctx *ctx, enum row_object kind, struct value rows)
 		row->kind = kind;
 		row->key = target.key;
 		row->revision = target.revision;
+		row->is_managed = target.managed_by.resource.len != 0;
 		row->before = kind == ROW_CIRCUIT ? circuit.spec.raw : target.spec.raw;
 		map_put(&ctx->rows[kind], row->key, row);
 	}
@@ -175,9 +180,9 @@ changes_find(const struct manifest_set *objects, struct value targets, struct va
 	index_rows(&ctx, ROW_CIRCUIT, circuits);
 	add_declared(&ctx, ROW_CIRCUIT);
 	add_declared(&ctx, ROW_TARGET);
-	if (prune) {
-		add_pruned(&ctx, ROW_TARGET);
-		add_pruned(&ctx, ROW_CIRCUIT);
+	if (objects->owner != NULL) {
+		add_leftovers(&ctx, ROW_TARGET, prune);
+		add_leftovers(&ctx, ROW_CIRCUIT, prune);
 	}
 	map_fini(&ctx.rows[ROW_TARGET]);
 	map_fini(&ctx.rows[ROW_CIRCUIT]);

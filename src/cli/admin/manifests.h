@@ -59,6 +59,7 @@ struct object_change {
 	struct str key;
 	struct value before, after; /* specs; VALUE_UNDEF if the object is absent */
 	uint64_t revision; /* current revision; 0 if the object is new */
+	bool is_managed; /* a Kubernetes custom resource owns the object */
 	VEC(struct change_field) fields;
 };
 
@@ -72,10 +73,11 @@ struct value change_fields_value(const struct object_change *change, struct aren
 struct changes { /* in the order in which they must be applied */
 	VEC(struct object_change) list;
 	size_t n_unchanged; /* objects that already match their manifests */
+	VEC(struct object_change) leftovers; /* the deletions that pruning would add */
 };
 
 /* Computes the changes from the existing rows in `targets` and `circuits` to
- * `objects`. With `prune`, also deletes objects that have the same owner but no
- * manifest. `*ret` must be zeroed. */
+ * `objects`. A leftover is an object that has the same owner, but neither a manifest nor a
+ * custom resource. With `prune`, the changes also delete the leftovers. `*ret` must be zeroed. */
 void changes_find(const struct manifest_set *objects, struct value targets, struct value circuits,
     bool prune, struct changes *ret);

@@ -13,3 +13,22 @@ show_text(struct value value, struct buf *out)
 	else
 		value_to_json(value, JSON_COMPACT, out);
 }
+
+void
+shell_flag_add(struct buf *command, const char *name, const char *value)
+{
+	static const char plain[] =
+	    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/";
+	const char *quote;
+
+	if (value == NULL)
+		return;
+	quote = value[strspn(value, plain)] == '\0' ? "" : "'";
+	buf_printf(command, " --%s=%s", name, quote);
+	for (; *value != '\0'; value++)
+		if (*value == '\'')
+			buf_add_c(command, "'\\''");
+		else
+			buf_add_byte(command, *value);
+	buf_add_c(command, quote);
+}

@@ -74,21 +74,6 @@ add_text(void *ctx, const char *name, struct str text)
 	c->read_failed = true;
 }
 
-/* Appends --name=value, quoted for the shell, unless `value` is NULL. */
-static void
-flag_add(struct buf *command, const char *name, const char *value)
-{
-	if (value == NULL)
-		return;
-	buf_printf(command, " --%s='", name);
-	for (; *value != '\0'; value++)
-		if (*value == '\'')
-			buf_add_c(command, "'\\''");
-		else
-			buf_add_byte(command, *value);
-	buf_add_byte(command, '\'');
-}
-
 /* Runs kubectl, which prints its own errors, and appends its output. There is no timeout,
  * because a credential plugin may wait for a sign-in. */
 static enum err
@@ -102,9 +87,9 @@ kubectl_run(const struct import_options *options, const char *arguments, struct 
 	int status;
 
 	buf_printf(&command, "kubectl %s", arguments);
-	flag_add(&command, "kubeconfig", options->kubeconfig);
-	flag_add(&command, "context", options->kube_context);
-	flag_add(&command, "namespace", options->namespace);
+	shell_flag_add(&command, "kubeconfig", options->kubeconfig);
+	shell_flag_add(&command, "context", options->kube_context);
+	shell_flag_add(&command, "namespace", options->namespace);
 	output = popen(buf_cstr(&command), "r");
 	buf_fini(&command);
 	if (output == NULL)

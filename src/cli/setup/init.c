@@ -14,6 +14,8 @@ enum {
 	INSTANCES_MAX = 25000, /* four times this is the largest valid `max` */
 };
 
+#define DEFAULT_REGION "local"
+
 struct init_options {
 	const char *region, *space, *agent;
 	struct discovery_source prometheus;
@@ -31,7 +33,7 @@ static const struct option init_table[] = {
 	{ "plugin", 0, OPTION_LIST, AT(plugins), "COMMAND",
 	    "Propose a target for each resource that this plugin can scale", NULL },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
-	    "Put the objects into this region (default local)", NULL },
+	    "Put the objects into this region (default " DEFAULT_REGION ")", NULL },
 	{ "namespace", 'n', OPTION_TEXT, AT(space), "NAME",
 	    "Use this namespace for services that have none (default: the name of DIR)", NULL },
 	{ "agent", 0, OPTION_TEXT, AT(agent), "ID",
@@ -309,10 +311,24 @@ server_pool(const struct project *p)
 	    p->first, p->first);
 }
 
+/* Returns the --name under which the project is applied. It has the directory's name, and the
+ * namespace and the region unless they are the defaults, so that two projects do not share it. */
+static const char *
+owner_name(const struct project *p)
+{
+	const char *name = to_name(p->arena, p->dir);
+
+	if (strcmp(p->options.space, name) != 0)
+		name = arena_printf(p->arena, "%s-%s", p->options.space, name);
+	if (strcmp(p->options.region, DEFAULT_REGION) != 0)
+		name = arena_printf(p->arena, "%s-%s", p->options.region, name);
+	return to_name(p->arena, name);
+}
+
 static enum exit_code
 write_project(struct project *p)
 {
-	const char *dir = p->dir;
+	const char *dir = p->dir, *owner = owner_name(p);
 	bool only_queues = p->pools.len != 0 && p->circuits.len == 0; /* A service has a circuit. */
 	struct diag diag = { 0 };
 
@@ -335,7 +351,7 @@ write_project(struct project *p)
 		    { "SERVER_POOL", only_queues ? "" : server_pool(p) },
 		    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
 		    { "PLUGINS", p->proposals->config == NULL ? "" : p->proposals->config },
-		    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } },
+		    { "TARGETS", buf_cstr(&p->targets) }, { "NAME", owner }, { NULL, NULL } },
 		&diag) != OK)
 		return client_error_diag(EXIT_FAILED, &diag);
 	buf_printf(&p->report,
@@ -346,11 +362,12 @@ write_project(struct project *p)
 	buf_printf(&p->report,
 	    "  regentd --config %s/regentd.yaml &\n"
 	    "  regent-agent --config %s/regent-agent.yaml &\n"
-	    "  regent apply -f %s -s %s/admin.sock\n"
+	    "  regent apply -f %s --name %s -s %s/admin.sock\n"
 	    "  regent explain target %s -s %s/admin.sock\n\n"
 	    "The targets only observe. To scale, set mode: enforce and apply again. See regent "
 	    "help %s.\n",
-	    dir, dir, dir, dir, p->first, dir, only_queues ? "queue-workers" : "first-service");
+	    dir, dir, dir, owner, dir, p->first, dir,
+	    only_queues ? "queue-workers" : "first-service");
 	command_print(&p->report);
 	return EXIT_OK;
 }
@@ -403,7 +420,7 @@ const struct command command_init = {
 	    "the configuration of a controller and an agent on this machine. It needs no "
 	    "controller and overwrites no file. See regent help first-service.",
 	.options = init_table,
-	.defaults = &(const struct init_options){ .region = "local",
+	.defaults = &(const struct init_options){ .region = DEFAULT_REGION,
 	    .agent = "node-1",
 	    .prometheus = { .headers = "", .pki = "" } },
 	.options_size = sizeof(struct init_options),

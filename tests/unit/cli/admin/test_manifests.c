@@ -45,6 +45,7 @@ json(const char *text)
 static void
 find(const char *targets, const char *circuits, bool prune)
 {
+	changes = (struct changes){ 0 };
 	changes_find(&objects, json(targets), json(circuits), prune, &changes);
 }
 
@@ -151,6 +152,9 @@ TEST(prune_deletes_only_owned_objects)
 	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"shop\"}}},"
 	    "{\"key\":\"eu/shop/deployment/c\",\"revision\":3,\"spec\":"
 	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"other\"}}},"
+	    "{\"key\":\"eu/shop/deployment/resource\",\"revision\":5,\"managed_by\":"
+	    "{\"resource\":\"ScalingTarget shop/resource\"},\"spec\":"
+	    "{\"min\":1,\"max\":2,\"labels\":{\"applied-by\":\"shop\"}}},"
 	    "{\"key\":\"eu/shop/deployment/d\",\"revision\":4,\"spec\":"
 	    "{\"min\":1,\"max\":2}}]";
 
@@ -159,7 +163,10 @@ TEST(prune_deletes_only_owned_objects)
 	find(existing, "[]", false);
 	assert_int_equal(changes.list.n, 0);
 	assert_int_equal(changes.n_unchanged, 1);
+	assert_int_equal(changes.leftovers.n, 1);
+	assert_int_equal(changes.leftovers.items[0].revision, 2);
 	find(existing, "[]", true);
+	assert_int_equal(changes.leftovers.n, 0);
 	assert_int_equal(changes.list.n, 1);
 	assert_int_equal(changes.list.items[0].revision, 2);
 	assert_false(value_defined(changes.list.items[0].after));
