@@ -19,9 +19,8 @@ import time
 from figures import row
 from harness import namespaces, peers
 from harness.docker_engine import DockerEngine
-from harness.fleet import wait_until, write
+from harness.fleet import code_blocks, wait_until, write
 from harness.namespaces import run
-from harness.plugin_helpers import guide
 from harness.plugin_process import PluginProcess
 
 CPU_WEIGHT = 8  # Other work on the machine must not make calls time out.
@@ -101,7 +100,7 @@ def load():
 
 
 class Compose:
-    resource, example = "compose/shop/web", 0
+    resource, section = "compose/shop/web", "Get started"
     drain = r"pre_stop:.*\n.*"  # What the control omits.
 
     def __init__(self, file):
@@ -113,7 +112,7 @@ class Compose:
 
 
 class Swarm:
-    resource, example = "swarm/shop_web", 1
+    resource, section = "swarm/shop_web", "Swarm"
     drain = r"--providers.swarm.refreshSeconds=2,|stop_signal:.*"
 
     def __init__(self, file):
@@ -142,7 +141,7 @@ def resize(engine, plugin, resource, size):
 
 def measure(engine, platform, removals, drains):
     """Removes at least that many containers under load. Returns the figures."""
-    text = re.findall(r"```yaml\n(.*?)```", guide("docker"), re.DOTALL)[platform.example]
+    text = code_blocks("src/docs/guides/docker.md", "yaml", platform.section)[0]
     if not drains:
         text = re.sub(platform.drain, "", text)
     figures, durations_s = collections.Counter(), []

@@ -9,6 +9,7 @@ import sys
 import pytest
 from harness.client_drivers import PEERS, Dependency, ScriptedAgent
 from harness.fleet import SLOW, SOURCE, Process, http_get, is_sanitized, wait_until, write
+from harness.guide_reader import GuideReader
 
 LIBRARY = f"{SOURCE}/contrib/clients/python"
 FOLDERS = [f"{PEERS}/python-client-1", f"{PEERS}/python-frameworks-2"]
@@ -176,3 +177,12 @@ def test_green_threads_follow_the_agent_and_report_once(command, patch_first, tm
             wait_until(lambda: metrics("payments")["rejected"], 60, "the circuit opens")
         assert agent.count("startup", "ok") == 1  # A patched gunicorn master reports at its exit.
     assert "Traceback" not in server.log_text()
+
+
+def test_example_of_the_guide_is_rejected_while_the_circuit_is_open():
+    with GuideReader("client-library", {"PYTHONPATH": LIBRARY}) as reader:
+        start, open_circuit = reader.blocks("sh")
+        reader.run(f"{start}export REGENT_AGENT_URL=http://127.0.0.1:7420")
+        reader.save("pay.py", *reader.blocks("python"))
+        assert reader.run("python3 pay.py") == "paid order 17\n"
+        reader.wait_for(open_circuit, *reader.blocks("text"))

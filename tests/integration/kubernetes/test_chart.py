@@ -15,7 +15,8 @@ import linux_namespace
 import pod_runner
 import pytest
 from harness.control_plane import find_program
-from harness.fleet import CRASHED, SLOW, SOURCE, program, run_regent, wait_until
+from harness.fleet import CRASHED, SLOW, SOURCE, code_blocks, run_regent, wait_until
+from harness.guide_reader import GuideReader
 
 CONTROLLERS = pod_runner.CONTROLLERS
 MANAGER_FLAGS = ["--horizontal-pod-autoscaler-sync-period=2s"]
@@ -343,7 +344,17 @@ def create_foreign_crds(plane):
 
 
 @pytest.fixture(scope="module")
-def installed(plane):
+def reader(plane):
+    """Follows the Kubernetes guide. The pod runner needs no image, so none is built."""
+    with GuideReader("kubernetes", plane.env) as reader:
+        (reader.folder / "deploy").symlink_to(f"{SOURCE}/deploy")
+        names = "build", "install", "import", "list", "report", "switch"
+        reader.steps = dict(zip(names, reader.blocks("sh"), strict=True))
+        yield reader
+
+
+@pytest.fixture(scope="module")
+def installed(plane, reader):
     if not linux_namespace.is_supported():
         pytest.skip("running pods needs iproute2 and unprivileged user namespaces")
     create_foreign_crds(plane)
@@ -353,7 +364,8 @@ def installed(plane):
     plane.hpa("shop", "web")
     with contextlib.closing(pod_runner.PodRunner(plane)) as runner:
         cluster = Cluster(plane, runner)
-        cluster.install()
+        assert "Warning" not in reader.run(f"exec 2>&1; {reader.steps['install']}")
+        cluster.wait_ready()
         yield cluster
     for pod in runner.pods.values():
         assert pod.restarts == 0 and not CRASHED.search(pod.log_text()), pod.log_text()
@@ -448,32 +460,26 @@ def test_lost_ca_is_not_replaced(installed, plane):
 
 
 @pytest.fixture(scope="module")
-def imported(installed, plane):
-    plane.kubectl(
-        "apply", "-f", "-", stdin=plane.run(program("regent"), "import", "--all-namespaces").stdout
-    )
+def imported(installed, plane, reader):
+    reader.run(reader.steps["import"])
     installed.wait(
         lambda: plane.get(TARGET).get("status", {}).get("desiredReplicas") == 4, "a recommendation"
     )
     return installed
 
 
-def test_imported_hpa_is_observed_and_reported(imported, plane):
-    assert {"shop", "web", "4", "observe"} <= set(
-        plane.kubectl("get", "scalingtargets", "-A").split()
-    )
+def test_imported_hpa_is_observed_and_reported(imported, reader):
+    reader.wait_for(reader.steps["list"], *reader.blocks("text"))
     imported.wait(
-        lambda: "shop/deployment/web"
-        in plane.run(program("regent"), "report", "--since", "7d", check=False).stdout,
+        lambda: "shop/deployment/web" in reader.run(f"set +e; {reader.steps['report']}true"),
         "the report",
     )
     assert imported.resizes() == 0
 
 
 @pytest.fixture(scope="module")
-def enforcing(imported, plane):
-    plane.delete("/apis/autoscaling/v2/namespaces/shop/horizontalpodautoscalers/web")
-    plane.patch(TARGET, {"spec": {"mode": "enforce"}})
+def enforcing(imported, reader):
+    reader.run(reader.steps["switch"])
     imported.scale_with_load(6)
     return imported
 
@@ -488,6 +494,19 @@ def test_agent_scales_and_records_events_with_its_role(enforcing, plane):
     )
     assert enforcing.resizes() == 1
     assert "forbidden" not in enforcing.agent_logs().lower()
+
+
+def test_migration_guide_goes_back_and_switches_again(enforcing, reader):
+    def follow(section):
+        (block,) = code_blocks("src/docs/guides/kubernetes-migration.md", "sh", section)
+        return block
+
+    reader.run(follow("Go back"))
+    reader.run(follow("1. Import"))
+    reader.wait_for(follow("2. Observe and compare"), "shop web ... 6 6 observe")
+    reader.run(follow("3. Switch to enforce"))
+    reader.wait_for(follow("2. Observe and compare"), "shop web ... 6 6 enforce True")
+    assert enforcing.resizes() == 1
 
 
 # -- Failure of an agent ------------------------------------------------------

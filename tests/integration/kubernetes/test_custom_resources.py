@@ -7,6 +7,7 @@ import shutil
 import subprocess
 
 import pytest
+import yaml
 from harness.fixtures import running_fleet
 from harness.fleet import (
     FAST_ELECTION,
@@ -16,6 +17,7 @@ from harness.fleet import (
     SOURCE,
     HttpServer,
     assert_always,
+    code_blocks,
     run_regent,
     wait_until,
     write,
@@ -242,6 +244,21 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
         "Degraded",
         "Suspended",
     ]
+
+
+@pytest.mark.parametrize("guide", ["kubernetes", "kubernetes-metrics", "kubernetes-workloads"])
+def test_scaling_targets_of_the_guide_are_accepted(k8s, plane, namespace, guide):
+    """kubectl refuses unknown fields, and a target gets a key only if Regent accepts its spec."""
+    blocks = code_blocks(f"src/docs/guides/{guide}.md", "yaml")
+    manifests = [yaml.safe_load(block) for block in blocks if "kind: ScalingTarget" in block]
+    assert manifests
+    for manifest in manifests:
+        name, manifest["metadata"]["namespace"] = manifest["metadata"]["name"], namespace
+        plane.kubectl("apply", "-f", "-", stdin=json.dumps(manifest))
+        path = f"/apis/{GROUP}/v1alpha1/namespaces/{namespace}/scalingtargets/{name}"
+        key = k8s.wait(path, "WorkloadNotFound")["key"]
+        plane.delete(path)
+        k8s.wait_pruned(key)
 
 
 def test_older_resource_wins_and_hpa_is_a_conflict(k8s, plane, namespace):

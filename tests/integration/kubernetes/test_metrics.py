@@ -9,8 +9,9 @@ import threading
 import time
 
 import pytest
+import yaml
 from harness.fixtures import running_fleet
-from harness.fleet import FAST_ELECTION, HttpServer, run_regent, wait_until, write
+from harness.fleet import FAST_ELECTION, HttpServer, code_blocks, run_regent, wait_until, write
 from hpa_states import NO_LIMITS, State, container, create_pod
 
 CONTROLLERS = "horizontalpodautoscaling"
@@ -312,11 +313,12 @@ def test_slow_pods_of_one_namespace_leave_scrape_slots_free(plane, fleet, web, e
 
 
 def test_scraped_histogram_supplies_an_slo(fleet, web, exporter):
-    web.put(
-        {"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
-        slo={"p99_latency": "100ms"},
-        concurrency=4,
-    )
+    """The target is the guide's first example, with the exporter's port and histogram."""
+    (example,) = code_blocks("src/docs/guides/kubernetes-metrics.md", "yaml", "Get started")
+    spec = yaml.safe_load(example)["spec"]
+    (entry,) = spec["metrics"]
+    entry["scrape"].update(port=exporter.port, metric="http_seconds")
+    web.put(entry, slo={"p99_latency": spec["slo"]["p99Latency"]}, concurrency=spec["concurrency"])
     expected = {
         "request_rate": 200,
         "error_rate": 0.1,

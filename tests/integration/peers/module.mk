@@ -39,6 +39,7 @@ EXTRA_DIST += $(peers_tests) tests/integration/peers/conftest.py \
 	tests/integration/peers/hpa_trajectories.txt \
 	tests/integration/peers/hpa_workloads.py \
 	tests/integration/peers/trim-keda \
+	tests/integration/peers/docker_guide.py \
 	tests/integration/peers/docker_proxy.py \
 	tests/integration/peers/go/hpa/go.mod tests/integration/peers/go/hpa/go.sum \
 	tests/integration/peers/go/hpa/main.go \

@@ -15,6 +15,7 @@ import types
 import pytest
 from harness.aws_emulator import error_reply, running_emulator, xml_reply
 from harness.fleet import wait_until, write
+from harness.guide_reader import GuideReader
 from harness.plugin_helpers import PACKAGE, conformance, guide
 from regent_plugins.protocol import Busy, Failure
 
@@ -708,49 +709,26 @@ def test_discovery_proposes_bounds_and_cpu_and_skips_what_is_denied(aws, plugin,
 
 
 @pytest.mark.main_path
-def test_agent_observes_a_group_and_then_scales_it_on_a_queue(aws, make_fleet, tmp_path, name):
-    resource, sqs, fleet = aws.create_group(name), aws.session.client("sqs"), make_fleet(0)
-    url = sqs.create_queue(QueueName="work")["QueueUrl"]
+def test_example_of_the_guide_observes_a_group_and_then_scales_it_on_a_queue(aws):
+    resource, sqs = aws.create_group("workers"), aws.session.client("sqs")
+    url = sqs.create_queue(QueueName="jobs")["QueueUrl"]
     sqs.send_message_batch(
         QueueUrl=url, Entries=[{"Id": str(i), "MessageBody": "job"} for i in range(8)]
     )
-    config = {"plugins": [{"name": "aws", "command": COMMAND, "namespaces": ["shop"]}]}
-    fleet.agent(
-        "n1",
-        "eu",
-        "--config",
-        write(tmp_path, "agent.yaml", json.dumps(config)),
-        hook=(),
-        env=aws.env,
-    )
-    spec = {
-        "min": 1,
-        "max": 9,
-        "actuator": {"agent": "n1", "plugin": "aws", "resource": resource},
-        "metrics": [
-            {
-                "name": "backlog",
-                "per_replica": 2,
-                "plugin": {"name": "aws", "metric": "sqs/messages", "selector": "queue=work"},
-            }
-        ],
-    }
-
-    def wait_for(gauge, count):
+    with GuideReader("aws", aws.env) as reader:
+        _, init, start, apply = reader.blocks("sh")
+        reader.install_plugin("aws", PATIENT_COMMAND)
+        assert "Found asg/workers" in reader.run(init)
+        reader.save("shop/targets.yaml", *reader.blocks("yaml"))
+        reader.run(start)
+        reader.wait_for("regent explain target workers", *reader.blocks("text"))
+        assert WRITE not in aws.calls
+        reader.enforce(apply)
         wait_until(
-            lambda: fleet.leader().metric(f'regent_target_{gauge}_replicas{{target="{KEY}"}}')
-            == count,
+            lambda: aws.size(resource) == 4,
             180,
-            lambda: fleet.regent("explain", "target", KEY).out,
+            lambda: reader.run("regent explain target workers"),
         )
-
-    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({**spec, "mode": "observe"}))
-    wait_for("observed", 2)
-    wait_until(lambda: "sqs:GetQueueAttributes" in aws.calls, 180, "the queue is read")
-    assert WRITE not in aws.calls
-    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({**spec, "mode": "enforce"}))
-    wait_for("observed", 4)
-    assert aws.size(resource) == 4
 
 
 def test_agent_follows_the_bounds_of_a_group_through_a_night(aws, make_fleet, tmp_path, name):

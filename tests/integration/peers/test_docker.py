@@ -449,6 +449,12 @@ def test_hung_engine_call_delays_no_other_resource(shop, plugin, proxy):
     assert set(plugin.observe(WEB)) == {"busy"}
 
 
+def test_first_example_of_the_guide_scales_to_the_size_that_it_states():
+    skip_unless_supported()
+    installed("nginx")
+    subprocess.run([sys.executable, f"{os.path.dirname(__file__)}/docker_guide.py"], check=True)
+
+
 def test_examples_of_the_guide_lose_no_call():
     skip_unless_supported()
     installed("nginx")

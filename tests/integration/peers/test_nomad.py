@@ -10,7 +10,8 @@ import urllib.request
 
 import pytest
 import yaml
-from harness.fleet import OK, Process, free_port, program, run_regent, wait_until, write
+from harness.fleet import Process, free_port, run_regent, wait_until, write
+from harness.guide_reader import GuideReader
 from harness.peers import peer
 from harness.plugin_helpers import guide
 from harness.plugin_process import TIMEOUT_S, PluginProcess
@@ -417,55 +418,41 @@ def test_limits_autoscalers_and_other_job_types(nomad, plugin):
 
 
 @pytest.mark.main_path
-def test_project_from_init_observes_enforces_and_survives_a_deployment(
-    nomad, plugin, tmp_path_factory
-):
+def test_example_of_the_guide_observes_enforces_and_survives_a_deployment(nomad, plugin):
     nomad.run("checkout", 1, update={})
     nomad.finish("checkout")
-    project, port = tmp_path_factory.mktemp("p") / "shop", free_port()
-    result = run_regent("init", str(project), "--plugin", " ".join(plugin.command), env=plugin.env)
-    assert result.code == OK and "checkout has no metric" in result.out, result
-    key, path = "local/shop/group/checkout", project / "targets.yaml"
-    spec = yaml.safe_load(path.read_text())["targets"][key]
+    env = {
+        **plugin.env,
+        "NOMAD_TOKEN": nomad.token,
+        "NOMAD_ADDR": f"http://127.0.0.1:{nomad.http}",
+        "PATH": f"{peer('nomad')}/bin:{os.environ['PATH']}",
+    }
+    key = "local/shop/group/checkout"
 
     def regent(*args):
         return run_regent(*args, "-s", str(project / "admin.sock"), "--timeout", "50s")
 
     def apply(**changes):
-        path.write_text(yaml.dump({"targets": {key: {**spec, **changes}}}))
-        result = regent("apply", "-f", str(project))
-        assert result.code == OK, result
+        spec = yaml.safe_load(targets)["targets"][key] | changes
+        reader.save("shop/targets.yaml", yaml.dump({"targets": {key: spec}}))
+        reader.run(apply_again)
 
     def shows(text):
-        wait_until(
-            lambda: text in regent("explain", "target", key).out,
-            WAIT_S,
-            lambda: regent("explain", "target", key),
-        )
+        reader.wait_for("regent explain target checkout", text)
 
-    with contextlib.ExitStack() as stack:
-        for name, option in (("regentd", "--agent-address"), ("regent-agent", "--controllers")):
-            daemon = Process(
-                name,
-                [
-                    program(name),
-                    "--config",
-                    str(project / f"{name}.yaml"),
-                    option,
-                    f"127.0.0.1:{port}",
-                    "--http-address",
-                    "",
-                ],
-                str(project / f"{name}.log"),
-            )
-            daemon.env = plugin.env
-            stack.callback(daemon.assert_no_crash)
-            stack.callback(daemon.start().stop)
-        wait_until(lambda: regent("cluster", "status").code == OK, WAIT_S, "a leader")
-        apply(min=2)
-        shows("1 ready")
+    with GuideReader("nomad", env) as reader:
+        _, create_token, init, start, apply_again = reader.blocks("sh")
+        project, (targets,) = reader.folder / "shop", reader.blocks("yaml")
+        reader.install_plugin("nomad", plugin.command)
+        reader.save("regent.hcl", *reader.blocks("hcl"))
+        reader.run(create_token)
+        assert "checkout has no metric" in reader.run(init)
+        assert key in yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+        reader.save("shop/targets.yaml", targets)
+        reader.run(start)
+        shows(*reader.blocks("text"))
         assert nomad.count("checkout") == 1
-        apply(min=2, mode="enforce")
+        reader.enforce(apply_again)
         wait_until(
             lambda: nomad.count("checkout") == 2, WAIT_S, lambda: regent("explain", "target", key)
         )

@@ -28,6 +28,7 @@ from harness.fleet import (
     wait_until,
     write,
 )
+from harness.guide_reader import GuideReader
 from harness.peers import Envoy, installed, peer
 
 both = pytest.mark.parametrize("engine", ["regent", "opa"])
@@ -707,3 +708,13 @@ def test_slow_check_is_denied_before_envoy_fails_open(start, service, tmp_path):
         server.until(lambda: all(handler.rfile.closed for handler in service.hanging))
     finally:
         envoy.kill()
+
+
+def test_example_of_the_guide_serves_a_downloaded_bundle():
+    with GuideReader("opa-server", ports=(8000, 8181)) as reader:
+        serve_bundle, start, ask = reader.blocks("sh")
+        reader.save("authz.rego", *reader.blocks("rego"))
+        reader.run(serve_bundle)
+        reader.save("opa.yaml", *reader.blocks("yaml"))
+        reader.run(start)
+        reader.wait_for(ask, *reader.blocks("text"))

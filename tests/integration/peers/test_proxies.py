@@ -7,10 +7,13 @@ import concurrent.futures
 import itertools
 import json
 import os
+import shutil
 import signal
 
 import pytest
+from harness import peers
 from harness.fleet import SOURCE, USAGE, free_port, http_get, make_bundle, run_regent, wait_until
+from harness.guide_reader import GuideReader
 from harness.proxy_helpers import Proxy
 
 KINDS = ("envoy", "nginx", "haproxy")
@@ -104,6 +107,37 @@ def proxy(request, get_proxy):
     yield result
     result.service.status = 200
     result.service.release.set()
+
+
+# These wrappers name the default addresses, so that GuideReader can replace their ports.
+GUIDE_PRELUDE = """\
+integrate() {
+    command regent integrate "$@" --listen 127.0.0.1:10000 --upstream 127.0.0.1:8080 \\
+        --agent 127.0.0.1:$([ "$1" = envoy ] && echo 7421 || echo 7420)
+}
+haproxy() { exec haproxy "$@" -n 200; }
+envoy() { exec "$PROXY" "$@" --concurrency 1 --disable-hot-restart -l warn; }
+"""
+
+
+@pytest.mark.parametrize("guide,kind", [("proxies", "haproxy"), ("envoy", "envoy")])
+def test_example_of_the_guide_rejects_calls_while_the_service_is_down(guide, kind):
+    program = (
+        peers.peer(kind)
+        if kind == "envoy"
+        else shutil.which(kind, path="/usr/sbin") or peers.installed(kind)
+    )
+    with GuideReader(guide, {"PROXY": program}, (7421, 8080, 10000), GUIDE_PRELUDE) as reader:
+        start_regent, start_proxy, call = reader.blocks("sh")
+        start_service = "python3 -m http.server 8080 --bind 127.0.0.1 & echo $! >service.pid"
+        reader.run(start_service)
+        reader.run(start_regent)
+        reader.run(start_proxy.replace("regent integrate", "integrate"))
+        reader.wait_for(call, "200 OK")
+        reader.run("kill $(cat service.pid)")
+        reader.wait_for(call, *reader.blocks("text"))
+        reader.run(start_service)
+        reader.wait_for(f"{call}regent explain circuit payments", "200 OK\npayments: closed")
 
 
 @pytest.mark.main_path

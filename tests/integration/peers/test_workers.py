@@ -17,8 +17,10 @@ import time
 import urllib.parse
 
 import pytest
+import yaml
 from harness import SOURCE
 from harness.fleet import free_port, program, wait_until, write
+from harness.guide_reader import GuideReader
 from harness.pool_helpers import GUIDE, systemd
 from harness.queue_helpers import Broker, job_names, kill_replicas, marked_processes
 
@@ -141,6 +143,24 @@ def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
             120,
             lambda: fleet.regent("explain", "target", key).out,
         )
+
+
+def test_example_of_the_guide_runs_a_job_from_zero(tmp_path):
+    with Broker("rq", tmp_path) as broker, contextlib.ExitStack() as stack:
+        reader = GuideReader("queue-workers", broker.env, (9090,))
+        stack.callback(kill_replicas, str(reader.folder))
+        stack.enter_context(reader).ports[6379] = broker.redis.http
+        broker.export("2s", reader.ports[9090])
+        (init, start), (targets, pools) = reader.blocks("sh"), reader.blocks("yaml")
+        reader.run(init)
+        proposed = (reader.folder / "shop/targets.yaml").read_text()
+        actual, shown = (yaml.safe_load(re.sub("query: .*", "", t)) for t in (proposed, targets))
+        assert actual == shown  # The guide simplifies the queries.
+        assert pools in (reader.folder / "shop/regent-agent.yaml").read_text().replace("#", "")
+        reader.save("shop/regent-agent.yaml", pools, "a")
+        reader.enforce(start)
+        broker.enqueue(["first"])
+        wait_jobs(tmp_path, "finished", "first")
 
 
 def test_killed_worker_is_a_problem_in_status(make_fleet, tmp_path):

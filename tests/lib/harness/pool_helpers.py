@@ -39,7 +39,7 @@ class Site(Process):
             "regent-agent": getpass.getuser(),
             "DynamicUser=yes": "",
         }
-        first, second, _, self.spec = map(yaml.safe_load, self.blocks("yaml"))
+        first, self.spec, second, _ = map(yaml.safe_load, self.blocks("yaml"))
         unused = {"unit", "command", "haproxy", "nginx"} - {runner, proxy}
         self.pool = {
             key: value
