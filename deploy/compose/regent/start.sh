@@ -15,7 +15,7 @@ read -r _ token _ <$tokens
 	set +e # After a mistake in a file, print the error, and the URL too.
 	until regent cluster status >/dev/null 2>&1; do sleep 1; done
 	regent auth role grant visitor author >/dev/null
-	regent apply -f . --create-region >/dev/null
+	regent apply -f . --name shop --create-region >/dev/null
 	regent bundle push policy --region local >/dev/null
 	printf '\nDashboard: http://127.0.0.1:7413/#token=%s\n\n' "$token"
 ) &

@@ -161,7 +161,7 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
     wait_until(is_explained, 120, lambda: terminal.explain("target", "checkout"))
     assert replicas() == first
 
-    terminal.run("sed -i 's/mode: observe/mode: enforce/' shop/targets.yaml; regent apply -f shop")
+    terminal.run("sed -i 's/mode: observe/mode: enforce/' shop/targets.yaml; regent apply -f shop --name shop")
     wait_until(lambda: served_by() - first, 120, "a new replica gets requests")
 
     text = pathlib.Path(SOURCE, PAGE).read_text(encoding="utf-8")
