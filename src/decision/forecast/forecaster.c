@@ -204,7 +204,7 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	if (!f->running || get_signal(s) != f->control.signal || get_load(f, s) < 0 ||
 	    !is_recent(f->control.step, s))
 		return false;
-	load_model_provision(&f->model, get_load(f, s), price, horizon_steps(f), &out);
+	load_model_provision(&f->model, get_load(f, s), price, &out);
 	/* The plan leaves room up to the limit, and the rare peaks of the budget may use it. */
 	out.provide = MAX(MAX(out.load, out.expected), FORECAST_UTILIZATION * out.provide);
 	/* Retries and a draining queue are no trend. */

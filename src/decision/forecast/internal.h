@@ -61,7 +61,7 @@ struct load_model {
 	struct load_errors errors;
 	struct load_profiles profiles;
 	/* The rest is rebuilt after a gap. */
-	double recent[3]; /* x of the last steps, newest first. */
+	double latest; /* x of the last step. */
 	double level, mean_2m, mean_15m, peak_10m, minute_mean, last_minute_mean;
 	double daily_last, hourly_last; /* The profiles' values for the last minute. */
 	double weight[FEATURES];
@@ -78,7 +78,7 @@ void load_model_step(struct load_model *model, int64_t step, double load, unsign
 /* Sets the loads in `ret`. At a `price` of 10, a violation costs
  * as much as serving ten times the typical load for the same time. */
 void load_model_provision(const struct load_model *model, double load, double price,
-    unsigned horizon, struct forecast *ret);
+    struct forecast *ret);
 
 /* Observing the calls (observation.c) */
 

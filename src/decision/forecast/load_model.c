@@ -25,9 +25,6 @@ enum {
 	FIRST_PROVISION_BUCKET = 8, /* Just below the expected peak; see bucket_edge(). */
 };
 #define SHARP_RISE 1.15 /* Of x in a minute. The load then rises by about a third. */
-/* Of x per step. The load then grows by 40% in the default horizon, which the plan has room for. */
-#define RAMP_SLOPE_MIN 0.02
-#define RAMP_GROWTH_MAX 1.75 /* With the usual headroom, the HPA's limit of doubling per step. */
 #define INITIAL_ERROR 0.05 /* Of x, which is the HPA's tolerance of 10% of the load. */
 
 /* Profile slots: IEEE 754 binary16 without subnormals or infinities */
@@ -164,9 +161,7 @@ score(struct load_model *m, const struct prediction *p, int64_t minute)
 static void
 update_means(struct load_model *m, double load, double x)
 {
-	m->recent[2] = m->recent[1];
-	m->recent[1] = m->recent[0];
-	m->recent[0] = x;
+	m->latest = x;
 	blend(&m->level, x, LEVEL_STEPS);
 	blend(&m->mean_2m, x, TREND_STEPS);
 	blend(&m->mean_15m, x, RECENT_MINUTES * STEPS_PER_MINUTE);
@@ -216,8 +211,7 @@ load_model_resume(struct load_model *m, double load, int64_t gap_steps)
 {
 	double x = sqrt(load);
 
-	m->level = m->mean_2m = m->mean_15m = m->peak_10m = m->minute_mean = x;
-	m->recent[0] = m->recent[1] = m->recent[2] = x;
+	m->latest = m->level = m->mean_2m = m->mean_15m = m->peak_10m = m->minute_mean = x;
 	m->daily_last = m->hourly_last = m->last_minute_mean = 0;
 	memset(m->pending, 0, sizeof(m->pending));
 	if (m->stats.steps == 0 || gap_steps > STEPS_PER_HOUR)
@@ -296,7 +290,7 @@ predict(struct load_model *m, int64_t step, unsigned horizon)
 	struct prediction *p = &m->pending[minute % PENDING_MINUTES];
 	const double feature[FEATURES] = {
 		/* The momentum. */
-		m->recent[0] - m->level,
+		m->latest - m->level,
 		m->mean_2m - m->level,
 		/* A return to the recent mean or peak. */
 		m->mean_15m - m->level,
@@ -360,30 +354,15 @@ squared(double x)
 	return x > 0 ? x * x : 0;
 }
 
-/* Extrapolates a ramp that is too steep to be noise, because the regression
- * knows only the ramps that it has seen. One jump is not a ramp. Returns 0 if
- * there is none. */
-static double
-ramp_peak(const struct load_model *m, unsigned horizon)
-{
-	double slope = MIN(m->recent[0] - m->recent[1], m->recent[1] - m->recent[2]);
-
-	if (slope < RAMP_SLOPE_MIN * m->recent[0] + NOISE_ERRORS * m->stats.error_1d)
-		return 0;
-	return MIN(squared(m->recent[0] + slope * horizon),
-	    RAMP_GROWTH_MAX * squared(m->recent[0]));
-}
-
 void
-load_model_provision(const struct load_model *m, double load, double price, unsigned horizon,
-    struct forecast *ret)
+load_model_provision(const struct load_model *m, double load, double price, struct forecast *ret)
 {
-	double lowest_cost = INFINITY, ramp = ramp_peak(m, horizon);
+	double lowest_cost = INFINITY;
 
 	ret->load = load;
-	ret->expected = MAX(squared(m->expected), ramp);
+	ret->expected = squared(m->expected);
 	if (m->stats.steps < COLD_START_STEPS) {
-		ret->expected = ret->provide = MAX(load, ramp);
+		ret->expected = ret->provide = load;
 		return;
 	}
 	ret->provide = 0;

@@ -334,8 +334,7 @@ def print_results(ramp, fall, service, requests):
 def run(fleet, service, options):
     service.start()
     load = Load(service, options.vegeta)
-    # Regent finds a running service. While rate() still rises from zero it would look like a
-    # ramp, and the replicas added for that would hide the real one.
+    # Regent finds a service that is already running.
     load.start(LOW, LEAD_S + WARM_S)
     ramp = time.time() + LEAD_S + WARM_S
     time.sleep(LEAD_S)
