@@ -230,8 +230,20 @@ note_symptom(struct capacity *c, const struct observation *o, const struct forec
 		i->undo_size = (uint32_t)ceil(SMALL_STEP * i->cause.from);
 }
 
+/* Returns the goodput of a saturated replica, or 0 if it is unknown. After a rise of the load, the
+ * old replicas' readings understate it, because they also covered the time before the rise. */
+static double
+saturated_throughput(const struct capacity *c, const struct observation *o)
+{
+	const struct baseline *b = &c->baseline;
+
+	if (b->call_s > 0 && o->recent.good > SMALL_STEP * b->rate)
+		return MAX(c->incident.throughput, capacity_limit(c) / b->call_s);
+	return c->incident.throughput;
+}
+
 /* Returns true if half of the range already shows that the new replicas are saturated too: each
- * serves as much as the old ones did. */
+ * serves as much as it can. */
 static bool
 has_saturated_new_replicas(const struct capacity *c, const struct observation *o)
 {
@@ -240,7 +252,7 @@ has_saturated_new_replicas(const struct capacity *c, const struct observation *o
 
 	return c->symptom == SYMPTOM_AT_LIMIT && i->worst == SYMPTOM_AT_LIMIT &&
 	    2 * o->steady_steps >= observation_delay(o) && i->throughput > 0 &&
-	    TOLERANCE * r->good > i->throughput * r->size &&
+	    TOLERANCE * r->good > saturated_throughput(c, o) * r->size &&
 	    r->good > TOLERANCE * i->throughput * i->measured_size;
 }
 

@@ -370,6 +370,35 @@ def test_late_average_does_not_multiply_replicas_that_it_has_not_measured(tmp_pa
     assert result["good"] > 0.998
 
 
+# This is the example of the guide "Scaling to an SLO". Its load needs 4.3 replicas.
+CHECKOUT = {
+    "workers": 4,
+    "instances": 5,
+    "call_duration": "200ms",
+    "load": 60,
+    "startup": "10s",
+    "duration": "12m",
+    "to": "12m",
+    "target": {**AT_PROXY, "min": 5},
+    "scrape_interval": "15s",
+}
+REPORTED = {"scrape_interval": 0, "target": {"min": 5, "max": 100}}
+
+
+@pytest.mark.parametrize("second", range(300, 315, 4))
+def test_doubled_load_does_not_double_the_size_twice(second, tmp_path):
+    """The first step leads to 10 replicas, which are enough, although the range has the wait."""
+    result = simulate_hours(tmp_path, 1, CHECKOUT, {"from": f"{second}s", "load": 2})
+    assert max(d["after"] for d in result["decisions"]) == 10, result["decisions"]
+
+
+@pytest.mark.parametrize("second", range(300, 315, 4))
+@pytest.mark.parametrize("keys", [{}, REPORTED], ids=["scraped", "reported"])
+def test_load_that_starts_at_once_is_not_taken_for_a_ramp(keys, second, tmp_path):
+    idle = {"from": "0s", "to": f"{second}s", "load": 0.01}
+    assert simulate_hours(tmp_path, 1, {**CHECKOUT, **keys}, idle)["decisions"] == []
+
+
 @pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
 def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
     result = simulate_hours(tmp_path, 4, SMALL, {"from": "30m", **event})
