@@ -71,7 +71,7 @@ def backend(page, chromium):
         chromium.errors()
         chromium.open(instance.url)
         chromium.wait_for_text("Calls to payments are blocked in eu")
-        chromium.wait_for_text("frontend")
+        chromium.wait_for_text("checkout", ".rows")
         yield instance
         assert chromium.errors() == []
     finally:

@@ -215,9 +215,10 @@ function visibleRange() {
 
 /* Records the heights of the rendered rows, and returns true if the list has reserved other ones. */
 function measureRows() {
-	return [...document.querySelectorAll('a.row')].filter(({ dataset: { i }, offsetHeight }) => {
-		rowHeights.set(items[i].key, offsetHeight);
-		return offsetHeight !== itemTops[+i + 1] - itemTops[i];
+	return [...document.querySelectorAll('a.row')].filter(row => {
+		const i = +row.dataset.i, { height } = row.getBoundingClientRect();
+		rowHeights.set(items[i].key, height);
+		return Math.abs(itemTops[i + 1] - itemTops[i] - height) > .1; /* A zoomed page has rounding errors. */
 	}).length > 0;
 }
 

@@ -63,21 +63,21 @@ function rolloutTag(rollout, version) {
 }
 
 /* Lists the periods in which the candidate proposed more or fewer replicas in total. */
-function renderPeriods(periods, activeVersion) {
+function renderPeriods(periods, baseline) {
 	const trendOf = p => Math.abs(p.candidate - p.current) > p.current * .03 && (p.candidate < p.current ? 'fewer' : 'more');
 	const all = findRuns(periods.map(p => [p.from, trendOf(p)]), r => r[1], Math.min(serverTime(), periods.at(-1).to));
 	return html`<ol class="periods">${all.slice(-6).map(([from, to, trend]) => {
 		const mean = field => total(periods.filter(p => p.from >= from && p.from < to), field);
 		const [current, candidate] = [mean('current'), mean('candidate')].map(n => n / mean('ticks'));
 		return html`<li><b>${formatTime(from)} to ${formatTime(to)}: ${trend} replicas</b>. On average it proposed ${+candidate.toFixed(1)} in total, against
-${+current.toFixed(1)} by version ${activeVersion}${current > 0 && ` (${Math.round(Math.abs(candidate / current - 1) * 100)}% ${trend})`}.`;
+${+current.toFixed(1)} by ${baseline}${current > 0 && ` (${Math.round(Math.abs(candidate / current - 1) * 100)}% ${trend})`}.`;
 	})}${periods.some(p => !trendOf(p)) && html`<li class="dim">${all.length ? 'At other times' : 'Throughout'}, both versions proposed about the same total.`}</ol>`;
 }
 
 function total(periods, field) { return periods.reduce((n, p) => n + p[field], 0); }
 
 /* Plots the replicas that both versions proposed and, below them, the share of decisions that differ. */
-function comparisonChart(periods, version, activeVersion) {
+function comparisonChart(periods, version, baseline) {
 	const from = periods[0].from, to = periods.at(-1).to, share = timeScale(from, to, 100), x = t => px(share(t)) + '%';
 	const rows = periods.flatMap(p => [[p.from, p.current / p.ticks, p.candidate / p.ticks], [p.to]]);
 	const top = Math.max(1, ...rows.flatMap(r => r.slice(1))), y = v => 96 - v / top * 80;
@@ -89,7 +89,7 @@ ${[['desired', 1], ['proposed', 2]].map(([cls, column]) => html`<path class="${c
 ${periods.map(p => { const h = .5 + 20 * p.differing / (p.targets || 1);
 		return html`<rect class="fill-policy" x="${px(share(p.from))}" width="${px((share(p.to) - share(p.from)) * .85)}" y="${px(138 - h)}" height="${px(h)}"/>`; })}</svg>
 ${hours.map(t => html`<text class="${t > from && 'anchor-middle'}" x="${x(t)}" y="153">${formatClock(t)}</text>`)}</svg>
-<div class="legend"><span><svg><path class="desired" d="M0 6H22"/></svg>version ${activeVersion}</span>
+<div class="legend"><span><svg><path class="desired" d="M0 6H22"/></svg>${baseline}</span>
 <span><svg><path class="proposed" d="M0 6H22"/></svg>version ${version}</span></div>`;
 }
 
@@ -104,14 +104,15 @@ function outcomeRow([title, { verdict, before, during }]) {
 		[before, during].map(period => formatFigure(period?.[name], ...format)).join(' → ').replace('- → -', '-'))];
 }
 
-/* Renders the verdict and the evidence of one rollout step. The page's header has the reason `stated` already. */
+/* Renders the verdict and the evidence of one rollout step. `baseline` names the policy with which `version` is compared.
+ * The page's header has the reason `stated` already. */
 function renderStepResult({ step, status, reason, advancedBy, note, comparison: c = {} }, version, baseline, stated) {
 	const periods = (c.periods ?? []).map(([from, to, ticks, targets, differing, current, candidate]) => ({ from, to, ticks, targets, differing, current, candidate }));
 	const outcomes = [['new version', c.canary], ['other objects', c.control], ...(c.outcomes ?? []).map(o => [objectLink(o), o])].filter(o => o[1]);
 	return html`<section class="analysis"><h2>${STEP_TITLES[step]} ${verdictTag(status)}</h2><p>${(!reason || reason !== stated) && withArrows(reason ?? c.summary)}</p>
 ${c.waiting_for && !reason && html`<p class="warn">Missing evidence: ${c.waiting_for}</p>`}${advancedBy && html`<p>Advanced by ${advancedBy}: ${note}</p>`}
 ${c.objects > 0 && html`<p class="dim">Objects: ${c.objects} compared, ${c.with_traffic ?? 0} with traffic, ${c.changed ?? 0} treated differently</p>`}
-${evidenceTable(['in the replay', `version ${baseline}`, `version ${version}`], Object.entries(c.replay ?? {}).map(([name, s]) => [labelOf(name), ...[s.current, s.candidate].map(v => formatFigure(v, '', 100, 100))]))}
+${evidenceTable(['in the replay', baseline, `version ${version}`], Object.entries(c.replay ?? {}).map(([name, s]) => [labelOf(name), ...[s.current, s.candidate].map(v => formatFigure(v, '', 100, 100))]))}
 ${evidenceTable(['differences', 'verdict', 'evaluations', 'largest'], c.divergences?.map(d => [objectLink(d), verdictTag(d.verdict), d.ticks, d.summary]))}
 ${evidenceTable(['stress tests', 'verdict', 'scenario', 'result'], c.stress?.map(s => [objectLink(s), verdictTag(s.verdict), s.scenario, s.summary]))}
 ${evidenceTable(['outcomes', 'verdict', 'calls', 'errors', 'rejected', 'p50', 'p99'], outcomes.map(outcomeRow))}
@@ -121,6 +122,7 @@ ${periods.length > 1 && [renderPeriods(periods, baseline), comparisonChart(perio
 /* Renders the results of all rollout steps, newest first. */
 function viewAnalysis(region, { rollout, active }, shown) {
 	if (rollout?.version !== shown.version) return null;
-	return html`${listSteps(rollout).reverse().map(step => renderStepResult(step, rollout.version, rollout.baseline ?? active?.version, rollout.reason))}
+	const previous = rollout.baseline || active, baseline = previous ? `version ${previous}` : 'the built-in policy';
+	return html`${listSteps(rollout).reverse().map(step => renderStepResult(step, rollout.version, baseline, rollout.reason))}
 <div class="commands analysis">${commandButton(`regent rollout status --region ${region}`)}</div>`;
 }
