@@ -368,9 +368,14 @@ response := sprintf("the next step is %v replicas", [desired_replicas]) if recom
 
 else := "the last scale-in is undone" if recommendations.undo
 
-else := "no replica is removed"
+else := "the policy proposes no scale-in" if desired_replicas <= input.current_replicas
 
 reasons contains sprintf("%s, so %s", [symptom_texts[input.capacity.symptom], response]) if holds.symptom
+
+reasons contains symptom_texts[input.capacity.symptom] if {
+	holds.symptom
+	not response
+}
 
 reasons contains sprintf("%v%% of the calls are rejected", [percent(rejected)]) if rejected > 0.01
 

@@ -174,7 +174,8 @@ test_reason_names_only_a_step_that_decides if {
 		"capacity": {"symptom": "failed_calls", "step_replicas": 20, "rate": 100, "call_time_s": 0.1},
 	}
 	"calls fail, so the next step is 20 replicas" in scaling.reasons with input as failing
-	"calls fail, so no replica is removed" in scaling.reasons with input as failing with input.capacity.rate as 1000
+	"calls fail" in scaling.reasons with input as failing with input.capacity.rate as 1000
+	"calls fail, so the policy proposes no scale-in" in scaling.reasons with input as failing with input.capacity.step_replicas as 0
 }
 
 test_no_load_is_no_evidence_while_replicas_are_unready_or_work_waits if {

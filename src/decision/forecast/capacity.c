@@ -216,8 +216,9 @@ note_symptom(struct capacity *c, const struct observation *o, const struct forec
 	i->is_confirmed = i->is_confirmed || is_confirmed(c, o, startup_s);
 	if (o->size <= i->size || (observation_is_settled(o) && c->symptom == SYMPTOM_AT_LIMIT))
 		i->throughput = r->good / r->size;
-	/* Calls that fail after the first reading may be retries. */
-	if (o->size <= i->size)
+	/* An average shows the whole rise only when the new replicas already run. Calls that fail
+	 * after the first reading may be retries. */
+	if (r->smallest_size <= i->size)
 		i->peak_rate = MAX(i->peak_rate, r->good);
 	/* Replicas that keep up have no backlog, so the time of their calls is real. */
 	if (capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0)
@@ -297,9 +298,11 @@ continue_incident(struct capacity *c, const struct observation *o, const struct 
 		c->tolerated.steps = 0;
 	}
 	if (c->symptom == SYMPTOM_NONE) {
+		if (o->recent.steps == 0 || ++i->healthy_steps < HEALTHY_STEPS)
+			return;
+		i->mild_steps = 0; /* A stall that follows must not count as a lasting symptom. */
 		/* The readings must first lose the wait, or it would become the normal time. */
-		if (o->recent.steps != 0 &&
-		    ++i->healthy_steps >= MAX(observation_span(o), HEALTHY_STEPS))
+		if (i->healthy_steps >= observation_span(o))
 			end_incident(c, o, s);
 	} else if (is_incurable(c, o, s)) {
 		c->tolerated = (struct tolerated){ .failed_share = o->recent.failed_share,

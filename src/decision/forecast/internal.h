@@ -192,7 +192,7 @@ struct scale_in { /* The latest one, while it could be the cause of a symptom. *
 struct incident { /* A time with symptoms, from the first until the service is healthy. */
 	enum symptom worst; /* SYMPTOM_NONE = there is no incident. */
 	unsigned steps, healthy_steps;
-	unsigned mild_steps; /* Since its start, or since it was last an overload. */
+	unsigned mild_steps; /* Since its start, or since it was last an overload or healthy. */
 	unsigned untried_steps; /* Since a trial last ran. */
 	unsigned recurrence_steps; /* Left, in which a returned symptom gets no further step. */
 	bool has_waited; /* Calls have been slower than normal, or than the SLO. */

@@ -399,6 +399,25 @@ def test_load_that_starts_at_once_is_not_taken_for_a_ramp(keys, second, tmp_path
     assert simulate_hours(tmp_path, 1, {**CHECKOUT, **keys}, idle)["decisions"] == []
 
 
+@pytest.mark.parametrize("second", range(300, 315, 4))
+@pytest.mark.parametrize("seconds", [20, 60])
+def test_burst_within_the_range_measures_no_limit(seconds, second, tmp_path):
+    """The burst is far above the plan, which the average shows only after the scale-out."""
+    service = {**CHECKOUT, "instances": 3, "load": 34, "target": AT_PROXY}
+    burst = {"from": f"{second}s", "to": f"{second + seconds}s", "load": 2.5}
+    calm = {"from": burst["to"], "load": 0.5}
+    decisions = simulate_hours(tmp_path, 1, service, burst, calm)["decisions"]
+    assert decisions[-1]["after"] == 2 and "of concurrency 4" in decisions[-1]["reason"], decisions
+
+
+@pytest.mark.parametrize("second", range(425, 450, 10))
+def test_single_stall_soon_after_an_overload_adds_no_replica(second, tmp_path):
+    service = {**CHECKOUT, "target": {**CHECKOUT["target"], "slo": {"p99_latency": "1s"}}}
+    stall = {"from": f"{second}s", "to": f"{second + 5}s", "added_latency": "1s"}
+    result = simulate_hours(tmp_path, 1, service, {"from": "5m", "load": 1.8}, stall)
+    assert max(d["after"] for d in result["decisions"]) == 10, result["decisions"]
+
+
 @pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
 def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
     result = simulate_hours(tmp_path, 4, SMALL, {"from": "30m", **event})
