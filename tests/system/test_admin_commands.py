@@ -734,8 +734,8 @@ def test_apply_names_its_leftovers_and_a_command_that_deletes_only_them(dev, tmp
         result = dev.regent("apply", "-f", str(path), *args, stdin=stdin)
         assert result.code == OK, result
         return (
-            sorted(re.findall(r"g9/shop/\w+/(\w+) is no longer", result.err)),
-            re.findall("run: (.*)", result.err),
+            sorted(re.findall(r"g9/shop/\w+/(\w+) was applied with", result.err)),
+            re.findall("if no other file has .* with: (.*)", result.err),
         )
 
     def paste(command):
@@ -751,11 +751,11 @@ def test_apply_names_its_leftovers_and_a_command_that_deletes_only_them(dev, tmp
     assert apply(folder, "--name", "ann") == ([], [])
     assert apply("-", "--name", "bob", stdin=manifest("bobs")) == ([], [])
     assert apply("-", stdin=manifest("unnamed")) == ([], [])
-    assert apply(targets, "--name", "ann") == ([], [])
 
-    # With only one of the files, or with an empty standard input, --prune would delete more.
+    # The command would also delete the objects of a file that was left out, so they are named.
     write(folder, "targets.yaml", manifest("web"))
-    assert apply(targets, "--name", "ann") == (["db"], [])
+    assert apply(targets, "--name", "ann")[0] == ["db", "pay"]
+    # A pasted command would find standard input empty, and delete everything.
     assert apply("-", "--name", "ann", stdin=manifest("web")) == (["db", "pay"], [])
 
     names, (command,) = apply(folder, "--name", "ann", "--dry-run")

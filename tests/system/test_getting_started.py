@@ -798,8 +798,15 @@ def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
         assert "eu/shop/circuit/checkout" in client("circuit", "list").out
         client("bundle", "show", "--region", "eu")
         (project / "circuits.yaml").unlink()
-        assert "circuit/checkout" in client("apply", "-f", ".", "--name", "eu-shop").err
-        assert "delete circuit" in client(*steps["deploy"][0]).out
+        assert "circuit/checkout" in client(*steps["deploy"][0]).err
+        assert "eu/shop/circuit/checkout" in client("circuit", "list").out
+        assert "delete circuit" in client(*steps["deploy"][0], "--prune").out
+
+
+def test_project_in_the_current_directory_is_applied_under_its_name(tmp_path, monkeypatch):
+    (tmp_path / "billing").mkdir()
+    monkeypatch.chdir(tmp_path / "billing")
+    assert " --name billing " in regent("init", ".").out
 
 
 def test_init_overwrites_nothing(tmp_path):

@@ -1,8 +1,6 @@
 /* regent apply: declarative (GitOps) management of targets and circuits. Diffs
  * manifest files against the cluster and writes each change with
  * compare-and-swap. */
-#include <glob.h>
-#include <libgen.h>
 #include <sys/stat.h>
 
 #include "cli/client/client.h"
@@ -154,56 +152,24 @@ format_prune_command(const struct apply_options *options, struct arena *arena)
 	return buf_move(arena, &line).p;
 }
 
-/* Adds the manifests in the directory of `path`, unless `path` is itself a directory. */
-static void
-add_siblings(struct manifest_set *siblings, const char *path)
-{
-	static const char *const extensions[] = { "yaml", "yml", "json" };
-	const char *directory = dirname(arena_strdup(siblings->arena, path));
-	struct stat status;
-	glob_t found;
-
-	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode))
-		return;
-	for (size_t i = 0; i < ARRAY_LEN(extensions); i++) {
-		if (glob(arena_printf(siblings->arena, "%s/*.%s", directory, extensions[i]), 0,
-			NULL, &found) == 0)
-			for (size_t k = 0; k < found.gl_pathc; k++)
-				manifests_add_path(siblings, found.gl_pathv[k]);
-		globfree(&found);
-	}
-}
-
-/* Names the leftovers, and the command that deletes them. If the user has applied only one file
- * of a directory, the objects of its other files are not leftovers. --prune would delete them
- * too, so no command is offered then. */
+/* Names the leftovers, and the command that deletes exactly those. Only the user knows whether
+ * they were removed from the files, or are in a file that this invocation did not read. */
 static void
 print_leftovers(const struct apply_ctx *a)
 {
 	const char *command = a->options->prune_command, *name = a->options->name;
-	struct manifest_set siblings = { .arena = a->call->arena };
-	size_t n = 0;
 
-	for (size_t i = 0; i < a->options->files.n; i++)
-		add_siblings(&siblings, a->options->files.items[i]);
 	for (size_t i = 0; i < a->changes.leftovers.n; i++) {
 		const struct object_change *object = &a->changes.leftovers.items[i];
 
-		if (map_has(&siblings.files, object->key))
-			continue;
 		IGNORE_RESULT(client_error(EXIT_OK,
-		    "note: %s " STR_FMT " is no longer in the files, but is still applied",
-		    row_enum_name(ROW_ENUM_object, (int)object->kind), STR_ARG(object->key)));
-		n++;
+		    "note: %s " STR_FMT " was applied with --name %s, but is not in these files",
+		    row_enum_name(ROW_ENUM_object, (int)object->kind), STR_ARG(object->key), name));
 	}
-	if (n == a->changes.leftovers.n && command != NULL)
-		IGNORE_RESULT(client_error(EXIT_OK, "note: to delete %s, run: %s",
-		    n == 1 ? "it" : "them", command));
-	else if (n != 0)
-		IGNORE_RESULT(client_error(EXIT_OK,
-		    "note: to delete %s, apply all the files of --name %s with --prune",
-		    n == 1 ? "it" : "them", name));
-	manifests_fini(&siblings);
+	IGNORE_RESULT(client_error(EXIT_OK, "note: if no other file has %s, delete %s with%s%s",
+	    a->changes.leftovers.n == 1 ? "this object" : "any of these objects",
+	    a->changes.leftovers.n == 1 ? "it" : "them all", command == NULL ? " " : ": ",
+	    command == NULL ? "--prune" : command));
 }
 
 /* -- Applying changes ----------------------------------------------------- */

@@ -1,5 +1,6 @@
 /* regent init: writes a project, with a target for each service that Prometheus knows. */
 #include <ctype.h>
+#include <limits.h>
 #include <stdlib.h>
 
 #include "base/name_validation.h"
@@ -312,13 +313,14 @@ server_pool(const struct project *p)
 }
 
 /* Returns the --name under which the project is applied. It has the directory's name, and the
- * namespace and the region unless they are the defaults, so that two projects do not share it. */
+ * namespace and the region unless they are the defaults, so that projects rarely share it. */
 static const char *
 owner_name(const struct project *p)
 {
-	const char *name = to_name(p->arena, p->dir);
+	char path[PATH_MAX]; /* The name of "." is in its absolute path. */
+	const char *name = to_name(p->arena, realpath(p->dir, path) != NULL ? path : p->dir);
 
-	if (strcmp(p->options.space, name) != 0)
+	if (strcmp(p->options.space, to_name(p->arena, p->dir)) != 0)
 		name = arena_printf(p->arena, "%s-%s", p->options.space, name);
 	if (strcmp(p->options.region, DEFAULT_REGION) != 0)
 		name = arena_printf(p->arena, "%s-%s", p->options.region, name);
