@@ -182,17 +182,32 @@ version_before(struct apply *a, struct str region, uint64_t below, struct row_ve
 	return e;
 }
 
-/* Gets the topmost version on the stack that still exists, or returns ERR_NOTFOUND. */
+/* Gets the topmost version on the stack that still exists, or returns ERR_NOTFOUND. One that
+ * differs from the active version is preferred, because a pipeline may push the same files at
+ * every run, and a rollback to those would change nothing. */
 static enum err
 default_rollback_version(struct apply *a, struct str region, const struct row_active *active,
     struct row_version *ret)
 {
-	for (uint32_t i = stack_length(active); i > 0; i--) {
-		enum err e = version_get(a, region, stack_at(active, i - 1), ret);
+	bool is_found = false;
 
-		if (e != ERR_NOTFOUND)
+	for (uint32_t i = stack_length(active); i > 0; i--) {
+		struct row_version version;
+		enum err e = version_get(a, region, stack_at(active, i - 1), &version);
+		bool differs = e == OK && !str_eq(version.sha256, active->sha256);
+
+		if (e == ERR_NOTFOUND)
+			continue;
+		if (e != OK)
 			return e;
+		if (differs || !is_found)
+			*ret = version;
+		if (differs)
+			return OK;
+		is_found = true;
 	}
+	if (is_found)
+		return OK;
 	return err_set(a->diag, ERR_NOTFOUND,
 	    "no other version was active in region " STR_FMT
 	    " before version %llu: to return to the default policy, use `regent bundle delete "

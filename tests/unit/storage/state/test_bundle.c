@@ -146,6 +146,17 @@ step(struct fixture *f, const char *region, const char *what)
 }
 
 /* A pipeline may push every five minutes for years. */
+TEST(rollback_skips_versions_with_the_active_content)
+{
+	struct fixture *f = *state;
+
+	push(f, "eu", 'a', true);
+	for (int i = 0; i < 3; i++)
+		push(f, "eu", 'b', true);
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
+	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
+}
+
 TEST(rollback_stack_is_bounded)
 {
 	struct fixture *f = *state;
