@@ -81,9 +81,13 @@ has_risen(double before, double now)
 static bool
 load_is_steady(const struct sizing *s)
 {
+	/* After a scale-out, an average such as that of CPU still describes fewer replicas than it
+	 * is multiplied by. The calls show the load better then. */
+	bool is_overstated = s->phase == CYCLE_SCALED_OUT && s->is_by_goal && s->load.calls >= 0;
+
 	return !s->has_other_load && (s->load.calls >= 0 || s->load.replicas >= 0) &&
 	    !has_risen(s->cycle_load.calls, s->load.calls) &&
-	    !has_risen(s->cycle_load.replicas, s->load.replicas);
+	    (is_overstated || !has_risen(s->cycle_load.replicas, s->load.replicas));
 }
 
 /* A size beyond the proposal was forced, as by a bound, a schedule or a group. */

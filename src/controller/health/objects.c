@@ -309,7 +309,8 @@ check_capacity(const struct object_check *s)
 			    facts->measured_limit),
 			.remedy =
 			    "Set `concurrency` to the size of its smallest pool, such as that "
-			    "of its database connections." });
+			    "of its database connections. If it is right, and the symptom had "
+			    "another cause, change it and change it back." });
 	else if (!facts->spec.states_capacity)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,

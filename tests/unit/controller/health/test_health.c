@@ -206,6 +206,29 @@ TEST(three_reversed_scale_ins_at_a_steady_load_are_an_oscillation)
 	assert_string_equal(after(1800), "");
 }
 
+/* Gives the target a constant call rate, and a goal for CPU. */
+static void
+set_cpu(double average, unsigned ready)
+{
+	set_load(2);
+	target.input = json(m.f,
+	    "{\"spec\":{\"metrics\":[{\"resource\":\"cpu\",\"utilization\":70}]},"
+	    "\"ready_replicas\":%u,\"metrics\":{\"request_rate\":2,\"cpu_avg\":%g}}",
+	    ready, average);
+}
+
+TEST(average_that_lags_behind_a_scale_out_hides_no_oscillation)
+{
+	for (int i = 0; i <= 3; i++) {
+		set_cpu(0.6, 2);
+		IGNORE_RESULT(resize(4, 4));
+		set_cpu(0.6, 4);
+		IGNORE_RESULT(after(10));
+		set_cpu(0.3, 4);
+		assert_string_equal(resize(2, 2), i < 3 ? "" : "target_oscillating");
+	}
+}
+
 TEST(reversals_with_a_cause_are_no_oscillation)
 {
 	enum { LOAD, FORECAST, SCHEDULE, GROUP, OVERRIDE, PUSH, GAUGE, N_CAUSES };
