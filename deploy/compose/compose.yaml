@@ -12,7 +12,8 @@ services:
     build: {context: ../.., dockerfile: deploy/Dockerfile, target: plugins}
     entrypoint: [sh, start.sh]
     working_dir: /etc/regent
-    volumes: [./regent:/etc/regent:ro]
+    environment: {PROJECT: "${COMPOSE_PROJECT_NAME}"}
+    volumes: [./regent:/etc/regent:ro, state:/var/lib/regentd]
     ports: ["127.0.0.1:7413:7413"]
     init: true
 
@@ -78,3 +79,6 @@ services:
     volumes: [./sample:/app:ro]
     init: true
     depends_on: [agent, payments, prometheus, proxy]
+
+volumes:
+  state:  # It keeps the policy's versions, the history and your overrides.

@@ -1,4 +1,4 @@
-# This is a single controller. Its state lasts until `docker compose down` removes the container.
+# This is a single controller. Its state is in the volume `state`.
 id: 1
 peers: [1=127.0.0.1:7414]
 db-max-size: 64MiB  # The default would reserve 1 GiB of disk space.

@@ -2,21 +2,30 @@
 # shellcheck shell=sh
 set -eu
 
-# At the first start, create the state, and a token that signs a browser in as the user `visitor`.
-tokens=/var/lib/regentd/tokens
-if [ ! -e $tokens ]; then
-	install -m 600 /dev/null $tokens
-	echo "user $(od -An -N16 -tx1 /dev/urandom | tr -d ' ') visitor" >$tokens
-	regentd init --config regentd.yaml
+# The agent can reach all containers of the engine, so a target must not name another project's.
+if grep -H '^[^#]*resource: compose/' ./*.yaml | grep -v "resource: compose/$PROJECT/"; then
+	echo "This project is called $PROJECT. Change that resource to compose/$PROJECT/SERVICE." >&2
+	exit 1
 fi
-read -r _ token _ <$tokens
+
+# At the first start, create a token that signs a browser in as the user `visitor`, and the state.
+state=/var/lib/regentd
+if [ ! -e $state/initialized ]; then
+	install -m 600 /dev/null $state/tokens
+	echo "user $(od -An -N16 -tx1 /dev/urandom | tr -d ' ') visitor" >$state/tokens
+	regentd init --config regentd.yaml
+	touch $state/initialized
+fi
+read -r _ token _ <$state/tokens
 
 (
 	set +e # After a mistake in a file, print the error, and the URL too.
 	until regent cluster status >/dev/null 2>&1; do sleep 1; done
 	regent auth role grant visitor author >/dev/null
 	regent apply -f . --name shop --create-region >/dev/null
-	regent bundle push policy --region local >/dev/null
+	# Only the first start pushes the policy, so that a restart does not undo a rollback.
+	regent bundle show --region local >/dev/null 2>&1 ||
+		regent bundle push policy --region local >/dev/null
 	printf '\nDashboard: http://127.0.0.1:7413/#token=%s\n\n' "$token"
 ) &
 

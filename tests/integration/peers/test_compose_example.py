@@ -70,7 +70,7 @@ def engine(tmp_path_factory):
         add(
             "programs",
             [*map(program, ("regent", "regentd", "regent-agent")), "/usr/bin/python3"]
-            + ["sh", "curl", "install", "od", "tr"],
+            + ["sh", "curl", "grep", "install", "od", "touch", "tr"],
             folders={**python, "/plugins": PACKAGE, "/packages": peers.peer("python-docker")},
         )
         build_regent_image(tmp_path_factory.mktemp("image"))
@@ -146,7 +146,7 @@ class Visitor:
 def visitor(tmp_path):
     visitor = Visitor(tmp_path)
     yield visitor
-    visitor.shell("docker compose down --timeout 0")
+    visitor.shell("docker compose down --volumes --timeout 0")
     visitor.up.kill()
 
 
@@ -175,7 +175,6 @@ def test_tour_of_the_readme(visitor):
     visitor.wait_for_shops(lambda count: count == 6, 60)
     assert "the policy keeps at least 6 replicas" in visitor.shell("regent explain target shop")
     visitor.follow("Roll it back")
-    policy.write_text(original)
     visitor.wait_for_shops(lambda count: count <= 4, CYCLE_S)
     finished = len(visitor.phases())
     visitor.wait(lambda: len(visitor.phases()) > finished, CYCLE_S)
@@ -185,7 +184,9 @@ def test_tour_of_the_readme(visitor):
     visitor.up.send(signal.SIGINT)
     visitor.wait(lambda: not visitor.up.is_running(), 120)
     assert not run("docker", "ps", "--quiet")
+    visitor.shell("docker compose down --timeout 0")  # The state outlasts the containers.
     assert visitor.start("second.log") == (url, token)
+    assert "version: 1" in visitor.shell("regent bundle show --region local")
     visitor.wait_for_shops(lambda count: count >= 3, CYCLE_S)
     for daemon in "controller", "agent":
         assert inspect(f"regent-example-{daemon}-1", "{{.State.Health.Status}}") == "healthy"
@@ -193,6 +194,20 @@ def test_tour_of_the_readme(visitor):
     visitor.follow("Stop it")
     for leftovers in "ps --all", "volume ls", "network ls --filter=type=custom":
         assert not run("docker", *leftovers.split(), "--quiet")
+
+
+def test_controller_refuses_a_mistake_and_starts_once_it_is_corrected(visitor):
+    def refusal(options=""):
+        return visitor.shell(f"! docker compose {options} run --rm controller 2>&1")
+
+    assert "Change that resource to compose/mine/SERVICE" in refusal("--project-name mine")
+    visitor.shell("docker compose --project-name mine down --volumes")
+    config = visitor.folder / "regent/regentd.yaml"
+    original = config.read_text()
+    config.write_text(original + "log-levle: debug\n")
+    assert "log-levle" in refusal()
+    config.write_text(original)
+    visitor.start("up.log")
 
 
 def test_demo_serves_its_dashboard_on_a_published_port():
