@@ -41,7 +41,6 @@ regent-agent --id node-1 --region eu --data-dir /tmp/agent --shm-dir /tmp/shm \
     --observe-command /bin/sed 's/.*"desired":\([0-9]*\).*/{"replicas": \1}/' /tmp/checkout.json &
 until curl -fs http://127.0.0.1:7420/health; do sleep 0.2; done
 """
-ONE_FAST_CALL = '{"outcomes": [{"target": "checkout", "ok": true, "duration_ms": 20}]}'
 
 
 def run_script(script, folder):
@@ -86,10 +85,7 @@ def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
         {apply}
         regent bundle push previous --region eu
         {push}
-        until grep '"desired":6' /tmp/checkout.json; do
-            curl -s http://127.0.0.1:7420/v1/outcomes -d '{ONE_FAST_CALL}'
-            sleep 0.2
-        done
+        until grep '"desired":6' /tmp/checkout.json; do sleep 0.2; done  # No call is needed.
         {explain}
         {rollback}
         regent bundle show --region eu | grep 'version: 1'
