@@ -576,19 +576,19 @@ def put_metric(aws, at, value, namespace="Shop/Web", metric="Load", **dimensions
 
 def test_sqs_metrics_share_one_call(aws, plugin):
     sqs = aws.session.client("sqs")
-    url = sqs.create_queue(QueueName="jobs")["QueueUrl"]
+    url = sqs.create_queue(QueueName="mails")["QueueUrl"]
     for _ in range(3):
         sqs.send_message(QueueUrl=url, MessageBody="job")
     sqs.receive_message(QueueUrl=url, VisibilityTimeout=3600)
     assert read(
-        plugin, *((f"sqs/{name}", "queue=jobs") for name in ("visible", "in-flight", "messages"))
+        plugin, *((f"sqs/{name}", "queue=mails") for name in ("visible", "in-flight", "messages"))
     ) == [2, 1, 3]
     assert aws.calls == ["sqs:GetQueueUrl", "sqs:GetQueueAttributes"]
     assert (
         read(plugin, ("sqs/visible", "queue=gone"), ("sqs/visible", f"url={url}")) == ["error"] * 2
     )
     aws.replies["sqs:GetQueueAttributes"] = error_reply("sqs:", "RequestThrottled", 403)
-    assert read(plugin, ("sqs/visible", "queue=jobs")) == ["busy"]
+    assert read(plugin, ("sqs/visible", "queue=mails")) == ["busy"]
 
 
 def test_failing_queue_spoils_no_other(aws, plugin):
