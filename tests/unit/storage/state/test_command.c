@@ -152,8 +152,8 @@ TEST(unknown_command_or_argument_stops_the_member)
 	static const char *const commands[] = {
 		"{\"c\":\"fly\",\"a\":{}}",
 		"{\"c\":\"record_event\",\"a\":{\"event\":\"e\",\"later\":1}}",
-		"{\"c\":\"decide\",\"a\":{\"rows\":[{\"kind\":\"target\",\"key\":\"a/b/c/d\","
-		"\"revision\":1,\"activation\":0,\"version\":0,\"tick\":1,\"later\":1}]}}",
+		("{\"c\":\"decide\",\"a\":{\"rows\":[{\"kind\":\"target\",\"key\":\"a/b/c/d\","
+		 "\"revision\":1,\"activation\":0,\"version\":0,\"tick\":1,\"later\":1}]}}"),
 	};
 	struct fixture *f = *state;
 
