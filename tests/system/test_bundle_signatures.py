@@ -114,8 +114,9 @@ def test_stored_versions_need_a_current_key(fleet):
     region.push(build(fleet))
     region.trust("old")
     region.trust("new")
-    for key in ("old", "new", "new"):
+    for key in ("old", "new"):
         region.push(build(fleet, key))
+    region.push(build(fleet, "new", "--revision", "2"))  # A rollback would skip the same content.
     region.ok("auth", "signing-key", "delete", "old")
     assert region.ok("bundle", "rollback")["version"] == 3
     region.refuses("not signed", "bundle", "rollback")

@@ -726,8 +726,8 @@ def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
         "h1",
         settings={
             "min_volume": 50,
-            "open_duration": "1s",
-            "max_open_duration": "2s",
+            "open_duration": "4s",
+            "max_open_duration": "4s",
             "probes": permits,
             "probe_successes": 4,
             "probe_timeout": "1m",
@@ -736,7 +736,7 @@ def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
             "trip_failures": 0,
         },
     )
-    # The circuit is open for only a second, so poll the counter instead of the state.
+    # This traffic must end while the circuit is open, or its outcomes would be taken for probes.
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the circuit opens")
 

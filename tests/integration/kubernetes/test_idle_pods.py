@@ -301,6 +301,7 @@ def scale_in_that_hangs(workers, **spec):
     with workers.refusing_webhook() as server:
         server.listen()
         workers.put(5, **spec)
+        workers.wait("5 desired")  # An earlier connection is not one of the scale-in.
         with server.accept()[0]:
             yield
 

@@ -126,8 +126,7 @@ def terminal(tmp_path_factory):
     """Follows "Autoscale a service" until the project is applied."""
     haproxy = shutil.which("haproxy", path="/usr/sbin") or peers.installed("haproxy")
     (create, start), (pools,), (proxy,) = (
-        code_blocks(PAGE, language, "Autoscale a service")
-        for language in ("sh", "yaml", "haproxy")
+        code_blocks(PAGE, language, "Autoscale a service") for language in ("sh", "yaml", "haproxy")
     )
     search_path = f"{BUILD}:{os.environ['PATH']}:{os.path.dirname(haproxy)}"
     with contextlib.closing(Terminal(tmp_path_factory.mktemp("tutorial"), search_path)) as shell:
@@ -161,7 +160,9 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
     wait_until(is_explained, 120, lambda: terminal.explain("target", "checkout"))
     assert replicas() == first
 
-    terminal.run("sed -i 's/mode: observe/mode: enforce/' shop/targets.yaml; regent apply -f shop --name shop")
+    terminal.run(
+        "sed -i 's/mode: observe/mode: enforce/' shop/targets.yaml; regent apply -f shop --name shop"
+    )
     wait_until(lambda: served_by() - first, 120, "a new replica gets requests")
 
     text = pathlib.Path(SOURCE, PAGE).read_text(encoding="utf-8")

@@ -305,9 +305,9 @@ TEST(unauthorized_action_changes_nothing)
 	size_t before = m.n_log;
 
 	http.act = "1";
-	expect_post("target/override", OVERRIDE, 403, "operator certificate");
+	expect_post("target/override", OVERRIDE, 403, "a user's certificate");
 	http.who.token = HTTP_CALLER;
-	expect_post("target/override", OVERRIDE, 403, "operator certificate");
+	expect_post("target/override", OVERRIDE, 403, "a user's certificate");
 	assert_int_equal(m.n_log, before);
 	act_as_ann("viewer", "eu");
 	expect_post("target/override", OVERRIDE, 403, "requires the role operator in region eu");
