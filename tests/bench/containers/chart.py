@@ -12,6 +12,7 @@ PANEL_HEIGHT, PANEL_GAP = 95, 38
 COLORS = "#0969da", "#d1600a"  # of the service and of its twin
 REFERENCE = "#57606a"  # The color of the need and the SLO, which are dashed.
 TWIN_LABELS = {"hpa": "HPA", "fixed": "fixed size"}
+TITLES = {"cpu": "A CPU-bound service under Regent, and a copy of it under the Kubernetes HPA"}
 
 Line = collections.namedtuple("Line", "label color points")
 
@@ -79,7 +80,7 @@ def draw(case):
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{bottom + 30}" '
         'font-family="sans-serif" font-size="12">',
         '<rect width="100%" height="100%" fill="white"/>',
-        text(LEFT, 20, case.name, 'font-size="15" font-weight="bold"'),
+        text(LEFT, 20, TITLES.get(case.name, case.name), 'font-size="15" font-weight="bold"'),
     ]
     for index, period in enumerate(case.periods):
         left, right = x_of(period.begin), x_of(period.end)
