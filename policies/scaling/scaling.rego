@@ -364,7 +364,10 @@ symptom_texts := {
 	"stalled_scrapes": "scrapes of running replicas time out",
 }
 
-response := sprintf("the next step is %v replicas", [desired_replicas]) if recommendations.step == desired_replicas
+response := sprintf("the next step is %v replicas", [desired_replicas]) if {
+	recommendations.step == desired_replicas
+	desired_replicas > input.current_replicas
+}
 
 else := "the last scale-in is undone" if recommendations.undo
 

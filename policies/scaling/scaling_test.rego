@@ -176,6 +176,7 @@ test_reason_names_only_a_step_that_decides if {
 	"calls fail, so the next step is 20 replicas" in scaling.reasons with input as failing
 	"calls fail" in scaling.reasons with input as failing with input.capacity.rate as 1000
 	"calls fail, so the policy proposes no scale-in" in scaling.reasons with input as failing with input.capacity.step_replicas as 0
+	"calls fail, so the policy proposes no scale-in" in scaling.reasons with input as failing with input.current_replicas as 20
 }
 
 test_no_load_is_no_evidence_while_replicas_are_unready_or_work_waits if {
