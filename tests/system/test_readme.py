@@ -90,7 +90,9 @@ def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
         {rollback}
         regent bundle show --region eu | grep 'version: 1'
     """
-    assert "checkout: 6 replicas" in run_script(script, tmp_path)
+    output = run_script(script, tmp_path)
+    assert "checkout: 6 replicas" in output
+    assert "a critical service keeps at least 6 replicas" in output
 
 
 def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):
@@ -108,6 +110,8 @@ test_tolerance_and_reservation if {
     busy := {"current_replicas": 10, "metrics": {"cpu_avg": 0.76}, "spec": spec}
     desired_replicas == 11 with input as busy
     desired_replicas == 20 with input as busy with input.spec.parameters as {"reserved": 99}
+    "5 replicas are reserved" in reasons with input as busy
+        with input.spec.parameters as {"reserved": 5}
 }
 """,
     )
