@@ -147,6 +147,9 @@ class Workers:
                 "clientConfig": {"url": f"https://127.0.0.1:{server.getsockname()[1]}"},
                 "rules": [{"operations": ["UPDATE"], **rule}],
                 "namespaceSelector": {"matchLabels": labels},
+                # The agent checks its permission with a dry run, at any time. Without that
+                # request, each connection to the webhook belongs to a scale-in.
+                "matchConditions": [{"name": "real", "expression": "!request.dryRun"}],
                 "admissionReviewVersions": ["v1"],
                 "sideEffects": "None",
             }
@@ -301,7 +304,6 @@ def scale_in_that_hangs(workers, **spec):
     with workers.refusing_webhook() as server:
         server.listen()
         workers.put(5, **spec)
-        workers.wait("5 desired")  # An earlier connection is not one of the scale-in.
         with server.accept()[0]:
             yield
 

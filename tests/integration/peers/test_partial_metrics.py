@@ -150,7 +150,9 @@ def test_late_samples_are_reported(service):
 
 def test_unscraped_replicas_block_scale_in_until_they_return(service):
     service.zones[0].unreachable = set(service.addresses)
-    entry = {"name": "request_rate", "per_replica": 2 * RATE}
+    # The whole rate needs 1.9 replicas, and half of it 0.95. With a need of exactly 2, the
+    # rounding of a timestamp would decide between 2 and 3.
+    entry = {"name": "request_rate", "per_replica": 2.1 * RATE}
     histogram = f"call_seconds[{RANGE_S}s]"
     service.put("half", entry, histogram=histogram)
     service.await_problem("request_rate covers 2 of 4 replicas")
