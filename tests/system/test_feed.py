@@ -36,10 +36,12 @@ def test_feed_of_a_new_region_chains_its_revisions(dev):
         assert first["previous"] <= tick["revision"]
         assert (change["key"], change["value"]["desired"]) == ("new/shop/deployment/web", 3)
         dev.regent_json("target", "delete", change["key"])
-        second, change = next_change(feed, "target")
-        assert second["previous"] == revision and change.get("value") is None
+        while change.get("value") is not None:  # A decision can precede the deletion.
+            last, change = next_change(feed, "target")
+            assert last["previous"] == revision
+            revision = last["revision"]
         tick = feed.publication("tick")
-        assert (tick["region"], tick["revision"]) == ("new", second["revision"])
+        assert (tick["region"], tick["revision"]) == ("new", revision)
     manual = run_regent("help", "feed").out
     assert [key for key in {*first, *tick} - {"t"} if f"- {key} (" not in manual] == []
 
