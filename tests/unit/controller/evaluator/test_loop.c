@@ -352,7 +352,15 @@ TEST(many_targets_are_decided_in_little_memory)
 
 /* Rollouts */
 
-enum { SEEDS = 100, TARGETS = 20 };
+enum { TARGETS = 20 };
+
+/* A seed takes 2 s of CPU time under ASan, so all of them can exceed the test's timeout on a busy
+ * machine. The optimized build runs them all. */
+#ifdef HAS_ADDRESS_SANITIZER
+enum { SEEDS = 10 };
+#else
+enum { SEEDS = 100 };
+#endif
 
 /* One randomized run, with its own targets. */
 struct scenario {
