@@ -13,6 +13,7 @@ import os
 import re
 import resource
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -34,6 +35,7 @@ TARGETS = int(os.environ.get("TARGETS", "19900"))  # the limit is 20,000
 OUTSTANDING = 50  # pipelined requests per session
 HEAVY_TARGETS = 12000  # targets of 2 KB each
 PAUSE_S = 60  # how long a follower is suspended
+LASTING_S = 10  # longer than a snapshot of the heavy targets, which takes about 3 s
 FLOOD_CLIENTS, FLOOD_S = 100, 10  # concurrent handshakes; flood duration
 MACHINE_SHARE, SAMPLE_S = 0.6, 10  # CPU use of the fleet that reconnects; time to measure it
 WRITE_PAUSE_S = 0.1  # between the writes to that fleet
@@ -425,6 +427,19 @@ def join():
         cluster.close()
 
 
+def lasting_mib(controller):
+    """Returns a controller's lowest memory during the next LASTING_S.
+
+    A snapshot needs several times the size of the state for a few seconds, whether or not a
+    follower is suspended. A queue for that follower would not shrink again.
+    """
+    samples = []
+    for _ in range(LASTING_S):
+        time.sleep(1)
+        samples.append(controller.resident_mib())
+    return min(samples)
+
+
 def memory():
     """Measures a controller's memory with many targets, and the leader's growth under load
     while a follower is suspended and afterwards, in MiB.
@@ -438,18 +453,14 @@ def memory():
         leader, paused = cluster.leader(), cluster.followers()[0]
         writer = Writer(cluster, targets=100)  # A fixed key set keeps the state size constant.
         writer.start()
-        time.sleep(5)
-        before, peak = leader.resident_mib(), 0
-        paused.send(19)
-        for _ in range(PAUSE_S):
-            time.sleep(1)
-            peak = max(peak, leader.resident_mib())
-        paused.send(18)
-        report("memory.paused", peak - before)
+        before = lasting_mib(leader)
+        paused.send(signal.SIGSTOP)
+        time.sleep(PAUSE_S - LASTING_S)
+        report("memory.paused", lasting_mib(leader) - before)
+        paused.send(signal.SIGCONT)
         writer.close()
         cluster.wait_converged(60)
-        time.sleep(10)
-        report("memory.after", leader.resident_mib() - before)
+        report("memory.after", lasting_mib(leader) - before)
     finally:
         cluster.close()
 
