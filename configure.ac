@@ -137,9 +137,7 @@ AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <raft.h>]],
 	[PKG_CHECK_EXISTS([raft = 0.15.0], [AC_CHECK_MEMBER([struct raft.log.entries],
 		[regent_libraft=0.15], [], [[#include <raft.h>]])])])
 AS_CASE([$regent_libraft],
-	[0.15], [],
-	[0.22], [REGENT_LIBRARY([LZ4], [lz4frame.h], [lz4], [LZ4F_compressFrame], [])
-		RAFT_LIBS="$RAFT_LIBS $LZ4_LIBS"],
+	[0.15|0.22], [],
 	[REGENT_UNTESTED([libraft], [0.15.0 (with its raft.pc) or 0.22.1])])
 ])
 AM_CONDITIONAL([LIBRAFT_0_15], [test "$regent_libraft" = 0.15])

@@ -6,7 +6,7 @@
 enum {
 	DISK_LOW_MIB = 512,
 	DISK_LOW_PERCENT = 10, /* Both must apply, or a small volume would always be low. */
-	DISK_FULL_MIB = 16, /* The next segments of the Raft log would not fit. */
+	DISK_FULL_MIB = 16, /* The Raft log could not renew its spare space. */
 	DISK_STALLED_S = 30,
 	CHECKS_MAX = 128, /* per list; more do not fit an honest status */
 };

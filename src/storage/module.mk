@@ -15,6 +15,8 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/history/retention.c \
 	src/storage/history/segment.c \
 	src/storage/kv/checksum.c \
+	src/storage/kv/crash_handler.c \
+	src/storage/kv/crash_handler.h \
 	src/storage/kv/cursor.c \
 	src/storage/kv/dump.c \
 	src/storage/kv/freelist.c \
@@ -26,6 +28,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/kv/table.def \
 	src/storage/raft/applier.c \
 	src/storage/raft/applier.h \
+	src/storage/raft/backend.c \
 	src/storage/raft/bootstrap.c \
 	src/storage/raft/checksum_file.c \
 	src/storage/raft/checksum_file.h \
@@ -40,8 +43,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/conn.h \
 	src/storage/raft/connections.c \
 	src/storage/raft/connections.h \
-	src/storage/raft/disk.c \
-	src/storage/raft/disk.h \
 	src/storage/raft/fsm.c \
 	src/storage/raft/fsm.h \
 	src/storage/raft/handshake.c \
@@ -57,8 +58,12 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/io_shim_rules.def \
 	src/storage/raft/libraft.h \
 	src/storage/raft/libraft_version.c \
-	src/storage/raft/log_verify.c \
-	src/storage/raft/log_verify.h \
+	src/storage/raft/log_db.c \
+	src/storage/raft/log_db.h \
+	src/storage/raft/log_row.c \
+	src/storage/raft/log_row.h \
+	src/storage/raft/log_store.c \
+	src/storage/raft/log_store.h \
 	src/storage/raft/member_file.c \
 	src/storage/raft/member_file.h \
 	src/storage/raft/membership.c \
@@ -69,11 +74,9 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/rejoin.c \
 	src/storage/raft/rejoin.h \
 	src/storage/raft/rejoin_snapshot.c \
+	src/storage/raft/snapshot_file.c \
+	src/storage/raft/snapshot_file.h \
 	src/storage/raft/transport.c \
-	src/storage/raft/truncate.c \
-	src/storage/raft/truncate.h \
-	src/storage/raft/vote_file.c \
-	src/storage/raft/vote_file.h \
 	src/storage/state/common_args.def \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
@@ -130,7 +133,6 @@ src_storage_libstorage_la_SOURCES += \
 else
 src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/v0_22/compat.h \
-	src/storage/raft/v0_22/disk.c \
 	src/storage/raft/v0_22/io_shim.c \
 	src/storage/raft/v0_22/libraft.c \
 	src/storage/raft/v0_22/rules.def

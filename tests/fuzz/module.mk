@@ -53,6 +53,7 @@ fuzzers += \
 	tests/fuzz/fuzz_plugin \
 	tests/fuzz/fuzz_push_api \
 	tests/fuzz/fuzz_raft_codec \
+	tests/fuzz/fuzz_raft_log \
 	tests/fuzz/fuzz_websocket \
 	tests/fuzz/fuzz_target_selector
 endif
@@ -163,6 +164,9 @@ tests_fuzz_fuzz_push_api_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_raft_codec_SOURCES = tests/fuzz/fuzz_raft_codec.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_raft_codec_LDADD = $(STORAGE_LIBS)
 tests_fuzz_fuzz_raft_codec_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_raft_log_SOURCES = tests/fuzz/fuzz_raft_log.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_raft_log_LDADD = $(STORAGE_LIBS)
+tests_fuzz_fuzz_raft_log_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_regex_SOURCES = tests/fuzz/fuzz_regex.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_regex_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_regex_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

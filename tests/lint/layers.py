@@ -128,6 +128,7 @@ PUBLIC_HEADERS = {
         "decision/rollout/stress.h",
     ],
     "storage": [
+        "storage/kv/crash_handler.h",
         "storage/raft/cluster.h",
         "storage/raft/membership_rules.h",
         "storage/state/state.h",
@@ -146,20 +147,19 @@ LIBRARY_OWNERS = {
     "archive.h": ["opa/bundle"],
     "curl": ["base", "net/http", "rego/host"],
     "gnutls": ["net/http"],
-    "lmdb.h": ["storage/kv"],
+    "lmdb.h": ["storage/kv", "storage/raft"],
     "microhttpd.h": ["net/http"],
     "msgpack": ["value"],
     "msgpack.h": ["value"],
     "nghttp2": ["net/grpc"],
     "openssl/ssl.h": ["net/pki", "net/sp"],
     "nng/nng.h": ["net/sp"],
-    "raft": ["storage/raft"],
     "raft.h": ["storage/raft"],
     "seccomp.h": ["daemon"],
     "snappy-c.h": ["metrics/collect"],
     "yaml.h": ["value/yaml"],
-    "zlib.h": ["net/http", "storage/kv"],
-    "zstd.h": ["storage/history"],
+    "zlib.h": ["net/http", "storage/kv", "storage/raft"],
+    "zstd.h": ["storage/history", "storage/raft"],
 }
 
 

@@ -338,7 +338,7 @@ def test_follower_behind_compacted_log_gets_snapshot(make_fleet):
     leader = fleet.leader()
     for _ in range(50):  # Write until the leader compacts its log.
         write_many(leader, "s1", 200)
-        if glob.glob(leader.folder + "/raft/snapshot-*"):
+        if glob.glob(leader.folder + "/raft/snapshot-*[0-9]"):
             break
     offline.start()
     fleet.wait_converged(60)

@@ -3,17 +3,21 @@ No acknowledged write may be lost, and no member may diverge undetected.
 """
 import contextlib
 import json
+import mmap
 import os
 import re
 import shutil
 import signal
+import struct
 import subprocess
 
+import pytest
 from harness.fleet import NOLEADER, NOTFOUND, OK, SLOW, http_get, skewed_clock, wait_until, write
 from harness.wire import Admin
 
 KEY = "eu/a/deployment/precious"
 SPEC = "min: 7\nmax: 9\n"
+LMDB_TXN_ID_OFFSET = 144  # In a meta page.
 
 
 def healthy(c):
@@ -286,17 +290,31 @@ def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
     assert set(scaled_to(agent)[1:]) == {4, 15}
 
 
-def test_corrupt_vote_file_is_reported_and_fixed_by_rejoin(make_fleet):
+def clear_newer_meta_page_number(path):
+    """Makes LMDB fall back to its previous commit, in which every row is intact."""
+    offsets = [page * mmap.PAGESIZE + LMDB_TXN_ID_OFFSET for page in (0, 1)]
+    with open(path, "r+b", buffering=0) as file:
+        newer = max(offsets, key=lambda at: struct.unpack("Q", os.pread(file.fileno(), 8, at)))
+        os.pwrite(file.fileno(), bytes(8), newer)
+
+
+def cut_after_meta_pages(path):
+    """Makes LMDB crash with SIGBUS."""
+    os.truncate(path, 2 * mmap.PAGESIZE)
+
+
+@pytest.mark.parametrize("damage", [clear_newer_meta_page_number, cut_after_meta_pages])
+def test_damaged_log_is_reported_and_fixed_by_rejoin(make_fleet, damage):
     fleet = make_fleet(3)
     third = fleet.controllers[3]
     fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    fleet.wait_converged()
     third.stop()
-    path = os.path.join(third.folder, "raft", "vote")
-    with open(path, "r+b") as file:
-        file.seek(5)
-        file.write(b"7")
+    path = os.path.join(third.folder, "raft", "data.mdb")
+    damage(path)
     completed = subprocess.run(third.argv, capture_output=True, text=True, timeout=60)
-    assert completed.returncode == 1 and f"{path} is damaged" in completed.stderr, completed
+    assert completed.returncode == 1, completed
+    assert f"the log is damaged: {path}" in completed.stderr, completed
     assert "regentd rejoin" in completed.stderr, completed
     subprocess.run([third.argv[0], "rejoin", *third.argv[1:]], check=True, timeout=60)
     third.start(wait=False)

@@ -120,11 +120,6 @@ def test_history_yields_to_raft_on_a_full_disk(small_disk, make_fleet):
     wait_truncation(member, None)
 
     # A small shortage costs only the oldest metrics.
-    wait_until(
-        lambda: sum(p.stat().st_size for p in folder.glob("raft/open-*")) >= 24 * MIB,
-        30,
-        "Raft has allocated its segments",
-    )
     allocate(small_disk / "some", shutil.disk_usage(small_disk).free - 124 * MIB)
     wait_truncation(member, "deleted")
     assert not blocks[0].exists() and blocks[2].exists() and (folder / "history/1.pack").exists()
@@ -133,7 +128,7 @@ def test_history_yields_to_raft_on_a_full_disk(small_disk, make_fleet):
     wait_until(lambda: history_days(member) == 1, 60, "only the newest history is left")
     assert blocks[-1].exists()
     member.wait_log("store=decisions")
-    for i in range(9):  # Raft needs a new segment.
+    for i in range(9):  # The log needs to extend its file.
         put_document(member, f"d{i}")
 
     # A controller also starts on a full disk.

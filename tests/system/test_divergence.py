@@ -61,7 +61,7 @@ def assert_resynchronized(fleet, odd, times):
 def test_diverged_member_gets_the_state_of_the_majority(make_fleet, case):
     options = ("--snapshot-entries", "128") if case == "old snapshot" else ()
     fleet, odd = start_fleet(make_fleet, 3, *options)
-    while options and not list(pathlib.Path(fleet.any().folder).glob("raft/snapshot-*")):
+    while options and not list(pathlib.Path(fleet.any().folder).glob("raft/snapshot-*[0-9]")):
         put(fleet, f"filler-{time.monotonic_ns()}")
     if case == "leader":
         lead(fleet, odd)

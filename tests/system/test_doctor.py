@@ -480,7 +480,7 @@ def member_certificate_expired(fleet, c):
 
 @controller_scenario
 def member_disk_full(fleet, c):
-    """Comes last, because the member's data stays in memory. One log segment still fits."""
+    """Comes last, because the member's data stays in memory."""
     fill, ballast = use_small_disk(fleet.controllers[2], "320m", 12)
     wait_until(lambda: fleet.controllers[2].status().get("leader"), 60, "the member is back")
     wait_row(lambda: problems(c) if fill() else None, type="disk_full")

@@ -56,8 +56,8 @@ def test_state_is_rebuilt_from_the_snapshot_and_log_of_either_libraft(make_fleet
         skipped="state/",
     )
     fleet.any().wait_log("installed snapshot")
-    # The documents are in the snapshot, a closed segment and an open segment.
-    for name, document in ("calendar", [1, 2]), ("closed", 1), ("open", 2):
+    # The documents are in the snapshot and in the log after it.
+    for name, document in ("calendar", [1, 2]), ("recent", 1):
         assert fleet.regent_json("data", "show", name)["document"] == document
 
 

@@ -342,7 +342,7 @@ def send_snapshot(fleet, leader, follower):
     """Makes the follower miss so many entries that it installs the leader's snapshot."""
 
     def snapshots():
-        return set(glob.glob(leader.folder + "/raft/snapshot-*.meta"))
+        return set(glob.glob(leader.folder + "/raft/snapshot-*[0-9]"))
 
     lead(fleet, leader)
     installed, before = follower.log_text().count("installed snapshot"), snapshots()

@@ -22,10 +22,6 @@ from runner import SLOTS_PER_CPU, Test, automake_tests, run_once, run_tests
 # The unit tests that cannot run under qemu-user, with the reason.
 QEMU_SKIPS = {
     **{
-        f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
-        for name in ("bootstrap", "cluster", "disk", "truncate")
-    },
-    **{
         f"tests/unit/{name}": "qemu-user cannot start another arm64 program"
         for name in (
             "agent/test_program",

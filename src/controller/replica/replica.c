@@ -12,11 +12,11 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/log_output.h"
 #include "controller/replica/admission.h"
 #include "controller/replica/history_writer.h"
 #include "controller/runtime/region_limits.h"
 #include "net/pki/deny_list.h"
+#include "storage/kv/crash_handler.h"
 #include "storage/state/args.h"
 
 struct replica {
@@ -590,19 +590,6 @@ verify_state(struct replica *replica, uint64_t *ret_index, struct diag *diag)
 /* The Raft log can rebuild the state. Log corruption is handled separately. */
 #define STATE_CORRUPT "is corrupt: remove it, and it is rebuilt from this member's Raft log"
 
-/* LMDB trusts its pages, so a corrupt one can crash it with these signals. */
-static const int crashes[] = { SIGSEGV, SIGBUS, SIGFPE, SIGABRT };
-static char crash_text[PATH_MAX + 128];
-
-static void
-on_crash(int number)
-{
-	UNUSED(number);
-	log_output_flush();
-	IGNORE_RESULT(write(STDERR_FILENO, crash_text, strlen(crash_text)));
-	_exit(EXIT_FAILURE);
-}
-
 /* Exits before a damaged row is used, on any thread. The next start finds no database,
  * and rebuilds it from the Raft log. */
 static void
@@ -632,23 +619,17 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index, struct
 		.growable = true,
 		.on_damage = on_damage,
 		.data = replica };
-	struct sigaction crash = { .sa_handler = on_crash };
-	struct sigaction before[ARRAY_LEN(crashes)];
 	char reason[DIAG_TEXT_MAX];
 	enum err e = file_make_dirs(dir, diag);
 
-	IGNORE_RESULT(snprintf(crash_text, sizeof(crash_text), "regentd: %s " STATE_CORRUPT "\n",
-	    dir));
-	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
-		IGNORE_RESULT(sigaction(crashes[i], &crash, &before[i]));
+	crash_handler_install("regentd: %s " STATE_CORRUPT "\n", dir);
 	if (e == OK)
 		e = state_open(dir, &store, &replica->state, diag);
 	if (e == OK)
 		e = reload_position(replica, diag);
 	if (e == OK)
 		e = verify_state(replica, ret_index, diag);
-	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
-		IGNORE_RESULT(sigaction(crashes[i], &before[i], NULL));
+	crash_handler_remove();
 	replica->verified = e == OK;
 	if (e != ERR_CORRUPT)
 		return e;

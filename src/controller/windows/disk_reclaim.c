@@ -12,7 +12,7 @@ enum {
 	LOG_RESERVE_BYTES = 128 << 20, /* the Raft log between snapshots, with a margin */
 	STATE_COPIES = 2, /* a snapshot, and the database that is restored from it */
 	/* Each store keeps this much of its newest data. It explains the incident at hand,
-	 * and would make room for only one segment of the Raft log. */
+	 * and would make little room for the Raft log. */
 	KEEP_BYTES = 8 << 20,
 };
 

@@ -1,7 +1,7 @@
 /* Worker thread pool, a cross-thread mailbox for the event loop, and timers.
  *
- * libuv's own pool is not used, because Raft log writes go through it and a
- * long job would stall them. Call all functions on the loop's thread unless
+ * libuv's own pool is not used, because its queue is unbounded and is shared by
+ * the whole process. Call all functions on the loop's thread unless
  * stated otherwise. */
 #pragma once
 

@@ -6,15 +6,14 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <raft.h>
-#include <raft/uv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storage/raft/disk.h"
 #include "storage/raft/io_shim.h"
+#include "storage/raft/log_db.h"
 #include "storage/raft/member_file.h"
 
 static int
@@ -73,56 +72,22 @@ make_cluster_id(const char *name, const struct cluster_peer peers[], size_t n_pe
 	buf_fini(&buf);
 }
 
+/* Creates a log whose first entry makes `peers` the voters. Without peers, it is empty. */
 static enum err
-raft_failed(const char *context, int status, const char *detail, struct diag *diag)
+create_log(const char *dir, const struct cluster_peer peers[], size_t n_peers, struct diag *diag)
 {
-	return err_set(diag, ERR_IO, "%s: %s: %s", context, raft_strerror(status), detail);
-}
-
-static void
-on_closed(struct raft *raft)
-{
-	UNUSED(raft);
-}
-
-/* Writes the initial configuration and term into an empty directory. */
-static enum err
-bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[], size_t n_peers,
-    struct diag *diag)
-{
-	static const struct vote first = { .term = 1 };
-	struct raft_fsm fsm = { .version = 1 };
 	struct raft_configuration conf;
-	struct disk disk;
-	struct raft raft;
-	uv_loop_t loop;
+	char raft_dir[600];
 	enum err e;
-	int status;
 
-	if (uv_loop_init(&loop) != 0)
-		return err_set(diag, ERR_IO, "no event loop");
-	e = vote_save(dir, &first, diag);
-	if (e == OK)
-		e = disk_init(&disk, &loop, dir, &first, diag);
-	if (e != OK) {
-		IGNORE_RESULT(uv_loop_close(&loop));
-		return e;
-	}
-	status = raft_init(&raft, &disk.io, &fsm, id, "");
-	if (status != 0)
-		return raft_failed(dir, status, disk.io.errmsg, diag);
+	shim_heap_install();
 	raft_configuration_init(&conf);
-	for (size_t i = 0; status == 0 && i < n_peers; i++)
-		status = raft_configuration_add(&conf, peers[i].id, peers[i].address, RAFT_VOTER);
-	if (status == 0)
-		status = raft_bootstrap(&raft, &conf);
-	if (status != 0)
-		e = raft_failed(dir, status, raft_errmsg(&raft), diag);
+	/* check_peers() has refused what libraft would refuse. */
+	for (size_t i = 0; i < n_peers; i++)
+		MUST(raft_configuration_add(&conf, peers[i].id, peers[i].address, RAFT_VOTER) == 0);
+	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
+	e = log_db_create(raft_dir, n_peers != 0 ? &conf : NULL, diag);
 	raft_configuration_close(&conf);
-	raft_close(&raft, on_closed);
-	uv_run(&loop, UV_RUN_DEFAULT);
-	disk_fini(&disk);
-	IGNORE_RESULT(uv_loop_close(&loop));
 	return e;
 }
 
@@ -138,18 +103,8 @@ create_member(const char *dir, uint64_t id, const unsigned char cluster_id[CLUST
     const struct cluster_peer peers[], size_t n_peers, enum member_phase phase, struct diag *diag)
 {
 	struct member member;
-	char raft_dir[600];
-	enum err e;
+	enum err e = create_log(dir, peers, n_peers, diag);
 
-	shim_heap_install();
-	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
-	e = file_remove_tree(raft_dir, diag); /* left by an interrupted init */
-	if (e == OK)
-		e = file_make_dirs(raft_dir, diag);
-	if (e == OK)
-		e = bootstrap(raft_dir, id, peers, n_peers, diag);
-	if (e == OK)
-		e = file_sync_dir(raft_dir, diag);
 	if (e != OK)
 		return e;
 	member_create(&member, dir, cluster_id, id);
@@ -357,24 +312,8 @@ static enum err
 create_joining_member(const char *dir, uint64_t id, struct diag *diag)
 {
 	static const unsigned char no_cluster[CLUSTER_ID_SIZE];
-	struct vote vote = { .term = 1 };
-	struct member member;
-	char raft_dir[600];
-	bool repaired;
-	enum err e;
 
-	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", dir);
-	e = file_remove_tree(raft_dir, diag); /* left by an interrupted join */
-	if (e == OK)
-		e = file_make_dirs(raft_dir, diag);
-	if (e == OK)
-		e = vote_save(raft_dir, &vote, diag);
-	if (e == OK)
-		e = vote_open(raft_dir, &vote, &repaired, diag);
-	if (e != OK)
-		return e;
-	member_create(&member, dir, no_cluster, id);
-	return member_save(&member, diag);
+	return create_member(dir, id, no_cluster, NULL, 0, MEMBER_HEALTHY, diag);
 }
 
 enum err

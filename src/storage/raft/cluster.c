@@ -18,9 +18,7 @@
 
 #include "base/limit_events.h"
 #include "storage/raft/codec.h"
-#include "storage/raft/truncate.h"
 #include "storage/raft/internal.h"
-#include "storage/raft/log_verify.h"
 
 enum {
 	ELECTION_TIMEOUT_MS = 1000,
@@ -29,7 +27,7 @@ enum {
 	SNAPSHOT_TRAILING = 1024,
 	SNAPSHOT_BYTES = 32 << 20,
 	INSTALL_TIMEOUT_MS = 30000,
-	BACKLOG_MAX = 64 << 20, /* bytes of unapplied entries */
+	BACKLOG_MAX = 64 << 20, /* bytes of entries that wait for the log, or for the store */
 	BATCH_COMMANDS_MAX = 1024, /* commands per entry */
 	WATCHDOG_MS = 100,
 	STALL_MS = 5000, /* or five election timeouts, if that is longer */
@@ -362,7 +360,7 @@ step(struct cluster *cluster)
 	}
 	if (cluster->queue == NULL)
 		commit_notify_flush(&cluster->commit_notifier, &cluster->raft,
-		    &cluster->disk.io); /* otherwise the next entry carries the index */
+		    &cluster->backend.io); /* otherwise the next entry carries the index */
 	peers_run_callbacks(cluster->peers);
 	membership_step(cluster);
 	if (raft_state(&cluster->raft) == RAFT_LEADER)
@@ -452,8 +450,7 @@ static int
 on_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
     raft_io_send_cb cb)
 {
-	struct disk *disk = CONTAINER_OF(io, struct disk, io);
-	struct cluster *cluster = CONTAINER_OF(disk, struct cluster, disk);
+	struct cluster *cluster = CONTAINER_OF(io, struct cluster, backend.io);
 
 	commit_notify_on_send(&cluster->commit_notifier, &cluster->raft, message);
 	if (rejoin_snapshot_is_pending(cluster, message->server_id))
@@ -472,6 +469,13 @@ on_leader_contact(struct cluster *cluster, uint64_t committed)
 	cluster->age.at_ms = cluster->leader_seen_ms;
 }
 
+static bool
+has_full_backlog(const struct cluster *cluster)
+{
+	return log_store_backlog(cluster->backend.store) > BACKLOG_MAX ||
+	    applier_backlog(cluster->applier) > BACKLOG_MAX;
+}
+
 static void
 on_message(struct raft_message *message, void *data)
 {
@@ -482,8 +486,8 @@ on_message(struct raft_message *message, void *data)
 	if (message->type == RAFT_APPEND_ENTRIES) {
 		if (append->term >= cluster->raft.current_term)
 			on_leader_contact(cluster, append->leader_commit);
-		/* Apply backpressure, so that a slow store does not exhaust memory. */
-		if (append->n_entries != 0 && applier_backlog(cluster->applier) > BACKLOG_MAX) {
+		/* Apply backpressure, so that a slow disk does not exhaust memory. */
+		if (append->n_entries != 0 && has_full_backlog(cluster)) {
 			codec_free(message);
 			return;
 		}
@@ -572,32 +576,18 @@ static enum err
 check_identity(struct cluster *cluster, struct diag *diag)
 {
 	const struct cluster_options *options = &cluster->options;
-	const char *raft_dir = cluster->raft_dir;
 	struct member *member = &cluster->member;
-	bool repaired = false;
 	enum err e = load_identity(options, member, diag);
 
 	if (e != OK)
 		return e;
-	e = vote_open(raft_dir, &cluster->vote, &repaired, diag);
-	if (e == OK && repaired)
-		cluster_log(cluster, LOG_WARN,
-		    "rebuilt outdated or damaged Raft metadata from the vote file: path=%s",
-		    raft_dir);
-	if (e == OK && member->recovery_pending) {
-		/* Start a term that no lost member has led. */
-		cluster->vote = (struct vote){ cluster->vote.term + 1, member->id };
-		e = vote_save(raft_dir, &cluster->vote, diag);
-		if (e == OK)
-			e = vote_open(raft_dir, &cluster->vote, &repaired, diag);
-	}
 	if (member->phase != MEMBER_HEALTHY) {
 		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;
 		cluster->rejoin.is_new = !cluster_has_previous_data(options->dir);
 		cluster_log(cluster, LOG_WARN,
 		    "this member is resynchronizing and will not vote until it has caught up");
 	}
-	return e == OK ? member_start(member, diag) : e;
+	return member_start(member, diag);
 }
 
 /* Returns the index that the store has applied or has queued. */
@@ -609,25 +599,14 @@ applied(void *data)
 	return MAX(cluster->fsm.applied, cluster->fsm.queued);
 }
 
-/* Explains a load failure. libraft's message names segments but not snapshots.
- * It deletes a snapshot with a missing or empty file and then reports a gap
- * after the previous one. */
-static enum err
-load_error(struct cluster *cluster, int status, struct diag *diag)
+/* Starts a term that no member which was lost before a forced recovery has led. */
+static void
+start_recovery_term(struct cluster *cluster)
 {
-	const char *reason = raft_errmsg(&cluster->raft), *diagnosis = " or its .meta is damaged";
-	char snapshot[PATH_MAX] = "";
+	struct raft_io *io = &cluster->backend.io;
 
-	if (strstr(reason, "past last snapshot") != NULL)
-		diagnosis = " is the newest snapshot on disk, but a newer one is missing";
-	else if (strstr(reason, "segment") != NULL || strstr(reason, "metadata") != NULL)
-		diagnosis = NULL;
-	if (diagnosis != NULL)
-		scan_snapshot(cluster->raft_dir, snapshot);
-	return err_set(diag, status == RAFT_CORRUPT ? ERR_CORRUPT : ERR_IO,
-	    "the log cannot be loaded: %s%s: %s. " MEMBER_REJOIN_HINT,
-	    snapshot[0] != 0 ? snapshot : cluster->raft_dir, snapshot[0] != 0 ? diagnosis : "",
-	    reason);
+	MUST(io->set_term(io, log_store_state(cluster->backend.store).term + 1) == 0);
+	MUST(io->set_vote(io, cluster->member.id) == 0);
 }
 
 /* Loads the log and starts libraft. */
@@ -636,25 +615,20 @@ start_raft(struct cluster *cluster, struct diag *diag)
 {
 	const struct cluster_options *options = &cluster->options;
 	struct shim_options shim_options = {
-		.die = cluster_die,
 		.lost = cluster_require_resync,
 		.applied = applied,
 		.on_noop = on_noop,
-		.async_work = disk_async_work,
+		.async_work = backend_async_work,
 		.rejoin = &cluster->rejoin,
 		.data = cluster,
 	};
 	struct raft *raft = &cluster->raft;
-	enum err e;
 	int status;
 
-	e = disk_init(&cluster->disk, cluster->loop, cluster->raft_dir, &cluster->vote, diag);
-	if (e != OK)
-		return e;
-	cluster->disk.io.send = on_send;
-	cluster->disk.die = cluster_die;
-	cluster->disk.die_data = cluster;
-	cluster->shim = shim_new(&cluster->disk.io, &shim_options);
+	if (cluster->member.recovery_pending)
+		start_recovery_term(cluster);
+	cluster->backend.io.send = on_send;
+	cluster->shim = shim_new(&cluster->backend.io, &shim_options);
 	cluster->fsm.shim = cluster->shim;
 	status = raft_init(raft, shim_io(cluster->shim), &cluster->fsm.raft_fsm, options->id,
 	    cluster->address);
@@ -668,7 +642,9 @@ start_raft(struct cluster *cluster, struct diag *diag)
 		status = raft_start(raft);
 	}
 	if (status != 0)
-		return load_error(cluster, status, diag);
+		return err_set(diag, ERR_CORRUPT,
+		    "libraft cannot start from the log in %s: %s: %s. " MEMBER_REJOIN_HINT,
+		    cluster->raft_dir, raft_strerror(status), raft_errmsg(raft));
 	if (raft_last_index(raft) < options->applied_index)
 		return err_set(diag, ERR_CORRUPT,
 		    "the log in %s ends at entry %llu, but entry %" PRIu64
@@ -840,9 +816,7 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options, const stru
 	snprintf(cluster->raft_dir, sizeof(cluster->raft_dir), "%s/raft", options->dir);
 	e = check_identity(cluster, diag);
 	if (e == OK)
-		e = truncation_recover(cluster->raft_dir, diag);
-	if (e == OK)
-		e = scan_log(cluster->raft_dir, diag);
+		e = backend_open(cluster, diag);
 	if (e != OK) {
 		member_fini(&cluster->member);
 		mem_free(cluster);

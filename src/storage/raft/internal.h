@@ -1,13 +1,13 @@
-/* Internal state of a Raft node, shared by cluster.c, membership.c, read_index.c,
- * rejoin_snapshot.c and peer_monitor.c. Loop thread only. */
+/* Internal state of a Raft node, shared by cluster.c, backend.c, membership.c,
+ * read_index.c, rejoin_snapshot.c and peer_monitor.c. Loop thread only. */
 #pragma once
 
 #include "storage/raft/hash_check.h"
 #include "storage/raft/codec.h"
 #include "storage/raft/commit_notify.h"
-#include "storage/raft/disk.h"
 #include "storage/raft/fsm.h"
 #include "storage/raft/io_shim.h"
+#include "storage/raft/log_store.h"
 #include "storage/raft/member_file.h"
 #include "storage/raft/connections.h"
 
@@ -55,6 +55,19 @@ struct transfer {
 	void *data;
 };
 
+/* The raft_io behind the I/O shim. */
+struct backend {
+	struct raft_io io;
+	struct log_store *store;
+	struct backend_worker {
+		struct log_store *store;
+		enum log_worker id;
+		struct net_pool *thread;
+	} workers[LOG_WORKER__COUNT];
+	struct net_timer *timer;
+	raft_io_tick_cb tick;
+};
+
 struct cluster {
 	uv_loop_t *loop;
 	const struct cluster_ops *ops;
@@ -62,8 +75,7 @@ struct cluster {
 	struct cluster_options options;
 	struct member member;
 	char raft_dir[600];
-	struct vote vote; /* as loaded from disk */
-	struct disk disk;
+	struct backend backend;
 	struct raft_shim *shim;
 	struct rejoin rejoin;
 	struct hash_check hash_check;
@@ -140,6 +152,14 @@ void cluster_log(const struct cluster *cluster, enum log_level level, const char
 /* Gets a member's configured address, or `fallback` if it has none. */
 void cluster_find_address(const struct cluster *cluster, uint64_t id, const char *fallback,
     char out[NET_ADDRESS_TEXT_MAX]);
+
+/* backend.c */
+
+/* Opens the log store, and sets all methods of `cluster->backend.io` but send. Fails like
+ * log_store_open(). */
+MUST_CHECK enum err backend_open(struct cluster *cluster, struct diag *diag);
+/* Runs a job in libuv's pool. `io` is the backend's. */
+libraft_async_fn backend_async_work;
 
 /* membership.c */
 

@@ -5,13 +5,11 @@
  * io_shim_rules.def prevents one by dropping an incoming message, correcting an
  * outgoing one or ending the process. Invariants:
  *
- * 1. The core never sees a storage error. It would continue with a log that
- *    differs from the disk and reuse an index.
- * 2. A leader commits only at or after its own term's no-op (Raft paper,
+ * 1. A leader commits only at or after its own term's no-op (Raft paper,
  *    section 5.4.2). Acknowledgments are dropped until the no-op is durable.
- * 3. A follower acknowledges only entries that are durable and proven to match
+ * 2. A follower acknowledges only entries that are durable and proven to match
  *    that term's leader (Log Matching, section 5.3).
- * 4. The shim never reenters the core. It calls it only after a message, tick
+ * 3. The shim never reenters the core. It calls it only after a message, tick
  *    or write completion has returned.
  *
  * Patching the backend's methods in place was rejected, because it needs a map
@@ -19,7 +17,6 @@
 #include "storage/raft/io_shim.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "storage/raft/io_shim_internal.h"
@@ -83,19 +80,11 @@ shim_rule_fires(struct raft_shim *shim, enum shim_rule rule)
 	return true;
 }
 
-static void
-die(struct raft_shim *shim, const char *reason)
-{
-	shim->dead = true;
-	shim->options.die(reason, shim->options.data);
-}
-
 void
 shim_diverged(struct raft_shim *shim, const char *reason)
 {
 	shim->dead = true;
-	(shim->options.lost != NULL ? shim->options.lost : shim->options.die)(reason,
-	    shim->options.data);
+	shim->options.lost(reason, shim->options.data);
 }
 
 /* Stops and returns true if the store has applied the entry that the leader is
@@ -108,30 +97,6 @@ was_applied(struct raft_shim *shim, raft_index index)
 		return false;
 	shim_diverged(shim, "this member applied entries that the others never committed");
 	return true;
-}
-
-/* Stops and returns true on a storage error, which the core must not see. */
-static bool
-storage_failed(struct raft_shim *shim, int status, const char *action)
-{
-	char reason[RAFT_ERRMSG_BUF_SIZE + 128];
-
-	if (status == 0 || status == RAFT_CANCELED || !shim_rule_fires(shim, GUARD_STORAGE))
-		return false;
-	snprintf(reason, sizeof(reason), "%s failed: %s%s%s", action, raft_strerror(status),
-	    shim->backend->errmsg[0] == 0 ? "" : ": ", shim->backend->errmsg);
-	die(shim, reason);
-	return true;
-}
-
-/* Copies the backend's error message to the core's raft_io and returns `status`. */
-static int
-forward_status(struct raft_shim *shim, int status)
-{
-	if (status != 0)
-		snprintf(shim->io.errmsg, sizeof(shim->io.errmsg), "%.*s",
-		    (int)sizeof(shim->io.errmsg) - 1, shim->backend->errmsg);
-	return status;
 }
 
 /* Requests */
@@ -160,7 +125,7 @@ request_start(struct raft_shim *shim, void *bytes, size_t len, shim_proposed_fn 
 	}
 	raft_free(request);
 	/* Only a leader that is transferring leadership refuses before taking
-	 * the bytes. Any other failure is a fatal storage error. */
+	 * the bytes. After any other failure, the core has them. */
 	if (status == RAFT_NOTLEADER) {
 		raft_free(bytes);
 		return ERR_NOTLEADER;
@@ -169,7 +134,7 @@ request_start(struct raft_shim *shim, void *bytes, size_t len, shim_proposed_fn 
 }
 
 /* Completes the requests that the core has applied or given up. The shim polls,
- * because libraft 0.22 runs callbacks only if raft_uv is its direct backend. */
+ * because libraft 0.22 leaves it to its own file storage to run the callbacks. */
 static void
 end_requests(struct raft_shim *shim)
 {
@@ -481,42 +446,18 @@ on_tick(struct raft_io *backend)
 static int
 io_init(struct raft_io *io, raft_id id, const char *address)
 {
-	struct raft_shim *shim = io->impl;
-
-	return forward_status(shim, shim->backend->init(shim->backend, id, address));
+	UNUSED(io);
+	UNUSED(id);
+	UNUSED(address);
+	return 0;
 }
 
-static void
-on_close(struct raft_io *backend)
-{
-	struct raft_shim *shim = backend->data;
-
-	shim->close(&shim->io);
-}
-
+/* Only tests close the core, after they have completed its requests. */
 static void
 io_close(struct raft_io *io, raft_io_close_cb cb)
 {
-	struct raft_shim *shim = io->impl;
-
-	shim->close = cb;
-	shim->backend->close(shim->backend, cb == NULL ? NULL : on_close);
-}
-
-/* Copies the entries out of their batches. Compaction frees a batch once the
- * log has none of its entries, even if a pending send still has one. */
-static void
-entries_unbatch(struct raft_entry entries[], size_t n)
-{
-	for (size_t i = 0; i < n; i++) {
-		struct raft_entry *entry = &entries[i];
-
-		entry->buf.base = memcpy(raft_malloc(entry->buf.len), entry->buf.base,
-		    entry->buf.len);
-		if (i + 1 == n || entries[i + 1].batch != entry->batch)
-			raft_free(entry->batch);
-		entry->batch = NULL;
-	}
+	if (cb != NULL)
+		cb(io);
 }
 
 static int
@@ -527,12 +468,9 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	int status = shim->backend->load(shim->backend, term, voted_for, snapshot, start_index,
 	    entries, n_entries);
 
-	if (status != 0)
-		return forward_status(shim, status);
-	conf_save_snapshot(&shim->conf, *snapshot);
-	if (shim_rule_fires(shim, GUARD_OWN_BUFFER))
-		entries_unbatch(*entries, *n_entries);
-	return 0;
+	if (status == 0)
+		conf_save_snapshot(&shim->conf, *snapshot);
+	return status;
 }
 
 static int
@@ -542,43 +480,23 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_
 
 	shim->tick = tick;
 	shim->recv = recv;
-	return forward_status(shim, shim->backend->start(shim->backend, msecs, on_tick, on_recv));
-}
-
-static int
-io_bootstrap(struct raft_io *io, const struct raft_configuration *conf)
-{
-	struct raft_shim *shim = io->impl;
-
-	return forward_status(shim, shim->backend->bootstrap(shim->backend, conf));
-}
-
-static int
-io_recover(struct raft_io *io, const struct raft_configuration *conf)
-{
-	struct raft_shim *shim = io->impl;
-
-	return forward_status(shim, shim->backend->recover(shim->backend, conf));
+	return shim->backend->start(shim->backend, msecs, on_tick, on_recv);
 }
 
 static int
 io_set_term(struct raft_io *io, raft_term term)
 {
 	struct raft_shim *shim = io->impl;
-	int status = shim->backend->set_term(shim->backend, term);
 
-	IGNORE_RESULT(storage_failed(shim, status, "writing the term"));
-	return forward_status(shim, status);
+	return shim->backend->set_term(shim->backend, term);
 }
 
 static int
 io_set_vote(struct raft_io *io, raft_id server_id)
 {
 	struct raft_shim *shim = io->impl;
-	int status = shim->backend->set_vote(shim->backend, server_id);
 
-	IGNORE_RESULT(storage_failed(shim, status, "writing the vote"));
-	return forward_status(shim, status);
+	return shim->backend->set_vote(shim->backend, server_id);
 }
 
 /* Clamps a successful AppendEntries result. Returns false if it must not be sent. */
@@ -633,7 +551,7 @@ io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message 
 	    copy.request_vote_result.term < raft->current_term &&
 	    shim_rule_fires(shim, GUARD_OWN_TERM))
 		copy.request_vote_result.term = raft->current_term;
-	return forward_status(shim, shim->backend->send(shim->backend, req, &copy, cb));
+	return shim->backend->send(shim->backend, req, &copy, cb);
 }
 
 static void
@@ -646,7 +564,7 @@ on_append(struct raft_io_append *req, int status)
 
 	raft_free(append);
 	shim->pending--;
-	if (shim->dead || storage_failed(shim, status, "writing the log"))
+	if (shim->dead)
 		return;
 	cb(core_req, status);
 	shim_version_event(shim, SHIM_AFTER_APPEND);
@@ -663,31 +581,20 @@ io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entr
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_append *append = raft_calloc(1, sizeof(*append));
-	int status;
 
 	*append = (struct shim_append){ .core_req = req, .cb = cb, .shim = shim };
 	shim->pending++;
-	status = shim->backend->append(shim->backend, &append->req, entries, n, on_append);
-	if (status != 0) {
-		shim->pending--;
-		raft_free(append);
-		IGNORE_RESULT(storage_failed(shim, status, "writing the log"));
-	}
-	return forward_status(shim, status);
+	return shim->backend->append(shim->backend, &append->req, entries, n, on_append);
 }
 
 static int
 io_truncate(struct raft_io *io, raft_index index)
 {
 	struct raft_shim *shim = io->impl;
-	int status;
 
 	if (was_applied(shim, index))
 		return RAFT_CORRUPT;
-	status = shim->backend->truncate(shim->backend, index);
-
-	IGNORE_RESULT(storage_failed(shim, status, "truncating the log"));
-	return forward_status(shim, status);
+	return shim->backend->truncate(shim->backend, index);
 }
 
 static void
@@ -699,7 +606,7 @@ on_put(struct raft_io_snapshot_put *req, int status)
 	raft_io_snapshot_put_cb cb = put->cb;
 
 	raft_free(put);
-	if (shim->dead || storage_failed(shim, status, "writing a snapshot"))
+	if (shim->dead)
 		return;
 	cb(core_req, status);
 	shim_version_event(shim, SHIM_AFTER_SNAPSHOT);
@@ -712,16 +619,10 @@ io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_p
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_put *put = raft_calloc(1, sizeof(*put));
-	int status;
 
 	*put = (struct shim_put){ .core_req = req, .cb = cb, .shim = shim };
 	conf_save_snapshot(&shim->conf, snapshot);
-	status = shim->backend->snapshot_put(shim->backend, trailing, &put->req, snapshot, on_put);
-	if (status != 0) {
-		raft_free(put);
-		IGNORE_RESULT(storage_failed(shim, status, "writing a snapshot"));
-	}
-	return forward_status(shim, status);
+	return shim->backend->snapshot_put(shim->backend, trailing, &put->req, snapshot, on_put);
 }
 
 static void
@@ -733,7 +634,7 @@ on_get(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot, int sta
 	raft_io_snapshot_get_cb cb = get->cb;
 
 	raft_free(get);
-	if (shim->dead || storage_failed(shim, status, "reading a snapshot"))
+	if (shim->dead)
 		return;
 	cb(core_req, snapshot, status);
 }
@@ -743,15 +644,9 @@ io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_sn
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_get *get = raft_calloc(1, sizeof(*get));
-	int status;
 
 	*get = (struct shim_get){ .core_req = req, .cb = cb, .shim = shim };
-	status = shim->backend->snapshot_get(shim->backend, &get->req, on_get);
-	if (status != 0) {
-		raft_free(get);
-		IGNORE_RESULT(storage_failed(shim, status, "reading a snapshot"));
-	}
-	return forward_status(shim, status);
+	return shim->backend->snapshot_get(shim->backend, &get->req, on_get);
 }
 
 static raft_time
@@ -775,7 +670,7 @@ shim_new(struct raft_io *backend, const struct shim_options *options)
 {
 	struct raft_shim *shim = mem_zalloc(sizeof(*shim));
 
-	assert(options->die != NULL);
+	assert(options->lost != NULL);
 	shim->backend = backend;
 	shim->options = *options;
 	backend->data = shim;
@@ -786,8 +681,6 @@ shim_new(struct raft_io *backend, const struct shim_options *options)
 		.close = io_close,
 		.load = io_load,
 		.start = io_start,
-		.bootstrap = io_bootstrap,
-		.recover = io_recover,
 		.set_term = io_set_term,
 		.set_vote = io_set_vote,
 		.send = io_send,
@@ -850,8 +743,7 @@ shim_propose(struct raft_shim *shim, void *bytes, size_t len, shim_proposed_fn *
 {
 	enum err e = check_propose(shim);
 
-	/* libraft is built without assertions, so an unaligned length would be
-	 * acknowledged and make the log unreadable. */
+	/* libraft requires this, and peers refuse any other length (codec.h). */
 	if (len == 0 || len % 8 != 0)
 		e = ERR_INVAL;
 	if (e != OK) {
@@ -890,13 +782,13 @@ shim_can_snapshot(struct raft_shim *shim)
 	    !shim_rule_fires(shim, GUARD_SNAPSHOT_CONF);
 }
 
-int
+void
 shim_vote_for_leader(struct raft_shim *shim)
 {
 	struct raft *raft = shim_core(shim);
 
 	raft->voted_for = rejoin_leader(raft);
-	return shim->io.set_vote(&shim->io, raft->voted_for);
+	MUST(shim->io.set_vote(&shim->io, raft->voted_for) == 0);
 }
 
 void

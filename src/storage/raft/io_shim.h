@@ -30,11 +30,9 @@ struct raft_shim;
 
 struct shim_options {
 	bool off[GUARD__COUNT]; /* disabled rules; for the simulator only */
-	/* Ends the process (or the simulated node). If it returns, the shim is
-	 * dead and forwards nothing. Required. */
-	void (*die)(const char *reason, void *data);
-	/* Like `die`, when this member has diverged and must resynchronize.
-	 * Defaults to `die`. */
+	/* Ends the process (or the simulated node), because this member has diverged
+	 * and must resynchronize. If it returns, the shim is dead and forwards nothing.
+	 * Required. */
 	void (*lost)(const char *reason, void *data);
 	/* Returns the store's applied index. May be NULL. */
 	raft_index (*applied)(void *data);
@@ -54,8 +52,8 @@ typedef void shim_proposed_fn(enum err e, raft_index index, void *data);
  * function. */
 void shim_heap_install(void);
 
-/* Creates a shim. Borrows `backend`, all of whose methods must be set, and
- * copies `options`. */
+/* Creates a shim. Borrows `backend` and copies `options`. The backend needs no init,
+ * close, bootstrap or recover, and its storage methods must never fail (log_store.h). */
 struct raft_shim *shim_new(struct raft_io *backend, const struct shim_options *options);
 /* Frees the shim after the core has closed. Accepts NULL. */
 void shim_free(struct raft_shim *shim);
@@ -79,13 +77,12 @@ raft_index shim_acknowledged(const struct raft_shim *shim, raft_id id);
 /* Returns false if fsm->snapshot must return RAFT_BUSY. */
 bool shim_can_snapshot(struct raft_shim *shim);
 
-/* Persists a rejoined member's vote for its current leader. Returns 0 or the
- * backend's error, which kills the shim. */
-int shim_vote_for_leader(struct raft_shim *shim);
+/* Persists a rejoined member's vote for its current leader. */
+void shim_vote_for_leader(struct raft_shim *shim);
 
 /* Delivers a message to the core, for a backend that has no network of its own. */
 void shim_receive(struct raft_shim *shim, struct raft_message *message);
-/* Stops all forwarding without calling `die`. */
+/* Stops all forwarding without calling `lost`. */
 void shim_stop(struct raft_shim *shim);
 
 /* Returns true if the shim has stopped forwarding. */

@@ -13,7 +13,6 @@ struct raft_shim {
 	struct shim_version *version; /* state of the hooks */
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
-	raft_io_close_cb close;
 	raft_term noop_term; /* term of the last no-op appended */
 	raft_index noop_index; /* its index */
 	bool noop_applied; /* the core has applied it */

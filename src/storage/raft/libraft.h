@@ -1,6 +1,6 @@
 /* The differences between the supported versions of libraft: 0.15 (Debian 12)
  * and 0.22 (Debian 13). configure compiles one of the directories v0_15 and
- * v0_22. Each implements this file, and the hooks at the end of disk.h and
+ * v0_22. Each implements this file, and the hooks at the end of
  * io_shim_internal.h. No other code depends on the version. */
 #pragma once
 

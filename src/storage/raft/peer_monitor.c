@@ -52,9 +52,9 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 	size_t n = peers_first_statuses(cluster->peers, others);
 	struct diag diag = { 0 };
 
-	if (!rejoin_step(&cluster->rejoin, &cluster->raft, others, n) ||
-	    shim_vote_for_leader(cluster->shim) != 0)
+	if (!rejoin_step(&cluster->rejoin, &cluster->raft, others, n))
 		return;
+	shim_vote_for_leader(cluster->shim);
 	cluster->member.phase = MEMBER_HEALTHY;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);

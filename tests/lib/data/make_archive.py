@@ -3,7 +3,7 @@
 At each release, run this file with `tests/lib/py` and the argument VERSION-libraft-X.Y, in a build
 directory for each version of libraft, and commit the archives.
 All later versions must be able to start from
-them, with any libraft. An archive has a snapshot, and closed and open log segments.
+them, with any libraft. An archive has a snapshot, and log entries after it.
 """
 import glob
 import os
@@ -37,7 +37,7 @@ def fill(fleet, folder):
 
 
 def fill_log(fleet):
-    """Writes until there is a snapshot, and leaves entries after it in both kinds of segment."""
+    """Writes until there is a snapshot, and leaves entries after it."""
     controller = fleet.any()
     with wire.Admin(controller.socket) as session:
         for number in range(SNAPSHOT_ENTRIES):
@@ -45,16 +45,13 @@ def fill_log(fleet):
                 "target put", key="eu/shop/deployment/filler", spec={"min": 1, "max": 1 + number}
             )
     fleets.wait_until(
-        lambda: glob.glob(controller.folder + "/raft/snapshot-*.meta"), 30, "there is a snapshot"
+        lambda: glob.glob(controller.folder + "/raft/snapshot-*[0-9]"), 30, "there is a snapshot"
     )
-    fleet.regent_json("data", "put", "closed", "-", stdin="1")
-    controller.stop(10)
-    fleet.start()  # A start closes the open segments.
-    fleet.regent_json("data", "put", "open", "-", stdin="2")
+    fleet.regent_json("data", "put", "recent", "-", stdin="1")
 
 
 def pack(folder, out):
-    """Zips the directory, without the trailing empty pages of the LMDB file."""
+    """Zips the directory, without the trailing empty pages of the LMDB files."""
     with zipfile.ZipFile(out, "w", zipfile.ZIP_LZMA) as packed:
         for top, _, names in os.walk(folder):
             for name in sorted(names):

@@ -8,16 +8,14 @@ storage_tests = \
 	tests/unit/storage/raft/test_commit_notify \
 	tests/unit/storage/raft/test_config_codec \
 	tests/unit/storage/raft/test_connections \
-	tests/unit/storage/raft/test_disk \
 	tests/unit/storage/raft/test_hash_check \
 	tests/unit/storage/raft/test_io_shim \
 	tests/unit/storage/raft/test_io_shim_version \
-	tests/unit/storage/raft/test_log_verify \
+	tests/unit/storage/raft/test_log_db \
+	tests/unit/storage/raft/test_log_store \
 	tests/unit/storage/raft/test_member_file \
 	tests/unit/storage/raft/test_membership_rules \
 	tests/unit/storage/raft/test_rejoin \
-	tests/unit/storage/raft/test_truncate \
-	tests/unit/storage/raft/test_vote_file \
 	tests/unit/storage/state/test_apply \
 	tests/unit/storage/state/test_audit_retention \
 	tests/unit/storage/state/test_backup \
@@ -56,7 +54,6 @@ tests_unit_storage_raft_test_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_commit_notify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_config_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_connections_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_raft_test_disk_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_hash_check_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 shim_node = tests/unit/storage/raft/shim_node.c tests/unit/storage/raft/shim_node.h
 tests_unit_storage_raft_test_io_shim_SOURCES = tests/unit/storage/raft/test_io_shim.c $(shim_node)
@@ -68,15 +65,18 @@ else
 tests_unit_storage_raft_test_io_shim_version_SOURCES += tests/unit/storage/raft/test_io_shim_0_22.c
 endif
 tests_unit_storage_raft_test_io_shim_version_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_raft_test_log_verify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+log_fixture = tests/unit/storage/raft/log_fixture.c tests/unit/storage/raft/log_fixture.h
+tests_unit_storage_raft_test_log_db_SOURCES = tests/unit/storage/raft/test_log_db.c $(log_fixture)
+tests_unit_storage_raft_test_log_db_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_log_store_SOURCES = tests/unit/storage/raft/test_log_store.c \
+	$(log_fixture)
+tests_unit_storage_raft_test_log_store_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_member_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_membership_rules_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_cluster_SOURCES = tests/unit/storage/raft/test_cluster.c \
 	tests/unit/storage/raft/node.c
 tests_unit_storage_raft_test_cluster_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_rejoin_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_raft_test_truncate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_raft_test_vote_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_apply_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_audit_retention_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_backup_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

@@ -1,7 +1,5 @@
-/* Accessors and storage settings for libraft 0.15. */
+/* Accessors for libraft 0.15. */
 #include "storage/raft/libraft.h"
-
-#include "storage/raft/disk.h"
 
 const struct raft_log *
 libraft_log(const struct raft *raft)
@@ -38,13 +36,4 @@ void
 libraft_set_pre_vote(struct raft_request_vote_result *result, bool pre_vote)
 {
 	result->pre_vote = TO_RAFT_TRIBOOL(pre_vote);
-}
-
-int
-disk_version_init(struct disk *disk, uv_loop_t *loop, const char *dir)
-{
-	int status = raft_uv_init(&disk->io, loop, dir, &disk->transport);
-
-	/* The LZ4 frame gives a snapshot its checksum. */
-	return status != 0 ? status : raft_uv_set_snapshot_compression(&disk->io, true);
 }

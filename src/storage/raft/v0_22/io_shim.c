@@ -1,8 +1,8 @@
 /* The I/O shim's rules for libraft 0.22.
  *
  * That version has a new core, and emulates struct raft_io on top of it. Besides
- * the rules in rules.def, this file restores what the emulation lacks: real
- * truncations only, and snapshots that are serialized off the event loop. */
+ * the rules in rules.def, this file restores what the emulation lacks: snapshots
+ * that are serialized off the event loop. */
 #include "storage/raft/io_shim_internal.h"
 
 /* An acknowledgment of entries that the leader has not stored yet. */
@@ -29,7 +29,6 @@ struct snapshot_transfer {
 struct shim_version {
 	raft_term term; /* term and vote on disk */
 	raft_id vote;
-	raft_index truncate_at; /* first conflict with the current message, or 0 */
 	bool conf_in_doubt; /* the current message may change the configuration */
 	struct early_acks acks; /* at most one per follower */
 	struct { /* the leader's last two quorum checks */
@@ -87,7 +86,6 @@ filter_append_entries(struct raft_shim *shim, struct raft_append_entries *append
 		 * of it is pending. The leader will resend the message. */
 		if (shim->pending != 0 && shim_rule_fires(shim, GUARD_CONFLICT_WAIT))
 			return true;
-		version->truncate_at = conflict;
 		stored = MIN(stored, conflict - 1);
 	}
 	/* The store must not get ahead of the log, and the core would lower its
@@ -228,7 +226,6 @@ shim_version_event(struct raft_shim *shim, enum shim_event event)
 		if (shim->version->conf_in_doubt)
 			reload_configuration(shim);
 		shim->version->conf_in_doubt = false;
-		shim->version->truncate_at = 0;
 		break;
 	case SHIM_AFTER_APPEND:
 		replay_early_acks(shim);
@@ -414,8 +411,6 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_
 	struct raft_shim *shim = io->impl;
 
 	reload_configuration(shim);
-	/* With any other version, raft_uv takes `backend->data` for the core. */
-	shim->backend->version = 0;
 	return shim->common.start(io, msecs, tick, recv);
 }
 
@@ -444,15 +439,6 @@ io_set_vote(struct raft_io *io, raft_id vote)
 	return shim->common.set_vote(io, vote);
 }
 
-/* The core truncates before every append, and a truncation costs several syncs. */
-static int
-io_truncate(struct raft_io *io, raft_index index)
-{
-	struct raft_shim *shim = io->impl;
-
-	return index != shim->version->truncate_at ? 0 : shim->common.truncate(io, index);
-}
-
 void
 shim_version_init(struct raft_shim *shim)
 {
@@ -462,7 +448,6 @@ shim_version_init(struct raft_shim *shim)
 	shim->io.set_term = io_set_term;
 	shim->io.set_vote = io_set_vote;
 	shim->io.send = io_send;
-	shim->io.truncate = io_truncate;
 	shim->io.snapshot_put = io_snapshot_put;
 	shim->io.snapshot_get = io_snapshot_get;
 }

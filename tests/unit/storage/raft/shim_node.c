@@ -3,22 +3,6 @@
 
 struct node node;
 
-static int
-io_init(struct raft_io *io, raft_id id, const char *address)
-{
-	UNUSED(io);
-	UNUSED(id);
-	UNUSED(address);
-	return 0;
-}
-
-static void
-io_close(struct raft_io *io, raft_io_close_cb cb)
-{
-	if (cb != NULL)
-		cb(io);
-}
-
 static struct raft_entry
 entry_of(raft_term term)
 {
@@ -41,6 +25,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	*snapshot = NULL;
 	*start_index = 1;
 	*n_entries = node.n_log + 1;
+	node.last_appended = *n_entries;
 	*entries = raft_calloc(*n_entries, sizeof(**entries));
 	raft_configuration_init(&conf);
 	for (unsigned id = 1; id <= 3; id++)
@@ -68,19 +53,11 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb on_tick, raft_io_re
 }
 
 static int
-io_conf(struct raft_io *io, const struct raft_configuration *conf)
-{
-	UNUSED(io);
-	UNUSED(conf);
-	return 0;
-}
-
-static int
 io_set_term(struct raft_io *io, raft_term term)
 {
 	UNUSED(io);
 	UNUSED(term);
-	return node.set_term_status;
+	return 0;
 }
 
 static int
@@ -122,8 +99,7 @@ io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entr
 	UNUSED(io);
 	UNUSED(entries);
 	UNUSED(n);
-	if (node.append_status != 0)
-		return node.append_status;
+	node.last_appended = raft_last_index(&node.raft);
 	assert_true(node.n_appends < APPENDS_MAX);
 	node.append_cbs[node.n_appends] = cb;
 	node.appends[node.n_appends++] = req;
@@ -134,8 +110,8 @@ static int
 io_truncate(struct raft_io *io, raft_index index)
 {
 	UNUSED(io);
-	UNUSED(index);
-	node.n_truncations++;
+	/* libraft 0.22 also truncates at the end of the log, before every append. */
+	node.n_truncations += index <= node.last_appended;
 	return 0;
 }
 
@@ -224,12 +200,8 @@ start(unsigned off)
 {
 	static const struct raft_io functions = {
 		.version = 2,
-		.init = io_init,
-		.close = io_close,
 		.load = io_load,
 		.start = io_start,
-		.bootstrap = io_conf,
-		.recover = io_conf,
 		.set_term = io_set_term,
 		.set_vote = io_set_vote,
 		.send = io_send,
@@ -245,7 +217,7 @@ start(unsigned off)
 	node.fsm = (struct raft_fsm){
 		.version = 2, .apply = fsm_apply, .snapshot = fsm_snapshot, .restore = fsm_restore
 	};
-	node.options.die = on_die;
+	node.options.lost = on_die;
 	node.options.on_noop = on_noop;
 	if (off < GUARD__COUNT)
 		node.options.off[off] = true;

@@ -31,9 +31,10 @@ extern struct node {
 	struct raft_io_append *appends[APPENDS_MAX];
 	raft_io_append_cb append_cbs[APPENDS_MAX];
 	unsigned n_appends;
+	raft_index last_appended;
 	struct raft_io_snapshot_put *put;
 	raft_io_snapshot_put_cb put_cb;
-	int set_term_status, append_status, send_status;
+	int send_status;
 	unsigned n_applied, n_noops, n_truncations, n_snapshot_reads;
 	char died[256];
 } node;

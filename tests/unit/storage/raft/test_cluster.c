@@ -513,30 +513,17 @@ TEST_WITH(full_queue_is_reported_and_drained, setup_one, teardown)
 	check_all();
 }
 
-/* Flips a byte early in the segment that the member was writing. */
+/* Overwrites the magic number of the log's first meta page. test_log_db.c tries all other damage. */
 static void
-damage_open_segment(uint64_t id)
+damage_log(uint64_t id)
 {
-	unsigned first = UINT32_MAX;
-	char dir[256], path[600];
-	struct dirent *entry;
-	unsigned char byte;
-	DIR *handle;
+	enum { MAGIC_OFFSET = 16 };
+	char path[256];
 	int fd;
 
-	node_path(id, "raft", dir);
-	handle = opendir(dir);
-	assert_non_null(handle);
-	while ((entry = readdir(handle)) != NULL)
-		if (strncmp(entry->d_name, "open-", 5) == 0)
-			first = MIN(first, (unsigned)strtoul(entry->d_name + 5, NULL, 10));
-	closedir(handle);
-	snprintf(path, sizeof(path), "%s/open-%u", dir, first);
-	fd = open(path, O_RDWR);
-	assert_true(fd >= 0);
-	assert_int_equal(pread(fd, &byte, 1, 100), 1);
-	byte ^= 0xff;
-	assert_int_equal(pwrite(fd, &byte, 1, 100), 1);
+	node_path(id, "raft/data.mdb", path);
+	fd = open(path, O_WRONLY);
+	assert_int_equal(pwrite(fd, "none", 4, MAGIC_OFFSET), 4);
 	close(fd);
 }
 
@@ -545,7 +532,7 @@ TEST_WITH(corrupt_log_refuses_to_start, setup_one, teardown)
 	start_node(0);
 	wait_for_progress(100);
 	kill_node(0);
-	damage_open_segment(1);
+	damage_log(1);
 	start_node(0);
 	WAIT_FOR(has_log_line(1, "the log is damaged"));
 	assert_true(has_log_line(1, "regentd rejoin"));

@@ -118,32 +118,6 @@ TEST(lost_leadership_gives_unknown_outcome)
 	assert_int_equal(propose(8), ERR_NOTLEADER);
 }
 
-TEST(failed_write_stops_node)
-{
-	start(GUARD__COUNT);
-	win_election();
-	append_done(RAFT_NOSPACE);
-	assert_true(shim_is_dead(node.guard));
-	assert_non_null(strstr(node.died, "writing the log failed"));
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_STORAGE), 1);
-	/* The node sends nothing more. */
-	node.n_sent = 0;
-	node.now += 5000;
-	tick();
-	acknowledge(2, 2);
-	assert_int_equal(node.n_sent, 0);
-}
-
-TEST(failed_term_write_stops_node)
-{
-	start(GUARD__COUNT);
-	node.set_term_status = RAFT_IOERR;
-	node.now += 2001;
-	tick();
-	assert_true(shim_is_dead(node.guard));
-	assert_non_null(strstr(node.died, "writing the term failed"));
-}
-
 TEST(transfer_waits_for_pending_writes)
 {
 	struct raft_message message = { .type = RAFT_TIMEOUT_NOW };
@@ -302,12 +276,6 @@ TEST(rejected_pre_vote_carries_own_term)
 	};
 	receive(&message, 2);
 	assert_int_equal(last_sent(RAFT_REQUEST_VOTE_RESULT)->request_vote_result.term, 5);
-}
-
-TEST(loaded_entries_have_no_batch)
-{
-	start(GUARD__COUNT);
-	assert_null(shim_entry_at(&node.raft, 1)->batch);
 }
 
 TEST(rule_names_round_trip)

@@ -26,14 +26,6 @@ TEST(without_clamp_rule_stale_tail_is_acked)
 	    3);
 }
 
-TEST(unstartable_write_stops_node)
-{
-	start(GUARD__COUNT);
-	node.append_status = RAFT_IOERR;
-	win_election();
-	assert_true(shim_is_dead(node.guard));
-}
-
 TEST(candidate_advertises_only_durable_log)
 {
 	const struct raft_message *vote;

@@ -1,0 +1,650 @@
+/* The LMDB environment of the Raft log: transactions, growth, and the checks at the start.
+ *
+ * A commit syncs its data pages and then its meta page. The environment of storage/kv omits the
+ * second sync, so the log cannot share it.
+ *
+ * LMDB has two meta pages without checksums. A commit overwrites the older one, and a start uses
+ * the one with the higher transaction number. If that number is damaged, LMDB thus falls back to
+ * the previous commit, whose rows are all intact:
+ *
+ *                               page 0         page 1   LMDB uses
+ *   crash during commit 8       commit 6       commit 7    7, which is right
+ *   commit 8, and then damage   8, damaged     commit 7    7, and 8 is lost
+ *
+ * To tell these apart, each commit records a checksum of the meta page that it leaves alone. Commit
+ * 7 has that of commit 6, and the start refuses any other content of page 0.
+ *
+ * Only the rows have checksums. A damaged page header or list of free pages can pass the checks at
+ * the start, and then make LMDB crash or overwrite entries. Each start therefore copies the verified
+ * rows to a new file, which also returns the space that a burst of writes has taken.
+ *
+ * The environment has no lock file (MDB_NOLOCK). It has no readers after the start, and a mutex
+ * orders the writers. */
+#include "storage/raft/log_db.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <lmdb.h>
+#include <pthread.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "storage/kv/crash_handler.h"
+#include "storage/raft/log_row.h"
+#include "storage/raft/member_file.h"
+
+#define FILE_NAME "data.mdb"
+#define NEW_FILE_NAME "data.mdb.new"
+
+enum {
+	MAP_BYTES_MIN = 1 << 20, /* the map doubles whenever it is full */
+	ROW_OVERHEAD = 64, /* bytes of a key and of the headers of Regent and LMDB, rounded up */
+	WRITE_OUT_OF_ORDER = MDB_KEYEXIST, /* result of a write that would break invariant 2 */
+};
+
+/* The used part of a meta page, which is 152 bytes on a 64-bit machine and less on others. */
+struct meta {
+	unsigned char bytes[152];
+};
+
+struct log_db {
+	char path[PATH_MAX];
+	size_t spare_bytes;
+	pthread_mutex_t lock; /* protects all of the following */
+	MDB_env *env;
+	MDB_dbi table;
+	int fd; /* belongs to LMDB */
+	size_t allocated_bytes;
+	struct log_state_row committed;
+	struct meta older_meta; /* the next commit overwrites it */
+	bool failed;
+	struct buf scratch;
+};
+
+/* A write transaction, and the state row that it will commit. */
+struct log_txn {
+	struct log_db *db;
+	MDB_txn *mdb;
+	struct log_state_row row;
+};
+
+static struct str
+val_to_str(MDB_val val)
+{
+	return str_from(val.mv_data, val.mv_size);
+}
+
+/* Meta pages */
+
+static size_t
+page_size(const struct log_db *db)
+{
+	MDB_stat stat;
+
+	mdb_env_stat(db->env, &stat);
+	return stat.ms_psize;
+}
+
+/* Returns the position in the file of the meta page that transaction `txn_id` writes. */
+static off_t
+meta_offset(const struct log_db *db, uint64_t txn_id)
+{
+	return (off_t)(txn_id % 2 * page_size(db));
+}
+
+/* Reads the meta page that transaction `txn_id` wrote. Returns an LMDB result code. */
+static int
+meta_read(const struct log_db *db, uint64_t txn_id, struct meta *ret_meta)
+{
+	ssize_t n = pread(db->fd, ret_meta, sizeof(*ret_meta), meta_offset(db, txn_id));
+
+	return n == sizeof(*ret_meta) ? 0 : n < 0 ? errno : MDB_INVALID;
+}
+
+static uint64_t
+meta_checksum(const struct meta *meta)
+{
+	return crc32_z(0, meta->bytes, sizeof(meta->bytes));
+}
+
+/* Undoes the write of a meta page after a failed commit. LMDB undoes only a part of it, which the
+ * next start would take for damage. If this write fails too, that start is refused. */
+static void
+meta_restore(const struct log_db *db)
+{
+	IGNORE_RESULT(pwrite(db->fd, &db->older_meta, sizeof(db->older_meta),
+	    meta_offset(db, db->committed.txn_id + 1)));
+}
+
+/* Writes. These functions return an LMDB result code. */
+
+/* Stores the value in `db->scratch`. */
+static int
+put_row(struct log_txn *txn, uint64_t key, unsigned flags)
+{
+	struct log_db *db = txn->db;
+	unsigned char key_bytes[LOG_KEY_SIZE];
+
+	bytes_put_u64(key_bytes, key);
+	return mdb_put(txn->mdb, db->table, &(MDB_val){ sizeof(key_bytes), key_bytes },
+	    &(MDB_val){ db->scratch.len, db->scratch.data }, flags);
+}
+
+static int
+append_entries(struct log_txn *txn, const struct log_write *write)
+{
+	struct log_state *state = &txn->row.state;
+	struct buf *value = &txn->db->scratch;
+	int rc = write->index == state->next ? 0 : WRITE_OUT_OF_ORDER;
+
+	for (unsigned i = 0; rc == 0 && i < write->n_entries; i++) {
+		buf_clear(value);
+		log_row_encode_entry(state->next, &write->entries[i], value);
+		txn->row.checksum_sum += log_row_checksum(buf_str(value));
+		rc = put_row(txn, state->next++, MDB_NOOVERWRITE);
+	}
+	return rc;
+}
+
+/* Deletes the entries from `from` to `end` - 1, which must exist. */
+static int
+delete_entries(struct log_txn *txn, raft_index from, raft_index end)
+{
+	unsigned char key_bytes[LOG_KEY_SIZE];
+	MDB_val key = { sizeof(key_bytes), key_bytes }, value;
+	int rc = 0;
+
+	for (raft_index index = from; rc == 0 && index < end; index++) {
+		bytes_put_u64(key_bytes, index);
+		rc = mdb_get(txn->mdb, txn->db->table, &key, &value);
+		if (rc != 0)
+			break;
+		txn->row.checksum_sum -= log_row_checksum(val_to_str(value));
+		rc = mdb_del(txn->mdb, txn->db->table, &key, NULL);
+	}
+	return rc;
+}
+
+static int
+truncate_entries(struct log_txn *txn, raft_index index)
+{
+	struct log_state *state = &txn->row.state;
+	raft_index end = state->next;
+
+	if (index <= state->snapshot_index || index > end)
+		return WRITE_OUT_OF_ORDER;
+	state->next = index;
+	return delete_entries(txn, index, end);
+}
+
+static int
+name_snapshot(struct log_txn *txn, raft_index index, unsigned trailing)
+{
+	struct log_state *state = &txn->row.state;
+	const struct log_state before = *state;
+
+	if (index <= state->snapshot_index)
+		return WRITE_OUT_OF_ORDER;
+	state->snapshot_index = index;
+	if (trailing == 0) {
+		state->first = state->next = index + 1;
+		return delete_entries(txn, before.first, before.next);
+	}
+	if (index >= state->next)
+		return WRITE_OUT_OF_ORDER;
+	if (index >= state->first + trailing)
+		state->first = index + 1 - trailing;
+	return delete_entries(txn, before.first, state->first);
+}
+
+static int
+apply_write(struct log_txn *txn, const struct log_write *write)
+{
+	switch (write->kind) {
+	case LOG_WRITE_VOTE:
+		txn->row.state.term = write->term;
+		txn->row.state.voted_for = write->voted_for;
+		return 0;
+	case LOG_WRITE_APPEND:
+		return append_entries(txn, write);
+	case LOG_WRITE_TRUNCATE:
+		return truncate_entries(txn, write->index);
+	case LOG_WRITE_SNAPSHOT:
+		return name_snapshot(txn, write->index, write->trailing);
+	}
+	return EINVAL;
+}
+
+static int
+commit_writes(struct log_db *db, const struct log_write *writes)
+{
+	struct log_txn txn = { .db = db, .row = db->committed };
+	struct meta current_meta;
+	int rc = meta_read(db, db->committed.txn_id, &current_meta);
+
+	if (rc == 0)
+		rc = mdb_txn_begin(db->env, NULL, 0, &txn.mdb);
+	if (rc != 0)
+		return rc;
+	/* LMDB chooses a meta page for each transaction, so it can also fall back now. */
+	if (mdb_txn_id(txn.mdb) != ++txn.row.txn_id)
+		rc = MDB_CORRUPTED;
+	for (const struct log_write *write = writes; rc == 0 && write != NULL; write = write->next)
+		rc = apply_write(&txn, write);
+	if (rc == 0) {
+		txn.row.older_meta_checksum = meta_checksum(&current_meta);
+		buf_clear(&db->scratch);
+		log_row_encode_state(&txn.row, &db->scratch);
+		rc = put_row(&txn, LOG_STATE_KEY, 0);
+	}
+	if (rc != 0) {
+		mdb_txn_abort(txn.mdb);
+		return rc;
+	}
+	rc = mdb_txn_commit(txn.mdb);
+	if (rc != 0) {
+		meta_restore(db);
+		return rc;
+	}
+	db->committed = txn.row;
+	db->older_meta = current_meta;
+	return 0;
+}
+
+/* A deletion also needs new pages, so a map with a limit could be too full to trim. */
+static int
+grow_map(struct log_db *db)
+{
+	MDB_envinfo info;
+
+	mdb_env_info(db->env, &info);
+	return mdb_env_set_mapsize(db->env, 2 * info.me_mapsize);
+}
+
+static size_t
+used_bytes(const struct log_db *db)
+{
+	MDB_envinfo info;
+
+	mdb_env_info(db->env, &info);
+	return (info.me_last_pgno + 1) * page_size(db);
+}
+
+/* Allocates the spare part of the file, in steps of half its size. On a full disk this fails, and
+ * commits use up what is left of it. */
+static void
+allocate_spare(struct log_db *db)
+{
+	size_t used = used_bytes(db), wanted;
+
+	if (db->spare_bytes == 0 || used + db->spare_bytes <= db->allocated_bytes)
+		return;
+	wanted = used + db->spare_bytes + db->spare_bytes / 2;
+	if (posix_fallocate(db->fd, (off_t)used, (off_t)(wanted - used)) == 0)
+		db->allocated_bytes = wanted;
+}
+
+static enum err
+commit_locked(struct log_db *db, const struct log_write *writes, struct diag *diag)
+{
+	int rc;
+
+	if (db->failed)
+		return err_set(diag, ERR_IO, "%s: an earlier write has failed", db->path);
+	while ((rc = commit_writes(db, writes)) == MDB_MAP_FULL && (rc = grow_map(db)) == 0)
+		;
+	if (rc == WRITE_OUT_OF_ORDER)
+		return err_set(diag, ERR_INVAL,
+		    "%s: a write does not continue the log, whose next entry is %llu", db->path,
+		    db->committed.state.next);
+	if (rc != 0)
+		return err_set(diag, ERR_IO, "%s: %s", db->path, mdb_strerror(rc));
+	allocate_spare(db);
+	return OK;
+}
+
+enum err
+log_db_commit(struct log_db *db, const struct log_write *writes, struct diag *diag)
+{
+	enum err e;
+
+	pthread_mutex_lock(&db->lock);
+	e = commit_locked(db, writes, diag);
+	db->failed = e != OK;
+	pthread_mutex_unlock(&db->lock);
+	return e;
+}
+
+struct log_state
+log_db_state(struct log_db *db)
+{
+	struct log_state state;
+
+	pthread_mutex_lock(&db->lock);
+	state = db->committed.state;
+	pthread_mutex_unlock(&db->lock);
+	return state;
+}
+
+/* The environment */
+
+static struct log_db *
+db_new(const char *dir, const char *name)
+{
+	struct log_db *db = mem_zalloc(sizeof(*db));
+
+	snprintf(db->path, sizeof(db->path), "%s/%s", dir, name);
+	pthread_mutex_init(&db->lock, NULL);
+	return db;
+}
+
+/* Opens or creates the environment. Returns an LMDB result code. */
+static int
+open_env(struct log_db *db)
+{
+	MDB_txn *txn;
+	int rc = mdb_env_create(&db->env);
+
+	if (rc == 0)
+		rc = mdb_env_set_mapsize(db->env, MAP_BYTES_MIN);
+	/* Readahead fills the page cache with large folios, which the kernel marks dirty as a
+	 * whole when one of their pages is written. */
+	if (rc == 0)
+		rc = mdb_env_open(db->env, db->path, MDB_NOSUBDIR | MDB_NOLOCK | MDB_NORDAHEAD,
+		    0600);
+	if (rc == 0)
+		rc = mdb_env_get_fd(db->env, &db->fd);
+	if (rc == 0 && fcntl(db->fd, F_SETFD, FD_CLOEXEC) != 0)
+		rc = errno;
+	if (rc == 0)
+		rc = mdb_txn_begin(db->env, NULL, MDB_RDONLY, &txn);
+	if (rc != 0)
+		return rc;
+	rc = mdb_dbi_open(txn, NULL, 0, &db->table);
+	mdb_txn_abort(txn);
+	return rc;
+}
+
+void
+log_db_close(struct log_db *db)
+{
+	if (db == NULL)
+		return;
+	if (db->env != NULL)
+		mdb_env_close(db->env);
+	pthread_mutex_destroy(&db->lock);
+	buf_fini(&db->scratch);
+	mem_free(db);
+}
+
+/* Creates a new file with `state` and its entries. */
+static enum err
+write_file(struct log_db *db, const struct log_state *state, const struct raft_entry entries[],
+    struct diag *diag)
+{
+	const struct log_write append = {
+		.kind = LOG_WRITE_APPEND,
+		.index = state->first,
+		.entries = entries,
+		.n_entries = (unsigned)(state->next - state->first),
+	};
+	enum err e = file_remove_tree(db->path, diag); /* left by a crash */
+	int rc;
+
+	if (e != OK)
+		return e;
+	rc = open_env(db);
+	if (rc == 0)
+		rc = meta_read(db, 1, &db->older_meta);
+	if (rc != 0)
+		return err_set(diag, ERR_IO, "cannot create %s: %s", db->path, mdb_strerror(rc));
+	db->committed.state = *state;
+	db->committed.state.next = state->first;
+	return log_db_commit(db, &append, diag);
+}
+
+/* Replaces the database in `dir` atomically and durably. */
+static enum err
+replace_file(const char *dir, const struct log_state *state, const struct raft_entry entries[],
+    struct diag *diag)
+{
+	struct log_db *db = db_new(dir, NEW_FILE_NAME);
+	char path[PATH_MAX];
+	enum err e = write_file(db, state, entries, diag);
+
+	snprintf(path, sizeof(path), "%s/" FILE_NAME, dir);
+	if (e == OK && rename(db->path, path) != 0)
+		e = err_errno(diag, path);
+	if (e != OK)
+		IGNORE_RESULT(unlink(db->path));
+	log_db_close(db);
+	return e == OK ? file_sync_dir(dir, diag) : e;
+}
+
+enum err
+log_db_create(const char *dir, const struct raft_configuration *conf, struct diag *diag)
+{
+	const struct log_state state = { .term = 1, .first = 1, .next = conf != NULL ? 2 : 1 };
+	struct raft_entry entry = { .term = 1, .type = RAFT_CHANGE };
+	enum err e = file_remove_tree(dir, diag);
+
+	if (conf != NULL)
+		MUST(raft_configuration_encode(conf, &entry.buf) == 0);
+	if (e == OK)
+		e = file_make_dirs(dir, diag);
+	if (e == OK)
+		e = replace_file(dir, &state, &entry, diag);
+	raft_free(entry.buf.base);
+	return e;
+}
+
+/* The checks at the start */
+
+struct loaded_entries {
+	struct raft_entry *items; /* from raft_calloc() */
+	size_t n;
+};
+
+static PRINTF_LIKE(3, 4) enum err
+    damaged(const struct log_db *db, struct diag *diag, const char *fmt, ...)
+{
+	char problem[256];
+	va_list ap;
+
+	va_start(ap, fmt);
+	vsnprintf(problem, sizeof(problem), fmt, ap);
+	va_end(ap);
+	return err_set(diag, ERR_CORRUPT, "the log is damaged: %s: %s. " MEMBER_REJOIN_HINT,
+	    db->path, problem);
+}
+
+/* Reports an LMDB result code. LMDB's own codes are negative. It returns ENOMEM or EINVAL if a
+ * meta page has an absurd size. */
+static enum err
+open_failed(const struct log_db *db, int rc, struct diag *diag)
+{
+	if (rc < 0 || rc == ENOMEM || rc == EINVAL)
+		return damaged(db, diag, "%s", mdb_strerror(rc));
+	return err_set(diag, ERR_IO, "cannot open the log %s: %s", db->path, mdb_strerror(rc));
+}
+
+/* Checks that the file exists, because LMDB would create an empty database. */
+static enum err
+check_file(const struct log_db *db, const char *dir, struct diag *diag)
+{
+	char vote_path[PATH_MAX];
+	struct stat st;
+
+	if (stat(db->path, &st) == 0)
+		return st.st_size != 0 ? OK : damaged(db, diag, "the file is empty");
+	if (errno != ENOENT)
+		return err_errno(diag, db->path);
+	snprintf(vote_path, sizeof(vote_path), "%s/vote", dir);
+	if (access(vote_path, F_OK) != 0)
+		return damaged(db, diag, "the file is missing");
+	return err_set(diag, ERR_VERSION,
+	    "%s has the Raft log of an earlier development build, which this version cannot read. "
+	    "Take a backup with that build, and restore it into a new cluster",
+	    dir);
+}
+
+/* Loads the state row, and checks that it is the one of the last commit. */
+static enum err
+load_state(struct log_db *db, MDB_txn *txn, struct diag *diag)
+{
+	unsigned char key[LOG_KEY_SIZE];
+	struct log_state_row *row = &db->committed;
+	MDB_val value;
+	enum err e;
+	int rc;
+
+	bytes_put_u64(key, LOG_STATE_KEY);
+	rc = mdb_get(txn, db->table, &(MDB_val){ sizeof(key), key }, &value);
+	if (rc != 0)
+		return open_failed(db, rc, diag);
+	e = log_row_decode_state(val_to_str(value), row);
+	if (e == ERR_VERSION)
+		return err_set(diag, e, "%s has a format that this version does not know",
+		    db->path);
+	if (e != OK)
+		return damaged(db, diag, "the row with the term and the vote has a wrong checksum");
+	rc = meta_read(db, row->txn_id - 1, &db->older_meta);
+	if (rc != 0)
+		return open_failed(db, rc, diag);
+	if (row->txn_id != mdb_txn_id(txn) ||
+	    row->older_meta_checksum != meta_checksum(&db->older_meta))
+		return damaged(db, diag, "a meta page is wrong, so the last commit may be lost");
+	return OK;
+}
+
+/* Loads the entries that the state row promises, and checks that there are no others. */
+static enum err
+load_entries(const struct log_db *db, MDB_cursor *cursor, struct loaded_entries *entries,
+    struct diag *diag)
+{
+	const struct log_state *state = &db->committed.state;
+	uint64_t checksum_sum = 0;
+	MDB_val key, value;
+
+	if (state->next != state->first)
+		entries->items = raft_calloc(state->next - state->first, sizeof(*entries->items));
+	for (raft_index index = state->first; index < state->next; index++) {
+		if (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) != 0 ||
+		    key.mv_size != LOG_KEY_SIZE || bytes_get_u64(key.mv_data) != index)
+			return damaged(db, diag, "entry %llu is missing", index);
+		if (log_row_decode_entry(index, val_to_str(value), &entries->items[entries->n]) !=
+		    OK)
+			return damaged(db, diag, "entry %llu has a wrong checksum", index);
+		entries->n++;
+		checksum_sum += log_row_checksum(val_to_str(value));
+	}
+	if (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) != 0 || key.mv_size != LOG_KEY_SIZE ||
+	    bytes_get_u64(key.mv_data) != LOG_STATE_KEY)
+		return damaged(db, diag, "an unknown row follows the last entry");
+	if (checksum_sum != db->committed.checksum_sum)
+		return damaged(db, diag, "a page has outdated entries");
+	return OK;
+}
+
+/* Opens the environment and loads the state row, and also the entries unless `entries` is NULL. */
+static enum err
+load(struct log_db *db, struct loaded_entries *entries, struct diag *diag)
+{
+	MDB_cursor *cursor;
+	MDB_txn *txn;
+	enum err e;
+	int rc = open_env(db);
+
+	if (rc == 0)
+		rc = mdb_txn_begin(db->env, NULL, MDB_RDONLY, &txn);
+	if (rc != 0)
+		return open_failed(db, rc, diag);
+	e = load_state(db, txn, diag);
+	if (e == OK && entries != NULL) {
+		rc = mdb_cursor_open(txn, db->table, &cursor);
+		e = rc == 0 ? load_entries(db, cursor, entries, diag) : open_failed(db, rc, diag);
+		if (rc == 0)
+			mdb_cursor_close(cursor);
+	}
+	mdb_txn_abort(txn);
+	return e;
+}
+
+/* Returns true if the disk has room for a copy of the entries. Half-empty pages, and the unused end
+ * of a large entry's last page, at most double their size. */
+static bool
+has_room_for_copy(const struct log_db *db, const struct loaded_entries *entries)
+{
+	uint64_t bytes = MAP_BYTES_MIN;
+	struct statvfs disk;
+
+	for (size_t i = 0; i < entries->n; i++)
+		bytes += 2 * (entries->items[i].buf.len + ROW_OVERHEAD);
+	return fstatvfs(db->fd, &disk) == 0 && (uint64_t)disk.f_bavail * disk.f_frsize >= bytes;
+}
+
+/* Keeps the verified file, so that a member can start on a nearly full disk. */
+static enum err
+sync_in_place(const struct log_db *db, const char *dir, struct diag *diag)
+{
+	return fdatasync(db->fd) == 0 ? file_sync_dir(dir, diag) : err_errno(diag, db->path);
+}
+
+/* Verifies the database, loads its entries, and makes them durable. After a crash, the last commit
+ * may be only in the page cache, and this member is about to acknowledge it. */
+static enum err
+verify_and_copy(const char *dir, struct loaded_entries *entries, struct diag *diag)
+{
+	struct log_db *db = db_new(dir, FILE_NAME);
+	enum err e = check_file(db, dir, diag);
+
+	if (e == OK) {
+		crash_handler_install("regentd: the log is damaged: %s: LMDB cannot read a page. "
+				      "%s\n",
+		    db->path, MEMBER_REJOIN_HINT);
+		e = load(db, entries, diag);
+		crash_handler_remove();
+	}
+	if (e == OK && has_room_for_copy(db, entries))
+		e = replace_file(dir, &db->committed.state, entries->items, diag);
+	else if (e == OK)
+		e = sync_in_place(db, dir, diag);
+	log_db_close(db);
+	return e;
+}
+
+enum err
+log_db_open(const char *dir, size_t spare_bytes, struct log_db **ret_db,
+    struct raft_entry **ret_entries, struct diag *diag)
+{
+	struct loaded_entries entries = { 0 };
+	struct log_db *db = db_new(dir, FILE_NAME);
+	enum err e = verify_and_copy(dir, &entries, diag);
+
+	if (e == OK)
+		e = load(db, NULL, diag);
+	if (e != OK) {
+		log_entries_free(entries.items, entries.n);
+		log_db_close(db);
+		return e;
+	}
+	db->spare_bytes = spare_bytes;
+	allocate_spare(db);
+	*ret_db = db;
+	*ret_entries = entries.items;
+	return OK;
+}
+
+void
+log_entries_free(struct raft_entry entries[], size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		raft_free(entries[i].buf.base);
+	raft_free(entries);
+}
