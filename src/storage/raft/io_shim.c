@@ -423,6 +423,21 @@ is_rejoining(const struct raft_shim *shim)
 	    is_enabled(shim, GUARD_REJOIN);
 }
 
+/* Returns true if the member must not become a candidate now. */
+static bool
+must_hold_election(const struct raft_shim *shim)
+{
+	const struct raft *raft = shim_core(shim);
+
+	/* libraft 0.15 adopts a configuration when its write completes, and only as a follower. */
+	if (raft->state == RAFT_FOLLOWER && shim->pending != 0 && is_enabled(shim, GUARD_PENDING))
+		return true;
+	if (raft->state != RAFT_LEADER && libraft_is_installing(raft) &&
+	    is_enabled(shim, GUARD_INSTALLING))
+		return true;
+	return is_rejoining(shim);
+}
+
 static void
 on_tick(struct raft_io *backend)
 {
@@ -431,10 +446,7 @@ on_tick(struct raft_io *backend)
 
 	if (shim->dead)
 		return;
-	/* A member with an incomplete log must not become a candidate. */
-	if ((libraft_is_installing(raft) && raft->state != RAFT_LEADER &&
-		is_enabled(shim, GUARD_INSTALLING)) ||
-	    is_rejoining(shim))
+	if (must_hold_election(shim))
 		raft->election_timer_start = shim->io.time(&shim->io);
 	shim_version_event(shim, SHIM_BEFORE_TICK);
 	shim->tick(&shim->io);

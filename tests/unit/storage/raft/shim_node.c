@@ -13,12 +13,34 @@ entry_of(raft_term term)
 	return entry;
 }
 
+/* Fills `conf` with the voters 1 to `n`. */
+static void
+voters_init(struct raft_configuration *conf, unsigned n)
+{
+	static const char *const addresses[] = { "", "a", "b", "c", "d", "e" };
+
+	raft_configuration_init(conf);
+	for (unsigned id = 1; id <= n; id++)
+		assert_int_equal(raft_configuration_add(conf, id, addresses[id], RAFT_VOTER), 0);
+}
+
+static struct raft_entry
+configuration_of(raft_term term, unsigned n_voters)
+{
+	struct raft_entry entry = { .term = term, .type = RAFT_CHANGE };
+	struct raft_configuration conf;
+
+	voters_init(&conf, n_voters);
+	assert_int_equal(raft_configuration_encode(&conf, &entry.buf), 0);
+	entry.batch = entry.buf.base;
+	raft_configuration_close(&conf);
+	return entry;
+}
+
 static int
 io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
     raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
-	struct raft_configuration conf;
-
 	UNUSED(io);
 	*term = node.disk_term;
 	*voted_for = 0;
@@ -27,16 +49,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	*n_entries = node.n_log + 1;
 	node.last_appended = *n_entries;
 	*entries = raft_calloc(*n_entries, sizeof(**entries));
-	raft_configuration_init(&conf);
-	for (unsigned id = 1; id <= 3; id++)
-		assert_int_equal(raft_configuration_add(&conf, id,
-				     (const char *[]){ "", "a", "b", "c" }[id], RAFT_VOTER),
-		    0);
-	(*entries)[0].term = 1;
-	(*entries)[0].type = RAFT_CHANGE;
-	assert_int_equal(raft_configuration_encode(&conf, &(*entries)[0].buf), 0);
-	(*entries)[0].batch = (*entries)[0].buf.base;
-	raft_configuration_close(&conf);
+	(*entries)[0] = configuration_of(1, 3);
 	for (unsigned i = 0; i < node.n_log; i++)
 		(*entries)[i + 1] = entry_of(node.log[i]);
 	return 0;
@@ -319,6 +332,22 @@ send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
 }
 
 void
+send_configuration(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
+    unsigned n_voters)
+{
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
+	struct raft_entry *entry = raft_malloc(sizeof(*entry));
+
+	*entry = configuration_of(term, n_voters);
+	message.append_entries = (struct raft_append_entries){ .term = term,
+		.prev_log_index = prev,
+		.prev_log_term = prev_term,
+		.entries = entry,
+		.n_entries = 1 };
+	receive(&message, from);
+}
+
+void
 send_snapshot(raft_id from, raft_term term, raft_index last_index, raft_term last_term)
 {
 	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT };
@@ -328,11 +357,7 @@ send_snapshot(raft_id from, raft_term term, raft_index last_index, raft_term las
 	install->last_index = last_index;
 	install->last_term = last_term;
 	install->conf_index = 1;
-	raft_configuration_init(&install->conf);
-	for (unsigned id = 1; id <= 3; id++)
-		assert_int_equal(raft_configuration_add(&install->conf, id,
-				     (const char *[]){ "", "a", "b", "c" }[id], RAFT_VOTER),
-		    0);
+	voters_init(&install->conf, 3);
 	install->data.len = 8;
 	install->data.base = raft_calloc(1, 8);
 	receive(&message, from);

@@ -65,6 +65,9 @@ void win_election(void);
 void acknowledge(raft_id from, raft_index index);
 /* Delivers `n` entries after (prev, prev_term) from leader `from`. */
 void send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n);
+/* Delivers a configuration of the voters 1 to `n_voters`, like send_entries(). */
+void send_configuration(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
+    unsigned n_voters);
 /* Delivers a snapshot from leader `from`. */
 void send_snapshot(raft_id from, raft_term term, raft_index last_index, raft_term last_term);
 /* Returns the last message of a type that the member sent, or NULL. */

@@ -135,6 +135,17 @@ TEST(transfer_waits_for_pending_writes)
 	assert_int_equal(raft_state(&node.raft), RAFT_CANDIDATE);
 }
 
+TEST(follower_with_a_slow_disk_adopts_a_configuration)
+{
+	start(GUARD__COUNT);
+	send_configuration(2, 2, 1, 1, 2); /* removes member 3 */
+	node.now += 2001;
+	tick();
+	append_done(0);
+	win_election();
+	assert_int_equal(node.raft.configuration.n, 2);
+}
+
 TEST(no_election_during_snapshot_install)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
