@@ -5,12 +5,16 @@ and all members must converge on a state that contains every acknowledged write.
 not checked. The seed determines the faults, the affected members and the durations, but not
 the scheduling of the processes.
 
+The members take snapshots as often as they can, and documents.py fills their entries. A run
+counts the installed snapshots and the truncations, because it proves little without them.
+
 With --agents, agents and an operator take the place of the clients; see end_to_end.py.
 """
 import argparse
-import glob
+import contextlib
 import itertools
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -20,9 +24,11 @@ import threading
 import time
 
 import linearizability
+import raft_log
 from cluster_run import REQUEST_TIMEOUT_S, Run, Violation
+from documents import DocumentClient
 from end_to_end import ALL_FAULTS, EndToEndRun
-from faults import FAULTS, RECOVERY_TIMEOUT_S
+from faults import FAULTS, LOG_FAULTS, RECOVERY_TIMEOUT_S, deposed_leader, new_member
 from harness import wire
 from harness.fleet import FAST_ELECTION, OK, SLOW, release_ports, wait_until
 from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op
@@ -30,8 +36,12 @@ from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op
 CLIENTS, KEYS = 7, 4
 READERS = 2  # Read-only clients, which never wait for a missing leader.
 RETRY_TIMEOUT_S = 20  # How long a retrying client tries to learn the outcome of a write.
-PAUSE_S = 0.03  # The maximum pause between two operations of a client.
+PAUSE_S = 0.2  # The maximum pause between two operations of a client.
 NOT_APPLIED = "BUSY", "NOLEADER", "NOTLEADER"
+SNAPSHOT_ENTRIES = 128  # The minimum. A snapshot leaves half as many entries in the log.
+STORE_FAULTS = [*FAULTS, *LOG_FAULTS]
+EXTRA_TURNS = {new_member: 3, deposed_leader: 1}  # Per round of faults.
+REQUIRED_EVENTS = "installed_snapshots", "truncations"  # --hours fails without them.
 
 
 class Client:
@@ -151,18 +161,60 @@ class StoreRun(Run):
     """A run in which clients read and write the replicated store."""
 
     def __init__(self, seed, log):
-        super().__init__(
-            seed, log, (*FAST_ELECTION, "--snapshot-entries", "512", "--scaling-interval", "10m")
-        )
+        options = "--snapshot-entries", str(SNAPSHOT_ENTRIES), "--scaling-interval", "10m"
+        super().__init__(seed, log, (*FAST_ELECTION, *options))
         self.history, self.values = [], itertools.count(1)
+        self.documents, self.largest_entry_bytes = DocumentClient(self), 0
+        self.n_membership_changes = 0
 
     @staticmethod
     def key(name):
         return f"eu/chaos/deployment/k{name}"
 
+    # -- Interface for faults -------------------------------------------------
+
+    def start(self, member):
+        if not member.is_running():
+            self.measure_entries(member)
+        super().start(member)
+
+    def add(self, member):
+        super().add(member)
+        self.n_membership_changes += 1
+
+    def remove(self, member):
+        super().remove(member)
+        self.n_membership_changes += 1
+        self.measure_entries(member)
+
+    def write_without_waiting(self, member):
+        """Sends a write that is not part of the history, and ignores its outcome."""
+        with contextlib.suppress(OSError), wire.Admin(member.socket) as session:
+            session.request("target put", key=self.key("x"), spec={"max": 1}, timeout_ms=200)
+
+    def wait_trimmed(self, member):
+        """Waits until the other members have a snapshot, and no entry, after the member's log."""
+        others = [c for c in self.controllers() if c is not member]
+        needed = max(c.raft_status().get("applied", 0) for c in self.controllers())
+        needed += SNAPSHOT_ENTRIES // 2
+        wait_until(
+            lambda: all(raft_log.newest_snapshot(c.folder) > needed for c in others),
+            RECOVERY_TIMEOUT_S,
+            f"the other members take a snapshot after entry {needed}",
+        )
+
+    # -- Execution ------------------------------------------------------------
+
+    def measure_entries(self, member):
+        """Samples the size of the entries in the log of a stopped member."""
+        sizes = raft_log.read(member.folder).entry_sizes
+        self.largest_entry_bytes = max([self.largest_entry_bytes, *sizes])
+
     def execute(self, seconds, faults):
         self.fleet.start()
-        clients = [Client(self, number) for number in range(CLIENTS)]
+        clients = [*(Client(self, number) for number in range(CLIENTS)), self.documents]
+        if seconds is not None:
+            faults = [f for f in faults for _ in range(1 + EXTRA_TURNS.get(f.inject, 0))]
         for client in clients:
             client.thread.start()
         for batch in self.schedule(faults, seconds):
@@ -175,8 +227,15 @@ class StoreRun(Run):
         self.stopping.set()
         for client in clients:
             client.thread.join()
+            if client.failure is not None:
+                raise client.failure
         self.fleet.wait_converged(RECOVERY_TIMEOUT_S)
         self.read_final_state()
+        self.documents.verify_on_all_members()
+        for member in self.controllers():
+            member.wait_log_written()
+            member.kill()
+            self.measure_entries(member)
 
     @staticmethod
     def rows(member):
@@ -199,28 +258,45 @@ class StoreRun(Run):
             self.history += [Op(key, READ, begin, end, actual.get(key)) for key in keys]
 
     def check(self):
-        error = linearizability.check(self.history) or self.check_leaders()
+        error = linearizability.check(self.history) or self.check_leaders() or self.check_hashes()
         if error:
             raise Violation(error)
+
+    def member_logs(self):
+        """Returns the text of each log by its path, including those of removed members."""
+        return {
+            path: path.read_text(encoding="utf-8", errors="replace")
+            for path in pathlib.Path(self.fleet.home).glob("c*.log")
+        }
+
+    def check_hashes(self):
+        """Checks that no member diverged, which the cluster would repair by the end of the run."""
+        paths = [path for path, text in self.member_logs().items() if raft_log.DIVERGED in text]
+        return f"{paths[0]} reports a {raft_log.DIVERGED}" if paths else ""
 
     def check_leaders(self):
         """Checks in the logs that each term had one leader. Returns an error text or ""."""
         leaders = {}
-        for path in glob.glob(os.path.join(self.fleet.home, "c*.log")):
-            with open(path, encoding="utf-8", errors="replace") as log:
-                terms = re.findall(r"role=leader term=(\d+)", log.read())
-            for term in terms:
+        for path, text in self.member_logs().items():
+            for term in re.findall(r"role=leader term=(\d+)", text):
                 if leaders.setdefault(term, path) != path:
                     return f"{leaders[term]} and {path} were both leader in term {term}"
         return "" if leaders else "no log records a leader"
 
     def stats(self):
         writes = [op for op in self.history if op.kind != READ]
+        logs = "".join(self.member_logs().values())
         return {
             "operations": len(self.history),
             "acknowledged": sum(op.outcome == DONE for op in writes),
             "unknown": sum(op.outcome == UNKNOWN for op in writes),
             "faults": sum(self.counts.values()),
+            "installed_snapshots": logs.count(raft_log.INSTALLED),
+            "truncations": logs.count(raft_log.TRUNCATED),
+            "membership_changes": self.n_membership_changes,
+            "verified_documents": self.documents.n_verified,
+            "largest_document_bytes": self.documents.largest_bytes,
+            "largest_entry_bytes": self.largest_entry_bytes,
         }
 
     def save(self, folder):
@@ -235,8 +311,9 @@ def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print, kind=Sto
     log(f"seed {seed}")
     run = kind(seed, log)
     try:
-        run.execute(seconds, faults or FAULTS)
+        run.execute(seconds, faults or STORE_FAULTS)
         run.check()
+        stats = run.stats()
     except Violation as e:
         run.log(f"VIOLATION: {e}")
         raise
@@ -247,8 +324,8 @@ def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print, kind=Sto
                 run.save(artifacts_dir)
         finally:
             run.close()
-    log(str(run.stats()))
-    return run.stats()
+    log(str(stats))
+    return stats
 
 
 def run_seeds(args, faults, kind):
@@ -260,14 +337,18 @@ def run_seeds(args, faults, kind):
         try:
             stats = run_seed(seed, args.seconds, faults, artifacts_dir, kind=kind)
             for description, n in stats.items():
-                total[description] = total.get(description, 0) + n
+                combine = max if description.startswith("largest") else sum
+                total[description] = combine((total.get(description, 0), n))
             shutil.rmtree(artifacts_dir)
         except Exception as e:
             failed += 1
             print(f"FAILED: seed {seed}, see {artifacts_dir}: {type(e).__name__}: {e}")
         seed += 1
         print(f"{seed - args.seed - failed} passed, {failed} failed: {total}", flush=True)
-    return failed
+    missing = [event for event in REQUIRED_EVENTS if kind is StoreRun and not total.get(event)]
+    if missing:
+        print(f"FAILED: the runs prove too little, because they had no {' and no '.join(missing)}")
+    return failed + len(missing)
 
 
 def main():
@@ -315,7 +396,7 @@ def main():
     # Exit through the finally blocks, which stop the members.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     kind, faults, seconds = (
-        (EndToEndRun, ALL_FAULTS, 600) if args.agents else (StoreRun, FAULTS, 120)
+        (EndToEndRun, ALL_FAULTS, 600) if args.agents else (StoreRun, STORE_FAULTS, 120)
     )
     if args.once or args.seconds is None:
         args.seconds = None if args.once else seconds

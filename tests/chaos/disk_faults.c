@@ -1,185 +1,126 @@
-/* Disk fault injection: an LD_PRELOAD library that intercepts a daemon's
- * write and sync calls.
+/* Disk fault injection: an LD_PRELOAD library that intercepts the calls with which LMDB and
+ * base/file.c write, sync, allocate and rename files.
  *
- * The file named by CHAOS_DISK holds the current mode and may change at any
- * time: "slow MS", "hang", "fail", "full", or nothing. The Raft log writes with
- * Linux AIO. A helper thread delays those submissions, so that the caller
- * continues as it would with a slow disk. */
+ * The file named by CHAOS_DISK holds the current mode and may change at any time: "slow MS",
+ * "hang", "fail", "full", or nothing. Sockets, pipes and the standard streams are not affected,
+ * and neither is the directory CHAOS_TMPFS, which stands for a file system in memory. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/aio_abi.h>
-#include <pthread.h>
-#include <stdarg.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum { POLL_US = 10000, US_PER_MS = 1000 };
+enum { POLL_US = 10000, US_PER_MS = 1000, MODE_MAX = 32 };
 
-typedef long syscall_fn(long number, ...);
+/* Returns the function of the C library that this library hides. */
+#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
-static syscall_fn *
-real_syscall(void)
+static bool
+has_prefix(const char *text, const char *prefix)
 {
-	static syscall_fn *real;
-
-	if (real == NULL)
-		real = (syscall_fn *)dlsym(RTLD_NEXT, "syscall");
-	return real;
+	return prefix != NULL && strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
 /* Reads the current fault mode. An empty string means a healthy disk. */
 static void
-read_mode(char mode[32])
+read_mode(char mode[MODE_MAX])
 {
 	const char *path = getenv("CHAOS_DISK");
 	int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-	ssize_t n = fd < 0 ? 0 : read(fd, mode, 31);
+	ssize_t n = fd < 0 ? 0 : read(fd, mode, MODE_MAX - 1);
 
 	if (fd >= 0)
 		close(fd);
 	mode[n < 0 ? 0 : n] = '\0';
 }
 
-/* Returns false and sets errno if writes fail in this mode. */
+/* Sleeps as long as the mode requires. Returns false and sets errno if the call must fail. */
 static bool
-accepts_writes(const char *mode)
+admit_path(const char *path)
 {
-	if (strncmp(mode, "fail", 4) == 0)
+	char mode[MODE_MAX];
+
+	if (has_prefix(path, "/memfd:") || has_prefix(path, getenv("CHAOS_TMPFS")))
+		return true;
+	read_mode(mode);
+	if (has_prefix(mode, "slow "))
+		usleep((useconds_t)atoi(mode + strlen("slow ")) * US_PER_MS);
+	while (has_prefix(mode, "hang")) {
+		usleep(POLL_US);
+		read_mode(mode);
+	}
+	if (has_prefix(mode, "fail"))
 		errno = EIO;
-	else if (strncmp(mode, "full", 4) == 0)
+	else if (has_prefix(mode, "full"))
 		errno = ENOSPC;
 	else
 		return true;
 	return false;
 }
 
-/* Sleeps as long as the mode requires. Returns false and sets errno if the
- * write must fail. */
+/* Calls admit_path() if `fd` is a regular file or a directory. */
 static bool
-inject_fault(void)
+admit(int fd)
 {
-	char mode[32];
+	char link[32], path[PATH_MAX];
+	struct stat st;
+	ssize_t n;
 
-	read_mode(mode);
-	if (strncmp(mode, "slow ", 5) == 0)
-		usleep((useconds_t)atoi(mode + 5) * US_PER_MS);
-	while (strncmp(mode, "hang", 4) == 0) {
-		usleep(POLL_US);
-		read_mode(mode);
-	}
-	return accepts_writes(mode);
+	if (fd <= STDERR_FILENO || fstat(fd, &st) != 0 ||
+	    !(S_ISREG(st.st_mode) || S_ISDIR(st.st_mode)))
+		return true;
+	snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+	n = readlink(link, path, sizeof(path) - 1);
+	path[n < 0 ? 0 : n] = '\0';
+	return admit_path(path);
 }
 
-static bool
-is_healthy(void)
+/* Uses syscall(), because a signal handler may call write() and must not call dlsym(). */
+ssize_t
+write(int fd, const void *bytes, size_t len)
 {
-	char mode[32];
-
-	read_mode(mode);
-	return mode[0] == '\0';
+	return admit(fd) ? syscall(SYS_write, fd, bytes, len) : -1;
 }
 
-/* Returns true for a file from memfd_create(), which no disk can delay. */
-static bool
-is_in_memory(int fd)
+ssize_t
+writev(int fd, const struct iovec *parts, int n)
 {
-	static const char prefix[] = "/memfd:";
-	char path[32], name[sizeof(prefix) - 1];
-
-	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
-	return readlink(path, name, sizeof(name)) == (ssize_t)sizeof(name) &&
-	    memcmp(name, prefix, sizeof(name)) == 0;
+	return admit(fd) ? REAL(writev)(fd, parts, n) : -1;
 }
 
-/* Synchronous writes, as LMDB uses them. */
-
-/* Defines a wrapper for `name` that injects the fault before the real call. */
-#define INTERCEPT(type, name, params, args) \
-	type name params; \
-	type name params \
-	{ \
-		static type(*real) params; \
-\
-		if (real == NULL) \
-			real = (type(*) params)dlsym(RTLD_NEXT, #name); \
-		if (is_healthy() || is_in_memory(fd)) \
-			return real args; \
-		return inject_fault() ? real args : -1; \
-	}
-INTERCEPT(int, fsync, (int fd), (fd))
-INTERCEPT(int, fdatasync, (int fd), (fd))
-INTERCEPT(ssize_t, pwrite, (int fd, const void *p, size_t n, off_t at), (fd, p, n, at))
-INTERCEPT(ssize_t, pwrite64, (int fd, const void *p, size_t n, off64_t at), (fd, p, n, at))
-INTERCEPT(ssize_t, pwritev, (int fd, const struct iovec *v, int n, off_t at), (fd, v, n, at))
-INTERCEPT(ssize_t, pwritev64, (int fd, const struct iovec *v, int n, off64_t at), (fd, v, n, at))
-
-/* Linux AIO, as the Raft log uses it. */
-
-struct delayed_io {
-	long context;
-	struct iocb *iocb; /* Owned by the caller; valid until its completion event. */
-};
-
-static void *
-submit_delayed(void *data)
+ssize_t
+pwrite(int fd, const void *bytes, size_t len, off_t offset)
 {
-	struct delayed_io *io = data;
-
-	/* io_submit() has already reported success, so this write can only be
-	 * delayed. */
-	inject_fault();
-	while (real_syscall()(SYS_io_submit, io->context, 1L, &io->iocb) != 1) {
-		io->iocb->aio_rw_flags &= ~RWF_NOWAIT;
-		usleep(POLL_US);
-	}
-	free(io);
-	return NULL;
+	return admit(fd) ? REAL(pwrite)(fd, bytes, len, offset) : -1;
 }
 
-static long
-submit(long context, long n, struct iocb **iocbs)
+int
+fsync(int fd)
 {
-	char mode[32];
-	long i;
-
-	read_mode(mode);
-	if (!accepts_writes(mode))
-		return -1;
-	for (i = 0; i < n; i++) {
-		struct delayed_io *io = malloc(sizeof(*io));
-		pthread_t thread;
-
-		if (io == NULL)
-			break;
-		*io = (struct delayed_io){ context, iocbs[i] };
-		if (pthread_create(&thread, NULL, submit_delayed, io) != 0) {
-			free(io);
-			break;
-		}
-		pthread_detach(thread);
-	}
-	if (i == 0)
-		errno = EAGAIN;
-	return i == 0 ? -1 : i;
+	return admit(fd) ? REAL(fsync)(fd) : -1;
 }
 
-long
-syscall(long number, ...)
+int
+fdatasync(int fd)
 {
-	long a[6];
-	va_list ap;
+	return admit(fd) ? REAL(fdatasync)(fd) : -1;
+}
 
-	va_start(ap, number);
-	for (int i = 0; i < 6; i++)
-		a[i] = va_arg(ap, long);
-	va_end(ap);
-	if (number == SYS_io_submit && !is_healthy())
-		return submit(a[0], a[1], (struct iocb **)a[2]);
-	return real_syscall()(number, a[0], a[1], a[2], a[3], a[4], a[5]);
+int
+posix_fallocate(int fd, off_t offset, off_t len)
+{
+	return admit(fd) ? REAL(posix_fallocate)(fd, offset, len) : errno;
+}
+
+int
+rename(const char *from, const char *to)
+{
+	return admit_path(to) ? REAL(rename)(from, to) : -1;
 }

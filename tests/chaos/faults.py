@@ -223,6 +223,34 @@ def new_member(run):
     run.remove(member)
 
 
+# -- Faults of the Raft log ---------------------------------------------------
+
+
+def deposed_leader(run):
+    """The leader appends entries that no peer receives, and must remove them later."""
+    leader = run.fleet.leader()
+    run.log(f"  member {leader.id}")
+    run.fleet.isolate(leader, "blackhole")
+    run.write_without_waiting(leader)
+    wait_until(
+        lambda: run.fleet.find_leader() not in (None, leader),
+        RECOVERY_TIMEOUT_S,
+        "another member leads",
+    )
+    run.fleet.isolate(leader, "cut")  # This drops the data that the proxies hold.
+    run.fleet.isolate(leader, "heal")
+    yield
+
+
+def lagging_member(run):
+    """A member is cut off until the leader has trimmed the entries that it lacks."""
+    member = run.pick_member()
+    run.fleet.isolate(member, "cut")
+    yield
+    run.wait_trimmed(member)
+    run.fleet.isolate(member, "heal")
+
+
 class Fault(NamedTuple):
     inject: Callable
     description: str
@@ -252,4 +280,10 @@ FAULTS = [
     Fault(old_disk, "a stale disk is restored", exclusive=True, quick=False),
     Fault(lost_disk, "a disk is lost", exclusive=True, quick=False),
     Fault(new_member, "a member is added and removed", exclusive=True, quick=False),
+]
+
+# These need the clients of chaos.py.
+LOG_FAULTS = [
+    Fault(deposed_leader, "a leader is deposed with uncommitted entries", exclusive=True),
+    Fault(lagging_member, "a member falls behind the snapshot", exclusive=True, quick=False),
 ]

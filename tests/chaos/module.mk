@@ -12,6 +12,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/chaos.py \
 	tests/chaos/cluster_run.py \
 	tests/chaos/compare_with_porcupine.py \
+	tests/chaos/documents.py \
 	tests/chaos/end_to_end.py \
 	tests/chaos/faults.py \
 	tests/chaos/invariants.py \
@@ -23,6 +24,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/porcupine/go.mod \
 	tests/chaos/porcupine/go.sum \
 	tests/chaos/porcupine/main.go \
+	tests/chaos/raft_log.py \
 	tests/chaos/scale_hook \
 	tests/chaos/soak.py \
 	tests/chaos/workloads.py

@@ -4,7 +4,6 @@ seed. The test checks correctness, not latency.
 import os
 
 import chaos
-from faults import FAULTS
 from harness.fleet import SLOW
 
 SECONDS = 18  # The duration of fault injection, divided by SLOW.
@@ -14,6 +13,6 @@ def test_history_under_faults_is_linearizable(tmp_path):
     chaos.run_seed(
         int(os.environ.get("CHAOS_SEED", "1")),
         SECONDS / SLOW,
-        [fault for fault in FAULTS if fault.quick],
+        [fault for fault in chaos.STORE_FAULTS if fault.quick],
         str(tmp_path),
     )
