@@ -10,7 +10,7 @@ storage_tests = \
 	tests/unit/storage/raft/test_connections \
 	tests/unit/storage/raft/test_hash_check \
 	tests/unit/storage/raft/test_io_shim \
-	tests/unit/storage/raft/test_io_shim_version \
+	tests/unit/storage/raft/test_io_shim_rules \
 	tests/unit/storage/raft/test_log_db \
 	tests/unit/storage/raft/test_log_store \
 	tests/unit/storage/raft/test_member_file \
@@ -58,13 +58,14 @@ tests_unit_storage_raft_test_hash_check_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 shim_node = tests/unit/storage/raft/shim_node.c tests/unit/storage/raft/shim_node.h
 tests_unit_storage_raft_test_io_shim_SOURCES = tests/unit/storage/raft/test_io_shim.c $(shim_node)
 tests_unit_storage_raft_test_io_shim_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
-tests_unit_storage_raft_test_io_shim_version_SOURCES = $(shim_node)
+tests_unit_storage_raft_test_io_shim_rules_SOURCES = $(shim_node) \
+	tests/unit/storage/raft/rule_test.h tests/unit/storage/raft/test_io_shim_rules.c
 if LIBRAFT_0_15
-tests_unit_storage_raft_test_io_shim_version_SOURCES += tests/unit/storage/raft/test_io_shim_0_15.c
+tests_unit_storage_raft_test_io_shim_rules_SOURCES += tests/unit/storage/raft/test_io_shim_0_15.c
 else
-tests_unit_storage_raft_test_io_shim_version_SOURCES += tests/unit/storage/raft/test_io_shim_0_22.c
+tests_unit_storage_raft_test_io_shim_rules_SOURCES += tests/unit/storage/raft/test_io_shim_0_22.c
 endif
-tests_unit_storage_raft_test_io_shim_version_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_io_shim_rules_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 log_fixture = tests/unit/storage/raft/log_fixture.c tests/unit/storage/raft/log_fixture.h
 tests_unit_storage_raft_test_log_db_SOURCES = tests/unit/storage/raft/test_log_db.c $(log_fixture)
 tests_unit_storage_raft_test_log_db_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

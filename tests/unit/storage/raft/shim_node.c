@@ -1,17 +1,11 @@
 /* The scripted disk, network and allocator of shim_node.h. */
 #include "shim_node.h"
 
+#include <signal.h>
+
 struct node node;
 
-static struct raft_entry
-entry_of(raft_term term)
-{
-	struct raft_entry entry = { .term = term, .type = RAFT_COMMAND };
-
-	entry.buf.len = 8;
-	entry.buf.base = entry.batch = raft_calloc(1, 8);
-	return entry;
-}
+static bool is_allocated(const void *p);
 
 /* Fills `conf` with the voters 1 to `n`. */
 static void
@@ -24,16 +18,22 @@ voters_init(struct raft_configuration *conf, unsigned n)
 		assert_int_equal(raft_configuration_add(conf, id, addresses[id], RAFT_VOTER), 0);
 }
 
+/* Returns an entry that is its own batch. */
 static struct raft_entry
-configuration_of(raft_term term, unsigned n_voters)
+entry_of(struct test_entry spec)
 {
-	struct raft_entry entry = { .term = term, .type = RAFT_CHANGE };
+	struct raft_entry entry = { .term = spec.term, .type = RAFT_COMMAND };
 	struct raft_configuration conf;
 
-	voters_init(&conf, n_voters);
-	assert_int_equal(raft_configuration_encode(&conf, &entry.buf), 0);
+	if (spec.n_voters == 0) {
+		entry.buf = (struct raft_buffer){ raft_calloc(1, 8), 8 };
+	} else {
+		entry.type = RAFT_CHANGE;
+		voters_init(&conf, spec.n_voters);
+		assert_int_equal(raft_configuration_encode(&conf, &entry.buf), 0);
+		raft_configuration_close(&conf);
+	}
 	entry.batch = entry.buf.base;
-	raft_configuration_close(&conf);
 	return entry;
 }
 
@@ -49,7 +49,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	*n_entries = node.n_log + 1;
 	node.last_appended = *n_entries;
 	*entries = raft_calloc(*n_entries, sizeof(**entries));
-	(*entries)[0] = configuration_of(1, 3);
+	(*entries)[0] = entry_of((struct test_entry){ 1, 3 });
 	for (unsigned i = 0; i < node.n_log; i++)
 		(*entries)[i + 1] = entry_of(node.log[i]);
 	return 0;
@@ -69,7 +69,9 @@ static int
 io_set_term(struct raft_io *io, raft_term term)
 {
 	UNUSED(io);
-	UNUSED(term);
+	node.n_erased_votes += term == node.disk_term && node.disk_vote != 0;
+	node.disk_term = term;
+	node.disk_vote = 0;
 	return 0;
 }
 
@@ -77,7 +79,7 @@ static int
 io_set_vote(struct raft_io *io, raft_id id)
 {
 	UNUSED(io);
-	UNUSED(id);
+	node.disk_vote = id;
 	return 0;
 }
 
@@ -110,12 +112,9 @@ io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entr
     unsigned n, raft_io_append_cb cb)
 {
 	UNUSED(io);
-	UNUSED(entries);
-	UNUSED(n);
 	node.last_appended = raft_last_index(&node.raft);
 	assert_true(node.n_appends < APPENDS_MAX);
-	node.append_cbs[node.n_appends] = cb;
-	node.appends[node.n_appends++] = req;
+	node.appends[node.n_appends++] = (struct pending_append){ req, cb, entries, n };
 	return 0;
 }
 
@@ -134,7 +133,7 @@ io_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 {
 	UNUSED(io);
 	UNUSED(trailing);
-	UNUSED(snapshot);
+	node.put_n_voters = snapshot->configuration.n;
 	node.put = req;
 	node.put_cb = cb;
 	return 0;
@@ -179,9 +178,12 @@ static int
 fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n)
 {
 	UNUSED(fsm);
-	UNUSED(bufs);
-	UNUSED(n);
-	return RAFT_BUSY;
+	if (!shim_can_snapshot(node.guard))
+		return RAFT_BUSY;
+	*bufs = raft_malloc(sizeof(**bufs));
+	**bufs = (struct raft_buffer){ raft_calloc(1, 8), 8 };
+	*n = 1;
+	return 0;
 }
 
 static int
@@ -193,10 +195,10 @@ fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 }
 
 static void
-on_die(const char *why, void *data)
+on_lost(const char *reason, void *data)
 {
+	UNUSED(reason);
 	UNUSED(data);
-	snprintf(node.died, sizeof(node.died), "%s", why);
 }
 
 static void
@@ -209,7 +211,7 @@ on_noop(raft_term term, raft_index index, void *data)
 }
 
 void
-start(unsigned off)
+start(void)
 {
 	static const struct raft_io functions = {
 		.version = 2,
@@ -230,10 +232,9 @@ start(unsigned off)
 	node.fsm = (struct raft_fsm){
 		.version = 2, .apply = fsm_apply, .snapshot = fsm_snapshot, .restore = fsm_restore
 	};
-	node.options.lost = on_die;
+	if (node.options.lost == NULL)
+		node.options.lost = on_lost;
 	node.options.on_noop = on_noop;
-	if (off < GUARD__COUNT)
-		node.options.off[off] = true;
 	if (node.disk_term == 0)
 		node.disk_term = 1;
 	node.guard = shim_new(&node.io, &node.options);
@@ -258,16 +259,35 @@ tick(void)
 }
 
 void
-append_done(int status)
+append_done(void)
 {
-	struct raft_io_append *req = node.appends[0];
-	raft_io_append_cb cb = node.append_cbs[0];
+	struct pending_append append = node.appends[0];
 
 	assert_true(node.n_appends > 0);
+	assert_true(is_allocated(append.entries));
+	for (unsigned i = 0; i < append.n_entries; i++)
+		assert_true(is_allocated(append.entries[i].buf.base));
 	node.n_appends--;
 	memmove(node.appends, node.appends + 1, node.n_appends * sizeof(node.appends[0]));
-	memmove(node.append_cbs, node.append_cbs + 1, node.n_appends * sizeof(node.append_cbs[0]));
-	cb(req, status);
+	append.cb(append.req, 0);
+	end_sends();
+}
+
+void
+all_appends_done(void)
+{
+	while (node.n_appends != 0)
+		append_done();
+}
+
+void
+snapshot_done(void)
+{
+	struct raft_io_snapshot_put *put = node.put;
+
+	assert_non_null(put);
+	node.put = NULL;
+	node.put_cb(put, 0);
 	end_sends();
 }
 
@@ -299,6 +319,15 @@ win_election(void)
 }
 
 void
+lead(void)
+{
+	win_election();
+	all_appends_done();
+	acknowledge(2, raft_last_index(&node.raft));
+	acknowledge(3, raft_last_index(&node.raft));
+}
+
+void
 acknowledge(raft_id from, raft_index index)
 {
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT };
@@ -309,42 +338,93 @@ acknowledge(raft_id from, raft_index index)
 }
 
 void
-send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n)
+reject(raft_id from, raft_index rejected, raft_index last_index)
+{
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT };
+
+	message.append_entries_result.term = node.raft.current_term;
+	message.append_entries_result.rejected = rejected;
+	message.append_entries_result.last_log_index = last_index;
+	receive(&message, from);
+}
+
+void
+request_vote(raft_id from, raft_term term)
+{
+	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
+
+	message.request_vote = (struct raft_request_vote){ .term = term,
+		.candidate_id = from,
+		.last_log_index = 100,
+		.last_log_term = term,
+		.disrupt_leader = true };
+	receive(&message, from);
+}
+
+void
+send_timeout_now(raft_index last_index)
+{
+	struct raft_message message = { .type = RAFT_TIMEOUT_NOW };
+
+	message.timeout_now.term = 2;
+	message.timeout_now.last_log_index = last_index;
+	message.timeout_now.last_log_term = 2;
+	receive(&message, 2);
+}
+
+void
+heartbeat(raft_id from, raft_term term, raft_index prev, raft_term prev_term, raft_index commit)
 {
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
-	struct raft_append_entries *append = &message.append_entries;
 
-	append->term = term;
-	append->prev_log_index = prev;
-	append->prev_log_term = prev_term;
-	append->n_entries = n;
-	if (n != 0) {
-		char *batch = raft_calloc(n, 8);
-
-		append->entries = raft_calloc(n, sizeof(*append->entries));
-		for (unsigned i = 0; i < n; i++)
-			append->entries[i] = (struct raft_entry){ .term = term,
-				.type = RAFT_COMMAND,
-				.batch = batch,
-				.buf = { batch + 8 * i, 8 } };
-	}
+	message.append_entries = (struct raft_append_entries){ .term = term,
+		.prev_log_index = prev,
+		.prev_log_term = prev_term,
+		.leader_commit = commit };
 	receive(&message, from);
+}
+
+void
+send_log(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n,
+    const struct test_entry entries[])
+{
+	enum { ENTRY_BYTES_MAX = 128 };
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
+	struct raft_entry *sent = raft_calloc(n, sizeof(*sent));
+	char *batch = raft_calloc(n, ENTRY_BYTES_MAX);
+
+	for (unsigned i = 0; i < n; i++) {
+		sent[i] = entry_of(entries[i]);
+		assert_true(sent[i].buf.len <= ENTRY_BYTES_MAX);
+		sent[i].buf.base = memcpy(batch + i * ENTRY_BYTES_MAX, sent[i].batch,
+		    sent[i].buf.len);
+		raft_free(sent[i].batch);
+		sent[i].batch = batch;
+	}
+	message.append_entries = (struct raft_append_entries){ .term = term,
+		.prev_log_index = prev,
+		.prev_log_term = prev_term,
+		.entries = sent,
+		.n_entries = n };
+	receive(&message, from);
+}
+
+void
+send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n)
+{
+	struct test_entry entries[LOG_MAX] = { 0 };
+
+	assert_in_range(n, 1, LOG_MAX);
+	for (unsigned i = 0; i < n; i++)
+		entries[i].term = term;
+	send_log(from, term, prev, prev_term, n, entries);
 }
 
 void
 send_configuration(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
     unsigned n_voters)
 {
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
-	struct raft_entry *entry = raft_malloc(sizeof(*entry));
-
-	*entry = configuration_of(term, n_voters);
-	message.append_entries = (struct raft_append_entries){ .term = term,
-		.prev_log_index = prev,
-		.prev_log_term = prev_term,
-		.entries = entry,
-		.n_entries = 1 };
-	receive(&message, from);
+	send_log(from, term, prev, prev_term, 1, &(struct test_entry){ term, n_voters });
 }
 
 void
@@ -372,6 +452,24 @@ last_sent(unsigned short type)
 	return NULL;
 }
 
+raft_index
+last_acknowledged(void)
+{
+	const struct raft_message *message = last_sent(RAFT_APPEND_ENTRIES_RESULT);
+
+	if (message == NULL || message->append_entries_result.rejected != 0)
+		return 0;
+	return message->append_entries_result.last_log_index;
+}
+
+bool
+has_granted_vote(void)
+{
+	const struct raft_message *message = last_sent(RAFT_REQUEST_VOTE_RESULT);
+
+	return message != NULL && message->request_vote_result.vote_granted;
+}
+
 unsigned
 count_sent(unsigned short type)
 {
@@ -391,6 +489,15 @@ struct block {
 enum { BLOCK_SIZE = 16 }; /* keeps what follows aligned */
 static struct block *blocks;
 
+static bool
+is_allocated(const void *p)
+{
+	for (const struct block *block = blocks; block != NULL; block = block->next)
+		if ((const char *)block + BLOCK_SIZE == p)
+			return true;
+	return false;
+}
+
 static void *
 heap_malloc(void *data, size_t size)
 {
@@ -408,14 +515,14 @@ heap_malloc(void *data, size_t size)
 static void
 heap_free(void *data, void *p)
 {
-	struct block *block = blocks;
+	struct block *block;
 
 	UNUSED(data);
 	if (p == NULL)
 		return;
-	while (block != NULL && (char *)block + BLOCK_SIZE != p)
-		block = block->next;
-	assert_non_null(block); /* detects a double free */
+	if (!is_allocated(p)) /* A double free counts as a crash. */
+		raise(SIGSEGV);
+	block = (struct block *)(void *)((char *)p - BLOCK_SIZE);
 	*block->at = block->next;
 	if (block->next != NULL)
 		block->next->at = block->at;
@@ -454,6 +561,7 @@ setup(void **state)
 
 	UNUSED(state);
 	memset(&node, 0, sizeof(node));
+	memset(&proposed, 0, sizeof(proposed));
 	raft_heap_set(&heap);
 	return 0;
 }
@@ -469,10 +577,9 @@ teardown(void **state)
 {
 	UNUSED(state);
 	end_sends();
-	while (node.n_appends != 0)
-		append_done(RAFT_CANCELED);
+	all_appends_done();
 	if (node.put != NULL)
-		node.put_cb(node.put, RAFT_CANCELED);
+		snapshot_done();
 	raft_close(&node.raft, on_closed);
 	end_sends();
 	shim_free(node.guard);

@@ -9,6 +9,20 @@
 
 enum { SENT_MAX = 64, APPENDS_MAX = 8, LOG_MAX = 8 };
 
+/* An entry of the initial log or of a message. */
+struct test_entry {
+	raft_term term;
+	unsigned n_voters; /* 0 for a command; otherwise a configuration of the voters 1 to n */
+};
+
+/* An append that is not yet durable. */
+struct pending_append {
+	struct raft_io_append *req;
+	raft_io_append_cb cb;
+	const struct raft_entry *entries;
+	unsigned n_entries;
+};
+
 extern struct node {
 	struct raft_io io;
 	struct raft_fsm fsm;
@@ -20,7 +34,7 @@ extern struct node {
 	raft_time now;
 	/* initial disk contents */
 	raft_term disk_term;
-	raft_term log[LOG_MAX]; /* terms of the entries after the first */
+	struct test_entry log[LOG_MAX]; /* the entries after the first */
 	unsigned n_log;
 	/* recorded events */
 	struct raft_message sent[SENT_MAX];
@@ -28,15 +42,16 @@ extern struct node {
 	struct raft_io_send *sends[SENT_MAX]; /* not called back yet */
 	raft_io_send_cb send_cbs[SENT_MAX];
 	unsigned n_sends;
-	struct raft_io_append *appends[APPENDS_MAX];
-	raft_io_append_cb append_cbs[APPENDS_MAX];
+	struct pending_append appends[APPENDS_MAX];
 	unsigned n_appends;
 	raft_index last_appended;
 	struct raft_io_snapshot_put *put;
 	raft_io_snapshot_put_cb put_cb;
+	unsigned put_n_voters; /* in the configuration of the last snapshot */
+	raft_id disk_vote;
+	unsigned n_erased_votes; /* writes that erased a vote without raising the term */
 	int send_status;
 	unsigned n_applied, n_noops, n_truncations, n_snapshot_reads;
-	char died[256];
 } node;
 
 extern struct proposed {
@@ -45,14 +60,19 @@ extern struct proposed {
 	raft_index index;
 } proposed;
 
-/* Starts member 1 of 3. `off` is a rule to disable, or GUARD__COUNT. */
-void start(unsigned off);
+/* Starts member 1 of 3, with `node.options`. */
+void start(void);
 /* Delivers a message from member `from`. */
 void receive(struct raft_message *message, raft_id from);
 /* Runs one tick at time `node.now`. */
 void tick(void);
-/* Completes the oldest append. */
-void append_done(int status);
+/* Completes the oldest append. Fails the test if libraft has already freed its entries, which
+ * the log store does not copy. */
+void append_done(void);
+/* Completes all appends. */
+void all_appends_done(void);
+/* Completes the write of a snapshot. */
+void snapshot_done(void);
 /* Completes sends later, because libraft uses a request after send() returns. */
 void end_sends(void);
 /* Delivers a granted vote. */
@@ -61,17 +81,35 @@ void vote_from(raft_id from);
 void let_election_start(void);
 /* Makes the member the leader. */
 void win_election(void);
+/* Makes the member a leader whose whole log is committed and on members 2 and 3. */
+void lead(void);
 /* Delivers an acknowledgment of `index` from follower `from`. */
 void acknowledge(raft_id from, raft_index index);
+/* Delivers a rejection of the entries after `rejected`, from a log that ends at `last_index`. */
+void reject(raft_id from, raft_index rejected, raft_index last_index);
+/* Delivers a vote request of `from`, whose log is complete, that overrides a live leader. */
+void request_vote(raft_id from, raft_term term);
+/* Delivers TimeoutNow from member 2, the leader of term 2, whose log ends at `last_index`. */
+void send_timeout_now(raft_index last_index);
+/* Delivers an AppendEntries without entries from leader `from`. */
+void heartbeat(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
+    raft_index commit);
 /* Delivers `n` entries after (prev, prev_term) from leader `from`. */
+void send_log(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n,
+    const struct test_entry entries[]);
+/* Delivers `n` commands of the leader's term, like send_log(). */
 void send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n);
-/* Delivers a configuration of the voters 1 to `n_voters`, like send_entries(). */
+/* Delivers a configuration of the voters 1 to `n_voters`, like send_log(). */
 void send_configuration(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
     unsigned n_voters);
 /* Delivers a snapshot from leader `from`. */
 void send_snapshot(raft_id from, raft_term term, raft_index last_index, raft_term last_term);
 /* Returns the last message of a type that the member sent, or NULL. */
 const struct raft_message *last_sent(unsigned short type);
+/* Returns the index that the last AppendEntries result acknowledged, or 0. */
+raft_index last_acknowledged(void);
+/* Returns true if the last vote result granted the vote. */
+bool has_granted_vote(void);
 /* Returns how many messages of a type the member sent. */
 unsigned count_sent(unsigned short type);
 /* Returns the number of blocks that libraft has allocated. */

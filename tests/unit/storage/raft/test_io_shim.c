@@ -1,4 +1,5 @@
-/* Tests the I/O shim's rules that are common to all versions of libraft. */
+/* Tests the I/O shim with all of its rules enabled. test_io_shim_rules.c shows that each rule is
+ * needed. */
 #include "shim_node.h"
 
 TEST_FIXTURE(setup, teardown);
@@ -7,17 +8,15 @@ TEST(new_leader_drops_acks_until_noop_is_stored)
 {
 	raft_index last;
 
-	node.log[0] = 1; /* an entry of an earlier term, not committed */
+	node.log[0].term = 1; /* an entry of an earlier term, not committed */
 	node.n_log = 1;
-	start(GUARD__COUNT);
+	start();
 	win_election();
 	last = raft_last_index(&node.raft); /* libraft 0.22 adds its own no-op */
 	assert_true(last >= 3);
 	acknowledge(2, 2); /* the old entry is on a majority now */
 	assert_int_equal(node.raft.commit_index, 1);
-	assert_true(shim_rule_hits(node.guard, GUARD_NOOP) >= 2);
-	while (node.n_appends != 0)
-		append_done(0);
+	all_appends_done();
 	assert_int_equal(node.n_noops, 0);
 	assert_int_equal(shim_acknowledged(node.guard, 2), 0);
 	acknowledge(2, last);
@@ -32,125 +31,78 @@ TEST(follower_acks_only_matched_entries)
 {
 	const struct raft_message *result;
 
-	node.log[0] = node.log[1] = 2; /* a stale tail: entries 2 and 3 */
+	node.log[0].term = node.log[1].term = 2; /* a stale tail: entries 2 and 3 */
 	node.n_log = 2;
 	node.disk_term = 2;
-	start(GUARD__COUNT);
-	send_entries(2, 3, 1, 1, 0); /* a heartbeat of a leader without them */
+	start();
+	heartbeat(2, 3, 1, 1, 0); /* a heartbeat of a leader without them */
 	result = last_sent(RAFT_APPEND_ENTRIES_RESULT);
 	assert_non_null(result);
 	assert_int_equal(result->append_entries_result.rejected, 0);
 	assert_int_equal(result->append_entries_result.last_log_index, 1);
 	send_entries(2, 3, 1, 1, 1);
-	append_done(0);
+	append_done();
 	result = last_sent(RAFT_APPEND_ENTRIES_RESULT);
 	assert_int_equal(result->append_entries_result.last_log_index, 2);
-}
-
-/* A former leader has entries that were never committed. The new leader's message was cut short,
- * so it ends before them, and its commit index says nothing about them. */
-TEST(follower_commits_only_matched_entries)
-{
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
-		.append_entries = {
-		    .term = 3, .prev_log_index = 2, .prev_log_term = 2, .leader_commit = 9 } };
-
-	node.log[0] = node.log[1] = 2; /* entries 2 and 3 */
-	node.n_log = 2;
-	node.disk_term = 2;
-	start(GUARD__COUNT);
-	receive(&message, 2);
-	assert_int_equal(node.raft.commit_index, 2);
 }
 
 TEST(matching_log_is_acked_in_full)
 {
 	const struct raft_message *result;
 
-	start(GUARD__COUNT);
+	start();
 	send_entries(2, 2, 1, 1, 3);
 	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
-	append_done(0);
+	append_done();
 	result = last_sent(RAFT_APPEND_ENTRIES_RESULT);
 	assert_int_equal(result->append_entries_result.last_log_index, 4);
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_CLAMP), 0);
 }
 
 TEST(second_proposal_is_busy)
 {
-	memset(&proposed, 0, sizeof(proposed));
-	start(GUARD__COUNT);
+	start();
 	assert_int_equal(propose(8), ERR_NOTLEADER);
 	win_election();
 	assert_int_equal(propose(8), ERR_BUSY); /* the no-op is not applied */
-	append_done(0);
+	append_done();
 	acknowledge(2, 2);
 	assert_true(shim_can_propose(node.guard));
 	assert_int_equal(propose(12), ERR_INVAL);
 	assert_int_equal(propose(8), OK);
 	assert_int_equal(propose(8), ERR_BUSY);
 	assert_int_equal(shim_barrier(node.guard, on_proposed, NULL), ERR_BUSY);
-	append_done(0);
+	append_done();
 	acknowledge(2, 3);
 	assert_int_equal(proposed.n, 1);
 	assert_int_equal(proposed.e, OK);
 	assert_int_equal(proposed.index, 3);
 	assert_int_equal(node.n_applied, 1);
 	assert_int_equal(shim_barrier(node.guard, on_proposed, NULL), OK);
-	append_done(0);
+	append_done();
 	acknowledge(3, 4);
 	assert_int_equal(proposed.n, 2);
 }
 
 TEST(lost_leadership_gives_unknown_outcome)
 {
-	memset(&proposed, 0, sizeof(proposed));
-	start(GUARD__COUNT);
+	start();
 	win_election();
-	append_done(0);
+	append_done();
 	acknowledge(2, 2);
 	assert_int_equal(propose(8), OK);
-	append_done(0);
-	send_entries(3, node.raft.current_term + 1, 1, 1, 0);
+	append_done();
+	heartbeat(3, node.raft.current_term + 1, 1, 1, 0);
 	assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
 	assert_int_equal(proposed.n, 1);
 	assert_int_equal(proposed.e, ERR_TIMEOUT);
 	assert_int_equal(propose(8), ERR_NOTLEADER);
 }
 
-TEST(transfer_waits_for_pending_writes)
-{
-	struct raft_message message = { .type = RAFT_TIMEOUT_NOW };
-
-	start(GUARD__COUNT);
-	send_entries(2, 2, 1, 1, 1);
-	message.timeout_now.term = 2;
-	message.timeout_now.last_log_index = 2;
-	message.timeout_now.last_log_term = 2;
-	receive(&message, 2);
-	assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_PENDING), 1);
-	append_done(0);
-	receive(&message, 2);
-	assert_int_equal(raft_state(&node.raft), RAFT_CANDIDATE);
-}
-
-TEST(follower_with_a_slow_disk_adopts_a_configuration)
-{
-	start(GUARD__COUNT);
-	send_configuration(2, 2, 1, 1, 2); /* removes member 3 */
-	node.now += 2001;
-	tick();
-	append_done(0);
-	win_election();
-	assert_int_equal(node.raft.configuration.n, 2);
-}
-
 TEST(no_election_during_snapshot_install)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	start(GUARD__COUNT);
+	start();
 	send_snapshot(2, 2, 10, 2);
 	assert_non_null(node.put);
 	message.request_vote.term = 3;
@@ -165,19 +117,15 @@ TEST(no_election_during_snapshot_install)
 		tick();
 		assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
 	}
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_INSTALLING), 2);
-	node.put_cb(node.put, 0);
-	node.put = NULL;
-	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES_RESULT)
-			     ->append_entries_result.last_log_index,
-	    10);
+	snapshot_done();
+	assert_int_equal(last_acknowledged(), 10);
 }
 
 TEST(stale_result_is_not_sent_to_new_leader)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	start(GUARD__COUNT);
+	start();
 	send_entries(2, 2, 1, 1, 1);
 	message.request_vote.term = 5; /* raises our term */
 	message.request_vote.candidate_id = 3;
@@ -187,7 +135,7 @@ TEST(stale_result_is_not_sent_to_new_leader)
 	receive(&message, 3);
 	assert_int_equal(node.raft.current_term, 5);
 	node.n_sent = 0;
-	append_done(0);
+	append_done();
 	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
 }
 
@@ -195,7 +143,7 @@ TEST(stale_result_is_not_sent_to_new_leader)
 TEST(leader_of_an_older_term_is_rejected_at_every_index)
 {
 	node.disk_term = 5;
-	start(GUARD__COUNT);
+	start();
 	for (raft_index prev = 0; prev < 3; prev++) {
 		const struct raft_message *result;
 
@@ -212,13 +160,13 @@ TEST(dropped_result_frees_entries_once)
 {
 	unsigned n_blocks;
 
-	start(GUARD__COUNT);
-	send_entries(2, 2, 1, 1, 0); /* the first message of a leader */
+	start();
+	heartbeat(2, 2, 1, 1, 0); /* the first message of a leader */
 	n_blocks = count_blocks();
 	node.send_status = RAFT_NOCONNECTION;
 	send_entries(2, 2, 7, 2, 2); /* mismatch, which libraft rejects */
 	assert_int_equal(count_blocks(), n_blocks);
-	send_entries(2, 2, 1, 1, 0);
+	heartbeat(2, 2, 1, 1, 0);
 	assert_int_equal(count_blocks(), n_blocks);
 	assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
 }
@@ -227,15 +175,9 @@ TEST(dropped_result_frees_entries_once)
 static void
 start_with_snapshot(void)
 {
-	struct raft_io_snapshot_put *put;
-
-	start(GUARD__COUNT);
+	start();
 	send_snapshot(2, 2, 10, 2);
-	assert_non_null(node.put);
-	put = node.put;
-	node.put = NULL;
-	node.put_cb(put, 0);
-	end_sends();
+	snapshot_done();
 	assert_int_equal(raft_last_index(&node.raft), 10);
 }
 
@@ -247,7 +189,7 @@ TEST(entries_covered_by_snapshot_are_skipped)
 	start_with_snapshot();
 	send_entries(2, 2, 8, 2, 4);
 	assert_int_equal(raft_last_index(&node.raft), 12);
-	append_done(0);
+	append_done();
 	result = last_sent(RAFT_APPEND_ENTRIES_RESULT);
 	assert_int_equal(result->append_entries_result.rejected, 0);
 	assert_int_equal(result->append_entries_result.last_log_index, 12);
@@ -256,7 +198,6 @@ TEST(entries_covered_by_snapshot_are_skipped)
 	assert_int_equal(count_blocks(), n_blocks);
 	assert_int_equal(node.n_appends, 0);
 	assert_int_equal(raft_last_index(&node.raft), 12);
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_SKIP_SNAPSHOT), 2);
 }
 
 TEST(leader_conflicting_with_snapshot_stops_node)
@@ -267,26 +208,63 @@ TEST(leader_conflicting_with_snapshot_stops_node)
 	assert_int_equal(raft_last_index(&node.raft), 10);
 }
 
-TEST(no_snapshot_during_config_change)
+TEST(follower_commits_only_matched_entries)
 {
-	start(GUARD__COUNT);
-	assert_true(shim_can_snapshot(node.guard));
-	node.raft.configuration_uncommitted_index = 7;
-	assert_false(shim_can_snapshot(node.guard));
-	node.raft.configuration_uncommitted_index = 0;
+	node.log[0].term = node.log[1].term = 2; /* entries 2 and 3 */
+	node.n_log = 2;
+	node.disk_term = 2;
+	start();
+	heartbeat(2, 3, 2, 2, 9);
+	assert_int_equal(node.raft.commit_index, 2);
 }
 
-TEST(rejected_pre_vote_carries_own_term)
+TEST(last_of_several_configurations_in_a_message_is_adopted)
 {
-	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
+	start();
+	send_log(2, 2, 1, 1, 3, (struct test_entry[]){ { 2, 4 }, { 2, 0 }, { 2, 5 } });
+	append_done();
+	heartbeat(2, 2, 4, 2, 3);
+	assert_int_equal(node.raft.configuration.n, 5);
+	assert_int_equal(libraft_conf_index(&node.raft), 2);
+	heartbeat(2, 2, 4, 2, 4);
+	assert_int_equal(libraft_conf_index(&node.raft), 4);
+	assert_true(shim_can_snapshot(node.guard));
+}
 
-	node.disk_term = 5;
-	start(GUARD__COUNT);
-	message.request_vote = (struct raft_request_vote){
-		.term = 3, .candidate_id = 2, .pre_vote = true
-	};
-	receive(&message, 2);
-	assert_int_equal(last_sent(RAFT_REQUEST_VOTE_RESULT)->request_vote_result.term, 5);
+TEST(configuration_that_is_replaced_during_its_write_is_not_adopted)
+{
+	start();
+	send_log(2, 2, 1, 1, 2, (struct test_entry[]){ { 2, 4 }, { 2, 5 } });
+	for (int i = 0; i < 2; i++) { /* The leader repeats a message that has no answer. */
+		send_entries(3, 3, 2, 2, 1);
+		all_appends_done();
+	}
+	assert_int_equal(last_acknowledged(), 3);
+	assert_int_equal(node.raft.configuration.n, 4);
+}
+
+TEST(snapshot_replaces_a_configuration_during_its_write)
+{
+	start();
+	send_configuration(2, 2, 1, 1, 2);
+	send_snapshot(3, 3, 10, 3);
+	append_done();
+	snapshot_done();
+	lead();
+	assert_int_equal(node.raft.configuration.n, 3);
+	assert_true(shim_can_propose(node.guard));
+}
+
+TEST(configuration_from_before_a_restart_is_rolled_back)
+{
+	node.log[0] = (struct test_entry){ 2, 2 };
+	node.disk_term = 2;
+	node.n_log = 1;
+	start();
+	assert_int_equal(node.raft.configuration.n, 2);
+	send_entries(3, 3, 1, 1, 1);
+	append_done();
+	assert_int_equal(node.raft.configuration.n, 3);
 }
 
 TEST(rule_names_round_trip)
@@ -299,5 +277,5 @@ TEST(rule_names_round_trip)
 		assert_true(shim_rule_text(rule)[0] != 0);
 	}
 	assert_false(shim_rule_parse("noop", &rule));
-	start(GUARD__COUNT);
+	start();
 }

@@ -1,77 +1,118 @@
-/* Tests the I/O shim's rules for libraft 0.15. */
-#include "shim_node.h"
+/* Scenarios of the I/O shim's rules for libraft 0.15. See rule_test.h. */
+#include "rule_test.h"
 
-TEST_FIXTURE(setup, teardown);
+RULE_ARGUMENT(STORED_VOTE, "PENDING and INSTALLING keep such a member from campaigning.");
 
-TEST(without_noop_rule_old_entry_commits)
+/* This is figure 8 of the Raft paper: another leader could still overwrite entry 2. */
+RULE_TEST(NOOP, entry_of_an_old_term_commits_by_counting)
 {
-	node.log[0] = 1;
+	node.log[0].term = 1;
 	node.n_log = 1;
-	start(GUARD_NOOP);
+	start();
 	win_election();
-	assert_int_equal(node.n_appends, 0);
 	acknowledge(2, 2);
-	assert_int_equal(node.raft.commit_index, 2);
+	return node.n_applied != 0;
 }
 
-TEST(without_clamp_rule_stale_tail_is_acked)
+/* Starts a former leader of term 2, whose entries 2 and 3 were not committed. */
+static void
+start_with_stale_entries(void)
 {
-	node.log[0] = node.log[1] = 2;
+	node.log[0].term = node.log[1].term = node.disk_term = 2;
 	node.n_log = 2;
-	node.disk_term = 2;
-	start(GUARD_CLAMP);
-	send_entries(2, 3, 1, 1, 0);
-	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES_RESULT)
-			     ->append_entries_result.last_log_index,
-	    3);
+	start();
 }
 
-TEST(candidate_advertises_only_durable_log)
+RULE_TEST(CLAMP, follower_acknowledges_stale_entries)
 {
-	const struct raft_message *vote;
-
-	start(GUARD_PENDING);
-	send_entries(2, 2, 1, 1, 2); /* 2 and 3 are in memory only */
-	let_election_start();
-	vote = last_sent(RAFT_REQUEST_VOTE);
-	assert_int_equal(vote->request_vote.last_log_index, 1);
-	assert_int_equal(vote->request_vote.last_log_term, 1);
-	assert_true(shim_rule_hits(node.guard, GUARD_STORED_VOTE) > 0);
+	start_with_stale_entries();
+	heartbeat(2, 3, 1, 1, 0);
+	return last_acknowledged() > 1;
 }
 
-TEST(transfer_gets_no_second_vote)
+/* The message was cut short after entry 2, so its commit index says nothing about entry 3. */
+RULE_TEST(COMMIT_MATCHED, follower_applies_a_stale_entry)
+{
+	start_with_stale_entries();
+	heartbeat(2, 3, 2, 2, 9);
+	return node.n_applied > 1;
+}
+
+/* The leader stores each entry before the previous one is acknowledged. */
+RULE_TEST(ONE_IN_FLIGHT, nothing_commits_under_steady_load)
+{
+	start();
+	lead();
+	for (int i = 0; i < 5; i++) {
+		raft_index sent = raft_last_index(&node.raft);
+
+		propose(8);
+		all_appends_done();
+		acknowledge(2, sent);
+	}
+	return node.n_applied == 0;
+}
+
+RULE_TEST(PENDING, removed_member_is_back_after_a_slow_write)
+{
+	start();
+	send_configuration(2, 2, 1, 1, 2); /* removes member 3 */
+	node.now += 2001;
+	tick();
+	append_done();
+	win_election();
+	return node.raft.configuration.n != 2;
+}
+
+RULE_TEST(INSTALLING, member_campaigns_with_a_snapshot_that_it_has_not_stored)
+{
+	start();
+	send_snapshot(2, 2, 10, 2);
+	node.now += 2001;
+	tick();
+	send_timeout_now(10);
+	return count_sent(RAFT_REQUEST_VOTE) != 0;
+}
+
+/* The request is for the term in which this member voted for itself. */
+RULE_TEST(SECOND_VOTE, leader_votes_twice_during_a_transfer)
 {
 	static struct raft_transfer transfer;
-	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	start(GUARD__COUNT);
-	win_election();
-	append_done(0);
-	acknowledge(2, 2);
-	acknowledge(3, 2);
+	start();
+	lead();
 	assert_int_equal(raft_transfer(&node.raft, &transfer, 2, NULL), 0);
-	node.n_sent = 0;
-	/* The request is for the term in which this member voted for itself. */
-	message.request_vote.term = node.raft.current_term;
-	message.request_vote.candidate_id = 2;
-	message.request_vote.last_log_index = 100;
-	message.request_vote.last_log_term = node.raft.current_term;
-	message.request_vote.disrupt_leader = true;
-	receive(&message, 2);
-	assert_int_equal(node.raft.voted_for, 1);
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_SECOND_VOTE), 1);
-	assert_int_equal(count_sent(RAFT_REQUEST_VOTE_RESULT), 0);
-	node.raft.transfer = NULL; /* lives in this function */
+	request_vote(2, node.raft.current_term);
+	return has_granted_vote();
 }
 
-TEST(conflicting_old_snapshot_stops_node)
+/* Index 2 was committed in term 2, and this member has an entry of term 3 there. */
+RULE_TEST(SNAPSHOT_TERM, conflicting_entry_is_acknowledged_as_the_snapshot)
 {
-	node.log[0] = 3; /* never committed; index 2 was committed in term 2 */
+	node.log[0].term = node.disk_term = 3;
 	node.n_log = 1;
-	node.disk_term = 3;
-	start(GUARD__COUNT);
+	start();
 	send_snapshot(2, 4, 2, 2);
-	assert_true(shim_is_dead(node.guard));
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_SNAPSHOT_TERM), 1);
-	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
+	return last_acknowledged() == 2;
+}
+
+RULE_TEST(CUT_CONF, truncation_also_undoes_the_previous_configuration)
+{
+	start();
+	send_log(2, 2, 1, 1, 2, (struct test_entry[]){ { 2, 4 }, { 2, 5 } });
+	append_done();
+	send_entries(3, 3, 2, 2, 1);
+	append_done();
+	return node.raft.configuration.n != 4;
+}
+
+RULE_TEST(PASSED_CONF, leader_waits_for_a_configuration_that_a_snapshot_covers)
+{
+	start();
+	send_configuration(2, 2, 1, 1, 3);
+	append_done();
+	send_snapshot(2, 2, 10, 2);
+	snapshot_done();
+	lead();
+	return propose(8) != OK;
 }

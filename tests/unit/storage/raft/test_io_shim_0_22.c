@@ -1,154 +1,120 @@
-/* Tests the I/O shim's rules for libraft 0.22. */
-#include "shim_node.h"
+/* Scenarios of the I/O shim's rules for libraft 0.22 (see rule_test.h), and tests of its other
+ * corrections. */
+#include "rule_test.h"
 
-TEST_FIXTURE(setup, teardown);
+RULE_ARGUMENT(CLAMP,
+    "The core answers a snapshot of an old term with a success whose index is uninitialized "
+    "(recvInstallSnapshot). The sender would count it if it leads again. No test can choose "
+    "that value.");
 
-/* Makes the member a leader whose no-op, entry 2, is on all members. */
-static void
-lead(void)
+RULE_ARGUMENT(ONE_IN_FLIGHT,
+    "This core commits under any load. The rule is shared because it is also the contract of "
+    "shim_can_propose(), with which membership.c waits for the previous change to commit.");
+
+/* The core defers the install, and then starts it through a null pointer. */
+RULE_TEST(INSTALLING, install_during_an_own_snapshot_crashes)
 {
-	start(GUARD__COUNT);
-	win_election();
-	append_done(0);
-	acknowledge(2, 2);
-	acknowledge(3, 2);
+	start();
+	raft_set_snapshot_threshold(&node.raft, 2);
+	send_entries(2, 2, 1, 1, 1);
+	append_done();
+	heartbeat(2, 2, 2, 2, 2);
+	tick();
+	send_snapshot(2, 2, 10, 2);
+	rule_expect_crash();
+	snapshot_done();
+	return false;
 }
 
-static void
-reject(raft_id from, raft_index rejected, raft_index last_index)
+RULE_TEST(LEADER_STORED, leader_applies_an_entry_before_it_is_durable)
 {
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT };
-
-	message.append_entries_result.term = node.raft.current_term;
-	message.append_entries_result.rejected = rejected;
-	message.append_entries_result.last_log_index = last_index;
-	receive(&message, from);
-}
-
-/* Delivers a heartbeat from member 2, the leader of term 2. */
-static void
-heartbeat(raft_index prev, raft_term prev_term, raft_index commit)
-{
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
-
-	message.append_entries = (struct raft_append_entries){ .term = 2,
-		.prev_log_index = prev,
-		.prev_log_term = prev_term,
-		.leader_commit = commit };
-	receive(&message, 2);
-}
-
-TEST(leader_commits_after_its_own_write)
-{
+	start();
 	lead();
 	assert_int_equal(propose(8), OK);
 	acknowledge(2, 3);
 	acknowledge(3, 3);
-	assert_int_equal(node.n_applied, 0);
-	append_done(0);
+	if (node.n_applied != 0)
+		return true;
+	append_done();
 	assert_int_equal(node.n_applied, 1);
+	return false;
 }
 
-TEST(follower_commits_after_its_own_write)
+RULE_TEST(FOLLOWER_STORED, follower_applies_an_entry_before_it_is_durable)
 {
-	start(GUARD__COUNT);
+	start();
 	send_entries(2, 2, 1, 1, 2);
-	heartbeat(3, 2, 3);
-	assert_int_equal(node.n_applied, 0);
-	append_done(0);
-	heartbeat(3, 2, 3);
+	heartbeat(2, 2, 3, 2, 3);
+	return node.n_applied != 0;
+}
+
+RULE_TEST(FOLLOWER_STORED, delayed_probe_lowers_the_commit_index)
+{
+	start();
+	send_entries(2, 2, 1, 1, 2);
+	append_done();
+	heartbeat(2, 2, 3, 2, 3);
 	assert_int_equal(node.n_applied, 2);
-	heartbeat(1, 1, 4); /* a delayed probe */
-	assert_int_equal(node.raft.commit_index, 3);
+	heartbeat(2, 2, 1, 1, 4);
+	return node.raft.commit_index != 3;
 }
 
-TEST(conflict_with_committed_entry_stops_node)
+/* After a crash at that moment, the member could vote for a second candidate. */
+RULE_TEST(KEPT_VOTE, repeated_request_erases_the_stored_vote)
 {
-	start(GUARD__COUNT);
-	send_entries(2, 2, 1, 1, 1);
-	append_done(0);
-	heartbeat(2, 2, 2);
-	send_entries(3, 3, 1, 1, 1);
-	assert_true(shim_is_dead(node.guard));
-}
-
-TEST(only_a_conflict_truncates_and_not_during_a_write)
-{
-	start(GUARD__COUNT);
-	send_entries(2, 2, 1, 1, 2);
-	send_entries(3, 3, 1, 1, 1);
-	assert_int_equal(node.n_truncations, 0);
-	append_done(0);
-	send_entries(3, 3, 1, 1, 1);
-	assert_int_equal(node.n_truncations, 1);
-	assert_int_equal(shim_term_at(&node.raft, 2), 3);
-}
-
-TEST(repeated_vote_does_not_rewrite_the_term)
-{
-	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
-
-	start(GUARD__COUNT);
-	message.request_vote = (struct raft_request_vote){
-		.term = 2, .candidate_id = 2, .last_log_index = 1, .last_log_term = 1
-	};
-	receive(&message, 2);
-	node.set_term_status = RAFT_IOERR;
-	receive(&message, 2);
-	assert_false(shim_is_dead(node.guard));
+	start();
+	request_vote(2, 2);
+	request_vote(2, 2);
 	assert_int_equal(count_sent(RAFT_REQUEST_VOTE_RESULT), 2);
+	assert_int_equal(node.disk_vote, 2);
+	return node.n_erased_votes != 0;
 }
 
-TEST(late_pre_vote_result_keeps_the_term)
+/* The result carries the term that the member would have campaigned in. A member that adopts it
+ * deposes the leader. */
+RULE_TEST(LATE_VOTE, late_pre_vote_result_raises_the_term)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE_RESULT };
 
-	start(GUARD__COUNT);
+	start();
 	message.request_vote_result.term = 2;
 	libraft_set_pre_vote(&message.request_vote_result, true);
 	receive(&message, 2);
-	assert_int_equal(node.raft.current_term, 1);
+	return node.disk_term != 1;
 }
 
-TEST(follower_that_lost_its_log_gets_entries)
+RULE_TEST(LOG_CONF, configuration_after_a_command_never_commits)
 {
-	raft_index match;
-
+	start();
+	send_log(2, 2, 1, 1, 2, (struct test_entry[]){ { 2, 0 }, { 2, 3 } });
+	append_done();
+	heartbeat(2, 2, 3, 2, 3);
 	lead();
-	node.n_sent = 0;
-	reject(2, 2, 1);
-	assert_int_equal(raft_match_index(&node.raft, 2, &match), 0);
-	assert_int_equal(match, 1);
-	assert_int_equal(raft_match_index(&node.raft, 3, &match), 0);
-	assert_int_equal(match, 2);
-	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES)->append_entries.n_entries, 1);
+	return propose(8) != OK;
 }
 
-TEST(configuration_after_a_command_commits)
+/* The leader of term 4 restores entry 2 of term 2, whose first write is still pending. On 0.15,
+ * that write is acknowledged although a truncation follows it. On 0.22, the entry is never stored. */
+RULE_TEST(CONFLICT_WAIT, entry_that_returns_during_its_write_is_not_durable)
 {
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
-	struct raft_entry *entries = raft_calloc(2, sizeof(*entries));
-	struct raft_buffer conf;
+	const struct test_entry first = { 2, 0 };
 
-	start(GUARD__COUNT);
-	assert_int_equal(raft_configuration_encode(&node.raft.configuration, &conf), 0);
-	entries[0] = (struct raft_entry){ 2, RAFT_COMMAND, { conf.base, 8 }, conf.base };
-	entries[1] = (struct raft_entry){ 2, RAFT_CHANGE, conf, conf.base };
-	message.append_entries = (struct raft_append_entries){ .term = 2,
-		.prev_log_index = 1,
-		.prev_log_term = 1,
-		.entries = entries,
-		.n_entries = 2 };
-	receive(&message, 2);
-	assert_int_equal(node.raft.configuration_uncommitted_index, 3);
-	append_done(0);
-	heartbeat(3, 2, 3);
-	assert_int_equal(node.raft.configuration_uncommitted_index, 0);
-	assert_int_equal(libraft_conf_index(&node.raft), 3);
+	start();
+	send_log(2, 2, 1, 1, 1, &first);
+	send_entries(3, 3, 1, 1, 1);
+	send_log(2, 4, 1, 1, 1, &first);
+	append_done();
+	if (last_acknowledged() == 2 && node.n_appends != 0)
+		return true;
+	all_appends_done();
+	send_log(2, 4, 1, 1, 1, &first);
+	all_appends_done();
+	return last_acknowledged() != 2;
 }
 
-TEST(idle_follower_gets_the_next_entry_at_once)
+RULE_TEST(CONTACT, idle_follower_gets_the_next_entry_late)
 {
+	start();
 	lead();
 	for (int i = 0; i < 3; i++) {
 		node.now += 100;
@@ -156,41 +122,82 @@ TEST(idle_follower_gets_the_next_entry_at_once)
 	}
 	node.n_sent = 0;
 	assert_int_equal(propose(8), OK);
-	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES), 2);
-	/* Without any answer, the leader still steps down. */
-	for (int i = 0; i < 3; i++) {
+	return count_sent(RAFT_APPEND_ENTRIES) != 2;
+}
+
+RULE_TEST(SEND_FAILURE, unreachable_follower_fails_a_proposal)
+{
+	start();
+	lead();
+	node.send_status = RAFT_NOCONNECTION;
+	return propose(8) != OK;
+}
+
+RULE_TEST(ONE_TRANSFER, each_rejection_reads_the_snapshot_again)
+{
+	start();
+	send_snapshot(2, 2, 10, 2);
+	snapshot_done();
+	win_election();
+	for (int i = 0; i < 3; i++)
+		reject(3, 10, 1);
+	assert_int_not_equal(node.n_snapshot_reads, 0);
+	return node.n_snapshot_reads > 1;
+}
+
+TEST(conflict_with_committed_entry_stops_node)
+{
+	start();
+	send_entries(2, 2, 1, 1, 1);
+	append_done();
+	heartbeat(2, 2, 2, 2, 2);
+	send_entries(3, 3, 1, 1, 1);
+	assert_true(shim_is_dead(node.guard));
+}
+
+TEST(only_a_conflict_truncates_and_not_during_a_write)
+{
+	start();
+	send_entries(2, 2, 1, 1, 2);
+	send_entries(3, 3, 1, 1, 1);
+	assert_int_equal(node.n_truncations, 0);
+	append_done();
+	send_entries(3, 3, 1, 1, 1);
+	assert_int_equal(node.n_truncations, 1);
+	assert_int_equal(shim_term_at(&node.raft, 2), 3);
+}
+
+/* This also checks the layout of struct raft_progress in compat.h. */
+TEST(rejection_lowers_only_the_match_index_of_its_sender)
+{
+	raft_index match;
+
+	start();
+	lead();
+	reject(2, 2, 1);
+	assert_int_equal(raft_match_index(&node.raft, 2, &match), 0);
+	assert_int_equal(match, 1);
+	assert_int_equal(raft_match_index(&node.raft, 3, &match), 0);
+	assert_int_equal(match, 2);
+}
+
+TEST(leader_without_answers_steps_down)
+{
+	start();
+	lead();
+	for (int i = 0; i < 4; i++) {
 		node.now += 1000;
 		tick();
 	}
 	assert_int_not_equal(raft_state(&node.raft), RAFT_LEADER);
 }
 
-TEST(failed_send_does_not_fail_a_proposal)
-{
-	lead();
-	node.send_status = RAFT_NOCONNECTION;
-	assert_int_equal(propose(8), OK);
-}
-
 TEST(rejection_of_an_old_term_names_the_last_index)
 {
 	node.disk_term = 3;
-	start(GUARD__COUNT);
-	heartbeat(9, 2, 0);
+	start();
+	heartbeat(2, 2, 9, 2, 0);
 	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES_RESULT)
 			     ->append_entries_result.last_log_index,
 	    1);
-}
-
-TEST(snapshot_is_read_once_for_a_follower)
-{
-	start(GUARD__COUNT);
-	send_snapshot(2, 2, 10, 2);
-	node.put_cb(node.put, 0);
-	node.put = NULL;
-	win_election();
-	for (int i = 0; i < 3; i++)
-		reject(3, 10, 1);
-	assert_int_equal(node.n_snapshot_reads, 1);
-	assert_int_equal(shim_rule_hits(node.guard, GUARD_ONE_TRANSFER), 2);
 }
