@@ -58,6 +58,7 @@ conf_rollback(const struct conf *conf, struct raft *raft, raft_index truncate_at
 bool
 conf_is_stuck(const struct raft *raft)
 {
-	return raft->configuration_uncommitted_index != 0 &&
-	    raft->configuration_uncommitted_index <= raft->last_applied;
+	raft_index at = raft->configuration_uncommitted_index;
+
+	return at != 0 && (at <= raft->last_applied || shim_entry_at(raft, at) == NULL);
 }

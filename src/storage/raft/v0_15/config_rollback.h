@@ -6,7 +6,7 @@
  * The I/O shim therefore installs the right configuration before a truncation.
  *
  * libraft also leaves a configuration uncommitted when an installed snapshot
- * covers it, and a leader would then wait for it forever. */
+ * covers or discards it, and a leader would then wait for it forever. */
 #pragma once
 
 #include "storage/raft/config_codec.h"
@@ -18,5 +18,6 @@ void conf_start(const struct conf *conf, struct raft *raft);
 raft_index conf_truncation_index(const struct raft *raft, const struct raft_append_entries *append);
 /* Reinstates the latest configuration before `truncate_at`. */
 void conf_rollback(const struct conf *conf, struct raft *raft, raft_index truncate_at);
-/* Returns true if libraft considers an already applied configuration uncommitted. */
+/* Returns true if libraft waits to commit a configuration that is applied or no longer in its
+ * log. */
 bool conf_is_stuck(const struct raft *raft);

@@ -116,3 +116,16 @@ RULE_TEST(PASSED_CONF, leader_waits_for_a_configuration_that_a_snapshot_covers)
 	lead();
 	return propose(8) != OK;
 }
+
+/* The snapshot discards the whole log, including a configuration beyond its own end. */
+RULE_TEST(PASSED_CONF, leader_waits_for_a_configuration_that_a_snapshot_discarded)
+{
+	start();
+	send_log(2, 2, 1, 1, 3, (struct test_entry[]){ { 2, 0 }, { 2, 0 }, { 2, 2 } });
+	append_done();
+	send_snapshot(3, 3, 3, 3);
+	snapshot_done();
+	assert_int_equal(node.raft.configuration.n, 3);
+	lead();
+	return propose(8) != OK;
+}
