@@ -580,9 +580,9 @@ on_append(struct raft_io_append *req, int status)
 		return;
 	cb(core_req, status);
 	shim_version_event(shim, SHIM_AFTER_APPEND);
-	if (shim->timeout_now_deferred && shim->pending == 0 && !shim->dead) {
+	if (shim->timeout_now_deferred && shim->pending == 0) {
 		shim->timeout_now_deferred = false;
-		shim->recv(&shim->io, &shim->timeout_now);
+		on_recv(shim->backend, &shim->timeout_now);
 	}
 	after_core(shim);
 }

@@ -74,6 +74,16 @@ RULE_TEST(INSTALLING, member_campaigns_with_a_snapshot_that_it_has_not_stored)
 	return count_sent(RAFT_REQUEST_VOTE) != 0;
 }
 
+RULE_TEST(INSTALLING, deferred_transfer_interrupts_an_install)
+{
+	start();
+	send_entries(2, 2, 1, 1, 1);
+	send_timeout_now(10);
+	send_snapshot(2, 2, 10, 2);
+	append_done();
+	return count_sent(RAFT_REQUEST_VOTE) != 0;
+}
+
 /* The request is for the term in which this member voted for itself. */
 RULE_TEST(SECOND_VOTE, leader_votes_twice_during_a_transfer)
 {
