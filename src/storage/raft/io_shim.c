@@ -280,6 +280,19 @@ skip_snapshot(struct raft_shim *shim, struct raft_append_entries *append)
 	return false;
 }
 
+/* Returns true if the message would truncate the log during a write, and must be dropped. The
+ * leader will send it again. The core identifies a write by its index and term, so it would
+ * confuse two writes of an entry that is truncated and then restored. */
+static bool
+must_wait_to_truncate(struct raft_shim *shim, const struct raft_append_entries *append)
+{
+	const struct raft *raft = shim_core(shim);
+
+	return shim->pending != 0 && append->term >= raft->current_term &&
+	    shim_first_conflict(raft, append) > MAX(append->prev_log_index, raft->commit_index) &&
+	    shim_rule_fires(shim, GUARD_CONFLICT_WAIT);
+}
+
 /* Records how far an AppendEntries proves that the logs match. */
 static void
 record_append_entries(struct raft_shim *shim, const struct raft_message *message)
@@ -366,7 +379,9 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	if (shim->options.rejoin != NULL && rejoin_blocks_message(shim->options.rejoin, message) &&
 	    shim_rule_fires(shim, GUARD_REJOIN))
 		return true;
-	if (message->type == RAFT_APPEND_ENTRIES && skip_snapshot(shim, &message->append_entries))
+	if (message->type == RAFT_APPEND_ENTRIES &&
+	    (skip_snapshot(shim, &message->append_entries) ||
+		must_wait_to_truncate(shim, &message->append_entries)))
 		return true;
 	if (shim_version_filter(shim, message))
 		return true;

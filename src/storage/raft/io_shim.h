@@ -93,6 +93,9 @@ unsigned shim_pending_appends(const struct raft_shim *shim);
 raft_term shim_term_at(const struct raft *raft, raft_index index);
 /* Returns the log entry at `index`, or NULL. */
 const struct raft_entry *shim_entry_at(const struct raft *raft, raft_index index);
+/* Returns the first index at which the message conflicts with the log, counting the entry that
+ * precedes it, or 0. */
+raft_index shim_first_conflict(const struct raft *raft, const struct raft_append_entries *append);
 
 /* Returns a rule's name, such as "NOOP". */
 const char *shim_rule_name(enum shim_rule rule);

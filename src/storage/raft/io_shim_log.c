@@ -27,3 +27,18 @@ shim_term_at(const struct raft *raft, raft_index index)
 	entry = shim_entry_at(raft, index);
 	return entry == NULL ? 0 : entry->term;
 }
+
+raft_index
+shim_first_conflict(const struct raft *raft, const struct raft_append_entries *append)
+{
+	for (unsigned i = 0; i <= append->n_entries; i++) {
+		raft_index index = append->prev_log_index + i;
+		raft_term term = shim_term_at(raft, index);
+
+		if (term == 0 && index != 0)
+			return 0;
+		if (term != (i == 0 ? append->prev_log_term : append->entries[i - 1].term))
+			return index;
+	}
+	return 0;
+}

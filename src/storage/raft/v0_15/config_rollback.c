@@ -29,21 +29,12 @@ raft_index
 conf_truncation_index(const struct raft *raft, const struct raft_append_entries *append)
 {
 	raft_index newest = raft->configuration_uncommitted_index;
+	raft_index at;
 
-	if (newest == 0 || append->term < raft->current_term || libraft_is_installing(raft) ||
-	    (append->prev_log_index != 0 &&
-		shim_term_at(raft, append->prev_log_index) != append->prev_log_term))
+	if (newest == 0 || append->term < raft->current_term || libraft_is_installing(raft))
 		return 0;
-	for (unsigned i = 0; i < append->n_entries; i++) {
-		raft_index index = append->prev_log_index + 1 + i;
-		raft_term term = shim_term_at(raft, index);
-
-		if (term == 0 || index > newest)
-			return 0;
-		if (term != append->entries[i].term)
-			return index <= raft->commit_index ? 0 : index;
-	}
-	return 0;
+	at = shim_first_conflict(raft, append);
+	return at > MAX(append->prev_log_index, raft->commit_index) && at <= newest ? at : 0;
 }
 
 void

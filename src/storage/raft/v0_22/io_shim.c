@@ -48,29 +48,12 @@ struct shim_version {
 
 /* Followers */
 
-/* Returns the first index at which the message conflicts with the log, counting
- * the entry that precedes it, or 0. */
-static raft_index
-first_conflict(const struct raft *raft, const struct raft_append_entries *append)
-{
-	for (unsigned i = 0; i <= append->n_entries; i++) {
-		raft_index index = append->prev_log_index + i;
-		raft_term term = shim_term_at(raft, index);
-
-		if (term == 0 && index != 0)
-			return 0;
-		if (term != (i == 0 ? append->prev_log_term : append->entries[i - 1].term))
-			return index;
-	}
-	return 0;
-}
-
 static bool
 filter_append_entries(struct raft_shim *shim, struct raft_append_entries *append)
 {
 	struct shim_version *version = shim->version;
 	const struct raft *raft = shim_core(shim);
-	raft_index conflict = first_conflict(raft, append);
+	raft_index conflict = shim_first_conflict(raft, append);
 	raft_index stored = MIN(raft->last_stored, append->prev_log_index + append->n_entries);
 
 	if (append->term < raft->current_term)
@@ -81,13 +64,8 @@ filter_append_entries(struct raft_shim *shim, struct raft_append_entries *append
 		    "the leader's log differs from this member's committed entries");
 		return true;
 	}
-	if (conflict > append->prev_log_index) {
-		/* The core cannot append an entry again while an earlier write
-		 * of it is pending. The leader will resend the message. */
-		if (shim->pending != 0 && shim_rule_fires(shim, GUARD_CONFLICT_WAIT))
-			return true;
+	if (conflict > append->prev_log_index)
 		stored = MIN(stored, conflict - 1);
-	}
 	/* The store must not get ahead of the log, and the core would lower its
 	 * commit index to the end of a delayed message. */
 	if (append->leader_commit > MAX(stored, raft->commit_index) &&

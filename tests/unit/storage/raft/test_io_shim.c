@@ -218,6 +218,18 @@ TEST(follower_commits_only_matched_entries)
 	assert_int_equal(node.raft.commit_index, 2);
 }
 
+TEST(only_a_conflict_truncates_and_not_during_a_write)
+{
+	start();
+	send_entries(2, 2, 1, 1, 2);
+	send_entries(3, 3, 1, 1, 1);
+	assert_int_equal(node.n_truncations, 0);
+	append_done();
+	send_entries(3, 3, 1, 1, 1);
+	assert_int_equal(node.n_truncations, 1);
+	assert_int_equal(shim_term_at(&node.raft, 2), 3);
+}
+
 TEST(last_of_several_configurations_in_a_message_is_adopted)
 {
 	start();

@@ -93,25 +93,6 @@ RULE_TEST(LOG_CONF, configuration_after_a_command_never_commits)
 	return propose(8) != OK;
 }
 
-/* The leader of term 4 restores entry 2 of term 2, whose first write is still pending. On 0.15,
- * that write is acknowledged although a truncation follows it. On 0.22, the entry is never stored. */
-RULE_TEST(CONFLICT_WAIT, entry_that_returns_during_its_write_is_not_durable)
-{
-	const struct test_entry first = { 2, 0 };
-
-	start();
-	send_log(2, 2, 1, 1, 1, &first);
-	send_entries(3, 3, 1, 1, 1);
-	send_log(2, 4, 1, 1, 1, &first);
-	append_done();
-	if (last_acknowledged() == 2 && node.n_appends != 0)
-		return true;
-	all_appends_done();
-	send_log(2, 4, 1, 1, 1, &first);
-	all_appends_done();
-	return last_acknowledged() != 2;
-}
-
 RULE_TEST(CONTACT, idle_follower_gets_the_next_entry_late)
 {
 	start();
@@ -153,18 +134,6 @@ TEST(conflict_with_committed_entry_stops_node)
 	heartbeat(2, 2, 2, 2, 2);
 	send_entries(3, 3, 1, 1, 1);
 	assert_true(shim_is_dead(node.guard));
-}
-
-TEST(only_a_conflict_truncates_and_not_during_a_write)
-{
-	start();
-	send_entries(2, 2, 1, 1, 2);
-	send_entries(3, 3, 1, 1, 1);
-	assert_int_equal(node.n_truncations, 0);
-	append_done();
-	send_entries(3, 3, 1, 1, 1);
-	assert_int_equal(node.n_truncations, 1);
-	assert_int_equal(shim_term_at(&node.raft, 2), 3);
 }
 
 /* This also checks the layout of struct raft_progress in compat.h. */

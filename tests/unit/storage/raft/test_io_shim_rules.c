@@ -82,6 +82,25 @@ RULE_TEST(PENDING, transfer_during_a_write_goes_wrong)
 	return raft_state(&node.raft) != RAFT_CANDIDATE || node.raft.configuration.n != 2;
 }
 
+/* The leader of term 4 restores entry 2 of term 2, whose first write is still pending. On 0.15,
+ * that write is acknowledged although a truncation follows it. On 0.22, the entry is never stored. */
+RULE_TEST(CONFLICT_WAIT, entry_that_returns_during_its_write_is_not_durable)
+{
+	const struct test_entry first = { 2, 0 };
+
+	start();
+	send_log(2, 2, 1, 1, 1, &first);
+	send_entries(3, 3, 1, 1, 1);
+	send_log(2, 4, 1, 1, 1, &first);
+	append_done();
+	if (last_acknowledged() == 2 && node.n_appends != 0)
+		return true;
+	all_appends_done();
+	send_log(2, 4, 1, 1, 1, &first);
+	all_appends_done();
+	return last_acknowledged() != 2;
+}
+
 /* Entry 2 is committed and entry 3 is not, so a snapshot at 2 must have four voters. */
 RULE_TEST(SNAPSHOT_CONF, snapshot_has_the_wrong_configuration)
 {
