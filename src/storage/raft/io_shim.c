@@ -9,7 +9,9 @@
  *    section 5.4.2). Acknowledgments are dropped until the no-op is durable.
  * 2. A follower acknowledges only entries that are durable and proven to match
  *    that term's leader (Log Matching, section 5.3).
- * 3. The shim never reenters the core. It calls it only after a message, tick
+ * 3. The whole log of a candidate is durable. Only followers and leaders write,
+ *    and a follower does not campaign during a write or an install.
+ * 4. The shim never reenters the core. It calls it only after a message, tick
  *    or write completion has returned.
  *
  * Patching the backend's methods in place was rejected, because it needs a map
@@ -407,8 +409,7 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	case RAFT_REQUEST_VOTE:
 		return libraft_is_installing(raft) && shim_rule_fires(shim, GUARD_INSTALLING);
 	case RAFT_REQUEST_VOTE_RESULT:
-		return message->request_vote_result.vote_granted && shim->pending != 0 &&
-		    shim_rule_fires(shim, GUARD_PENDING);
+		return false;
 	case RAFT_TIMEOUT_NOW:
 		return defer_timeout_now(shim, message) ||
 		    (libraft_is_installing(raft) && shim_rule_fires(shim, GUARD_INSTALLING));

@@ -76,23 +76,6 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_
 }
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
-    raft_io_send_cb cb)
-{
-	struct raft_shim *shim = io->impl;
-	const struct raft *raft = shim_core(shim);
-	struct raft_message copy = *message;
-	struct raft_request_vote *vote = &copy.request_vote;
-
-	if (copy.type == RAFT_REQUEST_VOTE && vote->last_log_index != raft->last_stored &&
-	    shim_rule_fires(shim, GUARD_STORED_VOTE)) {
-		vote->last_log_index = raft->last_stored;
-		vote->last_log_term = shim_term_at(raft, raft->last_stored);
-	}
-	return shim->common.send(io, req, &copy, cb);
-}
-
-static int
 io_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_io_async_work_cb cb)
 {
 	struct raft_shim *shim = io->impl;
@@ -104,7 +87,6 @@ void
 shim_version_init(struct raft_shim *shim)
 {
 	shim->io.start = io_start;
-	shim->io.send = io_send;
 	shim->io.async_work = io_async_work;
 }
 

@@ -98,6 +98,20 @@ TEST(lost_leadership_gives_unknown_outcome)
 	assert_int_equal(propose(8), ERR_NOTLEADER);
 }
 
+TEST(deposed_leader_campaigns_only_with_a_durable_log)
+{
+	start();
+	win_election(); /* The write of the no-op stays pending. */
+	for (int i = 0; i < 5; i++) {
+		node.now += 2001;
+		tick();
+	}
+	assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
+	append_done();
+	let_election_start();
+	assert_int_equal(last_sent(RAFT_REQUEST_VOTE)->request_vote.last_log_index, 2);
+}
+
 TEST(no_election_during_snapshot_install)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };

@@ -1,8 +1,6 @@
 /* Scenarios of the I/O shim's rules for libraft 0.15. See rule_test.h. */
 #include "rule_test.h"
 
-RULE_ARGUMENT(STORED_VOTE, "PENDING and INSTALLING keep such a member from campaigning.");
-
 /* This is figure 8 of the Raft paper: another leader could still overwrite entry 2. */
 RULE_TEST(NOOP, entry_of_an_old_term_commits_by_counting)
 {
