@@ -390,12 +390,6 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	switch (message->type) {
 	case RAFT_APPEND_ENTRIES:
 		record_append_entries(shim, message);
-		/* The core rejects an older term by returning prev_log_index, and 0
-		 * means success. STALE_RESULT would drop that result, so the leader
-		 * would never step down and this member would never catch up. */
-		if (message->append_entries.term < raft->current_term &&
-		    message->append_entries.prev_log_index == 0)
-			message->append_entries.prev_log_index = 1;
 		return false;
 	case RAFT_INSTALL_SNAPSHOT:
 		return filter_install_snapshot(shim, message);
@@ -527,20 +521,16 @@ io_set_vote(struct raft_io *io, raft_id server_id)
 	return shim->backend->set_vote(shim->backend, server_id);
 }
 
-/* Clamps a successful AppendEntries result. Returns false if it must not be sent. */
-static bool
-correct_result(struct raft_shim *shim, const struct raft_message *message,
-    struct raft_append_entries_result *result)
+/* Limits a successful AppendEntries result to the durable entries that match its receiver's log. A
+ * result for another leader or term than that of its request acknowledges nothing. */
+static void
+clamp_result(struct raft_shim *shim, raft_id to, struct raft_append_entries_result *result)
 {
-	const struct raft *raft = shim_core(shim);
-	bool current = shim->match_term == result->term && shim->match_leader == message->server_id;
-	raft_index proven = current ? MIN(shim->match, raft->last_stored) : 0;
+	bool current = shim->match_term == result->term && shim->match_leader == to;
+	raft_index proven = current ? MIN(shim->match, shim_core(shim)->last_stored) : 0;
 
-	if (!current && shim_rule_fires(shim, GUARD_STALE_RESULT))
-		return false;
 	if (result->last_log_index > proven && shim_rule_fires(shim, GUARD_CLAMP))
 		result->last_log_index = proven;
-	return true;
 }
 
 /* Sends an AppendEntries result. It always returns 0 and reports a failure later. */
@@ -550,10 +540,9 @@ send_result(struct raft_shim *shim, struct raft_io_send *req, struct raft_messag
 {
 	struct shim_unsent *unsent;
 
-	if (!shim->dead &&
-	    (message->append_entries_result.rejected != 0 ||
-		correct_result(shim, message, &message->append_entries_result)) &&
-	    shim->backend->send(shim->backend, req, message, cb) == 0)
+	if (message->append_entries_result.rejected == 0)
+		clamp_result(shim, message->server_id, &message->append_entries_result);
+	if (!shim->dead && shim->backend->send(shim->backend, req, message, cb) == 0)
 		return 0;
 	unsent = raft_malloc(sizeof(*unsent));
 	*unsent = (struct shim_unsent){ shim->unsent, req, cb };

@@ -135,26 +135,8 @@ TEST(no_election_during_snapshot_install)
 	assert_int_equal(last_acknowledged(), 10);
 }
 
-TEST(stale_result_is_not_sent_to_new_leader)
-{
-	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
-
-	start();
-	send_entries(2, 2, 1, 1, 1);
-	message.request_vote.term = 5; /* raises our term */
-	message.request_vote.candidate_id = 3;
-	message.request_vote.last_log_index = 1;
-	message.request_vote.last_log_term = 1;
-	message.request_vote.disrupt_leader = true;
-	receive(&message, 3);
-	assert_int_equal(node.raft.current_term, 5);
-	node.n_sent = 0;
-	append_done();
-	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
-}
-
 /* After a failed send, a leader probes from the start of its log. */
-TEST(leader_of_an_older_term_is_rejected_at_every_index)
+TEST(leader_of_an_older_term_learns_the_term_at_every_index)
 {
 	node.disk_term = 5;
 	start();
@@ -166,8 +148,21 @@ TEST(leader_of_an_older_term_is_rejected_at_every_index)
 		result = last_sent(RAFT_APPEND_ENTRIES_RESULT);
 		assert_non_null(result);
 		assert_int_equal(result->append_entries_result.term, 5);
-		assert_int_not_equal(result->append_entries_result.rejected, 0);
+		assert_int_equal(last_acknowledged(), 0);
 	}
+}
+
+/* The answer to a probe from the start of the log looks like a success. */
+TEST(success_of_a_newer_term_deposes_the_leader)
+{
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT };
+
+	start();
+	win_election();
+	message.append_entries_result.term = 5;
+	receive(&message, 2);
+	assert_int_equal(raft_state(&node.raft), RAFT_FOLLOWER);
+	assert_int_equal(node.disk_term, 5);
 }
 
 TEST(dropped_result_frees_entries_once)

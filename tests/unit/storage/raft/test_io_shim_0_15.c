@@ -28,6 +28,16 @@ RULE_TEST(CLAMP, follower_acknowledges_stale_entries)
 	return last_acknowledged() > 1;
 }
 
+/* Member 2 may have lost entry 2 before it leads again, and put another one there. */
+RULE_TEST(CLAMP, write_of_an_old_term_is_acknowledged_in_a_new_one)
+{
+	start();
+	send_entries(2, 2, 1, 1, 1);
+	request_vote(2, 5);
+	append_done();
+	return last_acknowledged() != 0;
+}
+
 /* The message was cut short after entry 2, so its commit index says nothing about entry 3. */
 RULE_TEST(COMMIT_MATCHED, follower_applies_a_stale_entry)
 {

@@ -58,8 +58,6 @@ TEST(every_rule_has_a_scenario_or_an_argument)
 			fail_msg("rule %s has neither", shim_rule_name((enum shim_rule)i));
 }
 
-RULE_ARGUMENT(STALE_RESULT, "CLAMP makes such a result acknowledge nothing.");
-
 /* The previous leader may have committed entry 2, so a read would be stale without it. */
 RULE_TEST(NOOP, leader_is_ready_before_it_has_applied_its_log)
 {
