@@ -29,7 +29,7 @@ enum {
 struct raft_shim;
 
 struct shim_options {
-	bool off[GUARD__COUNT]; /* disabled rules; for the simulator only */
+	bool off[GUARD__COUNT]; /* disabled rules; for tests only */
 	/* Ends the process (or the simulated node), because this member has diverged
 	 * and must resynchronize. If it returns, the shim is dead and forwards nothing.
 	 * Required. */
