@@ -155,19 +155,19 @@ fault_network_conditions(struct sim *sim)
 static void
 fault_log_error(struct sim *sim)
 {
-	pick_victim(sim)->disk.fail_log = 1;
+	pick_victim(sim)->disk.fail_log = true;
 }
 
 static void
 fault_vote_error(struct sim *sim)
 {
-	random_node(sim)->disk.fail_vote = 1;
+	random_node(sim)->disk.fail_vote = true;
 }
 
 static void
 fault_snapshot_error(struct sim *sim)
 {
-	random_node(sim)->disk.fail_snapshot = 1;
+	random_node(sim)->disk.fail_snapshot = true;
 }
 
 static void
@@ -493,7 +493,7 @@ fault_heal(struct sim *sim)
 		struct node *node = &sim->nodes[i];
 		struct disk *disk = &node->disk;
 
-		disk->fail_log = disk->fail_vote = disk->fail_snapshot = 0;
+		disk->fail_log = disk->fail_vote = disk->fail_snapshot = false;
 		disk->slow_until = node->store.slow_until = 0;
 	}
 }

@@ -6,7 +6,8 @@
  * 3. A committed entry is durable on a majority and never changes.
  * 4. Leader completeness: a new leader has all entries committed in earlier
  *    terms.
- * 5. libraft's log equals the log on disk plus the pending writes.
+ * 5. libraft's log equals the log on disk plus the pending writes. A restart
+ *    loads every write that was reported as durable (disk.c).
  * 6. State machine safety: members that applied the same index applied the same
  *    entry and have the same state hash. The applied index never decreases, and
  *    the log reaches it after every restart.
@@ -45,10 +46,11 @@ check_fini(struct sim *sim)
 }
 
 void
-check_written(struct node *node, raft_index index, raft_term term, const struct blob *blob)
+check_written(struct node *node, raft_index index, const struct model_entry *written)
 {
 	struct reference_entry *entry = entry_at(node->sim, index);
-	uint64_t hash = blob_hash(blob);
+	raft_term term = written->term;
+	uint64_t hash = written->hash;
 
 	for (size_t i = 0; i < entry->written.n; i += 2) {
 		if (entry->written.items[i] != term)
@@ -104,10 +106,10 @@ check_leader(struct node *node)
 static bool
 is_durable(const struct node *node, raft_index index, raft_term term)
 {
-	const struct disk *disk = &node->disk;
+	const struct model_log *log = &node->disk.model.durable;
+	const struct model_entry *entry = model_at(log, index);
 
-	return disk_term_at(disk, index) == term ||
-	    (disk->snapshot != NULL && disk->snapshot->index >= index);
+	return (entry != NULL && entry->term == term) || log->snapshot_index >= index;
 }
 
 /* Returns true if the entry was on a disk that the member has since lost. Its
@@ -165,16 +167,14 @@ static void
 check_log(struct node *node)
 {
 	const struct raft *raft = &node->raft;
-	const struct disk *disk = &node->disk;
 	raft_index last = raft_last_index((struct raft *)raft);
-	raft_index stored = disk_last(disk);
+	raft_index submitted = model_last(&node->disk.model.latest);
+	raft_index stored = model_last(&node->disk.model.durable);
 
-	if (disk->snapshot != NULL)
-		stored = MAX(stored, disk->snapshot->index);
-	if (last + 1 != disk->next)
+	if (last != submitted)
 		sim_fail(node->sim,
 		    "the log of member %llu ends at entry %llu in memory but at %llu on disk",
-		    node->id, last, disk->next - 1);
+		    node->id, last, submitted);
 	else if (raft->last_stored > stored)
 		sim_fail(node->sim,
 		    "member %llu considers entry %llu durable, but its disk ends at %llu", node->id,
@@ -210,10 +210,7 @@ check_node(struct node *node)
 		    "member %llu applied entry %llu, but its configuration at entry %llu is still "
 		    "uncommitted",
 		    node->id, raft->last_applied, raft->configuration_uncommitted_index);
-	/* With the STORAGE rule disabled, the run continues to expose the
-	 * consequences. */
-	if (!sim->options->off[GUARD_STORAGE])
-		check_log(node);
+	check_log(node);
 }
 
 /* State machine */

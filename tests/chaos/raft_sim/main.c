@@ -27,8 +27,6 @@ static const char *const unreachable[GUARD__COUNT] = {
 			  "continued without an acknowledged entry",
 	[GUARD_SNAPSHOT_CONF] = "it triggers, but the majorities of "
 				"consecutive configurations always overlap",
-	[GUARD_OWN_BUFFER] = "fewer than one seed in 1,000 compacts a loaded "
-			     "entry during its send",
 #if LIBRAFT_MINOR == 15
 	[GUARD_STORED_VOTE] = "PENDING drops the votes that the candidate "
 			      "would gain",

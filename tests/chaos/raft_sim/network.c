@@ -28,6 +28,31 @@ struct send_completion {
  * simulator's logs are short, so its limit is a small number of entries. */
 enum { MESSAGE_ENTRIES_MAX = 16 };
 
+void
+conf_from_raft(struct conf *conf, const struct raft_configuration *from)
+{
+	assert(from->n <= SIM_NODES_MAX);
+	conf->n = from->n;
+	for (unsigned i = 0; i < from->n; i++) {
+		conf->servers[i].id = from->servers[i].id;
+		conf->servers[i].role = from->servers[i].role;
+	}
+}
+
+void
+conf_to_raft(const struct conf *conf, struct raft_configuration *to)
+{
+	raft_configuration_init(to);
+	for (unsigned i = 0; i < conf->n; i++) {
+		char address[2] = { (char)('0' + conf->servers[i].id), 0 };
+		int status = raft_configuration_add(to, conf->servers[i].id, address,
+		    conf->servers[i].role);
+
+		assert(status == 0);
+		UNUSED(status);
+	}
+}
+
 static struct message *
 message_new(struct node *from, const struct raft_message *raft)
 {

@@ -21,29 +21,6 @@ node_from_io(struct raft_io *io)
 /* raft_io */
 
 static int
-io_init(struct raft_io *io, raft_id id, const char *address)
-{
-	UNUSED(io);
-	UNUSED(id);
-	UNUSED(address);
-	return 0;
-}
-
-static void
-io_close(struct raft_io *io, raft_io_close_cb cb)
-{
-	if (cb != NULL)
-		cb(io);
-}
-
-static int
-io_load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
-    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
-{
-	return disk_load(node_from_io(io), term, vote, snapshot, start_index, entries, n_entries);
-}
-
-static int
 io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
 	struct node *node = node_from_io(io);
@@ -56,56 +33,10 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_
 }
 
 static int
-io_reject_configuration(struct raft_io *io, const struct raft_configuration *conf)
-{
-	UNUSED(io);
-	UNUSED(conf);
-	return RAFT_INVALID; /* Disks are created with a configuration. */
-}
-
-static int
-io_set_term(struct raft_io *io, raft_term term)
-{
-	return disk_set_term(node_from_io(io), term);
-}
-
-static int
-io_set_vote(struct raft_io *io, raft_id vote)
-{
-	return disk_set_vote(node_from_io(io), vote);
-}
-
-static int
 io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
     raft_io_send_cb cb)
 {
 	return net_send(node_from_io(io), req, message, cb);
-}
-
-static int
-io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
-    unsigned n, raft_io_append_cb cb)
-{
-	return disk_append(node_from_io(io), req, entries, n, cb);
-}
-
-static int
-io_truncate(struct raft_io *io, raft_index index)
-{
-	return disk_truncate(node_from_io(io), index);
-}
-
-static int
-io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
-    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
-{
-	return disk_snapshot_put(node_from_io(io), trailing, req, snapshot, cb);
-}
-
-static int
-io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
-{
-	return disk_snapshot_get(node_from_io(io), req, cb);
 }
 
 static raft_time
@@ -137,28 +68,16 @@ io_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_io_async_
 }
 
 static const struct raft_io io_methods = {
-	.version = 2,
-	.init = io_init,
-	.close = io_close,
-	.load = io_load,
 	.start = io_start,
-	.bootstrap = io_reject_configuration,
-	.recover = io_reject_configuration,
-	.set_term = io_set_term,
-	.set_vote = io_set_vote,
 	.send = io_send,
-	.append = io_append,
-	.truncate = io_truncate,
-	.snapshot_put = io_snapshot_put,
-	.snapshot_get = io_snapshot_get,
 	.time = io_time,
 	.random = io_random,
 };
 
 /* Lifecycle */
 
-static void
-on_die(const char *reason, void *data)
+void
+node_exit(const char *reason, void *data)
 {
 	struct node *node = data;
 
@@ -172,7 +91,7 @@ on_lost(const char *reason, void *data)
 	struct node *node = data;
 
 	node->disk_lost = true;
-	on_die(reason, data);
+	node_exit(reason, data);
 }
 
 static raft_index
@@ -202,14 +121,17 @@ static void
 create_disk(struct node *node)
 {
 	struct conf conf = { .n = node->sim->n_nodes };
+	struct raft_configuration raft_conf;
 
 	for (unsigned j = 0; j < conf.n; j++) {
 		conf.servers[j].id = j + 1;
 		conf.servers[j].role = RAFT_VOTER;
 	}
 	heap_use(&node->heap);
-	disk_init(&node->disk, &conf);
-	node->seen_term = node->disk.term;
+	conf_to_raft(&conf, &raft_conf);
+	disk_create(node, &raft_conf);
+	raft_configuration_close(&raft_conf);
+	node->seen_term = 0;
 	node->seen_applied = 0;
 }
 
@@ -257,9 +179,8 @@ node_fini(struct node *node)
 	if (node->up)
 		node_crash(node);
 	heap_fini(&node->heap);
-	disk_fini(&node->disk);
-	if (node->image.is_saved)
-		disk_fini(&node->image.disk);
+	model_fini(&node->disk.model);
+	model_fini(&node->image.model);
 	vec_fini(&node->lost_entries);
 }
 
@@ -269,15 +190,13 @@ node_fini(struct node *node)
 static void
 destroy_disk(struct node *node)
 {
-	const struct disk *disk = &node->disk;
+	const struct model_log *log = &node->disk.model.durable;
 
-	for (raft_index i = disk->first; i <= disk_last(disk); i++) {
-		vec_push(&node->lost_entries, i);
-		vec_push(&node->lost_entries, disk_term_at(disk, i));
+	for (size_t i = 0; i < log->entries.n; i++) {
+		vec_push(&node->lost_entries, log->first + i);
+		vec_push(&node->lost_entries, log->entries.items[i].term);
 	}
-	if (disk->snapshot != NULL)
-		node->lost_snapshot_index = MAX(node->lost_snapshot_index, disk->snapshot->index);
-	disk_fini(&node->disk);
+	node->lost_snapshot_index = MAX(node->lost_snapshot_index, log->snapshot_index);
 	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
 	node->seen_applied = 0;
 }
@@ -300,7 +219,7 @@ save_disk_image(struct node *node)
 {
 	struct disk_image *image = &node->image;
 
-	disk_copy(&image->disk, &node->disk);
+	disk_save_image(node);
 	image->member = node->peers.durable;
 	image->is_saved = true;
 }
@@ -314,10 +233,9 @@ restore_disk_image(struct node *node)
 	sim_trace(node->sim, "member %llu starts with a stale disk", node->id);
 	sim_count(node->sim, SIM_OLD_DISKS);
 	destroy_disk(node);
-	disk_copy(&node->disk, &image->disk);
-	disk_fini(&image->disk);
+	disk_restore_image(node);
 	node->peers.durable = image->member;
-	node->seen_term = node->disk.term;
+	node->seen_term = 0;
 	image->is_saved = image->restore_pending = false;
 	image->in_use = true;
 }
@@ -355,9 +273,9 @@ rejoin(struct node *node)
 	for (unsigned i = 0; i < node->sim->n_nodes; i++)
 		if (i != node->i)
 			others[n++] = node->peer_status[i];
-	if (!rejoin_step(&node->rejoin, &node->raft, others, n) ||
-	    shim_vote_for_leader(node->guard) != 0)
+	if (!rejoin_step(&node->rejoin, &node->raft, others, n))
 		return;
+	shim_vote_for_leader(node->guard);
 	node->rejoining = false;
 	node->lost_snapshot_index = 0;
 	vec_fini(&node->lost_entries);
@@ -369,7 +287,6 @@ static void
 start(struct node *node, void *data)
 {
 	struct shim_options options = {
-		.die = on_die,
 		.lost = on_lost,
 		.applied = get_applied_index,
 		.on_noop = on_noop,
@@ -392,11 +309,12 @@ start(struct node *node, void *data)
 	memset(node->peer_status, 0, sizeof(node->peer_status));
 	node->rejoin = (struct rejoin){ .phase = node->rejoining ? REJOIN_AWAIT_TERMS :
 								   REJOIN_DONE };
+	node->io = io_methods;
 	store_start(node);
+	disk_start(node);
 	if (sim->failed)
 		return;
 	memcpy(options.off, sim->options->off, sizeof(options.off));
-	node->io = io_methods;
 	node->guard = shim_new(&node->io, &options);
 	store_fsm(node, &node->fsm);
 	memset(raft, 0, sizeof(*raft));
@@ -488,7 +406,7 @@ membership_change_is_safe(const struct node *node, raft_id except)
 		status.members[i] = (struct cluster_member){ .id = server->id,
 			.suffrage = server->role == RAFT_VOTER ? CLUSTER_VOTER : CLUSTER_LEARNER,
 			.last_index = MIN(shim_acknowledged(node->guard, server->id),
-			    disk_last(&node->sim->nodes[server->id - 1].disk)) };
+			    model_last(&node->sim->nodes[server->id - 1].disk.model.durable)) };
 	}
 	return membership_config_replicated(&status, except, libraft_conf_index(&node->raft));
 }
@@ -534,14 +452,11 @@ dispatch(struct node *node, void *data)
 		sim_peers_tick(node);
 		node->tick(&node->io);
 		break;
-	case EVENT_LOG_WRITE:
-		disk_log_written(node);
+	case EVENT_LOG_WRITER:
+		disk_on_worker(node, LOG_WORKER_WRITER);
 		break;
-	case EVENT_SNAPSHOT_WRITE:
-		disk_snapshot_written(node);
-		break;
-	case EVENT_SNAPSHOT_READ:
-		disk_snapshot_read(node);
+	case EVENT_SNAPSHOT_WORKER:
+		disk_on_worker(node, LOG_WORKER_SNAPSHOTS);
 		break;
 	case EVENT_ASYNC:
 		on_async(node, event->data);
@@ -631,8 +546,8 @@ node_start(struct node *node)
 static uint64_t
 blocked_until(const struct node *node, const struct event *event)
 {
-	bool disk = event->kind == EVENT_LOG_WRITE || event->kind == EVENT_SNAPSHOT_WRITE ||
-	    event->kind == EVENT_SNAPSHOT_READ || event->kind == EVENT_START;
+	bool disk = event->kind == EVENT_LOG_WRITER || event->kind == EVENT_SNAPSHOT_WORKER ||
+	    event->kind == EVENT_START;
 	uint64_t until = MAX(node->paused_until, disk ? node->disk.hung_until : 0);
 
 	return until > node->sim->now ? until : 0;

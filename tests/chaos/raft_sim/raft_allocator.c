@@ -60,21 +60,6 @@ on_realloc(void *data, void *p, size_t size)
 	return block_link(mem_realloc(block_unlink(p), HEADER + size));
 }
 
-/* Ignores the alignment, which only raft_uv needs. */
-static void *
-on_aligned_alloc(void *data, size_t alignment, size_t size)
-{
-	UNUSED(alignment);
-	return on_malloc(data, size);
-}
-
-static void
-on_aligned_free(void *data, size_t alignment, void *p)
-{
-	UNUSED(alignment);
-	on_free(data, p);
-}
-
 void
 heap_install(void)
 {
@@ -83,8 +68,6 @@ heap_install(void)
 		.free = on_free,
 		.calloc = on_calloc,
 		.realloc = on_realloc,
-		.aligned_alloc = on_aligned_alloc,
-		.aligned_free = on_aligned_free,
 	};
 
 	raft_heap_set(&functions);

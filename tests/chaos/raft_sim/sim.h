@@ -1,10 +1,10 @@
 /* Deterministic simulation testing of a Raft cluster, in one single-threaded
  * process.
  *
- * Each node runs the real libraft, the real I/O shim and the real state machine
- * on LMDB (on tmpfs). Everything behind `struct raft_io` is simulated: disk,
- * network, clock and randomness. A seed determines the whole run, because all
- * events are in one queue ordered by virtual time and all choices come from one
+ * Each node runs the real libraft, I/O shim, log store and state machine, with
+ * its files on tmpfs. The network, the clock, randomness and the timing of
+ * threads are simulated. A seed determines the whole run, because all events
+ * are in one queue ordered by virtual time and all choices come from one
  * generator.
  *
  *   simulation.c       alternates fault phases and recovery phases
@@ -13,11 +13,14 @@
  *   node.c             starts and crashes members; raft_io
  *   handshake.c        peer handshake, which detects stale disks
  *   state_machine.c    applies entries and takes snapshots
- *   disk.c             pending writes, and what survives a crash
+ *   disk.c             runs the log store, with latency and errors
+ *   disk_model.c       reference model of the log store's content
+ *   system_calls.c     writes and syncs that fail on demand
  *   network.c          delay, loss, reordering, duplication, partitions
  *   invariants.c       safety checks after every event
  *   raft_allocator.c   libraft's memory, which a crash frees
  *   event_queue.c      the event queue
+ *   blob.c             reference-counted bytes
  *
  * A node's epoch is the number of times that it has crashed. Functions that
  * detect a failure report it with sim_fail(). */
@@ -30,6 +33,7 @@
 
 #include "base/base.h"
 #include "storage/raft/io_shim.h"
+#include "storage/raft/log_store.h"
 #include "storage/raft/member_file.h"
 #include "storage/state/state.h"
 
@@ -82,7 +86,7 @@ void heap_use(struct heap *heap);
 /* Frees all remaining blocks. */
 void heap_fini(struct heap *heap);
 
-/* Reference-counted data shared by disks and messages */
+/* Reference-counted data shared by clients, messages and jobs */
 
 struct blob {
 	unsigned refs;
@@ -101,6 +105,9 @@ void blob_release(struct blob *blob);
 
 /* Returns a non-cryptographic hash of the content. */
 uint64_t blob_hash(const struct blob *blob);
+
+/* Returns the hash that a blob of these bytes has. */
+uint64_t sim_hash(const void *bytes, size_t len);
 
 struct log_entry {
 	raft_term term;
@@ -121,27 +128,12 @@ void conf_from_raft(struct conf *conf, const struct raft_configuration *from);
 /* Builds a libraft configuration in the current heap. */
 void conf_to_raft(const struct conf *conf, struct raft_configuration *to);
 
-struct snapshot {
-	unsigned refs;
-	raft_index index, conf_index;
-	raft_term term;
-	struct conf conf;
-	struct blob *blob;
-};
-
-/* Adds a reference and returns `snapshot`. */
-struct snapshot *snapshot_ref(struct snapshot *snapshot);
-
-/* Drops a reference and frees the snapshot with the last one. Accepts NULL. */
-void snapshot_unref(struct snapshot *snapshot);
-
 /* Events */
 
 enum event_kind {
 	EVENT_TICK,
-	EVENT_LOG_WRITE, /* the oldest pending log operation completes */
-	EVENT_SNAPSHOT_WRITE, /* a local snapshot is written */
-	EVENT_SNAPSHOT_READ,
+	EVENT_LOG_WRITER, /* a worker of the log store does or completes its job */
+	EVENT_SNAPSHOT_WORKER,
 	EVENT_ASYNC, /* a thread pool job runs */
 	EVENT_MESSAGE, /* a message arrives */
 	EVENT_SENT, /* a send completes */
@@ -174,87 +166,102 @@ void event_add(struct event_queue *queue, struct event event);
 /* Removes the earliest event. Returns false if the queue is empty. */
 bool event_pop(struct event_queue *queue, struct event *ret_event);
 
-/* Disk */
+/* System calls */
 
-enum disk_op_kind { DISK_APPEND, DISK_TRUNCATE, DISK_INSTALL, DISK_SNAPSHOT };
+/* Makes writes and syncs fail with `error`: after `n_before` successful calls,
+ * either one call or, with `persists`, all of them. */
+void system_calls_fail(unsigned n_before, bool persists, int error);
+/* Ends the failures. Returns true if a call has failed. */
+bool system_calls_restore(void);
 
-/* A write that is not durable yet. */
-struct disk_op {
-	struct disk_op *next;
-	enum disk_op_kind kind;
-	int status; /* result that the callback will receive */
-	raft_index index; /* first index to append or truncate */
-	struct log_entry *entries;
-	unsigned n;
-	struct snapshot *snapshot;
-	unsigned trailing;
-	struct raft_io_append *append;
-	raft_io_append_cb append_cb;
-	struct raft_io_snapshot_put *put;
-	raft_io_snapshot_put_cb put_cb;
+/* Reference model of the log store */
+
+struct model_entry { /* an entry or a snapshot */
+	raft_term term;
+	uint64_t hash;
 };
 
-struct disk_read { /* a pending snapshot read */
-	struct disk_read *next;
-	struct raft_io_snapshot_get *req;
-	raft_io_snapshot_get_cb cb;
-};
-
-struct disk {
-	/* Durable state, which survives a crash. */
+struct model_log {
 	raft_term term;
 	raft_id vote;
-	struct snapshot *snapshot;
 	raft_index first; /* index of entries.items[0] */
-	VEC(struct log_entry) entries;
-	/* Pending operations. Log operations complete in order, and local
-	 * snapshots in parallel with them. */
-	struct disk_op *log_ops, **log_last;
-	struct disk_op *snapshot_ops, **snapshot_last;
-	struct disk_read *reads, **reads_last;
-	uint64_t log_deadline; /* completion time of the last log operation */
-	raft_index next; /* index of the next appended entry */
+	VEC(struct model_entry) entries;
+	raft_index snapshot_index; /* 0 = no snapshot */
+	struct model_entry snapshot;
+};
+
+struct model_write { /* like struct log_write, but an append has one entry */
+	enum log_write_kind kind;
+	raft_index index;
+	struct model_entry entry;
+	unsigned trailing;
+	raft_term term;
+	raft_id vote;
+};
+
+struct disk_model {
+	struct model_log durable; /* after the writes that the store has reported */
+	VEC(struct model_write) pending; /* submitted but not reported, oldest first */
+	struct model_log latest; /* after the pending writes too */
+};
+
+/* Returns the index of the last entry, or of the snapshot if no entry follows it. */
+raft_index model_last(const struct model_log *log);
+/* Returns the entry or the snapshot at `index`, or NULL. */
+const struct model_entry *model_at(const struct model_log *log, raft_index index);
+
+/* Initializes the model of a new log, whose only entry is `conf`. */
+void model_init(struct disk_model *model, const struct raft_configuration *conf);
+/* Initializes `to` as a copy of `from`. */
+void model_copy(struct disk_model *to, const struct disk_model *from);
+/* Frees the model's memory. Accepts a zeroed one. */
+void model_fini(struct disk_model *model);
+
+/* The next four functions record a write that libraft submits. */
+void model_vote(struct disk_model *model, raft_term term, raft_id vote);
+void model_append(struct disk_model *model, const struct raft_entry *entry);
+void model_truncate(struct disk_model *model, raft_index index);
+void model_snapshot(struct disk_model *model, const struct raft_snapshot *snapshot,
+    unsigned trailing);
+/* Records a write that the store reports as durable. Returns false if it was
+ * not submitted, or is out of order. */
+bool model_on_durable(struct disk_model *model, const struct log_write *write);
+/* Continues from what the store has loaded after a crash. Returns false unless
+ * that is the durable content, followed by some of the pending writes in order. */
+bool model_on_load(struct disk_model *model, const struct log_state *state,
+    const struct raft_snapshot *snapshot, const struct raft_entry entries[]);
+
+/* Disk */
+
+struct disk {
+	char dir[112];
+	struct disk_model model;
+	/* State of the running process. */
+	struct log_store *store;
+	struct raft_io store_io;
+	bool has_worked[LOG_WORKER__COUNT]; /* the job only awaits its completion */
+	bool snapshot_is_due; /* the snapshot worker has a file to write */
+	/* The injected error that each worker, and the write of a vote, has met. */
+	enum disk_error { DISK_OK, DISK_FAILED_ONCE, DISK_FAILED } errors[LOG_WORKER__COUNT + 1];
+	bool is_voting; /* the store is writing the term or the vote */
 	/* Injected faults. */
-	unsigned fail_log, fail_vote, fail_snapshot; /* number of writes that will fail */
+	bool fail_log, fail_vote, fail_snapshot; /* the next such write meets an error */
 	uint64_t slow_until, hung_until;
 };
 
-/* Creates a bootstrapped disk whose only log entry is `conf`. */
-void disk_init(struct disk *disk, const struct conf *conf);
+/* Replaces the node's log with a new one, whose only entry is `conf`. */
+void disk_create(struct node *node, const struct raft_configuration *conf);
+/* Copies the log of a stopped node to its image. */
+void disk_save_image(struct node *node);
+/* Replaces the log of a stopped node with its image. */
+void disk_restore_image(struct node *node);
 
-/* Frees the log and the snapshot. */
-void disk_fini(struct disk *disk);
-/* Initializes `to` with the durable state of `from`. */
-void disk_copy(struct disk *to, const struct disk *from);
-
-/* Returns the index of the last durable entry. */
-raft_index disk_last(const struct disk *disk);
-/* Returns the durable term at `index`, or 0 if the entry is missing or compacted. */
-raft_term disk_term_at(const struct disk *disk, raft_index index);
-/* Discards all pending operations, after making a random prefix of them durable. */
+/* Opens the log store, and sets the storage methods of `node->io`. */
+void disk_start(struct node *node);
+/* Closes the log store, which drops the jobs that its workers have not done. */
 void disk_crash(struct node *node);
-/* The next seven functions implement the raft_io methods of the same names and
- * return libraft status codes. */
-int disk_load(struct node *node, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
-    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries);
-int disk_set_term(struct node *node, raft_term term);
-int disk_set_vote(struct node *node, raft_id vote);
-int disk_append(struct node *node, struct raft_io_append *req, const struct raft_entry entries[],
-    unsigned n, raft_io_append_cb cb);
-int disk_truncate(struct node *node, raft_index index);
-int disk_snapshot_put(struct node *node, unsigned trailing, struct raft_io_snapshot_put *req,
-    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
-int disk_snapshot_get(struct node *node, struct raft_io_snapshot_get *req,
-    raft_io_snapshot_get_cb cb);
-
-/* Completes the oldest pending log operation. */
-void disk_log_written(struct node *node);
-
-/* Completes the oldest pending write of a local snapshot. */
-void disk_snapshot_written(struct node *node);
-
-/* Completes the oldest pending snapshot read. */
-void disk_snapshot_read(struct node *node);
+/* Handles the event of a worker: does its job, or completes the job that is done. */
+void disk_on_worker(struct node *node, enum log_worker worker);
 
 /* Network */
 
@@ -299,7 +306,8 @@ struct peer_state {
 
 /* A saved disk image that a fault may restore later. */
 struct disk_image {
-	struct disk disk;
+	char dir[112];
+	struct disk_model model;
 	struct member member;
 	bool is_saved, restore_pending; /* saved; to be restored at the next start */
 	bool in_use; /* the node runs on it, so every peer must reject it */
@@ -407,8 +415,8 @@ struct node {
 	struct raft_change change;
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
-	jmp_buf exit_point; /* longjmp target for termination by the I/O shim */
-	char exit_reason[SIM_MESSAGE_MAX]; /* the I/O shim's reason, or empty */
+	jmp_buf exit_point; /* longjmp target for termination by the shim or the log store */
+	char exit_reason[SIM_MESSAGE_MAX]; /* their reason, or empty */
 	bool disk_lost; /* the disk is wiped at the next start */
 	bool rejoining; /* durable flag: resynchronization is incomplete */
 	/* The entries on disks lost since the last resynchronization, which the
@@ -441,6 +449,8 @@ void node_start(struct node *node);
 
 /* Stops the node and discards its volatile state. Does not schedule a restart. */
 void node_crash(struct node *node);
+/* Ends the process of the node `data` from within node_enter(). */
+_Noreturn void node_exit(const char *reason, void *data);
 /* Handles an event. Drops it if the node is stopped or its epoch has changed,
  * and defers it if the node is paused. */
 void node_event(struct node *node, struct event *event);
@@ -586,7 +596,7 @@ void check_node(struct node *node);
 /* Checks that a restarted node has kept its applied index and the log up to it. */
 void check_started(struct node *node);
 /* Checks log matching for an entry that is about to be written. */
-void check_written(struct node *node, raft_index index, raft_term term, const struct blob *blob);
+void check_written(struct node *node, raft_index index, const struct model_entry *written);
 /* Checks state machine safety after applying an entry, or a snapshot if `blob`
  * is NULL. */
 void check_applied(struct node *node, uint64_t index, uint64_t term, const struct blob *blob,
