@@ -466,6 +466,9 @@ fault_init(struct sim *sim)
 						   sim_rand_range(sim, 8, 60);
 	faults->trailing = sim_rand_range(sim, 1, MIN(faults->threshold, 20));
 	faults->clock_drift = sim_rand_below(sim, 2) * sim_rand_below(sim, 200);
+	/* An entry has up to a few hundred bytes. The limit ranges from one entry in a
+	 * message to the whole log. */
+	sim->net.message_bytes_max = (size_t)1 << sim_rand_range(sim, 6, 15);
 	sim->clients.interval_us = sim_rand_range(sim, 2, 40) * SIM_US_PER_MS;
 	if (sim_chance(sim, 300))
 		use_low_proposal_rate(sim);

@@ -1,21 +1,23 @@
 /* Simulated network that delays, duplicates, reorders and drops messages.
  *
+ * Messages travel in the encoding of the real codec, which cuts AppendEntries
+ * short at the size limit of the seed.
+ *
  * A cut link drops all messages in one direction, and the sender may get an
  * error. Unless `reorder` is set, a link delivers in order. */
 #include <assert.h>
 #include <string.h>
 
+#include "storage/raft/codec.h"
 #include "sim.h"
 
 struct message {
 	unsigned refs; /* pending deliveries */
 	struct node *from;
 	unsigned epoch; /* of the sender */
-	struct raft_message raft; /* with its pointers cleared */
-	struct conf conf;
-	struct blob *data;
-	struct log_entry *entries;
-	unsigned n;
+	int type;
+	struct buf bytes;
+	struct buf snapshot; /* the data of InstallSnapshot */
 };
 
 struct send_completion {
@@ -24,62 +26,18 @@ struct send_completion {
 	int status;
 };
 
-/* The production transport sends only the entries that fit in a frame (codec_write()). The
- * simulator's logs are short, so its limit is a small number of entries. */
-enum { MESSAGE_ENTRIES_MAX = 16 };
-
-void
-conf_from_raft(struct conf *conf, const struct raft_configuration *from)
-{
-	assert(from->n <= SIM_NODES_MAX);
-	conf->n = from->n;
-	for (unsigned i = 0; i < from->n; i++) {
-		conf->servers[i].id = from->servers[i].id;
-		conf->servers[i].role = from->servers[i].role;
-	}
-}
-
-void
-conf_to_raft(const struct conf *conf, struct raft_configuration *to)
-{
-	raft_configuration_init(to);
-	for (unsigned i = 0; i < conf->n; i++) {
-		char address[2] = { (char)('0' + conf->servers[i].id), 0 };
-		int status = raft_configuration_add(to, conf->servers[i].id, address,
-		    conf->servers[i].role);
-
-		assert(status == 0);
-		UNUSED(status);
-	}
-}
-
 static struct message *
 message_new(struct node *from, const struct raft_message *raft)
 {
 	struct message *message = mem_zalloc(sizeof(*message));
-	struct raft_append_entries *append = &message->raft.append_entries;
-	struct raft_install_snapshot *install = &message->raft.install_snapshot;
+	const struct raft_buffer *data = &raft->install_snapshot.data;
 
 	message->from = from;
 	message->epoch = from->epoch;
-	message->raft = *raft;
-	if (raft->type == RAFT_APPEND_ENTRIES) {
-		append->n_entries = MIN(append->n_entries, (unsigned)MESSAGE_ENTRIES_MAX);
-		message->n = append->n_entries;
-		message->entries = mem_calloc(message->n, sizeof(message->entries[0]));
-		for (unsigned i = 0; i < message->n; i++) {
-			const struct raft_entry *entry = &append->entries[i];
-
-			message->entries[i] = (struct log_entry){ entry->term, entry->type,
-				blob_new(entry->buf.base, entry->buf.len) };
-		}
-		append->entries = NULL;
-	} else if (raft->type == RAFT_INSTALL_SNAPSHOT) {
-		message->data = blob_new(install->data.base, install->data.len);
-		conf_from_raft(&message->conf, &install->conf);
-		install->data.base = NULL;
-		install->conf.servers = NULL;
-	}
+	message->type = raft->type;
+	codec_write(raft, from->sim->net.message_bytes_max, &message->bytes);
+	if (raft->type == RAFT_INSTALL_SNAPSHOT)
+		buf_add(&message->snapshot, data->base, data->len);
 	return message;
 }
 
@@ -88,36 +46,43 @@ message_unref(struct message *message)
 {
 	if (--message->refs != 0)
 		return;
-	for (unsigned i = 0; i < message->n; i++)
-		blob_release(message->entries[i].blob);
-	mem_free(message->entries);
-	blob_release(message->data);
+	buf_fini(&message->bytes);
+	buf_fini(&message->snapshot);
 	mem_free(message);
 }
 
-/* Copies the entries into one batch in the receiver's heap. */
-static void
-entries_to_raft(const struct message *message, struct raft_append_entries *append)
+/* Decodes the message into the receiver's heap. Fails the run and returns false
+ * if the production transport would refuse it. */
+static bool
+message_decode(struct node *node, const struct message *message, struct raft_message *ret_raft)
 {
-	size_t bytes = 0, at = 0;
-	unsigned char *batch;
+	struct raft_buffer *data = &ret_raft->install_snapshot.data;
+	struct buf snapshot = { 0 };
+	struct diag diag = { 0 };
+	enum err e;
 
-	for (unsigned i = 0; i < message->n; i++)
-		bytes += message->entries[i].blob->len;
-	batch = raft_malloc(bytes);
-	append->entries = raft_calloc(message->n, sizeof(append->entries[0]));
-	for (unsigned i = 0; i < message->n; i++) {
-		const struct log_entry *from = &message->entries[i];
-		struct raft_entry *to = &append->entries[i];
+	if (message->type == RAFT_INSTALL_SNAPSHOT)
+		buf_add(&snapshot, message->snapshot.data, message->snapshot.len);
+	e = codec_read((const unsigned char *)message->bytes.data, message->bytes.len, &snapshot,
+	    ret_raft, &diag);
+	buf_fini(&snapshot);
+	if (e == OK && message->type == RAFT_INSTALL_SNAPSHOT) {
+		/* The codec hands the buffer to libraft, whose allocator differs here. */
+		void *taken = data->base;
 
-		memcpy(batch + at, from->blob->bytes, from->blob->len);
-		to->term = from->term;
-		to->type = from->type;
-		to->buf.base = batch + at;
-		to->buf.len = from->blob->len;
-		to->batch = batch;
-		at += from->blob->len;
+		data->base = memcpy(raft_malloc(data->len), taken, data->len);
+		mem_free(taken);
 	}
+	if (e == OK && !codec_is_plausible(ret_raft, node->raft.current_term))
+		e = err_set(&diag, ERR_REFUSED, "its term or index is implausible");
+	if (e != OK) {
+		sim_fail(node->sim, "member %llu refused a message of member %llu: %s", node->id,
+		    message->from->id, diag.text);
+		return false;
+	}
+	ret_raft->server_id = message->from->id;
+	ret_raft->server_address = message->from->address;
+	return true;
 }
 
 static bool
@@ -128,10 +93,9 @@ is_cut(const struct sim *sim, const struct node *from, const struct node *to)
 
 /* Traces a delivered message for --verbose. */
 static void
-trace_message(const struct node *node, const struct message *message)
+trace_message(const struct node *node, const struct raft_message *raft)
 {
-	const struct raft_message *raft = &message->raft;
-	unsigned long long from = message->from->id, to = node->id;
+	unsigned long long from = raft->server_id, to = node->id;
 
 	switch (raft->type) {
 	case RAFT_APPEND_ENTRIES:
@@ -179,32 +143,22 @@ net_on_message(struct node *node, void *data)
 {
 	struct message *message = data;
 	struct sim *sim = node->sim;
-	struct raft_message raft = message->raft;
+	struct raft_message raft;
 
 	if (is_cut(sim, message->from, node)) {
 		sim_count(sim, SIM_CUT);
 		message_unref(message);
 		return;
 	}
-	if (!sim_peers_accepts(node, message->from, message->epoch)) {
+	if (!sim_peers_accepts(node, message->from, message->epoch) ||
+	    !message_decode(node, message, &raft)) {
 		message_unref(message);
 		return;
 	}
-	trace_message(node, message);
-	raft.server_id = message->from->id;
-	raft.server_address = message->from->address;
-	if (raft.type == RAFT_APPEND_ENTRIES && message->n != 0) {
-		entries_to_raft(message, &raft.append_entries);
-	} else if (raft.type == RAFT_APPEND_ENTRIES_RESULT) {
+	trace_message(node, &raft);
+	if (raft.type == RAFT_APPEND_ENTRIES_RESULT)
 		sim_peers_record_ack(node, message->from, message->epoch,
 		    &raft.append_entries_result);
-	} else if (raft.type == RAFT_INSTALL_SNAPSHOT) {
-		struct raft_install_snapshot *install = &raft.install_snapshot;
-
-		conf_to_raft(&message->conf, &install->conf);
-		install->data.base = raft_malloc(message->data->len);
-		memcpy(install->data.base, message->data->bytes, message->data->len);
-	}
 	message_unref(message);
 	shim_receive(node->guard, &raft);
 }
@@ -243,7 +197,7 @@ delay_us(struct node *from, struct node *to, const struct message *message)
 		us += sim_rand_below(sim, conditions->slow_ms * SIM_US_PER_MS + 1);
 		sim_count(sim, SIM_LATE);
 	}
-	if (message->raft.type == RAFT_TIMEOUT_NOW)
+	if (message->type == RAFT_TIMEOUT_NOW)
 		us += sim->net.timeout_now_ms * SIM_US_PER_MS;
 	if (sim->now + us < *last) {
 		if (conditions->reorder)

@@ -120,17 +120,15 @@ node_is_leader(const struct node *node)
 static void
 create_disk(struct node *node)
 {
-	struct conf conf = { .n = node->sim->n_nodes };
-	struct raft_configuration raft_conf;
+	struct raft_configuration conf;
 
-	for (unsigned j = 0; j < conf.n; j++) {
-		conf.servers[j].id = j + 1;
-		conf.servers[j].role = RAFT_VOTER;
-	}
 	heap_use(&node->heap);
-	conf_to_raft(&conf, &raft_conf);
-	disk_create(node, &raft_conf);
-	raft_configuration_close(&raft_conf);
+	raft_configuration_init(&conf);
+	for (unsigned id = 1; id <= node->sim->n_nodes; id++)
+		MUST(raft_configuration_add(&conf, id, (char[]){ (char)('0' + id), 0 },
+			 RAFT_VOTER) == 0);
+	disk_create(node, &conf);
+	raft_configuration_close(&conf);
 	node->seen_term = 0;
 	node->seen_applied = 0;
 }

@@ -1,8 +1,8 @@
 /* Deterministic simulation testing of a Raft cluster, in one single-threaded
  * process.
  *
- * Each node runs the real libraft, I/O shim, log store and state machine, with
- * its files on tmpfs. The network, the clock, randomness and the timing of
+ * Each node runs the real libraft, I/O shim, codec, log store and state machine,
+ * with its files on tmpfs. The network, the clock, randomness and the timing of
  * threads are simulated. A seed determines the whole run, because all events
  * are in one queue ordered by virtual time and all choices come from one
  * generator.
@@ -108,25 +108,6 @@ uint64_t blob_hash(const struct blob *blob);
 
 /* Returns the hash that a blob of these bytes has. */
 uint64_t sim_hash(const void *bytes, size_t len);
-
-struct log_entry {
-	raft_term term;
-	unsigned short type;
-	struct blob *blob;
-};
-
-struct conf {
-	unsigned n;
-	struct {
-		raft_id id;
-		int role;
-	} servers[SIM_NODES_MAX];
-};
-
-/* Copies the server IDs and roles of a libraft configuration. */
-void conf_from_raft(struct conf *conf, const struct raft_configuration *from);
-/* Builds a libraft configuration in the current heap. */
-void conf_to_raft(const struct conf *conf, struct raft_configuration *to);
 
 /* Events */
 
@@ -273,6 +254,7 @@ struct net_conditions { /* probabilities are in parts per 1000 */
 
 struct net {
 	struct net_conditions conditions;
+	size_t message_bytes_max; /* a message has at least one entry, whatever its size */
 	/* Indexed by sender and receiver. A link drops all messages until this time. */
 	uint64_t cut_until[SIM_NODES_MAX][SIM_NODES_MAX];
 	uint64_t last_arrival[SIM_NODES_MAX][SIM_NODES_MAX];
@@ -282,7 +264,7 @@ struct net {
 	unsigned timeout_now_ms;
 };
 
-/* Implements raft_io's send. Copies the message, and returns 0 or RAFT_NOCONNECTION. */
+/* Implements raft_io's send. Encodes the message, and returns 0 or RAFT_NOCONNECTION. */
 int net_send(struct node *node, struct raft_io_send *req, const struct raft_message *message,
     raft_io_send_cb cb);
 
