@@ -325,9 +325,8 @@ sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 	granted = !needs_handshake || conn->handshake_granted ||
 	    (TAILQ_EMPTY(&endpoint->handshakes) && endpoint->handshakes_paid_ns <= clock_mono_ns());
 	conn->handshake_granted = false;
-	if (granted && !conn->handshake_started && !conn->closing)
+	if (granted && conn->n_handshake_steps++ == 0 && !conn->closing)
 		renew_slot(conn);
-	conn->handshake_started |= granted;
 	if (!granted) {
 		limit_reached(LIMIT_ID_HANDSHAKE_SHARE);
 		pause_conn(conn, SP_PAUSE_HANDSHAKE);
@@ -346,7 +345,7 @@ sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
 	pthread_mutex_lock(&endpoint->mutex);
 	charge(&endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE, HANDSHAKE_BURST_MS);
 	conn->handshake_cpu_ns += cpu_ns;
-	turns->host_step[conn->host_bucket] = ++turns->n_steps;
+	turns->host_step[conn->host_bucket] = conn->handshake_step = ++turns->n_steps;
 	turns->region_step[turns->host_region[conn->host_bucket]] = turns->n_steps;
 	pthread_mutex_unlock(&endpoint->mutex);
 }
@@ -542,9 +541,20 @@ resume(struct sp_conn *conn)
 	lock_and_unpin(conn);
 }
 
+/* Returns a handshake's place in its region, lowest first. The latest handshake of an address
+ * stays at the front, because it would be evicted while all other addresses take their turns. */
+static uint64_t
+host_rank(const struct handshake_turns *turns, const struct sp_conn *conn)
+{
+	uint64_t step = turns->host_step[conn->host_bucket];
+	bool is_latest = conn->handshake_step == step;
+
+	return is_latest && conn->n_handshake_steps < SP_HANDSHAKE_TURN_STEPS ? 0 : step;
+}
+
 /* Returns true if the handshake of `a` goes before that of `b`. The region that has
  * waited longest goes first, and within it the address that has (hierarchical stochastic
- * fair queuing). Within an address, started handshakes go first. */
+ * fair queuing). Among equals, started handshakes go first. */
 static bool
 goes_before(const struct handshake_turns *turns, const struct sp_conn *a, const struct sp_conn *b)
 {
@@ -552,10 +562,11 @@ goes_before(const struct handshake_turns *turns, const struct sp_conn *a, const 
 	uint64_t step_b = turns->region_step[turns->host_region[b->host_bucket]];
 
 	if (step_a == step_b) {
-		step_a = turns->host_step[a->host_bucket];
-		step_b = turns->host_step[b->host_bucket];
+		step_a = host_rank(turns, a);
+		step_b = host_rank(turns, b);
 	}
-	return step_a != step_b ? step_a < step_b : a->handshake_started && !b->handshake_started;
+	return step_a != step_b ? step_a < step_b :
+				  a->handshake_step != 0 && b->handshake_step == 0;
 }
 
 /* Returns the queued handshake whose turn it is, or the oldest of several. */

@@ -20,6 +20,10 @@
 
 struct sp_endpoint;
 
+/* The steps of a handshake that one turn in the queue covers. A client sends two flights, or
+ * three after a HelloRetryRequest, and each may arrive in two pieces. */
+enum { SP_HANDSHAKE_TURN_STEPS = 6 };
+
 /* The reason for which a connection is not being read. */
 enum sp_pause {
 	SP_RUNNING,
@@ -41,7 +45,9 @@ struct sp_conn {
 	bool closing;
 	enum sp_pause pause;
 	int64_t handshake_cpu_ns;
-	bool handshake_started, handshake_granted, authorization_done;
+	unsigned n_handshake_steps;
+	uint64_t handshake_step; /* the endpoint's number for the latest of them; 0 if none */
+	bool handshake_granted, authorization_done;
 	struct diag *denial; /* NULL if the upgrade request is authorized */
 	struct ws_upgrade upgrade;
 	bool authenticated; /* `identity` is valid */

@@ -53,6 +53,7 @@ tests_unit_net_pki_test_pki_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_sockets_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_sockets_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=clock_mono_ns,--wrap=nng_dialer_start,--wrap=clock_wall_ns,--wrap=clock_thread_ns \
-	-Wl,--wrap=sp_conn_take_turn,--wrap=sp_conn_set_pipe,--wrap=nng_msg_set_pipe
+	-Wl,--wrap=sp_conn_take_turn,--wrap=sp_conn_set_pipe,--wrap=nng_msg_set_pipe \
+	-Wl,--wrap=sp_conn_charge_handshake
 tests_unit_net_sp_test_task_parking_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_websocket_LDADD = $(NET_LIBS) $(TEST_LIBS)

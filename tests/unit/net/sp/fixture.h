@@ -3,6 +3,7 @@
 
 #include "unit/net/pki/fixture.h"
 
+#include <arpa/inet.h>
 #include <nng/nng.h>
 #include <stdatomic.h>
 
@@ -38,7 +39,8 @@ struct inbox {
 static _Atomic int64_t mono_offset_ns, wall_offset_ns;
 static _Atomic int64_t thread_step_ns; /* CPU time that each reading adds */
 static _Atomic int64_t frozen_ns; /* if not 0, the monotonic clock stands at this time */
-static atomic_uint n_queued; /* handshakes that had to wait */
+static atomic_uint n_queued; /* steps of handshakes that had to wait */
+static _Atomic in_addr_t granted_source; /* of the first step that ran after this was set to 0 */
 static nng_stream *_Atomic pipe_stream; /* of the latest pipe */
 
 int64_t __real_clock_mono_ns(void), __wrap_clock_mono_ns(void);
@@ -46,6 +48,8 @@ int64_t __real_clock_wall_ns(void), __wrap_clock_wall_ns(void);
 int64_t __wrap_clock_thread_ns(void);
 bool __real_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
 bool __wrap_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
+void __real_sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns);
+void __wrap_sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns);
 void __real_sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe);
 void __wrap_sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe);
 
@@ -59,11 +63,19 @@ __wrap_sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe)
 bool
 __wrap_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 {
-	bool was_running = conn->paused_ns == 0;
+	int64_t paused_ns = conn->paused_ns;
 	bool granted = __real_sp_conn_take_turn(conn, needs_handshake);
 
-	n_queued += was_running && !granted;
+	n_queued += conn->paused_ns != paused_ns;
 	return granted;
+}
+
+void
+__wrap_sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
+{
+	__real_sp_conn_charge_handshake(conn, cpu_ns);
+	if (granted_source == 0)
+		granted_source = ntohl(inet_addr(conn->host));
 }
 
 int64_t

@@ -338,16 +338,25 @@ TEST_WITH(handshakes_wait_for_their_cpu_share, setup_tls, teardown)
 	round_trip(dial_rpc(w.agent));
 }
 
+/* Returns a loopback address for each `n` from 1 to 255. Each has its own bucket in the
+ * handshake queue, whose hash is seeded, and 127.0.0.1 has another. */
+static in_addr_t
+other_source(uint8_t n)
+{
+	for (in_addr_t source = INADDR_LOOPBACK + 1;; source++) {
+		const char *host = inet_ntoa((struct in_addr){ htonl(source) });
+
+		if ((uint8_t)(hash_bytes(host, strlen(host)) - hash_bytes("127.0.0.1", 9)) == n)
+			return source;
+	}
+}
+
 TEST_WITH(addresses_take_turns_in_the_handshake_queue, setup_tls, teardown)
 {
-	in_addr_t flood_source = INADDR_LOOPBACK + 1;
-	char host[] = "127.0.0.2";
+	in_addr_t flood_source = other_source(1);
 	int flooder, other;
 	char byte;
 
-	/* The hash is seeded, so find an address in another bucket. */
-	for (; (uint8_t)hash_bytes(host, 9) == (uint8_t)hash_bytes("127.0.0.1", 9); host[8]++)
-		flood_source++;
 	frozen_ns = __real_clock_mono_ns();
 	thread_step_ns = 200 * NS_PER_MS; /* Each handshake exhausts the share. */
 	expect_closed(raw_handshake(flood_source));
@@ -359,6 +368,132 @@ TEST_WITH(addresses_take_turns_in_the_handshake_queue, setup_tls, teardown)
 	expect_closed(other);
 	assert_true(recv(flooder, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN);
 	close(flooder);
+}
+
+enum { STEP_MS = 100, N_PEERS = 20 };
+
+static int
+setup_frozen(void **state)
+{
+	int result = setup_tls(state);
+
+	frozen_ns = __real_clock_mono_ns();
+	return result;
+}
+
+/* Uses up the share, so that only run_step() lets handshakes advance on the frozen clock. */
+static void
+exhaust_handshake_share(void)
+{
+	mono_offset_ns += NS_PER_S; /* The full burst of 400 ms is available. */
+	thread_step_ns = (400 + STEP_MS) * NS_PER_MS * LIMIT_HANDSHAKE_SHARE / 100;
+	expect_closed(raw_handshake(other_source(255)));
+	thread_step_ns = STEP_MS * NS_PER_MS * LIMIT_HANDSHAKE_SHARE / 100;
+	n_queued = 0;
+}
+
+/* Runs one step of a handshake once `n` have been queued in all, and returns its address. */
+static in_addr_t
+run_step(unsigned n)
+{
+	RUN_UNTIL(n_queued == n);
+	granted_source = 0;
+	mono_offset_ns += STEP_MS * NS_PER_MS;
+	RUN_UNTIL(granted_source != 0);
+	return granted_source;
+}
+
+/* Starts a handshake with the header of a long record, and waits until the server has read it. */
+static int
+stall_handshake(in_addr_t source)
+{
+	int fd = raw_connect(source);
+
+	granted_source = 0;
+	raw_send(fd, STR("\x16\x03\x01\x10\x01"));
+	RUN_UNTIL(granted_source != 0);
+	return fd;
+}
+
+static void
+close_peers(const int fds[N_PEERS])
+{
+	for (size_t i = 0; i < N_PEERS; i++)
+		close(fds[i]);
+}
+
+/* Otherwise every handshake of a reconnecting fleet is evicted before its second step. */
+TEST_WITH(started_handshake_goes_before_those_of_other_addresses, setup_frozen, teardown)
+{
+	struct sp_client *agent;
+	int others[N_PEERS];
+
+	exhaust_handshake_share();
+	agent = dial_rpc(w.agent);
+	RUN_UNTIL(n_queued == 1);
+	for (uint8_t i = 0; i < N_PEERS; i++)
+		others[i] = raw_handshake(other_source(1 + i));
+	assert_int_equal(run_step(N_PEERS + 1), INADDR_LOOPBACK);
+	assert_int_equal(run_step(N_PEERS + 2), INADDR_LOOPBACK);
+	round_trip(agent);
+	close_peers(others);
+}
+
+TEST_WITH(handshake_in_tiny_pieces_gets_only_one_turn, setup_frozen, teardown)
+{
+	int slow = stall_handshake(other_source(1)), other;
+	unsigned n_steps = 1;
+
+	exhaust_handshake_share();
+	other = raw_handshake(INADDR_LOOPBACK);
+	for (;;) {
+		raw_send(slow, STR("x"));
+		if (run_step(n_steps + 1) == INADDR_LOOPBACK)
+			break;
+		assert_true(++n_steps <= SP_HANDSHAKE_TURN_STEPS);
+	}
+	expect_closed(other);
+	close(slow);
+}
+
+TEST_WITH(address_cannot_save_up_turns_in_stalled_handshakes, setup_frozen, teardown)
+{
+	int stalled[N_PEERS], other;
+
+	for (size_t i = 0; i < N_PEERS; i++)
+		stalled[i] = stall_handshake(other_source(1));
+	exhaust_handshake_share();
+	for (size_t i = 0; i < N_PEERS; i++)
+		raw_send(stalled[i], STR("x"));
+	other = raw_handshake(INADDR_LOOPBACK);
+	/* Only the latest of the stalled handshakes may still have its turn. */
+	assert_true(run_step(N_PEERS + 1) == INADDR_LOOPBACK ||
+	    run_step(N_PEERS + 1) == INADDR_LOOPBACK);
+	expect_closed(other);
+	close_peers(stalled);
+}
+
+TEST_WITH(stalled_handshakes_of_many_addresses_delay_no_agent, setup_frozen, teardown)
+{
+	struct sp_client *agent;
+	int stalled[N_PEERS];
+
+	for (uint8_t i = 0; i < N_PEERS; i++)
+		stalled[i] = stall_handshake(other_source(1 + i));
+	exhaust_handshake_share();
+	agent = dial_rpc(w.agent);
+	assert_int_equal(run_step(1), INADDR_LOOPBACK);
+	assert_int_equal(run_step(2), INADDR_LOOPBACK);
+	round_trip(agent);
+	/* The agent's region is now known, and gets every other step when they all continue. */
+	exhaust_handshake_share();
+	for (size_t i = 0; i < N_PEERS; i++)
+		raw_send(stalled[i], STR("x"));
+	agent = dial_rpc(w.agent);
+	for (unsigned n = N_PEERS + 1; n <= N_PEERS + 2; n++)
+		assert_true(run_step(n) == INADDR_LOOPBACK || run_step(n) == INADDR_LOOPBACK);
+	round_trip(agent);
+	close_peers(stalled);
 }
 
 TEST(silent_peers_time_out)
