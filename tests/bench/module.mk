@@ -92,6 +92,7 @@ check_PROGRAMS += tests/bench/cluster/agent_load_generator
 tests_bench_cluster_agent_load_generator_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
 tests_bench_cluster_agent_load_generator_SOURCES = tests/bench/cluster/agent_load_generator.c
 tests_bench_cluster_agent_load_generator_LDADD = $(AGENT_LIBS)
+tests_bench_cluster_agent_load_generator_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=nng_dialer_create
 
 check_PROGRAMS += tests/bench/engine/bench_rego_compile
 tests_bench_engine_bench_rego_compile_SOURCES = tests/bench/engine/bench_rego_compile.c

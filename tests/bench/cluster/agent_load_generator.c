@@ -6,7 +6,12 @@
  *
  * The options are those of regent-agent, with {} replaced by the agent's index.
  * For each line "REVISION" on stdin, the program prints "in sync" once all
- * agents have reached that revision. It exits at the end of the input. */
+ * agents have reached that revision. It exits at the end of the input.
+ *
+ * A controller queues handshakes by source address, so each agent has its own. They
+ * count up from the environment variable FIRST_SOURCE (default: 127.1.0.1). */
+#include <arpa/inet.h>
+#include <nng/nng.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -23,8 +28,25 @@ enum {
 
 struct embedded_agent {
 	struct agent_config config;
+	in_addr_t source; /* in network byte order */
 	atomic_ullong revision; /* synchronized revision, or 0 */
 };
+
+static _Thread_local const struct embedded_agent *this_agent;
+
+int __real_nng_dialer_create(nng_dialer *dialer, nng_socket socket, const char *url);
+int __wrap_nng_dialer_create(nng_dialer *dialer, nng_socket socket, const char *url);
+
+/* Binds the dialer to the agent's address. An agent creates its dialers on its own thread. */
+int
+__wrap_nng_dialer_create(nng_dialer *dialer, nng_socket socket, const char *url)
+{
+	const nng_sockaddr source = { .s_in = { NNG_AF_INET, 0, this_agent->source } };
+	int rv = __real_nng_dialer_create(dialer, socket, url);
+
+	MUST(rv != 0 || nng_dialer_set_addr(*dialer, NNG_OPT_LOCADDR, &source) == 0);
+	return rv;
+}
 
 static void
 on_progress(void *arg, uint64_t revision)
@@ -40,6 +62,7 @@ run(void *data)
 	struct embedded_agent *agent = data;
 	struct diag diag = { 0 };
 
+	this_agent = agent;
 	if (agent_run_embedded(&agent->config, on_progress, agent, &diag) != OK) {
 		fprintf(stderr, "agent_load_generator: %s: %s\n", agent->config.id, diag.text);
 		_exit(1);
@@ -91,18 +114,23 @@ int
 main(int argc, char **argv)
 {
 	unsigned long count = argc < 2 ? 0 : strtoul(argv[1], NULL, 10);
+	const char *first_source = getenv("FIRST_SOURCE");
 	struct embedded_agent *agents;
+	struct in_addr source;
 	char line[64];
 
-	if (count == 0 || count > COUNT_MAX) {
-		fprintf(stderr, "usage: agent_load_generator COUNT OPTION...\n");
+	if (count == 0 || count > COUNT_MAX ||
+	    inet_pton(AF_INET, first_source != NULL ? first_source : "127.1.0.1", &source) != 1) {
+		fprintf(stderr, "usage: [FIRST_SOURCE=IP] agent_load_generator COUNT OPTION...\n");
 		return 2;
 	}
 	mem_tune_for_daemon();
 	log_init("agent_load_generator", LOG_TEXT, LOG_ERROR);
 	agents = mem_calloc(count, sizeof(*agents));
-	for (unsigned long i = 0; i < count; i++)
+	for (unsigned long i = 0; i < count; i++) {
+		agents[i].source = htonl(ntohl(source.s_addr) + (uint32_t)i);
 		start(&agents[i], argc - 1, argv + 1, i);
+	}
 	while (fgets(line, sizeof(line), stdin) != NULL) {
 		unsigned long long revision = strtoull(line, NULL, 10);
 

@@ -21,6 +21,7 @@ import threading
 import time
 
 from harness import wire
+from harness.agent_client import source_address
 from harness.fleet import Fleet, free_port, http_get, program, wait_until, write
 from harness.tls_flood import HandshakeFlood
 
@@ -252,7 +253,7 @@ def enforced():
 
 class AgentLoad:
     """Many agents in a few processes (agent_load_generator.c). They run at a lower priority,
-    because real agents do not take the controllers' cores.
+    because real agents do not take the controllers' cores. Each has its own source address.
     """
 
     @staticmethod
@@ -301,9 +302,13 @@ class AgentLoad:
                     stdout=subprocess.PIPE,
                     stderr=log,
                     text=True,
-                    env={**os.environ, **(env or {})},
+                    env={
+                        **os.environ,
+                        **(env or {}),
+                        "FIRST_SOURCE": source_address(i * AGENTS_PER_PROCESS),
+                    },
                 )
-                for command in commands
+                for i, command in enumerate(commands)
             ]
 
     def wait_for_revision(self, revision):

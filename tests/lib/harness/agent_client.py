@@ -1,6 +1,7 @@
 """Minimal client for a controller's agent port (nng over WebSocket, RFC 6455), to send what
 regent-agent never sends.
 """
+import ipaddress
 import os
 import socket
 import ssl
@@ -11,6 +12,11 @@ from harness.fleet import SLOW
 
 CONTINUATION, TEXT, BINARY, CLOSE, PING, PONG = 0, 1, 2, 8, 9, 10
 REQUEST_ID = struct.pack(">I", 0x80000001)
+
+
+def source_address(index):
+    """Returns the loopback address of the simulated agent number `index`."""
+    return str(ipaddress.IPv4Address("127.1.0.1") + index)
 
 
 def tls_context(pki, protocol=ssl.PROTOCOL_TLS_CLIENT):
