@@ -2,7 +2,8 @@
 #
 # `transport` (tests/bench/cluster/bench_cluster.py) measures the latency from a commit to AGENTS
 # agents (default: 200), the memory of LOAD_AGENTS agents (1,000), and the reconnection of as many
-# of those as use 60% of the machine at ten writes per second.
+# of those as use 60% of the machine at ten writes per second. It also connects STORM_CLIENTS
+# light clients (5,000) to one controller at once.
 # BASELINE is the absolute path of another build, which then runs alternately.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
@@ -17,9 +18,10 @@ transport_row() {
 group_transport() {
 	local part script=$top/tests/bench/cluster/bench_cluster.py
 	prepare regent regentd regent-agent libregent.la tests/bench/cluster/agent_load_generator
+	install python3-cryptography
 	: >transport.out
 	: >baseline.out
-	for part in $(yes enforced | head -n "$rounds") reconnect agent_memory; do
+	for part in $(yes enforced | head -n "$rounds") reconnect storm agent_memory; do
 		log "transport: $part"
 		builddir=$build python3 "$script" "$part" >>transport.out || fail "$part failed"
 		[ -z "${BASELINE:-}" ] || builddir=$BASELINE python3 "$script" "$part" \
@@ -35,6 +37,11 @@ group_transport() {
 	transport_row reconnect.cpu %
 	transport_row reconnect.all s '<=' 90 60
 	transport_row reconnect.command s '<=' 1
+	transport_row storm.locked_out clients '<=' 0
+	transport_row storm.handshakes x '<=' 1.5
+	transport_row storm.attempts x
+	transport_row storm.all s
+	transport_row storm.cpu s
 	transport_row agent.memory KiB '<=' 240 200
 	transport_row agent.memory.single KiB '<=' 240 200
 }

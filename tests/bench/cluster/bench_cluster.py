@@ -30,6 +30,9 @@ AGENTS = int(os.environ.get("AGENTS", "200"))
 LOAD_AGENTS = int(os.environ.get("LOAD_AGENTS", "1000"))  # agents in the load generator
 # The agents of one process share nng's threads, which real agents do not.
 AGENTS_PER_PROCESS = int(os.environ.get("AGENTS_PER_PROCESS", "50"))
+STORM_CLIENTS = int(os.environ.get("STORM_CLIENTS", "5000"))
+STORM_S = 120  # after which the remaining clients count as locked out
+CONNECTIONS_PER_AGENT = 16  # the limit for one certificate and path
 CHANGES = 50  # circuit state changes
 ROUND_S = 0.3  # pause between changes
 TARGETS = int(os.environ.get("TARGETS", "19900"))  # the limit is 20,000
@@ -382,6 +385,28 @@ def reconnect():
         cluster.close()
 
 
+def storm():
+    """Connects light clients to one controller with default settings, all at once. Counts those
+    that stay locked out, and the handshakes and TCP connections for each client.
+
+    The machine must be idle. A controller that lacks a core never exceeds its share for
+    handshakes, and the clients then wait in the kernel's backlog instead of its queue.
+    """
+    from connection_storm import ConnectionStorm  # Only this part needs python3-cryptography.
+
+    with contextlib.closing(Fleet(1, validity="1d").start()) as cluster:
+        c, folders = cluster.any(), []
+        for first in range(0, STORM_CLIENTS, CONNECTIONS_PER_AGENT):
+            folders += [cluster.issue(f"agent/eu/n{first}")] * CONNECTIONS_PER_AGENT
+        with contextlib.closing(ConnectionStorm(c.agent_port, folders[:STORM_CLIENTS])) as clients:
+            before = cpu_seconds(c.process)
+            report("storm.all", clients.run(STORM_S))
+            report("storm.cpu", cpu_seconds(c.process) - before)
+        report("storm.locked_out", STORM_CLIENTS - clients.admitted)
+        report("storm.handshakes", clients.handshakes / STORM_CLIENTS)
+        report("storm.attempts", clients.attempts / STORM_CLIENTS)
+
+
 def memory_per_agent(members):
     """Returns the largest growth of a controller's memory per agent, in KiB."""
     cluster, agents = fleet(members), None
@@ -550,7 +575,7 @@ def viewers():
 
 PARTS = {
     f.__name__: f
-    for f in (failover, enforced, reconnect, agent_memory, join, memory, handshakes, viewers)
+    for f in (failover, enforced, reconnect, storm, agent_memory, join, memory, handshakes, viewers)
 }
 
 if __name__ == "__main__":
