@@ -1,6 +1,7 @@
 """Tests the HTTP and gRPC listeners on non-loopback addresses: TLS, authentication by
 certificate or bearer token, roles, handshake throttling and credential reload.
 """
+import contextlib
 import http.client
 import json
 import os
@@ -13,10 +14,12 @@ import urllib.error
 import urllib.request
 
 import pytest
+from harness.agent_client import Client, source_address
 from harness.fixtures import running_fleet
 from harness.fleet import SLOW, free_port, http_get, make_bundle, program, wait_until, write
 from harness.tls_flood import HandshakeFlood, client_hello
 
+TCP_ESTABLISHED = 1
 VIEWER, CALLER = "looks-" + "x" * 20, "calls-" + "y" * 20
 
 
@@ -128,6 +131,22 @@ def test_request_is_served_during_handshake_flood(fleet, listeners, port):
     with HandshakeFlood(getattr(listeners[0], port), 100) as flood:
         wait_until(lambda: flood.answered > 100, 20, "the server responds to the flood")
         assert listeners[0].status("/metrics", VIEWER) == 200
+
+
+def test_answered_handshake_is_evicted_after_unanswered_ones(fleet, listeners):
+    """Otherwise no handshake finishes when thousands of agents enroll at once."""
+    port, hello = listeners[0].port, client_hello()
+    with contextlib.ExitStack() as stack:
+        answered = stack.enter_context(Client(port))
+        answered.send_raw(hello)
+        assert answered.read(1)
+        others = []
+        for i in range(256):  # as many as the port has slots
+            others.append(stack.enter_context(Client(port, source=source_address(i))))
+            others[-1].send_raw(hello[:20])
+        others[0].wait_closed()
+        state = answered.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)
+        assert state == bytes([TCP_ESTABLISHED])
 
 
 def test_stalled_handshake_lets_the_event_loop_sleep(fleet, listeners):

@@ -303,8 +303,9 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 		n_from_host += same_host;
 		if (!grpc_session_is_in_use(c->session))
 			eviction_add(&eviction,
-			    (struct idle_conn){
-				c, grpc_session_is_established(c->session), c->last_read_ns },
+			    (struct idle_conn){ .conn = c,
+				.established = grpc_session_is_established(c->session),
+				.rank = c->last_read_ns },
 			    same_host);
 	}
 	host_full = server->host_conns_max != 0 && n_from_host >= server->host_conns_max;

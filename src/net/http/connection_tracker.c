@@ -79,6 +79,16 @@ conn_is_idle(const struct http_conn *conn, int64_t now_ns)
 		    now_ns - conn->since_ns > READ_MS * NS_PER_MS));
 }
 
+/* Returns true if the connection has no request yet, but has cost a step of a TLS handshake. */
+static bool
+conn_is_answered(const struct http_conn *conn)
+{
+	return conn->tls != NULL && !conn->had_request &&
+	    tls_has_answered(MHD_get_connection_info(conn->connection,
+		MHD_CONNECTION_INFO_GNUTLS_SESSION)
+				 ->tls_session);
+}
+
 static bool
 is_near_limit(unsigned n, unsigned max)
 {
@@ -103,7 +113,8 @@ evict_if_needed(const struct http_conn_set *set)
 
 		n_from_host += same_host;
 		if (conn_is_idle(v, now_ns))
-			eviction_add(&eviction, (struct idle_conn){ v, v->had_request, rank-- },
+			eviction_add(&eviction,
+			    (struct idle_conn){ v, v->had_request, rank--, conn_is_answered(v) },
 			    same_host);
 	}
 	host_full = is_near_limit(n_from_host, set->host_max);

@@ -147,6 +147,13 @@ tls_is_open(void *session)
 }
 
 bool
+tls_has_answered(void *session)
+{
+	/* GnuTLS reports -1 before its first message, and again after the handshake. */
+	return (int)gnutls_handshake_get_last_out(session) != -1 || tls_is_open(session);
+}
+
+bool
 tls_wants_write(void *session)
 {
 	return gnutls_record_get_direction(session) == 1;

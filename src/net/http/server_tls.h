@@ -26,6 +26,9 @@ void tls_begin(struct tls *tls, void *session);
 /* Returns true if the handshake is complete. */
 bool tls_is_open(void *session);
 
+/* Returns true if the server has responded to the ClientHello. */
+bool tls_has_answered(void *session);
+
 /* Returns true if the interrupted handshake is waiting to write. */
 bool tls_wants_write(void *session);
 /* Verifies the client certificate and creates its peer. Returns

@@ -129,18 +129,32 @@ eviction_add(struct eviction *eviction, struct idle_conn idle, bool same_host)
 	keep_better_victim(&eviction->any, idle);
 	if (same_host)
 		keep_better_victim(&eviction->of_host, idle);
-	if (idle.established)
+	if (idle.established) {
 		keep_better_victim(&eviction->established, idle);
-	else
-		eviction->n_new++;
+		return;
+	}
+	eviction->n_new++;
+	eviction->n_answered += idle.answered;
+	if (!idle.answered)
+		keep_better_victim(&eviction->unanswered, idle);
+	if (!idle.answered && same_host)
+		keep_better_victim(&eviction->unanswered_of_host, idle);
+}
+
+static void *
+prefer_unanswered(const struct eviction *eviction, void *unanswered, void *other)
+{
+	return unanswered != NULL && eviction->n_answered <= eviction->n_new / 2 ? unanswered :
+										   other;
 }
 
 void *
 eviction_choose(const struct eviction *eviction, bool host_full, unsigned capacity)
 {
 	if (host_full || (eviction->of_host.conn != NULL && !eviction->of_host.established))
-		return eviction->of_host.conn;
+		return prefer_unanswered(eviction, eviction->unanswered_of_host.conn,
+		    eviction->of_host.conn);
 	if (eviction->established.conn != NULL && eviction->n_new < capacity / 4)
 		return eviction->established.conn;
-	return eviction->any.conn;
+	return prefer_unanswered(eviction, eviction->unanswered.conn, eviction->any.conn);
 }

@@ -52,11 +52,13 @@ struct idle_conn {
 	void *conn;
 	bool established; /* Others are evicted first. */
 	int64_t rank; /* Then the lowest is. */
+	bool answered; /* The server has responded to its ClientHello. */
 };
 
 struct eviction { /* The best victims so far. Zero-initialize. */
-	struct idle_conn any, of_host, established;
+	struct idle_conn any, of_host, established, unanswered, unanswered_of_host;
 	unsigned n_new; /* Candidates that are not established. */
+	unsigned n_answered; /* New candidates that are answered. */
 };
 
 /* Adds a candidate. `same_host` means that it is from the host of the new connection. */
@@ -64,5 +66,9 @@ void eviction_add(struct eviction *eviction, struct idle_conn idle, bool same_ho
 
 /* Returns the connection to evict, or NULL. A host that has used its share (`host_full`) can
  * only evict its own. The new connections of other hosts are spared while they are fewer than a
- * quarter of `capacity`, or a flood would end every handshake. Pass 0 to spare none. */
+ * quarter of `capacity`, or a flood would end every handshake. Pass 0 to spare none.
+ *
+ * Among new connections, the answered ones are evicted last, or a storm of clients would end each
+ * handshake after its first step. That holds only while they are at most half, so that stalled
+ * handshakes leave room for others. */
 void *eviction_choose(const struct eviction *eviction, bool host_full, unsigned capacity);

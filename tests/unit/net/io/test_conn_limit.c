@@ -56,6 +56,29 @@ TEST(host_over_its_share_evicts_its_own)
 	conn_limit_fini(&places);
 }
 
+/* Returns the index of the victim among ten new connections, of which the oldest are answered. */
+static ptrdiff_t
+choose_among_ten(int n_answered, bool same_host)
+{
+	struct eviction eviction = { 0 };
+	char conns[10];
+
+	for (int i = 0; i < 10; i++)
+		eviction_add(&eviction,
+		    (struct idle_conn){ .conn = &conns[i], .rank = i, .answered = i < n_answered },
+		    same_host);
+	return (char *)eviction_choose(&eviction, false, 10) - conns;
+}
+
+TEST(answered_handshakes_are_spared_up_to_half)
+{
+	for (int same_host = 0; same_host <= 1; same_host++) {
+		assert_int_equal(choose_among_ten(0, same_host), 0);
+		assert_int_equal(choose_among_ten(5, same_host), 5);
+		assert_int_equal(choose_among_ten(6, same_host), 0);
+	}
+}
+
 TEST(partial_bytes_are_summed)
 {
 	struct conn_limit places = { 0 };
