@@ -133,9 +133,10 @@ def test_request_is_served_during_handshake_flood(fleet, listeners, port):
         assert listeners[0].status("/metrics", VIEWER) == 200
 
 
-def test_answered_handshake_is_evicted_after_unanswered_ones(fleet, listeners):
+@pytest.mark.parametrize("name", ["port", "grpc_port"])
+def test_answered_handshake_is_evicted_after_unanswered_ones(fleet, listeners, name):
     """Otherwise no handshake finishes when thousands of agents enroll at once."""
-    port, hello = listeners[0].port, client_hello()
+    port, hello = getattr(listeners[0], name), client_hello()
     with contextlib.ExitStack() as stack:
         answered = stack.enter_context(Client(port))
         answered.send_raw(hello)

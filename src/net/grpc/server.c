@@ -37,6 +37,7 @@ struct conn {
 	size_t partial; /* this connection's part of server->partial */
 	int64_t since_ns, last_read_ns; /* times of the accept and the last read */
 	int64_t wrote_ns; /* time of the last write progress */
+	bool answered; /* the server has responded to the ClientHello */
 	bool closing;
 	LIST_ENTRY(conn) link;
 };
@@ -251,8 +252,10 @@ conn_read(struct conn *conn)
 	}
 	conn->last_read_ns = now_ns;
 	ok = conn_process(conn, server->bytes, (size_t)n);
-	if (in_handshake)
+	if (in_handshake) {
 		server->handshake_budget.spent_ns += clock_mono_ns() - now_ns;
+		conn->answered |= conn->out.len != 0;
+	}
 	conn_write(conn); /* Also flushes a final alert or GOAWAY. */
 	if (!ok)
 		conn_close(conn);
@@ -305,7 +308,8 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 			eviction_add(&eviction,
 			    (struct idle_conn){ .conn = c,
 				.established = grpc_session_is_established(c->session),
-				.rank = c->last_read_ns },
+				.rank = c->last_read_ns,
+				.answered = c->answered },
 			    same_host);
 	}
 	host_full = server->host_conns_max != 0 && n_from_host >= server->host_conns_max;
