@@ -9,6 +9,7 @@ import json
 import os
 import re
 import shutil
+import subprocess
 import zipfile
 
 import pytest
@@ -77,6 +78,17 @@ def test_newer_format_is_refused_with_the_version_that_wrote_it(make_fleet):
     controller.start(wait=False)
     wait_until(lambda: not controller.is_running(), 20, "the controller exits")
     controller.wait_log("use regentd 9.8.7")
+
+
+@pytest.mark.parametrize("options", [[], ["--check"]])
+def test_log_in_the_files_of_libraft_is_refused(make_fleet, options):
+    controller = make_fleet(1).any()
+    controller.stop()
+    raft = os.path.join(controller.folder, "raft")
+    os.rename(f"{raft}/data.mdb", f"{raft}/vote")
+    result = subprocess.run(controller.argv + options, capture_output=True, text=True, timeout=60)
+    assert result.returncode == 1 and "earlier development build" in result.stderr, result
+    assert os.listdir(raft) == ["vote"]
 
 
 def read_source(path):

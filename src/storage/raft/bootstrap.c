@@ -211,7 +211,9 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name, const struct clus
 		    DIR_BYTES_MAX);
 	if (e == OK && n_peers == 1)
 		e = err_set(diag, ERR_REFUSED,
-		    "member %" PRIu64 " is the only one: it has no peers to resynchronize from",
+		    "member %" PRIu64 " is the only one: it has no peers to resynchronize from. "
+		    "If its files are damaged, see \"Rebuild a lost cluster\" in "
+		    "`regent help disaster-recovery`",
 		    id);
 	if (e != OK)
 		return e;

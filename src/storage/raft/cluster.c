@@ -550,7 +550,11 @@ static enum err
 load_identity(const struct cluster_options *options, struct member *member, struct diag *diag)
 {
 	enum err e = member_load(member, options->dir, diag);
+	char raft_dir[600];
 
+	snprintf(raft_dir, sizeof(raft_dir), "%s/raft", options->dir);
+	if (e == OK)
+		e = log_db_check_format(raft_dir, diag);
 	if (e != OK)
 		return e;
 	if (member->id != options->id)

@@ -61,6 +61,7 @@ struct log_db {
 	MDB_dbi table;
 	int fd; /* belongs to LMDB */
 	size_t allocated_bytes;
+	int allocation_error; /* of the last attempt to allocate more */
 	struct log_state_row committed;
 	struct meta older_meta; /* the next commit overwrites it */
 	bool failed;
@@ -286,7 +287,8 @@ allocate_spare(struct log_db *db)
 	if (db->spare_bytes == 0 || used + db->spare_bytes <= db->allocated_bytes)
 		return;
 	wanted = used + db->spare_bytes + db->spare_bytes / 2;
-	if (posix_fallocate(db->fd, (off_t)used, (off_t)(wanted - used)) == 0)
+	db->allocation_error = posix_fallocate(db->fd, (off_t)used, (off_t)(wanted - used));
+	if (db->allocation_error == 0)
 		db->allocated_bytes = wanted;
 }
 
@@ -303,6 +305,9 @@ commit_locked(struct log_db *db, const struct log_write *writes, struct diag *di
 		return err_set(diag, ERR_INVAL,
 		    "%s: a write does not continue the log, whose next entry is %llu", db->path,
 		    db->committed.state.next);
+	/* LMDB reports a short write as EIO, which would suggest a hardware fault. */
+	if (rc == EIO && db->allocation_error != 0)
+		rc = db->allocation_error;
 	if (rc != 0)
 		return err_set(diag, ERR_IO, "%s: %s", db->path, mdb_strerror(rc));
 	allocate_spare(db);
@@ -474,24 +479,32 @@ open_failed(const struct log_db *db, int rc, struct diag *diag)
 	return err_set(diag, ERR_IO, "cannot open the log %s: %s", db->path, mdb_strerror(rc));
 }
 
-/* Checks that the file exists, because LMDB would create an empty database. */
-static enum err
-check_file(const struct log_db *db, const char *dir, struct diag *diag)
+enum err
+log_db_check_format(const char *dir, struct diag *diag)
 {
 	char vote_path[PATH_MAX];
+
+	snprintf(vote_path, sizeof(vote_path), "%s/vote", dir);
+	if (access(vote_path, F_OK) != 0)
+		return OK;
+	return err_set(diag, ERR_VERSION,
+	    "%s has the Raft log of an earlier development build, which this version cannot read. "
+	    "While the other members run, use `regentd rejoin` on one member at a time. Otherwise "
+	    "take a backup with that build, move the data directory aside, and restore the backup "
+	    "into a new cluster",
+	    dir);
+}
+
+/* Checks that the file exists, because LMDB would create an empty database. */
+static enum err
+check_file(const struct log_db *db, struct diag *diag)
+{
 	struct stat st;
 
 	if (stat(db->path, &st) == 0)
 		return st.st_size != 0 ? OK : damaged(db, diag, "the file is empty");
-	if (errno != ENOENT)
-		return err_errno(diag, db->path);
-	snprintf(vote_path, sizeof(vote_path), "%s/vote", dir);
-	if (access(vote_path, F_OK) != 0)
-		return damaged(db, diag, "the file is missing");
-	return err_set(diag, ERR_VERSION,
-	    "%s has the Raft log of an earlier development build, which this version cannot read. "
-	    "Take a backup with that build, and restore it into a new cluster",
-	    dir);
+	return errno == ENOENT ? damaged(db, diag, "the file is missing") :
+				 err_errno(diag, db->path);
 }
 
 /* Loads the state row, and checks that it is the one of the last commit. */
@@ -602,7 +615,7 @@ static enum err
 verify_and_copy(const char *dir, struct loaded_entries *entries, struct diag *diag)
 {
 	struct log_db *db = db_new(dir, FILE_NAME);
-	enum err e = check_file(db, dir, diag);
+	enum err e = check_file(db, diag);
 
 	if (e == OK) {
 		crash_handler_install("regentd: the log is damaged: %s: LMDB cannot read a page. "

@@ -48,6 +48,9 @@ struct log_write {
 MUST_CHECK enum err log_db_create(const char *dir, const struct raft_configuration *conf,
     struct diag *diag);
 
+/* Returns ERR_VERSION if `dir` has the files of libraft's own storage. It changes nothing. */
+MUST_CHECK enum err log_db_check_format(const char *dir, struct diag *diag);
+
 /* Verifies, compacts and opens the database, and returns its `next` - `first` entries.
  * The caller must exclude other processes from `dir`, and passes the entries to libraft or to
  * log_entries_free(). `spare_bytes` of the file stay allocated beyond the pages in use, so that

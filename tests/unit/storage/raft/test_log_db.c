@@ -1,4 +1,5 @@
 /* Tests the Raft log's database: its writes, its size, failed commits, and damage. */
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -80,7 +81,7 @@ TEST_FIXTURE(setup, teardown);
 static enum err
 commit(struct log_write write)
 {
-	return log_db_commit(db, &write, NULL);
+	return log_db_commit(db, &write, &diag);
 }
 
 static enum err
@@ -303,6 +304,7 @@ TEST(spare_space_carries_commits_on_a_full_disk)
 	while (append(2, 1, MIB / 16) == OK)
 		n++;
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
+	assert_non_null(strstr(diag.text, strerror(EFBIG)));
 	assert_true(n >= 16);
 	assert_int_equal(reopen(), OK);
 	assert_int_equal(loaded.next, 2 + n);
@@ -516,15 +518,5 @@ TEST(missing_file_is_not_created_again)
 {
 	assert_int_equal(unlink(log_path), 0);
 	assert_int_equal(reopen(), ERR_CORRUPT);
-	assert_int_not_equal(access(log_path, F_OK), 0);
-}
-
-TEST(directory_of_an_earlier_build_is_refused)
-{
-	char path[128];
-
-	snprintf(path, sizeof(path), "%s/vote", log_dir);
-	assert_int_equal(rename(log_path, path), 0);
-	assert_int_equal(reopen(), ERR_VERSION);
 	assert_int_not_equal(access(log_path, F_OK), 0);
 }
