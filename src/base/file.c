@@ -245,23 +245,39 @@ file_write_public(const char *path, const void *p, size_t len, struct diag *diag
 	return file_replace(path, 0644, p, len, diag);
 }
 
+/* Creates one directory, unless it exists. A power loss would take a new directory away with all
+ * its files, however they were synced, until its parent is synced too. */
+static enum err
+file_make_dir(const char *path, struct diag *diag)
+{
+	char copy[PATH_MAX];
+	const char *parent;
+
+	if (mkdir(path, 0700) != 0)
+		return errno == EEXIST ? OK : file_fail(diag, path);
+	IGNORE_RESULT(snprintf(copy, sizeof(copy), "%s", path));
+	parent = dirname(copy);
+	/* A parent that may be written but not read cannot be opened for a sync. */
+	return access(parent, R_OK) == 0 ? file_sync_dir(parent, diag) : OK;
+}
+
 enum err
 file_make_dirs(const char *path, struct diag *diag)
 {
 	char part[PATH_MAX];
 	size_t i, len = strlen(path);
+	enum err e = OK;
 
 	if (len == 0 || len >= sizeof(part))
 		return err_at(diag, ERR_LIMIT, path, 0, 0, "path empty or too long");
-	for (i = 1; i <= len; i++) {
+	for (i = 1; e == OK && i <= len; i++) {
 		if (path[i] != '/' && path[i] != '\0')
 			continue;
 		memcpy(part, path, i);
 		part[i] = '\0';
-		if (mkdir(part, 0700) != 0 && errno != EEXIST)
-			return file_fail(diag, part);
+		e = file_make_dir(part, diag);
 	}
-	return OK;
+	return e;
 }
 
 static int

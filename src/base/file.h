@@ -57,7 +57,8 @@ MUST_CHECK enum err file_write_public(const char *path, const void *p, size_t le
 MUST_CHECK enum err file_write(const char *path, const void *p, size_t len, struct diag *diag);
 /* Syncs a directory, so that a rename in it is durable. */
 MUST_CHECK enum err file_sync_dir(const char *path, struct diag *diag);
-/* Creates the directory `path` and any missing parents, with mode 0700. */
+/* Creates the directory `path` and any missing parents, with mode 0700. Those that it creates
+ * are durable when it returns. */
 MUST_CHECK enum err file_make_dirs(const char *path, struct diag *diag);
 /* Writes all bytes to `fd`, retrying after EINTR and short writes. Fails with
  * ERR_IO. */
