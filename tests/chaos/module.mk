@@ -6,12 +6,13 @@ TESTS += $(chaos_tests)
 # contrib/check --full runs these without sanitizers, and --ci those of their tests that have the
 # marker main_path. A plain `make check` omits them.
 ci_tests = tests/chaos/test_end_to_end.py tests/chaos/test_rolling_upgrade.py \
-	tests/chaos/test_rolling_upgrade_agents_first.py
+	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_storage_faults.py
 EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/agent_faults.py \
 	tests/chaos/chaos.py \
 	tests/chaos/cluster_run.py \
 	tests/chaos/compare_with_porcupine.py \
+	tests/chaos/disk_trap.py \
 	tests/chaos/documents.py \
 	tests/chaos/end_to_end.py \
 	tests/chaos/faults.py \
@@ -24,13 +25,17 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/porcupine/go.mod \
 	tests/chaos/porcupine/go.sum \
 	tests/chaos/porcupine/main.go \
+	tests/chaos/power_loss.py \
 	tests/chaos/raft_log.py \
 	tests/chaos/scale_hook \
 	tests/chaos/soak.py \
+	tests/chaos/storage_cluster.py \
+	tests/chaos/storage_operations.py \
 	tests/chaos/workloads.py
 
 check_LTLIBRARIES = tests/chaos/disk_faults.la
-tests_chaos_disk_faults_la_SOURCES = tests/chaos/disk_faults.c
+tests_chaos_disk_faults_la_SOURCES = tests/chaos/disk_faults.c tests/chaos/disk_journal.c \
+	tests/chaos/disk_journal.h
 # Built without DEV_CFLAGS, because a sanitizer's runtime must be loaded first.
 tests_chaos_disk_faults_la_CFLAGS = -std=c11 -Wall -Wextra
 tests_chaos_disk_faults_la_LIBTOOLFLAGS =

@@ -59,7 +59,11 @@ def read(data_dir):
     return Log(*struct.unpack_from(">12x5Q", state), sizes)
 
 
+def snapshots(data_dir):
+    """Returns the indexes of the complete snapshot files. The member may be running."""
+    names = os.listdir(os.path.join(data_dir, "raft"))
+    return [int(match[1]) for name in names if (match := re.fullmatch(r"snapshot-(\d+)", name))]
+
+
 def newest_snapshot(data_dir):
-    """Returns the index of the newest snapshot file, or 0. The member may be running."""
-    names = " ".join(os.listdir(os.path.join(data_dir, "raft")))
-    return max(map(int, re.findall(r"snapshot-(\d+)(?!\S)", names)), default=0)
+    return max(snapshots(data_dir), default=0)
