@@ -126,3 +126,22 @@ conf_load(const struct conf *conf, const struct raft *raft, raft_index end,
 	*configuration = loaded;
 	return MAX(at, conf->index);
 }
+
+const struct raft_server *
+conf_find(const struct raft_configuration *configuration, raft_id id)
+{
+	for (unsigned i = 0; i < configuration->n; i++)
+		if (configuration->servers[i].id == id)
+			return &configuration->servers[i];
+	return NULL;
+}
+
+bool
+conf_is_sole_voter(const struct raft_configuration *configuration, raft_id id)
+{
+	for (unsigned i = 0; i < configuration->n; i++)
+		if ((configuration->servers[i].role == RAFT_VOTER) !=
+		    (configuration->servers[i].id == id))
+			return false;
+	return conf_find(configuration, id) != NULL;
+}

@@ -25,3 +25,7 @@ raft_index conf_load(const struct conf *conf, const struct raft *raft, raft_inde
 /* Decodes a configuration entry, which the caller closes. Returns false if it
  * is malformed. */
 bool conf_decode(const void *bytes, size_t len, struct raft_configuration *ret);
+/* Returns the server with this id, or NULL. */
+const struct raft_server *conf_find(const struct raft_configuration *configuration, raft_id id);
+/* Returns true if `id` is a voter and no other server is. */
+bool conf_is_sole_voter(const struct raft_configuration *configuration, raft_id id);

@@ -448,6 +448,31 @@ must_hold_election(const struct raft_shim *shim)
 	return is_rejoining(shim);
 }
 
+/* Stores the next term with a vote for this member, which is about to elect itself. The core
+ * would lead in the old term again. After a crash, it would then write other entries with the
+ * index and term of those that only a learner has stored. */
+static void
+begin_own_term(struct raft_shim *shim, raft_term *term, raft_id *voted_for)
+{
+	if (!shim_rule_fires(shim, GUARD_SELF_ELECTION))
+		return;
+	*term += 1;
+	*voted_for = shim_core(shim)->id;
+	MUST(shim->io.set_term(&shim->io, *term) == 0);
+	MUST(shim->io.set_vote(&shim->io, *voted_for) == 0);
+}
+
+/* Returns true if the next tick makes this member the leader without an election. */
+static bool
+is_self_election_due(struct raft_shim *shim)
+{
+	const struct raft *raft = shim_core(shim);
+
+	return raft->state == RAFT_FOLLOWER && conf_is_sole_voter(&raft->configuration, raft->id) &&
+	    shim->io.time(&shim->io) - raft->election_timer_start >=
+	    raft->follower_state.randomized_election_timeout;
+}
+
 static void
 on_tick(struct raft_io *backend)
 {
@@ -458,6 +483,8 @@ on_tick(struct raft_io *backend)
 		return;
 	if (must_hold_election(shim))
 		raft->election_timer_start = shim->io.time(&shim->io);
+	else if (is_self_election_due(shim))
+		begin_own_term(shim, &raft->current_term, &raft->voted_for);
 	shim_version_event(shim, SHIM_BEFORE_TICK);
 	shim->tick(&shim->io);
 	after_core(shim);
@@ -482,6 +509,26 @@ io_close(struct raft_io *io, raft_io_close_cb cb)
 		cb(io);
 }
 
+/* Returns true if the loaded log makes this member the leader as soon as the core starts. */
+static bool
+starts_as_sole_voter(const struct raft_shim *shim, const struct raft_snapshot *snapshot,
+    const struct raft_entry entries[], size_t n)
+{
+	raft_id id = shim_core(shim)->id;
+	struct raft_configuration conf;
+	bool is_sole_voter;
+
+	while (n > 0 && entries[n - 1].type != RAFT_CHANGE)
+		n--;
+	if (n == 0)
+		return snapshot != NULL && conf_is_sole_voter(&snapshot->configuration, id);
+	if (!conf_decode(entries[n - 1].buf.base, entries[n - 1].buf.len, &conf))
+		return false;
+	is_sole_voter = conf_is_sole_voter(&conf, id);
+	raft_configuration_close(&conf);
+	return is_sole_voter;
+}
+
 static int
 io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
     raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
@@ -490,9 +537,12 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	int status = shim->backend->load(shim->backend, term, voted_for, snapshot, start_index,
 	    entries, n_entries);
 
-	if (status == 0)
-		conf_save_snapshot(&shim->conf, *snapshot);
-	return status;
+	if (status != 0)
+		return status;
+	conf_save_snapshot(&shim->conf, *snapshot);
+	if (starts_as_sole_voter(shim, *snapshot, *entries, *n_entries))
+		begin_own_term(shim, term, voted_for);
+	return 0;
 }
 
 static int

@@ -218,3 +218,31 @@ RULE_TEST(LOST_LOG, follower_that_lost_its_log_gets_no_entries)
 			return false;
 	return true;
 }
+
+/* Starts the only voter, which has led in term 2. */
+static void
+start_sole_voter(void)
+{
+	node.log[0] = (struct test_entry){ 2, 1 };
+	node.n_log = 1;
+	node.disk_term = 2;
+	start();
+	assert_int_equal(raft_state(&node.raft), RAFT_LEADER);
+}
+
+RULE_TEST(SELF_ELECTION, restarted_sole_voter_leads_in_the_same_term)
+{
+	start_sole_voter();
+	return node.raft.current_term == 2 || node.disk_term == 2;
+}
+
+RULE_TEST(SELF_ELECTION, deposed_sole_voter_leads_in_the_term_of_another)
+{
+	start_sole_voter();
+	request_vote(2, 9);
+	assert_true(has_granted_vote());
+	node.now += 2001;
+	tick();
+	assert_int_equal(raft_state(&node.raft), RAFT_LEADER);
+	return node.raft.current_term == 9 || node.disk_term == 9;
+}
