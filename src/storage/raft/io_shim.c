@@ -412,6 +412,42 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	}
 }
 
+static bool
+is_rejoining(const struct raft_shim *shim)
+{
+	return shim->options.rejoin != NULL && shim->options.rejoin->phase != REJOIN_DONE &&
+	    is_enabled(shim, GUARD_REJOIN);
+}
+
+/* Returns true for a follower that never campaigns, but whose vote a candidate may need. A
+ * candidate asks a learner only if it has the learner's promotion, and rejoin_blocks_message()
+ * admits only a request that is safe to grant. */
+static bool
+is_passive_voter(const struct raft_shim *shim)
+{
+	const struct raft *raft = shim_core(shim);
+	const struct raft_server *self = conf_find(&raft->configuration, raft->id);
+
+	return raft->state == RAFT_FOLLOWER &&
+	    (is_rejoining(shim) || (self != NULL && self->role == RAFT_STANDBY));
+}
+
+/* Lets the core decide on a vote by terms and logs alone (Raft dissertation, section 4.1). It would
+ * refuse unless its own configuration makes it a voter, and while it remembers a leader, which only
+ * a campaign makes it forget. A cluster of two would then never have a leader again. */
+static void
+vote_passively(struct raft_shim *shim, struct raft_message *message)
+{
+	struct raft *raft = shim_core(shim);
+	struct raft_server self = { .id = raft->id, .address = raft->address, .role = RAFT_VOTER };
+	struct raft_configuration actual = raft->configuration;
+
+	message->request_vote.disrupt_leader = true;
+	raft->configuration = (struct raft_configuration){ .servers = &self, .n = 1 };
+	shim->recv(&shim->io, message);
+	raft->configuration = actual;
+}
+
 static void
 on_recv(struct raft_io *backend, struct raft_message *message)
 {
@@ -421,16 +457,13 @@ on_recv(struct raft_io *backend, struct raft_message *message)
 		message_drop(message);
 		return;
 	}
-	shim->recv(&shim->io, message);
+	if (message->type == RAFT_REQUEST_VOTE && is_passive_voter(shim) &&
+	    shim_rule_fires(shim, GUARD_PASSIVE_VOTE))
+		vote_passively(shim, message);
+	else
+		shim->recv(&shim->io, message);
 	shim_version_event(shim, SHIM_AFTER_MESSAGE);
 	after_core(shim);
-}
-
-static bool
-is_rejoining(const struct raft_shim *shim)
-{
-	return shim->options.rejoin != NULL && shim->options.rejoin->phase != REJOIN_DONE &&
-	    is_enabled(shim, GUARD_REJOIN);
 }
 
 /* Returns true if the member must not become a candidate now. */

@@ -16,6 +16,8 @@ voters_init(struct raft_configuration *conf, unsigned n)
 	raft_configuration_init(conf);
 	for (unsigned id = 1; id <= n; id++)
 		assert_int_equal(raft_configuration_add(conf, id, addresses[id], RAFT_VOTER), 0);
+	if (node.is_learner)
+		conf->servers[0].role = RAFT_STANDBY;
 }
 
 /* Returns an entry that is its own batch. */

@@ -36,6 +36,7 @@ extern struct node {
 	raft_term disk_term;
 	struct test_entry log[LOG_MAX]; /* the entries after the first */
 	unsigned n_log;
+	bool is_learner; /* in every configuration */
 	/* recorded events */
 	struct raft_message sent[SENT_MAX];
 	unsigned n_sent;

@@ -246,3 +246,34 @@ RULE_TEST(SELF_ELECTION, deposed_sole_voter_leads_in_the_term_of_another)
 	assert_int_equal(raft_state(&node.raft), RAFT_LEADER);
 	return node.raft.current_term == 9 || node.disk_term == 9;
 }
+
+/* Lets member 2 lead, step down, and then ask for a vote in the usual way. Returns true if the
+ * vote is refused. */
+static bool
+refuses_former_leader(void)
+{
+	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
+
+	heartbeat(2, 2, 1, 1, 1);
+	node.now += 2001;
+	tick();
+	message.request_vote = (struct raft_request_vote){
+		.term = 3, .candidate_id = 2, .last_log_index = 2, .last_log_term = 2
+	};
+	receive(&message, 2);
+	return !has_granted_vote();
+}
+
+RULE_TEST(PASSIVE_VOTE, learner_refuses_the_candidate_that_has_promoted_it)
+{
+	node.is_learner = true;
+	start();
+	return refuses_former_leader();
+}
+
+RULE_TEST(PASSIVE_VOTE, rejoining_member_refuses_the_sole_survivor)
+{
+	start_rejoining();
+	node.options.rejoin->vote_for = 2;
+	return refuses_former_leader();
+}
