@@ -18,6 +18,7 @@
 
 #include "base/limit_events.h"
 #include "storage/raft/codec.h"
+#include "storage/raft/config_codec.h"
 #include "storage/raft/internal.h"
 
 enum {
@@ -667,6 +668,24 @@ cluster_find_address(const struct cluster *cluster, uint64_t id, const char *fal
 	snprintf(out, NET_ADDRESS_TEXT_MAX, "%s", fallback);
 }
 
+/* Adds the members of the last committed configuration to the `n` in `members`, and returns their
+ * new number. The log may end in a removal that never commits. If that member is the leader by now,
+ * only a connection to it can truncate the entry. */
+static size_t
+add_committed_members(const struct cluster *cluster, struct cluster_peer members[], size_t n)
+{
+	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
+	size_t n_group = member_load_group(cluster->member.dir, group);
+
+	for (size_t i = 0; i < n_group && n < CLUSTER_MEMBERS_MAX; i++) {
+		if (conf_find(&cluster->raft.configuration, group[i].id) != NULL)
+			continue;
+		members[n].id = group[i].id;
+		cluster_find_address(cluster, group[i].id, group[i].address, members[n++].address);
+	}
+	return n;
+}
+
 /* Gets the members from the log, or from the options if the log has no
  * configuration yet. */
 static enum err
@@ -685,6 +704,8 @@ known_members(const struct cluster *cluster, struct cluster_peer out[CLUSTER_MEM
 		out[i].id = conf->servers[i].id;
 		cluster_find_address(cluster, out[i].id, conf->servers[i].address, out[i].address);
 	}
+	if (conf->n != 0 && cluster->raft.configuration_uncommitted_index != 0)
+		*ret_n = add_committed_members(cluster, out, conf->n);
 	return OK;
 }
 

@@ -14,6 +14,9 @@
 #include <unistd.h>
 
 #include "node.h"
+#include "storage/raft/io_shim.h"
+#include "storage/raft/log_db.h"
+#include "storage/raft/member_file.h"
 #include "unit/storage/raft/reserved_port.h"
 #include "unit/harness.h"
 
@@ -328,6 +331,49 @@ TEST(lagging_follower_gets_snapshot)
 	WAIT_FOR(has_log_line(away + 1, "restored"));
 	wait_for_progress(20);
 	check_all();
+}
+
+/* Gives member 1 the disk of a member that crashed before the removal of `id` had committed. */
+static void
+write_uncommitted_removal(uint64_t id)
+{
+	struct raft_entry entry = { .term = 1, .type = RAFT_CHANGE }, *loaded;
+	struct log_write write = {
+		.kind = LOG_WRITE_APPEND, .index = 2, .entries = &entry, .n_entries = 1
+	};
+	struct raft_configuration conf;
+	struct log_db *db;
+	char dir[256];
+
+	shim_heap_install();
+	raft_configuration_init(&conf);
+	for (unsigned i = 0; i < N; i++)
+		if (node_peers[i].id != id)
+			assert_int_equal(raft_configuration_add(&conf, node_peers[i].id,
+					     node_peers[i].address, RAFT_VOTER),
+			    0);
+	assert_int_equal(raft_configuration_encode(&conf, &entry.buf), 0);
+	node_path(1, "raft", dir);
+	assert_int_equal(log_db_open(dir, 0, &db, &loaded, NULL), OK);
+	assert_int_equal(log_db_commit(db, &write, NULL), OK);
+	log_db_close(db);
+	node_path(1, "", dir);
+	assert_int_equal(member_save_group(dir, node_peers, N, NULL), OK);
+	log_entries_free(loaded, 1);
+	raft_free(entry.buf.base);
+	raft_configuration_close(&conf);
+}
+
+TEST(leader_is_accepted_despite_its_uncommitted_removal)
+{
+	int first;
+
+	start_node(1);
+	start_node(2);
+	WAIT_FOR((first = leader()) >= 0);
+	write_uncommitted_removal((uint64_t)first + 1);
+	start_node(0);
+	WAIT_FOR(read_status(1).applied > 20);
 }
 
 TEST(full_cluster_crash_loses_nothing)
