@@ -644,7 +644,7 @@ start_raft(struct cluster *cluster, struct diag *diag)
 		raft_set_snapshot_threshold(raft, options->snapshot_entries);
 		raft_set_snapshot_trailing(raft, options->snapshot_trailing);
 		raft_set_pre_vote(raft, true);
-		status = raft_start(raft);
+		status = shim_start(cluster->shim);
 	}
 	if (status != 0)
 		return err_set(diag, ERR_CORRUPT,

@@ -573,7 +573,13 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	if (status != 0)
 		return status;
 	conf_save_snapshot(&shim->conf, *snapshot);
-	if (starts_as_sole_voter(shim, *snapshot, *entries, *n_entries))
+	if (!starts_as_sole_voter(shim, *snapshot, *entries, *n_entries))
+		return 0;
+	/* A partial log can end in a past configuration. The core does not elect itself under
+	 * another id, and shim_start() restores the real one. */
+	if (is_rejoining(shim))
+		shim_core(shim)->id = ~shim_core(shim)->id;
+	else
 		begin_own_term(shim, term, voted_for);
 	return 0;
 }
@@ -813,6 +819,17 @@ struct raft_io *
 shim_io(struct raft_shim *shim)
 {
 	return &shim->io;
+}
+
+int
+shim_start(struct raft_shim *shim)
+{
+	struct raft *raft = shim_core(shim);
+	raft_id id = raft->id;
+	int status = raft_start(raft);
+
+	raft->id = id;
+	return status;
 }
 
 /* Proposals */

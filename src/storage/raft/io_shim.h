@@ -59,6 +59,8 @@ struct raft_shim *shim_new(struct raft_io *backend, const struct shim_options *o
 void shim_free(struct raft_shim *shim);
 /* Returns the raft_io to pass to raft_init(). */
 struct raft_io *shim_io(struct raft_shim *shim);
+/* Starts the core in place of raft_start(), and returns the result of that. */
+MUST_CHECK int shim_start(struct raft_shim *shim);
 
 /* Proposes one entry, always taking ownership of `bytes` (from raft_malloc()).
  * Returns ERR_NOTLEADER; ERR_BUSY while another proposal is in flight or the

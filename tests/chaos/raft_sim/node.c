@@ -325,7 +325,7 @@ start(struct node *node, void *data)
 		raft_set_snapshot_threshold(raft, sim->faults.threshold);
 		raft_set_snapshot_trailing(raft, sim->faults.trailing);
 		raft_set_pre_vote(raft, true);
-		status = raft_start(raft);
+		status = shim_start(node->guard);
 	}
 	if (status != 0)
 		sim_fail(sim, "member %llu cannot start: %s", node->id, raft_errmsg(raft));

@@ -241,7 +241,7 @@ start(void)
 		node.disk_term = 1;
 	node.guard = shim_new(&node.io, &node.options);
 	assert_int_equal(raft_init(&node.raft, shim_io(node.guard), &node.fsm, 1, "a"), 0);
-	assert_int_equal(raft_start(&node.raft), 0);
+	assert_int_equal(shim_start(node.guard), 0);
 }
 
 void

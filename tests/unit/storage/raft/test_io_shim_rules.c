@@ -160,6 +160,17 @@ RULE_TEST(REJOIN, member_campaigns_with_an_empty_log)
 	return count_sent(RAFT_REQUEST_VOTE) != 0;
 }
 
+RULE_TEST(REJOIN, member_elects_itself_in_a_past_configuration)
+{
+	node.log[0] = (struct test_entry){ 1, 1 };
+	node.n_log = 1;
+	start_rejoining();
+	node.now += 2001;
+	tick();
+	assert_int_equal(node.raft.id, 1);
+	return raft_state(&node.raft) == RAFT_LEADER;
+}
+
 static jmp_buf process_end;
 
 static void
