@@ -17,7 +17,7 @@ WIRE_STRUCT(status_response, STATUS_RESPONSE)
 	FIELD(applied, ANY, REQUIRED, "last applied index") \
 	FIELD(hash, ANY, OPTIONAL, "state hash") \
 	FIELD(refused, ANY, OPTIONAL, "reason why the member is rejected") \
-	FIELD(rejoining, BOOL, OPTIONAL, "the member lost its data and is resynchronizing") \
+	FIELD(rejoining, BOOL, OPTIONAL, "the member is new or lost its data, and is catching up") \
 	FIELD(membership, STR, OPTIONAL, "learner or spare; absent for a voter") \
 	FIELD(lag, U64, OPTIONAL, "replication lag in entries") \
 	FIELD(mismatch_index, U64, OPTIONAL, "index of the first hash mismatch; 0 if none")

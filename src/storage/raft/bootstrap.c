@@ -315,7 +315,7 @@ create_joining_member(const char *dir, uint64_t id, struct diag *diag)
 {
 	static const unsigned char no_cluster[CLUSTER_ID_SIZE];
 
-	return create_member(dir, id, no_cluster, NULL, 0, MEMBER_HEALTHY, diag);
+	return create_member(dir, id, no_cluster, NULL, 0, MEMBER_JOINING, diag);
 }
 
 enum err

@@ -586,7 +586,9 @@ check_identity(struct cluster *cluster, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	if (member->phase != MEMBER_HEALTHY) {
+	if (member->phase == MEMBER_JOINING) {
+		cluster->rejoin.phase = REJOIN_CATCHING_UP;
+	} else if (member->phase != MEMBER_HEALTHY) {
 		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;
 		cluster->rejoin.is_new = !cluster_has_previous_data(options->dir);
 		cluster_log(cluster, LOG_WARN,

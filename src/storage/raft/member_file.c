@@ -174,7 +174,7 @@ read_all(struct member *member, struct buf *buf)
 	    !read_hex(incarnation, member->incarnation) ||
 	    hex_decode(str_from_c(recent_runs), member->recent_runs, sizeof(member->recent_runs)) !=
 		OK ||
-	    phase < MEMBER_HEALTHY || phase > MEMBER_DIVERGED)
+	    phase < MEMBER_HEALTHY || phase > MEMBER_JOINING)
 		return false;
 	member->phase = (enum member_phase)phase;
 	member->sole_survivor = survivor != 0;

@@ -35,6 +35,7 @@ enum member_phase {
 	MEMBER_LOST_AGAIN, /* lost data while rejoining; the backup copy is kept */
 	MEMBER_REMOVED, /* removed from the cluster */
 	MEMBER_DIVERGED, /* its state differs from the majority's; see cluster_must_rejoin() */
+	MEMBER_JOINING, /* new, and has not yet caught up (rejoin.h) */
 };
 
 struct member {

@@ -50,6 +50,7 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 {
 	struct rejoin_peer others[CLUSTER_MEMBERS_MAX];
 	size_t n = peers_first_statuses(cluster->peers, others);
+	bool was_joining = cluster->member.phase == MEMBER_JOINING;
 	struct diag diag = { 0 };
 
 	if (!rejoin_step(&cluster->rejoin, &cluster->raft, others, n))
@@ -60,7 +61,7 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 		cluster_die(diag.text, cluster);
 	if (raft_last_index(&cluster->raft) <= 1)
 		cluster_log(cluster, LOG_INFO, "all members are empty, so they form a new cluster");
-	else
+	else if (!was_joining)
 		cluster_log(cluster, LOG_INFO,
 		    "this member has caught up and votes again: index=%" PRIu64, cluster->applied);
 }

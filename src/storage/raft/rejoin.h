@@ -13,6 +13,9 @@
  *    It records a vote for that leader, so no other candidate can rely on a
  *    lost vote.
  *
+ * A new member begins in phase 2. It has no votes to forget, but its id may have
+ * been a voter before, and the log takes it through those configurations.
+ *
  * With two members, or after a forced recovery, it may vote for the sole
  * survivor, because no newer log exists.
  *

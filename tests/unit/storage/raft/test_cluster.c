@@ -333,13 +333,13 @@ TEST(lagging_follower_gets_snapshot)
 	check_all();
 }
 
-/* Gives member 1 the disk of a member that crashed before the removal of `id` had committed. */
+/* Appends a configuration of `n` voters at `index` to the log of member 1, which is stopped. */
 static void
-write_uncommitted_removal(uint64_t id)
+append_configuration(raft_index index, const struct cluster_peer voters[], unsigned n)
 {
 	struct raft_entry entry = { .term = 1, .type = RAFT_CHANGE }, *loaded;
 	struct log_write write = {
-		.kind = LOG_WRITE_APPEND, .index = 2, .entries = &entry, .n_entries = 1
+		.kind = LOG_WRITE_APPEND, .index = index, .entries = &entry, .n_entries = 1
 	};
 	struct raft_configuration conf;
 	struct log_db *db;
@@ -347,33 +347,49 @@ write_uncommitted_removal(uint64_t id)
 
 	shim_heap_install();
 	raft_configuration_init(&conf);
-	for (unsigned i = 0; i < N; i++)
-		if (node_peers[i].id != id)
-			assert_int_equal(raft_configuration_add(&conf, node_peers[i].id,
-					     node_peers[i].address, RAFT_VOTER),
-			    0);
+	for (unsigned i = 0; i < n; i++)
+		MUST(raft_configuration_add(&conf, voters[i].id, voters[i].address, RAFT_VOTER) ==
+		    0);
 	assert_int_equal(raft_configuration_encode(&conf, &entry.buf), 0);
 	node_path(1, "raft", dir);
 	assert_int_equal(log_db_open(dir, 0, &db, &loaded, NULL), OK);
 	assert_int_equal(log_db_commit(db, &write, NULL), OK);
 	log_db_close(db);
-	node_path(1, "", dir);
-	assert_int_equal(member_save_group(dir, node_peers, N, NULL), OK);
-	log_entries_free(loaded, 1);
+	log_entries_free(loaded, index - 1);
 	raft_free(entry.buf.base);
 	raft_configuration_close(&conf);
 }
 
 TEST(leader_is_accepted_despite_its_uncommitted_removal)
 {
+	char dir[256];
 	int first;
 
 	start_node(1);
 	start_node(2);
 	WAIT_FOR((first = leader()) >= 0);
-	write_uncommitted_removal((uint64_t)first + 1);
+	/* Member 1 crashed before the removal of that leader had committed. */
+	append_configuration(2, (struct cluster_peer[]){ node_peers[0], node_peers[N - first] }, 2);
+	node_path(1, "", dir);
+	assert_int_equal(member_save_group(dir, node_peers, N, NULL), OK);
 	start_node(0);
 	WAIT_FOR(read_status(1).applied > 20);
+}
+
+TEST(new_member_does_not_campaign_in_a_past_configuration)
+{
+	char dir[256];
+
+	node_path(1, "", dir);
+	assert_int_equal(file_remove_tree(dir, NULL), OK);
+	assert_int_equal(cluster_join(dir, 1, "state", NULL), OK);
+	/* It has received only the first entry, in which its id was the sole voter. */
+	append_configuration(1, node_peers, 1);
+	start_node(0);
+	node_path(1, "status", dir);
+	WAIT_FOR(access(dir, F_OK) == 0);
+	usleep(500000); /* A sole voter leads as soon as it starts. */
+	assert_int_not_equal(read_status(1).role, CLUSTER_LEADER);
 }
 
 TEST(full_cluster_crash_loses_nothing)
