@@ -236,6 +236,8 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name, const struct clus
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++)
 		e = move_to_backup(dir, names[i], diag);
 	if (e == OK)
+		e = member_save_group(dir, sorted, n_peers, diag);
+	if (e == OK)
 		e = create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_REJOINING, diag);
 	if (e == OK && unlink(marker) != 0)
 		e = err_errno(diag, marker);

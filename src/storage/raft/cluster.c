@@ -18,7 +18,6 @@
 
 #include "base/limit_events.h"
 #include "storage/raft/codec.h"
-#include "storage/raft/config_codec.h"
 #include "storage/raft/internal.h"
 
 enum {
@@ -671,16 +670,17 @@ cluster_find_address(const struct cluster *cluster, uint64_t id, const char *fal
 }
 
 /* Adds the members of the last committed configuration to the `n` in `members`, and returns their
- * new number. The log may end in a removal that never commits. If that member is the leader by now,
- * only a connection to it can truncate the entry. */
+ * new number. */
 static size_t
-add_committed_members(const struct cluster *cluster, struct cluster_peer members[], size_t n)
+add_saved_members(const struct cluster *cluster, struct cluster_peer members[], size_t n)
 {
 	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
 	size_t n_group = member_load_group(cluster->member.dir, group);
 
-	for (size_t i = 0; i < n_group && n < CLUSTER_MEMBERS_MAX; i++) {
-		if (conf_find(&cluster->raft.configuration, group[i].id) != NULL)
+	for (size_t i = 0, k; i < n_group && n < CLUSTER_MEMBERS_MAX; i++) {
+		for (k = 0; k < n && members[k].id != group[i].id; k++)
+			;
+		if (k < n)
 			continue;
 		members[n].id = group[i].id;
 		cluster_find_address(cluster, group[i].id, group[i].address, members[n++].address);
@@ -697,6 +697,10 @@ known_members(const struct cluster *cluster, struct cluster_peer out[CLUSTER_MEM
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	const struct cluster_options *options = &cluster->options;
 
+	/* The partial log of a rejoining member may name members that are long gone. */
+	if (cluster->rejoin.phase == REJOIN_AWAIT_TERMS &&
+	    (*ret_n = add_saved_members(cluster, out, 0)) != 0)
+		return OK;
 	*ret_n = conf->n != 0 ? conf->n : options->n_peers;
 	if (*ret_n > CLUSTER_MEMBERS_MAX)
 		return err_set(diag, ERR_LIMIT, "more than %d members", CLUSTER_MEMBERS_MAX);
@@ -706,8 +710,10 @@ known_members(const struct cluster *cluster, struct cluster_peer out[CLUSTER_MEM
 		out[i].id = conf->servers[i].id;
 		cluster_find_address(cluster, out[i].id, conf->servers[i].address, out[i].address);
 	}
+	/* The log may end in a removal that never commits. If that member is the leader by now,
+	 * only a connection to it can truncate the entry. */
 	if (conf->n != 0 && cluster->raft.configuration_uncommitted_index != 0)
-		*ret_n = add_committed_members(cluster, out, conf->n);
+		*ret_n = add_saved_members(cluster, out, conf->n);
 	return OK;
 }
 

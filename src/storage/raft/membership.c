@@ -89,7 +89,8 @@ persist_members(struct cluster *cluster, struct cluster_peer others[], size_t n)
 		cluster_die(diag.text, cluster);
 }
 
-/* Updates the peer connections after a configuration change. */
+/* Updates the peer connections after a configuration change. A rejoining member keeps its saved
+ * member list until it has caught up, because a restart needs it. */
 static void
 sync_peers(struct cluster *cluster)
 {
@@ -99,6 +100,8 @@ sync_peers(struct cluster *cluster)
 	bool settled = raft->configuration_uncommitted_index == 0;
 	size_t n = 0;
 
+	if (rejoin_has_past_conf(&cluster->rejoin, raft))
+		return;
 	if (cluster->membership.commit_notifier == libraft_conf_index(raft) &&
 	    cluster->membership.uncommitted == raft->configuration_uncommitted_index)
 		return;
@@ -115,7 +118,7 @@ sync_peers(struct cluster *cluster)
 	if (conf->n == 0)
 		return;
 	peers_set(cluster->peers, others, n, libraft_conf_index(raft), settled);
-	if (settled && find_server(conf, raft->id) != NULL)
+	if (settled && find_server(conf, raft->id) != NULL && cluster->rejoin.phase == REJOIN_DONE)
 		persist_members(cluster, others, n);
 }
 

@@ -56,6 +56,7 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 	if (!rejoin_step(&cluster->rejoin, &cluster->raft, others, n))
 		return;
 	shim_vote_for_leader(cluster->shim);
+	cluster->membership.commit_notifier = 0; /* The next step saves the member list. */
 	cluster->member.phase = MEMBER_HEALTHY;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);

@@ -98,6 +98,15 @@ rejoin_step(struct rejoin *rejoin, const struct raft *raft, const struct rejoin_
 	return false;
 }
 
+/* A leader never removes itself, so it is in every configuration of its term. */
+bool
+rejoin_has_past_conf(const struct rejoin *rejoin, const struct raft *raft)
+{
+	return rejoin->phase == REJOIN_AWAIT_TERMS ||
+	    (rejoin->phase == REJOIN_CATCHING_UP &&
+		shim_term_at(raft, raft->commit_index) != raft->current_term);
+}
+
 bool
 rejoin_blocks_message(const struct rejoin *rejoin, const struct raft_message *message)
 {

@@ -50,6 +50,9 @@ struct rejoin {
  * caller must then persist a vote for rejoin_leader(), if any, and the new phase. */
 bool rejoin_step(struct rejoin *rejoin, const struct raft *raft, const struct rejoin_peer others[],
     size_t n);
+/* Returns true while the member's configuration may be a past one that lacks the leader, or has
+ * members that are gone. Its connections must not follow that configuration. */
+bool rejoin_has_past_conf(const struct rejoin *rejoin, const struct raft *raft);
 /* Returns the leader that this follower follows, or 0. */
 raft_id rejoin_leader(const struct raft *raft);
 /* Returns true if the message must not reach libraft in the current phase. */

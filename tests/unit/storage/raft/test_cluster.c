@@ -392,6 +392,22 @@ TEST(new_member_does_not_campaign_in_a_past_configuration)
 	assert_int_not_equal(read_status(1).role, CLUSTER_LEADER);
 }
 
+TEST(rejoin_does_not_wait_for_members_of_a_past_configuration)
+{
+	struct cluster_peer past[] = { node_peers[0], { 8, "127.0.0.1:1" }, { 9, "127.0.0.1:2" },
+		node_peers[1] };
+	char dir[256];
+
+	start_node(1);
+	start_node(2);
+	wait_for_progress(20);
+	node_path(1, "", dir);
+	assert_int_equal(cluster_rejoin(dir, 1, "test", node_peers, N, "state", NULL), OK);
+	append_configuration(2, past, ARRAY_LEN(past));
+	start_node(0);
+	WAIT_FOR(has_log_line(1, "votes again"));
+}
+
 TEST(full_cluster_crash_loses_nothing)
 {
 	for (unsigned i = 0; i < node_count; i++)

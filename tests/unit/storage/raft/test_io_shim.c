@@ -300,3 +300,18 @@ TEST(rule_names_round_trip)
 	assert_false(shim_rule_parse("noop", &rule));
 	start();
 }
+
+TEST(configuration_is_past_until_an_entry_of_the_leaders_term_commits)
+{
+	static struct rejoin rejoin = { .phase = REJOIN_CATCHING_UP, .term = 3 };
+
+	node.options.rejoin = &rejoin;
+	start();
+	send_snapshot(2, 3, 5, 2);
+	snapshot_done();
+	assert_true(rejoin_has_past_conf(&rejoin, &node.raft));
+	send_entries(2, 3, 5, 2, 1);
+	all_appends_done();
+	heartbeat(2, 3, 6, 3, 6);
+	assert_false(rejoin_has_past_conf(&rejoin, &node.raft));
+}
