@@ -18,43 +18,10 @@ struct arguments {
 	bool each_rule;
 };
 
-/* Rules whose absence the simulator cannot detect, with the reason. */
-static const char *const unreachable[GUARD__COUNT] = {
-	[GUARD_STALE_RESULT] = "CLAMP makes such a result acknowledge nothing",
-	[GUARD_SKIP_SNAPSHOT] = "it triggers, but reproducing the stall "
-				"without it takes more seeds than a test run has",
-	[GUARD_APPLIED] = "it only detects a loss: the cluster has already "
-			  "continued without an acknowledged entry",
-	[GUARD_SNAPSHOT_CONF] = "it triggers, but the majorities of "
-				"consecutive configurations always overlap",
-#if LIBRAFT_MINOR == 15
-	[GUARD_STORED_VOTE] = "PENDING drops the votes that the candidate "
-			      "would gain",
-	[GUARD_PENDING] = "it triggers, but STORED_VOTE keeps such a candidate "
-			  "from winning with entries that may be lost",
-	[GUARD_SECOND_VOTE] = "no seed has two candidates of one term reach a "
-			      "voter that is transferring leadership",
-	[GUARD_INSTALLING] = "it triggers, but STORED_VOTE makes a member with "
-			     "a partial snapshot advertise an empty log",
-	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends exactly "
-				"at a conflicting entry",
-	[GUARD_LOST_LOG] = "it only prevents delays",
-#else
-	[GUARD_NOOP] = "this core commits safely; the no-op only tells the "
-		       "owner that the leader is ready",
-	[GUARD_CLAMP] = "this core tracks the match itself, except in its "
-			"answer to an old term",
-	[GUARD_ONE_IN_FLIGHT] = "this core tests the quorum at every entry",
-	[GUARD_PENDING] = "this core does not campaign during a write, but "
-			  "would drop a leadership transfer",
-	[GUARD_OWN_TERM] = "few seeds leave just two such survivors",
-	[GUARD_KEPT_VOTE] = "no seed fails the write of a repeated vote and "
-			    "then has a second candidate in that term",
-	[GUARD_LATE_VOTE] = "it only prevents needless elections",
-	[GUARD_CONFLICT_WAIT] = "no seed has two leader changes during one write",
-	[GUARD_CONTACT] = "it only prevents delays",
-	[GUARD_ONE_TRANSFER] = "it only saves memory and disk reads",
-#endif
+/* Rules whose absence the seeds of a test run do not expose. Their directed tests
+ * do (tests/unit/storage/raft/rule_test.h). */
+static const bool unreachable[GUARD__COUNT] = {
+	[GUARD_APPLIED] = true,
 };
 
 static const char *const counter_descriptions[SIM__COUNTS] = {
@@ -210,8 +177,8 @@ run_each_rule(const struct runner *seeds)
 	for (unsigned i = 0; i < GUARD__COUNT; i++) {
 		bool found;
 
-		if (unreachable[i] != NULL) {
-			printf("not reached: %s: %s\n", shim_rule_name(i), unreachable[i]);
+		if (unreachable[i]) {
+			printf("not reached: %s\n", shim_rule_name(i));
 			continue;
 		}
 		if (!run_without_rule(seeds, i, &found))
