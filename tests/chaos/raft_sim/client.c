@@ -8,7 +8,7 @@
 
 #include "sim.h"
 
-enum { QUOTA = 8 << 20, REGIONS = 2, NAMES = 4 };
+enum { QUOTA = 8 << 20, REGIONS = 2, NAMES = 4, LATE_INTERVAL_MS = 300 };
 
 /* The wall-clock time at the start of a run. */
 #define BEGIN_NS (INT64_C(1000000000) * NS_PER_S)
@@ -213,13 +213,15 @@ void
 client_event(struct sim *sim)
 {
 	struct node *ready[SIM_NODES_MAX];
-	unsigned n = 0;
+	unsigned n = 0, interval_us = sim->clients.interval_us;
 
 	if (sim->clients.stopped)
 		return;
-	sim_schedule(sim,
-	    sim->clients.interval_us / 2 + sim_rand_below(sim, sim->clients.interval_us),
-	    EVENT_CLIENT, NULL, NULL);
+	/* Applying entries takes most of the CPU time, and the run has enough of them. */
+	if (sim->checks.last >= SIM_COMMITTED_MIN)
+		interval_us = MAX(interval_us, (unsigned)LATE_INTERVAL_MS * SIM_US_PER_MS);
+	sim_schedule(sim, interval_us / 2 + sim_rand_below(sim, interval_us), EVENT_CLIENT, NULL,
+	    NULL);
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *node = &sim->nodes[i];
 

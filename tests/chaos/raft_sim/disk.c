@@ -237,6 +237,8 @@ io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entr
 	for (unsigned i = 0; i < n; i++) {
 		model_append(&disk->model, &entries[i]);
 		check_written(node, model_last(log), model_at(log, model_last(log)));
+		if (entries[i].type == RAFT_CHANGE)
+			fault_on_conf_write(node);
 	}
 	return disk->store_io.append(&disk->store_io, req, entries, n, cb);
 }
@@ -254,9 +256,11 @@ static int
 io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
     const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
-	struct disk *disk = &node_from_io(io)->disk;
+	struct node *node = node_from_io(io);
+	struct disk *disk = &node->disk;
 
 	model_snapshot(&disk->model, snapshot, trailing);
+	check_snapshot(node, snapshot->index, disk->model.latest.snapshot.conf);
 	disk->snapshot_is_due = true;
 	return disk->store_io.snapshot_put(&disk->store_io, trailing, req, snapshot, cb);
 }

@@ -5,6 +5,7 @@
  * each take another path through the store, and can overtake them. */
 #include <string.h>
 
+#include "storage/raft/config_codec.h"
 #include "sim.h"
 
 /* Logs */
@@ -21,6 +22,23 @@ model_at(const struct model_log *log, raft_index index)
 	if (index >= log->first && index <= model_last(log))
 		return &log->entries.items[index - log->first];
 	return index != 0 && index == log->snapshot_index ? &log->snapshot : NULL;
+}
+
+struct sim_conf
+model_conf(const struct model_log *log)
+{
+	const struct model_entry *last = model_at(log, model_last(log));
+
+	return last == NULL ? (struct sim_conf){ 0 } : last->conf;
+}
+
+bool
+model_has_conf(const struct disk_model *model, struct sim_conf conf)
+{
+	return sim_conf_equals(model_conf(&model->durable), conf) &&
+	    sim_conf_equals(model_conf(&model->latest), conf) &&
+	    model_conf(&model->durable).index == conf.index &&
+	    model_conf(&model->latest).index == conf.index;
 }
 
 static void
@@ -85,7 +103,9 @@ static struct model_entry
 describe_snapshot(const struct raft_snapshot *snapshot)
 {
 	return (struct model_entry){ .term = snapshot->term,
-		.hash = sim_hash(snapshot->bufs[0].base, snapshot->bufs[0].len) };
+		.hash = sim_hash(snapshot->bufs[0].base, snapshot->bufs[0].len),
+		.conf = sim_conf_from_raft(&snapshot->configuration,
+		    snapshot->configuration_index) };
 }
 
 static void
@@ -104,10 +124,18 @@ model_vote(struct disk_model *model, raft_term term, raft_id vote)
 void
 model_append(struct disk_model *model, const struct raft_entry *entry)
 {
-	submit(model,
-	    (struct model_write){ .kind = LOG_WRITE_APPEND,
+	struct model_write write = { .kind = LOG_WRITE_APPEND,
 		.index = model_last(&model->latest) + 1,
-		.entry = describe_entry(entry) });
+		.entry = describe_entry(entry) };
+	struct raft_configuration conf;
+
+	write.entry.conf = model_conf(&model->latest);
+	if (entry->type == RAFT_CHANGE) {
+		MUST(conf_decode(entry->buf.base, entry->buf.len, &conf));
+		write.entry.conf = sim_conf_from_raft(&conf, write.index);
+		raft_configuration_close(&conf);
+	}
+	submit(model, write);
 }
 
 void
@@ -177,6 +205,8 @@ static bool
 log_equals(const struct model_log *log, const struct log_state *state,
     const struct raft_snapshot *snapshot, const struct raft_entry entries[])
 {
+	struct model_entry loaded;
+
 	if (log->term != state->term || log->vote != state->voted_for ||
 	    log->first != state->first || model_last(log) + 1 != state->next ||
 	    log->snapshot_index != state->snapshot_index)
@@ -184,7 +214,12 @@ log_equals(const struct model_log *log, const struct log_state *state,
 	for (size_t i = 0; i < log->entries.n; i++)
 		if (!entry_equals(log->entries.items[i], describe_entry(&entries[i])))
 			return false;
-	return snapshot == NULL || entry_equals(log->snapshot, describe_snapshot(snapshot));
+	if (snapshot == NULL)
+		return true;
+	loaded = describe_snapshot(snapshot);
+	return entry_equals(log->snapshot, loaded) &&
+	    sim_conf_equals(log->snapshot.conf, loaded.conf) &&
+	    log->snapshot.conf.index == loaded.conf.index;
 }
 
 /* Sets `latest` to the durable log after the ordered writes among the first `n`
@@ -237,9 +272,11 @@ model_init(struct disk_model *model, const struct raft_configuration *conf)
 	struct raft_entry entry = { .term = 1, .type = RAFT_CHANGE };
 
 	*model = (struct disk_model){ .latest = { .term = 1, .first = 1 } };
-	MUST(raft_configuration_encode(conf, &entry.buf) == 0);
-	model_append(model, &entry);
-	raft_free(entry.buf.base);
+	if (conf != NULL) {
+		MUST(raft_configuration_encode(conf, &entry.buf) == 0);
+		model_append(model, &entry);
+		raft_free(entry.buf.base);
+	}
 	make_all_durable(model);
 }
 

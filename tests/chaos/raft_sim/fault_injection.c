@@ -2,17 +2,23 @@
  *
  * Each seed draws its own mix of faults (swarm testing). It also draws the
  * probabilities of targeted faults, which hit a leader right after its
- * election, a proposal or an acknowledgment. A recovery phase heals all faults
- * and injects none. */
+ * election, a proposal or an acknowledgment, or any member while it writes a
+ * configuration. A recovery phase heals all faults and injects none. */
 #include <stdio.h>
 #include <string.h>
 
 #include "sim.h"
 
+/* Returns a deployed node. */
 static struct node *
 random_node(struct sim *sim)
 {
-	return &sim->nodes[sim_rand_below(sim, sim->n_nodes)];
+	struct node *node;
+
+	do
+		node = &sim->nodes[sim_rand_below(sim, sim->n_nodes)];
+	while (!node->is_deployed);
+	return node;
 }
 
 /* Picks a node to fault, preferring a leader. */
@@ -204,30 +210,17 @@ fault_slow_store(struct sim *sim)
 	sim_count(sim, SIM_SLOW_STORES);
 }
 
-/* Returns true for the seeds that include membership changes, one in CHANGE_SEEDS. */
-static bool
-has_membership_changes(const struct sim *sim)
-{
-	enum { CHANGE_SEEDS = 4 };
-
-	return sim->seed % CHANGE_SEEDS == 0;
-}
-
-/* Returns true if a disk may be lost now. Only one may be lost at a time,
- * because data that a majority loses is unrecoverable; other members may be
- * down. No disk is lost while a member is a non-voter, because the quorum could
- * then need the damaged one. */
+/* Returns true if a disk may be lost now. Only one may be lost at a time, and not
+ * that of a sole voter, because data that a majority loses is unrecoverable; other
+ * members may be down. No disk is lost during a membership change, because the
+ * quorum could then need the damaged one. */
 static bool
 may_lose_disk(const struct sim *sim)
 {
-	for (unsigned i = 0; i < sim->n_nodes; i++) {
-		const struct node *node = &sim->nodes[i];
-
-		if (node_is_damaged(node) ||
-		    (has_membership_changes(sim) && !node_has_only_voters(node)))
+	for (unsigned i = 0; i < sim->n_nodes; i++)
+		if (node_is_damaged(&sim->nodes[i]))
 			return false;
-	}
-	return true;
+	return __builtin_popcount(sim->checks.conf.voters) > 1 && sim_membership_is_settled(sim);
 }
 
 static bool
@@ -254,12 +247,16 @@ fault_lose_final_disk(struct sim *sim)
 }
 
 /* Restores a stale disk image, but only if the peers have seen a later start of
- * the node. Otherwise they could not detect the rollback. */
+ * the node. Otherwise they could not detect the rollback. Nor could they stop a
+ * node whose old configuration does not need them. */
 static void
 fault_stale_disk(struct sim *sim)
 {
 	struct node *node = random_node(sim);
 
+	if (node->image.is_saved && !model_has_conf(&node->image.model, sim->checks.conf) &&
+	    !node->image.restore_pending)
+		node->image.is_saved = false;
 	if (!node->image.is_saved || !may_lose_disk(sim) || !sim_peers_detect_stale_disk(node))
 		return;
 	node->image.restore_pending = true;
@@ -306,20 +303,11 @@ fault_transfer(struct sim *sim)
 		partition_later(node, 1);
 }
 
-/* Starts a membership change. In about half of the cases the leader is
- * partitioned or crashes before the change commits. */
 static void
-fault_membership_change(struct sim *sim)
+request_change(struct node *node)
 {
-	struct node *node = pick_victim(sim);
-
-	if (!node->up)
-		return;
-	sim_schedule(sim, 0, EVENT_CHANGE, node, NULL);
-	if (sim_chance(sim, 250))
-		partition_later(node, 1);
-	else if (sim_chance(sim, 300))
-		crash_later(node, 20);
+	if (node_is_leader(node))
+		sim_schedule(node->sim, 0, EVENT_CHANGE, node, NULL);
 }
 
 /* Starts a leadership transfer from a leader that receives no messages and
@@ -436,6 +424,16 @@ use_low_proposal_rate(struct sim *sim)
 	faults->crash_new_leader = sim_rand_below(sim, 2) * sim_rand_below(sim, 500);
 }
 
+/* Turns snapshots off, so that a member with an empty log passes through every
+ * past configuration. libraft delivers only two shortened messages in three
+ * heartbeats, so they need several entries for it to catch up in time. */
+static void
+keep_whole_log(struct sim *sim)
+{
+	sim->faults.threshold = 10 * SIM_COMMITTED_MIN;
+	sim->net.message_bytes_max = sim_rand_range(sim, 2048, 4096);
+}
+
 void
 fault_init(struct sim *sim)
 {
@@ -457,6 +455,8 @@ fault_init(struct sim *sim)
 	faults->crash_after_ack = sim_rand_below(sim, 2) * sim_rand_below(sim, 100);
 	faults->save_disk = sim_rand_below(sim, 2) * sim_rand_below(sim, 500);
 	faults->crash_writer = sim_rand_below(sim, 2) * sim_rand_below(sim, 30);
+	faults->change_membership = sim_chance(sim, 600) ? sim_rand_range(sim, 200, 700) : 0;
+	faults->hit_conf_writer = sim_chance(sim, 700) ? sim_rand_below(sim, 400) : 0;
 	faults->baseline.delay_ms = sim_rand_range(sim, 0, 20);
 	faults->baseline.jitter_ms = sim_rand_range(sim, 0, 10);
 	faults->disk_ms = sim_rand_range(sim, 1, 10);
@@ -469,6 +469,8 @@ fault_init(struct sim *sim)
 	/* An entry has up to a few hundred bytes. The limit ranges from one entry in a
 	 * message to the whole log. */
 	sim->net.message_bytes_max = (size_t)1 << sim_rand_range(sim, 6, 15);
+	if (sim_chance(sim, 200))
+		keep_whole_log(sim);
 	sim->clients.interval_us = sim_rand_range(sim, 2, 40) * SIM_US_PER_MS;
 	if (sim_chance(sim, 300))
 		use_low_proposal_rate(sim);
@@ -509,10 +511,12 @@ fault_event(struct sim *sim)
 
 	sim_schedule(sim, sim_rand_range(sim, 1, 2 * faults->interval_ms) * SIM_US_PER_MS,
 	    EVENT_FAULT, NULL, NULL);
+	sim_membership_reconcile(sim);
 	if (!faults->enabled)
 		return;
-	if (has_membership_changes(sim) && sim_chance(sim, 350)) {
-		fault_membership_change(sim);
+	if (sim_chance(sim, faults->change_membership)) {
+		for (unsigned i = 0; i < sim->n_nodes; i++)
+			request_change(&sim->nodes[i]);
 		return;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
@@ -568,4 +572,37 @@ fault_on_write(struct node *node)
 
 	if (sim->faults.enabled && sim_chance(sim, sim->faults.crash_writer))
 		crash_later(node, sim->faults.disk_ms);
+}
+
+/* A write that outlasts the election timeout, on a member without contact to the
+ * leader, makes the member campaign between two configurations. */
+void
+fault_on_conf_write(struct node *node)
+{
+	struct sim *sim = node->sim;
+	unsigned ms;
+
+	if (!sim->faults.enabled || !sim_chance(sim, sim->faults.hit_conf_writer))
+		return;
+	sim_count(sim, SIM_CONF_FAULTS);
+	ms = sim_rand_range(sim, 100, 3 * SIM_ELECTION_MS);
+	if (sim_chance(sim, 600)) {
+		sim_trace(sim, "the disk of member %llu hangs for %u ms", node->id, ms);
+		node->disk.hung_until = MAX(node->disk.hung_until, sim->now + ms * SIM_US_PER_MS);
+	}
+	if (sim_chance(sim, 600))
+		partition_later(node, sim_chance(sim, 500) ? 0 : 20);
+	if (sim_chance(sim, 200))
+		crash_later(node, sim_chance(sim, 500) ? 2 * sim->faults.disk_ms : ms);
+}
+
+/* Changes in quick succession leave a lagging member several configurations
+ * behind, so that its majorities and the current ones need not overlap. */
+void
+fault_on_changed(struct node *node)
+{
+	struct sim *sim = node->sim;
+
+	if (sim->faults.enabled && sim_chance(sim, sim->faults.change_membership))
+		request_change(node);
 }

@@ -3,7 +3,10 @@
  * production check, which detects lost and stale disks.
  *
  * A member persists a peer's identity before it accepts the peer. The index
- * that a peer has acknowledged is persisted only once per second. */
+ * that a peer has acknowledged is persisted only once per second.
+ *
+ * A member dials the others of its configuration. It accepts those, and any
+ * member with a newer configuration. */
 #include <string.h>
 
 #include "sim.h"
@@ -30,6 +33,62 @@ sim_peers_start(struct node *node)
 	member_new_run(&peers->member);
 	peers->durable = peers->member;
 	memset(peers->accepted_epoch, 0, sizeof(peers->accepted_epoch));
+	memset(peers->conf_index, 0, sizeof(peers->conf_index));
+	peers->synced_index = peers->synced_uncommitted_index = 0;
+}
+
+/* Follows known_members() in src/storage/raft/cluster.c. */
+void
+sim_peers_load(struct node *node)
+{
+	struct peer_state *peers = &node->peers;
+
+	peers->known = sim_conf_from_raft(&node->raft.configuration, 0).members;
+	if (node->rejoin.phase == REJOIN_AWAIT_TERMS)
+		peers->known = peers->group;
+	else if (node->raft.configuration_uncommitted_index != 0)
+		peers->known |= peers->group;
+	peers->known &= ~(1u << node->i);
+}
+
+/* Follows sync_peers() in src/storage/raft/membership.c. A peer with a newer
+ * configuration is kept, because it may have joined since. */
+void
+sim_peers_sync(struct node *node)
+{
+	struct peer_state *peers = &node->peers;
+	raft_index index = libraft_conf_index(&node->raft);
+	raft_index uncommitted = node->raft.configuration_uncommitted_index;
+	unsigned members = sim_conf_from_raft(&node->raft.configuration, 0).members;
+	bool persists = node_is_in(node, members) && !node->rejoining;
+
+	if (rejoin_has_past_conf(&node->rejoin, &node->raft) ||
+	    (peers->synced_index == index && peers->synced_uncommitted_index == uncommitted))
+		return;
+	peers->synced_index = index;
+	peers->synced_uncommitted_index = uncommitted;
+	peers->known = (peers->known | members) & ~(1u << node->i);
+	if (uncommitted == 0 && persists)
+		peers->group = members;
+	for (unsigned i = 0; uncommitted == 0 && i < node->sim->n_nodes; i++) {
+		struct node *other = &node->sim->nodes[i];
+
+		if (node_is_in(other, members) || peers->conf_index[i] > index)
+			continue;
+		peers->known &= ~(1u << i);
+		peers->conf_index[i] = 0;
+		peers->accepted_epoch[i] = other->peers.accepted_epoch[node->i] = 0;
+		if (persists && member_remove_peer(&peers->member, other->id))
+			peers->durable = peers->member;
+	}
+}
+
+static bool
+can_dial(const struct node *dialer, const struct node *listener)
+{
+	return node_is_in(listener, dialer->peers.known) &&
+	    (node_is_in(dialer, listener->peers.known) ||
+		libraft_conf_index(&dialer->raft) > libraft_conf_index(&listener->raft));
 }
 
 /* Validates the handshake of `other` at `node` and returns the verdict. */
@@ -42,7 +101,7 @@ validate_peer(struct node *node, const struct node *other)
 		.starts = identity->starts,
 		.rejoining = other->rejoining,
 		.last_index = raft_last_index((struct raft *)&other->raft),
-		.conf_index = 1 };
+		.conf_index = libraft_conf_index(&other->raft) };
 	struct diag diag = { 0 };
 	bool changed = false;
 	enum err e;
@@ -51,6 +110,7 @@ validate_peer(struct node *node, const struct node *other)
 	memcpy(claim.incarnation, identity->incarnation, sizeof(claim.incarnation));
 	memcpy(claim.run, identity->run, sizeof(claim.run));
 	memcpy(claim.recent_runs, identity->recent_runs, sizeof(claim.recent_runs));
+	claim.newer = claim.conf_index > libraft_conf_index(&node->raft);
 	e = member_check(&node->peers.member, &claim, false, &changed, &diag);
 	if (changed)
 		node->peers.durable = node->peers.member;
@@ -90,19 +150,38 @@ exchange_identities(struct node *dialer, struct node *listener)
 	return first == OK && second == OK;
 }
 
+static void
+accept_peer(struct node *node, const struct node *other)
+{
+	struct peer_state *peers = &node->peers;
+
+	peers->known |= 1u << other->i;
+	peers->accepted_epoch[other->i] = other->epoch + 1;
+	peers->conf_index[other->i] = MAX(peers->conf_index[other->i],
+	    libraft_conf_index(&other->raft));
+}
+
+bool
+sim_peers_are_connected(const struct node *a, const struct node *b)
+{
+	return a->peers.accepted_epoch[b->i] == b->epoch + 1 &&
+	    b->peers.accepted_epoch[a->i] == a->epoch + 1;
+}
+
 bool
 sim_peers_connect(struct node *a, struct node *b)
 {
-	unsigned *accepted_b = &a->peers.accepted_epoch[b->i],
-		 *accepted_a = &b->peers.accepted_epoch[a->i];
+	bool a_dials;
 
-	if (*accepted_b == b->epoch + 1 && *accepted_a == a->epoch + 1)
+	if (sim_peers_are_connected(a, b))
 		return true;
-	if (a->disk_lost || b->disk_lost ||
-	    !(sim_chance(a->sim, 500) ? exchange_identities(a, b) : exchange_identities(b, a)))
+	if (a->disk_lost || b->disk_lost || (!can_dial(a, b) && !can_dial(b, a)))
 		return false;
-	*accepted_b = b->epoch + 1;
-	*accepted_a = a->epoch + 1;
+	a_dials = can_dial(a, b) && (!can_dial(b, a) || sim_chance(a->sim, 500));
+	if (!(a_dials ? exchange_identities(a, b) : exchange_identities(b, a)))
+		return false;
+	accept_peer(a, b);
+	accept_peer(b, a);
 	return true;
 }
 
@@ -165,6 +244,18 @@ find_peer(const struct member *member, raft_id id)
 	return NULL;
 }
 
+bool
+sim_peers_have_forgotten(const struct node *node)
+{
+	for (unsigned i = 0; i < node->sim->n_nodes; i++) {
+		const struct node *other = &node->sim->nodes[i];
+
+		if (other->is_deployed && find_peer(&other->peers.durable, node->id) != NULL)
+			return false;
+	}
+	return true;
+}
+
 static bool
 is_same_incarnation(const unsigned char a[MEMBER_RANDOM_SIZE],
     const unsigned char b[MEMBER_RANDOM_SIZE])
@@ -187,7 +278,7 @@ sim_peers_detect_stale_disk(const struct node *node)
 		const struct member_peer *peer_record = find_peer(other, node->id);
 		const struct member_peer *stale_record = find_peer(old, other->id);
 
-		if (i == node->i)
+		if (i == node->i || !sim->nodes[i].is_deployed)
 			continue;
 		if (peer_record == NULL ||
 		    (peer_record->starts <= old->starts &&

@@ -3,7 +3,8 @@
  * 1. Election safety: a term has one leader, and a member's term never
  *    decreases.
  * 2. Log matching: an index and a term identify the same entry on every disk.
- * 3. A committed entry is durable on a majority and never changes.
+ * 3. A committed entry is durable on a majority of its leader's voters, and
+ *    never changes.
  * 4. Leader completeness: a new leader has all entries committed in earlier
  *    terms.
  * 5. libraft's log equals the log on disk plus the pending writes. A restart
@@ -14,9 +15,15 @@
  * 7. A command executes at most once, however often it is proposed, and an
  *    acknowledged entry is the one that was applied (client.c).
  * 8. A leader commits by counting replicas only for entries of its own term
- *    (Raft, section 5.4.2).
+ *    (Raft, section 5.4.2). A sole voter has no rival that could overwrite others.
  * 9. A configuration is committed once a later entry is applied. Otherwise the
  *    leader would wait for it forever.
+ * 10. A member uses the newest configuration of its log (Raft dissertation,
+ *    section 4.1). Only a member that is not the leader may lag, while it writes.
+ * 11. A snapshot has the configuration that was in effect at its index.
+ *
+ * Entry 1 is an exception to 2 and 11. A member that has lost its disk writes the
+ * last known members there, and the later entries then correct it.
  *
  * Invariants 3, 4 and 6 imply that no acknowledged command is lost. */
 #include <inttypes.h>
@@ -37,6 +44,15 @@ entry_at(struct sim *sim, uint64_t index)
 }
 
 void
+check_init(struct sim *sim, unsigned n_voters)
+{
+	unsigned voters = (1u << n_voters) - 1;
+
+	sim->checks.conf = (struct sim_conf){ .index = 1, .members = voters, .voters = voters };
+	entry_at(sim, 1)->term = 1;
+}
+
+void
 check_fini(struct sim *sim)
 {
 	for (size_t i = 0; i < sim->checks.log.n; i++)
@@ -52,6 +68,8 @@ check_written(struct node *node, raft_index index, const struct model_entry *wri
 	raft_term term = written->term;
 	uint64_t hash = written->hash;
 
+	if (index == 1)
+		return;
 	for (size_t i = 0; i < entry->written.n; i += 2) {
 		if (entry->written.items[i] != term)
 			continue;
@@ -63,6 +81,54 @@ check_written(struct node *node, raft_index index, const struct model_entry *wri
 	}
 	vec_push(&entry->written, term);
 	vec_push(&entry->written, hash);
+}
+
+/* Configurations */
+
+void
+check_snapshot(struct node *node, raft_index index, struct sim_conf conf)
+{
+	struct sim_conf committed = entry_at(node->sim, index)->conf;
+	char has[SIM_CONF_TEXT_SIZE], wanted[SIM_CONF_TEXT_SIZE];
+
+	if (committed.index > 1 && !sim_conf_equals(conf, committed))
+		sim_fail(node->sim,
+		    "the snapshot of member %llu at entry %llu has the members %s instead of %s",
+		    node->id, index, sim_conf_format(conf, has),
+		    sim_conf_format(committed, wanted));
+}
+
+static void
+check_conf(struct node *node)
+{
+	const struct raft *raft = &node->raft;
+	struct sim_conf used = sim_conf_from_raft(&raft->configuration, 0);
+	struct sim_conf newest = model_conf(&node->disk.model.latest);
+	char has[SIM_CONF_TEXT_SIZE], wanted[SIM_CONF_TEXT_SIZE];
+
+	if (sim_conf_equals(used, newest) ||
+	    (raft->state != RAFT_LEADER &&
+		(shim_pending_appends(node->guard) != 0 || libraft_is_installing(raft))))
+		return;
+	sim_fail(node->sim, "member %llu uses the members %s, but entry %llu of its log has %s",
+	    node->id, sim_conf_format(used, has), newest.index, sim_conf_format(newest, wanted));
+}
+
+static void
+commit_conf(struct sim *sim, struct sim_conf conf)
+{
+	struct sim_conf before = sim->checks.conf;
+	char text[SIM_CONF_TEXT_SIZE];
+
+	sim->checks.conf = conf;
+	sim_trace(sim, "entry %llu commits the members %s", conf.index,
+	    sim_conf_format(conf, text));
+	if (conf.members != before.members)
+		sim_count(sim, conf.members > before.members ? SIM_ADDED : SIM_REMOVED);
+	if (conf.voters > before.voters)
+		sim_count(sim, SIM_PROMOTED);
+	else if (conf.voters < before.voters && __builtin_popcount(conf.voters) == 1)
+		sim_count(sim, SIM_SOLE_VOTERS);
 }
 
 /* Leaders */
@@ -124,6 +190,20 @@ was_durable(const struct node *node, raft_index index, raft_term term)
 	return index <= node->lost_snapshot_index;
 }
 
+static bool
+is_on_majority(const struct sim *sim, unsigned voters, raft_index index, raft_term term)
+{
+	int n = 0;
+
+	for (unsigned i = 0; i < sim->n_nodes; i++) {
+		const struct node *node = &sim->nodes[i];
+
+		n += node_is_in(node, voters) &&
+		    (is_durable(node, index, term) || was_durable(node, index, term));
+	}
+	return n > __builtin_popcount(voters) / 2;
+}
+
 static void
 check_commit(struct node *node, raft_index index)
 {
@@ -132,7 +212,8 @@ check_commit(struct node *node, raft_index index)
 	const struct raft *raft = &node->raft;
 	raft_term term = shim_term_at(raft, index);
 	struct reference_entry *entry = entry_at(sim, index);
-	unsigned n = 0;
+	const struct model_log *log = &node->disk.model.latest;
+	char text[SIM_CONF_TEXT_SIZE];
 
 	if (term == 0)
 		return; /* The entry was compacted into a snapshot. */
@@ -153,14 +234,22 @@ check_commit(struct node *node, raft_index index)
 		checks->last_term = entry->commit_term;
 		checks->n_terms++;
 	}
-	for (unsigned i = 0; i < sim->n_nodes; i++)
-		n += is_durable(&sim->nodes[i], index, term) ||
-		    was_durable(&sim->nodes[i], index, term);
-	if (n <= sim->n_nodes / 2)
+	if (model_at(log, index) == NULL || model_at(log, raft->commit_index) == NULL) {
+		sim_fail(sim, "member %llu committed entry %llu, which it has not written",
+		    node->id, raft->commit_index);
+		return;
+	}
+	entry->conf = model_at(log, index)->conf;
+	if (entry->conf.index == index)
+		commit_conf(sim, entry->conf);
+	/* The leader may have appended a configuration since it counted the replicas. */
+	if (!is_on_majority(sim, model_conf(log).voters, index, term) &&
+	    !is_on_majority(sim, model_at(log, raft->commit_index)->conf.voters, index, term))
 		sim_fail(sim,
-		    "member %llu committed entry %llu of term %llu in term %llu, but only %u of %u "
-		    "disks have it",
-		    node->id, index, term, entry->commit_term, n, sim->n_nodes);
+		    "member %llu committed entry %llu of term %llu in term %llu, but no majority "
+		    "of the members %s has it",
+		    node->id, index, term, entry->commit_term,
+		    sim_conf_format(model_conf(log), text));
 }
 
 static void
@@ -197,7 +286,8 @@ check_node(struct node *node)
 		check_commit(node, i);
 	if (raft->commit_index > node->seen_commit &&
 	    raft_state((struct raft *)raft) == RAFT_LEADER &&
-	    shim_term_at(raft, raft->commit_index) != raft->current_term)
+	    shim_term_at(raft, raft->commit_index) != raft->current_term &&
+	    model_conf(&node->disk.model.latest).voters != 1u << node->i)
 		sim_fail(sim,
 		    "member %llu committed old entry %llu of term %llu in term %llu by counting "
 		    "replicas",
@@ -211,6 +301,7 @@ check_node(struct node *node)
 		    "uncommitted",
 		    node->id, raft->last_applied, raft->configuration_uncommitted_index);
 	check_log(node);
+	check_conf(node);
 }
 
 /* State machine */
@@ -221,7 +312,7 @@ check_started(struct node *node)
 	const struct store *store = &node->store;
 	struct raft *raft = &node->raft;
 
-	node->seen_commit = raft->commit_index;
+	node->seen_commit = node->disk.model.durable.snapshot_index;
 	if (store->applied != node->seen_applied)
 		sim_fail(node->sim,
 		    "member %llu had applied entry %" PRIu64 ", but restarted at %" PRIu64,
@@ -290,12 +381,16 @@ check_converged(struct sim *sim)
 {
 	uint64_t applied = 0;
 
+	if (!sim_membership_is_settled(sim))
+		return false;
 	for (raft_index i = 1; i <= sim->checks.last; i++)
 		if (entry_at(sim, i)->applied)
 			applied = i;
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		const struct node *node = &sim->nodes[i];
 
+		if (!node_is_in(node, sim->checks.conf.members))
+			continue;
 		if (!node->up || node->disk_lost || node->store.applied != applied ||
 		    node->raft.commit_index < sim->checks.last || node->store.jobs != NULL)
 			return false;

@@ -21,7 +21,25 @@ struct arguments {
 /* Rules whose absence the seeds of a test run do not expose. Their directed tests
  * do (tests/unit/storage/raft/rule_test.h). */
 static const bool unreachable[GUARD__COUNT] = {
+	[GUARD_CONFLICT_WAIT] = true,
+	[GUARD_SKIP_SNAPSHOT] = true,
+	[GUARD_OWN_TERM] = true,
 	[GUARD_APPLIED] = true,
+#if LIBRAFT_MINOR == 15
+	[GUARD_INSTALLING] = true,
+	[GUARD_LOST_LOG] = true,
+	[GUARD_SECOND_VOTE] = true,
+	[GUARD_SNAPSHOT_TERM] = true,
+#else
+	[GUARD_NOOP] = true,
+	[GUARD_CLAMP] = true,
+	[GUARD_ONE_IN_FLIGHT] = true,
+	[GUARD_PENDING] = true,
+	[GUARD_KEPT_VOTE] = true,
+	[GUARD_LATE_VOTE] = true,
+	[GUARD_CONTACT] = true,
+	[GUARD_ONE_TRANSFER] = true,
+#endif
 };
 
 static const char *const counter_descriptions[SIM__COUNTS] = {

@@ -2,6 +2,7 @@
 sim_sources = tests/chaos/raft_sim/invariants.c tests/chaos/raft_sim/client.c \
 	tests/chaos/raft_sim/blob.c tests/chaos/raft_sim/counters.def \
 	tests/chaos/raft_sim/disk_model.c tests/chaos/raft_sim/system_calls.c \
+	tests/chaos/raft_sim/membership.c \
 	tests/chaos/raft_sim/disk.c tests/chaos/raft_sim/event_queue.c \
 	tests/chaos/raft_sim/fault_injection.c \
 	tests/chaos/raft_sim/raft_allocator.c tests/chaos/raft_sim/network.c \

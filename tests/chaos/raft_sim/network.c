@@ -15,6 +15,7 @@ struct message {
 	unsigned refs; /* pending deliveries */
 	struct node *from;
 	unsigned epoch; /* of the sender */
+	uint64_t sent_at;
 	int type;
 	struct buf bytes;
 	struct buf snapshot; /* the data of InstallSnapshot */
@@ -34,6 +35,7 @@ message_new(struct node *from, const struct raft_message *raft)
 
 	message->from = from;
 	message->epoch = from->epoch;
+	message->sent_at = from->sim->now;
 	message->type = raft->type;
 	codec_write(raft, from->sim->net.message_bytes_max, &message->bytes);
 	if (raft->type == RAFT_INSTALL_SNAPSHOT)
@@ -150,7 +152,9 @@ net_on_message(struct node *node, void *data)
 		message_unref(message);
 		return;
 	}
-	if (!sim_peers_accepts(node, message->from, message->epoch) ||
+	/* A message does not outlast the removal and return of either end. */
+	if (message->sent_at < MAX(node->joined_at, message->from->joined_at) ||
+	    !sim_peers_accepts(node, message->from, message->epoch) ||
 	    !message_decode(node, message, &raft)) {
 		message_unref(message);
 		return;

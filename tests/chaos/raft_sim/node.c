@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "storage/raft/membership_rules.h"
 #include "sim.h"
 
 struct async_work { /* a thread pool job */
@@ -116,19 +115,29 @@ node_is_leader(const struct node *node)
 	    node->ready_term == node->raft.current_term;
 }
 
-/* Creates a disk that contains only the initial configuration. */
+bool
+node_is_in(const struct node *node, unsigned set)
+{
+	return (set >> node->i & 1) != 0;
+}
+
+/* Creates a new identity, and a log whose first entry makes the set `voters` the
+ * voters. If that is empty, so is the log. */
 static void
-create_disk(struct node *node)
+create_disk(struct node *node, unsigned voters)
 {
 	struct raft_configuration conf;
 
 	heap_use(&node->heap);
 	raft_configuration_init(&conf);
-	for (unsigned id = 1; id <= node->sim->n_nodes; id++)
-		MUST(raft_configuration_add(&conf, id, (char[]){ (char)('0' + id), 0 },
-			 RAFT_VOTER) == 0);
-	disk_create(node, &conf);
+	for (unsigned i = 0; i < node->sim->n_nodes; i++)
+		if (voters >> i & 1)
+			MUST(raft_configuration_add(&conf, i + 1, (char[]){ (char)('1' + i), 0 },
+				 RAFT_VOTER) == 0);
+	disk_create(node, voters == 0 ? NULL : &conf);
 	raft_configuration_close(&conf);
+	sim_peers_init(node);
+	node->peers.group = voters;
 	node->seen_term = 0;
 	node->seen_applied = 0;
 }
@@ -145,8 +154,48 @@ node_init(struct sim *sim, unsigned i)
 	snprintf(node->address, sizeof(node->address), "%u", i + 1);
 	snprintf(node->dir, sizeof(node->dir), "%s/%u", sim->options->dir, i + 1);
 	heap_init(&node->heap);
-	create_disk(node);
-	sim_peers_init(node);
+	node->is_deployed = node_is_in(node, sim->checks.conf.members);
+	if (node->is_deployed)
+		create_disk(node, sim->checks.conf.members);
+}
+
+void
+node_deploy(struct node *node)
+{
+	node->is_deployed = true;
+	sim_schedule(node->sim, sim_rand_below(node->sim, 200 * SIM_US_PER_MS), EVENT_START, node,
+	    NULL);
+}
+
+void
+node_join(struct node *node)
+{
+	struct sim *sim = node->sim;
+
+	sim_trace(sim, "member %llu joins with an empty log", node->id);
+	sim_count(sim, SIM_JOINED);
+	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
+	create_disk(node, 0);
+	node->disk_lost = false;
+	node->rejoining = node->is_new = true;
+	node->image.is_saved = node->image.in_use = node->image.restore_pending = false;
+	node->lost_snapshot_index = node->lost_entries.n = 0;
+	node->joined_at = sim->now;
+	/* A retired node may be deployed again, and must not take this for a lost disk. */
+	for (unsigned i = 0; i < sim->n_nodes; i++)
+		IGNORE_RESULT(member_remove_peer(&sim->nodes[i].peers.durable, node->id));
+	node_deploy(node);
+}
+
+void
+node_retire(struct node *node)
+{
+	sim_trace(node->sim, "member %llu is retired", node->id);
+	if (node->up)
+		node_crash(node);
+	else
+		node->epoch++; /* This drops its pending start. */
+	node->is_deployed = false;
 }
 
 void
@@ -168,6 +217,7 @@ node_crash(struct node *node)
 	node->up = false;
 	node->epoch++;
 	node->ready_term = 0;
+	node->change = (struct sim_change){ .kind = SIM_CHANGE_NONE };
 	node->paused_until = 0;
 }
 
@@ -205,10 +255,11 @@ reset_disk(struct node *node)
 	sim_trace(node->sim, "member %llu starts with an empty disk", node->id);
 	sim_count(node->sim, SIM_DISKS_LOST);
 	destroy_disk(node);
-	create_disk(node);
-	sim_peers_init(node);
+	/* Like cluster_rejoin(), this starts from the last known members. */
+	create_disk(node, node->sim->checks.conf.members | 1u << node->i);
 	node->disk_lost = node->image.in_use = node->image.restore_pending = false;
 	node->rejoining = true;
+	node->is_new = false;
 }
 
 /* Saves an image of a stopped member's disk. */
@@ -269,12 +320,13 @@ rejoin(struct node *node)
 
 	collect_peer_status(node);
 	for (unsigned i = 0; i < node->sim->n_nodes; i++)
-		if (i != node->i)
+		if (node->peers.known >> i & 1)
 			others[n++] = node->peer_status[i];
 	if (!rejoin_step(&node->rejoin, &node->raft, others, n))
 		return;
 	shim_vote_for_leader(node->guard);
-	node->rejoining = false;
+	node->rejoining = node->is_new = false;
+	node->peers.synced_index = 0;
 	node->lost_snapshot_index = 0;
 	vec_fini(&node->lost_entries);
 	sim_count(node->sim, SIM_REJOINED);
@@ -305,8 +357,9 @@ start(struct node *node, void *data)
 	node->clock_rate = sim_rand_range(sim, 1000 - sim->faults.clock_drift,
 	    1000 + sim->faults.clock_drift);
 	memset(node->peer_status, 0, sizeof(node->peer_status));
-	node->rejoin = (struct rejoin){ .phase = node->rejoining ? REJOIN_AWAIT_TERMS :
-								   REJOIN_DONE };
+	node->rejoin = (struct rejoin){ .phase = REJOIN_DONE };
+	if (node->rejoining)
+		node->rejoin.phase = node->is_new ? REJOIN_CATCHING_UP : REJOIN_AWAIT_TERMS;
 	node->io = io_methods;
 	store_start(node);
 	disk_start(node);
@@ -327,10 +380,12 @@ start(struct node *node, void *data)
 		raft_set_pre_vote(raft, true);
 		status = shim_start(node->guard);
 	}
-	if (status != 0)
+	if (status != 0) {
 		sim_fail(sim, "member %llu cannot start: %s", node->id, raft_errmsg(raft));
-	else
-		check_started(node);
+		return;
+	}
+	sim_peers_load(node);
+	check_started(node);
 }
 
 /* Events */
@@ -355,7 +410,7 @@ transfer(struct node *node)
 {
 	struct sim *sim = node->sim;
 
-	if (!node_is_leader(node) || node->raft.transfer != NULL ||
+	if (!node_is_leader(node) || node->raft.transfer != NULL || node->change.term != 0 ||
 	    raft_transfer(&node->raft, &node->transfer, node->transfer_to, NULL) != 0)
 		return;
 	sim_count(sim, SIM_TRANSFERS);
@@ -363,79 +418,11 @@ transfer(struct node *node)
 }
 
 bool
-node_has_only_voters(const struct node *node)
-{
-	const struct raft_configuration *conf = &node->raft.configuration;
-
-	/* A stopped node has no libraft state. */
-	for (unsigned i = 0; node->up && i < conf->n; i++)
-		if (conf->servers[i].role != RAFT_VOTER)
-			return false;
-	return node->up;
-}
-
-bool
 node_is_damaged(const struct node *node)
 {
-	return node->disk_lost || node->rejoining || node->image.restore_pending ||
-	    node->image.in_use;
-}
-
-static bool
-is_disk_lost(const struct sim *sim)
-{
-	for (unsigned i = 0; i < sim->n_nodes; i++)
-		if (node_is_damaged(&sim->nodes[i]))
-			return true;
-	return false;
-}
-
-/* Applies the production precondition for a membership change to the leader's
- * configuration. */
-static bool
-membership_change_is_safe(const struct node *node, raft_id except)
-{
-	const struct raft_configuration *conf = &node->raft.configuration;
-	struct cluster_status status = { .n_members = conf->n };
-
-	for (unsigned i = 0; i < conf->n; i++) {
-		const struct raft_server *server = &conf->servers[i];
-
-		status.members[i] = (struct cluster_member){ .id = server->id,
-			.suffrage = server->role == RAFT_VOTER ? CLUSTER_VOTER : CLUSTER_LEARNER,
-			.last_index = MIN(shim_acknowledged(node->guard, server->id),
-			    model_last(&node->sim->nodes[server->id - 1].disk.model.durable)) };
-	}
-	return membership_config_replicated(&status, except, libraft_conf_index(&node->raft));
-}
-
-/* Demotes a member to learner, or promotes the learner again. There is at most
- * one learner, so every majority of voters is also a majority of all members.
- * Nothing changes while a disk is lost, because two voters cannot elect a
- * leader without each other. */
-static void
-change_membership(struct node *node)
-{
-	struct sim *sim = node->sim;
-	const struct raft_configuration *conf = &node->raft.configuration;
-	raft_id id = 1 + (node->i + 1 + sim_rand_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
-	int role = RAFT_STANDBY;
-
-	for (unsigned i = 0; i < conf->n; i++) {
-		if (conf->servers[i].role == RAFT_VOTER)
-			continue;
-		id = conf->servers[i].id;
-		role = RAFT_VOTER;
-	}
-	if (node_is_leader(node) && !shim_can_propose(node->guard))
-		sim_schedule(sim, SIM_US_PER_MS, EVENT_CHANGE, node, NULL);
-	if (!node_is_leader(node) || !shim_can_propose(node->guard) || is_disk_lost(sim) ||
-	    !membership_change_is_safe(node, id) ||
-	    raft_assign(&node->raft, &node->change, id, role, NULL) != 0)
-		return;
-	sim_count(sim, SIM_CHANGES);
-	sim_trace(sim, "member %llu becomes a %s, proposed by member %llu", id,
-	    role == RAFT_VOTER ? "voter" : "learner", node->id);
+	return node->is_deployed &&
+	    (node->disk_lost || (node->rejoining && !node->is_new) || node->image.restore_pending ||
+		node->image.in_use);
 }
 
 static void
@@ -448,6 +435,7 @@ dispatch(struct node *node, void *data)
 		sim_schedule(node->sim, SIM_HEARTBEAT_MS * SIM_US_PER_MS * 1000 / node->clock_rate,
 		    EVENT_TICK, node, NULL);
 		sim_peers_tick(node);
+		sim_membership_tick(node);
 		node->tick(&node->io);
 		break;
 	case EVENT_LOG_WRITER:
@@ -472,7 +460,7 @@ dispatch(struct node *node, void *data)
 		transfer(node);
 		break;
 	case EVENT_CHANGE:
-		change_membership(node);
+		sim_membership_request(node);
 		break;
 	case EVENT_CRASH:
 	case EVENT_START:
@@ -495,6 +483,8 @@ after_event(struct node *node)
 		return;
 	}
 	check_node(node);
+	sim_membership_step(node);
+	sim_peers_sync(node);
 	if (node->rejoining)
 		rejoin(node);
 	if (raft_state(raft) == RAFT_LEADER && node->leader_term != raft->current_term) {

@@ -11,6 +11,7 @@
  *   fault_injection.c  chooses and injects faults
  *   client.c           proposes and retries commands
  *   node.c             starts and crashes members; raft_io
+ *   membership.c       adds, promotes and removes members
  *   handshake.c        peer handshake, which detects stale disks
  *   state_machine.c    applies entries and takes snapshots
  *   disk.c             runs the log store, with latency and errors
@@ -43,6 +44,7 @@ enum {
 	SIM_TERMS_MIN = 5, /* minimum of terms with a commit per run */
 	SIM_EVENTS_MAX = 2000000, /* more events per run indicate a livelock */
 	SIM_MESSAGE_MAX = 256,
+	SIM_CONF_TEXT_SIZE = 64,
 	SIM_US_PER_MS = 1000,
 	SIM_HEARTBEAT_MS = 100,
 	SIM_ELECTION_MS = 1000,
@@ -109,6 +111,40 @@ uint64_t blob_hash(const struct blob *blob);
 /* Returns the hash that a blob of these bytes has. */
 uint64_t sim_hash(const void *bytes, size_t len);
 
+/* Membership */
+
+struct sim_conf { /* a configuration; node i is bit i of each set */
+	raft_index index; /* of its entry */
+	unsigned members, learners, voters;
+};
+
+struct sim_change { /* the membership change that a leader is working on */
+	enum { SIM_CHANGE_NONE, SIM_CHANGE_ADD, SIM_CHANGE_ASSIGN, SIM_CHANGE_REMOVE } kind;
+	raft_id id;
+	int role; /* to assign */
+	raft_term term; /* in which libraft began it; 0 = not yet */
+};
+
+/* Converts a libraft configuration whose entry is at `index`. */
+struct sim_conf sim_conf_from_raft(const struct raft_configuration *from, raft_index index);
+/* Returns true if the members and their roles are equal. */
+bool sim_conf_equals(struct sim_conf a, struct sim_conf b);
+/* Returns a text such as "1 3 4(learner)", which may be in `out`. */
+const char *sim_conf_format(struct sim_conf conf, char out[SIM_CONF_TEXT_SIZE]);
+
+/* Handles EVENT_CHANGE: asks a leader to add or remove a random member. */
+void sim_membership_request(struct node *node);
+/* Lets a leader choose a member to promote. */
+void sim_membership_tick(struct node *node);
+/* Begins or ends the node's change, if it can. Called after each event of the node. */
+void sim_membership_step(struct node *node);
+/* Starts the members of the committed configuration, and stops the other nodes.
+ * During faults, it stops them only after a random time. */
+void sim_membership_reconcile(struct sim *sim);
+/* Returns true if no change is in progress, all deployed nodes are voters, and
+ * each has the committed configuration as its newest. */
+bool sim_membership_is_settled(const struct sim *sim);
+
 /* Events */
 
 enum event_kind {
@@ -122,7 +158,7 @@ enum event_kind {
 	EVENT_START, /* a stopped member starts */
 	EVENT_CRASH,
 	EVENT_TRANSFER, /* a leadership transfer starts */
-	EVENT_CHANGE, /* a membership change starts */
+	EVENT_CHANGE, /* a membership change is requested */
 	EVENT_PARTITION, /* the member is partitioned */
 	EVENT_CLIENT, /* a client proposes */
 	EVENT_FAULT, /* a fault is injected */
@@ -160,6 +196,7 @@ bool system_calls_restore(void);
 struct model_entry { /* an entry or a snapshot */
 	raft_term term;
 	uint64_t hash;
+	struct sim_conf conf; /* the newest one at or before this index */
 };
 
 struct model_log {
@@ -191,7 +228,12 @@ raft_index model_last(const struct model_log *log);
 /* Returns the entry or the snapshot at `index`, or NULL. */
 const struct model_entry *model_at(const struct model_log *log, raft_index index);
 
-/* Initializes the model of a new log, whose only entry is `conf`. */
+/* Returns the newest configuration, which has no members if the log is empty. */
+struct sim_conf model_conf(const struct model_log *log);
+/* Returns true if `conf` is the newest configuration, with and without the pending writes. */
+bool model_has_conf(const struct disk_model *model, struct sim_conf conf);
+
+/* Initializes the model of a new log, whose only entry is `conf`. With NULL, it has none. */
 void model_init(struct disk_model *model, const struct raft_configuration *conf);
 /* Initializes `to` as a copy of `from`. */
 void model_copy(struct disk_model *to, const struct disk_model *from);
@@ -230,7 +272,8 @@ struct disk {
 	uint64_t slow_until, hung_until;
 };
 
-/* Replaces the node's log with a new one, whose only entry is `conf`. */
+/* Replaces the node's log with a new one, whose only entry is `conf`. With NULL,
+ * it has none. */
 void disk_create(struct node *node, const struct raft_configuration *conf);
 /* Copies the log of a stopped node to its image. */
 void disk_save_image(struct node *node);
@@ -281,8 +324,15 @@ void event_discard(const struct event *event);
 /* The node's identity and its records of its peers, in memory and on disk. */
 struct peer_state {
 	struct member member, durable;
+	unsigned group; /* durable: the members of its last committed configuration */
 	/* For each peer, the epoch + 1 accepted since this node started, or 0. */
 	unsigned accepted_epoch[SIM_NODES_MAX];
+	/* The peers that the node dials and accepts, and the highest configuration
+	 * index that each has reported. */
+	unsigned known;
+	raft_index conf_index[SIM_NODES_MAX];
+	/* The committed and the uncommitted configuration that `known` follows. */
+	raft_index synced_index, synced_uncommitted_index;
 	unsigned ticks; /* ticks since `durable` was written */
 };
 
@@ -301,8 +351,17 @@ void sim_peers_init(struct node *node);
 /* Loads the durable identity and records a new start. */
 void sim_peers_start(struct node *node);
 
+/* Sets the first peers of a node whose log has been loaded. */
+void sim_peers_load(struct node *node);
+
 /* Connects to reachable peers, and persists the peer records once per second. */
 void sim_peers_tick(struct node *node);
+/* Updates the node's peers if its configuration has changed. */
+void sim_peers_sync(struct node *node);
+/* Returns true if both nodes are running and have accepted each other. */
+bool sim_peers_are_connected(const struct node *a, const struct node *b);
+/* Returns true if no deployed node has a record of this one. */
+bool sim_peers_have_forgotten(const struct node *node);
 /* Performs the handshake between two running nodes if needed. Returns true if
  * they accept each other. A node whose disk is stale is scheduled for a reset. */
 bool sim_peers_connect(struct node *a, struct node *b);
@@ -379,6 +438,8 @@ struct node {
 	raft_id id;
 	char address[8];
 	char dir[96];
+	bool is_deployed; /* it is restarted after a crash */
+	uint64_t joined_at; /* when it last joined with an empty disk */
 	bool up;
 	unsigned epoch; /* incremented by each crash */
 	uint64_t paused_until;
@@ -394,13 +455,15 @@ struct node {
 	struct raft_fsm fsm;
 	struct raft_transfer transfer;
 	raft_id transfer_to; /* 0 lets libraft choose */
-	struct raft_change change;
+	struct sim_change change;
+	struct raft_change change_req;
 	raft_io_tick_cb tick;
 	raft_io_recv_cb recv;
 	jmp_buf exit_point; /* longjmp target for termination by the shim or the log store */
 	char exit_reason[SIM_MESSAGE_MAX]; /* their reason, or empty */
 	bool disk_lost; /* the disk is wiped at the next start */
 	bool rejoining; /* durable flag: resynchronization is incomplete */
+	bool is_new; /* durable flag: it is rejoining because it has joined */
 	/* The entries on disks lost since the last resynchronization, which the
 	 * node may have acknowledged: (index, term) pairs, and all up to
 	 * `lost_snapshot_index`. */
@@ -420,8 +483,15 @@ struct node {
 	uint64_t seen_applied;
 };
 
-/* Initializes node `i` with a bootstrapped disk. The node is not started. */
+/* Initializes node `i` without starting it. A member of the first configuration
+ * is deployed and gets a bootstrapped disk. */
 void node_init(struct sim *sim, unsigned i);
+/* Deploys a node with the disk that it has, and schedules its start. */
+void node_deploy(struct node *node);
+/* Deploys a node with an empty log and a new identity, as `regentd join` does. */
+void node_join(struct node *node);
+/* Stops a node until it is deployed again. */
+void node_retire(struct node *node);
 
 /* Stops the node if it is running and frees its resources. */
 void node_fini(struct node *node);
@@ -442,8 +512,8 @@ typedef void node_fn(struct node *node, void *data);
  * node may be stopped afterwards. */
 void node_enter(struct node *node, node_fn *fn, void *data);
 
-/* Returns true if the node is running and its configuration has only voters. */
-bool node_has_only_voters(const struct node *node);
+/* Returns true if the node is in a set of a configuration. */
+bool node_is_in(const struct node *node, unsigned set);
 
 /* Returns true if the node is a leader that is ready to propose. */
 bool node_is_leader(const struct node *node);
@@ -507,6 +577,9 @@ struct faults {
 	 * an acknowledgment, and a crash during a log write. */
 	unsigned partition_new_leader, crash_new_leader, partition_proposer, crash_after_ack,
 	    crash_writer;
+	/* Probabilities that a fault is a membership change, and that a fault hits a
+	 * member as it writes a configuration. */
+	unsigned change_membership, hit_conf_writer;
 	unsigned save_disk; /* probability of saving the disk after a crash */
 	/* Progress of the scenario of figure 8 in the Raft paper. */
 	enum { FIGURE_8_NONE, FIGURE_8_FIRST, FIGURE_8_SECOND, FIGURE_8_RETURN } figure_8;
@@ -549,11 +622,19 @@ void fault_on_ack(struct node *node);
 /* May crash a node that has just started a log write. */
 void fault_on_write(struct node *node);
 
+/* May stall the disk of a node that is about to write a configuration, partition
+ * the node, or crash it. */
+void fault_on_conf_write(struct node *node);
+
+/* May request another change from a leader that has just completed one. */
+void fault_on_changed(struct node *node);
+
 /* Invariants */
 
 struct reference_entry { /* the reference record of one log index */
 	raft_term term; /* the entry's term; 0 if not known to be committed */
 	raft_term commit_term; /* term in which it was committed */
+	struct sim_conf conf; /* the newest one at or before this committed entry */
 	bool applied;
 	uint64_t entry_hash; /* hash of the entry */
 	char state_hash[SHA256_HEX_SIZE]; /* state hash after applying it */
@@ -564,11 +645,14 @@ struct reference_entry { /* the reference record of one log index */
 struct checks {
 	VEC(struct reference_entry) log; /* indexed by log index */
 	raft_index last; /* the highest committed index */
+	struct sim_conf conf; /* the newest committed configuration */
 	VEC(unsigned) leaders; /* node index + 1, by term */
 	unsigned n_terms; /* terms with a commit */
 	raft_term last_term;
 };
 
+/* Starts the reference log with a configuration of the first `n_voters` nodes. */
+void check_init(struct sim *sim, unsigned n_voters);
 /* Frees the reference log. */
 void check_fini(struct sim *sim);
 /* Checks the election, commit and log invariants. Called after each event of
@@ -579,6 +663,8 @@ void check_node(struct node *node);
 void check_started(struct node *node);
 /* Checks log matching for an entry that is about to be written. */
 void check_written(struct node *node, raft_index index, const struct model_entry *written);
+/* Checks the configuration of a snapshot that is about to be written. */
+void check_snapshot(struct node *node, raft_index index, struct sim_conf conf);
 /* Checks state machine safety after applying an entry, or a snapshot if `blob`
  * is NULL. */
 void check_applied(struct node *node, uint64_t index, uint64_t term, const struct blob *blob,
@@ -586,8 +672,8 @@ void check_applied(struct node *node, uint64_t index, uint64_t term, const struc
 /* Checks that a skipped entry was already applied. A snapshot taken during log
  * replay contains more than its index indicates. */
 void check_skipped(struct node *node, uint64_t index, uint64_t term, const struct blob *blob);
-/* Returns true if all nodes are running and idle and have applied all committed
- * entries. */
+/* Returns true if all members are running and idle voters, and have applied all
+ * committed entries. */
 bool check_converged(struct sim *sim);
 
 /* Simulation */
@@ -603,7 +689,7 @@ struct sim {
 	uint64_t seed, now; /* virtual time in microseconds */
 	struct rng rng;
 	struct event_queue queue;
-	unsigned n_nodes;
+	unsigned n_nodes; /* including those that are not deployed */
 	struct node nodes[SIM_NODES_MAX];
 	struct net net;
 	struct clients clients;

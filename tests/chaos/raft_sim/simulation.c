@@ -137,9 +137,13 @@ has_progress(struct sim *sim, uint64_t acked)
 static bool
 has_caught_up(struct sim *sim, uint64_t index)
 {
+	/* A spare gets no entries. It must be a voter by the end of the run. */
+	unsigned replicas = sim->checks.conf.voters | sim->checks.conf.learners;
+
 	for (unsigned i = 0; i < sim->n_nodes; i++)
-		if (!sim->nodes[i].up || sim->nodes[i].raft.last_applied < index ||
-		    sim->nodes[i].store.jobs != NULL)
+		if (node_is_in(&sim->nodes[i], replicas) &&
+		    (!sim->nodes[i].up || sim->nodes[i].raft.last_applied < index ||
+			sim->nodes[i].store.jobs != NULL))
 			return false;
 	return true;
 }
@@ -216,6 +220,7 @@ void
 sim_run(uint64_t seed, const struct sim_options *options, struct sim_result *ret_result)
 {
 	struct sim *sim = mem_zalloc(sizeof(*sim));
+	unsigned n_voters;
 
 	memset(ret_result, 0, sizeof(*ret_result));
 	sim->options = options;
@@ -224,12 +229,14 @@ sim_run(uint64_t seed, const struct sim_options *options, struct sim_result *ret
 	sim->rule_triggers = ret_result->rule_triggers;
 	rng_seed(&sim->rng, seed);
 	heap_install();
-	sim->n_nodes = sim_chance(sim, 200) ? 5 : 3;
 	fault_init(sim);
+	n_voters = sim_chance(sim, 500) ? 3 : sim_rand_range(sim, 1, SIM_NODES_MAX);
+	sim->n_nodes = sim->faults.change_membership != 0 ? SIM_NODES_MAX : n_voters;
+	check_init(sim, n_voters);
 	client_init(sim);
 	for (unsigned i = 0; i < sim->n_nodes; i++)
 		node_init(sim, i);
-	for (unsigned i = 0; i < sim->n_nodes && !sim->failed; i++)
+	for (unsigned i = 0; i < n_voters && !sim->failed; i++)
 		node_start(&sim->nodes[i]);
 	if (!sim->failed)
 		run_phases(sim);
