@@ -5,7 +5,7 @@ from storage_cluster import SNAPSHOT_ENTRIES, status
 
 LOG, STATE = "raft/data.mdb", "state/db/data.mdb"
 SNAPSHOT_SYNC = Call("sync", "raft/snapshot-N.new")
-COMMIT = Call("sync", LOG), Call("dsync-write", LOG), Call("sync", "raft/last-commit")
+COMMIT = Call("sync", LOG), Call("dsync-write", LOG)
 
 
 def depose(cluster, leader):

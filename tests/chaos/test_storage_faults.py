@@ -61,10 +61,10 @@ def power_loss(cluster, operation, _trap):
 
 
 def is_fatal(call):
-    """Returns True if an error must end the process: invariant 3 of log_store.h. The member
-    replaces the file last-commit instead, and it can do without spare space.
+    """Returns True if an error must end the process: invariant 3 of log_store.h. The member can do
+    without spare space.
     """
-    return call.path.startswith("raft") and call.kind != "allocate" and "last" not in call.path
+    return call.path.startswith("raft") and call.kind != "allocate"
 
 
 def error(cluster, operation, trap, then_power_loss=False):

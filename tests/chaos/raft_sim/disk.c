@@ -5,8 +5,8 @@
  * never completed. disk_model.c follows every write, so that a restart can check
  * what the store loads.
  *
- * An injected error makes system calls fail during one job. The store may end
- * the process only after such an error, and must do so if the error persists.
+ * An injected error makes system calls fail during one job. The store must end
+ * the process after such an error, and at no other time.
  *
  * A hung disk runs no job, and blocks the member as soon as it writes its term
  * or vote. */
@@ -19,30 +19,28 @@
 #include "sim.h"
 
 enum {
-	VOTE = LOG_WORKER__COUNT, /* index in disk.errors */
-	/* A commit writes and syncs its pages, writes a meta page, and writes and
-	 * syncs `last-commit`. A snapshot file and its directory are synced. */
-	COMMIT_CALLS = 5,
+	VOTE = LOG_WORKER__COUNT, /* index in disk.has_failed */
+	/* A commit writes and syncs its pages, and writes a meta page. A snapshot file
+	 * and its directory are synced. */
+	COMMIT_CALLS = 3,
 	SNAPSHOT_CALLS = 2,
 	FILE_BYTES_MAX = 64 << 20,
 };
 
 /* Errors */
 
-/* Prepares an error among the next `n_calls` system calls, if `is_due`. Returns
- * its kind. */
-static enum disk_error
+/* Prepares an error among the next `n_calls` system calls, if `is_due`. */
+static void
 injection_begin(struct sim *sim, bool is_due, unsigned n_calls)
 {
 	bool persists;
 	int error;
 
 	if (!is_due)
-		return DISK_OK;
+		return;
 	persists = sim_chance(sim, 500);
 	error = sim_chance(sim, 500) ? ENOSPC : EIO;
 	system_calls_fail(sim_rand_below(sim, n_calls), persists, error);
-	return persists ? DISK_FAILED : DISK_FAILED_ONCE;
 }
 
 /* Ends the injection for `source`, a worker or VOTE, and records whether a call
@@ -52,9 +50,10 @@ injection_end(struct node *node, unsigned source)
 {
 	struct disk *disk = &node->disk;
 
-	if (!system_calls_restore()) {
-		disk->errors[source] = DISK_OK;
-	} else if (source == VOTE) {
+	disk->has_failed[source] = system_calls_restore();
+	if (!disk->has_failed[source])
+		return;
+	if (source == VOTE) {
 		disk->fail_vote = false;
 		sim_count(node->sim, SIM_VOTE_ERRORS);
 	} else if (source == LOG_WORKER_WRITER) {
@@ -66,12 +65,11 @@ injection_end(struct node *node, unsigned source)
 	}
 }
 
-/* Checks a write that the store has survived. After a single error it can do so
- * by writing `last-commit` again. */
+/* Checks a write that the store has survived. */
 static void
 check_survived(struct node *node, unsigned source)
 {
-	if (node->disk.errors[source] == DISK_FAILED)
+	if (node->disk.has_failed[source])
 		sim_fail(node->sim, "the log store of member %llu ignored a write error", node->id);
 }
 
@@ -84,8 +82,8 @@ on_die(const char *reason, void *data)
 	if (disk->is_voting)
 		injection_end(node, VOTE);
 	/* After a failed commit, the store also refuses to write the vote. */
-	if (disk->errors[LOG_WORKER_WRITER] == DISK_OK &&
-	    disk->errors[LOG_WORKER_SNAPSHOTS] == DISK_OK && disk->errors[VOTE] == DISK_OK)
+	if (!disk->has_failed[LOG_WORKER_WRITER] && !disk->has_failed[LOG_WORKER_SNAPSHOTS] &&
+	    !disk->has_failed[VOTE])
 		sim_fail(node->sim, "the log store of member %llu failed on a sound disk: %s",
 		    node->id, reason);
 	node_exit(reason, node);
@@ -127,12 +125,12 @@ disk_on_worker(struct node *node, enum log_worker worker)
 	if (!disk->has_worked[worker]) {
 		log_store_complete(disk->store, worker);
 		check_survived(node, worker);
-		disk->errors[worker] = DISK_OK;
 		return;
 	}
-	disk->errors[worker] = worker == LOG_WORKER_WRITER ?
-	    injection_begin(node->sim, disk->fail_log, COMMIT_CALLS) :
-	    injection_begin(node->sim, disk->fail_snapshot, SNAPSHOT_CALLS);
+	if (worker == LOG_WORKER_WRITER)
+		injection_begin(node->sim, disk->fail_log, COMMIT_CALLS);
+	else
+		injection_begin(node->sim, disk->fail_snapshot, SNAPSHOT_CALLS);
 	log_store_work(disk->store, worker);
 	injection_end(node, worker);
 	schedule_worker(node, worker);
@@ -190,7 +188,7 @@ vote_begin(struct node *node, raft_term term, raft_id vote)
 
 	node->paused_until = MAX(node->paused_until, disk->hung_until);
 	model_vote(&disk->model, term, vote);
-	disk->errors[VOTE] = injection_begin(node->sim, disk->fail_vote, COMMIT_CALLS);
+	injection_begin(node->sim, disk->fail_vote, COMMIT_CALLS);
 	disk->is_voting = true;
 }
 
@@ -201,7 +199,6 @@ vote_end(struct node *node, int status)
 
 	injection_end(node, VOTE);
 	check_survived(node, VOTE);
-	disk->errors[VOTE] = DISK_OK;
 	disk->is_voting = false;
 	return status;
 }
@@ -308,7 +305,7 @@ disk_crash(struct node *node)
 	log_store_close(disk->store);
 	disk->store = NULL;
 	memset(disk->has_worked, 0, sizeof(disk->has_worked));
-	memset(disk->errors, 0, sizeof(disk->errors));
+	memset(disk->has_failed, 0, sizeof(disk->has_failed));
 	disk->snapshot_is_due = disk->is_voting = false;
 }
 

@@ -264,8 +264,8 @@ struct disk {
 	struct raft_io store_io;
 	bool has_worked[LOG_WORKER__COUNT]; /* the job only awaits its completion */
 	bool snapshot_is_due; /* the snapshot worker has a file to write */
-	/* The injected error that each worker, and the write of a vote, has met. */
-	enum disk_error { DISK_OK, DISK_FAILED_ONCE, DISK_FAILED } errors[LOG_WORKER__COUNT + 1];
+	/* For each worker and for the write of a vote: it has met an injected error. */
+	bool has_failed[LOG_WORKER__COUNT + 1];
 	bool is_voting; /* the store is writing the term or the vote */
 	/* Injected faults. */
 	bool fail_log, fail_vote, fail_snapshot; /* the next such write meets an error */
