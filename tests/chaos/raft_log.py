@@ -11,7 +11,7 @@ TRUNCATED = "removed uncommitted entries from the Raft log"
 DIVERGED = "state hash mismatch"
 
 MDB_NOSUBDIR, MDB_RDONLY, MDB_NOLOCK, MDB_NEXT = 0x4000, 0x20000, 0x400000, 8
-ENTRY_HEADER_BYTES = 13
+INDEX_BYTES, ENTRY_HEADER_BYTES = 8, 13
 
 
 class Log(NamedTuple):
@@ -28,10 +28,10 @@ class MdbValue(ctypes.Structure):
 
 
 def read_values(path):
-    """Returns the values of an LMDB file in the order of their keys."""
+    """Returns the values of the log in the order of their indexes, each with all its parts."""
     lmdb, ref = ctypes.CDLL("liblmdb.so.0"), ctypes.byref
     env, txn, cursor = (ctypes.c_void_p() for _ in range(3))
-    table, key, value, values = ctypes.c_uint(), MdbValue(), MdbValue(), []
+    table, key, value, values = ctypes.c_uint(), MdbValue(), MdbValue(), {}
     assert lmdb.mdb_env_create(ref(env)) == 0
     try:
         flags = MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK
@@ -40,12 +40,13 @@ def read_values(path):
         assert lmdb.mdb_dbi_open(txn, None, 0, ref(table)) == 0
         assert lmdb.mdb_cursor_open(txn, table, ref(cursor)) == 0
         while lmdb.mdb_cursor_get(cursor, ref(key), ref(value), MDB_NEXT) == 0:
-            values.append(ctypes.string_at(value.data, value.size))
+            index = ctypes.string_at(key.data, INDEX_BYTES)
+            values[index] = values.get(index, b"") + ctypes.string_at(value.data, value.size)
         lmdb.mdb_cursor_close(cursor)
         lmdb.mdb_txn_abort(txn)
     finally:
         lmdb.mdb_env_close(env)
-    return values
+    return list(values.values())
 
 
 def read(data_dir):

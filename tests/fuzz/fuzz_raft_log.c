@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void
 make_row(uint64_t key, const uint8_t *data, size_t size, struct buf *row)
 {
-	unsigned char key_bytes[LOG_KEY_SIZE];
+	unsigned char key_bytes[8];
 
 	bytes_put_u64(key_bytes, key);
 	buf_add_u32(row, (uint32_t)crc32_z(crc32_z(0, key_bytes, sizeof(key_bytes)), data, size));

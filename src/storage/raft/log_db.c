@@ -3,6 +3,10 @@
  * A commit syncs its data pages and then its meta page. The environment of storage/kv omits the
  * second sync, so the log cannot share it.
  *
+ * A value that exceeds a page would need adjacent free pages. Small commits scatter those, so the
+ * file would keep growing. A large entry is therefore split into rows of one page, with the keys
+ * (index, 0), (index, 1) and so on.
+ *
  * LMDB has two meta pages without checksums. A commit overwrites the older one, and a start uses
  * the one with the higher transaction number. If that number is damaged, LMDB thus falls back to
  * the previous commit, whose rows are all intact:
@@ -31,7 +35,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 #include <zlib.h>
 
@@ -44,7 +47,8 @@
 
 enum {
 	MAP_BYTES_MIN = 1 << 20, /* the map doubles whenever it is full */
-	ROW_OVERHEAD = 64, /* bytes of a key and of the headers of Regent and LMDB, rounded up */
+	KEY_SIZE = 8 + 4, /* the index and the number of the part, both big-endian */
+	PART_BYTES = 4096 - 16, /* the smallest page, without LMDB's header */
 	WRITE_OUT_OF_ORDER = MDB_KEYEXIST, /* result of a write that would break invariant 2 */
 };
 
@@ -79,6 +83,32 @@ static struct str
 val_to_str(MDB_val val)
 {
 	return str_from(val.mv_data, val.mv_size);
+}
+
+/* Keys */
+
+struct key {
+	unsigned char bytes[KEY_SIZE];
+};
+
+/* Encodes a key into `key`, and returns a value that points to it. */
+static MDB_val
+key_encode(struct key *key, raft_index index, uint32_t part)
+{
+	unsigned char part_bytes[8];
+
+	bytes_put_u64(key->bytes, index);
+	bytes_put_u64(part_bytes, part);
+	memcpy(key->bytes + 8, part_bytes + 4, 4);
+	return (MDB_val){ sizeof(key->bytes), key->bytes };
+}
+
+static bool
+key_equals(MDB_val key, raft_index index, uint32_t part)
+{
+	struct key expected;
+
+	return str_eq(val_to_str(key), val_to_str(key_encode(&expected, index, part)));
 }
 
 /* Meta pages */
@@ -125,16 +155,21 @@ meta_restore(const struct log_db *db)
 
 /* Writes. These functions return an LMDB result code. */
 
-/* Stores the value in `db->scratch`. */
+/* Stores the value in `db->scratch`, in as many rows as it needs. */
 static int
-put_row(struct log_txn *txn, uint64_t key, unsigned flags)
+put_value(struct log_txn *txn, raft_index index)
 {
-	struct log_db *db = txn->db;
-	unsigned char key_bytes[LOG_KEY_SIZE];
+	const struct buf *value = &txn->db->scratch;
+	int rc = 0;
 
-	bytes_put_u64(key_bytes, key);
-	return mdb_put(txn->mdb, db->table, &(MDB_val){ sizeof(key_bytes), key_bytes },
-	    &(MDB_val){ db->scratch.len, db->scratch.data }, flags);
+	for (size_t at = 0; rc == 0 && at < value->len; at += PART_BYTES) {
+		struct key bytes;
+		MDB_val key = key_encode(&bytes, index, (uint32_t)(at / PART_BYTES));
+		MDB_val part = { MIN(value->len - at, (size_t)PART_BYTES), value->data + at };
+
+		rc = mdb_put(txn->mdb, txn->db->table, &key, &part, 0);
+	}
+	return rc;
 }
 
 static int
@@ -148,27 +183,37 @@ append_entries(struct log_txn *txn, const struct log_write *write)
 		buf_clear(value);
 		log_row_encode_entry(state->next, &write->entries[i], value);
 		txn->row.checksum_sum += log_row_checksum(buf_str(value));
-		rc = put_row(txn, state->next++, MDB_NOOVERWRITE);
+		rc = put_value(txn, state->next++);
 	}
 	return rc;
 }
 
-/* Deletes the entries from `from` to `end` - 1, which must exist. */
+/* Deletes all rows of an entry, which must exist. */
+static int
+delete_entry(struct log_txn *txn, raft_index index)
+{
+	struct key bytes;
+	MDB_val key = key_encode(&bytes, index, 0), value;
+	int rc = mdb_get(txn->mdb, txn->db->table, &key, &value);
+
+	if (rc != 0)
+		return rc;
+	txn->row.checksum_sum -= log_row_checksum(val_to_str(value));
+	for (uint32_t part = 0; rc == 0; part++) {
+		key = key_encode(&bytes, index, part);
+		rc = mdb_del(txn->mdb, txn->db->table, &key, NULL);
+	}
+	return rc == MDB_NOTFOUND ? 0 : rc;
+}
+
+/* Deletes the entries from `from` to `end` - 1. */
 static int
 delete_entries(struct log_txn *txn, raft_index from, raft_index end)
 {
-	unsigned char key_bytes[LOG_KEY_SIZE];
-	MDB_val key = { sizeof(key_bytes), key_bytes }, value;
 	int rc = 0;
 
-	for (raft_index index = from; rc == 0 && index < end; index++) {
-		bytes_put_u64(key_bytes, index);
-		rc = mdb_get(txn->mdb, txn->db->table, &key, &value);
-		if (rc != 0)
-			break;
-		txn->row.checksum_sum -= log_row_checksum(val_to_str(value));
-		rc = mdb_del(txn->mdb, txn->db->table, &key, NULL);
-	}
+	for (raft_index index = from; rc == 0 && index < end; index++)
+		rc = delete_entry(txn, index);
 	return rc;
 }
 
@@ -242,7 +287,7 @@ commit_writes(struct log_db *db, const struct log_write *writes)
 		txn.row.older_meta_checksum = meta_checksum(&current_meta);
 		buf_clear(&db->scratch);
 		log_row_encode_state(&txn.row, &db->scratch);
-		rc = put_row(&txn, LOG_STATE_KEY, 0);
+		rc = put_value(&txn, LOG_STATE_KEY);
 	}
 	if (rc != 0) {
 		mdb_txn_abort(txn.mdb);
@@ -283,13 +328,17 @@ static void
 allocate_spare(struct log_db *db)
 {
 	size_t used = used_bytes(db), wanted;
+	struct stat st;
 
-	if (db->spare_bytes == 0 || used + db->spare_bytes <= db->allocated_bytes)
+	if (db->spare_bytes == 0 || used + db->spare_bytes <= db->allocated_bytes ||
+	    fstat(db->fd, &st) != 0)
 		return;
 	wanted = used + db->spare_bytes + db->spare_bytes / 2;
 	db->allocation_error = posix_fallocate(db->fd, (off_t)used, (off_t)(wanted - used));
 	if (db->allocation_error == 0)
 		db->allocated_bytes = wanted;
+	else /* ext4 keeps what it could allocate, and other files need the last blocks too. */
+		IGNORE_RESULT(ftruncate(db->fd, st.st_size));
 }
 
 static enum err
@@ -388,9 +437,9 @@ log_db_close(struct log_db *db)
 	mem_free(db);
 }
 
-/* Creates a new file with `state` and its entries. */
+/* Creates the environment, and commits `state` and its entries. */
 static enum err
-write_file(struct log_db *db, const struct log_state *state, const struct raft_entry entries[],
+fill_new_env(struct log_db *db, const struct log_state *state, const struct raft_entry entries[],
     struct diag *diag)
 {
 	const struct log_write append = {
@@ -399,12 +448,8 @@ write_file(struct log_db *db, const struct log_state *state, const struct raft_e
 		.entries = entries,
 		.n_entries = (unsigned)(state->next - state->first),
 	};
-	enum err e = file_remove_tree(db->path, diag); /* left by a crash */
-	int rc;
+	int rc = open_env(db);
 
-	if (e != OK)
-		return e;
-	rc = open_env(db);
 	if (rc == 0)
 		rc = meta_read(db, 1, &db->older_meta);
 	if (rc != 0)
@@ -414,22 +459,31 @@ write_file(struct log_db *db, const struct log_state *state, const struct raft_e
 	return log_db_commit(db, &append, diag);
 }
 
-/* Replaces the database in `dir` atomically and durably. */
+/* Writes a complete database beside the current one. After an error, it leaves no file. */
 static enum err
-replace_file(const char *dir, const struct log_state *state, const struct raft_entry entries[],
+write_new_file(const char *dir, const struct log_state *state, const struct raft_entry entries[],
     struct diag *diag)
 {
 	struct log_db *db = db_new(dir, NEW_FILE_NAME);
-	char path[PATH_MAX];
-	enum err e = write_file(db, state, entries, diag);
+	enum err e = file_remove_tree(db->path, diag); /* left by a crash */
 
-	snprintf(path, sizeof(path), "%s/" FILE_NAME, dir);
-	if (e == OK && rename(db->path, path) != 0)
-		e = err_errno(diag, path);
+	if (e == OK)
+		e = fill_new_env(db, state, entries, diag);
 	if (e != OK)
 		IGNORE_RESULT(unlink(db->path));
 	log_db_close(db);
-	return e == OK ? file_sync_dir(dir, diag) : e;
+	return e;
+}
+
+/* Makes the new file the database, atomically and durably. */
+static enum err
+adopt_new_file(const char *dir, struct diag *diag)
+{
+	char from[PATH_MAX], to[PATH_MAX];
+
+	snprintf(from, sizeof(from), "%s/" NEW_FILE_NAME, dir);
+	snprintf(to, sizeof(to), "%s/" FILE_NAME, dir);
+	return rename(from, to) == 0 ? file_sync_dir(dir, diag) : err_errno(diag, to);
 }
 
 enum err
@@ -444,7 +498,9 @@ log_db_create(const char *dir, const struct raft_configuration *conf, struct dia
 	if (e == OK)
 		e = file_make_dirs(dir, diag);
 	if (e == OK)
-		e = replace_file(dir, &state, &entry, diag);
+		e = write_new_file(dir, &state, &entry, diag);
+	if (e == OK)
+		e = adopt_new_file(dir, diag);
 	raft_free(entry.buf.base);
 	return e;
 }
@@ -469,12 +525,17 @@ static PRINTF_LIKE(3, 4) enum err
 	    db->path, problem);
 }
 
-/* Reports an LMDB result code. LMDB's own codes are negative. It returns ENOMEM or EINVAL if a
- * meta page has an absurd size. */
+/* Reports an LMDB result code. LMDB's own codes are negative. It can also return EINVAL or ENOMEM
+ * if a meta page has an absurd size. */
 static enum err
 open_failed(const struct log_db *db, int rc, struct diag *diag)
 {
-	if (rc < 0 || rc == ENOMEM || rc == EINVAL)
+	if (rc == ENOMEM)
+		return err_set(diag, ERR_IO,
+		    "cannot map the log %s. If this process does not lack memory, the file is "
+		    "damaged. " MEMBER_REJOIN_HINT,
+		    db->path);
+	if (rc < 0 || rc == EINVAL)
 		return damaged(db, diag, "%s", mdb_strerror(rc));
 	return err_set(diag, ERR_IO, "cannot open the log %s: %s", db->path, mdb_strerror(rc));
 }
@@ -511,14 +572,12 @@ check_file(const struct log_db *db, struct diag *diag)
 static enum err
 load_state(struct log_db *db, MDB_txn *txn, struct diag *diag)
 {
-	unsigned char key[LOG_KEY_SIZE];
 	struct log_state_row *row = &db->committed;
-	MDB_val value;
+	struct key bytes;
+	MDB_val key = key_encode(&bytes, LOG_STATE_KEY, 0), value;
+	int rc = mdb_get(txn, db->table, &key, &value);
 	enum err e;
-	int rc;
 
-	bytes_put_u64(key, LOG_STATE_KEY);
-	rc = mdb_get(txn, db->table, &(MDB_val){ sizeof(key), key }, &value);
 	if (rc != 0)
 		return open_failed(db, rc, diag);
 	e = log_row_decode_state(val_to_str(value), row);
@@ -536,29 +595,57 @@ load_state(struct log_db *db, MDB_txn *txn, struct diag *diag)
 	return OK;
 }
 
+/* A cursor, and the row that it has read but not yet consumed. */
+struct row_reader {
+	MDB_cursor *cursor;
+	MDB_val key, value;
+};
+
+/* Moves to the next row. At the end or after an error, the key matches no row. */
+static void
+reader_advance(struct row_reader *reader)
+{
+	if (mdb_cursor_get(reader->cursor, &reader->key, &reader->value, MDB_NEXT) != 0)
+		reader->key.mv_size = 0;
+}
+
+/* Replaces `value` with the joined rows of the entry at `index`. It stays empty if there are none. */
+static void
+reader_join_parts(struct row_reader *reader, raft_index index, struct buf *value)
+{
+	buf_clear(value);
+	for (uint32_t part = 0;
+	     key_equals(reader->key, index, part) && reader->value.mv_size <= PART_BYTES; part++) {
+		buf_add_str(value, val_to_str(reader->value));
+		reader_advance(reader);
+	}
+}
+
 /* Loads the entries that the state row promises, and checks that there are no others. */
 static enum err
-load_entries(const struct log_db *db, MDB_cursor *cursor, struct loaded_entries *entries,
+load_entries(struct log_db *db, MDB_cursor *cursor, struct loaded_entries *entries,
     struct diag *diag)
 {
 	const struct log_state *state = &db->committed.state;
+	struct row_reader reader = { .cursor = cursor };
+	struct buf *value = &db->scratch;
 	uint64_t checksum_sum = 0;
-	MDB_val key, value;
 
+	/* The map has no readahead, so a cold start would wait for each page in turn. */
+	IGNORE_RESULT(posix_fadvise(db->fd, 0, (off_t)used_bytes(db), POSIX_FADV_WILLNEED));
 	if (state->next != state->first)
 		entries->items = raft_calloc(state->next - state->first, sizeof(*entries->items));
+	reader_advance(&reader);
 	for (raft_index index = state->first; index < state->next; index++) {
-		if (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) != 0 ||
-		    key.mv_size != LOG_KEY_SIZE || bytes_get_u64(key.mv_data) != index)
+		reader_join_parts(&reader, index, value);
+		if (value->len == 0)
 			return damaged(db, diag, "entry %llu is missing", index);
-		if (log_row_decode_entry(index, val_to_str(value), &entries->items[entries->n]) !=
-		    OK)
+		if (log_row_decode_entry(index, buf_str(value), &entries->items[entries->n]) != OK)
 			return damaged(db, diag, "entry %llu has a wrong checksum", index);
 		entries->n++;
-		checksum_sum += log_row_checksum(val_to_str(value));
+		checksum_sum += log_row_checksum(buf_str(value));
 	}
-	if (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) != 0 || key.mv_size != LOG_KEY_SIZE ||
-	    bytes_get_u64(key.mv_data) != LOG_STATE_KEY)
+	if (!key_equals(reader.key, LOG_STATE_KEY, 0))
 		return damaged(db, diag, "an unknown row follows the last entry");
 	if (checksum_sum != db->committed.checksum_sum)
 		return damaged(db, diag, "a page has outdated entries");
@@ -589,20 +676,7 @@ load(struct log_db *db, struct loaded_entries *entries, struct diag *diag)
 	return e;
 }
 
-/* Returns true if the disk has room for a copy of the entries. Half-empty pages, and the unused end
- * of a large entry's last page, at most double their size. */
-static bool
-has_room_for_copy(const struct log_db *db, const struct loaded_entries *entries)
-{
-	uint64_t bytes = MAP_BYTES_MIN;
-	struct statvfs disk;
-
-	for (size_t i = 0; i < entries->n; i++)
-		bytes += 2 * (entries->items[i].buf.len + ROW_OVERHEAD);
-	return fstatvfs(db->fd, &disk) == 0 && (uint64_t)disk.f_bavail * disk.f_frsize >= bytes;
-}
-
-/* Keeps the verified file, so that a member can start on a nearly full disk. */
+/* Keeps the verified file, so that a member can start on a disk without room for a copy. */
 static enum err
 sync_in_place(const struct log_db *db, const char *dir, struct diag *diag)
 {
@@ -624,10 +698,10 @@ verify_and_copy(const char *dir, struct loaded_entries *entries, struct diag *di
 		e = load(db, entries, diag);
 		crash_handler_remove();
 	}
-	if (e == OK && has_room_for_copy(db, entries))
-		e = replace_file(dir, &db->committed.state, entries->items, diag);
-	else if (e == OK)
-		e = sync_in_place(db, dir, diag);
+	if (e == OK)
+		e = write_new_file(dir, &db->committed.state, entries->items, NULL) == OK ?
+		    adopt_new_file(dir, diag) :
+		    sync_in_place(db, dir, diag);
 	log_db_close(db);
 	return e;
 }

@@ -1,6 +1,6 @@
 /* Raft's persistent state in an LMDB environment of its own: the log, the term and the vote.
  *
- *   DIR/data.mdb        one row for each entry, keyed by its index, and the state row
+ *   DIR/data.mdb        the entries, keyed by their index, and the state row
  *   DIR/snapshot-INDEX  the snapshot that the state row names (snapshot_file.h)
  *
  * Invariants:

@@ -1,5 +1,5 @@
-/* Encoding of the rows of the Raft log. Numbers are big-endian, and each value begins with a
- * CRC-32 of its key and the rest of the value:
+/* Encoding of the values of the Raft log. Numbers are big-endian, and each value begins with a
+ * CRC-32 of its index and the rest of the value:
  *
  *   entry  u32 checksum, u64 term, u8 type, data
  *   state  u32 checksum, u64 each: format, term, vote, first index, next index, snapshot index,
@@ -21,7 +21,7 @@ enum {
 static uint32_t
 compute_checksum(uint64_t key, const char *value, size_t len)
 {
-	unsigned char key_bytes[LOG_KEY_SIZE];
+	unsigned char key_bytes[8];
 
 	bytes_put_u64(key_bytes, key);
 	return (uint32_t)crc32_z(crc32_z(0, key_bytes, sizeof(key_bytes)),

@@ -1,9 +1,7 @@
-/* The rows of the Raft log's database, and their checksums. */
+/* The values in the Raft log's database, and their checksums. */
 #pragma once
 
 #include "storage/raft/log_db.h"
-
-enum { LOG_KEY_SIZE = 8 }; /* a big-endian index */
 
 /* The state row sorts last. It thus shares a page with the newest entries, and a commit writes
  * one leaf page instead of two. */

@@ -228,18 +228,24 @@ TEST(failed_commit_changes_nothing_and_ends_all_writes)
 	assert_string_equal(terms, "1222");
 }
 
-TEST(failed_start_keeps_the_log)
+/* If the copy fails, the start uses the file as it is. */
+TEST(failed_call_of_a_start_keeps_the_log)
 {
-	unsigned n_failures = 0;
+	unsigned n_calls, n_refused = 0;
 
 	assert_int_equal(append(2, 3, 5000), OK);
 	assert_int_equal(vote(3, 2), OK);
-	do
-		disk_calls.fail_at = disk_calls.n + ++n_failures;
-	while (reopen() == ERR_IO);
-	assert_true(disk_calls.n < disk_calls.fail_at); /* no failure was ignored */
-	assert_string_equal(terms, "1222");
-	assert_int_equal(loaded.voted_for, 2);
+	n_calls = disk_calls.n;
+	assert_int_equal(reopen(), OK);
+	n_calls = disk_calls.n - n_calls;
+	for (unsigned i = 1; i <= n_calls; i++) {
+		disk_calls.fail_at = disk_calls.n + i;
+		n_refused += reopen() != OK;
+		assert_int_equal(reopen(), OK);
+		assert_string_equal(terms, "1222");
+		assert_int_equal(loaded.voted_for, 2);
+	}
+	assert_int_equal(n_refused, 1); /* the sync of the directory */
 }
 
 /* Size */
@@ -257,30 +263,23 @@ TEST(log_of_any_size_can_be_trimmed)
 	}
 }
 
-/* Returns the size of an entry. Most are small, and each power of two is as likely as any other. */
-static size_t
-draw_entry_size(struct rng *rng)
-{
-	return 8 + rng_below(rng, CLUSTER_ENTRY_MAX >> rng_below(rng, 14)) / 8 * 8;
-}
-
-/* A large entry needs adjacent free pages, so fragmentation could let the file grow forever. As in
- * a controller, a snapshot follows a fixed number of bytes. */
+/* Small commits scatter the free pages, so a large value would rarely find adjacent ones, and would
+ * extend the file. As in a controller, a snapshot follows a fixed number of bytes. */
 TEST(file_stops_growing_under_a_steady_load)
 {
-	enum { LOG_BYTES = 4 * MIB, SNAPSHOTS = 40 };
+	enum { LOG_BYTES = 4 * MIB, SNAPSHOTS = 16, SMALL = 304, LARGE = CLUSTER_ENTRY_MAX / 2 };
 	struct rng rng;
 
 	rng_seed(&rng, 1);
 	for (unsigned i = 0; i < SNAPSHOTS; i++) {
 		for (size_t bytes = 0, len; bytes < LOG_BYTES; bytes += len) {
-			len = draw_entry_size(&rng);
+			len = rng_below(&rng, 100) == 0 ? LARGE : SMALL;
 			assert_int_equal(append(2, 1, len), OK);
 		}
 		assert_int_equal(snapshot_at(log_db_state(db).next - 1, 8), OK);
 	}
-	/* The pages of a trimmed log stay in use for two more commits, and gaps take the rest. */
-	assert_true(file_size() <= 3 * LOG_BYTES);
+	/* The leaf pages of the small entries are half empty, and a trim lags by two commits. */
+	assert_true(file_size() <= LOG_BYTES * 3 / 2);
 }
 
 TEST(start_returns_the_space_of_trimmed_entries)
