@@ -19,8 +19,8 @@
  * 7 has that of commit 6, and the start refuses any other content of page 0.
  *
  * Only the rows have checksums. A damaged page header or list of free pages can pass the checks at
- * the start, and then make LMDB crash or overwrite entries. Each start therefore copies the verified
- * rows to a new file, which also returns the space that a burst of writes has taken.
+ * the start, and then make LMDB crash or overwrite entries. Each start therefore copies the
+ * verified rows to a new file, which also returns the space that a burst of writes has taken.
  *
  * The environment has no lock file (MDB_NOLOCK). It has no readers after the start, and a mutex
  * orders the writers. */
@@ -609,7 +609,7 @@ reader_advance(struct row_reader *reader)
 		reader->key.mv_size = 0;
 }
 
-/* Replaces `value` with the joined rows of the entry at `index`. It stays empty if there are none. */
+/* Replaces `value` with the joined rows of the entry at `index`, which may be none. */
 static void
 reader_join_parts(struct row_reader *reader, raft_index index, struct buf *value)
 {

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "storage/raft/config_codec.h"
 #include "storage/raft/membership_rules.h"
 #include "storage/raft/internal.h"
 
@@ -21,15 +22,6 @@ enum {
 	TRANSFER_MS = 3000,
 	RECENT_CONTACT_MS = 5000, /* a peer seen this recently may be alive */
 };
-
-static const struct raft_server *
-find_server(const struct raft_configuration *conf, uint64_t id)
-{
-	for (unsigned i = 0; i < conf->n; i++)
-		if (conf->servers[i].id == id)
-			return &conf->servers[i];
-	return NULL;
-}
 
 static enum cluster_suffrage
 role_to_suffrage(int role)
@@ -48,7 +40,7 @@ membership_status(const struct cluster *cluster, struct cluster_status *status)
 
 	/* A joining member has no configuration yet. */
 	for (size_t i = 0; conf->n != 0 && i < status->n_members; i++) {
-		server = find_server(conf, status->members[i].id);
+		server = conf_find(conf, status->members[i].id);
 		if (server == NULL && i != 0)
 			continue;
 		status->members[n] = status->members[i];
@@ -77,7 +69,7 @@ persist_members(struct cluster *cluster, struct cluster_peer others[], size_t n)
 	for (size_t i = member->n_peers; i-- > 0;) {
 		uint64_t id = member->peers[i].id;
 
-		if (find_server(conf, id) != NULL || peers_has(cluster->peers, id))
+		if (conf_find(conf, id) != NULL || peers_has(cluster->peers, id))
 			continue;
 		hash_check_remove(&cluster->hash_check, id);
 		changed |= member_remove_peer(member, id);
@@ -118,7 +110,7 @@ sync_peers(struct cluster *cluster)
 	if (conf->n == 0)
 		return;
 	peers_set(cluster->peers, others, n, libraft_conf_index(raft), settled);
-	if (settled && find_server(conf, raft->id) != NULL && cluster->rejoin.phase == REJOIN_DONE)
+	if (settled && conf_find(conf, raft->id) != NULL && cluster->rejoin.phase == REJOIN_DONE)
 		persist_members(cluster, others, n);
 }
 
@@ -202,8 +194,7 @@ static bool
 is_changed(const struct cluster *cluster)
 {
 	const struct change *change = &cluster->change;
-	const struct raft_server *server = find_server(&cluster->raft.configuration,
-	    change->peer.id);
+	const struct raft_server *server = conf_find(&cluster->raft.configuration, change->peer.id);
 
 	return change->kind == CHANGE_REMOVE ?
 	    server == NULL :
