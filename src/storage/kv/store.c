@@ -305,6 +305,8 @@ txn_begin_lmdb(struct store_txn *txn)
 	const struct dedup_sums *sums = &store->env.dedup;
 	int rc;
 
+	if (store->env.env == NULL)
+		return MDB_PANIC; /* A restore has failed after closing the old file. */
 	if (txn->write) {
 		/* Only this thread changes the sums, so it needs no lock. */
 		txn->dedup = sums->committed;

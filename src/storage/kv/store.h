@@ -214,5 +214,5 @@ MUST_CHECK enum err store_dump_stamp(struct str dump, struct store_stamp *ret_st
 /* Atomically replaces all rows with a verified dump, by building a second
  * environment and renaming it. The disk needs room for the dump's rows. Waits for
  * views to close; no write transaction may be open. On ERR_CORRUPT or
- * ERR_VERSION the old state stays in use. */
+ * ERR_VERSION the old state stays in use. After ERR_IO, views may fail. */
 MUST_CHECK enum err store_restore(struct store *store, struct str dump, struct diag *diag);

@@ -270,6 +270,28 @@ TEST(restore_leftovers_are_removed_on_open)
 	remove_dir(dir);
 }
 
+/* Other threads open views until the process has exited. */
+TEST(view_after_a_failed_restore_is_refused)
+{
+	char *dir = temporary_dir();
+	struct store *store = open_store(dir);
+	struct buf dump = { 0 }, path = { 0 };
+	struct store_txn *view;
+
+	fill(store, 3, 20, 'a');
+	dump_of(store, &dump);
+	/* The restored file cannot be renamed over a directory. */
+	buf_printf(&path, "%s/db/data.mdb", dir);
+	assert_int_equal(unlink(buf_cstr(&path)), 0);
+	assert_int_equal(mkdir(buf_cstr(&path), 0700), 0);
+	assert_int_equal(store_restore(store, buf_str(&dump), NULL), ERR_IO);
+	assert_int_equal(store_view(store, &view, NULL), ERR_IO);
+	buf_fini(&dump);
+	buf_fini(&path);
+	store_close(store);
+	remove_dir(dir);
+}
+
 struct late_view {
 	struct store_txn *view;
 	uint64_t index; /* read just before the view closed */
