@@ -65,7 +65,9 @@ class FollowerAppend(Operation):
         return self.peer
 
     def advance(self, calls):
-        self.is_acknowledged = self.is_acknowledged or self.cluster.try_write(self.leader)
+        # The first save of `acked` creates the file. Only a later one has the required call.
+        if not self.is_acknowledged or Call("sync", "acked.new") in calls:
+            self.is_acknowledged |= bool(self.cluster.try_write(self.leader))
         return self.is_acknowledged and set(self.required) <= set(calls)
 
     def record_promises(self):

@@ -512,8 +512,11 @@ struct loaded_entries {
 	size_t n;
 };
 
-static PRINTF_LIKE(3, 4) enum err
-    damaged(const struct log_db *db, struct diag *diag, const char *fmt, ...)
+static enum err damaged(const struct log_db *db, struct diag *diag, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
+
+static enum err
+damaged(const struct log_db *db, struct diag *diag, const char *fmt, ...)
 {
 	char problem[256];
 	va_list ap;
