@@ -51,7 +51,7 @@ def read_values(path):
 
 def read(data_dir):
     """Returns the log of a stopped member, or an empty one if it has none."""
-    path = os.path.join(data_dir, "raft", "data.mdb")
+    path = os.path.join(data_dir, "raft", "log.mdb")
     values = read_values(path) if os.path.exists(path) and os.path.getsize(path) else []
     if not values:  # A rejoin was interrupted.
         return Log(0, 0, 0, 0, 0, [])

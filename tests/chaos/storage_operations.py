@@ -3,7 +3,7 @@ import raft_log
 from disk_trap import Call
 from storage_cluster import SNAPSHOT_ENTRIES, status
 
-LOG, STATE = "raft/data.mdb", "state/db/data.mdb"
+LOG, STATE = "raft/log.mdb", "state/db/data.mdb"
 SNAPSHOT_SYNC = Call("sync", "raft/snapshot-N.new")
 COMMIT = Call("sync", LOG), Call("dsync-write", LOG)
 

@@ -310,7 +310,7 @@ def test_damaged_log_is_reported_and_fixed_by_rejoin(make_fleet, damage):
     fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
     fleet.wait_converged()
     third.stop()
-    path = os.path.join(third.folder, "raft", "data.mdb")
+    path = os.path.join(third.folder, "raft", "log.mdb")
     damage(path)
     completed = subprocess.run(third.argv, capture_output=True, text=True, timeout=60)
     assert completed.returncode == 1, completed

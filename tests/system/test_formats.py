@@ -85,7 +85,7 @@ def test_log_in_the_files_of_libraft_is_refused(make_fleet, options):
     controller = make_fleet(1).any()
     controller.stop()
     raft = os.path.join(controller.folder, "raft")
-    os.rename(f"{raft}/data.mdb", f"{raft}/vote")
+    os.rename(f"{raft}/log.mdb", f"{raft}/vote")
     result = subprocess.run(controller.argv + options, capture_output=True, text=True, timeout=60)
     assert result.returncode == 1 and "earlier development build" in result.stderr, result
     assert os.listdir(raft) == ["vote"]

@@ -42,8 +42,8 @@
 #include "storage/raft/log_row.h"
 #include "storage/raft/member_file.h"
 
-#define FILE_NAME "data.mdb"
-#define NEW_FILE_NAME "data.mdb.new"
+#define FILE_NAME "log.mdb"
+#define NEW_FILE_NAME "log.mdb.new"
 
 enum {
 	MAP_BYTES_MIN = 1 << 20, /* the map doubles whenever it is full */

@@ -1,6 +1,6 @@
 /* Raft's persistent state in an LMDB environment of its own: the log, the term and the vote.
  *
- *   DIR/data.mdb        the entries, keyed by their index, and the state row
+ *   DIR/log.mdb         the entries, keyed by their index, and the state row
  *   DIR/snapshot-INDEX  the snapshot that the state row names (snapshot_file.h)
  *
  * Invariants:

@@ -58,7 +58,7 @@ def pack(folder, out):
                 path = os.path.join(top, name)
                 with open(path, "rb") as file:
                     data = file.read()
-                if name == "data.mdb":
+                if name in ("data.mdb", "log.mdb"):
                     used = len(data.rstrip(b"\0"))
                     data = data[: -(-used // PAGE) * PAGE]
                 packed.writestr(

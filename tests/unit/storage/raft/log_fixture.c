@@ -76,7 +76,7 @@ log_setup(void **state)
 	disk_calls = (struct disk_calls){ 0 };
 	strcpy(log_dir, "/dev/shm/raft_log_XXXXXX");
 	assert_non_null(mkdtemp(log_dir));
-	snprintf(log_path, sizeof(log_path), "%s/data.mdb", log_dir);
+	snprintf(log_path, sizeof(log_path), "%s/log.mdb", log_dir);
 	raft_configuration_init(&conf);
 	assert_int_equal(raft_configuration_add(&conf, 1, "a", RAFT_VOTER), 0);
 	assert_int_equal(log_db_create(log_dir, &conf, NULL), OK);

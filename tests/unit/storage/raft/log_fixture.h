@@ -7,7 +7,7 @@
 #include "storage/raft/log_db.h"
 #include "unit/harness.h"
 
-extern char log_dir[64], log_path[128]; /* the directory, and its file data.mdb */
+extern char log_dir[64], log_path[128]; /* the directory, and its file log.mdb */
 
 /* The calls of fsync(), fdatasync(), pwrite() and writev() in this program, including LMDB's. */
 extern struct disk_calls {

@@ -599,7 +599,7 @@ damage_log(uint64_t id)
 	char path[256];
 	int fd;
 
-	node_path(id, "raft/data.mdb", path);
+	node_path(id, "raft/log.mdb", path);
 	fd = open(path, O_WRONLY);
 	assert_int_equal(pwrite(fd, "none", 4, MAGIC_OFFSET), 4);
 	close(fd);
