@@ -1,4 +1,6 @@
 """The operations of the Raft log, each in a form that a test can repeat on one member."""
+import time
+
 import raft_log
 from disk_trap import Call
 from storage_cluster import SNAPSHOT_ENTRIES, status
@@ -6,6 +8,9 @@ from storage_cluster import SNAPSHOT_ENTRIES, status
 LOG, STATE = "raft/log.mdb", "state/db/data.mdb"
 SNAPSHOT_SYNC = Call("sync", "raft/snapshot-N.new")
 COMMIT = Call("sync", LOG), Call("dsync-write", LOG)
+# A leader does not hand over to a member that has been silent for a few seconds, or that has not
+# acknowledged its last entry. On a busy machine, either can happen before the transfer.
+TRANSFER_S = 15
 
 
 def depose(cluster, leader):
@@ -24,6 +29,7 @@ class Operation:
     paths = "raft"  # The calls on these paths belong to it.
     required = COMMIT  # Every execution has these calls.
     message = ""  # The member logs this, unless an unplanned election prevented the operation.
+    is_abandoned = False  # The operation has become impossible, and must be prepared again.
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -110,10 +116,13 @@ class Vote(Operation):
         self.lead(self.peer)
         self.third.proxies[self.peer.id].blackhole()
         self.old_term = max(cluster.roles(member)[-1].term for member in cluster.members)
-        self.term = 0
+        self.term, self.deadline = 0, time.monotonic() + TRANSFER_S
 
     def advance(self, calls):
-        return self.cluster.try_transfer(self.third)
+        if self.cluster.try_transfer(self.third):
+            return True
+        self.is_abandoned = time.monotonic() > self.deadline
+        return self.is_abandoned
 
     def record_promises(self):
         self.member.wait_log_written()

@@ -128,12 +128,12 @@ def execute(cluster, kind, target, fault):
             is_hit, calls = trap.is_hit, list(trap.calls)
             (fault if is_hit or target is None else no_fault)(cluster, operation, trap)
         operation.check(raft_log.read(member.folder))
-        has_message = kind.message in cluster.recent_log(member)
+        has_occurred = kind.message in cluster.recent_log(member) and not operation.is_abandoned
         cluster.heal()
         cluster.start_member(member)
         driver.result()
     cluster.verify(leader=member)
-    return calls if is_hit or (target is None and has_message) else None
+    return calls if is_hit or (target is None and has_occurred) else None
 
 
 def record_calls(cluster, kind):
