@@ -30,7 +30,7 @@ void
 rule_check(enum shim_rule rule, bool (*scenario)(void))
 {
 	pid_t child = fork();
-	int status;
+	int status = 0;
 
 	if (child == 0) {
 		/* A failed assertion must not return to cmocka's loop over the tests. */
