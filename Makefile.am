@@ -4,10 +4,9 @@ ACLOCAL_AMFLAGS = -I build-aux/m4
 
 AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/tests \
 	-I$(builddir) -I$(builddir)/src \
-	$(ARCHIVE_CFLAGS) $(CMOCKA_CFLAGS) $(CRYPTO_CFLAGS) $(CURL_CFLAGS) $(EDIT_CFLAGS) \
-	$(SECCOMP_CFLAGS) \
+	$(ARCHIVE_CFLAGS) $(CMOCKA_CFLAGS) $(CRYPTO_CFLAGS) $(CURL_CFLAGS) $(SECCOMP_CFLAGS) \
 	$(MICROHTTPD_CFLAGS) $(MSGPACK_CFLAGS) $(NGHTTP2_CFLAGS) $(SNAPPY_CFLAGS) $(TLS_CFLAGS) \
-	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS) $(CURSES_CFLAGS)
+	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS)
 # Fused multiply-add rounds differently, so decisions would depend on the processor.
 AM_CFLAGS = -std=c11 -ffp-contract=off -Wall -Wextra -Wshadow -Wstrict-prototypes \
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
@@ -55,7 +54,7 @@ CIRCUIT_LIBS = src/libregent/libcircuit.la $(API_LIBS)
 CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS) \
 	$(DECISION_LIBS) $(OPA_LIBS)
 AGENT_LIBS = src/agent/libagent.la $(KUBERNETES_LIBS) $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
-CLI_LIBS = $(KUBERNETES_LIBS) $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LIBS)
+CLI_LIBS = $(KUBERNETES_LIBS) $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
 
 # Every unit test links cmocka and the harness. The program is never built; it
 # exists only to give automake a rule for the harness's object file.

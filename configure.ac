@@ -97,8 +97,6 @@ PKG_CHECK_EXISTS([msgpack-c], [regent_msgpack=msgpack-c], [regent_msgpack=msgpac
 PKG_CHECK_MODULES([MSGPACK], [$regent_msgpack])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([ARCHIVE], [libarchive])
-PKG_CHECK_MODULES([EDIT], [libedit])
-PKG_CHECK_MODULES([CURSES], [ncursesw])
 PKG_CHECK_MODULES([UV], [libuv])
 dnl libmicrohttpd uses GnuTLS, so the HTTP server calls GnuTLS directly too.
 PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd gnutls])

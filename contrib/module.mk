@@ -2,7 +2,7 @@
 EXTRA_DIST += contrib/bench contrib/chaos contrib/check contrib/deb contrib/demo \
 	contrib/peers contrib/release contrib/setup contrib/lib contrib/examples/agent.yaml \
 	contrib/examples/kubernetes contrib/integrations/envoy contrib/integrations/grafana \
-	contrib/integrations/prometheus contrib/integrations/vim \
+	contrib/integrations/prometheus \
 	contrib/clients contrib/plugins src/docs/dashboard.png
 
 if DAEMONS

@@ -20,8 +20,6 @@ static const char *const ca_files[] = {
 	NULL,
 };
 static const char *const zone_files[] = { "/usr/share/zoneinfo/UTC", NULL };
-static const char *const terminfo_dirs[] = { "/usr/share/terminfo", "/lib/terminfo",
-	"/etc/terminfo", NULL };
 
 static char ca_file[PATH_MAX];
 static CURL *(*real_curl_easy_init)(void);
@@ -61,8 +59,6 @@ adapt_to_host(void)
 	OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT, NULL);
 	if (first_readable(zone_files) == NULL)
 		setenv("TZDIR", bundled("zoneinfo", path), 0);
-	if (first_readable(terminfo_dirs) == NULL)
-		setenv("TERMINFO_DIRS", bundled("terminfo", path), 0);
 	if (host_ca_file != NULL)
 		strcpy(ca_file, host_ca_file);
 	else

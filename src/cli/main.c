@@ -14,12 +14,33 @@ const struct command *const commands[] = {
 
 static const struct {
 	const char *word;
-	const struct command *command; /* NULL if Regent has no such tool */
+	const struct command *command;
 } opa_spellings[] = {
 #define OPA(name) { #name, &command_policy_##name },
 #include "cli/command.def"
-	{ "oracle", NULL },
-	{ "refactor", NULL },
+};
+
+/* Commands that users may look for, and whose job another tool does. */
+static const struct {
+	const char *name;
+	const char *replacement;
+} absent_commands[] = {
+#define OPA_TOOL(name, replacement) \
+	{ name, replacement }, \
+	{ \
+		"policy " name, replacement \
+	}
+	OPA_TOOL("deps", "opa deps"),
+	OPA_TOOL("exec", "opa exec"),
+	OPA_TOOL("inspect", "opa inspect"),
+	OPA_TOOL("lsp", "regal language-server"),
+	OPA_TOOL("oracle", "opa oracle"),
+	OPA_TOOL("parse", "opa parse"),
+	OPA_TOOL("refactor", "opa refactor"),
+#undef OPA_TOOL
+	{ "cluster top", "the dashboard or regent status" },
+	{ "circuit plot", "the dashboard or regent circuit history -o svg" },
+	{ "target plot", "the dashboard or regent target history -o svg" },
 };
 
 /* Returns the number of leading arguments that spell the command `name`, or 0
@@ -54,8 +75,7 @@ command_find(const char *const *words, size_t n, size_t *ret_used)
 		}
 	}
 	for (size_t i = 0; i < ARRAY_LEN(opa_spellings); i++) {
-		if (opa_spellings[i].command != NULL &&
-		    match_name(opa_spellings[i].word, words, n) > 0) {
+		if (match_name(opa_spellings[i].word, words, n) > 0) {
 			*ret_used = 1;
 			return opa_spellings[i].command;
 		}
@@ -145,11 +165,10 @@ handle_unknown_command(const char *const *words, size_t n)
 	struct buf text = { 0 };
 	enum exit_code code;
 
-	for (size_t i = 0; i < ARRAY_LEN(opa_spellings); i++)
-		if (opa_spellings[i].command == NULL &&
-		    strcmp(opa_spellings[i].word, words[0]) == 0)
-			return command_usage(NULL, "%s is not supported; use opa %s", words[0],
-			    words[0]);
+	for (size_t i = 0; i < ARRAY_LEN(absent_commands); i++)
+		if (match_name(absent_commands[i].name, words, n) > 0)
+			return command_usage(NULL, "%s is not supported; use %s",
+			    absent_commands[i].name, absent_commands[i].replacement);
 	if (depth == n || (depth > 0 && is_help(words[depth]))) {
 		help_group(words, depth, &text);
 		command_print(&text);

@@ -62,8 +62,6 @@ regent_SOURCES = \
 	src/cli/completion.c \
 	src/cli/core/chart.c \
 	src/cli/core/chart.h \
-	src/cli/core/cluster_summary.c \
-	src/cli/core/cluster_summary.h \
 	src/cli/core/command.c \
 	src/cli/core/command.h \
 	src/cli/core/terminal_escape.c \
@@ -120,23 +118,18 @@ regent_SOURCES = \
 	src/cli/rego/bundle_source.h \
 	src/cli/rego/capabilities.c \
 	src/cli/rego/check.c \
-	src/cli/rego/deps.c \
 	src/cli/rego/eval.c \
-	src/cli/rego/exec.c \
 	src/cli/rego/file_watch.c \
 	src/cli/rego/file_watch.h \
 	src/cli/rego/fmt.c \
 	src/cli/rego/input_schemas.c \
 	src/cli/rego/input_schemas.h \
-	src/cli/rego/inspect.c \
 	src/cli/rego/loader.c \
 	src/cli/rego/loader.h \
-	src/cli/rego/lsp.c \
 	src/cli/rego/opa_config.c \
 	src/cli/rego/opa_config.h \
 	src/cli/rego/opa_settings.c \
 	src/cli/rego/opa_settings.h \
-	src/cli/rego/parse.c \
 	src/cli/rego/run.c \
 	src/cli/rego/serve.c \
 	src/cli/rego/serve.h \
@@ -175,11 +168,7 @@ regent_SOURCES = \
 	src/cli/setup/scaffold.c \
 	src/cli/setup/scaffold.h \
 	src/cli/setup/service_names.c \
-	src/cli/setup/service_names.h \
-	src/cli/tui/plot.c \
-	src/cli/tui/top.c \
-	src/cli/tui/top_render.c \
-	src/cli/tui/top_render.h
+	src/cli/setup/service_names.h
 
 # The fuzzer links these too.
 importer_sources = \
@@ -205,7 +194,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
 guide_topics = agents autoscaling circuit-breaking client-library \
-	disaster-recovery editors envoy failure-modes first-service forecasting high-availability \
+	disaster-recovery envoy failure-modes first-service forecasting high-availability \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	notifications runbooks \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \

@@ -175,15 +175,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/host/http_request.h \
 	src/rego/host/http_client.c \
 	src/rego/host/http_client.h \
-	src/rego/lsp/completion.c \
-	src/rego/lsp/internal.h \
-	src/rego/lsp/protocol.c \
-	src/rego/lsp/requests.c \
-	src/rego/lsp/server.c \
-	src/rego/lsp/server.h \
-	src/rego/lsp/symbols.c \
-	src/rego/lsp/symbols.h \
-	src/rego/lsp/workspace.c \
 	src/rego/partial/copy_propagation.c \
 	src/rego/partial/decompose.c \
 	src/rego/partial/eval_known.c \
@@ -275,7 +266,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/syntax/rego_builtins.c \
 	src/rego/syntax/ast_dump.h \
 	src/rego/syntax/ast_dump_json.c \
-	src/rego/syntax/ast_dump_tree.c \
 	src/rego/syntax/token.def \
 	src/rego/syntax/visit.c \
 	src/rego/syntax/visit.h \
@@ -287,11 +277,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/tool/capabilities.h \
 	src/rego/tool/coverage.c \
 	src/rego/tool/coverage.h \
-	src/rego/tool/dependencies.c \
-	src/rego/tool/dependencies.h \
 	src/rego/tool/trace_failed_expr.c \
-	src/rego/tool/inspect_annotations.c \
-	src/rego/tool/inspect_annotations.h \
 	src/rego/tool/file_loader.c \
 	src/rego/tool/file_loader.h \
 	src/rego/tool/bundle_optimizer.c \
@@ -300,10 +286,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/tool/path_abbrev.h \
 	src/rego/tool/profiler.c \
 	src/rego/tool/profiler.h \
-	src/rego/tool/repl.c \
-	src/rego/tool/repl.h \
-	src/rego/tool/repl_commands.c \
-	src/rego/tool/repl_internal.h \
 	src/rego/tool/result_format.c \
 	src/rego/tool/result_format.h \
 	src/rego/tool/partial_residual.c \

@@ -19,7 +19,6 @@ fuzzers = \
 	tests/fuzz/fuzz_kubernetes_client \
 	tests/fuzz/fuzz_json_schema \
 	tests/fuzz/fuzz_load_trace \
-	tests/fuzz/fuzz_lsp \
 	tests/fuzz/fuzz_metric_block \
 	tests/fuzz/fuzz_msgpack \
 	tests/fuzz/fuzz_opa_api \
@@ -121,9 +120,6 @@ tests_fuzz_fuzz_json_schema_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_kubernetes_scale_SOURCES = tests/fuzz/fuzz_kubernetes_scale.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_kubernetes_scale_LDADD = $(AGENT_LIBS)
 tests_fuzz_fuzz_kubernetes_scale_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_lsp_SOURCES = tests/fuzz/fuzz_lsp.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_lsp_LDADD = $(REGO_LIBS)
-tests_fuzz_fuzz_lsp_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_metric_block_SOURCES = tests/fuzz/fuzz_metric_block.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_metric_block_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_metric_block_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

@@ -43,7 +43,7 @@ FOLDER_ORDER = {
     "api": "wire row shm .",
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
-    "plan bytecode vm explain partial . host tool lsp",
+    "plan bytecode vm explain partial . host tool",
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
@@ -56,7 +56,7 @@ FOLDER_ORDER = {
     "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
     "envoy sync operator server .",
     "cli": "core manual client explain setup rego backtest report rollout admin notify "
-    "kubernetes integrate doctor demo tui .",
+    "kubernetes integrate doctor demo .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of

@@ -544,7 +544,7 @@ def test_unique_key_suffix_is_accepted(dev):
     )
     override = dev.regent_json("circuit", "show", "circuit/alone")["override"]
     assert abs(override["until"] // 10**9 % 86400 - hour * 3600) < 60 * SLOW
-    for args in ("circuit", "plot"), ("decisions", "--target"):
+    for args in ("circuit", "history", "-o", "svg"), ("decisions", "--target"):
         wait_until(lambda args=args: key in dev.regent(*args, "alone").out, 30, args)
     result = dev.regent("circuit", "override", "alone", "ajar")
     assert result.code == REFUSED and "Did you mean" not in result.err, result

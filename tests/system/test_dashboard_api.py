@@ -1,20 +1,10 @@
-"""Tests the dashboard API and its server-sent events on real controllers, and the terminal
-views `regent target plot` and `regent cluster top`.
-"""
-import fcntl
+"""Tests the dashboard API and its server-sent events on real controllers."""
 import http.client
 import json
-import os
-import select
-import signal
-import struct
-import subprocess
-import termios
-from xml.etree import ElementTree
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import SLOW, http_get, make_bundle, program, wait_until
+from harness.fleet import SLOW, http_get, make_bundle, wait_until
 
 BASE = "/v1/regent/"
 WEB, PAY, FAR = ("eu/shop/deployment/web", "eu/shop/circuit/pay", "us/mail/deployment/far")
@@ -75,16 +65,6 @@ def fleet(tmp_path_factory):
             "all objects are evaluated",
         )
         yield started
-
-
-def test_plot_renders_text_and_svg(fleet):
-    result = fleet.any().regent("target", "plot", WEB, "--since", "5m")
-    assert "desired: 2\n" in result.out and "observed: " in result.out, result
-    assert "\x1b" not in result.out
-    assert max(map(len, result.out.splitlines())) == 80
-    result = fleet.any().regent("circuit", "plot", PAY, "-o", "svg")
-    assert ElementTree.fromstring(result.out).tag.endswith("svg"), result
-    assert "state: closed" in result.out
 
 
 def test_every_member_serves_dashboard_api(fleet):
@@ -210,84 +190,3 @@ def test_event_streams_are_limited(fleet):
         return again.status == 200
 
     wait_until(has_room, 40, "closed streams free their slots")
-
-
-# -- regent cluster top ---------------------------------------------------------------
-
-
-class Screen:
-    """Runs `regent cluster top` in an 80-column pseudo-terminal."""
-
-    def __init__(self, controller):
-        self.terminal, self.slave = os.openpty()
-        fcntl.ioctl(self.slave, termios.TIOCSWINSZ, struct.pack("4H", 24, 80, 0, 0))
-        self.before = termios.tcgetattr(self.slave)
-        self.output = ""
-        self.process = subprocess.Popen(
-            [program("regent"), "cluster", "top", "--socket", controller.socket],
-            stdin=self.slave,
-            stdout=self.slave,
-            stderr=self.slave,
-            env={**os.environ, "TERM": "xterm", "NO_COLOR": "1"},
-        )
-
-    def wait_for(self, text):
-        """Reads up to `text` and returns the output that preceded it."""
-        while text not in self.output:
-            ready, _, _ = select.select([self.terminal], [], [], 30 * SLOW)
-            assert ready, f"no {text!r} in {self.output!r}"
-            self.output += os.read(self.terminal, 4096).decode("latin-1")
-        before, self.output = self.output.split(text, 1)
-        return before
-
-    def type(self, keys):
-        os.write(self.terminal, keys.encode())
-
-    def wait_exit(self):
-        """Asserts that the terminal is restored, and returns the exit code."""
-        self.wait_for("\x1b[?1049l")
-        code = self.process.wait(30 * SLOW)
-        assert termios.tcgetattr(self.slave) == self.before
-        os.close(self.slave)
-        os.close(self.terminal)
-        return code
-
-
-def test_top_shows_objects_and_overrides_circuit(fleet):
-    def mode():
-        return fleet.regent_json("circuit", "show", PAY)["mode"]
-
-    screen = Screen(fleet.any())
-    result = screen.wait_for(PAY)
-    assert "/3 members up" in result and "CUR/DES/MAX" in result
-    assert "\x1b[3" not in screen.wait_for("q quit")
-    screen.type("/")
-    screen.wait_for("Filter (")
-    screen.type("circuit\n")
-    screen.wait_for("filter: circuit")
-    screen.type("f")
-    screen.wait_for("open or closed")
-    screen.type("open\n")
-    screen.wait_for("Duration")
-    screen.type("\x1b")  # Escape cancels the override.
-    screen.wait_for("q quit")
-    assert mode() == "auto"
-    for key, prompt, keys, expected in (
-        ("f", "open or closed", "open\n30m\ndrill\n", "forced_open"),
-        ("r", "removing the override", "done\n", "auto"),
-    ):
-        screen.type(key)
-        screen.wait_for(prompt)
-        screen.type(keys)
-        # curses redraws only the part of a prompt that differs from the previous one.
-        screen.wait_for("q quit")
-        wait_until(lambda: mode() == expected, 30, f"the mode is {expected}")
-    screen.type("q")
-    assert screen.wait_exit() == 0
-
-
-def test_top_restores_terminal_on_sigterm(fleet):
-    screen = Screen(fleet.any())
-    screen.wait_for("q quit")
-    screen.process.terminate()
-    assert screen.wait_exit() == -signal.SIGTERM

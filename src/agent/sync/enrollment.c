@@ -81,10 +81,11 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 	for (unsigned retries = 0;; retries++) {
 		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S, RETRY_MAX_S, retries);
 		struct arena *scratch = arena_new();
-		const struct http_reply reply = http_call_blocking(NULL,
-		    &(struct http_call_options){
-			.url = url, .body = buf_str(&body), .skip_verify = true },
-		    scratch);
+		const struct http_reply reply =
+		    http_call_blocking(&(struct http_call_options){ .url = url,
+					   .body = buf_str(&body),
+					   .skip_verify = true },
+			scratch);
 
 		e = handle_response(config, scratch, token, &reply, diag);
 		arena_free(scratch);

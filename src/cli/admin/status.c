@@ -8,7 +8,6 @@
 #include "api/row/row.h"
 #include "cli/explain/explain.h"
 #include "cli/admin/resource.h"
-#include "cli/core/cluster_summary.h"
 
 struct status_options {
 	struct client_options client;
@@ -68,8 +67,7 @@ add_problems(const struct report *report, struct buf *out)
 		add_detail(problem.command, out);
 	}
 	if (report->problems_omitted != 0)
-		buf_printf(out, "and %" PRIu64 " more; see regent cluster top\n",
-		    report->problems_omitted);
+		buf_printf(out, "and %" PRIu64 " more problems\n", report->problems_omitted);
 }
 
 static void
@@ -201,6 +199,34 @@ add_bundles_and_member(const struct member_status *status, const struct report *
 	buf_add_byte(out, '\n');
 }
 
+#define COUNTS(FIELD) \
+	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
+	FIELD(members, U64, OPTIONAL, "number of members") \
+	FIELD(members_down, U64, OPTIONAL, "number of members that are down") \
+	FIELD(agents, U64, OPTIONAL, "number of registered agents") \
+	FIELD(reporting, U64, OPTIONAL, "number of agents that report")
+WIRE_STRUCT(counts, COUNTS)
+
+/* Appends the leader and the numbers of members and agents, such as "leader 1, 3/3 members up,
+ * 5/5 agents reporting". */
+static void
+add_counts(struct value response, struct buf *out)
+{
+	struct counts counts;
+
+	counts_read(response, &counts);
+	if (counts.leader == 0)
+		buf_add_c(out, "no leader");
+	else
+		buf_printf(out, "leader %" PRIu64, counts.leader);
+	buf_printf(out, ", %" PRIu64 "/%" PRIu64 " members up",
+	    counts.members - MIN(counts.members_down, counts.members), counts.members);
+	/* A user with a role in only a namespace cannot see agents. */
+	if (counts.agents != 0)
+		buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting", counts.reporting,
+		    counts.agents);
+}
+
 static void
 print_text(const struct member_status *status, const struct report *report, struct value response)
 {
@@ -219,7 +245,7 @@ print_text(const struct member_status *status, const struct report *report, stru
 	}
 	if (value_defined(response)) {
 		buf_add_c(&out, ": ");
-		cluster_summary_write(response, &out);
+		add_counts(response, &out);
 	}
 	buf_add_byte(&out, '\n');
 	for (uint32_t i = 0; value_defined(status->stops) && i < status->stops.len; i++) {

@@ -1,9 +1,7 @@
-/* Renders time series as braille area charts (sparklines) and SVG step charts. */
+/* Renders time series as SVG step charts. */
 #include "cli/core/chart.h"
 
 #include <math.h>
-
-enum { DOTS_HIGH = 4 * CHART_ROWS };
 
 /* Value range of one or more lines. It is empty if `low` exceeds `high`. */
 struct range {
@@ -56,8 +54,8 @@ add_point(const struct chart *chart, double point, struct buf *out)
 		buf_printf(out, fabs(point) >= 100 ? "%.0f" : "%.3g", point);
 }
 
-/* Appends a line's last value and range. Returns false if the line has no data. */
-static bool
+/* Appends a line's last value and range. */
+static void
 add_legend(const struct chart *chart, size_t line, struct buf *out)
 {
 	struct range range = { .low = INFINITY, .high = -INFINITY };
@@ -66,7 +64,7 @@ add_legend(const struct chart *chart, size_t line, struct buf *out)
 	range_add(&range, chart, line);
 	if (range.low > range.high) {
 		buf_add_c(out, "no data");
-		return false;
+		return;
 	}
 	last = chart->lines[line].points[chart->n - 1];
 	if (isnan(last))
@@ -74,77 +72,12 @@ add_legend(const struct chart *chart, size_t line, struct buf *out)
 	else
 		add_point(chart, last, out);
 	if (range.low == range.high && !isnan(last))
-		return true;
+		return;
 	buf_add_c(out, " (");
 	add_point(chart, range.low, out);
 	buf_add_c(out, " to ");
 	add_point(chart, range.high, out);
 	buf_add_c(out, ")");
-	return true;
-}
-
-/* -- Braille -------------------------------------------------------------- */
-
-/* Sets the dot for one point and all dots below it. */
-static void
-set_dots(unsigned char cells[CHART_ROWS], bool right, long height)
-{
-	/* Unicode bits of a braille cell's left and right dots, from the bottom. */
-	static const unsigned char bits[2][4] = { { 0x40, 0x04, 0x02, 0x01 },
-		{ 0x80, 0x20, 0x10, 0x08 } };
-
-	for (long y = 0; y <= height; y++)
-		cells[y / 4] |= bits[right][y % 4];
-}
-
-static void
-add_cell(unsigned char dots, struct buf *out)
-{
-	const char text[] = { (char)0xe2, (char)(0xa0 | dots >> 6), (char)(0x80 | (dots & 0x3f)) };
-
-	buf_add(out, text, sizeof(text));
-}
-
-static void
-add_dots(const struct chart *chart, size_t line, const struct range *scale, struct buf *out)
-{
-	const double *points = chart->lines[line].points;
-	size_t columns = chart->n / CHART_COLUMN;
-	unsigned char *cells = mem_zalloc(columns * CHART_ROWS + 1);
-
-	for (size_t i = 0; i < columns * CHART_COLUMN; i++)
-		if (!isnan(points[i]))
-			set_dots(cells + i / CHART_COLUMN * CHART_ROWS, i % CHART_COLUMN == 1,
-			    lround(scale_point(scale, points[i], DOTS_HIGH - 1)));
-	for (size_t row = CHART_ROWS; row-- > 0;) {
-		for (size_t i = 0; i < columns; i++)
-			add_cell(cells[i * CHART_ROWS + row], out);
-		buf_add_byte(out, '\n');
-	}
-	mem_free(cells);
-}
-
-void
-chart_write(const struct chart *chart, bool color, struct buf *out)
-{
-	static const char *const ansi_colors[CHART_LINES_MAX] = { "\x1b[34m", "\x1b[33m",
-		"\x1b[32m" };
-	const struct range scale = chart_scale(chart);
-
-	for (size_t i = 0; i < chart->n_lines; i++) {
-		bool has_data;
-
-		buf_printf(out, "%s: ", chart->lines[i].name);
-		has_data = add_legend(chart, i, out);
-		buf_add_byte(out, '\n');
-		if (!has_data)
-			continue;
-		if (color)
-			buf_add_c(out, ansi_colors[i]);
-		add_dots(chart, i, &scale, out);
-		if (color)
-			buf_add_c(out, "\x1b[0m");
-	}
 }
 
 /* -- SVG ------------------------------------------------------------------ */
@@ -230,7 +163,7 @@ svg_chart(const struct chart *chart, int top, struct buf *out)
 		buf_printf(out, "<tspan fill=\"%s\">", svg_colors[i]);
 		add_escaped(chart->lines[i].name, out);
 		buf_add_c(out, ": ");
-		IGNORE_RESULT(add_legend(chart, i, out));
+		add_legend(chart, i, out);
 		buf_add_c(out, "</tspan>\n\t");
 	}
 	buf_add_c(out, "</text>\n");

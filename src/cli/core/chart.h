@@ -1,16 +1,9 @@
-/* Time series charts, rendered as Unicode braille for terminals or as SVG.
- *
- * All lines of a chart share one scale. A terminal stacks them, so that they
- * can be distinguished without color. SVG draws them in one frame. */
+/* Time series charts in SVG. All lines of a chart share one frame and one scale. */
 #pragma once
 
 #include "value/value.h"
 
-enum {
-	CHART_LINES_MAX = 3,
-	CHART_ROWS = 2, /* terminal rows per line, 4 dots each */
-	CHART_COLUMN = 2, /* points per terminal column */
-};
+enum { CHART_LINES_MAX = 3 };
 
 struct chart_line {
 	const char *name;
@@ -29,10 +22,6 @@ extern const char *const chart_states[];
 /* Converts a number or a circuit state name to a point. Returns NAN for any
  * other value. */
 double chart_point(struct value v);
-
-/* Appends the chart as terminal text. Each line gets a legend with its last,
- * minimum and maximum values, followed by its braille graph. */
-void chart_write(const struct chart *chart, bool color, struct buf *out);
 
 /* Appends a complete SVG document with `n` charts. `from` and `to` label the
  * time axis. */

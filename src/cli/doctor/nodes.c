@@ -218,12 +218,19 @@ doctor_check_local_agent(struct doctor *doctor)
 {
 	const char *url = doctor->options->agent != NULL ? doctor->options->agent : LOCAL_AGENT_URL;
 	struct value health = VALUE_UNDEF;
-	struct http_reply reply = http_call_blocking(NULL,
-	    &(struct http_call_options){ .url = arena_printf(doctor->arena, "%s%s%shealth",
-					     strstr(url, "://") == NULL ? "http://" : "", url,
-					     str_ends_with(str_from_c(url), STR("/")) ? "" : "/"),
-		.timeout_ms = AGENT_TIMEOUT_MS },
-	    doctor->arena);
+	struct http_reply reply =
+	    http_call_blocking(&(struct http_call_options){ .url = arena_printf(doctor->arena,
+								"%s%s%shealth",
+								strstr(url, "://") == NULL ?
+								    "http://" :
+								    "",
+								url,
+								str_ends_with(str_from_c(url),
+								    STR("/")) ?
+								    "" :
+								    "/"),
+				   .timeout_ms = AGENT_TIMEOUT_MS },
+		doctor->arena);
 
 	if (reply.e == OK)
 		IGNORE_RESULT(value_from_json(doctor->arena, reply.body, NULL, &health, NULL));

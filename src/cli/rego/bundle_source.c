@@ -1,5 +1,4 @@
-/* Blocking download of a configured bundle, and selection of the key that
- * verifies its signature. */
+/* Checks the download of a configured bundle, and selects the key that verifies its signature. */
 #include "cli/rego/bundle_source.h"
 
 enum err
@@ -13,22 +12,6 @@ bundle_source_check_reply(const struct http_reply *reply, struct diag *diag)
 		reply->status / 100 == 3 && reply->status != 304 ?
 		    ": too many redirects, or one to an insecure or invalid URL" :
 		    "");
-}
-
-enum err
-bundle_source_download(struct arena *arena, const struct bundle_source *source, unsigned timeout_ms,
-    struct str *ret, struct diag *diag)
-{
-	const struct http_reply reply = http_call_blocking(source->service,
-	    &(struct http_call_options){ .url = source->url,
-		.reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
-		.timeout_ms = timeout_ms },
-	    arena);
-	enum err e = bundle_source_check_reply(&reply, diag);
-
-	if (e == OK)
-		*ret = reply.body;
-	return e;
 }
 
 static enum err

@@ -1,4 +1,4 @@
-/* Downloads and verifies the bundles of an OPA configuration. */
+/* Reads and verifies the bundles of an OPA configuration. */
 #pragma once
 
 #include "cli/rego/opa_settings.h"
@@ -7,11 +7,6 @@ enum { BUNDLE_DOWNLOAD_MS = 300 * 1000 };
 
 /* Returns ERR_IO with the reason unless `reply` contains a bundle. */
 MUST_CHECK enum err bundle_source_check_reply(const struct http_reply *reply, struct diag *diag);
-
-/* Downloads a bundle into `arena`, blocking for at most `timeout_ms`. Returns
- * ERR_IO if the download fails. */
-MUST_CHECK enum err bundle_source_download(struct arena *arena, const struct bundle_source *source,
-    unsigned timeout_ms, struct str *ret, struct diag *diag);
 
 /* Reads `archive`, or the source's local path, into `arena` and verifies its
  * signature. Without a `signing` section, a key in `flags` is required instead.

@@ -1,5 +1,5 @@
-/* The validated settings of an OPA configuration, for `regent run --server` and
- * `regent exec`. opa/server/config_keys.def lists the keys. */
+/* The validated settings of an OPA configuration, for `regent run --server`.
+ * opa/server/config_keys.def lists the keys. */
 #pragma once
 
 #include "cli/rego/opa_config.h"

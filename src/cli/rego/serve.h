@@ -28,7 +28,7 @@ extern const char *const serve_authorizations[];
 /* Option table rows for the member `field` of the options struct `type`. */
 #define SERVE_OPTIONS(type, field) \
 	{ "server", 's', OPTION_FLAG, offsetof(type, field.on), NULL, \
-	    "Serve OPA's REST API instead of starting the REPL", NULL }, \
+	    "Serve OPA's REST API (required)", NULL }, \
 	{ "addr", 'a', OPTION_COMMA_LIST, offsetof(type, field.addresses), \
 	    "ADDRESS", "Listen on [http[s]://]HOST:PORT or unix://PATH (repeatable, " \
 	    "default localhost:8181)", NULL }, \

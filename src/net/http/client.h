@@ -133,7 +133,6 @@ struct http_service {
  * omits the service's headers, token and client certificate. */
 MUST_CHECK enum err http_service_call(struct http_client *client,
     const struct http_service *service, const struct http_call_options *options, struct diag *diag);
-/* Runs http_service_call() on a private event loop and waits for it, for programs without a
+/* Runs http_call() on a private event loop and waits for it, for programs without a
  * loop. Ignores `fn` and `owner`. Returns the status, error text and body in `arena`. */
-struct http_reply http_call_blocking(const struct http_service *service,
-    const struct http_call_options *options, struct arena *arena);
+struct http_reply http_call_blocking(const struct http_call_options *options, struct arena *arena);

@@ -20,8 +20,7 @@ on_reply(void *owner, const struct http_reply *reply)
 }
 
 struct http_reply
-http_call_blocking(const struct http_service *service, const struct http_call_options *options,
-    struct arena *arena)
+http_call_blocking(const struct http_call_options *options, struct arena *arena)
 {
 	struct blocking_call call = { .arena = arena };
 	struct http_call_options request = *options;
@@ -32,7 +31,7 @@ http_call_blocking(const struct http_service *service, const struct http_call_op
 	request.owner = &call;
 	MUST(uv_loop_init(&call.loop) == 0);
 	client = http_client_new(&call.loop);
-	call.reply.e = http_service_call(client, service, &request, &diag);
+	call.reply.e = http_service_call(client, NULL, &request, &diag);
 	call.reply.text = arena_strdup(arena, diag.text);
 	if (call.reply.e == OK)
 		IGNORE_RESULT(uv_run(&call.loop, UV_RUN_DEFAULT));

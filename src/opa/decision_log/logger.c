@@ -257,13 +257,6 @@ decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
 	return OK;
 }
 
-void
-decision_log_flush(struct decision_logger *logger)
-{
-	work(logger);
-	report_counts(logger, &logger->count);
-}
-
 bool
 decision_log_drain(struct decision_logger *logger)
 {

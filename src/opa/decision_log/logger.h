@@ -64,9 +64,6 @@ MUST_CHECK enum err decision_log_new(uv_loop_t *loop, const struct decision_log_
 void decision_log_stop(struct decision_logger *logger);
 /* Stops and frees the logger, which may be NULL. No thread may add events anymore. */
 void decision_log_free(struct decision_logger *logger);
-/* Flushes queued events synchronously. For programs that never run the loop and
- * have no collector. */
-void decision_log_flush(struct decision_logger *logger);
 /* Uploads without the usual delay from now on. Returns true once the collector
  * has every event. Call it repeatedly on the loop before stopping. */
 bool decision_log_drain(struct decision_logger *logger);

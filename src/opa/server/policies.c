@@ -63,7 +63,6 @@ refuse_protected(struct exchange *x, struct path_segments package)
 static void
 add_policy(struct exchange *x, const struct rego_source *source)
 {
-	const struct tool_ast_options show = { .json = true, .compact = true };
 	struct rego_errors errors = { .arena = x->arena };
 
 	buf_add_c(&x->json, "{\"id\":");
@@ -71,7 +70,7 @@ add_policy(struct exchange *x, const struct rego_source *source)
 	buf_add_c(&x->json, ",\"raw\":");
 	value_to_json(value_string(source->text), JSON_HTML_ESCAPE, &x->json);
 	buf_add_c(&x->json, ",\"ast\":");
-	if (tool_dump_ast(source, &show, &x->json, &errors) != OK)
+	if (tool_dump_ast(source, &x->json, &errors) != OK)
 		buf_add_c(&x->json, "null");
 	buf_add_byte(&x->json, '}');
 }

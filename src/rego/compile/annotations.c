@@ -61,7 +61,9 @@ add_to_maps(struct arena *arena, struct map *packages, struct map *paths, struct
 		    ast_scope_name(a->scope), other->loc.file, other->loc.row);
 }
 
-void
+/* Indexes the parsed annotations of the modules in `arena`. Reports an error
+ * for two annotations of the same scope on one path. */
+static void
 annotation_set_build(struct arena *arena, struct ast_module *const *modules, size_t n,
     struct annotation_set *ret, struct rego_errors *errors)
 {

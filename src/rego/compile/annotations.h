@@ -30,11 +30,6 @@ struct annotation_chain {
 	size_t n;
 };
 
-/* Indexes the parsed annotations of the modules in `arena`. Reports an error
- * for two annotations of the same scope on one path. */
-void annotation_set_build(struct arena *arena, struct ast_module *const *modules, size_t n,
-    struct annotation_set *ret, struct rego_errors *errors);
-
 /* Returns the package annotation at `path`, which starts with `data`, or NULL. */
 const struct ast_annotation *annotation_find_package(const struct annotation_set *set,
     const struct ast_list *path);

@@ -46,7 +46,8 @@ kind_order(const struct ast_term *term)
 	}
 }
 
-int
+/* Compares two term lists lexicographically with ast_term_cmp(). */
+static int
 ast_list_cmp(const struct ast_list *a, const struct ast_list *b)
 {
 	int order = 0;

@@ -15,6 +15,3 @@ void ast_term_sort(struct arena *arena, struct ast_term *term);
 /* Compares two terms in OPA's order and returns a negative, zero or positive
  * number. Their sets and objects must be sorted. */
 int ast_term_cmp(const struct ast_term *a, const struct ast_term *b);
-
-/* Compares two term lists lexicographically with ast_term_cmp(). */
-int ast_list_cmp(const struct ast_list *a, const struct ast_list *b);

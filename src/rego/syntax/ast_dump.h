@@ -1,10 +1,10 @@
-/* Dumps the AST as JSON or as an indented tree, in the formats of `opa parse`. */
+/* Dumps the AST as JSON in the layout of OPA, for rego.parse_module, traces and partial
+ * evaluation. */
 #pragma once
 
 #include "rego/syntax/ast.h"
 
 struct ast_dump_options {
-	bool locations; /* include each node's location and source text */
 	bool no_comments;
 	size_t max; /* output limit in bytes; 0 = unlimited */
 };
@@ -13,27 +13,17 @@ struct ast_dump_options {
  * sorted with ast_sort_module(). Returns false if the output exceeds `max`. */
 bool ast_dump_json(const struct ast_module *module, const struct ast_dump_options *options,
     struct buf *out);
-/* Appends one line per node, indented by one space per level. */
-void ast_dump_tree(const struct ast_module *module, const struct ast_dump_options *options,
-    struct buf *out);
-
-/* Appends a location as JSON, with its base64-encoded source if `text` is set. */
-void ast_dump_json_location(const struct ast_loc *loc, bool text, struct buf *out);
 
 /* Appends an annotation as JSON. */
-void ast_dump_json_annotation(const struct ast_annotation *annotation, bool locations,
-    struct buf *out);
+void ast_dump_json_annotation(const struct ast_annotation *annotation, struct buf *out);
 
-/* Appends a ref as a JSON array of terms. */
-void ast_dump_json_ref(const struct ast_list *ref, bool locations, struct buf *out);
-
-/* Appends an expression as JSON, without locations. */
+/* Appends an expression as JSON. */
 void ast_dump_json_expr(const struct ast_expr *expr, struct buf *out);
 
-/* Appends a body as JSON, without locations. */
+/* Appends a body as JSON. */
 void ast_dump_json_body(const struct ast_body *body, struct buf *out);
 
-/* Appends a rule as JSON, without locations. */
+/* Appends a rule as JSON. */
 void ast_dump_json_rule(const struct ast_rule *rule, struct buf *out);
 /* Appends a value as the JSON of the equivalent term. */
 void ast_dump_json_value(struct value v, struct buf *out);

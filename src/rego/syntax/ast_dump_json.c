@@ -1,11 +1,10 @@
-/* Serializes the AST as JSON (`opa parse --format json`). The parser's nesting
- * limit bounds the recursion. */
+/* Serializes the AST as JSON, in the layout of OPA. The parser's nesting limit bounds the
+ * recursion. */
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/ast_dump.h"
 
 struct writer {
 	struct buf *out;
-	bool locations;
 	size_t max; /* 0 = unlimited */
 };
 
@@ -55,31 +54,6 @@ write_base64(struct buf *out, struct str s)
 		buf_add_byte(out, i + 1 < s.len ? digits[bits >> 6 & 63] : '=');
 		buf_add_byte(out, i + 2 < s.len ? digits[bits & 63] : '=');
 	}
-}
-
-void
-ast_dump_json_location(const struct ast_loc *loc, bool text, struct buf *out)
-{
-	buf_add_c(out, "{\"file\":");
-	value_to_json(value_string_c(loc->file != NULL ? loc->file : ""), JSON_HTML_ESCAPE, out);
-	buf_printf(out, ",\"row\":%u,\"col\":%u", loc->row, loc->col);
-	if (text && loc->text.len > 0) {
-		buf_add_c(out, ",\"text\":\"");
-		write_base64(out, loc->text);
-		buf_add_byte(out, '"');
-	}
-	buf_add_byte(out, '}');
-}
-
-/* Writes `"location":{...},` if locations are enabled and this one is known. */
-static void
-write_location(struct writer *w, const struct ast_loc *loc)
-{
-	if (!w->locations || loc->row == 0)
-		return;
-	write_c(w, "\"location\":");
-	ast_dump_json_location(loc, true, w->out);
-	write_c(w, ",");
 }
 
 /* -- terms ---------------------------------------------------------------- */
@@ -171,9 +145,7 @@ write_template(struct writer *w, const struct ast_term *term)
 static void
 write_term(struct writer *w, const struct ast_term *term)
 {
-	write_c(w, "{");
-	write_location(w, term->loc);
-	write_c(w, "\"type\":\"");
+	write_c(w, "{\"type\":\"");
 	write_c(w, type_name(term));
 	write_c(w, "\",\"value\":");
 	switch (term->kind) {
@@ -209,24 +181,10 @@ write_term(struct writer *w, const struct ast_term *term)
 
 /* -- expressions ---------------------------------------------------------- */
 
-/* Writes the location of the expression's `some` or `every` keyword. */
-static void
-write_keyword_location(struct writer *w, const struct ast_expr *expr, struct str word)
-{
-	ptrdiff_t at = str_find(expr->loc->text, word, 0);
-	struct ast_loc loc = *expr->loc;
-
-	loc.col += at > 0 ? (unsigned)at : 0;
-	loc.text = word;
-	write_location(w, &loc);
-}
-
 static void
 write_some(struct writer *w, const struct ast_expr *expr)
 {
-	write_c(w, "{");
-	write_keyword_location(w, expr, STR("some"));
-	write_c(w, "\"symbols\":");
+	write_c(w, "{\"symbols\":");
 	write_list(w, &expr->symbols);
 	write_c(w, "}");
 }
@@ -245,9 +203,7 @@ write_every(struct writer *w, const struct ast_expr *expr)
 		write_term(w, every->key);
 	else
 		write_c(w, "null");
-	write_c(w, ",");
-	write_keyword_location(w, expr, STR("every"));
-	write_c(w, "\"value\":");
+	write_c(w, ",\"value\":");
 	write_term(w, every->value);
 	write_c(w, "}");
 }
@@ -269,14 +225,7 @@ write_logic(struct writer *w, const struct ast_expr *expr, size_t n)
 	if (n == 2) {
 		write_body(w, &left->body);
 	} else {
-		struct ast_loc loc = *expr->loc;
-
-		if (!expr->logic.operands[0].braces)
-			loc = *expr->logic.operands[0].body.exprs[0]->loc;
-		loc.text = str_from(loc.text.p, left->end - loc.offset);
-		write_c(w, "[{\"index\":0,");
-		write_location(w, &loc);
-		write_c(w, "\"terms\":");
+		write_c(w, "[{\"index\":0,\"terms\":");
 		write_logic(w, expr, n - 1);
 		write_c(w, "}]");
 	}
@@ -317,9 +266,7 @@ write_terms(struct writer *w, const struct ast_expr *expr)
 static void
 write_with(struct writer *w, const struct ast_with *with)
 {
-	write_c(w, "{");
-	write_location(w, &with->loc);
-	write_c(w, "\"target\":");
+	write_c(w, "{\"target\":");
 	write_term(w, with->target);
 	write_c(w, ",\"value\":");
 	write_term(w, with->value);
@@ -335,7 +282,6 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	write_c(w, "\"index\":");
 	write_value(w, value_int(expr->index));
 	write_c(w, ",");
-	write_location(w, expr->loc);
 	if (expr->negated)
 		write_c(w, "\"negated\":true,");
 	write_c(w, "\"terms\":");
@@ -410,14 +356,12 @@ write_resources(struct writer *w, const struct ast_annotation *a)
 static void
 write_schemas(struct writer *w, const struct ast_annotation *a)
 {
-	struct writer plain = { w->out, false, 0 };
-
 	write_c(w, "\"schemas\":[");
 	for (size_t i = 0; i < a->n_schemas; i++) {
 		const struct ast_schema *schema = &a->schemas[i];
 
 		write_c(w, i > 0 ? ",{\"path\":" : "{\"path\":");
-		write_list(&plain, &schema->path->list);
+		write_list(w, &schema->path->list);
 		if (schema->schema != NULL) {
 			write_c(w, ",\"schema\":");
 			write_list(w, &schema->schema->list);
@@ -483,7 +427,6 @@ write_annotation(struct writer *w, const struct ast_annotation *a)
 		write_value(w, a->labels);
 		write_c(w, ",");
 	}
-	write_location(w, &a->loc);
 	if (a->n_organizations > 0) {
 		write_c(w, "\"organizations\":");
 		write_strings(w, a->organizations, a->n_organizations);
@@ -516,25 +459,11 @@ write_annotations(struct writer *w, const struct ast_annotations *list)
 
 /* -- modules -------------------------------------------------------------- */
 
-/* Returns true if the head's value has a location in OPA's AST. A value that
- * OPA generates before it knows the head's location has none. In a chained rule
- * it has the body's location. */
-static bool
-value_has_location(const struct ast_rule *rule, bool is_else)
-{
-	const struct ast_head *head = &rule->head;
-
-	return !head->generated_value || rule->generated_body ||
-	    (!is_else && str_starts_with(head->loc.text, STR("{"))) ||
-	    (!is_else && !head->has_args && head->ref->list.n == 2);
-}
-
 static void
-write_head(struct writer *w, const struct ast_rule *rule, bool is_else)
+write_head(struct writer *w, const struct ast_rule *rule)
 {
 	const struct ast_head *head = &rule->head;
 	const struct ast_list *ref = &head->ref->list;
-	bool locations = w->locations;
 
 	write_c(w, "{");
 	write_field(w, "name", head->shows_name ? ref->items[0]->var : head->name);
@@ -550,19 +479,13 @@ write_head(struct writer *w, const struct ast_rule *rule, bool is_else)
 	}
 	if (head->value != NULL) {
 		write_c(w, "\"value\":");
-		w->locations = locations && value_has_location(rule, is_else);
 		write_term(w, head->value);
-		w->locations = locations;
 		write_c(w, ",");
 	}
 	if (head->assign)
 		write_c(w, "\"assign\":true,");
 	write_c(w, "\"ref\":");
 	write_list(w, ref);
-	if (w->locations && head->loc.row != 0) {
-		write_c(w, ",\"location\":");
-		ast_dump_json_location(&head->loc, true, w->out);
-	}
 	write_c(w, "}");
 }
 
@@ -599,11 +522,7 @@ write_rule(struct writer *w, const struct ast_rule *rule)
 		if (rule->else_rule != NULL)
 			write_c(w, ",");
 		write_c(w, "\"head\":");
-		write_head(w, rule, open.n > 0);
-		if (w->locations && rule->loc.row != 0) {
-			write_c(w, ",\"location\":");
-			ast_dump_json_location(&rule->loc, true, w->out);
-		}
+		write_head(w, rule);
 		write_c(w, "}");
 	}
 	vec_fini(&open);
@@ -614,12 +533,6 @@ write_import(struct writer *w, const struct ast_import *import)
 {
 	write_c(w, "{");
 	write_field(w, "alias", import->alias);
-	if (w->locations && import->alias.len > 0) {
-		write_c(w, "\"alias_location\":");
-		ast_dump_json_location(&import->alias_loc, true, w->out);
-		write_c(w, ",");
-	}
-	write_location(w, &import->loc);
 	write_c(w, "\"path\":");
 	write_term(w, import->path);
 	write_c(w, "}");
@@ -630,17 +543,15 @@ write_comment(struct writer *w, const struct ast_comment *comment)
 {
 	write_c(w, "{\"Text\":\"");
 	write_base64(w->out, comment->text);
-	write_c(w, "\",\"Location\":");
-	ast_dump_json_location(&comment->loc, w->locations, w->out);
-	write_c(w, "}");
+	write_c(w, "\",\"Location\":{\"file\":");
+	write_str(w, str_from_c(comment->loc.file != NULL ? comment->loc.file : ""));
+	buf_printf(w->out, ",\"row\":%u,\"col\":%u}}", comment->loc.row, comment->loc.col);
 }
 
 static void
 write_module(struct writer *w, const struct ast_module *module, bool comments)
 {
-	write_c(w, "{\"package\":{");
-	write_location(w, &module->package_loc);
-	write_c(w, "\"path\":");
+	write_c(w, "{\"package\":{\"path\":");
 	write_list(w, &module->package->list);
 	write_c(w, "},");
 	for (size_t i = 0; i < module->n_imports; i++) {
@@ -668,33 +579,24 @@ bool
 ast_dump_json(const struct ast_module *module, const struct ast_dump_options *options,
     struct buf *out)
 {
-	struct writer w = { out, options->locations,
-		options->max == 0 ? 0 : out->len + options->max };
+	struct writer w = { out, options->max == 0 ? 0 : out->len + options->max };
 
 	write_module(&w, module, !options->no_comments);
 	return !is_full(&w);
 }
 
 void
-ast_dump_json_annotation(const struct ast_annotation *annotation, bool locations, struct buf *out)
+ast_dump_json_annotation(const struct ast_annotation *annotation, struct buf *out)
 {
-	struct writer w = { out, locations, 0 };
+	struct writer w = { out, 0 };
 
 	write_annotation(&w, annotation);
 }
 
 void
-ast_dump_json_ref(const struct ast_list *ref, bool locations, struct buf *out)
-{
-	struct writer w = { out, locations, 0 };
-
-	write_list(&w, ref);
-}
-
-void
 ast_dump_json_expr(const struct ast_expr *expr, struct buf *out)
 {
-	struct writer w = { out, false, 0 };
+	struct writer w = { out, 0 };
 
 	write_expr(&w, expr);
 }
@@ -702,7 +604,7 @@ ast_dump_json_expr(const struct ast_expr *expr, struct buf *out)
 void
 ast_dump_json_body(const struct ast_body *body, struct buf *out)
 {
-	struct writer w = { out, false, 0 };
+	struct writer w = { out, 0 };
 
 	write_body(&w, body);
 }
@@ -710,7 +612,7 @@ ast_dump_json_body(const struct ast_body *body, struct buf *out)
 void
 ast_dump_json_rule(const struct ast_rule *rule, struct buf *out)
 {
-	struct writer w = { out, false, 0 };
+	struct writer w = { out, 0 };
 
 	write_rule(&w, rule);
 }

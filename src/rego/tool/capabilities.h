@@ -1,5 +1,5 @@
 /* OPA capabilities documents: the builtins, future keywords and features that
- * an engine supports or that a policy requires. */
+ * an engine supports. */
 #pragma once
 
 #include "rego/rego.h"
@@ -23,8 +23,3 @@ void tool_capabilities_versions(struct buf *out);
  * tool_capabilities(). Fails if the text is not a JSON object. */
 MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text, struct buf *out,
     struct diag *diag);
-
-/* Compiles the sources and appends the capabilities that they require, as
- * compact JSON. Returns ERR_SYNTAX and fills `errors` if they do not compile. */
-MUST_CHECK enum err tool_required_capabilities(const struct rego_source *sources, size_t n,
-    struct buf *out, struct rego_errors *errors);

@@ -2,7 +2,6 @@
 # installs the programs, and peers.py locates them.
 peers_tests = \
 	tests/integration/peers/test_opa_python_client.py \
-	tests/integration/peers/test_lsp_client.py \
 	tests/integration/peers/test_envoy.py \
 	tests/integration/peers/test_envoy_runtime.py \
 	tests/integration/peers/test_opa_go_client.py \

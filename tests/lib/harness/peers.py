@@ -34,7 +34,7 @@ def python_packages(name):
     """Makes a peer's Python packages importable, in preference to the system's.
 
     Modules that are already imported under the same names are hidden meanwhile.
-    For example, pytest imports Debian's attrs, which is too old for pygls.
+    For example, pytest imports Debian's attrs, which is too old for some of them.
     """
     folder = peer(name)
     provided = {module.name for module in pkgutil.iter_modules([folder])}

@@ -3,17 +3,14 @@ system_cli_tests = \
 	tests/system/cli/test_completion.py \
 	tests/system/cli/test_contexts.py \
 	tests/system/cli/test_equivalence.py \
-	tests/system/cli/test_exec.py \
+	tests/system/cli/test_opa_config.py \
 	tests/system/cli/test_help.py \
 	tests/system/cli/test_http_send.py \
 	tests/system/cli/test_import.py \
 	tests/system/cli/test_later_controller.py \
 	tests/system/cli/test_manual_queries.py \
-	tests/system/cli/test_lsp.py \
-	tests/system/cli/test_repl.py \
 	tests/system/cli/test_simulate.py \
 	tests/system/cli/test_test_command.py \
-	tests/system/cli/test_vim.py \
 	tests/system/cli/test_write_errors.py
 TESTS += $(system_cli_tests)
 EXTRA_DIST += $(system_cli_tests) tests/system/cli/policy_table.py

@@ -106,4 +106,27 @@ def test_help_prints_one_format():
 
 
 def test_ignored_opa_options_can_be_combined():
-    assert run("policy", "exec", "--log-level", "error", "--log-format", "json", "--help")[0] == 0
+    assert run("policy", "run", "--log-level", "error", "--log-format", "json", "--help")[0] == 0
+
+
+@pytest.mark.parametrize(
+    "line, replacement",
+    [
+        ("build -t plan -e p/allow .", "opa build"),
+        ("build --plan-addons unplanned_rules .", "opa build"),
+        ("oracle find-definition a.rego:1", "opa oracle"),
+        ("refactor move -p data.p:data.q .", "opa refactor"),
+        ("exec --decision p/allow input.json", "opa exec"),
+        ("parse a.rego", "opa parse"),
+        ("policy deps data.p", "opa deps"),
+        ("policy inspect .", "opa inspect"),
+        ("run .", "opa run"),
+        ("lsp", "regal"),
+        ("cluster top", "the dashboard"),
+        ("target plot checkout", "the dashboard"),
+        ("circuit plot payments", "the dashboard"),
+    ],
+)
+def test_absent_command_names_its_replacement(line, replacement):
+    code, shown = run(*line.split())
+    assert code == 64 and f"use {replacement}" in shown, shown

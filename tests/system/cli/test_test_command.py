@@ -125,38 +125,6 @@ def test_tests_run_again_when_a_file_changes(folder):
         assert process.wait(timeout=60) == 0
 
 
-def test_repl_reloads_changed_files(folder):
-    (folder / "shop.rego").write_text("package shop\nprice := 1\n")
-    with subprocess.Popen(
-        [REGENT, "run", "-w", "shop.rego"],
-        cwd=folder,
-        text=True,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-    ) as process:
-
-        def answer():
-            process.stdin.write("data.shop.price\n")
-            process.stdin.flush()
-            line = process.stdout.readline()
-            return line, (line if line[0].isdigit() else process.stdout.readline())
-
-        while process.stdout.readline() != "\n":
-            pass
-        process.stdout.readline(), process.stdout.readline()
-        assert answer()[1] == "1\n"
-        (folder / "shop.rego").write_text("package shop\nprice := 2\n")
-        notice, price = answer()
-        assert notice.startswith("# reloaded files (took ") and price == "2\n"
-        (folder / "shop.rego").write_text("package shop\nprice := missing\n")
-        notice, price = answer()
-        assert notice.startswith("# reload error (took ")
-        process.stdin.close()
-        rest = process.stdout.read()
-        assert process.wait(timeout=60) == 0
-        assert (price + rest).endswith("\n2\n")
-
-
 @pytest.mark.parametrize("parallel", ["0", "1"])
 def test_each_test_gets_its_own_timeout(folder, parallel):
     done = run(

@@ -4,8 +4,7 @@ cli_tests = \
 	tests/unit/cli/client/test_connection \
 	tests/unit/cli/client/test_context_file \
 	tests/unit/cli/core/test_chart \
-	tests/unit/cli/core/test_options \
-	tests/unit/cli/tui/test_top_render
+	tests/unit/cli/core/test_options
 check_PROGRAMS += $(cli_tests)
 TESTS += $(cli_tests) tests/unit/cli/commands.py
 EXTRA_DIST += \
@@ -33,6 +32,3 @@ tests_unit_cli_core_test_chart_LDADD = $(CLI_LIBS) $(TEST_LIBS)
 tests_unit_cli_core_test_options_SOURCES = tests/unit/cli/core/test_options.c \
 	src/cli/core/options.c
 tests_unit_cli_core_test_options_LDADD = $(CLI_LIBS) $(TEST_LIBS)
-tests_unit_cli_tui_test_top_render_SOURCES = tests/unit/cli/tui/test_top_render.c \
-	src/cli/tui/top_render.c src/cli/core/cluster_summary.c
-tests_unit_cli_tui_test_top_render_LDADD = $(CLI_LIBS) $(TEST_LIBS)

@@ -1,4 +1,4 @@
-/* Tests braille and SVG chart rendering. */
+/* Tests SVG chart rendering. */
 #include <math.h>
 
 #include "cli/core/chart.h"
@@ -7,42 +7,32 @@
 static struct buf out;
 
 static void
-assert_chart(const struct chart *chart, bool color, const char *text)
+assert_svg_contains(const struct chart *chart, const char *text)
 {
 	buf_clear(&out);
-	chart_write(chart, color, &out);
-	assert_string_equal(buf_cstr(&out), text);
+	chart_svg("title", "10:00", "13:00", chart, 1, &out);
+	assert_non_null(strstr(buf_cstr(&out), text));
 }
 
-TEST(dots_rise_with_the_points)
+TEST(lines_share_a_scale)
 {
-	const double points[] = { 0, 1, 2, 3, 4, 5, 6, 7 };
-	const struct chart chart = { { { "a", points } }, 1, 8, NULL };
+	const double low[] = { 1, 1 }, high[] = { 7, 7 };
+	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 2, NULL };
 
-	assert_chart(&chart, false, "a: 7 (0 to 7)\n⠀⠀⣠⣾\n⣠⣾⣿⣿\n");
+	assert_svg_contains(&chart, "d=\"M80.0 120.0h800.0\"");
+	assert_svg_contains(&chart, "d=\"M80.0 60.0h800.0\"");
 }
 
-TEST(lines_share_a_scale_and_have_colors)
-{
-	const double low[] = { 1, 1, 1, 1 }, high[] = { 7, 7, 7, 7 };
-	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 4, NULL };
-
-	assert_chart(&chart, true,
-	    "a: 1\n\x1b[34m⠀⠀\n⣤⣤\n\x1b[0m"
-	    "b: 7\n\x1b[33m⣿⣿\n⣿⣿\n\x1b[0m");
-}
-
-TEST(missing_points_are_gaps)
+TEST(legend_shows_missing_points)
 {
 	static const char *const words[] = { "closed", "open", NULL };
 	const double points[] = { 0, NAN, 1, 1 }, none[] = { NAN, NAN };
-	const struct chart chart = { { { "a", points } }, 1, 4, words };
-	const struct chart empty = { { { "b", none } }, 1, 2, NULL };
 
-	assert_chart(&chart, false, "a: open (closed to open)\n⠀⣿\n⡀⣿\n");
-	assert_chart(&(struct chart){ { { "c", points } }, 1, 2, NULL }, false,
-	    "c: no current value (0 to 0)\n⠀\n⡀\n");
-	assert_chart(&empty, false, "b: no data\n");
+	assert_svg_contains(&(struct chart){ { { "a", points } }, 1, 4, words },
+	    ">a: open (closed to open)<");
+	assert_svg_contains(&(struct chart){ { { "b", points } }, 1, 2, NULL },
+	    ">b: no current value (0 to 0)<");
+	assert_svg_contains(&(struct chart){ { { "c", none } }, 1, 2, NULL }, ">c: no data<");
 }
 
 TEST(svg_has_all_points_and_escapes_labels)

@@ -29,7 +29,7 @@ last_rule(struct arena *arena, const char *text)
 	assert_non_null(module);
 	list = &module->rules[module->n_rules - 1]->annotations;
 	for (size_t i = 0; i < list->n; i++) {
-		ast_dump_json_annotation(list->items[i], false, &out);
+		ast_dump_json_annotation(list->items[i], &out);
 		buf_add_byte(&out, '\n');
 	}
 	copy = arena_strndup(arena, out.data, out.len);

@@ -1,4 +1,5 @@
-"""regent exec with an OPA configuration: bundle services, decision logs and unsupported keys."""
+"""regent run --server with an OPA configuration: bundle services, logs and unsupported keys."""
+import contextlib
 import http.server
 import json
 import os
@@ -6,15 +7,13 @@ import subprocess
 import threading
 
 import pytest
+from harness.fleet import wait_until
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 FILES = {
     "bun/p.rego": "package p\n\nallow if input.x == 1\n",
     "bun/log.rego": 'package system.log\n\nmask contains "/input/secret"\n\n'
     "drop if input.input.x == 3\n",
-    "in/a.json": '{"x": 1, "secret": "s"}',
-    "in/b.json": '{"x": 2}',
-    "in/c.json": '{"x": 3}',
     "token": "se,cret\n",
     "config.yaml": """services:
 - name: s
@@ -39,14 +38,43 @@ def run(folder, line, **environment):
     )
 
 
-def results(done):
-    assert done.returncode == 0, done
-    return [one.get("result") for one in json.loads(done.stdout)["result"]]
+class Server:
+    """A server on a Unix socket, whose standard error goes to a file."""
+
+    def __init__(self, socket, log):
+        self.socket, self.log = socket, log
+
+    def curl(self, path, *args):
+        command = ["curl", "-fs", "--unix-socket", self.socket, f"http://localhost{path}", *args]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+    def is_ready(self):
+        return self.curl("/health?bundles").returncode == 0
+
+    def decide(self, document):
+        done = self.curl("/v1/data/p/allow", "-d", json.dumps({"input": document}))
+        assert done.returncode == 0, done
+        return json.loads(done.stdout)
+
+
+@contextlib.contextmanager
+def serving(folder, tmp_path, line, **environment):
+    server = Server(tmp_path / "s", tmp_path / "log")
+    with open(server.log, "wb") as log, subprocess.Popen(
+        [REGENT, "run", "--server", "--addr", f"unix://{server.socket}", *line.split()],
+        cwd=folder,
+        stderr=log,
+        env={**os.environ, "no_proxy": "*", **environment},
+    ) as process:
+        try:
+            yield server
+        finally:
+            process.terminate()
 
 
 @pytest.fixture(scope="module", name="folder")
 def _folder(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("exec")
+    folder = tmp_path_factory.mktemp("config")
     for name, text in FILES.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(text, encoding="utf-8")
@@ -87,43 +115,41 @@ def _service(folder):
         "--set-file services.s.credentials.bearer.token=token",
     ],
 )
-def test_bundle_is_downloaded_from_its_service(folder, service, token):
-    assert results(run(folder, f"exec -c config.yaml {token} in", SERVICE=service)) == [
-        True,
-        None,
-        None,
-    ]
+def test_bundle_is_downloaded_from_its_service(folder, tmp_path, service, token):
+    with serving(folder, tmp_path, f"-c config.yaml {token}", SERVICE=service) as server:
+        wait_until(server.is_ready, 30, "the bundle is active")
+        assert json.loads(server.curl("/", "-d", '{"x": 1}').stdout) is True
 
 
 @pytest.mark.parametrize(
     "more, cause",
     [
-        ("services.s.headers.X-Team=red", "bundles/authz: download failed with HTTP status 401"),
-        ("bundles.authz.resource=/other", "bundles/authz: download failed with HTTP status 404"),
-        ("bundles.authz.resource=empty", "bundle bundles/authz: "),
-        ("services.s.url=http://127.0.0.1:1", "config error: bundles/authz: "),
+        ("services.s.headers.X-Team=red", "HTTP status 401"),
+        ("bundles.authz.resource=/other", "HTTP status 404"),
+        ("bundles.authz.resource=empty", "authz"),
+        ("services.s.url=http://127.0.0.1:1", "127.0.0.1"),
         ("bundles.authz.signing.keyid=k,keys.k.key=secret", "missing .signatures.json"),
-        ("services.s.url=file:///etc", "config error: "),
     ],
 )
-def test_failed_download_produces_no_decisions(folder, service, more, cause):
-    done = run(
-        folder,
-        "exec -c config.yaml --set services.s.credentials.bearer.token_path=token," f"{more} in",
-        SERVICE=service,
-    )
-    assert done.returncode == 1 and cause in done.stderr and done.stdout == "", done
+def test_failed_download_is_logged_and_decides_nothing(folder, tmp_path, service, more, cause):
+    line = f"-c config.yaml --set services.s.credentials.bearer.token_path=token,{more}"
+    with serving(folder, tmp_path, line, SERVICE=service) as server:
+        wait_until(lambda: cause in server.log.read_text(), 30, "the log has the cause")
+        wait_until(lambda: server.curl("/health").returncode == 0, 30, "the server listens")
+        assert not server.is_ready() and server.decide({"x": 1}) == {}
 
 
-def test_decision_log_applies_mask_and_drop_policies(folder):
-    done = run(
-        folder,
-        f"exec --set bundles.a.resource=file://{folder}/bundle.tar.gz "
-        "--set decision_logs.console=true,labels.job=ci --decision p/allow in",
+def test_decision_log_applies_mask_and_drop_policies(folder, tmp_path):
+    line = (
+        f"--set bundles.a.resource=file://{folder}/bundle.tar.gz "
+        "--set decision_logs.console=true,labels.job=ci"
     )
-    assert results(done) == [True, None, None]
-    first, second = map(json.loads, done.stderr.splitlines())
-    assert first["decision_id"] == json.loads(done.stdout)["result"][0]["decision_id"]
+    with serving(folder, tmp_path, line) as server:
+        wait_until(server.is_ready, 30, "the bundle is active")
+        answers = [server.decide(each) for each in ({"x": 1, "secret": "s"}, {"x": 3}, {"x": 2})]
+    lines = server.log.read_text().splitlines()
+    first, second = (json.loads(line) for line in lines if '"Decision Log"' in line)
+    assert first["decision_id"] == answers[0]["decision_id"]
     assert (first["path"], first["input"], first["result"], first["erased"]) == (
         "p/allow",
         {"x": 1},
@@ -131,33 +157,21 @@ def test_decision_log_applies_mask_and_drop_policies(folder):
         ["/input/secret"],
     )
     assert first["labels"]["job"] == "ci" and first["bundles"] == {"a": {"revision": "r7"}}
-    assert second["error"] == "opa_undefined_error: p/allow decision was undefined"
+    assert second["input"] == {"x": 2} and "result" not in second
 
 
 def test_empty_sections_and_file_urls_are_accepted(folder, tmp_path):
     (tmp_path / "c.yaml").write_text("bundles:\nservices:\ndecision_logs:\n")
-    assert results(
-        run(
-            folder,
-            f"exec -c {tmp_path}/c.yaml --decision p/allow in --set "
-            f"bundles.a.resource=file://localhost{folder}/b%75n",
-        )
-    ) == [True, None, None]
-
-
-def test_large_batch_logs_every_decision(folder, tmp_path):
-    for i in range(60):
-        (tmp_path / f"{i}.json").write_text(json.dumps({"x": 1, "y": "y" * 100000}))
-    done = run(
-        folder, f"exec -b bun --set decision_logs.console=true --decision p/allow {tmp_path}"
-    )
-    assert len(results(done)) == done.stderr.count('"Decision Log"') == 60
+    line = f"-c {tmp_path}/c.yaml --set bundles.a.resource=file://localhost{folder}/b%75n"
+    with serving(folder, tmp_path, line) as server:
+        wait_until(server.is_ready, 30, "the bundle is active")
+        assert server.decide({"x": 1}) == {"result": True}
 
 
 @pytest.mark.parametrize(
     "words, cause",
     [
-        ("--set status.console=true", "status: unsupported key"),
+        ("--set bundles.a.service=s,services.s.url=file:///etc", "services/s/url: "),
         ("--set discovery.resource=x", "discovery: unsupported key"),
         ("--set bundles.a.signing.keyid=k", "bundles/a/signing/keyid: not found"),
         ("--set bundles.a.signing.keyid=k,keys.k.key=${UNSET_KEY}", "keys/k/key: missing"),
@@ -170,10 +184,6 @@ def test_large_batch_logs_every_decision(folder, tmp_path):
         ("--set bundles.a=1", "bundles/a: expected an object"),
         ("--set bundles.a.resource=true", "bundles/a/resource: expected a string"),
         ("--set bundles.a.service=s --set-file services.s.headers.A=config.yaml", "single line"),
-        (
-            "--set decision_logs.service=s,services.s.url=http://localhost",
-            "cannot upload to a service",
-        ),
         ("--set labels.a=1", "labels/a: expected a string"),
         ("--set services[0].url=x", "use services.NAME"),
         ("--set " + "a." * 40 + "a=1", "expected KEY=VALUE"),
@@ -182,19 +192,5 @@ def test_large_batch_logs_every_decision(folder, tmp_path):
     ],
 )
 def test_unsupported_configuration_is_rejected(folder, words, cause):
-    done = run(folder, f"exec -b bun {words} in")
-    assert done.returncode == 1 and cause in done.stderr and done.stdout == "", done
-
-
-@pytest.mark.parametrize(
-    "words",
-    [
-        "build -t plan -e p/allow bun",
-        "build --plan-addons unplanned_rules bun",
-        "oracle find-definition a.rego:1",
-        "refactor move -p data.p:data.q bun",
-    ],
-)
-def test_unsupported_tools_refer_to_opa(folder, words):
-    done = run(folder, words)
-    assert done.returncode == 64 and f"use opa {words.split()[0]}" in done.stderr, done
+    done = run(folder, f"run --server -b bun {words}")
+    assert done.returncode == 64 and cause in done.stderr and done.stdout == "", done

@@ -1,2 +1,0 @@
-" Vim file type detection for Rego.
-autocmd BufNewFile,BufRead *.rego setfiletype rego
