@@ -1,9 +1,9 @@
 /* libregent example: one policy shared by many threads, with a custom builtin,
- * input slots, limits and cancellation.
+ * limits and cancellation.
  *
  *   eval_threads [THREADS [REQUESTS]]
  *
- * Each thread evaluates REQUESTS inputs, passed through slots to avoid parsing.
+ * Each thread evaluates REQUESTS inputs, which it builds as values to avoid parsing.
  * Then another thread cancels an endless query, and the memory limit stops a
  * greedy one.
  *
@@ -42,30 +42,38 @@ quota(void *ctx, struct regent_builtin_call *call, const struct regent_value *ar
 	return REGENT_OK;
 }
 
-static const struct regent_slot fields[] = {
-	{ "input.tenant", REGENT_STRING },
-	{ "input.used", REGENT_NUMBER },
-	{ "input.wants", REGENT_NUMBER },
-};
-
 struct worker {
 	const struct regent_query *query;
-	const struct regent_slots *slots;
 	long requests, allowed, failed;
 };
+
+/* Builds an input such as {"tenant": "small", "used": 42, "wants": 10}. */
+static bool
+build_input(struct regent_memory *memory, const char *tenant, long used, struct regent_value *ret)
+{
+	static const char *const names[] = { "tenant", "used", "wants" };
+	struct regent_value keys[3], values[3];
+
+	for (size_t i = 0; i < 3; i++)
+		if (regent_value_string(memory, names[i], strlen(names[i]), &keys[i]) != REGENT_OK)
+			return false;
+	if (regent_value_string(memory, tenant, strlen(tenant), &values[0]) != REGENT_OK)
+		return false;
+	values[1] = regent_value_int(used);
+	values[2] = regent_value_int(10);
+	return regent_value_object(memory, keys, values, 3, ret) == REGENT_OK;
+}
 
 static bool
 eval_request(struct regent_eval *eval, struct regent_memory *memory, struct worker *worker, long i)
 {
-	struct regent_value values[3];
+	struct regent_value input;
 
 	regent_memory_reset(memory);
-	if (regent_value_string(memory, i % 2 == 0 ? "small" : "large", 5, &values[0]) != REGENT_OK)
+	if (!build_input(memory, i % 2 == 0 ? "small" : "large", i % 100, &input))
 		return false;
-	values[1] = regent_value_int(i % 100);
-	values[2] = regent_value_int(10);
-	if (regent_eval_set_input_slots(eval, worker->slots, values, 3) != REGENT_OK ||
-	    regent_eval_run(eval, worker->query) != REGENT_OK)
+	regent_eval_set_input(eval, input);
+	if (regent_eval_run(eval, worker->query) != REGENT_OK)
 		return false;
 	worker->allowed += regent_value_is_true(regent_eval_result(eval));
 	return true;
@@ -86,8 +94,7 @@ work(void *data)
 }
 
 static long
-run_threads(const struct regent_query *query, const struct regent_slots *slots, size_t n,
-    long requests)
+run_threads(const struct regent_query *query, size_t n, long requests)
 {
 	struct worker workers[THREADS_MAX];
 	pthread_t threads[THREADS_MAX];
@@ -95,9 +102,7 @@ run_threads(const struct regent_query *query, const struct regent_slots *slots, 
 	long allowed = 0, failed = 0;
 
 	for (started = 0; started < n; started++) {
-		workers[started] = (struct worker){
-			.query = query, .slots = slots, .requests = requests
-		};
+		workers[started] = (struct worker){ .query = query, .requests = requests };
 		if (pthread_create(&threads[started], NULL, work, &workers[started]) != 0)
 			break;
 	}
@@ -145,17 +150,15 @@ run_all(struct regent_policy *policy, size_t n, long requests)
 	static const char *const texts[] = { "data.quota.allow", "data.quota.forever",
 		"data.quota.greedy" };
 	struct regent_query *queries[3] = { NULL, NULL, NULL };
-	struct regent_slots *slots = NULL;
-	bool ok = regent_slots_new(fields, 3, &slots) == REGENT_OK;
+	bool ok = true;
 
 	for (size_t i = 0; i < 3 && ok; i++)
 		ok = regent_query_new(policy, texts[i], &queries[i], NULL) == REGENT_OK;
-	ok = ok && run_threads(queries[0], slots, n, requests) == 0;
+	ok = ok && run_threads(queries[0], n, requests) == 0;
 	ok = ok && run_until_stopped(queries[1], true) == REGENT_CANCELLED;
 	ok = ok && run_until_stopped(queries[2], false) == REGENT_LIMIT;
 	for (size_t i = 0; i < 3; i++)
 		regent_query_free(queries[i]);
-	regent_slots_free(slots);
 	return ok;
 }
 

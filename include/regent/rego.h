@@ -281,28 +281,6 @@ enum regent_status regent_query_new(struct regent_policy *policy, const char *te
 /* Frees the query. Accepts NULL. */
 void regent_query_free(struct regent_query *query);
 
-/* -- Input slots -- */
-
-/* Slots speed up inputs of a fixed shape. The paths are declared once, and each
- * evaluation supplies an array of values, without parsing or key lookups. */
-struct regent_slots;
-
-enum { REGENT_SLOTS_MAX = 1000 };
-
-struct regent_slot {
-	const char *path; /* A dotted path, such as "input.request.user". */
-	enum regent_type type; /* REGENT_UNDEFINED accepts any. */
-};
-
-/* Prepares slots, copying the paths. Any number of threads may share the
- * result. Returns REGENT_INVALID if a path is malformed or overlaps another, or
- * if `n` is 0 or above REGENT_SLOTS_MAX. */
-enum regent_status regent_slots_new(const struct regent_slot *slots, size_t n,
-    struct regent_slots **ret);
-
-/* Frees the slots. Accepts NULL. */
-void regent_slots_free(struct regent_slots *slots);
-
 /* -- Evaluation -- */
 
 /* Resource limits of one evaluation. 0 selects the default. */
@@ -324,23 +302,15 @@ void regent_eval_free(struct regent_eval *eval);
 void regent_eval_reset(struct regent_eval *eval);
 
 /* Parses JSON, as regent_value_from_json() does, and makes it the input. On
- * REGENT_SYNTAX, see regent_eval_errors(). The whole text is validated, but if
- * the context repeats one query, only the parts that it can read are decoded. */
+ * REGENT_SYNTAX, see regent_eval_errors(). */
 enum regent_status regent_eval_set_input_json(struct regent_eval *eval, const char *text,
     size_t len);
 
-/* Like regent_eval_set_input_json(), for MessagePack, which is always decoded in
- * full. */
+/* Like regent_eval_set_input_json(), for MessagePack. */
 enum regent_status regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes,
     size_t len);
 /* Sets the input to a borrowed value. Undefined means no input. */
 void regent_eval_set_input(struct regent_eval *eval, struct regent_value input);
-/* Sets the input from one value per slot. The slots and the values' contents
- * are borrowed; the array is not. Undefined values, and objects left empty by
- * them, are omitted. Returns REGENT_INVALID, leaving the input unchanged, for a
- * wrong type or count. */
-enum regent_status regent_eval_set_input_slots(struct regent_eval *eval,
-    const struct regent_slots *slots, const struct regent_value *values, size_t n);
 /* Replaces the policy's base documents with borrowed `data`; undefined restores
  * them. Returns REGENT_INVALID if it is not an object. */
 enum regent_status regent_eval_set_data(struct regent_eval *eval, struct regent_value data);

@@ -3,7 +3,9 @@
 #include "libregent/internal.h"
 
 struct regent_eval {
-	struct input input;
+	struct arena *input_arena; /* Holds the current input, if it was decoded here. */
+	struct arena *previous_input_arena; /* Holds an input that the results may borrow. */
+	bool is_input_borrowed; /* The current input has been evaluated. */
 	struct arena *arena; /* Holds the results. */
 	struct regent_errors *errors;
 	struct rego_host host; /* Referenced by `params`. */
@@ -24,7 +26,8 @@ regent_eval_new(void)
 {
 	struct regent_eval *eval = mem_zalloc(sizeof(*eval));
 
-	input_init(&eval->input);
+	eval->input_arena = arena_new();
+	eval->previous_input_arena = arena_new();
 	eval->arena = arena_new();
 	regent_eval_reset(eval);
 	return eval;
@@ -48,7 +51,8 @@ regent_eval_free(struct regent_eval *eval)
 	end_batch(eval);
 	regent_errors_free(eval->errors);
 	buf_fini(&eval->printed);
-	input_fini(&eval->input);
+	arena_free(eval->input_arena);
+	arena_free(eval->previous_input_arena);
 	arena_free(eval->arena);
 	mem_free(eval);
 }
@@ -71,12 +75,27 @@ clear_results(struct regent_eval *eval)
 	arena_reset(eval->arena);
 }
 
+/* Clears the input. Its memory stays valid if the results of the last run may borrow from it. */
+static void
+clear_input(struct regent_eval *eval)
+{
+	struct arena *last = eval->input_arena;
+
+	if (eval->is_input_borrowed) {
+		eval->input_arena = eval->previous_input_arena;
+		eval->previous_input_arena = last;
+		eval->is_input_borrowed = false;
+	}
+	arena_reset(eval->input_arena);
+	eval->params.input = VALUE_UNDEF;
+}
+
 void
 regent_eval_reset(struct regent_eval *eval)
 {
 	clear_results(eval);
 	end_batch(eval);
-	input_begin(&eval->input);
+	clear_input(eval);
 	eval->host = (struct rego_host){ 0 };
 	eval->params = (struct rego_eval){ .cancel = &eval->cancel, .host = &eval->host };
 	eval->has_time = eval->has_seed = eval->in_batch = false;
@@ -85,15 +104,23 @@ regent_eval_reset(struct regent_eval *eval)
 
 /* -- Settings -- */
 
+enum input_format { INPUT_JSON, INPUT_MSGPACK };
+
 static enum regent_status
 read_input(struct regent_eval *eval, enum input_format format, const void *bytes, size_t len)
 {
+	const struct str encoded = str_from(bytes, len);
+	struct value *input = &eval->params.input;
 	struct diag diag;
+	enum err e;
 
 	clear_errors(eval);
-	eval->params.input = VALUE_UNDEF;
-	if (input_read(&eval->input, format, str_from(bytes, len), &eval->params.input, &diag) ==
-	    OK)
+	clear_input(eval);
+	if (format == INPUT_JSON)
+		e = value_from_json(eval->input_arena, encoded, NULL, input, &diag);
+	else
+		e = value_from_msgpack(eval->input_arena, encoded, NULL, input, &diag);
+	if (e == OK)
 		return REGENT_OK;
 	errors_export_diag(&diag, NULL, &eval->errors);
 	return REGENT_SYNTAX;
@@ -114,19 +141,7 @@ regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes, size_
 void
 regent_eval_set_input(struct regent_eval *eval, struct regent_value input)
 {
-	input_discard_bytes(&eval->input);
 	eval->params.input = value_in(input);
-}
-
-enum regent_status
-regent_eval_set_input_slots(struct regent_eval *eval, const struct regent_slots *slots,
-    const struct regent_value *values, size_t n)
-{
-	if (!slots_fit(slots, values, n))
-		return REGENT_INVALID;
-	input_begin(&eval->input);
-	eval->params.input = slots_value(eval->input.arena, slots, values);
-	return REGENT_OK;
 }
 
 enum regent_status
@@ -240,7 +255,7 @@ regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 	enum err e;
 
 	clear_results(eval);
-	input_prepare(&eval->input, query->reads, &eval->params);
+	eval->is_input_borrowed = true;
 	params = eval->params;
 	if (!value_defined(params.data))
 		params.data = query->policy->data;

@@ -14,8 +14,6 @@ libregent_la_SOURCES = \
 	src/libregent/circuit/table_view.c \
 	src/libregent/errors.c \
 	src/libregent/eval.c \
-	src/libregent/input.c \
-	src/libregent/input_slots.c \
 	src/libregent/internal.h \
 	src/libregent/policy.c \
 	src/libregent/value.c
@@ -55,7 +53,6 @@ rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.
 	regent_eval_run.3 regent_eval_set_batch.3 regent_eval_set_data.3 \
 	regent_eval_set_input.3 \
 	regent_eval_set_input_json.3 regent_eval_set_input_msgpack.3 \
-	regent_eval_set_input_slots.3 regent_slots_free.3 regent_slots_new.3 \
 	regent_eval_set_limits.3 regent_eval_set_net.3 regent_eval_set_seed.3 regent_eval_set_strict.3 \
 	regent_eval_set_time.3 regent_eval_value.3 regent_memory_free.3 \
 	regent_memory_new.3 regent_memory_reset.3 regent_net_free.3 \

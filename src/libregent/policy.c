@@ -318,7 +318,6 @@ regent_query_new(struct regent_policy *policy, const char *text, struct regent_q
 	query = mem_zalloc(sizeof(*query));
 	query->policy = regent_policy_ref(policy);
 	query->prepared = prepared;
-	query->reads = input_reads_new(prepared);
 	*ret = query;
 	return REGENT_OK;
 }
@@ -328,7 +327,6 @@ regent_query_free(struct regent_query *query)
 {
 	if (query == NULL)
 		return;
-	input_reads_unref(query->reads);
 	rego_query_free(query->prepared);
 	regent_policy_free(query->policy);
 	mem_free(query);

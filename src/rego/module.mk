@@ -78,10 +78,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/bytecode/rule_index.h \
 	src/rego/bytecode/inline.c \
 	src/rego/bytecode/intrinsics.c \
-	src/rego/bytecode/leaf_rule.c \
-	src/rego/bytecode/leaf_opcode.def \
-	src/rego/bytecode/leaf_rule.h \
-	src/rego/bytecode/leaf_opt.c \
 	src/rego/bytecode/multi_index.c \
 	src/rego/bytecode/opcode.def \
 	src/rego/bytecode/packed_value.h \
@@ -191,8 +187,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/plan/ir_builder.c \
 	src/rego/plan/expr.c \
 	src/rego/plan/trace_index.c \
-	src/rego/plan/input_projection.c \
-	src/rego/plan/input_projection.h \
 	src/rego/plan/internal.h \
 	src/rego/plan/ir.c \
 	src/rego/plan/ir.def \
@@ -321,8 +315,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/vm/internal.h \
 	src/rego/vm/ir_interp.c \
 	src/rego/vm/hash_join.c \
-	src/rego/vm/leaf_interp.c \
-	src/rego/vm/leaf_interp.h \
 	src/rego/vm/instrumentation.c \
 	src/rego/vm/nondet_cache.c \
 	src/rego/vm/precompute.c \

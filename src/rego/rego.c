@@ -11,13 +11,12 @@
 #include "rego/default_policy.h"
 #include "rego/error_hints.h"
 #include "rego/plan/plan.h"
-#include "rego/plan/input_projection.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/compile/test_rules.h"
 #include "rego/traced_eval.h"
+#include "rego/vm/vm.h"
 #include "rego/types/types.h"
-#include "rego/vm/leaf_interp.h"
 #include "rego/syntax/visit.h"
 #include "rego/explain/explain.h"
 
@@ -35,7 +34,6 @@ struct rego_query {
 	struct arena *arena; /* Also holds this struct. */
 	struct compiled_query compiled;
 	struct ir_func *func;
-	const struct leaf *leaf; /* The leaf form of the queried rule, or NULL. */
 	struct rego_query *untraced; /* Computes the results of a traced query. */
 };
 
@@ -459,17 +457,6 @@ rego_policy_optimize(const struct rego_policy *policy, const struct partial_opti
 
 /* Queries */
 
-static void
-generate_bytecode(const struct ir_program *program, struct rego_query *query, struct arena *arena)
-{
-	const struct ir_func *rule;
-
-	code_generate_query(query->func, arena);
-	rule = query->func->code != NULL ? query->func->code->rule : NULL;
-	if (rule != NULL && query->compiled.n_exprs > 0)
-		query->leaf = leaf_compile(program, rule, arena);
-}
-
 /* Returns the Rego version for queries: v0 if all modules are v0, else v1. */
 static enum rego_version
 query_version(const struct rego_policy *policy)
@@ -537,7 +524,7 @@ plan_prepared(struct rego_policy *policy, struct rego_query *query, struct arena
 	if (e != OK)
 		return e;
 	if (policy->untraced == NULL)
-		generate_bytecode(&policy->plan.program, query, arena);
+		code_generate_query(query->func, arena);
 	rego_policy_ref(policy);
 	query->policy = policy;
 	query->arena = arena;
@@ -629,20 +616,6 @@ rego_query_expr(const struct rego_query *query, size_t i)
 	return query->compiled.expr_locs[i];
 }
 
-const struct projection *
-rego_query_input_projection(const struct rego_query *query, struct arena *arena)
-{
-	if (query->policy->compiled->options.trace)
-		return NULL;
-	return input_projection_compute(&query->policy->plan.program, query->func, arena);
-}
-
-size_t
-rego_query_n_slots(const struct rego_query *query)
-{
-	return query->policy->plan.program.inputs.n + 1;
-}
-
 void
 rego_query_print(const struct rego_query *query, struct buf *out)
 {
@@ -656,8 +629,6 @@ rego_query_print_code(const struct rego_query *query, struct buf *out)
 	const struct ir_program *program = &query->policy->plan.program;
 
 	code_print(query->func, out);
-	if (query->leaf != NULL)
-		leaf_print(query->leaf, out);
 	for (size_t i = 0; i < program->n_funcs; i++)
 		code_print(program->funcs[i], out);
 }
@@ -835,9 +806,8 @@ eval_traced_value(const struct rego_query *query, const struct rego_eval *eval, 
 	return e;
 }
 
-/* Not inlined, so that the leaf rule fast path does not pay for this stack frame. */
-static __attribute__((noinline)) enum err
-eval_value(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+enum err
+rego_eval_value(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
     struct value *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
@@ -852,15 +822,6 @@ eval_value(const struct rego_query *query, const struct rego_eval *eval, struct 
 	else /* Without expressions, `v` is the value of a variable. */
 		*ret = query->compiled.n_exprs == 0 ? VALUE_UNDEF : v;
 	return e;
-}
-
-enum err
-rego_eval_value(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
-    struct value *ret, struct rego_errors *errors)
-{
-	if (query->leaf != NULL && LIKELY(leaf_eval(query->leaf, eval, arena, ret)))
-		return OK;
-	return eval_value(query, eval, arena, ret, errors);
 }
 
 void

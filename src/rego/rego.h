@@ -26,7 +26,6 @@
 #include "rego/syntax/ast.h"
 #include "rego/syntax/error.h"
 #include "rego/vm/eval.h"
-#include "value/projection.h"
 #include "value/value.h"
 
 struct rego_source {
@@ -142,16 +141,6 @@ struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
  * `arena`, or VALUE_UNDEF. Annotations nearer to the rule take precedence. */
 struct value rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
     struct arena *arena);
-/* Returns the input projection of the query, in `arena`: the parts of the input
- * that it can read. Evaluating with only those parts gives the same result as
- * with the whole input. NULL means the whole input, as for a traced policy. The
- * analysis takes about as long as planning the rules involved, so it pays off
- * only for queries that are evaluated often. */
-const struct projection *rego_query_input_projection(const struct rego_query *query,
-    struct arena *arena);
-/* Returns the length of the `slots` array for an evaluation of the query. It is
- * at most VALUE_SLOTS. */
-size_t rego_query_n_slots(const struct rego_query *query);
 /* Appends the IR of the query and of all rules, annotated with source lines. */
 void rego_query_print(const struct rego_query *query, struct buf *out);
 /* Appends the bytecode of the query and of all rules, annotated with source lines. */

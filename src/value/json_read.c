@@ -7,10 +7,6 @@
  * closes. Keys are predicted from earlier objects, which avoids scanning and
  * sorting them; see json_shape_cache.h.
  *
- * With a projection, unwanted values go to json_skip(). If that gives up, the
- * whole text is parsed again without the projection, so that all errors come
- * from one place.
- *
  * Each read function takes its start position and returns its end position, or
  * NULL after fail(). */
 #include <assert.h>
@@ -19,9 +15,7 @@
 #include "base/ascii.h"
 #include "value/collection_size.h"
 #include "value/json_shape_cache.h"
-#include "value/json_skip.h"
 #include "value/number.h"
-#include "value/projection.h"
 
 const struct json_limits json_limits_default = {
 	.bytes = (size_t)256 << 20,
@@ -44,7 +38,6 @@ struct level {
 	struct shape_step *step;
 	uint64_t size;
 	size_t outer;
-	const struct projection *parts; /* projection for this collection */
 	size_t begin; /* offset in the text */
 	unsigned depth; /* depth of the deepest element */
 };
@@ -69,7 +62,7 @@ struct reader {
 	/* Placeholder step for keys that are not in the shape cache. It has no
 	 * successors. */
 	struct shape_step uncached;
-	enum err error; /* stays OK if json_skip() gave up */
+	enum err error;
 	struct diag *diag;
 };
 
@@ -392,12 +385,6 @@ make_room(struct reader *r, struct cursor *at)
 
 /* -- Keys ------------------------------------------------------------------ */
 
-static inline uint64_t
-projection_stamp(const struct projection *parts)
-{
-	return parts != NULL ? parts->stamp : 0;
-}
-
 /* Adds a step for the key of `key_len` bytes whose source text spans `p` to
  * `end`. Returns the placeholder step if the key is not cached. */
 static struct shape_step *
@@ -415,12 +402,9 @@ cache_key(struct reader *r, const char *p, const char *end, size_t key_len,
 		step->next = NULL;
 		step->other = *link;
 		step->end = NULL;
-		step->stamp = projection_stamp(r->level->parts);
 		step->bits = UINT32_MAX >> (SHAPE_TEXT - len);
 		step->len = (uint8_t)len;
 		step->key_len = (uint8_t)key_len;
-		step->part = r->uncached.part;
-		step->unwanted = r->uncached.unwanted;
 		return *link = step;
 	}
 	if (!shapes_expire(r->shapes))
@@ -437,12 +421,11 @@ cache_key(struct reader *r, const char *p, const char *end, size_t key_len,
 static __attribute__((noinline)) char *
 read_new_key(struct reader *r, char *p, struct shape_step **link, struct value *ret)
 {
-	const struct projection *parts = r->level->parts;
 	bool plain;
 	char *end;
 
 	p = json_past_space(p);
-	r->step = shape_step_find(link, p, projection_stamp(parts));
+	r->step = shape_step_find(link, p);
 	if (r->step != NULL) {
 		*ret = value_string(str_from(p + 1, r->step->key_len));
 		return p + r->step->len;
@@ -459,26 +442,18 @@ read_new_key(struct reader *r, char *p, struct shape_step **link, struct value *
 	if (*end != ':')
 		return fail(r, end, ERR_SYNTAX, "expected : after a key");
 	end += end[1] == ' ' ? 2 : 1;
-	r->uncached.part = 0;
-	r->uncached.unwanted = false;
-	if (parts != NULL) {
-		r->uncached.part = (uint16_t)projection_find(parts, value_str(*ret));
-		r->uncached.unwanted = r->uncached.part == parts->n && !parts->others;
-	}
 	r->step = plain ? cache_key(r, p, end, ret->len, link) : &r->uncached;
 	return end;
 }
 
-/* Parses and pushes a key. Only an object's first step needs its stamp checked,
- * because later steps inherit it. */
+/* Parses and pushes a key. */
 static ALWAYS_INLINE char *
 read_key(struct reader *r, char *p, bool first, struct cursor *at)
 {
-	uint64_t stamp = first ? projection_stamp(r->level->parts) : 0;
-	struct shape_step **link = first ? shapes_first(r->shapes, p, stamp) : &at->step->next;
+	struct shape_step **link = first ? shapes_first(r->shapes, p) : &at->step->next;
 	struct shape_step *step = *link;
 
-	if (LIKELY(step != NULL && shape_step_is_at(step, p) && (!first || step->stamp == stamp))) {
+	if (LIKELY(step != NULL && shape_step_is_at(step, p))) {
 		size_t len = step->key_len;
 		char *end = p + step->len;
 
@@ -564,20 +539,9 @@ sort_pairs(struct reader *r, struct value_pair *to, const struct value_pair *fro
 
 /* -- Collections ----------------------------------------------------------- */
 
-/* Returns the projection for the next value. */
-static ALWAYS_INLINE const struct projection *
-parts_next(const struct reader *r, const struct cursor *at)
-{
-	const struct projection *parts = r->level->parts;
-
-	if (parts == NULL)
-		return NULL;
-	return parts->members[at->step != NULL ? at->step->part : parts->n].parts;
-}
-
 /* Opens the collection whose bracket is at `p`. */
 static ALWAYS_INLINE char *
-open_level(struct reader *r, char *p, const struct projection *parts, struct cursor *at)
+open_level(struct reader *r, char *p, struct cursor *at)
 {
 	struct level *level = (struct level *)(void *)at->top;
 
@@ -587,7 +551,6 @@ open_level(struct reader *r, char *p, const struct projection *parts, struct cur
 	*level = (struct level){ .step = at->step,
 		.size = at->size,
 		.outer = (size_t)((char *)level - (char *)r->level),
-		.parts = parts,
 		.begin = (size_t)(p - r->begin) };
 	r->level = level;
 	*at = (struct cursor){ level_items(level), *p == '{' ? &r->uncached : NULL };
@@ -667,22 +630,13 @@ read_between(struct reader *r, char *p, struct cursor *at)
 }
 
 /* Enters a collection. Sets `*ret_more` and returns its first value, or returns
- * its closing bracket if there is nothing to parse. */
+ * its closing bracket if it is empty. */
 static ALWAYS_INLINE char *
-read_opening(struct reader *r, char *p, const struct projection *parts, struct cursor *at,
-    bool *ret_more)
+read_opening(struct reader *r, char *p, struct cursor *at, bool *ret_more)
 {
-	char *begin = p;
-
-	p = open_level(r, p, parts, at);
+	p = open_level(r, p, at);
 	if (p == NULL)
 		return NULL;
-	if (parts != NULL && !parts->others && (at->step == NULL || parts->n == 0)) {
-		p = json_skip(begin, r->depth_max - r->depth + 1);
-		if (p == NULL)
-			return NULL;
-		p--;
-	}
 	*ret_more = *p != (at->step != NULL ? '}' : ']');
 	if (*ret_more)
 		return at->step != NULL ? read_key(r, p, true, at) : p;
@@ -690,10 +644,9 @@ read_opening(struct reader *r, char *p, const struct projection *parts, struct c
 	return p;
 }
 
-/* Parses the collection at `p`. The loop is inlined twice, with and without a
- * projection. */
-static ALWAYS_INLINE char *
-read_collection(struct reader *r, char *p, bool projected)
+/* Parses the collection at `p`. */
+static __attribute__((noinline)) char *
+read_collection(struct reader *r, char *p)
 {
 	struct cursor at = { .top = level_items(r->level) };
 
@@ -701,16 +654,10 @@ read_collection(struct reader *r, char *p, bool projected)
 		bool more = false;
 		char *end;
 
-		if (projected && at.step != NULL && at.step->unwanted) {
-			at.size -= at.top[-1].len / EXTENT_UNIT;
-			at.top -= 2; /* Drop the key. */
-			p = *p == '"' && *(end = json_text_end(p + 1)) == '"' ?
-			    end + 1 :
-			    json_skip(p, r->depth_max - r->depth);
-		} else if (LIKELY((end = read_plain(p, &at)) != NULL)) {
+		if (LIKELY((end = read_plain(p, &at)) != NULL)) {
 			p = end;
 		} else if (*p == '{' || *p == '[') {
-			p = read_opening(r, p, projected ? parts_next(r, &at) : NULL, &at, &more);
+			p = read_opening(r, p, &at, &more);
 		} else if ((end = json_past_space(p)) != p) {
 			p = end;
 			more = true;
@@ -723,23 +670,11 @@ read_collection(struct reader *r, char *p, bool projected)
 	return p;
 }
 
-static __attribute__((noinline)) char *
-read_all(struct reader *r, char *p)
-{
-	return read_collection(r, p, false);
-}
-
-static __attribute__((noinline)) char *
-read_projected(struct reader *r, char *p)
-{
-	return read_collection(r, p, true);
-}
-
 /* -- Documents ------------------------------------------------------------- */
 
-/* Parses the document. Returns NULL on error or if json_skip() gave up. */
+/* Parses the document. Returns NULL on error. */
 static char *
-read_text(struct reader *r, const struct json_limits *limits, bool projected)
+read_text(struct reader *r, const struct json_limits *limits)
 {
 	struct str text = r->text;
 	char *p;
@@ -759,7 +694,7 @@ read_text(struct reader *r, const struct json_limits *limits, bool projected)
 	memset(r->end, 0, JSON_PAD);
 	p = json_past_space(r->begin);
 	if (*p == '{' || *p == '[')
-		p = projected ? read_projected(r, p) : read_all(r, p);
+		p = read_collection(r, p);
 	else
 		p = read_scalar(r, p, level_items(r->level));
 	if (p != NULL && p != r->end && (p = json_past_space(p)) != r->end)
@@ -768,15 +703,11 @@ read_text(struct reader *r, const struct json_limits *limits, bool projected)
 }
 
 enum err
-projection_from_json(struct arena *arena, struct str text, const struct json_limits *limits,
-    const struct projection *parts, struct value *ret, struct value *ret_slots, struct diag *diag)
+value_from_json(struct arena *arena, struct str text, const struct json_limits *limits,
+    struct value *ret, struct diag *diag)
 {
-	/* The document is the only element of an artificial outermost level. */
-	const struct projection_member document = { .parts = parts };
-	const struct projection outermost = { .members = &document, .others = true };
 	struct value stack[STACK_FIRST];
 	struct reader r;
-	bool done;
 
 	/* Fields are set individually: zeroing the struct costs as much as
 	 * parsing a member. */
@@ -786,8 +717,9 @@ projection_from_json(struct arena *arena, struct str text, const struct json_lim
 	r.bottom = stack;
 	r.limit = stack + STACK_FIRST - LEVEL_VALUES;
 	r.heap = NULL;
+	/* The document is the only element of an artificial outermost level. */
 	r.level = (struct level *)(void *)stack;
-	*r.level = (struct level){ .parts = &outermost };
+	*r.level = (struct level){ 0 };
 	r.shapes = (void *)arena_hints(arena, ARENA_HINTS_JSON);
 	r.record_shapes = r.shapes->used || text.len >= SHAPE_WORTH;
 	r.shapes->used = true;
@@ -795,21 +727,9 @@ projection_from_json(struct arena *arena, struct str text, const struct json_lim
 	r.uncached.end = NULL;
 	r.error = OK;
 	r.diag = diag;
-	done = read_text(&r, limits != NULL ? limits : &json_limits_default, parts != NULL) != NULL;
-	if (done)
+	if (read_text(&r, limits != NULL ? limits : &json_limits_default) != NULL)
 		*ret = *level_items(r.level);
 	if (r.heap != NULL)
 		mem_free(r.heap);
-	if (parts != NULL && ret_slots != NULL)
-		projection_fill_slots(parts, done ? ret : &VALUE_UNDEF, ret_slots);
-	if (!done && r.error == OK)
-		return value_from_json(arena, text, limits, ret, diag);
 	return r.error;
-}
-
-enum err
-value_from_json(struct arena *arena, struct str text, const struct json_limits *limits,
-    struct value *ret, struct diag *diag)
-{
-	return projection_from_json(arena, text, limits, NULL, ret, NULL, diag);
 }

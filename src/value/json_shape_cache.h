@@ -34,14 +34,10 @@ struct shape_step {
 	};
 	struct shape_step *next; /* most recent successor */
 	struct shape_step *other; /* next alternative at this position */
-	/* Sort permutation of the projected members of an object that ends
-	 * here, or NULL if unknown. */
+	/* Sort permutation of the members of an object that ends here, or NULL if unknown. */
 	const uint8_t *end;
-	uint64_t stamp; /* id of the object's projection, or 0 for none */
 	uint32_t bits; /* one bit per byte of `text` */
-	uint16_t part; /* member index in the projection */
 	uint8_t len, key_len;
-	bool unwanted;
 };
 
 /* The cache lives in the arena's JSON hints. Everything before `steps` starts
@@ -60,12 +56,11 @@ _Static_assert(sizeof(struct shapes) <= ARENA_JSON_HINT_BYTES,
 /* Returns the bucket for an object whose first key is at `p`. Only four bytes
  * are hashed, because the bytes after a short key vary. */
 static inline struct shape_step **
-shapes_first(struct shapes *shapes, const char *p, uint64_t stamp)
+shapes_first(struct shapes *shapes, const char *p)
 {
 	uint32_t begin;
 
 	memcpy(&begin, p, sizeof(begin));
-	begin ^= (uint32_t)stamp;
 	return &shapes->firsts[begin * 0x9e3779b1u >> (32 - SHAPE_FIRSTS_BITS)];
 }
 
@@ -79,14 +74,14 @@ shape_step_is_at(const struct shape_step *step, const char *p)
 /* Searches the alternatives at `link` for a match at `p` and moves it to the
  * front. Returns NULL if none matches. */
 static inline struct shape_step *
-shape_step_find(struct shape_step **link, const char *p, uint64_t stamp)
+shape_step_find(struct shape_step **link, const char *p)
 {
 	struct shape_step **at = link;
 
 	for (unsigned i = 0; *at != NULL && i < SHAPE_OTHERS; i++) {
 		struct shape_step *step = *at;
 
-		if (step->stamp == stamp && shape_step_is_at(step, p)) {
+		if (shape_step_is_at(step, p)) {
 			*at = step->other;
 			step->other = *link;
 			return *link = step;

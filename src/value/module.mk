@@ -11,8 +11,6 @@ src_value_libvalue_la_SOURCES = \
 	src/value/json_read.c \
 	src/value/json_scan.h \
 	src/value/json_shape_cache.h \
-	src/value/json_skip.c \
-	src/value/json_skip.h \
 	src/value/json_write.c \
 	src/value/msgpack.h \
 	src/value/msgpack_read.c \
@@ -20,8 +18,6 @@ src_value_libvalue_la_SOURCES = \
 	src/value/number.c \
 	src/value/number.h \
 	src/value/compare.c \
-	src/value/projection.c \
-	src/value/projection.h \
 	src/value/soft_float.c \
 	src/value/rego_write.c \
 	src/value/parser_stack.h \

@@ -26,7 +26,6 @@ fuzzers = \
 	tests/fuzz/fuzz_otlp \
 	tests/fuzz/fuzz_pki \
 	tests/fuzz/fuzz_policy_response \
-	tests/fuzz/fuzz_projection \
 	tests/fuzz/fuzz_promql \
 	tests/fuzz/fuzz_regex \
 	tests/fuzz/fuzz_rego_parser \
@@ -145,9 +144,6 @@ tests_fuzz_fuzz_pki_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_policy_response_SOURCES = tests/fuzz/fuzz_policy_response.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_policy_response_LDADD = $(CIRCUIT_LIBS)
 tests_fuzz_fuzz_policy_response_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_projection_SOURCES = tests/fuzz/fuzz_projection.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_projection_LDADD = $(VALUE_LIBS)
-tests_fuzz_fuzz_projection_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_promql_SOURCES = tests/fuzz/fuzz_promql.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_promql_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_promql_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

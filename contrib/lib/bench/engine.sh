@@ -70,11 +70,10 @@ engine_policy() {
 	done
 }
 
-# times_faster NAME KIND PEER: prints Regent's speedup over the peer. The kinds `json` and
-# `decoded` use libregent's input projection. `tree` is the path of the daemons, which have
-# none. The peers have none either, so their `decoded` corresponds to it.
+# times_faster NAME KIND PEER: prints Regent's speedup over the peer. KIND is `json` for
+# inputs and results as text, or `decoded` for values, as in the daemons.
 times_faster() {
-	ratio "$(median engine.out "$1.$3.${2/tree/decoded}")" "$(median engine.out "$1.regent.$2")"
+	ratio "$(median engine.out "$1.$3.$2")" "$(median engine.out "$1.regent.$2")"
 }
 
 engine_decisions() {
@@ -107,8 +106,6 @@ engine_decisions() {
 		json regorus 13 16
 		decoded opa 150 400
 		decoded regorus 22 36
-		tree opa 95
-		tree regorus
 	END
 }
 

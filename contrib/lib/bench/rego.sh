@@ -63,10 +63,10 @@ rego_differences() {
 		kept) row rego differ.kept "$value" evaluations ;;
 		esac
 	done < <(grep -E '^(evaluations|different|kept|defined|least) ' differ.log)
-	python3 "$top/tests/conformance/rego/differ.py" --rows --family leaf --seed "$rego_seed" \
+	python3 "$top/tests/conformance/rego/differ.py" --rows --family comparisons --seed "$rego_seed" \
 		--count "$count" --capabilities "$rego_capabilities" \
 		tests/conformance/rego/eval_driver ./opa_evaluate >differ.log
-	row rego differ.leaf "$(median differ.log different)" evaluations '<=' 0
+	row rego differ.comparisons "$(median differ.log different)" evaluations '<=' 0
 }
 
 rego_mutated_modules() {

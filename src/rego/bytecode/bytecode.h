@@ -19,13 +19,11 @@
  *   exact fallback (float_fastpath.c).
  * - Dead code is eliminated (peephole.c).
  * - Short rules with few callers are inlined (inline.c).
- * - The input decoder fills slots for the paths that are read
- *   (value/projection.h). Without slots, key lookups use inline caches.
+ * - Key lookups use inline caches.
  * - Long input paths and data paths that are read repeatedly are memoized.
  * - Rule indexing skips rules that cannot match (rule_index.h).
  * - Rules and short functions run in the caller's dispatch loop. Short
  *   functions are then not memoized.
- * - Rules without loops or calls run without setting up the VM (leaf_rule.h).
  * - Constant regular expressions are precompiled.
  * - Fuel is charged per call and per loop iteration.
  *
@@ -72,7 +70,7 @@ struct code_instr {
 	 * AFFIX: suffix. Loops: the key is used. */
 	uint8_t mode;
 	bool test; /* A false result also fails. */
-	/* The fuel of a TURN, the numerator factors of a product, or an input slot. */
+	/* The fuel of a TURN, or the numerator factors of a product. */
 	uint8_t count;
 	/* Byte offsets. Locals count from the first local, constants are
 	 * negative and count from the end of the constants, and jumps are

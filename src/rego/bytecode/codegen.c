@@ -6,7 +6,6 @@
 #include "rego/bytecode/peephole.h"
 #include "rego/bytecode/rule_index.h"
 #include "rego/bytecode/const_regex.h"
-#include "value/projection.h"
 
 /* The use count and memoization slot of a document path. */
 struct path {
@@ -19,7 +18,6 @@ typedef int32_t label;
 
 struct codegen {
 	struct arena *arena;
-	struct ir_program *program; /* NULL for a query, which must not modify it. */
 	struct map *paths; /* Keyed by root and keys; NULL disables memoization. */
 	struct map *patterns; /* The policy's regexes, or NULL. */
 	const struct ir_func *func;
@@ -82,33 +80,6 @@ get_memo_slot(const struct codegen *m, const struct ir_stmt *stmt)
 	path = map_get(m->paths, buf_str(&name));
 	buf_fini(&name);
 	return path != NULL ? path->slot : CODE_NO_SLOT; /* An index may use uncounted paths. */
-}
-
-/* Returns the input slot (value/projection.h) of a path, allocating it if
- * needed. Returns VALUE_NO_SLOT if `path` is NULL or not an input path of
- * strings, or if the slots are used up. */
-static uint8_t
-get_input_slot(const struct codegen *m, const struct ir_stmt *path)
-{
-	struct ir_program *program = m->program;
-	uint8_t slot = VALUE_NO_SLOT;
-
-	if (program == NULL || path == NULL || path->op != IR_INPUT)
-		return VALUE_NO_SLOT;
-	for (unsigned i = 0; i < path->n_args; i++) {
-		struct ir_input input = { m->func->constants[~path->args[i]], slot };
-
-		if (input.key.tag != VALUE_STRING)
-			return VALUE_NO_SLOT;
-		slot = ir_input_find(program, input.parent, value_str(input.key));
-		if (slot != VALUE_NO_SLOT)
-			continue;
-		if (program->inputs.n == VALUE_SLOTS - 1)
-			return VALUE_NO_SLOT;
-		avec_push(m->arena, &program->inputs, input);
-		slot = (uint8_t)program->inputs.n;
-	}
-	return slot;
 }
 
 /* Instructions */
@@ -331,7 +302,6 @@ add_path(struct codegen *m, const struct ir_stmt *stmt)
 	    VALUE_UNDEF;
 
 	instr->n = get_memo_slot(m, stmt);
-	instr->count = get_input_slot(m, stmt);
 	if (key.tag != VALUE_STRING || key.len < 2 || key.len > 16)
 		return;
 	instr->op = key.len < 4 ? CODE_FIELD_2 : key.len < 8 ? CODE_FIELD_4 : CODE_FIELD_8;
@@ -506,7 +476,6 @@ add_rules(struct codegen *m)
 
 	instr->mode = path == NULL;
 	instr->n = path != NULL ? get_memo_slot(m, path) : CODE_NO_SLOT;
-	instr->count = get_input_slot(m, path);
 	instr->a = m->draft.index->argument;
 	instr->b = lists;
 	for (uint32_t i = 0; i < m->draft.index->n; i++) {
@@ -706,9 +675,7 @@ void
 code_generate(struct ir_program *program, struct arena *arena)
 {
 	struct map paths = { 0 };
-	struct codegen m = {
-		.arena = arena, .program = program, .paths = &paths, .patterns = &program->patterns
-	};
+	struct codegen m = { .arena = arena, .paths = &paths, .patterns = &program->patterns };
 	const struct map_entry *entry;
 
 	for (size_t i = 0; i < program->n_funcs; i++) {

@@ -9,8 +9,7 @@
 #include <ctype.h>
 #include <stdio.h>
 
-#include "rego/bytecode/leaf_rule.h"
-#include "value/projection.h"
+#include "rego/bytecode/bytecode.h"
 
 enum { PRINT_COLUMN = 72 }; /* The column of the source text. */
 
@@ -103,67 +102,4 @@ code_print(const struct ir_func *func, struct buf *out)
 	    func->n_args, code->n_locals, code->steps);
 	for (uint32_t i = 0; i < code->n; i++)
 		print_instr(func, i, &shown, out);
-}
-
-/* Leaf rules */
-
-/* IR_PATH_MAX bounds the recursion. */
-static void
-print_slot(const struct ir_program *program, unsigned slot, struct buf *out)
-{
-	if (slot == VALUE_NO_SLOT) {
-		buf_add_c(out, "input");
-		return;
-	}
-	print_slot(program, program->inputs.items[slot - 1].parent, out);
-	buf_add_byte(out, '[');
-	value_to_rego(program->inputs.items[slot - 1].key, out);
-	buf_add_byte(out, ']');
-}
-
-static void
-print_leaf_operand(const struct leaf *leaf, struct leaf_operand operand, struct buf *out)
-{
-	unsigned number = leaf_operand_index(operand.at);
-
-	buf_add_byte(out, ' ');
-	if (operand.base == LEAF_LOCAL)
-		buf_printf(out, "L%u", number);
-	else if (operand.base == LEAF_SLOT)
-		print_slot(leaf->program, number, out);
-	else if (value_defined(leaf->constants[number]))
-		value_to_rego(leaf->constants[number], out);
-	else
-		buf_add_c(out, "undefined");
-}
-
-void
-leaf_print(const struct leaf *leaf, struct buf *out)
-{
-	static const char *const leaf_names[] = {
-#define X(NAME, name, reads, text) #name,
-#include "rego/bytecode/leaf_opcode.def"
-#undef X
-	};
-
-	buf_add_c(out, "leaf\n");
-	for (uint32_t i = 0; i < leaf->n; i++) {
-		const struct leaf_instr *in = &leaf->instrs[i];
-		struct leaf_operand pair[2];
-		unsigned n;
-		const struct leaf_operand *reads = leaf_reads(in, pair, &n);
-
-		if (!leaf_jumps(in)) {
-			buf_printf(out, "%4u %s\n", i, leaf_names[in->op]);
-			continue;
-		}
-		buf_printf(out, "%4u %-12s -> %-3u", i, leaf_names[in->op], in->fail);
-		for (unsigned k = 0; k < n; k++)
-			print_leaf_operand(leaf, reads[k], out);
-		if (in->op == LEAF_TEXT || in->op == LEAF_OTHER_TEXT)
-			print_leaf_operand(leaf, in->b, out);
-		if (leaf_writes(in))
-			buf_printf(out, " -> L%u", leaf_operand_index(in->target));
-		end_line(out);
-	}
 }

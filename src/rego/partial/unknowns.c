@@ -409,7 +409,6 @@ partial_init(struct partial *p, const struct plan *plan, const struct partial_op
 		.bytes_before = arena_bytes(arena),
 		.scratch = arena_new(),
 		.subquery_arena = arena_new() };
-	p->eval.slots = NULL;
 	p->eval.print = NULL;
 	if (p->eval.limits.fuel == 0 || p->eval.limits.fuel > PARTIAL_FUEL_MAX)
 		p->eval.limits.fuel = PARTIAL_FUEL_MAX;

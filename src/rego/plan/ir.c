@@ -1,9 +1,7 @@
-/* IR statement metadata, and lookups in the rule tree and the input slots. */
+/* IR statement metadata, and lookups in the rule tree. */
 #include "rego/plan/ir.h"
 
 #include <assert.h>
-
-#include "value/projection.h"
 
 struct op_info {
 	const char *name, *fields;
@@ -48,16 +46,4 @@ ir_node_child(const struct ir_program *program, int32_t node, struct value key)
 			high = middle;
 	}
 	return IR_NODE_NONE;
-}
-
-uint8_t
-ir_input_find(const struct ir_program *program, uint8_t parent, struct str key)
-{
-	for (size_t i = parent; i < program->inputs.n; i++) {
-		const struct ir_input *input = &program->inputs.items[i];
-
-		if (input->parent == parent && str_eq(value_str(input->key), key))
-			return (uint8_t)(i + 1);
-	}
-	return VALUE_NO_SLOT;
 }

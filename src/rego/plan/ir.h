@@ -274,13 +274,6 @@ struct ir_with {
 	bool bad_path; /* A target has a non-string part, which is a run-time error. */
 };
 
-/* An input path that has a slot (value/projection.h), as a key below its parent
- * path. */
-struct ir_input {
-	struct value key; /* A string. */
-	uint8_t parent; /* VALUE_NO_SLOT for the input itself. */
-};
-
 /* A planned policy. It is immutable and shared between threads. */
 struct ir_program {
 	const struct ir_node *nodes; /* nodes[0] is `data`. */
@@ -290,7 +283,6 @@ struct ir_program {
 	size_t n_slots; /* Memoization slots; the functions' come first. */
 	struct value empty; /* An empty object, the default for `data`. */
 	struct map patterns; /* Precompiled regexes; freed by code_free(). */
-	VEC(struct ir_input) inputs; /* The paths of the input slots, from slot 1. */
 };
 
 /* Returns the name of a statement, such as "ASSIGN_ONCE". */
@@ -312,8 +304,6 @@ ir_has_field(const struct ir_stmt *stmt, char field)
 }
 /* Returns the child of a node with that key, or IR_NODE_NONE. */
 int32_t ir_node_child(const struct ir_program *program, int32_t node, struct value key);
-/* Returns the slot of a key below a parent slot, or VALUE_NO_SLOT. */
-uint8_t ir_input_find(const struct ir_program *program, uint8_t parent, struct str key);
 /* Appends the listing of a function. With `source`, it is annotated with source
  * lines. */
 void ir_print_func(const struct ir_func *func, bool source, struct buf *out);

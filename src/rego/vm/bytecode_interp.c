@@ -298,17 +298,9 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 		in += in->n; \
 		GO; \
 	} while (0)
-#define FROM_SLOT \
-	do { \
-		if (value_defined(slots[in->count])) { \
-			*TO(in->target) = slots[in->count]; \
-			NEXT; \
-		} \
-	} while (0)
-/* Reads an input field from its slot or through the inline cache. */
+/* Reads an input field through the inline cache. */
 #define FIELD(size) \
 	do { \
-		FROM_SLOT; \
 		next = places[in->n]; \
 		if (next >= n_fields || !is_key(&fields[next].key, CONSTANT(in->a), size)) \
 			goto search_field; \
@@ -333,7 +325,6 @@ vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code)
 	const struct code_instr *in = code->instrs;
 	const struct value *constants = code->constants, *a, *b;
 	struct value *locals = frame->locals, *to;
-	const struct value *slots = vm->scope->slots;
 	const struct value_pair *fields = vm->scope->input.pairs;
 	const uint32_t n_fields = vm->scope->input.tag == VALUE_OBJECT ? vm->scope->input.len : 0;
 	uint8_t *places = vm->key_cache;
@@ -421,8 +412,7 @@ do_TURN:
 
 do_CHOOSE:
 	index = frame->func->code->index;
-	a = in->mode ? AT(in->a) : &slots[in->count];
-	row = index_choose(index, in->mode || value_defined(*a) ? *a : read_document(vm, frame, in),
+	row = index_choose(index, in->mode ? *AT(in->a) : read_document(vm, frame, in),
 	    (struct index_lists *)TO(in->b));
 	if (row != NULL) {
 		CHECK(vm_step(vm));
@@ -451,7 +441,6 @@ search_field:
 	*to = member_search(vm->scope->input, *CONSTANT(in->a), &places[in->n]);
 	DONE;
 do_INPUT:
-	FROM_SLOT;
 	a = in->n == CODE_NO_SLOT ? find_input(vm, in, constants) : NULL;
 	if (a != NULL) {
 		to = TO(in->target);

@@ -51,10 +51,6 @@ struct rego_meter {
  * the default limits. */
 struct rego_eval {
 	struct value input; /* VALUE_UNDEF if there is no input. */
-	/* NULL, or the rego_query_n_slots() slots that the input decoder filled
-	 * for this query's input projection. Slots that it did not fill must be
-	 * undefined. */
-	const struct value *slots;
 	struct value data; /* The base documents: an object or VALUE_UNDEF. */
 	int64_t now_ns; /* The result of time.now_ns(). */
 	uint64_t seed;

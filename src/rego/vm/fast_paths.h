@@ -1,4 +1,4 @@
-/* Inline operations on small operands, shared by the bytecode and leaf interpreters. */
+/* Inline operations on small operands, for the bytecode interpreter. */
 #pragma once
 
 #include "rego/bytecode/packed_value.h"

@@ -12,7 +12,6 @@
 
 #include "rego/bytecode/bytecode.h"
 #include "rego/vm/vm.h"
-#include "value/projection.h"
 
 enum {
 	VM_HALT = -1,
@@ -69,7 +68,6 @@ struct with_scope {
 	struct with_scope *parent;
 	struct with_scope *bare; /* This scope without mocks; created on demand. */
 	struct value input;
-	const struct value *slots; /* The input's slots, or vm_no_slots. */
 	struct value data; /* The replacements merged over the stored data. */
 	struct value replaced; /* The replacements alone, or VALUE_UNDEF. */
 	const struct merge *merges; /* The objects that mix both. */
@@ -444,8 +442,6 @@ void conflicts_list(struct vm *vm, struct frame *frame);
 void conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc, struct value v);
 
 /* with_scope.c */
-
-extern const struct value vm_no_slots[VALUE_SLOTS]; /* All undefined. */
 
 /* Creates a child scope with an empty memo cache. */
 struct with_scope *with_scope_new(struct vm *vm, struct with_scope *parent);

@@ -203,7 +203,6 @@ vm_init(struct vm *vm, const struct ir_program *program, const struct rego_eval 
 	vm->ctx.print = eval->print;
 	vm->stored = vm->outermost.data = *data;
 	vm->outermost.input = eval->input;
-	vm->outermost.slots = eval->slots != NULL ? eval->slots : vm_no_slots;
 	vm->scope = &vm->outermost;
 	/* The inline caches are the only state that survives an evaluation. */
 	_Static_assert(CODE_KEY_CACHE_SIZE + IR_PATH_MAX <= ARENA_HINT_BYTES,

@@ -4,8 +4,6 @@
 
 #include "rego/vm/internal.h"
 
-const struct value vm_no_slots[VALUE_SLOTS];
-
 struct with_scope *
 with_scope_new(struct vm *vm, struct with_scope *parent)
 {
@@ -13,7 +11,6 @@ with_scope_new(struct vm *vm, struct with_scope *parent)
 
 	scope->parent = parent;
 	scope->input = parent->input;
-	scope->slots = parent->slots;
 	scope->data = parent->data;
 	scope->replaced = parent->replaced;
 	scope->merges = parent->merges;
@@ -124,7 +121,6 @@ with_scope_enter(struct vm *vm, const struct frame *frame, const struct ir_with 
 		switch (target->kind) {
 		case IR_WITH_INPUT:
 			scope->input = patch(vm, scope->input, target->path, target->n_path, by);
-			scope->slots = vm_no_slots;
 			break;
 		case IR_WITH_DATA:
 			replace_data(vm, scope, target, by);

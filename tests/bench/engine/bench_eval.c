@@ -4,12 +4,10 @@
  *   bench_eval --hand INPUTS  times reference_policy.rego handwritten in C
  *   bench_eval [MODE] POLICY.rego QUERY INPUTS [DATA]
  *
- * Without MODE it prints three times, in nanoseconds:
+ * Without MODE it prints two times, in nanoseconds:
  *
- *   json     from JSON text to JSON text; all input is validated, and the
- *            parts that the query reads are decoded into slots
- *   decoded  from those slots to the result value
- *   tree     from the full input value, without slots, to the result value
+ *   json     from JSON text to JSON text
+ *   decoded  from the input value to the result value, as in the daemons
  *
  * --batch evaluates all inputs as one batch. --results prints the results
  * instead of timing them. --threads prints `times RATIO` lines with the speedup
@@ -69,26 +67,18 @@ write_inputs(void)
 
 /* Measurement */
 
-struct decoded {
-	struct value input;
-	struct value *slots;
-};
-
 struct bench {
 	struct arena *setup_arena, *arena;
 	struct rego_query *query;
-	const struct projection *reads; /* the input paths that the query reads */
 	struct rego_eval eval; /* shared by all evaluations, except the input */
 	struct str *lines;
-	struct value *inputs; /* fully decoded */
-	struct decoded *decoded; /* projected for the query */
-	struct value *slots; /* scratch slots for the current input */
+	struct value *inputs; /* the decoded lines */
 	size_t n;
 	struct buf out;
 };
 
 /* The input form that an evaluation starts from. */
-enum input_form { DECODED, TREE, JSON };
+enum input_form { DECODED, JSON };
 
 static ALWAYS_INLINE bool
 eval_once(struct bench *b, size_t i, enum input_form form)
@@ -97,11 +87,9 @@ eval_once(struct bench *b, size_t i, enum input_form form)
 	struct value v;
 
 	arena_reset(b->arena);
-	b->eval.input = form == TREE ? b->inputs[i] : b->decoded[i].input;
-	b->eval.slots = form == TREE ? NULL : form == JSON ? b->slots : b->decoded[i].slots;
-	if (form == JSON &&
-	    projection_from_json(b->arena, b->lines[i], &json_limits_default, b->reads,
-		&b->eval.input, b->slots, NULL) != OK)
+	if (form == DECODED)
+		b->eval.input = b->inputs[i];
+	else if (value_from_json(b->arena, b->lines[i], NULL, &b->eval.input, NULL) != OK)
 		return false;
 	if (rego_eval_value(b->query, &b->eval, b->arena, &v, &errors) != OK)
 		return false;
@@ -356,24 +344,6 @@ read_inputs(struct bench *b, struct str text)
 	return b->n > 0;
 }
 
-/* Decodes every input with the query's projection. */
-static bool
-decode_inputs(struct bench *b)
-{
-	size_t n = rego_query_n_slots(b->query);
-	struct value *slots = arena_zalloc(b->setup_arena, (b->n + 1) * n * sizeof(*slots));
-
-	b->slots = slots + b->n * n;
-	b->decoded = arena_array(b->setup_arena, b->n, sizeof(*b->decoded));
-	for (size_t i = 0; i < b->n; i++) {
-		b->decoded[i].slots = slots + i * n;
-		if (projection_from_json(b->setup_arena, b->lines[i], &json_limits_default,
-			b->reads, &b->decoded[i].input, b->decoded[i].slots, NULL) != OK)
-			return false;
-	}
-	return true;
-}
-
 static bool
 prepare(struct bench *b, const char *file, struct str module, const char *query, bool batch)
 {
@@ -386,8 +356,6 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 	e = rego_compile(&source, 1, NULL, &policy, &errors);
 	if (e == OK)
 		e = rego_prepare(policy, str_from_c(query), NULL, &b->query, &errors);
-	if (e == OK)
-		b->reads = rego_query_input_projection(b->query, b->setup_arena);
 	if (e == OK && batch)
 		b->eval.batch = rego_batch_new(policy);
 	rego_policy_unref(policy);
@@ -425,11 +393,9 @@ run(struct bench *b, char **args, const char *mode)
 
 	ok = file_read(args[0], FILE_MAX, &module, NULL) == OK &&
 	    file_read(args[2], FILE_MAX, &inputs, NULL) == OK && read_inputs(b, buf_str(&inputs)) &&
-	    read_data(b, args[3]) && prepare(b, args[0], buf_str(&module), args[1], batch) &&
-	    decode_inputs(b);
+	    read_data(b, args[3]) && prepare(b, args[0], buf_str(&module), args[1], batch);
 	if (ok && (mode == NULL || batch))
-		ok = measure(b, "decoded", DECODED) && measure(b, "tree", TREE) &&
-		    measure(b, "json", JSON);
+		ok = measure(b, "decoded", DECODED) && measure(b, "json", JSON);
 	else if (ok && strcmp(mode, "--results") == 0)
 		ok = write_results(b);
 	else

@@ -11,7 +11,7 @@
  * With --ways, every case runs in these variants, which must all agree:
  * - bytecode, recording the results of nondeterministic builtins
  * - the IR interpreter, with another time and seed but those recorded results
- * - twice in one batch, with precomputed rules, and with a projected input
+ * - twice in one batch, and with precomputed rules
  * - traced, as for --explain, profiling and coverage
  * - with --not-keyword
  * - after `regent fmt`, `regent build -O 1` and `regent build -O 2`
@@ -275,28 +275,6 @@ check_repeat(struct case_run *t, const struct rego_query *query, const struct re
 	return ok;
 }
 
-/* Projects the input to the parts that the query reads. Leaves it whole if JSON
- * cannot represent it. */
-static void
-project_input(struct case_run *t, const struct rego_query *query, struct rego_eval *eval)
-{
-	struct value *slots = arena_zalloc(t->arena, rego_query_n_slots(query) * sizeof(*slots));
-	struct buf json = { 0 };
-	struct value whole;
-
-	if (!value_defined(eval->input))
-		return;
-	value_to_json(eval->input, JSON_COMPACT, &json);
-	if (value_from_json(t->arena, buf_str(&json), NULL, &whole, NULL) == OK &&
-	    value_eq(whole, eval->input)) {
-		MUST(projection_from_json(t->arena, buf_str(&json), NULL,
-			 rego_query_input_projection(query, t->arena), &eval->input, slots,
-			 NULL) == OK);
-		eval->slots = slots;
-	}
-	buf_fini(&json);
-}
-
 /* Checks the other evaluation modes, which replay the nondeterministic results
  * of the first evaluation. */
 static bool
@@ -321,9 +299,7 @@ check_all_modes(struct case_run *t, const struct rego_policy *policy,
 	eval.precomputed = precomputed = rego_precomputed_new(policy, eval.data);
 	ok = ok && check_repeat(t, query, &eval, "evaluation with precomputed rules", first);
 	rego_precomputed_free(precomputed);
-	eval.precomputed = NULL;
-	project_input(t, query, &eval);
-	return ok && check_repeat(t, query, &eval, "evaluation with a projected input", first);
+	return ok;
 }
 
 static void

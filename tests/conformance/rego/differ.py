@@ -15,7 +15,7 @@ differences, and how often each builtin and language construct was evaluated and
     --count N       number of evaluations (default 10000)
     --only NAME     generate only requests that use this builtin or construct
     --show N        number of differences to show (default 10)
-    --family NAME   use one generator: calls, language, or leaf (off by default)
+    --family NAME   use one generator: calls, language, or comparisons (off by default)
     --capabilities FILE  OPA's capabilities (default ../../../../shared/opa/capabilities.json)
     --exact         accept none of the differences in differ.md
     --rows          print only `NAME VALUE` lines, for contrib/bench
@@ -38,7 +38,7 @@ import differ_builtins
 import differ_calls
 import differ_crypto  # noqa: it registers its operand generators
 import differ_language
-import differ_leaf
+import differ_comparisons
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 UNSTABLE_TRIES = 60  # repetitions to detect that OPA is nondeterministic
@@ -306,7 +306,9 @@ def generate(options):
         request = (
             differ_calls.make(one, pick, kinds, pick_old)
             if calls
-            else (differ_leaf if options.family == "leaf" else differ_language).make(one)
+            else (differ_comparisons if options.family == "comparisons" else differ_language).make(
+                one
+            )
         )
         if options.only and not any(options.only in e[3] for e in request["evals"]):
             continue
@@ -408,7 +410,7 @@ def main():
     parser.add_argument("--count", type=int, default=10000)
     parser.add_argument("--only")
     parser.add_argument("--show", type=int, default=10)
-    parser.add_argument("--family", choices=["calls", "language", "leaf"])
+    parser.add_argument("--family", choices=["calls", "language", "comparisons"])
     parser.add_argument(
         "--capabilities", default=os.path.join(HERE, "../../../../shared/opa/capabilities.json")
     )

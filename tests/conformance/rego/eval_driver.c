@@ -11,8 +11,7 @@
  * generates the requests and compares the results.
  *
  *     --plain     use the IR interpreter instead of bytecode
- *     --slots     project each input to the parts that the query reads
- *     --batch     like --slots, but evaluate each line in batches, and
+ *     --batch     evaluate each line in batches, and
  *                 use precomputed rules on every other line
  *     --partial   also report where the residual query disagrees
  *     --traced    evaluate with tracing
@@ -34,7 +33,7 @@ enum {
 #define NOW_NS INT64_C(1700000000123456789) /* as in opa_evaluate.go */
 
 static struct {
-	bool plain, batch, slots, silent, partial, lenient, optimize, traced;
+	bool plain, batch, silent, partial, lenient, optimize, traced;
 	unsigned line;
 	struct rego_source sources[MODULES_MAX]; /* of the current request */
 	size_t n_sources;
@@ -95,20 +94,6 @@ show_printed(struct str printed, struct buf *out)
 	buf_add(out, printed.p, printed.len - 1);
 }
 
-/* Projects the input to the parts that the query reads. */
-static void
-project_input(const struct rego_query *query, struct rego_eval *eval, struct arena *arena)
-{
-	struct value *slots = arena_zalloc(arena, rego_query_n_slots(query) * sizeof(*slots));
-	struct buf json = { 0 };
-
-	value_to_json(eval->input, JSON_COMPACT, &json);
-	MUST(projection_from_json(arena, buf_str(&json), NULL,
-		 rego_query_input_projection(query, arena), &eval->input, slots, NULL) == OK);
-	eval->slots = slots;
-	buf_fini(&json);
-}
-
 /* Checks partial evaluation of the query and of its value. Replaces `out` with
  * a description of any mismatch. */
 static void
@@ -165,8 +150,6 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches, struct v
 
 	if (e == OK && driver.batch && driver.line % 2 == 0)
 		eval.precomputed = precomputed = rego_precomputed_new(policy, eval.data);
-	if (e == OK && driver.slots && value_defined(eval.input))
-		project_input(query, &eval, arena);
 	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
 		show_errors(&errors, out);
 	else
@@ -257,7 +240,6 @@ main(int argc, char **argv)
 	static const struct option options[] = {
 		{ "plain", no_argument, NULL, 'p' },
 		{ "batch", no_argument, NULL, 'b' },
-		{ "slots", no_argument, NULL, 'l' },
 		{ "silent", no_argument, NULL, 's' },
 		{ "partial", no_argument, NULL, 'P' },
 		{ "traced", no_argument, NULL, 't' },
@@ -276,7 +258,6 @@ main(int argc, char **argv)
 		driver.optimize |= option == 'O';
 		driver.lenient |= option == 'O' || option == 'm';
 		driver.batch |= option == 'b';
-		driver.slots |= option == 'b' || option == 'l';
 		driver.silent |= option == 's';
 	}
 	return serve_json_lines(LINE_MAX_BYTES, handle_request);

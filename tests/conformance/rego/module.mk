@@ -60,7 +60,7 @@ EXTRA_DIST += tests/conformance/rego/differ.md tests/conformance/rego/differ.py 
 	tests/conformance/rego/differ_builtins.py \
 	tests/conformance/rego/differ_calls.py tests/conformance/rego/differ_crypto.py \
 	tests/conformance/rego/differ_language.py \
-	tests/conformance/rego/differ_leaf.py tests/conformance/rego/differ_values.py \
+	tests/conformance/rego/differ_comparisons.py tests/conformance/rego/differ_values.py \
 	contrib/lib/bench/opa_evaluate.go
 
 # Differential test of Regent's evaluation modes against each other.

@@ -1,8 +1,6 @@
 rego_tests = \
 	tests/unit/rego/builtin/test_builtin \
 	tests/unit/rego/bytecode/test_bytecode \
-	tests/unit/rego/bytecode/test_leaf_rule \
-	tests/unit/rego/plan/test_input_projection \
 	tests/unit/rego/compile/test_annotations \
 	tests/unit/rego/compile/test_compile \
 	tests/unit/rego/format/test_format \
@@ -35,8 +33,6 @@ EXTRA_DIST += \
 
 tests_unit_rego_builtin_test_builtin_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_bytecode_test_bytecode_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_bytecode_test_leaf_rule_LDADD = $(REGO_LIBS) $(TEST_LIBS)
-tests_unit_rego_plan_test_input_projection_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_compile_test_annotations_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_compile_test_compile_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_format_test_format_LDADD = $(REGO_LIBS) $(TEST_LIBS)

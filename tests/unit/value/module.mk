@@ -5,15 +5,13 @@ value_tests = \
 	tests/unit/value/test_json \
 	tests/unit/value/test_msgpack \
 	tests/unit/value/test_number \
-	tests/unit/value/test_projection \
 	tests/unit/value/test_json_scan \
 	tests/unit/value/test_json_shape_cache \
 	tests/unit/value/yaml/test_yaml
 check_PROGRAMS += $(value_tests)
 TESTS += $(value_tests)
 EXTRA_DIST += \
-	tests/unit/value/random_json.h \
-	tests/unit/value/reference_projection.h
+	tests/unit/value/random_json.h
 
 tests_unit_value_test_arith_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_collection_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
@@ -21,7 +19,6 @@ tests_unit_value_test_soft_float_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_json_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_msgpack_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_number_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
-tests_unit_value_test_projection_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_json_scan_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_test_json_shape_cache_LDADD = $(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_value_yaml_test_yaml_LDADD = $(VALUE_LIBS) $(TEST_LIBS)

@@ -1,5 +1,5 @@
-"""Generates small policies without loops or calls, which exercise the leaf rule evaluator
-(src/rego/bytecode/leaf_rule.h). Input members have the expected type, have another type or
+"""Generates small policies without loops or calls, which exercise the fused comparisons of
+the bytecode. Input members have the expected type, have another type or
 are missing. The numbers are few and close together, so that comparisons hit their
 boundaries.
 """
