@@ -32,6 +32,7 @@ EXTRA_DIST += \
 	policies/scaling/scaling.rego \
 	policies/scaling/scaling_pipeline_test.rego \
 	policies/scaling/scaling_test.rego \
+	policies/scenarios/library.yaml \
 	policies/scenarios/troubles.yaml \
 	policies/tracking/tracking.rego \
 	policies/tracking/tracking_pipeline_test.rego \

@@ -130,32 +130,3 @@ test_an_idle_service_stays_half_open if {
 		result.state == "half_open"
 	}
 }
-
-# The service loses 70% of its capacity for 20 s. Clients that try three times keep it
-# overloaded, unless the circuit limits calls to what it can serve.
-storm := {
-	"duration": "2m",
-	"from": "10s",
-	"to": "2m",
-	"load": 52,
-	"capacity": 20,
-	"instances": 3,
-	"tries": 3,
-	"events": [{"from": "10s", "to": "30s", "capacity": 0.3}],
-	"target": {"min": 3, "max": 3},
-}
-
-never["open"] := false
-
-# No verdict switches off a process's own breaker, but this setting does.
-unprotected := {"entry": "circuit_breaker_pipeline_test.never", "settings": {"trip_failures": 0}}
-
-last_minute(circuit) := result.minutes[1] if {
-	scenario := object.union(storm, {"circuit": circuit})
-	result := regent.simulate(scenario) with data.thresholds as thresholds.defaults with data.regent as {}
-}
-
-test_circuit_ends_a_retry_storm if {
-	last_minute({"entry": "circuit_breaker"}).good > 0.9
-	last_minute(unprotected).good < 0.1
-}

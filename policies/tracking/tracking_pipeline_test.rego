@@ -85,28 +85,6 @@ test_high_latency_blocks_scale_in if {
 	}
 }
 
-# Load triples within a minute. Two minutes later there are enough replicas, without
-# flapping.
-test_flash_crowd_is_served if {
-	crowd := {
-		"duration": "6m",
-		"from": "60s",
-		"to": "6m",
-		"load": 20,
-		"capacity": 10,
-		"instances": 3,
-		"startup": "20s",
-		"events": [{"from": "60s", "load": 3, "ramp": "60s"}],
-		"target": {"entry": "tracking", "min": 2, "max": 40},
-	}
-	result := regent.simulate(crowd) with data.tracked as {"*": {"request_rate": 7}} with data.regent as {}
-	result.reversals == 0
-	every minute in array.slice(result.minutes, 4, 6) {
-		minute.good > 0.95
-		minute.ready >= 8
-	}
-}
-
 # Runs the request rates, ten seconds apart, through a long window of a minute.
 follow(rates) := desired(results) if {
 	series := [{"time": start + (i * 10000000000), "input": sample} |

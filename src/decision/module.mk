@@ -143,7 +143,6 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/scenario.def \
 	src/decision/sim/service_model.c \
 	src/decision/sim/sim.h \
-	src/decision/sim/simulate_builtin.c \
 	src/decision/sim/trace.c \
 	src/decision/sim/trace_agent.c \
 	src/decision/sim/trace_model.c \

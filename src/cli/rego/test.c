@@ -4,7 +4,7 @@
 
 #include "cli/rego/test.h"
 #include "cli/rego/file_watch.h"
-#include "decision/sim/sim.h"
+#include "decision/pipeline/pipeline.h"
 
 static const char *const test_formats[] = { "pretty", "json", "gobench", NULL };
 /* The values of enum trace_mode, in order. The empty first one is the default of -v. */
@@ -246,7 +246,7 @@ compile(struct run *run, struct rego_errors *errors)
 		e = pipeline_tester_new(run->policy, "data.scaling", "data.circuit_breaker",
 		    &run->tester, errors);
 	if (e == OK) {
-		run->host = sim_tester_host(run->tester);
+		run->host = *pipeline_tester_host(run->tester);
 		add_process_host(run);
 	}
 	return e;
@@ -385,11 +385,8 @@ const struct command command_policy_test = {
 	    "The result is an array of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
 	    "\"circuit\", it runs data.circuit_breaker and the result includes {\"proposed\", "
 	    "\"state\", \"reason\", \"opens\", \"permits\", \"trace\"}; see "
-	    "policies/README.md.\n\nregent.simulate(scenario) runs a "
-	    "scenario against the policies under test, as regent policy simulate does, and returns "
-	    "the call outcomes and decisions; see regent help scenarios. Put tests that call "
-	    "either function in *_pipeline_test.rego files, so that opa test --ignore can skip "
-	    "them.",
+	    "policies/README.md.\n\nPut tests that call it in *_pipeline_test.rego files, so "
+	    "that opa test --ignore can skip them.",
 	.options = test_table,
 	.defaults = &test_defaults,
 	.options_size = sizeof(struct test_options),

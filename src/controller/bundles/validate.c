@@ -13,7 +13,7 @@
 
 #include "base/resource_limits.h"
 #include "daemon/sandbox.h"
-#include "decision/sim/sim.h"
+#include "decision/pipeline/pipeline.h"
 #include "rego/tool.h"
 
 /* Limits for a bundle's tests. */
@@ -208,18 +208,16 @@ run_tests(struct validation *validation, struct arena *arena, const struct bundl
 }
 
 static bool
-test_with_simulator(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+test_with_pipeline(struct validation *validation, struct arena *arena, const struct bundle *bundle,
     struct rego_policy *policy)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_tester *tester;
-	struct rego_host host;
 	bool passed;
 
 	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit, &tester, &errors) != OK)
 		return fail_with_errors(validation, "invalid entry point: ", &errors);
-	host = sim_tester_host(tester);
-	passed = run_tests(validation, arena, bundle, policy, &host);
+	passed = run_tests(validation, arena, bundle, policy, pipeline_tester_host(tester));
 	pipeline_tester_free(tester);
 	return passed;
 }
@@ -266,7 +264,7 @@ run_checks(struct validation *validation, struct arena *arena, const struct bund
 	    check_reserved_paths(validation, bundle, policy) &&
 	    check_entry_points(validation, bundle, policy) &&
 	    compile_tests(validation, arena, with_data, &tested))
-		IGNORE_RESULT(test_with_simulator(validation, arena, with_data, tested));
+		IGNORE_RESULT(test_with_pipeline(validation, arena, with_data, tested));
 	rego_policy_unref(policy);
 	rego_policy_unref(tested);
 }

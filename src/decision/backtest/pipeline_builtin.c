@@ -159,8 +159,6 @@ pipeline_tester_new(struct rego_policy *policy, const char *scaling, const char 
 	rego_policy_ref(policy);
 	tester->policy.rego = policy;
 	tester->host = (struct rego_host){ .pipeline = run, .ctx = tester };
-	tester->scaling = mem_memdup0(scaling, strlen(scaling));
-	tester->circuit = mem_memdup0(circuit, strlen(circuit));
 	e = policy_prepare(&tester->policy, scaling, circuit, errors);
 	if (e == OK)
 		*ret = tester;
@@ -176,42 +174,7 @@ pipeline_tester_free(struct pipeline_tester *tester)
 		return;
 	policy_queries_free(&tester->policy);
 	rego_policy_unref(tester->policy.rego);
-	mem_free(tester->scaling);
-	mem_free(tester->circuit);
 	mem_free(tester);
-}
-
-enum err
-pipeline_tester_policy(const struct pipeline_tester *tester, const struct rego_host_call *call,
-    struct value target, struct value circuit, struct policy **ret, struct diag *diag)
-{
-	struct policy *policy = mem_zalloc(sizeof(*policy));
-	struct rego_errors errors = { .arena = call->arena };
-	const char *scaling_path = tester->scaling, *circuit_path = tester->circuit;
-	struct row_test_scenario scenario;
-	enum err e;
-
-	rego_policy_ref(tester->policy.rego);
-	policy->rego = tester->policy.rego;
-	policy->data = call->data;
-	row_test_scenario_read(target, &scenario);
-	e = entry_path(call->arena, policy->rego, "target", scenario.entry, &scaling_path, diag);
-	row_test_scenario_read(circuit, &scenario);
-	if (e == OK)
-		e = entry_path(call->arena, policy->rego, "circuit", scenario.entry, &circuit_path,
-		    diag);
-	if (e == OK)
-		e = policy_check_rules(policy->rego, scaling_path, circuit_path, diag);
-	if (e == OK)
-		e = policy_read_settings(policy, diag);
-	if (e == OK && policy_prepare(policy, scaling_path, circuit_path, &errors) != OK)
-		e = err_set(diag, ERR_INVAL, "cannot compile queries for %s and %s", scaling_path,
-		    circuit_path);
-	if (e == OK)
-		*ret = policy;
-	else
-		policy_free(policy);
-	return e;
 }
 
 const struct rego_host *

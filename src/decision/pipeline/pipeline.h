@@ -89,13 +89,6 @@ void pipeline_tester_free(struct pipeline_tester *tester);
 /* Returns the host functions for rego_eval. The policy must have been compiled
  * with rego_options.host. */
 const struct rego_host *pipeline_tester_host(const struct pipeline_tester *tester);
-/* Creates the policy for one builtin call, with the data that the test sees.
- * `target` and `circuit` are specs as in regent.pipeline, or undefined. The
- * caller frees the policy before the call returns. Returns ERR_INVAL for a bad
- * entry point or bad settings, and ERR_REFUSED if no rule can decide. */
-MUST_CHECK enum err pipeline_tester_policy(const struct pipeline_tester *tester,
-    const struct rego_host_call *call, struct value target, struct value circuit,
-    struct policy **ret, struct diag *diag);
 
 /* Metric subscriptions */
 

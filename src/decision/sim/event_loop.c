@@ -486,8 +486,6 @@ run_calls(const struct sim_scenario *scenario, const struct sim_run_options *opt
 		for (; e == OK && r->loop.now_ms < (at_s + 1) * SECOND_MS;
 		     r->loop.now_ms += SIM_SLOT_MS)
 			run_slot(r);
-		if (e == OK && options->check_limits != NULL)
-			e = options->check_limits(options->ctx, second_at(r, at_s), diag);
 	}
 	for (at_s = MAX(length_s - SECONDS, 0); e == OK && at_s < length_s; at_s++)
 		second_end(r, at_s);

@@ -60,8 +60,6 @@ sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop, enum row_ob
 	sim_object->reporter = reporter_new(loop, kind, sim_object->driver.row, n_instances);
 	sim_object->tick = tick_init(reporter_windows(sim_object->reporter), 0,
 	    (kind == ROW_CIRCUIT ? TICK_CIRCUIT_S : TICK_SCALE_S) * NS_PER_S, &active);
-	sim_object->tick.cancel = loop->options->cancel;
-	sim_object->tick.fuel_used = loop->options->fuel_used;
 }
 
 void

@@ -168,12 +168,7 @@ struct sim_run_options {
 	/* Optional. Called for each of Regent's decisions, which is valid only
 	 * during the call. */
 	void (*decided)(void *ctx, const struct sim_decision *decision);
-	/* Optional. Called after each second; an error ends the run. */
-	enum err (*check_limits)(void *ctx, const struct sim_second *second, struct diag *diag);
 	void *ctx;
-	/* Passed to struct tick. */
-	const atomic_bool *cancel;
-	uint64_t *fuel_used;
 };
 
 struct sim_run_result {
@@ -195,8 +190,7 @@ struct sim_run_result {
 	unsigned opened; /* Openings of the circuit. */
 };
 
-/* Runs the scenario. Returns ERR_EVAL if the policy fails, or the error of the
- * `check_limits` callback. */
+/* Runs the scenario. Returns ERR_EVAL if the policy fails. */
 MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
@@ -294,12 +288,3 @@ void sim_report_add(struct sim_report *report, const struct sim_decision *decisi
 /* Returns {statistics..., "decisions": [{at_s, object, was, is, reason}]} in
  * the report's arena. */
 struct value sim_report_value(const struct sim_report *report, const struct sim_run_result *result);
-
-/* Returns pipeline_tester_host() extended with the regent.simulate(scenario)
- * builtin.
- *
- * The builtin runs the scenario under the tested policies with a fixed seed,
- * within the test's limits. The scenario's `target` and `circuit` accept
- * "entry", and `target` also "key", as in regent.pipeline. The result is that
- * of sim_report_value(), plus per-minute counters in "minutes". */
-struct rego_host sim_tester_host(const struct pipeline_tester *tester);

@@ -105,7 +105,7 @@ run_second(struct run *r, int64_t at_s, struct diag *diag)
 	second = count_second(r, &r->last);
 	if (o->second != NULL)
 		o->second(o->ctx, at_s, &second, "");
-	return o->check_limits == NULL ? OK : o->check_limits(o->ctx, &second, diag);
+	return OK;
 }
 
 enum err

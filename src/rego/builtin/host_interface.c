@@ -1,5 +1,5 @@
-/* Dispatches builtins that the host implements: regent.pipeline,
- * regent.simulate and application-defined (custom) builtins. */
+/* Dispatches builtins that the host implements: regent.pipeline and
+ * application-defined (custom) builtins. */
 #include "rego/builtin/host_interface.h"
 
 #include "rego/builtin/helpers.h"
@@ -23,31 +23,18 @@ builtin_host_call(struct builtin_ctx *ctx, const struct value *args)
 		.engine = ctx };
 }
 
-/* Calls a test-only host builtin. `fn` is NULL if the host does not provide it. */
-static enum builtin_status
-call_test_builtin(struct builtin_ctx *ctx, rego_tests_fn *fn, const struct value *args,
-    struct value *ret)
+enum builtin_status
+builtin_regent_pipeline(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct rego_host_call call = builtin_host_call(ctx, args);
+	const struct rego_host *host = ctx->host;
 
-	if (fn == NULL) {
+	if (host == NULL || host->pipeline == NULL) {
 		IGNORE_RESULT(err_set(&ctx->diag, ERR_UNSUPPORTED,
 		    "available only in tests, and calls cannot be nested"));
 		return BUILTIN_HALT;
 	}
-	return fn(ctx->host->ctx, &call, ret, &ctx->diag) == OK ? BUILTIN_OK : BUILTIN_HALT;
-}
-
-enum builtin_status
-builtin_regent_pipeline(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
-{
-	return call_test_builtin(ctx, ctx->host == NULL ? NULL : ctx->host->pipeline, args, ret);
-}
-
-enum builtin_status
-builtin_regent_simulate(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
-{
-	return call_test_builtin(ctx, ctx->host == NULL ? NULL : ctx->host->simulate, args, ret);
+	return host->pipeline(host->ctx, &call, ret, &ctx->diag) == OK ? BUILTIN_OK : BUILTIN_HALT;
 }
 
 enum builtin_status

@@ -74,8 +74,7 @@ typedef enum err rego_tests_fn(void *ctx, const struct rego_host_call *call, str
 
 struct rego_host {
 	rego_tests_fn *pipeline; /* regent.pipeline(target, series) */
-	rego_tests_fn *simulate; /* regent.simulate(scenario) */
-	void *ctx; /* passed to both functions */
+	void *ctx; /* passed to `pipeline` */
 	const struct rego_net *net; /* NULL = no network access */
 	struct rego_net_memo *net_memo; /* NULL = each evaluation has its own */
 	struct value runtime; /* the result of opa.runtime(); undefined = {} */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "decision/sim/sim.h"
+#include "decision/pipeline/pipeline.h"
 
 static bool
 is_true(struct rego_policy *policy, const struct bundle *bundle, const struct rego_host *host,
@@ -55,7 +55,6 @@ main(void)
 	struct rego_errors errors = { .arena = arena };
 	struct rego_options options = { .host = true };
 	struct pipeline_tester *tester = NULL;
-	struct rego_host host;
 	struct rego_policy *policy = NULL;
 	/* The manifests belong to the regions' bundles. This test loads
 	 * everything as one bundle. */
@@ -78,8 +77,7 @@ main(void)
 		rego_errors_format(&errors, &text);
 		printf("%s\n", buf_cstr(&text));
 	} else {
-		host = sim_tester_host(tester);
-		status = run_tests(policy, &bundle, &host);
+		status = run_tests(policy, &bundle, pipeline_tester_host(tester));
 	}
 	pipeline_tester_free(tester);
 	rego_policy_unref(policy);

@@ -48,9 +48,9 @@ BUNDLES = {
 }
 
 
-def simulate(name):
-    """Simulates all scenarios with one bundle and returns {scenario: figures}."""
-    scaling, circuit, data = BUNDLES[name]
+def simulate(bundle, scenarios=SCENARIOS):
+    """Simulates a file of scenarios with a value of BUNDLES. Returns {scenario: figures}."""
+    scaling, circuit, data = bundle
     with tempfile.TemporaryDirectory() as folder:
         for part in {"lib", "tracking", "circuit_breaker", scaling, circuit}:
             shutil.copytree(os.path.join(TOP, "policies", part), os.path.join(folder, part))
@@ -64,7 +64,7 @@ def simulate(name):
             with open(os.path.join(folder, file), "w", encoding="utf-8") as out:
                 json.dump(value, out)
         done = subprocess.run(
-            [REGENT, "policy", "simulate", SCENARIOS, folder, "--json"],
+            [REGENT, "policy", "simulate", scenarios, folder, "--json"],
             capture_output=True,
             text=True,
             check=False,
@@ -79,7 +79,7 @@ def simulate(name):
 def table():
     """Returns the Markdown table of success rates and replica-hours per scenario."""
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        columns = list(pool.map(simulate, BUNDLES))
+        columns = list(pool.map(simulate, BUNDLES.values()))
     lines = [["scenario", *(f"`{name}`" for name in BUNDLES)], ["---"] * (len(BUNDLES) + 1)]
     for scenario in columns[0]:
         cells = (column[scenario] for column in columns)

@@ -299,6 +299,35 @@ def test_errors_name_their_location(folder, words, code, expected):
     assert done.stdout == ""
 
 
+LIBRARY_SCENARIOS = os.path.join(policy_table.TOP, "policies", "scenarios", "library.yaml")
+
+
+@pytest.fixture(scope="module", name="library")
+def simulate_library():
+    bundle = ("tracking", "circuit_breaker", {"tracked": {"*": {"request_rate": 7}}})
+    return policy_table.simulate(bundle, LIBRARY_SCENARIOS)
+
+
+def test_tracking_serves_a_tripled_load_without_flapping(library):
+    result = library["tripled-load"]
+    assert result["reversals"] == 0
+    # This mean of two minutes implies more than 95% in each.
+    assert result["good"] > 0.975
+    # A replica starts in 20 s, so those that were ordered by then serve from the fourth minute.
+    sizes = [
+        d["after"] for d in result["decisions"] if d["object"] == "target" and d["at_s"] <= 220
+    ]
+    assert sizes[-1] >= 8
+
+
+def test_circuit_breaker_ends_a_retry_storm(library, tmp_path):
+    assert library["short-overload"]["good"] > 0.9
+    # This bundle has no circuit policy, so nothing limits the calls.
+    (tmp_path / "scaling.rego").write_text("package scaling\ndesired_replicas := 3\n")
+    done = simulate(tmp_path, LIBRARY_SCENARIOS, ".", "--only", "short-overload", "--json")
+    assert json.loads(done.stdout)["policies"][0]["good"] < 0.1, done
+
+
 def test_readme_policy_table_is_current():
     """The comparison is approximate, so that small changes to a guard need no new table."""
     actual, expected = (

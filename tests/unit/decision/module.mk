@@ -44,7 +44,6 @@ decision_tests = \
 	tests/unit/decision/sim/test_scaler \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
-	tests/unit/decision/sim/test_simulate_builtin \
 	tests/unit/decision/sim/test_trace \
 	tests/unit/decision/scaling/test_guard_invariants \
 	tests/unit/decision/scaling/test_evidence_guards \
@@ -115,7 +114,6 @@ tests_unit_decision_sim_test_scaler_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_trace_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_sim_test_simulate_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_evidence_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

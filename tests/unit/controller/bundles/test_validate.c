@@ -92,8 +92,7 @@ TEST(circuit_policy_is_accepted)
 	assert_int_equal(validate(w), OK);
 }
 
-/* A test may simulate half an hour of a service. */
-TEST(tests_may_use_the_simulator)
+TEST(tests_may_use_the_pipeline)
 {
 	struct env *w = *state;
 
@@ -101,8 +100,8 @@ TEST(tests_may_use_the_simulator)
 	file_put(w, "circuit.rego", CIRCUIT);
 	file_put(w, "scaling_test.rego",
 	    "package scaling_test\n\n"
-	    "run := regent.simulate({\"duration\": \"30m\", \"load\": 100})\n\n"
-	    "test_it_is_obeyed if run.minutes[29].replicas == 3\n");
+	    "ticks := regent.pipeline({\"desired\": 3}, [{\"time\": 1, \"input\": {}}])\n\n"
+	    "test_it_is_obeyed if ticks[0].desired == 3\n");
 	assert_int_equal(validate(w), OK);
 }
 

@@ -107,7 +107,7 @@ TEST(table_is_sorted_and_complete)
 	size_t i, n;
 
 	all = builtin_all(&n);
-	assert_int_equal(n, 209);
+	assert_int_equal(n, 208);
 	for (i = 0; i < n; i++) {
 		assert_ptr_equal(builtin_find(str_from_c(all[i].name)), &all[i]);
 		assert_true(all[i].arity <= BUILTIN_ARGS_MAX);
