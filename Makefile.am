@@ -12,6 +12,8 @@ AM_CFLAGS = -std=c11 -ffp-contract=off -Wall -Wextra -Wshadow -Wstrict-prototype
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
 	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing \
 	$(HARDENING_CFLAGS) $(DEV_CFLAGS)
+# Only the adapter for RE2 is C++.
+AM_CXXFLAGS = $(RE2_CFLAGS) -std=c++17 -Wall -Wextra $(HARDENING_CFLAGS) $(DEV_CFLAGS)
 AM_LDFLAGS = -Wl,--as-needed $(HARDENING_LDFLAGS) $(DEV_LDFLAGS)
 # Flags for libregent and for the subsystems that are linked into it.
 SHARED_CFLAGS = -fPIC -fvisibility=hidden
@@ -42,7 +44,7 @@ VALUE_LIBS = src/value/libvalue.la $(MSGPACK_LIBS) $(YAML_LIBS) $(MPFR_LIBS) $(G
 API_LIBS = src/api/libapi.la $(VALUE_LIBS)
 NET_LIBS = src/net/libnet.la $(TLS_LIBS) $(NGHTTP2_LIBS) $(ZLIB_LIBS) $(UV_LIBS) \
 	$(MICROHTTPD_LIBS) $(CURL_LIBS) $(NNG_LIBS) $(API_LIBS)
-REGO_LIBS = src/rego/librego.la $(CURL_LIBS) $(VALUE_LIBS)
+REGO_LIBS = src/rego/librego.la $(RE2_LIBS) -lstdc++ $(UNISTRING_LIBS) $(CURL_LIBS) $(VALUE_LIBS)
 BUNDLE_LIBS = src/opa/libbundle.la $(ARCHIVE_LIBS) $(REGO_LIBS)
 OPA_LIBS = src/opa/libopa.la $(BUNDLE_LIBS) $(NET_LIBS)
 METRICS_LIBS = src/metrics/libmetrics.la $(SNAPPY_LIBS) $(NET_LIBS)

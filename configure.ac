@@ -7,6 +7,10 @@ AC_CONFIG_MACRO_DIRS([build-aux/m4])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dist-gzip dist-xz -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 AC_PROG_CC
+dnl gcc and clang also compile C++. Using the same command for RE2's adapter keeps a cross
+dnl compiler, ccache and the sanitizers consistent.
+: "${CXX:=$CC}"
+AC_PROG_CXX
 AM_PROG_AR
 AC_CHECK_TOOL([OBJCOPY], [objcopy], [:])
 dnl Only libregent is a shared library; Makefile.am builds the others static.
@@ -88,7 +92,7 @@ AS_IF([test "$enable_asan$enable_tsan" = nono],
 AC_SUBST([HARDENING_CFLAGS])
 AC_SUBST([HARDENING_LDFLAGS])
 
-dnl Libraries. In Debian 12, GMP, MPFR, LMDB and nng have no reliable .pc file,
+dnl Libraries. In Debian 12, GMP, MPFR, libunistring, LMDB and nng have no reliable .pc file,
 dnl so they are detected by header and symbol, as is libraft.
 PKG_CHECK_MODULES([CRYPTO], [libcrypto])
 PKG_CHECK_MODULES([TLS], [libssl >= 3.0.0])
@@ -97,6 +101,7 @@ PKG_CHECK_EXISTS([msgpack-c], [regent_msgpack=msgpack-c], [regent_msgpack=msgpac
 PKG_CHECK_MODULES([MSGPACK], [$regent_msgpack])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([ARCHIVE], [libarchive])
+PKG_CHECK_MODULES([RE2], [re2])
 PKG_CHECK_MODULES([UV], [libuv])
 dnl libmicrohttpd uses GnuTLS, so the HTTP server calls GnuTLS directly too.
 PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd gnutls])
@@ -111,6 +116,7 @@ m4_define([REGENT_LIBRARY], [
 	AC_CHECK_LIB([$3], [$4], [$1_LIBS="-l$3 $5"],
 		[AC_MSG_ERROR([lib$3 not found: run contrib/setup])], [$5])
 	AC_SUBST([$1_LIBS])])
+REGENT_LIBRARY([UNISTRING], [unictype.h], [unistring], [uc_general_category_byname], [])
 REGENT_LIBRARY([GMP], [gmp.h], [gmp], [__gmpz_init], [])
 REGENT_LIBRARY([MPFR], [mpfr.h], [mpfr], [mpfr_init2], [-lgmp])
 AM_COND_IF([DAEMONS], [

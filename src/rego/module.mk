@@ -1,6 +1,7 @@
 EXTRA_DIST += src/rego/README.md
 noinst_LTLIBRARIES += src/rego/librego.la
 src_rego_librego_la_CFLAGS = $(AM_CFLAGS) $(SHARED_CFLAGS)
+src_rego_librego_la_CXXFLAGS = $(AM_CXXFLAGS) $(SHARED_CFLAGS)
 src_rego_librego_la_SOURCES = \
 	src/rego/builtin/ip_address.c \
 	src/rego/builtin/ip_address.h \
@@ -203,21 +204,12 @@ src_rego_librego_la_SOURCES = \
 	src/rego/plan/trace.h \
 	src/rego/plan/unify.c \
 	src/rego/plan/with.c \
-	src/rego/regex/case_mapping.c \
-	src/rego/regex/case.def \
-	src/rego/regex/case_mapping.h \
-	src/rego/regex/category.def \
-	src/rego/regex/char_class.c \
-	src/rego/regex/internal.h \
-	src/rego/regex/pike_vm.c \
-	src/rego/regex/case_orbit.def \
-	src/rego/regex/parse.c \
-	src/rego/regex/compile.c \
+	src/rego/regex/re2_adapter.cc \
+	src/rego/regex/re2_adapter.h \
 	src/rego/regex/regex.c \
 	src/rego/regex/regex.h \
-	src/rego/regex/script.def \
-	src/rego/regex/script_name.def \
-	src/rego/regex/unicode.c \
+	src/rego/regex/translate.c \
+	src/rego/regex/translate.h \
 	src/rego/rego.c \
 	src/rego/rego.h \
 	src/rego/traced_eval.c \
@@ -324,8 +316,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/vm/vm.c \
 	src/rego/vm/vm.h \
 	src/rego/vm/with_scope.c
-
-dist_check_SCRIPTS += src/rego/regex/unicode.py
 
 # Embeds the default scaling policy as a C string literal, under its reserved package.
 CLEANFILES += src/rego/default_policy.inc

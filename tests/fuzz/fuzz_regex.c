@@ -1,4 +1,4 @@
-/* Fuzzes the regular expression engine. The input is a pattern, a newline and a
+/* Fuzzes regular expressions. The input is a pattern, a newline and a
  * subject. Compilation must stay within its budget, searches with and without
  * captures must agree, and matches must be ordered and in bounds. */
 #include <assert.h>

@@ -70,7 +70,7 @@ def run(command, paths, release=""):
 
 def c_is_formatted():
     command = ["clang-format", "--dry-run", "--Werror", "--ferror-limit=1"]
-    if output := run(command, sources((".c", ".h")), CLANG_FORMAT_RELEASE):
+    if output := run(command, sources((".c", ".cc", ".h")), CLANG_FORMAT_RELEASE):
         yield from output
         yield "Run clang-format -i on these files."
 

@@ -7,7 +7,7 @@ TOP = os.path.abspath(
     os.environ.get("srcdir") or os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 )
 
-C_FILES = (".c", ".h", ".def")
+C_FILES = (".c", ".cc", ".h", ".def")
 _COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.S)
 
 

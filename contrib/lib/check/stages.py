@@ -227,7 +227,7 @@ def build_fuzz(_tier):
     yield from configure_and_make("fuzz", flags)
     yield make("fuzz", "make-fuzzers", [f"tests/fuzz/{name}" for name in fuzzers()])
     # The other tests are only parsed, so libtool has nothing to link.
-    parse_only = ["LIBTOOL=:", "CC=clang -fsyntax-only", "check_LTLIBRARIES="]
+    parse_only = ["LIBTOOL=:", "CC=clang -fsyntax-only", "CXX=$(CC)", "check_LTLIBRARIES="]
     yield make("fuzz", "make-tests", ["check", "TESTS=", *parse_only])
 
 
@@ -367,7 +367,7 @@ def distcheck(_tier):
 def build_arm64(_tier):
     """Cross-compile the programs and the tests for arm64."""
     for command in (
-        [f"{TOP}/contrib/setup", "gcc-aarch64-linux-gnu", "qemu-user"],
+        [f"{TOP}/contrib/setup", "g++-aarch64-linux-gnu", "qemu-user"],
         [f"{HERE}/sysroot", "arm64", f"{BUILD}/arm64/sysroot"],
     ):
         yield step("sysroot", command, f"{BUILD}/arm64/sysroot.log")

@@ -1,6 +1,7 @@
 /* The regex.* builtins (match, find, split, replace, template_match), on top of
- * the RE2-syntax engine in rego/regex. */
+ * rego/regex. */
 #include <stdlib.h>
+#include <unictype.h>
 
 #include "rego/builtin/eval_cache.h"
 #include "rego/builtin/regex_cache.h"
@@ -46,19 +47,20 @@ enum builtin_status
 pattern_regex(struct builtin_ctx *ctx, struct str text, struct regex **ret)
 {
 	struct regex_budget budget = pattern_budget(ctx);
-	const struct regex *shared = ctx->patterns == NULL ? NULL : map_get(ctx->patterns, text);
+	struct regex *shared = ctx->patterns == NULL ? NULL : map_get(ctx->patterns, text);
 	struct buf key = { 0 };
 	struct regex *regex;
 	enum err e = OK;
 
+	if (shared != NULL) {
+		*ret = shared;
+		return BUILTIN_OK;
+	}
 	buf_add_byte(&key, 'r');
 	buf_add_str(&key, text);
 	regex = cache_find_pattern(ctx, buf_str(&key));
 	if (regex == NULL) {
-		if (shared != NULL)
-			regex = regex_share(shared);
-		else
-			e = regex_compile(text, &budget, &regex, &ctx->diag);
+		e = regex_compile(text, &budget, &regex, &ctx->diag);
 		if (e == OK)
 			cache_add_pattern(ctx, buf_str(&key),
 			    (struct cached_object){ regex, free_regex }, regex_bytes(regex));
@@ -310,7 +312,8 @@ read_reference(struct str *s, struct str *ret_name)
 
 	for (; i < s->len; i += width) {
 		width = utf8_decode(s->p + i, s->len - i, &rune);
-		if (!regex_is_letter(rune) && !regex_is_digit(rune) && rune != '_')
+		if (!uc_is_general_category(rune, UC_LETTER) &&
+		    !uc_is_general_category(rune, UC_DECIMAL_DIGIT_NUMBER) && rune != '_')
 			break;
 	}
 	if (i == from || (brace && (i >= s->len || s->p[i] != '}')))

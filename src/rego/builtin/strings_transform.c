@@ -1,14 +1,16 @@
 /* String builtins that transform their operand: case conversion, trimming,
  * replacement and reversal. */
+#include <unicase.h>
+#include <unictype.h>
+
 #include "rego/builtin/helpers.h"
-#include "rego/regex/case_mapping.h"
 
 /* -- case ------------------------------------------------------------------ */
 
 enum { ASCII_BEGIN = 64 }; /* bytes in the ASCII fast path */
 
 static enum builtin_status
-map_case(struct builtin_ctx *ctx, const struct case_table *table, struct str s, struct value *ret)
+map_case(struct builtin_ctx *ctx, uint32_t (*map)(uint32_t rune), struct str s, struct value *ret)
 {
 	char begin[ASCII_BEGIN], out[UTF8_MAX];
 	struct sink sink;
@@ -16,12 +18,12 @@ map_case(struct builtin_ctx *ctx, const struct case_table *table, struct str s, 
 	size_t i = 0, len;
 
 	for (; i < s.len && i < sizeof(begin) && (s.p[i] & 0x80) == 0; i++)
-		begin[i] = (char)case_map(table, (uint32_t)s.p[i]);
+		begin[i] = (char)map((uint32_t)s.p[i]);
 	sink_init(&sink, ctx);
 	sink_add(&sink, begin, i);
 	for (; i < s.len; i += len) {
 		len = utf8_decode(s.p + i, s.len - i, &rune);
-		other = case_map(table, rune);
+		other = map(rune);
 		if (other == rune)
 			sink_add(&sink, s.p + i, len);
 		else
@@ -33,13 +35,13 @@ map_case(struct builtin_ctx *ctx, const struct case_table *table, struct str s, 
 enum builtin_status
 builtin_lower(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return map_case(ctx, &case_to_lower, value_str(args[0]), ret);
+	return map_case(ctx, uc_tolower, value_str(args[0]), ret);
 }
 
 enum builtin_status
 builtin_upper(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return map_case(ctx, &case_to_upper, value_str(args[0]), ret);
+	return map_case(ctx, uc_toupper, value_str(args[0]), ret);
 }
 
 /* -- trim ------------------------------------------------------------------ */
@@ -54,7 +56,7 @@ in_cutset(const char *p, size_t len, const struct str *set)
 	if (set != NULL)
 		return str_find(*set, str_from(p, len), 0) >= 0;
 	IGNORE_RESULT(utf8_decode(p, len, &rune));
-	return rune_is_space(rune);
+	return uc_is_property_white_space(rune);
 }
 
 enum {

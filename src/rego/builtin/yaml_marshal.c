@@ -2,6 +2,7 @@
  * Go's yaml.v3. */
 #include <math.h>
 #include <stdlib.h>
+#include <unictype.h>
 
 #include "base/ascii.h"
 #include "rego/builtin/decimal.h"
@@ -347,9 +348,9 @@ compare_keys(const void *a, const void *b)
 	while (i > 0 && ((unsigned char)x.p[i] & 0xc0) == 0x80)
 		i--;
 	IGNORE_RESULT(utf8_decode(x.p + i, x.len - i, &rune));
-	letter_x = regex_is_letter(rune);
+	letter_x = uc_is_general_category(rune, UC_LETTER);
 	IGNORE_RESULT(utf8_decode(y.p + i, y.len - i, &rune));
-	letter_y = regex_is_letter(rune);
+	letter_y = uc_is_general_category(rune, UC_LETTER);
 	if (letter_x != letter_y)
 		return in_digits == letter_x ? -1 : 1;
 	if (letter_x)

@@ -19,7 +19,7 @@ typedef int32_t label;
 struct codegen {
 	struct arena *arena;
 	struct map *paths; /* Keyed by root and keys; NULL disables memoization. */
-	struct map *patterns; /* The policy's regexes, or NULL. */
+	struct pattern_set *patterns; /* The policy's regexes, or NULL. */
 	const struct ir_func *func;
 	struct draft draft; /* Its jumps still refer to labels. */
 	VEC(int32_t) label_positions; /* The position of each label. */
@@ -674,8 +674,9 @@ codegen_fini(struct codegen *m)
 void
 code_generate(struct ir_program *program, struct arena *arena)
 {
+	struct pattern_set patterns = { .patterns = &program->patterns };
 	struct map paths = { 0 };
-	struct codegen m = { .arena = arena, .paths = &paths, .patterns = &program->patterns };
+	struct codegen m = { .arena = arena, .paths = &paths, .patterns = &patterns };
 	const struct map_entry *entry;
 
 	for (size_t i = 0; i < program->n_funcs; i++) {

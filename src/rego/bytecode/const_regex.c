@@ -4,49 +4,49 @@
 
 #include "rego/regex/regex.h"
 
+/* The limits of one policy. Patterns beyond them are compiled by the evaluations that use them. */
 enum {
-	PATTERNS_MAX = 250, /* Per policy. */
-	PATTERN_STEPS = 20000, /* Compilation steps per pattern. */
-	PATTERN_BYTES = 1 << 15, /* Memory per pattern. */
+	PATTERNS_MAX = 250,
+	PATTERN_STEPS_MAX = 200 * 1000 * 1000, /* about a second */
+	PATTERN_BYTES_MAX = 128 << 20, /* Only hostile texts make the caches grow this far. */
 };
 
 static bool
 spend(void *owner, uint64_t n)
 {
-	uint64_t *left = owner;
+	struct pattern_set *set = owner;
 
-	*left -= MIN(*left, n);
-	return *left > 0;
+	if (n > PATTERN_STEPS_MAX - set->steps)
+		return false;
+	set->steps += n;
+	return true;
 }
 
 static bool
 allow_bytes(void *owner, size_t bytes)
 {
-	UNUSED(owner);
-	return bytes <= PATTERN_BYTES;
+	const struct pattern_set *set = owner;
+
+	return bytes <= PATTERN_BYTES_MAX - set->bytes;
 }
 
 /* Adds a pattern. An invalid or oversized one maps to NULL, and is left to the
  * evaluation. */
 static void
-add(struct map *patterns, struct str text)
+add(struct pattern_set *set, struct str text)
 {
-	uint64_t left = PATTERN_STEPS;
-	const struct regex_budget budget = { &left, spend, allow_bytes };
+	const struct regex_budget budget = { set, spend, allow_bytes };
 	struct regex *regex = NULL;
 
-	if (patterns->n == PATTERNS_MAX || map_has(patterns, text))
+	if (set->patterns->n == PATTERNS_MAX || map_has(set->patterns, text))
 		return;
-	if (regex_compile(text, &budget, &regex, NULL) == OK &&
-	    regex_bytes(regex) > PATTERN_BYTES) {
-		regex_free(regex);
-		regex = NULL;
-	}
-	map_put(patterns, text, regex);
+	if (regex_compile(text, &budget, &regex, NULL) == OK)
+		set->bytes += regex_bytes(regex);
+	map_put(set->patterns, text, regex);
 }
 
 void
-patterns_add(struct map *patterns, const struct ir_func *func, const struct ir_stmt *call)
+patterns_add(struct pattern_set *set, const struct ir_func *func, const struct ir_stmt *call)
 {
 	static const struct {
 		const char *name;
@@ -67,7 +67,7 @@ patterns_add(struct map *patterns, const struct ir_func *func, const struct ir_s
 			continue;
 		pattern = func->constants[~call->args[builtins[i].arg]];
 		if (pattern.tag == VALUE_STRING)
-			add(patterns, value_str(pattern));
+			add(set, value_str(pattern));
 	}
 }
 

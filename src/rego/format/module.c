@@ -4,9 +4,9 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <unictype.h>
 
 #include "rego/format/writer.h"
-#include "rego/regex/case_mapping.h"
 #include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 
@@ -199,7 +199,7 @@ trim_trailing_space(struct str text)
 		    ((unsigned char)text.p[at] & 0xc0) == 0x80)
 			at--;
 		if (utf8_decode(text.p + at, text.len - at, &rune) != text.len - at ||
-		    !rune_is_space(rune))
+		    !uc_is_property_white_space(rune))
 			break;
 		text.len = at;
 	}

@@ -1,15 +1,16 @@
-/* A linear-time regular expression engine with RE2 syntax and the semantics of
- * Go's regexp package: no backreferences, and leftmost-first matching as in
- * Perl.
+/* Regular expressions with the syntax and the semantics of Go's regexp package: linear time, no
+ * backreferences, and leftmost-first matching as in Perl. RE2 does the matching. Patterns and
+ * texts must be valid UTF-8.
  *
- * A pattern is parsed into a tree, compiled to an NFA program and run by a Pike
- * VM (R. Cox, "Regular Expression Matching: the Virtual Machine Approach"). The
- * limits on nesting, repetition and size are Go's. */
+ * The accepted patterns and the charged steps do not depend on the release of RE2. */
 #pragma once
 
-#include "value/value.h"
+#include "base/base.h"
 
+/* A compiled pattern. Any number of threads may search with it. */
 struct regex;
+
+enum { REGEX_PATTERN_BYTES_MAX = 1 << 20 };
 
 /* Callbacks that limit the work and memory of a compilation or search. */
 struct regex_budget {
@@ -29,11 +30,8 @@ MUST_CHECK enum err regex_compile(struct str pattern, const struct regex_budget 
 
 /* Frees a regex. Accepts NULL. */
 void regex_free(struct regex *regex);
-/* Returns a cheap copy that borrows the program of `original` and has its own
- * search memory. Any number of threads may share `original`, provided that it
- * is never searched with. */
-struct regex *regex_share(const struct regex *original);
-/* Returns the bytes of memory that the regex holds. */
+
+/* Returns the most bytes of memory that the regex can come to hold, as its caches grow. */
 size_t regex_bytes(const struct regex *regex);
 
 /* Returns the number of capture groups, including group 0 for the whole match. */
@@ -44,7 +42,7 @@ struct str regex_group_name(const struct regex *regex, size_t i);
 /* Searches `text` from byte `from`, which must start a code point. For the
  * first n / 2 groups, stores the start and end of group i in captures[2 * i]
  * and captures[2 * i + 1], or REGEX_NONE. With n = 0 it only tests for a match.
- * Not thread-safe for one regex. Returns ERR_LIMIT if the budget is exhausted. */
+ * Returns ERR_LIMIT if the budget is exhausted. */
 MUST_CHECK enum err regex_search(struct regex *regex, struct str text, size_t from,
     const struct regex_budget *budget, uint32_t *captures, size_t n, bool *ret_found);
 
@@ -62,11 +60,3 @@ struct regex_iterator {
 /* Finds the next match and reports it like regex_search(). `n` must be at least 2. */
 MUST_CHECK enum err regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
     bool *ret_found);
-
-/* -- Unicode categories -- */
-
-/* Returns true for a rune in Unicode category L. */
-bool regex_is_letter(uint32_t rune);
-
-/* Returns true for a rune in Unicode category Nd. */
-bool regex_is_digit(uint32_t rune);

@@ -1,5 +1,7 @@
-/* Tests the regex engine directly: capture offsets, budgets, limits and linear
- * running time. */
+/* Tests regular expressions directly: capture offsets, the translation for RE2, budgets and
+ * limits. */
+#include <stdio.h>
+
 #include "rego/regex/regex.h"
 #include "unit/harness.h"
 
@@ -139,6 +141,83 @@ TEST(search_time_is_linear)
 	}
 }
 
+/* Finds all matches in `n` copies of `part`, and returns the steps that this takes. */
+static uint64_t
+steps_of_all_matches(const char *pattern, const char *part, size_t n, size_t n_matches)
+{
+	struct regex_iterator walk = { .regex = compiled(pattern), .budget = &budget };
+	uint64_t before = owner.spent;
+	struct buf text = { 0 };
+	uint32_t captures[2];
+	bool found = true;
+
+	for (size_t i = 0; i < n; i++)
+		buf_add_c(&text, part);
+	walk.text = buf_str(&text);
+	for (size_t i = 0; i <= n_matches; i++) {
+		assert_int_equal(regex_next(&walk, captures, 2, &found), OK);
+		assert_int_equal(found, i < n_matches);
+	}
+	regex_free(walk.regex);
+	buf_fini(&text);
+	return owner.spent - before;
+}
+
+TEST(search_is_charged_only_for_the_text_that_it_needs)
+{
+	uint64_t small = steps_of_all_matches("\\s+", "word ", 1000, 1000);
+
+	assert_true(steps_of_all_matches("\\s+", "word ", 10000, 10000) <= 12 * small);
+	assert_int_equal(steps_of_all_matches("^b", "a", 100000, 0),
+	    steps_of_all_matches("^b", "a", 1000, 0));
+}
+
+TEST(search_is_charged_for_the_text_beyond_its_match)
+{
+	/* Each search reads to the end, to learn that the first alternative does not match. */
+	assert_true(steps_of_all_matches("a*b|a", "a", 1000, 1000) >= 1000 * 1000 / 2);
+}
+
+TEST(match_is_found_across_the_end_of_any_window)
+{
+	static const struct {
+		const char *pattern, *tail;
+		uint32_t start, end; /* in the tail */
+	} cases[] = {
+		{ "abcd|ab", "abcd", 0, 4 },
+		{ "a+", "aaaaaaaa", 0, 8 },
+		{ "ab\\b", "abc ab", 4, 6 },
+		{ "(?m)a$", "ab a\n", 3, 4 },
+		{ "(?m)a\n^b", "a\nb", 0, 3 },
+		{ "\\Qa.\\E{2}", "a..", 0, 3 },
+		{ "\\pL\\pL", "äß", 0, 4 },
+		{ "(?:a*?)*b|a", "aab", 0, 3 },
+	};
+	char text[2000];
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct regex *regex = compiled(cases[i].pattern);
+		uint32_t captures[2];
+
+		for (int at = 0; at < 300; at++) {
+			snprintf(text, sizeof(text), "%*s%s%1500s", at, "", cases[i].tail, "");
+			assert_true(search(regex, text, 0, captures, 2));
+			assert_int_equal(captures[0], (uint32_t)at + cases[i].start);
+			assert_int_equal(captures[1], (uint32_t)at + cases[i].end);
+		}
+		regex_free(regex);
+	}
+}
+
+TEST(no_match_starts_inside_a_character)
+{
+	struct regex *regex = compiled("\\B");
+
+	assert_false(search(regex, "aéb", 0, NULL, 0));
+	assert_true(search(regex, "aébc", 0, NULL, 0));
+	regex_free(regex);
+}
+
 TEST(exhausted_budget_stops_search)
 {
 	struct regex *regex = compiled("(a|b)*c");
@@ -155,7 +234,7 @@ TEST(exhausted_budget_stops_search)
 
 TEST(exhausted_budget_stops_compilation)
 {
-	static const char pattern[] = "(?:\\pL\\pN){500}";
+	static const char pattern[] = "(?:\\pL\\pN){50}";
 	struct regex *regex;
 	struct diag diag = { 0 };
 
@@ -191,14 +270,36 @@ check_limit(const char *head, const char *part, size_t n, const char *tail, cons
 	buf_fini(&pattern);
 }
 
-TEST(size_limits_match_go)
+TEST(size_limits_do_not_depend_on_re2)
 {
 	check_limit("(", "a", 999, ")", NULL);
 	check_limit("(", "a", 1000, ")", "expression nests too deeply");
 	check_limit("(?:", "ab", 999, ")*", NULL);
 	check_limit("(?:", "ab", 1000, ")*", "expression nests too deeply");
-	check_limit("(xx){1000}", "", 800, "", NULL);
-	check_limit("(xx){1000}", "", 900, "", "expression too large");
+	check_limit("(xx){1000}", "", 50, "", NULL);
+	check_limit("(xx){1000}", "", 51, "", "expression too large");
+	check_limit("", "^[\\pL\\pN_ ]{1,255}$", 1, "", NULL);
+	check_limit("", "\\pL{700}", 1, "", "expression too large");
+	check_limit("a{0,1000}b", "", 20, "", NULL);
+	check_limit("a{0,1000}b", "", 21, "", "expression too large");
+	check_limit("(?i)", "", REGEX_PATTERN_BYTES_MAX / 4 + 1, "", "expression too large");
 	check_limit("", "(?:(?:x{10}){10}){10}", 1, "", NULL);
 	check_limit("", "(?:(?:x{10}){10}){11}", 1, "", "invalid repeat count");
+}
+
+TEST(syntax_is_that_of_go_with_every_release_of_re2)
+{
+	check_limit("", "(?<a>x)(?P<a>y)", 1, "", NULL);
+	check_limit("", "[\\p{^Decimal_Number}]", 1, "", NULL);
+	check_limit("", "(?<a>?)", 1, "", "missing argument to repetition operator");
+	check_limit("", "(?P<ä>x)", 1, "", "invalid named capture");
+	check_limit("", "\\C", 1, "", "invalid escape sequence");
+	check_limit("", "\\p{Kawi}", 1, "", "invalid character class range");
+}
+
+TEST(brackets_hide_no_repetition_from_the_limits)
+{
+	/* The class ends at the first "]", because the "[" before it ends a range. */
+	check_limit("", "[!-[:]\\pL{700}:]", 1, "", "expression too large");
+	check_limit("", "[]\\pL{700}]", 1, "", NULL);
 }
