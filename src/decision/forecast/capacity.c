@@ -20,6 +20,9 @@ enum {
 	RECURRENCE_STEPS = 5 * STEPS_PER_MINUTE, /* A longer fault outlasts a trial of its own. */
 };
 #define SAME_LOAD 1.25 /* Up to this change, the load is not what has caused a symptom. */
+/* A measured limit rises by this factor at a time. That removes 1 - 1 / 1.1 = 9% of the replicas,
+ * so a rise risks no more than one step into untried load, which removes 10%. */
+#define LIMIT_RISE 1.1
 
 /* The baseline */
 
@@ -39,7 +42,7 @@ raise_limit(struct baseline *b, double in_service, uint32_t size)
 	if (ceil(SAME_LOAD * needed) < size || ++b->limit_steps < b->rise_steps)
 		return;
 	b->limit_steps = 0;
-	b->measured_limit *= TOLERANCE;
+	b->measured_limit *= LIMIT_RISE;
 	if (b->concurrency > 0 && b->measured_limit >= b->concurrency)
 		b->measured_limit = 0;
 }
@@ -107,8 +110,8 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	bool is_single_stall = i->steps - i->healthy_steps <= observation_span(o);
 	bool was_cured = o->size > i->size && c->symptom < i->worst;
 	/* The policy asks for more replicas at that load anyway, and they only came late. */
-	bool was_above_plan = (plan > 0 && failed_load > TOLERANCE * plan) ||
-	    s->goal_replicas * rate > TOLERANCE * size * o->demand;
+	bool was_above_plan = (plan > 0 && failed_load > POLICY_TOLERANCE * plan) ||
+	    s->goal_replicas * rate > POLICY_TOLERANCE * size * o->demand;
 	/* Saturated replicas make calls wait, or else serve as many as they ever did. */
 	bool looks_saturated = i->has_waited || i->throughput * call_s > SATURATED * b->proven;
 	/* Without a healthy time to compare with, a statement is the better knowledge. */
@@ -121,7 +124,7 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	if (i->undo_size != 0 && rate * call_s < SAME_LOAD * i->cause.rate * i->cause.call_s)
 		return MAX(rate * call_s / i->undo_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
-	if (failed_load <= TOLERANCE * MAX(b->proven, b->rate * b->normal_s / size))
+	if (failed_load <= PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
 		return 0;
 	return bounded(i->throughput * call_s, MAX(b->proven, rate * call_s / o->size),
 	    failed_load);
@@ -208,7 +211,7 @@ note_symptom(struct capacity *c, const struct observation *o, const struct forec
 	i->healthy_steps = 0;
 	if (has_returned)
 		i->recurrence_steps = RECURRENCE_STEPS;
-	if (r->call_s >= TOLERANCE * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
+	if (r->call_s >= WAITING_FACTOR * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
 	    o->is_stalled)
 		i->has_waited = true;
 	if (symptom_is_overload(c->symptom))
@@ -253,8 +256,8 @@ has_saturated_new_replicas(const struct capacity *c, const struct observation *o
 
 	return c->symptom == SYMPTOM_AT_LIMIT && i->worst == SYMPTOM_AT_LIMIT &&
 	    2 * o->steady_steps >= observation_delay(o) && i->throughput > 0 &&
-	    TOLERANCE * r->good > saturated_throughput(c, o) * r->size &&
-	    r->good > TOLERANCE * i->throughput * i->measured_size;
+	    RATE_NOISE * r->good > saturated_throughput(c, o) * r->size &&
+	    r->good > RATE_NOISE * i->throughput * i->measured_size;
 }
 
 static void

@@ -83,6 +83,9 @@ void load_model_provision(const struct load_model *model, double load, double pr
 /* Observing the calls (observation.c) */
 
 enum { HISTORY_STEPS = 10 * STEPS_PER_MINUTE }; /* Beyond this, load changes more than noise. */
+/* Two call rates within this factor count as equal. A count of 1,000 calls has a standard error
+ * of 1 / sqrt(1000) = 3.2%, and three of those are 9.5%. */
+#define RATE_NOISE 1.1
 
 struct step_record { /* Rates are totals per second. */
 	float offered, good, slow;
@@ -165,7 +168,16 @@ reading_error(const struct reading *r)
 /* At this share of their limit, replicas are saturated. A worker also accepts, parses and writes,
  * which the application's timer does not cover. */
 #define SATURATED 0.93
-#define TOLERANCE 1.1 /* The HPA's and the default policy's. A smaller change is noise. */
+/* The default policy, like the HPA, ignores a need within 10% of the current size (`tolerance` in
+ * scaling.rego). A load up to this multiple of the plan therefore gets no further replica. */
+#define POLICY_TOLERANCE 1.1
+/* A load is higher than the proven one only above this multiple. One step into untried load
+ * removes at least 10% of the replicas, so it raises the load by 1 / 0.9 = 1.11, and counts. */
+#define PROVEN_MARGIN 1.1
+/* Calls that take this multiple of their normal time have waited. The mean time of 1,000 calls
+ * stays within 9.5%, which is three standard errors. The threshold can be that low because it
+ * starts no incident: it only pauses a descent, or classifies a symptom that already exists. */
+#define WAITING_FACTOR 1.1
 #define SHORTFALL 0.85 /* Of the usual rate. The rest is three times its usual fluctuation. */
 /* The least growth whose effect stands out from the noise. In front of a saturated dependency,
  * a larger step fails more calls while it lasts. */

@@ -9,7 +9,7 @@ enum {
 	RECENT_CALLS = 200, /* An error of 7%, which is small beside a symptom. */
 	RECENT_STEPS_MAX = 2 * STEPS_PER_MINUTE, /* Each step of a trial waits for this. */
 	TIMED_CALLS_MIN = 9, /* With fewer, three standard errors exceed the mean itself. */
-	LOAD_CALLS = 1000, /* Three standard errors then stay within the tolerance. */
+	LOAD_CALLS = 1000, /* Three standard errors then stay within RATE_NOISE. */
 	/* A release may make calls five times slower, and the first of them then end after
 	 * this many of the old durations. */
 	SLOWER_CALLS = 4,
@@ -210,7 +210,7 @@ track_demand(struct observation *o, double call_s)
 {
 	double durations = o->recent.offered < o->demand / 10 ? HUNG_CALLS : SLOWER_CALLS;
 
-	o->lower_steps = o->load.offered * TOLERANCE < o->demand ? o->lower_steps + 1 : 0;
+	o->lower_steps = o->load.offered * RATE_NOISE < o->demand ? o->lower_steps + 1 : 0;
 	if (o->load.offered < o->demand && is_rate_partial(o))
 		return;
 	if (o->lower_steps == 0 || o->lower_steps * FORECAST_STEP_S > durations * call_s)

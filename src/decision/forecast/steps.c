@@ -28,7 +28,7 @@ static bool
 may_try_more_load(const struct capacity *c, const struct observation *o)
 {
 	double noise = reading_error(&o->load);
-	bool has_wait = o->load.call_s > (TOLERANCE + noise) * c->baseline.normal_s;
+	bool has_wait = o->load.call_s > (WAITING_FACTOR + noise) * c->baseline.normal_s;
 
 	return observation_is_settled(o) && o->steady_steps >= STEPS_PER_MINUTE && !has_wait &&
 	    c->tolerated.failed_share < BAD_FEW;
@@ -48,9 +48,9 @@ scale_in_floor(const struct capacity *c, const struct observation *o)
 		return SCALE_REPLICAS_MAX;
 	if (may_try_more_load(c, o))
 		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
-	if (plan > 0 && upper_bound > TOLERANCE)
+	if (plan > 0 && upper_bound > POLICY_TOLERANCE)
 		least = MAX(least,
-		    (uint32_t)MIN(in_service * upper_bound / TOLERANCE / plan, o->size));
+		    (uint32_t)MIN(in_service * upper_bound / POLICY_TOLERANCE / plan, o->size));
 	return least;
 }
 
@@ -81,7 +81,7 @@ next_step(const struct capacity *c, const struct observation *o)
 {
 	const struct reading *r = &o->recent;
 	bool is_first = !c->incident.has_stepped, is_small;
-	bool keeps_up = r->failed_share < BAD_FEW && TOLERANCE * r->good > c->baseline.rate;
+	bool keeps_up = r->failed_share < BAD_FEW && RATE_NOISE * r->good > c->baseline.rate;
 
 	if (symptom_is_only_slowness(c, o))
 		is_small = is_first || keeps_up;

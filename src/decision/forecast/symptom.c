@@ -59,7 +59,8 @@ exceeds_plan(const struct capacity *c, const struct reading *r)
 {
 	double plan = FORECAST_UTILIZATION * capacity_limit(c);
 
-	return plan > 0 && load_per_replica(r) > TOLERANCE * plan * (1 + 3 * reading_error(r));
+	return plan > 0 &&
+	    load_per_replica(r) > POLICY_TOLERANCE * plan * (1 + 3 * reading_error(r));
 }
 
 static bool
@@ -75,7 +76,7 @@ has_slower_calls(const struct capacity *c, const struct reading *r)
 	double normal_s = c->baseline.normal_s;
 
 	return normal_s > 0 && r->call_s > (SLOWER + 3 * reading_error(r)) * normal_s &&
-	    (load_per_replica(r) > TOLERANCE * capacity_proven(c) || exceeds_plan(c, r));
+	    (load_per_replica(r) > PROVEN_MARGIN * capacity_proven(c) || exceeds_plan(c, r));
 }
 
 /* Behind a hidden queue, a scale-in beyond the true limit shows only in that the remaining
@@ -135,5 +136,5 @@ symptom_is_only_slowness(const struct capacity *c, const struct observation *o)
 	const struct reading *r = &o->recent;
 
 	return b->normal_s > 0 && !symptom_is_collapse(c->symptom) &&
-	    r->call_s > TOLERANCE * b->normal_s && r->good < TOLERANCE * b->rate;
+	    r->call_s > WAITING_FACTOR * b->normal_s && r->good < RATE_NOISE * b->rate;
 }
