@@ -35,8 +35,12 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/forecast/checkpoint.c \
 	src/decision/forecast/forecast.h \
 	src/decision/forecast/forecaster.c \
+	src/decision/forecast/incident.c \
+	src/decision/forecast/incident.h \
 	src/decision/forecast/internal.h \
 	src/decision/forecast/load_model.c \
+	src/decision/forecast/mitigation.c \
+	src/decision/forecast/mitigation.h \
 	src/decision/internal.h \
 	src/decision/memory/state_codec.c \
 	src/decision/circuit/circuit.c \

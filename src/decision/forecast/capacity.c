@@ -11,13 +11,11 @@ enum {
 	RATE_STEPS = 5 * STEPS_PER_MINUTE, /* Outlasts a few steps of a scale-in. */
 	NORMAL_STEPS = 30 * STEPS_PER_MINUTE, /* Outlasts a whole descent. */
 	SUSPECT_STEPS = 3 * STEPS_PER_MINUTE, /* For a queue to build up after a scale-in. */
-	HEALTHY_STEPS = 3, /* They end an incident, and span two scrapes. */
 	PAUSE_STEPS = TRIAL_PAUSE_S / FORECAST_STEP_S,
 	/* A first measurement may be a coincidence. After a second, a rise is likely to fail, which
 	 * costs about three bad minutes. Four of those a day fit a budget of 1%. */
 	FIRST_RISE_STEPS = STEPS_PER_HOUR,
 	LATER_RISE_STEPS = 6 * STEPS_PER_HOUR,
-	RECURRENCE_STEPS = 5 * STEPS_PER_MINUTE, /* A longer fault outlasts a trial of its own. */
 };
 #define SAME_LOAD 1.25 /* Up to this change, the load is not what has caused a symptom. */
 /* A measured limit rises by this factor at a time. That removes 1 - 1 / 1.1 = 9% of the replicas,
@@ -99,21 +97,23 @@ track_scale_in(struct capacity *c, const struct observation *o)
 /* Returns the limit that the incident shows now that it has ended, or 0. */
 static double
 measure_limit(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s)
+    const struct forecast_sample *s, const struct incident_summary *summary)
 {
-	const struct incident *i = &c->incident;
+	const struct incident_record *record = &c->record;
 	const struct baseline *b = &c->baseline;
 	/* Saturated replicas hide a rise, and a burst may be over by now. */
-	double rate = MAX(o->demand, i->peak_rate), call_s = MAX(o->recent.call_s, b->normal_s);
-	double size = MAX(i->size, 1), failed_load = rate * call_s / size;
+	double rate = MAX(o->demand, record->peak_rate);
+	double call_s = MAX(o->recent.call_s, b->normal_s);
+	double size = MAX(record->size, 1), failed_load = rate * call_s / size;
 	double plan = FORECAST_UTILIZATION * capacity_limit(c);
-	bool is_single_stall = i->steps - i->healthy_steps <= observation_span(o);
-	bool was_cured = o->size > i->size && c->symptom < i->worst;
+	bool is_single_stall = summary->symptom_steps <= observation_span(o);
+	bool was_cured = o->size > record->size && c->symptom < record->worst;
 	/* The policy asks for more replicas at that load anyway, and they only came late. */
 	bool was_above_plan = (plan > 0 && failed_load > POLICY_TOLERANCE * plan) ||
 	    s->goal_replicas * rate > POLICY_TOLERANCE * size * o->demand;
 	/* Saturated replicas make calls wait, or else serve as many as they ever did. */
-	bool looks_saturated = i->has_waited || i->throughput * call_s > SATURATED * b->proven;
+	bool looks_saturated = record->has_waited ||
+	    record->throughput * call_s > SATURATED * b->proven;
 	/* Without a healthy time to compare with, a statement is the better knowledge. */
 	bool is_premature = b->proven == 0 && (plan > 0 || s->goal_replicas > 0);
 
@@ -121,20 +121,22 @@ measure_limit(const struct capacity *c, const struct observation *o,
 		return 0;
 	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
 	 * limit lies below the load after it. */
-	if (i->undo_size != 0 && rate * call_s < SAME_LOAD * i->cause.rate * i->cause.call_s)
-		return MAX(rate * call_s / i->undo_size / FORECAST_UTILIZATION,
+	if (record->undo_size != 0 &&
+	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s)
+		return MAX(rate * call_s / record->undo_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
 	if (failed_load <= PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
 		return 0;
-	return bounded(i->throughput * call_s, MAX(b->proven, rate * call_s / o->size),
+	return bounded(record->throughput * call_s, MAX(b->proven, rate * call_s / o->size),
 	    failed_load);
 }
 
 static void
-end_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+learn_from_incident(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, const struct incident_summary *summary)
 {
 	struct baseline *b = &c->baseline;
-	double limit = measure_limit(c, o, s);
+	double limit = measure_limit(c, o, s, summary);
 
 	if (limit > 0 && (capacity_limit(c) == 0 || limit < capacity_limit(c))) {
 		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
@@ -142,43 +144,63 @@ end_incident(struct capacity *c, const struct observation *o, const struct forec
 		b->limit_steps = 0;
 		b->proven = MIN(b->proven, FORECAST_UTILIZATION * limit);
 	}
-	if (c->incident.tried == s->desired) {
-		c->resting = c->incident.desired;
+	if (c->mitigation.trial_size == s->desired) {
+		c->resting = c->record.desired;
 		c->surplus = s->desired;
 	}
-	if (c->incident.is_confirmed && o->recent.call_s > 0) {
+	if (summary->was_confirmed && o->recent.call_s > 0) {
 		b->rate = o->demand;
 		b->call_s = b->normal_s = o->recent.call_s;
 	}
-	c->incident = (struct incident){ 0 };
-	c->healthy_steps = 0;
-	c->symptom = SYMPTOM_NONE;
 }
 
-/* Incidents */
+/* Recording an incident */
 
-/* Returns true if the symptom calls for action.
- * A small step can be judged only against a reading that the symptom has filled, so it is ordered
- * such that its replicas become ready at that time. */
-static bool
-is_confirmed(const struct capacity *c, const struct observation *o, double startup_s)
+static void
+begin_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
-	double lasted = c->incident.steps, span = observation_span(o);
+	c->record = (struct incident_record){ .size = o->recent.smallest_size,
+		.desired = c->resting != 0 ? c->resting : s->desired,
+		.cause = c->scale_in,
+		.peak_rate = o->recent.offered,
+		.undo_size = c->scale_in.from };
+	mitigation_init(&c->mitigation, o->recent.smallest_size);
+}
 
+static void
+record_symptom(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	struct incident_record *record = &c->record;
+	const struct reading *r = &o->recent;
+
+	record->worst = MAX(record->worst, c->symptom);
+	if (r->call_s >= WAITING_FACTOR * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
+	    o->is_stalled)
+		record->has_waited = true;
+	if (o->size <= record->size ||
+	    (observation_is_settled(o) && c->symptom == SYMPTOM_AT_LIMIT))
+		record->throughput = r->good / r->size;
+	/* An average shows the whole rise only when the new replicas already run. Calls that fail
+	 * after the first reading may be retries. */
+	if (r->smallest_size <= record->size)
+		record->peak_rate = MAX(record->peak_rate, r->good);
+	/* Replicas that keep up have no backlog, so the time of their calls is real. */
+	if (capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0)
+		c->baseline.call_s = r->call_s;
 	if (!symptom_is_overload(c->symptom))
-		return capacity_has_lasting_symptom(c, o);
-	return !symptom_is_only_slowness(c, o) || lasted + startup_s / FORECAST_STEP_S >= span - 1;
+		return;
+	if (trial_has_failed(&s->trial)) {
+		/* More replicas have not helped, so the scale-in was not the cause. */
+		record->cause = (struct scale_in){ 0 };
+		record->undo_size = 0;
+	} else if (record->cause.is_untried && r->failed_share > BAD_FEW) {
+		/* If one small step fails many calls, the size before it has no room for their
+		 * queue. */
+		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.from);
+	}
 }
 
-/* Returns true if replicas do not cure a mild symptom, or cannot be tried against it. */
-static bool
-is_incurable(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
-{
-	bool has_failed = s->trial.phase == TRIAL_PAUSED && c->tolerated.steps == 0;
-
-	return capacity_has_lasting_symptom(c, o) && observation_is_settled(o) &&
-	    (has_failed || c->incident.untried_steps >= PAUSE_STEPS);
-}
+/* Advancing the mitigation */
 
 /* Returns true if a symptom that seemed cured is back, although the step's replicas still run. */
 static bool
@@ -187,51 +209,12 @@ has_symptom_returned(const struct capacity *c, const struct observation *o,
 {
 	const struct incident *i = &c->incident;
 
-	if (i->worst != SYMPTOM_NONE)
-		return i->has_stepped && i->healthy_steps > 0 && observation_is_settled(o);
-	return c->resting != 0 && s->desired == c->surplus && c->healthy_steps < RECURRENCE_STEPS;
-}
-
-static void
-note_symptom(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
-    double startup_s)
-{
-	struct incident *i = &c->incident;
-	const struct reading *r = &o->recent;
-	bool has_returned = has_symptom_returned(c, o, s);
-
-	if (i->worst == SYMPTOM_NONE)
-		*i = (struct incident){ .size = r->smallest_size,
-			.measured_size = r->smallest_size,
-			.desired = c->resting != 0 ? c->resting : s->desired,
-			.tried = has_returned ? s->desired : 0,
-			.peak_rate = r->offered,
-			.cause = c->scale_in };
-	i->worst = MAX(i->worst, c->symptom);
-	i->healthy_steps = 0;
-	if (has_returned)
-		i->recurrence_steps = RECURRENCE_STEPS;
-	if (r->call_s >= WAITING_FACTOR * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
-	    o->is_stalled)
-		i->has_waited = true;
-	if (symptom_is_overload(c->symptom))
-		i->mild_steps = 0;
-	i->is_confirmed = i->is_confirmed || is_confirmed(c, o, startup_s);
-	if (o->size <= i->size || (observation_is_settled(o) && c->symptom == SYMPTOM_AT_LIMIT))
-		i->throughput = r->good / r->size;
-	/* An average shows the whole rise only when the new replicas already run. Calls that fail
-	 * after the first reading may be retries. */
-	if (r->smallest_size <= i->size)
-		i->peak_rate = MAX(i->peak_rate, r->good);
-	/* Replicas that keep up have no backlog, so the time of their calls is real. */
-	if (capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0)
-		c->baseline.call_s = r->call_s;
-	if (trial_has_failed(&s->trial) && symptom_is_overload(c->symptom))
-		i->cause = (struct scale_in){ 0 };
-	i->undo_size = i->cause.from == 0 ? 0 : MAX(i->undo_size, i->cause.from);
-	/* If one small step fails many calls, the size before it has no room for their queue. */
-	if (i->cause.is_untried && symptom_is_overload(c->symptom) && r->failed_share > BAD_FEW)
-		i->undo_size = (uint32_t)ceil(SMALL_STEP * i->cause.from);
+	if (c->symptom == SYMPTOM_NONE)
+		return false;
+	if (i->phase == INCIDENT_FADING || i->phase == INCIDENT_RECOVERING)
+		return c->mitigation.phase == MITIGATION_IN_PLACE && observation_is_settled(o);
+	return i->phase == INCIDENT_NONE && i->healthy_steps < RECURRENCE_STEPS &&
+	    c->resting != 0 && s->desired == c->surplus;
 }
 
 /* Returns the goodput of a saturated replica, or 0 if it is unknown. After a rise of the load, the
@@ -242,8 +225,8 @@ saturated_throughput(const struct capacity *c, const struct observation *o)
 	const struct baseline *b = &c->baseline;
 
 	if (b->call_s > 0 && o->recent.good > SMALL_STEP * b->rate)
-		return MAX(c->incident.throughput, capacity_limit(c) / b->call_s);
-	return c->incident.throughput;
+		return MAX(c->record.throughput, capacity_limit(c) / b->call_s);
+	return c->record.throughput;
 }
 
 /* Returns true if half of the range already shows that the new replicas are saturated too: each
@@ -251,68 +234,69 @@ saturated_throughput(const struct capacity *c, const struct observation *o)
 static bool
 has_saturated_new_replicas(const struct capacity *c, const struct observation *o)
 {
-	const struct incident *i = &c->incident;
+	const struct incident_record *record = &c->record;
 	const struct reading *r = &o->recent;
 
-	return c->symptom == SYMPTOM_AT_LIMIT && i->worst == SYMPTOM_AT_LIMIT &&
-	    2 * o->steady_steps >= observation_delay(o) && i->throughput > 0 &&
+	return c->symptom == SYMPTOM_AT_LIMIT && record->worst == SYMPTOM_AT_LIMIT &&
+	    2 * o->steady_steps >= observation_delay(o) && record->throughput > 0 &&
 	    RATE_NOISE * r->good > saturated_throughput(c, o) * r->size &&
-	    r->good > RATE_NOISE * i->throughput * i->measured_size;
+	    r->good > RATE_NOISE * record->throughput * c->mitigation.measured_size;
 }
 
 static void
-track_measured_size(struct capacity *c, const struct observation *o, const struct trial *trial)
+advance_mitigation(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
-	struct incident *i = &c->incident;
-	uint32_t size = o->size;
+	const struct mitigation_input in = {
+		.trial = &s->trial,
+		.desired = s->desired,
+		.size = o->size,
+		.smallest_size = o->recent.smallest_size,
+		.span_steps = observation_span(o),
+		.has_reported = observation_is_settled(o) || has_saturated_new_replicas(c, o),
+		.has_returned = has_symptom_returned(c, o, s),
+	};
 
-	if (!observation_is_settled(o) && !has_saturated_new_replicas(c, o) &&
-	    size >= i->measured_size) {
-		/* A size that keeps changing, as on a ramp, must not block the next step. */
-		if (++i->measured_steps <= 2 * observation_span(o))
-			return;
-		size = MAX(o->recent.smallest_size, i->measured_size);
-	}
-	/* In the other phases, only the load can have changed the size. */
-	if (i->tried != 0 && size > i->measured_size &&
-	    (trial->phase == TRIAL_MEASURING || trial->phase == TRIAL_IDLE))
-		i->has_stepped = true;
-	i->measured_size = size;
-	i->measured_steps = 0;
-}
-
-static void
-continue_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
-{
-	struct incident *i = &c->incident;
-
-	i->steps++;
-	i->mild_steps++;
-	i->untried_steps++;
-	if (i->recurrence_steps > 0)
-		i->recurrence_steps--;
-	track_measured_size(c, o, &s->trial);
-	if (trial_is_running(&s->trial)) {
-		i->untried_steps = 0;
-		i->tried = s->trial.to;
-	} else if (s->trial.phase == TRIAL_UNDOING) {
-		i->tried = s->trial.from;
-		i->has_stepped = false;
+	mitigation_advance(&c->mitigation, &in);
+	/* This trial is a new verdict, after which is_incurable() may tolerate a symptom again. */
+	if (s->trial.phase == TRIAL_UNDOING)
 		c->tolerated.steps = 0;
-	}
-	if (c->symptom == SYMPTOM_NONE) {
-		if (o->recent.steps == 0 || ++i->healthy_steps < HEALTHY_STEPS)
-			return;
-		i->mild_steps = 0; /* A stall that follows must not count as a lasting symptom. */
-		/* The readings must first lose the wait, or it would become the normal time. */
-		if (i->healthy_steps >= observation_span(o))
-			end_incident(c, o, s);
-	} else if (is_incurable(c, o, s)) {
+}
+
+/* Advancing the incident */
+
+/* Returns true if replicas do not cure the symptom, or cannot be tried against it. */
+static bool
+is_incurable(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	bool has_failed = s->trial.phase == TRIAL_PAUSED && c->tolerated.steps == 0;
+
+	return observation_is_settled(o) && (has_failed || c->mitigation.idle_steps >= PAUSE_STEPS);
+}
+
+static void
+advance_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
+    double startup_s)
+{
+	const struct incident_input in = {
+		.symptom = c->symptom,
+		.is_measured = o->recent.steps != 0,
+		.is_only_slowness = symptom_is_only_slowness(c, o),
+		.is_incurable = is_incurable(c, o, s),
+		.span_steps = observation_span(o),
+		.startup_steps = startup_s / FORECAST_STEP_S,
+	};
+	struct incident_summary summary;
+
+	if (!incident_advance(&c->incident, &in, &summary))
+		return;
+	learn_from_incident(c, o, s, &summary);
+	/* A symptom that outlasts its incident is incurable. */
+	if (c->symptom != SYMPTOM_NONE)
 		c->tolerated = (struct tolerated){ .failed_share = o->recent.failed_share,
 			.slow_share = o->recent.slow_share,
 			.steps = PAUSE_STEPS };
-		end_incident(c, o, s);
-	}
+	c->record = (struct incident_record){ 0 };
+	c->symptom = SYMPTOM_NONE;
 }
 
 void
@@ -320,6 +304,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
     double startup_s)
 {
 	struct baseline *b = &c->baseline;
+	bool has_incident = incident_is_open(&c->incident);
 
 	/* An edit of the statement is newer knowledge than any measurement. */
 	if (b->concurrency != s->concurrency) {
@@ -328,23 +313,27 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	}
 	if (s->desired > c->surplus || s->desired <= c->resting)
 		c->resting = 0;
-	if (c->incident.worst == SYMPTOM_NONE)
-		track_scale_in(c, o);
-	else
+	if (has_incident)
 		c->scale_in = (struct scale_in){ 0 };
+	else
+		track_scale_in(c, o);
 	c->size = o->size;
 	c->symptom = symptom_find(c, o, s);
-	if (c->symptom != SYMPTOM_NONE)
-		note_symptom(c, o, s, startup_s);
-	if (c->incident.worst != SYMPTOM_NONE) {
-		continue_incident(c, o, s);
+	if (c->symptom != SYMPTOM_NONE) {
+		if (!has_incident)
+			begin_incident(c, o, s);
+		record_symptom(c, o, s);
+	}
+	if (has_incident || c->symptom != SYMPTOM_NONE) {
+		advance_mitigation(c, o, s);
 	} else if (o->recent.steps != 0) {
 		learn_baseline(b, o);
-		c->healthy_steps++;
 		/* The tolerated symptom is about to return, and no scale-in has caused it. */
 		if (c->tolerated.steps != 0 && --c->tolerated.steps == 0) {
 			c->tolerated = (struct tolerated){ 0 };
 			c->scale_in = (struct scale_in){ 0 };
 		}
 	}
+	/* This comes last, because the functions above need the phase from before this step. */
+	advance_incident(c, o, s, startup_s);
 }

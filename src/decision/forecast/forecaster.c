@@ -208,7 +208,7 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	/* The plan leaves room up to the limit, and the rare peaks of the budget may use it. */
 	out.provide = MAX(MAX(out.load, out.expected), FORECAST_UTILIZATION * out.provide);
 	/* Retries and a draining queue are no trend. */
-	if (f->capacity.incident.worst >= SYMPTOM_FAILED_CALLS)
+	if (f->capacity.record.worst >= SYMPTOM_FAILED_CALLS)
 		out.provide = out.load;
 	/* Under overload, only a step can show whether replicas would shorten the backlog. */
 	if (!symptom_is_overload(f->capacity.symptom))

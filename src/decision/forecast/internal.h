@@ -7,6 +7,8 @@
 
 #include "api/row/row.h"
 #include "decision/forecast/forecast.h"
+#include "decision/forecast/incident.h"
+#include "decision/forecast/mitigation.h"
 
 enum {
 	STEPS_PER_MINUTE = 60 / FORECAST_STEP_S,
@@ -201,23 +203,20 @@ struct scale_in { /* The latest one, while it could be the cause of a symptom. *
 	bool is_untried; /* It led beyond the proven load. */
 };
 
-struct incident { /* A time with symptoms, from the first until the service is healthy. */
-	enum symptom worst; /* SYMPTOM_NONE = there is no incident. */
-	unsigned steps, healthy_steps;
-	unsigned mild_steps; /* Since its start, or since it was last an overload or healthy. */
-	unsigned untried_steps; /* Since a trial last ran. */
-	unsigned recurrence_steps; /* Left, in which a returned symptom gets no further step. */
+/* The observations of the open incident, from which its end measures a limit. It is all zeros
+ * without an incident. */
+struct incident_record {
+	/* From the first symptom */
+	uint32_t size; /* The replicas that had it. */
+	uint32_t desired; /* The decision, without replicas that an earlier incident has left. */
+	struct scale_in cause; /* It is cleared if a trial shows that replicas do not help. */
+
+	/* From every symptom */
+	enum symptom worst;
 	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
-	bool is_confirmed; /* It has lasted long enough to act on. */
-	uint32_t size, desired; /* At its start. */
-	uint32_t measured_size; /* The latest size whose replicas have all reported. */
-	unsigned measured_steps; /* Since that size was last confirmed. */
-	bool has_stepped; /* The replicas of a step have reported, and were not removed again. */
-	uint32_t tried; /* The size that its latest trial left; 0 = none. */
-	double peak_rate; /* The most calls per second that the size at its start has seen. */
+	double peak_rate; /* The most calls per second that `size` has seen. */
 	double throughput; /* The goodput of one replica under the symptom. */
-	struct scale_in cause;
-	uint32_t undo_size; /* The size that corrects that scale-in; 0 = none. */
+	uint32_t undo_size; /* The size that corrects `cause`; 0 = none. */
 };
 
 struct tolerated { /* Shares of bad calls that more replicas did not lower. */
@@ -231,10 +230,11 @@ struct capacity {
 	enum symptom symptom; /* Of the last step. */
 	struct scale_in scale_in;
 	struct incident incident;
+	struct incident_record record;
+	struct mitigation mitigation; /* It means something only while the incident is open. */
 	struct tolerated tolerated;
 	uint32_t size; /* Of the last step. */
 	uint32_t resting; /* The size before an incident that the load did not cause; 0 = none. */
-	unsigned healthy_steps; /* Since the last incident. */
 	uint32_t surplus; /* The size that the steps of that incident left. */
 };
 
@@ -258,12 +258,11 @@ capacity_proven(const struct capacity *c)
 	return MAX(c->baseline.proven, FORECAST_UTILIZATION);
 }
 
-/* Returns true for a mild symptom that has outlasted the readings. A single stall, or the end of
- * an overload, stays in an average for its whole range. */
+/* Returns true for a mild symptom that has outlasted the readings. */
 static inline bool
 capacity_has_lasting_symptom(const struct capacity *c, const struct observation *o)
 {
-	return c->symptom != SYMPTOM_NONE && c->incident.mild_steps > observation_span(o);
+	return incident_has_lasting_symptom(&c->incident, c->symptom, observation_span(o));
 }
 
 /* Symptoms (symptom.c) and sizes (steps.c), which have no state of their own */

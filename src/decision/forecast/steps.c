@@ -20,7 +20,7 @@ call_time_s(const struct capacity *c, const struct observation *o)
 
 	if (c->baseline.call_s > 0 || r->offered == 0)
 		return c->baseline.call_s;
-	return MIN(r->call_s, capacity_limit(c) * c->incident.size / r->offered);
+	return MIN(r->call_s, capacity_limit(c) * c->record.size / r->offered);
 }
 
 /* Returns true if the current size has been measured, and shows no sign of being near the limit. */
@@ -44,7 +44,7 @@ scale_in_floor(const struct capacity *c, const struct observation *o)
 	double upper_bound = 1 + 2 * reading_error(&o->load);
 	uint32_t least = to_replicas(in_service / capacity_proven(c));
 
-	if (c->incident.worst != SYMPTOM_NONE)
+	if (incident_is_open(&c->incident))
 		return SCALE_REPLICAS_MAX;
 	if (may_try_more_load(c, o))
 		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
@@ -57,20 +57,21 @@ scale_in_floor(const struct capacity *c, const struct observation *o)
 static bool
 is_step_due(const struct capacity *c, const struct observation *o)
 {
-	const struct incident *i = &c->incident;
+	const struct incident_record *record = &c->record;
+	const struct mitigation *m = &c->mitigation;
 	/* The undo of a scale-in is the first step, unless the load has grown as well. */
-	bool awaits_undo = i->measured_size < i->undo_size &&
-	    o->demand < SMALL_STEP * i->cause.rate;
+	bool awaits_undo = m->measured_size < record->undo_size &&
+	    o->demand < SMALL_STEP * record->cause.rate;
 
 	/* A fault that comes and goes seems to yield to every step, and would multiply the size. */
-	if (i->recurrence_steps > 0 && o->recent.good < SMALL_STEP * c->baseline.rate)
+	if (m->recurrence_steps > 0 && o->recent.good < SMALL_STEP * c->baseline.rate)
 		return false;
 	/* Calls that fail at once leave no queue, which could hide the effect of a step. */
 	if (symptom_is_collapse(c->symptom))
-		return i->has_waited ||
-		    i->measured_size < LARGE_STEP * LARGE_STEP * MAX(i->size, 1);
+		return record->has_waited ||
+		    m->measured_size < LARGE_STEP * LARGE_STEP * MAX(record->size, 1);
 	return !awaits_undo &&
-	    (symptom_is_overload(c->symptom) ? i->is_confirmed :
+	    (symptom_is_overload(c->symptom) ? incident_is_confirmed(&c->incident) :
 					       capacity_has_lasting_symptom(c, o));
 }
 
@@ -80,7 +81,7 @@ static uint32_t
 next_step(const struct capacity *c, const struct observation *o)
 {
 	const struct reading *r = &o->recent;
-	bool is_first = !c->incident.has_stepped, is_small;
+	bool is_first = c->mitigation.phase != MITIGATION_IN_PLACE, is_small;
 	bool keeps_up = r->failed_share < BAD_FEW && RATE_NOISE * r->good > c->baseline.rate;
 
 	if (symptom_is_only_slowness(c, o))
@@ -89,13 +90,12 @@ next_step(const struct capacity *c, const struct observation *o)
 		is_small = false;
 	else
 		is_small = r->failed_share < BAD_FEW && (is_first || r->slow_share < BAD_FEW);
-	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->incident.measured_size);
+	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
 }
 
 struct capacity_report
 steps_report(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
-	const struct incident *i = &c->incident;
 	double bad_share = MAX(o->recent.failed_share, o->recent.slow_share);
 	struct capacity_report report = { .rate = o->demand,
 		.call_s = call_time_s(c, o),
@@ -110,8 +110,8 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 
 	if (c->symptom == SYMPTOM_NONE)
 		return report;
-	if (i->is_confirmed || symptom_is_overload(c->symptom))
-		report.undo_replicas = i->undo_size;
+	if (incident_is_confirmed(&c->incident) || symptom_is_overload(c->symptom))
+		report.undo_replicas = c->record.undo_size;
 	if (is_step_due(c, o))
 		report.step_replicas = next_step(c, o);
 	return report;

@@ -26,7 +26,7 @@ has_too_many(const struct observation *o, const struct forecast_sample *s, doubl
 static bool
 persists(const struct capacity *c, enum symptom symptom, double share, double tolerated)
 {
-	return c->incident.is_confirmed && c->incident.worst == symptom &&
+	return incident_is_confirmed(&c->incident) && c->record.worst == symptom &&
 	    share > SLO_SLOW_SHARE / 2 + WORSE * tolerated;
 }
 
@@ -84,8 +84,8 @@ has_slower_calls(const struct capacity *c, const struct reading *r)
 static bool
 has_lost_calls_to_scale_in(const struct capacity *c, const struct observation *o)
 {
-	const struct scale_in *last = c->incident.worst != SYMPTOM_NONE ? &c->incident.cause :
-									  &c->scale_in;
+	const struct scale_in *last = incident_is_open(&c->incident) ? &c->record.cause :
+								       &c->scale_in;
 
 	return last->is_untried && o->size < last->from && observation_is_settled(o) &&
 	    has_shortfall(c, &o->recent) &&

@@ -27,6 +27,8 @@ decision_tests = \
 	tests/unit/decision/circuit/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
 	tests/unit/decision/forecast/test_capacity \
+	tests/unit/decision/forecast/test_incident \
+	tests/unit/decision/forecast/test_mitigation \
 	tests/unit/decision/scaling/test_hourly_baseline \
 	tests/unit/decision/rollout/test_comparison \
 	tests/unit/decision/rollout/test_analysis \
@@ -90,6 +92,8 @@ tests_unit_decision_target_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS
 tests_unit_decision_circuit_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_capacity_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_forecast_test_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_forecast_test_mitigation_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_comparison_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_analysis_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

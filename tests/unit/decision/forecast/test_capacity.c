@@ -182,7 +182,7 @@ TEST(timeouts_of_some_replicas_start_no_symptom)
 	t.sample.scrapes_timed_out = 12;
 	t.sample.completed *= 8.0 / 20;
 	run(&t, 10 * MINUTE);
-	assert_int_equal(t.capacity.incident.worst, SYMPTOM_NONE);
+	assert_int_equal(t.capacity.incident.phase, INCIDENT_NONE);
 }
 
 TEST(timeouts_and_lost_calls_of_removed_replicas_are_no_symptom)
@@ -192,14 +192,14 @@ TEST(timeouts_and_lost_calls_of_removed_replicas_are_no_symptom)
 	resize(&scaled, 10);
 	scaled.sample.scrapes_timed_out = 10;
 	run(&scaled, 10 * MINUTE);
-	assert_int_equal(scaled.capacity.incident.worst, SYMPTOM_NONE);
+	assert_int_equal(scaled.capacity.incident.phase, INCIDENT_NONE);
 
 	replaced.sample.changed_s = replaced.sample.time_s + 1;
 	replaced.sample.scrapes_answered = 5;
 	replaced.sample.scrapes_timed_out = 15;
 	replaced.sample.error_share = 0.05;
 	run(&replaced, MINUTE);
-	assert_int_equal(replaced.capacity.incident.worst, SYMPTOM_NONE);
+	assert_int_equal(replaced.capacity.incident.phase, INCIDENT_NONE);
 }
 
 TEST(replica_that_does_not_report_counts_as_the_mean)
