@@ -1,9 +1,32 @@
 /* Learns what a healthy replica serves, and measures its limit when an incident refutes the spec.
  *
- * 1. The baseline stands still during an overload, because a queue distorts the time of a call.
+ * The problem. The policy sizes a target from the time of a call, and from the limit of calls that
+ * a replica serves at once. The spec states that limit, but may overlook an inner pool. Healthy
+ * metrics cannot correct it, because replicas with 4 workers and with 400 look the same until they
+ * hold 4 calls. Only a symptom reveals the limit, and most symptoms have some other cause.
+ *
+ * An example. 20 replicas get 200 calls/s of 0.2 s, so each holds 2 calls: this load is proven.
+ * The spec states a limit of 16, for which 40 / (0.7 x 16) = 3.6 replicas would do. The first
+ * scale-in leaves 18 replicas with 2.2 calls each, and calls begin to miss the SLO. The scale-in
+ * is undone, and the symptom ends. The load of 2 now becomes the plan, so the measured limit is
+ * 2 / 0.7 = 2.9, and the formula gives 20 replicas. After a healthy hour, the limit rises to 3.1.
+ *
+ * The rules, and why they are right:
+ *
+ * 1. The baseline is learned between incidents, and stands still during an overload. The time of
+ *    a call then includes its wait in a queue, which would count as work, and would multiply the
+ *    size.
  * 2. A limit is measured only after more replicas have ended a symptom, and only if a scale-in or
- *    a higher load explains that symptom. A fault that ends by itself teaches nothing.
- * 3. A measured limit never exceeds the statement, and rises again while it works. */
+ *    a higher load explains that symptom. Either fact alone may be a coincidence: a fault can end
+ *    by itself during a step, or begin just after a scale-in. Together they show that the symptom
+ *    has followed the load of a replica in both directions.
+ * 3. A load above the plan measures nothing. The policy adds replicas for that load anyway, so the
+ *    symptom shows only that they came late. Otherwise each burst would lower the limit.
+ * 4. A measured limit never exceeds the statement, and rises again while it works. A coincidence
+ *    that passes these rules therefore costs replicas only for a while.
+ *
+ * At each step, capacity_learn() finds the symptom (symptom.c), records it, and advances the state
+ * machines of the mitigation (mitigation.h) and of the incident (incident.h). */
 #include "decision/forecast/internal.h"
 
 enum {

@@ -1,5 +1,32 @@
 /* Finds the direct evidence that a target may have too few replicas: calls that fail, wait or
- * miss the SLO, and replicas at their limit. Each predicate allows for the noise of few calls. */
+ * miss the SLO, and replicas at their limit.
+ *
+ * The problem. The policy's formula cannot see its own errors, such as an overstated limit, so the
+ * calls themselves must show them. But a healthy service also has some bad calls, and is examined
+ * every ten seconds. A false symptom blocks the scale-in and may add replicas, and a missed one
+ * leaves the service overloaded.
+ *
+ * An example. An SLO for the p99 allows 1% of slow calls, which is 2 in a reading of 200. A service
+ * that just meets it shows 3 or more in every third reading, by chance. The count has a standard
+ * error of sqrt(2) = 1.4, so a symptom needs 2 + 3 x 1.4 = 6.2, that is, 7 slow calls. Chance gives
+ * those in one reading of 200. Among 10,000 calls, the same rule needs 130, which is only 1.3%.
+ *
+ * The rules, and why they are right:
+ *
+ * 1. A measurement must pass its threshold by several standard errors. Counts of independent calls
+ *    have a Poisson distribution, so one rule fits a busy service and a nearly idle one.
+ * 2. If failed or slow calls are the worst symptom of a confirmed incident, they end only below
+ *    half of the allowed share. This hysteresis keeps a steady share near the threshold from
+ *    seeming to follow the size.
+ * 3. Slower calls alone are harmless while a replica holds no more of them than it has served
+ *    well, and than the plan allows. They are an overload only if they fill the limit, or if
+ *    calls also fail or fewer of them end.
+ * 4. The worst symptom wins (scaling/symptom.def has the order), because it decides how soon and
+ *    how far the size grows. Scrapes that time out come first: such replicas report no calls.
+ *
+ * A symptom does not prove that replicas would help, because a saturated dependency shows the same
+ * ones. Only a trial can tell (scaling/trial.h). This file also leaves it to the incident to decide
+ * whether a symptom has lasted long enough (incident.h). */
 #include "decision/forecast/internal.h"
 
 #define SLOWER 1.5 /* Calls then wait half as long as they are served. */
