@@ -35,8 +35,7 @@ CLEANFILES =
 DISTCLEANFILES =
 
 regentincludedir = $(includedir)/regent
-regentinclude_HEADERS = include/regent/circuit.h \
-	include/regent/rego.h include/regent/version.h
+regentinclude_HEADERS = include/regent/rego.h include/regent/version.h
 
 # Link flags per subsystem: its own library, followed by those that it uses.
 BASE_LIBS = src/base/libbase.la $(CRYPTO_LIBS) -lpthread -lm
@@ -52,7 +51,6 @@ KUBERNETES_LIBS = src/kubernetes/libkubernetes.la $(NET_LIBS)
 DECISION_LIBS = src/decision/libdecision.la $(BUNDLE_LIBS) $(METRICS_LIBS)
 STORAGE_LIBS = src/storage/libstorage.la $(RAFT_LIBS) $(LMDB_LIBS) $(ZSTD_LIBS) $(NET_LIBS)
 DAEMON_LIBS = src/daemon/libdaemon.la $(SECCOMP_LIBS) $(NET_LIBS)
-CIRCUIT_LIBS = src/libregent/libcircuit.la $(API_LIBS)
 CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS) \
 	$(DECISION_LIBS) $(OPA_LIBS)
 AGENT_LIBS = src/agent/libagent.la $(KUBERNETES_LIBS) $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)

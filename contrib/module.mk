@@ -12,14 +12,13 @@ dist_hooks_SCRIPTS = contrib/integrations/hooks/http contrib/integrations/hooks/
 endif
 
 # The tests build and run the examples, which keeps them up to date.
-check_PROGRAMS += contrib/examples/eval_stdin contrib/examples/circuit_exec \
+check_PROGRAMS += contrib/examples/eval_stdin contrib/examples/guarded_call \
 	contrib/examples/eval_threads
 contrib_examples_eval_stdin_SOURCES = contrib/examples/eval_stdin.c
 contrib_examples_eval_stdin_LIBTOOLFLAGS =
 contrib_examples_eval_stdin_LDADD = libregent.la
-contrib_examples_circuit_exec_SOURCES = contrib/examples/circuit_exec.c
-contrib_examples_circuit_exec_LIBTOOLFLAGS =
-contrib_examples_circuit_exec_LDADD = libregent.la
+contrib_examples_guarded_call_SOURCES = contrib/examples/guarded_call.c
+contrib_examples_guarded_call_LDADD = $(CURL_LIBS)
 contrib_examples_eval_threads_SOURCES = contrib/examples/eval_threads.c
 contrib_examples_eval_threads_LIBTOOLFLAGS =
 contrib_examples_eval_threads_LDADD = libregent.la -lpthread

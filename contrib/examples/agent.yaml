@@ -132,12 +132,6 @@
 # Also serve the HTTP API on this Unix socket, to all local users.
 #socket:
 
-# Publish circuit states to libregent through shared memory in this directory. Empty disables it.
-#shm-dir: /run/regent-agent/circuits
-
-# Let these users report outcomes through shared memory, in addition to the agent's own user.
-#circuit-users: []
-
 # Look up targets and circuits only in this namespace, unless their name includes another.
 #default-namespace:
 

@@ -21,4 +21,3 @@
 #define REGENT_FORMAT_MEMORY 1 /* Scaling guard state of a target. */
 #define REGENT_FORMAT_FORECAST 1 /* Checkpoint of a forecaster. */
 #define REGENT_FORMAT_INPUT 1 /* Policy input document. */
-#define REGENT_FORMAT_CIRCUIT 1 /* Shared-memory table and ring. */

@@ -107,11 +107,10 @@ refresh_targets(void *data)
 }
 
 static void
-publish_circuits(void *data)
+on_breaker_changed(void *data)
 {
 	struct agent *agent = data;
 
-	shm_publisher_refresh(agent->breakers);
 	envoy_refresh(agent->envoy);
 }
 
@@ -123,7 +122,7 @@ on_state_changed(void *data)
 	refresh_targets(agent);
 	polled_metrics_refresh(agent->polled_metrics);
 	local_trip_refresh(agent->breakers, clock_wall_ns());
-	publish_circuits(agent);
+	envoy_refresh(agent->envoy);
 	bundle_cache_refresh(agent_state_bundles(agent->state));
 }
 
@@ -234,11 +233,10 @@ agent_open(struct agent *agent, const struct agent_config *config, struct diag *
 		cert_files_watch(&agent->loop, list_cert_files, config);
 	e = agent_state_open(runtime, &agent->state, diag);
 	if (e == OK)
-		e = breakers_open(runtime, agent->state, &agent->breakers, diag);
-	if (e == OK)
 		e = agent_kubernetes_open(runtime, &agent->kubernetes, diag);
 	if (e != OK)
 		return e;
+	agent->breakers = breakers_open(runtime, agent->state);
 	agent->plugins = plugins_open(runtime);
 	agent->polled_metrics = polled_metrics_new(runtime, agent->state, agent->kubernetes,
 	    agent->plugins);
@@ -260,7 +258,7 @@ agent_open(struct agent *agent, const struct agent_config *config, struct diag *
 		e = open_otlp_exporter(agent, config, &agent->otlp_exporter, diag);
 	if (e != OK)
 		return e;
-	local_trip_watch(agent->breakers, publish_circuits, agent);
+	local_trip_watch(agent->breakers, on_breaker_changed, agent);
 	agent->refresh_timer = net_timer_new(&agent->loop, refresh_targets, agent);
 	agent->poll_timer = net_timer_new(&agent->loop, on_poll, agent);
 	net_timer_start(agent->poll_timer, 0, 0);

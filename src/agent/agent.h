@@ -7,7 +7,7 @@
  *	config		configuration keys
  *	runtime		event loop, metrics registry, credentials, controller addresses
  *	state		cached region state and bundle, connectivity, metric buckets
- *	breaker		admission control, local breakers, shared-memory table
+ *	breaker		admission control, local breakers
  *	plugin		supervision of plugin processes
  *	actuator	reconciliation of replica counts
  *	ingest		metrics from applications and collectors

@@ -43,7 +43,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/local_trip.c \
 	src/agent/breaker/mode.c \
 	src/agent/breaker/rejected_demand.c \
-	src/agent/breaker/shm_publisher.c \
 	src/agent/config/config.c \
 	src/agent/config/config.h \
 	src/agent/config/plugins.c \

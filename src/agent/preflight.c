@@ -88,8 +88,6 @@ agent_preflight(const struct agent_config *config, struct buf *summary, struct d
 	if (e == OK)
 		e = preflight_directory("data-dir", config->data_dir, diag);
 	if (e == OK)
-		e = preflight_directory("shm-dir", config->shm_dir, diag);
-	if (e == OK)
 		e = preflight_directory("scale-dir", config->scale_directory, diag);
 	if (e == OK)
 		e = preflight_command("scale-command", &config->scale_command, diag);
@@ -102,8 +100,6 @@ agent_preflight(const struct agent_config *config, struct buf *summary, struct d
 		    collector_set_check(config->sources, config->insecure, diag), diag);
 	if (e == OK && (config->kubernetes || agent_reviews_tokens(config)))
 		e = k8s_client_check_url(config->kubernetes_url, diag);
-	if (e == OK)
-		e = shm_publisher_check(config, diag);
 	if (e == OK)
 		e = decision_log_check(&log, diag);
 	return e == OK ? otlp_exporter_check(&config->otlp, diag) : e;

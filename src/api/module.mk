@@ -1,7 +1,5 @@
 noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
-	src/api/client_breaker.c \
-	src/api/client_breaker.h \
 	src/api/format.c \
 	src/api/format.h \
 	src/api/format_additions.c \
@@ -95,14 +93,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/request_histogram.h \
 	src/api/row/scaling_spec.c \
 	src/api/row/scaling_spec.h \
-	src/api/shm/internal.h \
-	src/api/shm/layout.c \
-	src/api/shm/layout.h \
-	src/api/shm/mapping.c \
-	src/api/shm/report_ring.c \
-	src/api/shm/sampling.c \
-	src/api/shm/shm.h \
-	src/api/shm/circuit_table.c \
 	src/api/wire/backup_format.c \
 	src/api/wire/change_digest.c \
 	src/api/wire/field.c \

@@ -11,12 +11,18 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/pipeline_builtin.c \
 	src/decision/backtest/verdict.c \
 	src/decision/breaker/breaker.h \
+	src/decision/breaker/call_clock.c \
+	src/decision/breaker/call_clock.h \
+	src/decision/breaker/client_breaker.c \
+	src/decision/breaker/client_breaker.h \
 	src/decision/breaker/effective_state.c \
 	src/decision/breaker/half_open.c \
 	src/decision/breaker/outage.c \
 	src/decision/breaker/probe_assignment.c \
 	src/decision/breaker/probe_tally.c \
 	src/decision/breaker/quorum.c \
+	src/decision/breaker/sampling.c \
+	src/decision/breaker/sampling.h \
 	src/decision/breaker/state_machine.c \
 	src/decision/breaker/limiter.c \
 	src/decision/breaker/limiter.h \

@@ -1,17 +1,6 @@
 # The public C library. It exports only the symbols in libregent.map.
 lib_LTLIBRARIES += libregent.la
 libregent_la_SOURCES = \
-	src/api/client_breaker.c \
-	src/api/row/call_settings.c \
-	src/api/shm/layout.c \
-	src/api/shm/sampling.c \
-	src/libregent/circuit/call.c \
-	src/libregent/circuit/client.c \
-	src/libregent/circuit/client.h \
-	src/libregent/circuit/policy_check.c \
-	src/libregent/circuit/response_parser.c \
-	src/libregent/circuit/response_parser.h \
-	src/libregent/circuit/table_view.c \
 	src/libregent/errors.c \
 	src/libregent/eval.c \
 	src/libregent/internal.h \
@@ -37,13 +26,8 @@ install-exec-hook:
 pkgconfig_DATA = regent.pc
 EXTRA_DIST += src/libregent/regent.pc.in
 
-# One manual page per header, linked under the name of each function.
-dist_man_MANS += src/libregent/regent_circuit.3 src/libregent/regent_rego.3
-circuit_links = regent_circuit_check_request.3 regent_circuit_check.3 \
-	regent_circuit_check_for.3 regent_circuit_call.3 regent_circuit_get_settings.3 \
-	regent_circuit_close.3 regent_circuit_dropped.3 regent_circuit_force.3 \
-	regent_circuit_get_metrics.3 regent_circuit_on_state_change.3 regent_circuit_open_local.3 \
-	regent_circuit_get_status.3 regent_circuit_open.3 regent_circuit_report.3
+# The manual page is linked under the name of each function.
+dist_man_MANS += src/libregent/regent_rego.3
 rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.3 \
 	regent_errors_count.3 regent_errors_free.3 regent_errors_get.3 \
 	regent_errors_text.3 regent_eval_bindings.3 regent_eval_cancel.3 \
@@ -69,20 +53,7 @@ rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.
 	regent_value_string.3 regent_value_text.3 regent_value_to_double.3 \
 	regent_value_to_int.3 regent_value_to_json.3 regent_value_to_msgpack.3 \
 	regent_value_type.3 regent_value_undefined.3
-man_MANS = $(circuit_links) $(rego_links)
-CLEANFILES += $(circuit_links) $(rego_links)
-$(circuit_links):
-	$(AM_V_GEN)echo '.so man3/regent_circuit.3' > $@
+man_MANS = $(rego_links)
+CLEANFILES += $(rego_links)
 $(rego_links):
 	$(AM_V_GEN)echo '.so man3/regent_rego.3' > $@
-
-# Tests link the circuit client statically to reach its internal functions.
-noinst_LTLIBRARIES += src/libregent/libcircuit.la
-src_libregent_libcircuit_la_SOURCES = \
-	src/libregent/circuit/call.c \
-	src/libregent/circuit/client.c \
-	src/libregent/circuit/client.h \
-	src/libregent/circuit/policy_check.c \
-	src/libregent/circuit/response_parser.c \
-	src/libregent/circuit/response_parser.h \
-	src/libregent/circuit/table_view.c

@@ -61,12 +61,6 @@ check_PROGRAMS += tests/bench/circuits/bench_breaker_accuracy
 tests_bench_circuits_bench_breaker_accuracy_SOURCES = tests/bench/circuits/bench_breaker_accuracy.c
 tests_bench_circuits_bench_breaker_accuracy_LDADD = $(DECISION_LIBS) -lm
 
-check_PROGRAMS += tests/bench/circuits/bench_circuit_check
-tests_bench_circuits_bench_circuit_check_SOURCES = tests/bench/circuits/bench_circuit_check.c \
-	$(bench_calibration)
-tests_bench_circuits_bench_circuit_check_LIBTOOLFLAGS =
-tests_bench_circuits_bench_circuit_check_LDADD = libregent.la $(BASE_LIBS)
-
 check_PROGRAMS += tests/bench/circuits/bench_breaker_sequences
 tests_bench_circuits_bench_breaker_sequences_SOURCES = \
 	tests/bench/circuits/bench_breaker_sequences.c
@@ -80,8 +74,7 @@ tests_bench_metrics_bench_metric_windows_LDADD = $(API_LIBS) $(METRICS_LIBS) -lm
 check_PROGRAMS += tests/bench/circuits/bench_request_policy
 tests_bench_circuits_bench_request_policy_SOURCES = tests/bench/circuits/bench_request_policy.c \
 	$(bench_calibration)
-tests_bench_circuits_bench_request_policy_LIBTOOLFLAGS =
-tests_bench_circuits_bench_request_policy_LDADD = libregent.la $(BASE_LIBS)
+tests_bench_circuits_bench_request_policy_LDADD = $(BASE_LIBS)
 
 check_PROGRAMS += tests/bench/metrics/bench_metric_receivers
 tests_bench_metrics_bench_metric_receivers_SOURCES = tests/bench/metrics/bench_metric_receivers.c \

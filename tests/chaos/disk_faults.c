@@ -5,8 +5,7 @@
  * "hang", "fail", "full", "trap", or nothing. In the mode "trap", the test decides on each call
  * (disk_trap.py). With CHAOS_VOLUME, the library also prepares for a power loss (disk_journal.h).
  *
- * Sockets, pipes and the standard streams are not affected, and neither is the directory
- * CHAOS_TMPFS, which stands for a file system in memory. */
+ * Sockets, pipes and the standard streams are not affected. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -80,7 +79,7 @@ admit_path(const char *kind, const char *path)
 {
 	char mode[MODE_MAX];
 
-	if (has_prefix(path, "/memfd:") || has_prefix(path, getenv("CHAOS_TMPFS")))
+	if (has_prefix(path, "/memfd:"))
 		return VERDICT_PASS;
 	read_mode(mode);
 	if (has_prefix(mode, "slow "))

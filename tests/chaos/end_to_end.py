@@ -286,7 +286,6 @@ class EndToEndRun(Run):
             start=False,
         )
         self.prepare(agent)
-        agent.env["CHAOS_TMPFS"] = agent.shm_dir
         self.give_credentials(agent)
         self.applications.append(Application(self, agent.start()))
         self.repeat(self.applications[-1].step, 1)

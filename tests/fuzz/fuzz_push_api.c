@@ -103,7 +103,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	read_state_file(str_from((const char *)data, size));
 	must(uv_loop_init(&loop) == 0);
 	must(agent_state_open(&runtime, &state, &diag) == OK);
-	must(breakers_open(&runtime, state, &breakers, &diag) == OK);
+	breakers = breakers_open(&runtime, state);
 	actuator = actuator_open(&runtime, state, NULL, NULL);
 	must(agent_ingest_open(&runtime, state, breakers, actuator, &ingest, &diag) == OK);
 	agent_state_mark_synced(state);

@@ -25,7 +25,6 @@ fuzzers = \
 	tests/fuzz/fuzz_opa_config_set \
 	tests/fuzz/fuzz_otlp \
 	tests/fuzz/fuzz_pki \
-	tests/fuzz/fuzz_policy_response \
 	tests/fuzz/fuzz_promql \
 	tests/fuzz/fuzz_regex \
 	tests/fuzz/fuzz_rego_parser \
@@ -33,7 +32,6 @@ fuzzers = \
 	tests/fuzz/fuzz_rollup \
 	tests/fuzz/fuzz_scenario \
 	tests/fuzz/fuzz_scrape \
-	tests/fuzz/fuzz_shm_ring \
 	tests/fuzz/fuzz_spool \
 	tests/fuzz/fuzz_statsd \
 	tests/fuzz/fuzz_template \
@@ -141,9 +139,6 @@ tests_fuzz_fuzz_otlp_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_pki_SOURCES = tests/fuzz/fuzz_pki.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_pki_LDADD = $(NET_LIBS)
 tests_fuzz_fuzz_pki_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_policy_response_SOURCES = tests/fuzz/fuzz_policy_response.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_policy_response_LDADD = $(CIRCUIT_LIBS)
-tests_fuzz_fuzz_policy_response_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_promql_SOURCES = tests/fuzz/fuzz_promql.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_promql_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_promql_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
@@ -183,9 +178,6 @@ tests_fuzz_fuzz_scrape_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_websocket_LDADD = $(NET_LIBS)
 tests_fuzz_fuzz_websocket_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_shm_ring_SOURCES = tests/fuzz/fuzz_shm_ring.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_shm_ring_LDADD = $(CIRCUIT_LIBS)
-tests_fuzz_fuzz_shm_ring_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_spool_SOURCES = tests/fuzz/fuzz_spool.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_spool_LDADD = $(OPA_LIBS)
 tests_fuzz_fuzz_spool_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

@@ -29,7 +29,7 @@ DEPENDENCIES = {
     "decision": ["api", "metrics/window", "rego", "opa/bundle"],
     "storage": ["api", "net"],
     "daemon": ["net"],
-    "libregent": ["api", "rego", "opa/bundle"],
+    "libregent": ["rego", "opa/bundle"],
     "controller": LIBRARIES + ["storage", "daemon"],
     "agent": LIBRARIES + ["daemon", "kubernetes"],
     # The CLI validates specs with the code of the state machine.
@@ -40,7 +40,7 @@ DEPENDENCIES = {
 # before it. "." stands for the files directly in the subsystem's folder.
 FOLDER_ORDER = {
     "value": ". yaml",
-    "api": "wire row shm .",
+    "api": "wire row .",
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
     "plan bytecode vm explain partial . host tool",
@@ -50,7 +50,6 @@ FOLDER_ORDER = {
     "decision": "settings scaling breaker memory forecast policy circuit target pipeline "
     "driver rollout report backtest sim",
     "storage": "kv raft state history",
-    "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
     "evaluator health notify handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
@@ -122,7 +121,9 @@ PUBLIC_HEADERS = {
         "decision/scaling/guard.def",
         "decision/scaling/symptom.def",
         "decision/target/group_budget.h",
+        "decision/breaker/call_clock.h",
         "decision/breaker/limiter.h",
+        "decision/breaker/sampling.h",
         "decision/breaker/trip.h",
         "decision/rollout/outage_risk.h",
         "decision/rollout/stress.h",

@@ -12,6 +12,7 @@ system_tests = \
 	tests/system/test_bundle_sources.py \
 	tests/system/test_bundle_validation.py \
 	tests/system/test_article.py \
+	tests/system/test_c_example.py \
 	tests/system/test_call_settings.py \
 	tests/system/test_cluster.py \
 	tests/system/test_daemon_lifecycle.py \
@@ -39,7 +40,6 @@ system_tests = \
 	tests/system/test_hooks.py \
 	tests/system/test_https_auth.py \
 	tests/system/test_lease.py \
-	tests/system/test_libregent_circuits.py \
 	tests/system/test_malformed_input.py \
 	tests/system/test_member_mtls.py \
 	tests/system/test_membership.py \

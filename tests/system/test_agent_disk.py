@@ -86,8 +86,4 @@ def test_event_loop_touches_no_file(make_fleet, collector, tmp_path):
     assert collector.posted[0][0]["Key"] == "secret"
 
     calls = trace.read_text().splitlines()[n_startup:]
-    assert [
-        call
-        for call in calls
-        if re.match("f(data)?sync", call) or (fleet.home in call and agent.shm_dir not in call)
-    ] == []
+    assert [call for call in calls if re.match("f(data)?sync", call) or fleet.home in call] == []

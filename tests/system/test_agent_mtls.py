@@ -153,8 +153,6 @@ def test_unresolvable_controller_does_not_stop_agent(fleet, tmp_path):
         "eu",
         "--data-dir",
         str(tmp_path / "state"),
-        "--shm-dir",
-        str(tmp_path / "circuits"),
         "--http-address",
         "127.0.0.1:0",
         "--pki-dir",

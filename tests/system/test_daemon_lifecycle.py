@@ -105,7 +105,6 @@ def test_dev_uses_its_keys_in_a_deep_directory(make_fleet, tmp_path, monkeypatch
         ("regent-agent", {"sources": statsd(address="0.0.0.0:1")}, "sources"),
         ("regent-agent", {"sources": {"scrape": [{"url": "http://127.0.0.1"}]}}, "rules"),
         ("regent-agent", {"join-token": "x"}, "join-token"),
-        ("regent-agent", {"circuit-users": ["no-such-user"]}, "circuit-users"),
     ],
 )
 def test_check_rejects(tmp_path, name, keys, error):

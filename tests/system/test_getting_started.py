@@ -868,8 +868,6 @@ def test_bootstrapped_cluster_starts_and_enrolls_an_agent(project):
                 project / "n1",
                 "--http-address",
                 "",
-                "--shm-dir",
-                "",
             )
         )
         wait_until(

@@ -36,7 +36,7 @@ export REGENT_SOCKET=/tmp/admin.sock
 echo '{"desired":2}' >/tmp/checkout.json
 regentd --dev --admin-socket $REGENT_SOCKET --scaling-interval 1s &
 until regent cluster status; do sleep 0.2; done
-regent-agent --id node-1 --region eu --data-dir /tmp/agent --shm-dir /tmp/shm \
+regent-agent --id node-1 --region eu --data-dir /tmp/agent \
     --controllers 127.0.0.1:7410 --scale-command /usr/bin/tee /tmp/checkout.json \
     --observe-command /bin/sed 's/.*"desired":\([0-9]*\).*/{"replicas": \1}/' /tmp/checkout.json &
 until curl -fs http://127.0.0.1:7420/health; do sleep 0.2; done

@@ -298,7 +298,6 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     known = {name.removesuffix("_bucket").rpartition(".")[2] for name in generated}
     known |= set(re.findall(r"\w+", read("src/decision/scaling/guard.def")))
     known |= set(re.findall(r'"(\w+)"', read("src/api/row/builtin_metrics.def")))
-    known |= set(re.findall(r"regent_\w+", read("include/regent/circuit.h")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
     known |= {
         "slow_ms",

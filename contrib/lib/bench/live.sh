@@ -35,7 +35,7 @@ group_live_breakers() {
 # libraries. CLIENT_FLAGS is passed on, as in CLIENT_FLAGS='--languages go'.
 group_live_clients() {
 	local PATH=$PATH
-	prepare regent regentd regent-agent tests/integration/clients/libregent_driver
+	prepare regent regentd regent-agent
 	find_go
 	PATH=$(cd "$top/tests/bench/go" && "${GO[@]}" env GOROOT)/bin:$PATH
 	"$top/contrib/peers" envoy python_client node_client java_client ||

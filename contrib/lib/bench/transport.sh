@@ -17,7 +17,7 @@ transport_row() {
 
 group_transport() {
 	local part script=$top/tests/bench/cluster/bench_cluster.py
-	prepare regent regentd regent-agent libregent.la tests/bench/cluster/agent_load_generator
+	prepare regent regentd regent-agent tests/bench/cluster/agent_load_generator
 	install python3-cryptography
 	: >transport.out
 	: >baseline.out

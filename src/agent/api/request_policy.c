@@ -225,8 +225,7 @@ policy_applies(const struct agent_api *api, const struct admission_result *admis
 	FIELD(request, ANY, OPTIONAL, "passed to the policy as input.request") \
 	FIELD(key, STR, OPTIONAL, "identifies the calling session or user") \
 	FIELD(instance, STR, OPTIONAL, "instance of the service to call") \
-	FIELD(tripped, BOOL, OPTIONAL, "the caller's own breaker rejects the call") \
-	FIELD(counted, BOOL, OPTIONAL, "the caller reports through shared memory")
+	FIELD(tripped, BOOL, OPTIONAL, "the caller's own breaker rejects the call")
 WIRE_STRUCT(check_body, CHECK_BODY)
 
 static enum err
@@ -276,7 +275,6 @@ request_policy_handle_check(struct agent_api *api, struct str name,
 		       &decoded, now_ns, &admission)) {
 		agent_response_fail_unknown(request, name, response);
 	} else {
-		admission.counted = decoded.counted;
 		row = state_cache_circuit(api->cache, admission.key);
 		deferred = policy_applies(api, &admission, row) &&
 		    check_submit(api, arena, request, &admission,

@@ -10,10 +10,6 @@
  * without calling, and permits then rotate quickly until they reach a real
  * caller. No permit is lent while calls hang, because each would hang as well.
  *
- * Permits can be reserved for applications that use shared memory
- * (shm_publisher.c). Their deadline starts when they are acquired, and until
- * then they can be reclaimed.
- *
  * With {"permits": {"share": PERCENT}} there are no permits; that share of the
  * calls passes.
  *
@@ -26,7 +22,7 @@
  * same way.
  *
  * Invariants:
- * 1. The permits of a generation that are outstanding, reserved or consumed
+ * 1. The permits of a generation that are outstanding or consumed
  *    never exceed this agent's allotment. A lent permit counts once.
  * 2. A generation that began before this process gets no permits, because it is
  *    unknown how many an earlier process handed out. */
@@ -49,7 +45,6 @@ struct permit_pool {
 	bool inherited; /* The generation predates this process (invariant 2). */
 	bool probed; /* A caller has been admitted as a probe. */
 	bool has_poller; /* A client has acquired a permit without calling. */
-	uint32_t used; /* Permits that are consumed, outstanding or reserved. */
 	uint32_t settled; /* Permits that are consumed. */
 	int64_t since_ns; /* When the agent first saw this generation. */
 	int64_t inferred_ns; /* Time of the last report whose outcomes were taken for probes. */
@@ -226,14 +221,6 @@ admission_permits(const struct breakers *breakers, struct str key, const struct 
 	return allotment.limited && allotment.share == 0 ? allotment.permits : 0;
 }
 
-uint64_t
-admission_share(const struct breakers *breakers, struct str key, const struct row_circuit *row)
-{
-	struct allotment allotment = get_allotment(breakers, key, row);
-
-	return allotment.limited ? allotment.share : 0;
-}
-
 /* Releases expired permits and returns a free deadline slot, or NULL. */
 static int64_t *
 pool_expire(struct permit_pool *pool, int64_t now_ns)
@@ -242,12 +229,10 @@ pool_expire(struct permit_pool *pool, int64_t now_ns)
 	size_t i;
 
 	for (i = 0; i < PERMITS_MAX; i++) {
-		if (pool->deadlines[i] != 0 && pool->deadlines[i] <= now_ns) {
+		if (pool->deadlines[i] <= now_ns) {
 			pool->deadlines[i] = 0;
-			pool->used--;
-		}
-		if (pool->deadlines[i] == 0)
 			slot = &pool->deadlines[i];
+		}
 	}
 	return slot;
 }
@@ -255,14 +240,17 @@ pool_expire(struct permit_pool *pool, int64_t now_ns)
 /* Returns the number of permits that can be handed out. */
 static uint32_t
 available_permits(const struct breakers *breakers, const struct permit_pool *pool,
-    const struct allotment *allotment)
+    const struct allotment *allotment, int64_t now_ns)
 {
-	return allotment->share == 0 &&
-		(allotment->local ||
-		    (agent_state_is_synced(breakers->state) && !pool->inherited)) &&
-		pool->used < allotment->permits ?
-	    allotment->permits - pool->used :
-	    0;
+	uint32_t used = pool->settled;
+
+	if (allotment->share != 0)
+		return 0;
+	if (!allotment->local && (!agent_state_is_synced(breakers->state) || pool->inherited))
+		return 0;
+	for (size_t i = 0; i < PERMITS_MAX; i++)
+		used += pool->deadlines[i] > now_ns;
+	return used < allotment->permits ? allotment->permits - used : 0;
 }
 
 /* Returns the slot of the oldest outstanding permit if its outcome is overdue,
@@ -296,10 +284,7 @@ acquire_permit(struct breakers *breakers, struct str key, const struct row_circu
 	    now_ns);
 	int64_t *slot = pool_expire(pool, now_ns);
 
-	if (slot != NULL && available_permits(breakers, pool, &allotment) != 0)
-		pool->used++;
-	else if (slot == NULL || breakers->reclaim_permit == NULL ||
-	    !breakers->reclaim_permit(breakers, key))
+	if (available_permits(breakers, pool, &allotment, now_ns) == 0)
 		slot = lend_permit(breakers, key, pool, &allotment, now_ns);
 	if (slot == NULL)
 		return false;
@@ -321,45 +306,8 @@ admission_has_permit(const struct breakers *breakers, struct str key, const stru
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == allotment.generation)
 		copy = *pool;
-	/* Expired permits return, and reserved ones can be reclaimed. */
-	copy.used = copy.settled;
-	for (size_t i = 0; i < PERMITS_MAX; i++)
-		copy.used += copy.deadlines[i] > now_ns;
-	return available_permits(breakers, &copy, &allotment) != 0 ||
+	return available_permits(breakers, &copy, &allotment, now_ns) != 0 ||
 	    lend_permit(breakers, key, &copy, &allotment, now_ns) != NULL;
-}
-
-uint32_t
-admission_reserve(struct breakers *breakers, struct str key, uint32_t n, int64_t now_ns)
-{
-	struct allotment allotment = get_allotment(breakers, key,
-	    state_cache_circuit(breakers->cache, key));
-	struct permit_pool *pool;
-
-	if (!allotment.limited)
-		return 0;
-	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation, now_ns);
-	IGNORE_RESULT(pool_expire(pool, now_ns));
-	n = MIN(n, available_permits(breakers, pool, &allotment));
-	pool->used += n;
-	return n;
-}
-
-void
-admission_start_reserved(struct breakers *breakers, struct str key, uint64_t generation, uint32_t n,
-    int64_t now_ns)
-{
-	struct permit_pool *pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
-	struct allotment allotment = get_allotment(breakers, key,
-	    state_cache_circuit(breakers->cache, key));
-	int64_t *slot;
-
-	if (pool == NULL || pool->generation != generation)
-		return;
-	pool->probed |= n != 0;
-	/* There are as many slots as permits, so each one finds a slot. */
-	for (; n > 0 && (slot = pool_expire(pool, now_ns)) != NULL; n--)
-		*slot = now_ns + allotment.probe_ns;
 }
 
 /* -- Probe results ---------------------------------------------------------- */
@@ -393,7 +341,7 @@ pool_settle(struct permit_pool *pool, uint32_t count, bool failed, int64_t now_n
 	for (size_t i = 0; i < PERMITS_MAX && settled < count; i++) {
 		if (pool->deadlines[i] <= now_ns)
 			continue; /* The slot is free or has expired. */
-		pool->deadlines[i] = 0; /* The permit is consumed, so `used` stays. */
+		pool->deadlines[i] = 0;
 		settled++;
 	}
 	pool->settled += settled;
@@ -439,12 +387,9 @@ was_permit_outstanding(const struct permit_pool *pool, const struct allotment *a
 /* Uses calls that were made without a check as probes. */
 static void
 adopt_as_probes(struct breakers *breakers, struct permit_pool *pool,
-    const struct allotment *allotment, uint32_t count)
+    const struct allotment *allotment, uint32_t count, int64_t now_ns)
 {
-	uint32_t n = MIN(count, available_permits(breakers, pool, allotment));
-
-	pool->used += n;
-	pool->settled += n;
+	pool->settled += MIN(count, available_permits(breakers, pool, allotment, now_ns));
 }
 
 uint32_t
@@ -466,7 +411,7 @@ admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t co
 		now_ns)) {
 		if (pool->probed || pool->since_ns >= started_ns)
 			return 0;
-		adopt_as_probes(breakers, pool, &allotment, count);
+		adopt_as_probes(breakers, pool, &allotment, count, now_ns);
 	}
 	pool->inferred_ns = now_ns;
 	*ret_generation = allotment.generation;
@@ -510,7 +455,6 @@ admission_release(struct breakers *breakers, struct str key, uint64_t generation
 		if (pool->deadlines[i] <= now_ns)
 			continue;
 		pool->deadlines[i] = 0;
-		pool->used--;
 		released++;
 	}
 	return released;
@@ -601,8 +545,9 @@ peek(const struct breakers *breakers, struct str key, const struct row_circuit *
 			result.allow = false;
 			result.limited = true;
 			result.share = row_share(row);
-			result.reason = result.share != 0 ? CIRCUIT_SHARE_REASON :
-							    "only probes are let through";
+			result.reason = result.share != 0 ?
+			    "only a share of the calls is let through" :
+			    "only probes are let through";
 		} else {
 			deny_until(&result, "the circuit is open", row->open_until, now_ns);
 			result.limited = true;
@@ -657,7 +602,7 @@ admission_check_tripped(const struct breakers *breakers, struct str name, int64_
 	return true;
 }
 
-/* Returns true if the API calls in flight leave no place for another. Checks that only poll the
+/* Returns true if the calls in flight leave no place for another. Checks that only poll the
  * state would never give up their places. */
 static bool
 is_limit_reached(const struct breakers *breakers, struct str key, uint32_t limit)
@@ -702,7 +647,7 @@ admission_check(struct breakers *breakers, struct str name, struct str caller, i
 	} else if (result.limited && admit_limited(breakers, &result, row, caller, now_ns)) {
 		result.allow = true;
 		result.retry_after_ms = 0;
-		result.reason = result.share != 0 ? "" : CIRCUIT_PROBE_REASON;
+		result.reason = result.share != 0 ? "" : "a probe";
 	}
 	*ret = result;
 	return true;
@@ -713,7 +658,7 @@ admission_record_started(struct breakers *breakers, struct str key, uint64_t gen
 {
 	unsigned tick = circuit_tick(clock_mono_ns());
 
-	inflight_begin(breakers, key, INFLIGHT_API, generation, tick, n);
+	inflight_begin(breakers, key, generation, tick, n);
 	inflight_count_admitted(breakers, key, generation, tick, n, clock_wall_ns() / NS_PER_S);
 }
 
@@ -726,7 +671,7 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 		.rejected = true, .duration_ms = -1, .count = 1, .generation = result->generation
 	};
 
-	if (result->counted)
+	if (result->is_peek)
 		return;
 	if (result->limited && result->share == 0)
 		inflight_mark_probing(breakers, result->key, result->generation);

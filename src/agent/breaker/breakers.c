@@ -1,12 +1,10 @@
 /* Construction and periodic work of the circuit breaker component. */
 #include "agent/breaker/internal.h"
 
-enum err
-breakers_open(const struct agent_runtime *runtime, struct agent_state *state, struct breakers **ret,
-    struct diag *diag)
+struct breakers *
+breakers_open(const struct agent_runtime *runtime, struct agent_state *state)
 {
 	struct breakers *breakers = mem_zalloc(sizeof(*breakers));
-	enum err e;
 
 	breakers->runtime = runtime;
 	breakers->state = state;
@@ -17,12 +15,7 @@ breakers_open(const struct agent_runtime *runtime, struct agent_state *state, st
 	inflight_init(breakers);
 	local_breaker_init(breakers);
 	local_trip_init(breakers);
-	e = shm_publisher_open(breakers, diag);
-	if (e == OK)
-		*ret = breakers;
-	else
-		breakers_close(breakers);
-	return e;
+	return breakers;
 }
 
 void
@@ -30,7 +23,6 @@ breakers_close(struct breakers *breakers)
 {
 	if (breakers == NULL)
 		return;
-	shm_publisher_close(breakers);
 	admission_fini(breakers);
 	inflight_fini(breakers);
 	concurrency_fini(breakers);
@@ -44,17 +36,14 @@ void
 breakers_poll(struct breakers *breakers)
 {
 	admission_poll(breakers);
-	shm_publisher_refresh(breakers);
 }
 
 void
 breakers_flush(struct breakers *breakers)
 {
-	int64_t last_s;
-
-	shm_publisher_drain(breakers);
 	/* The next report covers the second that has just ended. */
-	last_s = clock_wall_ns() / NS_PER_S - 1;
+	int64_t last_s = clock_wall_ns() / NS_PER_S - 1;
+
 	admission_report_probes(breakers, last_s);
 	concurrency_flush(breakers);
 	local_trip_flush(breakers, clock_wall_ns(), last_s);

@@ -3,12 +3,11 @@
  *
  * The controllers compute each circuit's state. This component applies that state to
  * single calls (admission.c), detects calls that hang (inflight.c), limits the calls in
- * flight under overload (concurrency.c), runs a local
- * breaker where no controller decides (local_breaker.c) or callers have none of their own
- * (local_trip.c), and serves libregent through shared memory (shm_publisher.c).
+ * flight under overload (concurrency.c), and runs a local breaker where no controller decides
+ * (local_breaker.c) or callers have none of their own (local_trip.c).
  *
  * Each file calls only those before it in this order: mode.c, rejected_demand.c, concurrency.c,
- * local_policy.c, local_trip.c, local_breaker.c, inflight.c, admission.c, shm_publisher.c.
+ * local_policy.c, local_trip.c, local_breaker.c, inflight.c, admission.c.
  *
  * A generation numbers a circuit's states, so that an outcome can be matched with the
  * state that admitted the call. A permit allows one probe of a half-open circuit.
@@ -18,25 +17,22 @@
 #pragma once
 
 #include "agent/state/agent_state.h"
-#include "api/shm/shm.h"
+#include "decision/breaker/sampling.h"
 #include "decision/breaker/trip.h"
 
 struct breakers;
 
-/* Creates the component and its shared-memory files, and publishes the saved state
- * there. Borrows `runtime` and `state`. Fails if an explicitly configured shm-dir or
- * user cannot be set up. */
-MUST_CHECK enum err breakers_open(const struct agent_runtime *runtime, struct agent_state *state,
-    struct breakers **ret, struct diag *diag);
+/* Creates the component, which borrows `runtime` and `state`. */
+struct breakers *breakers_open(const struct agent_runtime *runtime, struct agent_state *state);
 
 /* Cancels running policy evaluations and frees the component. Accepts NULL. */
 void breakers_close(struct breakers *breakers);
 
-/* Drops unused permit pools and refreshes shared memory. Call once per second. */
+/* Drops unused permit pools. Call once per second. */
 void breakers_poll(struct breakers *breakers);
 
-/* Adds shared-memory outcomes, probe results, hung calls and rejected demand to the
- * metric buckets. Call before each report. */
+/* Adds probe results, hung calls and rejected demand to the metric buckets. Call before each
+ * report. */
 void breakers_flush(struct breakers *breakers);
 
 /* -- Admission control ---------------------------------------------------- */
@@ -56,7 +52,7 @@ struct admission_result {
 	struct value settings;
 	bool passive; /* Observe mode or forced closed: clients reject nothing by themselves. */
 	bool is_outage; /* A process with a breaker obeys a denial only if it has tripped. */
-	bool counted; /* The call is accounted for elsewhere, or is not made. */
+	bool is_peek; /* The caller only reads the state, and makes no call. */
 };
 
 /* Decides whether one call may proceed, and acquires a permit if it needs one. `name`
@@ -128,7 +124,7 @@ void rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n);
 
 /* -- In-flight calls ------------------------------------------------------ */
 
-/* Ends `n` calls that were admitted through the API, matching them by `duration_ns`
+/* Ends `n` calls that a collector has counted, matching them by `duration_ns`
  * (negative if unknown). If `*generation` is 0, any generation matches and the match
  * is stored. Returns how many of the calls were already counted as hung. */
 uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key, uint64_t *generation,
@@ -232,12 +228,3 @@ struct value local_trip_take_news(struct breakers *breakers, struct arena *arena
 
 /* Registers the one callback that runs, from the event loop, after transitions. */
 void local_trip_watch(struct breakers *breakers, net_fn *fn, void *data);
-
-/* -- Shared memory -------------------------------------------------------- */
-
-/* Publishes all circuits and recreates damaged files. Call after each change of the
- * state cache. Does nothing if shared memory is disabled. */
-void shm_publisher_refresh(struct breakers *breakers);
-
-/* Returns ERR_NOTFOUND if one of circuit-users does not exist. */
-MUST_CHECK enum err shm_publisher_check(const struct agent_config *config, struct diag *diag);

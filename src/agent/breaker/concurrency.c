@@ -1,7 +1,7 @@
 /* Runs the adaptive concurrency limit (decision/breaker/limiter.h) on this agent's outcomes.
  *
- * The agent enforces the limit on checks. Client libraries, libregent and proxies that do not
- * check each call receive it, and count their own calls in flight. The limit follows the
+ * The agent enforces the limit on checks. Client libraries, and proxies that do not
+ * check each call, receive it, and count their own calls in flight. The limit follows the
  * latency, so it corrects itself if it is divided among the wrong number of processes. The
  * instances of a circuit share one limit. */
 #include "agent/breaker/internal.h"

@@ -27,7 +27,7 @@
 #include "base/scoped_name.h"
 
 enum {
-	COHORTS_MAX = 2048, /* Per circuit and source. */
+	COHORTS_MAX = 2048, /* Per circuit. */
 	SLOW_MIN_MS = 5000, /* Lower bound of the adaptive time limit. */
 	SAMPLES_MIN = 20, /* Samples needed before any call counts as hung. */
 	SAMPLES_MAX = 4000, /* The long-term counts are halved above this many samples. */
@@ -49,7 +49,7 @@ struct cohort {
 	uint32_t began, ended;
 	uint32_t hung; /* Open calls that were counted as slow. */
 	uint32_t unreported; /* Open calls that were counted as unreported. */
-	uint32_t admitted; /* Open API calls that were counted as admitted. */
+	uint32_t admitted; /* Open calls that were counted as admitted. */
 	bool classified;
 };
 
@@ -113,31 +113,28 @@ get_cohort(struct call_tracker *tracker, uint64_t generation, unsigned tick)
 
 /* Returns the circuit's tracker, creating it if necessary, or NULL at the limit. */
 static struct call_tracker *
-get_tracker(struct breakers *breakers, struct str key, enum inflight_source source)
+get_tracker(struct breakers *breakers, struct str key)
 {
-	struct call_tracker *tracker = map_get(&breakers->trackers[source], key);
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
 
 	if (tracker != NULL ||
-	    namespace_share_acquire(&breakers->tracker_shares[source], scoped_name_namespace(key),
-		1, NULL) != OK)
+	    namespace_share_acquire(&breakers->tracker_share, scoped_name_namespace(key), 1,
+		NULL) != OK)
 		return tracker;
 	tracker = mem_zalloc(sizeof(*tracker));
 	tracker->key = mem_memdup0(key.p, key.len);
 	tracker->probe_generation = UINT64_MAX; /* A new circuit is closed in generation 0. */
-	IGNORE_RESULT(map_put(&breakers->trackers[source], str_from(tracker->key, key.len),
-	    tracker));
+	IGNORE_RESULT(map_put(&breakers->trackers, str_from(tracker->key, key.len), tracker));
 	return tracker;
 }
 
 void
-inflight_begin(struct breakers *breakers, struct str key, enum inflight_source source,
-    uint64_t generation, unsigned tick, uint32_t n)
+inflight_begin(struct breakers *breakers, struct str key, uint64_t generation, unsigned tick,
+    uint32_t n)
 {
-	struct call_tracker *tracker = get_tracker(breakers, key, source);
+	struct call_tracker *tracker = get_tracker(breakers, key);
 	struct cohort *cohort = tracker == NULL ? NULL : get_cohort(tracker, generation, tick);
 
-	if (source == INFLIGHT_SHM)
-		concurrency_add_started(breakers, key, n);
 	if (cohort != NULL)
 		cohort->began += n;
 }
@@ -146,7 +143,7 @@ void
 inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t generation,
     unsigned tick, uint32_t n, int64_t now_s)
 {
-	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
 	struct cohort *cohort = tracker == NULL ? NULL : find_cohort(tracker, generation, tick);
 
 	if (cohort == NULL || tracker->collected || tracker->samples < SAMPLES_MIN ||
@@ -160,7 +157,7 @@ inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t gene
 void
 inflight_mark_probing(struct breakers *breakers, struct str key, uint64_t generation)
 {
-	struct call_tracker *tracker = get_tracker(breakers, key, INFLIGHT_API);
+	struct call_tracker *tracker = get_tracker(breakers, key);
 
 	if (tracker == NULL || tracker->probe_generation == generation)
 		return;
@@ -195,27 +192,6 @@ remember_success(struct call_tracker *tracker, int64_t duration_ns, bool hung, i
 	}
 }
 
-uint32_t
-inflight_end(struct breakers *breakers, struct str key, uint64_t generation, unsigned tick,
-    uint32_t n, bool succeeded, int64_t now_ns)
-{
-	/* A ring is not read in order, so an end may arrive before its start.
-	 * Create the tracker and the cohort if necessary. */
-	struct call_tracker *tracker = get_tracker(breakers, key, INFLIGHT_SHM);
-	struct cohort *cohort;
-	uint32_t hung;
-
-	if (tracker == NULL)
-		return 0;
-	cohort = get_cohort(tracker, generation, tick);
-	hung = cohort == NULL ? 0 : cohort_end(tracker, cohort, n);
-	if (succeeded)
-		remember_success(tracker,
-		    circuit_ticks_since(tick, now_ns) * CIRCUIT_TICK_MS * NS_PER_MS, hung != 0,
-		    now_ns);
-	return hung;
-}
-
 /* Returns the cohort's open calls if it matches `generation`, where 0 matches any. */
 static uint32_t
 cohort_open_calls(const struct cohort *cohort, uint64_t generation)
@@ -229,7 +205,7 @@ cohort_open_calls(const struct cohort *cohort, uint64_t generation)
 uint64_t
 inflight_count(const struct breakers *breakers, struct str key, int64_t age_ns)
 {
-	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	const struct call_tracker *tracker = map_get(&breakers->trackers, key);
 	int64_t now_ns = clock_mono_ns();
 	uint64_t n = 0;
 
@@ -292,7 +268,7 @@ uint32_t
 inflight_end_by_duration(struct breakers *breakers, struct str key, uint64_t *generation,
     uint32_t n, bool succeeded, int64_t duration_ns, int64_t now_ns)
 {
-	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
 
 	if (tracker == NULL)
 		return 0;
@@ -304,7 +280,7 @@ void
 inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *outcome,
     bool succeeded, int64_t duration_ns, int64_t now_ns)
 {
-	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
 	struct matched matched;
 
 	if (tracker == NULL)
@@ -318,7 +294,7 @@ inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *
 bool
 inflight_callers_report(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	const struct call_tracker *tracker = map_get(&breakers->trackers, key);
 
 	/* In an outage, an agent gets a turn to probe only if it reports demand. Its callers
 	 * have no outcomes until then, so only known pollers are left out. */
@@ -331,7 +307,7 @@ inflight_callers_report(const struct breakers *breakers, struct str key)
 int64_t
 inflight_max_duration_ns(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	const struct call_tracker *tracker = map_get(&breakers->trackers, key);
 
 	return tracker == NULL ? 0 : MAX(tracker->worst_ns[0], tracker->worst_ns[1]);
 }
@@ -339,7 +315,7 @@ inflight_max_duration_ns(const struct breakers *breakers, struct str key)
 bool
 inflight_is_hanging(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	const struct call_tracker *tracker = map_get(&breakers->trackers, key);
 
 	return tracker != NULL && tracker->hanging;
 }
@@ -347,31 +323,22 @@ inflight_is_hanging(const struct breakers *breakers, struct str key)
 /* -- Hang detection --------------------------------------------------------- */
 
 static int64_t
-time_limit_ns(const struct breakers *breakers, struct str key)
+time_limit_ns(const struct call_tracker *tracker)
 {
-	int64_t longest = 0;
+	int64_t longest = MAX(tracker->late_ns,
+	    MAX(tracker->longest_ns[0], tracker->longest_ns[1]));
 
-	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
-		const struct call_tracker *tracker = map_get(&breakers->trackers[source], key);
-
-		if (tracker == NULL)
-			continue;
-		if (tracker->slow_ms != 0)
-			return tracker->slow_ms * NS_PER_MS;
-		longest = MAX(longest, tracker->late_ns);
-		longest = MAX(longest, MAX(tracker->longest_ns[0], tracker->longest_ns[1]));
-	}
+	if (tracker->slow_ms != 0)
+		return tracker->slow_ms * NS_PER_MS;
 	return MAX(2 * longest, SLOW_MIN_MS * NS_PER_MS);
 }
 
 int64_t
 inflight_slow_ns(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *shm = map_get(&breakers->trackers[INFLIGHT_SHM], key);
-	const struct call_tracker *api = map_get(&breakers->trackers[INFLIGHT_API], key);
-	int64_t ms = shm != NULL ? shm->slow_ms : api != NULL ? api->slow_ms : 0;
+	const struct call_tracker *tracker = map_get(&breakers->trackers, key);
 
-	return ms == 0 ? INT64_MAX : ms * NS_PER_MS;
+	return tracker == NULL || tracker->slow_ms == 0 ? INT64_MAX : tracker->slow_ms * NS_PER_MS;
 }
 
 /* Returns how many recent open calls exceed the expected number of unreported
@@ -440,9 +407,9 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now
 
 /* Counts a classified cohort's hung calls. Only some may have counted as admitted. */
 static void
-count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool shm, int64_t now_s)
+count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, int64_t now_s)
 {
-	uint32_t counted = shm ? cohort->hung : MIN(cohort->hung, cohort->admitted);
+	uint32_t counted = MIN(cohort->hung, cohort->admitted);
 
 	if (counted != 0)
 		buckets_add_hung(buckets, key, cohort->generation, counted, true, now_s);
@@ -453,12 +420,11 @@ count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool 
 }
 
 static void
-detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
-    enum inflight_source source, int64_t now_ns, int64_t now_s)
+detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker, int64_t now_ns,
+    int64_t now_s)
 {
 	struct str key = str_from_c(tracker->key);
-	int64_t slow_ns = time_limit_ns(breakers, key);
-	bool shm = source == INFLIGHT_SHM;
+	int64_t slow_ns = time_limit_ns(tracker);
 	size_t i, n = 0;
 
 	for (i = 0; i < tracker->cohorts.n; i++) {
@@ -469,11 +435,11 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 		if (!cohort->classified &&
 		    (expired || (int64_t)since * CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
 			cohort_classify(tracker, cohort, now_ns);
-			count_hung(breakers->buckets, key, cohort, shm, now_s);
+			count_hung(breakers->buckets, key, cohort, now_s);
 		}
-		if (expired && cohort->began > cohort->ended && (shm || cohort->hung != 0))
+		if (expired && cohort->began > cohort->ended && cohort->hung != 0)
 			buckets_add_abandoned(breakers->buckets, key, cohort->generation,
-			    shm ? cohort->began - cohort->ended : cohort->hung, now_s);
+			    cohort->hung, now_s);
 		if (!expired && (!cohort->classified || cohort->began > cohort->ended))
 			tracker->cohorts.items[n++] = *cohort;
 	}
@@ -483,60 +449,53 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 void
 inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 {
-	for (enum inflight_source source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
-		struct map_entry *e;
-		size_t i = 0;
+	struct map_entry *e;
+	size_t i = 0;
 
-		while ((e = map_next(&breakers->trackers[source], &i)) != NULL) {
-			struct call_tracker *tracker = e->data;
-			const struct row_circuit *row = state_cache_circuit(breakers->cache,
-			    e->key);
+	while ((e = map_next(&breakers->trackers, &i)) != NULL) {
+		struct call_tracker *tracker = e->data;
+		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
 
-			if (tracker->cohorts.n != 0)
-				tracker->used_s = now_ns / NS_PER_S;
-			if (!row->known || tracker->used_s + TRACKER_IDLE_S < now_ns / NS_PER_S) {
-				namespace_share_release(&breakers->tracker_shares[source],
-				    scoped_name_namespace(e->key), 1);
-				IGNORE_RESULT(map_delete(&breakers->trackers[source], e->key));
-				tracker_free(tracker);
-				continue;
-			}
-			if (tracker->longest_since_s + MAXIMUM_PERIOD_S < now_ns / NS_PER_S) {
-				tracker->longest_ns[1] = tracker->longest_ns[0];
-				tracker->longest_ns[0] = 0;
-				tracker->worst_ns[1] = tracker->worst_ns[0];
-				tracker->worst_ns[0] = 0;
-				tracker->longest_since_s = now_ns / NS_PER_S;
-			}
-			if (now_ns >= tracker->late_until_ns)
-				tracker->late_ns = 0;
-			tracker->slow_ms = local_slow_ms(breakers, e->key);
-			detect_hung_calls(breakers, tracker, source, now_ns, now_s);
+		if (tracker->cohorts.n != 0)
+			tracker->used_s = now_ns / NS_PER_S;
+		if (!row->known || tracker->used_s + TRACKER_IDLE_S < now_ns / NS_PER_S) {
+			namespace_share_release(&breakers->tracker_share,
+			    scoped_name_namespace(e->key), 1);
+			IGNORE_RESULT(map_delete(&breakers->trackers, e->key));
+			tracker_free(tracker);
+			continue;
 		}
+		if (tracker->longest_since_s + MAXIMUM_PERIOD_S < now_ns / NS_PER_S) {
+			tracker->longest_ns[1] = tracker->longest_ns[0];
+			tracker->longest_ns[0] = 0;
+			tracker->worst_ns[1] = tracker->worst_ns[0];
+			tracker->worst_ns[0] = 0;
+			tracker->longest_since_s = now_ns / NS_PER_S;
+		}
+		if (now_ns >= tracker->late_until_ns)
+			tracker->late_ns = 0;
+		tracker->slow_ms = local_slow_ms(breakers, e->key);
+		detect_hung_calls(breakers, tracker, now_ns, now_s);
 	}
 }
 
 void
 inflight_init(struct breakers *breakers)
 {
-	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++)
-		breakers->tracker_shares[source] = (struct namespace_share){
-			"circuits with calls in progress", BUCKETS_KEYS_MAX,
-			input_status_share_observer(agent_state_inputs(breakers->state))
-		};
+	breakers->tracker_share = (struct namespace_share){ "circuits with calls in progress",
+		BUCKETS_KEYS_MAX,
+		input_status_share_observer(agent_state_inputs(breakers->state)) };
 }
 
 void
 inflight_fini(struct breakers *breakers)
 {
-	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
-		struct map_entry *e;
-		size_t i = 0;
+	struct map_entry *e;
+	size_t i = 0;
 
-		while ((e = map_next(&breakers->trackers[source], &i)) != NULL)
-			tracker_free(e->data);
-		map_fini(&breakers->trackers[source]);
-		breakers->trackers[source] = (struct map){ 0 };
-		namespace_share_clear(&breakers->tracker_shares[source]);
-	}
+	while ((e = map_next(&breakers->trackers, &i)) != NULL)
+		tracker_free(e->data);
+	map_fini(&breakers->trackers);
+	breakers->trackers = (struct map){ 0 };
+	namespace_share_clear(&breakers->tracker_share);
 }

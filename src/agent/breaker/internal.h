@@ -3,16 +3,11 @@
 #pragma once
 
 #include "agent/breaker/breakers.h"
+#include "decision/breaker/call_clock.h"
 
 /* First generation of local probes. It is above any controller generation, and
  * still exact as a JSON double. */
 #define LOCAL_GENERATION (UINT64_C(1) << 52)
-
-enum inflight_source {
-	INFLIGHT_SHM, /* libregent reports the start of each call. */
-	INFLIGHT_API, /* The agent admitted a call, which may never be made. */
-	INFLIGHT_SOURCE__COUNT
-};
 
 struct breakers {
 	const struct agent_runtime *runtime;
@@ -23,9 +18,8 @@ struct breakers {
 	struct buckets *buckets;
 
 	struct map permit_pools; /* Circuit key to struct permit_pool. */
-	/* Circuit key to struct call_tracker. */
-	struct map trackers[INFLIGHT_SOURCE__COUNT];
-	struct namespace_share tracker_shares[INFLIGHT_SOURCE__COUNT];
+	struct map trackers; /* Circuit key to struct call_tracker. */
+	struct namespace_share tracker_share;
 	struct map rejected_calls; /* Service key to struct rejected_calls. */
 	struct map limits; /* Circuit key to struct concurrency. */
 	VEC(struct concurrency *) uncommitted_limits; /* Those in the current batch. */
@@ -45,21 +39,12 @@ struct breakers {
 	bool is_news_due; /* That timer is running. */
 	net_fn *on_news;
 	void *on_news_data;
-
-	struct shm_publisher *shm; /* NULL if shared memory is disabled. */
-	/* Reclaims a permit that is reserved for a ring but unused, and returns false
-	 * if there is none. NULL if shared memory is disabled. */
-	bool (*reclaim_permit)(struct breakers *breakers, struct str key);
 };
 
 /* -- mode.c --------------------------------------------------------------- */
 
 /* Returns true if the circuit is in observe mode, where it denies no calls. */
 bool mode_is_observe(const struct row_circuit *row);
-
-/* Returns when the cached state expires if no controller updates it, or INT64_MAX if
- * it never does. */
-int64_t mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row);
 
 /* Returns true if the agent is disconnected and the cached state has expired. */
 bool mode_is_expired(const struct breakers *breakers, const struct row_circuit *row,
@@ -74,41 +59,36 @@ bool mode_is_local(const struct breakers *breakers, const struct row_circuit *ro
 
 /* -- inflight.c ----------------------------------------------------------- */
 
-/* Tracks `n` calls that were admitted in `tick`, as defined in api/shm/shm.h. */
-void inflight_begin(struct breakers *breakers, struct str key, enum inflight_source source,
-    uint64_t generation, unsigned tick, uint32_t n);
+/* Tracks `n` calls that were admitted in `tick`, a result of circuit_tick(). */
+void inflight_begin(struct breakers *breakers, struct str key, uint64_t generation, unsigned tick,
+    uint32_t n);
 
-/* Counts `n` tracked API calls as admitted now, which lets the controller see a queue
+/* Counts `n` tracked calls as admitted now, which lets the controller see a queue
  * grow. Unless the callers report reliably, calls count only when they end. */
 void inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t generation,
     unsigned tick, uint32_t n, int64_t now_s);
 
-/* Records that the calls of `generation` admitted through the API are probes. */
+/* Records that the calls of `generation` are probes. */
 void inflight_mark_probing(struct breakers *breakers, struct str key, uint64_t generation);
 
-/* Ends `n` shared-memory calls that began in `tick`. Returns how many of them were
- * already counted as hung. */
-uint32_t inflight_end(struct breakers *breakers, struct str key, uint64_t generation, unsigned tick,
-    uint32_t n, bool succeeded, int64_t now_ns);
-
-/* Returns true if the circuit's API callers report outcomes for most of their checks,
+/* Returns true if the circuit's callers report outcomes for most of their checks,
  * and false if they only poll its state. */
 bool inflight_callers_report(const struct breakers *breakers, struct str key);
 
-/* Returns the longest duration that API callers reported in the last five to ten
+/* Returns the longest duration that callers reported in the last five to ten
  * minutes, or 0 if they reported none. */
 int64_t inflight_max_duration_ns(const struct breakers *breakers, struct str key);
 
-/* Returns true if API calls that used to succeed now hang, and none has ended since. */
+/* Returns true if calls that used to succeed now hang, and none has ended since. */
 bool inflight_is_hanging(const struct breakers *breakers, struct str key);
 
-/* Returns the API calls that began in the last `age_ns` and have not ended. */
+/* Returns the calls that began in the last `age_ns` and have not ended. */
 uint64_t inflight_count(const struct breakers *breakers, struct str key, int64_t age_ns);
 
 /* Counts hung calls as slow in the bucket of `now_s`. Call once per second. */
 void inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s);
 
-/* Prepares the tables of call trackers. */
+/* Prepares the table of call trackers. */
 void inflight_init(struct breakers *breakers);
 
 /* Frees all call trackers. */
@@ -249,17 +229,6 @@ bool local_trip_has_schedule(const struct breakers *breakers, struct str key);
 /* Adds the new probe results of all circuits to the bucket of `now_s`. */
 void admission_report_probes(struct breakers *breakers, int64_t now_s);
 
-/* Returns the admitted fraction of CIRCUIT_ALL, or 0 if the circuit has no share. */
-uint64_t admission_share(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row);
-
-/* Reserves up to `n` permits for a shared-memory ring and returns their number. */
-uint32_t admission_reserve(struct breakers *breakers, struct str key, uint32_t n, int64_t now_ns);
-
-/* Starts the deadlines of `n` reserved permits that an application has acquired. */
-void admission_start_reserved(struct breakers *breakers, struct str key, uint64_t generation,
-    uint32_t n, int64_t now_ns);
-
 /* Frees the permit pools of circuits that no longer limit calls, and tells the limiters which
  * circuits are open. Call once per second. */
 void admission_poll(struct breakers *breakers);
@@ -274,15 +243,3 @@ void rejected_demand_flush(struct breakers *breakers, int64_t now_s);
 
 /* Discards the rejected calls that have not been flushed. */
 void rejected_demand_clear(struct breakers *breakers);
-
-/* -- shm_publisher.c ------------------------------------------------------ */
-
-/* Creates the table and the rings, unless shm-dir is empty. A failure with the default
- * directory and no extra users is only logged. */
-MUST_CHECK enum err shm_publisher_open(struct breakers *breakers, struct diag *diag);
-
-/* Closes the table and the rings, if they are open. */
-void shm_publisher_close(struct breakers *breakers);
-
-/* Moves the records of all rings into the metric buckets. */
-void shm_publisher_drain(struct breakers *breakers);

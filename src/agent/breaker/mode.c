@@ -8,10 +8,10 @@ mode_is_observe(const struct row_circuit *row)
 	return row->spec.mode == ROW_OBSERVE;
 }
 
-/* An open or half-open state expires one grace period after the controllers
- * should have reevaluated it. A forced-open override expires only if it has an
- * end time. */
-int64_t
+/* Returns when the cached state expires if no controller updates it, or INT64_MAX if it never
+ * does. An open or half-open state expires one grace period after the controllers should have
+ * reevaluated it. A forced-open override expires only if it has an end time. */
+static int64_t
 mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 {
 	int64_t grace_ns = (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;

@@ -5,7 +5,6 @@
 #include "agent/config/pools.h"
 #include "api/row/row.h"
 #include "base/name_validation.h"
-#include "regent/circuit.h"
 #include "metrics/collect/collect.h"
 
 #define KUBE_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -71,12 +70,6 @@ static const struct config_key agent_keys[] = {
 	    "certificate."),
 	KEY("socket", PATH, socket, "", 0, 0, "",
 	    "Also serve the HTTP API on this Unix socket, to all local users."),
-	KEY("shm-dir", PATH, shm_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
-	    "Publish circuit states to libregent through shared memory in this directory. Empty "
-	    "disables it."),
-	KEY("circuit-users", TEXTS, circuit_users, NULL, 0, 0, "",
-	    "Let these users report outcomes through shared memory, in addition to the agent's own "
-	    "user."),
 	KEY("default-namespace", TEXT, default_namespace, "", 0, 0, "",
 	    "Look up targets and circuits only in this namespace, unless their name includes "
 	    "another."),
@@ -273,9 +266,7 @@ const struct config_program agent_program = {
 	    "needs get and patch on deployments/scale, and list and watch on deployments, pods, "
 	    "horizontalpodautoscalers and scaledobjects.\n\nOPA clients can "
 	    "evaluate the region's policy through the read-only OPA REST API (/v1/data/PATH, "
-	    "/v1/query). Applications that link libregent (regent_circuit(3)) check circuits and "
-	    "report outcomes through shared memory in --shm-dir. The agent's own user has a ring "
-	    "buffer there; other users require --circuit-users and CAP_CHOWN.",
+	    "/v1/query).",
 	.subcommands = (const char *const[]){ "setup-pools", NULL },
 	.keys = agent_keys,
 	.sections = agent_sections,

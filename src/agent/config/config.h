@@ -20,8 +20,6 @@ struct agent_config {
 	const char *http_tokens; /* "" disables it. */
 	struct config_list http_hosts;
 	const char *socket;
-	const char *shm_dir; /* "" or NULL disables shared memory. */
-	struct config_list circuit_users; /* User names or IDs. */
 	struct config_list scale_command, observe_command;
 	struct config_list scale_namespaces; /* Names, or "*". */
 	struct value pools; /* Parsed by pools.h. */

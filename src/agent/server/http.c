@@ -53,7 +53,7 @@ peek_circuit(struct agent_listeners *listeners, struct str name, struct admissio
 	if (!row->known)
 		return false;
 	*ret = admission_peek(listeners->breakers, key, row, clock_wall_ns());
-	ret->counted = true;
+	ret->is_peek = true;
 	return true;
 }
 

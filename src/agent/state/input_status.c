@@ -130,9 +130,11 @@ input_status_add_unknown(struct input_status *inputs, enum row_object kind, stru
 		touch(&inputs->unknown, name)->kind = kind;
 }
 
-void
-input_status_add_refusal(struct input_status *inputs, struct str namespace, const char *text)
+/* Records and logs a refusal at a limit. `namespace` may be empty, and `text` says why. */
+static void
+on_refusal(void *data, struct str namespace, const char *text)
 {
+	struct input_status *inputs = data;
 	struct input *input;
 
 	if (inputs->limited.n == LIMITED_MAX && !map_has(&inputs->limited, str_from_c(text))) {
@@ -145,12 +147,6 @@ input_status_add_refusal(struct input_status *inputs, struct str namespace, cons
 		input->namespace = mem_memdup0(namespace.p, namespace.len);
 		log_warn("applications exceed a limit: cause=%s", text);
 	}
-}
-
-static void
-on_refusal(void *inputs, struct str namespace, const char *text)
-{
-	input_status_add_refusal(inputs, namespace, text);
 }
 
 struct share_observer

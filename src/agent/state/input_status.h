@@ -27,9 +27,6 @@ void input_status_set_unusable(struct input_status *inputs, const char *name, co
 /* Records that metrics were dropped, because the cache has no object with this name. */
 void input_status_add_unknown(struct input_status *inputs, enum row_object kind, struct str name);
 
-/* Records and logs a refusal at a limit. `namespace` may be empty, and `text` says why. */
-void input_status_add_refusal(struct input_status *inputs, struct str namespace, const char *text);
-
 /* Returns an observer that records and logs refusals. It is valid as long as `inputs`. */
 struct share_observer input_status_share_observer(struct input_status *inputs);
 

@@ -787,14 +787,6 @@ state_cache_set_namespace(struct state_cache *cache, const char *name)
 	cache->index_stale = true;
 }
 
-bool
-state_cache_needs_namespace(const struct state_cache *cache, struct str key)
-{
-	const struct row *row = row_get(cache, "circuit", key);
-
-	return row != NULL && needs_namespace(cache, row);
-}
-
 /* Returns the row with this key or unique key suffix, or NULL. */
 static const struct row *
 row_find(struct state_cache *cache, const char *kind, struct str name, struct str *ret_key)

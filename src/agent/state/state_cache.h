@@ -73,9 +73,6 @@ void state_cache_set_namespace(struct state_cache *cache, const char *name);
 /* Sets the observer of the instances that get no row. */
 void state_cache_observe_share(struct state_cache *cache, struct share_observer observer);
 
-/* Returns true if only names that include its namespace refer to the circuit `key`. */
-bool state_cache_needs_namespace(const struct state_cache *cache, struct str key);
-
 /* Returns the timeline of the cached state, or 0 if the cache is empty. */
 uint64_t state_cache_timeline(const struct state_cache *cache);
 

@@ -11,7 +11,7 @@
 #include "api/row/row.h"
 
 enum {
-	/* Bytes of JSON. With this limit, all valid settings fit into shared memory. */
+	/* Bytes of JSON. Every snapshot of a watch and every check repeats them. */
 	CALL_CUSTOM_BYTES_MAX = 600,
 	CALL_REQUIRED = -1, /* in place of a default */
 };

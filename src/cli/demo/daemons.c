@@ -176,7 +176,6 @@ start_agent(struct demo_daemons *d, const char *controllers, struct diag *diag)
 		arena_printf(d->arena,
 		    "id: " DEMO_AGENT "\n"
 		    "region: " DEMO_REGION "\n"
-		    "shm-dir: ''\n"
 		    "scale-command: [./" SHOP_SCALE_HOOK "]\n"
 		    "observe-command: [./" SHOP_OBSERVE_HOOK "]\n"
 		    "controllers:\n%s",

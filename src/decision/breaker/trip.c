@@ -220,7 +220,7 @@ count_run(struct trip *trip, const struct trip_calls *calls, int64_t now_ns)
 		return;
 	}
 	backoff->run += failed - 1;
-	client_breaker_failure(backoff, &trip->settings, now_ns / NS_PER_MS, 0);
+	client_breaker_failure(backoff, &trip->settings, now_ns / NS_PER_MS);
 	if (backoff->is_open) {
 		trip->cause = TRIP_RUN;
 		set_state(trip, ROW_OPEN, now_ns);

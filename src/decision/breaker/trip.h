@@ -1,7 +1,7 @@
 /* One agent's view of a circuit: which of its calling processes fail, and the agent's own
  * breaker. It has no I/O, so that agents and the simulator share it.
  *
- * A client library judges its own calls (api/client_breaker.h). The agent only counts such
+ * A client library judges its own calls (client_breaker.h). The agent only counts such
  * processes, for the controllers' quorum (outage.c). Callers without a breaker, such as proxies,
  * together count as one process, and the agent runs the same breaker for them.
  *
@@ -16,9 +16,9 @@
  * RUN can become OUTAGE. Every other change leads through NONE, the closed state. */
 #pragma once
 
-#include "api/client_breaker.h"
 #include "api/row/row.h"
 #include "decision/breaker/breaker.h"
+#include "decision/breaker/client_breaker.h"
 
 enum {
 	TRIP_NO_PROCESS = 0, /* The ID of all callers without a breaker. */

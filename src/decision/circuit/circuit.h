@@ -5,7 +5,7 @@
  * strategy as_written gives them the fleet's percentiles and request rate. */
 #pragma once
 
-#include "api/client_breaker.h"
+#include "decision/breaker/client_breaker.h"
 #include "decision/policy/tick.h"
 
 /* Decides one circuit, like pipeline_target(). */

@@ -4,11 +4,11 @@
  * Agents report each second after it ends. A tick is evaluated TICK_LATE_S
  * after its time, and its decision reaches the agents one by one, starting
  * DELIVERY_MS later. They enforce it like src/agent/breaker/admission.c, and
- * count calls as they do for the shared-memory client. */
+ * count each call as admitted when it begins. */
 #include "decision/sim/internal.h"
 
-#include "api/shm/shm.h"
 #include "decision/breaker/limiter.h"
+#include "decision/breaker/sampling.h"
 #include "decision/breaker/trip.h"
 
 enum {
@@ -382,7 +382,7 @@ end_in_process(struct regent *r, const struct call *call, bool ok)
 		report_process(r, call, (struct trip_calls){ .ok = 1 });
 		return;
 	}
-	client_breaker_failure(&process->breaker, &r->trip_settings, now_ms, 0);
+	client_breaker_failure(&process->breaker, &r->trip_settings, now_ms);
 	if (wall_ns(call->admitted_ms) < r->trips[call->agent].trip.breaker.since_ns)
 		return;
 	if (r->settings.strategy != ROW_THRESHOLD &&

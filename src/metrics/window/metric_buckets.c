@@ -236,7 +236,7 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 		    uncounted - MIN(uncounted, (uint64_t)outcome->admitted),
 		.ended = count };
 
-	if (outcome->rejected && !outcome->admission_counted)
+	if (outcome->rejected)
 		flow = (struct metric_flow){ .rejected = count };
 	if (!outcome->neutral && !outcome->rejected && !outcome->health) {
 		flow.succeeded = outcome->error ? 0 : count;

@@ -49,7 +49,6 @@ def put_circuit(fleet, agent, name, settings):
 def client_env(agent):
     return {
         "REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}",
-        "REGENT_CIRCUIT_DIR": agent.shm_dir,
         "PEERS": PEERS,
     }
 
@@ -131,8 +130,6 @@ def measure_overhead(fleet, agent, options):
     ):
         put_circuit(fleet, agent, "payments", settings)
         for language in options.languages:
-            if language == "c":
-                continue  # C has no usual library. `contrib/bench circuit` measures libregent.
             runs = [time_calls(agent, language) for _ in range(rounds)]
             for name in runs[0]:
                 print_row(f"{prefix}.{language}.{name}", [run[name] for run in runs], "ns", "<=")

@@ -7,12 +7,12 @@ The parts are the functions in PARTS. Each starts its own cluster from the progr
 $builddir and prints `NAME VALUE` lines.
 """
 import contextlib
-import ctypes
 import json
 import os
 import re
 import resource
 import select
+import selectors
 import signal
 import socket
 import subprocess
@@ -176,32 +176,30 @@ def failover():
         cluster.close()
 
 
-class Status(ctypes.Structure):  # struct regent_circuit_status
-    _fields_ = [
-        ("state", ctypes.c_int),
-        ("mode", ctypes.c_int),
-        ("generation", ctypes.c_uint64),
-        ("permits", ctypes.c_uint32),
-        ("retry_after_ms", ctypes.c_int64),
-        ("agent_alive", ctypes.c_bool),
-        ("name", ctypes.c_char * 256),
-        ("settings", ctypes.c_char * 960),
-    ]
+def watch_circuit(agent):
+    """Returns a socket on which the agent sends snapshots of the circuit, as to a library."""
+    watch = socket.create_connection(("127.0.0.1", agent.http), TIMEOUT_S)
+    watch.sendall(b"GET /v1/watch?circuits=pay HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    return watch
 
 
-def open_circuits(library, cluster):
-    """Opens the circuit through libregent at each agent."""
-    found = []
-    for agent in cluster.agents.values():
-        circuit = ctypes.c_void_p()
-        assert (
-            library.regent_circuit_open(
-                agent.shm_dir.encode(), b"eu/shop/circuit/pay", ctypes.byref(circuit)
-            )
-            == 0
-        )
-        found.append(circuit)
-    return found
+def await_state(watches, state):
+    """Reads the watches until each has shown `state`, and returns the times at which they did."""
+    expected, times = f'"state":"{state}"'.encode(), []
+    with selectors.DefaultSelector() as selector:
+        for watch in watches:
+            selector.register(watch, selectors.EVENT_READ, bytearray())
+        deadline = time.monotonic() + TIMEOUT_S
+        while len(times) < len(watches):
+            assert time.monotonic() < deadline, f"an agent does not show the state {state}"
+            for key, _ in selector.select(TIMEOUT_S):
+                received = key.fileobj.recv(65536)
+                assert received, "an agent has closed its watch"
+                key.data.extend(received)
+                if expected in key.data:
+                    times.append(time.monotonic())
+                    selector.unregister(key.fileobj)
+    return times
 
 
 def enforced():
@@ -209,8 +207,7 @@ def enforced():
     `enforced` counts from sending it. `applied` counts from its commit, whose median delay is
     measured before the agents start.
     """
-    library = ctypes.CDLL(os.path.join(os.environ["builddir"], ".libs", "libregent.so"))
-    cluster, latencies, status = fleet(3), [], Status()
+    cluster, latencies, watches = fleet(3), [], []
     key = "eu/shop/circuit/pay"
     try:
         admin = wire.Admin(cluster.leader().socket)
@@ -228,29 +225,22 @@ def enforced():
             TIMEOUT_S,
             "the agents are in sync",
         )
-        circuits = open_circuits(library, cluster)
+        watches = [watch_circuit(agent) for agent in cluster.agents.values()]
+        await_state(watches, "closed")
         admin = wire.Admin(cluster.leader().socket)  # Starting the agents takes minutes.
         for i in range(CHANGES):
-            expected = 1 + (i + 1) % 2  # closed, open
-            left = list(circuits)
+            state = ("open", "closed")[i % 2]
             sent = time.monotonic()
-            admin.write("circuit override", key=key, state=("closed", "open")[expected - 1])
-            while left:
-                remaining = []
-                for circuit in left:
-                    library.regent_circuit_get_status(circuit, ctypes.byref(status))
-                    if status.state == expected:
-                        latencies.append((time.monotonic() - sent) * 1000)
-                    else:
-                        remaining.append(circuit)
-                left = remaining
-                assert time.monotonic() - sent < TIMEOUT_S
+            admin.write("circuit override", key=key, state=state)
+            latencies += [(seen - sent) * 1000 for seen in await_state(watches, state)]
             time.sleep(ROUND_S)
         for percent in (50, 99):
             latency = percentile(latencies, percent)
             report(f"enforced.p{percent}", latency)
             report(f"applied.p{percent}", latency - percentile(commits, 50))
     finally:
+        for watch in watches:
+            watch.close()
         cluster.close()
 
 
@@ -286,8 +276,6 @@ class AgentLoad:
                     "--data-dir",
                     "",
                     "--http-address",
-                    "",
-                    "--shm-dir",
                     "",
                     "--socket",
                     f"{cluster.home}/n{first}-{{}}.sock" if serving else "",

@@ -273,9 +273,7 @@ class Benchmark:
         count, cluster = self.options.objects, self.start_cluster()
         empty = cluster.usage(0)
         cluster.create(count, spec=SCALED)
-        shm = self.stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
         agent = cluster.agent("real", "eu", hook=(), start=False)
-        agent.argv[agent.argv.index("--shm-dir") + 1] = shm
         self.stack.callback(agent.start().kill)
 
         def requests(ticks):  # At each tick, another 1% of the targets gets more load.

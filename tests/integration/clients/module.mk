@@ -16,6 +16,3 @@ EXTRA_DIST += $(clients_tests) \
 	tests/integration/clients/metrics.txt
 # It takes an hour, so only contrib/check --long runs it.
 EXTRA_DIST += tests/integration/clients/test_soak.py
-
-check_PROGRAMS += tests/integration/clients/libregent_driver
-tests_integration_clients_libregent_driver_LDADD = $(CIRCUIT_LIBS)

@@ -55,7 +55,6 @@ class Node:
             f"{self.fleet.home}/driver-{next(numbers)}.log",
             {
                 "REGENT_AGENT_URL": f"http://127.0.0.1:{self.agent.http}",
-                "REGENT_CIRCUIT_DIR": self.agent.shm_dir,
                 **env,
             },
         )
@@ -392,8 +391,6 @@ def test_calls_above_max_concurrency_are_rejected(node, service):
 
 
 def test_limit_from_the_agent_rejects_the_excess_and_stops_retries(node, service):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent uses shared memory")
     with ScriptedAgent({"busy": {"limit": 1}}) as agent, node.start_client(
         REGENT_AGENT_URL=agent.url
     ) as client:
@@ -470,7 +467,7 @@ def test_outcomes(node, service):
         metrics = node.client.request("state", **local)["metrics"]
         return result, {name: value for name, value in metrics.items() if value}
 
-    for fields, responses, *expected in OUTCOME_CASES + STREAM_CASES * (node.language != "c"):
+    for fields, responses, *expected in OUTCOME_CASES + STREAM_CASES:
         # A stall can end a call before it begins, or make a cancellation look like a deadline.
         wait_until(
             lambda f=fields, r=responses, e=tuple(expected): observe(f, r) == e,
@@ -588,8 +585,6 @@ def test_process_without_failures_passes_an_outage_and_ends_it(node, service):
 @contextlib.contextmanager
 def scripted(node, **fields):
     """Yields a ScriptedAgent and its client, once that knows the circuit "pay"."""
-    if node.language == "c":
-        pytest.skip("not applicable: libregent uses shared memory")
     with ScriptedAgent({"pay": fields}) as agent:
         with node.start_client(REGENT_AGENT_URL=agent.url) as client:
             client.wait_state("pay", fields.get("state", "closed"))
@@ -614,8 +609,6 @@ def test_only_one_call_that_is_made_is_the_local_probe(node, service):
     assert node.client.call(url=service.url(500), count=5, **local) == [500] * 5
     local.update(now_ms=250, count=8, concurrency=8, defaults={"timeout_ms": 200})
     assert sorted(node.client.call(url=url, **local)) == ["open"] * 7 + ["timeout"]
-    if node.language == "c":
-        return  # libregent uses shared memory.
     with scripted(node, breaker={"failures": 1, "wait_ms": 1}) as (agent, client):
         assert client.call("pay", service.url(500)) == [500]
         agent.circuits["pay"].update(state="open", admit=0, settings={"max_concurrency": 9})
@@ -637,30 +630,23 @@ def test_reports_name_the_process_its_timeout_and_its_trip(node, service):
 # -- Streams -----------------------------------------------------------------------------------
 
 
-@pytest.fixture
-def http_node(node):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent has no HTTP integration")
-    return node
-
-
 @pytest.mark.main_path
-def test_broken_streams_open_the_local_breaker(http_node, service):
-    client, local, url = http_node.client, http_node.local(), service.url("events:byte,cut")
+def test_broken_streams_open_the_local_breaker(node, service):
+    client, local, url = node.client, node.local(), service.url("events:byte,cut")
     wait_until(lambda: client.call(url=url, **local) == ["open"], 60, "the breaker trips")
     assert client.request("state", **local)["metrics"]["successes"] == 0
 
 
 @pytest.mark.parametrize("callers", [1, 10])
-def test_streams_that_all_break_late_open_the_local_breaker(http_node, service, callers):
-    client, local, url = http_node.client, http_node.local(), service.url("events:byte,pause,cut")
+def test_streams_that_all_break_late_open_the_local_breaker(node, service, callers):
+    client, local, url = node.client, node.local(), service.url("events:byte,pause,cut")
     service.release.clear()
     assert "open" in client.call(url=url, count=10 * callers, concurrency=callers, **local)
     assert client.request("state", **local)["metrics"]["successes"] == 0
 
 
-def test_running_streams_outweigh_a_few_broken_ones(http_node):
-    with scripted(http_node) as (agent, client), Dependency() as host:
+def test_running_streams_outweigh_a_few_broken_ones(node):
+    with scripted(node) as (agent, client), Dependency() as host:
         url = host.url(*["events:byte,hold"] * 20, "events:byte,cue,cut")
         with in_background(host, client.call, "pay", url, count=28, concurrency=28):
             wait_until(lambda: agent.count("pay", "ok") == 28, 60, "running streams are successes")
@@ -670,12 +656,10 @@ def test_running_streams_outweigh_a_few_broken_ones(http_node):
     assert agent.count("pay", "ok") == 28 and not agent.count("pay", "tripped")
 
 
-def test_stream_outlasts_its_timeout_and_fails_if_it_breaks_after_a_long_silence(
-    http_node, service
-):
+def test_stream_outlasts_its_timeout_and_fails_if_it_breaks_after_a_long_silence(node, service):
     """Another body would count as a success after 10 s. A stream's duration leaves them out."""
     url = service.url("ndjson:byte,hold,cut")
-    with scripted(http_node, settings={"timeout_ms": 10000}) as (agent, client):
+    with scripted(node, settings={"timeout_ms": 10000}) as (agent, client):
         with in_background(service, client.call, "pay", url) as results:
             wait_until(lambda: agent.count("pay", "neutral"), 60, "the agent knows it has begun")
             assert_always(lambda: not results.done(), 11, "the stream stays open")
@@ -685,9 +669,9 @@ def test_stream_outlasts_its_timeout_and_fails_if_it_breaks_after_a_long_silence
     assert all(item.get("duration_ms", 0) < 11000 for item in agent.outcomes)
 
 
-def test_streams_that_break_together_cost_one_wait(http_node, service):
+def test_streams_that_break_together_cost_one_wait(node, service):
     breaker = {"failures": 5, "wait_ms": 250, "max_wait_ms": 600000}  # No stall ends the run.
-    with scripted(http_node, breaker=breaker) as (agent, client):
+    with scripted(node, breaker=breaker) as (agent, client):
         url = service.url("events:byte,hold,cut")
         with in_background(service, client.call, "pay", url, count=20, concurrency=20):
             wait_until(lambda: agent.count("pay", "ok") == 20, 60, "all streams have begun")
@@ -706,15 +690,15 @@ def test_streams_that_break_together_cost_one_wait(http_node, service):
         wait_until(lambda: agent.failures() == 10 + 5 + 1, 60, "the probe is reported")
 
 
-def test_endless_stream_ends_an_outage(http_node, service):
-    name, client, bad = http_node.circuit(None), http_node.client, service.url(500)
+def test_endless_stream_ends_an_outage(node, service):
+    name, client, bad = node.circuit(None), node.client, service.url(500)
     wait_until(
-        lambda: client.call(name, bad) and http_node.agent.peek(name)["state"] != "closed",
+        lambda: client.call(name, bad) and node.agent.peek(name)["state"] != "closed",
         60,
         "the circuit opens",
     )
     with in_background(service, call_until_admitted, client, name, service.url("events:byte,hold")):
-        wait_until(lambda: http_node.agent.peek(name)["state"] == "closed", 60, "it closes")
+        wait_until(lambda: node.agent.peek(name)["state"] == "closed", 60, "it closes")
 
 
 def call_until_admitted(client, name, url):
@@ -745,8 +729,6 @@ def test_list_of_instances_avoids_a_dead_one(node):
 
 
 def test_outlier_that_the_agent_ejects_is_avoided_only_with_a_choice(node, service):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent does not watch instances")
     url, good = service.url(200), f"127.0.0.1:{service.server_port}"
     with Dependency() as outlier:
         bad, bad_url = f"127.0.0.1:{outlier.server_port}", outlier.url(404)
@@ -766,8 +748,6 @@ def test_outlier_that_the_agent_ejects_is_avoided_only_with_a_choice(node, servi
 
 @pytest.mark.parametrize("per_host", [False, True])
 def test_dead_host_costs_no_calls_to_another(node, service, per_host):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent has no HTTP integration")
     local, urls = node.local(), (service.url(200), f"http://{DEAD}/")
     results = [node.client.call(url=url, per_host=per_host, **local)[0] for url in urls * 7]
     assert results == [200, "error"] * 5 + [200, "open"] * 2
@@ -778,8 +758,6 @@ def test_consecutive_calls_to_dead_hosts_spare_the_good_one(node, service):
     good, local = service.url(200), node.local()
     instances = [DEAD] * 6 + [f"127.0.0.1:{service.server_port}"]
     assert node.client.call(url=good, instances=instances, count=7, **local)[-1] == 200
-    if node.language == "c":
-        return  # libregent has no HTTP integration.
     local = node.local()
     for dead in (DEAD, "127.0.0.2:1"):
         assert node.client.call(url=good, **local) == [200]
@@ -793,8 +771,6 @@ def test_consecutive_calls_to_dead_hosts_spare_the_good_one(node, service):
 
 
 def test_dead_host_does_not_trip_the_agent(node, service):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent has no HTTP integration")
     with ScriptedAgent({}) as agent, node.start_client(REGENT_AGENT_URL=agent.url) as client:
 
         def is_spared():  # A stall can lose a report.
@@ -812,10 +788,8 @@ def test_dead_host_does_not_trip_the_agent(node, service):
 # -- Life cycle --------------------------------------------------------------------------------
 
 
-def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):
-    with node.start_client(
-        REGENT_AGENT_URL=f"http://{DEAD}", REGENT_CIRCUIT_DIR=str(tmp_path)
-    ) as client:
+def test_absent_agent_leaves_the_local_breaker(node, service):
+    with node.start_client(REGENT_AGENT_URL=f"http://{DEAD}") as client:
         partial = [500, 200, 500, 200, 200] * 4
         assert client.call("payments", service.url(*partial), count=20) == partial
         results = client.call("search", service.url(500), count=30)
@@ -823,8 +797,6 @@ def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):
 
 
 def test_malformed_snapshot_fails_no_call(node, service):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent uses shared memory")
     entries = [
         {"admit": None},
         {"limit": -1},
@@ -843,17 +815,13 @@ def test_malformed_snapshot_fails_no_call(node, service):
 def test_stopped_agent_fails_open_and_blocks_nothing(node, service):
     name, timed = node.circuit("open"), node.circuit(timeout="100ms")
     with node.agent_stopped():
-        # In shared memory, an operator's override outlives the agent.
-        expected = "open" if node.language == "c" else 200
-        node.wait_results([expected], name, service.url(200))
-        assert node.client.call(name, service.url(200), count=100) == [expected] * 100
+        node.wait_results([200], name, service.url(200))
+        assert node.client.call(name, service.url(200), count=100) == [200] * 100
         assert node.client.call(timed, service.url("hang")) == ["timeout"]
     node.wait_results(["open"], name, service.url(200))
 
 
 def test_backlog_does_not_grow_with_the_calls(node, service):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent's ring has a fixed size")
     name, before = node.circuit("open"), node.counter(ACCEPTED)
     with node.agent_stopped():
         node.client.call(name, service.url(200), via="function", count=2000)
@@ -875,7 +843,7 @@ def test_every_outcome_is_reported_by_exit(node, service):
 
 
 def test_forked_child_reports_only_its_own_calls(node, service):
-    if node.language not in ("c", "python"):
+    if node.language != "python":
         pytest.skip("not applicable: the runtime cannot fork")
     url = service.url(200)
 
@@ -917,8 +885,6 @@ def run_in_network_namespace(test, tmp_path):
 
 def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
     """The Helm chart's node agents are configured like this."""
-    if node.language == "c":
-        pytest.skip("not applicable: libregent uses shared memory")
     if "TEST_IN_NAMESPACE" not in os.environ:  # The agent does not use TLS on a loopback address.
         run_in_network_namespace(request.node.name, tmp_path)
         return
@@ -956,8 +922,6 @@ def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
 
 @pytest.mark.main_path
 def test_middleware_feeds_the_scaling_policy(node):
-    if node.language == "c":
-        pytest.skip("not applicable: libregent has no middleware")
     key = f"eu/shop/deployment/{node.language}"
     node.fleet.regent_json(
         "target",

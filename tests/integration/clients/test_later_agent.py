@@ -1,7 +1,4 @@
-"""Runs every client library against an agent of a later version.
-
-libregent reads shared memory, so its cases are in tests/unit/libregent/circuit/test_client.c.
-"""
+"""Runs every client library against an agent of a later version."""
 import pytest
 from harness.client_drivers import LANGUAGES, Dependency, Driver, ScriptedAgent, build_driver
 from harness.fleet import wait_until
@@ -23,7 +20,7 @@ def service():
         yield server
 
 
-@pytest.fixture(params=[language for language in LANGUAGES if language != "c"])
+@pytest.fixture(params=LANGUAGES)
 def client(request, agent, tmp_path):
     path = build_driver(request.param)
     with Driver(path, f"{tmp_path}/driver.log", {"REGENT_AGENT_URL": agent.url}) as driver:

@@ -20,7 +20,7 @@ numbers = itertools.count()
 @pytest.fixture(scope="module", params=LANGUAGES)
 def node(dev, request):
     """Yields an agent, a driver that uses it, and a function that creates a circuit."""
-    if is_sanitized() and request.param != "c":
+    if is_sanitized():
         pytest.skip("a sanitizer does not affect this library")
     language, path = request.param, build_driver(request.param)
     agent = dev.agent(language, "eu", hook=())
@@ -40,7 +40,7 @@ def node(dev, request):
     with Driver(
         path,
         f"{dev.home}/driver-{language}.log",
-        {"REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}", "REGENT_CIRCUIT_DIR": agent.shm_dir},
+        {"REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}"},
     ) as client:
         yield agent, client, circuit
     agent.stop()
@@ -129,8 +129,6 @@ def test_one_bad_instance_of_five_costs_less_than_one_percent(node, pool):
 
 def test_controllers_eject_an_instance_that_fails_half_of_its_calls(node, pool):
     agent, client, circuit = node
-    if agent.id == "c":
-        pytest.skip("not applicable: libregent does not watch instances")
     bad, instances, respond = pool
     name, url = circuit(each="instance"), respond("flaky")
 

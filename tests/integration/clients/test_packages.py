@@ -4,8 +4,7 @@ from harness.client_drivers import LANGUAGES, run_script
 from harness.fleet import is_sanitized
 
 
-# The tests of libregent are in tests/unit.
-@pytest.mark.parametrize("language", [name for name in LANGUAGES if name != "c"])
+@pytest.mark.parametrize("language", LANGUAGES)
 def test_unit_tests_pass(language, tmp_path):
     if is_sanitized():
         pytest.skip("a sanitizer does not affect these tests")

@@ -78,8 +78,7 @@ def run_driver(language, client, end):
                         instances=[f"127.0.0.1:{host.server_port}"] * 5 + [dead],
                     )
                 )
-                if language != "c":  # libregent has no HTTP integration.
-                    count += len(client.call("steady", url, count=2, per_host=True))
+                count += len(client.call("steady", url, count=2, per_host=True))
             time.sleep(max(0, start + ROUND_S - time.monotonic()))
     for name in CIRCUITS:
         wait_until(
@@ -115,7 +114,6 @@ def test_resources_level_off(dev):
     agent = dev.agent("a", "eu", hook=())
     env = {
         "REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}",
-        "REGENT_CIRCUIT_DIR": agent.shm_dir,
         **HEAPS,
     }
     env["NODE_OPTIONS"] += " --require " + write(dev.home, "renew.js", RENEW_DISPATCHER)

@@ -52,7 +52,7 @@ import urllib.parse
 import pytest
 from harness.fleet import BUILD, SLOW, SOURCE, Process, wait_until
 
-LANGUAGES = ("c", "go", "java", "node", "python")
+LANGUAGES = ("go", "java", "node", "python")
 PEERS = os.path.abspath(os.environ.get("PEERS") or os.path.join(SOURCE, "build", "peers"))
 EXIT_SKIP = 77
 # The ways in which a call can end: the response of a Dependency, and the arguments of a Driver.
@@ -93,11 +93,7 @@ def run_script(language, name, out):
 
 
 def build_driver(language):
-    """Returns the path of a driver. `make check` builds the one in C, and the
-    others are kept among the peers until their sources change.
-    """
-    if language == "c":
-        return f"{BUILD}/tests/integration/clients/libregent_driver"
+    """Returns the path of a driver, which is kept among the peers until its sources change."""
     digest = hashlib.sha256(PEERS.encode())
     for pattern in (
         "contrib/peers",

@@ -545,7 +545,6 @@ class Agent(Process):
     def __init__(self, home, identifier, region, endpoints, options, hook=None):
         self.id, self.region = identifier, region
         self.folder = os.path.join(home, identifier)
-        self.shm_dir = os.path.join(self.folder, "circuits")
         self.hook_log = os.path.join(home, identifier + ".hook-log")
         self.observed_file = os.path.join(home, identifier + ".observed")
         super().__init__(f"agent {identifier}", [], os.path.join(home, identifier + ".log"))
@@ -557,8 +556,6 @@ class Agent(Process):
             region,
             "--data-dir",
             self.folder,
-            "--shm-dir",
-            self.shm_dir,
             "--controllers",
             ",".join(endpoints),
             "--http-address",

@@ -209,9 +209,7 @@ def running_teams(folder, *controller_options, agent_options=()):
         config = write(
             folder, "agent.yaml", json.dumps({"sources": {"otlp": RULES, "remote_write": RULES}})
         )
-        agent = fleet.agent(
-            "n1", "eu", "--config", config, *listen(ports["agent"]), "--shm-dir", "", *agent_options
-        )
+        agent = fleet.agent("n1", "eu", "--config", config, *listen(ports["agent"]), *agent_options)
         agent.wait_log("started regent-agent")
         with connect(fleet, "monitor") as monitor:
             wait_until(lambda: b"secret" in monitor.http("GET", "/v1/data")[1], 60, "the bundle")
@@ -297,7 +295,6 @@ def test_agent_with_only_remote_listeners_has_no_path_without_a_token(fleet):
     )  # The state is LISTEN.
     assert not sockets(9, "udp", "udp6")
     assert not [row for row in sockets(6, "unix") if row[7:]]  # It has a name.
-    assert not re.search(r" rw-s ", pathlib.Path(f"{proc}/maps").read_text())  # Shared memory.
     with connect(fleet, "anonymous") as local:
         assert local.http("GET", "/v1/circuits")[0] == 401
         assert local.grpc(RTDS, field(3, "all"))[0] == 16

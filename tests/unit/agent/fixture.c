@@ -428,7 +428,6 @@ on_state_changed(void *arg)
 
 	actuator_refresh(fixture->actuator);
 	agent_sync_claim_leases(fixture->sync);
-	shm_publisher_refresh(fixture->breakers);
 	envoy_refresh(fixture->envoy);
 	bundle_cache_refresh(fixture->bundles);
 }
@@ -458,7 +457,7 @@ fixture_try_open(struct fixture *fixture, struct diag *diag)
 	if (e == OK)
 		e = agent_state_open(runtime, &fixture->state, diag);
 	if (e == OK)
-		e = breakers_open(runtime, fixture->state, &fixture->breakers, diag);
+		fixture->breakers = breakers_open(runtime, fixture->state);
 	if (e == OK)
 		fixture->actuator = actuator_open(runtime, fixture->state, NULL, NULL);
 	if (e == OK)

@@ -37,9 +37,9 @@ write_config(struct program *p)
 	p->socket = arena_printf(p->fixture.arena, "%s/http", p->dir);
 	buf_printf(&text,
 	    "id: a1\nregion: eu\ndata-dir: %s/state\n"
-	    "http-address: ''\nsocket: %s\nshm-dir: %s/circuits\n"
+	    "http-address: ''\nsocket: %s\n"
 	    "controller-timeout: 1s\ncontrollers:\n",
-	    p->dir, p->socket, p->dir);
+	    p->dir, p->socket);
 	for (i = 0; i < p->fixture.config.controllers.n; i++)
 		buf_printf(&text, "  - %s\n", p->fixture.config.controllers.items[i]);
 	buf_printf(&text, "scale-command: [sh, -c, 'cat >> %s/runs']\n", p->dir);

@@ -2,6 +2,8 @@ decision_tests = \
 	tests/unit/decision/backtest/test_change_log \
 	tests/unit/decision/backtest/test_pipeline_builtin \
 	tests/unit/decision/breaker/test_probe_assignment \
+	tests/unit/decision/breaker/test_client_breaker \
+	tests/unit/decision/breaker/test_sampling \
 	tests/unit/decision/breaker/test_trip \
 	tests/unit/decision/breaker/test_state_machine \
 	tests/unit/decision/breaker/test_limiter \
@@ -65,6 +67,8 @@ EXTRA_DIST += \
 tests_unit_decision_backtest_test_change_log_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_backtest_test_pipeline_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_probe_assignment_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_client_breaker_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_sampling_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_trip_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_state_machine_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_limiter_SOURCES = \

@@ -26,7 +26,6 @@ TIME_MAX_S = 240
 TLS_MAX = 128  # bytes
 
 PROGRAM = """
-#include <regent/circuit.h>
 #include <regent/rego.h>
 #include <regent/version.h>
 #include <stdio.h>
@@ -132,7 +131,7 @@ def header_is_enough_for_c_and_cplusplus(prefix):
 
 def installed_headers_are_self_contained(prefix):
     folder = os.path.join(prefix.path, "include", "regent")
-    assert sorted(os.listdir(folder)) == ["circuit.h", "rego.h", "version.h"]
+    assert sorted(os.listdir(folder)) == ["rego.h", "version.h"]
     for name in os.listdir(folder):
         with open(os.path.join(folder, name), encoding="utf-8") as file:
             for what in re.findall(r"#include (.*)", file.read()):
@@ -193,12 +192,9 @@ def library_can_be_loaded_with_dlopen(prefix):
 
 
 def symbols_are_those_of_the_headers(prefix):
-    declared = set()
-    for name in ("circuit.h", "rego.h"):
-        path = os.path.join(prefix.path, "include", "regent", name)
-        with open(path, encoding="utf-8") as file:
-            text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
-        declared |= set(re.findall(r"\b(regent_\w+)\(", re.sub(r"typedef[^;]*;", "", text)))
+    with open(os.path.join(prefix.path, "include", "regent", "rego.h"), encoding="utf-8") as file:
+        text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
+    declared = set(re.findall(r"\b(regent_\w+)\(", re.sub(r"typedef[^;]*;", "", text)))
     shown = run_ok("nm", "-D", "--defined-only", os.path.join(prefix.path, "lib", "libregent.so"))
     names = {line.split()[-1] for line in shown.splitlines()}
     assert {f"{name}@@REGENT_0.1" for name in declared} == {name for name in names if "@@" in name}

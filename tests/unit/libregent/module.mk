@@ -1,6 +1,4 @@
 libregent_tests = \
-	tests/unit/libregent/circuit/test_client \
-	tests/unit/libregent/circuit/test_policy_check \
 	tests/unit/libregent/test_batch \
 	tests/unit/libregent/test_rego
 check_PROGRAMS += $(libregent_tests)
@@ -8,12 +6,6 @@ TESTS += $(libregent_tests) tests/unit/libregent/install.py
 EXTRA_DIST += \
 	tests/unit/libregent/install.py
 
-tests_unit_libregent_circuit_test_client_SOURCES = tests/unit/libregent/circuit/test_client.c \
-	tests/unit/api/shm/fixture.c
-tests_unit_libregent_circuit_test_client_LDADD = $(CIRCUIT_LIBS) $(TEST_LIBS)
-tests_unit_libregent_circuit_test_policy_check_SOURCES = \
-	tests/unit/libregent/circuit/test_policy_check.c tests/unit/api/shm/fixture.c
-tests_unit_libregent_circuit_test_policy_check_LDADD = $(CIRCUIT_LIBS) $(TEST_LIBS)
 tests_unit_libregent_test_batch_LDADD = libregent.la $(TEST_LIBS)
 tests_unit_libregent_test_batch_LIBTOOLFLAGS =
 tests_unit_libregent_test_rego_LDADD = libregent.la $(TEST_LIBS) -lpthread -lm

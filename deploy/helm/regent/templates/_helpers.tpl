@@ -81,7 +81,6 @@ region: {{ .Values.region | quote }}
 controllers: {{ .Values.agent.controllers | default (include "regent.memberHosts" . | splitList " ") | toJson }}
 pki-dir: /secrets/pki
 http-address: "{{ .Values.listenAddress }}:7420"
-shm-dir: ""
 log-format: json
 {{- end }}
 

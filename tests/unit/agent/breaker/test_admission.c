@@ -310,10 +310,10 @@ TEST(hung_probe_keeps_its_permit)
 		int allowed = 0;
 
 		begin(&fixture, long_probe_deadline);
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, circuit_tick(S(1)), 50);
+		inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(1)), 50);
 		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 50,
 		    succeeded, 0, S(1)));
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, circuit_tick(S(2)), 50);
+		inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(2)), 50);
 		inflight_poll(fixture.breakers, S(9), 9);
 		for (int i = 0; i < 100; i++)
 			allowed += check(&fixture, S(10) + i * 100 * NS_PER_MS).allow;
@@ -371,7 +371,7 @@ TEST(slow_caller_keeps_its_permit_longer)
 	uint64_t generation = 0;
 
 	begin(&fixture, long_probe_deadline);
-	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
+	inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(1)), 1);
 	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, false,
 	    S(8), S(9)));
 	assert_true(check(&fixture, S(10)).allow);
@@ -476,7 +476,7 @@ TEST(peek_allows_only_at_full_share)
 	result = admission_peek(fixture.breakers, STR(KEY),
 	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
 	assert_false(result.allow);
-	assert_string_equal(result.reason, CIRCUIT_SHARE_REASON);
+	assert_string_equal(result.reason, "only a share of the calls is let through");
 	share(&fixture, 4, "100");
 	result = admission_peek(fixture.breakers, STR(KEY),
 	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));

@@ -55,22 +55,30 @@ close_second(struct fixture *fixture, int64_t now_s)
 	return ret;
 }
 
-/* Simulates `n` shared-memory calls in one second, of which `ended` succeed at once. */
+/* Reports `n` calls that end after `duration_ms`, and returns how many had counted as hung. */
+static uint32_t
+end_calls(struct fixture *fixture, int64_t now_s, uint32_t n, bool succeeded, int64_t duration_ms)
+{
+	struct outcome outcome = {
+		.error = !succeeded, .count = n, .generation = 3, .duration_ms = (double)duration_ms
+	};
+
+	inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, succeeded,
+	    duration_ms * NS_PER_MS, S(now_s));
+	assert_true(buckets_add_outcome(fixture->buckets, STR(KEY), &outcome, now_s));
+	return outcome.hung;
+}
+
+/* Simulates `n` calls in one second, of which `ended` succeed at once. */
 static void
 calls(struct fixture *fixture, int64_t now_s, uint32_t n, uint32_t ended)
 {
 	unsigned tick = circuit_tick(S(now_s));
-	const struct outcome outcome = {
-		.count = ended, .admission_counted = true, .generation = 3, .duration_ms = 20
-	};
 
-	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_SHM, 3, tick, n);
-	buckets_add_admitted(fixture->buckets, STR(KEY), 3, n, now_s);
-	if (ended == 0)
-		return;
-	assert_int_equal(inflight_end(fixture->breakers, STR(KEY), 3, tick, ended, true, S(now_s)),
-	    0);
-	assert_true(buckets_add_outcome(fixture->buckets, STR(KEY), &outcome, now_s));
+	inflight_begin(fixture->breakers, STR(KEY), 3, tick, n);
+	inflight_count_admitted(fixture->breakers, STR(KEY), 3, tick, n, now_s);
+	if (ended != 0)
+		assert_int_equal(end_calls(fixture, now_s, ended, true, 20), 0);
 }
 
 static struct admission_result
@@ -194,11 +202,6 @@ TEST(only_an_enforced_adaptive_circuit_has_a_limit)
 
 TEST(hung_calls_count_as_slow_once)
 {
-	struct outcome failed = { .error = true,
-		.count = 10,
-		.admission_counted = true,
-		.generation = 3,
-		.duration_ms = 10000 };
 	struct fixture fixture;
 	struct second second;
 	uint64_t slow = 0;
@@ -221,10 +224,7 @@ TEST(hung_calls_count_as_slow_once)
 	}
 	assert_in_range(slow, 60, 80); /* The last two seconds are still within the limit. */
 	/* The calls of one second finally fail; they were already counted as slow. */
-	failed.hung = inflight_end(fixture.breakers, STR(KEY), 3, circuit_tick(S(BEGIN_S + 10)), 10,
-	    false, S(s));
-	assert_int_equal(failed.hung, 10);
-	assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &failed, s));
+	assert_int_equal(end_calls(&fixture, s, 10, false, 10000), 10);
 	calls(&fixture, s, 20, 20);
 	second = close_second(&fixture, s);
 	assert_int_equal(second.errors, 10);
@@ -241,12 +241,12 @@ TEST(namespace_gets_only_its_share_of_trackers)
 	begin(&fixture, "");
 	for (int i = 0; i < BUCKETS_KEYS_MAX; i++)
 		inflight_begin(fixture.breakers,
-		    str_from_c(arena_printf(fixture.arena, "eu/blog/circuit/c%d", i)), INFLIGHT_SHM,
-		    3, circuit_tick(S(BEGIN_S)), 1);
+		    str_from_c(arena_printf(fixture.arena, "eu/blog/circuit/c%d", i)), 3,
+		    circuit_tick(S(BEGIN_S)), 1);
 	calls(&fixture, BEGIN_S, 1, 0);
-	assert_true(map_has(&fixture.breakers->trackers[INFLIGHT_SHM], STR(KEY)));
+	assert_true(map_has(&fixture.breakers->trackers, STR(KEY)));
 	close_second(&fixture, BEGIN_S); /* Removes the trackers of unknown circuits. */
-	assert_int_equal(fixture.breakers->tracker_shares[INFLIGHT_SHM].used, 1);
+	assert_int_equal(fixture.breakers->tracker_share.used, 1);
 	fixture_stop(&fixture);
 }
 
@@ -279,28 +279,8 @@ TEST(too_many_cohorts_are_reported)
 
 	begin(&fixture, "");
 	for (; generation < 5000 && !limit_was_reached(LIMIT_ID_CALL_GROUPS); generation++)
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, generation, 1, 1);
+		inflight_begin(fixture.breakers, STR(KEY), generation, 1, 1);
 	assert_int_equal(generation, 2048 + 1);
-	fixture_stop(&fixture);
-}
-
-/* A ring is not read in order, so the first record of a circuit may be an end. */
-TEST(end_may_arrive_before_start)
-{
-	unsigned tick = circuit_tick(S(BEGIN_S));
-	struct fixture fixture;
-	uint64_t slow = 0;
-
-	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
-	assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 30, true, S(BEGIN_S)),
-	    0);
-	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, 3, tick, 30);
-	assert_int_equal(close_second(&fixture, BEGIN_S).slow, 0);
-	for (int64_t s = BEGIN_S + 1; s < BEGIN_S + 13; s++) {
-		calls(&fixture, s, 10, 0);
-		slow += close_second(&fixture, s).slow;
-	}
-	assert_true(slow > 60);
 	fixture_stop(&fixture);
 }
 
@@ -327,13 +307,15 @@ TEST(unreported_calls_are_not_hung)
 	fixture_stop(&fixture);
 }
 
-TEST(call_without_outcome_is_abandoned)
+TEST(hung_call_without_outcome_is_abandoned)
 {
 	struct fixture fixture;
 	uint64_t ended = 0;
 	int64_t s = BEGIN_S;
 
 	begin(&fixture, "");
+	calls(&fixture, s, 30, 30);
+	close_second(&fixture, s++);
 	calls(&fixture, s, 12, 0);
 	for (; s < BEGIN_S + 120; s++)
 		ended += close_second(&fixture, s).flow.ended;
@@ -349,21 +331,17 @@ TEST(limit_adapts_to_long_calls)
 
 	begin(&fixture, "");
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 120; s++) {
-		unsigned tick = circuit_tick(S(s - 8));
-
 		calls(&fixture, s, 10, 0);
 		if (s >= BEGIN_S + 8)
-			assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 10, true,
-					     S(s)),
-			    0);
+			assert_int_equal(end_calls(&fixture, s, 10, true, 8000), 0);
 		slow += close_second(&fixture, s).slow;
 	}
 	assert_int_equal(slow, 0);
 	fixture_stop(&fixture);
 }
 
-/* For API callers, the reported duration identifies the cohort. */
-TEST(api_calls_are_matched_by_duration)
+/* The reported duration identifies the cohort. */
+TEST(calls_are_matched_by_duration)
 {
 	struct fixture fixture;
 	uint64_t generation, slow = 0;
@@ -371,7 +349,7 @@ TEST(api_calls_are_matched_by_duration)
 
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"3s\"}");
 	for (; s < BEGIN_S + 20; s++) {
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3, circuit_tick(S(s)), 5);
+		inflight_begin(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 5);
 		generation = 0;
 		if (s < BEGIN_S + 10)
 			assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY),
@@ -392,15 +370,15 @@ TEST(api_calls_are_matched_by_duration)
 	fixture_stop(&fixture);
 }
 
-/* Simulates `n` API checks with `succeeded` outcomes, and returns the second's
+/* Simulates `n` checks with `succeeded` outcomes, and returns the second's
  * slow count. */
 static uint64_t
-api_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n, uint32_t succeeded)
+checked_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n,
+    uint32_t succeeded)
 {
 	struct outcome outcome = { .count = succeeded, .generation = generation };
 
-	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_API, generation, circuit_tick(S(s)),
-	    n);
+	inflight_begin(fixture->breakers, STR(KEY), generation, circuit_tick(S(s)), n);
 	if (succeeded != 0)
 		inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, true, NS_PER_S / 10,
 		    S(s));
@@ -420,12 +398,12 @@ TEST(new_poller_is_not_hung)
 
 		begin(&fixture, "\"settings\":{\"slow_call_duration\":\"3s\"}");
 		for (; s < BEGIN_S + 10; s++)
-			slow += api_calls(&fixture, s, 3, 5, 5);
+			slow += checked_calls(&fixture, s, 3, 5, 5);
 		inflight_mark_probing(fixture.breakers, STR(KEY), 4);
 		for (; s < BEGIN_S + 13; s++)
-			slow += api_calls(&fixture, s, 4, 50, 3 * succeeded);
+			slow += checked_calls(&fixture, s, 4, 50, 3 * succeeded);
 		for (; s < BEGIN_S + 40; s++)
-			slow += api_calls(&fixture, s, 5, 8, succeeded);
+			slow += checked_calls(&fixture, s, 5, 8, succeeded);
 		/* If no probe succeeded, the service hangs. */
 		assert_int_equal(slow != 0, succeeded == 0);
 		fixture_stop(&fixture);
@@ -455,8 +433,7 @@ TEST(lost_outcomes_do_not_hang_when_traffic_pauses)
 	begin(&fixture, "");
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 80; s++) {
 		if (s < BEGIN_S + 60) {
-			inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3,
-			    circuit_tick(S(s)), 20);
+			inflight_begin(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 20);
 			IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
 			    &generation, 19, false, -1, S(s)));
 		}
@@ -476,8 +453,7 @@ TEST(limit_adapts_when_calls_become_slow)
 
 		calls(&fixture, s, 10, s < BEGIN_S ? 10 : 0);
 		if (s >= BEGIN_S + 8)
-			IGNORE_RESULT(inflight_end(fixture.breakers, STR(KEY), 3,
-			    circuit_tick(S(s - 8)), 10, true, S(s)));
+			IGNORE_RESULT(end_calls(&fixture, s, 10, true, 8000));
 		slow = close_second(&fixture, s).slow;
 		assert_true(slow == 0 || s < BEGIN_S + 8);
 	}
@@ -485,15 +461,15 @@ TEST(limit_adapts_when_calls_become_slow)
 }
 
 /* Of ten calls, six end within the second and the others in the next one. */
-TEST(api_calls_count_as_admitted_when_they_start)
+TEST(calls_count_as_admitted_when_they_start)
 {
 	struct fixture fixture;
 	int64_t s = BEGIN_S;
 
 	begin(&fixture, "");
 	for (; s < BEGIN_S + 10; s++)
-		api_calls(&fixture, s, 3, 10, 10);
-	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3, circuit_tick(S(s)), 10);
+		checked_calls(&fixture, s, 3, 10, 10);
+	inflight_begin(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 10);
 	inflight_count_admitted(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 10, s);
 	for (int i = 0; i < 2; i++) {
 		struct outcome outcome = { .count = i == 0 ? 6 : 4 };
@@ -506,7 +482,7 @@ TEST(api_calls_count_as_admitted_when_they_start)
 	for (s += 2; s < BEGIN_S + 30; s++) {
 		unsigned tick = circuit_tick(S(s));
 
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3, tick, 50);
+		inflight_begin(fixture.breakers, STR(KEY), 3, tick, 50);
 		inflight_count_admitted(fixture.breakers, STR(KEY), 3, tick, 50, s);
 		assert_int_equal(close_second(&fixture, s).flow.ended, 0);
 	}
@@ -520,9 +496,9 @@ TEST(total_hang_outlasts_a_short_history)
 	uint64_t slow = 0;
 
 	begin(&fixture, "");
-	api_calls(&fixture, BEGIN_S, 3, 50, 50);
+	checked_calls(&fixture, BEGIN_S, 3, 50, 50);
 	for (int64_t s = 1; s <= 60; s++)
-		slow += api_calls(&fixture, BEGIN_S + s, 3, 200, 0);
+		slow += checked_calls(&fixture, BEGIN_S + s, 3, 200, 0);
 	assert_in_range(slow, 12 * 200, 20 * 200);
 	fixture_stop(&fixture);
 }

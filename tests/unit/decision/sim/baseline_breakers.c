@@ -13,7 +13,7 @@
  * contrib/bench verifies the first two by replaying recorded calls through the
  * real libraries (tests/bench/go and tests/bench/circuits/java). */
 #include "unit/decision/sim/baselines.h"
-#include "api/client_breaker.h"
+#include "decision/breaker/client_breaker.h"
 #include "decision/sim/internal.h"
 
 enum {
@@ -339,7 +339,7 @@ client_ended(void *rule, const struct call *call, bool ok)
 	if (ok)
 		client_breaker_success(breaker);
 	else
-		client_breaker_failure(breaker, &client_breaker_defaults, c->loop->now_ms, 0);
+		client_breaker_failure(breaker, &client_breaker_defaults, c->loop->now_ms);
 }
 
 static const struct sim_breaker rule_client = { "client", clients_begin, mem_free, client_admits,

@@ -2,7 +2,7 @@
  * caller key are placed by its hash. Other calls follow a low-discrepancy
  * sequence (multiples of the golden ratio), which is evenly spread from its
  * first element and for any stride. */
-#include "api/shm/shm.h"
+#include "decision/breaker/sampling.h"
 
 uint64_t
 circuit_share(double percent)
