@@ -36,7 +36,7 @@
 # Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}. Reloadable.
 #observe-command: [/usr/local/bin/count-replicas]
 
-# Run commands, pools and scale-dir only for the targets of these namespaces, or of all for *. If it is empty, only an author of the whole region can assign a target to this agent.
+# Run commands and pools only for the targets of these namespaces, or of all for *. If it is empty, only an author of the whole region can assign a target to this agent.
 #scale-namespaces: [shop, billing]
 
 # Scale processes or systemd units, as workers or behind a proxy. The subcommand setup-pools grants the packaged agent the privileges for them. See regent help process-pools.
@@ -134,9 +134,6 @@
 
 # Look up targets and circuits only in this namespace, unless their name includes another.
 #default-namespace:
-
-# Write each target's desired state to REGION/NAMESPACE/KIND/NAME.json in this directory.
-#scale-dir:
 
 # Watch only these namespaces, so that a Role in each suffices. An entry may be a comma-separated list. Empty watches all.
 #kubernetes-namespaces: [shop, billing]

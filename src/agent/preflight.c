@@ -88,8 +88,6 @@ agent_preflight(const struct agent_config *config, struct buf *summary, struct d
 	if (e == OK)
 		e = preflight_directory("data-dir", config->data_dir, diag);
 	if (e == OK)
-		e = preflight_directory("scale-dir", config->scale_directory, diag);
-	if (e == OK)
 		e = preflight_command("scale-command", &config->scale_command, diag);
 	if (e == OK)
 		e = preflight_command("observe-command", &config->observe_command, diag);

@@ -39,8 +39,6 @@ def test_event_loop_touches_no_file(make_fleet, collector, tmp_path):
             fleet.issue("agent/eu/n1"),
             "--http-tokens",
             tokens,
-            "--scale-dir",
-            str(home / "sizes"),
             "--envoy-runtime-file",
             str(home / "layer"),
             "--otlp-url",
@@ -70,13 +68,7 @@ def test_event_loop_touches_no_file(make_fleet, collector, tmp_path):
         stdin=json.dumps({"min": 1, "max": 9, "actuator": {"agent": "n1"}}),
     )
     fleet.regent_json("target", "override", WEB, "--replicas", "4")
-    for pattern in (
-        "n1/state-eu",
-        "n1/trust.json",
-        "n1/done-*",
-        "n1/bundle-*",
-        f"sizes/{WEB}.json",
-    ):
+    for pattern in ("n1/state-eu", "n1/trust.json", "n1/done-*", "n1/bundle-*"):
         wait_until(lambda p=pattern: list(home.glob(p)), 60, f"{pattern} is written")
     wait_until(lambda: "maintenance_mode" in (home / "layer").read_text(), 60, "Envoy's layer")
     wait_until(lambda: collector.posted and agent.hook_calls(), 60, "an export and a scale run")

@@ -23,6 +23,7 @@ from harness.fleet import (
     http_get,
     program,
     run_regent,
+    save_requests,
     wait_until,
     write,
 )
@@ -478,8 +479,7 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
         f"127.0.0.1:{port}",
         "--http-address",
         "",
-        "--scale-dir",
-        scaled,
+        *save_requests(scaled),
         "--observe-command",
         "/bin/echo",
         '{"replicas": 1}',
@@ -518,7 +518,7 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
         assert not list(scaled.rglob("*.json"))
         path.write_text(path.read_text().replace("mode: observe", "mode: enforce"))
         client("apply", "-f", project)
-        result = scaled / "local/shop/deployment/checkout.json"
+        result = scaled / "checkout.json"
         wait_until(
             lambda: result.exists() and yaml.safe_load(result.read_text())["desired"] > 1,
             90,

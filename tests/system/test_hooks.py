@@ -1,4 +1,4 @@
-"""Tests the scale and observe hooks in contrib/integrations/hooks.
+"""Tests the scale and observe hooks in contrib/integrations/hooks and in the manual.
 
 curl is real, and tests/integration/kubernetes covers the kubectl hook. systemd is rarely
 available, so a script imitates the recorded behavior of systemd 252.
@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 from harness import SOURCE
-from harness.fleet import HttpServer, wait_until, write
+from harness.fleet import HttpServer, code_blocks, wait_until, write
 
 KEY = "eu/shop/deployment/web"
 # A reason that imitates the other JSON fields, to catch naive parsing.
@@ -128,3 +128,30 @@ def test_http_hook_scales_and_reports_errors(dev):
         )
     finally:
         server.close()
+
+
+@pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")
+def test_file_hook_of_the_manual_replaces_the_file_atomically(dev, tmp_path):
+    key, folder = "eu/shop/deployment/saved", tmp_path / "decisions"
+    path = folder / "eu:shop:deployment:saved.json"
+    (script,) = code_blocks("src/docs/reference/hook.md", "sh", "Writing decisions to files")
+    install_fake(tmp_path, "save-decision", script)
+    folder.mkdir()
+    dev.agent("h2", "eu", "--scale-command", str(tmp_path / "save-decision"), str(folder), hook=())
+    spec = {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h2"}}
+    dev.regent_json("target", "put", key, "-", stdin=json.dumps(spec))
+
+    def set_size(size):
+        dev.regent_json("target", "override", key, "--replicas", str(size))
+        wait_until(
+            lambda: path.exists() and json.loads(path.read_text())["desired"] == size,
+            30,
+            f"the file requests {size} replicas",
+        )
+
+    set_size(5)
+    with path.open() as earlier:
+        set_size(7)
+        # A write in place would have changed the file that this reader has open.
+        assert json.load(earlier)["desired"] == 5
+    assert os.listdir(folder) == [path.name]

@@ -8,7 +8,7 @@ import threading
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import OK, wait_until, write
+from harness.fleet import OK, save_requests, wait_until, write
 
 CONSTANT = "desired_replicas := 10"
 SMALLER = "desired_replicas := 7"
@@ -119,7 +119,7 @@ class Region:
             fleet.regent_json(
                 "circuit", "put", f"{name}/shop/circuit/{circuit}", "-", stdin=f"service: {circuit}"
             )
-        self.agent = fleet.agent(name, name, "--scale-dir", str(self.folder), hook=())
+        self.agent = fleet.agent(name, name, *save_requests(self.folder), hook=())
 
     def push(self, **changes):
         version = {
@@ -163,9 +163,7 @@ class Region:
 
     def size(self, target):
         with contextlib.suppress(FileNotFoundError):
-            return json.loads(
-                (self.folder / f"{self.name}/shop/deployment/{target}.json").read_text()
-            )["desired"]
+            return json.loads((self.folder / f"{target}.json").read_text())["desired"]
         return 10
 
     def report(self):

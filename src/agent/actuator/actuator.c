@@ -402,8 +402,6 @@ actuator_open(const struct agent_runtime *runtime, const struct agent_state *sta
 	actuator->connectivity = agent_state_connectivity(state);
 	actuator->journal_writer = agent_state_writer(state);
 	journal_open(actuator);
-	if (config->scale_directory != NULL && config->scale_directory[0] != '\0')
-		actuator->directory_writer = file_writer_new(runtime->loop);
 	actuator->arena = arena_new();
 	actuator->kubernetes = kubernetes;
 	actuator->plugins = plugins;
@@ -434,7 +432,6 @@ actuator_close(struct actuator *actuator)
 	while ((e = map_next(&actuator->targets, &i)) != NULL)
 		reconciler_close_target(e->data);
 	map_fini(&actuator->targets);
-	file_writer_close(actuator->directory_writer);
 	journal_close(actuator);
 	run_queue_fini(&actuator->scale_queue);
 	run_queue_fini(&actuator->observe_queue);

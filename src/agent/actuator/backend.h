@@ -47,8 +47,6 @@ struct actuator_backend {
 
 	/* Returns true if a run may start now. Without it, none ever does. */
 	bool (*may_scale)(const struct managed_target *target);
-	/* Returns false if the file in scale-dir is the whole run. Optional. */
-	bool (*has_scaler)(const struct managed_target *target);
 	/* Starts a run. Unless that fails, reconciler_on_scaled() must follow in a later loop
 	 * iteration. */
 	enum err (*scale)(struct managed_target *target, const struct scale_run *run,

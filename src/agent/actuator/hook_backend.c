@@ -1,4 +1,4 @@
-/* The back end for one-shot hooks: scale-command, observe-command and scale-dir. */
+/* The back end for one-shot hooks: scale-command and observe-command. */
 #include <sysexits.h>
 
 #include "agent/actuator/backend.h"
@@ -98,8 +98,7 @@ hook_backend_on_observed(void *owner, const struct hook_result *result)
 static bool
 is_configured(const struct actuator *actuator)
 {
-	return actuator->runtime->config->scale_command.n != 0 ||
-	    actuator->directory_writer != NULL;
+	return actuator->runtime->config->scale_command.n != 0;
 }
 
 static bool
@@ -134,12 +133,6 @@ observe(struct managed_target *target)
 	    &(struct scale_run){ .timeout_ms = (unsigned)config->hook_ms }, &diag);
 }
 
-static bool
-has_scaler(const struct managed_target *target)
-{
-	return target->actuator->runtime->config->scale_command.n != 0;
-}
-
 static void
 on_scaled(void *owner, const struct hook_result *result)
 {
@@ -169,6 +162,5 @@ const struct actuator_backend hook_backend = {
 	.observe = observe,
 	.can_observe = can_observe,
 	.may_scale = may_scale,
-	.has_scaler = has_scaler,
 	.scale = scale,
 };

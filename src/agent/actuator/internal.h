@@ -40,13 +40,12 @@ struct target_status {
 
 /* The progress of a scale run. Only target_set_run() changes it.
  *
- * A run passes through JOURNALING, WRITING_FILE and SCALING, and skips those that it does not
- * need. One that does not succeed is followed by BACKING_OFF. Each phase returns to IDLE, where
+ * A run passes through JOURNALING, unless the journal needs no write, and then through SCALING.
+ * One that does not succeed is followed by BACKING_OFF. Each phase returns to IDLE, where
  * the reconciler checks again whether it may continue. */
 enum run_phase {
 	RUN_IDLE,
 	RUN_JOURNALING, /* It has a slot in the run queue, and waits for its journal record. */
-	RUN_WRITING_FILE, /* The decision is being written to scale-dir. */
 	RUN_SCALING, /* The back end is changing the size. */
 	RUN_BACKING_OFF, /* The last run did not succeed, and the retry timer is pending. */
 };
@@ -96,7 +95,6 @@ struct managed_target {
 	struct actuator *actuator; /* Invalid once `closing` is set. */
 	char *key;
 	char *journal_path; /* NULL without a data directory. */
-	char *file_path; /* The file in scale-dir during RUN_WRITING_FILE, or else NULL. */
 	bool closing; /* Freed when its last command has ended. */
 
 	const struct actuator_backend *backend; /* NULL until the first refresh. */
@@ -182,7 +180,6 @@ struct actuator {
 	struct map targets; /* Key to struct managed_target. */
 	struct map journal_lines; /* By path; see journal.c. */
 	struct file_writer *journal_writer; /* Borrowed; NULL without a data directory. */
-	struct file_writer *directory_writer; /* NULL without scale-dir. */
 	const struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	const struct pool_configs *pools; /* Set by pool_backend.c. */
 	struct plugins *plugins; /* May be NULL. */
@@ -205,7 +202,7 @@ struct actuator {
 static inline bool
 target_is_scaling(const struct managed_target *target)
 {
-	return target->run == RUN_WRITING_FILE || target->run == RUN_SCALING;
+	return target->run == RUN_SCALING;
 }
 
 /* Returns true if the target has an observed count, of any age. */
@@ -269,12 +266,6 @@ void target_status_fini(struct target_status *status);
 /* Returns the members of WIRE_SCALE. Borrows from `arena`, the target and its row. */
 struct value scale_input(const struct managed_target *target, uint64_t desired,
     struct arena *arena);
-
-/* Starts writing the latest decision below scale-dir, unless the lease expires first.
- * Sets `file_path`, which `on_done` must free; its owner is the target. Returns ERR_INVAL if
- * the key would escape that directory. */
-MUST_CHECK enum err scale_input_write(struct managed_target *target, file_written_fn *on_done,
-    struct diag *diag);
 
 /* -- journal.c ------------------------------------------------------------ */
 

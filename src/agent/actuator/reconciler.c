@@ -25,12 +25,6 @@ detach_target(struct managed_target *target)
 	run_queue_leave(&target->actuator->scale_queue, target);
 	run_queue_leave(&target->actuator->observe_queue, target);
 	journal_detach(target);
-	if (target->run == RUN_WRITING_FILE) {
-		file_writer_detach(target->actuator->directory_writer, target->file_path);
-		mem_free(target->file_path);
-		target->file_path = NULL;
-		target_set_run(target, RUN_IDLE);
-	}
 	if (target->backend->release != NULL) {
 		target->backend->release(target);
 		if (target->run == RUN_SCALING)
@@ -351,59 +345,17 @@ has_desired_count(const struct managed_target *target)
 	return target->requested != ACTUATOR_READY_UNKNOWN || adopts_increase;
 }
 
-/* Starts writing the file in scale-dir if `on_written` is set, or else the scaler. */
 static void
-start_step(struct managed_target *target, file_written_fn *on_written)
+start_scaling(struct managed_target *target)
 {
 	struct scale_run run = { target->lease_until_ns, reconciler_timeout_ms(target) };
 	struct diag diag = { 0 };
-	enum err e;
 
-	if (on_written == NULL && has_desired_count(target)) {
-		mark_applied(target, true);
-		record_result(target, &(struct hook_result){ .e = OK, .errors = STR("") });
-		return;
-	}
-	if (on_written != NULL) {
-		observer_outdate_pending(target);
-		e = scale_input_write(target, on_written, &diag);
-	} else {
-		observer_on_scale(target);
-		e = target->backend->scale(target, &run, &diag);
-	}
-	if (e == OK)
-		target_set_run(target, on_written != NULL ? RUN_WRITING_FILE : RUN_SCALING);
+	observer_on_scale(target);
+	if (target->backend->scale(target, &run, &diag) == OK)
+		target_set_run(target, RUN_SCALING);
 	else
 		record_start_failure(target, &diag);
-}
-
-/* The scaler follows, unless the count or the authority has changed during the write. */
-static void
-on_file_written(void *owner, const struct diag *error)
-{
-	struct managed_target *target = owner;
-	bool is_complete = error == NULL && target->backend->has_scaler != NULL &&
-	    !target->backend->has_scaler(target);
-	bool is_canceled = !target->assigned || (error != NULL && error->code == ERR_CANCELLED);
-
-	mem_free(target->file_path);
-	target->file_path = NULL;
-	if (is_complete || is_canceled) {
-		reconciler_on_scaled(target,
-		    &(struct hook_result){
-			.errors = STR(""), .e = is_complete ? OK : ERR_CANCELLED });
-		return;
-	}
-	target_set_run(target, RUN_IDLE);
-	if (error != NULL)
-		record_start_failure(target, error);
-	else if (may_run(target) && target->token == target->running_token &&
-	    target->latest.desired == target->running.desired)
-		start_step(target, NULL);
-	if (target_is_scaling(target))
-		return;
-	run_queue_leave(&target->actuator->scale_queue, target);
-	reconciler_run(target);
 }
 
 static void
@@ -418,7 +370,12 @@ start_run(struct managed_target *target)
 	target->running_from = target_has_count(target) ? target_size(target) : UINT64_MAX;
 	target->running_token = target->token;
 	takeover_on_run(target);
-	start_step(target, target->actuator->directory_writer != NULL ? on_file_written : NULL);
+	if (has_desired_count(target)) {
+		mark_applied(target, true);
+		record_result(target, &(struct hook_result){ .e = OK, .errors = STR("") });
+	} else {
+		start_scaling(target);
+	}
 }
 
 /* Returns true if the row has changed, and actuator_refresh() is still to come. */

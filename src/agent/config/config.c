@@ -80,18 +80,14 @@ static const struct config_key agent_keys[] = {
 	    CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("scale-command", WORDS, scale_command, 0, 0, "/usr/local/bin/scale",
 	    "Run this command to set a target's replica count.", CONFIG_RELOADABLE, CONFIG_COMMON),
-	KEY("scale-dir", PATH, scale_directory, "", 0, 0, "",
-	    "Write each target's desired state to REGION/NAMESPACE/KIND/NAME.json in this "
-	    "directory."),
 	KEY_WITH_EXAMPLE("observe-command", WORDS, observe_command, 0, 0,
 	    "/usr/local/bin/count-replicas",
 	    "Run this command to count replicas. It prints {\"replicas\":N} or "
 	    "{\"replicas\":N,\"ready\":M}.",
 	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("scale-namespaces", TEXTS, scale_namespaces, 0, 0, "shop, billing",
-	    "Run commands, pools and scale-dir only for the targets of these namespaces, or of all "
-	    "for *. If it is empty, only an author of the whole region can assign a target to this "
-	    "agent.",
+	    "Run commands and pools only for the targets of these namespaces, or of all for *. If "
+	    "it is empty, only an author of the whole region can assign a target to this agent.",
 	    CONFIG_COMMON),
 	{ .name = "pools",
 	    .type = CONFIG_TREE,
@@ -258,9 +254,8 @@ const struct config_program agent_program = {
 	    "(target, desired, previous, observed, ready, revision, generation, token, reason, "
 	    "time) and must be idempotent. revision increases with each decision. token is a "
 	    "fencing token: a hook should refuse one that is lower than any it has seen. "
-	    "--scale-dir writes the same document to a file atomically. --observe-command prints "
-	    "{\"replicas\":N}, or {\"replicas\":N,\"ready\":M} if it knows how many replicas are "
-	    "ready.\n\nWith --kubernetes, no commands "
+	    "--observe-command prints {\"replicas\":N}, or {\"replicas\":N,\"ready\":M} if it "
+	    "knows how many replicas are ready.\n\nWith --kubernetes, no commands "
 	    "are needed. The target eu/shop/deployment/web is the Deployment web in the namespace "
 	    "shop, and the agent watches it and patches its scale subresource. The service account "
 	    "needs get and patch on deployments/scale, and list and watch on deployments, pods, "

@@ -25,7 +25,6 @@ struct agent_config {
 	struct value pools; /* Parsed by pools.h. */
 	const char *default_namespace;
 	struct config_list labels; /* NAME=VALUE */
-	const char *scale_directory; /* "" or NULL disables it. */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
 	const char *kubernetes_audience; /* "" or NULL accepts no service account tokens. */
 	struct config_list kubernetes_namespaces; /* See agent_config_namespaces(). */

@@ -52,29 +52,11 @@ write_in_place(const char *path, struct str content, bool append, struct diag *d
 }
 
 static enum err
-make_parents(const char *path, struct diag *diag)
-{
-	const char *slash = strrchr(path, '/');
-	char *parent;
-	enum err e;
-
-	if (slash == NULL || slash == path)
-		return OK;
-	parent = mem_memdup0(path, (size_t)(slash - path));
-	e = file_make_dirs(parent, diag);
-	mem_free(parent);
-	return e;
-}
-
-static enum err
 perform(const struct file_write *request, struct diag *diag)
 {
 	struct str content = buf_str(&request->content);
 	const char *path = request->path;
-	enum err e = OK;
 
-	if (request->until_ns != 0 && clock_boot_ns() >= request->until_ns)
-		return err_set(diag, ERR_CANCELLED, "the deadline passed before the write began");
 	switch (request->mode) {
 	case FILE_WRITE_REMOVE:
 		return unlink(path) == 0 || errno == ENOENT ? OK : err_errno(diag, "unlink");
@@ -83,13 +65,10 @@ perform(const struct file_write *request, struct diag *diag)
 		return write_in_place(path, content, request->mode == FILE_WRITE_APPEND, diag);
 	case FILE_WRITE_PUBLIC:
 		return file_write_public(path, content.p, content.len, diag);
-	case FILE_WRITE_WITH_PARENTS:
-		e = make_parents(path, diag);
-		break;
 	case FILE_WRITE_ATOMIC:
 		break;
 	}
-	return e != OK ? e : file_write_atomic(path, content.p, content.len, diag);
+	return file_write_atomic(path, content.p, content.len, diag);
 }
 
 static void

@@ -14,7 +14,6 @@ enum { FILE_WRITER_WAITING_MAX = 1 << 16 }; /* Files; more than a region has row
 
 enum file_write_mode {
 	FILE_WRITE_ATOMIC, /* As file_write_atomic(). */
-	FILE_WRITE_WITH_PARENTS, /* The same, after creating the missing directories. */
 	FILE_WRITE_PUBLIC, /* As file_write_public(). */
 	/* Overwrites the start of the file. It survives a crash of the process only. */
 	FILE_WRITE_UNSYNCED,
@@ -31,9 +30,6 @@ struct file_write {
 	const char *path; /* Copied. */
 	enum file_write_mode mode;
 	struct buf content; /* The writer takes ownership. */
-	/* Unless it is 0, a write that has not begun by then fails with ERR_CANCELLED
-	 * (clock_boot_ns). */
-	int64_t until_ns;
 	file_written_fn *done; /* May be NULL. Not called for a request that was replaced. */
 	void *owner;
 };

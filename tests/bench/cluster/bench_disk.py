@@ -20,7 +20,7 @@ import sys
 import tempfile
 import time
 
-from harness.fleet import Fleet, wait_until
+from harness.fleet import Fleet, save_requests, wait_until
 from soak_test import AGENTS, DAY, HOUR, Applications, Clock, circuit, target
 
 TARGETS = [f"service-{i}" for i in range(50)]
@@ -65,7 +65,7 @@ class BusyApplications(Applications):
                 )
 
     def observe(self):
-        for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):
+        for path in glob.glob(f"{self.agent.hook_log}/*.json"):
             with open(path, encoding="utf-8") as file:
                 self.replicas[os.path.basename(path)[: -len(".json")]] = json.load(file)["desired"]
         for name, replicas in self.replicas.items():
@@ -100,7 +100,7 @@ def start(fleet, regentd):
     replicas = dict.fromkeys(TARGETS, 10)
     return [
         BusyApplications(
-            fleet.agent(name, "eu", "--scale-dir", f"{fleet.home}/{name}.hook-log", hook=()),
+            fleet.agent(name, "eu", *save_requests(f"{fleet.home}/{name}.hook-log"), hook=()),
             replicas,
         )
         for name in AGENTS

@@ -21,7 +21,7 @@ import sys
 import tempfile
 import time
 
-from harness.fleet import OK, Fleet, make_bundle, program, run_regent, wait_until
+from harness.fleet import OK, Fleet, make_bundle, program, run_regent, save_requests, wait_until
 
 HOUR, DAY, BEGIN = 3600, 86400, 18 * 3600
 REPORT_S = 2  # interval between the applications' reports
@@ -200,7 +200,7 @@ class Applications:
         )
 
     def observe(self):
-        for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):
+        for path in glob.glob(f"{self.agent.hook_log}/*.json"):
             with open(path, encoding="utf-8") as file:
                 self.request(
                     "/v1/signals",
@@ -289,8 +289,7 @@ class SoakTest:
                 name,
                 "eu",
                 *AGENT,
-                "--scale-dir",
-                os.path.join(self.fleet.home, name + ".hook-log"),
+                *save_requests(os.path.join(self.fleet.home, name + ".hook-log")),
                 hook=(),
                 env=self.clock.env(),
             )

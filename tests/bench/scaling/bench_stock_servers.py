@@ -32,7 +32,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 import yaml
-from harness.fleet import OK, Fleet, free_port, run_regent, wait_until, write
+from harness.fleet import OK, Fleet, free_port, run_regent, save_requests, wait_until, write
 
 PYTHON = "/usr/bin/python3"  # Only this interpreter finds Debian's modules.
 GUNICORN = (PYTHON, "-m", "gunicorn", "--bind=127.0.0.1:{port}", "stock_servers:wsgi")
@@ -228,7 +228,7 @@ class Case:
 
     def actuate(self):
         """Reads the file that the agent writes, and writes the one that it reads."""
-        path = f"{self.host.home}/requested/local/shop/deployment/{self.name}.json"
+        path = f"{self.host.home}/requested/{self.name}.json"
         with contextlib.suppress(FileNotFoundError), open(path, encoding="utf-8") as file:
             self.scaled.size = json.load(file)["desired"]
         is_ready = self.scaled.reconcile() & self.fixed.reconcile()
@@ -364,8 +364,7 @@ def start_regent(fleet, url, cases, folder):
     fleet.agent(
         "node-1",
         "local",
-        "--scale-dir",
-        f"{fleet.home}/requested",
+        *save_requests(f"{fleet.home}/requested"),
         "--observe-command",
         "/bin/sh",
         "-c",

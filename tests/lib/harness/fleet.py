@@ -535,6 +535,20 @@ class Controller(Process):
             return {}
 
 
+def save_requests(folder):
+    """Creates `folder`, and returns an agent's option for a scale command that atomically writes
+    each target's latest request to NAME.json in it.
+
+    Unlike the hook in the manual, it starts no JSON parser, which would take seconds on an
+    accelerated clock.
+    """
+    os.makedirs(folder, exist_ok=True)
+    script = r"""read -r line; key=${line#*'"target":"'}; key=${key%%'"'*}; file=$0/${key##*/}.json
+printf '%s\n' "$line" >"$file.$$" && exec mv "$file.$$" "$file"
+"""
+    return "--scale-command", "/bin/sh", "-c", script, str(folder)
+
+
 class Agent(Process):
     """One regent-agent process with a fake workload.
 

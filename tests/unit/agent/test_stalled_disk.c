@@ -119,50 +119,46 @@ TEST(policy_is_activated_before_it_is_stored)
 
 static char results[16];
 
-/* Records the first letter of `owner`, or '-' for a request that was too late. */
+/* Records the first letter of `owner`, or '?' for a request that failed. */
 static void
 record(void *owner, const struct diag *error)
 {
-	results[strlen(results)] = error == NULL ? *(const char *)owner :
-	    error->code == ERR_CANCELLED	 ? '-' :
-						   '?';
+	results[strlen(results)] = error == NULL ? *(const char *)owner : '?';
 }
 
 static void
-submit(struct file_writer *writer, const char *path, const char *text, int64_t until_ns)
+submit(struct file_writer *writer, const char *path, const char *text)
 {
 	struct file_write request = {
-		.path = path, .until_ns = until_ns, .done = record, .owner = (void *)(uintptr_t)text
+		.path = path, .done = record, .owner = (void *)(uintptr_t)text
 	};
 
 	buf_add_c(&request.content, text);
 	file_writer_submit(writer, request);
 }
 
-TEST(writer_keeps_order_and_drops_replaced_and_late_requests)
+TEST(writer_keeps_order_and_drops_replaced_requests)
 {
 	struct file_writer *writer;
 	struct fixture fixture;
-	const char *one, *two, *late, *detached;
+	const char *one, *two, *detached;
 
 	fixture_start(&fixture, 0);
 	fixture_directory(&fixture);
 	one = in_directory(&fixture, "one");
 	two = in_directory(&fixture, "two");
-	late = in_directory(&fixture, "late");
 	detached = in_directory(&fixture, "detached");
 	writer = file_writer_new(&fixture.loop);
-	submit(writer, one, "a", 0); /* The others wait until the loop sees its end. */
-	submit(writer, one, "b", 0);
-	submit(writer, two, "c", 0);
-	submit(writer, late, "d", clock_boot_ns());
-	submit(writer, detached, "e", 0);
-	submit(writer, one, "f", 0);
+	submit(writer, one, "a"); /* The others wait until the loop sees its end. */
+	submit(writer, one, "b");
+	submit(writer, two, "c");
+	submit(writer, detached, "e");
+	submit(writer, one, "f");
 	file_writer_detach(writer, detached);
 	assert_true(file_writer_is_pending(writer, two));
 	file_writer_close(writer);
-	assert_string_equal(results, "ac-f");
-	assert_true(file_has(one, "f") && file_has(detached, "e") && !file_has(late, "d"));
+	assert_string_equal(results, "acf");
+	assert_true(file_has(one, "f") && file_has(detached, "e"));
 	fixture_stop(&fixture);
 }
 

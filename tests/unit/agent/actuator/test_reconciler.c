@@ -328,49 +328,21 @@ TEST(scale_command_output_is_unlimited)
 	fixture_stop(&fixture);
 }
 
-TEST(decision_is_written_to_scale_directory)
+TEST(decision_in_observe_mode_is_not_the_previous_count)
 {
 	struct fixture fixture;
-	struct buf text = { 0 };
-	struct value v;
-	struct diag diag = { 0 };
+	struct value items[16];
 
-	fixture_start(&fixture, 0);
-	fixture.config.scale_directory = arena_printf(fixture.arena, "%s/out",
-	    fixture_directory(&fixture));
-	fixture_open(&fixture);
+	begin(&fixture, "true");
 	decide(&fixture, 4, 7, "");
 	wanted = 1;
 	fixture_run_until(&fixture, has_wanted_successes);
 	decide(&fixture, 5, 9, ",\"mode\":\"observe\"");
 	decide(&fixture, 6, 8, "");
-	wanted = 2;
-	fixture_run_until(&fixture, has_wanted_successes);
-	assert_int_equal(file_read(arena_printf(fixture.arena, "%s/" KEY ".json",
-				       fixture.config.scale_directory),
-			     4096, &text, &diag),
-	    OK);
-	v = fixture_json(&fixture, buf_cstr(&text));
-	assert_int_equal(wire_u64_or(v, "desired", 0), 8);
-	assert_int_equal(wire_u64_or(v, "previous", 0), 7);
-	assert_int_equal(wire_u64_or(v, "revision", 0), 6);
-	buf_fini(&text);
-	fixture_stop(&fixture);
-}
-
-TEST(scale_command_runs_after_the_file_is_written)
-{
-	struct fixture fixture;
-	struct value items[16];
-
-	fixture_start(&fixture, 0);
-	fixture.config.scale_directory = fixture_directory(&fixture);
-	fixture.config.scale_command = shell(&fixture, scale_argv,
-	    "cat \"$0/" KEY ".json\" >>\"$0/runs\"");
-	fixture_open(&fixture);
-	decide(&fixture, 4, 7, "");
-	wait_runs(&fixture, 1, items);
-	assert_int_equal(wire_u64_or(items[0], "desired", 0), 7);
+	wait_runs(&fixture, 2, items);
+	assert_int_equal(wire_u64_or(items[1], "desired", 0), 8);
+	assert_int_equal(wire_u64_or(items[1], "previous", 0), 7);
+	assert_int_equal(wire_u64_or(items[1], "revision", 0), 6);
 	fixture_stop(&fixture);
 }
 
