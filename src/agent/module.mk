@@ -4,6 +4,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/actuator.h \
 	src/agent/actuator/backend.c \
 	src/agent/actuator/backend.h \
+	src/agent/actuator/choice.c \
+	src/agent/actuator/choice.h \
 	src/agent/actuator/drift.c \
 	src/agent/actuator/drift.h \
 	src/agent/actuator/exec_hook.c \

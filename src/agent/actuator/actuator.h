@@ -2,8 +2,8 @@
  * observes their replica counts.
  *
  * Each target has one back end (backend.h): a plugin, Kubernetes, a process pool, or one-shot
- * hooks. At most one scale run and one observation per target are in progress at a time. Call
- * all functions on the event loop thread.
+ * hooks. At most one scale run and one observation per target are in progress at a time.
+ * choice.c has the rules for when a run starts. Call all functions on the event loop thread.
  *
  * Invariants:
  *  1. A decision never runs after a newer one, ordered by (timeline, revision).

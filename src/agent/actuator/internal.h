@@ -4,6 +4,7 @@
 #pragma once
 
 #include "agent/actuator/actuator.h"
+#include "agent/actuator/choice.h"
 #include "agent/actuator/drift.h"
 #include "agent/actuator/exec_hook.h"
 #include "agent/plugin/plugin.h"
@@ -12,17 +13,6 @@
 enum {
 	STDERR_LOG_MAX = 3500, /* Bytes of a command's standard error to log. */
 	OBSERVED_SLACK_MS = 2000, /* By which an observation may be late. */
-};
-
-/* What an observation of a platform that does not maintain its replicas may also do. */
-enum backend_action {
-	BACKEND_OBSERVE,
-	BACKEND_SCALE, /* Apply the latest decision. */
-	BACKEND_RESTART, /* Replace the replicas that have exited. */
-};
-
-struct replica_decision {
-	uint64_t timeline, revision, desired;
 };
 
 /* What a back end knows about a target besides its counts. Empty texts are NULL. */
@@ -128,6 +118,7 @@ struct managed_target {
 	int64_t correction_ns; /* Wall time; 0 if there was none. */
 	uint64_t corrected_from;
 
+	enum choice_reason logged_reason; /* Of the last choice, so that only changes are logged. */
 	enum run_phase run;
 	struct replica_decision running; /* The decision of the newest run. */
 	uint64_t running_from; /* The size when that run started, or UINT64_MAX if unknown. */

@@ -1,8 +1,9 @@
-/* Level-triggered reconciliation loop for one target: decides whether the latest
- * decision needs a scale run, starts the run, and retries a failure with exponential
- * backoff. It upholds the invariants listed in actuator.h. */
+/* Level-triggered reconciliation loop for one target: collects the facts from which choice.c
+ * chooses an action, carries that out, and retries a failed run with exponential backoff.
+ * It upholds the invariants listed in actuator.h. */
 #include "agent/actuator/backend.h"
 
+#include <assert.h>
 #include <inttypes.h>
 
 #include "base/backoff.h"
@@ -54,13 +55,6 @@ reconciler_close_target(struct managed_target *target)
 	mem_free(target->journal_path);
 	mem_free(target->key);
 	mem_free(target);
-}
-
-static bool
-is_newer(const struct replica_decision *a, const struct replica_decision *b)
-{
-	return a->timeline > b->timeline ||
-	    (a->timeline == b->timeline && a->revision > b->revision);
 }
 
 static void resume_run(struct managed_target *target);
@@ -154,7 +148,7 @@ has_corrected_reset(const struct managed_target *target)
 
 	if (!target->drift.converged || !drift_is_observed(&target->drift))
 		return false;
-	if (!is_newer(&target->running, &target->applied))
+	if (!decision_is_newer(&target->running, &target->applied))
 		return from != target->running.desired;
 	return from < target->applied.desired && from < target->running.desired;
 }
@@ -239,82 +233,13 @@ record_start_failure(struct managed_target *target, const struct diag *diag)
 	schedule_retry(target, false);
 }
 
-/* Returns true while the count must give way to an observation (invariant 7). */
-static bool
-awaits_adoption(const struct managed_target *target)
-{
-	if (target->size != ROW_SIZE_PROVISIONAL)
-		return !row_size_is_usable(target->size);
-	/* Waking a target that this agent took to zero overrules nothing. */
-	if (target_is_observed(target))
-		return target_size(target) != target->latest.desired &&
-		    (target_size(target) != 0 || target->applied.revision == 0 ||
-			target->applied.desired != 0);
-	/* The guards did not start from the live size, so they cannot have limited a scale-in. */
-	return target_has_observer(target) &&
-	    (target->observation == OBSERVATION_NONE ||
-		(target_has_count(target) && target->latest.desired < target_size(target)));
-}
-
-static bool
-is_within_platform_bounds(const struct managed_target *target)
-{
-	return !target_has_count(target) ||
-	    (target->latest.desired >= target->platform_min &&
-		target->latest.desired <= target->platform_max);
-}
-
-/* Returns true if a run may start now. */
-static bool
-may_run(const struct managed_target *target)
-{
-	return target->assigned && target->enforce && !target->stopped &&
-	    !target_is_scaling(target) && !awaits_adoption(target) &&
-	    is_within_platform_bounds(target) && !target->awaits_backend &&
-	    target->backend->may_scale != NULL && target->backend->may_scale(target) &&
-	    target_has_lease(target) && !takeover_is_pending(target);
-}
-
-/* Adopts a newer decision that another lease holder applied, so that it needs
- * no run here. */
-static void
-adopt_applied(struct managed_target *target)
-{
-	if (target_is_scaling(target) || target->applied_by_any.revision == 0 ||
-	    !is_newer(&target->applied_by_any, &target->applied))
-		return;
-	target->applied = target->applied_by_any;
-	target->dirty = true;
-	target->applied_here = false;
-	drift_reset(&target->drift, true, clock_mono_ns());
-}
-
 bool
 reconciler_has_drifted(const struct managed_target *target)
 {
 	return target->applied.revision != 0 && target->enforce && !target->stopped &&
 	    target->drift.min_distance != 0 && target_is_observed(target) &&
-	    !is_newer(&target->latest, &target->applied) &&
+	    !decision_is_newer(&target->latest, &target->applied) &&
 	    drift_needs_correction(&target->drift, target_progress_s(target), clock_mono_ns());
-}
-
-/* Returns true if the latest decision needs a run. Marks it as applied if it
- * repeats the applied count. */
-static bool
-needs_run(struct managed_target *target)
-{
-	/* `target override --replicas` always runs, even for the applied count: the operator
-	 * sees that the target differs. */
-	bool overridden = target->override_revision > target->applied.revision;
-
-	if (is_newer(&target->latest, &target->applied) && target->applied.revision != 0 &&
-	    !target->dirty && !overridden && target->latest.desired == target->applied.desired)
-		target->applied = target->latest;
-	if (is_newer(&target->latest, &target->applied))
-		return target->run != RUN_BACKING_OFF ||
-		    is_newer(&target->latest, &target->running);
-	return target->run != RUN_BACKING_OFF && target->applied_here &&
-	    reconciler_has_drifted(target);
 }
 
 unsigned
@@ -326,23 +251,6 @@ reconciler_timeout_ms(const struct managed_target *target)
 	ms = MIN(ms, spec_ms);
 	return (unsigned)MIN(ms,
 	    target->hold_ms - MIN(target->hold_ms, (uint64_t)WIRE_LEASE_GIVE_UP_MS));
-}
-
-/* Returns true if the platform was already asked for the count of the run (invariant 13). The
- * number of existing replicas may be on its way to another count, so it shows this only if the
- * decision adopts someone's increase. That may be the surge of a rolling update, which a run
- * would make the new size, again and again. */
-static bool
-has_desired_count(const struct managed_target *target)
-{
-	bool adopts_increase = target->drift.resets.n != 0 &&
-	    target->drift.resets.size == target->running.desired &&
-	    target->running.desired > target->applied.desired && target->override_revision == 0;
-
-	if (target->backend->runs_when_equal || target->observation != OBSERVATION_CURRENT ||
-	    !target_is_observed(target) || target_size(target) != target->running.desired)
-		return false;
-	return target->requested != ACTUATOR_READY_UNKNOWN || adopts_increase;
 }
 
 static void
@@ -359,18 +267,18 @@ start_scaling(struct managed_target *target)
 }
 
 static void
-start_run(struct managed_target *target)
+start_run(struct managed_target *target, enum choice_action action)
 {
-	if (!is_newer(&target->latest, &target->applied))
+	if (!decision_is_newer(&target->latest, &target->applied))
 		log_info("correcting drift: target=%s observed=%" PRIu64 " desired=%" PRIu64,
 		    target->key, target_size(target), target->latest.desired);
-	if (is_newer(&target->latest, &target->running))
+	if (decision_is_newer(&target->latest, &target->running))
 		target->failures = 0;
 	target->running = target->latest;
 	target->running_from = target_has_count(target) ? target_size(target) : UINT64_MAX;
 	target->running_token = target->token;
 	takeover_on_run(target);
-	if (has_desired_count(target)) {
+	if (action == CHOICE_CONFIRM) {
 		mark_applied(target, true);
 		record_result(target, &(struct hook_result){ .e = OK, .errors = STR("") });
 	} else {
@@ -388,11 +296,88 @@ awaits_refresh(const struct managed_target *target)
 	    row->stop.known != target->stopped;
 }
 
-static bool
-is_due(struct managed_target *target)
+static struct choice_facts
+collect_facts(const struct managed_target *target)
 {
-	adopt_applied(target);
-	return may_run(target) && needs_run(target) && !awaits_refresh(target);
+	const struct actuator_backend *backend = target->backend;
+
+	return (struct choice_facts){
+		.assigned = target->assigned,
+		.enforce = target->enforce,
+		.stopped = target->stopped,
+		.awaits_refresh = awaits_refresh(target),
+		.basis = target->size,
+		.override_revision = target->override_revision,
+		.latest = target->latest,
+		.applied_by_any = target->applied_by_any,
+
+		.applied = target->applied,
+		.last_run = target->running,
+		.applied_here = target->applied_here,
+		.dirty = target->dirty,
+		.is_journaling = target->run == RUN_JOURNALING,
+		.is_scaling = target_is_scaling(target),
+		.is_backing_off = target->run == RUN_BACKING_OFF,
+
+		.has_observer = target_has_observer(target),
+		.observation_ended = target->observation != OBSERVATION_NONE,
+		.has_count = target_has_count(target),
+		.is_fresh = target_is_observed(target),
+		.shows_last_run = target->observation == OBSERVATION_CURRENT,
+		.size_is_requested = target->requested != ACTUATOR_READY_UNKNOWN,
+		.size = target_size(target),
+		.platform_min = target->platform_min,
+		.platform_max = target->platform_max,
+
+		.has_drifted = reconciler_has_drifted(target),
+		.was_reset = target->drift.resets.n != 0,
+		.reset_size = target->drift.resets.size,
+
+		.has_lease = target_has_lease(target),
+		.takeover_pending = takeover_is_pending(target),
+		.id_is_taken = connectivity_id_is_taken(target->actuator->connectivity),
+
+		.awaits_backend = target->awaits_backend,
+		.backend_may_scale = backend->may_scale != NULL && backend->may_scale(target),
+		.runs_when_equal = backend->runs_when_equal,
+	};
+}
+
+/* Returns the action for the target's present facts, and logs its reason if that has changed. */
+static enum choice_action
+choose_and_log(struct managed_target *target)
+{
+	struct choice_facts facts = collect_facts(target);
+	struct choice choice = choice_make(&facts);
+
+	if (choice.reason != target->logged_reason)
+		log_debug("reconciled target: target=%s revision=%" PRIu64 " reason=%s",
+		    target->key, target->latest.revision, choice_reason_text(choice.reason));
+	target->logged_reason = choice.reason;
+	return choice.action;
+}
+
+/* Carries out the actions that only advance the applied decision. Returns the action that
+ * follows them, which is CHOICE_WAIT, CHOICE_CONFIRM or CHOICE_SCALE. */
+static enum choice_action
+advance_applied(struct managed_target *target)
+{
+	enum choice_action action = choose_and_log(target);
+
+	if (action == CHOICE_ADOPT) {
+		target->applied = target->applied_by_any;
+		target->dirty = true;
+		target->applied_here = false;
+		drift_reset(&target->drift, true, clock_mono_ns());
+		action = choose_and_log(target);
+	}
+	if (action == CHOICE_MARK_APPLIED) {
+		target->applied = target->latest;
+		action = choose_and_log(target);
+	}
+	assert(action != CHOICE_ADOPT);
+	assert(action != CHOICE_MARK_APPLIED);
+	return action;
 }
 
 /* Continues with the slot that reconciler_run() has taken. The decision or the lease may
@@ -400,8 +385,10 @@ is_due(struct managed_target *target)
 static void
 resume_run(struct managed_target *target)
 {
-	if (is_due(target))
-		start_run(target);
+	enum choice_action action = advance_applied(target);
+
+	if (action != CHOICE_WAIT)
+		start_run(target, action);
 	if (!target_is_scaling(target))
 		run_queue_leave(&target->actuator->scale_queue, target);
 }
@@ -409,8 +396,9 @@ resume_run(struct managed_target *target)
 void
 reconciler_run(struct managed_target *target)
 {
-	if (target->run == RUN_JOURNALING || !is_due(target) ||
-	    !run_queue_enter(&target->actuator->scale_queue, target))
+	if (advance_applied(target) == CHOICE_WAIT)
+		return;
+	if (!run_queue_enter(&target->actuator->scale_queue, target))
 		return;
 	if (target->run == RUN_BACKING_OFF) { /* A newer decision does not wait (invariant 4). */
 		net_timer_stop(target->retry);
@@ -432,8 +420,8 @@ reconciler_run(struct managed_target *target)
 static bool
 demote(struct replica_decision *decision, const struct replica_decision *latest)
 {
-	if (is_newer(latest, decision) ||
-	    (!is_newer(decision, latest) && decision->desired == latest->desired))
+	if (decision_is_newer(latest, decision) ||
+	    (!decision_is_newer(decision, latest) && decision->desired == latest->desired))
 		return false;
 	decision->timeline = 0;
 	return true;
@@ -457,16 +445,9 @@ actuator_rewind(struct actuator *actuator)
 enum backend_action
 reconciler_allowed_action(const struct managed_target *target)
 {
-	if (awaits_refresh(target) || is_newer(&target->applied, &target->latest))
-		return BACKEND_OBSERVE;
-	if (may_run(target))
-		return BACKEND_SCALE;
-	return target->enforce && target->applied.revision != 0 &&
-		((target->stopped && target->size == ROW_SIZE_OUTDATED) ||
-		    !awaits_adoption(target)) &&
-		!connectivity_id_is_taken(target->actuator->connectivity) ?
-	    BACKEND_RESTART :
-	    BACKEND_OBSERVE;
+	struct choice_facts facts = collect_facts(target);
+
+	return choice_backend_action(&facts);
 }
 
 void

@@ -1,4 +1,5 @@
 agent_tests = \
+	tests/unit/agent/actuator/test_choice \
 	tests/unit/agent/actuator/test_drift \
 	tests/unit/agent/actuator/test_exec_hook \
 	tests/unit/agent/actuator/test_lease \
@@ -30,6 +31,7 @@ EXTRA_DIST += \
 	tests/unit/agent/actuator/common.h \
 	tests/unit/agent/fixture.h
 
+tests_unit_agent_actuator_test_choice_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_drift_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_exec_hook_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(UV_LIBS) \
