@@ -75,9 +75,14 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/ingest/source_sums.c \
 	src/agent/ingest/source_sums.h \
 	src/agent/kubernetes/autoscalers.c \
+	src/agent/kubernetes/autoscalers.h \
 	src/agent/kubernetes/create_failures.c \
+	src/agent/kubernetes/create_failures.h \
 	src/agent/kubernetes/deletion_cost.c \
+	src/agent/kubernetes/deletion_cost.h \
 	src/agent/kubernetes/internal.h \
+	src/agent/kubernetes/invalidation.c \
+	src/agent/kubernetes/invalidation.h \
 	src/agent/kubernetes/kubernetes.c \
 	src/agent/kubernetes/kubernetes.h \
 	src/agent/kubernetes/objects.c \
@@ -87,18 +92,38 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/removal_plan.c \
 	src/agent/kubernetes/removal_plan.h \
 	src/agent/kubernetes/resource_watch.c \
+	src/agent/kubernetes/resource_watch.h \
 	src/agent/kubernetes/scale.c \
+	src/agent/kubernetes/scale.h \
+	src/agent/kubernetes/shared_pods.c \
+	src/agent/kubernetes/shared_pods.h \
 	src/agent/kubernetes/workload_state.c \
+	src/agent/kubernetes/workload_state.h \
 	src/agent/kubernetes/workloads.c \
 	src/agent/kubernetes/workloads.h \
+	src/agent/operator/authority.c \
+	src/agent/operator/authority.h \
+	src/agent/operator/cause.c \
+	src/agent/operator/cause.h \
 	src/agent/operator/claims.c \
+	src/agent/operator/claims.h \
 	src/agent/operator/internal.h \
 	src/agent/operator/operator.c \
 	src/agent/operator/operator.h \
 	src/agent/operator/policy_bundle.c \
+	src/agent/operator/policy_bundle.h \
 	src/agent/operator/resources.c \
+	src/agent/operator/resources.h \
+	src/agent/operator/retry.c \
+	src/agent/operator/retry.h \
 	src/agent/operator/status.c \
+	src/agent/operator/status.h \
 	src/agent/operator/status_writer.c \
+	src/agent/operator/status_writer.h \
+	src/agent/operator/stored_json.c \
+	src/agent/operator/stored_json.h \
+	src/agent/operator/sync_result.c \
+	src/agent/operator/sync_result.h \
 	src/agent/plugin/batcher.c \
 	src/agent/plugin/batcher.h \
 	src/agent/plugin/plugin.c \

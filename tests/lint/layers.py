@@ -58,6 +58,10 @@ FOLDER_ORDER = {
     "kubernetes integrate doctor demo .",
 }
 
+# The folders whose files call each other in one direction only. The comment at the top of each
+# folder's main header gives the order.
+ACYCLIC_FOLDERS = ["agent/kubernetes", "agent/operator"]
+
 # Upward references that are intended, as {file: symbol pattern}. The table of
 # built-in functions points to implementations that need the parser, JSON Schema,
 # templates or GraphQL, and those use the helpers in rego/builtin.
@@ -282,6 +286,22 @@ def symbols_follow_the_layers_inside_subsystems():
             yield f"{path}: {name} is in a higher layer, in {provider}"
 
 
+def files_have_no_call_cycle():
+    for folder in ACYCLIC_FOLDERS:
+        graph = collections.defaultdict(dict)
+        for path, name, provider in references():
+            if is_inside(path, [folder]) and is_inside(provider, [folder]):
+                graph[path][provider] = name
+        try:
+            graphlib.TopologicalSorter(graph).prepare()
+        except graphlib.CycleError as error:
+            cycle = error.args[1][::-1]  # graphlib lists each file before the one that uses it.
+            yield "call cycle: " + "; ".join(
+                f"{user} uses {graph[user][provider]} of {provider}"
+                for user, provider in zip(cycle, cycle[1:])
+            )
+
+
 def global_functions_are_defined_once():
     """Given two definitions in different archives, the linker silently picks one."""
     definitions = collections.defaultdict(list)
@@ -359,6 +379,7 @@ RULES = [
     includes_follow_the_layers,
     symbols_follow_the_layers_between_subsystems,
     symbols_follow_the_layers_inside_subsystems,
+    files_have_no_call_cycle,
     global_functions_are_defined_once,
     cli_and_libregent_need_no_library_of_the_daemons,
     private_headers_stay_in_their_subsystem,

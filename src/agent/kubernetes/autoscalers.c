@@ -1,6 +1,8 @@
 /* Index from workloads to the HorizontalPodAutoscalers and KEDA ScaledObjects that scale
  * them, kept current by informers. */
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/autoscalers.h"
+
+#include "agent/kubernetes/invalidation.h"
 
 static const struct autoscaler_kind {
 	const char *api_version, *kind, *plural;
@@ -118,16 +120,15 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 static bool
 is_absent(const struct autoscaler_watch *watch, enum err e)
 {
-	const struct agent_kubernetes *kubernetes = watch->autoscalers->workloads->kubernetes;
+	struct k8s_discovery *discovery = watch->autoscalers->workloads->discovery;
 	const struct k8s_resource *resource;
 
 	if (!watch->kind->optional)
 		return false;
 	/* The API server authorizes a request before it looks up the resource. */
 	if (e == ERR_DENIED)
-		e = k8s_discovery_find_kind(agent_kubernetes_discovery(kubernetes),
-		    str_from_c(watch->kind->api_version), str_from_c(watch->kind->kind), &resource,
-		    NULL);
+		e = k8s_discovery_find_kind(discovery, str_from_c(watch->kind->api_version),
+		    str_from_c(watch->kind->kind), &resource, NULL);
 	return e == ERR_NOTFOUND;
 }
 
@@ -178,11 +179,11 @@ autoscalers_new(struct workloads *workloads)
 
 		watch->autoscalers = autoscalers;
 		watch->kind = &kinds[i];
-		watch->informer = k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
+		watch->informer = k8s_informer_new(workloads->client,
 		    &(struct k8s_informer_config){ .api_version = kinds[i].api_version,
 			.resource = kinds[i].plural,
 			.fields = autoscaler_object_fields,
-			.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
+			.namespaces = workloads->namespaces,
 			.upsert = on_upsert,
 			.deleted = on_deleted,
 			.synced = on_synced,

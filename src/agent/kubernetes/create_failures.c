@@ -1,6 +1,6 @@
 /* Cache of the FailedCreate Events of StatefulSets, which have no ReplicaFailure
  * condition. The informer starts when a StatefulSet first stalls. */
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/create_failures.h"
 
 enum { MESSAGE_BYTES_MAX = 600 };
 
@@ -55,16 +55,15 @@ create_failures_find(struct workloads *workloads, const char *namespace, const c
 	struct map_entry *e;
 
 	if (failures->informer == NULL)
-		failures->informer =
-		    k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
-			&(struct k8s_informer_config){ .api_version = "v1",
-			    .resource = "events",
-			    .namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
-			    .field_selector = "reason=FailedCreate,involvedObject.kind=StatefulSet",
-			    .fields = fields,
-			    .upsert = on_upsert,
-			    .deleted = on_deleted,
-			    .owner = failures });
+		failures->informer = k8s_informer_new(workloads->client,
+		    &(struct k8s_informer_config){ .api_version = "v1",
+			.resource = "events",
+			.namespaces = workloads->namespaces,
+			.field_selector = "reason=FailedCreate,involvedObject.kind=StatefulSet",
+			.fields = fields,
+			.upsert = on_upsert,
+			.deleted = on_deleted,
+			.owner = failures });
 	for (size_t i = 0; (e = map_next(&failures->events, &i)) != NULL;) {
 		const struct create_failure *failure = e->data;
 

@@ -11,10 +11,13 @@
  *  3. No patch is sent without the authority to write the size.
  *  4. A scale-in that may interrupt a job needlessly waits for at most `hold_s`. It is reported
  *     both while it waits and afterwards. */
+#include "agent/kubernetes/deletion_cost.h"
+
 #include <inttypes.h>
 
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/invalidation.h"
 #include "agent/kubernetes/removal_plan.h"
+#include "agent/kubernetes/scale.h"
 #include "base/log.h"
 
 enum {
@@ -62,8 +65,8 @@ list_candidates(const struct workload_entry *entry, struct arena *arena,
     struct removal_candidate **ret, size_t *ret_n, struct diag *diag)
 {
 	struct pod_list pods;
-	enum err e = pod_cache_select(agent_kubernetes_pods(entry->workloads->kubernetes), arena,
-	    entry->public.namespace, entry->public.selector, &pods, diag);
+	enum err e = pod_cache_select(entry->workloads->pods, arena, entry->public.namespace,
+	    entry->public.selector, &pods, diag);
 
 	if (e != OK)
 		return e;
@@ -99,7 +102,7 @@ send_patch(const struct workload_entry *entry, const struct removal_candidate *c
 	request.name = candidate->pod->name;
 	request.body = buf_str(&body);
 	request.timeout_ms = PATCH_TIMEOUT_MS;
-	e = k8s_call(agent_kubernetes_client(entry->workloads->kubernetes), &request, ret, diag);
+	e = k8s_call(entry->workloads->client, &request, ret, diag);
 	buf_fini(&body);
 	return e;
 }
@@ -242,9 +245,7 @@ deletion_costs_prepare(struct workload_entry *entry)
 	costs->started_ns = clock_mono_ns();
 	if (costs->first_attempt_ns == 0 || has_elapsed(costs->ended_ns, ATTEMPT_GAP_MAX_S))
 		costs->first_attempt_ns = costs->started_ns;
-	costs->timer =
-	    net_timer_new(k8s_client_loop(agent_kubernetes_client(entry->workloads->kubernetes)),
-		on_step, entry);
+	costs->timer = net_timer_new(k8s_client_loop(entry->workloads->client), on_step, entry);
 	net_timer_start(costs->timer, 0, STEP_MS);
 	return true;
 }

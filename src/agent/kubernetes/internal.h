@@ -1,11 +1,12 @@
 /* State shared by the files of the workload cache. */
 #pragma once
 
-#include "agent/kubernetes/kubernetes.h"
 #include "agent/kubernetes/objects.h"
+#include "agent/kubernetes/pods.h"
 #include "agent/kubernetes/workloads.h"
 #include "kubernetes/client/discovery.h"
 #include "kubernetes/client/informer.h"
+#include "net/net.h"
 
 /* The informer of one resource. It keeps all objects, so a new target needs no request. */
 struct resource_watch {
@@ -84,7 +85,12 @@ struct workloads_subscriber {
 };
 
 struct workloads {
-	const struct agent_kubernetes *kubernetes;
+	/* These four are borrowed. */
+	struct k8s_client *client;
+	struct k8s_discovery *discovery;
+	struct pod_cache *pods;
+	const char *namespaces; /* To watch, separated by commas, or "" for all. */
+
 	struct map entries; /* Key to struct workload_entry. */
 	struct map by_reference; /* Reference to the first of its entries. */
 	struct map watches; /* ID to struct resource_watch. */
@@ -95,97 +101,3 @@ struct workloads {
 	struct net_timer *flush_timer, *poll_timer;
 	int64_t shared_pods_checked_ns; /* Monotonic. */
 };
-
-/* -- workloads.c ---------------------------------------------------------- */
-
-/* Creates an empty cache. Borrows `kubernetes`. */
-struct workloads *workloads_new(const struct agent_kubernetes *kubernetes);
-
-/* Frees the cache, which must track no keys. */
-void workloads_free(struct workloads *workloads);
-
-/* Schedules an update of the entry's public state. */
-void workload_invalidate(struct workload_entry *entry);
-
-/* Schedules an update of the entries with this reference, or of all if it is NULL. */
-void workloads_invalidate(struct workloads *workloads, const char *reference);
-
-/* Updates `shares_pods_with` of all entries, unless that was done within `max_age_ms`. */
-void workloads_check_shared_pods(struct workloads *workloads, int64_t max_age_ms);
-
-/* -- workload_state.c ----------------------------------------------------- */
-
-/* Computes the entry's public state. Returns true if it has changed. */
-bool workload_state_update(struct workload_entry *entry);
-
-/* Initializes a state with copies of the key and its parts. */
-void workload_state_init(struct workload *state, struct str key);
-
-/* Frees the strings of a state. */
-void workload_state_fini(struct workload *state);
-
-/* -- resource_watch.c ----------------------------------------------------- */
-
-/* Finds the entry's object, and starts watching its resource if necessary. Sets `*ret`
- * to NULL if the object does not exist. Returns ERR_BUSY before the first list ends,
- * and otherwise the error of the key, of discovery or of the informer. */
-MUST_CHECK enum err resource_watch_get(struct workload_entry *entry,
-    const struct workload_object **ret, struct diag *diag);
-
-/* Detaches the entry from its watch, if any. The last user stops the informer. */
-void resource_watch_release(struct workload_entry *entry);
-
-/* -- scale.c -------------------------------------------------------------- */
-
-/* Keeps `entry->scale` current. Returns OK if it describes the object `uid`, ERR_BUSY
- * before that, or the error of the last read. */
-MUST_CHECK enum err scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag);
-
-/* Returns true if the entry's write is still allowed, and the workload is as it was when the
- * write began. */
-bool scale_is_current(const struct workload_entry *entry);
-
-/* Writes the size if `e` is OK, and otherwise ends the write. The entry may be freed. */
-void scale_on_prepared(struct workload_entry *entry, enum err e, const char *error);
-
-/* Cancels the entry's requests without callbacks, and frees their state. */
-void scale_fini(struct workload_entry *entry);
-
-/* -- deletion_cost.c ------------------------------------------------------ */
-
-/* Starts to prepare the pods for the entry's write, or returns false if it needs no
- * preparation. scale_on_prepared() follows in a later loop iteration. */
-bool deletion_costs_prepare(struct workload_entry *entry);
-
-/* Returns why idle pods cannot be, or recently were not, removed first; or NULL. */
-const char *deletion_costs_problem(const struct deletion_costs *costs);
-
-/* Cancels the requests without callbacks, and frees their state. */
-void deletion_costs_fini(struct deletion_costs *costs);
-
-/* -- create_failures.c ---------------------------------------------------- */
-
-/* Returns why the StatefulSet `uid` last failed to create a pod, or NULL. */
-const char *create_failures_find(struct workloads *workloads, const char *namespace,
-    const char *uid);
-
-/* Stops the informer and frees the Events. */
-void create_failures_fini(struct create_failures *failures);
-
-/* -- autoscalers.c -------------------------------------------------------- */
-
-/* Starts watching HorizontalPodAutoscalers and ScaledObjects. */
-struct autoscalers *autoscalers_new(struct workloads *workloads);
-
-/* Stops the informers and frees the index. */
-void autoscalers_free(struct autoscalers *autoscalers);
-
-/* Returns OK if all autoscalers of `namespace` are known, ERR_BUSY before that, or the
- * error of an informer. */
-MUST_CHECK enum err autoscalers_status(const struct autoscalers *autoscalers, const char *namespace,
-    struct diag *diag);
-
-/* Returns the kind and name of a workload's autoscaler, or "". Of several, it prefers
- * one that does not follow Regent. */
-const char *autoscalers_find(const struct autoscalers *autoscalers, const char *reference,
-    bool *ret_follows);

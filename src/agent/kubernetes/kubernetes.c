@@ -1,6 +1,10 @@
 /* Constructs the Kubernetes client and the caches that depend on it. */
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/kubernetes.h"
+
+#include "agent/kubernetes/invalidation.h"
 #include "agent/kubernetes/pods.h"
+#include "agent/kubernetes/workloads.h"
+#include "kubernetes/client/discovery.h"
 
 struct agent_kubernetes {
 	char *namespaces;
@@ -56,7 +60,8 @@ agent_kubernetes_open(const struct agent_runtime *runtime, struct agent_kubernet
 	kubernetes->client = client;
 	kubernetes->discovery = k8s_discovery_new(client, on_discovery_refreshed, kubernetes);
 	kubernetes->pods = pod_cache_new(client, kubernetes->namespaces);
-	kubernetes->workloads = workloads_new(kubernetes);
+	kubernetes->workloads = workloads_new(client, kubernetes->discovery, kubernetes->pods,
+	    kubernetes->namespaces);
 	*ret = kubernetes;
 	return OK;
 }

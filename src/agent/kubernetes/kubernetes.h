@@ -1,6 +1,15 @@
 /* The agent's connection to Kubernetes. It owns the one API client, API discovery and
  * the caches, which the actuator, the polled metrics and the operator share. Call all
- * functions on the event loop thread. */
+ * functions on the event loop thread.
+ *
+ * Each file of this folder calls only those in earlier lines:
+ *
+ *   objects.c, pods.c, invalidation.c, create_failures.c
+ *   removal_plan.c, shared_pods.c, autoscalers.c, resource_watch.c, scale.c
+ *   deletion_cost.c
+ *   workload_state.c
+ *   workloads.c
+ *   kubernetes.c */
 #pragma once
 
 #include "agent/runtime/runtime.h"

@@ -1,6 +1,8 @@
 /* Resolves the KIND of a key through discovery, and runs one reference-counted informer
  * for each resource in use. */
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/resource_watch.h"
+
+#include "agent/kubernetes/invalidation.h"
 
 struct cached_object {
 	char *reference;
@@ -86,7 +88,7 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 	UNUSED(namespace);
 	UNUSED(message);
 	if (e == ERR_NOTFOUND)
-		k8s_discovery_refresh(agent_kubernetes_discovery(watch->workloads->kubernetes));
+		k8s_discovery_refresh(watch->workloads->discovery);
 	workloads_invalidate(watch->workloads, NULL);
 }
 
@@ -109,11 +111,11 @@ get_watch(struct workloads *workloads, const struct k8s_resource *resource)
 	watch->kind = mem_strdup(resource->kind);
 	watch->plural = mem_strdup(resource->plural);
 	watch->built_in = strcmp(resource->group, "apps") == 0;
-	watch->informer = k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
+	watch->informer = k8s_informer_new(workloads->client,
 	    &(struct k8s_informer_config){ .api_version = watch->api_version,
 		.resource = watch->plural,
 		.fields = workload_object_fields,
-		.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
+		.namespaces = workloads->namespaces,
 		.upsert = on_upsert,
 		.deleted = on_deleted,
 		.synced = on_synced,
@@ -175,8 +177,7 @@ resolve(struct workload_entry *entry, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	e = k8s_discovery_find_scalable(agent_kubernetes_discovery(workloads->kubernetes), key.kind,
-	    &resource, diag);
+	e = k8s_discovery_find_scalable(workloads->discovery, key.kind, &resource, diag);
 	if (e != OK)
 		return e;
 	watch = get_watch(workloads, resource);

@@ -5,10 +5,11 @@
  * uid and size. Testing resourceVersion would fail needlessly, because that changes with
  * every pod. After a failed test or a server error, the write reads the size and tries
  * once more. */
-#include <assert.h>
+#include "agent/kubernetes/scale.h"
+
 #include <inttypes.h>
 
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/invalidation.h"
 #include "base/backoff.h"
 
 enum { READ_BACKOFF_MAX_S = 32 }; /* It starts at one second. */
@@ -30,7 +31,7 @@ send_request(struct workload_entry *entry, struct k8s_request *request, struct k
 	request->name = entry->public.name;
 	request->subresource = "scale";
 	request->owner = entry;
-	return k8s_call(agent_kubernetes_client(entry->workloads->kubernetes), request, ret, diag);
+	return k8s_call(entry->workloads->client, request, ret, diag);
 }
 
 /* -- Reading -------------------------------------------------------------- */
@@ -94,8 +95,8 @@ static void on_patched(void *owner, const struct k8s_response *response);
 
 /* A write that changes nothing is a dry run. It confirms the cached size, and reveals a
  * missing permission before the workload needs to scale. */
-static enum err
-send_patch(struct workload_entry *entry, struct diag *diag)
+enum err
+scale_send_patch(struct workload_entry *entry, struct diag *diag)
 {
 	bool unchanged = entry->expected.requested == entry->write.replicas;
 	struct k8s_request request = {
@@ -138,7 +139,7 @@ on_reread(void *owner, const struct k8s_response *response)
 	    !workload_object_read_scale(&entry->expected, response->object) ||
 	    !entry->public.writable || (entry->expected.requested == 0 && !entry->parked))
 		finish_write(entry, ERR_CONFLICT, "the workload changed while it was being scaled");
-	else if (send_patch(entry, &diag) != OK)
+	else if (scale_send_patch(entry, &diag) != OK)
 		finish_write(entry, ERR_IO, diag.text);
 }
 
@@ -174,29 +175,18 @@ scale_on_prepared(struct workload_entry *entry, enum err e, const char *error)
 
 	if (e != OK)
 		entry->write.done(entry->write.owner, e, error);
-	else if (send_patch(entry, &diag) != OK)
+	else if (scale_send_patch(entry, &diag) != OK)
 		finish_write(entry, ERR_IO, diag.text);
 }
 
-enum err
-workloads_scale(struct workloads *workloads, struct str key, const struct workload_write *write,
-    struct diag *diag)
+void
+scale_init_write(struct workload_entry *entry, const struct workload_write *write)
 {
-	/* A sample of the pods needs longer than this to become a decision. */
-	enum { SHARED_PODS_AGE_MAX_MS = 500 };
-	struct workload_entry *entry = map_get(&workloads->entries, key);
-
-	assert(entry != NULL && entry->public.writable && entry->write_call == NULL);
-	workloads_check_shared_pods(workloads, SHARED_PODS_AGE_MAX_MS);
-	if (entry->shares_pods_with != NULL)
-		return err_set(diag, ERR_CONFLICT,
-		    "the workload of %s selects some of the same pods", entry->shares_pods_with);
 	entry->write = *write;
 	entry->write_retried = false;
 	workload_object_fini(&entry->expected);
 	entry->expected.uid = mem_strdup(entry->public.uid);
 	entry->expected.requested = entry->public.requested;
-	return deletion_costs_prepare(entry) ? OK : send_patch(entry, diag);
 }
 
 void
@@ -204,7 +194,6 @@ scale_fini(struct workload_entry *entry)
 {
 	k8s_call_cancel(entry->read_call);
 	k8s_call_cancel(entry->write_call);
-	deletion_costs_fini(&entry->costs);
 	workload_object_fini(&entry->scale);
 	workload_object_fini(&entry->expected);
 	mem_free(entry->read_failure.message);

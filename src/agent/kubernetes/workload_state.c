@@ -1,10 +1,16 @@
 /* Derives the state of a workload from the cached objects: its counts, whether Regent
  * may scale it, and its most important problem. */
+#include "agent/kubernetes/workload_state.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 
-#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/autoscalers.h"
+#include "agent/kubernetes/create_failures.h"
+#include "agent/kubernetes/deletion_cost.h"
 #include "agent/kubernetes/pods.h"
+#include "agent/kubernetes/resource_watch.h"
+#include "agent/kubernetes/scale.h"
 #include "kubernetes/resources/keda.h"
 
 /* The fields of struct workload. */
@@ -93,8 +99,8 @@ read_counts(struct evaluation *ev, const struct workload_object *object)
 	if (state->selector[0] == '\0' || (has_ready && state->ready >= state->existing))
 		return;
 	entry->polled = true;
-	if (pod_cache_summarize(agent_kubernetes_pods(entry->workloads->kubernetes),
-		state->namespace, state->selector, &ev->pods, NULL) != OK ||
+	if (pod_cache_summarize(entry->workloads->pods, state->namespace, state->selector,
+		&ev->pods, NULL) != OK ||
 	    has_ready)
 		return;
 	state->ready = (uint64_t)ev->pods.ready;

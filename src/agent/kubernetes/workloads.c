@@ -1,7 +1,18 @@
 /* The set of tracked workloads. Events only mark entries as dirty, and a timer updates
  * them and notifies the subscribers, so a burst of events causes one notification. */
+#include "agent/kubernetes/workloads.h"
+
+#include <assert.h>
+
+#include "agent/kubernetes/autoscalers.h"
+#include "agent/kubernetes/create_failures.h"
+#include "agent/kubernetes/deletion_cost.h"
 #include "agent/kubernetes/internal.h"
-#include "agent/kubernetes/pods.h"
+#include "agent/kubernetes/invalidation.h"
+#include "agent/kubernetes/resource_watch.h"
+#include "agent/kubernetes/scale.h"
+#include "agent/kubernetes/shared_pods.h"
+#include "agent/kubernetes/workload_state.h"
 
 enum {
 	POLL_MS = 1000, /* Polling reads caches, not the API server. */
@@ -28,61 +39,6 @@ on_flush(void *data)
 	}
 }
 
-/* Adds the entry's pods to `owners`, by UID. If another workload has one of them, it enters
- * each one's key in `partners` under that of the other. */
-static void
-claim_pods(struct workload_entry *entry, struct arena *arena, struct map *owners,
-    struct map *partners)
-{
-	const struct workload *state = &entry->public;
-	struct pod_list pods;
-
-	if (!state->observed || (!entry->enforce && state->autoscaler[0] == '\0') ||
-	    entry->reference == NULL ||
-	    pod_cache_select(agent_kubernetes_pods(entry->workloads->kubernetes), arena,
-		state->namespace, state->selector, &pods, NULL) != OK)
-		return;
-	for (size_t i = 0; i < pods.n; i++) {
-		struct workload_entry *other = pods.items[i]->uid[0] == '\0' ?
-		    NULL :
-		    map_put(owners, str_from_c(pods.items[i]->uid), entry);
-
-		if (other == NULL || strcmp(other->reference, entry->reference) == 0)
-			continue;
-		IGNORE_RESULT(map_put(partners, str_from_c(state->key), other));
-		IGNORE_RESULT(map_put(partners, str_from_c(other->public.key), entry));
-	}
-}
-
-/* Workloads that select the same pods would each scale for the load of both. That cannot
- * happen while no target reads pods, so the check does not start their informer. */
-void
-workloads_check_shared_pods(struct workloads *workloads, int64_t max_age_ms)
-{
-	struct map owners = { 0 }, partners = { 0 };
-	struct arena *arena;
-	struct map_entry *e;
-
-	if (!pod_cache_is_started(agent_kubernetes_pods(workloads->kubernetes)) ||
-	    clock_mono_ns() - workloads->shared_pods_checked_ns < max_age_ms * NS_PER_MS)
-		return;
-	workloads->shared_pods_checked_ns = clock_mono_ns();
-	arena = arena_new();
-	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL; arena_reset(arena))
-		claim_pods(e->data, arena, &owners, &partners);
-	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL;) {
-		const struct workload_entry *partner = map_get(&partners, e->key);
-		struct workload_entry *entry = e->data;
-
-		entry->dirty |= partner != NULL || entry->shares_pods_with != NULL;
-		mem_free(entry->shares_pods_with);
-		entry->shares_pods_with = partner == NULL ? NULL : mem_strdup(partner->public.key);
-	}
-	map_fini(&owners);
-	map_fini(&partners);
-	arena_free(arena);
-}
-
 static void
 on_poll(void *data)
 {
@@ -96,30 +52,6 @@ on_poll(void *data)
 		entry->dirty |= entry->polled;
 	}
 	on_flush(workloads);
-}
-
-void
-workload_invalidate(struct workload_entry *entry)
-{
-	if (!entry->dirty)
-		net_timer_start(entry->workloads->flush_timer, 0, 0);
-	entry->dirty = true;
-}
-
-void
-workloads_invalidate(struct workloads *workloads, const char *reference)
-{
-	struct workload_entry *entry;
-	struct map_entry *e;
-
-	if (reference == NULL) {
-		for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL;)
-			workload_invalidate(e->data);
-		return;
-	}
-	for (entry = map_get(&workloads->by_reference, str_from_c(reference)); entry != NULL;
-	     entry = entry->next_alias)
-		workload_invalidate(entry);
 }
 
 const struct workload *
@@ -154,10 +86,28 @@ workloads_untrack(struct workloads *workloads, struct str key)
 	if (entry == NULL)
 		return;
 	scale_fini(entry);
+	deletion_costs_fini(&entry->costs);
 	resource_watch_release(entry);
 	workload_state_fini(&entry->public);
 	mem_free(entry->shares_pods_with);
 	mem_free(entry);
+}
+
+enum err
+workloads_scale(struct workloads *workloads, struct str key, const struct workload_write *write,
+    struct diag *diag)
+{
+	/* A sample of the pods needs longer than this to become a decision. */
+	enum { SHARED_PODS_AGE_MAX_MS = 500 };
+	struct workload_entry *entry = map_get(&workloads->entries, key);
+
+	assert(entry != NULL && entry->public.writable && entry->write_call == NULL);
+	workloads_check_shared_pods(workloads, SHARED_PODS_AGE_MAX_MS);
+	if (entry->shares_pods_with != NULL)
+		return err_set(diag, ERR_CONFLICT,
+		    "the workload of %s selects some of the same pods", entry->shares_pods_with);
+	scale_init_write(entry, write);
+	return deletion_costs_prepare(entry) ? OK : scale_send_patch(entry, diag);
 }
 
 const struct workload *
@@ -194,12 +144,16 @@ workloads_set_scraper(struct workloads *workloads, struct workloads_scraper scra
 }
 
 struct workloads *
-workloads_new(const struct agent_kubernetes *kubernetes)
+workloads_new(struct k8s_client *client, struct k8s_discovery *discovery, struct pod_cache *pods,
+    const char *namespaces)
 {
-	uv_loop_t *loop = k8s_client_loop(agent_kubernetes_client(kubernetes));
+	uv_loop_t *loop = k8s_client_loop(client);
 	struct workloads *workloads = mem_zalloc(sizeof(*workloads));
 
-	workloads->kubernetes = kubernetes;
+	workloads->client = client;
+	workloads->discovery = discovery;
+	workloads->pods = pods;
+	workloads->namespaces = namespaces;
 	workloads->autoscalers = autoscalers_new(workloads);
 	workloads->flush_timer = net_timer_new(loop, on_flush, workloads);
 	workloads->poll_timer = net_timer_new(loop, on_poll, workloads);

@@ -41,7 +41,18 @@ struct workload {
 	const char *reason, *message;
 };
 
+struct k8s_client;
+struct k8s_discovery;
+struct pod_cache;
 struct workloads;
+
+/* Creates an empty cache for `namespaces`, which are separated by commas, or for all if that is
+ * "". Borrows its arguments. */
+struct workloads *workloads_new(struct k8s_client *client, struct k8s_discovery *discovery,
+    struct pod_cache *pods, const char *namespaces);
+
+/* Frees the cache, which must track no keys. */
+void workloads_free(struct workloads *workloads);
 
 /* Returns the workload of a target, or NULL if the key is not tracked. */
 const struct workload *workloads_get(const struct workloads *workloads, struct str key);

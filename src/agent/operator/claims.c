@@ -1,5 +1,11 @@
 /* Reconciles the rows of targets and circuits with the resources that claim them. */
-#include "agent/operator/internal.h"
+#include "agent/operator/claims.h"
+
+#include "agent/operator/authority.h"
+#include "agent/operator/cause.h"
+#include "agent/operator/retry.h"
+#include "agent/operator/stored_json.h"
+#include "agent/operator/sync_result.h"
 #include "base/region_key.h"
 
 enum {

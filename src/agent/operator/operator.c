@@ -1,5 +1,13 @@
 /* The operator's control loop, its poll of the leader, and its hooks into the actuator. */
+#include "agent/operator/operator.h"
+
+#include "agent/operator/authority.h"
+#include "agent/operator/cause.h"
+#include "agent/operator/claims.h"
 #include "agent/operator/internal.h"
+#include "agent/operator/policy_bundle.h"
+#include "agent/operator/resources.h"
+#include "agent/operator/status_writer.h"
 #include "decision/pipeline/pipeline.h"
 
 enum {
@@ -7,30 +15,6 @@ enum {
 	POLL_TARGETS_PER_S = 500, /* A large region is polled less often. */
 	POLL_REFUSED_S = 5,
 };
-
-/* Returns true if this process has stood still for so long that another may be active. */
-static bool
-was_paused(const struct kube_operator *op)
-{
-	return clock_boot_ns() - op->passed_ns > WIRE_LEASE_GIVE_UP_MS * NS_PER_MS &&
-	    !connectivity_owns_id(op->connectivity);
-}
-
-/* An agent stays active while it has no leader, so that one agent reports the outage. */
-bool
-operator_owns_statuses(const struct kube_operator *op)
-{
-	return op->group == NULL ?
-	    !connectivity_id_is_taken(op->connectivity) :
-	    !op->on_standby && connectivity_is_active(op->connectivity) && !was_paused(op);
-}
-
-bool
-operator_may_write(const struct kube_operator *op)
-{
-	return op->authorized && operator_owns_statuses(op) && agent_sync_is_current(op->sync) &&
-	    connectivity_has_leader(op->connectivity) && connectivity_owns_id(op->connectivity);
-}
 
 static struct resource *
 find_target(const struct kube_operator *op, struct str key)
@@ -117,7 +101,11 @@ on_polled(void *arg, enum err e, const char *text, struct value result)
 	wire_resource_status_read(result, &state);
 	for (uint32_t i = 0; state.targets.tag == VALUE_ARRAY && i < state.targets.len; i++)
 		store_health(op, state.targets.items[i]);
-	policy_bundle_reconcile(op, &state);
+	if (policy_bundle_may_reconcile(op)) {
+		if (op->needs_election) /* An updated resource must not look deleted. */
+			resources_elect(op);
+		policy_bundle_reconcile(op, &state);
+	}
 	if (state.next.len != 0)
 		poll_leader(op, state.next);
 }
@@ -176,7 +164,7 @@ update_role(struct kube_operator *op)
 {
 	bool was_on_standby = op->on_standby;
 
-	if (was_paused(op))
+	if (operator_was_paused(op))
 		connectivity_set_active(op->connectivity, false);
 	op->passed_ns = clock_boot_ns();
 	op->on_standby = !connectivity_is_active(op->connectivity);

@@ -12,6 +12,16 @@
  * 5. Of the agents in a failover group, only the active one writes. The others watch the
  *    resources, so that they can take over at once.
  *
+ * Each file of this folder calls only those in earlier lines:
+ *
+ *   cause.c, retry.c, stored_json.c, authority.c
+ *   sync_result.c
+ *   claims.c, policy_bundle.c
+ *   status.c
+ *   status_writer.c
+ *   resources.c
+ *   operator.c
+ *
  * Call all functions on the event loop thread. */
 #pragma once
 

@@ -3,9 +3,15 @@
  *
  * Each content is pushed once, so a rollback lasts until the source changes. Deleting
  * the resource leaves the bundle active, because it may authorize requests. */
+#include "agent/operator/policy_bundle.h"
+
 #include <stdio.h>
 
-#include "agent/operator/internal.h"
+#include "agent/operator/authority.h"
+#include "agent/operator/cause.h"
+#include "agent/operator/retry.h"
+#include "agent/operator/stored_json.h"
+#include "agent/operator/sync_result.h"
 #include "api/rollout_state.h"
 #include "base/jws.h"
 #include "base/region_key.h"
@@ -297,16 +303,18 @@ is_own_user(const struct bundle_ctx *c, struct str user)
 				 row_agent_fits_group(id, str_from_c(op->group)));
 }
 
+bool
+policy_bundle_may_reconcile(const struct kube_operator *op)
+{
+	return !op->bundle.busy && !op->bundle.poll_is_stale && operator_may_write(op);
+}
+
 void
 policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_status *state)
 {
 	struct bundle_sync *b = &op->bundle;
 	struct bundle_ctx c = { .op = op, .note = "the PolicyBundle was deleted" };
 
-	if (b->busy || b->poll_is_stale || !operator_may_write(op))
-		return;
-	if (op->needs_election) /* An updated resource must not look deleted. */
-		resources_elect(op);
 	c.arena = arena_new();
 	row_active_read(state->active, &c.active);
 	row_document_read(state->source, &c.source);

@@ -1,146 +1,15 @@
 /* The cache of custom resources, and the election of one resource per key. */
+#include "agent/operator/resources.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "agent/operator/internal.h"
-#include "base/backoff.h"
-
-enum {
-	BACKOFF_MAX_S = 128,
-	TRANSIENT_FAILURES = 3, /* Fewer in a row do not appear in the status. */
-};
-
-void
-cause_clear(struct cause *cause)
-{
-	mem_free(cause->message);
-	*cause = (struct cause){ 0 };
-}
-
-void
-cause_set(struct cause *cause, const char *reason, const char *fmt, ...)
-{
-	char text[RESOURCE_MESSAGE_MAX];
-	va_list ap;
-
-	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
-	va_end(ap);
-	utf8_sanitize(text);
-	mem_free(cause->message);
-	*cause = (struct cause){ reason, mem_memdup0(text, strlen(text)) };
-}
-
-void
-retry_schedule(struct retry *retry, bool failed)
-{
-	retry->failures = failed ? retry->failures + 1 : 0;
-	retry->due_ns = clock_mono_ns() +
-	    (int64_t)backoff_delay(1, BACKOFF_MAX_S, retry->failures) * NS_PER_S;
-}
-
-bool
-retry_is_due(const struct retry *retry)
-{
-	return clock_mono_ns() >= retry->due_ns;
-}
-
-void
-stored_json_set(char **json, struct value v, size_t max)
-{
-	struct buf text = { 0 };
-
-	if (value_defined(v))
-		value_to_json(v, JSON_COMPACT, &text);
-	mem_free(*json);
-	*json = text.len == 0 || text.len > max ? NULL : mem_memdup0(text.data, text.len);
-	buf_fini(&text);
-}
-
-struct value
-stored_json_get(struct arena *arena, const char *json)
-{
-	struct value v;
-
-	return json != NULL &&
-		value_from_json(arena, str_from_c(arena_strdup(arena, json)), NULL, &v, NULL) ==
-		    OK ?
-	    v :
-	    VALUE_UNDEF;
-}
-
-/* An approval names the content, so that an annotation that stays approves no later change. */
-static void
-content_digest(const struct resource *r, char ret[SHA256_HEX_SIZE])
-{
-	if (r->type->kind == KIND_BUNDLE)
-		memcpy(ret, r->type->op->bundle.sha256, SHA256_HEX_SIZE);
-	else
-		sha256_hex(r->spec, strlen(r->spec), ret);
-	ret[APPROVAL_DIGITS] = '\0';
-}
-
-struct value
-resource_approval(const struct resource *r, struct arena *arena)
-{
-	char digest[SHA256_HEX_SIZE];
-
-	content_digest(r, digest);
-	return strcmp(digest, r->approval) != 0 ?
-	    VALUE_UNDEF :
-	    value_string_c(arena_printf(arena, "annotation " APPROVE_ANNOTATION " of %s", r->id));
-}
-
-/* Replaces the first line of the controller's message, which is the remedy for `regent`. The
- * remedy comes first, because a long message is truncated. */
-static void
-set_held(struct resource *r, const char *message)
-{
-	const char *newline = strchr(message, '\n');
-	char digest[SHA256_HEX_SIZE];
-
-	content_digest(r, digest);
-	cause_set(&r->rejected, "Held",
-	    "the change needs approval: run `kubectl annotate --overwrite %s." CUSTOM_RESOURCE_GROUP
-	    " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
-	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest,
-	    newline == NULL ? message : newline + 1);
-}
-
-void
-resource_set_result(struct resource *r, enum err e, const char *text, const char *invalid)
-{
-	const char *reason = invalid;
-
-	retry_schedule(&r->sync_retry, e != OK);
-	switch (e) {
-	case OK:
-		cause_clear(&r->rejected);
-		return;
-	case ERR_INVAL:
-	case ERR_SYNTAX:
-	case ERR_CORRUPT:
-	case ERR_EVAL:
-		break;
-	case ERR_HELD:
-		set_held(r, text);
-		return;
-	case ERR_REFUSED:
-		reason = r->type->kind == KIND_BUNDLE ? invalid : "Conflict";
-		break;
-	case ERR_LIMIT:
-		reason = "LimitExceeded";
-		break;
-	case ERR_DENIED:
-		reason = "Forbidden";
-		break;
-	default:
-		if (r->sync_retry.failures < TRANSIENT_FAILURES || r->rejected.reason != NULL)
-			return;
-		reason = "SyncFailed";
-	}
-	cause_set(&r->rejected, reason, "%s", text);
-}
+#include "agent/operator/cause.h"
+#include "agent/operator/claims.h"
+#include "agent/operator/policy_bundle.h"
+#include "agent/operator/status.h"
+#include "agent/operator/status_writer.h"
+#include "agent/operator/stored_json.h"
 
 /* -- Informers -------------------------------------------------------------- */
 

@@ -2,8 +2,11 @@
  *
  * Explanations contain measurements that change at every tick. They are written along
  * with other changes, but do not cause a write. */
+#include "agent/operator/status.h"
+
 #include "agent/kubernetes/workloads.h"
-#include "agent/operator/internal.h"
+#include "agent/operator/authority.h"
+#include "agent/operator/claims.h"
 #include "api/row/stop.h"
 #include "decision/pipeline/pipeline.h"
 

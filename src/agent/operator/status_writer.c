@@ -1,6 +1,11 @@
 /* Writes statuses and Events with server-side apply, at a limited rate. Events are best
  * effort, as everywhere in Kubernetes: one that fails is logged and not sent again. */
-#include "agent/operator/internal.h"
+#include "agent/operator/status_writer.h"
+
+#include "agent/operator/authority.h"
+#include "agent/operator/retry.h"
+#include "agent/operator/status.h"
+#include "agent/operator/stored_json.h"
 
 enum {
 	WRITES_PER_S = 100,
