@@ -134,8 +134,9 @@ AM_TESTS_ENVIRONMENT = srcdir='$(abs_srcdir)'; builddir='$(abs_builddir)'; \
 	PATH="$(abs_srcdir)/tests/lib/bin:$$PATH"; \
 	export srcdir builddir PATH LSAN_OPTIONS TSAN_OPTIONS;
 
-EXTRA_DIST += .ci/run .clang-format .editorconfig .git-blame-ignore-revs ARCHITECTURE.md CHANGELOG.md \
-	CONTRIBUTING.md LICENSE README.md SECURITY.md .dockerignore .github
+EXTRA_DIST += .ci/run .clang-format .editorconfig .git-blame-ignore-revs .gitattributes \
+	ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md LICENSE README.md SECURITY.md \
+	.dockerignore .github
 
 # A test that hangs fails after this many seconds, and the run continues.
 LOG_COMPILER = timeout

@@ -7,6 +7,7 @@ EXTRA_DIST += \
 	tests/bench/common \
 	tests/bench/engine \
 	tests/bench/go \
+	tests/bench/groups \
 	tests/bench/harm \
 	tests/bench/integrations \
 	tests/bench/metrics \

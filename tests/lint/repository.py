@@ -80,7 +80,9 @@ def scripts_name_existing_paths():
     require_complete_build()
     programs = set(make_words("check_PROGRAMS", "noinst_PROGRAMS", "check_LTLIBRARIES"))
     for path in tracked_files():
-        if not path.startswith(("contrib/", "deploy/", ".ci/")):
+        if not path.startswith(
+            ("contrib/", "deploy/", ".ci/", "tests/check/", "tests/bench/groups/")
+        ):
             continue
         for number, line in lines(path):
             for name in SOURCE_PATH.findall(line):

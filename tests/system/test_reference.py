@@ -265,7 +265,7 @@ def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
 
 
 def test_contrib_check_counts_every_kind_of_name():
-    size = runpy.run_path(os.path.join(SOURCE, "contrib/lib/check/size.py"))
+    size = runpy.run_path(os.path.join(SOURCE, "tests/check/size.py"))
     counts = size["count_names"](BUILD)
     assert min(counts.values()) > 10, counts
 

@@ -5,7 +5,7 @@
  *
  * Writes one line with the list of errors, each with code, file, row, col and
  * text. The modules are named 0.rego, 1.rego and so on.
- * contrib/lib/bench/opa_errors.go is the counterpart for OPA, and
+ * tests/bench/groups/opa_errors.go is the counterpart for OPA, and
  * differ_compile_errors.py generates the requests and compares the results. */
 #include "rego/rego.h"
 #include "json_lines.h"

@@ -4,7 +4,7 @@
     differ.py [OPTION...] OURS THEIRS
 
 OURS is tests/conformance/rego/eval_driver. THEIRS is the binary built from
-contrib/lib/bench/opa_evaluate.go, or "tests/conformance/rego/eval_driver --plain" to test the bytecode
+tests/bench/groups/opa_evaluate.go, or "tests/conformance/rego/eval_driver --plain" to test the bytecode
 against the IR interpreter.
 
 Generates modules, documents and queries from a seed, evaluates them with both drivers, and

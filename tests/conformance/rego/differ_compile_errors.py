@@ -4,7 +4,7 @@ conformance cases and compares Regent's errors with OPA's.
 
     tests/conformance/rego/differ_compile_errors.py make CASES SEED COUNT > requests
     tests/conformance/rego/compile_driver < requests > ours
-    opa_errors < requests > theirs      (contrib/lib/bench/opa_errors.go)
+    opa_errors < requests > theirs      (tests/bench/groups/opa_errors.go)
     tests/conformance/rego/differ_compile_errors.py compare requests ours theirs [-v N]
 
 Each line of `requests` is a JSON object with the modules, their version and the kind of

@@ -7,7 +7,7 @@
  *
  * Writes one JSON array per line, with a string for each of `evals`: the
  * results as Rego terms followed by the printed output, or the error codes.
- * contrib/lib/bench/opa_evaluate.go is the counterpart for OPA, and differ.py
+ * tests/bench/groups/opa_evaluate.go is the counterpart for OPA, and differ.py
  * generates the requests and compares the results.
  *
  *     --plain     use the IR interpreter instead of bytecode

@@ -49,7 +49,7 @@ noinst_PROGRAMS += tests/conformance/rego/compile_driver
 tests_conformance_rego_compile_driver_SOURCES = tests/conformance/rego/compile_driver.c \
 	tests/conformance/rego/json_lines.h
 tests_conformance_rego_compile_driver_LDADD = $(REGO_LIBS)
-EXTRA_DIST += tests/conformance/rego/differ_compile_errors.py contrib/lib/bench/opa_errors.go
+EXTRA_DIST += tests/conformance/rego/differ_compile_errors.py
 
 # Differential test of evaluation against OPA; see differ.py.
 noinst_PROGRAMS += tests/conformance/rego/eval_driver
@@ -60,8 +60,7 @@ EXTRA_DIST += tests/conformance/rego/differ.md tests/conformance/rego/differ.py 
 	tests/conformance/rego/differ_builtins.py \
 	tests/conformance/rego/differ_calls.py tests/conformance/rego/differ_crypto.py \
 	tests/conformance/rego/differ_language.py \
-	tests/conformance/rego/differ_comparisons.py tests/conformance/rego/differ_values.py \
-	contrib/lib/bench/opa_evaluate.go
+	tests/conformance/rego/differ_comparisons.py tests/conformance/rego/differ_values.py
 
 # Differential test of Regent's evaluation modes against each other.
 dist_check_SCRIPTS += tests/conformance/rego/compare_eval_modes

@@ -20,8 +20,9 @@ INSTALLERS = ("contrib/setup", "bin/autoreconf", "bin/go", "bin/make", "bin/micr
 def _top(tmp_path):
     """Returns a tree in which each installer only creates the file `installed`, and fails."""
     source = pathlib.Path(SOURCE)
-    shutil.copytree(source / "contrib/lib/bench", tmp_path / "contrib/lib/bench")
-    (tmp_path / "contrib/lib/bench").chmod(0o755)  # The sources of `make distcheck` are read-only.
+    shutil.copytree(source / "tests/bench/groups", tmp_path / "tests/bench/groups")
+    (tmp_path / "tests/bench/groups").chmod(0o755)  # The sources of `make distcheck` are read-only.
+    (tmp_path / "contrib").mkdir()
     for script in ("contrib/bench", "contrib/peers"):
         shutil.copy(source / script, tmp_path / script)
     (tmp_path / "bin").mkdir()
@@ -46,7 +47,7 @@ def run(top, script, *arguments):
 def run_rows(top, *rows):
     """Runs contrib/bench with the group `eval` replaced by these arguments of `row`."""
     body = "".join(f"row eval {row}\n" for row in rows)
-    (top / "contrib/lib/bench/stub.sh").write_text(f"group_eval() {{\n{body}}}\n")
+    (top / "tests/bench/groups/stub.sh").write_text(f"group_eval() {{\n{body}}}\n")
     return run(top, "bench", "eval")
 
 
@@ -100,7 +101,7 @@ def defined_names(prefix, *files):
 def test_bench_help_lists_every_group_and_installs_nothing(top):
     result = run(top, "bench", "eval", "--help")
     listed = re.findall(r"^(\S+) +(?:yes|no) +\d+ +\w", result.stdout, re.MULTILINE)
-    defined = defined_names("group_", top / "contrib/bench", *top.glob("contrib/lib/bench/*.sh"))
+    defined = defined_names("group_", top / "contrib/bench", *top.glob("tests/bench/groups/*.sh"))
     assert result.returncode == 0
     assert sorted(name.replace("-", "_") for name in listed) == sorted(defined)
     assert_nothing_created(top)

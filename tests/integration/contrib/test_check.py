@@ -42,13 +42,14 @@ def write_script(path, body):
 @pytest.fixture(scope="module", name="toy")
 def _toy(tmp_path_factory):
     top = tmp_path_factory.mktemp("check") / "toy"
-    shutil.copytree(TOP / "contrib/lib/check", top / "contrib/lib/check")
+    shutil.copytree(TOP / "tests/check", top / "tests/check")
+    (top / "contrib/lib").mkdir(parents=True)
     for script in ("contrib/check", "contrib/lib/debian.sh"):
         shutil.copy(TOP / script, top / script)
     (top / "configure.ac").write_text(CONFIGURE_AC)
     (top / "Makefile.am").write_text(MAKEFILE_AM)
     subprocess.run(["autoreconf", "-fi"], cwd=top, check=True)
-    (top / "contrib/lib/check/quick-tests").write_text("run *\nomit *slow*\n")
+    (top / "tests/check/quick-tests").write_text("run *\nomit *slow*\n")
     for stub in ("contrib/setup", "contrib/peers", "bin/autoreconf"):
         write_script(top / stub, "")
     return top
@@ -224,6 +225,7 @@ def test_changed_runs_lint_and_the_quick_unit_tests_of_that_folder(
 ):
     top = tmp_path / "checkout"
     shutil.copytree(toy, top, ignore=shutil.ignore_patterns("build", "src", "tests"))
+    shutil.copytree(toy / "tests/check", top / "tests/check")
     names = "base/test_arena net/test_address net/io/test_pool net/io/test_timer net/io/slow"
     tests = [f"tests/unit/{name}" for name in names.split()] + ["tests/system/test_lease"]
     for name, body in record_runs(*tests).items():
@@ -253,7 +255,7 @@ def test_configure_runs_again_only_if_its_flags_change(toy):
 
 @pytest.mark.parametrize("name", ["quick-tests", "asan-tests", "tsan-tests"])
 def test_each_line_of_a_test_list_matches_a_file(name):
-    lines = (TOP / "contrib/lib/check" / name).read_text().splitlines()
+    lines = (TOP / "tests/check" / name).read_text().splitlines()
     assert [
         line
         for line in lines

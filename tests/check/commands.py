@@ -9,7 +9,7 @@ import time
 from results import EXIT_TIMEOUT, Result
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-TOP = os.path.normpath(os.path.join(HERE, "..", "..", ".."))
+TOP = os.path.normpath(os.path.join(HERE, "..", ".."))
 BUILD = os.path.abspath(os.environ.get("BUILD") or f"{TOP}/build")
 PEERS = os.path.abspath(os.environ.get("PEERS") or f"{TOP}/build/peers")
 CPUS = len(os.sched_getaffinity(0))

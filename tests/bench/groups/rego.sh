@@ -20,7 +20,7 @@ rego_paths() {
 prepare_opa() {
 	find_go
 	(cd "$top/tests/bench/go" && "${GO[@]}" build -mod=readonly \
-		-o "$build/opa_$1" "$top/contrib/lib/bench/opa_$1.go") >&2 ||
+		-o "$build/opa_$1" "$top/tests/bench/groups/opa_$1.go") >&2 ||
 		fail "cannot build opa_$1"
 }
 

@@ -10,7 +10,7 @@ import re
 import subprocess
 import textwrap
 
-GENERATED_FOLDERS = {"__pycache__", ".pytest_cache", ".deps", ".libs"}
+GENERATED_FOLDERS = {"__pycache__", ".pytest_cache", ".deps", ".libs", "lockfiles"}
 
 
 def count_lines(folder):
@@ -69,12 +69,13 @@ def report(top, build):
         return ", ".join(f"{name} {n:,}".replace(" ", "\xa0") for name, n in counts)
 
     src, tests = count_lines(f"{top}/src"), count_lines(f"{top}/tests")
+    manual = src.pop("docs", 0)  # A better manual must not count as growth.
     try:
         names = listing(count_names(build).items())
     except (OSError, KeyError, ValueError, subprocess.SubprocessError) as error:
         names = f"not counted: {error}"
     rows = [
-        f"lines: src {src.total():,}, tests {tests.total():,}",
+        f"lines: src {src.total():,}, manual {manual:,}, tests {tests.total():,}",
         f"lines in src: {listing(src.most_common())}",
         f"names: {names}",
     ]
