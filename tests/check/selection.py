@@ -1,7 +1,7 @@
 """Decides which tests each tier of contrib/check runs in each build.
 
 The folder of a test decides, as tests/README.md describes. The files quick-tests, asan-tests
-and tsan-tests list the exceptions.
+and tsan-tests list the exceptions, and changed-tests the additions of --changed.
 """
 import fnmatch
 import os
@@ -155,6 +155,17 @@ def unit_tests_of(path, tests):
     return []
 
 
+def tests_with_changed_inputs(changed):
+    """Returns the tests in the list changed-tests that read one of the files `changed`."""
+    with open(f"{HERE}/changed-tests", encoding="utf-8") as file:
+        rows = [line.split() for line in file if line.strip() and not line.startswith("#")]
+    return [
+        row[0].removesuffix(".c")
+        for row in rows
+        if any(fnmatch.filter(changed, pattern) for pattern in row)
+    ]
+
+
 def changed_tests(changed):
     """Returns (tests to run, tests that are too slow) for a list of changed files.
 
@@ -165,4 +176,5 @@ def changed_tests(changed):
     edited = {path.removesuffix(".c") for path in changed}
     slow = [test for test in related if not is_quick(test) and test not in edited]
     lint = [test for test in known if test.startswith("tests/lint/")]
-    return lint + [test for test in related if test not in slow], slow
+    dependent = [test for test in tests_with_changed_inputs(changed) if test in known]
+    return lint + sorted({*related, *dependent} - {*slow}), slow

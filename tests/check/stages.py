@@ -129,7 +129,7 @@ def autoreconf(_tier):
 
 
 def changed(_tier):
-    """Run the lint, and the unit tests of the changed folders, in the quick build."""
+    """Run the lint, and the tests of the changed files, in the quick build."""
     files = selection.changed_files()
     yield configure("quick", QUICK_FLAGS)
     tests, slow = selection.changed_tests(files)

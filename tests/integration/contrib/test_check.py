@@ -5,6 +5,7 @@ Each test runs the real script over a toy automake project of shell scripts.
 import os
 import pathlib
 import platform
+import re
 import shutil
 import signal
 import subprocess
@@ -215,6 +216,7 @@ def test_wall_and_cpu_time_of_each_test_are_recorded(toy):
     "changed, expected",
     [
         ("README.md", ""),
+        ("policies/a/b.rego", "base/test_arena"),
         ("src/net/io/loop.c", "net/io/test_pool net/io/test_timer"),
         ("src/net/untested/new.c", "net/test_address"),
         ("tests/unit/net/io/slow.c", "net/io/slow net/io/test_pool net/io/test_timer"),
@@ -232,6 +234,9 @@ def test_changed_runs_lint_and_the_quick_unit_tests_of_that_folder(
         write_script(top / name, body)
     write_script(top / "tests/lint/lint", 'echo "lint $LINT_FILES" >>"$RUNS"')
     (top / "tests.mk").write_text(f"TESTS = tests/lint/lint {' '.join(tests)}\n")
+    (top / "tests/check/changed-tests").write_text(
+        "# A comment\n\ntests/unit/base/test_arena a policies/*\n"
+    )
     (top / ".gitignore").write_text("/build\n")
     identity = ["-c", "user.name=Test", "-c", "user.email=test@example.com"]
     for command in (["init", "-q"], ["add", "."], [*identity, "commit", "-qm", "first"]):
@@ -261,6 +266,11 @@ def test_each_line_of_a_test_list_matches_a_file(name):
         for line in lines
         if line.startswith(("run ", "omit ", "full ")) and not any(TOP.glob(line.split()[1]))
     ] == []
+
+
+def test_each_test_and_input_of_changed_exists():
+    text = re.sub(r"#.*", "", (TOP / "tests/check/changed-tests").read_text())
+    assert [word for word in text.split() if not any(TOP.glob(word.replace("*.", "**/*.")))] == []
 
 
 def test_failed_build_fails_the_stages_that_need_it(toy):
