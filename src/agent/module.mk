@@ -217,3 +217,5 @@ openapi.json: src/agent/server/openapi.json $(dist_agent_schema_DATA)
 src/agent/openapi_text.c: openapi.json
 	$(AM_V_GEN)$(MKDIR_P) src/agent && { echo 'const char agent_openapi_text[] ='; \
 	    sed 's/[\\"?]/\\&/g; s/.*/"&\\n"/' openapi.json; echo ';'; } >$@.new && mv $@.new $@
+
+EXTRA_DIST += src/agent/README.md

@@ -271,3 +271,5 @@ completion/_regent: regent$(EXEEXT)
 completion/regent.fish: regent$(EXEEXT)
 	$(AM_V_GEN)$(MKDIR_P) completion && \
 	    $(EMULATOR) ./regent$(EXEEXT) completion fish > $@
+
+EXTRA_DIST += src/cli/README.md

@@ -243,3 +243,5 @@ man8_MANS = regentd.8
 CLEANFILES += regentd.8
 regentd.8: regentd$(EXEEXT)
 	$(AM_V_GEN)$(EMULATOR) ./regentd$(EXEEXT) --man > $@
+
+EXTRA_DIST += src/controller/README.md

@@ -17,3 +17,5 @@ src_kubernetes_libkubernetes_la_SOURCES = \
 	src/kubernetes/resources/quantity.h \
 	src/kubernetes/resources/selector.c \
 	src/kubernetes/resources/selector.h
+
+EXTRA_DIST += src/kubernetes/README.md

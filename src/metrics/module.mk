@@ -61,3 +61,5 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/surge.c \
 	src/metrics/window/window.h \
 	src/metrics/window/zone.c
+
+EXTRA_DIST += src/metrics/README.md

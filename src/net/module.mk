@@ -92,3 +92,5 @@ src_net_libnet_la_SOURCES += \
 	src/net/sp/websocket.c \
 	src/net/sp/websocket.h
 endif
+
+EXTRA_DIST += src/net/README.md

@@ -138,3 +138,5 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/v0_22/rules.def
 endif
 endif
+
+EXTRA_DIST += src/storage/README.md

@@ -21,7 +21,13 @@ PAGES = {
     for path in sorted(glob.glob(f"{DOCS}/**/*.md", recursive=True))
     if not path.endswith("README.md")
 }
-MARKDOWN_FILES = [*PAGES.values(), f"{DOCS}/README.md", *glob.glob(f"{SOURCE}/*.md")]
+SUBSYSTEM_READMES = set(glob.glob(f"{SOURCE}/src/*/README.md")) - {f"{DOCS}/README.md"}
+MARKDOWN_FILES = [
+    *PAGES.values(),
+    f"{DOCS}/README.md",
+    *glob.glob(f"{SOURCE}/*.md"),
+    *SUBSYSTEM_READMES,
+]
 
 
 def read(*path):
