@@ -136,7 +136,7 @@ AM_TESTS_ENVIRONMENT = srcdir='$(abs_srcdir)'; builddir='$(abs_builddir)'; \
 
 EXTRA_DIST += .ci/run .clang-format .editorconfig .git-blame-ignore-revs .gitattributes \
 	ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md LICENSE README.md SECURITY.md \
-	.dockerignore .github
+	.dockerignore .mdformat.toml .github
 
 # A test that hangs fails after this many seconds, and the run continues.
 LOG_COMPILER = timeout

@@ -96,7 +96,8 @@ def scripts_name_existing_paths():
 
 def each_failure_mode_names_existing_tests():
     """Covers each paragraph and list item."""
-    for block in re.split(r"\n\n|\n(?=\* )", read(FAILURE_MODES).strip()):
+    text = re.sub(r"\n\n(?= *<!--)", "\n", read(FAILURE_MODES).strip())
+    for block in re.split(r"\n\n|\n(?=- )", text):
         references = TEST_REFERENCE.findall(block)
         if len(references) != block.count("<!--") or not references and not block.startswith("#"):
             yield f'{FAILURE_MODES}: "{block[:50]}..." must end with lines of the form ' "<!-- test: tests/FILE::NAME -->"

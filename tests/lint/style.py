@@ -3,7 +3,7 @@ import collections
 import os
 import re
 
-from sources import code_lines, files, lines, read
+from sources import code_lines, files, lines, read, tracked_files
 
 FUNCTION_LINES_MAX = 70
 FILE_LINES_MAX = 1000
@@ -43,6 +43,17 @@ def lines_are_short():
         for number, line in lines(path):
             if len(line.expandtabs(8)) > LINE_COLUMNS_MAX:
                 yield f"{path}:{number}: wider than {LINE_COLUMNS_MAX} columns"
+
+
+def markdown_is_wrapped():
+    """A formatter cannot wrap code, tables, comments, or a line of one link or code span."""
+    unwrappable = re.compile(r" *(\||#|<!--|([-*] |\d+\. )?\S*(\[[^]]*\]|`[^`]*`)?\S*$)")
+    for path in tracked_files():
+        in_code = False
+        for number, line in lines(path) if path.endswith(".md") else []:
+            in_code ^= line.lstrip().startswith("```")
+            if len(line) > LINE_COLUMNS_MAX and not in_code and not unwrappable.match(line):
+                yield f"{path}:{number}: wider than {LINE_COLUMNS_MAX} columns; run mdformat"
 
 
 def folders_are_small():
@@ -106,6 +117,7 @@ RULES = [
     functions_are_short,
     files_are_short,
     lines_are_short,
+    markdown_is_wrapped,
     folders_are_small,
     c_files_open_with_a_comment,
     headers_have_pragma_once,

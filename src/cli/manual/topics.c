@@ -34,7 +34,7 @@ topic_file_text(const char *name)
 	return str_from_c(file->text);
 }
 
-/* Parses a line "* [Title](folder/name.md): summary" of the table of contents. */
+/* Parses an item "- [Title](folder/name.md): summary" of the table of contents. */
 static struct topic
 parse_entry(struct arena *arena, struct str line, const char *group)
 {
@@ -66,8 +66,14 @@ load_contents(struct arena *arena)
 
 		if (str_starts_with(line, STR("## ")))
 			group = arena_strndup(arena, line.p + 3, line.len - 3);
-		if (!str_starts_with(line, STR("* [")))
+		if (!str_starts_with(line, STR("- [")))
 			continue;
+		while (str_starts_with(text, STR("  "))) { /* The item is wrapped. */
+			struct str rest = markdown_next_line(&text);
+
+			line = str_from_c(arena_printf(arena, STR_FMT "%.*s", STR_ARG(line),
+			    (int)rest.len - 1, rest.p + 1));
+		}
 		topic = parse_entry(arena, line, group);
 		avec_push(arena, &manual->topics, topic);
 	}
@@ -103,6 +109,7 @@ preprocess(struct str text, struct str command_reference, struct buf *out)
 			MUST(reference_table_add(name, out));
 		buf_add_byte(out, '\n');
 		/* Drop the paragraph that substitutes for the table in the repository. */
+		markdown_next_line(&text); /* the empty line before it */
 		while (line.len > 0)
 			line = markdown_next_line(&text);
 	}

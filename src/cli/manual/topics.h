@@ -1,7 +1,7 @@
 /* The user manual: the Markdown files of src/docs, embedded in `regent` at build time
  * and rendered as plain text, man pages and HTML.
  *
- * 1. src/docs/README.md is the table of contents. Each "* [Title](path): summary" line
+ * 1. src/docs/README.md is the table of contents. Each "- [Title](path): summary" item
  *    is a topic, named after its file; each "## " heading starts a group.
  * 2. A line "<!-- table: NAME -->" and the paragraph after it are replaced by a table
  *    generated from the code, so that the reference cannot drift from the programs.

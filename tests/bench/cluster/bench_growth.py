@@ -38,7 +38,7 @@ SCALED = {
 FORECAST = {"min": 1, "max": 100, "replicas": 2, "concurrency": 4, "slo": {"p99_latency": "500ms"}}
 SAMPLE_STEP = 41  # between the targets whose forecast is checked
 GUIDE = os.path.join(fleet.SOURCE, "src", "docs", "guides", "sizing.md")
-TABLE_HEAD = "| Load | Leader | Follower | Result |\n|---|---|---|---|\n"
+TABLE_HEAD = "| Load | Leader | Follower | Result |\n| -- | -- | -- | -- |\n"
 
 
 def target(i):

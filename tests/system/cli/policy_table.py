@@ -80,7 +80,7 @@ def table():
     """Returns the Markdown table of success rates and replica-hours per scenario."""
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         columns = list(pool.map(simulate, BUNDLES.values()))
-    lines = [["scenario", *(f"`{name}`" for name in BUNDLES)], ["---"] * (len(BUNDLES) + 1)]
+    lines = [["scenario", *(f"`{name}`" for name in BUNDLES)], ["--"] * (len(BUNDLES) + 1)]
     for scenario in columns[0]:
         cells = (column[scenario] for column in columns)
         lines.append(
