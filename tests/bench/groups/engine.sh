@@ -104,8 +104,8 @@ engine_decisions() {
 	done <<-END
 		json opa 80 130
 		json regorus 13 16
-		decoded opa 150 400
-		decoded regorus 22 36
+		decoded opa 95 280
+		decoded regorus 14 27
 	END
 }
 
