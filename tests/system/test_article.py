@@ -162,8 +162,14 @@ def test_article_from_start_to_end(make_fleet, tmp_path):
     )
     # A new version is replayed on the history, activated, and rolled back.
     write(folder, "circuit_breaker.rego", BREAKER.replace("0.10", "0.12"))
-    result = fleet.regent("policy", "replay", folder, "--region", "eu", V0)
-    assert result.code == OK, result
+
+    def replay():
+        # The history starts with the first complete interval of ten seconds.
+        result = fleet.regent("policy", "replay", folder, "--region", "eu", V0)
+        assert result.code == OK or "no metrics are retained" in result.err, result
+        return result.code == OK
+
+    wait_until(replay, 30, "the history can be replayed")
     result = push(fleet, folder, V0)
     assert result.code == OK, result
     fleet.regent_json("bundle", "rollback", "--region", "eu")
