@@ -7,8 +7,8 @@
 /* The limits of one policy. Patterns beyond them are compiled by the evaluations that use them. */
 enum {
 	PATTERNS_MAX = 250,
-	PATTERN_STEPS_MAX = 200 * 1000 * 1000, /* about a second */
-	PATTERN_BYTES_MAX = 128 << 20, /* Only hostile texts make the caches grow this far. */
+	PATTERN_STEPS_MAX = 500 * 1000 * 1000, /* about two seconds */
+	PATTERN_BYTES_MAX = 256 << 20, /* Only hostile texts make the caches grow this far. */
 };
 
 static bool

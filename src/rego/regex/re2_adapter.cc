@@ -12,6 +12,7 @@ struct re2_program : RE2 {
 	using RE2::RE2;
 };
 
+/* translate.c has already reported unbalanced brackets and parentheses. */
 static const char *
 error_message(RE2::ErrorCode code)
 {
@@ -21,12 +22,6 @@ error_message(RE2::ErrorCode code)
 	case RE2::ErrorBadCharClass:
 	case RE2::ErrorBadCharRange:
 		return "invalid character class range";
-	case RE2::ErrorMissingBracket:
-		return "missing closing ]";
-	case RE2::ErrorMissingParen:
-		return "missing closing )";
-	case RE2::ErrorUnexpectedParen:
-		return "unexpected )";
 	case RE2::ErrorTrailingBackslash:
 		return "trailing backslash at end of expression";
 	case RE2::ErrorRepeatArgument:
@@ -40,8 +35,6 @@ error_message(RE2::ErrorCode code)
 		return "invalid or unsupported Perl syntax";
 	case RE2::ErrorBadUTF8:
 		return "invalid UTF-8";
-	case RE2::ErrorPatternTooLarge:
-		return "expression too large";
 	default:
 		return "internal error";
 	}
@@ -71,10 +64,9 @@ re2_is_valid(const struct re2_program *program, struct re2_error *ret_error)
 
 	const std::string &part = program->error_arg();
 	RE2::ErrorCode code = program->error_code();
-	bool is_all = code == RE2::ErrorPatternTooLarge || code == RE2::ErrorMissingParen ||
-	    code == RE2::ErrorUnexpectedParen;
 
-	*ret_error = { error_message(code), is_all ? nullptr : part.data(), part.size() };
+	*ret_error = { code == RE2::ErrorPatternTooLarge, error_message(code), part.data(),
+		part.size() };
 	return false;
 }
 

@@ -14,8 +14,9 @@ struct re2_program;
 
 /* Why RE2 rejected a pattern. Both strings live as long as the program. */
 struct re2_error {
+	bool is_too_large; /* Otherwise it is a syntax error, which the other members describe. */
 	const char *message; /* in the words of Go's regexp package */
-	const char *part; /* the offending part of the pattern, or NULL for all of it */
+	const char *part; /* the offending part of the pattern */
 	size_t part_len;
 };
 

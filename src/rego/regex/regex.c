@@ -29,9 +29,19 @@ enum {
  * slower search if the cache is too small. */
 enum {
 	BASE_BYTES = 48 << 10, /* about a hundred states of a small pattern */
-	/* An instruction has 8 bytes, and the forward program may use two thirds of the memory.
-	 * This leaves room for five times the estimate, which a partial pattern needs. */
-	INSTRUCTION_BYTES = 64,
+	/* An instruction has 8 bytes, and the forward program may use two thirds of the memory. */
+	INSTRUCTION_BYTES = 16,
+	ATOM_BYTES = 64, /* The partial pattern adds up to four instructions to each atom. */
+	/* A DFA's states grow with the program. Only a program with a few Unicode classes gets room
+	 * for them, because \pL{255} would need 100 MB. */
+	DFA_INSTRUCTION_BYTES = 256,
+	DFA_INSTRUCTIONS_MAX = 4000,
+};
+
+enum {
+	/* RE2 gives up on a syntax tree of a million nodes, and an atom becomes up to five. */
+	ATOMS_MAX = 150000,
+	COMPILE_STEPS_MAX = 400 * 1000 * 1000, /* One call of RE2 then takes up to two seconds. */
 };
 
 /* Costs in steps of about 3 ns. They were measured with ordinary and hostile patterns. */
@@ -39,8 +49,10 @@ enum {
 	COMPILE_STEPS = 8000,
 	PATTERN_BYTE_STEPS = 16,
 	INSTRUCTION_STEPS = 100,
+	RANGE_STEPS = 100,
 	NESTED_ATOM_STEPS = 4, /* The parser copies the atoms of a group into the enclosing one. */
 	SEARCH_STEPS = 32,
+	INSTRUCTIONS_PER_SEARCH_STEP = 32, /* A search without a DFA allocates for each of them. */
 	OFFSETS_PER_ATOM_STEP = 16, /* Each thread of a search copies the captured offsets. */
 };
 
@@ -63,7 +75,8 @@ _Static_assert(REGEX_NONE == UINT32_MAX, "re2_search() uses this value");
 static size_t
 program_bytes(struct pattern_size size)
 {
-	return BASE_BYTES + INSTRUCTION_BYTES * size.instructions;
+	return BASE_BYTES + INSTRUCTION_BYTES * size.instructions + ATOM_BYTES * size.atoms +
+	    DFA_INSTRUCTION_BYTES * MIN(size.instructions, (uint64_t)DFA_INSTRUCTIONS_MAX);
 }
 
 static uint64_t
@@ -73,7 +86,7 @@ compile_steps(const struct translation *t)
 
 	/* RE2 joins a?a?a? into a{0,3}, and takes quadratic time to compile that. */
 	return COMPILE_STEPS + INSTRUCTION_STEPS * size->instructions +
-	    NESTED_ATOM_STEPS * size->atoms * t->depth +
+	    RANGE_STEPS * t->written_ranges + NESTED_ATOM_STEPS * size->atoms * t->depth +
 	    size->optional_copies * size->optional_copies;
 }
 
@@ -81,6 +94,13 @@ static enum err
 budget_exceeded(struct diag *diag)
 {
 	return err_set(diag, ERR_LIMIT, "the pattern exceeds the limits of the evaluation");
+}
+
+static enum err
+too_large(struct diag *diag, struct str pattern)
+{
+	return pattern_refuse(diag, "the expression is too large; use + or * for a long repetition",
+	    pattern);
 }
 
 static struct regex *
@@ -112,6 +132,8 @@ compile(struct str original, const struct translation *t, const struct regex_bud
 	struct re2_error error;
 	enum err e;
 
+	if (t->size.atoms > ATOMS_MAX || compile_steps(t) > COMPILE_STEPS_MAX)
+		return too_large(diag, original);
 	if (!budget->room(budget->owner, 2 * program_bytes(t->size)) ||
 	    !budget->spend(budget->owner, compile_steps(t)))
 		return budget_exceeded(diag);
@@ -120,8 +142,10 @@ compile(struct str original, const struct translation *t, const struct regex_bud
 		*ret = regex_new(t, program);
 		return OK;
 	}
-	e = pattern_error(diag, error.message,
-	    error.part == NULL ? original : str_from(error.part, error.part_len));
+	if (error.is_too_large)
+		e = too_large(diag, original);
+	else
+		e = pattern_error(diag, error.message, str_from(error.part, error.part_len));
 	re2_free(program);
 	return e;
 }
@@ -134,7 +158,7 @@ regex_compile(struct str pattern, const struct regex_budget *budget, struct rege
 	enum err e;
 
 	if (pattern.len > REGEX_PATTERN_BYTES_MAX)
-		return pattern_error(diag, "expression too large", pattern);
+		return too_large(diag, pattern);
 	if (!budget->spend(budget->owner, PATTERN_BYTE_STEPS * pattern.len))
 		return budget_exceeded(diag);
 	e = translate_pattern(pattern, &t, diag);
@@ -220,12 +244,14 @@ run_program(struct search *s, const struct re2_program *program, size_t end, siz
 	const struct regex_budget *budget = s->budget;
 	uint64_t atoms = s->regex->size.atoms;
 	uint64_t steps_per_byte = 1 + atoms + atoms * n / OFFSETS_PER_ATOM_STEP;
+	uint64_t start_steps = SEARCH_STEPS +
+	    s->regex->size.instructions / INSTRUCTIONS_PER_SEARCH_STEP;
 	uint64_t steps;
 
 	/* Two lists have up to one thread for each atom, with its own copy of the offsets. */
 	if (!budget->room(budget->owner, 2 * atoms * n * sizeof(char *)) ||
 	    __builtin_mul_overflow(steps_per_byte, end - s->from + 1, &steps) ||
-	    !budget->spend(budget->owner, SEARCH_STEPS + steps))
+	    !budget->spend(budget->owner, start_steps + steps))
 		return ERR_LIMIT;
 	s->found = re2_search(program, s->text.p, end, s->from, s->captures, n);
 	return OK;

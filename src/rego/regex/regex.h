@@ -24,7 +24,7 @@ struct regex_budget {
 enum { REGEX_NONE = UINT32_MAX }; /* offset of a group that did not match */
 
 /* Compiles a pattern, without borrowing it. Returns ERR_SYNTAX with Go's
- * message, or ERR_LIMIT if the budget is exhausted. */
+ * message, or ERR_LIMIT if the budget is exhausted or the pattern is too large or unsupported. */
 MUST_CHECK enum err regex_compile(struct str pattern, const struct regex_budget *budget,
     struct regex **ret, struct diag *diag);
 

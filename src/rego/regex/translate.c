@@ -2,26 +2,23 @@
  *
  * The members of a cluster may have different releases of RE2, and must still accept the same
  * patterns and charge the same fuel. The scanner therefore handles the syntax in which releases
- * differ from each other or from Go, and it applies the limits before RE2 sees the pattern:
+ * differ from each other or from Go, and it measures the pattern before RE2 sees it:
  *
  *   (?<year>\d+)          becomes (\d+), and the name is kept here
  *   \p{Uppercase_Letter}  becomes \p{Lu}
+ *   a|[Aa]                gets a third alternative that never matches (end_alternative())
  *   \C                    is rejected, because it would match a part of a character
  *
  * It builds no tree. It only finds where each atom ends, in the same way as RE2's parser. */
 #include "rego/regex/translate.h"
 
+#include <strings.h>
 #include <unictype.h>
 
 enum {
 	NESTING_MAX = 1000, /* as in Go */
 	COPIES_MAX = 1000, /* of an atom, by nested repetitions; as in Go */
 	COUNT_DIGITS_MAX = 8, /* RE2 reads a longer count as literal text. */
-	/* RE2 gives up on a syntax tree of a million nodes, and an atom of a partial pattern
-	 * becomes up to five. */
-	ATOMS_MAX = 150000,
-	INSTRUCTIONS_MAX = 1000000, /* enough for \pL{600} */
-	OPTIONAL_COPIES_MAX = 20000, /* RE2 takes up to a second to compile these. */
 	CLASS_NAME_MAX = 32, /* The longest, "Connector_Punctuation", has 21 bytes. */
 };
 
@@ -29,11 +26,26 @@ enum {
 enum {
 	ASCII_INSTRUCTIONS = 1,
 	WIDE_INSTRUCTIONS = 16, /* a character beyond ASCII, or any character */
-	UNICODE_CLASS_INSTRUCTIONS = 1500, /* \pL, which is the largest */
+	SCRIPT_INSTRUCTIONS = 450, /* \p{Common}, which is the largest */
+	CATEGORY_INSTRUCTIONS = 1500, /* \pL, which is the largest */
+	/* The ranges of several such classes in one bracket, as in [\pL\pN\pZ], mostly adjoin. */
+	UNICODE_UNION_INSTRUCTIONS = 1800,
 };
 
 /* A search tests several ranges of bytes for a class, and takes about this many times as long. */
 enum { CLASS_ATOMS = 3 };
+
+/* A bracket with many items takes one more atom for every few of them. One byte has at most 64
+ * separate ranges to choose from. */
+enum { ITEMS_PER_ATOM = 4, ITEMS_COUNTED_MAX = 64 };
+
+enum { UNICODE_CLASS_RANGES = 700 }; /* \pL has about 650. */
+
+/* The size of one character or class. */
+struct class_size {
+	uint64_t instructions, unicode_instructions; /* without and for \p classes */
+	uint64_t items;
+};
 
 /* A part of the pattern that a repetition can apply to. */
 struct operand {
@@ -70,6 +82,13 @@ enum err
 pattern_error(struct diag *diag, const char *message, struct str part)
 {
 	return err_set(diag, ERR_SYNTAX, "error parsing regexp: %s: `" STR_FMT "`", message,
+	    STR_ARG(part));
+}
+
+enum err
+pattern_refuse(struct diag *diag, const char *reason, struct str part)
+{
+	return err_set(diag, ERR_LIMIT, "cannot compile regexp: %s: `" STR_FMT "`", reason,
 	    STR_ARG(part));
 }
 
@@ -154,45 +173,79 @@ atom(uint64_t instructions, bool reads_text)
 
 /* -- Atoms -- */
 
-/* Returns the name by which RE2 knows a Unicode class, or an empty string if some release does
- * not know it. */
-static struct str
-unicode_class_name(struct str name)
+/* Returns true for a class that Go knows, and that some release of RE2 does not. */
+static bool
+is_unsupported_class(const char *name)
 {
-	char text[CLASS_NAME_MAX] = "";
-	const char *category;
+	/* Unicode 15 added the last two, and the RE2 of Debian 12 has Unicode 14. */
+	static const char *const names[] = { "ASCII", "Assigned", "Cn", "LC", "Kawi",
+		"Nag_Mundari" };
 
-	/* Unicode 15 added these scripts, and the RE2 of Debian 12 has Unicode 14. */
-	if (str_eq_c(name, "Kawi") || str_eq_c(name, "Nag_Mundari"))
-		return STR("");
-	if (name.len < sizeof(text))
-		memcpy(text, name.p, name.len);
-	category = uc_general_category_name(uc_general_category_byname(text));
-	return category != NULL ? str_from_c(category) : name;
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		if (strcasecmp(name, names[i]) == 0)
+			return true;
+	return false;
 }
 
-/* Translates what follows the \p or \P at `from`. */
-static enum err
-scan_unicode_class(struct scanner *s, size_t from)
+/* Reads the name in \pL or \p{Greek}, after any "^". Returns false if it is malformed. */
+static bool
+read_class_name(struct scanner *s, bool has_braces, char ret_name[CLASS_NAME_MAX])
 {
-	struct str head, name;
-	ptrdiff_t end;
+	size_t from = s->at;
+	ptrdiff_t end = has_braces ? str_find(s->text, STR("}"), from) : -1;
+	struct str name;
 
-	if (!skip_prefix(s, "{")) {
+	if (has_braces)
+		s->at = end < 0 ? s->text.len : (size_t)end;
+	else
 		skip_rune(s);
-		emit(s, text_since(s, from));
-		return OK;
+	name = text_since(s, from);
+	if (has_braces && !skip_prefix(s, "}"))
+		return false;
+	if (name.len == 0 || name.len >= CLASS_NAME_MAX || memchr(name.p, '\0', name.len) != NULL)
+		return false;
+	memcpy(ret_name, name.p, name.len);
+	ret_name[name.len] = '\0';
+	return true;
+}
+
+/* Spells the name of a script as RE2 does, such as Greek or Old_Italic. */
+static void
+capitalize_words(char *name)
+{
+	for (size_t i = 0; name[i] != '\0'; i++) {
+		bool starts_word = i == 0 || name[i - 1] == '_';
+		char lower = name[i] | 0x20;
+
+		if (lower >= 'a' && lower <= 'z')
+			name[i] = starts_word ? (char)(lower - 'a' + 'A') : lower;
 	}
-	IGNORE_RESULT(skip_prefix(s, "^"));
+}
+
+/* Translates what follows the \p or \P at `from`. Go ignores the case of the name. */
+static enum err
+scan_unicode_class(struct scanner *s, size_t from, struct class_size *size)
+{
+	bool has_braces = skip_prefix(s, "{");
+	char name[CLASS_NAME_MAX];
+	const char *category;
+	struct str head;
+
+	if (has_braces)
+		IGNORE_RESULT(skip_prefix(s, "^"));
 	head = text_since(s, from);
-	end = str_find(remaining(s), STR("}"), 0);
-	name = end < 0 ? STR("") : unicode_class_name(str_from(s->text.p + s->at, (size_t)end));
-	s->at = end < 0 ? s->text.len : s->at + (size_t)end + 1;
-	if (name.len == 0)
+	if (!read_class_name(s, has_braces, name))
 		return pattern_error(s->diag, "invalid character class range", text_since(s, from));
+	category = uc_general_category_name(uc_general_category_byname(name));
+	if (is_unsupported_class(category != NULL ? category : name))
+		return pattern_refuse(s->diag, "the class is not supported", text_since(s, from));
+	capitalize_words(name);
 	emit(s, head);
-	emit(s, name);
-	emit(s, STR("}"));
+	emit(s, str_from_c(category != NULL ? category : name));
+	emit(s, has_braces ? STR("}") : STR(""));
+	size->unicode_instructions += category != NULL ? CATEGORY_INSTRUCTIONS :
+							 SCRIPT_INSTRUCTIONS;
+	s->out->written_ranges += UNICODE_CLASS_RANGES;
 	return OK;
 }
 
@@ -207,17 +260,16 @@ is_ascii_only(struct str text)
 
 /* Translates a character, an escape sequence, or a class such as \d or \pL. */
 static enum err
-scan_character(struct scanner *s, uint64_t *instructions)
+scan_character(struct scanner *s, struct class_size *size)
 {
 	static const char hex[] = "0123456789abcdefABCDEF";
 	size_t from = s->at;
 
 	if (skip_prefix(s, "\\C"))
 		return pattern_error(s->diag, "invalid escape sequence", text_since(s, from));
-	if (skip_prefix(s, "\\p") || skip_prefix(s, "\\P")) {
-		*instructions += UNICODE_CLASS_INSTRUCTIONS;
-		return scan_unicode_class(s, from);
-	}
+	if (skip_prefix(s, "\\p") || skip_prefix(s, "\\P"))
+		return scan_unicode_class(s, from, size);
+	s->out->written_ranges++;
 	if (skip_prefix(s, "\\x{")) {
 		skip_any(s, hex, SIZE_MAX);
 		skip_any(s, "}", 1);
@@ -226,8 +278,8 @@ scan_character(struct scanner *s, uint64_t *instructions)
 	} else if (!skip_prefix(s, "\\") || skip_any(s, "01234567", 3) == 0) {
 		skip_rune(s);
 	}
-	*instructions += is_ascii_only(text_since(s, from)) ? ASCII_INSTRUCTIONS :
-							      WIDE_INSTRUCTIONS;
+	size->instructions += is_ascii_only(text_since(s, from)) ? ASCII_INSTRUCTIONS :
+								   WIDE_INSTRUCTIONS;
 	emit(s, text_since(s, from));
 	return OK;
 }
@@ -242,7 +294,7 @@ is_at_class_escape(const struct scanner *s)
 
 /* Translates one item of a bracketed class, such as a, a-z, \d or [:alpha:]. */
 static enum err
-scan_class_item(struct scanner *s, uint64_t *instructions)
+scan_class_item(struct scanner *s, struct class_size *size)
 {
 	bool can_start_range = !is_at_class_escape(s);
 	size_t from = s->at;
@@ -251,35 +303,36 @@ scan_class_item(struct scanner *s, uint64_t *instructions)
 	if (str_starts_with(remaining(s), STR("[:"))) {
 		if (from + 2 < s->posix_end) {
 			s->at = (size_t)str_find(s->text, STR(":]"), from + 2) + 2;
-			*instructions += WIDE_INSTRUCTIONS;
+			size->instructions += WIDE_INSTRUCTIONS;
 			emit(s, text_since(s, from));
 			return OK;
 		}
 		/* RE2 would search the rest of the pattern for ":]", once for each "[:". */
 		emit(s, STR("\\"));
 	}
-	e = scan_character(s, instructions);
+	e = scan_character(s, size);
 	if (e != OK || !can_start_range || str_starts_with(remaining(s), STR("-]")) ||
 	    !skip_prefix(s, "-"))
 		return e;
 	emit(s, STR("-"));
-	return scan_character(s, instructions);
+	return scan_character(s, size);
 }
 
 /* Translates a bracketed class, whose first item may be a literal "]". */
 static enum err
-scan_class(struct scanner *s, uint64_t *instructions)
+scan_class(struct scanner *s, struct class_size *size)
 {
 	size_t from = s->at++;
 	enum err e;
 
 	if (skip_prefix(s, "^"))
-		*instructions += WIDE_INSTRUCTIONS;
+		size->instructions += WIDE_INSTRUCTIONS;
 	emit(s, text_since(s, from));
 	do {
 		if (s->at == s->text.len)
 			return pattern_error(s->diag, "missing closing ]", text_since(s, from));
-		e = scan_class_item(s, instructions);
+		size->items++;
+		e = scan_class_item(s, size);
 	} while (e == OK && !skip_prefix(s, "]"));
 	emit(s, STR("]"));
 	return e;
@@ -313,7 +366,8 @@ static enum err
 scan_atom(struct scanner *s)
 {
 	char first = s->text.p[s->at];
-	uint64_t instructions = first == '.' ? WIDE_INSTRUCTIONS : 0;
+	struct class_size size = { .instructions = first == '.' ? WIDE_INSTRUCTIONS : 0 };
+	struct operand operand;
 	size_t from = s->at;
 	enum err e;
 
@@ -328,8 +382,11 @@ scan_atom(struct scanner *s)
 	atom_begin(s);
 	if (first == '{') /* It starts no repetition. */
 		emit(s, STR("\\"));
-	e = first == '[' ? scan_class(s, &instructions) : scan_character(s, &instructions);
-	atom_end(s, atom(instructions, !is_assertion(text_since(s, from))));
+	e = first == '[' ? scan_class(s, &size) : scan_character(s, &size);
+	size.instructions += MIN(size.unicode_instructions, (uint64_t)UNICODE_UNION_INSTRUCTIONS);
+	operand = atom(size.instructions, !is_assertion(text_since(s, from)));
+	operand.size.atoms += MIN(size.items, (uint64_t)ITEMS_COUNTED_MAX) / ITEMS_PER_ATOM;
+	atom_end(s, operand);
 	return e;
 }
 
@@ -410,10 +467,14 @@ scan_group_start(struct scanner *s)
 	return OK;
 }
 
+/* RE2 merges neighboring alternatives into one class. Its release in Debian 12 loses case variants
+ * when it does, so that a|[Aa] does not match "A". Merging a large class again at each level of
+ * nesting also takes seconds. An alternative that never matches keeps the neighbors apart, and
+ * RE2 compiles it to nothing. */
 static void
 end_alternative(struct scanner *s)
 {
-	emit(s, STR("|"));
+	emit(s, STR("|(?-i:[^\\s\\S]+)|"));
 	push_operand(s, atom(ASCII_INSTRUCTIONS, false));
 	s->group.has_empty_alternative |= !s->group.sum.reads_text;
 	s->group.sum.reads_text = false;
@@ -537,13 +598,6 @@ find_posix_end(struct str text)
 	return end >= 2 ? end - 1 : 0;
 }
 
-static bool
-is_too_large(struct pattern_size size)
-{
-	return size.atoms > ATOMS_MAX || size.instructions > INSTRUCTIONS_MAX ||
-	    size.optional_copies > OPTIONAL_COPIES_MAX;
-}
-
 enum err
 translate_pattern(struct str pattern, struct translation *t, struct diag *diag)
 {
@@ -560,8 +614,6 @@ translate_pattern(struct str pattern, struct translation *t, struct diag *diag)
 	vec_fini(&s.outer_groups);
 	push_operand(&s, (struct operand){ 0 });
 	t->size = s.group.sum.size;
-	if (e == OK && is_too_large(t->size))
-		e = pattern_error(diag, "expression too large", pattern);
 	return e;
 }
 

@@ -21,6 +21,7 @@ struct translation {
 	 * also any beginning of that which the end of the text cuts off. */
 	struct buf partial_pattern;
 	struct pattern_size size;
+	uint64_t written_ranges; /* of characters that RE2 parses, without repetitions */
 	size_t depth; /* of nested groups */
 	VEC(struct str) group_names; /* from group 0; they borrow from the original */
 	bool has_non_boundary; /* The pattern contains \B. */
@@ -29,9 +30,9 @@ struct translation {
 	bool has_empty_loop;
 };
 
-/* Fills `*t`, which must be zeroed. Returns ERR_SYNTAX if the pattern exceeds a limit or has a
- * form that only RE2 accepts. All other errors are left to RE2. The caller calls
- * translation_fini() in either case. */
+/* Fills `*t`, which must be zeroed. Returns ERR_SYNTAX for the errors that it finds, and leaves
+ * the others to RE2. Returns ERR_LIMIT for an unsupported class. The caller calls
+ * translation_fini() in any case. */
 MUST_CHECK enum err translate_pattern(struct str pattern, struct translation *t, struct diag *diag);
 
 /* Frees the members of a translation. */
@@ -39,3 +40,7 @@ void translation_fini(struct translation *t);
 
 /* Records a syntax error in `part` of a pattern as Go does, and returns ERR_SYNTAX. */
 enum err pattern_error(struct diag *diag, const char *message, struct str part);
+
+/* Records why a pattern that Go may accept cannot be used, and returns ERR_LIMIT. That ends the
+ * evaluation. A syntax error would only make the call undefined, and so disable a deny rule. */
+enum err pattern_refuse(struct diag *diag, const char *reason, struct str part);

@@ -209,6 +209,32 @@ TEST(match_is_found_across_the_end_of_any_window)
 	}
 }
 
+TEST(alternatives_keep_their_case_variants)
+{
+	static const char *const patterns[] = { "a|[Aa]", "^a|^[aA]", "^(?:a|(?i:a))$",
+		"[a-z]|[aA]" };
+	struct regex *regex;
+
+	for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
+		regex = compiled(patterns[i]);
+		assert_true(search(regex, "A", 0, NULL, 0));
+		regex_free(regex);
+	}
+	regex = compiled("[Ss]|x");
+	assert_false(search(regex, "ſ", 0, NULL, 0));
+	regex_free(regex);
+}
+
+TEST(pattern_for_a_long_unicode_name_fits_the_memory_of_a_decision)
+{
+	struct regex *regex;
+
+	owner.bytes = 64 << 20;
+	regex = compiled("^[\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]{1,256}$");
+	assert_true(search(regex, "Größe 1", 0, NULL, 0));
+	regex_free(regex);
+}
+
 TEST(no_match_starts_inside_a_character)
 {
 	struct regex *regex = compiled("\\B");
@@ -245,7 +271,7 @@ TEST(exhausted_budget_stops_compilation)
 	assert_int_equal(regex_compile(str_from_c(pattern), &budget, &regex, &diag), ERR_LIMIT);
 }
 
-/* Compiles a generated pattern and expects Go's error `error`, or success if
+/* Compiles a generated pattern and expects the error `error`, or success if
  * that is NULL. */
 static void
 check_limit(const char *head, const char *part, size_t n, const char *tail, const char *error)
@@ -263,8 +289,12 @@ check_limit(const char *head, const char *part, size_t n, const char *tail, cons
 	if (error == NULL) {
 		regex_free(compiled(buf_cstr(&pattern)));
 	} else {
+		/* Regent's own limits end the evaluation, because Go accepts such a pattern. */
+		bool is_own = strstr(error, "too large") != NULL ||
+		    strstr(error, "supported") != NULL;
+
 		assert_int_equal(regex_compile(buf_str(&pattern), &budget, &regex, &diag),
-		    ERR_SYNTAX);
+		    is_own ? ERR_LIMIT : ERR_SYNTAX);
 		assert_non_null(strstr(diag.text, error));
 	}
 	buf_fini(&pattern);
@@ -277,12 +307,11 @@ TEST(size_limits_do_not_depend_on_re2)
 	check_limit("(?:", "ab", 999, ")*", NULL);
 	check_limit("(?:", "ab", 1000, ")*", "expression nests too deeply");
 	check_limit("(xx){1000}", "", 50, "", NULL);
-	check_limit("(xx){1000}", "", 51, "", "expression too large");
-	check_limit("", "^[\\pL\\pN_ ]{1,255}$", 1, "", NULL);
-	check_limit("", "\\pL{700}", 1, "", "expression too large");
-	check_limit("a{0,1000}b", "", 20, "", NULL);
-	check_limit("a{0,1000}b", "", 21, "", "expression too large");
-	check_limit("(?i)", "", REGEX_PATTERN_BYTES_MAX / 4 + 1, "", "expression too large");
+	check_limit("(xx){1000}", "", 51, "", "too large");
+	check_limit("\\pL{1000}", "", 3, "", "too large");
+	check_limit("a{0,1000}b", "", 19, "", NULL);
+	check_limit("a{0,1000}b", "", 21, "", "too large");
+	check_limit("(?i)", "", REGEX_PATTERN_BYTES_MAX / 4 + 1, "", "too large");
 	check_limit("", "(?:(?:x{10}){10}){10}", 1, "", NULL);
 	check_limit("", "(?:(?:x{10}){10}){11}", 1, "", "invalid repeat count");
 }
@@ -294,12 +323,14 @@ TEST(syntax_is_that_of_go_with_every_release_of_re2)
 	check_limit("", "(?<a>?)", 1, "", "missing argument to repetition operator");
 	check_limit("", "(?P<ä>x)", 1, "", "invalid named capture");
 	check_limit("", "\\C", 1, "", "invalid escape sequence");
-	check_limit("", "\\p{Kawi}", 1, "", "invalid character class range");
+	check_limit("", "\\p{Kawi}", 1, "", "not supported");
+	check_limit("", "\\p{Unassigned}", 1, "", "not supported");
+	check_limit("", "\\pl\\p{greek}", 1, "", NULL);
 }
 
 TEST(brackets_hide_no_repetition_from_the_limits)
 {
 	/* The class ends at the first "]", because the "[" before it ends a range. */
-	check_limit("", "[!-[:]\\pL{700}:]", 1, "", "expression too large");
-	check_limit("", "[]\\pL{700}]", 1, "", NULL);
+	check_limit("", "[!-[:](?:\\pL\\pL\\pL){1000}:]", 1, "", "too large");
+	check_limit("", "[](?:\\pL\\pL\\pL){1000}]", 1, "", NULL);
 }
