@@ -5,7 +5,8 @@
  *   guarded_call payments http://payments.example/charge
  *
  * The exit status is 0 if the call succeeded, 1 if it failed, and 75 if the circuit rejected it.
- * REGENT_AGENT_URL replaces the agent's default address, and REGENT_AGENT_TOKEN supplies a token.
+ * REGENT_AGENT_URL replaces the agent's default address, REGENT_AGENT_TOKEN supplies a token,
+ * and REGENT_AGENT_CA_FILE the certificates for an https URL.
  *
  * The program has no breaker of its own. If the agent does not answer, it makes the call. */
 #include <curl/curl.h>
@@ -63,6 +64,7 @@ agent_init(struct agent *agent)
 {
 	const char *url = getenv("REGENT_AGENT_URL");
 	const char *token = getenv("REGENT_AGENT_TOKEN");
+	const char *ca_file = getenv("REGENT_AGENT_CA_FILE");
 
 	agent->url = url != NULL ? url : "http://127.0.0.1:7420";
 	agent->curl = curl_easy_init();
@@ -71,9 +73,10 @@ agent_init(struct agent *agent)
 	curl_easy_setopt(agent->curl, CURLOPT_TIMEOUT_MS, (long)AGENT_TIMEOUT_MS);
 	curl_easy_setopt(agent->curl, CURLOPT_NOSIGNAL, 1L); /* Threads need this. */
 	curl_easy_setopt(agent->curl, CURLOPT_NOPROXY, "*");
-	curl_easy_setopt(agent->curl, CURLOPT_FAILONERROR, 1L);
 	curl_easy_setopt(agent->curl, CURLOPT_WRITEFUNCTION, store_response);
 	curl_easy_setopt(agent->curl, CURLOPT_WRITEDATA, agent);
+	if (ca_file != NULL)
+		curl_easy_setopt(agent->curl, CURLOPT_CAINFO, ca_file);
 	if (token != NULL) {
 		curl_easy_setopt(agent->curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
 		curl_easy_setopt(agent->curl, CURLOPT_XOAUTH2_BEARER, token);
@@ -87,6 +90,7 @@ agent_request(struct agent *agent, const char *path, const char *name, const cha
 {
 	CURLcode code = CURLE_URL_MALFORMAT;
 	char url[TEXT_MAX];
+	long status = 0;
 
 	agent->response_len = 0;
 	agent->response[0] = '\0';
@@ -98,10 +102,13 @@ agent_request(struct agent *agent, const char *path, const char *name, const cha
 			curl_easy_setopt(agent->curl, CURLOPT_HTTPGET, 1L);
 		code = curl_easy_perform(agent->curl);
 	}
-	if (code != CURLE_OK)
-		fprintf(stderr, "request to the agent failed: %s: %s\n", url,
-		    curl_easy_strerror(code));
-	return code == CURLE_OK;
+	curl_easy_getinfo(agent->curl, CURLINFO_RESPONSE_CODE, &status);
+	if (code == CURLE_OK && status / 100 == 2)
+		return true;
+	/* The agent's response says what is wrong, such as a misspelled circuit. */
+	fprintf(stderr, "request to the agent failed: %s: %s\n", url,
+	    code == CURLE_OK ? agent->response : curl_easy_strerror(code));
+	return false;
 }
 
 /* Returns the start of a member's value in a JSON object, or NULL. `name` includes its quotes.

@@ -37,6 +37,7 @@ static const struct {
 	OPA_TOOL("oracle", "opa oracle"),
 	OPA_TOOL("parse", "opa parse"),
 	OPA_TOOL("refactor", "opa refactor"),
+	OPA_TOOL("repl", "opa run"),
 #undef OPA_TOOL
 	{ "cluster top", "the dashboard or regent status" },
 	{ "circuit plot", "the dashboard or regent circuit history -o svg" },
