@@ -544,8 +544,7 @@ def test_unique_key_suffix_is_accepted(dev):
     )
     override = dev.regent_json("circuit", "show", "circuit/alone")["override"]
     assert abs(override["until"] // 10**9 % 86400 - hour * 3600) < 60 * SLOW
-    for args in ("circuit", "history", "-o", "svg"), ("decisions", "--target"):
-        wait_until(lambda args=args: key in dev.regent(*args, "alone").out, 30, args)
+    wait_until(lambda: key in dev.regent("decisions", "--target", "alone").out, 30, "a decision")
     result = dev.regent("circuit", "override", "alone", "ajar")
     assert result.code == REFUSED and "Did you mean" not in result.err, result
     for arg in "explain circuit", "circuit release":

@@ -89,7 +89,7 @@ def test_missing_value_or_invalid_floor_is_an_error(top, arguments):
 
 
 def assert_nothing_created(top):
-    assert sorted(path.name for path in top.iterdir()) == ["bin", "contrib"]
+    assert sorted(path.name for path in top.iterdir()) == ["bin", "contrib", "tests"]
 
 
 def defined_names(prefix, *files):

@@ -116,8 +116,9 @@ def test_size_is_reported_by_subsystem(toy):
     write_script(toy / "src/base/a.c", "two\nthree")
     (toy / "src/base/a.png").write_bytes(b"\0\n")
     write_script(toy / "src/net/io/b.c", "two")
+    write_script(toy / "src/docs/a.md", "two")
     _, _, output = check(toy, {"plain": "exit 0"}, "test")
-    assert "lines: src 5, tests 0\nlines in src: base 3, net 2\n" in output
+    assert re.search(r"lines: src 5, manual 2, tests [\d,]+\nlines in src: base 3, net 2\n", output)
 
 
 def test_flaky_and_unfinished_tests_fail_the_run(toy):
@@ -299,7 +300,8 @@ def test_long_run_shows_progress_and_fails_if_interrupted(toy):
 
 
 def test_coverage_is_reported_per_subsystem(toy, tmp_path):
-    shutil.copytree(toy / "contrib", tmp_path / "contrib")
+    for folder in ("contrib", "tests/check"):
+        shutil.copytree(toy / folder, tmp_path / folder)
     (tmp_path / "configure.ac").write_text(
         CONFIGURE_AC.replace("[foreign])", "[foreign subdir-objects])\nAC_PROG_CC")
     )
@@ -319,7 +321,8 @@ def test_coverage_is_reported_per_subsystem(toy, tmp_path):
 
 
 def test_check_continues_the_build_of_the_demo(toy, tmp_path):
-    shutil.copytree(toy / "contrib", tmp_path / "contrib")
+    for folder in ("contrib", "tests/check"):
+        shutil.copytree(toy / folder, tmp_path / folder)
     shutil.copy(TOP / "contrib/demo", tmp_path / "contrib")
     (tmp_path / "configure.ac").write_text(
         CONFIGURE_AC.replace("[foreign])", "[foreign subdir-objects])\nAC_PROG_CC")

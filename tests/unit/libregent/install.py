@@ -142,12 +142,15 @@ def static_library_hides_internal_symbols(prefix):
     source = os.path.join(prefix.path, "program.c")
     with open(source, "w", encoding="utf-8") as file:
         file.write("void *arena_new(void);\nvoid *arena_new(void) " "{ return 0; }\n" + PROGRAM)
-    libs = run_ok("pkg-config", "--libs", "libarchive", "libcrypto", "libcurl", "yaml-0.1").split()
+    packages = "libarchive", "libcrypto", "libcurl", "re2", "yaml-0.1"
+    libs = run_ok("pkg-config", "--libs", *packages).split()
     shared, prefix.libs = prefix.libs, [
         os.path.join(prefix.path, "lib", "libregent.a"),
         *libs,
         "-lmpfr",
         "-lgmp",
+        "-lunistring",
+        "-lstdc++",
         "-lm",
     ]
     try:
