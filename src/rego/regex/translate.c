@@ -12,7 +12,6 @@
  * It builds no tree. It only finds where each atom ends, in the same way as RE2's parser. */
 #include "rego/regex/translate.h"
 
-#include <strings.h>
 #include <unictype.h>
 
 enum {
@@ -58,6 +57,7 @@ struct operand {
 struct group {
 	struct operand sum; /* `reads_text` describes the current alternative. */
 	bool has_empty_alternative; /* An earlier alternative can match the empty string. */
+	size_t capturing_depth; /* of this group and those around it, the ones that capture */
 };
 
 /* A repetition operator. x* is x{0,}, x+ is x{1,}, and x? is x{0,1}. */
@@ -177,14 +177,48 @@ atom(uint64_t instructions, bool reads_text)
 static bool
 is_unsupported_class(const char *name)
 {
-	/* Unicode 15 added the last two, and the RE2 of Debian 12 has Unicode 14. */
-	static const char *const names[] = { "ASCII", "Assigned", "Cn", "LC", "Kawi",
-		"Nag_Mundari" };
+	/* Unicode 15 added Kawi, and the RE2 of Debian 12 has Unicode 14. */
+	static const char *const names[] = { "Ascii", "Assigned", "Cn", "LC", "Kawi" };
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		if (strcasecmp(name, names[i]) == 0)
+		if (strcmp(name, names[i]) == 0)
 			return true;
 	return false;
+}
+
+/* Returns the short name of a general category, such as Lu, or NULL if `name` is none. */
+static const char *
+find_category(const char *name)
+{
+	/* libunistring lacks these aliases. */
+	static const char *const aliases[][2] = { { "Cntrl", "Cc" }, { "Combiningmark", "M" },
+		{ "Digit", "Nd" }, { "Punct", "P" } };
+
+	for (size_t i = 0; i < ARRAY_LEN(aliases); i++)
+		if (strcmp(name, aliases[i][0]) == 0)
+			return aliases[i][1];
+	return uc_general_category_name(uc_general_category_byname(name));
+}
+
+/* Copies the name of a class as Go compares it: capitalized, and without separators. Returns false
+ * if no class can have that name. */
+static bool
+normalize_class_name(struct str name, char ret[CLASS_NAME_MAX])
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < name.len; i++) {
+		char lower = name.p[i] | 0x20;
+
+		if (memchr(" _-", name.p[i], 3) != NULL)
+			continue;
+		if (lower < 'a' || lower > 'z' || n + 1 == CLASS_NAME_MAX)
+			return false;
+		ret[n] = n == 0 ? (char)(lower - 'a' + 'A') : lower;
+		n++;
+	}
+	ret[n] = '\0';
+	return n > 0;
 }
 
 /* Reads the name in \pL or \p{Greek}, after any "^". Returns false if it is malformed. */
@@ -202,27 +236,10 @@ read_class_name(struct scanner *s, bool has_braces, char ret_name[CLASS_NAME_MAX
 	name = text_since(s, from);
 	if (has_braces && !skip_prefix(s, "}"))
 		return false;
-	if (name.len == 0 || name.len >= CLASS_NAME_MAX || memchr(name.p, '\0', name.len) != NULL)
-		return false;
-	memcpy(ret_name, name.p, name.len);
-	ret_name[name.len] = '\0';
-	return true;
+	return normalize_class_name(name, ret_name);
 }
 
-/* Spells the name of a script as RE2 does, such as Greek or Old_Italic. */
-static void
-capitalize_words(char *name)
-{
-	for (size_t i = 0; name[i] != '\0'; i++) {
-		bool starts_word = i == 0 || name[i - 1] == '_';
-		char lower = name[i] | 0x20;
-
-		if (lower >= 'a' && lower <= 'z')
-			name[i] = starts_word ? (char)(lower - 'a' + 'A') : lower;
-	}
-}
-
-/* Translates what follows the \p or \P at `from`. Go ignores the case of the name. */
+/* Translates what follows the \p or \P at `from`. */
 static enum err
 scan_unicode_class(struct scanner *s, size_t from, struct class_size *size)
 {
@@ -236,10 +253,9 @@ scan_unicode_class(struct scanner *s, size_t from, struct class_size *size)
 	head = text_since(s, from);
 	if (!read_class_name(s, has_braces, name))
 		return pattern_error(s->diag, "invalid character class range", text_since(s, from));
-	category = uc_general_category_name(uc_general_category_byname(name));
+	category = find_category(name);
 	if (is_unsupported_class(category != NULL ? category : name))
 		return pattern_refuse(s->diag, "the class is not supported", text_since(s, from));
-	capitalize_words(name);
 	emit(s, head);
 	emit(s, str_from_c(category != NULL ? category : name));
 	emit(s, has_braces ? STR("}") : STR(""));
@@ -431,7 +447,7 @@ scan_group_name(struct scanner *s, size_t from, struct str *ret_name)
 static enum err
 scan_group_start(struct scanner *s)
 {
-	size_t from = s->at++;
+	size_t from = s->at++, capturing_depth = s->group.capturing_depth;
 	struct str name = STR("");
 
 	if (skip_prefix(s, "?P<") || skip_prefix(s, "?<")) {
@@ -453,6 +469,7 @@ scan_group_start(struct scanner *s)
 		if (!is_group)
 			return OK;
 	} else {
+		capturing_depth++;
 		vec_push(&s->out->group_names, name);
 		/* The empty quotation keeps a "?" after the name from joining the "(". */
 		emit(s, name.len > 0 ? STR("(\\Q\\E") : STR("("));
@@ -460,10 +477,13 @@ scan_group_start(struct scanner *s)
 	push_operand(s, (struct operand){ 0 });
 	vec_push(&s->outer_groups, s->group);
 	/* A group records its start and its end. */
-	s->group = (struct group){ .sum = atom(2 * ASCII_INSTRUCTIONS, false) };
+	s->group = (struct group){ .sum = atom(2 * ASCII_INSTRUCTIONS, false),
+		.capturing_depth = capturing_depth };
 	s->out->depth = MAX(s->out->depth, s->outer_groups.n);
-	if (s->outer_groups.n >= NESTING_MAX)
+	if (capturing_depth >= NESTING_MAX)
 		return pattern_error(s->diag, "expression nests too deeply", s->text);
+	if (s->outer_groups.n >= NESTING_MAX) /* Go does not count all other groups. */
+		return pattern_refuse(s->diag, "such deep nesting is not supported", s->text);
 	return OK;
 }
 

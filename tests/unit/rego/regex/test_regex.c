@@ -305,7 +305,7 @@ TEST(size_limits_do_not_depend_on_re2)
 	check_limit("(", "a", 999, ")", NULL);
 	check_limit("(", "a", 1000, ")", "expression nests too deeply");
 	check_limit("(?:", "ab", 999, ")*", NULL);
-	check_limit("(?:", "ab", 1000, ")*", "expression nests too deeply");
+	check_limit("(?:", "ab", 1000, ")*", "not supported");
 	check_limit("(xx){1000}", "", 50, "", NULL);
 	check_limit("(xx){1000}", "", 51, "", "too large");
 	check_limit("\\pL{1000}", "", 3, "", "too large");
@@ -325,7 +325,8 @@ TEST(syntax_is_that_of_go_with_every_release_of_re2)
 	check_limit("", "\\C", 1, "", "invalid escape sequence");
 	check_limit("", "\\p{Kawi}", 1, "", "not supported");
 	check_limit("", "\\p{Unassigned}", 1, "", "not supported");
-	check_limit("", "\\pl\\p{greek}", 1, "", NULL);
+	check_limit("", "\\pl\\p{greek}\\p{digit}\\p{L-u}\\p{Combining Mark}", 1, "", NULL);
+	check_limit("", "\\p{A_SCII}", 1, "", "not supported");
 }
 
 TEST(brackets_hide_no_repetition_from_the_limits)
