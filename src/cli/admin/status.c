@@ -29,7 +29,12 @@ WIRE_STRUCT(member_status, MEMBER_STATUS)
 	FIELD(problems, LIST, REQUIRED, "most severe first") \
 	FIELD(problems_omitted, U64, OPTIONAL, "problems that are not listed") \
 	FIELD(versions, MAP, OPTIONAL, "VERSIONS") \
-	FIELD(healthy_since, I64, OPTIONAL, "Unix seconds")
+	FIELD(healthy_since, I64, OPTIONAL, "Unix seconds") \
+	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
+	FIELD(members, U64, OPTIONAL, "number of members") \
+	FIELD(members_down, U64, OPTIONAL, "number of members that are down") \
+	FIELD(agents, U64, OPTIONAL, "number of registered agents") \
+	FIELD(reporting, U64, OPTIONAL, "number of agents that report")
 WIRE_STRUCT(report, REPORT)
 #define OVERRIDDEN(FIELD) \
 	FIELD(key, STR, REQUIRED, "the object's key") \
@@ -199,36 +204,25 @@ add_bundles_and_member(const struct member_status *status, const struct report *
 	buf_add_byte(out, '\n');
 }
 
-#define COUNTS(FIELD) \
-	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
-	FIELD(members, U64, OPTIONAL, "number of members") \
-	FIELD(members_down, U64, OPTIONAL, "number of members that are down") \
-	FIELD(agents, U64, OPTIONAL, "number of registered agents") \
-	FIELD(reporting, U64, OPTIONAL, "number of agents that report")
-WIRE_STRUCT(counts, COUNTS)
-
 /* Appends the leader and the numbers of members and agents, such as "leader 1, 3/3 members up,
  * 5/5 agents reporting". */
 static void
-add_counts(struct value response, struct buf *out)
+add_counts(const struct report *report, struct buf *out)
 {
-	struct counts counts;
-
-	counts_read(response, &counts);
-	if (counts.leader == 0)
+	if (report->leader == 0)
 		buf_add_c(out, "no leader");
 	else
-		buf_printf(out, "leader %" PRIu64, counts.leader);
+		buf_printf(out, "leader %" PRIu64, report->leader);
 	buf_printf(out, ", %" PRIu64 "/%" PRIu64 " members up",
-	    counts.members - MIN(counts.members_down, counts.members), counts.members);
+	    report->members - MIN(report->members_down, report->members), report->members);
 	/* A user with a role in only a namespace cannot see agents. */
-	if (counts.agents != 0)
-		buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting", counts.reporting,
-		    counts.agents);
+	if (report->agents != 0)
+		buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting", report->reporting,
+		    report->agents);
 }
 
 static void
-print_text(const struct member_status *status, const struct report *report, struct value response)
+print_text(const struct member_status *status, const struct report *report, bool has_report)
 {
 	struct buf out = { 0 };
 
@@ -243,9 +237,9 @@ print_text(const struct member_status *status, const struct report *report, stru
 			str_eq_c(report->health, "degraded") ? STR("Degraded") :
 							       report->health);
 	}
-	if (value_defined(response)) {
+	if (has_report) {
 		buf_add_c(&out, ": ");
-		add_counts(response, &out);
+		add_counts(report, &out);
 	}
 	buf_add_byte(&out, '\n');
 	for (uint32_t i = 0; value_defined(status->stops) && i < status->stops.len; i++) {
@@ -305,7 +299,7 @@ run_status(const struct call *call)
 	if (options->client.json) {
 		show_value(&options->client, with_report(call->arena, result, &report));
 	} else {
-		print_text(&status, &report, response);
+		print_text(&status, &report, value_defined(response));
 		resource_warn_no_leader(&options->client, status.leader);
 	}
 	if (code == EXIT_OK &&
