@@ -21,10 +21,12 @@ hist_index(double us)
 	return (unsigned)position;
 }
 
-/* For a bucket (a, b], the harmonic mean 2ab / (a + b) has the smallest
+/* Returns a bucket's representative value in microseconds: the harmonic mean of its bounds.
+ *
+ * For a bucket (a, b], the harmonic mean 2ab / (a + b) has the smallest
  * possible relative error, (b - a) / (b + a). The arithmetic mean errs by up to
  * (b - a) / 2a. */
-double
+static double
 hist_middle(unsigned index)
 {
 	double a, b;
