@@ -317,7 +317,7 @@ read_policy(const struct call *call, const char *path, struct policy **ret)
 	if (e == OK)
 		e = bundle_check_entries(&bundle, policy_rego(*ret), &diag);
 	if (e == OK)
-		e = policy_check_rules(policy_rego(*ret), bundle.scaling, bundle.circuit, &diag);
+		e = policy_check_rules(policy_rego(*ret), &bundle, &diag);
 	if (e == OK)
 		return EXIT_OK;
 	if (errors.list.n == 0)

@@ -133,24 +133,17 @@ static bool
 check_entry_points(struct validation *validation, const struct bundle *bundle,
     struct rego_policy *policy)
 {
+	bool has_rules = rego_policy_has_path(policy, "data.rules") ||
+	    rego_policy_has_path(policy, "data.teams");
 	struct diag diag = { 0 };
 
 	if (bundle_check_entries(bundle, policy, &diag) != OK) {
 		validation_fail_diag(validation, &diag);
 		return false;
 	}
-	validation->scales = rego_policy_has_path(policy, bundle->scaling);
-	validation->breaks = rego_policy_has_path(policy, bundle->circuit);
-	/* A bundle of settings alone configures the built-in policy's guards. */
-	if (!validation->scales && !validation->breaks &&
-	    (bundle->n_policies != 0 || value_object_get_c(bundle->data, "regent") == NULL)) {
-		validation_fail(validation, ERR_REFUSED,
-		    "the bundle has no entry point: neither %s nor %s exists (set metadata.regent "
-		    "in .manifest to use other packages)",
-		    bundle->scaling, bundle->circuit);
-		return false;
-	}
-	if (policy_check_rules(policy, bundle->scaling, bundle->circuit, &diag) == OK &&
+	validation->scales = has_rules || rego_policy_has_path(policy, bundle->scaling);
+	validation->breaks = has_rules || rego_policy_has_path(policy, bundle->circuit);
+	if (policy_check_rules(policy, bundle, &diag) == OK &&
 	    policy_check_call_settings(policy, bundle->circuit, bundle->data, &diag) == OK)
 		return true;
 	validation_fail_diag(validation, &diag);

@@ -246,9 +246,9 @@ check_rules(struct rego_policy *rego, const char *entry, const struct expected_r
 }
 
 enum err
-policy_check_rules(struct rego_policy *rego, const char *scaling, const char *circuit,
-    struct diag *diag)
+policy_check_rules(struct rego_policy *rego, const struct bundle *bundle, struct diag *diag)
 {
+	const char *scaling = bundle->scaling, *circuit = bundle->circuit;
 	const struct expected_rule rules[] = {
 #define X(ident, entry, rule, type) { entry, rule, type },
 		POLICY_QUERIES(X)
@@ -256,6 +256,15 @@ policy_check_rules(struct rego_policy *rego, const char *scaling, const char *ci
 	};
 	enum err e = check_rules(rego, scaling, rules, ARRAY_LEN(rules), diag);
 
+	/* A bundle of settings alone configures the built-in policy's guards. */
+	if (!rego_policy_has_path(rego, "data.rules") &&
+	    !rego_policy_has_path(rego, "data.teams") && !rego_policy_has_path(rego, scaling) &&
+	    !rego_policy_has_path(rego, circuit) &&
+	    (bundle->n_policies != 0 || value_object_get_c(bundle->data, "regent") == NULL))
+		return err_set(diag, ERR_REFUSED,
+		    "the bundle has no entry point: it needs a package rules.NAME, "
+		    "teams.NAMESPACE, %s or %s",
+		    scaling + strlen("data."), circuit + strlen("data."));
 	return e != OK ? e : check_rules(rego, circuit, rules, ARRAY_LEN(rules), diag);
 }
 

@@ -60,8 +60,8 @@ MUST_CHECK enum err policy_new(const struct bundle *bundle, struct policy **ret,
 void policy_free(struct policy *policy);
 /* Checks that each existing entry point has a deciding rule of a usable type.
  * Without one, the policy would silently change nothing. Returns ERR_REFUSED. */
-MUST_CHECK enum err policy_check_rules(struct rego_policy *rego, const char *scaling,
-    const char *circuit, struct diag *diag);
+MUST_CHECK enum err policy_check_rules(struct rego_policy *rego, const struct bundle *bundle,
+    struct diag *diag);
 /* Checks the names and constants in all branches of the rule `settings` of the package
  * `circuit`. `data` may be undefined. Returns ERR_REFUSED with the file and line. */
 MUST_CHECK enum err policy_check_call_settings(const struct rego_policy *rego, const char *circuit,
