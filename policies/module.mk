@@ -1,42 +1,59 @@
-# The policy library, with its tests and the data of each region.
+# The cookbook, the default policy and the other complete policies, with their tests.
 EXTRA_DIST += \
 	policies/README.md \
-	policies/business_hours/business_hours.rego \
-	policies/business_hours/business_hours_pipeline_test.rego \
-	policies/business_hours/business_hours_test.rego \
-	policies/circuit_breaker/circuit_breaker.rego \
-	policies/circuit_breaker/circuit_breaker_pipeline_test.rego \
-	policies/circuit_breaker/circuit_breaker_test.rego \
-	policies/dependencies/dependencies.rego \
-	policies/dependencies/dependencies_pipeline_test.rego \
-	policies/dependencies/dependencies_test.rego \
-	policies/examples/step_scaling/step_scaling.rego \
-	policies/examples/step_scaling/step_scaling_pipeline_test.rego \
-	policies/examples/step_scaling/step_scaling_test.rego \
 	policies/latency_slo/latency_slo.rego \
 	policies/latency_slo/latency_slo_pipeline_test.rego \
 	policies/latency_slo/latency_slo_test.rego \
-	policies/lib/thresholds.rego \
-	policies/lib/thresholds_test.rego \
 	policies/queue_depth/queue_depth.rego \
 	policies/queue_depth/queue_depth_pipeline_test.rego \
 	policies/queue_depth/queue_depth_test.rego \
-	policies/recovery/recovery.rego \
-	policies/recovery/recovery_pipeline_test.rego \
-	policies/recovery/recovery_test.rego \
-	policies/regions/eu/.manifest \
-	policies/regions/eu/data.json \
-	policies/regions/regions_test.rego \
-	policies/regions/us/.manifest \
-	policies/regions/us/data.json \
+	policies/rules/admin.rego \
+	policies/rules/admin_test.rego \
+	policies/rules/backlog.rego \
+	policies/rules/backlog_test.rego \
+	policies/rules/business_hours.rego \
+	policies/rules/business_hours_test.rego \
+	policies/rules/calendar.rego \
+	policies/rules/calendar_test.rego \
+	policies/rules/cookbook_pipeline_test.rego \
+	policies/rules/critical.rego \
+	policies/rules/critical_list.rego \
+	policies/rules/critical_list_test.rego \
+	policies/rules/critical_test.rego \
+	policies/rules/database.rego \
+	policies/rules/database_test.rego \
+	policies/rules/degraded.rego \
+	policies/rules/degraded_test.rego \
+	policies/rules/errors.rego \
+	policies/rules/errors_test.rego \
+	policies/rules/freeze.rego \
+	policies/rules/freeze_test.rego \
+	policies/rules/hysteresis.rego \
+	policies/rules/hysteresis_test.rego \
+	policies/rules/latency.rego \
+	policies/rules/latency_test.rego \
+	policies/rules/platform.rego \
+	policies/rules/platform_test.rego \
+	policies/rules/recovery.rego \
+	policies/rules/recovery_test.rego \
+	policies/rules/shed.rego \
+	policies/rules/shed_test.rego \
+	policies/rules/steps.rego \
+	policies/rules/steps_test.rego \
+	policies/rules/thresholds.rego \
+	policies/rules/timeouts.rego \
+	policies/rules/timeouts_test.rego \
+	policies/rules/unusual.rego \
+	policies/rules/unusual_test.rego \
+	policies/rules/upstream.rego \
+	policies/rules/upstream_test.rego \
+	policies/rules/zones.rego \
+	policies/rules/zones_test.rego \
 	policies/scaling/scaling.rego \
 	policies/scaling/scaling_pipeline_test.rego \
 	policies/scaling/scaling_test.rego \
 	policies/scenarios/library.yaml \
 	policies/scenarios/troubles.yaml \
-	policies/tracking/tracking.rego \
-	policies/tracking/tracking_pipeline_test.rego \
-	policies/tracking/tracking_test.rego \
-	policies/zones/zones.rego \
-	policies/zones/zones_pipeline_test.rego \
-	policies/zones/zones_test.rego
+	policies/teams/shop/sale.rego \
+	policies/teams/shop/sale_pipeline_test.rego \
+	policies/teams/shop/sale_test.rego

@@ -5,7 +5,7 @@
 #   {"*": {"drain": "2m"}, "mailer": {"rate": 5, "max_age": "10m"}}
 #
 # input.metrics.queue_depth comes from a Prometheus query or a gauge. Without it there
-# is no proposal, because an unknown depth is not an empty queue. Busy workers are never
+# is no result, because an unknown depth is not an empty queue. Busy workers are never
 # removed. They are counted by queue_busy (messages in progress), or else estimated from
 # CPU utilization.
 package queue_depth
@@ -66,16 +66,18 @@ busy := now if {
 	metrics.cpu_avg > config.idle_cpu
 } else := 0
 
-proposals["depth"] := max([steady(needed), busy]) if is_number(now)
+for_depth := max([steady(needed), busy]) if is_number(now)
 
 # Old messages mean that the estimates are optimistic, so add one worker, up to twice
 # what the depth requires. The cap protects against a poison message.
-proposals["age"] := now + 1 if {
+for_age := now + 1 if {
 	old
 	now < 2 * max([1, needed])
 } else := now if {
 	old
-}
+} else := 0
+
+desired_replicas := max([for_depth, for_age])
 
 old if metrics.queue_age_s > seconds(config.max_age)
 

@@ -1,8 +1,8 @@
-# Scenarios that test two policies of the library. Each scores only its last minutes, in which the
+# Scenarios that test the cookbook as one bundle. Each scores only its last minutes, in which the
 # service must have recovered. tests/system/cli/test_simulate.py has the expected results.
 scenarios:
   tripled-load:
-    about: load triples within a minute, and tracking has enough replicas two minutes later
+    about: load triples within a minute, and the target has enough replicas two minutes later
     duration: 6m
     from: 4m
     to: 6m
@@ -11,11 +11,11 @@ scenarios:
     instances: 3
     startup: 20s
     events: [{from: 60s, load: 3, ramp: 60s}]
-    target: {min: 2, max: 40}
+    target: {min: 2, max: 40, metrics: [{name: request_rate, per_replica: 7}]}
   short-overload:
     about: >-
       70% of the capacity is lost for 20 s, and clients that try three times keep the service
-      overloaded unless circuit_breaker limits their calls
+      overloaded unless the circuit limits their calls
     duration: 2m
     from: 1m
     to: 2m

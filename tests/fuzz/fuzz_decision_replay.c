@@ -8,8 +8,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define POLICY \
 	"package scaling\n" \
-	"proposals.load := input.metrics.request_rate / 10\n" \
-	"ratio := input.metrics.cpu_avg / 0.5\n" \
+	"desired_replicas := ceil(input.metrics.request_rate / 10) if input.metrics.request_rate\n" \
+	"else := ceil(input.current_replicas * input.metrics.cpu_avg / 0.5)\n" \
 	"reasons contains \"it is slow\" if input.metrics.p99_latency_ms > 100\n"
 #define BREAKER \
 	"package circuit_breaker\n" \

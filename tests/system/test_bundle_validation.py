@@ -130,7 +130,7 @@ def test_bundle_without_entry_point_is_rejected(dev, active_bundle, tmp_path):
         ({"request": "scaling/allow"}, ("request", "data.scaling.allow")),
         ({"scaling": "scaling/desired_replicas"}, ("its package, data.scaling",)),
         ({"scaling": "data.scaling.reasons"}, ("its package, data.scaling",)),
-        ({"scaling": "lib"}, ("data.lib, which has none of", "proposals")),
+        ({"scaling": "lib"}, ("data.lib, which has none of", "desired_replicas")),
         ({"scalling": "scaling"}, ("unknown key", 'did you mean "scaling"?')),
     ],
 )

@@ -89,7 +89,6 @@ def test_pushed_policy_scales_target_out_and_in(fleet, tmp_path):
                     "latency_ms": 500,
                     "low_latency_ms": 100,
                     "error_rate": 0.5,
-                    "low_error_rate": 0.1,
                 }
             },
         ),

@@ -41,7 +41,6 @@ def fleet(tmp_path_factory):
         bundle = make_bundle(
             str(tmp_path_factory.mktemp("bundle")), {"scaling/scaling.rego": OSCILLATING_POLICY}
         )
-        os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
         started.regent_json("bundle", "push", bundle, "--region", "eu")
         started.regent_json("target", "put", WEB, "-", stdin=SPEC)
         started.regent_json(
@@ -198,7 +197,6 @@ def test_dashboard_history_covers_a_week(fleet):
 
 def test_bundle_diff_prints_unified_diff(fleet, tmp_path):
     bundle = make_bundle(str(tmp_path), {"scaling/scaling.rego": OSCILLATING_POLICY + "# more\n"})
-    os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu")
     result = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]), "--region", "eu")
     diff = result.out.split("\n\nBacktest of ")[0]
@@ -218,7 +216,6 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     bundle = make_bundle(
         str(tmp_path), {"scaling/scaling.rego": "package scaling\ndesired_replicas := 9\n"}
     )
-    os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     with open(os.path.join(SOURCE, "src/docs/guides/policies.md"), encoding="utf-8") as file:
         lines = re.findall(r"^regent (policy replay policy .*?)(?:  +#.*)?$", file.read(), re.M)
     table, page, fail_if = [
@@ -289,7 +286,6 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
         str(tmp_path / "bundle"),
         {"scaling/scaling.rego": "package scaling\ndesired_replicas := 20\n"},
     )
-    os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     fleet.regent_json("bundle", "push", bundle, "--region", "eu")
     fleet.regent_json("target", "put", WEB, "-", stdin="min: 1\nmax: 50\nreplicas: 20\n")
     wait_until(

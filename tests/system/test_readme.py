@@ -171,7 +171,7 @@ calm if input.window.short.metrics.queue_depth < 5
     assert run_regent("check", "-s", schema, policy).code != 0
 
 
-def test_input_schema_has_every_field_that_the_scaling_policies_read():
+def test_input_schema_has_every_field_that_the_scaling_bundle_read_path():
     """Otherwise `bundle push` warns about the library's own policies."""
     schema = os.path.join(SOURCE, "src/decision/policy/schema/scaling-input.json")
     names = "lib", "scaling", "tracking", "queue_depth", "latency_slo", "business_hours"

@@ -649,7 +649,7 @@ def test_check_follows_the_manifest_and_an_explicit_schema(tmp_path):
 
 
 def test_push_reports_misspelled_input_fields(dev, tmp_path):
-    text = "package scaling\n\ndefault ratio := 1\n\nratio := input.metrics.{}\n"
+    text = "package scaling\n\ndesired_replicas := input.metrics.{}\n"
 
     def push(name, *words):
         (tmp_path / "policy.rego").write_text(text.format(name))

@@ -2,7 +2,6 @@
 automatic stop of a divergent candidate.
 """
 import json
-import os
 import re
 
 import pytest
@@ -32,9 +31,6 @@ def push(fleet, replicas, **rules):
         {"scaling/scaling.rego": f"package scaling\ndesired_replicas := {replicas}\n"},
         {"regent": {"rollout": {**RULES, **rules}}},
     )
-    test = os.path.join(bundle, "scaling", "scaling_test.rego")
-    if os.path.exists(test):
-        os.remove(test)
     return fleet.regent_json("bundle", "push", bundle, "--region", "eu")
 
 

@@ -26,9 +26,7 @@
  * --seconds prints each second of the first seed. For autoscaling:
  *
  *   tests/bench/closed_loop/bench_closed_loop ../../policies \
- *       ../../tests/bench/closed_loop/scenarios/scaling.yaml --scaling data.tracking \
- *       --data ../../tests/bench/closed_loop/closed_loop_data.json \
- *       --scaler regent --scaler hpa */
+ *       ../../tests/bench/closed_loop/scenarios/scaling.yaml --scaler regent --scaler hpa */
 #pragma once
 
 #include "decision/driver/service.h"

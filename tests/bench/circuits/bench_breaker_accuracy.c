@@ -18,7 +18,7 @@
 #include <stdlib.h>
 
 #include "decision/pipeline/pipeline.h"
-#include "bench/common/policy_bundle.h"
+#include "opa/bundle/bundle.h"
 
 enum {
 	AGENTS = 10,
@@ -255,7 +255,7 @@ main(int argc, char **argv)
 	struct value row;
 	enum err e = argc < 2 ?
 	    err_set(&diag, ERR_INVAL, "usage: bench_breaker_accuracy POLICIES [SCENARIOS]") :
-	    policies_read(arena, argv[1], &bundle, &diag);
+	    bundle_read_path(arena, argv[1], &bundle, &diag);
 
 	if (e == OK)
 		e = policy_new(&bundle, &policy, &errors, &diag);

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 #include "decision/pipeline/pipeline.h"
-#include "bench/common/policy_bundle.h"
+#include "opa/bundle/bundle.h"
 
 enum {
 	AGENTS = 10,
@@ -267,7 +267,7 @@ main(int argc, char **argv)
 	char line[LINE_MAX_BYTES];
 	enum err e = file == NULL ?
 	    err_set(&diag, ERR_INVAL, "usage: bench_breaker_sequences POLICIES SEQUENCES") :
-	    policies_read(arena, argv[1], &bundle, &diag);
+	    bundle_read_path(arena, argv[1], &bundle, &diag);
 
 	if (e == OK)
 		e = policy_new(&bundle, &policy, &errors, &diag);

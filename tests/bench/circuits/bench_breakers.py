@@ -456,7 +456,7 @@ def parse_options():
     )
     add("--seed", default=random.randrange(10**6), help="repeat the plans of an earlier run")
     add("--spec", default="service: payments", help="the circuit's spec, as YAML")
-    add("--bundle", help="a bundle to use instead of the policy library")
+    add("--bundle", help="a bundle to use instead of tests/lib/data/bundle")
     add(
         "--no-compile",
         dest="compile",

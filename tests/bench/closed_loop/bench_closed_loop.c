@@ -9,7 +9,7 @@
  *   --only NAME     runs only this scenario; repeatable
  *   --seeds N       number of seeds (20), starting at --first N (1)
  *   --data FILE     JSON to merge into the policies' data
- *   --scaling PATH  the scaling package, such as data.tracking
+ *   --scaling PATH  the scaling package, such as data.latency_slo
  *   --circuit JSON  the circuit's spec
  *   --target JSON   the target's spec
  *   --seconds       prints every second of the first seed
@@ -26,7 +26,7 @@
 #include <unistd.h>
 
 #include "unit/decision/sim/baselines.h"
-#include "bench/common/policy_bundle.h"
+#include "opa/bundle/bundle.h"
 
 enum { NAMES_MAX = 16, SEEDS_MAX = 1000, THREADS_MAX = 64 };
 
@@ -257,7 +257,7 @@ policy_read(const struct options *o, const char *path, struct arena *arena, stru
 	struct value data = VALUE_UNDEF;
 	struct buf text = { 0 };
 	struct bundle bundle;
-	enum err e = policies_read(arena, path, &bundle, diag);
+	enum err e = bundle_read_path(arena, path, &bundle, diag);
 
 	if (e == OK && o->data != NULL)
 		e = file_read(o->data, 1 << 20, &text, diag);

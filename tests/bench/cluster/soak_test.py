@@ -242,8 +242,6 @@ class SoakTest:
         folder = make_bundle(
             tempfile.mkdtemp(dir=self.fleet.home), {"scaling/scaling.rego": SCALING}, data
         )
-        for test in glob.glob(f"{folder}/*/*_test.rego"):
-            os.remove(test)
         self.run_command("bundle", "push", folder, "--region", "eu", "--note", note, "--yes")
 
     def capacity(self, calls):

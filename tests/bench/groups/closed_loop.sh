@@ -97,8 +97,7 @@ loop_circuits() {
 loop_scaling() {
 	local rise scaler
 	tests/bench/closed_loop/bench_closed_loop "$top/policies" "$loop_scenarios/scaling.yaml" \
-		--seeds "$LOOP_SEEDS" --data "$top/tests/bench/closed_loop/closed_loop_data.json" \
-		--scaling data.tracking --scaler regent --scaler hpa >loop.out ||
+		--seeds "$LOOP_SEEDS" --scaler regent --scaler hpa >loop.out ||
 		fail "the closed loop failed"
 	for rise in flash-crowd load-step; do
 		row decisions "loop.$rise.short" \

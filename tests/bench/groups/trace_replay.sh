@@ -42,8 +42,7 @@ decisions_replay() {
 		files+=("$TRACES/$trace.csv")
 	done
 	prepare tests/bench/scaling/bench_trace_replay
-	tests/bench/scaling/bench_trace_replay "$top/policies" \
-		"$top/tests/bench/scaling/trace_replay_data.json" \
+	tests/bench/scaling/bench_trace_replay "$top/tests/bench/scaling/trace_policy" \
 		"${files[@]}" >replay.out || fail "a replay failed"
 	for trace in "${TRACE_NAMES[@]}"; do
 		reversals=$(replay_result "$trace" regent reversals)

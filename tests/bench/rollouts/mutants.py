@@ -35,9 +35,7 @@ def _text_edits(text):
     """Yields (category, label, start, end, replacement). Rules that only explain are left alone."""
     code = _blank(r'"[^"\n]*"|#.*', text)
     for rule in re.finditer(RULE, code):
-        if re.match(
-            r"(default )?(reasons?|describe|percent|rounded|allow|deny|tripped)\b", rule[0]
-        ):
+        if re.match(r"(default )?(reasons?|describe|percent|rounded|allow)\b", rule[0]):
             continue
 
         def find(pattern, span=rule.span()):
@@ -72,7 +70,7 @@ def _module_edits(region):
         for category, label, start, end, replacement in _text_edits(text):
             lines = text[:start].split("\n")
             is_circuit = module in ("circuit_breaker", "call_settings") or "circuit_" in lines[-1]
-            if module == "thresholds" and not is_circuit and region.name != "step_scaling":
+            if module == "thresholds" and not is_circuit and region.name != "steps":
                 continue
             bundle = copy.deepcopy(region.bundle)
             bundle["modules"][module] = text[:start] + replacement + text[end:]
@@ -123,7 +121,7 @@ def _for_one_object(region, changed, kind, name):
     entry, field, rules = (
         ("circuit", "service", ("open", "settings"))
         if kind == "circuit"
-        else ("scaling", "deployment", ("desired_replicas", "proposals"))
+        else ("scaling", "deployment", ("desired_replicas",))
     )
     package = bundle[entry].removeprefix("data.")
     bundle["modules"]["split"] = "package split\n" + "".join(
@@ -165,7 +163,8 @@ def versions(region, rng):
         keys = region.keys(kind)
         named = [key for key in keys if key.split("/")[-1] in re.split("[.=]", label)]
         yield Version(f"{region.name}/{label}", category, bundle, named or keys)
-        if not named and category != "refactoring":
+        has_entry_point = kind == "circuit" or region.name != "rules"
+        if has_entry_point and not named and category != "refactoring":
             key = rng.choice(keys)
             name = key.split("/")[-1]
             yield Version(

@@ -6,12 +6,28 @@ import pathlib
 import random
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
+BUNDLE = TOP / "tests/lib/data/bundle"
 MINUTE = 60
 NOISE = {"normal": 0.03, "noisy": 0.12}
 
 CALL_SETTINGS = """package circuit_breaker
 
 settings := {"timeout": sprintf("%vms", [data.timeouts[input.service]])}
+"""
+
+RULES = """package rules.load
+
+goal := data.tracked[input.deployment]
+
+needs["requests"] := ceil(input.metrics.request_rate / rate) if rate := goal.request_rate
+
+needs["CPU"] := ceil((input.ready_replicas * input.metrics.cpu_avg) / cpu) if cpu := goal.cpu
+
+no_scale_in contains "calls are slow" if input.metrics.p99_latency_ms > 2000
+
+at_least["a critical service"] := 6 if input.deployment == "web"
+
+at_most["the platform's limit"] := 80
 """
 
 
@@ -41,15 +57,11 @@ def _circuit(name, strategy, rate, latency_ms, errors):
     return {"row": row, "rate": rate, "latency_ms": latency_ms, "errors": errors}
 
 
-def _region(path, targets, data, strategy):
-    name = path.split("/")[-1]
-    files = {
-        name: f"{path}/{name}",
-        "thresholds": "lib/thresholds",
-        "circuit_breaker": "circuit_breaker/circuit_breaker",
-    }
+def _region(name, policy, targets, data, strategy):
     modules = {
-        module: (TOP / f"policies/{file}.rego").read_text() for module, file in files.items()
+        name: policy,
+        "thresholds": (BUNDLE / "lib/thresholds.rego").read_text(),
+        "circuit_breaker": (BUNDLE / "circuit_breaker/circuit_breaker.rego").read_text(),
     }
     circuits = [
         _circuit("payments", strategy, 90, 120, 0.004),
@@ -67,7 +79,7 @@ def _region(path, targets, data, strategy):
                 "regent": settings,
                 **data,
             },
-            "scaling": f"data.{name}",
+            "scaling": "data.scaling",
             "circuit": "data.circuit_breaker",
         },
     )
@@ -80,6 +92,7 @@ def regions(seed):
     return [
         _region(
             "scaling",
+            (TOP / "policies/scaling/scaling.rego").read_text(),
             [
                 _target("web", web, metrics=[{"resource": "cpu", "utilization": 60}]),
                 _target(
@@ -92,7 +105,8 @@ def regions(seed):
             "adaptive",
         ),
         _region(
-            "tracking",
+            "rules",
+            RULES,
             [
                 _target("web", web),
                 _target("api", api, cpu=False),
@@ -101,7 +115,6 @@ def regions(seed):
             ],
             {
                 "tracked": {
-                    "*": {"latency_ms": 2000},
                     "web": {"cpu": 0.6},
                     "api": {"request_rate": 30},
                     "cart": {"cpu": 0.65, "request_rate": 32},
@@ -111,7 +124,8 @@ def regions(seed):
             "threshold",
         ),
         _region(
-            "examples/step_scaling",
+            "steps",
+            (BUNDLE / "scaling/scaling.rego").read_text(),
             [
                 _target("web", web),
                 _target("api", api),

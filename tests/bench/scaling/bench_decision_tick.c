@@ -14,7 +14,7 @@
 
 #include "bench/common/calibration_loop.h"
 #include "decision/pipeline/pipeline.h"
-#include "bench/common/policy_bundle.h"
+#include "opa/bundle/bundle.h"
 
 enum { ROUNDS = 1000, SLICES = 20, AGENTS = 10, SECONDS = 60, IDLE = 10000, TICKS = 20 };
 #define NOW INT64_C(1700000000)
@@ -84,7 +84,7 @@ prepare(struct bench *b, const char *path)
 	int64_t s;
 	enum err e;
 
-	e = policies_read(b->setup_arena, path, &bundle, &diag);
+	e = bundle_read_path(b->setup_arena, path, &bundle, &diag);
 	if (e == OK)
 		e = policy_new(&bundle, &b->policy, &errors, &diag);
 	if (e == OK)

@@ -1,7 +1,7 @@
 /* Replays recorded load traces through the decision pipeline and through a
  * model of the Kubernetes HPA.
  *
- *   bench_trace_replay POLICIES DATA.json TRACE.csv...
+ *   bench_trace_replay BUNDLE TRACE.csv...
  *
  * Each trace is one target, and one bundle decides for all. In the workload
  * model a replica serves a fifth of the trace's median rate and takes START_S
@@ -23,7 +23,7 @@
 #include "storage/history/internal.h"
 #include "decision/driver/driver.h"
 #include "decision/sim/sim.h"
-#include "bench/common/policy_bundle.h"
+#include "opa/bundle/bundle.h"
 
 enum {
 	ROWS_MAX = 20000,
@@ -429,8 +429,10 @@ regent_run(const struct trace *t, const struct policy *policy, const char *name,
 	r.tick = tick_init(r.fleet, 0, TICK_S * NS_PER_S,
 	    &(struct policy_active){ .policy = policy, .version = 1, .activation = 1 });
 	e = value_from_json(r.spec_arena,
-	    str_from_c(arena_printf(r.spec_arena, "{\"min\": 1, \"max\": %d%s}", MAX_REPLICAS,
-		spec)),
+	    str_from_c(arena_printf(r.spec_arena,
+		"{\"min\": 1, \"max\": %d, "
+		"\"metrics\": [{\"name\": \"request_rate\", \"per_replica\": %.6g}]%s}",
+		MAX_REPLICAS, t->capacity * UTILIZATION, spec)),
 	    &json_limits_default, &parsed, diag);
 	driver_init(&r.driver, ROW_TARGET, str_from_c(r.key), parsed, workload.replicas);
 	for (now = 0; e == OK && now < (int64_t)t->n_seconds; now++) {
@@ -450,36 +452,6 @@ regent_run(const struct trace *t, const struct policy *policy, const char *name,
 	return e;
 }
 
-/* Reads the bundle's data and adds each trace's target rate per replica. */
-static enum err
-data_read(struct arena *arena, const char *path, const struct trace *traces, size_t n,
-    struct value *ret, struct diag *diag)
-{
-	struct value tracked, data;
-	struct buf text = { 0 };
-	size_t i;
-	enum err e = file_read(path, 1 << 20, &text, diag);
-
-	if (e == OK)
-		e = value_from_json(arena, str_from_c(arena_strdup(arena, buf_cstr(&text))),
-		    &json_limits_default, &data, diag);
-	buf_fini(&text);
-	if (e != OK || data.tag != VALUE_OBJECT || value_object_get_c(data, "tracked") == NULL)
-		return e != OK ? e : err_set(diag, ERR_INVAL, "%s: missing key \"tracked\"", path);
-	tracked = *value_object_get_c(data, "tracked");
-	for (i = 0; i < n; i++) {
-		struct value_pair pair = { value_string_c("request_rate"),
-			metric_round(arena, traces[i].capacity * UTILIZATION) };
-		struct value_pair *stored = arena_array(arena, 1, sizeof(pair));
-
-		*stored = pair;
-		tracked = value_object_with(arena, tracked, value_string(traces[i].name),
-		    value_object_from(stored, 1));
-	}
-	*ret = value_object_with(arena, data, value_string_c("tracked"), tracked);
-	return OK;
-}
-
 static enum err
 run(struct arena *arena, char **argv, const struct trace *traces, size_t n, struct diag *diag)
 {
@@ -488,11 +460,8 @@ run(struct arena *arena, char **argv, const struct trace *traces, size_t n, stru
 	struct buf message = { 0 };
 	struct bundle bundle;
 	size_t i;
-	enum err e = policies_read(arena, argv[1], &bundle, diag);
+	enum err e = bundle_read_path(arena, argv[1], &bundle, diag);
 
-	if (e == OK)
-		e = data_read(arena, argv[2], traces, n, &bundle.data, diag);
-	bundle.scaling = "data.tracking";
 	if (e == OK)
 		e = policy_new(&bundle, &policy, &errors, diag);
 	if (e == ERR_SYNTAX) {
@@ -520,15 +489,15 @@ int
 main(int argc, char **argv)
 {
 	struct arena *arena = arena_new();
-	size_t n = argc > 3 ? (size_t)argc - 3 : 0, i;
+	size_t n = argc > 2 ? (size_t)argc - 2 : 0, i;
 	struct trace *traces = arena_array(arena, n + 1, sizeof(*traces));
 	struct diag diag = { 0 };
 	enum err e = n > 0 ?
 	    OK :
-	    err_set(&diag, ERR_INVAL, "usage: bench_trace_replay POLICIES DATA.json TRACE.csv...");
+	    err_set(&diag, ERR_INVAL, "usage: bench_trace_replay BUNDLE TRACE.csv...");
 
 	for (i = 0; e == OK && i < n; i++)
-		e = trace_read(arena, argv[3 + i], &traces[i], &diag);
+		e = trace_read(arena, argv[2 + i], &traces[i], &diag);
 	if (e == OK)
 		e = run(arena, argv, traces, n, &diag);
 	if (e != OK)

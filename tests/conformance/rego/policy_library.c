@@ -56,20 +56,14 @@ main(void)
 	struct rego_options options = { .host = true };
 	struct pipeline_tester *tester = NULL;
 	struct rego_policy *policy = NULL;
-	/* The manifests belong to the regions' bundles. This test loads
-	 * everything as one bundle. */
-	const char *manifest = ".manifest";
-	const struct bundle_options bundle_options = {
-		.unverified = true, .ignore = &manifest, .n_ignore = 1
-	};
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 	struct bundle bundle;
 	int status = 1;
 
-	if (bundle_read_with(arena,
-		arena_printf(arena, "%s/policies", srcdir == NULL ? "." : srcdir), &bundle_options,
-		&bundle, &diag) != OK) {
+	if (bundle_read_path(arena,
+		arena_printf(arena, "%s/policies", srcdir == NULL ? "." : srcdir), &bundle,
+		&diag) != OK) {
 		printf("%s: %s\n", diag.file, diag.text);
 	} else if (rego_compile(bundle.sources, bundle.n_sources, &options, &policy, &errors) !=
 		OK ||

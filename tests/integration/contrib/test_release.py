@@ -248,7 +248,7 @@ if ARCHIVE:
             "doc/regent/manual.html",
             "man/man1/regent.1*",
             "regent/hooks/pool",
-            "regent/policies/lib",
+            "regent/policies/rules",
             "regent/schema/target.json",
         ]:
             assert list((unpacked / "share").glob(pattern)), pattern

@@ -6,19 +6,16 @@ outcomes, and the agent scales the deployment.
 """
 import contextlib
 import json
-import os
 
 import pytest
 from harness.fixtures import running_fleet
 from harness.fleet import (
     FAST_ELECTION,
-    POLICIES,
     SLOW,
     HttpServer,
     free_port,
     http_get,
     is_sanitized,
-    make_bundle,
     wait_until,
     write,
 )
@@ -33,11 +30,10 @@ MIN_REPLICAS, MAX_REPLICAS = 1, 4
 
 # The request rate per replica is so low that any machine can cause a spike. Short
 # windows and disabled scale-in guards let the scenario finish in seconds.
-TRACKED = {"tracked": {"*": {"request_rate": 2}}}
-MANIFEST = {"rego_version": 1, "metadata": {"regent": {"scaling": "tracking"}}}
 TARGET_SPEC = {
     "min": MIN_REPLICAS,
     "max": MAX_REPLICAS,
+    "metrics": [{"name": "request_rate", "per_replica": 2}],
     "actuator": {"agent": "n1"},
     "settings": {
         "window": "10s",
@@ -127,11 +123,7 @@ def service():
 @pytest.fixture
 def shop(tmp_path, service, plane):
     folder = str(tmp_path)
-    bundle = make_bundle(os.path.join(folder, "eu"), data=TRACKED, manifest=MANIFEST)
-    with open(os.path.join(POLICIES, "tracking", "tracking.rego"), encoding="utf-8") as file:
-        write(bundle, "tracking/tracking.rego", file.read())
     with running_fleet(0, "--scaling-interval", "1s", *FAST_ELECTION) as fleet:
-        fleet.regent_json("bundle", "push", bundle, "--region", "eu")
         fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=json.dumps(CIRCUIT_SPEC))
         fleet.regent_json("target", "put", TARGET, "-", stdin=json.dumps(TARGET_SPEC))
         setup = Shop(fleet, folder, service, plane)

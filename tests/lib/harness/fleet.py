@@ -864,25 +864,8 @@ def write_volume(folder, files):
 
 
 def make_bundle(folder, files=None, data=None, manifest=None):
-    """Copies the policy library and `files` into `folder` as a bundle, with the step scaling
-    example as the package `scaling`. Omits the pipeline tests, which exceed the controller's
-    test timeout under a sanitizer.
-    """
-    for part in ("lib", "circuit_breaker"):
-        shutil.copytree(
-            os.path.join(POLICIES, part),
-            os.path.join(folder, part),
-            dirs_exist_ok=True,
-            ignore=shutil.ignore_patterns("*_pipeline_test.rego"),
-        )
-    for suffix in ("", "_test"):
-        path = os.path.join(POLICIES, "examples", "step_scaling", f"step_scaling{suffix}.rego")
-        with open(path, encoding="utf-8") as file:
-            write(
-                folder,
-                f"scaling/scaling{suffix}.rego",
-                file.read().replace("step_scaling", "scaling"),
-            )
+    """Writes a bundle into `folder`, with `files` and the policies of tests/lib/data/bundle."""
+    shutil.copytree(os.path.join(SOURCE, "tests/lib/data/bundle"), folder, dirs_exist_ok=True)
     write(folder, "data.json", json.dumps(data if data is not None else {}))
     if manifest is not None:
         write(folder, ".manifest", json.dumps(manifest))

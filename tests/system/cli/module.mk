@@ -13,4 +13,4 @@ system_cli_tests = \
 	tests/system/cli/test_test_command.py \
 	tests/system/cli/test_write_errors.py
 TESTS += $(system_cli_tests)
-EXTRA_DIST += $(system_cli_tests) tests/system/cli/policy_table.py
+EXTRA_DIST += $(system_cli_tests)

@@ -4,8 +4,8 @@ import os
 import re
 import subprocess
 
-import policy_table
 import pytest
+from harness.fleet import POLICIES
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 
@@ -299,16 +299,18 @@ def test_errors_name_their_location(folder, words, code, expected):
     assert done.stdout == ""
 
 
-LIBRARY_SCENARIOS = os.path.join(policy_table.TOP, "policies", "scenarios", "library.yaml")
+LIBRARY_SCENARIOS = os.path.join(POLICIES, "scenarios", "library.yaml")
 
 
 @pytest.fixture(scope="module", name="library")
 def simulate_library():
-    bundle = ("tracking", "circuit_breaker", {"tracked": {"*": {"request_rate": 7}}})
-    return policy_table.simulate(bundle, LIBRARY_SCENARIOS)
+    done = simulate(POLICIES, LIBRARY_SCENARIOS, "rules", "--json")
+    assert done.returncode == 0, done
+    lines = map(json.loads, done.stdout.splitlines())
+    return {line["scenario"]: line["policies"][0] for line in lines}
 
 
-def test_tracking_serves_a_tripled_load_without_flapping(library):
+def test_cookbook_serves_a_tripled_load_without_flapping(library):
     result = library["tripled-load"]
     assert result["reversals"] == 0
     # This mean of two minutes implies more than 95% in each.
@@ -328,14 +330,11 @@ def test_circuit_breaker_ends_a_retry_storm(library, tmp_path):
     assert json.loads(done.stdout)["policies"][0]["good"] < 0.1, done
 
 
-def test_readme_policy_table_is_current():
-    """The comparison is approximate, so that small changes to a guard need no new table."""
-    actual, expected = (
-        policy_table.table(),
-        policy_table.TABLE.search(policy_table.written())[0].strip() + "\n",
-    )
-    number = re.compile(r"\d+(?:\.\d+)?")
-    hint = f"tests/system/cli/policy_table.py --write updates the README to:\n{actual}"
-    assert number.sub("N", actual) == number.sub("N", expected), hint
-    for now, then in zip(number.findall(actual), number.findall(expected)):
-        assert abs(float(now) - float(then)) <= 3, hint
+def test_cookbook_changes_nothing_for_a_service_that_opts_into_nothing(tmp_path):
+    def results(*bundle):
+        done = simulate(tmp_path, f"{POLICIES}/scenarios/troubles.yaml", *bundle, "--json")
+        assert done.returncode == 0, done
+        runs = [json.loads(line)["policies"][0] for line in done.stdout.splitlines()]
+        return [(run["good"], run["replica_hours"]) for run in runs]
+
+    assert results(f"{POLICIES}/rules") == results()

@@ -6,9 +6,9 @@ import re
 import bench_rollouts
 
 EXPECTED = {
-    "tracking/tracked.web.cpu=6": ("harmful", "stopped"),
-    "tracking/tracked.web.cpu=0.57": ("harmless", "promoted"),
-    "tracking/timeouts.stock=30": ("harmful", "stopped"),
+    "rules/tracked.web.cpu=6": ("harmful", "stopped"),
+    "rules/tracked.web.cpu=0.57": ("harmless", "promoted"),
+    "rules/timeouts.stock=30": ("harmful", "stopped"),
 }
 
 

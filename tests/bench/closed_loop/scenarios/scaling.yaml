@@ -1,6 +1,5 @@
 # Scenarios for comparing autoscalers; src/decision/sim/scenario.def lists the keys. An
-# instance can serve 50 calls per second, and tests/bench/closed_loop/closed_loop_data.json sets the
-# policy's target to 35.
+# instance can serve 50 calls per second, and both autoscalers aim at 35.
 all:
   duration: 30m
   from: 0s
@@ -9,6 +8,7 @@ all:
   capacity: 50
   startup: 60s
   load: 140
+  target: {min: 1, max: 1000, metrics: [{name: request_rate, per_replica: 35}]}
 
 scenarios:
   flash-crowd:

@@ -167,15 +167,10 @@ TEST(an_operators_spec_is_checked)
 	fixture_fini(&w);
 }
 
-/* The shipped policy adds one replica at high latency. */
-TEST(the_policies_of_the_project_decide)
+/* The policy adds one replica at high latency. */
+TEST(bundle_from_a_directory_decides)
 {
 	static const struct hist_pair slow = { 700, 10 };
-	/* The manifests there belong to the regions' bundles. */
-	static const char *const manifest = ".manifest";
-	const struct bundle_options pack_options = {
-		.unverified = true, .ignore = &manifest, .n_ignore = 1
-	};
 	const char *srcdir = getenv("srcdir");
 	struct rego_errors errors = { 0 };
 	struct diag diag = { 0 };
@@ -185,11 +180,11 @@ TEST(the_policies_of_the_project_decide)
 
 	fixture_init(&w, NULL, NULL, ROW);
 	errors.arena = w.arena;
-	assert_int_equal(bundle_read_with(w.arena,
-			     arena_printf(w.arena, "%s/policies", srcdir == NULL ? "." : srcdir),
-			     &pack_options, &bundle, &diag),
+	assert_int_equal(bundle_read_path(w.arena,
+			     arena_printf(w.arena, "%s/tests/lib/data/bundle",
+				 srcdir == NULL ? "." : srcdir),
+			     &bundle, &diag),
 	    OK);
-	bundle.scaling = "data.step_scaling";
 	assert_int_equal(policy_new(&bundle, &w.policy, &errors, &diag), OK);
 	w.tick.active.policy = w.policy;
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };

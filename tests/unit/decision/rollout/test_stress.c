@@ -14,13 +14,14 @@
 	"\"rejected_rate\": 0, \"p99_latency_ms\": 120"
 #define LIVE "\"metrics\": {\"cpu_avg\": 0.65, " CALLS "}"
 #define THRESHOLD "{\"strategy\": \"threshold\"}"
+#define BUNDLE "tests/lib/data/bundle/"
 #define PEAK "peak and trough"
 #define HOUR "time.clock(time.now_ns())[0]"
 
 struct setup {
 	enum row_object kind;
 	const char *package; /* The entry point. */
-	const char *files[3]; /* In policies/. */
+	const char *files[3]; /* Relative to the source tree, without ".rego". */
 	const char *rules; /* Of a custom policy. */
 	const char *data, *spec, *input;
 };
@@ -48,8 +49,8 @@ read_source(struct fixture *w, const char *name)
 	struct diag diag = { 0 };
 	struct buf file = { 0 };
 
-	assert_int_equal(file_read(arena_printf(w->arena, "%s/policies/%s.rego",
-				       top != NULL ? top : ".", name),
+	assert_int_equal(file_read(arena_printf(w->arena, "%s/%s.rego", top != NULL ? top : ".",
+				       name),
 			     1 << 20, &file, &diag),
 	    OK);
 	text = arena_strdup(w->arena, buf_cstr(&file));
@@ -161,7 +162,8 @@ check(const struct setup *setup, const struct change *changes, size_t n)
 
 TEST(guard_settings_fail_only_if_they_prevent_scaling)
 {
-	const struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" }, .input = LIVE,
+	const struct setup setup = { ROW_TARGET, "scaling", { "policies/scaling/scaling" },
+		.input = LIVE,
 		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
 
 	CHECK(&setup,
@@ -203,7 +205,7 @@ TEST(metrics_of_every_source_follow_the_load)
 	};
 	static const char *const settings[] = { "", "\"emulate\": \"hpa\"",
 		"\"window\": \"45s\", \"short_window\": \"7s\"" };
-	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
+	struct setup setup = { ROW_TARGET, "scaling", { "policies/scaling/scaling" },
 		.input = "\"metrics\": {\"cpu_avg\": 1, \"jobs\": 300, \"request_rate\": 300}, "
 			 "\"hpa_replicas\": {\"cpu_avg\": 6}" };
 	struct arena *arena = arena_new();
@@ -229,7 +231,7 @@ TEST(open_dependency_freezes_the_target)
 
 TEST(forecast_follows_the_load_also_for_an_idle_target)
 {
-	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
+	struct setup setup = { ROW_TARGET, "scaling", { "policies/scaling/scaling" },
 		.spec = ", \"concurrency\": 8",
 		.input = LIVE
 		", \"capacity\": {\"rate\": 300, \"call_time_s\": 0.11}, \"forecast\": "
@@ -243,7 +245,13 @@ TEST(forecast_follows_the_load_also_for_an_idle_target)
 
 TEST(tracking_passes_with_small_changes)
 {
-	const struct setup setup = { ROW_TARGET, "tracking", { "tracking/tracking" },
+	const struct setup setup = { ROW_TARGET, "tracking",
+		.rules = "band := {\"high\": 1.2, \"low\": 0.9}\n"
+			 "now := input.current_replicas\n"
+			 "ready := object.get(input, \"ready_replicas\", now)\n"
+			 "needed := ready * input.metrics.cpu_avg / data.tracked[\"*\"].cpu\n"
+			 "desired_replicas := ceil(needed) if needed > now * band.high\n"
+			 "else := min([now, ceil(needed / band.low)])",
 		.data = "{\"tracked\": {\"*\": {\"cpu\": 0.6}}}", .input = LIVE };
 
 	CHECK(&setup, { PEAK, "\"high\": 1.2", .to = "\"high\": 12" },
@@ -260,10 +268,11 @@ TEST(tracking_passes_with_small_changes)
 
 TEST(latency_and_gauges_respond_to_the_load)
 {
-	const struct setup steps = { ROW_TARGET, "step_scaling",
-		{ "examples/step_scaling/step_scaling", "lib/thresholds" },
+	const struct setup steps = { ROW_TARGET, "scaling",
+		{ BUNDLE "scaling/scaling", BUNDLE "lib/thresholds" },
 		.data = "{\"thresholds\": {\"max_replicas\": 100}}", .input = LIVE };
-	const struct setup queue = { ROW_TARGET, "queue_depth", { "queue_depth/queue_depth" },
+	const struct setup queue = { ROW_TARGET, "queue_depth",
+		{ "policies/queue_depth/queue_depth" },
 		.input = "\"metrics\": {\"queue_depth\": 0, \"queue_in_rate\": 5.5}" };
 
 	CHECK(&steps, { PEAK, "replicas + 1", .to = "replicas + 0" },
@@ -300,7 +309,7 @@ TEST(constants_and_close_thresholds_pass)
 TEST(circuits_must_open_stay_closed_and_recover)
 {
 	struct setup setup = { ROW_CIRCUIT, "circuit_breaker",
-		.files = { "circuit_breaker/circuit_breaker", "lib/thresholds" } };
+		.files = { BUNDLE "circuit_breaker/circuit_breaker", BUNDLE "lib/thresholds" } };
 
 	for (int i = 0; i < 2; i++, setup.spec = THRESHOLD)
 		CHECK(&setup, { "major failure", "rate\": 0.1", .to = "rate\": 1" },

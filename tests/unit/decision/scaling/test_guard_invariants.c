@@ -43,7 +43,7 @@ answer(enum kind kind, const struct policy *policy, uint32_t observed, double lo
 		p.replicas = (uint32_t)ceil(MAX(observed, 1) * ratio - 1e-9);
 		p.has_ratio = kind == RATIO;
 		p.ratio = ratio;
-	} else { /* Like policies/tracking. */
+	} else { /* Target tracking. */
 		p.replicas = (uint32_t)MIN(ceil(observed * ratio / 0.9 - 1e-9), observed);
 	}
 	return p;

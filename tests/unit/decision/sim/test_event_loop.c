@@ -196,16 +196,14 @@ TEST(result_reports_recovery_time)
 static struct policy *
 policy_of(struct arena *arena)
 {
-	static const char *const ignore[] = { "regions" };
-	const struct bundle_options pack_options = { .ignore = ignore, .n_ignore = 1 };
 	const char *top = getenv("srcdir");
 	struct rego_errors errors = { .arena = arena };
 	struct policy *policy = NULL;
 	struct diag diag = { 0 };
 	struct bundle bundle;
 
-	if (bundle_read_with(arena, arena_printf(arena, "%s/policies", top == NULL ? "." : top),
-		&pack_options, &bundle, &diag) != OK ||
+	if (bundle_read_path(arena, arena_printf(arena, "%s/policies", top == NULL ? "." : top),
+		&bundle, &diag) != OK ||
 	    policy_new(&bundle, &policy, &errors, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return policy;

@@ -1,0 +1,82 @@
+# Tests the size that results from all recipes together, with the default policy and the guards.
+# Copy this file only with all of them. It needs `regent test`.
+package cookbook_pipeline_test
+
+friday_noon := time.parse_rfc3339_ns("2025-03-14T12:00:00Z")
+
+web := {
+	"key": "eu/shop/deployment/web",
+	"min": 1,
+	"max": 40,
+	"desired": 4,
+	"metrics": [{"name": "request_rate", "per_replica": 10}],
+	"settings": {"scale_down": {"stabilization": "20s"}},
+}
+
+# Returns the result after a minute with the same metrics. `spec` is merged into that of `web`.
+outcome(spec, metrics, documents) := results[6] if {
+	ticks := [{"time": friday_noon + (i * 10000000000), "input": {"metrics": metrics}} | some i in numbers.range(0, 6)]
+	results := regent.pipeline(object.union(web, spec), ticks) with data.external as documents with data.regent as {}
+}
+
+size(spec, request_rate, documents) := outcome(spec, {"request_rate": request_rate}, documents).desired
+
+critical := {"labels": {"tier": "critical"}, "parameters": {"pool": 20}}
+
+test_target_that_opts_into_nothing_follows_its_load if {
+	size({}, 20, {}) == 2
+	size({}, 80, {}) == 8
+}
+
+test_floor_and_ceiling_leave_the_load_a_range if {
+	documents := {"database": {"connections": 160}}
+	size(critical, 20, documents) == 6
+	size(critical, 70, documents) == 7
+	size(critical, 300, documents) == 8
+}
+
+test_ceiling_overrules_a_floor_and_is_named if {
+	result := outcome(critical, {"request_rate": 20}, {"database": {"connections": 100}})
+	result.desired == 5
+	contains(result.reason, "database connections")
+}
+
+test_ceiling_does_not_become_the_size_without_metrics if {
+	outcome({"parameters": {"pool": 20}}, {}, {"database": {"connections": 600}}).desired == 4
+}
+
+test_freeze_holds_the_size_but_yields_to_a_floor if {
+	documents := {"freeze": {"active": true}}
+	size({}, 10, documents) == 4
+	size({}, 90, documents) == 4
+	size(critical, 90, documents) == 6
+}
+
+test_highest_headroom_applies if {
+	office := {"parameters": {"business_time_zone": "UTC"}}
+	size(office, 50, {}) == 7
+	size(office, 50, {"calendar": {"time_zone": "UTC", "busy": ["2025-03-14"]}}) == 10
+}
+
+test_highest_need_applies if {
+	follower := {"parameters": {"per_upstream_replica": 0.5}}
+	outcome(follower, {"request_rate": 50, "upstream_replicas": 14}, {}).desired == 7
+	outcome(follower, {"request_rate": 50, "upstream_replicas": 2}, {}).desired == 5
+}
+
+test_rule_that_lacks_its_metric_blocks_a_scale_in if {
+	size({"parameters": {"per_upstream_replica": 0.5}}, 10, {}) == 4
+}
+
+test_max_overrules_every_rule if size(object.union(critical, {"max": 5}), 20, {}) == 5
+
+# Returns the state of a circuit at which 15% of the calls fail.
+state(labels) := results[0].state if {
+	tick := {"time": friday_noon, "input": {"metrics": {"error_rate": 0.15}}}
+	results := regent.pipeline({"kind": "circuit", "labels": labels}, [tick]) with data.regent as {}
+}
+
+test_trip_opens_its_circuit_and_others_keep_the_default if {
+	state({"errors": "strict"}) == "open"
+	state({}) == "half_open"
+}

@@ -1,0 +1,20 @@
+# A policy that computes the size itself, one replica at a time.
+package scaling
+
+import data.lib.thresholds.limits
+
+overloaded if input.metrics.p99_latency_ms > limits.latency_ms
+
+overloaded if input.metrics.error_rate > limits.error_rate
+
+busy if input.metrics.p99_latency_ms >= limits.low_latency_ms
+
+busy if input.metrics.cpu_avg >= limits.low_cpu
+
+desired_replicas := min([input.current_replicas + 1, limits.max_replicas]) if overloaded
+
+else := input.current_replicas if busy
+
+else := max([input.current_replicas - 1, 1]) if input.metrics.request_rate
+
+reasons contains "the p99 latency or the error rate is high" if overloaded
