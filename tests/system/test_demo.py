@@ -112,6 +112,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         "replicas keep up",
         "payments +is repaired",
         r"circuit \S+ -> closed",
+        r"-> 9: .*database connections \(database.rego:3\)",
+        "is rolled back",
         "FAILED",
         "version 1 stays active",
         "is the new leader",

@@ -663,6 +663,9 @@ def test_missing_concurrency_is_named_only_under_the_built_in_policy(project):
             result = client("target", "put", "local/shop/deployment/web", spec)
             assert ("`concurrency`" in result.err) == is_named, fields
         client("bundle", "push", project / "policy", "--region", "local", "--wait")
+        assert "`concurrency`" in client("apply", "-f", project).err  # Rules keep the default.
+        write(str(project), "policy/scaling.rego", "package scaling\ndesired_replicas := 3\n")
+        client("bundle", "push", project / "policy", "--region", "local", "--wait")
         assert "concurrency" not in client("apply", "-f", project).err
 
 
@@ -790,7 +793,7 @@ def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
         for name, job in jobs.items()
     }
     monkeypatch.chdir(project)
-    assert "4/4" in [regent(*step) for step in steps["test"]][-1].out
+    assert "3/3" in [regent(*step) for step in steps["test"]][-1].out
     with controller(project, free_port()) as client:
         for step in steps["deploy"]:
             client(*step)

@@ -21,6 +21,7 @@ enum {
 	PROGRESS_S = 12, /* between two reports on a running rollout */
 	OUTAGE_S = 8, /* after the circuit opens; long enough to show on the dashboard */
 	LOAD_MINUTES = 60, /* after the last step */
+	CEILING_REPLICAS = 9, /* the result of CEILING_RULE */
 	LINE_COLUMNS = 100,
 };
 
@@ -33,11 +34,14 @@ enum {
 	"    replicas: %d\n" \
 	"    concurrency: 1\n" \
 	"    slo: {p99_latency: %dms}\n" \
+	"    parameters: {pool: 10}\n" \
 	"    actuator: {agent: " DEMO_AGENT "}\n" \
 	"    depends_on: [" DEMO_REGION "/shop/circuit/payments]\n" \
 	"circuits:\n" \
 	"  " DEMO_REGION "/shop/circuit/payments: {service: payments}\n"
 #define DASHBOARD_FORMAT "http://127.0.0.1:%u/#token=%s"
+#define FLOOR_RULE "at_least[\"the sale\"] := 12 if input.deployment == \"checkout\""
+#define CEILING_RULE "at_most[\"database connections\"] := 90 / input.spec.parameters.pool"
 #define BAD_RULE "desired_replicas := ceil(input.metrics.request_rate / 360)"
 
 struct demo_options {
@@ -307,6 +311,33 @@ circuit_is_closed(struct demo *demo, struct diag *cause)
 }
 
 static enum err
+rules_are_pushed(struct demo *demo, struct diag *cause)
+{
+	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "rules",
+				    "--region", DEMO_REGION, "--yes", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
+}
+
+static enum err
+checkout_is_at_its_ceiling(struct demo *demo, struct diag *cause)
+{
+	if (demo->stats.replicas == CEILING_REPLICAS)
+		return OK;
+	return err_set(cause, ERR_BUSY, "checkout has %u replicas, but the rules give %d",
+	    demo->stats.replicas, CEILING_REPLICAS);
+}
+
+static enum err
+rules_are_rolled_back(struct demo *demo, struct diag *cause)
+{
+	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "rollback",
+				    "--region", DEMO_REGION, "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
+}
+
+static enum err
 policy_is_pushed(struct demo *demo, struct diag *cause)
 {
 	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "policy",
@@ -428,6 +459,29 @@ step_outage(struct demo *demo, struct diag *diag)
 }
 
 static enum err
+step_rules(struct demo *demo, struct diag *diag)
+{
+	static const char sale[] = "package teams.shop\n\n" FLOOR_RULE "\n";
+	static const char database[] = "package rules.database\n\n" CEILING_RULE "\n";
+
+	print_event(demo, "policy", "the shop's team prepares for a sale:\n" FLOOR_RULE);
+	print_event(demo, "policy",
+	    "another team protects its database, to which each replica opens 10 connections:\n" CEILING_RULE);
+	if (file_make_dirs("rules", diag) != OK ||
+	    file_write("rules/sale.rego", sale, strlen(sale), diag) != OK ||
+	    file_write("rules/database.rego", database, strlen(database), diag) != OK ||
+	    wait_for(demo, rules_are_pushed, diag) != OK ||
+	    wait_for(demo, checkout_is_at_its_ceiling, diag) != OK)
+		return diag->code;
+	print_event(demo, "checkout",
+	    "has %u replicas for the sale, as many as the database allows", demo->stats.replicas);
+	if (wait_for(demo, rules_are_rolled_back, diag) != OK)
+		return diag->code;
+	print_event(demo, "policy", "is rolled back with one command");
+	return OK;
+}
+
+static enum err
 step_bad_policy(struct demo *demo, struct diag *diag)
 {
 	static const char policy[] = "package scaling\n\n" BAD_RULE "\n";
@@ -473,6 +527,7 @@ static const struct step {
 } steps[] = {
 	{ "Scale out", step_scale_out, 1 },
 	{ "Open and close a circuit", step_outage, 1 },
+	{ "Combine two rules", step_rules, 1 },
 	{ "Stop a bad policy", step_bad_policy, 1 },
 	{ "Replace the leader", step_failover, 3 },
 };
@@ -571,7 +626,8 @@ const struct command command_demo = {
 	.summary = "Run a local demo of scaling, a circuit breaker and a rollout",
 	.about = "Starts a controller, an agent, two sample HTTP services and a load generator\n"
 		 "on loopback, in a temporary directory. It then raises the load, breaks a\n"
-		 "dependency and pushes a bad policy, and prints what Regent decides.\n\n"
+		 "dependency, pushes two rules and then a bad policy, and prints what Regent\n"
+		 "decides.\n\n"
 		 "It needs regentd and regent-agent, but not root. It uses no existing\n"
 		 "configuration, context or cluster, and removes everything when it ends.",
 	.options = demo_table,

@@ -167,13 +167,15 @@ def test_tour_of_the_readme(visitor):
     assert "Healthy" in visitor.shell("regent status")
     visitor.shell("regent doctor")
 
-    policy = visitor.folder / "regent/policy/scaling.rego"
+    policy = visitor.folder / "regent/policy/sale.rego"
     original = policy.read_text()
     old, new = (line[1:] for line in code_blocks(README, "diff")[0].splitlines())
     policy.write_text(original.replace(old, new))
     visitor.follow("Change the policy")
     visitor.wait_for_shops(lambda count: count == 6, 60)
-    assert "the policy keeps at least 6 replicas" in visitor.shell("regent explain target shop")
+    explanation = visitor.shell("regent explain target shop")
+    assert "6 replicas: connections to payments (payments.rego:4)" in explanation
+    assert "the sale (sale.rego:6)" in explanation
     visitor.follow("Roll it back")
     visitor.wait_for_shops(lambda count: count <= 4, CYCLE_S)
     finished = len(visitor.phases())
