@@ -1,14 +1,15 @@
-"""Runs the commands and policies in README.md and the tutorial, and checks the claims of
-policies/README.md. tests/integration/peers/test_haproxy_tutorial.py runs the tutorial with HAProxy.
+"""Runs the commands and policies in README.md and the tutorial, and checks the claims of the policy
+guide and the cookbook. tests/integration/peers/test_haproxy_tutorial.py runs the other tutorial.
 """
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
 
 import pytest
-from harness.fleet import BUILD, SLOW, SOURCE, code_blocks, free_port, run_regent, write
+from harness.fleet import BUILD, POLICIES, SLOW, SOURCE, code_blocks, free_port, run_regent, write
 
 # The documents use the default ports. These wrappers name them, so that they can be replaced.
 PRELUDE = """\
@@ -70,53 +71,38 @@ def test_every_command_of_the_tutorial_succeeds(tmp_path):
     output = run_script(f"{first}{CHECK_DEFAULT_POLICY}mkdir -p policy\n{rest}", tmp_path)
     assert "queue_depth is 450 with a target of 100 per replica" in output
     assert "data.regent.scaling.desired_replicas" in output
-    assert "PASS: " in output and "p99 latency is too high" in output
+    assert "PASS: " in output
+    assert "6 replicas: a critical service (critical.rego:3)" in output
+    assert "8 replicas: database connections (database.rego:3)" in output
 
 
 def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
-    (target,), (policy,), (commands,) = (
+    (target,), (critical, database), (commands,) = (
         code_blocks("README.md", language, "The idea") for language in ("yaml", "rego", "sh")
     )
     write(str(tmp_path), "targets.yaml", target)
-    write(str(tmp_path), "policy/scaling.rego", policy)
-    write(str(tmp_path), "previous/data.json", '{"regent": {}}')
+    write(str(tmp_path), "policy/critical.rego", critical)
+    write(str(tmp_path), "policy/database.rego", database)
     apply, push, explain, rollback = commands.splitlines()
     script = f"""{START_DAEMONS}
         {apply}
-        regent bundle push previous --region eu
         {push}
         until grep '"desired":6' /tmp/checkout.json; do sleep 0.2; done  # No call is needed.
         {explain}
         {rollback}
-        regent bundle show --region eu | grep 'version: 1'
+        while {explain} | head -n 1 | grep critical.rego; do sleep 0.2; done
     """
     output = run_script(script, tmp_path)
-    assert "checkout: 6 replicas" in output
-    assert "a critical service keeps at least 6 replicas" in output
+    winner, _need = code_blocks("README.md", "text")[0].split(";")
+    assert f"checkout: {winner}" in output
 
 
-def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):
-    """The manifest's roots do not include the imported package."""
-    folder = str(tmp_path)
-    write(folder, "scaling.rego", code_blocks("src/docs/guides/autoscaling.md", "rego")[0])
-    write(folder, ".manifest", json.dumps({"roots": ["scaling"]}))
-    write(
-        folder,
-        "scaling_test.rego",
-        """\
-package scaling
-test_tolerance_and_reservation if {
-    spec := {"metrics": [{"resource": "cpu", "utilization": 70}]}
-    busy := {"current_replicas": 10, "metrics": {"cpu_avg": 0.76}, "spec": spec}
-    desired_replicas == 11 with input as busy
-    desired_replicas == 20 with input as busy with input.spec.parameters as {"reserved": 99}
-    "5 replicas are reserved" in reasons with input as busy
-        with input.spec.parameters as {"reserved": 5}
-}
-""",
-    )
-    assert "PASS: 1/1" in run_regent("test", folder).out
-    result = dev.regent("bundle", "push", folder, "--region", "eu")
+def test_rules_of_the_guides_pass_their_tests_and_are_accepted_together(dev, tmp_path):
+    for page in "policies", "autoscaling":
+        for number, text in enumerate(code_blocks(f"src/docs/guides/{page}.md", "rego")):
+            write(str(tmp_path), f"{page}{number}.rego", text)
+    assert "PASS: 2/2" in run_regent("test", str(tmp_path)).out
+    result = dev.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == 0, result
 
 
@@ -128,25 +114,32 @@ def test_bundle_of_settings_alone_is_accepted(dev, tmp_path):
     assert result.code == 0, result
 
 
-@pytest.mark.parametrize("region, opens", [("eu", True), ("us", False)])
-def test_example_region_is_accepted_and_has_its_own_thresholds(dev, tmp_path, region, opens):
-    for part in ("lib", "scaling", "circuit_breaker"):
-        shutil.copytree(f"{SOURCE}/policies/{part}", tmp_path / part)
-    for name in ("data.json", ".manifest"):
-        shutil.copy(f"{SOURCE}/policies/regions/{region}/{name}", tmp_path)
-    result = dev.regent("bundle", "push", str(tmp_path), "--region", f"library-{region}")
-    assert result.code == 0, result
-    result = run_regent(
-        "eval",
-        "-b",
-        str(tmp_path),
-        "-I",
-        "-f",
-        "raw",
-        "data.circuit_breaker.open",
-        stdin=json.dumps({"metrics": {"error_rate": 0.07}}),
-    )
-    assert json.loads(result.out) is opens
+RECIPES = [
+    path
+    for folder in ("rules", "teams")
+    for path in pathlib.Path(POLICIES, folder).rglob("*.rego")
+    if not path.stem.endswith("_test")
+]
+
+
+def test_every_recipe_has_at_most_six_lines_and_a_test():
+    for path in RECIPES:
+        lines = re.findall(r"(?m)^\t*[^#\s].*", path.read_text())
+        assert len(lines) <= 6, path
+        has_rules = lines[0].startswith(("package rules.", "package teams."))
+        assert not has_rules or path.with_stem(f"{path.stem}_test").exists(), path
+
+
+def test_manual_shows_every_recipe_as_it_is():
+    shown = code_blocks("src/docs/guides/cookbook.md", "rego")
+    assert sorted(shown) == sorted(path.read_text() for path in RECIPES)
+
+
+def test_whole_cookbook_is_accepted_without_a_warning(dev, tmp_path):
+    for folder in "rules", "teams":
+        shutil.copytree(f"{POLICIES}/{folder}", tmp_path / folder)
+    result = dev.regent("bundle", "push", str(tmp_path), "--region", "cookbook")
+    assert result.code == 0 and "warning" not in result.err.lower(), result
 
 
 def test_printed_default_policy_is_the_librarys():
@@ -174,7 +167,7 @@ calm if input.window.short.metrics.queue_depth < 5
 def test_input_schema_has_every_field_that_the_scaling_bundle_read_path():
     """Otherwise `bundle push` warns about the library's own policies."""
     schema = os.path.join(SOURCE, "src/decision/policy/schema/scaling-input.json")
-    names = "lib", "scaling", "tracking", "queue_depth", "latency_slo", "business_hours"
+    names = "scaling", "queue_depth", "latency_slo"
     result = run_regent(
         "policy",
         "check",
@@ -189,21 +182,15 @@ def test_input_schema_has_every_field_that_the_scaling_bundle_read_path():
 
 # Unusual values for every data key. A region's data must not break a policy's own tests.
 UNUSUAL_DATA = {
-    "thresholds": {
-        "latency_ms": 5,
-        "error_rate": 0.9,
-        "max_replicas": 3,
-        "business_hours": {"time_zone": "Asia/Tokyo", "from": 0, "to": 23, "min": 7},
-    },
-    "tracked": {"*": {"cpu": 0.1, "latency_ms": 3}, "web": {"cpu": 9}},
     "slo": {"*": {"objective": 0.5, "fast": 1, "low": 0.9}},
     "queues": {"*": {"drain": "1s", "rate": 99, "max_age": "1s"}},
-    "depends": {"payments": {"requires": ["x"], "uses": ["y"]}},
-    "zoned": {"payments": {"replicas": 2, "shares": {"a": 0.1}}},
-    "steps": [{"after": "0s", "priority": 9}],
     "external": {
-        "calendar": {"holidays": ["2025-03-14"]},
-        "services": {"degraded": ["payments", "x"]},
+        "calendar": {"time_zone": "Asia/Tokyo", "busy": ["2025-03-14"]},
+        "database": {"connections": 1},
+        "freeze": {"active": True},
+        "platform": {"max_replicas": 1},
+        "sale": {"active": True},
+        "services": {"critical": ["blog/checkout"], "degraded": ["payments"]},
     },
     "regent": {
         "targets": {"*": {"scale_down": {"stabilization": 0}}},
@@ -212,22 +199,9 @@ UNUSUAL_DATA = {
 }
 
 
-@pytest.mark.parametrize(
-    "modules",
-    [
-        "scaling circuit_breaker",
-        "examples/step_scaling",
-        "tracking",
-        "latency_slo",
-        "queue_depth",
-        "business_hours tracking",
-        "dependencies",
-        "zones tracking",
-        "recovery circuit_breaker",
-    ],
-)
+@pytest.mark.parametrize("modules", ["rules teams", "scaling", "latency_slo", "queue_depth"])
 def test_library_policy_passes_its_tests_with_any_data(tmp_path, modules):
     data = write(str(tmp_path), "data.json", json.dumps(UNUSUAL_DATA))
-    paths = [os.path.join(SOURCE, "policies", name) for name in ["lib", *modules.split()]]
+    paths = [os.path.join(SOURCE, "policies", name) for name in modules.split()]
     result = run_regent("test", "--timeout", f"{60 * SLOW:.0f}s", *paths, data)
     assert result.code == 0, result.out

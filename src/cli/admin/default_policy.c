@@ -28,9 +28,9 @@ const struct command command_policy_default = {
 	.arguments = "",
 	.summary = "Print the built-in scaling policy",
 	.about =
-	    "Prints the Rego policy that scales targets in regions whose bundle has no scaling "
-	    "policy. To replace it, edit a copy and push it in a bundle. To extend it, import "
-	    "data.regent.scaling from your own policy. See regent help autoscaling.",
+	    "Prints the Rego policy that computes a target's need from the goals in its spec. "
+	    "The rules of a bundle add to it: see regent help cookbook. To replace it, edit a copy "
+	    "and push it in a bundle.",
 	.options = default_policy_table,
 	.run = default_policy_run,
 };
