@@ -27,6 +27,23 @@ set_arg(struct reactivation *r, const char *name, uint64_t number)
 	    wire_u64(r->request->arena, number));
 }
 
+/* A region without a bundle of its own follows the default one, which its keys must have signed. */
+static enum err
+resolve_default(struct reactivation *r, struct state_view *view)
+{
+	struct value row = VALUE_UNDEF;
+	struct row_active active;
+	enum err e;
+
+	if (str_eq_c(r->owner, "*"))
+		return OK;
+	r->owner = STR("*");
+	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, r->request->arena, &row, &r->diag);
+	row_active_read(row, &active);
+	r->sha256 = active.sha256;
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
 /* With `verify`, the command names its exact effect, so that a concurrent change
  * cannot redirect it to a version that was not verified. */
 static enum err
@@ -36,7 +53,7 @@ resolve_rollback(struct reactivation *r, struct state_view *view, const struct r
 	struct arena *arena = r->request->arena;
 	struct args_rollback_bundle args;
 	struct row_version version;
-	enum err e;
+	enum err e = OK;
 
 	args_rollback_bundle_read(r->args, &args);
 	if (args.version == 0 && state_rollout_in_progress(&active->rollout)) {
@@ -48,12 +65,16 @@ resolve_rollback(struct reactivation *r, struct state_view *view, const struct r
 		e = state_rollback_version(view, active, args.version, arena, &version, &r->diag);
 		if (e != OK || !verify)
 			return e;
-		r->sha256 = version.sha256;
-		set_arg(r, "version", version.version);
+		if (version.known) {
+			r->sha256 = version.sha256;
+			set_arg(r, "version", version.version);
+		} else {
+			e = resolve_default(r, view);
+		}
 	}
 	set_arg(r, "if_revision",
 	    args.if_revision == UINT64_MAX ? active->revision : args.if_revision);
-	return OK;
+	return e;
 }
 
 /* An abort during the watch reactivates the baseline. */
@@ -87,11 +108,8 @@ resolve(struct reactivation *r, struct state_view *view)
 	/* A retry must get its original result, although the state has moved on. */
 	if (state_is_duplicate(view, request->client, request->seq))
 		return OK;
-	if (r->kind == STATE_DELETE_BUNDLE) {
-		if (args.version != 0 || str_eq_c(r->owner, "*"))
-			return OK;
-		r->owner = STR("*");
-	}
+	if (r->kind == STATE_DELETE_BUNDLE)
+		return r->deletes_active ? resolve_default(r, view) : OK;
 	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, request->arena, &row, &r->diag);
 	row_active_read(row, &active);
 	if (r->kind == STATE_ROLLBACK_BUNDLE)
@@ -100,7 +118,7 @@ resolve(struct reactivation *r, struct state_view *view)
 		return state_rollout_is_watching(&active.rollout) ?
 		    resolve_baseline(r, view, &active) :
 		    OK;
-	r->sha256 = r->kind == STATE_DELETE_BUNDLE ? active.sha256 : active.rollout.sha256;
+	r->sha256 = active.rollout.sha256;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 

@@ -17,8 +17,8 @@ static const struct {
 	const char *kind, *label;
 } annotations[] = {
 	{ STATE_PUSH_BUNDLE, "bundle", "policy pushed" },
-	{ STATE_ACTIVATE_BUNDLE, "bundle", "policy set to version" },
-	{ STATE_ROLLBACK_BUNDLE, "bundle", "policy rolled back to version" },
+	{ STATE_ACTIVATE_BUNDLE, "bundle", "policy set" },
+	{ STATE_ROLLBACK_BUNDLE, "bundle", "policy rolled back" },
 	{ STATE_PUT_DATA, "data", "document changed" },
 	{ STATE_DELETE_DATA, "data", "document deleted" },
 	{ STATE_APPROVE_DATA, "data", "document approved" },
@@ -46,7 +46,7 @@ short_text(struct arena *arena, struct str key, const char *label, struct value 
 	key = stop_is_key(key) ? str_from_c(stop_scope_text(arena, key)) :
 				 str_from(key.p + name, key.len - name);
 	if (audit_args.version != 0)
-		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key), label,
+		return arena_printf(arena, STR_FMT " %s to version %llu", STR_ARG(key), label,
 		    (unsigned long long)audit_args.version);
 	if (audit_args.replicas != UINT64_MAX)
 		return arena_printf(arena, STR_FMT " %s to %llu", STR_ARG(key), label,

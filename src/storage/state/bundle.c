@@ -3,7 +3,8 @@
  * The active row holds a rollback stack of previously active versions. An
  * activation pushes the version that it replaces. A rollback pops one and
  * discards the version that it leaves. A default rollback therefore never
- * selects a version that was never active, and never undoes another rollback. */
+ * selects a version that was never active, and never undoes another rollback.
+ * Below the stack lies what applied before the first push: the bundle of "*", or none. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
@@ -38,6 +39,17 @@ active_get_own(struct apply *a, struct str region, struct row_active *ret)
 	enum err e = row_get(a->txn, STORE_ACTIVE, &key, a->arena, &row, a->diag);
 
 	row_active_read(row, ret);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+enum err
+active_delete(struct apply *a, struct str region)
+{
+	struct store_key key = key_from_text(region);
+	enum err e = store_delete(a->txn, STORE_ACTIVE, &key, a->diag);
+
+	if (e == OK)
+		feed_record_change(a, region, "bundle", region);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -184,12 +196,13 @@ version_before(struct apply *a, struct str region, uint64_t below, struct row_ve
 
 /* Gets the topmost version on the stack that still exists, or returns ERR_NOTFOUND. One that
  * differs from the active version is preferred, because a pipeline may push the same files at
- * every run, and a rollback to those would change nothing. */
+ * every run, and a rollback to those would change nothing. If the region has never had other
+ * files, the version is not `known`. */
 static enum err
 default_rollback_version(struct apply *a, struct str region, const struct row_active *active,
     struct row_version *ret)
 {
-	bool is_found = false;
+	uint32_t n_identical = 0;
 
 	for (uint32_t i = stack_length(active); i > 0; i--) {
 		struct row_version version;
@@ -200,17 +213,21 @@ default_rollback_version(struct apply *a, struct str region, const struct row_ac
 			continue;
 		if (e != OK)
 			return e;
-		if (differs || !is_found)
+		if (differs || n_identical == 0)
 			*ret = version;
 		if (differs)
 			return OK;
-		is_found = true;
+		n_identical++;
 	}
-	if (is_found)
+	if (n_identical == stack_length(active) && !state_rollout_is_watching(&active->rollout)) {
+		row_version_read(VALUE_UNDEF, ret);
+		return OK;
+	}
+	if (n_identical != 0)
 		return OK;
 	return err_set(a->diag, ERR_NOTFOUND,
-	    "no other version was active in region " STR_FMT
-	    " before version %llu: to return to the default policy, use `regent bundle delete "
+	    "the versions that were active in region " STR_FMT
+	    " before version %llu were deleted: to return to the default policy, use `regent bundle delete "
 	    "--region " STR_FMT "`; to choose a stored version, use `regent bundle activate`",
 	    STR_ARG(region), (unsigned long long)active->version, STR_ARG(region));
 }
@@ -244,6 +261,27 @@ state_rollback_version(struct state_view *view, const struct row_active *active,
 	return rollback_version(&a, active, wanted, ret);
 }
 
+/* Undoes a region's first activation. Its versions stay stored. The rollout rules that it keeps from
+ * its bundles become its setting, because only an admin may end staging. */
+static enum err
+deactivate(struct apply *a, const struct row_active *old, struct value *ret)
+{
+	struct store_key key = key_from_text(old->region);
+	enum err e = active_delete(a, old->region);
+
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(old->region),
+	    .revision = wire_u64(a->arena, a->revision));
+	if (e != OK || old->staging.tag != VALUE_OBJECT)
+		return e;
+	*ret = result_with_warning(a, *ret,
+	    "the region still requires staging: an admin can change that with `regent cluster "
+	    "region set`");
+	return row_put(a->txn, STORE_REGION, &key,
+	    ROW_WRITE(a->arena, active, .region = value_string(old->region),
+		.staging = old->staging),
+	    a->diag);
+}
+
 enum err
 apply_rollback_bundle(struct apply *a, const struct state_command *c, struct value *ret)
 {
@@ -257,7 +295,8 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c, struct val
 	if (e != OK)
 		return e;
 	if (!old.known)
-		return err_set(a->diag, ERR_NOTFOUND, "no bundle is active in region " STR_FMT,
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "region " STR_FMT " has no active bundle of its own to roll back",
 		    STR_ARG(args.region));
 	/* Undo the latest action, which here is a rollout that has not replaced
 	 * anything yet. */
@@ -273,7 +312,8 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c, struct val
 		    "cannot roll back to bundle " STR_FMT
 		    "/%llu: it failed its rollout; choose another with --version",
 		    STR_ARG(args.region), (unsigned long long)version.version);
-	e = activate_version(a, &version, &old, true, args.note, ret);
+	e = version.known ? activate_version(a, &version, &old, true, args.note, ret) :
+			    deactivate(a, &old, ret);
 	if (e != OK)
 		return e;
 	return capacity_restore(a,

@@ -75,18 +75,6 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 	    STR_ARG(args->region), (unsigned long long)args->version);
 }
 
-/* Deletes the region's active row, so that it falls back to the default bundle. */
-static enum err
-active_delete(struct apply *a, struct str region)
-{
-	struct store_key key = key_from_text(region);
-	enum err e = store_delete(a->txn, STORE_ACTIVE, &key, a->diag);
-
-	if (e == OK)
-		feed_record_change(a, region, "bundle", region);
-	return e == ERR_NOTFOUND ? OK : e;
-}
-
 enum err
 apply_delete_bundle(struct apply *a, const struct state_command *c, struct value *ret)
 {

@@ -189,6 +189,8 @@ uint64_t stream_deleted_version(struct str bytes);
 MUST_CHECK enum err stream_restore(struct apply *a, struct str region, uint64_t version);
 /* Gets the region's own active row, which is empty if there is none. */
 MUST_CHECK enum err active_get_own(struct apply *a, struct str region, struct row_active *ret);
+/* Deletes the region's active row, if any, so that it falls back to the default bundle. */
+MUST_CHECK enum err active_delete(struct apply *a, struct str region);
 /* Gets a bundle version, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err version_get(struct apply *a, struct str region, uint64_t version,
     struct row_version *ret);

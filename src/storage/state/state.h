@@ -505,9 +505,10 @@ void state_view_restrict(struct state_view *view, const struct state_access *acc
  * simulations of what a policy will do once those have ended. */
 void state_view_ignore_stops(struct state_view *view);
 
-/* Gets the version that a rollback of `active` may activate: `wanted` if it is
- * on the rollback stack, or the top of the stack if `wanted` is 0. Returns
- * ERR_NOTFOUND if there is no such version, and ERR_REFUSED for any other. */
+/* Gets the version that a rollback of `active` may activate: `wanted` if it is on the rollback
+ * stack, or the top of the stack if `wanted` is 0. The version is not `known` if the region would
+ * return to having no bundle of its own. Returns ERR_NOTFOUND if there is no such version, and
+ * ERR_REFUSED for any other. */
 MUST_CHECK enum err state_rollback_version(struct state_view *view, const struct row_active *active,
     uint64_t wanted, struct arena *arena, struct row_version *ret, struct diag *diag);
 

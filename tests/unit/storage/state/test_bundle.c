@@ -87,8 +87,6 @@ TEST(rollback_creates_new_activation)
 	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
 	    ERR_NOTFOUND);
 	push(f, "eu", 'a', true);
-	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
-	    ERR_NOTFOUND);
 	push(f, "eu", 'b', false);
 	push(f, "eu", 'c', true);
 	before = number_of(f, STATE_TABLE_ACTIVE, "eu", "activation");
@@ -99,9 +97,6 @@ TEST(rollback_creates_new_activation)
 	assert_int_equal(wire_u64_or(row, "previous", 0), 3);
 	assert_true(wire_u64_or(row, "activation", 0) > before);
 	assert_text(row, "kind", "rollback");
-	/* Version 1 has no predecessor, although 3 was active before. */
-	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
-	    ERR_NOTFOUND);
 	does(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":3}"));
 	/* Version 2 was never active. */
 	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
@@ -121,12 +116,13 @@ TEST(rollback_creates_new_activation)
 static enum err
 step(struct fixture *f, const char *region, const char *what)
 {
+	static unsigned n_pushes; /* Consecutive pushes have different files. */
 	const char *version = what[1] == '\0' ? "0" : what + 1;
 
 	switch (what[0]) {
 	case '+':
 	case '-':
-		push(f, region, 'a', what[0] == '+');
+		push(f, region, (char)('a' + n_pushes++ % 6), what[0] == '+');
 		return OK;
 	case 'a':
 		return apply(f, STATE_ACTIVATE_BUNDLE,
@@ -157,6 +153,42 @@ TEST(rollback_skips_versions_with_the_active_content)
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
 }
 
+TEST(rollback_of_the_first_files_leaves_no_active_bundle)
+{
+	static const char *const regions[] = { "eu", "*" };
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < ARRAY_LEN(regions); i++) {
+		push(f, regions[i], 'a', true);
+		push(f, regions[i], 'a', true);
+		assert_int_equal(step(f, regions[i], "r"), OK);
+		assert_false(value_defined(row_of(f, STATE_TABLE_ACTIVE, regions[i])));
+		assert_int_equal(step(f, regions[i], "r"), ERR_NOTFOUND);
+		assert_int_equal(step(f, regions[i], "a2"), OK);
+	}
+}
+
+TEST(rollback_to_a_deleted_version_does_not_remove_the_policy)
+{
+	struct fixture *f = *state;
+
+	push(f, "eu", 'a', true);
+	push(f, "eu", 'b', true);
+	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":1}"));
+	assert_int_equal(step(f, "eu", "r"), ERR_NOTFOUND);
+}
+
+TEST(rollback_of_the_first_version_keeps_the_region_staged)
+{
+	struct fixture *f = *state;
+
+	push(f, "eu", 'a', false);
+	does(f, STATE_ACTIVATE_BUNDLE,
+	    json(f, "{\"region\":\"eu\",\"version\":1,\"staging\":{\"shadow\":\"1h\"}}"));
+	assert_int_equal(step(f, "eu", "r"), OK);
+	assert_text(wire_get(row_of(f, STATE_TABLE_REGION, "eu"), "staging"), "shadow", "1h");
+}
+
 TEST(rollback_stack_is_bounded)
 {
 	struct fixture *f = *state;
@@ -173,25 +205,26 @@ TEST(rollback_stack_is_bounded)
 
 TEST(rollbacks_follow_activation_history)
 {
+	enum { NONE = 99 }; /* The region has no active bundle of its own. */
 	/* Each case lists the active version after each step; 0 means refused. */
 	static const struct {
 		const char *steps[10];
 		unsigned decides[10];
 	} cases[] = {
-		{ { "+", "-", "+", "+", "r", "r", "r" }, { 1, 1, 3, 4, 3, 1, 0 } },
+		{ { "+", "-", "+", "+", "r", "r", "r" }, { 1, 1, 3, 4, 3, 1, NONE } },
 		/* A version that was rolled back is skipped unless it was activated
 		 * again. */
-		{ { "+", "+", "+", "r", "+", "r", "r", "r" }, { 1, 2, 3, 2, 4, 2, 1, 0 } },
-		{ { "+", "+", "r", "a2", "r", "r" }, { 1, 2, 1, 2, 1, 0 } },
+		{ { "+", "+", "+", "r", "+", "r", "r", "r" }, { 1, 2, 3, 2, 4, 2, 1, NONE } },
+		{ { "+", "+", "r", "a2", "r", "r" }, { 1, 2, 1, 2, 1, NONE } },
 		/* Activating an older version pushes onto the stack. */
-		{ { "+", "+", "+", "a1", "r", "r", "r" }, { 1, 2, 3, 1, 3, 2, 0 } },
-		{ { "+", "+", "a1", "a2", "a1", "r", "r" }, { 1, 2, 1, 2, 1, 2, 0 } },
+		{ { "+", "+", "+", "a1", "r", "r", "r" }, { 1, 2, 3, 1, 3, 2, NONE } },
+		{ { "+", "+", "a1", "a2", "a1", "r", "r" }, { 1, 2, 1, 2, 1, 2, NONE } },
 		/* Rollbacks to explicit versions. */
 		{ { "+", "-", "+", "+", "r2", "r", "r" }, { 1, 1, 3, 4, 0, 3, 1 } },
-		{ { "+", "+", "+", "+", "r2", "r", "r" }, { 1, 2, 3, 4, 2, 1, 0 } },
-		{ { "+", "+", "a1", "r2", "r9", "r2", "r" }, { 1, 2, 1, 2, 0, 0, 0 } },
+		{ { "+", "+", "+", "+", "r2", "r", "r" }, { 1, 2, 3, 4, 2, 1, NONE } },
+		{ { "+", "+", "a1", "r2", "r9", "r2", "r" }, { 1, 2, 1, 2, 0, 0, NONE } },
 		/* A failed rollback changes nothing. */
-		{ { "+", "+", "a7", "r", "r", "a2", "r" }, { 1, 2, 0, 1, 0, 2, 1 } },
+		{ { "+", "+", "a7", "r", "r2", "a2", "r" }, { 1, 2, 0, 1, 0, 2, 1 } },
 	};
 	struct fixture *f = *state;
 
@@ -202,7 +235,7 @@ TEST(rollbacks_follow_activation_history)
 		for (size_t k = 0; cases[i].steps[k] != NULL; k++) {
 			bool done = step(f, region, cases[i].steps[k]) == OK;
 
-			now = number_of(f, STATE_TABLE_ACTIVE, region, "version");
+			now = wire_u64_or(row_of(f, STATE_TABLE_ACTIVE, region), "version", NONE);
 			assert_int_equal(done, cases[i].decides[k] != 0);
 			assert_int_equal(now, done ? cases[i].decides[k] : before);
 			before = now;
@@ -216,7 +249,7 @@ TEST(activated_versions_are_pruned_last)
 	struct fixture *f = *state;
 
 	for (int i = 0; i < 4; i++)
-		push(f, "eu", 'a', true);
+		assert_int_equal(step(f, "eu", "+"), OK);
 	for (int i = 0; i < 2 * STATE_VERSIONS_MAX; i++)
 		push(f, "eu", 'b', false);
 	for (uint64_t version = 3; version > 0; version--) {
