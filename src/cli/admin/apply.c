@@ -31,7 +31,7 @@ static const struct option apply_table[] = {
 	    "(repeatable)",
 	    NULL },
 	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
-	    "Show the changes without applying them; exit with status 1 if there are any", NULL },
+	    "Show the changes without applying them; exit with status 1 if there are any, or 65 if one would be held", NULL },
 	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
 	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER
 	    ", and report those with that name that are no longer in the files",
@@ -242,6 +242,35 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 	    STR_ARG(change->key));
 }
 
+/* Sends each changed spec through admission. Returns EXIT_REFUSED if any would be held. A viewer
+ * may compare the files too, so other rejections are left to the real run. */
+static enum exit_code
+check_admission(struct apply_ctx *a)
+{
+	struct client_response response = { .code = OK };
+	enum exit_code verdict = EXIT_FAILED;
+	enum exit_code code = client_open(&a->options->client, a->call->arena, &a->client);
+
+	for (size_t i = 0; code == EXIT_OK && response.code != ERR_DENIED && i < a->changes.list.n; i++) {
+		const struct object_change *change = &a->changes.list.items[i];
+
+		if (!value_defined(change->after))
+			continue;
+		code = send_request(a, change, "put",
+		    OBJECT(a->call->arena, { "key", value_string(change->key) },
+			{ "spec", change->after }, { "approve", wire_text_c(a->options->approve) },
+			{ "create_region", value_bool(a->options->new_region) },
+			{ "dry_run", value_bool(true) }),
+		    &response);
+		if (code == EXIT_OK && response.code == ERR_HELD)
+			verdict = client_print_rejection(&response);
+		else if (code == EXIT_OK && response.code != OK)
+			IGNORE_RESULT(client_error(EXIT_OK, "note: admission was not checked: %s", response.text));
+	}
+	client_close(a->client);
+	return code != EXIT_OK ? code : verdict;
+}
+
 static enum exit_code
 apply_changes(struct apply_ctx *a)
 {
@@ -250,7 +279,7 @@ apply_changes(struct apply_ctx *a)
 
 	if (a->options->dry_run) {
 		print_changes(a, n);
-		return n == 0 ? EXIT_OK : EXIT_FAILED;
+		return n == 0 ? EXIT_OK : check_admission(a);
 	}
 	if (n > 0)
 		code = client_open(&a->options->client, a->call->arena, &a->client);

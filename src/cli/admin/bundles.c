@@ -1,5 +1,8 @@
 /* regent bundle: push, list, activate, roll back and delete policy bundle
  * versions, and configure a bundle source for polling. */
+#include <inttypes.h>
+
+#include "api/row/row.h"
 #include "cli/admin/resource.h"
 #include "opa/bundle/bundle.h"
 
@@ -45,6 +48,76 @@ static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct option one_version_table[] = { CLIENT_OPTIONS, OPTION_REGION, OPTION_VERSION,
 	CLIENT_OPTION_STALE, { 0 } };
 
+/* Appends a sentence about the bundle that applies in `region`. */
+static void
+describe_active(const char *region, const struct row_active *active, struct buf *out)
+{
+	if (!active->known)
+		buf_printf(out, "No bundle is active in region %s, so the default behavior applies.\n", region);
+	else
+		buf_printf(out, "Version %" PRIu64 "%s is active in region %s.\n", active->version,
+		    str_eq_c(active->region, region) ? "" : " of the default bundle (*)", region);
+}
+
+/* Reads the bundle that applies in the region. Returns false, without a message, on a failure. */
+static bool
+read_active(const struct call *call, struct row_active *ret)
+{
+	const struct resource_options *options = call->options;
+	struct value row = VALUE_UNDEF;
+	struct buf ignored = { 0 };
+	enum exit_code code;
+
+	client_capture_errors(&ignored);
+	code = client_call(&options->client, call->arena, "bundle show",
+	    OBJECT(call->arena, { "region", value_string_c(options->region) }), STR(""), &row);
+	client_capture_errors(NULL);
+	buf_fini(&ignored);
+	row_active_read(row, ret);
+	return code == EXIT_OK || code == EXIT_NOTFOUND;
+}
+
+/* Returns false if a command was not sent, or if a second request would only wait again. */
+static bool
+is_answer(enum exit_code code)
+{
+	return code != EXIT_USAGE && code != EXIT_UNREACHABLE && code != EXIT_UNKNOWN && code != EXIT_NOLEADER;
+}
+
+/* Runs a command that may change the active bundle, and ends by saying which one that is. JSON has
+ * it as `active_bundle`. */
+static enum exit_code
+run_and_report_active(const struct call *call, enum exit_code (*run)(const struct call *))
+{
+	const struct resource_options *options = call->options;
+	struct resource_options capturing = *options;
+	struct value result = VALUE_UNDEF, summary = VALUE_NIL;
+	struct call inner = *call;
+	struct row_active active;
+	struct buf text = { 0 };
+	enum exit_code code;
+
+	capturing.client.json_out = &result;
+	inner.options = &capturing;
+	code = run(&inner);
+	if (options->confirm.is_precheck || !is_answer(code) || !read_active(call, &active)) {
+		show_value(&options->client, result);
+		return code;
+	}
+	if (active.known)
+		summary = OBJECT(call->arena, { "region", value_string(active.region) },
+		    { "version", wire_u64(call->arena, active.version) });
+	if (result.tag == VALUE_OBJECT) {
+		show_value(&options->client,
+		    value_object_with(call->arena, result, value_string_c("active_bundle"), summary));
+		return code;
+	}
+	describe_active(options->region, &active, &text);
+	(code == EXIT_OK ? command_print : command_print_error)(&text);
+	buf_fini(&text);
+	return code;
+}
+
 /* Packs and verifies the bundle. The archive in `out` holds exactly the bytes
  * that were verified. */
 static MUST_CHECK enum err
@@ -65,7 +138,7 @@ pack_bundle(const struct call *call, const char *path, struct buf *out, struct d
 }
 
 static enum exit_code
-run_bundle_push(const struct call *call)
+push_bundle(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 	struct client_options client = options->client;
@@ -173,7 +246,7 @@ run_bundle_show(const struct call *call)
 }
 
 static enum exit_code
-run_bundle_activate(const struct call *call)
+activate_bundle(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 
@@ -186,9 +259,27 @@ run_bundle_activate(const struct call *call)
 }
 
 static enum exit_code
-run_bundle_rollback(const struct call *call)
+roll_back_bundle(const struct call *call)
 {
 	return run_in_region(call, "bundle rollback");
+}
+
+static enum exit_code
+run_bundle_push(const struct call *call)
+{
+	return run_and_report_active(call, push_bundle);
+}
+
+static enum exit_code
+run_bundle_activate(const struct call *call)
+{
+	return run_and_report_active(call, activate_bundle);
+}
+
+static enum exit_code
+run_bundle_rollback(const struct call *call)
+{
+	return run_and_report_active(call, roll_back_bundle);
 }
 
 static enum exit_code
@@ -229,6 +320,6 @@ RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
 RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0,
     "Activate a stored bundle version", activate_table, CONFIRM_ABOUT);
 RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
-    "Roll back to the previously active bundle version", version_table);
+    "Roll back to the policy that applied before", version_table);
 RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,
     "Delete one bundle version, or all versions of a region", delete_table);

@@ -112,21 +112,72 @@ confirm_input_fields(const struct confirm_options *confirm, const struct client_
 	return code;
 }
 
-/* Removes the dry run result, which has already been printed. */
-static struct value
-without_dry_run(struct arena *arena, struct value result)
-{
-	struct value_pair *pairs = arena_array(arena, result.len, sizeof(*pairs));
-	size_t n = 0;
+#define RESPONSE(FIELD) \
+	FIELD(dry_run, ANY, OPTIONAL, "dry run result") \
+	FIELD(rules, LIST, OPTIONAL, "the objects that each rule matches")
+WIRE_STRUCT(response, RESPONSE)
 
-	for (uint32_t i = 0; i < result.len; i++)
-		if (!str_eq_c(value_str(result.pairs[i].key), "dry_run"))
-			pairs[n++] = result.pairs[i];
-	return value_object_from(pairs, n);
+#define RULE_COUNT(FIELD) \
+	FIELD(rule, STR, REQUIRED, "such as at_least") \
+	FIELD(reason, STR, OPTIONAL, "absent if the rule computes it") \
+	FIELD(file, STR, REQUIRED, "within the bundle") \
+	FIELD(line, U64, REQUIRED, "of the definition") \
+	FIELD(matches, U64, NO_DEFAULT, "objects; absent if the rule depends on a request") \
+	FIELD(evaluated, U64, OPTIONAL, "objects for which the rule ran")
+WIRE_STRUCT(rule_count, RULE_COUNT)
+
+/* Prints how many objects each rule matches, so that a misspelled label shows as 0. */
+static void
+print_rule_counts(struct arena *arena, struct value rules)
+{
+	static const struct show_column columns[] = {
+		{ "RULE", "rule", false },
+		{ "REASON", "reason", false },
+		{ "SOURCE", "source", false },
+		{ "MATCHES NOW", "matches", false },
+		{ NULL, NULL, false },
+	};
+	struct value *rows = arena_array(arena, rules.len, sizeof(*rows));
+	struct buf out = { 0 };
+
+	for (uint32_t i = 0; i < rules.len; i++) {
+		const char *source, *matches = "depends on the request";
+		struct rule_count count;
+
+		rule_count_read(rules.items[i], &count);
+		source = arena_printf(arena, STR_FMT ":%" PRIu64, STR_ARG(count.file), count.line);
+		if (count.matches != UINT64_MAX)
+			matches = arena_printf(arena, "%" PRIu64 " of %" PRIu64, count.matches, count.evaluated);
+		rows[i] = OBJECT(arena, { "rule", value_string(count.rule) },
+		    { "reason", wire_text(count.reason) }, { "source", value_string_c(source) },
+		    { "matches", value_string_c(matches) });
+	}
+	show_table_text(value_array(rows, rules.len), columns, &out);
+	command_print(&out);
+	buf_fini(&out);
 }
 
-#define RESPONSE(FIELD) FIELD(dry_run, ANY, OPTIONAL, "dry run result")
-WIRE_STRUCT(response, RESPONSE)
+/* Removes the parts of a result that have already been printed as tables. */
+static struct value
+without_tables(struct arena *arena, struct value result)
+{
+	if (result.tag != VALUE_OBJECT)
+		return result;
+	result = value_object_without(arena, result, value_string_c("dry_run"));
+	return value_object_without(arena, result, value_string_c("rules"));
+}
+
+/* Returns the exit code of a --dry-run with the arguments `args`. */
+static enum exit_code
+judge_dry_run(struct value args, struct value findings)
+{
+	struct wire_dry_run result;
+
+	wire_dry_run_read(findings, &result);
+	if (result.reason.len == 0 || wire_str_or(args, "approve", STR("")).len != 0)
+		return EXIT_OK;
+	return client_error(EXIT_REFUSED, "the dry run did not pass: " STR_FMT, STR_ARG(result.reason));
+}
 
 enum exit_code
 confirm_and_call(const struct confirm_options *confirm, const struct client_options *options,
@@ -148,6 +199,8 @@ confirm_and_call(const struct confirm_options *confirm, const struct client_opti
 	if (code != EXIT_OK)
 		return code;
 	response_read(result, &response);
+	if (response.rules.len != 0 && !options->json)
+		print_rule_counts(arena, response.rules);
 	if (value_defined(response.dry_run)) {
 		print_dry_run(response.dry_run);
 		if (confirm->strict || (interactive && !confirm_prompt(ACTIVATE_QUESTION)))
@@ -158,6 +211,8 @@ confirm_and_call(const struct confirm_options *confirm, const struct client_opti
 	if (code == EXIT_OK && confirm->rollout.wait && !confirm->dry_run)
 		return rollout_wait(options, arena, result);
 	if (code == EXIT_OK)
-		show_value(options, options->json ? result : without_dry_run(arena, result));
+		show_value(options, options->json ? result : without_tables(arena, result));
+	if (code == EXIT_OK && confirm->dry_run && !confirm->is_precheck)
+		return judge_dry_run(args, response.dry_run);
 	return code;
 }

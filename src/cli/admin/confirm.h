@@ -12,6 +12,7 @@ enum { CONFIRM_TIMEOUT_S = 60 };
 
 struct confirm_options {
 	bool yes, strict, dry_run;
+	bool is_precheck; /* The caller judges this dry run, and the real command follows. */
 	struct rollout_flags rollout;
 };
 
@@ -61,8 +62,8 @@ MUST_CHECK enum exit_code confirm_input_fields(const struct confirm_options *con
 
 /* Sends the request `cmd` and prints its result. Dry run warnings go to
  * standard error. Returns EXIT_REFUSED, with nothing changed, if there are
- * warnings and --strict is set or the user declines. With --wait, returns the
- * result of rollout_wait(). */
+ * warnings and --strict is set or the user declines, or if a --dry-run does not pass
+ * and has no approval. With --wait, returns the result of rollout_wait(). */
 MUST_CHECK enum exit_code confirm_and_call(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd, struct value args,
     struct str body);

@@ -317,7 +317,7 @@ push_check(const struct fanout *fanout, struct cluster *cluster)
 	struct active active;
 	enum exit_code code;
 
-	options->confirm.dry_run = options->client.json = true;
+	options->confirm.dry_run = options->confirm.is_precheck = options->client.json = true;
 	options->client.json_out = &result;
 	call.options = options;
 	code = call.command->run(&call);

@@ -422,13 +422,14 @@ settings_text(const struct run *run)
 	return buf_cstr(&text);
 }
 
+/* The text borrows nothing from `d`, which moves whenever the findings are sorted. */
 static const char *
 result_text(struct arena *arena, const struct difference *d, int side)
 {
 	uint32_t n = d->results[side];
 
 	if (d->failures[side] != TICK_OK)
-		return side == AFTER ? d->error : tick_failure_name(d->failures[side]);
+		return side == AFTER ? arena_strdup(arena, d->error) : tick_failure_name(d->failures[side]);
 	if (d->kind == ROW_TARGET)
 		return arena_printf(arena, "%u", n);
 	return n == 0 ? "closed" :
