@@ -145,5 +145,5 @@ series_totals_latency(const struct series_totals *before, struct series_totals *
 	}
 	increase = buckets_increase(now->buckets.items, now->buckets.n, now->sum - before->sum);
 	return buckets_to_update(&increase,
-	    &(struct rule_match){ .rule = &rule, .unit_factor = now->unit_factor }, slo_ms, ret);
+	    &(struct mapping_match){ .rule = &rule, .unit_factor = now->unit_factor }, slo_ms, ret);
 }

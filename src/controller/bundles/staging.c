@@ -11,7 +11,7 @@
 
 enum { CANARY_PERCENT_MAX = 50 }; /* A larger canary leaves no control group. */
 
-static const struct rule {
+static const struct staging_rule {
 	const char *name;
 	size_t offset;
 	enum { STEP, LOWER_LIMIT, UPPER_LIMIT } kind;
@@ -38,7 +38,7 @@ static const struct rule {
 
 /* Returns the rule's value in `rules`, or its default. */
 static uint64_t
-rule_get(const struct rule *rule, struct value rules)
+rule_get(const struct staging_rule *rule, struct value rules)
 {
 	struct row_rollout_rules row;
 	uint64_t n;
@@ -50,7 +50,7 @@ rule_get(const struct rule *rule, struct value rules)
 
 /* Returns the rule's value `n` as a user writes it, in `arena`. */
 static const char *
-rule_text(struct arena *arena, const struct rule *rule, unsigned long long n)
+rule_text(struct arena *arena, const struct staging_rule *rule, unsigned long long n)
 {
 	return rule->kind == STEP ? arena_strdup(arena, DURATION_TEXT((int64_t)n * NS_PER_S)) :
 				    arena_printf(arena, "%llu", n);
@@ -58,7 +58,7 @@ rule_text(struct arena *arena, const struct rule *rule, unsigned long long n)
 
 /* Returns true if `next` disables a step of `rules`, or loosens a limit. */
 static bool
-rule_is_weakened(const struct rule *rule, struct value rules, struct value next)
+rule_is_weakened(const struct staging_rule *rule, struct value rules, struct value next)
 {
 	uint64_t from = rule_get(rule, rules), to = rule_get(rule, next);
 
@@ -75,7 +75,7 @@ rules_inherit(struct arena *arena, struct value kept, struct value next)
 	if (kept.tag != VALUE_OBJECT || next.tag != VALUE_OBJECT)
 		return next.tag == VALUE_OBJECT ? next : kept;
 	for (size_t i = 0; i < ARRAY_LEN(protected_rules); i++) {
-		const struct rule *rule = &protected_rules[i];
+		const struct staging_rule *rule = &protected_rules[i];
 
 		if (rule_is_weakened(rule, kept, next) &&
 		    rule_is_weakened(rule, value_object_from(NULL, 0), next))
@@ -210,7 +210,7 @@ apply_overrides(const struct staging *s, const struct staging_request *r, struct
 	    s->rules :
 	    value_merge(r->request->arena, overrides, s->rules);
 	for (size_t i = 0; i < ARRAY_LEN(protected_rules); i++) {
-		const struct rule *rule = &protected_rules[i];
+		const struct staging_rule *rule = &protected_rules[i];
 		unsigned long long from = rule_get(rule, s->rules);
 		unsigned long long to = rule_get(rule, plan->rules);
 		bool is_set = value_defined(value_get(s->setting, value_string_c(rule->name)));

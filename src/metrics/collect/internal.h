@@ -21,7 +21,7 @@ collector_count(const struct collector_sink *owner, const char *source, enum sam
 
 /* -- Rate smoothing (rate_smoothing.c) -- */
 
-struct rule_match;
+struct mapping_match;
 struct smoother;
 
 /* Creates a smoother. It borrows both arguments. */
@@ -39,14 +39,14 @@ void smoother_add(struct smoother *smoother, const struct metric_update *update,
 bool smoother_put(struct smoother *smoother, const struct metric_update *update, unsigned seconds);
 /* Reports a series as lost for `lost_s` seconds to the targets whose calls it counted,
  * given its `n` matches. Returns false if there are none. */
-bool smoother_put_lost(struct smoother *smoother, const struct rule_match *matches, size_t n,
+bool smoother_put_lost(struct smoother *smoother, const struct mapping_match *matches, size_t n,
     unsigned lost_s);
 /* Multiplies the counts by `factor`, which is from 0 to 1. */
 void counts_scale(struct metric_sums *sums, double factor);
 /* Adds the counts of `from` to `to`, and clears them in `from`. */
 void counts_move(struct metric_sums *to, struct metric_sums *from);
 /* Queues the next second of the match's playout buffer, if it has one. */
-void smoother_play(struct smoother *smoother, struct rule_match *match);
+void smoother_play(struct smoother *smoother, struct mapping_match *match);
 /* Emits this second's share of the queued updates. Call it every second. */
 void smoother_poll(struct smoother *smoother);
 struct scrape_endpoint {

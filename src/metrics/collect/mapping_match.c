@@ -19,7 +19,7 @@
 
 size_t
 rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
-    struct buf *to, struct rule_match ret[RULE_MATCHES_MAX])
+    struct buf *to, struct mapping_match ret[MAPPING_MATCHES_MAX])
 {
 	size_t i, n = 0;
 
@@ -28,11 +28,11 @@ rule_matches_find(const struct mapping_rules *rules, const struct exposition_sam
 
 		if (!rule_accepts_type(rule, s) || !mapping_rule_matches(rule, &s->sample, to))
 			continue;
-		if (n == RULE_MATCHES_MAX) {
+		if (n == MAPPING_MATCHES_MAX) {
 			limit_reached(LIMIT_ID_RULE_MATCHES);
 			break;
 		}
-		ret[n++] = (struct rule_match){ rule,
+		ret[n++] = (struct mapping_match){ rule,
 			str_from(mem_memdup0(to->data, to->len), to->len), NAN,
 			mapping_unit_factor(rule, &s->sample) };
 	}
@@ -40,7 +40,7 @@ rule_matches_find(const struct mapping_rules *rules, const struct exposition_sam
 }
 
 void
-rule_matches_fini(struct rule_match *matches, size_t n)
+mapping_matches_fini(struct mapping_match *matches, size_t n)
 {
 	size_t i;
 
@@ -49,7 +49,7 @@ rule_matches_fini(struct rule_match *matches, size_t n)
 }
 
 double
-rule_match_slo_ms(const struct rule_match *match, const struct collector_sink *sink)
+mapping_match_slo_ms(const struct mapping_match *match, const struct collector_sink *sink)
 {
 	if (match->rule->object != ROW_TARGET || sink->slo_ms == NULL)
 		return 0;
@@ -151,7 +151,7 @@ take_cut(double *error, double slack)
 /* Fits the ranges to the sum, unless that is unknown or contradicts the buckets. The tail
  * moves last, because the sum says little about the few calls that decide the p99. */
 static struct sum_fit
-fit_to_sum(const struct bucket_increase *increase, const struct rule_match *match, double slo)
+fit_to_sum(const struct bucket_increase *increase, const struct mapping_match *match, double slo)
 {
 	double sum = increase->sum * match->unit_factor, error = sum;
 	double least = 0, most = 0, body_slack = 0, tail_slack = 0;
@@ -205,7 +205,7 @@ add_calls(const struct mapping_rule *rule, struct call_range range, double cut, 
 }
 
 bool
-buckets_to_update(const struct bucket_increase *increase, const struct rule_match *match,
+buckets_to_update(const struct bucket_increase *increase, const struct mapping_match *match,
     double slo_ms, struct update_builder *builder)
 {
 	double slo = slo_ms * 1000 / match->rule->scale;

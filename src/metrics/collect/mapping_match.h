@@ -5,7 +5,7 @@
 #include "metrics/collect/counter_reset.h"
 #include "metrics/collect/exposition_parser.h"
 
-enum { RULE_MATCHES_MAX = 8 }; /* Matching rules per series. */
+enum { MAPPING_MATCHES_MAX = 8 }; /* Matching rules per series. */
 
 struct playout { /* Counts of a pushed series that have not been emitted yet. */
 	struct metric_sums sums;
@@ -14,7 +14,7 @@ struct playout { /* Counts of a pushed series that have not been emitted yet. */
 	bool counts_calls;
 };
 
-struct rule_match {
+struct mapping_match {
 	struct mapping_rule *rule;
 	struct str to; /* The expanded target or circuit name. */
 	double gauge; /* The last gauge value, or NAN. */
@@ -23,15 +23,15 @@ struct rule_match {
 };
 
 /* Finds the rules that match a sample and returns their number. `to` is scratch
- * space. Release the result with rule_matches_fini(). */
+ * space. Release the result with mapping_matches_fini(). */
 size_t rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
-    struct buf *to, struct rule_match ret[RULE_MATCHES_MAX]);
+    struct buf *to, struct mapping_match ret[MAPPING_MATCHES_MAX]);
 
 /* Frees the names owned by `n` matches. */
-void rule_matches_fini(struct rule_match *matches, size_t n);
+void mapping_matches_fini(struct mapping_match *matches, size_t n);
 
 /* Returns the latency SLO of the match's target, or 0 if there is none. */
-double rule_match_slo_ms(const struct rule_match *match, const struct collector_sink *sink);
+double mapping_match_slo_ms(const struct mapping_match *match, const struct collector_sink *sink);
 
 struct bucket {
 	double le;
@@ -53,7 +53,7 @@ struct bucket_increase { /* What all rules that match a histogram share. */
 struct bucket_increase buckets_increase(const struct bucket *buckets, size_t n, double sum);
 /* Builds a latency update whose mean follows the sum. Unless `slo_ms` is 0, only the calls that
  * must have taken longer are above it. Returns false if the buckets are inconsistent. */
-bool buckets_to_update(const struct bucket_increase *increase, const struct rule_match *match,
+bool buckets_to_update(const struct bucket_increase *increase, const struct mapping_match *match,
     double slo_ms, struct update_builder *builder);
 /* Applies counter_trend_accept() to the histogram's total count. */
 bool buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,

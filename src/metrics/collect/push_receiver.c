@@ -34,7 +34,7 @@ struct series {
 	bool awaits_sum; /* The buckets of `time_ms` are complete, but not yet emitted. */
 	bool is_histogram;
 	size_t n_matches;
-	struct rule_match matches[];
+	struct mapping_match matches[];
 };
 
 struct push {
@@ -96,7 +96,7 @@ series_free(struct push *push, struct series *series)
 {
 	namespace_share_release(&push->series_share, series_namespace(series), 1);
 	namespace_share_release(&push->bucket_share, series_namespace(series), series->buckets.n);
-	rule_matches_fini(series->matches, series->n_matches);
+	mapping_matches_fini(series->matches, series->n_matches);
 	vec_fini(&series->buckets);
 	mem_free((void *)(uintptr_t)series->key.p);
 	mem_free(series);
@@ -117,7 +117,7 @@ series_find(struct push *push, struct str key)
 
 /* Confines the matches to the sender's namespace. Returns the number that remain. */
 static size_t
-confine_matches(const struct push *push, struct rule_match *matches, size_t n)
+confine_matches(const struct push *push, struct mapping_match *matches, size_t n)
 {
 	struct arena *arena;
 	size_t kept = 0;
@@ -126,14 +126,14 @@ confine_matches(const struct push *push, struct rule_match *matches, size_t n)
 		return n;
 	arena = arena_new();
 	for (size_t i = 0; i < n; i++) {
-		struct rule_match match = matches[i];
+		struct mapping_match match = matches[i];
 		struct str to = scoped_name(arena, push->namespace, match.to);
 
 		if (to.len != 0) {
 			matches[kept] = match;
 			matches[kept++].to = str_from(mem_memdup0(to.p, to.len), to.len);
 		}
-		rule_matches_fini(&match, 1);
+		mapping_matches_fini(&match, 1);
 	}
 	arena_free(arena);
 	return kept;
@@ -146,7 +146,7 @@ get_series(struct push *push, const struct exposition_sample *s)
 {
 	struct series *series = series_find(push, s->series);
 	bool is_histogram = s->type == EXPOSE_FULL_HISTOGRAM;
-	struct rule_match matches[RULE_MATCHES_MAX];
+	struct mapping_match matches[MAPPING_MATCHES_MAX];
 	size_t n, n_found;
 
 	if (series != NULL && series->is_histogram != is_histogram) {
@@ -159,7 +159,7 @@ get_series(struct push *push, const struct exposition_sample *s)
 	n = confine_matches(push, matches, n_found);
 	if (n == 0 ||
 	    namespace_share_acquire(&push->series_share, push->namespace, 1, NULL) != OK) {
-		rule_matches_fini(matches, n);
+		mapping_matches_fini(matches, n);
 		if (n_found == 0)
 			collector_count(push->owner, push->source, SAMPLE_UNUSED);
 		else
@@ -209,7 +209,7 @@ is_ahead(struct push *push, int64_t time_ms)
  * buffer keeps enough to last until the next batch. The rest of a backlog is dropped, because the
  * controllers have filled its gap already. */
 static void
-emit(struct push *push, struct series *series, struct rule_match *match, int64_t elapsed_ms)
+emit(struct push *push, struct series *series, struct mapping_match *match, int64_t elapsed_ms)
 {
 	struct metric_update *update = &push->builder.update;
 	struct playout *playout = &match->playout;
@@ -245,7 +245,7 @@ is_valid_count(double value)
 
 /* Applies one rule to a sample. `elapsed_ms` is 0 if there is no baseline. */
 static void
-apply_match(struct push *push, struct series *series, struct rule_match *match,
+apply_match(struct push *push, struct series *series, struct mapping_match *match,
     const struct exposition_sample *s, int64_t elapsed_ms)
 {
 	double increase = s->value < series->last ? s->value : s->value - series->last;
@@ -416,7 +416,7 @@ histogram_end(struct push *push, struct series *series, double sum)
 		known = false;
 	}
 	for (i = 0; known && i < series->n_matches; i++) {
-		double slo_ms = rule_match_slo_ms(&series->matches[i], push->owner);
+		double slo_ms = mapping_match_slo_ms(&series->matches[i], push->owner);
 
 		push_charge_buckets(push, series->buckets.n);
 		if (buckets_to_update(&increase, &series->matches[i], slo_ms, &push->builder))
@@ -535,7 +535,7 @@ gauges_repeat(struct push *push, const struct series *series)
 	size_t i;
 
 	for (i = 0; i < series->n_matches; i++) {
-		const struct rule_match *match = &series->matches[i];
+		const struct mapping_match *match = &series->matches[i];
 
 		if (match->rule->kind == METRIC_KIND_GAUGE && !isnan(match->gauge) &&
 		    update_from_gauge(match->rule, match->gauge, match->to, &push->builder))

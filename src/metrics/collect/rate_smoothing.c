@@ -172,7 +172,7 @@ smoother_add(struct smoother *smoother, const struct metric_update *update, unsi
 }
 
 bool
-smoother_put_lost(struct smoother *smoother, const struct rule_match *matches, size_t n,
+smoother_put_lost(struct smoother *smoother, const struct mapping_match *matches, size_t n,
     unsigned lost_s)
 {
 	bool reported = false;
@@ -211,7 +211,7 @@ counts_move(struct metric_sums *to, struct metric_sums *from)
 /* Rounding errors carry over to the stream's next series. Otherwise all series with few calls
  * would emit them in the same second. */
 void
-smoother_play(struct smoother *smoother, struct rule_match *match)
+smoother_play(struct smoother *smoother, struct mapping_match *match)
 {
 	struct playout *playout = &match->playout;
 	struct metric_update update = { .object = match->rule->object,

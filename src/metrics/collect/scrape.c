@@ -53,7 +53,7 @@ struct counter {
 	unsigned lost_s; /* Seconds for which it has been absent. */
 	bool has_baseline;
 	size_t n_matches;
-	struct rule_match matches[];
+	struct mapping_match matches[];
 };
 
 struct histogram {
@@ -66,7 +66,7 @@ struct histogram {
 	uint64_t sum_round; /* The scrape that contained `sum`. */
 	int64_t time_ms, time_last_ms; /* Timestamps of the buckets, or 0. */
 	struct counter_trend trend;
-	struct rule_match matches[RULE_MATCHES_MAX];
+	struct mapping_match matches[MAPPING_MATCHES_MAX];
 	size_t n_matches;
 };
 
@@ -103,7 +103,7 @@ struct scrapes {
 static struct counter *
 counter_new(struct scrape *scrape, const struct exposition_sample *s)
 {
-	struct rule_match matches[RULE_MATCHES_MAX];
+	struct mapping_match matches[MAPPING_MATCHES_MAX];
 	struct buf to = { 0 }; /* The caller still needs scrape->to. */
 	size_t n = rule_matches_find(&scrape->endpoint.rules, s, &to, matches);
 	struct counter *counter = mem_zalloc(sizeof(*counter) + n * sizeof(*matches));
@@ -118,7 +118,7 @@ counter_new(struct scrape *scrape, const struct exposition_sample *s)
 static void
 counter_free(struct counter *counter)
 {
-	rule_matches_fini(counter->matches, counter->n_matches);
+	mapping_matches_fini(counter->matches, counter->n_matches);
 	mem_free(counter->key);
 	mem_free(counter);
 }
@@ -126,7 +126,7 @@ counter_free(struct counter *counter)
 static void
 histogram_free(struct histogram *h)
 {
-	rule_matches_fini(h->matches, h->n_matches);
+	mapping_matches_fini(h->matches, h->n_matches);
 	mem_free(h->key);
 	mem_free(h->buckets);
 	mem_free(h);
@@ -418,7 +418,7 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 		known = false;
 	}
 	for (i = 0; known && i < h->n_matches; i++) {
-		double slo_ms = rule_match_slo_ms(&h->matches[i], scrape->scrapes->owner);
+		double slo_ms = mapping_match_slo_ms(&h->matches[i], scrape->scrapes->owner);
 
 		if (buckets_to_update(&increase, &h->matches[i], slo_ms, &scrape->builder))
 			scrape_emit(scrape, period);

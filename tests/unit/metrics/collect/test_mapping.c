@@ -158,16 +158,17 @@ TEST(duration_goes_to_its_bucket)
 TEST(ignored_rules_are_reported)
 {
 	const struct exposition_sample sample = { .sample.name = STR("n"), .type = EXPOSE_GAUGE };
-	struct rule_match matches[RULE_MATCHES_MAX];
+	struct mapping_match matches[MAPPING_MATCHES_MAX];
 	struct buf yaml = { 0 };
 
-	for (size_t n = 1; n <= RULE_MATCHES_MAX + 1; n++) {
+	for (size_t n = 1; n <= MAPPING_MATCHES_MAX + 1; n++) {
 		struct fixture *f;
 
 		buf_printf(&yaml, "- {match: 'n', target: t%zu, signal: replicas}\n", n);
 		f = fixture_new(buf_cstr(&yaml));
-		rule_matches_fini(matches, rule_matches_find(&f->rules, &sample, &f->to, matches));
-		assert_int_equal(limit_was_reached(LIMIT_ID_RULE_MATCHES), n > RULE_MATCHES_MAX);
+		mapping_matches_fini(matches,
+		    rule_matches_find(&f->rules, &sample, &f->to, matches));
+		assert_int_equal(limit_was_reached(LIMIT_ID_RULE_MATCHES), n > MAPPING_MATCHES_MAX);
 		fixture_free(f);
 	}
 	buf_fini(&yaml);
