@@ -73,6 +73,11 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/policy.h \
 	src/decision/policy/policy_result.c \
 	src/decision/policy/rollout_rules.c \
+	src/decision/policy/rule_kinds.def \
+	src/decision/policy/rule_metrics.c \
+	src/decision/policy/rule_set.c \
+	src/decision/policy/rules.c \
+	src/decision/policy/rules.h \
 	src/decision/policy/setting_diff.c \
 	src/decision/policy/tick.c \
 	src/decision/policy/tick.h \

@@ -358,6 +358,13 @@ rego_policy_rule_ast(const struct rego_policy *policy, size_t i)
 	return policy->compiled->rules[i];
 }
 
+void
+rego_policy_walk_dependencies(const struct rego_policy *policy, size_t i,
+    struct ast_visitor *visitor)
+{
+	compiled_walk_dependencies(policy->compiled, rego_policy_rule_ast(policy, i), visitor);
+}
+
 struct value
 rego_query_labels(const struct rego_query *query, const struct ast_rule *rule, struct arena *arena)
 {
@@ -596,6 +603,28 @@ rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
 	}
 	arena_free(arena);
 	return rego_prepare(policy, path, NULL, ret, errors);
+}
+
+enum err
+rego_prepare_definition(struct rego_policy *policy, size_t i, struct rego_query **ret,
+    struct rego_errors *errors)
+{
+	struct arena *arena = arena_new();
+	struct rego_query *prepared = arena_zalloc(arena, sizeof(*prepared));
+	size_t from = errors->list.n;
+	enum err e;
+
+	compile_definition_query(arena, rego_policy_rule_ast(policy, i), &prepared->compiled);
+	/* The query has no text of its own that a trace could show. */
+	e = plan_prepared(policy->untraced != NULL ? policy->untraced : policy, prepared, arena,
+	    errors);
+	if (e != OK) {
+		finalize_errors(errors, from);
+		arena_free(arena);
+		return e;
+	}
+	*ret = prepared;
+	return OK;
 }
 
 void

@@ -106,6 +106,12 @@ struct rego_rule_info rego_policy_rule(const struct rego_policy *policy, size_t 
 /* Returns the compiled syntax tree of rule `i`, which the policy owns. */
 const struct ast_rule *rego_policy_rule_ast(const struct rego_policy *policy, size_t i);
 
+struct ast_visitor;
+/* Walks rule `i`, its `else` branches, and each rule or function that they may use, directly or
+ * indirectly, once. The visitor must not modify them. */
+void rego_policy_walk_dependencies(const struct rego_policy *policy, size_t i,
+    struct ast_visitor *visitor);
+
 /* Returns true if `path`, such as "data.a.b", names a rule, a package or a
  * prefix of one. */
 bool rego_policy_has_path(const struct rego_policy *policy, const char *path);
@@ -131,6 +137,11 @@ MUST_CHECK enum err rego_prepare(struct rego_policy *policy, struct str query,
  * rego_prepare() takes. */
 MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
     struct rego_errors *errors);
+/* Prepares a query for the members that rule `i` alone adds to its document. The rule must have
+ * the form `p[key] := value` or `p contains key`. Each solution has two expressions: the key, and
+ * the value or true. Solutions may repeat. Fails like rego_prepare(). */
+MUST_CHECK enum err rego_prepare_definition(struct rego_policy *policy, size_t i,
+    struct rego_query **ret, struct rego_errors *errors);
 
 /* Frees a query and releases its policy. Accepts NULL. */
 void rego_query_free(struct rego_query *query);

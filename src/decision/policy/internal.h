@@ -47,12 +47,18 @@ struct str policy_ref_part(const struct ast_list *ref, size_t i);
 /* Returns true if `ref` begins with the constant parts `prefix`. */
 bool policy_ref_starts_with(const struct ast_list *ref, const struct ast_list *prefix);
 
+/* Finds the metrics that a rule of `rego` may read (rule_metrics.c). The result is allocated in
+ * `arena`, and borrows the names from `rego`. */
+struct rule_metrics rule_metrics_find(struct arena *arena, const struct rego_policy *rego,
+    size_t rego_index);
+
 struct policy {
 	struct arena *arena; /* Owns `data`. */
 	const char *scaling, *circuit; /* Entry point packages. */
 	const char *request; /* That of the per-request rules; NULL in tests. */
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
+	struct rule_set rule_set;
 	struct value data;
 	struct rego_precomputed
 	    *precomputed; /* Results that depend only on `data`; NULL in tests. */
@@ -187,6 +193,14 @@ struct value object_row(struct object *object, bool memory_only,
     const struct row_proposed_decision_values *extra);
 
 /* Evaluating the policy (policy_result.c) */
+
+/* Evaluates the composable rules whose RULE_BIT() is in `kinds`. A package that fails is listed in
+ * the results, and is no failure of the object. */
+struct rule_results object_evaluate_rules(const struct object *object, unsigned kinds,
+    struct value input);
+/* Works like object_evaluate_rules(), for only one package unless `package` is NULL. */
+struct rule_results object_evaluate_package(const struct object *object, const char *package,
+    unsigned kinds, struct value input);
 
 /* Returns the policy's proposal for a target with `current` replicas. Records a
  * failure if the result is unusable. */

@@ -142,7 +142,7 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	};
 	struct rego_options options = { 0 };
 	size_t i;
-	enum err e = OK;
+	enum err e = rule_set_init(&policy->rule_set, policy->rego, errors);
 
 	for (i = 0; e == OK && i < ARRAY_LEN(queries); i++) {
 		struct buf text = { 0 };
@@ -275,6 +275,7 @@ policy_queries_free(struct policy *policy)
 		rego_query_free(policy->queries[i]);
 		policy->queries[i] = NULL;
 	}
+	rule_set_fini(&policy->rule_set);
 }
 
 static enum err
@@ -319,6 +320,14 @@ struct rego_policy *
 policy_rego(const struct policy *policy)
 {
 	return policy->rego;
+}
+
+const struct rule_set *
+policy_rule_set(const struct policy *policy)
+{
+	static const struct rule_set empty;
+
+	return policy == NULL ? &empty : &policy->rule_set;
 }
 
 struct value

@@ -34,6 +34,7 @@
 #include "api/row/scaling_spec.h"
 #include "opa/bundle/bundle.h"
 #include "decision/breaker/breaker.h"
+#include "decision/policy/rules.h"
 #include "decision/scaling/scaling.h"
 
 enum {
@@ -68,6 +69,9 @@ MUST_CHECK enum err policy_check_call_settings(const struct rego_policy *rego, c
     struct value data, struct diag *diag);
 /* Returns the compiled modules, which the policy owns. */
 struct rego_policy *policy_rego(const struct policy *policy);
+
+/* Returns the composable rules, which the policy owns. The set is empty if `policy` is NULL. */
+const struct rule_set *policy_rule_set(const struct policy *policy);
 
 /* Returns the data document, which the policy owns. */
 struct value policy_data(const struct policy *policy);

@@ -83,6 +83,34 @@ run_query(struct object *object, enum query query, struct value input, struct va
 	return false;
 }
 
+/* Composable rules */
+
+struct rule_results
+object_evaluate_package(const struct object *object, const char *package, unsigned kinds,
+    struct value input)
+{
+	const struct policy *policy = object->tick->active.policy;
+	struct rule_results results = { 0 };
+
+	if (policy != NULL && (policy->rule_set.kinds & kinds) != 0)
+		rules_evaluate(&policy->rule_set,
+		    &(struct rule_request){
+			.object = object->target != NULL ? RULE_FOR_TARGETS : RULE_FOR_CIRCUITS,
+			.kinds = kinds,
+			.namespace = object->namespace,
+			.package = package,
+			.eval = eval_options(object, policy, input),
+			.scratch = object->scratch },
+		    object->arena, &results);
+	return results;
+}
+
+struct rule_results
+object_evaluate_rules(const struct object *object, unsigned kinds, struct value input)
+{
+	return object_evaluate_package(object, NULL, kinds, input);
+}
+
 /* Replica counts */
 
 /* Rounds `d` up to whole replicas, ignoring a floating-point excess of up to 1e-9. */

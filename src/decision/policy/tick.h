@@ -151,6 +151,7 @@ struct target_summary { /* The parts of a spec that the health model needs. */
 	bool enforcing;
 	bool namespace_assigned; /* As in the row. */
 	bool self_tuning; /* The default policy sizes it by the forecast and its symptoms. */
+	bool has_own_need; /* The bundle's `desired_replicas` has replaced the default's need. */
 	bool states_capacity; /* It has `concurrency`, or a goal in `metrics`. */
 	bool needs_metrics; /* Neither a schedule nor the policy alone sets its size. */
 	bool overridden; /* By an operator, or paused in the spec. */
@@ -165,6 +166,7 @@ struct tick_result {
 	enum tick_failure failure;
 	const char *text; /* Describes the failure, or "". */
 	/* The remaining fields serve metrics and explanations. */
+	struct rule_results rules;
 	struct decision_evidence evidence;
 	uint64_t calls, errors; /* That agents reported in the window. */
 	bool has_source_error; /* A query or a metrics API returned an error. */

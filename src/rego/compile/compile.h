@@ -130,3 +130,11 @@ MUST_CHECK enum err compile_query(struct arena *arena, const struct compiled *co
  * path is not a plain sequence of names. */
 bool compile_rule_query(struct arena *arena, const struct compiled *compiled,
     const struct ast_rule *rule, struct str path, struct compiled_query *ret);
+/* Builds the query of rego_prepare_definition() in `arena`. It borrows the body of `rule`. */
+void compile_definition_query(struct arena *arena, const struct ast_rule *rule,
+    struct compiled_query *ret);
+
+struct ast_visitor;
+/* Implements rego_policy_walk_dependencies(). */
+void compiled_walk_dependencies(const struct compiled *compiled, const struct ast_rule *rule,
+    struct ast_visitor *visitor);

@@ -491,3 +491,30 @@ graph_replaced(struct compiler *c, struct arena *arena)
 		replaced[g.found.items[i].to] = true;
 	return replaced;
 }
+
+/* This is a depth-first search with an explicit stack. */
+void
+compiled_walk_dependencies(const struct compiled *compiled, const struct ast_rule *rule,
+    struct ast_visitor *visitor)
+{
+	const struct rule_graph *graph = compiled->graph;
+	bool *visited = mem_zalloc(graph->n * sizeof(*visited));
+	VEC(uint32_t) pending = { 0 };
+
+	vec_push(&pending, rule->number);
+	while (pending.n != 0) {
+		uint32_t number = vec_pop(&pending);
+		const struct rule_dependencies *node = &graph->nodes[number];
+
+		if (visited[number])
+			continue;
+		visited[number] = true;
+		ast_walk_rule(visitor, node->rule);
+		if (node->rule->else_rule != NULL)
+			vec_push(&pending, node->rule->else_rule->number);
+		for (size_t i = 0; i < node->edges.n; i++)
+			vec_push(&pending, node->edges.items[i].to);
+	}
+	vec_fini(&pending);
+	mem_free(visited);
+}

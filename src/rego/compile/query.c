@@ -284,3 +284,26 @@ compile_rule_query(struct arena *arena, const struct compiled *compiled,
 		.exprs = &capture_value(&c, expr, STR("$term1"))->var };
 	return true;
 }
+
+void
+compile_definition_query(struct arena *arena, const struct ast_rule *rule,
+    struct compiled_query *ret)
+{
+	const struct ast_head *head = &rule->head;
+	struct compiler c = { .arena = arena };
+	const struct str names[] = { STR("$key"), STR("$value") };
+	const struct ast_loc locs[] = { head->loc, head->loc };
+	struct ast_term *terms[] = { head->contains ? head->key : head->ref->list.items[1],
+		head->contains ? make_true(&c, &head->loc) : head->value };
+	struct ast_body body = { .n = rule->body.n };
+
+	body.exprs = arena_array(arena, body.n + ARRAY_LEN(terms), sizeof(*body.exprs));
+	memcpy(body.exprs, rule->body.exprs, body.n * sizeof(*body.exprs));
+	for (size_t i = 0; i < ARRAY_LEN(terms); i++)
+		body.exprs[body.n++] = expr_eq(&c, make_var(&c, names[i], &head->loc), terms[i],
+		    &head->loc);
+	*ret = (struct compiled_query){ .body = body,
+		.exprs = arena_memdup(arena, names, sizeof(names)),
+		.expr_locs = arena_memdup(arena, locs, sizeof(locs)),
+		.n_exprs = ARRAY_LEN(names) };
+}

@@ -1,0 +1,135 @@
+/* Finds the composable rules of a bundle, and prepares one query for each definition. */
+#include <stdlib.h>
+
+#include "decision/policy/internal.h"
+
+const struct rule_kind_info rule_kinds[RULE__COUNT] = {
+#define RULE(id, name, objects, type, least, most, meaning) \
+	{ name, RULE_FOR_##objects, RULE_TYPE_##type, least, most, meaning },
+#include "decision/policy/rule_kinds.def"
+};
+
+bool
+rule_module_scope(const struct ast_module *module, struct str *ret_namespace)
+{
+	const struct ast_list *package = &module->package->list; /* It begins with `data`. */
+	struct str root = policy_ref_part(package, 1);
+
+	if (str_eq_c(root, "rules")) {
+		*ret_namespace = STR("");
+		return true;
+	}
+	if (!str_eq_c(root, "teams") || package->n < 3 || policy_ref_part(package, 2).len == 0)
+		return false;
+	*ret_namespace = policy_ref_part(package, 2);
+	return true;
+}
+
+static bool
+find_kind(const struct ast_rule *ast, enum rule_kind *ret)
+{
+	struct str name = policy_ref_part(&ast->head.ref->list, 0);
+
+	for (int kind = 0; kind < RULE__COUNT && !ast->head.has_args; kind++)
+		if (str_eq_c(name, rule_kinds[kind].name)) {
+			*ret = (enum rule_kind)kind;
+			return true;
+		}
+	return false;
+}
+
+/* Returns the reason in a rule's head, or "" if the rule computes it. */
+static struct str
+constant_reason(const struct ast_head *head)
+{
+	if (head->ref->list.n > 1)
+		return policy_ref_part(&head->ref->list, 1);
+	if (head->contains && head->key->kind == TERM_SCALAR &&
+	    head->key->scalar.tag == VALUE_STRING)
+		return value_str(head->key->scalar);
+	return STR("");
+}
+
+/* Returns true for `name[key] := value` and `name contains key`. Other definitions, such as a
+ * default or one with `else`, can only be evaluated as a part of the whole document. */
+static bool
+defines_members(const struct ast_rule *ast)
+{
+	return !ast->is_default && ast->else_rule == NULL &&
+	    ast->head.ref->list.n == (ast->head.contains ? 1 : 2);
+}
+
+/* Adds rule `i` of `rego` to the set if it is a composable rule. */
+static enum err
+add_rule(struct rule_set *set, struct rego_policy *rego, size_t i, struct rego_errors *errors)
+{
+	const struct ast_rule *ast = rego_policy_rule_ast(rego, i);
+	struct rego_rule_info info = rego_policy_rule(rego, i);
+	struct rule rule = { .rego_index = i };
+	enum err e;
+
+	if (!rule_module_scope(ast->module, &rule.namespace) || !find_kind(ast, &rule.kind))
+		return OK;
+	if (set->rules.n == RULES_MAX) {
+		rego_error_add(errors, REGO_COMPILE, &ast->loc,
+		    "the bundle has more than %d rules; let one rule read a table from data",
+		    RULES_MAX);
+		return ERR_SYNTAX;
+	}
+	rule.objects = rule_kinds[rule.kind].objects;
+	rule.origin = (struct rule_origin){ .package = info.package + strlen("data."),
+		.file = info.file,
+		.line = info.row,
+		.is_team = rule.namespace.len != 0 };
+	rule.reason = constant_reason(&ast->head);
+	rule.metrics = rule_metrics_find(set->arena, rego, i);
+	rule.is_document = !defines_members(ast);
+	if (rule.is_document) {
+		const char *path = arena_printf(set->arena, "%s.%s", info.package,
+		    rule_kinds[rule.kind].name);
+
+		e = rego_prepare(rego, str_from_c(path), &(struct rego_options){ 0 }, &rule.query,
+		    errors);
+	} else {
+		e = rego_prepare_definition(rego, i, &rule.query, errors);
+	}
+	if (e != OK)
+		return e;
+	avec_push(set->arena, &set->rules, rule);
+	set->kinds |= RULE_BIT(rule.kind);
+	return OK;
+}
+
+/* The engine numbers its rules by file name and line. */
+static int
+by_package(const void *a, const void *b)
+{
+	const struct rule *x = a, *y = b;
+	int order = strcmp(x->origin.package, y->origin.package);
+
+	if (order != 0)
+		return order;
+	return (x->rego_index > y->rego_index) - (x->rego_index < y->rego_index);
+}
+
+enum err
+rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors *errors)
+{
+	enum err e = OK;
+
+	*set = (struct rule_set){ .arena = arena_new() };
+	for (size_t i = 0; e == OK && i < rego_policy_n_rules(rego); i++)
+		e = add_rule(set, rego, i, errors);
+	if (set->rules.n != 0)
+		qsort(set->rules.items, set->rules.n, sizeof(*set->rules.items), by_package);
+	return e;
+}
+
+void
+rule_set_fini(struct rule_set *set)
+{
+	for (size_t i = 0; i < set->rules.n; i++)
+		rego_query_free(set->rules.items[i].query);
+	arena_free(set->arena);
+	*set = (struct rule_set){ 0 };
+}

@@ -1,0 +1,351 @@
+/* Evaluates composable rules, one package at a time.
+ *
+ * The definitions of a package first give members: a reason, and perhaps a number. They become
+ * matches only when the whole package has succeeded. */
+#include <math.h>
+#include <stdlib.h>
+
+#include "decision/policy/internal.h"
+
+/* Binary fractions make 0.1 * 30 slightly more than 3, which must not round up to 4. */
+#define ROUNDING_ERROR 1e-9
+
+struct member {
+	const struct rule *rule;
+	struct str reason;
+	double value;
+};
+
+struct package_run { /* The evaluation of one package for one object. */
+	struct arena *arena, *scratch;
+	struct rego_eval eval; /* Its fuel limit is the remaining fuel. */
+	VEC(struct member) members; /* In `scratch`. */
+	struct rule_failure failure; /* Its error is OK while the package has not failed. */
+};
+
+/* Failures */
+
+static void
+fail(struct package_run *run, const struct rule *rule, enum err error, const char *text)
+{
+	struct str first_line = str_from(text, strcspn(text, "\n"));
+
+	if (run->failure.error == OK)
+		run->failure = (struct rule_failure){ rule->origin, error,
+			one_line(run->arena, utf8_to_valid(run->arena, first_line)) };
+}
+
+static void
+fail_evaluation(struct package_run *run, const struct rule *rule, enum err e,
+    const struct rego_errors *errors)
+{
+	const struct rego_error *error = errors->list.n == 0 ? NULL : &errors->list.items[0];
+
+	fail(run, rule, e, error == NULL ? err_text(e) : error->text);
+	if (error != NULL && error->loc.file != NULL && error->loc.file[0] != '\0') {
+		run->failure.origin.file = arena_strdup(run->arena, error->loc.file);
+		run->failure.origin.line = error->loc.row;
+	}
+}
+
+/* Fails the package for a result, such as "a value of type string", that its rule cannot have. */
+static void
+fail_result(struct package_run *run, const struct rule *rule, const char *result)
+{
+	const struct rule_kind_info *kind = &rule_kinds[rule->kind];
+	const char *form = " contains \"a reason\"";
+
+	if (kind->type == RULE_TYPE_NUMBERS)
+		form = arena_printf(run->scratch, "[\"a reason\"] := a number from %g to %g",
+		    kind->least, kind->most);
+	fail(run, rule, ERR_INVAL,
+	    arena_printf(run->scratch, "%s has %s; expected %s%s", kind->name, result, kind->name,
+		form));
+}
+
+static void
+fail_type(struct package_run *run, const struct rule *rule, const char *what, struct value v)
+{
+	fail_result(run, rule,
+	    arena_printf(run->scratch, "%s of type %s", what, value_type_name(v)));
+}
+
+/* Collecting members */
+
+/* A formula may leave its range on the side that asks for nothing: a floor of -3 and a ceiling of
+ * a million have no effect. On the other side, the number is a mistake. */
+static bool
+is_usable(enum rule_kind kind, double value)
+{
+	return kind == RULE_AT_MOST ? value >= rule_kinds[kind].least :
+				      value <= rule_kinds[kind].most;
+}
+
+/* `value` is true for a member of a set. */
+static void
+add_member(struct package_run *run, const struct rule *rule, struct value key, struct value value)
+{
+	bool has_numbers = rule_kinds[rule->kind].type == RULE_TYPE_NUMBERS;
+	struct member member = { .rule = rule };
+
+	if (key.tag != VALUE_STRING) {
+		fail_type(run, rule, "a reason", key);
+		return;
+	}
+	member.reason = value_str(key);
+	/* A whole document also has the members of other definitions. */
+	if (rule->reason.len != 0 && !str_eq(rule->reason, member.reason))
+		return;
+	if (has_numbers ? !value_is_number(value) : !value_is_bool(value)) {
+		fail_type(run, rule, "a value", value);
+		return;
+	}
+	member.value = has_numbers ? value_to_double(value) : 0;
+	if (!is_usable(rule->kind, member.value))
+		fail_result(run, rule, arena_printf(run->scratch, "the value %.6g", member.value));
+	else if (value.tag != VALUE_FALSE)
+		avec_push(run->scratch, &run->members, member);
+}
+
+static void
+add_document(struct package_run *run, const struct rule *rule, struct value document)
+{
+	if (document.tag != VALUE_OBJECT && document.tag != VALUE_SET)
+		fail_type(run, rule, "a result", document);
+	for (uint32_t i = 0; run->failure.error == OK && i < document.len; i++)
+		if (document.tag == VALUE_SET)
+			add_member(run, rule, document.items[i], value_bool(true));
+		else
+			add_member(run, rule, document.pairs[i].key, document.pairs[i].val);
+}
+
+static void
+evaluate_definition(struct package_run *run, const struct rule *rule)
+{
+	struct rego_errors errors = { .arena = run->arena };
+	struct rego_eval eval = run->eval;
+	struct rego_results solutions;
+	uint64_t fuel = 0;
+	enum err e;
+
+	eval.fuel_used = &fuel;
+	e = rego_eval(rule->query, &eval, run->scratch, &solutions, &errors);
+	if (run->eval.fuel_used != NULL)
+		*run->eval.fuel_used += fuel;
+	/* A limit of 0 would select the engine's default. */
+	if (eval.limits.fuel != 0)
+		run->eval.limits.fuel -= MIN(fuel, eval.limits.fuel - 1);
+	if (e != OK) {
+		fail_evaluation(run, rule, e, &errors);
+		return;
+	}
+	for (size_t i = 0; run->failure.error == OK && i < solutions.n; i++) {
+		const struct value *values = solutions.list[i].exprs;
+
+		if (rule->is_document)
+			add_document(run, rule, values[0]);
+		else
+			add_member(run, rule, values[0], values[1]);
+	}
+}
+
+/* Turning members into matches */
+
+/* Returns a reason as one line of valid UTF-8, within RULE_REASON_MAX bytes. */
+static const char *
+reason_text(struct arena *arena, struct str reason)
+{
+	static const char ellipsis[] = "...";
+	struct str start = str_from(reason.p, MIN(reason.len, (size_t)RULE_REASON_MAX + 1));
+	const char *line = one_line(arena, utf8_to_valid(arena, start));
+	int len = RULE_REASON_MAX - (int)strlen(ellipsis);
+
+	if (strlen(line) <= RULE_REASON_MAX)
+		return line;
+	while (((unsigned char)line[len] & 0xc0) == 0x80) /* Inside a UTF-8 sequence. */
+		len--;
+	return arena_printf(arena, "%.*s%s", len, line, ellipsis);
+}
+
+/* Among equal reasons, a definition of its own precedes one that gave the whole document. */
+static int
+by_reason(const void *a, const void *b)
+{
+	const struct member *x = a, *y = b;
+	int order = (int)x->rule->kind - (int)y->rule->kind;
+
+	if (order == 0)
+		order = str_cmp(x->reason, y->reason);
+	if (order == 0)
+		order = x->rule->is_document - y->rule->is_document;
+	return order != 0 ? order : (int)(x->rule - y->rule);
+}
+
+/* Keeps one member for each reason. As in Rego, two values for one key are an error. */
+static void
+remove_duplicates(struct package_run *run)
+{
+	struct member *members = run->members.items;
+	size_t n = 1;
+
+	qsort(members, run->members.n, sizeof(*members), by_reason);
+	for (size_t i = 1; run->failure.error == OK && i < run->members.n; i++) {
+		const struct member *last = &members[n - 1], *next = &members[i];
+
+		if (last->rule->kind != next->rule->kind || !str_eq(last->reason, next->reason))
+			members[n++] = *next;
+		else if (last->value != next->value)
+			fail(run, next->rule, ERR_EVAL,
+			    arena_printf(run->scratch,
+				"%s[\"%s\"] is both %g and %g; give each value its own reason",
+				rule_kinds[next->rule->kind].name,
+				reason_text(run->scratch, next->reason),
+				MIN(last->value, next->value), MAX(last->value, next->value)));
+	}
+	run->members.n = n;
+}
+
+/* Orders by definition, and within one puts the strictest value first. */
+static int
+by_strictness(const void *a, const void *b)
+{
+	const struct member *x = a, *y = b;
+
+	if (x->rule != y->rule)
+		return (int)(x->rule - y->rule);
+	if (x->value == y->value)
+		return str_cmp(x->reason, y->reason);
+	if (x->rule->kind == RULE_AT_MOST)
+		return x->value < y->value ? -1 : 1;
+	return x->value > y->value ? -1 : 1;
+}
+
+/* Rounds replicas in the direction that keeps the rule true. */
+static double
+round_value(enum rule_kind kind, double value)
+{
+	if (kind == RULE_AT_MOST)
+		value = floor(value + ROUNDING_ERROR);
+	else if (kind != RULE_HEADROOM)
+		value = ceil(value - ROUNDING_ERROR);
+	return value <= rule_kinds[kind].least ? rule_kinds[kind].least :
+						 MIN(value, rule_kinds[kind].most);
+}
+
+static void
+add_matches(struct package_run *run, const struct rule_set *set, struct rule_results *results)
+{
+	struct member *members = run->members.items;
+
+	qsort(members, run->members.n, sizeof(*members), by_strictness);
+	for (size_t i = 0; i < run->members.n; i++) {
+		const struct rule *rule = members[i].rule;
+		struct rule_match match = { .kind = rule->kind,
+			.origin = rule->origin,
+			.rule = (size_t)(rule - set->rules.items),
+			.value = round_value(rule->kind, members[i].value) };
+
+		if (i >= RULE_REASONS_MAX && members[i - RULE_REASONS_MAX].rule == rule) {
+			vec_last(&results->matches).n_omitted++;
+			continue;
+		}
+		match.reason = reason_text(run->arena, members[i].reason);
+		avec_push(run->arena, &results->matches, match);
+	}
+}
+
+/* Evaluating packages */
+
+static bool
+is_selected(const struct rule *rule, const struct rule_request *request)
+{
+	return (request->kinds & RULE_BIT(rule->kind)) != 0 &&
+	    (rule->objects & request->object) != 0 &&
+	    (!rule->origin.is_team || str_eq(rule->namespace, request->namespace)) &&
+	    (request->package == NULL || strcmp(rule->origin.package, request->package) == 0);
+}
+
+/* Evaluates the definitions from `first` to the end of its package, and returns that end. */
+static size_t
+evaluate_package(const struct rule_set *set, size_t first, const struct rule_request *request,
+    struct arena *arena, struct rule_results *results)
+{
+	struct package_run run = { arena, request->scratch, request->eval };
+	const struct rule *rules = set->rules.items;
+	const char *package = rules[first].origin.package;
+	size_t i = first;
+
+	arena_reset(run.scratch);
+	for (; i < set->rules.n && strcmp(rules[i].origin.package, package) == 0; i++)
+		if (run.failure.error == OK && is_selected(&rules[i], request))
+			evaluate_definition(&run, &rules[i]);
+	if (run.members.n > 1)
+		remove_duplicates(&run);
+	if (run.failure.error != OK)
+		avec_push(arena, &results->failures, run.failure);
+	else if (run.members.n != 0)
+		add_matches(&run, set, results);
+	return i;
+}
+
+void
+rules_evaluate(const struct rule_set *set, const struct rule_request *request, struct arena *arena,
+    struct rule_results *results)
+{
+	size_t i = 0;
+
+	while ((set->kinds & request->kinds) != 0 && i < set->rules.n)
+		if (is_selected(&set->rules.items[i], request))
+			i = evaluate_package(set, i, request, arena, results);
+		else
+			i++;
+}
+
+/* Using results */
+
+static void
+copy_origin(struct arena *arena, struct rule_origin *origin)
+{
+	origin->package = arena_strdup(arena, origin->package);
+	origin->file = arena_strdup(arena, origin->file);
+}
+
+struct rule_results
+rule_results_copy(struct arena *arena, const struct rule_results *results)
+{
+	struct rule_results copy = { 0 };
+
+	for (size_t i = 0; i < results->matches.n; i++) {
+		struct rule_match match = results->matches.items[i];
+
+		copy_origin(arena, &match.origin);
+		match.reason = arena_strdup(arena, match.reason);
+		if (match.overruled_by != NULL)
+			match.overruled_by = arena_strdup(arena, match.overruled_by);
+		avec_push(arena, &copy.matches, match);
+	}
+	for (size_t i = 0; i < results->failures.n; i++) {
+		struct rule_failure failure = results->failures.items[i];
+
+		copy_origin(arena, &failure.origin);
+		failure.text = arena_strdup(arena, failure.text);
+		avec_push(arena, &copy.failures, failure);
+	}
+	return copy;
+}
+
+const struct rule_match *
+rule_results_winner(const struct rule_results *results)
+{
+	for (size_t i = 0; i < results->matches.n; i++)
+		if (results->matches.items[i].effect == RULE_DECIDED)
+			return &results->matches.items[i];
+	return NULL;
+}
+
+const char *
+rule_match_text(struct arena *arena, const struct rule_match *match)
+{
+	return arena_printf(arena, "%s (%s:%u)", match->reason, match->origin.file,
+	    match->origin.line);
+}

@@ -1,0 +1,150 @@
+/* Composable rules: the packages under `rules` and `teams`, which add to the default behavior.
+ *
+ *   package rules.critical
+ *
+ *   at_least["a critical service"] := 6 if input.labels.tier == "critical"
+ *
+ * A package under `rules` runs for every object of the region, and one under `teams.NAME` for
+ * those of the namespace NAME. rule_kinds.def lists the rules. This file finds and evaluates them;
+ * decision/target and decision/circuit give them their effect.
+ *
+ * Invariants:
+ * 1. Each definition is evaluated on its own, so that every result has a file and a line.
+ * 2. A package that fails gives no result, and does not affect the results of other packages.
+ * 3. The results do not depend on the order of the files. */
+#pragma once
+
+#include "rego/rego.h"
+
+enum {
+	RULES_MAX = 4096, /* Definitions in one bundle. */
+	RULE_REASON_MAX = 120, /* Bytes of a reason. A longer one is cut, and ends in "...". */
+	RULE_REASONS_MAX = 4, /* Reasons of one definition for one object. The strictest stay. */
+};
+
+/* The kinds of rules */
+
+enum rule_kind {
+#define RULE(id, ...) RULE_##id,
+#include "decision/policy/rule_kinds.def"
+};
+enum {
+	RULE__COUNT = 0
+#define RULE(...) +1
+#include "decision/policy/rule_kinds.def"
+};
+#define RULE_BIT(kind) (1u << (kind))
+
+enum rule_objects { RULE_FOR_TARGETS = 1, RULE_FOR_CIRCUITS = 2, RULE_FOR_BOTH = 3 }; /* A mask. */
+enum rule_result_type { RULE_TYPE_NUMBERS, RULE_TYPE_REASONS };
+
+struct rule_kind_info { /* A row of rule_kinds.def. */
+	const char *name;
+	enum rule_objects objects;
+	enum rule_result_type type;
+	double least, most;
+	const char *meaning;
+};
+extern const struct rule_kind_info rule_kinds[RULE__COUNT];
+
+/* The rules of a bundle */
+
+struct rule_origin {
+	const char *package; /* Without "data.", such as "rules.critical". */
+	const char *file; /* Within the bundle. */
+	unsigned line;
+	bool is_team; /* The package is under `teams`, so the region's rules overrule it. */
+};
+
+/* The metrics that a definition may read, directly or through other rules and functions. */
+struct rule_metrics {
+	VEC(struct str) names;
+	bool reads_any; /* It computes a name, or reads a derived value such as the forecast. */
+};
+
+struct rule { /* One definition. */
+	enum rule_kind kind;
+	enum rule_objects objects;
+	struct rule_origin origin;
+	struct str namespace; /* Empty for a rule of the region. */
+	struct str reason; /* Empty if the rule computes it. */
+	size_t rego_index; /* For rego_policy_rule(). */
+	struct rule_metrics metrics;
+	/* The remaining fields are private. */
+	struct rego_query *query;
+	bool is_document; /* The query gives the whole set or object, instead of its members. */
+};
+
+/* All zeros is an empty set. It is immutable, so threads can share it. */
+struct rule_set {
+	struct arena *arena;
+	VEC(struct rule) rules; /* Sorted by package, file and line. */
+	unsigned kinds; /* The RULE_BIT() of each kind that occurs. */
+};
+
+/* Returns true if `module` is under `rules` or `teams.NAME`, and sets *ret_namespace to NAME, or
+ * to "" under `rules`. */
+bool rule_module_scope(const struct ast_module *module, struct str *ret_namespace);
+
+/* Finds and compiles the rules of `rego`, which must outlive the set. Returns ERR_SYNTAX and
+ * appends to `errors` if there are more than RULES_MAX. Call rule_set_fini() in either case. */
+MUST_CHECK enum err rule_set_init(struct rule_set *set, struct rego_policy *rego,
+    struct rego_errors *errors);
+
+/* Frees the rules, and leaves an empty set. */
+void rule_set_fini(struct rule_set *set);
+
+/* Evaluation */
+
+/* What a matching rule has done to a decision. The caller of rules_evaluate() sets it. */
+enum rule_effect {
+	RULE_SATISFIED, /* The decision agrees with the rule, but has another cause. */
+	RULE_DECIDED, /* The rule is the cause of the decision. At most one match has this. */
+	RULE_OVERRULED, /* The decision violates the rule. */
+};
+
+struct rule_match {
+	enum rule_kind kind;
+	struct rule_origin origin;
+	size_t rule; /* The index of the definition in its rule_set. */
+	const char *reason; /* One line of at most RULE_REASON_MAX bytes. */
+	double value; /* Whole replicas, or the factor of `headroom`; 0 for a set of reasons. */
+	unsigned n_omitted; /* In a definition's last match: its reasons beyond RULE_REASONS_MAX. */
+	enum rule_effect effect;
+	const char *overruled_by; /* With RULE_OVERRULED, such as "the minimum"; otherwise NULL. */
+};
+
+struct rule_failure { /* A package that has failed. */
+	struct rule_origin origin; /* Of the error, which may be in a helper. */
+	enum err error; /* ERR_EVAL, ERR_LIMIT, ERR_CANCELLED, or ERR_INVAL for a bad result. */
+	const char *text; /* One line, without the location. */
+};
+
+/* The results for one object, in the order of the rule_set. All zeros is none. */
+struct rule_results {
+	VEC(struct rule_match) matches;
+	VEC(struct rule_failure) failures;
+};
+
+struct rule_request {
+	enum rule_objects object; /* RULE_FOR_TARGETS or RULE_FOR_CIRCUITS. */
+	unsigned kinds; /* The RULE_BIT() of each kind to evaluate. */
+	struct str namespace; /* Of the object. */
+	const char *package; /* Only this origin.package runs, unless it is NULL. */
+	struct rego_eval eval; /* Each package gets its limits. */
+	struct arena *scratch; /* It is reset, so it must not own the input. */
+};
+
+/* Evaluates the rules that `request` selects, and appends to `results` in `arena`. The origins
+ * borrow from the set. */
+void rules_evaluate(const struct rule_set *set, const struct rule_request *request,
+    struct arena *arena, struct rule_results *results);
+
+/* Returns a copy of `results` in `arena` that borrows nothing. */
+struct rule_results rule_results_copy(struct arena *arena, const struct rule_results *results);
+
+/* Returns the match with RULE_DECIDED, or NULL. */
+const struct rule_match *rule_results_winner(const struct rule_results *results);
+
+/* Returns the reason and its origin in `arena`, such as "a critical service (critical.rego:3)". */
+const char *rule_match_text(struct arena *arena, const struct rule_match *match);

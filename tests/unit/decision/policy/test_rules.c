@@ -1,0 +1,195 @@
+/* Tests the evaluation of composable rules, apart from their effect on a decision. */
+#include "api/wire/wire.h"
+#include "decision/policy/policy.h"
+#include "unit/harness.h"
+
+struct evaluation {
+	struct arena *arena;
+	struct rego_policy *rego;
+	struct rule_set set;
+	struct buf text; /* The results, one line each. */
+};
+
+/* Compiles up to two files, a.rego and b.rego. `b` may be NULL. */
+static void
+compile(struct evaluation *e, const char *a, const char *b)
+{
+	struct rego_source sources[] = { { "a.rego", str_from_c(a), REGO_V1 },
+		{ "b.rego", str_from_c(b == NULL ? "package empty" : b), REGO_V1 } };
+	struct rego_errors errors = { .arena = arena_new() };
+
+	*e = (struct evaluation){ .arena = errors.arena };
+	if (rego_compile(sources, ARRAY_LEN(sources), NULL, &e->rego, &errors) != OK ||
+	    rule_set_init(&e->set, e->rego, &errors) != OK)
+		fail_msg("%s", errors.list.items[0].text);
+}
+
+static void
+finish(struct evaluation *e, const char *expected)
+{
+	assert_string_equal(buf_cstr(&e->text), expected);
+	buf_fini(&e->text);
+	rule_set_fini(&e->set);
+	rego_policy_unref(e->rego);
+	arena_free(e->arena);
+}
+
+/* Evaluates the files for a target of the namespace shop, with the input {"n": 5}. */
+static void
+assert_results(const char *a, const char *b, const char *expected)
+{
+	struct rule_request request = { .object = RULE_FOR_TARGETS,
+		.kinds = ~0u,
+		.namespace = STR("shop"),
+		.eval.limits.fuel = 100000,
+		.scratch = arena_new() };
+	struct rule_results results = { 0 };
+	struct evaluation e;
+
+	compile(&e, a, b);
+	request.eval.input = OBJECT(e.arena, { "n", value_int(5) });
+	rules_evaluate(&e.set, &request, e.arena, &results);
+	arena_free(request.scratch);
+	for (size_t i = 0; i < results.matches.n; i++) {
+		const struct rule_match *match = &results.matches.items[i];
+
+		buf_printf(&e.text, "%s %g %s\n", rule_kinds[match->kind].name, match->value,
+		    rule_match_text(e.arena, match));
+		if (match->n_omitted != 0)
+			buf_printf(&e.text, "%u more\n", match->n_omitted);
+	}
+	for (size_t i = 0; i < results.failures.n; i++) {
+		const struct rule_origin *origin = &results.failures.items[i].origin;
+
+		buf_printf(&e.text, "%s fails at %s:%u\n", origin->package, origin->file,
+		    origin->line);
+	}
+	finish(&e, expected);
+}
+
+TEST(match_has_the_line_of_its_own_definition)
+{
+	assert_results("package rules.a\n"
+		       "at_least[\"x\"] := 3 if input.n == 4\n"
+		       "at_least[\"x\"] := input.n + 1 if input.n == 5\n"
+		       "no_scale_in contains sprintf(\"n is %d\", [input.n])\n"
+		       "trip contains \"for circuits\"",
+	    NULL, "at_least 6 x (a.rego:3)\nno_scale_in 0 n is 5 (a.rego:4)\n");
+}
+
+TEST(every_form_of_a_set_or_an_object_is_read)
+{
+	assert_results("package rules.a.b\n"
+		       "at_least.x := 3 if input.n == 4 else := 2\n"
+		       "default at_most.y := 9\n"
+		       "at_most.y := 8 if input.n == 5\n"
+		       "needs := {\"z\": 7}\n"
+		       "no_scale_in[\"v\"] if input.n == 5\n"
+		       "no_scale_in[\"never\"] := input.n == 4\n"
+		       "warn := {\"w\"}\n"
+		       "headroom[k] := v if some k, v in {\"h\": 1.5}",
+	    NULL,
+	    "at_least 2 x (a.rego:2)\nat_most 8 y (a.rego:4)\nneeds 7 z (a.rego:5)\n"
+	    "no_scale_in 0 v (a.rego:6)\nwarn 0 w (a.rego:8)\nheadroom 1.5 h (a.rego:9)\n");
+}
+
+TEST(rounding_keeps_a_limit_true)
+{
+	assert_results("package rules.a\nat_least.x := 2.1\nat_most.x := 7.9\n"
+		       "at_least.y := -3\nat_most.y := 1e9\nheadroom.y := 0.5",
+	    NULL,
+	    "at_least 3 x (a.rego:2)\nat_most 7 x (a.rego:3)\nat_least 0 y (a.rego:4)\n"
+	    "at_most 100000 y (a.rego:5)\nheadroom 1 y (a.rego:6)\n");
+}
+
+TEST(team_package_runs_only_for_its_namespace)
+{
+	assert_results("package teams.shop.sale\nat_least.x := 3",
+	    "package teams[\"shop-2\"]\nat_least.x := \"fails\"", "at_least 3 x (a.rego:2)\n");
+}
+
+TEST(failed_package_gives_no_match_and_leaves_the_others)
+{
+	static const char *const faults[] = {
+		"at_most.x := \"8\"",
+		"at_most.x := -1",
+		"at_most := 8",
+		"at_most contains \"x\"",
+		"at_most[8] := 8",
+		"at_most.x.y := 8",
+		"needs.x := 1e9",
+		"headroom.x := 40",
+		"no_scale_in if input.n == 5",
+		"at_most.x := n if some n in [1, input.n]",
+		"at_least.ok := 4",
+		"n := v if some v in [1, input.n]\nat_most.x := n",
+		"warn contains \"slow\" if { r := numbers.range(input.n, 999); r[_] + r[_] < 0 }",
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
+		struct buf source = { 0 };
+
+		buf_printf(&source, "package rules.a\nat_least.ok := 3\n%s", faults[i]);
+		assert_results(buf_cstr(&source), "package rules.b\nat_most.y := 9",
+		    "at_most 9 y (b.rego:2)\nrules.a fails at a.rego:3\n");
+		buf_fini(&source);
+	}
+}
+
+TEST(only_the_strictest_reasons_of_a_definition_stay)
+{
+	assert_results("package rules.a\nat_most[$\"n{n}\"] := n if some n in numbers.range(99, 8)",
+	    NULL,
+	    "at_most 8 n8 (a.rego:2)\nat_most 9 n9 (a.rego:2)\nat_most 10 n10 (a.rego:2)\n"
+	    "at_most 11 n11 (a.rego:2)\n88 more\n");
+}
+
+TEST(long_reason_is_cut_between_characters)
+{
+	struct buf expected = { 0 };
+
+	/* Each repetition has four bytes, and the line break becomes a space. */
+	buf_add_c(&expected, "warn 0 ");
+	for (int i = 0; i < (RULE_REASON_MAX - 3) / 4; i++)
+		buf_add_c(&expected, "€ ");
+	buf_add_c(&expected, "... (a.rego:2)\n");
+	assert_results("package rules.a\n"
+		       "warn contains concat(\"\\n\", [\"€\" | some _ in numbers.range(1, 99)])",
+	    NULL, buf_cstr(&expected));
+	buf_fini(&expected);
+}
+
+TEST(metrics_of_a_rule_are_found_through_its_helpers)
+{
+	static const char *const cases[][2] = {
+		{ "input.labels.tier", "" },
+		{ "object.get(input, [\"labels\", \"tier\"], 0)", "" },
+		{ "input.metrics.jobs", "jobs" },
+		{ "m.jobs", "jobs" },
+		{ "input.window.short.metrics.jobs", "jobs" },
+		{ "object.get(input.metrics, \"jobs\", 0)", "jobs" },
+		{ "object.get(input, [\"metrics\", \"jobs\"], 0)", "jobs" },
+		{ "count([1 | input.metrics.jobs > 0])", "jobs" },
+		{ "data.lib.f(1)", "lag" },
+		{ "input.metrics[input.labels.name]", "*" },
+		{ "input.forecast.load", "*" },
+		{ "count(input)", "*" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const struct rule_metrics *metrics;
+		struct buf source = { 0 };
+		struct evaluation e;
+
+		buf_printf(&source, "package rules.a\nimport input.metrics as m\nat_most.x := %s",
+		    cases[i][0]);
+		compile(&e, buf_cstr(&source),
+		    "package lib\nf(x) := 1 if x == 0 else := lag\nlag := input.metrics.lag");
+		metrics = &e.set.rules.items[0].metrics;
+		buf_add_c(&e.text, metrics->reads_any ? "*" : "");
+		for (size_t k = 0; k < metrics->names.n; k++)
+			buf_add_str(&e.text, metrics->names.items[k]);
+		finish(&e, cases[i][1]);
+		buf_fini(&source);
+	}
+}
