@@ -1,5 +1,5 @@
-# The default scaling policy. It is built into Regent, and scales the targets of every
-# region whose bundle has no scaling policy. The target's spec selects the method:
+# The default scaling policy. It is built into Regent, and computes the need of every
+# target for which the bundle has no desired_replicas. The target's spec selects the method:
 #
 #   concurrency   the forecast calls in service, over 70% of what a replica serves at once
 #   metrics       the formula of the Kubernetes HPA, for each entry that has a goal
@@ -8,9 +8,9 @@
 # A symptom, such as a missed SLO, also gets a step, unless the spec has nothing but goals.
 #
 # The highest proposal wins. Without any evidence the result is undefined, and the size
-# does not change. The guards apply the spec's min and max afterwards.
+# does not change. Regent applies the guards and the limits afterwards.
 #
-# Other policies can import these rules as data.regent.scaling.
+# Another policy can use the result as data.regent.scaling.desired_replicas.
 package scaling
 
 # A deviation from a target value within these fractions changes nothing.
@@ -27,6 +27,11 @@ else := tolerance
 # The share of a replica's limit that the forecast load may use.
 utilization := 0.7
 
+# A `headroom` rule sizes the target for a multiple of its load.
+with_headroom(load) := load * input.rules.headroom if input.rules.headroom
+
+else := load
+
 # Regent rejects a proposal above 100000 replicas as a mistake.
 desired_replicas := min([max([replicas | some replicas in proposals]), 100000])
 
@@ -39,9 +44,15 @@ recommendations[concat("/", ["metrics", name])] := replicas if {
 
 recommendations["activation"] := 0 if inactive
 
-recommendations["concurrency"] := for_total(calls_in_service / (utilization * limit)) if self_tuning
+recommendations["concurrency"] := for_total(with_headroom(calls_in_service) / (utilization * limit)) if self_tuning
 
-recommendations["unknown_limit"] := without_statement if lacks_statement
+recommendations["unknown_limit"] := without_statement if {
+	lacks_statement
+	not input.rules.needs
+}
+
+# For a target without a goal, a `needs` rule is the goal.
+recommendations["rules"] := input.rules.needs if lacks_statement
 
 # A scale-in that was followed by a symptom is undone.
 recommendations["undo"] := input.capacity.undo_replicas if self_tuning
@@ -155,14 +166,14 @@ tracked[name] := replicas_for(name, entry, offered(name)) if some name, entry in
 # may be one that is being stopped or that belongs to another target.
 #
 # For a metric from Kubernetes, Regent has applied the formula to the individual pods.
-# That result does not include rejected calls.
+# That result includes the headroom, but not rejected calls.
 replicas_for(name, entry, value) := min([round_up(value / entry.per_replica), current]) if entry.running
 
-else := for_total(forecast_load / (admitted(name) * goal(entry))) if is_forecast(name, entry)
+else := for_total(with_headroom(forecast_load) / (admitted(name) * goal(entry))) if is_forecast(name, entry)
 
-else := track(entry, value) if not input.hpa_replicas[name]
+else := track(entry, with_headroom(value)) if not input.hpa_replicas[name]
 
-else := max([input.hpa_replicas[name], track(entry, value)]) if {
+else := max([input.hpa_replicas[name], track(entry, with_headroom(value))]) if {
 	rejected > 0
 	name in {"cpu_avg", "request_rate"}
 } else := input.hpa_replicas[name]

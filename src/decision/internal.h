@@ -19,7 +19,6 @@ struct guard_ctx {
 	const char *reason;
 	int64_t until_ns; /* End of the delay that the guard imposes; 0 if unknown. */
 	bool is_partial_hold; /* `freshness` has kept the count because of partial data. */
-	bool is_settling; /* Rate limits are ignored, as in scale_settle(). */
 	bool always_trace; /* Trace this guard even if it changed nothing. */
 };
 typedef void guard_function(struct guard_ctx *g);
@@ -29,6 +28,12 @@ void guard_keep(struct guard_ctx *g, const char *reason);
 uint32_t current_replicas(const struct scale_input *in);
 /* Returns the number of replicas that carry the load. */
 uint32_t serving_replicas(const struct scale_input *in);
+/* Returns the count that the platform is trying to run. */
+uint32_t wanted_replicas(const struct scale_input *in);
+/* Returns why the target needs a replica, or NULL. */
+const char *why_not_zero(const struct guard_ctx *g);
+/* Returns true if the target has been idle for less than scale_to_zero_delay. */
+bool awaits_zero_delay(const struct guard_ctx *g);
 /* Returns true if the policy's result `proposed` for the given window depends
  * on `current_replicas`. Such a step compounds if it is repeated before the
  * previous one has had its effect; an absolute proposal does not. */
@@ -44,6 +49,40 @@ void events_add(struct scale_event *events, unsigned *n_events, uint32_t n, int6
 /* Returns the replicas of all events in (now - period, now]. */
 uint64_t events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns,
     int64_t period_ns);
+
+/* Limits (scaling/limits.c) */
+
+struct scale_limit {
+	enum scale_limit_source source;
+	struct size_range range; /* The counts that it allows. */
+	const char *reason;
+	const struct scale_rule *rule; /* NULL unless it comes from the input's `rules`. */
+};
+/* Beside the rules, a schedule gives up to three limits, the bounds two, and five sources one. */
+enum { SCALE_LIMITS_MAX = SCALE_RULES_MAX + 3 + 2 + 5 };
+struct scale_limits {
+	struct scale_limit items[SCALE_LIMITS_MAX];
+	size_t n;
+};
+
+/* Returns the count in `range` that is nearest to `n`. */
+static inline uint32_t
+size_range_clamp(struct size_range range, uint32_t n)
+{
+	return MIN(MAX(n, range.low), range.high);
+}
+
+/* Lists the limits in the order of limit.def. Call it once, after the guards. */
+void limits_collect(const struct guard_ctx *g, struct scale_limits *limits);
+/* Returns the highest count that the rules and the bounds allow. */
+uint32_t limits_highest_count(const struct scale_input *in);
+/* Returns the floor of the rules or of a rollback, as far as no ceiling overrules it, or 0. */
+uint32_t limits_stated_floor(const struct scale_input *in);
+/* Returns false if someone else has raised the current count above a ceiling. */
+bool limits_is_own_count(const struct scale_input *in, const struct scale_memory *m);
+/* Records up to which count the replicas are Regent's own, after it has `decided` a count. */
+void limits_record_own_count(const struct scale_input *in, struct scale_memory *m,
+    uint32_t decided);
 
 /* Settings */
 

@@ -90,7 +90,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/target/internal.h \
 	src/decision/target/metric_delay.c \
 	src/decision/target/metric_status.c \
+	src/decision/target/need.c \
 	src/decision/target/observe_sample.c \
+	src/decision/target/reason.c \
+	src/decision/target/rule_limits.c \
 	src/decision/target/samples.c \
 	src/decision/target/scale_in_freeze.c \
 	src/decision/target/shadow.c \
@@ -131,9 +134,11 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/guard.def \
 	src/decision/scaling/hpa_formula.c \
 	src/decision/scaling/hpa_formula.h \
-	src/decision/scaling/limit_guards.c \
+	src/decision/scaling/limit.def \
+	src/decision/scaling/limits.c \
 	src/decision/scaling/capacity_guards.c \
 	src/decision/scaling/symptom.def \
+	src/decision/scaling/timing_guards.c \
 	src/decision/scaling/trial.c \
 	src/decision/scaling/trial.h \
 	src/decision/scaling/scaling.h \

@@ -250,6 +250,11 @@ static const struct entry guards[] = {
 #include "decision/scaling/guard.def"
 };
 
+static const struct entry size_limits[] = {
+#define LIMIT(id, name, description) { name, "", "", description },
+#include "decision/scaling/limit.def"
+};
+
 static const struct entry exits[] = {
 #define X(name, status, text) { #status, "", "", text },
 #include "cli/core/exit.def"
@@ -324,7 +329,7 @@ static const struct {
 	LIST(hook), LIST(observer), LIST(sources), LIST(source_statsd),
 	LIST(source_scrape), LIST(source_push), LIST(source_group),
 	LIST(source_rule), LIST(source_signals), LIST(scenario),
-	LIST(scenario_event), LIST(guards),
+	LIST(scenario_event), LIST(guards), LIST(size_limits),
 	LIST(opa_keys), LIST(opa_unsupported),
 #undef LIST
 };

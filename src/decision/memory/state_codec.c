@@ -231,6 +231,25 @@ add_reported(struct builder *builder, const struct scale_memory *m)
 }
 
 static void
+add_watched(struct builder *builder, const struct watched_metrics *watched)
+{
+	struct value *items = arena_array(builder->arena, watched->n, sizeof(*items));
+
+	for (unsigned i = 0; i < watched->n; i++)
+		items[i] = value_int(watched->ids[i]);
+	if (watched->n != 0)
+		add(builder, "watched", value_array(items, watched->n));
+}
+
+static void
+watched_read(struct value list, struct watched_metrics *watched)
+{
+	watched->n = list.tag == VALUE_ARRAY ? MIN(list.len, (uint32_t)SCALE_WATCHED_MAX) : 0;
+	for (unsigned i = 0; i < watched->n; i++)
+		watched->ids[i] = (uint32_t)number(&list.items[i], UINT32_MAX);
+}
+
+static void
 add_delay(struct builder *builder, const struct scale_delay *delay)
 {
 	add_u64(builder, "delay", (uint64_t)delay->measured_s);
@@ -297,6 +316,8 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
 	add_trial(&builder, &m->trial);
 	add_events(&builder, "ups", m->ups, m->n_ups);
+	add_watched(&builder, &m->watched);
+	add_u64(&builder, "winner", m->winner);
 	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
 	return builder_finish(&builder);
 }
@@ -358,6 +379,8 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	trial_read(get_list(map, "trial"), &ret->trial);
 	ret->n_abandoned = (uint32_t)get_int(map, "abandoned", UINT32_MAX);
 	ret->idle_ns = get_int(map, "idle", INT64_MAX);
+	watched_read(get_list(map, "watched"), &ret->watched);
+	ret->winner = (uint32_t)get_int(map, "winner", UINT32_MAX);
 	ret->woken_ns = get_int(map, "woken", INT64_MAX);
 	ret->measured = get_int(map, "measured", 1) != 0;
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);

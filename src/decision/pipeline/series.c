@@ -85,6 +85,7 @@ rates_read(struct series *s, struct target_ctx *d)
 	evidence->rate = value_to_double(value_is_number(short_window.request_rate) ?
 		short_window.request_rate :
 		long_window.request_rate);
+	d->is_idle = evidence->rate == 0;
 	if (n == SERIES_RATES_MAX)
 		memmove(s->rates, s->rates + 1, --n * sizeof(*s->rates));
 	s->rates[n] = (struct series_rate){ now, value_to_double(long_window.request_rate) };
@@ -149,7 +150,10 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 		{ "deployment", value_string(object->name) },
 		{ "time", time_value(s->arena, s->tick.tick_ns) },
 		{ "history", history_value(s->arena, &s->memory) },
-		{ "metrics", value_object_from(NULL, 0) },
+		{ "labels",
+		    object->labels.tag == VALUE_OBJECT ? object->labels :
+							 value_object_from(NULL, 0) },
+		{ "service", row_text(object->service) }, { "metrics", value_object_from(NULL, 0) },
 		{ "spec", spec_value(s->arena, &s->target.spec, in) },
 		{ "current_replicas", value_int(s->desired) }));
 	target_note_missing_agents(d);
@@ -173,7 +177,7 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 /* Running one tick */
 
 static struct value
-build_result(struct series *s, const struct target_ctx *d, const struct scale_decision *decision)
+build_result(struct series *s, struct target_ctx *d, const struct scale_decision *decision)
 {
 	struct arena *arena = s->results;
 	const char **trace = arena_array(arena, decision->n_trace, sizeof(*trace));
@@ -185,6 +189,7 @@ build_result(struct series *s, const struct target_ctx *d, const struct scale_de
 	    { "proposed",
 		d->in.proposal.outcome == POLICY_DEFINED ? value_int(decision->raw) : VALUE_NIL },
 	    { "desired", value_int(decision->desired) },
+	    { "reason", value_string_c(arena_strdup(arena, target_reason(d, decision))) },
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
 }
 

@@ -66,7 +66,9 @@ struct policy {
 	 * data.regent.circuits. */
 	struct map targets, circuits;
 	bool has_scaling; /* The entry point for targets exists. */
-	bool has_self_tuning; /* It has a rule `self_tuning`, like the default policy. */
+	/* Its `desired_replicas` reads input.capacity, as an import or a copy of the default does.
+	 * Any other policy can agree with the default's size only by chance. */
+	bool reads_capacity;
 	struct circuit_rules rules;
 	bool has_settings; /* A rule `settings` for clients exists. */
 	bool has_rollout_rules; /* A rule data.regent.rollout.deny exists. */
@@ -127,6 +129,7 @@ struct object {
 	struct value zones;
 	struct str instance; /* Empty for the whole service. */
 	struct setting_layer *spec_layer; /* Settings from the spec. */
+	bool has_own_need; /* As in struct target_summary. */
 	/* Set by object_breaker_settings(): the threshold that replaces the
 	 * policy's verdict, or 0; and whether a verdict cannot be a share. */
 	int64_t error_percent;
@@ -181,8 +184,8 @@ void policy_queries_free(struct policy *policy);
 /* Computes a target's settings from all layers. If the spec's settings are
  * invalid, it records TICK_BAD_SPEC and uses the bundle's. */
 void object_scale_settings(struct object *object, struct scale_settings *ret);
-/* Returns true if the default policy's rule `self_tuning` applies to the target. Under a user's
- * policy, which may import that rule, `concurrency` is the sign of it. */
+/* Returns true if the default policy's rule `self_tuning` applies to the target. Where the bundle
+ * has replaced the default's need, only `concurrency` counts. */
 bool object_is_self_tuning(const struct object *object);
 
 /* Computes a circuit's settings, like object_scale_settings(). */
@@ -202,12 +205,13 @@ struct rule_results object_evaluate_rules(const struct object *object, unsigned 
 struct rule_results object_evaluate_package(const struct object *object, const char *package,
     unsigned kinds, struct value input);
 
-/* Returns the policy's proposal for a target with `current` replicas. Records a
- * failure if the result is unusable. */
-struct scale_proposal evaluate_scaling(struct object *object, struct value input,
-    const struct scale_settings *settings, uint32_t current);
-/* Returns the policy's reasons joined into one line, or "". */
-const char *evaluate_reasons(struct object *object, struct value input);
+/* Returns the `desired_replicas` of `policy`. Records a failure if the result is unusable, or if
+ * `policy` is NULL because the active bundle does not compile. */
+struct scale_proposal evaluate_size(struct object *object, const struct policy *policy,
+    struct value input);
+/* Returns the `reasons` of `policy` joined into one line, or "". */
+const char *evaluate_reasons(struct object *object, const struct policy *policy,
+    struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
 enum policy_outcome evaluate_circuit_policy(struct object *object, struct value input,
     struct breaker_verdict *ret);

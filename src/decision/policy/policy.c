@@ -129,6 +129,20 @@ has_rule(const struct policy *policy, const char *circuit, const char *rule)
 	return has;
 }
 
+static bool
+size_reads_capacity(const struct policy *policy, const char *scaling)
+{
+	struct arena *arena = arena_new();
+	const char *path = arena_printf(arena, "%s.desired_replicas", scaling);
+	bool reads = false;
+
+	for (size_t i = 0; !reads && i < rego_policy_n_rules(policy->rego); i++)
+		reads = strcmp(rego_policy_rule(policy->rego, i).path, path) == 0 &&
+		    rule_metrics_find(arena, policy->rego, i).reads_capacity;
+	arena_free(arena);
+	return reads;
+}
+
 enum err
 policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
     struct rego_errors *errors)
@@ -153,7 +167,7 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 		buf_fini(&text);
 	}
 	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
-	policy->has_self_tuning = has_rule(policy, scaling, "self_tuning");
+	policy->reads_capacity = size_reads_capacity(policy, scaling);
 	policy->rules = circuit_rules_analyze(policy->rego, circuit);
 	policy->has_settings = has_rule(policy, circuit, "settings");
 	policy->has_rollout_rules = has_rule(policy, POLICY_ROLLOUT, "deny");
@@ -453,7 +467,7 @@ read_spec_layer(struct object *object, enum row_object kind)
 {
 	struct diag diag = { 0 };
 
-	if (value_defined(object->settings) &&
+	if (object->spec_layer == NULL && value_defined(object->settings) &&
 	    setting_layer_new(kind, object->settings, &object->spec_layer, &diag) != OK)
 		object_fail(object, TICK_BAD_SPEC, "%s", diag.text);
 	return object->spec_layer;
@@ -462,14 +476,13 @@ read_spec_layer(struct object *object, enum row_object kind)
 bool
 object_is_self_tuning(const struct object *object)
 {
-	const struct policy *policy = object->tick->active.policy;
 	struct value metrics = value_get(object->spec, value_string_c("metrics"));
 	bool has_goal = false, has_forecast = false;
 	struct metric_entry entry;
 
 	if (value_defined(value_get(object->spec, value_string_c("concurrency"))))
 		return true;
-	if (policy != NULL && policy->has_scaling && !policy->has_self_tuning)
+	if (object->has_own_need)
 		return false;
 	for (uint32_t i = 0; metric_entry_at(metrics, i, &entry); i++) {
 		has_goal |= metric_entry_has_target(&entry);

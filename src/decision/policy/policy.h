@@ -1,13 +1,8 @@
 /* A region's compiled policy, and the settings of its objects.
  *
- * For a target, the first defined rule of the entry point E is used:
- *
- *   E.desired_replicas  a number, rounded up
- *   E.proposals         {name: number}: the highest; while one is invalid or missing,
- *                       the others can only scale out
- *   E.ratio             multiplies the ready replicas; ignored near 1
- *
- * E.reasons is a set of strings. For a circuit:
+ * Most policies consist of composable rules (rules.h). The entry points replace a part of the
+ * default behavior instead. For a target, E.desired_replicas of the entry point E is the need,
+ * rounded up, wherever it is defined. E.reasons is a set of strings. For a circuit:
  *
  *   E.admit     the share of calls to admit, 0 to 1; a few always pass;
  *               evaluated at each tick while it is below 1
@@ -106,9 +101,9 @@ struct policy_active {
 /* Returns the built-in policy (policies/scaling), which is never freed. */
 const struct policy *policy_default(void);
 
-/* Returns the policy that scales a region's targets: the active one, or the
- * built-in one if there is no bundle or it has no scaling policy. Returns NULL
- * if a version is active but did not compile. */
+/* Returns the policy that is asked first for a target's size: the active one, or the built-in one
+ * if there is no bundle or it has no entry point for targets. Returns NULL if a version is active
+ * but did not compile. */
 const struct policy *policy_for_scaling(const struct policy_active *active);
 
 /* Returns true if the policy has any rule for circuits. */

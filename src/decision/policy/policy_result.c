@@ -58,12 +58,11 @@ eval_options(const struct object *object, const struct policy *policy, struct va
 /* Evaluates one query. The result may be undefined, and is valid until the next
  * query. Returns false after recording a failure. */
 static bool
-run_query(struct object *object, enum query query, struct value input, struct value *ret)
+run_policy_query(struct object *object, const struct policy *policy, enum query query,
+    struct value input, struct value *ret)
 {
 	const struct tick *tick = object->tick;
 	struct rego_eval eval;
-	const struct policy *policy = object->target != NULL ? policy_for_scaling(&tick->active) :
-							       tick->active.policy;
 	struct rego_errors errors = { .arena = object->scratch };
 	enum err e;
 
@@ -81,6 +80,13 @@ run_query(struct object *object, enum query query, struct value input, struct va
 		return true;
 	record_failure(object, e, &errors);
 	return false;
+}
+
+/* Evaluates a query of the active bundle, like run_policy_query(). */
+static bool
+run_query(struct object *object, enum query query, struct value input, struct value *ret)
+{
+	return run_policy_query(object, object->tick->active.policy, query, input, ret);
 }
 
 /* Composable rules */
@@ -113,12 +119,20 @@ object_evaluate_rules(const struct object *object, unsigned kinds, struct value 
 
 /* Replica counts */
 
-/* Rounds `d` up to whole replicas, ignoring a floating-point excess of up to 1e-9. */
+/* Rounds `v` up to whole replicas, ignoring a floating-point excess of up to 1e-9. */
 static bool
-to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
+read_replicas(struct object *object, struct value v, uint32_t *ret)
 {
+	double d;
+
+	if (!value_is_number(v)) {
+		object_fail(object, TICK_UNUSABLE,
+		    "desired_replicas has type %s; expected a number", value_type_name(v));
+		return false;
+	}
+	d = value_to_double(v);
 	if (!(d >= 0) || d > SCALE_REPLICAS_MAX) {
-		object_fail(object, TICK_UNUSABLE, "%s is %.6g; expected 0 to %d", label, d,
+		object_fail(object, TICK_UNUSABLE, "desired_replicas is %.6g; expected 0 to %d", d,
 		    SCALE_REPLICAS_MAX);
 		return false;
 	}
@@ -126,163 +140,32 @@ to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
 	return true;
 }
 
-static bool
-read_replicas(struct object *object, const char *label, struct value v, uint32_t *ret)
-{
-	if (!value_is_number(v)) {
-		object_fail(object, TICK_UNUSABLE, "%s has type %s; expected a number", label,
-		    value_type_name(v));
-		return false;
-	}
-	return to_replicas(object, label, value_to_double(v), ret);
-}
-
-/* Multiple proposals */
-
-static struct str
-key_text(struct value key)
-{
-	return key.tag == VALUE_STRING ? value_str(key) : STR("?");
-}
-
-/* Returns the name of a missing expected proposal, or NULL. */
-static const char *
-expected_missing(struct object *object, struct value proposals,
-    const struct setting_expects *expects)
-{
-	size_t i;
-
-	for (i = 0; i < expects->n; i++)
-		if (value_object_get(proposals, value_string(expects->rows[i])) == NULL)
-			return arena_strndup(object->arena, expects->rows[i].p,
-			    expects->rows[i].len);
-	return NULL;
-}
-
-/* Selects the highest usable proposal. The conflict guard blocks
- * scale-in while one is unusable. */
-static struct scale_proposal
-merge_proposals(struct object *object, struct value proposals,
-    const struct scale_settings *settings)
-{
-	struct scale_proposal ret = { .outcome = POLICY_FAILED,
-		.missing = expected_missing(object, proposals, &settings->expects) };
-	struct buf parts = { 0 };
-	uint32_t i, n;
-
-	for (i = 0; i < proposals.len; i++) {
-		struct str name = key_text(proposals.pairs[i].key);
-
-		if (!read_replicas(object, "a proposal", proposals.pairs[i].val, &n)) {
-			ret.missing = arena_strndup(object->arena, name.p,
-			    MIN(name.len, (size_t)SETTING_NAME_MAX));
-			continue;
-		}
-		if (parts.len < POLICY_REASON_MAX)
-			buf_printf(&parts, "%s" STR_FMT " %u", parts.len == 0 ? "" : ", ",
-			    STR_ARG(name), n);
-		ret.replicas = MAX(ret.replicas, n);
-		ret.outcome = POLICY_DEFINED;
-	}
-	ret.parts = one_line(object->arena, buf_str(&parts));
-	ret.reason = object->text;
-	buf_fini(&parts);
-	return ret;
-}
-
-/* Scaling */
-
-static struct scale_proposal
-count_proposal(uint32_t replicas)
-{
-	return (struct scale_proposal){ .outcome = POLICY_DEFINED, .replicas = replicas };
-}
-
-static struct scale_proposal
-failed_proposal(const struct object *object)
-{
-	return (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text };
-}
-
-static struct scale_proposal
-evaluate_ratio(struct object *object, struct value input, uint32_t current)
-{
-	struct scale_proposal proposal = { .outcome = POLICY_DEFINED, .has_ratio = true };
-	struct row_input parsed;
-	struct value v;
-
-	if (!run_query(object, QUERY_RATIO, input, &v))
-		return failed_proposal(object);
-	if (!value_defined(v)) {
-		object_fail(object, TICK_UNDEFINED, "the policy returned no result");
-		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
-	}
-	if (!value_is_number(v)) {
-		object_fail(object, TICK_UNUSABLE, "ratio has type %s; expected a number",
-		    value_type_name(v));
-		return failed_proposal(object);
-	}
-	/* A ratio applied to the desired count would compound at every tick. */
-	row_input_read(input, &parsed);
-	if (!value_defined(parsed.current_replicas)) {
-		object_fail(object, TICK_UNDEFINED,
-		    "a ratio needs observed replicas, and none were reported");
-		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
-			.reason = object->text };
-	}
-	/* Only ready replicas carry the load that the ratio describes. */
-	if (value_is_number(parsed.ready_replicas) && current != 0) {
-		current = (uint32_t)MIN(MAX(value_to_double(parsed.ready_replicas), 0),
-		    (double)current);
-		if (current == 0) {
-			object_fail(object, TICK_UNDEFINED,
-			    "a ratio needs ready replicas, and none is ready");
-			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
-				.reason = object->text };
-		}
-	}
-	proposal.ratio = value_to_double(v);
-	if (!to_replicas(object, "ratio times replicas", proposal.ratio * MAX(current, 1),
-		&proposal.replicas))
-		return failed_proposal(object);
-	return proposal;
-}
-
 struct scale_proposal
-evaluate_scaling(struct object *object, struct value input, const struct scale_settings *settings,
-    uint32_t current)
+evaluate_size(struct object *object, const struct policy *policy, struct value input)
 {
 	struct value v;
 	uint32_t n;
 
-	if (!run_query(object, QUERY_DESIRED, input, &v))
-		return failed_proposal(object);
-	if (value_defined(v))
-		return read_replicas(object, "desired_replicas", v, &n) ? count_proposal(n) :
-									  failed_proposal(object);
-	if (!run_query(object, QUERY_PROPOSALS, input, &v))
-		return failed_proposal(object);
-	/* A partial rule without any proposal is an empty object. */
-	if (!value_defined(v) || (v.tag == VALUE_OBJECT && v.len == 0))
-		return evaluate_ratio(object, input, current);
-	if (v.tag == VALUE_OBJECT)
-		return merge_proposals(object, v, settings);
-	object_fail(object, TICK_UNUSABLE, "proposals has type %s; expected an object",
-	    value_type_name(v));
-	return failed_proposal(object);
+	if (run_policy_query(object, policy, QUERY_DESIRED, input, &v)) {
+		if (!value_defined(v))
+			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
+		if (read_replicas(object, v, &n))
+			return (struct scale_proposal){ .outcome = POLICY_DEFINED, .replicas = n };
+	}
+	return (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text };
 }
 
 /* Reasons */
 
 const char *
-evaluate_reasons(struct object *object, struct value input)
+evaluate_reasons(struct object *object, const struct policy *policy, struct value input)
 {
 	struct buf text = { 0 };
 	const char *line;
 	struct value v;
 	uint32_t i, n = 0;
 
-	if (!run_query(object, QUERY_REASONS, input, &v))
+	if (!run_policy_query(object, policy, QUERY_REASONS, input, &v))
 		return "";
 	if (v.tag == VALUE_STRING)
 		return one_line(object->arena, value_str(v));

@@ -47,6 +47,7 @@ add_name(struct scan *scan, struct str name)
 static void
 add_path(struct scan *scan, const struct input_path *path)
 {
+	scan->metrics.reads_capacity |= path->n != 0 && str_eq_c(path->keys[0], "capacity");
 	for (size_t i = 0; i < ARRAY_LEN(metric_fields); i++) {
 		const struct metric_field *field = &metric_fields[i];
 		size_t n = 0;
@@ -59,7 +60,7 @@ add_path(struct scan *scan, const struct input_path *path)
 		if (n < path->n && field->is_by_name)
 			add_name(scan, path->keys[n]);
 		else
-			scan->metrics.reads_any = true;
+			add_name(scan, STR(RULE_ANY_METRIC));
 		return;
 	}
 }

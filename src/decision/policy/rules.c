@@ -260,8 +260,7 @@ static bool
 is_selected(const struct rule *rule, const struct rule_request *request)
 {
 	return (request->kinds & RULE_BIT(rule->kind)) != 0 &&
-	    (rule->objects & request->object) != 0 &&
-	    (!rule->origin.is_team || str_eq(rule->namespace, request->namespace)) &&
+	    (rule->objects & request->object) != 0 && rule_covers(rule, request->namespace) &&
 	    (request->package == NULL || strcmp(rule->origin.package, request->package) == 0);
 }
 

@@ -59,8 +59,10 @@ struct rule_origin {
 /* The metrics that a definition may read, directly or through other rules and functions. */
 struct rule_metrics {
 	VEC(struct str) names;
-	bool reads_any; /* It computes a name, or reads a derived value such as the forecast. */
+	bool reads_capacity; /* It names input.capacity. */
 };
+/* Among the names, stands for a computed name, or for a derived value such as the forecast. */
+#define RULE_ANY_METRIC "*"
 
 struct rule { /* One definition. */
 	enum rule_kind kind;
@@ -85,6 +87,13 @@ struct rule_set {
 /* Returns true if `module` is under `rules` or `teams.NAME`, and sets *ret_namespace to NAME, or
  * to "" under `rules`. */
 bool rule_module_scope(const struct ast_module *module, struct str *ret_namespace);
+
+/* Returns true if `rule` runs for the objects of `namespace`. */
+static inline bool
+rule_covers(const struct rule *rule, struct str namespace)
+{
+	return !rule->origin.is_team || str_eq(rule->namespace, namespace);
+}
 
 /* Finds and compiles the rules of `rego`, which must outlive the set. Returns ERR_SYNTAX and
  * appends to `errors` if there are more than RULES_MAX. Call rule_set_fini() in either case. */

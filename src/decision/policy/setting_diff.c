@@ -8,12 +8,6 @@ schedule_equal(const struct schedule_period *a, const struct schedule_period *b)
 	    a->has_max == b->has_max && a->max == b->max;
 }
 
-static bool
-expects_equal(const struct str *a, const struct str *b)
-{
-	return str_eq(*a, *b);
-}
-
 #define COMPARE_SETTING(field, name, ...) \
 	if (a->field != b->field) \
 		fn(data, kind, &(struct setting_difference){ name, { a->field, b->field } });

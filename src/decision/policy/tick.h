@@ -182,7 +182,7 @@ struct tick_result {
 	bool has_failed_trial; /* A step against a symptom has not helped. */
 	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
 	bool capped; /* One agent's report outweighed all others and was capped. */
-	const char *guard; /* The guard that limited the count, or "". */
+	const char *guard; /* The guard or limit that changed the count, or "". */
 	bool grouped; /* The target belongs to a group. */
 	struct group_claim claim;
 	bool frozen; /* An open circuit blocks scale-in. */

@@ -149,6 +149,8 @@ collect_facts(const struct guard_ctx *g, struct trial_input *ret)
 
 		facts.needed = MIN(at_start, in->desired);
 	}
+	/* A floor's replicas need not help, and are not undone. */
+	facts.needed = MAX(facts.needed, limits_stated_floor(in));
 	if (g->n > MAX(in->desired, facts.needed))
 		facts.step = g->n;
 	if (t->phase == TRIAL_IDLE &&
@@ -158,7 +160,7 @@ collect_facts(const struct guard_ctx *g, struct trial_input *ret)
 		read_capacity(in, &facts);
 	else
 		read_signal(in, &facts);
-	facts.step = MIN(facts.step, in->max);
+	facts.step = MIN(facts.step, limits_highest_count(in));
 	*ret = facts;
 	return true;
 }
@@ -190,6 +192,9 @@ guard_scale_out_check(struct guard_ctx *g)
 		memset(t, 0, sizeof(*t));
 		return;
 	}
+	/* A step that a limit cuts short cannot show whether it would have helped. */
+	if (trial_is_running(t) && t->to > limits_highest_count(in))
+		memset(t, 0, sizeof(*t));
 	if (!collect_facts(g, &facts))
 		return;
 	trial_advance(t, &facts);
@@ -197,8 +202,8 @@ guard_scale_out_check(struct guard_ctx *g)
 		return;
 	most = MAX(in->desired, facts.needed);
 	if (trial_is_running(t)) {
-		/* The guard `bounds` reports a step beyond the maximum. */
-		if (t->to < in->max)
+		/* A step beyond a limit is left for that limit to report. */
+		if (t->to < limits_highest_count(in))
 			g->n = MIN(g->n, MAX(most, t->to));
 		g->reason = arena_printf(g->arena, "the step to %u replicas is not judged yet",
 		    t->to);

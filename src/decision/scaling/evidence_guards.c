@@ -1,10 +1,8 @@
 /* The scaling guards that check the evidence for a proposal, in the order of
- * guard.def. limit_guards.c has those that apply regardless of evidence.
+ * guard.def. timing_guards.c has those that apply regardless of evidence.
  *
  * "Desired" is the current decision and "observed" the actual size. A proposal
  * below the desired count is a scale-in, and one above it a scale-out. */
-#include <math.h>
-
 #include "api/wire/sample.h"
 #include "decision/internal.h"
 
@@ -72,9 +70,6 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->p99_overflows)
 		return "the p99 latency is above the highest bucket of its histogram; add a higher "
 		       "bucket";
-	if (g->input->proposal.missing != NULL)
-		return arena_printf(g->arena, "the proposal %s is missing",
-		    g->input->proposal.missing);
 	return NULL;
 }
 
@@ -93,8 +88,7 @@ impute_missing_agents(struct guard_ctx *g)
 	g->always_trace = true;
 }
 
-/* Returns the count that the platform is trying to run. */
-static uint32_t
+uint32_t
 wanted_replicas(const struct scale_input *in)
 {
 	return in->requested_known ? in->requested : current_replicas(in);
@@ -279,28 +273,6 @@ guard_in_progress(struct guard_ctx *g)
 
 /* Long and short window */
 
-/* Returns the tolerance in percent on the ratio's side of 1, or -1 if the ratio
- * is outside it. */
-static int64_t
-ratio_tolerance(const struct scale_settings *s, double ratio)
-{
-	int64_t percent = ratio > 1 ? s->up_tolerance : s->down_tolerance;
-
-	/* 1.1 is within 10%, although 1.1 - 1 is slightly more in binary. */
-	return fabs(ratio - 1) * 100 > (double)percent + 1e-9 ? -1 : percent;
-}
-
-/* Returns the tolerance that covers a proposal's ratio, or -1. An absolute
- * count is exact and has no tolerance. */
-static int64_t
-proposal_tolerance(const struct scale_input *in, const struct scale_proposal *p)
-{
-	if (p->outcome != POLICY_DEFINED || !p->has_ratio ||
-	    p->replicas != (uint32_t)ceil(MAX(serving_replicas(in), 1) * p->ratio - 1e-9))
-		return -1;
-	return ratio_tolerance(in->settings, p->ratio);
-}
-
 /* Returns the proposal for the short window's metrics. An undefined result (no
  * calls) permits scale-in but not scale-out. A relative step is ignored while
  * another is in progress. */
@@ -317,8 +289,7 @@ short_window_count(const struct guard_ctx *g, bool *ret_undefined)
 		return MIN(g->n, in->desired);
 	if (short_window.outcome == POLICY_FAILED)
 		return MAX(g->n, in->desired);
-	if (proposal_tolerance(in, &short_window) >= 0 ||
-	    is_already_running(in, short_window.replicas))
+	if (is_already_running(in, short_window.replicas))
 		return in->desired;
 	if (short_window.replicas > in->desired && !in->observe && !is_scale_in_deferred(in) &&
 	    (current_replicas(in) != in->desired || is_unmeasured(in)) &&
@@ -387,46 +358,6 @@ guard_windows(struct guard_ctx *g)
 		g->reason = arena_printf(g->arena, "the short window proposes %u", short_window);
 }
 
-/* Tolerance */
-
-/* Keeps the count if the ratio is within tolerance of the observed or the
- * desired size. During a rolling update the same load on more instances gives a
- * lower ratio, but is no less work. */
-static bool
-is_close_to_one(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	struct scale_proposal p = in->proposal;
-	int64_t percent = g->n != p.replicas ? -1 : proposal_tolerance(in, &p);
-	const char *reference = "1";
-
-	if (percent < 0 && g->n == p.replicas && p.has_ratio && in->observed_known &&
-	    !in->observe && in->desired != 0) {
-		p.ratio *= (double)MAX(serving_replicas(in), 1) / in->desired;
-		percent = ratio_tolerance(in->settings, p.ratio);
-		reference = "1 for the desired count";
-	}
-	if (percent < 0)
-		return false;
-	guard_keep(g,
-	    arena_printf(g->arena, "the ratio %.4g is within %lld%% of %s", p.ratio,
-		(long long)percent, reference));
-	return true;
-}
-
-void
-guard_tolerance(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired || is_close_to_one(g))
-		return;
-	/* An overload can make replicas unready, and must not remove them. */
-	if (g->n < in->desired && in->proposal.has_ratio && in->proposal.ratio > 1 &&
-	    serving_replicas(in) < current_replicas(in))
-		guard_keep(g, "the ready replicas are overloaded");
-}
-
 /* Scale-in check */
 
 /* Returns true if, with `n` replicas and the same load, the policy would scale
@@ -442,8 +373,6 @@ would_bounce(const struct guard_ctx *g, uint32_t n, uint32_t *ret_proposed)
 
 	*ret_proposed = retry.outcome == POLICY_DEFINED ? retry.replicas : n + 1;
 	if (retry.outcome == POLICY_UNDEFINED)
-		return false;
-	if (retry.has_ratio && (retry.ratio - 1) * 100 <= (double)in->settings->up_tolerance + 1e-9)
 		return false;
 	return *ret_proposed > n;
 }

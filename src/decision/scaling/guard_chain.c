@@ -1,5 +1,5 @@
-/* The guard chain: passes a proposal through each autoscaling guard, builds the
- * trace, and updates the persisted state. */
+/* The guard chain: passes a proposal through each autoscaling guard and then through the
+ * limits, builds the trace, and updates the persisted state. */
 #include <assert.h>
 
 #include "decision/internal.h"
@@ -12,7 +12,7 @@ static const struct {
 #include "decision/scaling/guard.def"
 };
 
-enum { TRACE_MAX = ARRAY_LEN(guards) + 3 };
+enum { TRACE_MAX = ARRAY_LEN(guards) + SCALE_LIMITS_MAX + 3 };
 
 /* Resets the recommendations when another version is activated. The current
  * count becomes the first recommendation, so the first tick cannot scale in.
@@ -100,10 +100,7 @@ first_line(struct arena *arena, const struct scale_input *in)
 {
 	switch (in->proposal.outcome) {
 	case POLICY_DEFINED:
-		if (in->proposal.parts == NULL)
-			return number_line(arena, "raw", in->proposal.replicas);
-		return arena_printf(arena, "raw %u (%s)", in->proposal.replicas,
-		    in->proposal.parts);
+		return number_line(arena, "raw", in->proposal.replicas);
 	case POLICY_UNDEFINED:
 		return arena_printf(arena, "raw %u (%s: kept)", in->desired,
 		    in->proposal.reason == NULL ? "the policy returned no result" :
@@ -158,17 +155,78 @@ compare(struct scale_memory *m, const struct scale_input *in, struct scale_decis
 
 /* Deciding */
 
-/* Returns a stable one-word name for what limited the count. */
+/* Returns a stable one-word name for what limited the count. `last` is the last guard or limit
+ * that changed it. */
 static const char *
-get_cause(const struct scale_input *in, const struct scale_decision *d, const char *guard)
+get_cause(const struct scale_input *in, const struct scale_decision *d, const char *last)
 {
 	if (in->override != NULL)
-		return guard; /* The override guard runs last. */
+		return last; /* The override is the last limit. */
 	if (in->proposal.outcome == POLICY_FAILED)
 		return "failed";
 	if (in->proposal.outcome == POLICY_UNDEFINED)
 		return "undefined";
-	return d->desired == d->raw ? "" : guard;
+	return d->desired == d->raw ? "" : last;
+}
+
+static void
+run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
+{
+	for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
+		uint32_t before = g->n;
+
+		g->always_trace = false;
+		g->until_ns = 0;
+		guards[i].run(g);
+		if (g->n != before) {
+			d->cause = guards[i].name;
+			d->until_ns = g->until_ns;
+		}
+		if (g->n != before || g->always_trace)
+			trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", guards[i].name,
+			    g->n, g->reason);
+	}
+}
+
+/* Returns true if a limit is the cause of the count `n`, although it need not change it. A guard
+ * may keep 6 replicas for a few more minutes, but a floor of 6 is why they will stay. */
+static bool
+explains_count(const struct scale_input *in, const struct scale_limit *limit, uint32_t n)
+{
+	const struct scale_rule *rule = limit->rule;
+
+	if (limit->source == SCALE_LIMIT_OVERRIDE)
+		return true;
+	if (rule == NULL || rule->match == NULL)
+		return false;
+	if (in->proposal.outcome != POLICY_DEFINED)
+		return n != 0 && rule->replicas == n;
+	return in->proposal.replicas != n &&
+	    size_range_clamp(limit->range, in->proposal.replicas) == n;
+}
+
+static void
+apply_limits(struct guard_ctx *g, struct scale_decision *d, const char **trace)
+{
+	struct scale_limits limits;
+
+	limits_collect(g, &limits);
+	for (size_t i = 0; i < limits.n; i++) {
+		const struct scale_limit *limit = &limits.items[i];
+		uint32_t before = g->n;
+
+		g->n = size_range_clamp(limit->range, g->n);
+		if (g->n == before && !explains_count(g->input, limit, g->n))
+			continue;
+		d->cause = scale_limit_name(limit->source);
+		d->until_ns = 0;
+		d->rule = limit->rule;
+		d->limit_reason = limit->reason;
+		trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", d->cause, g->n,
+		    limit->reason);
+	}
+	d->is_own_count = limits_is_own_count(g->input, g->memory);
+	limits_record_own_count(g->input, g->memory, g->n);
 }
 
 void
@@ -177,33 +235,21 @@ scale_decide(struct arena *arena, const struct scale_input *in, struct scale_mem
 {
 	const char **trace = arena_array(arena, TRACE_MAX, sizeof(*trace));
 	struct guard_ctx g = { .arena = arena, .input = in, .memory = memory };
-	struct scale_decision d = { .raw = in->desired, .trace = trace };
-	const char *limited_by = "";
+	struct scale_decision d = {
+		.raw = in->desired, .trace = trace, .cause = "", .limit_reason = ""
+	};
 
 	if (in->proposal.outcome == POLICY_DEFINED)
 		d.raw = in->proposal.replicas;
 	g.n = d.raw;
 	memory_begin(memory, in);
 	trace[d.n_trace++] = first_line(arena, in);
-	for (size_t i = 0; i < ARRAY_LEN(guards); i++) {
-		uint32_t before = g.n;
-
-		g.always_trace = false;
-		g.until_ns = 0;
-		guards[i].run(&g);
-		if (g.n == before && !g.always_trace)
-			continue;
-		if (g.n != before || in->override != NULL) {
-			limited_by = guards[i].name;
-			d.until_ns = g.until_ns;
-		}
-		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)", guards[i].name, g.n,
-		    g.reason);
-	}
+	run_guards(&g, &d, trace);
+	apply_limits(&g, &d, trace);
 	trace[d.n_trace++] = number_line(arena, "final", g.n);
 	assert(d.n_trace <= TRACE_MAX);
 	d.desired = g.n;
-	d.cause = get_cause(in, &d, limited_by);
+	d.cause = get_cause(in, &d, d.cause);
 	d.stuck = in->observed_known && memory->progress_ns != 0 &&
 	    in->tick_ns - memory->progress_ns >= in->settings->progress_s * NS_PER_S;
 	compare(memory, in, &d);
@@ -215,33 +261,45 @@ scale_decide(struct arena *arena, const struct scale_input *in, struct scale_mem
 	*ret = d;
 }
 
-/* A rate limit only delays a change, unless it allows none. Missing metrics return,
- * but a policy that lacks a required proposal never scales in. */
+/* A rate limit only delays a change, unless it allows none. */
 static void
 block_direction(struct guard_ctx *g)
 {
 	const struct scale_settings *s = g->input->settings;
+	bool blocks_out = s->up_select == SCALE_SELECT_DISABLED;
+	bool blocks_in = s->down_select == SCALE_SELECT_DISABLED ||
+	    s->down_replicas + s->down_percent == 0;
 
-	if (g->n > g->input->desired ? s->up_select == SCALE_SELECT_DISABLED :
-				       s->down_select == SCALE_SELECT_DISABLED ||
-		    s->down_replicas + s->down_percent == 0 || g->input->proposal.missing != NULL)
+	if (g->n > g->input->desired ? blocks_out : blocks_in)
 		g->n = g->input->desired;
+}
+
+/* Returns true for a limit that comes from the circumstances, and not from a policy or a spec. */
+static bool
+is_temporary(enum scale_limit_source source)
+{
+	return source == SCALE_LIMIT_RESTORE || source == SCALE_LIMIT_FREEZE ||
+	    source == SCALE_LIMIT_MISSING_METRIC || source == SCALE_LIMIT_GROUP ||
+	    source == SCALE_LIMIT_OVERRIDE;
 }
 
 uint32_t
 scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
 {
-	static guard_function *const lasting[] = { guard_significance, guard_tolerance,
-		guard_scale_in_check, block_direction, guard_zero, guard_fallback, guard_schedule,
-		guard_bounds };
+	static guard_function *const lasting[] = { guard_significance, guard_scale_in_check,
+		block_direction, guard_zero };
 	struct scale_memory copy = *memory;
 	struct guard_ctx g = { .arena = arena,
 		.input = in,
 		.memory = &copy,
-		.is_settling = true,
 		.n = in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas : in->desired };
+	struct scale_limits limits;
 
 	for (size_t i = 0; i < ARRAY_LEN(lasting); i++)
 		lasting[i](&g);
+	limits_collect(&g, &limits);
+	for (size_t i = 0; i < limits.n; i++)
+		if (!is_temporary(limits.items[i].source))
+			g.n = size_range_clamp(limits.items[i].range, g.n);
 	return g.n;
 }

@@ -1,27 +1,26 @@
-/* Scaling guards, which limit the replica count that a policy proposes.
+/* Scaling guards, which judge the replica count that a policy proposes, and the limits after them.
  *
  * Everything here is a pure function: the caller passes the tick's time, and
  * nothing does I/O. The functions are thread-safe as long as their arguments
  * are not shared.
  *
- * A policy proposes a replica count and a chain of guards limits it. Each guard
- * receives the count that the previous guard left, and adds a trace line only
- * if it changes the count (an operator's override is always traced). The state
- * that guards keep between ticks is one value of a few hundred bytes. It is
- * replicated with the decision, so a new leader continues where the old one
- * stopped.
+ * A policy proposes a replica count, the need. A chain of guards (guard.def) judges it, and a
+ * list of limits (limit.def) then clamps the result. Each receives the count that the previous one
+ * left, and adds a trace line if it changes or explains the count. The state that they keep
+ * between ticks is one value of a few hundred bytes. It is replicated with the decision, so a new
+ * leader continues where the old one stopped.
  *
  * Invariants (tested in tests/unit/decision/scaling):
  * 1. A decision is within the input's `min` and `max`.
- * 2. Without evidence, no replica is removed.
- * 3. The count differs from the count at the start of the period by no more
- *    than the rate limits allow. Additions and removals are netted, as in the
- *    Kubernetes HPA.
- * 4. Apart from bounds, groups, floors, overrides and the undo of a trial, the guards return
+ * 2. Without evidence, only a limit removes a replica.
+ * 3. The guards' count differs from the count at the start of the period by no more than the
+ *    rate limits allow. Additions and removals are netted, as in the Kubernetes HPA.
+ * 4. Apart from the undo of a trial, the guards return
  *    a count between the current desired count and the most distant proposal of any window.
  *    They exceed the desired count only if the proposal is absolute or exceeds
  *    the observed count. Draining or surge instances therefore never turn "one
- *    fewer than observed" into a scale-out. */
+ *    fewer than observed" into a scale-out.
+ * 5. No guard delays or changes a limit. */
 #pragma once
 
 #include "decision/evidence.h"
@@ -37,17 +36,30 @@ enum {
 	/* At low traffic, this many slow or failed calls cannot cause a scale-out: a cold cache or
 	 * a deployment causes a few at any size. */
 	SCALE_IGNORED_BAD_CALLS = 3,
+	SCALE_RULES_MAX = 12, /* Only the strictest rule of each kind and layer is a limit. */
+	SCALE_WATCHED_MAX = 64, /* More than the metrics that a target can have. */
 };
 
 struct scale_proposal {
 	enum policy_outcome outcome;
 	uint32_t replicas; /* Valid with POLICY_DEFINED. */
-	bool has_ratio; /* The policy returned a load ratio. */
-	double ratio;
 	const char *reason; /* Explains a missing count; may be NULL. */
-	/* With several proposals, `parts` lists them ("cpu 7, latency 4") and
-	 * `missing` names a required one that is absent. Both may be NULL. */
-	const char *parts, *missing;
+};
+
+enum scale_limit_source {
+#define LIMIT(id, name, description) SCALE_LIMIT_##id,
+#include "decision/scaling/limit.def"
+};
+/* Returns the static name of a limit in traces, such as "at_least". */
+const char *scale_limit_name(enum scale_limit_source source);
+
+struct scale_rule { /* A limit that comes from the rules of a policy. */
+	enum scale_limit_source source; /* From SCALE_LIMIT_FAILED_RULE to SCALE_LIMIT_AT_MOST. */
+	uint32_t replicas; /* Of a floor or a ceiling. A hold keeps the current decision. */
+	bool lacks_metric; /* This ceiling must not remove any replica. */
+	const char *reason;
+	uint32_t package; /* For scale_memory.winner. */
+	struct rule_match *match; /* NULL for the hold of a rule that cannot be evaluated. */
 };
 
 /* Describes a hypothetical input with which a guard evaluates the policy again. */
@@ -110,6 +122,8 @@ struct scale_input {
 		struct str reason;
 	} restore;
 	struct schedule_bounds scheduled; /* At this tick. */
+	struct scale_rule rules[SCALE_RULES_MAX]; /* A later one overrules an earlier one. */
+	size_t n_rules;
 	double rate_activation; /* Requests per second that need no replica. */
 	/* Describes the group that limits the count to `allowance`, or NULL. */
 	const char *group;
@@ -165,6 +179,11 @@ void scale_delay_measure(struct scale_delay *delay, const struct scale_input *in
 
 enum { SCALE_REPORTED_NOW = 1 }; /* See scale_memory.reported_s. */
 
+struct watched_metrics { /* The metrics that matching rules have read, as hashes of their names. */
+	uint32_t ids[SCALE_WATCHED_MAX];
+	unsigned n;
+};
+
 /* State of the guards between ticks. All zeros is a target without decisions. */
 struct scale_memory {
 	bool used;
@@ -180,7 +199,9 @@ struct scale_memory {
 	/* The last progress of the observed count toward the desired count. */
 	int64_t progress_ns; /* 0 = converged or unknown. */
 	uint32_t progress;
-	char cause[24]; /* Name of the guard that last limited the count. */
+	char cause[24]; /* Name of the guard or limit that last changed the count. */
+	uint32_t winner; /* A hash of the package whose rule decided the count; 0 = none. */
+	struct watched_metrics watched;
 	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
 	uint32_t ready; /* Highest ready count since then. */
 	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */
@@ -193,7 +214,7 @@ struct scale_memory {
 	int64_t idle_ns; /* With scale_to_zero_delay, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */
 	uint32_t floor; /* A scheduled minimum that the count may still reflect. */
-	/* A count up to `own_max` is Regent's to cut to a scheduled maximum. Someone else has
+	/* A count up to `own_max` is Regent's to cut to a ceiling. Someone else has
 	 * added what is above. Without `has_own_max`, the limit is the usual maximum. */
 	bool has_own_max;
 	uint32_t own_max;
@@ -236,16 +257,21 @@ struct scale_decision {
 	 * allocated in the arena. They are displayed joined by " → ". */
 	const char *const *trace;
 	size_t n_trace;
-	/* The guard that limited the count ("rates"), "failed", "undefined" or
+	/* The guard or limit that changed the count ("rates"), "failed", "undefined" or
 	 * "". It equals memory->cause. */
 	const char *cause;
 	int64_t until_ns; /* When that guard will allow a scale-in; 0 if unknown. */
+	const char *limit_reason; /* Of the limit that set the count, or "". */
+	const struct scale_rule *rule; /* That limit, if it is one of the input's `rules`. */
+	bool is_own_count; /* Nobody else had raised the count above a ceiling. */
 };
-/* Runs the proposal through all guards and updates `memory`. The texts in `ret`
+/* Runs the proposal through all guards and limits, and updates `memory`. The texts in `ret`
  * are allocated in `arena`. */
 void scale_decide(struct arena *arena, const struct scale_input *input, struct scale_memory *memory,
     struct scale_decision *ret);
-/* Returns the count after the permanent guards, ignoring delays and rate limits. */
+/* Returns the count that the input's `rules` make of `n`, if all replicas are Regent's own. */
+uint32_t scale_within_rules(const struct scale_input *in, uint32_t n);
+/* Returns the count after the permanent guards and limits, ignoring delays and rate limits. */
 uint32_t scale_settle(struct arena *arena, const struct scale_input *in,
     const struct scale_memory *memory);
 

@@ -306,33 +306,6 @@ const struct setting_list setting_list_schedule = { schedule_read,
 	"\"max\": {" REPLICAS ", "
 	"\"description\": \"replaces the target's max during the period\"}}}}" };
 
-/* -- required_proposals: [NAME] ------------------------------------------- */
-
-static enum err
-expects_read(struct setting_layer *layer, struct value v, struct diag *diag)
-{
-	struct str *rows;
-	enum err e = size_check(v, VALUE_ARRAY, "a list", diag);
-
-	if (e != OK)
-		return e;
-	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
-	for (uint32_t i = 0; i < v.len; i++) {
-		struct diag cause = { 0 };
-
-		e = name_read(layer, v.items[i], &rows[i], &cause);
-		if (e != OK)
-			return err_set(diag, e, "[%u]%s", i, cause.text);
-	}
-	layer->has_expects = true;
-	layer->expects = (struct setting_expects){ rows, v.len };
-	return OK;
-}
-
-const struct setting_list setting_list_expects = { expects_read,
-	"{\"type\": \"array\", \"maxItems\": 32, "
-	"\"items\": {\"type\": \"string\", \"minLength\": 1, \"maxLength\": 128}}" };
-
 /* -- The canary of a rollout, which is only checked ----------------------- */
 
 static enum err

@@ -29,10 +29,6 @@ struct setting_schedule {
 	const struct schedule_period *rows;
 	size_t n;
 };
-struct setting_expects {
-	const struct str *rows;
-	size_t n;
-};
 
 struct scale_settings {
 #define TARGET(field, name, level, initial, type, help) int64_t field;

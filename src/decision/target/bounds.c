@@ -11,7 +11,7 @@
  * Regent never exceeds `max` itself, and an edit that lowers `max` also lowers the stored count.
  * A size above `max` is therefore someone else's, with two exceptions. The platform may not have
  * applied a lowered `max` yet, which the status `lowered_from` shows. Or a schedule has lowered
- * `max`, and the guard `schedule` then removes Regent's own replicas. */
+ * `max`, and the limit `schedule` then removes Regent's own replicas. */
 #include "decision/target/internal.h"
 
 uint32_t
@@ -61,4 +61,15 @@ target_read_bounds(struct target_ctx *d)
 	    MAX(clamp_replicas(spec->max), d->min));
 	d->max = in->scheduled.max;
 	target_set_bounds(d, in->desired);
+}
+
+/* A rule overrules the schedule, but not the spec's `max`. */
+void
+target_raise_scheduled_max(struct target_ctx *d, uint32_t floor)
+{
+	floor = MIN(floor, d->in.scheduled.usual_max);
+	if (floor <= d->max || d->size == ROW_SIZE_HELD)
+		return;
+	d->max = floor;
+	target_set_bounds(d, d->in.desired);
 }

@@ -2,31 +2,27 @@
  *
  * Regent's own guards correct a proposal by evaluating the policy on other inputs. The HPA
  * has no such corrections, so here the guards get no way to evaluate it. That leaves
- * stabilization, rate limits, bounds, and whatever an operator has turned on.
+ * stabilization, rate limits, the limits, and whatever an operator has turned on.
  * tests/integration/peers/test_hpa_trajectories.py compares the result with the real controller. */
 #include "decision/target/internal.h"
 #include "decision/scaling/hpa_formula.h"
 
-/* An SLO or another policy makes proposals that do need the corrections. */
+/* An SLO or a concurrency gives proposals that do need the corrections. */
 enum scale_emulation
 target_emulation(const struct target_ctx *d)
 {
 	const struct row_target_spec *spec = &d->object.target->spec;
-	const struct policy *policy;
 
 	if (d->settings.emulate == SCALE_EMULATE_OFF || d->object.tracked.len == 0 ||
 	    value_defined(spec->slo) || spec->concurrency != 0)
 		return SCALE_EMULATE_OFF;
-	policy = policy_for_scaling(&d->object.tick->active);
-	return policy != NULL && policy->has_self_tuning ?
-	    (enum scale_emulation)d->settings.emulate :
-	    SCALE_EMULATE_OFF;
+	return (enum scale_emulation)d->settings.emulate;
 }
 
 /* KEDA serves the result of a query or scaler to the HPA as an external metric, in whole
  * thousandths. */
 struct value
-target_with_query_replicas(const struct target_ctx *d, struct value replicas)
+target_with_query_replicas(const struct target_ctx *d, struct value replicas, double headroom)
 {
 	struct value list = d->object.tracked;
 	uint32_t ready = d->in.ready_known ? d->in.ready : d->in.observed;
@@ -44,7 +40,7 @@ target_with_query_replicas(const struct target_ctx *d, struct value replicas)
 		result = value_get(d->queried, value_string(entry.name));
 		if (!value_is_number(result) || value_to_double(result) < 0)
 			continue;
-		sample.sum = (uint64_t)MIN(value_to_double(result) * 1000 + 1e-6, 1e18);
+		sample.sum = (uint64_t)MIN(value_to_double(result) * headroom * 1000 + 1e-6, 1e18);
 		if (hpa_replicas(&d->in, &entry, &sample, &n))
 			replicas = value_object_with(d->object.arena, replicas,
 			    value_string(entry.name), value_int(n));

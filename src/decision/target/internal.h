@@ -2,6 +2,7 @@
  * allocated in the object's arena. */
 #pragma once
 
+#include "api/wire/sample.h"
 #include "decision/policy/internal.h"
 #include "decision/target/target.h"
 
@@ -23,8 +24,16 @@ struct target_sample { /* A metric from Kubernetes. */
 	const char *error; /* Why it is missing, or NULL. */
 	struct metric_age age;
 	struct metric_coverage coverage;
-	bool has_replicas;
-	uint32_t replicas; /* The result of the HPA's formula. */
+	bool has_pods; /* The HPA's formula can use the next two fields. */
+	struct metric_entry entry;
+	struct wire_sample pods;
+};
+struct target_need { /* The sources of the need (need.c). */
+	const struct policy *policy; /* The bundle's where it has a size, or else the default. */
+	struct value input; /* Its input, which also has input.rules. */
+	const struct rule_match *headroom; /* The highest, or NULL. */
+	struct scale_proposal of_load; /* The policy's size without that headroom. */
+	struct rule_match *rule; /* The `needs` or `headroom` that sets the need, or NULL. */
 };
 struct target_ctx { /* The context of one target at one tick. */
 	struct object object;
@@ -34,9 +43,12 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct target_windows *windows;
 	struct value input; /* The policy's input. */
 	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
+	struct rule_results rules;
+	struct target_need need;
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */
 	bool adopted; /* The observed size replaced the stored count. */
+	bool is_first_observation; /* A new target starts from its observed size at this tick. */
 	uint32_t min,
 	    max; /* From the spec and the schedule. Those of `in` apply to the decision. */
 	struct platform_bounds platform;
@@ -50,6 +62,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	const char *anomaly, *candidate_divergence;
 	struct value baseline;
 	bool has_query_error;
+	bool is_idle; /* No call has completed recently. */
 	bool has_sparse_latencies; /* Agents report them only every few seconds, as from scrapes. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
@@ -64,11 +77,13 @@ struct target_ctx { /* The context of one target at one tick. */
 void target_set_bounds(struct target_ctx *target, uint32_t size);
 /* Returns the count that is nearest to `n` within the platform's bounds (bounds.c). */
 uint32_t target_within_platform(const struct target_ctx *target, uint32_t n);
+/* Raises a scheduled maximum to `floor`, but not beyond the spec's own (bounds.c). */
+void target_raise_scheduled_max(struct target_ctx *target, uint32_t floor);
 /* Fills the guards' input from the spec, the settings and the tick. */
 void target_begin(struct target_ctx *target, uint32_t desired);
 /* Reads the target's bounds from its spec and its schedule, and sets those of the guards. */
 void target_read_bounds(struct target_ctx *d);
-/* Evaluates the policy on `input` and runs the guards. */
+/* Evaluates the rules and the policy on `input`, and applies the guards and the limits. */
 void target_decide(struct target_ctx *target, struct scale_decision *ret);
 /* Returns the parsed input. It is parsed on first use, since few ticks need it. */
 const struct row_input *target_parsed_input(struct target_ctx *target);
@@ -90,6 +105,29 @@ bool target_signal(void *ctx, size_t i, struct str *ret_name);
 /* Returns `input` with the target's first `n` signals at zero in both windows. */
 struct value target_zero_signals(struct target_ctx *target, struct value input, size_t n);
 
+/* Rules as limits (rule_limits.c) */
+
+/* Evaluates the composable rules into `rules`, and adds their limits to the guards' input. */
+void target_evaluate_rules(struct target_ctx *target);
+/* Returns target_metric_gap() for the first metric of a rule that has a gap, or NULL. */
+const char *target_rule_gap(const struct target_ctx *target, const struct rule_match *match);
+/* Sets the effect that each matching rule has had on `decision`. */
+void target_record_effects(struct target_ctx *target, const struct scale_decision *decision);
+
+/* The need (need.c) */
+
+/* Returns the need, and stores its sources. Records a failure if there is none. */
+struct scale_proposal target_find_need(struct target_ctx *target);
+/* Returns the need that the same sources give for another input. */
+struct scale_proposal target_need_for(const struct target_ctx *target, struct value input);
+
+/* Reasons (reason.c) */
+
+/* Returns the one line that is stored with a decision. */
+const char *target_reason(struct target_ctx *target, const struct scale_decision *decision);
+/* Returns tick_result.explanation. */
+struct value target_explanation(struct target_ctx *target, const struct scale_decision *decision);
+
 /* The forecast and the capacity (forecast_input.c) */
 
 /* Adds input.forecast and input.capacity to `input`. `forecaster` may be NULL. */
@@ -101,11 +139,13 @@ struct value target_without_step(struct arena *arena, struct value input);
 
 /* Emulation of the HPA (hpa_emulation.c) */
 
-/* Returns the setting `emulate`, or SCALE_EMULATE_OFF unless the policy uses only the
+/* Returns the setting `emulate`, or SCALE_EMULATE_OFF unless the spec has only goals for the
  * HPA's formula. */
 enum scale_emulation target_emulation(const struct target_ctx *target);
-/* Returns `replicas` with the HPA's result for each query among the spec's `metrics`. */
-struct value target_with_query_replicas(const struct target_ctx *target, struct value replicas);
+/* Returns `replicas` with the HPA's result for each query among the spec's `metrics`, at
+ * `headroom` times its value. */
+struct value target_with_query_replicas(const struct target_ctx *target, struct value replicas,
+    double headroom);
 /* Restricts the guards' input to what the HPA would use. */
 void target_emulate_hpa(struct target_ctx *target);
 
@@ -129,6 +169,9 @@ void target_size_begin(struct target_ctx *target, int64_t reported_ns);
 void target_size_propose(struct target_ctx *target);
 /* Makes the count usable if the decision gave it a basis. */
 void target_size_end(struct target_ctx *target, const struct scale_decision *decision);
+/* Returns true if an edit or an override has changed the count since the last decision. The
+ * state machine then clears that decision's reason. */
+bool target_was_resized_by_command(const struct object *object);
 /* Returns true if a target has an unexpired override besides any emergency stop. */
 bool target_has_own_override(const struct object *object);
 /* Returns the `activation` of the request rate, or 0. */
@@ -146,6 +189,9 @@ void target_read_samples(struct target_ctx *target, const struct pipeline_observ
  * the same at any size of the target. */
 struct value target_with_hpa_replicas(const struct target_ctx *target, struct value input,
     bool means_only);
+/* Returns `input` with the members of `hpa_replicas` computed for `headroom` times the load. */
+struct value target_hpa_with_headroom(const struct target_ctx *target, struct value input,
+    double headroom);
 
 /* Missing and late metrics (metric_status.c, metric_delay.c) */
 
@@ -156,6 +202,9 @@ bool target_is_stale(const struct target_ctx *target, struct metric_age age);
 /* Adds `metric_status` to the input, and describes the expected metrics that are
  * late, partial, stale or missing in the guards' evidence. */
 void target_add_metric_status(struct target_ctx *target, const struct pipeline_observed *observed);
+/* Returns why a rule cannot rely on a metric of the input, such as "jobs is stale", or NULL. The
+ * name may be RULE_ANY_METRIC. */
+const char *target_metric_gap(const struct target_ctx *target, struct str name);
 /* Records the target's size, and converts late CPU utilization to that size: in
  * the windows, or in the returned copy of the query results `queried`. Call it
  * before the input is built. */

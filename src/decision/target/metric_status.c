@@ -19,6 +19,7 @@ enum {
 	HOUR_S = 3600,
 	STATUS_MAX = 10 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
+_Static_assert((int)STATUS_MAX < (int)SCALE_WATCHED_MAX, "rules can watch all metrics");
 
 enum metric_state { STATE_FRESH, STATE_PARTIAL, STATE_STALE, STATE_MISSING };
 static const char *const state_names[] = { "fresh", "partial", "stale", "missing" };
@@ -58,7 +59,6 @@ struct survey {
 	struct value metrics, queries;
 	struct window_freshness freshness;
 	uint32_t n_exporters; /* The replicas that a sum should include; 0 if unknown. */
-	bool idle; /* The request rate is known to be zero. */
 	bool at_zero; /* No replica exists that could report. */
 	bool may_use_resources; /* The spec does not list all that the policy needs. */
 	bool has_fresh; /* Some metric is fresh. */
@@ -245,7 +245,7 @@ static bool
 is_excused(const struct survey *s, const struct builtin *builtin)
 {
 	return builtin != NULL &&
-	    (builtin->optional || s->at_zero || (builtin->needs_calls && s->idle));
+	    (builtin->optional || s->at_zero || (builtin->needs_calls && s->d->is_idle));
 }
 
 static bool
@@ -291,8 +291,8 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 	    builtin->measure == MEASURE_CALLS ? 0 : LEVEL_VALID_S);
 	bool queried = has_member(s->queries, name), expected = false;
 	/* After a restart, restored blocks show zero calls even if nothing counts them. */
-	bool is_unproven = builtin->measure == MEASURE_CALLS && s->idle && sample->sample_s == 0 &&
-	    *last_s == 0;
+	bool is_unproven = builtin->measure == MEASURE_CALLS && s->d->is_idle &&
+	    sample->sample_s == 0 && *last_s == 0;
 
 	/* Latencies are as sparse as the calls, so their age proves nothing. */
 	if (builtin->measure == MEASURE_LATENCY && status.state == STATE_STALE)
@@ -493,7 +493,7 @@ target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *o
 		s.n_exporters = observed->measured;
 	else if (d->in.observed_known)
 		s.n_exporters = d->in.ready_known ? d->in.ready : d->in.observed;
-	s.idle = is_idle(&s);
+	d->is_idle = is_idle(&s);
 	add_queries(&s);
 	add_gauges(&s);
 	add_builtins(&s, true);
@@ -504,4 +504,54 @@ target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *o
 	buf_fini(&s.unusable);
 	d->input = value_object_with(arena, d->input, value_string_c("metric_status"),
 	    value_object_from(s.pairs, s.n));
+}
+
+/* The metrics of rules */
+
+static bool
+lacks_reports(const struct decision_evidence *e)
+{
+	return !e->warm || e->coverage * 100 < SCALE_IN_COVERAGE_PERCENT ||
+	    e->missing_agents != NULL;
+}
+
+/* Returns true if a built-in metric has no value only because there is nothing to measure, as an
+ * idle target has no error rate. */
+static bool
+has_nothing_to_measure(const struct target_ctx *d, struct str name)
+{
+	const struct builtin *builtin = find_builtin(name);
+	bool counts_calls = has_member(wire_get(d->input, "metrics"), STR(TICK_QUERY_RATE));
+
+	if (builtin == NULL)
+		return false;
+	if (d->in.observed_known && d->in.observed == 0)
+		return true;
+	return builtin->needs_calls && counts_calls && d->is_idle;
+}
+
+const char *
+target_metric_gap(const struct target_ctx *d, struct str name)
+{
+	const struct decision_evidence *e = &d->in.evidence;
+	struct value status = value_get(wire_get(d->input, "metric_status"), value_string(name));
+	struct str state = wire_str_or(status, "state", STR("fresh"));
+
+	if (str_eq_c(name, RULE_ANY_METRIC)) {
+		if (e->missing_metrics != NULL)
+			return e->missing_metrics;
+		if (lacks_reports(e) || e->agents_now == 0 || e->has_unmeasured_replicas)
+			return "the metrics are partial";
+		return e->partial_metric;
+	}
+	if (str_eq_c(state, "fresh")) {
+		if (!has_member(wire_get(d->input, "metrics"), name) &&
+		    !has_nothing_to_measure(d, name))
+			state = STR("missing");
+		else if (!has_member(d->queried, name) && lacks_reports(e))
+			state = STR("partial");
+		else
+			return NULL;
+	}
+	return arena_printf(d->object.arena, STR_FMT " is " STR_FMT, STR_ARG(name), STR_ARG(state));
 }

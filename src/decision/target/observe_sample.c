@@ -171,8 +171,8 @@ target_observe_sample(struct target_ctx *d, const struct scale_decision *decisio
 	if (s.goal == OBSERVE_GOAL_NONE || value_defined(target->spec.slo) ||
 	    target->spec.concurrency != 0)
 		add_implicit_goal(d, &s);
-	else if (own != NULL && own->tick_ns != in->tick_ns &&
-	    policy_for_scaling(&d->object.tick->active) == policy_default())
+	else if (own != NULL && own->tick_ns != in->tick_ns && !d->object.has_own_need &&
+	    d->need.rule == NULL)
 		advance_own_size(d, exact, decision->desired, own, &s);
 	return s;
 }

@@ -8,6 +8,8 @@
 #include "decision/target/internal.h"
 #include "decision/scaling/hpa_formula.h"
 
+#include <math.h>
+
 /* The time within which metrics-server reports a new pod, at its default resolution. */
 enum { SETTLE_S = 120 };
 
@@ -177,8 +179,9 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 		convert_cpu(d, &sample, &value);
 	ret->value = metric_round(d->object.arena, value);
 	/* A sample without pods is treated like a query result. */
-	ret->has_replicas = metric_traits[entry->from].reader == METRIC_READER_KUBERNETES &&
-	    hpa_replicas(&d->in, entry, &sample, &ret->replicas);
+	ret->has_pods = metric_traits[entry->from].reader == METRIC_READER_KUBERNETES;
+	ret->entry = *entry;
+	ret->pods = sample;
 }
 
 /* Returns a backtest's recorded value. rescale_input() converts cpu_avg to its size. */
@@ -276,22 +279,48 @@ target_read_samples(struct target_ctx *d, const struct pipeline_observed *observ
 	evidence_add(d);
 }
 
-struct value
-target_with_hpa_replicas(const struct target_ctx *d, struct value input, bool means_only)
+/* Returns the result of the HPA's formula by metric, for `headroom` times the measured load. */
+static struct value
+hpa_results(const struct target_ctx *d, bool means_only, double headroom)
 {
-	struct arena *arena = d->object.arena;
 	struct value replicas = value_object_from(NULL, 0);
 
 	if (d->in.emulate != SCALE_EMULATE_OFF)
-		replicas = target_with_query_replicas(d, replicas);
-	else if (d->samples.n == 0)
-		return input;
+		replicas = target_with_query_replicas(d, replicas, headroom);
 	for (size_t i = 0; i < d->samples.n; i++) {
 		const struct target_sample *sample = &d->samples.items[i];
+		struct wire_sample pods = sample->pods;
+		uint32_t n;
 
-		if (sample->has_replicas && (sample->is_mean || !means_only))
-			replicas = value_object_with(arena, replicas, value_string(sample->name),
-			    value_int(sample->replicas));
+		if (!sample->has_pods || (means_only && !sample->is_mean))
+			continue;
+		pods.sum = (uint64_t)MIN(round((double)pods.sum * headroom), 1e18);
+		if (hpa_replicas(&d->in, &sample->entry, &pods, &n))
+			replicas = value_object_with(d->object.arena, replicas,
+			    value_string(sample->name), value_int(n));
 	}
-	return value_object_with(arena, input, value_string_c("hpa_replicas"), replicas);
+	return replicas;
+}
+
+struct value
+target_with_hpa_replicas(const struct target_ctx *d, struct value input, bool means_only)
+{
+	if (d->in.emulate == SCALE_EMULATE_OFF && d->samples.n == 0)
+		return input;
+	return value_object_with(d->object.arena, input, value_string_c("hpa_replicas"),
+	    hpa_results(d, means_only, 1));
+}
+
+struct value
+target_hpa_with_headroom(const struct target_ctx *d, struct value input, double headroom)
+{
+	struct value given = wire_get(input, "hpa_replicas"), all, kept;
+
+	if (!value_defined(given))
+		return input;
+	all = kept = hpa_results(d, false, headroom);
+	for (uint32_t i = 0; i < all.len; i++)
+		if (!value_defined(value_get(given, all.pairs[i].key)))
+			kept = value_object_without(d->object.arena, kept, all.pairs[i].key);
+	return value_object_with(d->object.arena, input, value_string_c("hpa_replicas"), kept);
 }

@@ -53,7 +53,7 @@ next_step(const struct target_ctx *d, uint32_t size, uint32_t n)
 	next.parsed.known = false;
 	next.in.ctx = &next;
 	next.in.desired = next.in.observed = next.in.ready = n;
-	next.in.proposal = evaluate_scaling(&next.object, next.input, &next.settings, n);
+	next.in.proposal = target_need_for(&next, next.input);
 	return scale_settle(arena, &next.in, d->memory);
 }
 
@@ -106,6 +106,7 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
 	second.object.spec_layer = NULL;
 	second.object.failure = TICK_OK;
 	second.object.text = "";
+	second.object.has_own_need = false;
 	object_scale_settings(&second.object, &second.settings);
 	second.in.settings = &second.settings;
 	target_read_bounds(&second);

@@ -331,12 +331,10 @@ static struct scale_proposal
 propose(void *ctx, const struct scale_variant *variant)
 {
 	struct target_ctx *d = ctx;
-	struct object what_if = d->object;
 	struct arena *arena = d->object.arena;
 	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
 	struct row_input short_input;
 
-	what_if.failure = TICK_OK;
 	if (variant->short_window) {
 		/* If a test omits the short window, it equals the long one. */
 		row_input_read(d->parsed.window.recent, &short_input);
@@ -370,7 +368,7 @@ propose(void *ctx, const struct scale_variant *variant)
 		input = target_zero_signals(d, input, variant->n_zeroed);
 	if (variant->omit_step)
 		input = target_without_step(arena, input);
-	return evaluate_scaling(&what_if, input, &d->settings, variant->observed);
+	return target_need_for(d, input);
 }
 
 static bool
@@ -446,15 +444,20 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	in->hpa_abstains = false;
 	in->propose = propose;
 	in->signal = target_signal;
+	target_evaluate_rules(d);
+	in->proposal = target_find_need(d);
+	/* The default stabilization depends on the source of the need. */
+	if (object->has_own_need)
+		object_scale_settings(object, &d->settings);
 	in->capacity = target_read_capacity(d);
+	/* Only the HPA's own formula can do without the guards' corrections. */
+	if (object->has_own_need || (d->need.rule != NULL && d->need.rule->kind == RULE_NEEDS))
+		in->emulate = SCALE_EMULATE_OFF;
 	if (in->emulate != SCALE_EMULATE_OFF)
 		target_emulate_hpa(d);
-	in->proposal = object->failure == TICK_BAD_SPEC ?
-	    (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text } :
-	    evaluate_scaling(object, d->input, &d->settings,
-		in->observed_known ? in->observed : in->desired);
 	target_size_propose(d);
 	scale_decide(object->arena, in, d->memory, ret);
+	target_record_effects(d, ret);
 	if (is_delay_intended(d))
 		ret->stuck = false;
 	target_size_end(d, ret);
@@ -596,77 +599,6 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
 }
 
-/* Returns the trace line of the guard that limited the count, or NULL. */
-static const char *
-guard_line(const struct scale_decision *decision)
-{
-	size_t len = strlen(decision->cause), i;
-
-	for (i = decision->n_trace; len != 0 && i-- > 0;)
-		if (strncmp(decision->trace[i], decision->cause, len) == 0 &&
-		    decision->trace[i][len] == ' ')
-			return decision->trace[i];
-	return NULL;
-}
-
-/* Returns true if an edit or an override has changed the count since the last decision. The
- * state machine then clears that decision's reason. */
-static bool
-was_resized_by_command(const struct object *object)
-{
-	return object->decided->known && object->changed->revision > object->decided->revision &&
-	    object->target->reason.len == 0;
-}
-
-static const char *
-build_reason(struct target_ctx *d, const struct scale_decision *decision)
-{
-	struct object *object = &d->object;
-	const char *line = guard_line(decision), *reasons, *one;
-	struct buf text = { 0 };
-
-	if (d->in.is_surge)
-		buf_add_c(&text, "surge in the last 2 s: ");
-	if (was_resized_by_command(object) && object->override == NULL)
-		buf_printf(&text, "the target was changed by " STR_FMT "; ",
-		    STR_ARG(object->changed->user));
-	if (d->correction.time_ns != 0)
-		buf_printf(&text, "corrected drift: something else had changed the size to %u; ",
-		    d->correction.from);
-	if (d->adopted || d->found_out_of_bounds)
-		buf_printf(&text, "found %u running, starting from %u; ", d->in.existing,
-		    d->in.desired);
-	if (d->in.proposal.outcome != POLICY_DEFINED) {
-		buf_add_c(&text, object->text);
-	} else {
-		reasons = evaluate_reasons(object, d->input);
-		if (reasons[0] != '\0')
-			buf_add_c(&text, reasons);
-		else
-			buf_printf(&text, "the policy proposes %u", decision->raw);
-	}
-	if (line != NULL)
-		buf_printf(&text, "; %s", line);
-	if (d->has_query_error && strcmp(decision->cause, "freshness") != 0)
-		buf_printf(&text, "; %s", d->in.evidence.missing_metrics);
-	if (d->in.evidence.empty_metric != NULL)
-		buf_printf(&text, "; %s has its if_empty value", d->in.evidence.empty_metric);
-	if (object->override_ended != NULL)
-		buf_printf(&text, "; %s", object->override_ended);
-	if (!row_size_is_usable(d->size) && !object->stop->known)
-		buf_printf(&text, "; %s",
-		    object->override != NULL && d->in.observed_known ?
-			"the running size is left as it is" :
-			pipeline_size_text(d->size));
-	if (decision->stuck)
-		buf_printf(&text, "; stuck at %u of %u", d->in.observed, d->in.desired);
-	if (d->anomaly != NULL)
-		buf_printf(&text, "; anomaly: the baseline is %s", d->anomaly);
-	one = one_line(object->arena, buf_str(&text));
-	buf_fini(&text);
-	return one;
-}
-
 /* Returns true while a new target without a size waits for its actuator's first
  * report. That usually comes soon, and keeps the placeholder out of the history. */
 static bool
@@ -689,10 +621,10 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 	    d->takeover != d->before.takeover ||
 	    object->decided->revision < object->target->fence ||
 	    d->before.override_time != (object->override == NULL ? 0 : object->override->time) ||
-	    was_resized_by_command(object);
+	    target_was_resized_by_command(object);
 }
 
-/* Builds the row. A decision is recorded if the count, the limiting guard, the
+/* Builds the row. A decision is recorded if the count, the guard or rule that set it, the
  * override or the version changed, or if the target became stuck or anomalous.
  * So are a correction of drift and the start or end of a query error, which the reason names.
  * Otherwise the row is quiet and only updates state, or is omitted. */
@@ -710,7 +642,8 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		return VALUE_UNDEF;
 	*ret_memory_only = !size_changed(d, decision) && object->override_ended == NULL &&
 	    d->correction.time_ns == 0 && !object_has_new_override(object) &&
-	    strcmp(previous->cause, decision->cause) == 0 && decision->stuck == d->before.stuck &&
+	    strcmp(previous->cause, decision->cause) == 0 &&
+	    previous->winner == d->memory->winner && decision->stuck == d->before.stuck &&
 	    d->has_query_error == d->before.query_error &&
 	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
@@ -729,34 +662,15 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		.proposed = d->in.proposal.outcome == POLICY_DEFINED ? value_int(decision->raw) :
 								       VALUE_UNDEF,
 		.desired = value_int(decision->desired),
-		.reason = value_string_c(build_reason(d, decision)),
+		.reason = value_string_c(target_reason(d, decision)),
 		.trace = texts_value(object->arena, decision->trace, decision->n_trace),
 		.input = decision->desired !=
 			(d->adopted ? d->in.desired : clamp_replicas(object->target->desired)) ?
-		    recordable_input(d->input) :
+		    recordable_input(d->need.input) :
 		    VALUE_UNDEF,
 		.status = status,
 		.memory = memory,
 		.baseline = d->baseline });
-}
-
-/* Returns the policy's reasons, the scheduled bounds, and the limiting guard with its end. */
-static struct value
-build_explanation(struct target_ctx *d, const struct scale_decision *decision)
-{
-	const struct schedule_bounds *scheduled = &d->in.scheduled;
-
-	return OBJECT(d->object.arena,
-	    { "reason",
-		value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
-			evaluate_reasons(&d->object, d->input) :
-			d->object.text) },
-	    { "scheduled_min", scheduled->min == 0 ? VALUE_UNDEF : value_int(scheduled->min) },
-	    { "scheduled_max",
-		scheduled->ceiling == NULL ? VALUE_UNDEF : value_int(scheduled->max) },
-	    { "limit", optional_text(guard_line(decision)) },
-	    { "limit_until",
-		decision->until_ns == 0 ? VALUE_UNDEF : value_int(decision->until_ns) });
 }
 
 static void
@@ -769,7 +683,8 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 
 	ret->evidence = d->in.evidence;
 	ret->capped = d->windows->long_window.capped != NULL;
-	ret->input = d->input;
+	ret->input = d->need.input;
+	ret->rules = d->rules;
 	ret->sampled = d->sampled;
 	ret->frozen = d->in.freeze_in != NULL;
 	ret->anomaly = d->anomaly;
@@ -789,6 +704,7 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),
+		.has_own_need = d->object.has_own_need,
 		.states_capacity = scaling_spec_states_capacity(&target->spec),
 		.needs_metrics = d->in.has_metric_source ||
 		    (d->settings.schedule.n == 0 && d->object.failure == TICK_UNDEFINED),
@@ -855,6 +771,6 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
 	if (tick->explain)
-		ret->explanation = build_explanation(&d, &decision);
+		ret->explanation = target_explanation(&d, &decision);
 	object_fini(&d.object);
 }

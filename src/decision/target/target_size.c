@@ -98,6 +98,13 @@ read_restore(struct target_ctx *d)
 }
 
 bool
+target_was_resized_by_command(const struct object *object)
+{
+	return object->decided->known && object->changed->revision > object->decided->revision &&
+	    object->target->reason.len == 0;
+}
+
+bool
 target_has_own_override(const struct object *object)
 {
 	return object->target->override.known && object->override_ended == NULL;
@@ -123,6 +130,7 @@ adopt_live_size(struct target_ctx *d, enum row_size basis)
 	target_set_bounds(d, live);
 	start_from(d, lost_excess ? d->max : live);
 	d->found_out_of_bounds = in->desired != live;
+	d->is_first_observation = is_new && !in->observe;
 	d->adopted = in->desired != stored;
 	d->size = ROW_SIZE_CONFIRMED;
 }
@@ -143,8 +151,11 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 			d->size = ROW_SIZE_OUTDATED;
 	}
 	if (target_has_own_override(object)) {
-		if (object->target->override.kind == ROW_OVERRIDE_SET)
+		if (object->target->override.kind == ROW_OVERRIDE_SET) {
 			d->size = ROW_SIZE_CONFIRMED;
+			/* Regent runs these replicas, so a ceiling applies when the override ends. */
+			d->memory->has_own_max = false;
+		}
 		return;
 	}
 	/* During an emergency stop, people set the size. */
@@ -181,7 +192,7 @@ target_size_propose(struct target_ctx *d)
 
 	/* A rate-limited step up from a placeholder could be a scale-in. */
 	if (lacks_size(d) && in->proposal.outcome == POLICY_DEFINED)
-		start_from(d, MAX(in->desired, in->proposal.replicas));
+		start_from(d, MAX(in->desired, scale_within_rules(in, in->proposal.replicas)));
 }
 
 void

@@ -180,8 +180,6 @@ bool bundle_find_unowned_rule(const struct bundle *bundle, const struct rego_pol
  * result type, or ANY if it differs between requests and circuits. */
 #define BUNDLE_DECIDING_RULES(X) \
 	X(DESIRED, scaling, "desired_replicas", NUMBER) \
-	X(PROPOSALS, scaling, "proposals", NUMBERS) \
-	X(RATIO, scaling, "ratio", NUMBER) \
 	X(DECISION, circuit, "decision", TEXT) \
 	X(OPEN, circuit, "open", BOOL) \
 	X(ADMIT, circuit, "admit", NUMBER) \

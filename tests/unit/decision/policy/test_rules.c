@@ -186,7 +186,6 @@ TEST(metrics_of_a_rule_are_found_through_its_helpers)
 		compile(&e, buf_cstr(&source),
 		    "package lib\nf(x) := 1 if x == 0 else := lag\nlag := input.metrics.lag");
 		metrics = &e.set.rules.items[0].metrics;
-		buf_add_c(&e.text, metrics->reads_any ? "*" : "");
 		for (size_t k = 0; k < metrics->names.n; k++)
 			buf_add_str(&e.text, metrics->names.items[k]);
 		finish(&e, cases[i][1]);

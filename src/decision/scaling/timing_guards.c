@@ -1,6 +1,5 @@
-/* The scaling guards that apply regardless of evidence, in the order of
- * guard.def: stabilization window, rate limits, cooldown, scale to zero,
- * schedules, bounds and overrides. */
+/* The scaling guards that delay a change regardless of evidence, in the order of guard.def:
+ * stabilization window, rate limits, cooldown and scale to zero. */
 #include <math.h>
 
 #include "decision/internal.h"
@@ -37,6 +36,7 @@ slots_drop(struct scale_memory *m, int64_t until_ns)
 	m->n_slots = n;
 }
 
+/* A floor counts as a recommendation, so its end is an ordinary scale-in. */
 void
 guard_stabilization(struct guard_ctx *g)
 {
@@ -44,6 +44,7 @@ guard_stabilization(struct guard_ctx *g)
 	int64_t up_ns = S_TO_NS(in->settings->scale_up_stabilization_s);
 	int64_t down_ns = S_TO_NS(in->settings->scale_down_stabilization_s);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
+	uint32_t floor = limits_stated_floor(in), recommended = MAX(g->n, floor);
 	uint32_t low = g->n, high = g->n, before = g->n;
 	struct scale_memory *m = g->memory;
 	/* If a hold counted as a proposal, one failed scrape would restart the whole period. */
@@ -52,12 +53,16 @@ guard_stabilization(struct guard_ctx *g)
 	    (in->hpa_abstains && g->n <= in->desired);
 
 	/* Regent extends the last recommendation through a gap. The HPA records none. */
-	if (abstains && in->emulate == SCALE_EMULATE_OFF)
+	if (abstains && in->emulate == SCALE_EMULATE_OFF) {
+		m->last = MAX(m->last, floor);
 		return;
-	if (m->has_last && (abstains || m->last != g->n))
+	}
+	if (abstains)
+		recommended = floor;
+	if (m->has_last && (m->last != recommended || (abstains && floor == 0)))
 		end_run(m, now - in->period_ns, window_ns);
-	m->has_last = !abstains;
-	m->last = g->n;
+	m->has_last = !abstains || floor != 0;
+	m->last = recommended;
 	if (abstains)
 		return;
 	slots_drop(m, now - window_ns);
@@ -287,8 +292,8 @@ is_idle(const struct scale_input *in)
 							!in->has_metric_source;
 }
 
-static bool
-is_cooling_down(const struct guard_ctx *g)
+bool
+awaits_zero_delay(const struct guard_ctx *g)
 {
 	int64_t idle_ns = g->memory->idle_ns;
 
@@ -296,9 +301,9 @@ is_cooling_down(const struct guard_ctx *g)
 	    g->input->tick_ns - idle_ns < S_TO_NS(g->input->settings->zero_cooldown_s);
 }
 
-/* Returns why the target needs a replica, or NULL. A request that woke it
- * counts for one window, because it reaches the metrics a few seconds late. */
-static const char *
+/* A request that woke the target counts for one window, because it reaches the metrics a few
+ * seconds late. */
+const char *
 why_not_zero(const struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
@@ -310,10 +315,9 @@ why_not_zero(const struct guard_ctx *g)
 		return "a request arrived at zero replicas";
 	if (receives_requests(in))
 		return "the target receives requests";
-	return is_cooling_down(g) ? "idle for less than scale_to_zero_delay" : NULL;
+	return awaits_zero_delay(g) ? "idle for less than scale_to_zero_delay" : NULL;
 }
 
-/* The floors run later and take precedence. */
 void
 guard_zero(struct guard_ctx *g)
 {
@@ -329,164 +333,4 @@ guard_zero(struct guard_ctx *g)
 		return;
 	g->n = 1;
 	g->reason = reason;
-}
-
-/* Floors */
-
-void
-guard_fallback(struct guard_ctx *g)
-{
-	const struct scale_settings *s = g->input->settings;
-	int64_t no_evidence_ns = g->memory->no_evidence_ns;
-
-	if (no_evidence_ns == 0 || g->n >= s->fallback_replicas ||
-	    g->input->tick_ns - no_evidence_ns < S_TO_NS(s->fallback_s))
-		return;
-	g->n = (uint32_t)s->fallback_replicas;
-	g->reason = arena_printf(g->arena, "no metrics for %lld s",
-	    (long long)((g->input->tick_ns - no_evidence_ns) / NS_PER_S));
-}
-
-static const char *
-period_text(struct arena *arena, const char *limit, uint32_t n,
-    const struct schedule_period *period)
-{
-	return arena_printf(arena, "%s %u %s%s%s", limit, n, period->when,
-	    period->version == NULL ? "" : ", tz ", period->version == NULL ? "" : period->version);
-}
-
-/* Limits the count to the scheduled maximum. When the maximum falls, this removes the replicas
- * that were within the previous one, as fast as the rate limits allow. Any others were added by
- * someone else, and stay while the policy wants them. */
-static void
-limit_to_period(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	const struct schedule_period *ceiling = in->scheduled.ceiling;
-	struct scale_memory *m = g->memory;
-	uint32_t max = in->scheduled.max, before = g->n;
-	bool is_own = in->desired <= (m->has_own_max ? m->own_max : in->scheduled.usual_max);
-	uint32_t own_max = is_own ? MAX(max, in->desired) : max;
-
-	m->has_own_max = own_max != in->scheduled.usual_max;
-	m->own_max = m->has_own_max ? own_max : 0;
-	if (!is_own || g->n <= max || (ceiling == NULL && in->desired <= max))
-		return;
-	g->n = max;
-	g->reason = ceiling == NULL ? "the scheduled period has ended" :
-				      period_text(g->arena, "at most", ceiling->max, ceiling);
-	if (max < in->desired && !g->is_settling)
-		limit_down(g);
-	g->n = MIN(g->n, before);
-}
-
-/* Gives back the replicas of a period that has ended, if no metric ever could.
- * A target whose metrics are merely missing keeps them. */
-static void
-end_period(struct guard_ctx *g, uint32_t floor)
-{
-	const struct scale_input *in = g->input;
-	struct scale_memory *m = g->memory;
-	uint32_t n = MAX(floor, in->min);
-
-	m->measured |= in->evidence.samples != 0;
-	if (m->measured || in->has_metric_source) {
-		m->floor = 0;
-		return;
-	}
-	if (in->proposal.outcome == POLICY_DEFINED)
-		n = MAX(n, in->proposal.replicas);
-	if (n == 0 && why_not_zero(g) != NULL)
-		n = 1;
-	if (floor >= m->floor || (in->desired <= n && !is_cooling_down(g))) {
-		m->floor = floor;
-	} else if (g->n > n) {
-		g->n = n;
-		g->reason = "the scheduled period has ended";
-	}
-}
-
-void
-guard_schedule(struct guard_ctx *g)
-{
-	const struct schedule_period *floor = g->input->scheduled.floor;
-	uint32_t min = g->input->scheduled.min;
-
-	end_period(g, min);
-	limit_to_period(g);
-	if (g->n >= min)
-		return;
-	g->n = min;
-	g->reason = period_text(g->arena, "at least", floor->min, floor);
-}
-
-/* The size also counts as a recommendation, so the stabilization window keeps it. */
-void
-guard_restore(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (in->activation > in->restore.revision)
-		return;
-	g->memory->last = MAX(g->memory->last, in->restore.replicas);
-	if (g->n >= in->restore.replicas)
-		return;
-	g->n = in->restore.replicas;
-	g->reason = arena_printf(g->arena, STR_FMT, STR_ARG(in->restore.reason));
-}
-
-/* Bounds, freeze and override */
-
-void
-guard_bounds(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (g->n < in->min) {
-		g->n = in->min;
-		g->reason = in->min_reason != NULL ? in->min_reason : "the minimum";
-	} else if (g->n > in->max) {
-		g->n = in->max;
-		g->reason = in->max_reason != NULL ? in->max_reason : "the maximum";
-	}
-}
-
-/* Keeps the current count, but never outside the bounds. */
-void
-guard_freeze(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (g->n >= in->desired || in->freeze_in == NULL)
-		return;
-	g->n = MAX(g->n, MIN(in->desired, in->max));
-	g->reason = in->freeze_in;
-}
-
-/* The group's maximum takes precedence over everything that delays a scale-in,
- * because a target of higher priority may be waiting for the capacity. */
-void
-guard_group(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (in->group == NULL || g->n <= in->allowance)
-		return;
-	g->n = MAX(in->allowance, in->min);
-	g->reason = in->group;
-}
-
-/* An override takes precedence over the policy and the settings, but usually not
- * over the bounds. It is traced even if it changes nothing. */
-void
-guard_override(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (in->override == NULL)
-		return;
-	g->n = in->override_unbounded ? in->override_replicas :
-					MAX(MIN(in->override_replicas, in->max), in->min);
-	g->reason = in->override;
-	g->always_trace = true;
 }
