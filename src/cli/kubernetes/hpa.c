@@ -186,7 +186,7 @@ combine(int64_t so_far, int64_t next, bool lowest)
 /* Regent has one period per direction. Where the policies differ, the choice errs on the
  * side of more replicas. */
 static struct rate_limit
-bundle_read_path(const struct direction *d, struct source_field policies, bool select_min)
+policies_read(const struct direction *d, struct source_field policies, bool select_min)
 {
 	struct rate_limit limit = { .counts_events = true };
 
@@ -237,7 +237,7 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 			    select_min	    ? "min" :
 					      "max"));
 	if (n != 0)
-		limit = bundle_read_path(d, policies, select_min);
+		limit = policies_read(d, policies, select_min);
 	else if (!d->up)
 		return limit; /* Neither limits scale-in by default. */
 	direction_set(t, d, "replicas", value_int(limit.replicas));
