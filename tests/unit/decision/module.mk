@@ -26,6 +26,7 @@ decision_tests = \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
 	tests/unit/decision/target/test_target \
 	tests/unit/decision/target/test_target_size \
+	tests/unit/decision/target/test_rule_limits \
 	tests/unit/decision/policy/test_rules \
 	tests/unit/decision/circuit/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
@@ -94,6 +95,7 @@ tests_unit_decision_policy_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_subscriptions_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_rule_limits_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -265,9 +265,9 @@ TEST(exhausted_budget_keeps_completed_ticks)
 /* -- Comparison with the live pipeline ------------------------------------ */
 
 #define BY_LOAD \
-	"package scaling\nimport rego.v1\n" \
-	"proposals[\"cpu\"] := input.current_replicas * input.metrics.cpu_avg / 0.5\n" \
-	"proposals[\"calls\"] := input.metrics.request_rate / 12\n"
+	"package rules.load\nimport rego.v1\n" \
+	"needs[\"cpu\"] := input.current_replicas * input.metrics.cpu_avg / 0.5\n" \
+	"needs[\"calls\"] := input.metrics.request_rate / 12\n"
 
 /* A target that the live pipeline evaluates tick by tick. */
 struct live {

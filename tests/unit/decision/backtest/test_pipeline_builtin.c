@@ -62,7 +62,8 @@ static const struct {
 } answers[] = {
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": \"2025-03-15T14:30:00Z\", \"input\": "
 	  "{\"metrics\": {\"load\": 20}}}])",
-	    "[{\"desired\":4,\"proposed\":4,\"trace\":[\"raw 4\",\"final 4\"]"
+	    "[{\"desired\":4,\"proposed\":4,\"reason\":\"the policy proposes 4\","
+	    "\"trace\":[\"raw 4\",\"final 4\"]"
 	    "}]" },
 	{ "regent.pipeline({\"desired\": 3}, [])", "[]" },
 	/* Decisions apply immediately, and guard state carries over. */
@@ -75,7 +76,8 @@ static const struct {
 	    "[3,2]" },
 	/* An undefined result, and no observed replicas. */
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
-	    "[{\"desired\":3,\"proposed\":null,\"trace\":[\"raw 3 (the policy returned no result: "
+	    "[{\"desired\":3,\"proposed\":null,\"reason\":\"the policy returned no result\","
+	    "\"trace\":[\"raw 3 (the policy returned no result: "
 	    "kept)\",\"final 3\"]}]" },
 	{ "[a.proposed | some a in regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": "
 	  "{\"current_replicas\": null, \"metrics\": {\"load\": 20}}}])]",
@@ -308,14 +310,14 @@ TEST(with_replacements_are_visible)
 				    "[5]") " with data.limits.high as 1 with data.regent as {} }",
 				"data.scaling.low", true),
 	    "[4]");
-	/* A replacement is not merged with the original data. */
+	/* A replacement is not merged with the original data, so the default keeps the size. */
 	assert_string_equal(
 	    evaluate(&w,
 		POLICY "low := x if { x := [a.proposed | some a in regent.pipeline({\"desired\": "
 		       "3}, " SERIES("[5]") ")]"
 					    " with data.limits as {} }",
 		"data.scaling.low", true),
-	    "[null]");
+	    "[3]");
 	fixture_fini(&w);
 }
 

@@ -34,15 +34,36 @@ fixture_json(struct fixture *w, const char *text)
 	return v;
 }
 
+enum { FIXTURE_FILES_MAX = 8 };
+
+/* Makes each package of `text` a file: policy.rego, policy2.rego and so on. Returns their number. */
+static inline size_t
+fixture_split_packages(struct fixture *w, const char *text, struct rego_source *sources)
+{
+	size_t n = 0;
+
+	for (const char *next; text != NULL; text = next == NULL ? NULL : next + 1, n++) {
+		next = strstr(text, "package ");
+		next = next == NULL ? NULL : strstr(next, "\npackage ");
+		assert_true(n < FIXTURE_FILES_MAX);
+		sources[n] = (struct rego_source){
+			.file = n == 0 ? "policy.rego" :
+					 arena_printf(w->arena, "policy%zu.rego", n + 1),
+			.text = str_from(text, next == NULL ? strlen(text) : (size_t)(next - text)),
+			.version = REGO_V1,
+		};
+	}
+	return n;
+}
+
 static inline enum err
 fixture_policy_try(struct fixture *w, const char *source, const char *data, struct diag *diag)
 {
-	struct rego_source sources[] = {
-		{ .file = "policy.rego", .text = str_from_c(source), .version = REGO_V1 }
-	};
+	struct rego_source sources[FIXTURE_FILES_MAX];
+	size_t n = fixture_split_packages(w, source, sources);
 	struct bundle bundle = { .sources = sources,
-		.n_sources = 1,
-		.n_policies = 1,
+		.n_sources = n,
+		.n_policies = n,
 		.data = fixture_json(w, data),
 		.scaling = "data.scaling",
 		.circuit = "data.circuit_breaker" };

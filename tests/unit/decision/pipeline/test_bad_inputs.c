@@ -40,8 +40,6 @@ static const struct {
 	{ "desired_replicas := 18446744073709551616", TICK_UNUSABLE },
 	{ "desired_replicas := 1e400 - 1e399", TICK_UNUSABLE },
 	{ "desired_replicas := 100001", TICK_UNUSABLE },
-	{ "desired_replicas := 1 / 0", TICK_UNDEFINED },
-	{ "desired_replicas := 3 if input.nothing", TICK_UNDEFINED },
 	{ "desired_replicas := n if { some n in [3, 4] }", TICK_ERROR },
 	{ "n := numbers.range(1, 100000)\ndesired_replicas := 3 if "
 	  "{ some x in n; some y in n; x + y < 0 }",
@@ -51,11 +49,6 @@ static const struct {
 	{ "s := concat(\"\", [\"0123456789\" | some _ in numbers.range(1, 1000)])\n"
 	  "desired_replicas := count(replace(s, \"\", s)) % 7",
 	    TICK_OUT_OF_FUEL },
-	{ "proposals := \"x\"", TICK_UNUSABLE },
-	{ "proposals := {\"a\": \"x\"}", TICK_UNUSABLE },
-	{ "ratio := -1", TICK_UNUSABLE },
-	{ "ratio := 1e308", TICK_UNUSABLE },
-	{ "ratio := {}", TICK_UNUSABLE },
 };
 
 TEST(a_targets_last_decision_stays_with_the_reason)

@@ -53,7 +53,7 @@ TEST(settings_are_checked_alike)
 	} cases[] = {
 		{ "{}", true },
 		{ "{\"targets\": {\"*\": {\"metric_delay\": \"auto\", \"cooldown\": 0,"
-		  " \"scale_down\": {\"stabilization\": \"1m\"}, \"required_proposals\": [\"cpu\"],"
+		  " \"scale_down\": {\"stabilization\": \"1m\"},"
 		  " \"schedule\": [{\"time_zone\": \"UTC\","
 		  " \"days\": [\"mon\"], \"from\": \"08:00\", \"to\":"
 		  " \"18:00\", \"min\": 3}]}},"

@@ -355,8 +355,8 @@ TEST(request_rules_are_compared_by_what_they_admit)
 static struct value
 other_value(struct fixture *w, const struct setting_info *info)
 {
-	static const char *const lists[][2] = { { "required_proposals", "[\"a\"]" },
-		{ "schedule", "[{\"from\": \"08:00\", \"to\": \"09:00\", \"min\": 2}]" } };
+	static const char *const lists[][2] = { { "schedule",
+	    "[{\"from\": \"08:00\", \"to\": \"09:00\", \"min\": 2}]" } };
 	char *path = arena_strdup(w->arena, info->name), *dot = strchr(path, '.');
 	/* Large values keep the pairs in order, such as open_duration and max_open_duration. */
 	struct value v = setting_value(w->arena, info,

@@ -99,32 +99,7 @@ TEST(absolute_scale_out_is_never_delayed)
 	}
 }
 
-/* Tolerance and missing evidence */
-
-TEST(each_direction_has_its_tolerance)
-{
-	struct scale_proposal p = number(11);
-	struct bench b;
-
-	bench_init(&b, 10);
-	b.settings.up_tolerance = 5;
-	b.settings.down_tolerance = 40;
-	p.has_ratio = true;
-	p.ratio = 1.05;
-	assert_int_equal(decide(&b, p), 10);
-	p.ratio = 1.06;
-	assert_int_equal(decide(&b, p), 11);
-	b.input.desired = 10;
-	p = number(7);
-	p.has_ratio = true;
-	p.ratio = 0.65;
-	assert_int_equal(decide(&b, p), 10);
-	assert_string_equal(b.decision.cause, "tolerance");
-	p.replicas = 6;
-	p.ratio = 0.55;
-	assert_int_equal(decide(&b, p), 6);
-	bench_fini(&b);
-}
+/* Missing evidence */
 
 /* As in the HPA, a missing metric blocks only scale-in. */
 TEST(a_missing_metric_stops_scale_in_only)
@@ -138,21 +113,6 @@ TEST(a_missing_metric_stops_scale_in_only)
 	assert_int_equal(propose_count(&b, 12), 12);
 	b.input.evidence.missing_metrics = NULL;
 	assert_int_equal(propose_count(&b, 8), 8);
-	bench_fini(&b);
-}
-
-TEST(a_missing_proposal_stops_scale_in_only)
-{
-	struct scale_proposal p = number(8);
-	struct bench b;
-
-	bench_init(&b, 10);
-	p.parts = "queue 8";
-	p.missing = "cpu";
-	assert_int_equal(decide(&b, p), 10);
-	assert_trace(&b, "raw 8 (queue 8) → freshness 10 (the proposal cpu is missing) → final 10");
-	p.replicas = 12;
-	assert_int_equal(decide(&b, p), 12);
 	bench_fini(&b);
 }
 

@@ -73,38 +73,14 @@ TEST(undefined_result_keeps_the_count)
 	bench_fini(&b);
 }
 
-TEST(a_ratio_close_to_one_changes_nothing)
-{
-	struct scale_proposal p = number(22);
-	struct bench b;
-
-	bench_init(&b, 20);
-	p.has_ratio = true;
-	p.ratio = 1.1;
-	assert_int_equal(decide(&b, p), 20);
-	assert_string_equal(b.decision.cause, "tolerance");
-	p = number(23);
-	p.has_ratio = true;
-	p.ratio = 1.11;
-	assert_int_equal(decide(&b, p), 23);
-	bench_fini(&b);
-}
-
 /* An absolute count has no tolerance. */
 TEST(absolute_proposal_ignores_tolerance)
 {
-	struct scale_proposal p = number(46);
 	struct bench b;
 
 	bench_init(&b, 45);
 	assert_int_equal(propose_count(&b, 46), 46);
 	assert_int_equal(propose_count(&b, 45), 45);
-	/* The ratio alone would give ceil(45 * 1.01) = 46, and 48 is more. */
-	p.has_ratio = true;
-	p.ratio = 1.01;
-	assert_int_equal(decide(&b, p), 45);
-	p.replicas = 48;
-	assert_int_equal(decide(&b, p), 48);
 	bench_fini(&b);
 }
 
@@ -587,8 +563,6 @@ random_tick(struct bench *b, struct rng *rng)
 	in->proposal = number((uint32_t)rng_below(rng, 200));
 	if (rng_below(rng, 8) == 0)
 		in->proposal.outcome = POLICY_FAILED;
-	in->proposal.has_ratio = rng_below(rng, 3) == 0;
-	in->proposal.ratio = rng_double(rng) * 3;
 }
 
 TEST(random_ticks_respect_bounds_and_evidence)

@@ -23,7 +23,6 @@ struct fixture {
 	 * without utilization. */
 	struct policy otherwise;
 	double values[2]; /* Negative means that the metric is missing. */
-	bool missing; /* One of several proposals is missing. */
 };
 
 static struct scale_proposal
@@ -41,8 +40,6 @@ answer(enum kind kind, const struct policy *policy, uint32_t observed, double lo
 		p.replicas = (uint32_t)MAX(policy->number + observed, 0);
 	} else if (kind == RATIO || ratio > 1.2) {
 		p.replicas = (uint32_t)ceil(MAX(observed, 1) * ratio - 1e-9);
-		p.has_ratio = kind == RATIO;
-		p.ratio = ratio;
 	} else { /* Target tracking. */
 		p.replicas = (uint32_t)MIN(ceil(observed * ratio / 0.9 - 1e-9), observed);
 	}
@@ -95,7 +92,6 @@ tick(struct fixture *f)
 	struct scale_proposal proposal = answer(f->kind, &f->wide,
 	    in->observed_known ? in->observed : in->desired, 1);
 
-	proposal.missing = f->missing ? "queue" : NULL;
 	return decide(&f->b, proposal);
 }
 
@@ -115,8 +111,6 @@ settings_any(struct scale_settings *s, struct rng *rng)
 		s->name = (int64_t)rng_below(rng, below); \
 	}
 	ANY(windows, SCALE_WINDOWS_OFF, 4)
-	ANY(up_tolerance, 0, 60)
-	ANY(down_tolerance, 0, 60)
 	ANY(scale_in_check, 0, 2)
 	ANY(scale_up_stabilization_s, 0, 300)
 	ANY(scale_down_stabilization_s, 0, 300)
@@ -163,7 +157,6 @@ evidence_any(struct fixture *f, struct rng *rng)
 		.rate = (double)rng_below(rng, 100),
 		.rate_before = (double)rng_below(rng, 100) };
 	f->otherwise = policy_any(f->kind, rng);
-	f->missing = !good && rng_below(rng, 9) == 0;
 	for (size_t i = 0; i < ARRAY_LEN(f->values); i++)
 		f->values[i] = !good && rng_below(rng, 4) == 0 ? -1 : rng_double(rng);
 	evidence->missing_metrics = f->values[0] < 0 ? "cpu_avg is missing" : NULL;
@@ -231,7 +224,7 @@ is_evident(const struct fixture *f)
 	const struct decision_evidence *e = &f->b.input.evidence;
 
 	return e->warm && e->failed_queries == 0 && e->missing_metrics == NULL &&
-	    e->agents_now != 0 && e->coverage * 100 >= COVERAGE_MIN_PERCENT && !f->missing;
+	    e->agents_now != 0 && e->coverage * 100 >= COVERAGE_MIN_PERCENT;
 }
 
 /* Missing metrics must not cause a scale-in, nor one below the proposal with

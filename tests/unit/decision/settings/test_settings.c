@@ -124,10 +124,10 @@ TEST(choices_booleans_and_auto_are_parsed)
 
 TEST(lists_are_replaced_as_a_whole)
 {
-	struct setting_layer *wide = layer(ROW_TARGET, "{\"required_proposals\": [\"a\", \"b\"]}");
+	struct setting_layer *wide = layer(ROW_TARGET,
+	    "{\"schedule\": [{\"min\": 2}, {\"min\": 3}]}");
 	struct setting_layer *narrow = layer(ROW_TARGET,
-	    "{\"required_proposals\": [\"c\"],"
-	    " \"schedule\": [{\"time_zone\": \"Europe/Berlin\", \"days\":"
+	    "{\"schedule\": [{\"time_zone\": \"Europe/Berlin\", \"days\":"
 	    " [\"mon\", \"sat\"], \"from\": \"08:30\", \"to\": \"24:00\","
 	    " \"min\": 4}]}");
 	struct scale_settings s;
@@ -135,8 +135,6 @@ TEST(lists_are_replaced_as_a_whole)
 	scale_settings_init(&s);
 	scale_settings_apply(&s, wide);
 	scale_settings_apply(&s, narrow);
-	assert_int_equal(s.expects.n, 1);
-	assert_true(str_eq(s.expects.rows[0], STR("c")));
 	assert_int_equal(s.schedule.n, 1);
 	assert_int_equal(s.schedule.rows[0].days, 1 << 1 | 1 << 6);
 	assert_int_equal(s.schedule.rows[0].from.minute, 8 * 60 + 30);
@@ -172,8 +170,6 @@ static const struct {
 	{ ROW_TARGET, "{\"scale_to_zero\": \"yes\"}", "scale_to_zero", "true or false" },
 	{ ROW_TARGET, "{\"emulate\": \"hpx\"}", "emulate", "\"hpa\"" },
 	{ ROW_TARGET, "{\"emulate\": 1}", "emulate", "did you mean" },
-	{ ROW_TARGET, "{\"required_proposals\": \"cpu\"}", "proposals", "list" },
-	{ ROW_TARGET, "{\"required_proposals\": [1]}", "proposals[0]", "name" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}", "schedule[0]",
 	    "\"from\"" },
 	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0]", "\"max\"" },
@@ -253,9 +249,9 @@ TEST(a_list_has_a_limit)
 	struct setting_layer *l = NULL;
 	struct diag diag = { 0 };
 
-	buf_add_c(&text, "{\"required_proposals\": [");
+	buf_add_c(&text, "{\"schedule\": [");
 	for (unsigned i = 0; i < SETTING_LIST_MAX + 1; i++)
-		buf_printf(&text, "%s\"p%u\"", i == 0 ? "" : ",", i);
+		buf_printf(&text, "%s{\"min\": %u}", i == 0 ? "" : ",", i);
 	buf_add_c(&text, "]}");
 	assert_int_equal(layer_try(ROW_TARGET, buf_cstr(&text), &l, &diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "33 entries"));

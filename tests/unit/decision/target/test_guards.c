@@ -217,29 +217,6 @@ TEST(scale_in_is_projected_through_the_policy)
 	fixture_fini(&w);
 }
 
-TEST(expected_proposals_that_are_missing_hold_scale_in)
-{
-	static const char data[] = NOW(", \"required_proposals\": [\"cpu\", \"queue\"]");
-	struct fixture w;
-
-	fixture_init(&w,
-	    SCALING
-	    "proposals[\"cpu\"] := ceil(input.metrics.cpu_avg * 10)\nproposals[\"queue\"] := 2 if "
-	    "input.metrics.queue",
-	    data, ROW("6", ""));
-	report(&w, 60, 0, 0, 0.4);
-	assert_int_equal(decide(&w, 6), 6);
-	assert_string_equal(line_of(&w, "raw"), "raw 4 (cpu 4)");
-	assert_string_equal(line_of(&w, "freshness"),
-	    "freshness 6 (the proposal queue is missing)");
-	fixture_fini(&w);
-	fixture_init(&w, SCALING "proposals[\"cpu\"] := ceil(input.metrics.cpu_avg * 10)", data,
-	    ROW("6", ""));
-	report(&w, 60, 0, 0, 0.85);
-	assert_int_equal(decide(&w, 6), 9);
-	fixture_fini(&w);
-}
-
 TEST(count_is_kept_between_the_thresholds_of_a_policy)
 {
 	static const struct {
@@ -474,12 +451,14 @@ TEST(next_incident_gets_a_new_trial)
 TEST(growth_for_load_is_not_stopped)
 {
 	static const char *const policies[] = {
-		SCALING "proposals.errors := " ON_ERRORS "\n"
-			"proposals.plan := 12 if input.metrics.cpu_avg > 0.35",
-		SCALING "proposals.errors := input.current_replicas * 2\n"
-			"  if input.metrics.error_rate > 0.05\n"
-			"proposals.cpu := input.current_replicas + 2 if {\n"
-			"  input.metrics.cpu_avg > 0.35; input.current_replicas < 12 }",
+		"package rules.a\n"
+		"needs.errors := " ON_ERRORS "\n"
+		"needs.plan := 12 if input.metrics.cpu_avg > 0.35",
+		"package rules.a\n"
+		"needs.errors := input.current_replicas * 2\n"
+		"  if input.metrics.error_rate > 0.05\n"
+		"needs.cpu := input.current_replicas + 2 if {\n"
+		"  input.metrics.cpu_avg > 0.35; input.current_replicas < 12 }",
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {

@@ -644,11 +644,33 @@ TEST(samples_scale_out_at_every_tick_without_overshoot)
 	fixture_fini(&w);
 }
 
+/* The pods use 2 cores at a goal of 50%. At the second tick, two new ones have no sample yet. */
+TEST(headroom_applies_to_the_cpu_of_pods)
+{
+	static const char *const rows[] = { ROW("4", TRACKS(CPU_50, "")),
+		ROW("4", TRACKS(CPU_50, ", \"emulate\": \"hpa\"")) };
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		struct fixture w;
+
+		fixture_init(&w, "package rules.a\nheadroom.x := 1.5", NOW(""), rows[i]);
+		assert_int_equal(decide_sampled(&w, 4, 4, USAGE(2000, 4, "")), 6);
+		assert_int_equal(decide_sampled(&w, 6, 6,
+				     USAGE(2000, 4,
+					 ", \"missing\": 2, \"missing_requests\": 2000")),
+		    6);
+		assert_int_equal(decide_sampled(&w, 6, 6, USAGE(2000, 6, "")), 6);
+		fixture_fini(&w);
+	}
+}
+
 TEST(own_policy_gets_the_measured_load_per_ready_replica)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "ratio := input.metrics.cpu_avg / 0.5", NOW(""), ROW("16", ""));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.ready_replicas * input.metrics.cpu_avg / 0.5",
+	    NOW(""), ROW("16", ""));
 	decide_sampled(&w, 16, 16, USAGE(8000, 4, ""));
 	assert_int_equal(w.result.proposed, 16);
 	assert_status(&w, "cpu_avg",

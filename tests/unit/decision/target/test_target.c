@@ -272,23 +272,15 @@ TEST(unusable_results_keep_the_count)
 		{ "desired_replicas := \"7\"", TICK_UNUSABLE, 5 },
 		{ "desired_replicas := {7}", TICK_UNUSABLE, 5 },
 		{ "desired_replicas := null", TICK_UNUSABLE, 5 },
-		{ "desired_replicas := 7 if false", TICK_UNDEFINED, 5 },
-		{ "other := 7", TICK_UNDEFINED, 5 },
+		/* The default policy applies, which keeps a target without a goal as it is. */
+		{ "desired_replicas := 7 if false", TICK_OK, 5 },
+		{ "other := 7", TICK_OK, 5 },
 		{ "desired_replicas := 7\ndesired_replicas := 8 if "
 		  "input.current_replicas",
 		    TICK_ERROR, 5 },
 		{ "n := numbers.range(1, 10000)\ndesired_replicas := 7 if "
 		  "{ some x in n; some y in n; x + y < 0 }",
 		    TICK_OUT_OF_FUEL, 5 },
-		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", TICK_OK, 7 },
-		{ "proposals[\"a\"] := 6 if false", TICK_UNDEFINED, 5 },
-		/* A missing proposal allows scale-out but blocks scale-in. */
-		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 8", TICK_UNUSABLE, 8 },
-		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 2", TICK_UNUSABLE, 5 },
-		{ "ratio := 1.5", TICK_OK, 8 },
-		{ "ratio := 1.1", TICK_OK, 5 },
-		{ "ratio := \"1.5\"", TICK_UNUSABLE, 5 },
-		{ "ratio := 1e300", TICK_UNUSABLE, 5 },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
@@ -405,20 +397,6 @@ TEST(stale_observation_is_ignored)
 	busy(&w);
 	fixture_target(&w);
 	assert_int_equal(w.result.proposed, 3);
-	fixture_fini(&w);
-}
-
-TEST(ratio_needs_observed_replicas)
-{
-	struct fixture w;
-
-	fixture_init(&w, SCALING "ratio := 2", "{}", ROW("3"));
-	busy(&w);
-	fixture_target(&w);
-	assert_int_equal(w.result.failure, TICK_UNDEFINED);
-	assert_int_equal(w.result.desired, 3);
-	assert_string_equal(w.result.trace[0],
-	    "raw 3 (a ratio needs observed replicas, and none were reported: kept)");
 	fixture_fini(&w);
 }
 

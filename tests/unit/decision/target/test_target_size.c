@@ -268,7 +268,9 @@ TEST(pending_replicas_do_not_multiply_a_ratio)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "ratio := 2", AT_ONCE, ROW("4", "\"min\": 1", DECIDED));
+	fixture_init(&w,
+	    SCALING "desired_replicas := 2 * input.ready_replicas if input.ready_replicas > 0",
+	    AT_ONCE, ROW("4", "\"min\": 1", DECIDED));
 	for (uint32_t i = 0, n = 4; i < 100; i++) {
 		observe(&w, n, n, 4);
 		n = run(&w, 1, 100);
@@ -279,7 +281,6 @@ TEST(pending_replicas_do_not_multiply_a_ratio)
 	assert_int_equal(run(&w, 10, 100), 8);
 	observe(&w, 8, 8, 0);
 	assert_int_equal(run(&w, 10, 100), 8);
-	assert_int_equal(w.result.failure, TICK_UNDEFINED);
 	fixture_fini(&w);
 }
 
@@ -382,9 +383,8 @@ TEST(lowered_maximum_cuts_on_time_and_then_lets_go)
 	}
 }
 
-TEST(lowered_maximum_obeys_the_rate_limits)
+TEST(rate_limits_do_not_delay_a_lowered_maximum)
 {
-	static const uint32_t steps[] = { 14, 8, 4, 4 };
 	struct fixture w;
 
 	fixture_init(&w, PER_10, "{}",
@@ -393,8 +393,7 @@ TEST(lowered_maximum_obeys_the_rate_limits)
 		    "\"scale_down\": {\"replicas\": 6, \"percent\": 0, \"period\": \"10s\"}, "),
 		DECIDED));
 	follow(&w, 4, 200);
-	for (size_t i = 0; i < ARRAY_LEN(steps); i++)
-		assert_int_equal(follow(&w, 1, 200), steps[i]);
+	assert_int_equal(follow(&w, 1, 200), 4);
 	fixture_fini(&w);
 }
 

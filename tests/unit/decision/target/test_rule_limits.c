@@ -1,0 +1,366 @@
+/* Tests what composable rules do to a target's size. The fixture also replays each decision. */
+#include "unit/decision/pipeline/fixture.h"
+
+#define KEY "eu/shop/deployment/web"
+#define REGION "package rules.a\n"
+#define OTHER "\npackage rules.b\n"
+#define TEAM "\npackage teams.shop\n"
+/* One replica serves 10 requests per second. */
+#define GOAL "\"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 10}]"
+#define SPEC "\"min\": 2, " GOAL
+#define SETTINGS(members) ", \"settings\": {" members "}"
+#define NO_DELAY "\"scale_down\": {\"stabilization\": 0}"
+/* The guard `freshness` no longer waits for a metric that has stopped, so only a rule can. */
+#define FORGETFUL SETTINGS(NO_DELAY ", \"missing_metric_timeout\": 0")
+#define FAILS "at_most.bad := input.deployment"
+#define WHILE_LABELED " if input.labels.on"
+
+enum { STABILIZATION_TICKS = 30, WINDOW_TICKS = 6 }; /* The default settings. */
+
+struct world {
+	struct fixture f;
+	uint32_t size; /* The platform applies each decision before the next tick. */
+	int rate; /* Negative if the agent reports nothing. */
+	double cpu; /* 0 if it is not reported. */
+};
+
+static void
+start(struct world *w, const char *rules, const char *spec, uint32_t size, int rate)
+{
+	struct buf row = { 0 };
+
+	buf_printf(&row,
+	    "{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": %u, "
+	    "\"spec\": {\"max\": 40, \"labels\": {\"on\": \"yes\"}, %s}}",
+	    size, spec);
+	*w = (struct world){ .size = size, .rate = rate };
+	fixture_init(&w->f, rules, "{}", buf_cstr(&row));
+	w->f.row = value_copy(w->f.arena, w->f.row);
+	buf_fini(&row);
+}
+
+static void
+set_field(struct world *w, const char *name, const char *json)
+{
+	w->f.row = value_object_with(w->f.arena, w->f.row, value_string_c(name),
+	    fixture_json(&w->f, json));
+}
+
+static void
+set_label(struct world *w, bool on)
+{
+	struct fixture *f = &w->f;
+	struct value spec = value_object_with(f->arena, fixture_get(f->row, "spec"),
+	    value_string_c("labels"), fixture_json(f, on ? "{\"on\": \"yes\"}" : "{}"));
+
+	f->row = value_object_with(f->arena, f->row, value_string_c("spec"), spec);
+}
+
+/* Runs `n` ticks, and returns the size. */
+static uint32_t
+run(struct world *w, int n)
+{
+	struct fixture *f = &w->f;
+
+	for (int i = 0; i < n; i++) {
+		for (int ago_s = f->seq == 0 ? 60 : 10; w->rate >= 0 && ago_s > 0; ago_s--)
+			fixture_report(f, "a",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = fixture_now(f) - ago_s,
+				.sums = { .requests = (uint64_t)w->rate,
+				    .cpu_sum = w->cpu,
+				    .cpu_n = w->cpu != 0 } });
+		f->observed.known = true;
+		f->observed.replicas = w->size;
+		f->observed.at_ns = f->tick.tick_ns;
+		fixture_target(f);
+		w->size = f->result.desired;
+	}
+	return w->size;
+}
+
+/* Asserts the size after each of `n` ticks. */
+static void
+assert_stays(struct world *w, uint32_t size, int n)
+{
+	for (int i = 0; i < n; i++)
+		assert_int_equal(run(w, 1), size);
+}
+
+/* The actuator finds a size that it has not set. */
+static void
+take_over(struct world *w, uint32_t size)
+{
+	w->size = size;
+	w->f.observed.takeover++;
+}
+
+static void
+assert_reason_begins(struct world *w, const char *start)
+{
+	const char *reason = fixture_text(&w->f, w->f.row, "reason");
+
+	if (!str_starts_with(str_from_c(reason), str_from_c(start)))
+		fail_msg("the reason is: %s", reason);
+}
+
+/* The order of limits */
+
+TEST(limits_act_at_the_first_tick_in_their_order)
+{
+#define SLOW SETTINGS("\"scale_up\": {\"replicas\": 1}, \"scale_down\": {\"select\": \"disabled\"}")
+#define ALL_DAY(bound) SETTINGS("\"schedule\": [{" bound "}]")
+	/* The target has 12 replicas. */
+	static const struct {
+		const char *rules, *spec;
+		int rate;
+		uint32_t size;
+	} cases[] = {
+		{ REGION "at_most.x := 8", SPEC SLOW, 120, 8 },
+		{ REGION "at_least.x := 20", SPEC SLOW, 120, 20 },
+		{ REGION "at_most.x := 9" OTHER "at_most.x := 8", SPEC, 120, 8 },
+		{ REGION "at_least.x := 21" OTHER "at_least.x := 20", SPEC, 120, 21 },
+		{ REGION "at_most.x := 8" OTHER "at_least.x := 20", SPEC, 120, 8 },
+		{ REGION "no_scale_out contains \"x\"", SPEC, 300, 12 },
+		{ REGION "no_scale_in contains \"x\"", SPEC SETTINGS(NO_DELAY), 30, 12 },
+		{ REGION "no_scale_in contains \"x\"\nat_most.x := 8", SPEC, 120, 8 },
+		{ REGION "no_scale_out contains \"x\"\nat_least.x := 20", SPEC, 120, 20 },
+		/* The region overrules a team. */
+		{ REGION "at_least.x := 10" TEAM "at_most.x := 5", SPEC, 120, 10 },
+		{ REGION "no_scale_out contains \"x\"" TEAM "at_least.x := 20", SPEC, 120, 12 },
+		{ "package teams.other\nat_most.x := 5", SPEC, 120, 12 },
+		/* A rule overrules the schedule, but not min and max. */
+		{ REGION "at_most.x := 15", SPEC ALL_DAY("\"min\": 25"), 120, 15 },
+		{ REGION "at_least.x := 20", SPEC ALL_DAY("\"max\": 4"), 120, 20 },
+		{ REGION "no_scale_in contains \"x\"", SPEC ALL_DAY("\"max\": 4"), 120, 12 },
+		{ REGION "at_most.x := 1", SPEC, 120, 2 },
+		{ REGION "at_least.x := 99", SPEC, 120, 40 },
+		/* Without a need, a limit corrects the size, and does not become it. */
+		{ REGION "at_most.x := 30\nat_least.x := 6", SPEC, -1, 12 },
+		{ REGION "at_most.x := 8", SPEC, -1, 8 },
+		{ REGION "at_most.x := 0", GOAL, 120, 1 },
+		{ REGION "at_most.x := 0", GOAL SETTINGS("\"scale_to_zero\": true"), 120, 0 },
+		/* A failed package blocks only a scale-in of the need. */
+		{ REGION FAILS "\nat_most.x := 8", SPEC SETTINGS(NO_DELAY), 30, 12 },
+		{ REGION FAILS "\nat_most.x := 8", SPEC, 300, 30 },
+		{ REGION FAILS OTHER "at_most.x := 9", SPEC, 120, 9 },
+		{ REGION FAILS TEAM "at_most.x := 9", SPEC, 120, 9 },
+		/* Rules apply on top of desired_replicas. */
+		{ "package scaling\ndesired_replicas := 30" OTHER "at_most.x := 15", SPEC, 120,
+		    15 },
+		{ "package scaling\ndesired_replicas := 14" OTHER "needs.x := 15", SPEC, 300, 15 },
+		{ "package scaling\ndesired_replicas := 5 if input.labels.no", SPEC, 300, 30 },
+		{ "package scaling\ndesired_replicas := \"x\"" OTHER "at_most.x := 8", SPEC, 120,
+		    8 },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct world w;
+
+		start(&w, cases[i].rules, cases[i].spec, 12, cases[i].rate);
+		for (int tick = 1; tick <= 3; tick++)
+			if (run(&w, 1) != cases[i].size)
+				fail_msg("%u replicas at tick %d of:\n%s", w.size, tick,
+				    cases[i].rules);
+		fixture_fini(&w.f);
+	}
+}
+
+/* Floors */
+
+TEST(steady_floor_leads_the_reason_and_writes_nothing)
+{
+	struct world w;
+
+	start(&w, REGION "at_least[\"a critical service\"] := 6", SPEC, 2, 20);
+	assert_stays(&w, 6, STABILIZATION_TICKS + 1);
+	assert_reason_begins(&w,
+	    "6 replicas: a critical service (policy.rego:2); the load needs 2");
+	run(&w, 1);
+	assert_false(value_defined(w.f.result.row));
+	fixture_fini(&w.f);
+}
+
+TEST(floor_that_flickers_does_not_move_the_size)
+{
+	static const char *const specs[] = { SPEC, SPEC SETTINGS("\"emulate\": \"hpa\"") };
+
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct world w;
+
+		start(&w, REGION "at_least.x := 6" WHILE_LABELED, specs[i], 2, 20);
+		for (int round = 0; round < 3; round++) {
+			set_label(&w, true);
+			assert_stays(&w, 6, 1);
+			set_label(&w, false);
+			assert_stays(&w, 6, STABILIZATION_TICKS - 1);
+		}
+		assert_int_equal(run(&w, 1), 2);
+		fixture_fini(&w.f);
+	}
+}
+
+/* Needs and headroom */
+
+TEST(needs_size_a_target_without_a_goal_in_both_directions)
+{
+	struct world w;
+
+	start(&w, REGION "needs.half := input.metrics.request_rate / 20", "\"min\": 1", 3, 200);
+	assert_int_equal(run(&w, 1), 10);
+	assert_reason_begins(&w, "10 replicas: half (policy.rego:2)");
+	w.rate = 80;
+	assert_stays(&w, 10, WINDOW_TICKS);
+	assert_int_equal(run(&w, STABILIZATION_TICKS), 4);
+	fixture_fini(&w.f);
+}
+
+TEST(headroom_multiplies_the_load_once)
+{
+	static const char *const specs[] = { SPEC, SPEC SETTINGS("\"emulate\": \"hpa\"") };
+
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct world w;
+
+		start(&w, REGION "headroom.x := 1.4\nheadroom.y := 1.2", specs[i], 10, 100);
+		assert_stays(&w, 14, 2 * STABILIZATION_TICKS);
+		assert_reason_begins(&w, "14 replicas: x (policy.rego:2); the load needs 10");
+		fixture_fini(&w.f);
+	}
+}
+
+/* Missing metrics */
+
+TEST(rule_that_loses_its_metric_keeps_the_size_until_it_returns)
+{
+#define WHILE_BUSY " if input.metrics.cpu_avg > 0.5"
+	static const char *const rules[] = {
+		REGION "at_least.x := 12" WHILE_BUSY,
+		REGION "needs.x := 12" WHILE_BUSY,
+		REGION "headroom.x := 4" WHILE_BUSY,
+		REGION "no_scale_in contains \"x\"" WHILE_BUSY,
+		REGION "at_least.x := 16 * object.get(input.metrics, \"cpu_avg\", 0)",
+		REGION "at_least.x := 12" WHILE_BUSY TEAM "at_most.x := 3",
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+		struct world w;
+
+		start(&w, rules[i], SPEC FORGETFUL, 12, 30);
+		w.cpu = 0.75;
+		assert_stays(&w, 12, 2);
+		w.cpu = 0;
+		assert_stays(&w, 12, STABILIZATION_TICKS);
+		assert_string_equal(w.f.result.guard, "missing_metric");
+		w.cpu = 0.01;
+		assert_int_equal(run(&w, WINDOW_TICKS), 3);
+		fixture_fini(&w.f);
+	}
+}
+
+TEST(rule_for_a_metric_that_the_target_never_had_holds_nothing)
+{
+	struct world w;
+
+	start(&w, REGION "at_least.x := 12" WHILE_BUSY, SPEC FORGETFUL, 12, 30);
+	assert_int_equal(run(&w, 1), 3);
+	fixture_fini(&w.f);
+}
+
+TEST(error_rate_of_an_idle_target_is_not_lost)
+{
+	struct world w;
+
+	start(&w, REGION "at_least.x := 12 if input.metrics.error_rate < 1", SPEC FORGETFUL, 12,
+	    30);
+	assert_stays(&w, 12, 2);
+	w.rate = 0;
+	assert_int_equal(run(&w, 2 * WINDOW_TICKS), 2);
+	fixture_fini(&w.f);
+}
+
+TEST(ceiling_without_its_metric_removes_nothing_but_others_act)
+{
+	struct world w;
+
+	start(&w,
+	    REGION "busy" WHILE_BUSY "\nat_most.idle := 3 if not busy" OTHER
+		   "at_most.x := 9" WHILE_LABELED,
+	    SPEC, 12, 120);
+	set_label(&w, false);
+	assert_stays(&w, 12, 2);
+	assert_int_equal(w.f.result.rules.matches.items[0].effect, RULE_OVERRULED);
+	set_label(&w, true);
+	assert_stays(&w, 9, 2);
+	w.cpu = 0.1;
+	assert_int_equal(run(&w, 1), 3);
+	fixture_fini(&w.f);
+}
+
+/* People */
+
+TEST(replicas_that_a_person_adds_above_a_ceiling_stay_while_needed)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC SETTINGS(NO_DELAY), 12, 200);
+	assert_stays(&w, 8, 2);
+	take_over(&w, 12);
+	assert_stays(&w, 12, STABILIZATION_TICKS);
+	assert_int_equal(w.f.result.rules.matches.items[0].effect, RULE_OVERRULED);
+	w.rate = 50;
+	assert_int_equal(run(&w, 2 * WINDOW_TICKS), 5);
+	w.rate = 200;
+	assert_int_equal(run(&w, 2 * WINDOW_TICKS), 8);
+	fixture_fini(&w.f);
+}
+
+TEST(takeover_before_the_cut_was_applied_does_not_undo_it)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC, 12, 200);
+	for (int i = 0; i < 3; i++) {
+		assert_int_equal(run(&w, 1), 8);
+		w.size = 12;
+	}
+	take_over(&w, 12);
+	assert_stays(&w, 8, 2);
+	fixture_fini(&w.f);
+}
+
+TEST(ceiling_spares_the_replicas_that_a_new_target_is_found_with)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC, 2, 350);
+	set_field(&w, "changed", "{\"revision\": 2}");
+	w.size = 30;
+	assert_stays(&w, 30, 3);
+	fixture_fini(&w.f);
+}
+
+TEST(override_beats_a_ceiling_until_it_ends)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC, 8, 200);
+	run(&w, 2);
+	/* It ends 50 s after T0. */
+	set_field(&w, "override",
+	    "{\"kind\": \"set\", \"replicas\": 20, \"until\": 1700000050000000000}");
+	set_field(&w, "desired", "20");
+	assert_stays(&w, 20, 3);
+	assert_int_equal(run(&w, 1), 8);
+	fixture_fini(&w.f);
+}
+
+TEST(emergency_stop_beats_every_rule)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC, 12, 200);
+	set_field(&w, "stop", "{\"key\": \"eu\", \"time\": 1}");
+	assert_stays(&w, 12, 3);
+	fixture_fini(&w.f);
+}
