@@ -136,9 +136,9 @@ void breaker_close(struct breaker_ctx *m, const char *reason);
 /* Opens the circuit, for a duration that follows from earlier failures. */
 void breaker_open(struct breaker_ctx *m, const char *reason);
 
-/* Returns true if enough agents individually confirm the policy's verdict on
+/* Returns true if enough agents individually confirm the verdict of `source` on
  * the fleet's total. Sets *ret_reason to a description of the vote. */
-bool quorum_agrees(struct breaker_ctx *m, const char **ret_reason);
+bool quorum_agrees(struct breaker_ctx *m, enum verdict_source source, const char **ret_reason);
 
 /* Returns how many agents must agree if `n_calling` agents make calls. */
 size_t quorum_required(const struct breaker_ctx *m, size_t n_calling);
@@ -166,7 +166,8 @@ enum load_shedding_action {
 	LOAD_SHEDDING_INEFFECTIVE, /* Shedding did not reduce this failure ratio before. */
 };
 /* Chooses the response to an "open" verdict. */
-enum load_shedding_action load_shedding_choose(struct breaker_ctx *m, bool sudden);
+enum load_shedding_action load_shedding_choose(struct breaker_ctx *m, enum verdict_source source,
+    bool sudden);
 /* Returns true if there were enough calls in the last BREAKER_SUDDEN_S and most
  * failed. */
 bool load_shedding_is_sudden_outage(struct breaker_ctx *m);

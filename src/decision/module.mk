@@ -49,6 +49,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/forecast/mitigation.h \
 	src/decision/internal.h \
 	src/decision/memory/state_codec.c \
+	src/decision/circuit/breaker_input.c \
+	src/decision/circuit/breaker_rules.c \
+	src/decision/circuit/breaker_rules.h \
 	src/decision/circuit/circuit.c \
 	src/decision/circuit/circuit.h \
 	src/decision/circuit/circuit_explain.c \
@@ -67,6 +70,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/call_settings_check.c \
 	src/decision/policy/circuit_rules.c \
 	src/decision/policy/default_policy.c \
+	src/decision/policy/exemption.c \
 	src/decision/policy/input.c \
 	src/decision/policy/internal.h \
 	src/decision/policy/policy.c \
@@ -79,6 +83,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/rules.c \
 	src/decision/policy/rules.h \
 	src/decision/policy/setting_diff.c \
+	src/decision/policy/settings_rules.c \
 	src/decision/policy/tick.c \
 	src/decision/policy/tick.h \
 	src/decision/target/anomaly.c \

@@ -27,11 +27,13 @@ struct check { /* One request being evaluated. */
 	enum err e;
 	bool allow;
 	struct str reason;
+	const char *rule_error; /* Describes a package that has failed, or NULL. */
 };
 
 struct check_queue {
 	struct net_pool *pool;
 	atomic_bool closing; /* Cancels all evaluations. */
+	struct ratelimited_warning rule_warning;
 };
 
 /* -- Evaluation ------------------------------------------------------------- */
@@ -42,25 +44,39 @@ eval_query(struct check *check, enum policy_query query, struct value *ret)
 	return compiled_bundle_eval(check->policy, query, &check->options, check->arena, ret, NULL);
 }
 
-/* Returns true if `deny` holds for the circuit. A request for which it does not is an exception,
- * as in `deny if { too_many_errors; not is_admin }`. */
-static bool
-denies_without_request(struct check *check)
+/* Evaluates a rule for the circuit itself. Returns undefined after an error. */
+static struct value
+eval_without_request(struct check *check, enum policy_query query)
 {
-	struct value deny = VALUE_UNDEF;
+	struct value result = VALUE_UNDEF;
 	struct policy_eval_options options = check->options;
 
 	options.input = value_object_with(check->arena, options.input, value_string_c("request"),
 	    value_object_from(NULL, 0));
-	check->e = compiled_bundle_eval(check->policy, POLICY_DENY, &options, check->arena, &deny,
+	check->e = compiled_bundle_eval(check->policy, query, &options, check->arena, &result,
 	    NULL);
-	return check->e == OK && policy_denies(deny);
+	return check->e == OK ? result : VALUE_UNDEF;
 }
 
-static void
-check_run(void *data)
+/* Returns true if a request for which `deny` does not hold may pass. */
+static bool
+is_exception(struct check *check, struct value allow)
 {
-	struct check *check = data;
+	/* The request may be what makes `deny` false: `deny if { failing; not is_admin }`. */
+	if (!value_defined(allow))
+		return policy_denies(eval_without_request(check, POLICY_DENY));
+	if (allow.tag != VALUE_TRUE)
+		return false;
+	if (check->admission.rule.len == 0)
+		return true;
+	/* A verdict such as `allow if input.metrics.error_rate < 0.1` must not undo a `trip`. */
+	return eval_without_request(check, POLICY_ALLOW).tag != VALUE_TRUE && check->e == OK;
+}
+
+/* Evaluates `allow`, `deny` and `reason`. */
+static void
+eval_entry_point(struct check *check)
+{
 	struct value allow = VALUE_UNDEF, deny = VALUE_UNDEF;
 	struct value reason = VALUE_UNDEF;
 
@@ -71,13 +87,41 @@ check_run(void *data)
 		check->e = eval_query(check, POLICY_REASON, &reason);
 	if (check->e != OK)
 		return;
-	check->allow = !policy_denies(deny) &&
-	    (value_defined(allow) ? allow.tag == VALUE_TRUE : denies_without_request(check));
+	check->allow = !policy_denies(deny) && is_exception(check, allow);
 	if (reason.tag == VALUE_STRING && reason.len <= REASON_MAX)
 		check->reason = value_str(reason);
 }
 
+/* Either `exempt` or the entry point can admit the request, also if the other fails. */
+static void
+check_run(void *data)
+{
+	struct check *check = data;
+	struct rego_eval eval = compiled_bundle_eval_options(check->policy, &check->options);
+	const char *exemption = NULL;
+	struct diag diag = { 0 };
+	enum err e = policy_find_exemption(check->policy->policy,
+	    scoped_name_namespace(check->admission.key), &eval, check->arena, &exemption, &diag);
+
+	check->rule_error = e == OK ? NULL : arena_strdup(check->arena, diag.text);
+	if (exemption != NULL) {
+		check->e = OK;
+		check->allow = true;
+		check->reason = str_from_c(exemption);
+		return;
+	}
+	eval_entry_point(check);
+	if (check->e == OK && !check->allow)
+		check->e = e;
+}
+
 /* -- Responses -------------------------------------------------------------- */
+
+static void
+log_warning(const char *record)
+{
+	log_record(LOG_WARN, record);
+}
 
 /* Replaces the circuit's result with the policy's, unless the policy has failed. */
 static void
@@ -86,6 +130,9 @@ check_apply(const struct check *check, struct admission_result *admission)
 	const char *result = check->e != OK ? "failed" : check->allow ? "allow" : "deny";
 
 	metric_add(check->api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
+	if (check->rule_error != NULL)
+		log_warn_ratelimited(&check->api->checks->rule_warning,
+		    "a package has failed, and exempts no request: error=%s", check->rule_error);
 	if (check->allow) {
 		admission->allow = true;
 		admission->reason = "the policy admits this request";
@@ -201,6 +248,9 @@ check_submit(struct agent_api *api, struct arena *arena, const struct http_reque
 	check->options.quick = false;
 	check->admission.key = str_from(arena_strndup(arena, admission->key.p, admission->key.len),
 	    admission->key.len);
+	if (admission->rule.len != 0)
+		check->admission.rule.p = arena_memdup(arena, admission->rule.p,
+		    admission->rule.len);
 	check->admission.settings = value_copy(arena, admission->settings);
 	if (net_pool_submit_for(api->checks->pool, namespace, check_run, check_done, check) != OK) {
 		namespace_share_refuse(&share, namespace, NULL);
@@ -296,6 +346,7 @@ void
 request_policy_open(struct agent_api *api)
 {
 	api->checks = mem_zalloc(sizeof(*api->checks));
+	api->checks->rule_warning.log = log_warning;
 	api->checks->pool = net_pool_new(api->runtime->loop, WORKER_THREADS, OPA_JOBS_MAX);
 }
 

@@ -25,7 +25,8 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 {
 	return OBJECT(arena, { "circuit", value_string(result->key) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
-	    { "allow", value_bool(result->allow) }, { "reason", value_string_c(result->reason) },
+	    { "allow", value_bool(result->allow) },
+	    { "reason", value_string(admission_reason(result)) },
 	    { "retry_after_ms", value_int(result->retry_after_ms) },
 	    { "generation", wire_u64(arena, result->generation) },
 	    { "share",

@@ -495,6 +495,21 @@ deny_until(struct admission_result *result, const char *reason, int64_t until_ns
 	result->retry_after_ms = ms_until(until_ns, now_ns);
 }
 
+/* Returns the reason of the `trip` rule that has opened a breaker, or "". */
+static struct str
+frozen_rule(struct value frozen)
+{
+	struct value rule = wire_get(frozen, "rule");
+
+	return rule.tag == VALUE_STRING ? value_str(rule) : STR("");
+}
+
+struct str
+admission_reason(const struct admission_result *result)
+{
+	return !result->allow && result->rule.len != 0 ? result->rule : str_from_c(result->reason);
+}
+
 /* Applies a local breaker that is not closed to the result. */
 static void
 apply_local_breaker(struct admission_result *result, const struct local_breaker_state *local,
@@ -502,6 +517,8 @@ apply_local_breaker(struct admission_result *result, const struct local_breaker_
 {
 	result->allow = false;
 	result->state = local->state;
+	if (local->cause == TRIP_RATE)
+		result->rule = frozen_rule(local->frozen);
 	if (local->state == ROW_OPEN) {
 		result->reason = local->by_policy ?
 		    "the policy opened the local breaker" :
@@ -553,6 +570,8 @@ peek(const struct breakers *breakers, struct str key, const struct row_circuit *
 			result.limited = true;
 		}
 	}
+	if (mode == BREAKER_AUTO && (!result.allow || local.cause == TRIP_OUTAGE))
+		result.rule = frozen_rule(row->frozen);
 	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_OBSERVE) &&
 	    local.cause != TRIP_NONE && !(local.cause == TRIP_RUN && has_own_breaker))
 		apply_local_breaker(&result, &local, now_ns);
@@ -644,6 +663,7 @@ admission_check(struct breakers *breakers, struct str name, struct str caller, i
 	    is_limit_reached(breakers, key, result.limit)) {
 		result.allow = false;
 		result.reason = "the concurrency limit is reached";
+		result.rule = STR("");
 	} else if (result.limited && admit_limited(breakers, &result, row, caller, now_ns)) {
 		result.allow = true;
 		result.retry_after_ms = 0;

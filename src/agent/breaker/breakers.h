@@ -45,6 +45,7 @@ struct admission_result {
 	uint64_t share; /* Admitted fraction of CIRCUIT_ALL; 0 means probes only. */
 	uint32_t limit; /* The most calls that this agent's callers may have in flight; 0 = none. */
 	const char *reason; /* "" if the result needs no explanation. */
+	struct str rule; /* The reason of the `trip` that limits the calls; valid like `key`. */
 	uint64_t generation;
 	int64_t retry_after_ms; /* 0 if unknown. */
 	/* The normalized call settings, or undefined. Like `key`, they are
@@ -54,6 +55,10 @@ struct admission_result {
 	bool is_outage; /* A process with a breaker obeys a denial only if it has tripped. */
 	bool is_peek; /* The caller only reads the state, and makes no call. */
 };
+
+/* Returns the reason that a caller gets: that of the rule for a rejection by `trip`, and otherwise
+ * Regent's own. It borrows from `result`. */
+struct str admission_reason(const struct admission_result *result);
 
 /* Decides whether one call may proceed, and acquires a permit if it needs one. `name`
  * is a key or a unique key suffix. If a share of the calls passes, all calls with the
@@ -174,7 +179,7 @@ struct local_breaker_state {
 	bool by_policy; /* The policy opened it, not the fallback thresholds. */
 	int64_t since_ns; /* Time of the last transition. */
 	uint64_t opens;
-	/* TRIP_RATE: the {metrics, window, time} that opened it; valid until the next tick. */
+	/* TRIP_RATE: the {metrics, window, time, rule} that opened it; valid until the next tick. */
 	struct value frozen;
 };
 

@@ -167,6 +167,7 @@ struct local_breaker { /* This agent's breaker for one circuit. */
 	uint64_t opens; /* Transitions from the closed state. */
 	struct arena *arena; /* Backs `frozen`; NULL until the error rate opens the breaker. */
 	struct value frozen;
+	enum verdict_source source; /* Of the verdict on `frozen`. */
 	char reason[LOCAL_REASON_MAX]; /* Why the breaker opened. */
 
 	/* The fast trip. */
@@ -203,9 +204,9 @@ struct local_breaker *local_ensure(struct breakers *breakers, struct str key, in
 void local_advance(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns);
 
-/* Opens a closed breaker because of its error rate. `input` is the policy's input. */
-void local_open_by_rate(struct breakers *breakers, struct local_breaker *local, struct value input,
-    const char *reason, int64_t now_ns);
+/* Opens a closed breaker because of the calls that `query` describes. */
+void local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
+    const struct pipeline_local *query, const char *reason, int64_t now_ns);
 
 /* Applies one report of a process, or of TRIP_NO_PROCESS, outside of any batch. */
 void local_trip_record(struct breakers *breakers, struct str key, uint64_t process,

@@ -5,8 +5,8 @@
  * While the breaker is closed, the policy evaluates the same input document as
  * on a controller, built from local metric windows. It needs BREAKER_QUORUM_VOLUME
  * calls, and below `min_volume` calls half of them must also have failed. If the
- * policy is missing or fails, those two thresholds alone decide. An undefined
- * result changes nothing.
+ * policy is missing, fails or has no verdict, and no `trip` rule matches, those two thresholds
+ * alone decide.
  *
  * An override, or an unexpired open or half-open state from the controllers,
  * takes precedence. When a controller is back, its state applies and only the
@@ -109,6 +109,17 @@ exceeds_failure_threshold(const struct pipeline_local *query)
 	return query->errors * 100 >= FALLBACK_PERCENT * query->requests;
 }
 
+/* Returns true if an adaptive verdict must wait, because the error rate describes a faulty process
+ * that has already stopped calling. */
+static bool
+blames_faulty_process(const struct local_breaker *local, enum verdict_source source, int64_t now_ns)
+{
+	struct metric_processes processes = trip_count_processes(&local->trip, now_ns);
+
+	return breaker_strategy(&local->settings, source) == ROW_ADAPTIVE &&
+	    processes.tripped != 0 && processes.succeeding != 0;
+}
+
 /* Decides by the fixed thresholds when the policy gives no usable verdict. */
 static void
 evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
@@ -122,7 +133,7 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	IGNORE_RESULT(snprintf(text, sizeof(text), "error rate %.3g%% >= %d%% (%llu calls)",
 	    100 * (double)query->errors / (double)query->requests, FALLBACK_PERCENT,
 	    (unsigned long long)query->requests));
-	local_open_by_rate(breakers, local, query->input, text, now_ns);
+	local_open_by_rate(breakers, local, query, text, now_ns);
 }
 
 /* Applies the policy's verdict. A small sample is weak evidence, so below
@@ -136,15 +147,22 @@ on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
 	if (local == NULL || local->query_id != query_id)
 		return; /* The breaker was removed or changed its state after the query started. */
 	local->query_id = 0;
+	if (blames_faulty_process(local, query->source, now_ns))
+		return;
 	if (query->outcome == POLICY_FAILED) {
 		evaluate_thresholds(breakers, local, query, query->text, now_ns);
 		return;
 	}
-	set_origin(local, ORIGIN_POLICY, query->outcome == POLICY_UNDEFINED ? query->text : "");
+	if (query->source == VERDICT_DEFAULT && local->settings.error_percent == 0 &&
+	    local->settings.strategy != ROW_THRESHOLD) {
+		evaluate_thresholds(breakers, local, query, "no rule gives a verdict", now_ns);
+		return;
+	}
+	set_origin(local, ORIGIN_POLICY, query->source == VERDICT_RULE ? query->cause : "");
 	if (query->outcome == POLICY_DEFINED && query->open &&
 	    (query->requests >= (uint64_t)local->settings.min_volume ||
 		exceeds_failure_threshold(query)))
-		local_open_by_rate(breakers, local, query->input, query->cause, now_ns);
+		local_open_by_rate(breakers, local, query, query->cause, now_ns);
 }
 
 static void
@@ -152,14 +170,10 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
 	const struct breaker_settings *s = &local->settings;
-	struct metric_processes processes = trip_count_processes(&local->trip, now_ns);
 	const char *zone = agent_zone(breakers->runtime->config), *reason;
 	struct pipeline_local query = { .breaker = { .opens = local->opens,
 					    .since_ns = local->trip.breaker.since_ns } };
 
-	/* The error rate then describes the faulty process, which has already stopped calling. */
-	if (s->strategy == ROW_ADAPTIVE && processes.tripped != 0 && processes.succeeding != 0)
-		return;
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
 	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s, &query);
@@ -167,7 +181,8 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 		if (query.requests != 0)
 			metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS, "no_policy",
 			    NULL, 1);
-		evaluate_thresholds(breakers, local, &query, reason, now_ns);
+		if (!blames_faulty_process(local, VERDICT_DEFAULT, now_ns))
+			evaluate_thresholds(breakers, local, &query, reason, now_ns);
 	} else if (query.requests != 0 &&
 	    query.requests >= (uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume)) {
 		local->query_id = ++breakers->last_query_id;

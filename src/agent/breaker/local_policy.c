@@ -80,7 +80,9 @@ local_policy_is_available(const struct breakers *breakers, const char **ret_reas
 
 	*ret_reason = policy == NULL ? "no bundle is loaded" :
 				       "the bundle has no rule for circuits";
-	return policy != NULL && policy_has_verdict(policy);
+	return policy != NULL &&
+	    (policy_has_verdict(policy) ||
+		(policy_rule_set(policy)->kinds & RULE_BIT(RULE_TRIP)) != 0);
 }
 
 void

@@ -106,14 +106,19 @@ local_advance(struct breakers *breakers, struct local_breaker *local, const stru
 }
 
 void
-local_open_by_rate(struct breakers *breakers, struct local_breaker *local, struct value input,
-    const char *reason, int64_t now_ns)
+local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
+    const struct pipeline_local *query, const char *reason, int64_t now_ns)
 {
 	const struct breaker before = local->trip.breaker;
 
 	arena_free(local->arena);
 	local->arena = arena_new();
-	local->frozen = value_copy(local->arena, input);
+	local->frozen = value_copy(local->arena, query->input);
+	local->source = query->source;
+	if (query->source == VERDICT_RULE)
+		local->frozen = value_object_with(local->arena, local->frozen,
+		    value_string_c("rule"),
+		    value_string_c(arena_strdup(local->arena, query->rule)));
 	trip_open_by_rate(&local->trip, &local->settings, now_ns);
 	on_transition(breakers, local, &before, reason);
 }
@@ -434,7 +439,8 @@ spares_healthy(const struct local_breaker *local)
 {
 	struct metric_processes processes;
 
-	if (local->trip.cause != TRIP_RATE || local->settings.strategy != ROW_ADAPTIVE)
+	if (local->trip.cause != TRIP_RATE ||
+	    breaker_strategy(&local->settings, local->source) != ROW_ADAPTIVE)
 		return local->trip.cause == TRIP_OUTAGE;
 	processes = trip_count_processes(&local->trip, clock_wall_ns());
 	return processes.calling > 1 || processes.tripped != 0;

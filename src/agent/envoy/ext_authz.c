@@ -169,7 +169,7 @@ deny(struct arena *arena, const struct admission_result *admission, struct opa_a
 	ruling->body = encode_json(arena,
 	    OBJECT(arena, { "circuit", value_string(name) },
 		{ "state", row_enum_value(ROW_ENUM_state, (int)admission->state) },
-		{ "reason", value_string_c(admission->reason) }));
+		{ "reason", value_string(admission_reason(admission)) }));
 }
 
 void

@@ -48,6 +48,29 @@ end_response(struct http_response *response, struct opa_fields *headers)
 	response->fields = headers->items;
 }
 
+/* Adds the reason of a rejection. A rule's reason can be any text, so all bytes other than
+ * printable ASCII are percent-encoded. */
+static void
+add_reason(struct arena *arena, struct opa_fields *headers, const struct admission_result *result)
+{
+	struct str reason = admission_reason(result);
+	struct http_field header = { .name = "x-regent-reason" };
+	struct buf text = { 0 };
+
+	if (result->allow || reason.len == 0)
+		return;
+	for (size_t i = 0; i < MIN(reason.len, (size_t)RULE_REASON_MAX); i++) {
+		unsigned char byte = (unsigned char)reason.p[i];
+
+		if (byte >= ' ' && byte <= '~')
+			buf_add_byte(&text, byte);
+		else
+			buf_printf(&text, "%%%02X", byte);
+	}
+	header.value = buf_move(arena, &text).p;
+	avec_push(arena, headers, header);
+}
+
 void
 proxy_handle_nginx(struct envoy *envoy, const struct http_request *request,
     struct http_response *response)
@@ -66,6 +89,7 @@ proxy_handle_nginx(struct envoy *envoy, const struct http_request *request,
 	if (!admission.allow)
 		proxy_header_add(arena, &headers, "x-regent-retry-after",
 		    proxy_retry_after_s(&admission));
+	add_reason(arena, &headers, &admission);
 	end_response(response, &headers);
 }
 
@@ -85,7 +109,7 @@ proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
 {
 	struct str name = begin_response(envoy, request, response), key;
 	const char *waiting = http_query(request, "waiting");
-	struct admission_result state = { .allow = true }, probe;
+	struct admission_result state = { .allow = true, .reason = "" }, probe;
 	struct arena *arena = response->arena;
 	struct call_settings settings = { 0 };
 	struct opa_fields headers = { 0 };
@@ -112,6 +136,7 @@ proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
 	proxy_header_add(arena, &headers, "x-regent-reject-permille", rejected_permille(&state));
 	proxy_header_add(arena, &headers, "x-regent-timeout-ms", settings.timeout_ms);
 	proxy_header_add(arena, &headers, "x-regent-max-concurrency", settings.max_concurrency);
+	add_reason(arena, &headers, &state);
 	end_response(response, &headers);
 }
 

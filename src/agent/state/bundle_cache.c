@@ -210,12 +210,11 @@ compiled_bundle_unref(struct compiled_bundle *compiled)
 	mem_free(compiled);
 }
 
-enum err
-compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query query,
-    const struct policy_eval_options *options, struct arena *arena, struct value *ret,
-    struct diag *diag)
+struct rego_eval
+compiled_bundle_eval_options(const struct compiled_bundle *compiled,
+    const struct policy_eval_options *options)
 {
-	const struct rego_eval eval = { .input = options->input,
+	return (struct rego_eval){ .input = options->input,
 		.data = policy_data(compiled->policy),
 		.precomputed = policy_precomputed(compiled->policy),
 		.now_ns = options->now_ns,
@@ -223,6 +222,14 @@ compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query q
 		.limits = { .fuel = options->quick ? OPA_FAST_FUEL : EVAL_FUEL,
 		    .memory = options->quick ? OPA_FAST_MEMORY : EVAL_MEMORY_MAX },
 		.cancel = options->cancel };
+}
+
+enum err
+compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query query,
+    const struct policy_eval_options *options, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	const struct rego_eval eval = compiled_bundle_eval_options(compiled, options);
 	struct rego_errors errors = { .arena = arena };
 	enum err e = rego_eval_value(compiled->queries[query], &eval, arena, ret, &errors);
 	struct buf text = { 0 };

@@ -40,6 +40,10 @@ struct policy_eval_options {
 	bool quick; /* Use the lower limits for evaluation on the event loop. */
 };
 
+/* Returns the data and the limits for an evaluation. The result borrows from both arguments. */
+struct rego_eval compiled_bundle_eval_options(const struct compiled_bundle *compiled,
+    const struct policy_eval_options *options);
+
 /* Evaluates a prepared query within fixed fuel and memory limits. The result may be
  * undefined, and borrows from both `arena` and `compiled`. `diag` may be NULL. */
 MUST_CHECK enum err compiled_bundle_eval(const struct compiled_bundle *compiled,

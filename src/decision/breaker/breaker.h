@@ -19,6 +19,9 @@
  * A trial cannot evaluate conditions other than failed and slow calls, such as
  * a percentile or the time of day. Those always open the circuit.
  *
+ * Each source of a verdict has its own strategy (breaker_strategy()). A `trip` rule thus opens
+ * the circuit as written, while the default verdict beside it stays adaptive.
+ *
  * Invariants (tested in tests/unit/decision/breaker):
  * 1. Without evidence, no circuit changes state.
  * 2. One agent cannot open a circuit for the others: a quorum must see the
@@ -44,6 +47,11 @@ enum breaker_stage { /* Substates of ROW_HALF_OPEN. */
 	BREAKER_TRIAL, /* A trial tests whether the agents' concurrency limits help. */
 	BREAKER_POLICY_SHARE, /* The policy set the admitted share. */
 	BREAKER_INEFFECTIVE, /* All calls pass, because shedding did not help. */
+};
+enum verdict_source {
+	VERDICT_DEFAULT, /* The built-in thresholds, or the spec's `error_percent`. */
+	VERDICT_POLICY, /* The bundle's package for circuits. It replaces the default. */
+	VERDICT_RULE, /* A `trip` rule. It applies beside either of those. */
 };
 enum {
 	BREAKER_VOTERS_MAX = 256, /* Larger fleets are sampled. */
@@ -91,6 +99,7 @@ struct breaker {
 	int64_t down_ns; /* OPEN and PROBES: start of the outage. */
 	int64_t scheduled_ns; /* OPEN: when agents were given turns to probe, or 0. */
 	enum breaker_stage stage;
+	enum verdict_source source; /* Unless CLOSED: the verdict that has caused the state. */
 	/* Load-shedding state. Ratios are 0 to 1. All are rounded to thousandths,
 	 * so that they survive encoding unchanged. */
 	double share; /* Percentage of calls admitted. */
@@ -103,6 +112,13 @@ struct breaker {
 	/* When an override forced a non-closed circuit closed, or 0. */
 	int64_t forced_closed_ns;
 };
+
+/* Returns true if a `trip` rule has opened the breaker, and it has not closed since. */
+bool breaker_is_held_by_rule(const struct breaker *breaker);
+
+/* Returns the strategy by which a verdict of `source` applies. */
+enum row_strategy breaker_strategy(const struct breaker_settings *settings,
+    enum verdict_source source);
 
 /* Encodes the breaker's internal state as a value in `arena`. */
 struct value breaker_memory_value(struct arena *arena, const struct breaker *breaker);
@@ -138,6 +154,19 @@ struct breaker_verdict { /* The policy's result for a circuit. */
 	bool open;
 	bool has_admit; /* The policy returned a share to admit. */
 	double admit; /* 0 to 1. */
+	enum verdict_source source;
+};
+
+/* Returns true if `verdict` supports an opening by `source`. The default verdict does not support
+ * that of a policy, which would then reject calls as written without holding. */
+bool breaker_verdict_opens(const struct breaker_verdict *verdict, enum verdict_source source);
+
+struct breaker_rule_input { /* The `trip` rules at one tick (circuit/breaker_rules.h). */
+	bool exists; /* The bundle has one. */
+	bool matches; /* One matches the calls in the window. */
+	/* While a rule holds the breaker: */
+	bool has_ended; /* No rule matches the calls that have opened it any more. */
+	bool ignores_calls; /* The rule reads no metric, so no probe can change its result. */
 };
 
 struct breaker_input {
@@ -153,21 +182,23 @@ struct breaker_input {
 	bool local; /* Each agent runs its own breaker; nothing is decided here. */
 	bool stopped; /* An emergency stop covers the circuit. */
 	bool per_instance; /* Covers one instance; callers have alternatives. */
+	struct breaker_rule_input rule;
 	/* Evaluates the policy over the window or, with `sudden`, over the last
 	 * BREAKER_SUDDEN_S. Returns POLICY_DEFINED if there is a verdict.
-	 * Called while the circuit is closed or the policy sets the share. */
+	 * Called while the circuit admits more calls than probes. */
 	enum policy_outcome (*evaluate)(void *ctx, bool sudden, struct breaker_verdict *ret);
 	/* `voters` returns the agents that made calls. `agrees` evaluates the
 	 * policy over one agent's calls, or over a custom sum (agent ""). Both
 	 * are called only after an "open" verdict, and use the same window. */
 	size_t (*voters)(void *ctx, const struct window_share **ret_shares);
-	bool (*agrees)(void *ctx, const struct window_share *share);
+	bool (*agrees)(void *ctx, enum verdict_source source, const struct window_share *share);
 	/* Returns why the verdict would open a closed circuit on `total` probes of
 	 * which `failed` have failed, or NULL. The callback itself may be NULL. */
-	const char *(*judge_probes)(void *ctx, uint64_t failed, uint64_t total);
+	const char *(*judge_probes)(void *ctx, enum verdict_source source, uint64_t failed,
+	    uint64_t total);
 	/* Returns the metric, value and threshold behind the last verdict, and
 	 * the sample size followed by `detail`. Called only for transitions. */
-	const char *(*cause)(void *ctx, const char *detail);
+	const char *(*cause)(void *ctx, enum verdict_source source, const char *detail);
 	/* Called only if calls fail or are being shed. */
 	const struct breaker_flows *(*flows)(void *ctx);
 	void *ctx;
@@ -191,6 +222,7 @@ struct breaker_decision {
 	/* Why the circuit did not open: "", "evidence", "quorum", "failed" or
 	 * "no_help". */
 	const char *limited_by;
+	const char *rule_limited_by; /* Why a matching `trip` did not open it, or NULL. */
 	bool shedding_ineffective; /* Shedding was found ineffective at this tick. */
 	const char *reason; /* Empty if nothing changed. */
 	const char *const *trace;

@@ -66,9 +66,10 @@ reopen_by_verdict(struct breaker_ctx *m)
 	uint64_t total = in->probes_ok + m->breaker->carried + in->probes_failed;
 	const char *cause;
 
-	if (in->settings->strategy != ROW_AS_WRITTEN || in->judge_probes == NULL || total == 0)
+	if (breaker_strategy(in->settings, m->breaker->source) != ROW_AS_WRITTEN ||
+	    in->judge_probes == NULL || total == 0)
 		return false;
-	cause = in->judge_probes(in->ctx, in->probes_failed, total);
+	cause = in->judge_probes(in->ctx, m->breaker->source, in->probes_failed, total);
 	if (cause != NULL)
 		breaker_open(m, cause);
 	return cause != NULL;
@@ -155,7 +156,8 @@ probes_failed(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 
-	if (in->settings->strategy != ROW_ADAPTIVE || in->settings->ramp_s >= 0 ||
+	if (breaker_strategy(in->settings, m->breaker->source) != ROW_ADAPTIVE ||
+	    in->settings->ramp_s >= 0 ||
 	    !load_shedding_on_probe_failure(m, in->probes_ok + m->breaker->carried,
 		in->probes_failed))
 		breaker_open(m, describe_outcomes(m, 0));

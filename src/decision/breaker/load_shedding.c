@@ -337,12 +337,12 @@ load_shedding_is_sudden_outage(struct breaker_ctx *m)
 /* Returns true if failed calls caused the verdict: the policy would not open
  * the circuit without them. */
 static bool
-caused_by_failures(struct breaker_ctx *m)
+caused_by_failures(struct breaker_ctx *m, enum verdict_source source)
 {
 	const struct breaker_input *in = m->input;
 	struct window_share none = { .requests = in->evidence.samples };
 
-	return in->bad != 0 && !in->agrees(in->ctx, &none);
+	return in->bad != 0 && !in->agrees(in->ctx, source, &none);
 }
 
 /* Returns true if calls are still as late as in `window`, and their answers arrive. */
@@ -366,14 +366,14 @@ few_succeed(const struct breaker_ctx *m, struct metric_flow f)
 }
 
 enum load_shedding_action
-load_shedding_choose(struct breaker_ctx *m, bool sudden)
+load_shedding_choose(struct breaker_ctx *m, enum verdict_source source, bool sudden)
 {
 	const struct breaker *b = m->breaker;
 	int64_t at = tick_s(m);
 	struct metric_flow now, last, all;
 	bool slow, few, down, outage;
 
-	if (!caused_by_failures(m))
+	if (!caused_by_failures(m, source))
 		return LOAD_SHEDDING_OPEN;
 	/* The failures are then those of faulty processes, which have already stopped calling. */
 	if (m->input->processes.all.tripped != 0 && m->input->processes.all.succeeding != 0)
@@ -542,12 +542,12 @@ policy_share_tick(struct breaker_ctx *m)
 	if (m->ret->outcome == POLICY_FAILED ||
 	    (m->ret->outcome == POLICY_UNDEFINED && in->evidence.samples == 0))
 		return;
-	if (!verdict.open) {
-		breaker_close(m, in->cause(in->ctx, ""));
+	if (!breaker_verdict_opens(&verdict, m->breaker->source)) {
+		breaker_close(m, in->cause(in->ctx, verdict.source, ""));
 		return;
 	}
 	if (!verdict.has_admit) {
-		breaker_open(m, in->cause(in->ctx, ""));
+		breaker_open(m, in->cause(in->ctx, verdict.source, ""));
 		return;
 	}
 	if (fabs(observable_percent(m, verdict.admit) - m->breaker->share) >= 1)

@@ -36,10 +36,26 @@ seconds_since(const struct breaker_ctx *m, int64_t at_ns)
 	return (m->input->tick_ns - at_ns) / NS_PER_S;
 }
 
+/* Finds the verdict that would open the circuit on `failures`. Returns false if none would. */
+static bool
+find_source(const struct breaker_input *in, const struct window_share *failures,
+    enum verdict_source *ret)
+{
+	if (in->rule.exists && in->agrees(in->ctx, VERDICT_RULE, failures))
+		*ret = VERDICT_RULE;
+	else if (in->agrees(in->ctx, VERDICT_POLICY, failures))
+		*ret = VERDICT_POLICY;
+	else if (in->agrees(in->ctx, VERDICT_DEFAULT, failures))
+		*ret = VERDICT_DEFAULT;
+	else
+		return false;
+	return true;
+}
+
 /* Returns the evidence if a quorum of the calling processes has tripped, and none succeeds.
  * Otherwise returns NULL. The processes of one agent may share a fault of their host. */
 static const char *
-confirm_trips(struct breaker_ctx *m)
+confirm_trips(struct breaker_ctx *m, enum verdict_source *ret_source)
 {
 	const struct breaker_input *in = m->input;
 	const struct metric_processes *processes = &in->processes.all;
@@ -49,7 +65,8 @@ confirm_trips(struct breaker_ctx *m)
 	if (processes->succeeding != 0 ||
 	    processes->tripped < quorum_required(m, (size_t)processes->calling) ||
 	    in->processes.tripped_agents < MIN(in->expected_agents, 2U) ||
-	    in->evidence.coverage * 100 < COVERAGE_MIN_PERCENT || !in->agrees(in->ctx, &failures))
+	    in->evidence.coverage * 100 < COVERAGE_MIN_PERCENT ||
+	    !find_source(in, &failures, ret_source))
 		return NULL;
 	return arena_printf(m->arena,
 	    "consecutive failures >= %lld in %llu of %llu processes (error rate 100%%)",
@@ -93,6 +110,7 @@ outage_begin(struct breaker_ctx *m)
 	const char *reason;
 	bool admits_all = b->state == ROW_CLOSED || b->stage == BREAKER_TRIAL ||
 	    b->stage == BREAKER_INEFFECTIVE;
+	enum verdict_source source = VERDICT_DEFAULT;
 	bool take_turns;
 
 	if (m->input->processes.all.tripped == 0 || b->mode != BREAKER_AUTO ||
@@ -100,10 +118,11 @@ outage_begin(struct breaker_ctx *m)
 		return false;
 	/* `ramp_s` and `max_open_ms` prescribe a different recovery. */
 	take_turns = s->ramp_s < 0 && s->max_open_ms == 0;
-	reason = take_turns || admits_all ? confirm_trips(m) : NULL;
+	reason = take_turns || admits_all ? confirm_trips(m, &source) : NULL;
 	/* The news of an agent can precede its first regular report, which a turn requires. */
 	if (reason == NULL || m->input->agents(m->input->ctx, &agents, &n_first) == 0)
 		return false;
+	b->source = source;
 	if (b->state == ROW_CLOSED) {
 		b->rate_before = m->input->rate;
 		b->failures_before = 1;

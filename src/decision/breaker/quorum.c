@@ -46,7 +46,8 @@ voters_get(struct breaker_ctx *m, struct voter **ret)
  * the most failures. At low traffic, a single failure on a healthy agent gives
  * the same ratio as a faulty agent, so votes alone cannot distinguish them. */
 static bool
-holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
+holds_without_worst(struct breaker_ctx *m, enum verdict_source source, const struct voter *voters,
+    size_t n)
 {
 	const struct breaker_input *in = m->input;
 	struct window_share rest = { 0 };
@@ -73,7 +74,7 @@ holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
 	rest.rejected -= voters[worst].share->rejected;
 	rest.retries -= voters[worst].share->retries;
 	rest.overloads -= voters[worst].share->overloads;
-	if (in->agrees(in->ctx, &rest))
+	if (in->agrees(in->ctx, source, &rest))
 		return true;
 	TRACE(m, "quorum depends on agent " STR_FMT, STR_ARG(voters[worst].share->agent));
 	return false;
@@ -88,7 +89,7 @@ quorum_required(const struct breaker_ctx *m, size_t n_calling)
 }
 
 bool
-quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
+quorum_agrees(struct breaker_ctx *m, enum verdict_source source, const char **ret_reason)
 {
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
@@ -101,7 +102,7 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	n_expected = MAX((size_t)in->expected_agents, n);
 	required = quorum_required(m, n);
 	for (i = 0; i < n && (n_agreeing < required || agreed_calls < volume); i++) {
-		if (!in->agrees(in->ctx, voters[i].share))
+		if (!in->agrees(in->ctx, source, voters[i].share))
 			continue;
 		n_agreeing++;
 		agreed_calls += voters[i].share->requests;
@@ -117,12 +118,12 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 		    "last call, because the fault may be this agent's own",
 		    n_expected - n);
 	if (n == 0 || n_agreeing < required || agreed_calls < volume ||
-	    !holds_without_worst(m, voters, n))
+	    !holds_without_worst(m, source, voters, n))
 		return false;
 	/* The remaining votes are needed only for the reason. */
 	for (; i < n; i++)
-		n_agreeing += in->agrees(in->ctx, voters[i].share);
-	*ret_reason = in->cause(in->ctx,
+		n_agreeing += in->agrees(in->ctx, source, voters[i].share);
+	*ret_reason = in->cause(in->ctx, source,
 	    arena_printf(m->arena, ", %zu of %zu %sagents", n_agreeing, n,
 		n == BREAKER_VOTERS_MAX ? "sampled " : ""));
 	return true;

@@ -18,7 +18,7 @@
  * Only the adaptive strategy has trials. Otherwise the policy's verdict
  * opens the circuit, and successful probes close it.
  *
- * The policy is evaluated only while the circuit is closed and there is
+ * A verdict counts only while the circuit admits more calls than probes, and there is
  * evidence. Missing evidence never changes the state. In the half-open state
  * only calls of the current generation count. */
 #include "decision/internal.h"
@@ -34,6 +34,34 @@ breaker_effective(enum breaker_mode mode, enum row_state state)
 	};
 
 	return effective[mode];
+}
+
+bool
+breaker_is_held_by_rule(const struct breaker *breaker)
+{
+	return breaker->state != ROW_CLOSED && breaker->source == VERDICT_RULE;
+}
+
+enum row_strategy
+breaker_strategy(const struct breaker_settings *settings, enum verdict_source source)
+{
+	if (source == VERDICT_RULE)
+		return ROW_AS_WRITTEN;
+	if (source == VERDICT_DEFAULT && settings->is_default_adaptive)
+		return ROW_ADAPTIVE;
+	return settings->strategy;
+}
+
+static bool
+is_adaptive(const struct breaker_ctx *m, enum verdict_source source)
+{
+	return breaker_strategy(m->input->settings, source) == ROW_ADAPTIVE;
+}
+
+bool
+breaker_verdict_opens(const struct breaker_verdict *verdict, enum verdict_source source)
+{
+	return verdict->open && (source == VERDICT_DEFAULT || verdict->source == source);
 }
 
 /* Transitions */
@@ -121,6 +149,7 @@ breaker_close(struct breaker_ctx *m, const char *reason)
 	struct breaker *b = m->breaker;
 
 	b->state = ROW_CLOSED;
+	b->source = VERDICT_DEFAULT;
 	b->stage = BREAKER_PROBES;
 	b->share = 0;
 	b->step = 0;
@@ -162,9 +191,12 @@ policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict, bool *
 	*ret_sudden = false;
 	m->ret->outcome = in->evaluate(in->ctx, false, verdict);
 	if (m->ret->outcome == POLICY_DEFINED && !verdict->open && in->bad != 0 &&
-	    in->settings->strategy == ROW_ADAPTIVE && load_shedding_is_sudden_outage(m)) {
+	    is_adaptive(m, verdict->source) && load_shedding_is_sudden_outage(m)) {
 		*ret_sudden = true;
 		m->ret->outcome = in->evaluate(in->ctx, true, verdict);
+		/* A verdict applies as written only if it holds for the whole window. */
+		if (!is_adaptive(m, verdict->source))
+			*verdict = (struct breaker_verdict){ .open = verdict->open };
 	}
 	if (m->ret->outcome == POLICY_FAILED)
 		m->ret->limited_by = "failed";
@@ -181,6 +213,28 @@ breaker_trip(struct breaker_ctx *m, const char *reason)
 	breaker_open(m, reason);
 }
 
+/* Rejects calls as `verdict` asks, or starts a trial. Returns false if no quorum agrees. */
+static bool
+apply_verdict(struct breaker_ctx *m, const struct breaker_verdict *verdict,
+    enum load_shedding_action action)
+{
+	struct breaker *b = m->breaker;
+	const char *reason;
+
+	if (!quorum_agrees(m, verdict->source, &reason))
+		return false;
+	b->source = verdict->source;
+	b->rate_before = m->input->rate;
+	b->failures_before = m->failure_ratio;
+	if (verdict->has_admit)
+		load_shedding_apply_policy_share(m, verdict->admit, reason);
+	else if (action == LOAD_SHEDDING_TRIAL)
+		load_shedding_start_trial(m, reason);
+	else
+		breaker_trip(m, reason);
+	return true;
+}
+
 static void
 closed_tick(struct breaker_ctx *m)
 {
@@ -188,8 +242,7 @@ closed_tick(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 	struct breaker_verdict verdict = { .open = false };
 	enum load_shedding_action action = LOAD_SHEDDING_OPEN;
-	const char *reason;
-	bool sudden;
+	bool sudden, wants_open;
 
 	if (b->next_trial_ns != 0 && in->tick_ns >= b->next_trial_ns)
 		b->failure_floor = 0;
@@ -200,26 +253,92 @@ closed_tick(struct breaker_ctx *m)
 			m->ret->limited_by = "evidence";
 		return;
 	}
-	if (!policy_wants_open(m, &verdict, &sudden))
+	wants_open = policy_wants_open(m, &verdict, &sudden);
+	if (m->ret->outcome == POLICY_DEFINED && !is_adaptive(m, verdict.source)) {
+		b->failure_floor = 0;
+		m->ret->limited_by = "";
+	}
+	if (!wants_open)
 		return;
 	TRACE(m, "policy open (%llu calls)", (unsigned long long)in->evidence.samples);
 	/* Ejecting one instance loses no calls, so it needs no trial. */
-	if (!verdict.has_admit && !in->per_instance && in->settings->strategy == ROW_ADAPTIVE)
-		action = load_shedding_choose(m, sudden);
+	if (!verdict.has_admit && !in->per_instance && is_adaptive(m, verdict.source))
+		action = load_shedding_choose(m, verdict.source, sudden);
 	if (action == LOAD_SHEDDING_INEFFECTIVE || action == LOAD_SHEDDING_WAIT)
 		return;
-	if (!quorum_agrees(m, &reason)) {
+	if (!apply_verdict(m, &verdict, action))
 		m->ret->limited_by = "quorum";
-		return;
+}
+
+/* Written verdicts beside the adaptive default */
+
+/* Opens a circuit that admits more than probes if a `trip` rule matches. Returns true if so. */
+static bool
+open_by_rule(struct breaker_ctx *m)
+{
+	const struct breaker_verdict verdict = { .open = true, .source = VERDICT_RULE };
+	const struct breaker *b = m->breaker;
+
+	if (!m->input->rule.matches || (b->state != ROW_CLOSED && b->stage == BREAKER_PROBES))
+		return false;
+	if (!has_evidence(m))
+		m->ret->rule_limited_by = "a lack of calls or reports";
+	else if (!apply_verdict(m, &verdict, LOAD_SHEDDING_OPEN))
+		m->ret->rule_limited_by = "the quorum of agents";
+	return m->ret->rule_limited_by == NULL;
+}
+
+/* Ends the default's trial, or the state after it, if the policy now has a verdict that applies as
+ * written. Returns true if the state has changed. */
+static bool
+yield_to_policy(struct breaker_ctx *m)
+{
+	const struct breaker_input *in = m->input;
+	const struct breaker *b = m->breaker;
+	struct breaker_verdict verdict = { .open = false };
+
+	if (b->state != ROW_HALF_OPEN ||
+	    (b->stage != BREAKER_TRIAL && b->stage != BREAKER_INEFFECTIVE) ||
+	    is_adaptive(m, VERDICT_POLICY) || !has_evidence(m))
+		return false;
+	if (in->evaluate(in->ctx, false, &verdict) != POLICY_DEFINED ||
+	    verdict.source != VERDICT_POLICY)
+		return false;
+	if (verdict.open)
+		return apply_verdict(m, &verdict, LOAD_SHEDDING_OPEN);
+	breaker_close(m, "the policy's verdict now replaces the default, and admits the calls");
+	return true;
+}
+
+/* Hands the circuit back to the other verdicts. A recovery ramp still applies. */
+static void
+end_rule(struct breaker_ctx *m)
+{
+	static const char reason[] = "the rule that opened the circuit no longer matches";
+
+	if (m->input->settings->ramp_s > 0 && m->breaker->mode == BREAKER_AUTO)
+		probe_begin(m, reason);
+	if (!m->ret->changed)
+		breaker_close(m, reason);
+	m->breaker->source = VERDICT_DEFAULT;
+	m->breaker->scheduled_ns = 0;
+}
+
+/* Keeps the circuit open without probes. Each period has an end, so that an agent without
+ * controllers does not reject calls forever. */
+static void
+stay_open(struct breaker_ctx *m)
+{
+	static const char reason[] = "no probes, because the rule reads no metric";
+	struct breaker *b = m->breaker;
+
+	if (b->state != ROW_OPEN || b->scheduled_ns != 0) {
+		breaker_open(m, reason);
+	} else if (m->input->tick_ns >= b->open_until_ns) {
+		b->open_until_ns = m->input->tick_ns + open_ns(m, false);
+		m->ret->changed = true;
+		m->ret->reason = reason;
 	}
-	b->rate_before = in->rate;
-	b->failures_before = m->failure_ratio;
-	if (verdict.has_admit)
-		load_shedding_apply_policy_share(m, verdict.admit, reason);
-	else if (action == LOAD_SHEDDING_TRIAL)
-		load_shedding_start_trial(m, reason);
-	else
-		breaker_trip(m, reason);
 }
 
 /* Running one tick */
@@ -236,9 +355,17 @@ observe_tick(struct breaker_ctx *m)
 
 	if (m->breaker->stage == BREAKER_TRIAL && e->warm && load_shedding_open_if_down(m))
 		return;
-	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm && e->samples != 0 &&
-	    !policy_wants_open(m, &verdict, &sudden) && m->ret->outcome == POLICY_DEFINED)
-		breaker_close(m, m->input->cause(m->input->ctx, ""));
+	if (m->input->tick_ns < m->breaker->open_until_ns || !e->warm || e->samples == 0)
+		return;
+	if (m->breaker->source == VERDICT_RULE) {
+		if (!m->input->rule.matches)
+			end_rule(m);
+		return;
+	}
+	IGNORE_RESULT(policy_wants_open(m, &verdict, &sudden));
+	if (m->ret->outcome == POLICY_DEFINED &&
+	    !breaker_verdict_opens(&verdict, m->breaker->source))
+		breaker_close(m, m->input->cause(m->input->ctx, verdict.source, ""));
 }
 
 /* Handles the end of a forced-closed period. Neither the earlier state nor the earlier calls
@@ -260,23 +387,30 @@ on_override_end(struct breaker_ctx *m)
 static bool
 is_held_by_verdict(const struct breaker_ctx *m)
 {
-	return m->input->settings->strategy == ROW_AS_WRITTEN && m->breaker->state != ROW_CLOSED;
+	return breaker_strategy(m->input->settings, m->breaker->source) == ROW_AS_WRITTEN &&
+	    m->breaker->state != ROW_CLOSED;
 }
 
 static void
 state_tick(struct breaker_ctx *m)
 {
-	bool adaptive = m->input->settings->strategy == ROW_ADAPTIVE;
 	struct breaker *b = m->breaker;
+	bool adaptive = is_adaptive(m, b->source);
 
 	if (!adaptive)
 		b->failure_floor = 0;
 	if (!is_held_by_verdict(m) && outage_begin(m))
 		return;
-	else if (b->state == ROW_CLOSED)
+	if (open_by_rule(m) || yield_to_policy(m))
+		return;
+	if (b->state == ROW_CLOSED)
 		closed_tick(m);
+	else if (m->input->rule.has_ended)
+		end_rule(m);
 	else if (b->mode == BREAKER_OBSERVE)
 		observe_tick(m);
+	else if (m->input->rule.ignores_calls)
+		stay_open(m);
 	else if (b->state == ROW_OPEN && b->scheduled_ns != 0)
 		outage_tick(m);
 	else if (!adaptive && (b->stage == BREAKER_TRIAL || b->stage == BREAKER_INEFFECTIVE))

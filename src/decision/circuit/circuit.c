@@ -11,202 +11,7 @@
 
 #include <assert.h>
 
-enum { DEMAND_S = 10 }; /* Window for measuring each agent's demand. */
-
-/* Callbacks of the state machine */
-
-static enum policy_outcome
-evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
-{
-	struct circuit_ctx *d = ctx;
-	struct window_stats *last;
-
-	if (d->object.failure == TICK_BAD_SPEC)
-		return POLICY_FAILED;
-	d->evaluated = &d->stats;
-	if (sudden) {
-		last = arena_alloc(d->object.arena, sizeof(*last));
-		window_store_read(d->object.tick->windows, d->metric_key, BREAKER_SUDDEN_S,
-		    object_tick_s(&d->object), last);
-		outliers_subtract(d, BREAKER_SUDDEN_S, last);
-		d->evaluated = last;
-	}
-	return evaluate_circuit_policy(&d->object,
-	    input_circuit(&d->object, d->evaluated, d->streak, &d->breaker), ret);
-}
-
-static const char *
-describe_cause(void *ctx, const char *detail)
-{
-	struct circuit_ctx *d = ctx;
-
-	return evaluate_circuit_cause(&d->object,
-	    input_circuit(&d->object, d->evaluated, d->streak, &d->breaker), detail);
-}
-
-static size_t
-voters(void *ctx, const struct window_share **ret_shares)
-{
-	struct circuit_ctx *d = ctx;
-	struct window_share *shares = arena_array(d->object.arena, circuit_agents_max(d),
-	    sizeof(*shares));
-
-	*ret_shares = shares;
-	return window_store_shares(d->object.tick->windows, d->metric_key, d->evaluated->window_s,
-	    object_tick_s(&d->object), shares, circuit_agents_max(d));
-}
-
-/* Returns the generation as agents report it. */
-static uint64_t
-reported_generation(const struct circuit_ctx *d)
-{
-	return d->breaker.generation + (d->object.instance.len != 0 ? METRIC_INSTANCE_GEN_MIN : 0);
-}
-
-static const struct breaker_flows *
-flows(void *ctx)
-{
-	struct circuit_ctx *d = ctx;
-	const struct window_store *windows = d->object.tick->windows;
-	int64_t at_s = object_tick_s(&d->object);
-	struct breaker_flows *ret = arena_zalloc(d->object.arena, sizeof(*ret));
-
-	if (at_s < WINDOW_EXACT_S)
-		return ret;
-	window_store_flow(windows, d->metric_key, 0, at_s - WINDOW_EXACT_S, at_s, ret->all);
-	window_store_flow(windows, d->metric_key, reported_generation(d), at_s - WINDOW_EXACT_S,
-	    at_s, ret->current);
-	outliers_subtract_flows(d, ret->all);
-	return ret;
-}
-
-/* Per-agent evaluation */
-
-/* Returns the fleet's window as it would be if all calls had the outcomes of `share`. It keeps
- * the fleet's request rate and percentiles, to which a written verdict may refer. */
-static struct window_stats
-extrapolate(const struct window_stats *fleet, const struct window_share *share)
-{
-	struct window_stats stats = *fleet;
-	/* A whole factor keeps the ratios exact. */
-	uint64_t factor = MAX((fleet->sums.requests + share->requests - 1) /
-		MAX(share->requests, 1),
-	    1);
-
-	stats.sums.requests = share->requests * factor;
-	stats.sums.errors = share->errors * factor;
-	stats.sums.slow = share->slow * factor;
-	stats.sums.rejected = share->rejected * factor;
-	stats.sums.retries = share->retries * factor;
-	stats.sums.overloads = share->overloads * factor;
-	return stats;
-}
-
-static const char *
-judge_probes(void *ctx, uint64_t failed, uint64_t total)
-{
-	struct circuit_ctx *d = ctx;
-	struct window_stats stats = *d->probe_stats;
-
-	stats.sums = (struct metric_sums){ .requests = total,
-		.errors = failed,
-		.slow = stats.sums.slow * total / MAX(stats.sums.requests, 1),
-		.overloads = MIN(stats.sums.overloads, failed) };
-	return evaluate_circuit_probes(&d->object,
-	    input_circuit(&d->object, &stats, 0, &d->breaker));
-}
-
-/* Evaluates the policy over one agent's calls, or over a custom sum.
- * Percentiles are not stored per agent, so they are absent unless the share
- * covers all calls or is extrapolated. */
-static bool
-agrees(void *ctx, const struct window_share *share)
-{
-	struct circuit_ctx *d = ctx;
-	const struct window_stats *set = d->evaluated;
-	struct window_stats agent_stats = { .known = true,
-		.window_s = set->window_s,
-		.known_s = set->known_s,
-		.coverage = set->coverage,
-		.agents_active = 1,
-		.agents_expected = 1 };
-	struct object scratch = d->object;
-	uint64_t streak = share->errors == 0 ? 0 : d->streak;
-	struct breaker_verdict verdict;
-
-	if (share->requests == set->sums.requests || d->settings.strategy == ROW_AS_WRITTEN)
-		agent_stats = *set;
-	agent_stats = extrapolate(&agent_stats, share);
-	if (share->agent.len != 0)
-		streak = circuit_agent_streak(d, share->agent);
-	else if (d->in.processes.all.tripped != 0 && share->errors == share->requests)
-		streak = share->errors;
-	return evaluate_circuit_policy(&scratch,
-		   input_circuit(&scratch, &agent_stats, streak, &d->breaker),
-		   &verdict) == POLICY_DEFINED &&
-	    verdict.open;
-}
-
-static bool
-has_calls(const struct window_share *shares, size_t n, struct str agent)
-{
-	size_t low = 0, high = n;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		int order = str_cmp(shares[middle].agent, agent);
-
-		if (order == 0)
-			return shares[middle].requests + shares[middle].rejected != 0;
-		if (order < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return false;
-}
-
-/* Returns the agents that currently report, those with demand first. */
-static size_t
-agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
-{
-	struct circuit_ctx *d = ctx;
-	const struct window_store *windows = d->object.tick->windows;
-	int64_t at_s = object_tick_s(&d->object);
-	size_t max = circuit_agents_max(d), n, n_shares, i, k = 0;
-	struct arena *arena = d->object.arena;
-	struct str *names = arena_array(arena, max, sizeof(*names));
-	struct str *sorted = arena_array(arena, max, sizeof(*sorted));
-	struct window_share *shares = arena_array(arena, max, sizeof(*shares));
-
-	n = window_store_agents(windows, d->metric_key, at_s, names, max);
-	n_shares = window_store_shares(windows, d->metric_key, DEMAND_S, at_s, shares, max);
-	for (i = 0; i < n; i++)
-		if (has_calls(shares, n_shares, names[i]))
-			sorted[k++] = names[i];
-	*ret_n_first = k;
-	for (i = 0; i < n; i++)
-		if (!has_calls(shares, n_shares, names[i]))
-			sorted[k++] = names[i];
-	*ret_agents = sorted;
-	return n;
-}
-
-/* Returns each agent's recent demand, which includes its rejected calls. */
-static size_t
-demands(void *ctx, const struct window_share **ret_shares, unsigned *ret_seconds)
-{
-	struct circuit_ctx *d = ctx;
-	size_t max = circuit_agents_max(d);
-	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
-
-	*ret_shares = shares;
-	*ret_seconds = DEMAND_S;
-	return window_store_shares(d->object.tick->windows, d->metric_key, DEMAND_S,
-	    object_tick_s(&d->object), shares, max);
-}
-
-/* Reading state and metrics */
+/* Reading state */
 
 static enum err
 breaker_read(struct circuit_ctx *d, struct diag *diag)
@@ -225,95 +30,6 @@ breaker_read(struct circuit_ctx *d, struct diag *diag)
 	b->opens = state->opens;
 	b->generation = state->generation;
 	return breaker_memory_read(d->memory, b, diag);
-}
-
-/* Counts the probe outcomes of this generation. An agent's outcomes are capped
- * at its permits, and failures count first. */
-static void
-probes_read(struct circuit_ctx *d)
-{
-	const struct object *object = &d->object;
-	struct value permits = d->state.permits.agents;
-	int64_t at_s = object_tick_s(object);
-	size_t max = circuit_agents_max(d), n, i;
-	struct window_probes *probes = arena_array(object->arena, max, sizeof(*probes));
-
-	n = window_store_probes(object->tick->windows, d->metric_key, reported_generation(d),
-	    at_s - WINDOW_EXACT_S, at_s, probes, max);
-	for (i = 0; i < n; i++) {
-		const struct value *v = permits.tag == VALUE_OBJECT ?
-		    value_object_get(permits, value_string(probes[i].agent)) :
-		    NULL;
-		uint64_t granted = v != NULL && v->tag == VALUE_INT && v->i > 0 ? (uint64_t)v->i :
-										  0;
-		uint64_t failed = MIN(probes[i].failed, granted);
-
-		d->in.probes_failed += failed;
-		d->in.probes_ok += MIN(probes[i].ok, granted - failed);
-	}
-}
-
-/* Determines whether there was demand since this generation began, and whether
- * that period has enough coverage. Earlier calls are ignored, however long the
- * circuit's window is. */
-static void
-demand_read(struct circuit_ctx *d)
-{
-	const struct breaker_settings *s = &d->settings;
-	int64_t duration_ns = d->breaker.step != 0 ? s->ramp_s * NS_PER_S : s->probe_ms * NS_PER_MS;
-	int64_t at_s = object_tick_s(&d->object);
-	int64_t begin_s = (d->breaker.stage != BREAKER_PROBES ?
-				  d->breaker.stage_ns :
-				  d->breaker.open_until_ns - duration_ns) /
-	    NS_PER_S;
-	int64_t window_s = MIN(at_s - begin_s, (int64_t)WINDOW_EXACT_S);
-	struct window_stats stats;
-
-	d->in.evidence.warm = window_s >= 1;
-	if (window_s < 1)
-		return;
-	window_store_read(d->object.tick->windows, d->metric_key, (unsigned)window_s, at_s, &stats);
-	d->probe_stats = arena_memdup(d->object.arena, &stats, sizeof(stats));
-	d->in.evidence.warm = window_is_complete(&stats);
-	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
-	/* If callers do not consult the circuit, their ordinary calls serve as
-	 * probes. */
-	if (d->in.probes_ok + d->in.probes_failed == 0 && stats.sums.rejected == 0 &&
-	    stats.sums.requests > d->state.permits.total) {
-		d->in.probes_failed = stats.sums.errors;
-		d->in.probes_ok = stats.sums.requests - stats.sums.errors;
-	}
-}
-
-static void
-init_breaker_input(struct circuit_ctx *d)
-{
-	d->in.settings = &d->settings;
-	d->in.key = d->metric_key;
-	d->in.tick_ns = d->object.tick->tick_ns;
-	d->in.evaluate = evaluate_policy;
-	d->in.cause = describe_cause;
-	d->in.flows = flows;
-	d->in.voters = voters;
-	d->in.agrees = agrees;
-	d->in.judge_probes = judge_probes;
-	d->in.agents = agents;
-	d->in.demands = demands;
-	d->in.ctx = d;
-	d->in.local = d->object.circuit->spec.scope == ROW_AGENT;
-	d->in.is_event = d->object.tick->is_event;
-	d->in.stopped = d->object.stop->known;
-	circuit_window_read(d);
-	d->evaluated = d->probe_stats = &d->stats;
-	if (d->breaker.state == ROW_CLOSED && !d->in.local)
-		circuit_read_streak(d);
-	d->in.consecutive_failures = d->streak;
-	circuit_read_processes(d);
-	d->in.bad = d->stats.sums.errors + d->stats.sums.slow;
-	if (d->breaker.state == ROW_HALF_OPEN) {
-		probes_read(d);
-		demand_read(d);
-	}
 }
 
 /* Building the result */
@@ -360,6 +76,8 @@ frozen_value(struct circuit_ctx *d, struct value input)
 
 	if (d->breaker.state == ROW_CLOSED)
 		return value_object_from(NULL, 0);
+	if (d->breaker.source == VERDICT_RULE && d->rules.trip != NULL)
+		return breaker_rules_freeze(&d->rules, d->state.frozen);
 	row_input_read(input, &parsed);
 	return ROW_WRITE(d->object.arena, input, .metrics = parsed.metrics,
 	    .window = parsed.window.raw, .time = parsed.time);
@@ -371,7 +89,8 @@ encode_breaker(struct circuit_ctx *d, struct value input)
 {
 	const struct breaker *b = &d->breaker;
 	struct arena *arena = d->object.arena;
-	bool freeze = d->previous.state == ROW_CLOSED || b->state == ROW_CLOSED;
+	bool freeze = d->previous.state == ROW_CLOSED || b->state == ROW_CLOSED ||
+	    b->source != d->previous.source || (b->source == VERDICT_RULE && d->rules.trip != NULL);
 
 	return ROW_WRITE(arena, breaker_state,
 	    .state = row_enum_value(ROW_ENUM_state, (int)b->state), .since = value_int(b->since_ns),
@@ -532,8 +251,12 @@ memory_value(const struct breaker_set *set, bool before)
 	struct value_pair *pairs = arena_array(arena, set->n, sizeof(*pairs));
 	struct value memory = breaker_memory_value(arena,
 	    before ? &main_ctx->previous : &main_ctx->breaker);
+	struct value settings = before ? wire_get(main_ctx->memory, "settings") :
+					 set->entry_settings;
 	size_t n = 0;
 
+	if (value_defined(settings))
+		memory = value_object_with(arena, memory, value_string_c("settings"), settings);
 	for (size_t i = 1; i < set->n; i++) {
 		const struct circuit_ctx *d = &set->items[i];
 
@@ -683,19 +406,36 @@ status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
 				 value_string_c(tick_failure_name(primary->object.failure)));
 }
 
-/* Returns the new client settings, or undefined to keep the stored ones. An
- * undefined rule keeps them, unless they came from another bundle version. */
+/* Returns the new client settings, or undefined to keep the stored ones. If the entry point's
+ * rule is unusable, its last result stays. If it is undefined, that result stays unless it came
+ * from another bundle version. The result of any other package ends with its condition. */
 static struct value
-settings_value(struct circuit_ctx *main_ctx, struct value input)
+settings_value(struct breaker_set *set)
 {
-	struct value before = main_ctx->object.circuit->settings, now = VALUE_UNDEF;
+	struct circuit_ctx *d = &set->items[0];
+	const struct policy_active *active = &d->object.tick->active;
+	const struct value none = value_object_from(NULL, 0), before = set->row.settings;
+	struct value own = value_defined(set->entry_settings) ? set->entry_settings : before;
+	struct value result = VALUE_UNDEF, now = VALUE_UNDEF;
+	const char *error;
 
-	main_ctx->settings_error = evaluate_call_settings(&main_ctx->object, input, &now);
-	if (main_ctx->object.tick->active.policy == NULL || main_ctx->settings_error != NULL)
+	if (active->policy == NULL && active->version != 0)
 		return VALUE_UNDEF;
-	if (!value_defined(now) && value_defined(before) &&
-	    main_ctx->object.version != main_ctx->object.tick->active.version)
-		now = value_object_from(NULL, 0);
+	d->settings_error = evaluate_call_settings(&d->object, build_policy_input(d), &result);
+	if (value_defined(result))
+		own = result;
+	else if (value_defined(own) && d->settings_error == NULL &&
+	    d->object.version != active->version)
+		own = none;
+	now = settings_rules_combine(d->object.arena, own, &d->rules.settings, &d->rules.results);
+	error = object_check_call_settings(&d->object, now);
+	if (error != NULL) {
+		d->settings_error = error;
+		return VALUE_UNDEF;
+	}
+	set->entry_settings = VALUE_UNDEF;
+	if (d->rules.settings.packages.n != 0 && value_defined(now))
+		set->entry_settings = value_defined(own) ? own : none;
 	return value_defined(before) && value_eq(now, before) ? VALUE_UNDEF : now;
 }
 
@@ -721,8 +461,7 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 {
 	struct object *object = &primary->object;
 	struct value before = object->status;
-	struct value memory = memory_value(set, false);
-	struct value settings = VALUE_UNDEF, status;
+	struct value settings = VALUE_UNDEF, status, memory;
 	struct row_status previous;
 	const char *limited_by;
 	bool recorded_value;
@@ -734,9 +473,10 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    !override_was_removed(object) && object->version == object->tick->active.version;
 	if (!*ret_memory_only || circuit_settings_due(&set->items[0]))
-		settings = settings_value(&set->items[0], build_policy_input(&set->items[0]));
+		settings = settings_value(set);
 	else if (previous.settings_error.len != 0)
 		set->items[0].settings_error = one_line(object->arena, previous.settings_error);
+	memory = memory_value(set, false);
 	*ret_memory_only = *ret_memory_only && !value_defined(settings);
 	status = status_value(set, primary, limited_by,
 	    *ret_memory_only ? previous.probing :
@@ -771,7 +511,7 @@ read_breakers(struct breaker_set *set, struct diag *diag)
 		e = breaker_read(&set->items[i], diag);
 		set->items[i].previous = set->items[i].breaker;
 		if (e == OK)
-			init_breaker_input(&set->items[i]);
+			circuit_init_breaker_input(&set->items[i]);
 	}
 	if (e == OK && set->by_instance)
 		outliers_detect(set);
@@ -804,6 +544,7 @@ decide_breaker(struct circuit_ctx *d)
 		return;
 	d->removed = d->object.instance.len != 0;
 	d->breaker.state = ROW_CLOSED;
+	d->breaker.source = VERDICT_DEFAULT;
 	d->breaker.scheduled_ns = 0;
 	d->breaker.since_ns = d->object.tick->tick_ns;
 	d->decision = (struct breaker_decision){ .changed = true,
@@ -817,6 +558,7 @@ decide_breakers(struct breaker_set *set)
 {
 	const struct breaker *main_ctx = &set->items[0].breaker;
 
+	circuit_evaluate_rules(set);
 	decide_breaker(&set->items[0]);
 	for (size_t i = 1; i < set->n; i++) {
 		struct circuit_ctx *d = &set->items[i];
@@ -824,6 +566,8 @@ decide_breakers(struct breaker_set *set)
 		if (!set->by_instance || outlier_should_decide(d, main_ctx))
 			decide_breaker(d);
 	}
+	for (struct circuit_ctx *d = set->items; d < set->items + set->n; d++)
+		breaker_rules_finish(&d->rules, &d->breaker, &d->decision);
 }
 
 /* Returns the worst state that any caller experiences. */
@@ -876,6 +620,7 @@ build_result(struct breaker_set *set, struct tick_result *ret)
 			ret->calls += d->stats.sums.requests;
 			ret->errors += d->stats.sums.errors;
 		}
+		breaker_rules_collect(&d->rules, &ret->rules);
 		ret->opened |= d->breaker.opens != d->previous.opens;
 		ret->capped |= d->stats.capped != NULL;
 	}
@@ -929,6 +674,7 @@ pipeline_circuit(const struct tick *tick, struct value row, struct arena *arena,
 		.failure = TICK_NOT_EVALUATED };
 	row_circuit_read(row, &set.row);
 	ret->state = set.row.state;
+	set.entry_settings = wire_get(set.row.memory, "settings");
 	set.by_zone = set.row.spec.scope == ROW_ZONE;
 	set.by_instance = str_eq_c(set.row.spec.each, "instance");
 	set.items = arena_array(arena, set.by_zone || set.by_instance ? BREAKERS_MAX : 1,

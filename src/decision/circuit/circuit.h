@@ -13,7 +13,7 @@ void pipeline_circuit(const struct tick *tick, struct value row, struct arena *a
     struct tick_result *ret);
 
 /* Returns true if the tick may skip a circuit whose last result had this `quiet_until_s`,
- * provided that its row and its policy are unchanged. No policy is asked without calls. */
+ * provided that its row and its policy are unchanged. Its last `rules` then stay valid. */
 bool pipeline_circuit_is_quiet(const struct tick *tick, struct str key, int64_t quiet_until_s);
 
 /* Returns a circuit's row for display, in `arena`. `state` is the effective
@@ -24,6 +24,7 @@ struct value pipeline_circuit_for_display(struct arena *arena, struct value row)
 struct pipeline_circuit_preview {
 	enum tick_failure failure; /* Of the verdict or of the call settings. */
 	const char *text;
+	struct rule_results rules; /* As in struct tick_result. */
 	double admit; /* The share of calls that the policy admits. */
 	bool opens; /* The breaker would reject calls, in any zone. */
 	bool nearly_opens; /* The policy would, with 30% more failed and slow calls. */
@@ -55,6 +56,8 @@ struct pipeline_local {
 	bool is_worst_case;
 	/* Set by pipeline_local_evaluate(). */
 	enum policy_outcome outcome;
+	enum verdict_source source;
+	const char *rule; /* With VERDICT_RULE: the reason of the `trip`. */
 	bool open; /* Valid with POLICY_DEFINED. */
 	double admit; /* The share of calls that the policy admits. */
 	const char *cause; /* With `open`: the metric, its value and the threshold. */

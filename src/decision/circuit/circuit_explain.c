@@ -72,6 +72,15 @@ explain_ineffective(const struct circuit_ctx *d, struct buf *out)
 	explain_calls(d, out);
 }
 
+static bool
+has_trace(const struct breaker_decision *decision, const char *prefix)
+{
+	for (size_t i = 0; i < decision->n_trace; i++)
+		if (str_starts_with(str_from_c(decision->trace[i]), str_from_c(prefix)))
+			return true;
+	return false;
+}
+
 static void
 explain_closed(const struct circuit_ctx *d, struct buf *out)
 {
@@ -91,7 +100,7 @@ explain_closed(const struct circuit_ctx *d, struct buf *out)
 		buf_add_c(out, "the policy would open the circuit, but too few agents agree");
 	else if (d->in.processes.all.tripped != 0 && d->in.processes.all.succeeding != 0)
 		buf_add_c(out, "some processes have tripped, but others succeed");
-	else if (decision->n_trace != 0 && strncmp(decision->trace[0], "policy open", 11) == 0)
+	else if (has_trace(decision, "policy open"))
 		buf_add_c(out,
 		    "the policy would open the circuit, but late calls may still succeed or the "
 		    "failures are subsiding");
@@ -182,17 +191,49 @@ explain_departure(const struct circuit_ctx *d, struct buf *out)
 		    "the verdict is to admit %.3g%% of the calls, but %s admits all or none; ",
 		    100 * verdict.admit,
 		    d->in.local ? "an agent's breaker" : "the threshold strategy");
-	else if (admits_all && d->settings.strategy == ROW_ADAPTIVE)
+	else if (admits_all && breaker_strategy(&d->settings, verdict.source) == ROW_ADAPTIVE)
 		buf_printf(out,
 		    "the verdict is to open, at %s, but the adaptive strategy admits the calls; ",
 		    evaluate_circuit_cause(&object, input, ""));
+}
+
+/* Names the `trip` rule that holds the breaker, or else one that matches without an effect. */
+static void
+explain_trip(const struct circuit_ctx *d, struct buf *out)
+{
+	const struct rule_results *results = &d->rules.results;
+	const struct rule_match *match = rule_results_winner(results);
+
+	if (match != NULL) {
+		if (!d->decision.changed) /* The reason of a change already names it. */
+			buf_printf(out, "%s: ", rule_match_text(d->object.arena, match));
+		return;
+	}
+	for (size_t i = 0; i < results->matches.n; i++) {
+		match = &results->matches.items[i];
+		if (match->effect == RULE_OVERRULED) {
+			buf_printf(out, "%s matches, but is overruled by %s; ",
+			    rule_match_text(d->object.arena, match), match->overruled_by);
+			return;
+		}
+	}
 }
 
 const char *
 circuit_explain_strategy(const struct circuit_ctx *d)
 {
 	const struct policy *policy = d->object.tick->active.policy;
+	struct object object = d->object;
+	struct breaker_verdict verdict = { .source = d->breaker.source };
 
+	if (d->breaker.state == ROW_CLOSED)
+		IGNORE_RESULT(evaluate_circuit_policy(&object,
+		    input_circuit(&object, &d->stats, d->streak, &d->previous), &verdict));
+	if (verdict.source == VERDICT_RULE)
+		return "as_written, because a `trip` rule has opened the circuit";
+	if (breaker_strategy(&d->settings, verdict.source) != d->settings.strategy)
+		return "adaptive, because the default applies while the policy's verdict is "
+		       "undefined; that verdict applies as_written";
 	return arena_printf(d->object.arena, "%s, because %s%s",
 	    row_enum_name(ROW_ENUM_strategy, (int)d->settings.strategy), d->object.strategy_origin,
 	    d->object.errors_only && policy != NULL && policy_has_verdict(policy) ?
@@ -206,6 +247,7 @@ circuit_explain(const struct circuit_ctx *d)
 	struct buf text = { 0 };
 	const char *line;
 
+	explain_trip(d, &text);
 	explain_departure(d, &text);
 	if (d->object.override != NULL)
 		buf_add_c(&text, object_override_text(&d->object));
@@ -221,6 +263,8 @@ circuit_explain(const struct circuit_ctx *d)
 					  "not an outlier");
 	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
+	else if (d->in.rule.ignores_calls && d->previous.mode == BREAKER_AUTO)
+		buf_add_c(&text, "open without probes for as long as the rule matches");
 	else if (d->previous.scheduled_ns != 0 && d->previous.mode == BREAKER_AUTO)
 		buf_add_c(&text,
 		    "no call has succeeded yet; callers make one probe at a time, and the first "

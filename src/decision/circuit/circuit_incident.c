@@ -115,6 +115,10 @@ incident_update(struct breaker_set *set, const struct circuit_ctx *primary,
 		*incident = (struct row_incident){
 			.known = true, .start = now_ns, .cause = incident_cause(primary)
 		};
+	/* A rule can open a circuit whose trial has begun the incident. */
+	if (breaker_is_held_by_rule(&primary->breaker) &&
+	    !breaker_is_held_by_rule(&primary->previous) && primary->previous.state != ROW_CLOSED)
+		incident->cause = incident_cause(primary);
 	if (effective == ROW_CLOSED)
 		incident->end = now_ns;
 	for (size_t i = 0; i < (set->by_instance ? 1 : set->n); i++)

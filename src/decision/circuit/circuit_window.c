@@ -125,7 +125,7 @@ circuit_read_processes(struct circuit_ctx *d)
 /* Staggered schedules for call settings, and for circuits without calls */
 
 enum {
-	SETTINGS_S = 10, /* Interval for evaluating the client settings. */
+	SETTINGS_S = 10, /* Interval for the client settings, and for `warn` without calls. */
 	/* Interval for a quiet circuit, and the time without calls that makes it one. No report
 	 * is accepted later than this. */
 	QUIET_S = WINDOW_LATE_MAX_S,
@@ -154,7 +154,9 @@ circuit_quiet_until_s(const struct breaker_set *set, const struct tick_result *r
 {
 	const struct object *object = &set->items[0].object;
 	const struct policy *policy = object->tick->active.policy;
-	int64_t interval_s = policy != NULL && policy->has_settings ? SETTINGS_S : QUIET_S;
+	bool has_warn = (policy_rule_set(policy)->kinds & RULE_BIT(RULE_WARN)) != 0;
+	int64_t interval_s = has_warn || (policy != NULL && policy->has_settings) ? SETTINGS_S :
+										    QUIET_S;
 
 	if (value_defined(result->row) || result->failure != TICK_NOT_EVALUATED ||
 	    object->override != NULL)

@@ -2,6 +2,7 @@
  * allocated in the object's arena. */
 #pragma once
 
+#include "decision/circuit/breaker_rules.h"
 #include "decision/circuit/circuit.h"
 #include "decision/policy/internal.h"
 
@@ -36,6 +37,7 @@ struct circuit_ctx {
 	bool removed; /* The instance is no longer called. */
 	const struct breaker_set *set;
 	struct breaker_input in;
+	struct breaker_rules rules;
 };
 
 struct breaker_set { /* All breakers of one circuit; the first is the main one. */
@@ -43,10 +45,20 @@ struct breaker_set { /* All breakers of one circuit; the first is the main one. 
 	struct circuit_ctx *items;
 	size_t n;
 	bool by_zone, by_instance;
+	/* The entry point's part of the row's call settings, if other packages have added to it;
+	 * otherwise undefined. It is stored because it outlasts an undefined result. */
+	struct value entry_settings;
 	/* Set by incident_update(). */
 	struct row_incident incident;
 	enum row_state effective;
 };
+
+/* The state machine's input (breaker_input.c) */
+
+/* Reads the breaker's metrics into `d->in`, and sets its callbacks. */
+void circuit_init_breaker_input(struct circuit_ctx *d);
+/* Evaluates the composable rules of all breakers. Call it after outliers_detect(). */
+void circuit_evaluate_rules(struct breaker_set *set);
 
 /* Transitions and incidents (circuit_incident.c), after the breakers have decided */
 

@@ -39,6 +39,25 @@ pipeline_local_read(const struct tick *tick, struct pipeline_local *local,
 	object_fini(&d.object);
 }
 
+/* Replaces the verdict if a `trip` rule matches. */
+static void
+apply_trip_rules(const struct object *object, struct pipeline_local *local)
+{
+	struct breaker_rules rules;
+
+	if ((policy_rule_set(object->tick->active.policy)->kinds & RULE_BIT(RULE_TRIP)) == 0)
+		return;
+	breaker_rules_evaluate(&rules, object, local->input, local->input);
+	if (rules.trip == NULL)
+		return;
+	local->outcome = POLICY_DEFINED;
+	local->source = VERDICT_RULE;
+	local->rule = rules.trip->reason;
+	local->open = true;
+	local->admit = 0;
+	local->cause = rule_match_text(object->arena, rules.trip);
+}
+
 void
 pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *local, struct arena *arena)
 {
@@ -62,6 +81,10 @@ pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *local, s
 	local->cause = local->open ? evaluate_circuit_cause(&object, local->input, "") : "";
 	local->failure = object.failure;
 	local->text = object.text;
+	local->source = verdict.source;
+	/* A rule that matches only an imagined worst case must not change any setting. */
+	if (!local->is_worst_case)
+		apply_trip_rules(&object, local);
 	object_fini(&object);
 }
 

@@ -260,6 +260,7 @@ outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 	if (d->ejection_deferred)
 		return false;
 	b->state = ROW_CLOSED;
+	b->source = VERDICT_DEFAULT;
 	b->since_ns = d->in.tick_ns;
 	b->next_trial_ns = d->in.tick_ns + EJECTION_COOLDOWN_S * NS_PER_S;
 	d->decision.changed = true;

@@ -12,11 +12,16 @@ preview_policy(struct circuit_ctx *d, struct pipeline_circuit_preview *ret)
 	struct object *object = &d->object;
 	struct value input = input_circuit(object, &d->stats, d->streak, &d->breaker);
 	struct value settings = VALUE_UNDEF;
-	const char *error = evaluate_call_settings(object, input, &settings);
 	struct breaker_verdict verdict;
+	const char *error;
 
+	breaker_rules_evaluate(&d->rules, object, input, input);
+	ret->rules = d->rules.results;
+	error = breaker_rules_call_settings(&d->rules, input, &settings);
 	if (evaluate_circuit_policy(object, input, &verdict) == POLICY_DEFINED)
 		ret->admit = verdict.has_admit ? verdict.admit : !verdict.open;
+	if (d->rules.trip != NULL)
+		ret->admit = 0;
 	ret->failure = error != NULL ? TICK_UNUSABLE : object->failure;
 	ret->text = error != NULL ? arena_printf(object->arena, "invalid settings: %s", error) :
 				    object->text;
@@ -28,15 +33,15 @@ opens_if_worse(struct circuit_ctx *d)
 {
 	struct window_stats stats = d->stats;
 	struct metric_sums *sums = &stats.sums;
-	struct breaker_verdict verdict;
+	struct value input;
 
 	sums->errors = MIN(sums->errors * NEARLY_PERCENT / 100, sums->requests);
 	sums->slow = MIN(sums->slow * NEARLY_PERCENT / 100, sums->requests);
-	return sums->errors + sums->slow != 0 &&
-	    evaluate_circuit_policy(&d->object,
-		input_circuit(&d->object, &stats, d->streak, &d->breaker),
-		&verdict) == POLICY_DEFINED &&
-	    verdict.open;
+	if (sums->errors + sums->slow == 0)
+		return false;
+	input = input_circuit(&d->object, &stats, d->streak, &d->breaker);
+	return breaker_rules_vote(&d->rules, VERDICT_DEFAULT, input) ||
+	    breaker_rules_vote(&d->rules, VERDICT_RULE, input);
 }
 
 void
@@ -69,5 +74,6 @@ pipeline_preview_circuit(const struct tick *tick, struct value row, struct arena
 	    circuit.spec.scope != ROW_ZONE)
 		return;
 	pipeline_circuit(tick, row, arena, &result);
+	ret->rules = result.rules;
 	ret->opens = result.state != ROW_CLOSED;
 }

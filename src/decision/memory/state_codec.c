@@ -409,6 +409,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	X("down", down_ns, INT64_MAX) \
 	X("level", level, BREAKER_LEVEL_MAX) \
 	X("scheduled", scheduled_ns, INT64_MAX) \
+	X("source", source, VERDICT_RULE) \
 	X("stage", stage, BREAKER_INEFFECTIVE) \
 	X("step", step, UINT32_MAX) \
 	X("trials", trials, 1000) \

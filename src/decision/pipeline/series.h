@@ -40,6 +40,7 @@ struct series {
 	uint64_t permits, probes_ok, probes_failed;
 	double share;
 	struct breaker_flows flows;
+	struct value frozen; /* The last result of breaker_rules_freeze(). */
 	struct arena *arena; /* Reset for each tick. */
 	uint64_t fuel; /* Spent by the policy but not yet charged to the test. */
 	struct diag *diag;

@@ -4,6 +4,7 @@
  * on its own calls. Without it, a single agent made all calls. */
 #include <math.h>
 
+#include "decision/circuit/breaker_rules.h"
 #include "decision/pipeline/series.h"
 
 /* The context of one tick. */
@@ -13,6 +14,7 @@ struct circuit_tick {
 	struct object object;
 	struct breaker_settings settings;
 	struct breaker_input in;
+	struct breaker_rules rules;
 	struct value input; /* The policy's input. */
 	struct row_metrics metrics;
 	struct window_share *shares; /* Sorted by agent name. */
@@ -306,11 +308,11 @@ without_failures(struct circuit_tick *t)
 }
 
 static const char *
-describe_cause(void *ctx, const char *detail)
+describe_cause(void *ctx, enum verdict_source source, const char *detail)
 {
 	struct circuit_tick *t = ctx;
 
-	return evaluate_circuit_cause(&t->object, t->input, detail);
+	return breaker_rules_cause(&t->rules, source, t->input, detail);
 }
 
 /* Returns the test's input with the outcomes of `share`, at the fleet's rate and latency. */
@@ -326,27 +328,25 @@ with_outcomes(struct circuit_tick *t, const struct window_share *share)
 }
 
 static const char *
-judge_probes(void *ctx, uint64_t failed, uint64_t total)
+judge_probes(void *ctx, enum verdict_source source, uint64_t failed, uint64_t total)
 {
 	struct circuit_tick *t = ctx;
 	struct value input = with_outcomes(t,
 	    &(struct window_share){ .requests = total, .errors = failed });
 
-	return evaluate_circuit_probes(&t->object,
+	return breaker_rules_judge_probes(&t->rules, source,
 	    ROW_REWRITE(t->s->arena, input, input, .window = build_window(t, total)));
 }
 
 static bool
-agrees(void *ctx, const struct window_share *share)
+agrees(void *ctx, enum verdict_source source, const struct window_share *share)
 {
 	struct circuit_tick *t = ctx;
 	struct arena *arena = t->s->arena;
-	struct object scratch = t->object;
 	struct value input = t->input;
 	bool is_part = t->by_agent && share->requests != t->sum.requests;
-	struct breaker_verdict verdict;
 
-	if (is_part && t->settings.strategy == ROW_AS_WRITTEN) {
+	if (is_part && breaker_strategy(&t->settings, source) == ROW_AS_WRITTEN) {
 		input = with_outcomes(t, share);
 	} else if (is_part) {
 		input = value_object_with(arena, input, value_string_c("metrics"),
@@ -357,7 +357,7 @@ agrees(void *ctx, const struct window_share *share)
 		input = value_object_with(arena, input, value_string_c("metrics"),
 		    without_failures(t));
 	}
-	return evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED && verdict.open;
+	return breaker_rules_vote(&t->rules, source, input);
 }
 
 static size_t
@@ -427,16 +427,29 @@ text_or_none(struct circuit_tick *t, const char *text)
 	return text[0] == '\0' ? VALUE_UNDEF : value_string_c(arena_strdup(t->s->results, text));
 }
 
+/* Returns the reason for a change, or else the error of the policy or of a package, or "". */
+static const char *
+result_reason(const struct circuit_tick *t, const struct breaker_decision *decision)
+{
+	const struct rule_failure *failure = t->rules.results.failures.items;
+
+	if (strcmp(decision->limited_by, "failed") == 0)
+		return t->object.text;
+	if (decision->changed || t->rules.results.failures.n == 0)
+		return decision->reason;
+	return arena_printf(t->s->arena, "%s:%u: %s", failure->origin.file, failure->origin.line,
+	    failure->text);
+}
+
 static struct value
 build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 {
 	const struct breaker *b = &t->s->breaker;
 	struct arena *arena = t->s->results;
 	const char **trace = arena_array(arena, decision->n_trace, sizeof(*trace));
-	bool failed = strcmp(decision->limited_by, "failed") == 0;
 	bool half_open = b->state == ROW_HALF_OPEN;
 	struct value settings = VALUE_UNDEF;
-	const char *error = evaluate_call_settings(&t->object, t->input, &settings);
+	const char *error = breaker_rules_call_settings(&t->rules, t->input, &settings);
 
 	for (size_t i = 0; i < decision->n_trace; i++)
 		trace[i] = arena_strdup(arena, decision->trace[i]);
@@ -444,7 +457,7 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)b->state) },
 	    { "limited_by", text_or_none(t, decision->limited_by) },
-	    { "reason", text_or_none(t, failed ? t->object.text : decision->reason) },
+	    { "reason", text_or_none(t, result_reason(t, decision)) },
 	    { "opens", value_number_from_u64(arena, b->opens) },
 	    { "open_until",
 		b->state == ROW_OPEN ? time_value(arena, b->open_until_ns) : VALUE_UNDEF },
@@ -456,8 +469,10 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 		half_open && t->s->share != 0 ? value_number_from_double(arena, t->s->share) :
 						VALUE_UNDEF },
 	    { "settings",
-		decision->changed && value_defined(settings) ? value_copy(arena, settings) :
-							       VALUE_UNDEF },
+		(decision->changed || t->rules.settings.packages.n != 0) &&
+			value_defined(settings) ?
+		    value_copy(arena, settings) :
+		    VALUE_UNDEF },
 	    { "settings_error", text_or_none(t, error == NULL ? "" : error) },
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
 }
@@ -484,6 +499,21 @@ tick_read(struct circuit_tick *t, const struct row_test_step *step)
 	return e;
 }
 
+static void
+decide(struct circuit_tick *t, struct breaker_decision *ret)
+{
+	struct series *s = t->s;
+
+	breaker_rules_evaluate(&t->rules, &t->object, t->input, t->input);
+	breaker_rules_prepare(&t->rules, &s->breaker, s->frozen, &t->in);
+	breaker_decide(s->arena, &t->in, &s->breaker, ret);
+	breaker_rules_finish(&t->rules, &s->breaker, ret);
+	if (t->in.rule.matches)
+		t->has_verdict = t->verdict.open = true;
+	if (ret->changed && breaker_is_held_by_rule(&s->breaker) && t->rules.trip != NULL)
+		s->frozen = value_copy(s->results, breaker_rules_freeze(&t->rules, VALUE_UNDEF));
+}
+
 enum err
 series_circuit_tick(struct series *s, uint32_t i, const struct row_test_step *step,
     struct value *ret)
@@ -501,7 +531,7 @@ series_circuit_tick(struct series *s, uint32_t i, const struct row_test_step *st
 		shares_default(&t);
 		init_breaker_input(&t);
 		advance_flows(&t);
-		breaker_decide(s->arena, &t.in, &s->breaker, &decision);
+		decide(&t, &decision);
 		if (decision.changed)
 			s->share = decision.share;
 		if (s->breaker.generation != before)

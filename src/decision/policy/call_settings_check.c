@@ -189,18 +189,35 @@ check_term(struct checker *c, struct position at, const struct ast_term *term)
 		check_value(c, at, term, v);
 }
 
+static void
+check_package(struct checker *c, const char *package)
+{
+	struct rego_errors errors = { .arena = c->arena };
+	struct ast_term *ref;
+
+	if (parse_term_text(c->arena, str_from_c(arena_printf(c->arena, "%s.settings", package)),
+		&ref, &errors) == OK &&
+	    ref->kind == TERM_REF)
+		check_rules(c, (struct position){ 0 }, &ref->list);
+}
+
 enum err
 policy_check_call_settings(const struct rego_policy *rego, const char *circuit, struct value data,
     struct diag *diag)
 {
 	struct checker c = { .rego = rego, .data = data, .arena = arena_new(), .diag = diag };
-	struct rego_errors errors = { .arena = c.arena };
-	struct ast_term *ref;
+	const char *checked = circuit;
+	struct str namespace;
 
-	if (parse_term_text(c.arena, str_from_c(arena_printf(c.arena, "%s.settings", circuit)),
-		&ref, &errors) == OK &&
-	    ref->kind == TERM_REF)
-		check_rules(&c, (struct position){ 0 }, &ref->list);
+	check_package(&c, circuit);
+	for (size_t i = 0; i < rego_policy_n_rules(rego); i++) {
+		const char *package = rego_policy_rule(rego, i).package;
+
+		if (is_settings_rule(rego, i, &namespace) && strcmp(package, checked) != 0) {
+			check_package(&c, package);
+			checked = package;
+		}
+	}
 	arena_free(c.arena);
 	return c.failed ? ERR_REFUSED : OK;
 }

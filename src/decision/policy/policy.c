@@ -158,6 +158,9 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	size_t i;
 	enum err e = rule_set_init(&policy->rule_set, policy->rego, errors);
 
+	memset(&policy->settings_rules, 0, sizeof(policy->settings_rules));
+	if (e == OK)
+		e = settings_rules_prepare(policy, errors);
 	for (i = 0; e == OK && i < ARRAY_LEN(queries); i++) {
 		struct buf text = { 0 };
 
@@ -169,7 +172,8 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
 	policy->reads_capacity = size_reads_capacity(policy, scaling);
 	policy->rules = circuit_rules_analyze(policy->rego, circuit);
-	policy->has_settings = has_rule(policy, circuit, "settings");
+	policy->has_settings = has_rule(policy, circuit, "settings") ||
+	    policy->settings_rules.n != 0;
 	policy->has_rollout_rules = has_rule(policy, POLICY_ROLLOUT, "deny");
 	return e;
 }
@@ -289,6 +293,7 @@ policy_queries_free(struct policy *policy)
 		rego_query_free(policy->queries[i]);
 		policy->queries[i] = NULL;
 	}
+	settings_rules_free(policy);
 	rule_set_fini(&policy->rule_set);
 }
 
@@ -371,7 +376,8 @@ policy_circuit(const struct policy *policy)
 bool
 policy_has_circuits(const struct policy *policy)
 {
-	return policy_has_verdict(policy) || policy->rules.has_exceptions;
+	return policy_has_verdict(policy) || policy->rules.has_exceptions ||
+	    (policy->rule_set.kinds & (RULE_BIT(RULE_TRIP) | RULE_BIT(RULE_EXEMPT))) != 0;
 }
 
 bool
@@ -546,6 +552,8 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 	row_circuit_spec_read(object->spec, &spec);
 	breaker_settings_init(ret);
 	ret->strategy = choose_strategy(object, &spec);
+	ret->is_default_adaptive = wire_get(object->spec, "strategy").tag != VALUE_STRING &&
+	    spec.error_percent == 0;
 	ret->error_percent = spec.error_percent;
 	layers_get(object, ROW_CIRCUIT, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)

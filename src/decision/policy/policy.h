@@ -11,6 +11,8 @@
  *   E.allow     false opens, as does E.deny; used only without a rule E.decision
  *               or E.open, and not if they only make exceptions (circuit_rules.c)
  *
+ * Where all of these are undefined, the default verdict applies.
+ *
  * E.settings holds call settings (api/row/call_settings.h). It is evaluated at
  * each change and every ten seconds, and does not outlive its bundle version.
  * An undefined, failed or invalid result keeps the current state and is
@@ -59,7 +61,8 @@ void policy_free(struct policy *policy);
 MUST_CHECK enum err policy_check_rules(struct rego_policy *rego, const struct bundle *bundle,
     struct diag *diag);
 /* Checks the names and constants in all branches of the rule `settings` of the package
- * `circuit`. `data` may be undefined. Returns ERR_REFUSED with the file and line. */
+ * `circuit`, and of those under `rules` and `teams`.
+ * `data` may be undefined. Returns ERR_REFUSED with the file and line. */
 MUST_CHECK enum err policy_check_call_settings(const struct rego_policy *rego, const char *circuit,
     struct value data, struct diag *diag);
 /* Returns the compiled modules, which the policy owns. */
@@ -108,8 +111,14 @@ const struct policy *policy_for_scaling(const struct policy_active *active);
 
 /* Returns true if the policy has any rule for circuits. */
 bool policy_has_circuits(const struct policy *policy);
-/* Returns true if those rules give a verdict, which replaces the built-in one. */
+/* Returns true if those rules give a verdict, which replaces the built-in one where it is
+ * defined. */
 bool policy_has_verdict(const struct policy *policy);
+/* Finds an `exempt` rule that matches a request to a circuit of `namespace`, and sets *ret_reason
+ * to its reason in `arena`, or to NULL. A package with any failing rule for circuits exempts
+ * nothing. Without a match, returns the error of such a package. */
+MUST_CHECK enum err policy_find_exemption(const struct policy *policy, struct str namespace,
+    const struct rego_eval *eval, struct arena *arena, const char **ret_reason, struct diag *diag);
 /* Returns true if `deny`, the value of that rule, is true or a set with any message. */
 bool policy_denies(struct value deny);
 /* Appends a warning for each kind of rule in `package` that does less than it appears to. */

@@ -207,13 +207,6 @@ read_decision(struct object *object, struct value v, bool *ret_open)
 	return unusable(object, "decision", v);
 }
 
-static enum policy_outcome
-undefined_verdict(struct object *object)
-{
-	object_fail(object, TICK_UNDEFINED, "the policy returned no result");
-	return POLICY_UNDEFINED;
-}
-
 bool
 policy_denies(struct value deny)
 {
@@ -229,14 +222,15 @@ evaluate_allow(struct object *object, struct value input, bool *ret_open)
 
 	if (!run_query(object, QUERY_DENY, input, &v))
 		return POLICY_FAILED;
-	has_deny = v.tag == VALUE_FALSE || v.tag == VALUE_SET;
+	/* An empty set is no verdict, or a message for one service would disarm all circuits. */
+	has_deny = v.tag == VALUE_FALSE;
 	*ret_open = policy_denies(v);
 	if (*ret_open)
 		return POLICY_DEFINED;
 	if (!run_query(object, QUERY_ALLOW, input, &v))
 		return POLICY_FAILED;
 	if (!value_defined(v))
-		return has_deny ? POLICY_DEFINED : undefined_verdict(object);
+		return has_deny ? POLICY_DEFINED : POLICY_UNDEFINED;
 	*ret_open = v.tag == VALUE_FALSE;
 	return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "allow", v);
 }
@@ -256,7 +250,7 @@ evaluate_open(struct object *object, struct value input, bool *ret_open)
 	if (!value_defined(v) && object->tick->active.policy->rules.allow_decides)
 		return evaluate_allow(object, input, ret_open);
 	if (!value_defined(v))
-		return undefined_verdict(object);
+		return POLICY_UNDEFINED;
 	*ret_open = v.tag == VALUE_TRUE;
 	return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "open", v);
 }
@@ -275,7 +269,7 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	return POLICY_FAILED;
 }
 
-/* Returns true if a rule of the bundle gives the verdict. */
+/* Returns true if a rule of the bundle may give the verdict. */
 static bool
 uses_rego(const struct object *object)
 {
@@ -299,10 +293,13 @@ evaluate_default(struct object *object, struct value input, bool *ret_open,
 	row_metrics_read(parsed.metrics, &metrics);
 	*cause = (struct rego_comparison){ STR("error_rate"), 0,
 		custom ? (double)object->error_percent / 100 : 0.1 };
-	if (!value_is_number(metrics.error_rate))
-		return undefined_verdict(object);
+	if (!value_is_number(metrics.error_rate)) {
+		object_fail(object, TICK_UNDEFINED, "the policy returned no result");
+		return POLICY_UNDEFINED;
+	}
 	cause->value = value_to_double(metrics.error_rate);
-	*ret_open = custom ? cause->value > cause->threshold : cause->value >= cause->threshold;
+	*ret_open = custom || object->all_or_none ? cause->value > cause->threshold :
+						    cause->value >= cause->threshold;
 	if (!*ret_open && !object->errors_only && value_is_number(metrics.slow_rate) &&
 	    value_to_double(metrics.slow_rate) >= 0.5) {
 		*cause = (struct rego_comparison){ STR("slow_rate"),
@@ -312,20 +309,32 @@ evaluate_default(struct object *object, struct value input, bool *ret_open,
 	return POLICY_DEFINED;
 }
 
-enum policy_outcome
-evaluate_circuit_policy(struct object *object, struct value input, struct breaker_verdict *ret)
+/* Evaluates the verdict of the bundle's package for circuits. */
+static enum policy_outcome
+evaluate_written(struct object *object, struct value input, struct breaker_verdict *ret)
 {
 	const struct policy *policy = object->tick->active.policy;
 	struct value v = VALUE_UNDEF;
-	struct rego_comparison cause;
 
-	*ret = (struct breaker_verdict){ .open = false };
+	*ret = (struct breaker_verdict){ .source = VERDICT_POLICY };
 	if (!uses_rego(object))
-		return evaluate_default(object, input, &ret->open, &cause);
+		return POLICY_UNDEFINED;
 	if (policy != NULL && policy->rules.has_admit && !run_query(object, QUERY_ADMIT, input, &v))
 		return POLICY_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
 				  evaluate_open(object, input, &ret->open);
+}
+
+enum policy_outcome
+evaluate_circuit_policy(struct object *object, struct value input, struct breaker_verdict *ret)
+{
+	enum policy_outcome outcome = evaluate_written(object, input, ret);
+	struct rego_comparison cause;
+
+	if (outcome != POLICY_UNDEFINED)
+		return outcome;
+	*ret = (struct breaker_verdict){ .source = VERDICT_DEFAULT };
+	return evaluate_default(object, input, &ret->open, &cause);
 }
 
 /* Appends the relation that holds between the numbers, so that a failed or negated
@@ -366,19 +375,19 @@ find_comparisons(const struct object *object, struct value input,
     struct rego_comparison found[COMPARISONS_MAX])
 {
 	const struct policy *policy = object->tick->active.policy;
-	size_t n = !uses_rego(object);
+	struct rego_eval eval;
 	struct object scratch = *object;
 	struct breaker_verdict verdict;
+	enum policy_outcome outcome;
 
 	IGNORE_RESULT(evaluate_default(&scratch, input, &verdict.open, &found[0]));
+	outcome = evaluate_written(&scratch, input, &verdict);
+	if (outcome != POLICY_DEFINED)
+		return outcome == POLICY_UNDEFINED ? 1 : 0;
 	/* The last rule that an evaluation reads gives the verdict. */
-	if (n == 0 && evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED) {
-		struct rego_eval eval = eval_options(object, policy, input);
-
-		n = rego_explain_comparisons(policy->queries[scratch.query], &eval, found,
-		    COMPARISONS_MAX);
-	}
-	return n;
+	eval = eval_options(object, policy, input);
+	return rego_explain_comparisons(policy->queries[scratch.query], &eval, found,
+	    COMPARISONS_MAX);
 }
 
 /* Sets each rate to 100% in turn, and looks at what the policy compares it with. */
@@ -433,22 +442,7 @@ evaluate_circuit_cause(const struct object *object, struct value input, const ch
 	return line;
 }
 
-const char *
-evaluate_circuit_probes(const struct object *object, struct value input)
-{
-	struct arena *arena = object->arena;
-	struct object scratch = *object;
-	struct breaker_verdict verdict;
-
-	input = value_merge(arena,
-	    OBJECT(arena, { "circuit", OBJECT(arena, { "state", value_string_c("closed") }) }),
-	    input);
-	/* A share takes effect after the circuit has closed. */
-	if (evaluate_circuit_policy(&scratch, input, &verdict) != POLICY_DEFINED || !verdict.open ||
-	    verdict.has_admit)
-		return NULL;
-	return evaluate_circuit_cause(object, input, ", as probes");
-}
+/* Call settings */
 
 /* Prefixes `text` with the location of the first `settings` rule. */
 static const char *
@@ -468,30 +462,56 @@ locate_settings_error(const struct object *object, const char *text)
 	return text;
 }
 
-const char *
-evaluate_call_settings(const struct object *object, struct value input, struct value *ret)
+struct package_settings_list
+object_evaluate_settings(const struct object *object, struct value input,
+    struct rule_results *results)
 {
-	struct object scratch = *object;
+	const struct policy *policy = object->tick->active.policy;
+	struct rule_request request = { .namespace = object->namespace,
+		.scratch = object->scratch };
+
+	if (policy == NULL)
+		return (struct package_settings_list){ 0 };
+	request.eval = eval_options(object, policy, input);
+	return settings_rules_evaluate(policy, &request, object->arena, results);
+}
+
+const char *
+object_check_call_settings(const struct object *object, struct value v)
+{
 	struct format_addition need = { 0 };
 	struct call_settings settings;
 	struct diag cause = { 0 };
-	struct value v = VALUE_UNDEF;
 
-	scratch.failure = TICK_OK;
-	if (object->tick->active.policy != NULL && !run_query(&scratch, QUERY_SETTINGS, input, &v))
-		return scratch.text;
 	if (call_settings_parse(v, &settings, &cause) != OK) {
 		utf8_sanitize(cause.text);
 		return one_line(object->arena,
 		    str_from_c(locate_settings_error(object, cause.text)));
 	}
-	if (value_defined(v))
-		v = value_to_json_value(object->arena, value_copy(object->arena, v));
 	/* A policy computes its settings, so the admission of its bundle cannot check them. */
-	format_scan_spec(ROW_CIRCUIT, v, &need);
+	format_scan_spec(ROW_CIRCUIT, value_defined(v) ? value_to_json_value(object->arena, v) : v,
+	    &need);
 	if (object->tick->cluster_format != 0 && need.format > object->tick->cluster_format)
 		return arena_printf(object->arena,
 		    "%s needs cluster format %u: see regent help upgrades", need.name, need.format);
+	return NULL;
+}
+
+const char *
+evaluate_call_settings(const struct object *object, struct value input, struct value *ret)
+{
+	struct object scratch = *object;
+	struct value v = VALUE_UNDEF;
+	const char *error;
+
+	scratch.failure = TICK_OK;
+	if (object->tick->active.policy != NULL && !run_query(&scratch, QUERY_SETTINGS, input, &v))
+		return scratch.text;
+	error = object_check_call_settings(object, v);
+	if (error != NULL)
+		return error;
+	if (value_defined(v))
+		v = value_to_json_value(object->arena, value_copy(object->arena, v));
 	*ret = v;
 	return NULL;
 }

@@ -4,6 +4,7 @@
 #include <ctype.h>
 
 #include "api/wire/wire.h"
+#include "base/scoped_name.h"
 #include "decision/policy/internal.h"
 #include "rego/syntax/parse.h"
 
@@ -180,11 +181,11 @@ exception_query(const struct policy *policy, struct arena *arena)
 	return arena_printf(arena, "%s.allow; %s", policy->request, not_denied);
 }
 
-/* Returns the conditions on input.request under which an agent admits a call while all calls
- * fail. Returns false if it admits none, and undefined if the rules exceed a limit. */
+/* Returns the conditions on input.request under which the query `text` holds while all calls
+ * fail. Returns false if it never does, and undefined if the rules exceed a limit. */
 static struct value
-admitted_requests(const struct tick *tick, struct str key, const struct object_version *version,
-    struct arena *arena)
+request_conditions(const struct tick *tick, struct str key, const struct object_version *version,
+    const char *text, struct arena *arena)
 {
 	const struct policy *policy = version->policy;
 	struct pipeline_local local = {
@@ -201,7 +202,7 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 	policy_breaker_settings(policy, key, version->spec, &settings);
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
 	if (e == OK)
-		e = rego_prepare(policy->rego, str_from_c(exception_query(policy, arena)),
+		e = rego_prepare(policy->rego, str_from_c(text),
 		    &(struct rego_options){ .partial_query = true }, &query, &errors);
 	if (e == OK)
 		e = rego_query_partial_eval(query,
@@ -220,6 +221,41 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 	partial_result_fini(&residual);
 	rego_query_free(query);
 	return e == ERR_LIMIT ? VALUE_UNDEF : result;
+}
+
+/* Returns the set of conditions under which an agent admits a call while all calls fail, or
+ * undefined if the rules exceed a limit. */
+static struct value
+admitted_requests(const struct tick *tick, struct str key, const struct object_version *version,
+    struct arena *arena)
+{
+	const struct rule_set *set = policy_rule_set(version->policy);
+	VEC(const char *) queries = { 0 };
+	VEC(struct value) all = { 0 };
+	const char *package = "";
+
+	if (version->policy != NULL)
+		avec_push(arena, &queries, exception_query(version->policy, arena));
+	for (size_t i = 0; i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		if (rule->kind != RULE_EXEMPT || strcmp(rule->origin.package, package) == 0 ||
+		    (rule->origin.is_team && !str_eq(rule->namespace, scoped_name_namespace(key))))
+			continue;
+		package = rule->origin.package;
+		avec_push(arena, &queries,
+		    (const char *)arena_printf(arena, "data.%s.exempt[_]", package));
+	}
+	for (size_t i = 0; i < queries.n; i++) {
+		struct value conditions = request_conditions(tick, key, version, queries.items[i],
+		    arena);
+
+		if (!value_defined(conditions))
+			return VALUE_UNDEF;
+		for (uint32_t k = 0; conditions.tag == VALUE_SET && k < conditions.len; k++)
+			avec_push(arena, &all, conditions.items[k]);
+	}
+	return value_set_from(all.items, all.n);
 }
 
 const char *

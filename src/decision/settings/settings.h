@@ -37,6 +37,8 @@ struct scale_settings {
 };
 struct breaker_settings {
 	enum row_strategy strategy; /* The one in effect, also if the spec names none. */
+	/* The spec selects no strategy, so `strategy` applies only to the policy's own verdict. */
+	bool is_default_adaptive;
 	int64_t error_percent; /* 0 if the policy decides. */
 	int64_t open_ms; /* `stated_open_ms`, or the value of auto. */
 #define CIRCUIT(field, name, level, initial, type, help) int64_t field;

@@ -226,6 +226,8 @@ def test_client_headers_have_no_effect(proxy):
     proxy.force("open")
     response, _ = proxy.expect("circuit=other", 503, 0, headers=headers, body=b"x")
     assert int(response.headers["Retry-After"]) >= 1
+    if proxy.name != "envoy":
+        assert response.headers["X-Regent-Reason"] == "forced open"
 
 
 @except_nginx

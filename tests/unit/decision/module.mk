@@ -13,6 +13,8 @@ decision_tests = \
 	tests/unit/decision/target/test_anomaly \
 	tests/unit/decision/circuit/test_circuit \
 	tests/unit/decision/circuit/test_circuit_incident \
+	tests/unit/decision/circuit/test_breaker_rules \
+	tests/unit/decision/circuit/test_rule_properties \
 	tests/unit/decision/target/test_group_budget \
 	tests/unit/decision/pipeline/test_events \
 	tests/unit/decision/target/test_guards \
@@ -61,6 +63,7 @@ TESTS += $(decision_tests)
 EXTRA_DIST += \
 	tests/unit/decision/scaling/fixture.h \
 	tests/unit/decision/breaker/fixture.h \
+	tests/unit/decision/circuit/rules_fixture.h \
 	tests/unit/decision/circuit/circuit_fixture.h \
 	tests/unit/decision/pipeline/fixture.h \
 	tests/unit/decision/policy/schema_validator.h \
@@ -82,6 +85,8 @@ tests_unit_decision_memory_test_state_codec_LDADD = $(DECISION_LIBS) $(TEST_LIBS
 tests_unit_decision_target_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_breaker_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_events_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

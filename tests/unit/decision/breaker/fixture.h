@@ -64,17 +64,19 @@ voters(void *ctx, const struct window_share **ret_shares)
 /* The policy opens at 50% errors, or at `rest_percent` for the fleet without
  * its worst agent. */
 static inline const char *
-cause(void *ctx, const char *detail)
+cause(void *ctx, enum verdict_source source, const char *detail)
 {
+	UNUSED(source);
 	UNUSED(ctx);
 	return detail;
 }
 
 static inline bool
-agrees(void *ctx, const struct window_share *share)
+agrees(void *ctx, enum verdict_source source, const struct window_share *share)
 {
 	struct bench *b = ctx;
 
+	UNUSED(source);
 	if (share->agent.len == 0)
 		return share->errors * 100 >= share->requests * b->rest_percent;
 	b->votes++;

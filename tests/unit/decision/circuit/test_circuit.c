@@ -270,7 +270,7 @@ TEST(all_result_forms_are_parsed)
 		{ "open := true", TICK_OK, true },
 		{ "open := false", TICK_OK, false },
 		{ "open := \"yes\"", TICK_UNUSABLE, false },
-		{ "open := true if false", TICK_UNDEFINED, false },
+		{ "open := true if false", TICK_OK, true }, /* The default applies. */
 		{ "decision := \"open_circuit\"", TICK_OK, true },
 		{ "decision := \"deny\"", TICK_OK, true },
 		{ "decision := \"allow\"\nopen := true", TICK_OK, false },
@@ -285,7 +285,7 @@ TEST(all_result_forms_are_parsed)
 		{ "allow if input.metrics.error_rate <= 1\n"
 		  "deny if not allow",
 		    TICK_OK, false },
-		{ "allow if false", TICK_UNDEFINED, false },
+		{ "allow if false", TICK_OK, true },
 		{ "open := 1\nopen := 2 if input.service", TICK_ERROR, false },
 	};
 
@@ -593,7 +593,7 @@ TEST(an_undefined_verdict_does_not_fall_back_to_allow)
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, TICK_UNDEFINED);
+	assert_int_equal(w.result.failure, TICK_OK);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		second(&w, 3, 10, 9);
 	assert_string_equal(state_of(&w), "open");

@@ -126,8 +126,11 @@ TEST(only_a_written_verdict_opens_on_a_partial_failure)
 		{ ADAPTIVE "open if " RATE " > 0.1", "", "half_open" },
 		{ ADAPTIVE "open if " RATE " > 0.1", "\"strategy\": \"as_written\"", "open" },
 		{ ADAPTIVE "open := false", "\"error_percent\": 20", "open" },
-		{ "open if { input.service == \"mail\"; " RATE " > 0.1 }", "", "closed" },
-		{ "open if { input.metrics.request_rate > 200; " RATE " > 0.1 }", "", "open" },
+		{ "open if { input.service == \"mail\"; " RATE " > 0.1 }", "", "half_open" },
+		{ "default open := false\nopen if " RATE " > 0.5", "", "closed" },
+		{ "default open := false\n"
+		  "open if { input.metrics.request_rate > 200; " RATE " > 0.1 }",
+		    "", "open" },
 		{ ADMINS "allow if " RATE " < 0.1\ndeny if not allow", "", "open" },
 		{ ADMINS "else := " RATE " < 0.1", "", "open" },
 		{ "default allow := true\ndeny if " RATE " > 0.1", "", "open" },

@@ -168,3 +168,39 @@ TEST(zone_without_agents_is_closed)
 	assert_string_equal(zone_state(&w, "b"), "closed");
 	fixture_fini(&w);
 }
+
+TEST(trip_opens_only_the_zone_that_it_matches)
+{
+	struct fixture w;
+
+	circuit_fixture(&w,
+	    "package rules.drain\nwarn contains \"once\"\n"
+	    "trip contains \"drained\" if input.zone == \"b\"",
+	    ZONED);
+	for (int i = 0; i < 60; i++)
+		zoned_second(&w, 0, 0, 0);
+	assert_string_equal(zone_state(&w, "b"), "open");
+	assert_string_equal(zone_state(&w, "a"), "");
+	assert_int_equal(w.result.rules.matches.n, 2);
+	assert_string_equal(rule_results_winner(&w.result.rules)->reason, "drained");
+	fixture_fini(&w);
+}
+
+TEST(rule_that_does_not_match_changes_no_zone)
+{
+	static const char *const policies[] = { NULL,
+		"package rules.a\ntrip contains \"a\" if input.zone == \"c\"",
+		CIRCUIT "open if input.zone == \"c\"" };
+	struct fixture w[ARRAY_LEN(policies)];
+
+	for (size_t k = 0; k < ARRAY_LEN(w); k++)
+		circuit_fixture(&w[k], policies[k], ZONED);
+	for (int i = 0; i < 90; i++)
+		for (size_t k = 0; k < ARRAY_LEN(w); k++) {
+			zoned_second(&w[k], 3, i < 50 ? 10 : 0, 0);
+			assert_true(value_eq(fixture_get(w[k].row, "zones"),
+			    fixture_get(w[0].row, "zones")));
+		}
+	for (size_t k = 0; k < ARRAY_LEN(w); k++)
+		fixture_fini(&w[k]);
+}

@@ -1,0 +1,400 @@
+/* Evaluates the composable rules of a breaker, and records their effects (breaker_rules.h). */
+#include "decision/circuit/breaker_rules.h"
+
+/* Lists of results */
+
+static struct rule_match *
+find_match(const struct rule_results *results, const struct rule_match *like)
+{
+	for (size_t i = 0; i < results->matches.n; i++) {
+		struct rule_match *match = &results->matches.items[i];
+
+		if (match->rule == like->rule && strcmp(match->reason, like->reason) == 0)
+			return match;
+	}
+	return NULL;
+}
+
+static bool
+is_effective_trip(const struct rule_match *match)
+{
+	return match->kind == RULE_TRIP && match->effect != RULE_OVERRULED;
+}
+
+/* Returns true if the definition with this index trips, for any reason. */
+static bool
+definition_trips(const struct rule_results *results, size_t rule)
+{
+	for (size_t i = 0; i < results->matches.n; i++)
+		if (results->matches.items[i].rule == rule &&
+		    is_effective_trip(&results->matches.items[i]))
+			return true;
+	return false;
+}
+
+/* Adds the failures of `from` to `to`, and removes the matches of all failed packages. */
+static void
+add_failures(struct arena *arena, struct rule_results *to, const struct rule_results *from)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < from->failures.n; i++)
+		if (!package_has_failed(to, from->failures.items[i].origin.package))
+			avec_push(arena, &to->failures, from->failures.items[i]);
+	for (size_t i = 0; i < to->matches.n; i++)
+		if (!package_has_failed(to, to->matches.items[i].origin.package))
+			to->matches.items[n++] = to->matches.items[i];
+	to->matches.n = n;
+}
+
+/* Evaluating `trip` */
+
+static const struct rule_metrics *
+metrics_read_by(const struct breaker_rules *rules, const struct rule_match *match)
+{
+	return &policy_rule_set(rules->object->tick->active.policy)
+		    ->rules.items[match->rule]
+		    .metrics;
+}
+
+static bool
+reads_metrics(const struct breaker_rules *rules, const struct rule_match *match)
+{
+	return metrics_read_by(rules, match)->names.n != 0;
+}
+
+/* Returns true if the rule might not match if its missing metrics were known, as with
+ * `not input.metrics.p99_latency_ms < 500`. It tries a low and a high value in their place. */
+static bool
+rests_on_missing_metric(const struct breaker_rules *rules, const struct rule_match *match,
+    struct value input)
+{
+	static const int64_t substitutes[] = { 0, INT32_MAX };
+	const struct rule_metrics *read = metrics_read_by(rules, match);
+	struct value known = wire_get(input, "metrics");
+	struct arena *arena = rules->object->arena;
+
+	for (size_t i = 0; i < ARRAY_LEN(substitutes); i++) {
+		struct value metrics = known;
+		struct rule_results results;
+
+		for (size_t k = 0; k < read->names.n; k++) {
+			struct value name = value_string(read->names.items[k]);
+
+			if (!value_defined(value_get(known, name)) &&
+			    !str_eq_c(read->names.items[k], RULE_ANY_METRIC))
+				metrics = value_object_with(arena, metrics, name,
+				    value_int(substitutes[i]));
+		}
+		if (metrics.len == known.len)
+			return false;
+		results = object_evaluate_package(rules->object, match->origin.package,
+		    RULE_BIT(RULE_TRIP), ROW_REWRITE(arena, input, input, .metrics = metrics));
+		if (!definition_trips(&results, match->rule))
+			return true;
+	}
+	return false;
+}
+
+/* Evaluates `trip`, apart from the packages that have already failed at this tick. */
+static struct rule_results
+evaluate_trip(const struct breaker_rules *rules, struct value input)
+{
+	struct rule_results results = object_evaluate_rules(rules->object, RULE_BIT(RULE_TRIP),
+	    input);
+
+	add_failures(rules->object->arena, &results, &rules->results);
+	for (size_t i = 0; i < results.matches.n; i++) {
+		struct rule_match *match = &results.matches.items[i];
+
+		if (rests_on_missing_metric(rules, match, input)) {
+			match->effect = RULE_OVERRULED;
+			match->overruled_by = "a missing metric";
+		}
+	}
+	return results;
+}
+
+/* Returns true if `a` rather than `b` should name the opening. A rule without metrics comes first,
+ * because it outlasts a recovery. The names of the files play no part. */
+static bool
+takes_precedence(const struct breaker_rules *rules, const struct rule_match *a,
+    const struct rule_match *b)
+{
+	if (reads_metrics(rules, a) != reads_metrics(rules, b))
+		return !reads_metrics(rules, a);
+	if (a->origin.is_team != b->origin.is_team)
+		return !a->origin.is_team;
+	return strcmp(a->reason, b->reason) < 0;
+}
+
+static const struct rule_match *
+choose_trip(const struct breaker_rules *rules, const struct rule_results *results)
+{
+	const struct rule_match *best = NULL;
+
+	for (size_t i = 0; i < results->matches.n; i++) {
+		const struct rule_match *match = &results->matches.items[i];
+
+		if (is_effective_trip(match) &&
+		    (best == NULL || takes_precedence(rules, match, best)))
+			best = match;
+	}
+	return best;
+}
+
+static void
+add_trips(struct breaker_rules *rules, struct value input)
+{
+	struct rule_results trips = evaluate_trip(rules, input);
+	struct arena *arena = rules->object->arena;
+
+	add_failures(arena, &rules->results, &trips);
+	for (size_t i = 0; i < trips.matches.n; i++)
+		avec_push(arena, &rules->results.matches, trips.matches.items[i]);
+	rules->trip = choose_trip(rules, &trips);
+	rules->input = input;
+}
+
+void
+breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object, struct value input,
+    struct value warn_input)
+{
+	*rules = (struct breaker_rules){ .object = object,
+		.results = object_evaluate_rules(object, RULE_BIT(RULE_WARN), warn_input) };
+	rules->settings = object_evaluate_settings(object, input, &rules->results);
+	add_trips(rules, input);
+}
+
+void
+breaker_rules_evaluate_part(struct breaker_rules *rules, const struct breaker_rules *circuit,
+    const struct object *object, struct value input)
+{
+	*rules = (struct breaker_rules){ .object = object };
+	add_failures(object->arena, &rules->results, &circuit->results);
+	add_trips(rules, input);
+}
+
+/* A breaker that a rule has opened */
+
+struct value
+breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen)
+{
+	struct value time = wire_get(frozen, "time");
+
+	return OBJECT(rules->object->arena, { "circuit", wire_get(rules->input, "circuit") },
+	    { "metrics", wire_get(rules->input, "metrics") },
+	    { "rule", value_string_c(rules->trip->reason) },
+	    { "time", value_defined(time) ? time : wire_get(rules->input, "time") },
+	    { "window", wire_get(rules->input, "window") });
+}
+
+/* Replaces the current match with that of the stored metrics. */
+static void
+evaluate_frozen(struct breaker_rules *rules, struct value frozen)
+{
+	static const char *const fields[] = { "circuit", "metrics", "window" };
+	struct arena *arena = rules->object->arena;
+
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+		if (value_defined(wire_get(frozen, fields[i])))
+			rules->input = value_object_with(arena, rules->input,
+			    value_string_c(fields[i]), wire_get(frozen, fields[i]));
+	rules->opened_by = evaluate_trip(rules, rules->input);
+	add_failures(arena, &rules->results, &rules->opened_by);
+	rules->trip = choose_trip(rules, &rules->opened_by);
+}
+
+static bool
+was_cancelled(const struct rule_results *results)
+{
+	for (size_t i = 0; i < results->failures.n; i++)
+		if (results->failures.items[i].error == ERR_CANCELLED)
+			return true;
+	return false;
+}
+
+void
+breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker,
+    struct value frozen, struct breaker_input *in)
+{
+	const struct rule_set *set = policy_rule_set(rules->object->tick->active.policy);
+
+	in->rule.exists = (set->kinds & RULE_BIT(RULE_TRIP)) != 0;
+	in->rule.matches = rules->trip != NULL;
+	if (!breaker_is_held_by_rule(breaker))
+		return;
+	evaluate_frozen(rules, frozen);
+	in->rule.has_ended = rules->trip == NULL && !was_cancelled(&rules->results);
+	in->rule.ignores_calls = rules->trip != NULL && !reads_metrics(rules, rules->trip) &&
+	    definition_trips(&rules->results, rules->trip->rule);
+}
+
+/* Callbacks of the state machine */
+
+bool
+breaker_rules_vote(struct breaker_rules *rules, enum verdict_source source, struct value input)
+{
+	struct object scratch = *rules->object;
+	struct breaker_verdict verdict;
+	struct rule_results results;
+	const struct rule_match *trip;
+
+	if (source != VERDICT_RULE)
+		return evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED &&
+		    breaker_verdict_opens(&verdict, source);
+	results = evaluate_trip(rules, input);
+	trip = choose_trip(rules, &results);
+	if (trip != NULL && rules->trip == NULL) {
+		rules->trip = trip;
+		rules->input = input;
+	}
+	return trip != NULL;
+}
+
+/* Lists the metrics that the rule reads, such as "error_rate 0.3 (120 calls in 30 s)". */
+static const char *
+describe_match(const struct breaker_rules *rules, struct value input, const char *detail)
+{
+	const struct rule_metrics *read = metrics_read_by(rules, rules->trip);
+	struct row_input parsed;
+	struct buf text = { 0 };
+
+	row_input_read(input, &parsed);
+	for (size_t i = 0; i < read->names.n; i++) {
+		struct value metric = value_get(parsed.metrics, value_string(read->names.items[i]));
+
+		if (value_is_number(metric))
+			buf_printf(&text, "%s" STR_FMT " is %.6g", text.len == 0 ? "" : " and ",
+			    STR_ARG(read->names.items[i]), value_to_double(metric));
+	}
+	buf_printf(&text, "%s (%llu calls in %llu s%s)", text.len == 0 ? "the rule matches" : "",
+	    (unsigned long long)parsed.window.samples, (unsigned long long)parsed.window.seconds,
+	    detail);
+	return buf_move(rules->object->arena, &text).p;
+}
+
+const char *
+breaker_rules_cause(const struct breaker_rules *rules, enum verdict_source source,
+    struct value input, const char *detail)
+{
+	return source == VERDICT_RULE ? describe_match(rules, input, detail) :
+					evaluate_circuit_cause(rules->object, input, detail);
+}
+
+/* Returns true if a rule that has opened the breaker also matches the probes. Other rules have
+ * never had the volume, and one about a low request rate would match every round of probes. */
+static bool
+probes_trip(struct breaker_rules *rules, struct value input)
+{
+	struct rule_results probed = evaluate_trip(rules, input), both = { 0 };
+
+	for (size_t i = 0; i < rules->opened_by.matches.n; i++) {
+		const struct rule_match *match = &rules->opened_by.matches.items[i];
+
+		if (is_effective_trip(match) && definition_trips(&probed, match->rule))
+			avec_push(rules->object->arena, &both.matches, *match);
+	}
+	if (both.matches.n != 0)
+		rules->trip = choose_trip(rules, &both);
+	return both.matches.n != 0;
+}
+
+const char *
+breaker_rules_judge_probes(struct breaker_rules *rules, enum verdict_source source,
+    struct value input)
+{
+	struct object scratch = *rules->object;
+	struct arena *arena = scratch.arena;
+	struct breaker_verdict verdict;
+	bool opens;
+
+	input = value_merge(arena,
+	    OBJECT(arena, { "circuit", OBJECT(arena, { "state", value_string_c("closed") }) }),
+	    input);
+	if (source == VERDICT_RULE)
+		opens = probes_trip(rules, input);
+	else /* A share takes effect after the circuit has closed. */
+		opens = evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED &&
+		    breaker_verdict_opens(&verdict, source) && !verdict.has_admit;
+	return opens ? breaker_rules_cause(rules, source, input, ", as probes") : NULL;
+}
+
+/* Effects */
+
+/* Returns what keeps a matching `trip` from rejecting calls, or NULL if nothing does. */
+static const char *
+find_obstacle(const struct breaker_rules *rules, const struct breaker *breaker,
+    const struct breaker_decision *decision)
+{
+	if (breaker->mode == BREAKER_FORCED_CLOSED)
+		return rules->object->stop->known ? "the emergency stop" : "an override";
+	return decision->rule_limited_by;
+}
+
+void
+breaker_rules_finish(struct breaker_rules *rules, const struct breaker *breaker,
+    struct breaker_decision *decision)
+{
+	const char *obstacle = find_obstacle(rules, breaker, decision);
+	struct arena *arena = rules->object->arena;
+
+	for (size_t i = 0; obstacle != NULL && i < rules->results.matches.n; i++) {
+		struct rule_match *match = &rules->results.matches.items[i];
+
+		if (is_effective_trip(match)) {
+			match->effect = RULE_OVERRULED;
+			match->overruled_by = obstacle;
+		}
+	}
+	if (!breaker_is_held_by_rule(breaker) || rules->trip == NULL ||
+	    breaker->mode == BREAKER_FORCED_CLOSED || breaker->mode == BREAKER_FORCED_OPEN)
+		return;
+	if (find_match(&rules->results, rules->trip) == NULL)
+		avec_push(arena, &rules->results.matches, *rules->trip);
+	*find_match(&rules->results, rules->trip) = *rules->trip;
+	find_match(&rules->results, rules->trip)->effect = RULE_DECIDED;
+	if (decision->changed)
+		decision->reason = arena_printf(arena, "%s: %s",
+		    rule_match_text(arena, rules->trip), decision->reason);
+}
+
+void
+breaker_rules_collect(const struct breaker_rules *rules, struct rule_results *circuit)
+{
+	struct arena *arena = rules->object->arena;
+
+	for (size_t i = 0; i < rules->results.failures.n; i++)
+		if (!package_has_failed(circuit, rules->results.failures.items[i].origin.package))
+			avec_push(arena, &circuit->failures, rules->results.failures.items[i]);
+	for (size_t i = 0; i < rules->results.matches.n; i++) {
+		struct rule_match match = rules->results.matches.items[i];
+		struct rule_match *known = find_match(circuit, &match);
+
+		if (match.effect == RULE_DECIDED && rule_results_winner(circuit) != NULL)
+			match.effect = RULE_SATISFIED;
+		if (known == NULL)
+			avec_push(arena, &circuit->matches, match);
+		else if (known->effect != RULE_DECIDED && match.effect != RULE_OVERRULED)
+			*known = match;
+	}
+}
+
+/* Call settings */
+
+const char *
+breaker_rules_call_settings(const struct breaker_rules *rules, struct value input,
+    struct value *ret)
+{
+	struct value settings = VALUE_UNDEF;
+	const char *error = evaluate_call_settings(rules->object, input, &settings);
+	const char *combined_error;
+
+	settings = settings_rules_combine(rules->object->arena, settings, &rules->settings,
+	    &rules->results);
+	combined_error = object_check_call_settings(rules->object, settings);
+	if (combined_error != NULL)
+		return combined_error;
+	*ret = settings;
+	return error;
+}

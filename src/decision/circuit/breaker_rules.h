@@ -1,0 +1,71 @@
+/* The composable rules of one breaker at one tick: `trip`, `warn` and `settings`.
+ *
+ *   breaker_rules_evaluate(&rules, &object, input, input);
+ *   breaker_rules_prepare(&rules, &breaker, frozen, &breaker_input);
+ *   breaker_decide(arena, &breaker_input, &breaker, &decision);
+ *   breaker_rules_finish(&rules, &breaker, &decision);
+ *
+ * An open circuit has almost no calls, so its current metrics cannot tell whether a rule still
+ * holds. The breaker therefore stores the metrics that have opened it, and each tick evaluates
+ * `trip` on those, with the current bundle, documents, labels and time. If no rule matches them
+ * any more, the circuit closes. Otherwise probes measure whether the metrics have changed.
+ *
+ * All results are allocated in the object's arena. */
+#pragma once
+
+#include "decision/policy/internal.h"
+
+struct breaker_rules { /* All zeros has no match. */
+	const struct object *object;
+	struct rule_results results;
+	struct package_settings_list settings;
+	/* The `trip` that would open the breaker, or that has opened it, or NULL; and the input
+	 * that it matches. */
+	const struct rule_match *trip;
+	struct value input;
+	struct rule_results opened_by; /* The rules that match the stored metrics. */
+};
+
+/* Evaluates the rules for a circuit's main breaker. `warn` gets `warn_input`, and the others get
+ * `input`. `rules` borrows `object`. */
+void breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object,
+    struct value input, struct value warn_input);
+
+/* Evaluates `trip` for a zone or instance, without the packages that have failed in `circuit`. */
+void breaker_rules_evaluate_part(struct breaker_rules *rules, const struct breaker_rules *circuit,
+    const struct object *object, struct value input);
+
+/* Sets `in->rule`. `frozen` is the last result of breaker_rules_freeze(). */
+void breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker,
+    struct value frozen, struct breaker_input *in);
+
+/* Returns true if the verdict of `source` on `input`, which describes some of the calls, is to
+ * open. Without an earlier match, a `trip` that matches becomes `rules->trip`. */
+bool breaker_rules_vote(struct breaker_rules *rules, enum verdict_source source,
+    struct value input);
+
+/* Returns why the verdict of `source` would open a closed circuit on `input`, which describes the
+ * probes of a half-open one. Returns NULL if it would not. */
+const char *breaker_rules_judge_probes(struct breaker_rules *rules, enum verdict_source source,
+    struct value input);
+
+/* Describes what decides the verdict of `source`, like evaluate_circuit_cause(). */
+const char *breaker_rules_cause(const struct breaker_rules *rules, enum verdict_source source,
+    struct value input, const char *detail);
+
+/* Sets the effect of each match, and puts the rule before the reason of each change
+ * while it holds the breaker. */
+void breaker_rules_finish(struct breaker_rules *rules, const struct breaker *breaker,
+    struct breaker_decision *decision);
+
+/* Returns what a breaker stores while `rules->trip` keeps it open. `frozen` is the stored value,
+ * whose time it keeps. */
+struct value breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen);
+
+/* Adds the results of one breaker to those of its circuit, which have each match only once. */
+void breaker_rules_collect(const struct breaker_rules *rules, struct rule_results *circuit);
+
+/* Sets *ret to the call settings of the entry point and of all other packages, for a circuit
+ * without earlier ones. Returns NULL, or what is unusable. */
+const char *breaker_rules_call_settings(const struct breaker_rules *rules, struct value input,
+    struct value *ret);

@@ -1,0 +1,407 @@
+/* Tests `trip`, `exempt`, `warn` and `settings`, and the default beside an undefined verdict. The
+ * fixture also replays every decision. */
+#include "circuit_fixture.h"
+#include "rules_fixture.h"
+
+#include "decision/rollout/outage_risk.h"
+
+#define RATE "input.metrics.error_rate"
+#define ERRORS_ABOVE(limit) "package rules.errors\ntrip contains \"errors\" if " RATE " > " #limit
+#define MAINTENANCE "package rules.planned\ntrip contains \"maintenance\""
+#define CONFLICT "\nbroken := 1 if input.name\nbroken := 2 if input.name\n"
+#define FILES(...) \
+	(const char *const[]){ __VA_ARGS__ }, \
+	    sizeof((const char *[]){ __VA_ARGS__ }) / sizeof(char *)
+
+static void
+activate(struct fixture *w, const char *const *texts, size_t n)
+{
+	policy_free(w->policy);
+	w->tick.active.policy = w->policy = policy_of_files(w->arena, texts, n);
+	w->tick.active.version++;
+}
+
+static void
+set_field(struct fixture *w, const char *name, const char *json)
+{
+	w->row = value_object_with(w->arena, w->row, value_string_c(name), fixture_json(w, json));
+}
+
+static void
+begin(struct fixture *w, const char *spec, const char *const *texts, size_t n)
+{
+	circuit_fixture(w, NULL, ROW);
+	set_field(w, "spec", spec);
+	activate(w, texts, n);
+}
+
+static bool
+is_in(struct fixture *w, const char *state)
+{
+	return strcmp(state_of(w), state) == 0;
+}
+
+/* Fails this share of the calls until the state changes, for at most a minute. */
+static const char *
+next_state(struct fixture *w, uint64_t percent)
+{
+	const char *before = state_of(w);
+
+	for (int i = 0; i < 60 && is_in(w, before); i++)
+		second(w, 3, 100, percent);
+	return state_of(w);
+}
+
+static void
+assert_prefix(const char *text, const char *prefix)
+{
+	if (!str_starts_with(str_from_c(text), str_from_c(prefix)))
+		fail_msg("\"%s\" does not begin with \"%s\"", text, prefix);
+}
+
+static const char *
+winner(const struct fixture *w)
+{
+	const struct rule_match *match = rule_results_winner(&w->result.rules);
+
+	return match == NULL ? "" : match->reason;
+}
+
+static const char *
+explanation(struct fixture *w)
+{
+	struct value line = fixture_get(w->result.explanation, "explanation").items[0];
+
+	return arena_strndup(w->arena, line.text, line.len);
+}
+
+TEST(trip_opens_as_written_beside_any_verdict_and_strategy)
+{
+	static const char *const cases[][2] = {
+		{ "{}", "package other" },
+		{ "{}", CIRCUIT "default open := false" },
+		{ "{}", CIRCUIT "allow if " RATE " < 0.1\ndeny if not allow" },
+		{ "{}", CIRCUIT "open if broken" CONFLICT },
+		{ "{}", BY_ERRORS },
+		{ "{\"error_percent\": 50}", "package other" },
+		{ "{\"strategy\": \"adaptive\"}", "package other" },
+		{ "{\"strategy\": \"threshold\"}", "package other" },
+	};
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		begin(&w, cases[i][0], FILES(ERRORS_ABOVE(0.02), cases[i][1]));
+		assert_string_equal(next_state(&w, 5), "open");
+		assert_prefix(fixture_text(&w, w.row, "reason"),
+		    "closed -> open: errors (0.rego:2): error_rate is 0.05 (");
+		assert_string_equal(fixture_text(&w, fixture_get(w.row, "frozen"), "rule"),
+		    "errors");
+		assert_string_equal(winner(&w), "errors");
+		fixture_fini(&w);
+	}
+}
+
+TEST(default_is_adaptive_until_a_written_verdict_holds)
+{
+	static const char *const policies[] = { ERRORS_ABOVE(0.7),
+		CIRCUIT "open if " RATE " > 0.7" };
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
+		begin(&w, "{}", FILES(policies[i]));
+		assert_string_equal(next_state(&w, 60), "half_open");
+		assert_string_equal(next_state(&w, 60), "half_open");
+		assert_string_equal(next_state(&w, 80), "open");
+		fixture_fini(&w);
+	}
+}
+
+TEST(trip_overrules_the_share_of_a_policy)
+{
+	struct fixture w;
+
+	begin(&w, "{}", FILES(ERRORS_ABOVE(0.3), CIRCUIT "admit := 0.5"));
+	assert_string_equal(next_state(&w, 0), "half_open");
+	assert_string_equal(next_state(&w, 50), "open");
+	fixture_fini(&w);
+}
+
+TEST(trip_needs_volume_and_quorum)
+{
+	struct fixture w;
+
+	begin(&w, "{}", FILES(MAINTENANCE));
+	w.tick.explain = true;
+	for (int i = 0; i < 40; i++)
+		second(&w, 3, 1, 0);
+	assert_string_equal(state_of(&w), "closed");
+	assert_prefix(explanation(&w),
+	    "maintenance (0.rego:2) matches, but is overruled by a lack");
+	activate(&w, FILES(ERRORS_ABOVE(0.02)));
+	for (int i = 0; i < 40; i++) {
+		fixture_calls(&w, "faulty", KEY, 1, 100, 20);
+		second(&w, 3, 100, 0);
+		assert_string_equal(state_of(&w), "closed");
+	}
+	assert_string_equal(w.result.rules.matches.items[0].overruled_by, "the quorum of agents");
+	fixture_fini(&w);
+}
+
+TEST(missing_metric_trips_nothing)
+{
+	struct fixture w;
+
+	begin(&w, "{}",
+	    FILES("package rules.a\ntrip contains \"slow\" if not fast\n"
+		  "fast if input.metrics.p99_latency_ms < 500"));
+	assert_string_equal(next_state(&w, 5), "closed");
+	assert_string_equal(w.result.rules.matches.items[0].overruled_by, "a missing metric");
+	activate(&w,
+	    FILES("package rules.a\ntrip contains \"bad\" if bad\n"
+		  "bad if input.metrics.p99_latency_ms > 500\nbad if " RATE " > 0.02"));
+	assert_string_equal(next_state(&w, 5), "open");
+	fixture_fini(&w);
+}
+
+TEST(only_the_rule_that_opened_judges_the_probes)
+{
+	struct fixture w;
+
+	for (uint64_t failed = 0; failed <= 5; failed++) {
+		begin(&w, "{}",
+		    FILES(ERRORS_ABOVE(0.1),
+			"package rules.few\ntrip contains \"few\" if input.window.samples < 20"));
+		half_open_it(&w, 1);
+		assert_string_equal(winner(&w), "errors");
+		probing_second(&w, 1, 10 - failed, failed);
+		assert_string_equal(state_of(&w), failed <= 1 ? "closed" : "open");
+		assert_string_equal(winner(&w), failed <= 1 ? "" : "errors");
+		fixture_fini(&w);
+	}
+}
+
+TEST(rule_without_metrics_allows_no_probes_and_ends_at_once)
+{
+	struct fixture w;
+
+	begin(&w, "{\"labels\": {\"off\": \"yes\"}}", FILES(MAINTENANCE " if input.labels.off"));
+	w.tick.explain = true;
+	assert_string_equal(next_state(&w, 0), "open");
+	for (int i = 0; i < 100; i++) {
+		probing_second(&w, 3, 0, 0);
+		assert_string_equal(state_of(&w), "open");
+		assert_string_equal(winner(&w), "maintenance");
+		assert_prefix(explanation(&w), "maintenance (0.rego:2): ");
+		assert_true(fixture_int(w.row, "open_until") > w.tick.tick_ns - NS_PER_S);
+	}
+	set_field(&w, "spec", "{}");
+	probing_second(&w, 3, 0, 0);
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+TEST(removed_rule_closes_the_circuit_or_starts_its_ramp)
+{
+	struct fixture w;
+
+	for (int ramp = 0; ramp < 2; ramp++) {
+		begin(&w, ramp ? "{\"settings\": {\"ramp_step_duration\": \"5s\"}}" : "{}",
+		    FILES(ERRORS_ABOVE(0.02)));
+		assert_string_equal(next_state(&w, 5), "open");
+		w.tick.active = (struct policy_active){ .policy = NULL };
+		probing_second(&w, 3, 0, 0);
+		assert_string_equal(state_of(&w), ramp ? "half_open" : "closed");
+		assert_string_equal(fixture_text(&w, fixture_get(w.row, "frozen"), "rule"), "");
+		fixture_fini(&w);
+	}
+}
+
+TEST(trip_confirms_an_outage_without_volume)
+{
+	struct fixture w;
+
+	begin(&w, "{}", FILES(ERRORS_ABOVE(0.5), CIRCUIT "default open := false"));
+	for (int i = 0; i < 40; i++)
+		second(&w, 1, 1, 0);
+	fixture_report(&w, "a0",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(&w) - 1,
+		.sums = { .requests = 5, .errors = 5, .rejected = 5 },
+		.processes = { .calling = 1, .tripped = 1 } });
+	for (int i = 0; i < 3; i++) {
+		fixture_circuit(&w);
+		assert_string_equal(state_of(&w), "open");
+		assert_string_equal(winner(&w), "errors");
+	}
+	fixture_fini(&w);
+}
+
+TEST(observe_mode_follows_the_rule_and_an_override_beats_it)
+{
+	struct fixture w;
+
+	begin(&w, "{\"mode\": \"observe\"}", FILES(ERRORS_ABOVE(0.02)));
+	assert_string_equal(next_state(&w, 5), "open");
+	assert_string_equal(next_state(&w, 5), "open");
+	assert_string_equal(next_state(&w, 0), "closed");
+	set_field(&w, "mode", "\"forced_closed\"");
+	assert_string_equal(next_state(&w, 5), "closed");
+	assert_string_equal(w.result.rules.matches.items[0].overruled_by, "an override");
+	fixture_fini(&w);
+}
+
+static const char *
+exemption(struct fixture *w)
+{
+	const struct rego_eval eval = { .input = fixture_json(w, "{\"name\": \"payments\"}"),
+		.data = policy_data(w->policy) };
+	const char *reason = NULL;
+
+	IGNORE_RESULT(policy_find_exemption(w->policy, STR("production"), &eval, w->arena, &reason,
+	    NULL));
+	return reason == NULL ? "" : reason;
+}
+
+TEST(failed_package_and_other_team_neither_trip_nor_exempt)
+{
+#define BOTH(reason) "\ntrip contains \"" reason "\"\nexempt contains \"" reason "\"\n"
+	static const char *const failing[] = {
+		"package rules.a" BOTH("a") "trip contains \"x\" if broken" CONFLICT,
+		"package rules.a" BOTH("a") "warn contains \"x\" if broken" CONFLICT,
+		"package rules.a" BOTH("a") "settings := {\"timeout\": input.name}",
+	};
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(failing); i++) {
+		begin(&w, "{}", FILES(failing[i], "package teams.other" BOTH("b")));
+		assert_string_equal(next_state(&w, 0), "closed");
+		assert_int_equal(w.result.failure, TICK_OK);
+		assert_int_equal(w.result.rules.failures.n, 1);
+		assert_int_equal(w.result.rules.matches.n, 0);
+		assert_string_equal(exemption(&w), "");
+		activate(&w, FILES(failing[i], "package teams.production" BOTH("c")));
+		assert_string_equal(next_state(&w, 0), "open");
+		assert_string_equal(winner(&w), "c");
+		assert_string_equal(exemption(&w), "c");
+		fixture_fini(&w);
+	}
+}
+
+TEST(warning_lasts_through_all_states)
+{
+	struct fixture w;
+
+	begin(&w, "{}",
+	    FILES("package rules.a\nwarn contains \"no owner\" if not input.labels.owner"));
+	for (int i = 0; i < 3; i++)
+		fixture_circuit(&w);
+	assert_int_equal(w.result.rules.matches.n, 1);
+	assert_in_range(w.result.quiet_until_s, fixture_now(&w), fixture_now(&w) + 10);
+	activate(&w, FILES("package rules.a\nwarn contains \"errors\" if " RATE " > 0.1"));
+	open_it(&w, 3);
+	for (int i = 0; i < 15; i++) {
+		probing_second(&w, 3, is_in(&w, "open") ? 0 : 2, 0);
+		assert_int_equal(w.result.rules.matches.n, 1);
+	}
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+/* Settings are delivered every ten seconds. */
+static void
+assert_settings(struct fixture *w, const char *json)
+{
+	struct buf text = { 0 };
+
+	for (int i = 0; i < 10; i++)
+		fixture_circuit(w);
+	value_to_json(fixture_get(w->row, "settings"), JSON_COMPACT, &text);
+	if (!value_eq(fixture_get(w->row, "settings"), fixture_json(w, json)))
+		fail_msg("%s is not %s", buf_cstr(&text), json);
+	buf_fini(&text);
+}
+
+#define JSON(...) #__VA_ARGS__
+
+TEST(settings_merge_by_field_in_any_order)
+{
+	/* clang-format off */
+	static const struct {
+		const char *region[2], *team, *merged;
+	} cases[] = {
+		{ { JSON({"timeout": "2s", "retries": 3}), JSON({"timeout": "900ms", "retries": 4}) },
+		  JSON({"timeout": "1ms", "max_concurrency": 5}),
+		  JSON({"timeout": "900ms", "retries": {"max": 3}, "max_concurrency": 5}) },
+		{ { JSON({"retries": {"max": 1, "on": ["5xx", "error"], "per_try_timeout": 0}}),
+		    JSON({"retries": {"max": 1, "on": ["error"], "per_try_timeout": "1s"}}) },
+		  "{}",
+		  JSON({"retries": {"max": 1, "on": ["error"], "per_try_timeout": "1s"}}) },
+		{ { JSON({"retries": {"max": 1, "backoff": "2s"}}),
+		    JSON({"retries": {"max": 1, "backoff": "5ms", "max_backoff": "1s"}}) },
+		  "{}",
+		  JSON({"retries": {"max": 1, "backoff": "2s", "max_backoff": "2s"}}) },
+		{ { JSON({"custom": {"a": 1, "b": true}}), JSON({"custom": {"b": false}}) },
+		  JSON({"custom": {"a": 0, "c": 3}}),
+		  JSON({"custom": {"a": 1, "b": false, "c": 3}}) },
+	};
+	/* clang-format on */
+	struct fixture w;
+
+	for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
+		const char *const *region = cases[i / 2].region;
+
+		circuit_fixture(&w, NULL, ROW);
+		activate(&w,
+		    FILES(arena_printf(w.arena, "package rules.a\nsettings := %s", region[i % 2]),
+			arena_printf(w.arena, "package rules.b\nsettings := %s", region[1 - i % 2]),
+			arena_printf(w.arena, "package teams.production\nsettings := %s",
+			    cases[i / 2].team),
+			"package teams.other\nsettings := {\"retry_budget\": 1}"));
+		assert_settings(&w, cases[i / 2].merged);
+		fixture_fini(&w);
+	}
+}
+
+TEST(settings_of_a_rule_end_with_it_and_those_of_the_entry_point_stay)
+{
+	struct fixture w;
+
+	begin(&w, "{\"labels\": {\"on\": \"yes\"}}",
+	    FILES("package rules.a\nsettings := {\"timeout\": \"1s\"} if input.labels.on",
+		CIRCUIT "settings := {\"timeout\": \"2s\"} if input.labels.on"));
+	assert_settings(&w, "{\"timeout\": \"1s\"}");
+	set_field(&w, "spec", "{}");
+	assert_settings(&w, "{\"timeout\": \"2s\"}");
+	w.tick.active = (struct policy_active){ .policy = NULL };
+	assert_settings(&w, "{}");
+	fixture_fini(&w);
+}
+
+TEST(change_of_an_exemption_is_a_risk)
+{
+#define VIP "\nexempt contains \"vip\" if input.request.rank > "
+	static const struct {
+		const char *after;
+		bool is_risk;
+	} cases[] = {
+		{ "package rules.renamed" VIP "5", false },
+		{ "package teams.production" VIP "5", false },
+		{ "package rules.a" VIP "4", true },
+		{ "package teams.other" VIP "5", true },
+	};
+	struct fixture w;
+
+	begin(&w, "{}", FILES("package rules.a" VIP "5"));
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct policy *after = policy_of_files(w.arena, FILES(cases[i].after));
+		struct value spec = fixture_get(w.row, "spec");
+		const char *risk = outage_risk_of_request_rules(&w.tick, STR(KEY),
+		    &(struct object_version){ w.policy, spec },
+		    &(struct object_version){ after, spec }, w.arena);
+
+		if ((risk != NULL) != cases[i].is_risk)
+			fail_msg("%s", cases[i].after);
+		policy_free(after);
+	}
+	fixture_fini(&w);
+}
