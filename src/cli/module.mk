@@ -87,6 +87,7 @@ regent_SOURCES = \
 	src/cli/explain/explain.c \
 	src/cli/explain/explain.h \
 	src/cli/explain/internal.h \
+	src/cli/explain/rule_results.c \
 	src/cli/explain/summary.c \
 	src/cli/help.c \
 	src/cli/help.h \

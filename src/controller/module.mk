@@ -62,6 +62,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/dashboard/response_cache.c \
 	src/controller/dashboard/routes.c \
 	src/controller/dashboard/routes.h \
+	src/controller/dashboard/rule_usage.c \
 	src/controller/dashboard/sse.c \
 	src/controller/dashboard/stored_series.c \
 	src/controller/dashboard/timeseries.c \
@@ -85,6 +86,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/tick_metrics.h \
 	src/controller/evaluator/propose.c \
 	src/controller/evaluator/rollup_recorder.c \
+	src/controller/evaluator/rule_facts.c \
+	src/controller/evaluator/rule_facts.h \
 	src/controller/evaluator/scheduler.c \
 	src/controller/evaluator/scheduler.h \
 	src/controller/evaluator/sizing.c \
@@ -99,6 +102,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/helpers.c \
 	src/controller/handlers/data.c \
 	src/controller/handlers/explain.c \
+	src/controller/handlers/explain_rules.c \
+	src/controller/handlers/explain_rules.h \
 	src/controller/handlers/handlers.c \
 	src/controller/handlers/handlers.h \
 	src/controller/handlers/history.c \
@@ -130,6 +135,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/objects.c \
 	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
+	src/controller/health/rules.c \
 	src/controller/health/versions.c \
 	src/controller/health/watchdogs.c \
 	src/controller/notify/commands.c \

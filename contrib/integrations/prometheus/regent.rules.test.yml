@@ -228,3 +228,19 @@ tests:
       - expr: count by (type) (count_over_time(ALERTS{alertname="RegentProblem",alertstate="firing"}[1h]))
         eval_time: 14m
         exp_samples: [{labels: '{type="disk_low"}', value: 1}]
+
+  # A warning of the policy is one alert across a leader change.
+  - interval: 30s
+    input_series:
+      - {series: 'regent_policy_warnings{instance="a",object="t"}', values: "1x4 stale"}
+      - {series: 'regent_policy_warnings{instance="b",object="t"}', values: "_x6 2x4 stale"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RegentPolicyWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, type: policy_warning, object: t}
+            exp_annotations:
+              summary: "A warn rule matches t."
+              description: "Run regent status for the rule and its reason."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/policy_warning"
+      - {eval_time: 8m, alertname: RegentPolicyWarning, exp_alerts: []}

@@ -10,6 +10,9 @@
 #include "kubernetes/resources/convert.h"
 #include "net/http/http.h"
 
+/* A rule sets the size, but the target lacks no replicas, so the condition Limited is False. */
+#define REASON_SET_BY_RULE "SetByRule"
+
 enum {
 	RESOURCE_SPEC_MAX = 32 << 10, /* Bytes of JSON. The controllers accept less. */
 	RESOURCE_STATUS_MAX = 32 << 10, /* A larger status was written by another program. */

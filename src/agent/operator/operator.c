@@ -42,6 +42,10 @@ set_limit(struct resource *r, const struct wire_target_health *health)
 	cause_clear(&r->limit);
 	if (row->size == ROW_SIZE_HELD)
 		cause_set(&r->limit, "Held", "%s", pipeline_size_text(row->size));
+	else if (health->rule.len != 0)
+		cause_set(&r->limit,
+		    health->proposed > row->desired ? "CappedByRule" : REASON_SET_BY_RULE, STR_FMT,
+		    STR_ARG(health->rule));
 	else if (str_eq_c(health->guard, "schedule") ?
 		health->proposed > row->desired :
 		row->desired >= row->spec.max && health->proposed > row->spec.max)

@@ -238,7 +238,9 @@ add_target_conditions(struct status_ctx *c, const struct row_target *row, const 
 	else if (r->signals.reason == NULL)
 		keep_condition(c, "Limited");
 	else if (r->limit.reason != NULL)
-		add_condition(c, "Limited", "True", r->limit.reason, r->limit.message);
+		add_condition(c, "Limited",
+		    strcmp(r->limit.reason, REASON_SET_BY_RULE) == 0 ? "False" : "True",
+		    r->limit.reason, r->limit.message);
 	else
 		add_condition(c, "Limited", "False", "WithinLimits", "no lasting limit applies");
 }

@@ -619,8 +619,7 @@ explain_target_now(struct value object, const struct evaluation *now, struct buf
 }
 
 /* Appends the input of the last change, or the current input if there is none.
- * Also appends the current rule conditions if there is no recorded input or the
- * policy has no result now. */
+ * Also appends a target's current conditions, which say why a rule does not match. */
 static void
 explain_input(struct value input, const struct evaluation *now, struct buf *out)
 {
@@ -635,7 +634,7 @@ explain_input(struct value input, const struct evaluation *now, struct buf *out)
 	if (value_defined(input))
 		value_to_json(input, JSON_INDENT, out);
 	buf_add_byte(out, '\n');
-	if (target && (!recorded || value_defined(now->failure)))
+	if (target)
 		explain_conditions(now->explanation, "\ncurrent conditions:\n", out);
 }
 
@@ -716,6 +715,7 @@ explain_decisions(const struct explanation *result, const struct evaluation *now
 		buf_add_c(out, "\nlast change:\n");
 	}
 	decision_line(result->decision, out);
+	explain_rule_lines(result->rule_results, UINT32_MAX, out);
 	explain_rules(result, out);
 	explain_conditions(result->explanation, "\nconditions:\n", out);
 	buf_add_byte(out, '\n');
@@ -731,7 +731,7 @@ explain_write(struct value response, struct buf *out)
 
 	explanation_read(response, &result);
 	evaluation_read(result.now, &now);
-	explain_summary(response, out);
+	explain_summary_with(response, UINT32_MAX, out);
 	buf_add_byte(out, '\n');
 	explain_circuit_now(&now, out);
 	explain_object(&result, out);

@@ -4,6 +4,8 @@
 #include "api/row/row.h"
 #include "cli/explain/explain.h"
 
+enum { EXPLAIN_LABEL_WIDTH = 14 }; /* columns of a label such as "Last change:" */
+
 #define EXPLANATION(FIELD) \
 	FIELD(object, ANY, REQUIRED, "the object's row") \
 	FIELD(time, I64, OPTIONAL, "the controller's clock") \
@@ -18,6 +20,7 @@
 	    "input") \
 	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
 	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
+	FIELD(rule_results, ANY, OPTIONAL, "composable rules that match that input") \
 	FIELD(rules_error, ANY, OPTIONAL, "error of evaluating the rules") \
 	FIELD(data_changed, ANY, OPTIONAL, "data.external has changed since the decision") \
 	FIELD(explanation, ANY, OPTIONAL, "conditions of each rule")
@@ -29,6 +32,8 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(queried_at, I64, OPTIONAL, "time of its Prometheus results") \
 	FIELD(proposed, ANY, OPTIONAL, "the policy's result") \
 	FIELD(reason, ANY, OPTIONAL, "the policy's reasons") \
+	FIELD(headline, STR, OPTIONAL, "the start of `reason`, if a rule decides") \
+	FIELD(rule_results, ANY, OPTIONAL, "matching rules and failed packages") \
 	FIELD(scheduled_min, ANY, OPTIONAL, "minimum of the current period") \
 	FIELD(scheduled_max, ANY, OPTIONAL, "maximum of the current period") \
 	FIELD(limit, ANY, OPTIONAL, "trace line of the limiting guard") \
@@ -71,3 +76,7 @@ void explain_actuation(const struct explanation *result, const struct row_target
     struct buf *out);
 /* Appends a decision as one line: "before -> after" and the reason. */
 void decision_change(struct value row, struct buf *out);
+/* Appends one line for each failed package and matching rule, up to `lines_max` of either. */
+void explain_rule_lines(struct value results, uint32_t lines_max, struct buf *out);
+/* Appends the summary, with that limit on the lines of rules. */
+void explain_summary_with(struct value response, uint32_t rule_lines_max, struct buf *out);

@@ -1,15 +1,16 @@
-/* The answer with which `regent explain` opens. Each topic gets one line, so a summary
- * never has more than eight. */
+/* The answer with which `regent explain` opens. Each topic gets one line, and so does each of
+ * the first matching rules. */
 #include "api/row/scaling_spec.h"
 #include "cli/explain/internal.h"
 #include "cli/core/unknown_value.h"
 
-enum { LINE_BYTES_MAX = 500 };
+enum { LINE_BYTES_MAX = 500, RULE_LINES_MAX = 6 };
 
 struct summary {
 	const struct explanation *result;
 	struct evaluation now;
 	int64_t now_ns; /* the controller's clock */
+	uint32_t rule_lines_max;
 	struct buf line; /* the current topic, in any number of lines */
 	struct buf *out;
 };
@@ -24,7 +25,7 @@ end_topic(struct summary *s, const char *label)
 	while (str_ends_with(text, STR("\n")))
 		text.len--;
 	if (text.len != 0) {
-		buf_printf(s->out, "%-14s", label);
+		buf_printf(s->out, "%-*s", EXPLAIN_LABEL_WIDTH, label);
 		for (i = 0; i < text.len && (i < LINE_BYTES_MAX || (text.p[i] & 0xc0) == 0x80); i++)
 			buf_add_str(s->out,
 			    text.p[i] == '\n' ? STR("; ") : str_from(text.p + i, 1));
@@ -186,6 +187,32 @@ add_last_change(struct summary *s)
 
 /* Targets */
 
+/* Returns true if a rule has decided the size that is in force. A size that Regent only would or
+ * will set is explained in the line "Policy". */
+static bool
+leads_with_rule(const struct summary *s, const struct row_target *target)
+{
+	return s->now.headline.len != 0 && target->spec.mode != ROW_OBSERVE &&
+	    explain_count_applies(target, &s->now) &&
+	    value_eq(s->now.desired, value_int((int64_t)target->desired));
+}
+
+static void
+add_reason(struct summary *s, const struct row_target *target)
+{
+	struct value reason = s->now.reason;
+
+	if (leads_with_rule(s, target) && reason.tag == VALUE_STRING &&
+	    str_starts_with(value_str(reason), s->now.headline)) {
+		size_t stated = MIN(s->now.headline.len + strlen("; "), (size_t)reason.len);
+
+		reason = value_string(str_from(reason.text + stated, reason.len - stated));
+	}
+	add_field(&s->line, "", reason, "");
+	add_field(&s->line, "unavailable: ", s->result->now_error, "");
+	end_topic(s, "Policy:");
+}
+
 static void
 add_size(struct summary *s, const struct row_target *target)
 {
@@ -197,6 +224,10 @@ add_size(struct summary *s, const struct row_target *target)
 	struct buf *out = s->out;
 
 	buf_printf(out, STR_FMT ": ", STR_ARG(target->key));
+	if (leads_with_rule(s, target)) {
+		show_text(value_string(s->now.headline), out);
+		buf_printf(out, "\n%-*s", EXPLAIN_LABEL_WIDTH, "Size:");
+	}
 	if (would_run)
 		buf_printf(out, "in " STR_FMT " mode, would run ", STR_ARG(mode));
 	if (applies || would_run || value_to_u64(s->now.requested, &size) ||
@@ -261,10 +292,9 @@ summarize_target(struct summary *s)
 	row_target_read(s->result->object, &target);
 	add_size(s, &target);
 	unknown_values_write(&row_target_table, target.raw, s->out);
-	add_field(&s->line, "", s->now.reason, "");
-	add_field(&s->line, "unavailable: ", s->result->now_error, "");
-	end_topic(s, "Policy:");
+	add_reason(s, &target);
 	add_limit(s, &target);
+	explain_rule_lines(s->now.rule_results, s->rule_lines_max, s->out);
 	if (value_defined(s->now.input))
 		add_metrics(s);
 	add_field(&s->line, "", s->now.missing_metrics, "");
@@ -340,10 +370,10 @@ summarize_circuit(struct summary *s)
 }
 
 void
-explain_summary(struct value response, struct buf *out)
+explain_summary_with(struct value response, uint32_t rule_lines_max, struct buf *out)
 {
 	struct explanation result;
-	struct summary s = { .result = &result, .out = out };
+	struct summary s = { .result = &result, .rule_lines_max = rule_lines_max, .out = out };
 
 	explanation_read(response, &result);
 	evaluation_read(result.now, &s.now);
@@ -354,4 +384,10 @@ explain_summary(struct value response, struct buf *out)
 		summarize_circuit(&s);
 	add_last_change(&s);
 	buf_fini(&s.line);
+}
+
+void
+explain_summary(struct value response, struct buf *out)
+{
+	explain_summary_with(response, RULE_LINES_MAX, out);
 }

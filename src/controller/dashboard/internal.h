@@ -26,7 +26,8 @@ struct dashboard {
 	struct client_quota request_quota; /* API requests in progress */
 };
 
-extern const struct rpc_command overview_commands[], timeseries_commands[], inventory_commands[];
+extern const struct rpc_command overview_commands[], timeseries_commands[], inventory_commands[],
+    rule_usage_commands[];
 
 /* Returns the dashboard that the request was dispatched to. Thread-safe. */
 static inline struct dashboard *

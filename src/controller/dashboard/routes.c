@@ -83,6 +83,7 @@ static const struct route routes[] = {
 	{ "explain/", "explain", NULL, false },
 	{ "bundles", "dashboard bundles", NULL, false },
 	{ "bundles/", "dashboard files", NULL, true },
+	{ "rules/", "dashboard rules", NULL, true },
 	{ "cluster", "cluster status", NULL, false },
 	{ "agents", "dashboard agents", NULL, false },
 };
@@ -151,7 +152,7 @@ redact_policies(struct arena *arena, struct value result)
 		"now_error", "newest", "decision" };
 	static const char *const now_parts[] = { "time", "observed", "ready", "requested", "size",
 		"proposed", "desired", "failure", "text", "trace", "state", "thresholds",
-		"missing_metrics", "explanation" };
+		"missing_metrics", "headline", "explanation" };
 	struct value ret = wire_select_fields(arena, result, parts, ARRAY_LEN(parts));
 	struct explanation parsed, now;
 
@@ -297,6 +298,9 @@ args_read(const struct http_request *request, const struct route *path, struct a
 		args = value_object_with(arena, args, value_string_c("region"),
 		    value_string_c(arena_strndup(arena, rest, (size_t)(slash - rest))));
 		args = value_object_with(arena, args, value_string_c("version"), number);
+	} else if (strcmp(path->path, "rules/") == 0) {
+		args = value_object_with(arena, args, value_string_c("region"),
+		    value_string_c(arena_strdup(arena, rest)));
 	} else if (*rest != '\0') {
 		args = value_object_with(arena, args, value_string_c("key"),
 		    value_string_c(arena_strdup(arena, rest)));

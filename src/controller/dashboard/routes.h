@@ -14,14 +14,14 @@
  *     An annotation's kind is bundle, data or operator.
  *   GET objects?group=&filter=&after=&limit=
  *     {from, to, step, next, objects: [{key, circuit, alert, desired, observed, min, max,
- *      override: {user, note, until}, guard, state, reason,
+ *      override: {user, note, until}, guard, rule, state, reason,
  *      decided: [t, before, after], steps, current, goals: [NAME], thresholds,
  *      utilization: {share, of: goal or concurrency}, signals: {NAME: [number or null]}}]}
  *     Returns at most 100 objects, those with alerts first. Pass `next` as
  *     `after` to get the next page. `decided` is the last change of the size or state,
  *     and `reason` is its cause, or else that of the latest decision. `goals` names the
  *     metrics that a target scales on. `signals` has a target's request_rate, or a
- *     circuit's error_rate.
+ *     circuit's error_rate. `rule` names the rule that decides now.
  *   GET history/KEY?from=&to=&points=
  *     {from, to, step, known_since, measured_until, truncated, steps,
  *      signals: {NAME: [number or null]},
@@ -31,7 +31,8 @@
  *     circuit, and starts s seconds after `from`. None is known before `known_since`.
  *     Point i is the maximum of the `step` seconds from `from` + i * `step`. `current`
  *     has the 10 seconds before `measured_until`, if they are recent. An unknown count or
- *     state is null.
+ *     state is null. While rules limit a target, its steps have a sixth item,
+ *     {at_least, at_most, no_scale_in, no_scale_out}.
  *   GET explain/KEY?at=
  *     The output of `regent explain --json`, with times in nanoseconds.
  *   GET bundles
@@ -39,6 +40,11 @@
  *      size}]}}, newest first.
  *   GET bundles/REGION/VERSION
  *     {PATH: text}
+ *   GET rules/REGION
+ *     {version, evaluated, rules: [{kind, reason, package, file, line, count,
+ *      objects: [{key, effect: decided, overruled, satisfied or failed}]}]}
+ *     The active version has been evaluated for `evaluated` objects. A rule affects `count` of
+ *     them, of which up to 20 are listed. `reason` is omitted if the rule computes it.
  *   GET cluster
  *     The output of `regent cluster status --json`.
  *   GET agents?filter=

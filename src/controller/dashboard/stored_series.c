@@ -4,6 +4,8 @@
  *
  * The status cache begins when a member becomes leader. The time before that is
  * restored into it once per object, when the object is first viewed. */
+#include <stdlib.h>
+
 #include "controller/dashboard/internal.h"
 #include "controller/evaluator/checkpoint.h"
 #include "controller/replica/history_writer.h"
@@ -66,6 +68,30 @@ limiting_guard(struct arena *arena, struct value trace)
 	return "";
 }
 
+/* Returns the limits that changed the count, from trace lines such as "at_least 6 (...)". The
+ * others are not stored, because a computed limit would need a write at every tick. */
+static struct rule_limits
+traced_limits(struct arena *arena, struct value trace)
+{
+	struct rule_limits limits = { 0 };
+
+	for (uint32_t i = 0; trace.tag == VALUE_ARRAY && i < trace.len; i++) {
+		struct str line = value_str(trace.items[i]);
+
+		for (int kind = 0; kind < RULE__COUNT; kind++) {
+			struct str name = str_from_c(rule_kinds[kind].name);
+			const char *count;
+
+			if (!str_starts_with(line, name))
+				continue;
+			count = arena_strndup(arena, line.p + name.len, line.len - name.len);
+			rule_limits_add(&limits, (enum rule_kind)kind,
+			    (uint32_t)strtoul(count, NULL, 10));
+		}
+	}
+	return limits;
+}
+
 /* Returns the state that callers saw after a decision, which has only the fields of
  * the circuit that changed. */
 static enum row_state
@@ -104,6 +130,7 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 		proposed = (int64_t)row.desired;
 	return (struct status_step){ .tick_s = row.tick / NS_PER_S,
 		.guard = limiting_guard(arena, row.trace),
+		.limits = traced_limits(arena, row.trace),
 		.proposed = (uint32_t)proposed,
 		.desired = (uint32_t)row.desired,
 		.size_unknown = row_size_is_placeholder(status.size),

@@ -274,6 +274,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 			is_circuit ? &circuit.override :
 				     &target.override) },
 	    { "guard", row_text(str_from_c(step->guard)) },
+	    { "rule", value_copy(arena, wire_text_c(object->facts.rules.texts[RULE_FACT_WINNER])) },
 	    { "state",
 		is_circuit ? row_enum_value(ROW_ENUM_state, (int)step->state) : VALUE_UNDEF },
 	    { "reason",

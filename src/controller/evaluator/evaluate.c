@@ -217,14 +217,22 @@ struct walk {
 	enum err e; /* of reading the circuits */
 };
 
+static const struct policy *
+policy_of_need(const struct tick_outcome *outcome)
+{
+	if (outcome->result.failure == TICK_OK && !outcome->result.spec.has_own_need)
+		return policy_default();
+	return policy_for_scaling(&outcome->active);
+}
+
 /* Returns the policy's package as a slash-separated path for the decision log,
  * or "" if logging is off. It is copied to the job's arena, because the policy
  * can be replaced. */
 static struct str
-package_path(const struct tick_job *job, const struct policy_active *active)
+package_path(const struct tick_job *job, const struct tick_outcome *outcome)
 {
-	const struct policy *policy = job->kind == TICK_CIRCUITS ? active->policy :
-								   policy_for_scaling(active);
+	const struct policy *policy = job->kind == TICK_CIRCUITS ? outcome->active.policy :
+								   policy_of_need(outcome);
 	const char *name = policy == NULL ? "" :
 	    job->kind == TICK_CIRCUITS	  ? policy_circuit(policy) :
 					    policy_scaling(policy);
@@ -290,7 +298,6 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct 
 	if (rollout != NULL)
 		rollout_begin(rollout, kind, row, key, tick);
 	outcome.active = tick->active;
-	outcome.package = package_path(job, &tick->active);
 	/* The mutex is held for one object at a time, so that reports are
 	 * ingested in between. */
 	windows_lock(job->evaluator->windows);
@@ -313,6 +320,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct 
 		outcome.recorded_inputs = pipeline_record(tick,
 		    windows_store(job->evaluator->windows), kind, row, &outcome.observed, arena);
 	windows_unlock(job->evaluator->windows);
+	outcome.package = package_path(job, &outcome);
 	outcome.recorded_inputs = value_copy(job->arena, outcome.recorded_inputs);
 	tick_result_copy(&outcome.result, tick_job_should_log(job, &outcome), job->arena);
 	return outcome;

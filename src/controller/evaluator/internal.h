@@ -22,7 +22,8 @@ struct tick_outcome {
 	const struct metric_sums *sums; /* a circuit's last STATUS_INTERVALS intervals */
 	struct pipeline_observed observed; /* only for targets */
 	struct tick_result result;
-	struct policy_active active; /* the deciding version; only for the worker */
+	struct policy_active
+	    active; /* the deciding version; only the worker may use its pointers */
 	struct value recorded_inputs; /* the recorded inputs, or undefined */
 };
 

@@ -22,13 +22,32 @@ static const char *const tick_names[] = { "circuit", "scale" };
 
 /* Results */
 
+static enum tick_failure
+classify_failure(const struct rule_failure *failure)
+{
+	switch (failure->error) {
+	case ERR_LIMIT:
+		return TICK_OUT_OF_FUEL;
+	case ERR_CANCELLED:
+		return TICK_CANCELLED;
+	case ERR_INVAL:
+		return TICK_UNUSABLE;
+	default:
+		return TICK_ERROR;
+	}
+}
+
 static void
 export_outcome(struct evaluator *evaluator, const struct tick_job *job,
     const struct tick_outcome *outcome)
 {
 	const struct tick_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
+	struct rule_facts *rules;
 
+	for (size_t i = 0; i < result->rules.failures.n; i++)
+		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED, tick_names[job->kind],
+		    tick_failure_name(classify_failure(&result->rules.failures.items[i])), 1);
 	if (result->failure != TICK_OK && result->failure != TICK_NOT_EVALUATED)
 		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED, tick_names[job->kind],
 		    tick_failure_name(result->failure), 1);
@@ -42,6 +61,9 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		status_cache_update_target(evaluator->status_cache, outcome->key, tick_s, result,
 		    &outcome->observed);
 	}
+	rules = &status_cache_find(evaluator->status_cache, outcome->key)->facts.rules;
+	rules->version = outcome->active.version;
+	rules->activation = outcome->active.activation;
 }
 
 static void

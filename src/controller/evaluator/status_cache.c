@@ -296,7 +296,8 @@ status_step_equal(const struct status_step *a, const struct status_step *b)
 {
 	return a->proposed == b->proposed && a->desired == b->desired &&
 	    a->observed == b->observed && a->state == b->state &&
-	    a->size_unknown == b->size_unknown && strcmp(a->guard, b->guard) == 0;
+	    a->size_unknown == b->size_unknown && strcmp(a->guard, b->guard) == 0 &&
+	    rule_limits_equal(&a->limits, &b->limits);
 }
 
 static void
@@ -318,9 +319,14 @@ set_signals(struct status_object *object, const struct tick_result *result)
 {
 	const char *detail = result->evidence.missing_metrics;
 
+	if (detail == NULL)
+		detail = object->facts.texts[FACT_RULE_METRIC];
 	if (result->failure != TICK_OK && result->failure != TICK_UNDEFINED) {
 		object->signals = "PolicyFailed";
 		detail = result->text;
+	} else if (result->rules.failures.n != 0) {
+		object->signals = "PolicyFailed";
+		detail = object->facts.rules.texts[RULE_FACT_FAILURE];
 	} else if (detail != NULL || result->evidence.failed_queries != 0) {
 		object->signals = result->evidence.warm ? "MissingMetrics" : NULL;
 		detail = detail != NULL ? detail : "a Prometheus query has no result";
@@ -352,6 +358,17 @@ add_override_step(struct status_object *object, int64_t tick_s, const struct tic
 	step_add(object, &step);
 }
 
+static struct rule_limits
+find_limits(const struct rule_results *results)
+{
+	struct rule_limits limits = { 0 };
+
+	for (size_t i = 0; i < results->matches.n; i++)
+		rule_limits_add(&limits, results->matches.items[i].kind,
+		    (uint32_t)results->matches.items[i].value);
+	return limits;
+}
+
 void
 status_cache_update_target(struct status_cache *cache, struct str key, int64_t tick_s,
     const struct tick_result *result, const struct pipeline_observed *observed)
@@ -368,6 +385,7 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 		.desired = result->desired,
 		.size_unknown = row_size_is_placeholder(result->size),
 		.observed = observed->known ? observed->replicas : UINT32_MAX,
+		.limits = find_limits(&result->rules),
 		.guard = result->guard == NULL ? "" : result->guard });
 	plot_target(cache, object, tick_s, result->input);
 	object->tick_s = tick_s;
@@ -569,7 +587,7 @@ static struct value
 step_value(const struct status_object *object, const struct status_step *step, int64_t after_s,
     struct arena *arena)
 {
-	struct value *row = arena_array(arena, 5, sizeof(*row));
+	struct value *row = arena_array(arena, 6, sizeof(*row));
 
 	row[0] = value_int(after_s);
 	if (object->kind == ROW_CIRCUIT) {
@@ -581,7 +599,8 @@ step_value(const struct status_object *object, const struct status_step *step, i
 	row[2] = step->size_unknown ? VALUE_NIL : value_int(step->desired);
 	row[3] = step->observed == UINT32_MAX ? VALUE_NIL : value_int(step->observed);
 	row[4] = value_string_c(arena_strdup(arena, step->guard));
-	return value_array(row, 5);
+	row[5] = rule_limits_value(&step->limits, arena);
+	return value_array(row, row[5].len == 0 ? 5 : 6);
 }
 
 struct value

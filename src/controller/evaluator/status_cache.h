@@ -30,6 +30,7 @@ struct status_step { /* an object's state from one tick until the next step */
 	uint32_t proposed, desired; /* targets only */
 	bool size_unknown; /* both counts, or a circuit's state, are placeholders */
 	uint32_t observed; /* targets only; UINT32_MAX if unknown */
+	struct rule_limits limits; /* targets only */
 	enum row_state state; /* effective state; circuits only */
 };
 
@@ -123,8 +124,8 @@ size_t status_cache_list_page(struct status_cache *cache, const struct status_qu
     struct arena *arena, const struct status_object ***ret, struct str *ret_next);
 
 /* Returns the steps in the span as arrays: the offset in seconds, then for a
- * target the proposed, desired and observed replicas and the guard, or for a
- * circuit its state. */
+ * target the proposed, desired and observed replicas, the guard and any limits of
+ * rules, or for a circuit its state. */
 struct value status_object_steps(const struct status_object *object, const struct chart_span *span,
     struct arena *arena);
 /* Returns {signal, load, expected, provisioned}, the last three with the maximum per

@@ -88,6 +88,7 @@ set_metrics(struct tick_facts *facts, const struct tick_result *result)
 	set_text(facts, FACT_PARTIAL_METRIC, evidence->partial_metric);
 	set_text(facts, FACT_LATE_METRIC, evidence->late_metric);
 	set_text(facts, FACT_EMPTY_METRIC, evidence->empty_metric);
+	set_str(facts, FACT_RULE_METRIC, guard_reason(result, "missing_metric"));
 	/* New or unready replicas are no fault of the metrics, and imputed samples suffice. */
 	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_replicas ||
 	    str_ends_with(freshness, STR("are ready")) || evidence->partial_metric != NULL ||
@@ -106,6 +107,7 @@ tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result
 	struct buf labels = { 0 };
 
 	set_failure(facts, result);
+	rule_facts_set(&facts->rules, result);
 	set_metrics(facts, result);
 	facts->spec = result->spec;
 	facts->is_held = result->size == ROW_SIZE_HELD;
@@ -128,6 +130,7 @@ void
 tick_facts_set_circuit(struct tick_facts *facts, const struct tick_result *result)
 {
 	set_failure(facts, result);
+	rule_facts_set(&facts->rules, result);
 	facts->mode = result->mode;
 	facts->computed_state = result->state;
 	facts->opened = result->opened;
@@ -141,4 +144,5 @@ tick_facts_fini(struct tick_facts *facts)
 {
 	for (size_t i = 0; i < FACT_COUNT; i++)
 		mem_free(facts->texts[i]);
+	rule_facts_fini(&facts->rules);
 }

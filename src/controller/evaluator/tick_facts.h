@@ -1,6 +1,7 @@
 /* What an object's latest tick found, in the form that the health model reads. */
 #pragma once
 
+#include "controller/evaluator/rule_facts.h"
 #include "decision/pipeline/pipeline.h"
 
 enum tick_fact {
@@ -11,6 +12,7 @@ enum tick_fact {
 	FACT_PARTIAL_METRIC,
 	FACT_LATE_METRIC,
 	FACT_EMPTY_METRIC, /* the name of a query whose `if_empty` applies */
+	FACT_RULE_METRIC, /* why a rule that lacks a metric holds the size */
 	FACT_ANOMALY,
 	FACT_SETTINGS_ERROR,
 	FACT_AGENT, /* the actuator that the spec names, or the lease holder */
@@ -21,6 +23,7 @@ enum tick_fact {
 struct tick_facts { /* all zeros is empty */
 	char *texts[FACT_COUNT]; /* NULL if the fact does not hold */
 	enum tick_failure failure;
+	struct rule_facts rules;
 	double error_rate, calls; /* in the window; `calls` is infinite if unknown */
 
 	/* Targets */

@@ -11,7 +11,7 @@
 
 #include "api/rollout_state.h"
 
-enum { GAUGES_MAX = 13 };
+enum { GAUGES_MAX = 14 };
 
 struct gauge_object {
 	char *key;
@@ -36,11 +36,13 @@ struct tick_metrics {
 static const enum metric_id ids[2][GAUGES_MAX] = {
 	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK, METRIC_FROZEN,
 	    METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED, METRIC_READY, METRIC_ANOMALY,
-	    METRIC_CANDIDATE_DIVERGENT, METRIC_MISSING_METRICS, METRIC_REQUESTED },
+	    METRIC_CANDIDATE_DIVERGENT, METRIC_MISSING_METRICS, METRIC_REQUESTED,
+	    METRIC_POLICY_WARNINGS },
 	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED, METRIC_CAPPED,
-	    METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID, METRIC_INCIDENT_DURATION },
+	    METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID, METRIC_INCIDENT_DURATION,
+	    METRIC_POLICY_WARNINGS },
 };
-static const size_t n_ids[2] = { 13, 7 };
+static const size_t n_ids[2] = { 14, 8 };
 
 static const char *const kinds[2] = { [ROW_TARGET] = "scale", [ROW_CIRCUIT] = "circuit" };
 static const char *const states[] = { "closed", "open", "half_open", NULL };
@@ -128,6 +130,18 @@ export_state(struct tick_metrics *gauges, struct gauge_object *object, int state
 	export_state_set(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode, mode);
 }
 
+/* Returns NAN if there is no warning, so that most objects need no series. */
+static double
+count_warnings(const struct rule_results *results)
+{
+	double n = 0;
+
+	for (size_t i = 0; i < results->matches.n; i++)
+		if (results->matches.items[i].kind == RULE_WARN)
+			n += 1 + results->matches.items[i].n_omitted;
+	return n == 0 ? NAN : n;
+}
+
 void
 tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
     const struct tick_result *result, const struct pipeline_observed *observed)
@@ -145,7 +159,8 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		is_on && result->evidence.warm && result->evidence.n_missing_metrics != 0 ?
 		    (double)result->evidence.n_missing_metrics :
 		    NAN,
-		observed->known && observed->requested_known ? observed->requested : NAN };
+		observed->known && observed->requested_known ? observed->requested : NAN,
+		count_warnings(&result->rules) };
 
 	export_values(gauges, ROW_TARGET, object, now);
 	export_guard(gauges, object, result->guard == NULL ? "" : result->guard);
@@ -162,7 +177,8 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		half_open ? (double)result->permits_used : NAN, result->capped ? 1 : NAN,
 		strcmp(result->limited_by, "no_help") == 0 ? 1 : NAN,
 		result->settings_error != NULL ? 1 : NAN,
-		result->in_incident ? (double)(result->incident_ns / NS_PER_S) : NAN };
+		result->in_incident ? (double)(result->incident_ns / NS_PER_S) : NAN,
+		count_warnings(&result->rules) };
 	bool began = result->in_incident && result->incident_ns == 0;
 
 	/* Starting at 0 lets increase() see the first incident. */
@@ -216,9 +232,10 @@ tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct v
 static void
 object_drop(struct tick_metrics *gauges, enum row_object kind, struct gauge_object *object)
 {
-	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN, NAN, NAN, NAN, NAN,
-		NAN, NAN, NAN };
+	double nothing[GAUGES_MAX];
 
+	for (size_t i = 0; i < GAUGES_MAX; i++)
+		nothing[i] = NAN;
 	export_values(gauges, kind, object, nothing);
 	export_guard(gauges, object, "");
 	if (kind == ROW_CIRCUIT) {

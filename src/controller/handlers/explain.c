@@ -12,6 +12,7 @@
 
 #include "controller/bundles/validate.h"
 #include "controller/evaluator/evaluator.h"
+#include "controller/handlers/explain_rules.h"
 #include "controller/handlers/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
@@ -32,13 +33,14 @@ struct explain {
 	/* the latest decision with an input, or else the latest */
 	struct row_decision decision;
 	struct value rules; /* undefined if the evaluation failed */
+	struct value rule_results; /* the composable rules that match its input */
 	struct value reasons; /* rule name -> explanation text */
 	const char *missing; /* the actuator, if it is not registered */
 	bool other_data; /* the documents have changed since the decision */
 	char rules_error[DIAG_TEXT_MAX];
 	/* The evaluation for the current moment. */
 	struct value now;
-	bool own_policy; /* the region's bundle replaces the built-in scaling policy */
+	bool own_policy; /* the region's bundle may give the need, so the spec needs no goal */
 	/* The latest Prometheus results, if this member leads. */
 	bool has_queried;
 	struct value queried;
@@ -122,6 +124,12 @@ read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
 	return e == OK;
 }
 
+static const char *
+entry_package(const struct explain *explain, const struct policy *policy)
+{
+	return explain->kind == ROW_CIRCUIT ? policy_circuit(policy) : policy_scaling(policy);
+}
+
 static enum err
 evaluate(struct explain *explain, struct arena *arena, const struct rego_eval *eval,
     const struct rego_query *query, struct rego_errors *errors)
@@ -135,37 +143,14 @@ evaluate(struct explain *explain, struct arena *arena, const struct rego_eval *e
 	return e;
 }
 
-/* Explains a rule's value. Returns undefined if the policy has no such rule. */
-static struct value
-explain_rule(struct explain *explain, const struct rego_eval *eval, struct rego_policy *policy,
-    const char *path)
-{
-	struct arena *arena = explain->request->arena;
-	struct arena *scratch = arena_new();
-	struct rego_errors errors = { .arena = scratch };
-	struct value lines = VALUE_UNDEF;
-	struct rego_query *query;
-	struct buf text = { 0 };
-
-	if (rego_policy_has_path(policy, path) &&
-	    rego_prepare(policy, str_from_c(path), NULL, &query, &errors) == OK) {
-		rego_explain(query, eval, &text);
-		lines = value_string(str_from(arena_strndup(arena, text.data, text.len), text.len));
-		rego_query_free(query);
-	}
-	buf_fini(&text);
-	arena_free(scratch);
-	return lines;
-}
-
 /* Explains each entry point rule of the object's kind. The built-in policy lacks a result only
  * if metrics are missing, which a trace of its failed conditions would obscure. */
 static struct value
-explain_rules(struct explain *explain, const struct rego_eval *eval, const struct policy *policy,
-    const char *package, bool has_result)
+explain_entry_rules(struct explain *explain, struct rego_eval eval, const struct policy *policy,
+    bool has_result)
 {
-	static const char *const entry_rules[2][5] = {
-		{ "desired_replicas", "proposals", "ratio", "decision", NULL },
+	static const char *const entry_rules[2][4] = {
+		{ "desired_replicas", NULL },
 		{ "decision", "open", "allow", NULL },
 	};
 	struct arena *arena = explain->request->arena;
@@ -173,12 +158,44 @@ explain_rules(struct explain *explain, const struct rego_eval *eval, const struc
 	size_t n = 0;
 
 	if (policy == policy_default() && !has_result)
-		return VALUE_UNDEF;
-	for (const char *const *name = entry_rules[explain->kind]; *name != NULL; name++)
-		fields[n++] = (struct wire_field){ *name,
-			explain_rule(explain, eval, policy_rego(policy),
-			    arena_printf(arena, "%s.%s", package, *name)) };
+		return wire_object(arena, fields);
+	eval.data = policy_data(policy);
+	for (const char *const *name = entry_rules[explain->kind]; *name != NULL; name++) {
+		const char *path = arena_printf(arena, "%s.%s", entry_package(explain, policy),
+		    *name);
+
+		if (rego_policy_has_path(policy_rego(policy), path))
+			fields[n++] = (struct wire_field){ *name,
+				explain_conditions_at(arena, policy_rego(policy), &eval, path) };
+	}
 	return wire_object(arena, fields);
+}
+
+/* Adds the conditions of the default policy, which has run because the bundle's had no size. */
+static struct value
+with_default_conditions(struct explain *explain, struct value all, struct rego_eval eval)
+{
+	struct value conditions = explain_entry_rules(explain, eval, policy_default(), true);
+
+	return value_merge(explain->request->arena, all,
+	    OBJECT(explain->request->arena,
+		{ "desired_replicas of the default", wire_get(conditions, "desired_replicas") }));
+}
+
+/* Selects the composable rules that a tick evaluates. They do not see input.rules. */
+static struct rule_request
+select_rules(const struct explain *explain, const struct policy *policy, struct rego_eval eval)
+{
+	eval.data = policy_data(policy);
+	if (eval.input.tag == VALUE_OBJECT)
+		eval.input = value_object_without(explain->request->arena, eval.input,
+		    value_string_c("rules"));
+	return (struct rule_request){
+		.object = explain->kind == ROW_CIRCUIT ? RULE_FOR_CIRCUITS : RULE_FOR_TARGETS,
+		.kinds = ~RULE_BIT(RULE_EXEMPT),
+		.namespace = state_path_scope(explain->ref.key).space,
+		.eval = eval,
+	};
 }
 
 /* Returns the evaluation context of a tick, without the data. */
@@ -202,8 +219,8 @@ explain_stored_with(struct explain *explain, const struct policy *policy,
 	struct rego_eval eval = tick_eval(explain->decision.key, explain->decision.tick,
 	    explain->decision.input);
 	struct rego_policy *rego = policy_rego(policy);
-	const char *package = explain->kind == ROW_CIRCUIT ? policy_circuit(policy) :
-							     policy_scaling(policy);
+	const char *package = entry_package(explain, policy);
+	bool has_size = explain->kind == ROW_TARGET && value_is_number(explain->decision.proposed);
 	struct rego_query *query = NULL;
 	enum err e = rego_prepare(rego, str_from_c(package), &options, &query, errors);
 
@@ -211,10 +228,30 @@ explain_stored_with(struct explain *explain, const struct policy *policy,
 	if (e == OK)
 		e = evaluate(explain, errors->arena, &eval, query, errors);
 	if (e == OK)
-		explain->reasons = explain_rules(explain, &eval, policy, package,
-		    value_is_number(explain->decision.proposed));
+		explain->reasons = explain_entry_rules(explain, eval, policy, has_size);
+	if (e == OK && has_size && policy != policy_default() &&
+	    !value_defined(wire_get(explain->rules, "desired_replicas")))
+		explain->reasons = with_default_conditions(explain, explain->reasons, eval);
 	rego_query_free(query);
 	return e;
+}
+
+/* Evaluates the composable rules of `policy` again for the stored input. */
+static void
+explain_stored_rules(struct explain *explain, const struct policy *policy)
+{
+	const struct row_decision *decision = &explain->decision;
+	struct rule_request request = select_rules(explain, policy,
+	    tick_eval(decision->key, decision->tick, decision->input));
+	struct arena *arena = explain->request->arena;
+	struct rule_results results = { 0 };
+
+	request.scratch = arena_new();
+	rules_evaluate(policy_rule_set(policy), &request, arena, &results);
+	arena_free(request.scratch);
+	explain->rule_results = value_copy(arena, explain_rule_results(arena, &results, false));
+	explain->reasons = value_merge(arena, explain->reasons,
+	    explain_rule_conditions(arena, policy, &request, &results));
 }
 
 /* Compiles the policy that made the stored decision, and explains its rules. */
@@ -239,6 +276,8 @@ explain_stored(struct explain *explain)
 			policy :
 			policy_for_scaling(&(struct policy_active){ .policy = policy }),
 		    &errors);
+	if (e == OK && policy != NULL)
+		explain_stored_rules(explain, policy);
 	if (e != OK) {
 		rego_errors_format(&errors, &text);
 		explain_fail(explain, text.len != 0 ? buf_cstr(&text) : diag.text);
@@ -340,24 +379,53 @@ limited_since(const struct explain *explain, const char *guard, struct arena *ar
 	return since;
 }
 
+/* Explains the conditions of the policy that gives the need, and of the composable rules. */
+static struct value
+now_conditions(struct explain *explain, const struct tick *tick, const struct tick_result *result,
+    struct arena *arena)
+{
+	const struct policy *scaling = policy_for_scaling(&tick->active);
+	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns, result->input);
+	bool has_size = result->failure == TICK_OK;
+	struct value all = explain_entry_rules(explain, eval, scaling, has_size);
+	struct rule_request request;
+
+	if (tick->active.policy == NULL)
+		return all;
+	if (has_size && scaling != policy_default() && !result->spec.has_own_need)
+		all = with_default_conditions(explain, all, eval);
+	request = select_rules(explain, tick->active.policy, eval);
+	return value_merge(arena, all,
+	    explain_rule_conditions(arena, tick->active.policy, &request, &result->rules));
+}
+
+/* Returns true if the default policy alone has found the need. */
+static bool
+is_default_need(const struct tick_result *result)
+{
+	for (size_t i = 0; i < result->rules.matches.n; i++)
+		if (result->rules.matches.items[i].kind == RULE_NEEDS)
+			return false;
+	return !result->spec.has_own_need;
+}
+
 static struct value
 now_value(struct explain *explain, const struct tick *tick, const struct tick_result *result,
     struct arena *arena)
 {
 	const struct policy *policy = policy_for_scaling(&tick->active);
-	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns, result->input);
+	struct value headline = wire_get(result->explanation, "headline");
 	struct row_input input;
 	bool ok = result->failure == TICK_OK;
 	struct value explanation = VALUE_UNDEF;
 	struct value reason = value_get(result->explanation, value_string_c("reason"));
 
 	row_input_read(result->input, &input);
-	if (policy == policy_default() && result->failure == TICK_UNDEFINED)
+	if (policy == policy_default() && result->failure == TICK_UNDEFINED &&
+	    !value_defined(headline))
 		reason = value_string_c("too few metrics to recommend a size");
-	if (policy != NULL && can_read_rules(explain)) {
-		eval.data = policy_data(policy);
-		explanation = explain_rules(explain, &eval, policy, policy_scaling(policy), ok);
-	}
+	if (policy != NULL && can_read_rules(explain))
+		explanation = now_conditions(explain, tick, result, arena);
 	return OBJECT(arena, { "time", value_int(tick->tick_ns) },
 	    { "size", row_size_value(result->size) }, { "requested", input.requested_replicas },
 	    { "observed",
@@ -368,6 +436,8 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 	    { "desired", value_int(result->desired) },
 	    { "failure", ok ? VALUE_UNDEF : value_string_c(tick_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) }, { "reason", reason },
+	    { "headline", headline },
+	    { "rule_results", explain_rule_results(arena, &result->rules, true) },
 	    { "scheduled_min", value_get(result->explanation, value_string_c("scheduled_min")) },
 	    { "scheduled_max", value_get(result->explanation, value_string_c("scheduled_max")) },
 	    { "limit", value_get(result->explanation, value_string_c("limit")) },
@@ -413,6 +483,8 @@ explain_target_now(struct explain *explain)
 		    explain->ref.key);
 		pipeline_target(&tick, explain->object, &observed, arena, &result);
 		windows_unlock(get_handlers(explain->request)->windows);
+		if (result.failure == TICK_OK)
+			explain->own_policy = !is_default_need(&result);
 		explain->now = value_copy(explain->request->arena,
 		    now_value(explain, &tick, &result, arena));
 	} else {
@@ -560,7 +632,8 @@ explain_done(void *data)
 						    value_string_c(explain->now_error) },
 		{ "time", value_int(clock_wall_ns()) }, { "last_change", last_change(explain) },
 		{ "newest", explain->newest }, { "decision", explain->decision.raw },
-		{ "rules", explain->rules }, { "explanation", explain->reasons },
+		{ "rules", explain->rules }, { "rule_results", explain->rule_results },
+		{ "explanation", explain->reasons },
 		{ "rules_error", row_text(str_from_c(explain->rules_error)) },
 		{ "own_policy", explain->own_policy ? value_bool(true) : VALUE_UNDEF },
 		{ "data_changed", explain->other_data ? value_bool(true) : VALUE_UNDEF }),

@@ -12,6 +12,19 @@ is_in_region(void *region, struct str group)
 	return str_eq(region_key_region(group), *(const struct str *)region);
 }
 
+/* A rule that only estimates the need is left out, because it wins and loses with the load. */
+static struct value
+limiting_rule(struct arena *arena, const struct status_object *object)
+{
+	const struct rule_facts *rules = &object->facts.rules;
+	uint32_t desired = vec_last(&object->steps).desired;
+
+	if (!rules->is_decided_by_limit)
+		return VALUE_UNDEF;
+	return value_string_c(arena_printf(arena, "%u replica%s: %s", desired,
+	    desired == 1 ? "" : "s", rules->texts[RULE_FACT_WINNER]));
+}
+
 static struct value
 list_health(struct request *request, struct str *ret_next)
 {
@@ -35,6 +48,7 @@ list_health(struct request *request, struct str *ret_next)
 			WIRE_FIELDS(target_health, .key = value_string_c(object->key),
 			    .signals = wire_text_c(object->signals),
 			    .detail = wire_text_c(object->signals_detail),
+			    .rule = limiting_rule(arena, object),
 			    .guard = value_string_c(vec_last(&object->steps).guard),
 			    .proposed = value_int(vec_last(&object->steps).proposed))));
 	}

@@ -69,6 +69,14 @@ is_autoscaled(const struct tick_facts *facts)
 	return facts->spec.min < facts->spec.max && !facts->spec.overridden;
 }
 
+/* Returns true if the target has no goal, and a floor takes its place. */
+static bool
+is_sized_by_floor(const struct object_check *s)
+{
+	return s->step->limits.at_least != 0 && !s->facts->spec.states_capacity &&
+	    s->facts->spec.slo_ms == 0;
+}
+
 /* Returns true if the target has no metrics at all, although its size depends on them. */
 static bool
 lacks_all_metrics(const struct object_check *s)
@@ -110,6 +118,12 @@ check_metric_quality(const struct object_check *s)
 		    "%s, so the size follows the load that late.", texts[FACT_LATE_METRIC]);
 		problem.remedy = "Check the source, its remote write and its clock. "
 				 "If the delay is normal, state it in the setting `metric_delay`.";
+	} else if (texts[FACT_RULE_METRIC] != NULL) {
+		problem.delay_s = METRIC_GAP_S;
+		problem.summary = arena_printf(s->arena, "A rule for %s lacks a metric", s->name);
+		problem.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
+		    texts[FACT_RULE_METRIC]);
+		problem.remedy = "Restore the metric, or exclude this target from the rule.";
 	} else {
 		return;
 	}
@@ -192,7 +206,7 @@ check_input(const struct object_check *s)
 		return;
 	if (s->facts->failure != TICK_UNDEFINED)
 		add_policy_problem(s, 0, s->tick_s);
-	else if (!lacks_input && is_autoscaled(s->facts))
+	else if (!lacks_input && is_autoscaled(s->facts) && !is_sized_by_floor(s))
 		add_policy_problem(s, MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),
 		    s->tick_s);
 }
@@ -209,24 +223,35 @@ check_maximum(const struct object_check *s)
 	bool capped = step->proposed > step->desired && facts->spec.min < facts->spec.max;
 	bool slow = facts->misses_slo && facts->calls >= SLO_CALLS_MIN;
 	const char *limit = grouped ? "its group's limit" : "its max";
-
-	if ((!capped && !slow) || (step->desired < facts->spec.max && !grouped && !by_platform))
-		return;
-	object_problem_add(s,
-	    (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
+	const char *rule = facts->rules.texts[RULE_FACT_CEILING];
+	const char *state = slow ? "violates its SLO" : "is capped";
+	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX,
 		.delay_s = is_inherited(s) ? 0 : s->tick_s,
-		.hold_s = 3 * s->tick_s,
-		.summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
-		    slow ? "violates its SLO" : "is capped",
-		    by_platform ? "its platform's maximum" : limit, step->desired),
-		.cause = slow ?
-		    arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is %.0f ms.",
-			facts->p99_ms, facts->spec.slo_ms) :
-		    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
-		.remedy = by_platform ?
+		.hold_s = 3 * s->tick_s };
+
+	if (!capped && !slow)
+		return;
+	problem.cause = slow ?
+	    arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is %.0f ms.",
+		facts->p99_ms, facts->spec.slo_ms) :
+	    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed);
+	if (step->desired >= facts->spec.max || grouped || by_platform) {
+		problem.summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
+		    state, by_platform ? "its platform's maximum" : limit, step->desired);
+		problem.remedy = by_platform ?
 		    "If this lasts, raise the bound of the group or the agent's pool. For a "
 		    "container, remove a fixed host port or name." :
-		    "If this lasts, raise max, or reduce the load or its cost." });
+		    "If this lasts, raise max, or reduce the load or its cost.";
+	} else if (rule != NULL) {
+		problem.summary = arena_printf(s->arena, "%s is capped at %u replicas by a rule%s",
+		    s->name, step->desired, slow ? ", and violates its SLO" : "");
+		problem.remedy = "If this lasts, relax the rule, or reduce the load or its cost.";
+	} else {
+		return;
+	}
+	if (rule != NULL)
+		problem.cause = arena_printf(s->arena, "%s. %s", rule, problem.cause);
+	object_problem_add(s, problem);
 }
 
 /* Reports a size that someone else has set outside the target's bounds, and returns true. */
@@ -311,7 +336,7 @@ check_capacity(const struct object_check *s)
 			    "Set `concurrency` to the size of its smallest pool, such as that "
 			    "of its database connections. If it is right, and the symptom had "
 			    "another cause, change it and change it back." });
-	else if (!facts->spec.states_capacity)
+	else if (!facts->spec.states_capacity && !facts->rules.has_needs)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,
 			.summary = arena_printf(s->arena,
@@ -350,13 +375,19 @@ check_oscillation(const struct object_check *s)
 
 /* Returns the minimum that holds the target's size, or NULL. */
 static const char *
-find_minimum(const struct target_summary *spec, uint32_t size)
+find_minimum(const struct object_check *s)
 {
+	const struct target_summary *spec = &s->facts->spec;
+	const char *rule = s->facts->rules.texts[RULE_FACT_FLOOR];
+	uint32_t size = s->step->desired;
+
 	if (size <= spec->min)
 		return "its min";
 	if (size <= spec->scheduled_min)
 		return "its schedule";
-	return size <= spec->platform.min ? "its platform's minimum" : NULL;
+	if (size <= spec->platform.min)
+		return "its platform's minimum";
+	return rule == NULL ? NULL : arena_printf(s->arena, "the rule %s", rule);
 }
 
 /* Other guards delay a scale-in for a time that the user has set, or for a reason that is a
@@ -372,15 +403,17 @@ check_oversized(const struct object_check *s)
 {
 	const struct sizing *sizing = &s->object->sizing;
 	const struct status_step *step = s->step;
-	const char *minimum = find_minimum(&s->facts->spec, step->desired);
+	const char *minimum;
+	double headroom = MAX(s->facts->rules.headroom, 1.0);
 	double percent = 100 * sizing->load.replicas / MAX(step->desired, 1u);
 	struct problem problem = { .delay_s = OVERSIZED_S, .hold_s = OVERSIZED_HOLD_S };
 
 	if (!s->facts->spec.enforcing || s->facts->spec.overridden || step->size_unknown ||
-	    sizing->has_other_load || percent < 0 || percent >= OVERSIZED_PERCENT ||
+	    sizing->has_other_load || percent < 0 || percent * headroom >= OVERSIZED_PERCENT ||
 	    step->desired < OVERSIZED_REPLICAS_MIN || sizing->scaled_in_s == s->object->tick_s)
 		return;
 	problem.cause = arena_printf(s->arena, "Its utilization is %.0f%%.", floor(percent));
+	minimum = find_minimum(s);
 	if (minimum != NULL) {
 		problem.type = PROBLEM_TARGET_AT_MIN;
 		problem.summary = arena_printf(s->arena, "%s is kept at %u replicas by %s", s->name,
@@ -395,7 +428,7 @@ check_oversized(const struct object_check *s)
 		    step->guard[0] == '\0' ? "" : ", but scale-in is held by the guard ",
 		    step->guard);
 		problem.remedy = "Check the policy, and the target's `concurrency` or goals. If "
-				 "the reserve is intended, state it as `min`.";
+				 "the reserve is intended, state it as `min` or `at_least`.";
 	} else {
 		return;
 	}
@@ -664,6 +697,7 @@ health_check_objects(struct health_scan *scan)
 		s.step = &vec_last(&s.object->steps);
 		s.name = strrchr(s.object->key, '/') + 1;
 		scan->n_objects++;
+		health_check_rules(&s);
 		if (s.object->kind == ROW_CIRCUIT) {
 			check_circuit(&s);
 			continue;

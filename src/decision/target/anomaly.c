@@ -43,6 +43,15 @@ describe_divergence(const struct target_ctx *d, uint32_t desired, bool was_diver
 		(unsigned long long)shadow->active.version, shadow->candidate_result.desired);
 }
 
+/* Returns true if a rule has asked for this size, whatever the load. */
+static bool
+is_stated_size(const struct target_ctx *d)
+{
+	const struct rule_match *winner = rule_results_winner(&d->rules);
+
+	return winner != NULL && winner != d->need.rule;
+}
+
 void
 target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 {
@@ -55,7 +64,7 @@ target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 	 * the baseline. */
 	if (object->override != NULL)
 		return;
-	if (band.days >= BASELINE_MIN_DAYS &&
+	if (band.days >= BASELINE_MIN_DAYS && !is_stated_size(d) &&
 	    baseline_is_anomalous(&band, desired, d->settings.anomaly_threshold_percent,
 		d->before.anomaly.len != 0))
 		d->anomaly = describe_baseline(d, &band);

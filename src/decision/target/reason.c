@@ -147,13 +147,15 @@ struct value
 target_explanation(struct target_ctx *d, const struct scale_decision *decision)
 {
 	const struct schedule_bounds *scheduled = &d->in.scheduled;
-	const char *line = guard_line(decision), *reason;
+	const char *line = guard_line(decision), *headline, *reason;
 	struct buf text = { 0 };
 
 	add_winner(d, decision->desired, &text);
+	headline = text.len == 0 ? NULL : one_line(d->object.arena, buf_str(&text));
 	add_need(d, &text);
 	reason = finish_line(d->object.arena, &text);
 	return OBJECT(d->object.arena, { "reason", value_string_c(reason) },
+	    { "headline", headline == NULL ? VALUE_UNDEF : value_string_c(headline) },
 	    { "scheduled_min", scheduled->min == 0 ? VALUE_UNDEF : value_int(scheduled->min) },
 	    { "scheduled_max",
 		scheduled->ceiling == NULL ? VALUE_UNDEF : value_int(scheduled->max) },

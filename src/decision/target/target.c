@@ -673,6 +673,20 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		.baseline = d->baseline });
 }
 
+/* Returns true if a schedule sizes the target, or a floor in place of a goal. */
+static bool
+has_planned_size(const struct target_ctx *d)
+{
+	const struct row_target_spec *spec = &d->object.target->spec;
+
+	if (d->settings.schedule.n != 0)
+		return true;
+	for (size_t i = 0; i < d->rules.matches.n; i++)
+		if (d->rules.matches.items[i].kind == RULE_AT_LEAST)
+			return !scaling_spec_states_capacity(spec) && !value_defined(spec->slo);
+	return false;
+}
+
 static void
 summarize(const struct target_ctx *d, struct tick_result *ret)
 {
@@ -707,7 +721,7 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 		.has_own_need = d->object.has_own_need,
 		.states_capacity = scaling_spec_states_capacity(&target->spec),
 		.needs_metrics = d->in.has_metric_source ||
-		    (d->settings.schedule.n == 0 && d->object.failure == TICK_UNDEFINED),
+		    (!has_planned_size(d) && d->object.failure == TICK_UNDEFINED),
 		.overridden = d->in.override != NULL || scaling_spec_is_paused(&target->spec) };
 	if (!scaling_spec_slo(&target->spec, &ret->spec.slo_ms, &budget))
 		ret->spec.slo_ms = 0;

@@ -324,6 +324,32 @@ def test_harmful_edit_is_held_until_it_is_approved(k8s, plane, namespace):
     k8s.wait_pruned(key)
 
 
+def test_conditions_and_events_name_the_rule(k8s, plane, namespace, tmp_path):
+    rules = """package rules.size
+needs["the plan"] := input.spec.parameters.plan
+at_least["a critical service"] := 3 if input.spec.parameters.plan
+at_most["the database"] := 4 if input.spec.parameters.plan
+"""
+    (tmp_path / "size.rego").write_text(rules)
+    k8s.fleet.regent_json("bundle", "push", str(tmp_path), "--region", "k8s", "--approve", "test")
+    plane.deployment(namespace, "web", 2)
+    plane.deployment(namespace, "orders", 4)
+    web = k8s.target(namespace, parameters={"plan": 2})
+    orders = k8s.target(namespace, "orders", "orders", parameters={"plan": 9})
+    floor = "3 replicas: a critical service (size.rego:3)"
+    assert floor in k8s.wait_event(namespace, "ScaledUp")["message"]
+    assert k8s.wait_event(namespace, "CappedByRule")["type"] == "Warning"
+    statuses = {
+        web: k8s.wait(web, "SetByRule", "Limited", text=floor),
+        orders: k8s.wait(orders, "CappedByRule", "Limited", text="4 replicas: the database"),
+    }
+    for path in statuses:
+        plane.delete(path)
+    for status in statuses.values():
+        k8s.wait_pruned(status["key"])
+    k8s.fleet.regent_json("bundle", "rollback", "--region", "k8s")
+
+
 def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namespace):
     source = {"namespace": namespace, "name": "policy"}
     path, second = (k8s.create("PolicyBundle", None, name, configMap=source) for name in "ba")

@@ -522,6 +522,8 @@ class FakeDashboardApi:
             self.events(handler)
         elif path.startswith("bundles/"):
             self.send(handler, FILES[int(path.split("/")[2])])
+        elif first == "rules":
+            self.send(handler, {"version": 14, "evaluated": 0, "rules": []})
         elif first == "history":
             self.send(handler, history(rest))
         elif first == "explain":

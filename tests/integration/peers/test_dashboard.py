@@ -884,6 +884,33 @@ def test_real_rollout_shows_the_same_evidence_as_the_cli(make_fleet, chromium, t
     assert any(line.startswith("new version") and " ms" in line for line in lines), lines
 
 
+def test_real_rules_are_named_drawn_and_listed(make_fleet, chromium, tmp_path):
+    fleet = make_fleet(0, "--scaling-interval", "1s", "--anonymous-data-api")
+    rules = """package rules.shop
+
+at_least["a <i>critical</i> service"] := 6
+at_most["the database"] := 8
+no_scale_in contains "a freeze" if input.labels.frozen
+warn contains "a typo" if input.labels.teir
+"""
+    spec = "min: 1\nmax: 10\nreplicas: 2\nlabels: {frozen: 'yes'}"
+    write(str(tmp_path), "shop.rego", rules)
+    fleet.regent_json("target", "put", CHECKOUT, "-", stdin=spec)
+    fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu", "--approve", "a test")
+    chromium.emulate()
+    chromium.open(f"http://127.0.0.1:{fleet.any().http}/")
+    chromium.wait_for_text("a <i>critical</i> service (shop.rego:3)", "a.row")
+    chromium.navigate("/" + CHECKOUT)
+    chromium.wait_for_text("6 replicas: a <i>critical</i> service (shop.rego:3)", ".lead")
+    chromium.wait_for_text("the database", ".rules")
+    for shape in (".floor", ".ceiling", '[data-lane="hold: no scale-in"] rect'):
+        chromium.wait(f"document.querySelector('.timeline {shape}') !== null")
+    chromium.navigate("/policies/eu")
+    for text in ("shop/checkout (decided)", "matches nothing", "<i>critical</i>"):
+        chromium.wait_for_text(text, ".rules")
+    assert chromium.errors() == []
+
+
 def test_lost_leader_and_lost_quorum_are_shown(make_fleet, chromium):
     """Uses real controllers and a phone-sized screen, and also checks the recovery."""
     fleet = make_fleet(3, *FAST_ELECTION)

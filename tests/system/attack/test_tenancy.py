@@ -89,6 +89,7 @@ READS = {
     "notify list": [{}],
     "resource status": [{}],
     "dashboard files": [{"version": 1}],
+    "dashboard rules": [{}],
     "dashboard history": [{}, {"begin": 1}],
     "dashboard objects": [{}, {"group": "eu2/shop2"}, {"limit": 1}],
     "bundle show": [{}, {"version": 1}],
@@ -514,6 +515,7 @@ def http_requests():
         "eu/shop/../../" + TARGET,
         "eu2/shop/../shop2/deployment/vault",
         "eu2/1",
+        "eu2",
         "*/1",
     ]
     dashboard = "controller/dashboard/routes.c"

@@ -62,6 +62,14 @@ groups:
           summary: "The policy of {{ $labels.region }} uses {{ $value | humanizeDuration }} of CPU time per {{ $labels.kind }} tick."
           description: "Above 500 ms, its objects are evaluated in turns, so their decisions are late. Profile the bundle with regent bench, or run regent bundle rollback."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/regentevaluationslow"
+      # The range and the aggregation keep it one alert when another controller becomes the leader.
+      - alert: RegentPolicyWarning
+        expr: max without (instance, pod) (max_over_time(regent_policy_warnings[2m])) > 0
+        labels: {severity: warning, type: policy_warning}
+        annotations:
+          summary: "A warn rule matches {{ $labels.object }}."
+          description: "Run regent status for the rule and its reason."
+          runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/policy_warning"
   - name: regent-targets
     rules:
       - alert: RegentTargetStuck

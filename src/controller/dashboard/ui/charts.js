@@ -83,6 +83,15 @@ ${findRuns(rows, r => r[1] !== r[2] && r[1], end).map(([a, b, v]) =>
 <path class="desired" d="${linePath(stepSegments(rows, 2, x, y, end))}"/>`;
 }
 
+/* Draws the floor and the ceiling of rules, each with a shaded edge on the side that it forbids. A ceiling above `top` is left out. */
+function ruleLimits(rows, x, y, top, end) {
+	const limits = rows.map(r => [r[0], r[5]?.at_least, r[5]?.at_most <= top ? r[5].at_most : null]);
+	return [['floor', 1, 6], ['ceiling', 2, -6]].map(([name, column, depth]) => findRuns(limits, r => r[column], end).map(([a, b, v]) =>
+		limitShape(name, x(a), x(b), y(v), depth)));
+}
+const limitShape = (name, left, right, y, depth) => html`<g class="${name}"><path class="edge" d="M${px(left)} ${px(y)}H${px(right)}v${depth}H${px(left)}z"/>
+<path d="M${px(left)} ${px(y)}H${px(right)}"/></g>`;
+
 const legend = more => html`<div class="legend"><span><svg><path class="proposed" d="M0 6H22"/></svg>proposed</span>
 <span><svg><path class="desired" d="M0 6H22"/></svg>desired</span>
 <span><svg><path class="observed-area" d="M0 1H22V12H0z"/></svg>observed</span>${more}</div>`;

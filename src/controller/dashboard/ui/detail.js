@@ -1,6 +1,7 @@
 /* Detail page of one target or circuit: its timeline, and the explanation of the selected decision. */
 
 const FINE_RANGE = 3600, LANE_ORDER = ['p99_latency_ms', 'error_rate'];
+const HOLDS = { no_scale_in: 'hold: no scale-in', no_scale_out: 'hold: no scale-out' };
 let selectedRange = 0; /* Selected time range in seconds; 0 fits the available history. */
 const limitCache = new Map; /* By key, because the explanation of a past decision may lack them. */
 
@@ -34,12 +35,12 @@ class Lanes {
 <tspan class="lane-value" dx="8">${value}</tspan></text><text class="lane-note anchor-end" x="${width - 8}" y="${y + 19}">${note}</text>${body(y + 31, height)}</g>`);
 		this.y += height + 39;
 	}
-	/* Adds a lane with a value axis. `limits` has rows [label, value]. A maximum far above the data is named but not drawn. */
-	chart({ name, unit = name, height = 72, values, value, limits = [] }, body) {
+	/* Adds a lane with a value axis. `limits` has rows [label, value]. A maximum far above the data is named but not drawn, and so are `notes`. */
+	chart({ name, unit = name, height = 72, values, value, limits = [], notes = [] }, body) {
 		const known = limits.filter(l => l[1] != null), numbers = values.filter(v => v != null), peak = Math.max(0, ...numbers);
 		const drawn = known.filter(([label, v]) => label !== 'max' || v <= 2 * peak);
 		const low = -roundUp(-Math.min(0, ...numbers)), top = roundUp(Math.max(peak, ...drawn.map(l => l[1]))) || 1;
-		this.add(name, height, value, known.map(([label, v]) => `${label} ${formatMetric(unit, v)}`).join(', '), (y, h) => {
+		this.add(name, height, value, [...notes.filter(n => n[1] != null), ...known].map(([label, v]) => `${label} ${formatMetric(unit, v)}`).join(', '), (y, h) => {
 			const at = v => y + h - (v - low) / (top - low) * h;
 			const line = (cls, v) => html`<line class="${cls}" x1="${this.left}" x2="${this.width}" y1="${px(at(v))}" y2="${px(at(v))}"/>`;
 			return html`${[low, (low + top) / 2, top].map(v => html`${line('grid', v)}
@@ -68,12 +69,19 @@ class Lanes {
 			`M${px(x(a))} ${px(y(r[2]))}V${px(y(r[3]))}H${px(x(b))}V${px(y(r[2]))}z`)}"/>`;
 	}
 	replicas(rows, row, { min, max } = {}) {
-		const values = [4, ...new Set(rows.flatMap(r => r.slice(1, 4)))];
-		this.chart({ name: 'replicas', height: 120, values, value: formatReplicas(row), limits: [['min', min], ['max', max]] },
-			y => replicaChart(rows, this.x, y, y(0), this.to));
-		for (const guard of new Set(rows.map(r => r[4]).filter(Boolean)))
-			this.add(describeGuard(guard), 0, row[4] === guard && row[2], '', y =>
-				findRuns(rows, r => r[4] === guard, this.to).map(([a, b]) => html`<rect class="fill-override" y="${y - 5}" height="10"
+		const { x, to } = this, { at_least: floor, at_most: ceiling } = row[5] ?? {};
+		const sizes = [4, ...new Set(rows.flatMap(r => [...r.slice(1, 4), r[5]?.at_least ?? 0]))], top = 2 * Math.max(...sizes);
+		const values = [...sizes, ...new Set(rows.map(r => r[5]?.at_most).filter(v => v <= top))];
+		this.chart({ name: 'replicas', height: 120, values, value: formatReplicas(row), limits: [['min', min], ['max', max]],
+			notes: [['floor', floor], ['ceiling', ceiling]] }, y => html`${replicaChart(rows, x, y, y(0), to)}${ruleLimits(rows, x, y, top, to)}`);
+		for (const [hold, name] of Object.entries(HOLDS)) this.periods(name, rows, r => r[5]?.[hold]);
+		for (const guard of new Set(rows.map(r => r[4]).filter(g => g && !HOLDS[g])))
+			this.periods(describeGuard(guard), rows, r => r[4] === guard, row[4] === guard && row[2]);
+	}
+	/* Adds a lane with a bar for each period in which `holds` is true, unless there is none. */
+	periods(name, rows, holds, value) {
+		const runs = findRuns(rows, holds, this.to);
+		if (runs.length) this.add(name, 0, value, '', y => runs.map(([a, b]) => html`<rect class="fill-override" y="${y - 5}" height="10"
 x="${px(this.x(a))}" width="${px(Math.max(1, this.x(b) - this.x(a)))}"/>`));
 	}
 }
@@ -115,7 +123,9 @@ ${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(
 <div class="toolbar">${[0, ...RANGES].map(s => html`<button data-span="${s}" aria-pressed="${s === selectedRange}">${s ? formatRange(s) : 'Fit'}</button>`)}
 <button data-go="-1">← previous decision</button><button data-go="1">next →</button>
 ${id.circuit ? html`<div class="legend">${['closed', 'half_open', 'open'].map(state =>
-		html`<span><svg>${stateShape(state, 0, 22, 0, 12)}</svg>${labelOf(state)}</span>`)}</div>` : legend(html`<span><svg><path class="fill-override" d="M1 2H21V10H1z"/></svg>limited by a guard</span>${forecast && html`
+		html`<span><svg>${stateShape(state, 0, 22, 0, 12)}</svg>${labelOf(state)}</span>`)}</div>` : legend(html`<span><svg><path class="fill-override" d="M1 2H21V10H1z"/></svg>limited by a guard${rows.some(r => r[5]) && ' or rule'}</span>
+${rows.some(r => r[5]?.at_least) && html`<span><svg>${limitShape('floor', 0, 22, 3, 6)}</svg>floor</span>`}
+${rows.some(r => r[5]?.at_most >= 0) && html`<span><svg>${limitShape('ceiling', 0, 22, 9, -6)}</svg>ceiling</span>`}${forecast && html`
 <span><svg><path class="forecast-band" d="M1 2H21V10H1z"/></svg>forecast: expected peak to provisioned</span>`}`)}</div>
 ${renderTimeline(lanes, key, id, t)}
 <p class="dim small">${series.step > 10 ? `Each point is the highest 10 s value in ${formatDuration(series.step)}.` : 'Each point covers 10 s.'}
@@ -155,11 +165,21 @@ const parseTraceLine = text => /^(\S+) ?(.*?) ?(?:\((.*)\))?$/.exec(text)?.slice
 /* Renders the guard trace from the proposal to the decision, like `regent explain`. It omits the text `stated`, which the page has already. */
 function renderTrace(trace, reason, stated) {
 	const lines = trace.map(parseTraceLine), top = Math.max(1, ...lines.map(l => parseFloat(l[1]) || 0));
-	return html`<ol class="trace">${lines.map(([guard, number, text = guard === 'raw' && reason]) => html`<li>
+	return html`<h2>From the proposal to the decision</h2><ol class="trace">${lines.map(([guard, number, text = guard === 'raw' && reason]) => html`<li>
 <span class="${guard === 'raw' && 'policy'}">${{ raw: 'proposed', final: 'desired' }[guard] ?? humanize(guard)}</span><b>${number}</b>
 <svg viewBox="0 0 100 10" preserveAspectRatio="none"><rect class="${guard === 'raw' ? 'fill-policy' : 'fill-text'}" width="${px((parseFloat(number) || 0) / top * 100)}" height="10"/></svg>
 <span class="dim">${text !== stated && text}</span></li>`)}</ol>`;
 }
+
+const RULE_HEADLINE = /^\d+ replicas?: .*?\.rego:\d+\)(; the load needs \d+)?/;
+const EFFECT_CLASSES = { decided: 'policy', overruled: 'warn', failed: 'critical' };
+
+/* Lists the rules that match the object, and the packages that fail for it. */
+const renderRuleResults = results => results && html`<div class="rules"><h2>Rules that match</h2><table class="table">
+${results.matches.map(m => html`<tr><td><code>${m.kind} ${m.value}</code><td>${m.reason} <span class="dim">${m.file}:${m.line}</span>
+<td class="${EFFECT_CLASSES[m.effect]}">${m.effect !== 'satisfied' && m.effect}${m.overruled_by && ' by ' + m.overruled_by}`)}
+${results.failures.map(f => html`<tr><td><code>${f.package}</code><td>${f.error} <span class="dim">${f.file}:${f.line}</span>
+<td class="critical">failed, so its rules do not apply`)}</table>${results.omitted > 0 && html`<p class="dim">and ${results.omitted} more</p>`}</div>`;
 
 /* Returns the lead sentence of a target's explanation, its reason, and the details. */
 function explainTarget(c, row, shown, data) {
@@ -168,11 +188,14 @@ function explainTarget(c, row, shown, data) {
 	const lacksMetrics = shown.failure === 'undefined' && (shown.missing_metrics ?? (!hasMetrics && 'none are reported'));
 	/* A stored reason repeats the line of the limiting guard. */
 	const policyReason = trace.reduce((text, line) => text?.replace('; ' + line, ''), shown.reason);
+	/* If a rule has decided, the reason begins with it. */
+	const headline = data.at ? RULE_HEADLINE.exec(shown.reason)?.[0] : shown.headline;
+	if (headline) return [`At ${c}, ${headline}`, '', renderTrace(trace, policyReason?.replace(RULE_HEADLINE, '').replace(/^; /, ''))];
 	const reason = lacksMetrics || (trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? policyReason);
 	const lead = desired == null ? `No data for ${c}` : lacksMetrics ? `At ${c} metrics were missing, and the count stayed at ${desired}` :
 		proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :
 		proposed === desired ? `At ${c} the policy chose ${pluralize(desired, 'replica')}` : `At ${c} the policy proposed ${proposed}, and the decision was ${desired}`;
-	return [lead, reason, html`<h2>From the proposal to the decision</h2>${renderTrace(trace, policyReason, reason)}`];
+	return [lead, reason, renderTrace(trace, policyReason, reason)];
 }
 
 /* Does the same for a circuit. The current evaluation has lines of its own, whereas a stored decision has a reason and a trace. */
@@ -191,7 +214,7 @@ function renderExplanation(id, t, row, data) {
 	const [lead, reason, details] = (id.circuit ? explainCircuit : explainTarget)(formatClock(t, 1), row, shown, data);
 	const rules = Object.values((Array.isArray(shown.explanation) ? null : shown.explanation) ?? explanation.explanation ?? {}).join('\n');
 	return html`<section class="explanation"><p class="lead"><b>${lead}${reason ? ':' : '.'}</b> ${sentence(reason)}</p>
-<div>${details}${rules && html`<details><summary>Rules that applied</summary><pre>${rules}</pre></details>`}
+<div>${details}${renderRuleResults((at ? explanation : shown).rule_results)}${rules && html`<details><summary>Rules that applied</summary><pre>${rules}</pre></details>`}
 <p class="dim small">${explanation.error?.message ?? renderDecision(id, data, decision)}</p>
 ${renderJson('Rule values of that decision', explanation.rules)}</div>
 <div><h2>Policy input${shown.input?.window?.seconds && `, over ${shown.input.window.seconds} s`}</h2>${renderInput(shown, explanation, data)}</div></section>`;

@@ -138,15 +138,16 @@ function rowStatus({ key, circuit, state, alert }) {
 	return { sign: { open: 'open', half_open: 'half' }[state] ?? (alert || (circuit ? 'closed' : 'target')), cls: alert ? SEVERITY_TEXT[severity] : 'dim' };
 }
 
-/* Describes the last change of the size or state with its cause, and the guard that holds a target now. */
-function describeChange({ circuit, decided: [t, before, after] = [], reason, guard }) {
+/* Describes the last change of the size or state with its cause, and the rule or guard that holds a target now. */
+function describeChange({ circuit, decided: [t, before, after] = [], reason, guard, rule }) {
 	const change = t && (circuit ? `${{ open: 'Opened', closed: 'Closed' }[after] ?? 'Half-opened'}` : `Scaled ${before} → ${after}`);
 	/* A target's reason quotes the trace line of a guard, such as "cooldown 4 (the last change was 20 s ago)". */
 	const cause = withoutTransition(reason)?.replace(/; [a-z_]+ (\d+) \(/, '; limited to $1 (');
+	if (rule && !circuit) return html`<b>Now: ${rule}.</b> ${change && `${change} at ${formatTime(t)}.`}`;
 	return html`${change ? html`<b>${change} at ${formatTime(t)}${cause ? ':' : '.'}</b> ` : cause && html`<b>Latest decision:</b> `}${sentence(cause)}
 ${guard && guard !== 'override' && html`<b>Now: ${describeGuard(guard)}.</b>`}`;
 }
-const describeGuard = guard => ({ undefined: 'no policy result', failed: 'policy error' })[guard] ?? 'limited by ' + humanize(guard);
+const describeGuard = guard => ({ undefined: 'no policy result', failed: 'policy error', at_least: 'set by a floor', at_most: 'limited by a ceiling' })[guard] ?? 'limited by ' + humanize(guard);
 
 const cell = (value, note, cls) => html`<b class="${cls}">${value}</b> <small class="${cls}">${note}</small>`;
 const meter = share => html`<svg class="meter" viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true"><rect width="1" height="1"/>

@@ -1,4 +1,4 @@
-/* Policies page: a region's bundle versions, and a line diff between two of them. */
+/* Policies page: the objects that each rule affects, a region's bundle versions, and a line diff between two of them. */
 
 const DIFF_MAX = 4e6; /* Limit on the line pairs that are compared. */
 
@@ -40,12 +40,27 @@ async function loadPolicies(region, version, other) {
 	const base = numbered(other) ?? (shown === active || !active ? before(shown) : active) ?? shown;
 	const pair = [base, shown].sort((a, b) => a.version - b.version);
 	const files = await Promise.all(pair.map(v => loadFiles(name, v.version))).catch(e => e);
-	return { names, region: name, r, active, shown, base, two: pair, files };
+	const usage = files instanceof Error ? {} : await request(`rules/${encodeURIComponent(name)}`).catch(error => ({ error }));
+	return { names, region: name, r, active, shown, base, two: pair, files, usage };
 }
 
-function viewPolicies({ names, region, r, active, shown, base, two: pair, files }) {
+/* Links the objects that a rule affects. Only agents see the requests that `exempt` judges. */
+function renderAffected({ kind, count, objects }) {
+	if (!count) return html`<span class="dim">${kind === 'exempt' ? 'is checked for each request' : 'matches nothing'}</span>`;
+	return html`${objects.map(({ key, effect }, i) => html`${i > 0 && ', '}<a href="#/${key}" title="${key}" class="${EFFECT_CLASSES[effect]}">${
+		key.split('/')[1]}/${parseKey(key).name}${effect !== 'satisfied' && ` (${effect})`}</a>`)}${count > objects.length && ` and ${count - objects.length} more`}`;
+}
+
+function renderUsage({ version, evaluated, rules = [], error }) {
+	if (error) return html`<p class="rules dim">The rules cannot be listed: ${error.message}.</p>`;
+	return rules.length > 0 && html`<section class="rules"><h2>Rules of version ${version}, evaluated for ${pluralize(evaluated, 'object')}</h2>
+<table class="table"><tr><th>Rule<th>Reason<th>Affects now${rules.map(rule => html`<tr><td><code>${rule.kind}</code>
+<td>${rule.reason ?? 'a computed reason'} <span class="dim">${rule.file}:${rule.line}</span><td>${renderAffected(rule)}`)}</table></section>`;
+}
+
+function viewPolicies({ names, region, r, active, shown, base, two: pair, files, usage }) {
 	if (!r) return html`<section class="head"><h1>The built-in policy decides${region && ' in ' + region}</h1>
-<p>No policy of your own has been pushed. A policy can extend the built-in rules, or replace them.</p>
+<p>No policy of your own has been pushed. Your rules add floors, ceilings and warnings to the built-in behavior.</p>
 <div class="commands">${commandButton('regent policy default')}${commandButton(`regent bundle push DIR --region ${region ?? 'REGION'}`)}</div></section>`;
 	const rest = r.versions.filter(v => v !== shown), [a, b] = pair, back = r.versions.find(v => active && v.version < active.version);
 	return html`<section class="head"><h1>${active ? `Version ${active.version}` : 'No version'} is active in ${region}</h1>
@@ -53,7 +68,7 @@ function viewPolicies({ names, region, r, active, shown, base, two: pair, files 
 <div class="commands">${back && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback --region ${region}`)}${canOperate(region) && actionButton('rollback', region)}
 <span class="dim">reactivates the previous version</span>`}</div></section>
 <div class="toolbar">${names.length > 1 && names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
-<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
+${renderUsage(usage)}<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
 <button data-href="#/policies/${region}/${v.version}" aria-pressed="${v === shown}"><b>${v.version}</b>
 <span>${v.note || html`<span class="dim">no note</span>`}</span>${rolloutTag(r.rollout, v.version) || html`
 <span class="tag observed">${v === active && html`${icon('ok')}active`}</span>`}

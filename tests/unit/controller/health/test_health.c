@@ -476,6 +476,121 @@ TEST(maximum_is_a_problem_only_if_more_is_needed)
 	assert_true(report_has("violates its SLO"));
 }
 
+/* Adds a match of a new definition. It is valid until the next one is added. */
+static struct rule_match *
+add_match(struct tick_result *result, enum rule_kind kind, double value)
+{
+	size_t n = result->rules.matches.n;
+
+	avec_push(m.f->arena, &result->rules.matches,
+	    ((struct rule_match){ .kind = kind,
+		.origin = { "rules.a", "a.rego", (unsigned)n + 1 },
+		.rule = n,
+		.reason = "why",
+		.value = value }));
+	return &vec_last(&result->rules.matches);
+}
+
+TEST(ceiling_or_hold_is_a_problem_only_below_the_need)
+{
+	struct rule_match *match = add_match(&target, RULE_AT_MOST, 4);
+
+	assert_string_equal(after(60), "");
+	target.proposed = 7;
+	assert_string_equal(after(20), "target_at_max");
+	assert_true(report_has("at_most 4: why (a.rego:1)"));
+	match->value = 6; /* Something else delays the scale-out. */
+	assert_string_equal(after(60), "");
+	match->kind = RULE_NO_SCALE_OUT;
+	assert_string_equal(after(20), "target_at_max");
+}
+
+TEST(reserve_of_a_rule_is_not_overprovisioning)
+{
+	struct rule_match *match = add_match(&target, RULE_HEADROOM, 4);
+
+	set_load(0.5);
+	assert_string_equal(after(910), "");
+	match->kind = RULE_AT_LEAST;
+	assert_string_equal(after(910), "target_at_min");
+	assert_true(report_has("a.rego:1") && report_has("\"healthy\""));
+	match->kind = RULE_NO_SCALE_IN;
+	assert_string_equal(after(200), "target_at_min");
+	match->kind = RULE_AT_LEAST;
+	match->value = 2;
+	assert_string_equal(after(910), "target_overprovisioned");
+}
+
+TEST(target_that_rules_size_needs_no_goal)
+{
+	target.spec.self_tuning = true;
+	add_match(&target, RULE_NEEDS, 4);
+	assert_string_equal(after(100), "");
+	target.failure = TICK_UNDEFINED;
+	target.text = "undefined";
+	add_match(&target, RULE_AT_LEAST, 4);
+	assert_string_equal(after(100), "");
+	target.spec.states_capacity = true;
+	assert_string_equal(after(100), "policy_failing");
+}
+
+TEST(overruled_limit_is_a_warning_unless_the_order_is_intended)
+{
+	struct rule_match *match = add_match(&target, RULE_AT_MOST, 2);
+
+	target.spec.enforcing = true;
+	match->effect = RULE_OVERRULED;
+	match->overruled_by = "the minimum";
+	assert_string_equal(after(10), "");
+	assert_string_equal(after(10), "rule_violated");
+	assert_true(report_has("the minimum") && report_has("\"degraded\""));
+	match->overruled_by = "why (a.rego:2)";
+	add_match(&target, RULE_AT_LEAST, 4)->effect = RULE_DECIDED;
+	assert_string_equal(after(60), "rule_overruled");
+	target.spec.overridden = true;
+	assert_string_equal(after(60), "");
+}
+
+TEST(lasting_hold_for_the_metric_of_a_rule_is_reported)
+{
+	target.guard = "missing_metric";
+	target.trace = (const char *const[]){ "missing_metric 4 (a.rego:1 reads jobs)" };
+	target.n_trace = 1;
+	assert_string_equal(after(60), "");
+	assert_string_equal(after(20), "metrics_lost");
+	assert_true(report_has("a.rego:1 reads jobs"));
+}
+
+TEST(failed_package_is_reported_with_its_line)
+{
+	struct rule_failure failure = { { "rules.a", "a.rego", 7 }, ERR_EVAL, "conflict" };
+
+	for (int i = 0; i < 5; i++)
+		avec_push(m.f->arena, &target.rules.failures, failure);
+	avec_push(m.f->arena, &circuit.rules.failures, failure);
+	assert_string_equal(after(1), "policy_failing policy_failing");
+	assert_true(report_has("a.rego:7: conflict; and 2 more"));
+	assert_true(report_has("limits do not apply") && report_has("neither trips"));
+}
+
+TEST(warnings_keep_their_identity_and_are_bounded)
+{
+	struct rule_match *match = add_match(&circuit, RULE_WARN, 0);
+
+	assert_string_equal(after(1), "policy_warning");
+	match->reason = "another text";
+	match->n_omitted = 3;
+	assert_string_equal(after(1), "policy_warning");
+	assert_true(report_has("pay: another text; and 3 more"));
+	for (int i = 0; i <= RULE_WARNINGS_MAX; i++)
+		add_match(&circuit, RULE_WARN, 0);
+	after(1);
+	assert_int_equal(health_problems(m.health).n, RULE_WARNINGS_MAX);
+	assert_true(report_has("not listed: 2"));
+	circuit.rules.matches.n = 0;
+	assert_string_equal(after(40), "");
+}
+
 TEST(other_region_of_an_agent_needs_a_role_there)
 {
 	target.actuator = value_string_c("n1");

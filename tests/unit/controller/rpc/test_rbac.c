@@ -19,7 +19,7 @@ static const struct role_commands {
 		"history", "history blob", "history metrics", "report", "rollout list", "health",
 		"health local", "dashboard overview", "dashboard overview local",
 		"dashboard objects", "dashboard history", "dashboard agents", "dashboard bundles",
-		"dashboard files", "pki revocations", "audit verify" } },
+		"dashboard files", "dashboard rules", "pki revocations", "audit verify" } },
 	{ ROW_OPERATOR,
 	    { "bundle rollback", "rollout pause", "rollout abort", "target override",
 		"target release", "circuit override", "circuit release", "data rollback" } },

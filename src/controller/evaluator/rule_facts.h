@@ -1,0 +1,63 @@
+/* What the composable rules did to an object at its latest tick, in the form that the health model
+ * and the dashboard read. An object can match thousands of rules, so only the few matches that a
+ * problem may quote keep their text. */
+#pragma once
+
+#include "decision/policy/tick.h"
+
+enum { RULE_WARNINGS_MAX = 8 }; /* `warn` rules of one object that become problems */
+
+enum rule_fact { /* Each is a phrase that names a rule, with its file and line. */
+	RULE_FACT_WINNER, /* the rule that has decided */
+	RULE_FACT_CEILING, /* a ceiling or hold that allows no further replica */
+	RULE_FACT_FLOOR, /* a floor or hold that allows no scale-in */
+	RULE_FACT_VIOLATED, /* a floor or ceiling that yields to something outside the policy */
+	RULE_FACT_OVERRULED, /* one that yields to another rule */
+	RULE_FACT_FAILURE, /* the packages that have failed */
+	RULE_FACT_COUNT,
+};
+
+struct rule_use { /* a definition that matches */
+	uint32_t rule; /* its index in the rule_set */
+	enum rule_effect effect;
+};
+
+struct rule_warning { /* the matches of one definition of `warn` */
+	char *location; /* FILE:LINE */
+	char *reasons;
+};
+
+struct rule_facts { /* all zeros is empty */
+	uint64_t version, activation; /* of the bundle; set by the evaluator */
+	char *texts[RULE_FACT_COUNT]; /* NULL if the fact does not hold */
+	VEC(struct rule_use) uses;
+	VEC(char *) failed_packages; /* sorted */
+	VEC(struct rule_warning) warnings;
+	unsigned n_omitted_warnings;
+	double headroom; /* the highest; 0 if there is none */
+	bool has_needs;
+	bool is_decided_by_limit; /* The winner is a floor, a ceiling or a hold. */
+};
+
+struct rule_limits { /* the strictest limits that match a target; all zeros is none */
+	uint32_t at_least, at_most;
+	bool has_at_most, no_scale_in, no_scale_out;
+};
+
+/* Replaces the facts with those of a target's or circuit's tick. */
+void rule_facts_set(struct rule_facts *facts, const struct tick_result *result);
+
+/* Frees the facts, and leaves them empty. */
+void rule_facts_fini(struct rule_facts *facts);
+
+/* Adds a match to the limits. A rule that is no floor, ceiling or hold is ignored. */
+void rule_limits_add(struct rule_limits *limits, enum rule_kind kind, uint32_t replicas);
+
+/* Returns true if both have the same floor, ceiling and holds. */
+bool rule_limits_equal(const struct rule_limits *a, const struct rule_limits *b);
+
+/* Returns {at_least, at_most, no_scale_in, no_scale_out} in `arena`, without the absent ones. */
+struct value rule_limits_value(const struct rule_limits *limits, struct arena *arena);
+
+/* Returns the static name of an effect in JSON output. */
+const char *rule_effect_name(enum rule_effect effect);

@@ -1,0 +1,128 @@
+/* Describes the composable rules of one object for the explain command. */
+#include "controller/handlers/explain_rules.h"
+
+#include "api/wire/wire.h"
+#include "controller/evaluator/rule_facts.h"
+
+enum {
+	RESULTS_MAX = 100, /* matches, and failures, in a response; the rest are counted */
+	CONDITIONS_MAX = 20, /* rules that are explained, each with the fuel of one evaluation */
+};
+
+static const enum rule_effect effects_by_rank[] = { RULE_DECIDED, RULE_OVERRULED, RULE_SATISFIED };
+
+/* Results */
+
+static struct value
+match_value(struct arena *arena, const struct rule_match *match, bool has_effect)
+{
+	const struct rule_kind_info *kind = &rule_kinds[match->kind];
+
+	return OBJECT(arena, { "kind", value_string_c(kind->name) },
+	    { "value",
+		kind->type == RULE_TYPE_NUMBERS ? metric_round(arena, match->value) : VALUE_UNDEF },
+	    { "reason", value_string_c(match->reason) },
+	    { "package", value_string_c(match->origin.package) },
+	    { "file", value_string_c(match->origin.file) },
+	    { "line", value_int(match->origin.line) },
+	    { "effect",
+		has_effect ? value_string_c(rule_effect_name(match->effect)) : VALUE_UNDEF },
+	    { "overruled_by", wire_text_c(match->overruled_by) });
+}
+
+static struct value
+failure_value(struct arena *arena, const struct rule_failure *failure)
+{
+	return OBJECT(arena, { "package", value_string_c(failure->origin.package) },
+	    { "file", value_string_c(failure->origin.file) },
+	    { "line", value_int(failure->origin.line) },
+	    { "error", value_string_c(failure->text) });
+}
+
+struct value
+explain_rule_results(struct arena *arena, const struct rule_results *results, bool has_effects)
+{
+	VEC(struct value) matches = { 0 }, failures = { 0 };
+	size_t total = results->matches.n + results->failures.n;
+
+	if (total == 0)
+		return VALUE_UNDEF;
+	for (size_t rank = 0; rank < ARRAY_LEN(effects_by_rank); rank++)
+		for (size_t i = 0; i < results->matches.n; i++) {
+			const struct rule_match *match = &results->matches.items[i];
+
+			if (match->effect != effects_by_rank[rank])
+				continue;
+			total += match->n_omitted;
+			if (matches.n < RESULTS_MAX)
+				avec_push(arena, &matches, match_value(arena, match, has_effects));
+		}
+	for (size_t i = 0; i < results->failures.n && i < RESULTS_MAX; i++)
+		avec_push(arena, &failures, failure_value(arena, &results->failures.items[i]));
+	return OBJECT(arena, { "matches", value_array(matches.items, matches.n) },
+	    { "failures", value_array(failures.items, failures.n) },
+	    { "omitted", wire_u64(arena, total - matches.n - failures.n) });
+}
+
+/* Conditions */
+
+struct value
+explain_conditions_at(struct arena *arena, struct rego_policy *rego, const struct rego_eval *eval,
+    const char *path)
+{
+	struct arena *scratch = arena_new();
+	struct rego_errors errors = { .arena = scratch };
+	struct value lines = VALUE_UNDEF;
+	struct rego_query *query;
+	struct buf text = { 0 };
+
+	if (rego_prepare(rego, str_from_c(path), NULL, &query, &errors) == OK) {
+		rego_explain(query, eval, &text);
+		lines = value_string(str_from(arena_strndup(arena, text.data, text.len), text.len));
+		rego_query_free(query);
+	}
+	buf_fini(&text);
+	arena_free(scratch);
+	return lines;
+}
+
+/* Returns `all` with the conditions of `rule`, and of its package's other rules of that kind. */
+static struct value
+with_conditions(struct arena *arena, struct value all, const struct policy *policy,
+    const struct rego_eval *eval, const struct rule *rule)
+{
+	const char *path = arena_printf(arena, "data.%s.%s", rule->origin.package,
+	    rule_kinds[rule->kind].name);
+	struct value text;
+
+	if (all.len > CONDITIONS_MAX || value_defined(wire_get(all, path)))
+		return all;
+	if (all.len == CONDITIONS_MAX)
+		return value_object_with(arena, all, value_string_c("omitted"),
+		    value_string_c("The conditions of further rules are omitted.\n"));
+	text = explain_conditions_at(arena, policy_rego(policy), eval, path);
+	return value_defined(text) ? value_object_with(arena, all, value_string_c(path), text) :
+				     all;
+}
+
+struct value
+explain_rule_conditions(struct arena *arena, const struct policy *policy,
+    const struct rule_request *request, const struct rule_results *results)
+{
+	const struct rule_set *set = policy_rule_set(policy);
+	struct value all = value_object_from(NULL, 0);
+
+	for (size_t rank = 0; rank < ARRAY_LEN(effects_by_rank); rank++)
+		for (size_t i = 0; i < results->matches.n; i++)
+			if (results->matches.items[i].effect == effects_by_rank[rank])
+				all = with_conditions(arena, all, policy, &request->eval,
+				    &set->rules.items[results->matches.items[i].rule]);
+	for (size_t i = 0; i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		if ((request->kinds & RULE_BIT(rule->kind)) != 0 &&
+		    (rule->objects & request->object) != 0 && rule_covers(rule, request->namespace))
+			all = with_conditions(arena, all, policy, &request->eval, rule);
+	}
+	return all;
+}

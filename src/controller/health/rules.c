@@ -1,0 +1,92 @@
+/* Health checks of composable rules: their warnings, and the rules that are not in force. */
+#include "controller/health/object_check.h"
+
+/* A rule can follow a noisy metric. Its problem stays for this many ticks, to remain one incident. */
+enum { HOLD_TICKS = 3 };
+
+/* The reasons are not part of the ID, because they may contain a measurement. */
+static void
+check_warnings(const struct object_check *s)
+{
+	const struct rule_facts *rules = &s->facts->rules;
+
+	for (size_t i = 0; i < rules->warnings.n; i++) {
+		const struct rule_warning *warning = &rules->warnings.items[i];
+		const char *cause = arena_printf(s->arena, "The `warn` rule at %s matches.",
+		    warning->location);
+
+		if (rules->n_omitted_warnings != 0)
+			cause = arena_printf(s->arena,
+			    "%s Further warnings that are not listed: %u.", cause,
+			    rules->n_omitted_warnings);
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_POLICY_WARNING,
+			.instance = str_from_c(warning->location),
+			.hold_s = HOLD_TICKS * s->tick_s,
+			.summary = arena_printf(s->arena, "%s: %s", s->name, warning->reasons),
+			.cause = cause,
+			.remedy = "Remove the cause. If it is harmless, narrow the rule." });
+	}
+}
+
+static void
+check_failures(const struct object_check *s)
+{
+	const char *failures = s->facts->rules.texts[RULE_FACT_FAILURE];
+	const char *effect = s->object->kind == ROW_TARGET ?
+	    "its limits do not apply, and scale-in is blocked" :
+	    "its rules do not apply, so it neither trips nor exempts";
+
+	if (failures == NULL)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_POLICY_FAILING,
+		.instance = STR("rules"),
+		.hold_s = s->tick_s,
+		.summary = arena_printf(s->arena, "A package of rules fails for %s", s->name),
+		.cause = arena_printf(s->arena, "%s. While a package fails, %s.", failures, effect),
+		.remedy =
+		    "Correct the rule or the data that it reads, or return to the last policy "
+		    "with regent bundle rollback." });
+}
+
+static void
+add_overruled(const struct object_check *s, enum rule_fact fact, struct problem problem)
+{
+	const char *text = s->facts->rules.texts[fact];
+
+	if (text == NULL)
+		return;
+	problem.delay_s = is_inherited(s) ? 0 : s->tick_s;
+	problem.hold_s = HOLD_TICKS * s->tick_s;
+	problem.summary = arena_printf(s->arena, "A rule for %s is overruled at %u replicas",
+	    s->name, s->step->desired);
+	problem.cause = arena_printf(s->arena, "%s.", text);
+	object_problem_add(s, problem);
+}
+
+static void
+check_overruled(const struct object_check *s)
+{
+	const struct target_summary *spec = &s->facts->spec;
+
+	/* In each of these cases, the size is deliberately not up to the rules. */
+	if (!spec->enforcing || spec->overridden || spec->switched_off || s->step->size_unknown)
+		return;
+	add_overruled(s, RULE_FACT_VIOLATED,
+	    (struct problem){ .type = PROBLEM_RULE_VIOLATED,
+		.remedy = "Change what overrules it. If that is intended, change the rule or "
+			  "exclude this target from it." });
+	add_overruled(s, RULE_FACT_OVERRULED,
+	    (struct problem){ .type = PROBLEM_RULE_OVERRULED,
+		.remedy = "If this order is not intended, change one of the rules." });
+}
+
+void
+health_check_rules(const struct object_check *s)
+{
+	check_warnings(s);
+	check_failures(s);
+	if (s->object->kind == ROW_TARGET)
+		check_overruled(s);
+}
