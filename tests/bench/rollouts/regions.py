@@ -25,9 +25,9 @@ needs["CPU"] := ceil((input.ready_replicas * input.metrics.cpu_avg) / cpu) if cp
 
 no_scale_in contains "calls are slow" if input.metrics.p99_latency_ms > 2000
 
-at_least["a critical service"] := 6 if input.deployment == "web"
+at_least["a critical service"] := 4 if input.deployment == "cart"
 
-at_most["the platform's limit"] := 80
+at_most["the platform's limit"] := goal.max
 """
 
 
@@ -115,7 +115,7 @@ def regions(seed):
             ],
             {
                 "tracked": {
-                    "web": {"cpu": 0.6},
+                    "web": {"cpu": 0.6, "max": 80},
                     "api": {"request_rate": 30},
                     "cart": {"cpu": 0.65, "request_rate": 32},
                     "search": {"request_rate": 28},

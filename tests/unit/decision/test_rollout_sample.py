@@ -6,7 +6,7 @@ import re
 import bench_rollouts
 
 EXPECTED = {
-    "rules/tracked.web.cpu=6": ("harmful", "stopped"),
+    "rules/tracked.web.max=8": ("harmful", "stopped"),
     "rules/tracked.web.cpu=0.57": ("harmless", "promoted"),
     "rules/timeouts.stock=30": ("harmful", "stopped"),
 }
