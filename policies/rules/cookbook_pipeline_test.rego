@@ -13,11 +13,15 @@ web := {
 	"settings": {"scale_down": {"stabilization": "20s"}},
 }
 
-# Returns the result after a minute with the same metrics. `spec` is merged into that of `web`.
-outcome(spec, metrics, documents) := results[6] if {
-	ticks := [{"time": friday_noon + (i * 10000000000), "input": {"metrics": metrics}} | some i in numbers.range(0, 6)]
+# Returns the result after one tick for each item of `series`. `spec` is merged into `web`.
+last_result(spec, series, documents) := results[count(series) - 1] if {
+	ticks := [{"time": friday_noon + (i * 10000000000), "input": {"metrics": metrics}} | some i, metrics in series]
 	results := regent.pipeline(object.union(web, spec), ticks) with data.external as documents with data.regent as {}
 }
+
+a_minute_of(metrics) := [metrics | some _ in numbers.range(0, 6)]
+
+outcome(spec, metrics, documents) := last_result(spec, a_minute_of(metrics), documents)
 
 size(spec, request_rate, documents) := outcome(spec, {"request_rate": request_rate}, documents).desired
 
@@ -64,8 +68,9 @@ test_highest_need_applies if {
 	outcome(follower, {"request_rate": 50, "upstream_replicas": 2}, {}).desired == 5
 }
 
-test_rule_that_lacks_its_metric_blocks_a_scale_in if {
-	size({"parameters": {"per_upstream_replica": 0.5}}, 10, {}) == 4
+test_rule_that_loses_its_metric_blocks_a_scale_in if {
+	series := array.concat([{"request_rate": 10, "upstream_replicas": 8}], a_minute_of({"request_rate": 10}))
+	last_result({"parameters": {"per_upstream_replica": 0.5}}, series, {}).desired == 4
 }
 
 test_max_overrules_every_rule if size(object.union(critical, {"max": 5}), 20, {}) == 5
