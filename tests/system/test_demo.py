@@ -112,10 +112,10 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         "replicas keep up",
         "payments +is repaired",
         r"circuit \S+ -> closed",
-        r"-> 9: .*database connections \(database.rego:3\)",
+        "has 9 replicas for the sale",
         "is rolled back",
         "FAILED",
-        "version 1 stays active",
+        "version 2 stays active",
         "is the new leader",
         "replicas keep up",
         "back in the cluster",
@@ -150,9 +150,11 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     commands = [line.split() for line in demo.output.splitlines() if "/regent -s " in line]
     for argv in commands:
         wait_until(lambda: output_of(argv), 60, " ".join(argv))
-    assert f"{scaled[1]}  {scaled[2]}" in wait_until(
+    decisions = wait_until(
         lambda: output_of([*commands[0][:3], "decisions", "--limit=1000"]), 60, "the decisions"
     )
+    assert f"{scaled[1]}  {scaled[2]}" in decisions
+    assert "9 replicas: database connections (database.rego:3)" in decisions
     os.killpg(demo.process.pid, signal.SIGINT)
     demo.assert_ends_cleanly(0)
 

@@ -310,12 +310,13 @@ circuit_is_closed(struct demo *demo, struct diag *cause)
 	return demo->is_circuit_open ? err_set(cause, ERR_BUSY, "the circuit has not closed") : OK;
 }
 
+/* On a busy machine, checkout can be so far above the ceiling that the push needs an approval. */
 static enum err
 rules_are_pushed(struct demo *demo, struct diag *cause)
 {
 	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "rules",
-				    "--region", DEMO_REGION, "--yes", "--socket",
-				    demo_daemons_socket(&demo->daemons), NULL },
+				    "--region", DEMO_REGION, "--yes", "--approve", "the demo",
+				    "--socket", demo_daemons_socket(&demo->daemons), NULL },
 	    cause);
 }
 
