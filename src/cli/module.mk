@@ -123,8 +123,8 @@ regent_SOURCES = \
 	src/cli/rego/file_watch.c \
 	src/cli/rego/file_watch.h \
 	src/cli/rego/fmt.c \
-	src/cli/rego/input_schemas.c \
-	src/cli/rego/input_schemas.h \
+	src/cli/rego/static_check.c \
+	src/cli/rego/static_check.h \
 	src/cli/rego/loader.c \
 	src/cli/rego/loader.h \
 	src/cli/rego/opa_config.c \

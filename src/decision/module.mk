@@ -68,6 +68,14 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/series.h \
 	src/decision/pipeline/series_circuit.c \
 	src/decision/policy/call_settings_check.c \
+	src/decision/policy/check.c \
+	src/decision/policy/check.h \
+	src/decision/policy/check_calls.c \
+	src/decision/policy/check_domain.c \
+	src/decision/policy/check_index.c \
+	src/decision/policy/check_infer.c \
+	src/decision/policy/check_input.c \
+	src/decision/policy/check_internal.h \
 	src/decision/policy/circuit_rules.c \
 	src/decision/policy/default_policy.c \
 	src/decision/policy/exemption.c \
@@ -182,3 +190,13 @@ dist_policy_schema_DATA = \
 	src/decision/policy/schema/circuit-input.json \
 	src/decision/policy/schema/scaling-answer.json \
 	src/decision/policy/schema/scaling-input.json
+
+# Embeds the schemas for the static check, as rows of a name and a C string literal.
+CLEANFILES += src/decision/policy/schemas.inc
+$(src_decision_libdecision_la_OBJECTS): | src/decision/policy/schemas.inc
+src/decision/policy/schemas.inc: $(dist_policy_schema_DATA)
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && for file in $^; do \
+		echo "{ \"$$(basename $$file .json)\","; \
+		sed 's/^ *//; s/[\\"?]/\\&/g; s/.*/"&"/' $$file; \
+		echo '},'; \
+	done >$@.new && mv $@.new $@

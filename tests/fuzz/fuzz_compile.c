@@ -1,7 +1,9 @@
 /* Fuzzes the Rego compiler and checks the postconditions that compile.h
- * documents. The first byte selects the options. */
+ * documents. What compiles also goes through the static check of bundles.
+ * The first byte selects the options. */
 #include <assert.h>
 
+#include "decision/policy/check.h"
 #include "rego/compile/compile.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/visit.h"
@@ -50,6 +52,21 @@ check_result(const struct compiled *compiled)
 	}
 }
 
+static void
+check_as_bundle(struct arena *arena, struct str text, enum rego_version version)
+{
+	const struct rego_source source = { "fuzz.rego", text, version };
+	const struct bundle bundle = { .sources = &source,
+		.n_sources = 1,
+		.scaling = "data.scaling",
+		.circuit = "data.circuit_breaker" };
+	struct rego_errors errors = { .arena = arena }, warnings = { .arena = arena };
+	const struct policy_check check = { .errors = &errors, .warnings = &warnings };
+	enum err e = policy_check_sources(&bundle, &check);
+
+	assert((e == OK) == (errors.list.n == 0));
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -70,6 +87,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		else
 			assert(errors.list.n > 0);
 	}
+	if (errors.list.n == 0)
+		check_as_bundle(arena, text, mode & 8 ? REGO_V0 : REGO_V1);
 	arena_free(arena);
 	return 0;
 }

@@ -74,11 +74,12 @@ def shell_blocks(markdown):
         ("input", "decision/policy/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
         ("input", "decision/policy/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
         ("input", "decision/policy/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
+        ("input", "decision/policy/rule_kinds.def", r'^RULE\(\w+, "(\w+)"'),
     ],
 )
 def test_topic_has_every_row_of_its_generated_table(topic, table, row):
     rows, text = re.findall(row, read("src", table), re.M), help_text(topic)
-    assert len(rows) > 2
+    assert len(rows) >= 2
     for name in rows:
         assert re.search(rf" - (\S+[.\[\]])?{name}(_total|_info|_bucket)?[ :]", text), name
 
@@ -620,35 +621,65 @@ def run_check(folder, text, *words, manifest=None):
 
 
 @pytest.mark.parametrize(
-    "package,ref,valid",
+    "package,ref,outcome",
     [
-        ("scaling", "input.metrics.p99_latency_ms", True),
-        ("scaling", "input.metrics.p99_latency", False),
-        ("scaling", "input.window.short.metrics.eror_rate", False),
-        ("scaling", "input.curent_replicas", False),
-        ("scaling", "input.metrics.queue_depth", True),  # a gauge
-        ("scaling", "input.metrics.p95_latency_ms", True),  # a query
-        ("circuit_breaker", "input.metrics.consecutive_failures", True),
-        ("circuit_breaker", "input.metrics.queue_depth", False),
-        ("circuit_breaker", "input.current_replicas", False),
-        ("mine", "input.metrics.p99_latency", True),  # not an entry point
+        ("scaling", "input.metrics.p99_latency_ms", "valid"),
+        ("scaling", "input.metrics.p99_latency", "warning"),  # It may be a custom metric.
+        ("scaling", "input.window.short.metrics.eror_rate", "warning"),
+        ("scaling", "input.curent_replicas", "error"),
+        ("scaling", "input.metrics.queue_depth", "valid"),  # a gauge
+        ("scaling", "input.metrics.p95_latency_ms", "valid"),  # a query
+        ("circuit_breaker", "input.metrics.consecutive_failures", "valid"),
+        ("circuit_breaker", "input.metrics.queue_depth", "warning"),
+        ("circuit_breaker", "input.current_replicas", "error"),
+        ("mine", "input.metrics.p99_latency", "valid"),  # not an entry point
     ],
 )
-def test_check_applies_the_input_schema_to_entry_points(tmp_path, package, ref, valid):
-    result = run_check(tmp_path, f"package {package}\n\nx := {ref}\n")
-    assert (result.code == OK) == valid, result
-    assert valid or f"policy.rego:3: rego_type_error: undefined ref: {ref}" in result.err
+def test_check_applies_the_input_schema_to_entry_points(tmp_path, package, ref, outcome):
+    rule = "admit" if package == "circuit_breaker" else "desired_replicas"
+    text = f"package {package}\n\n{rule} := {ref}\n"
+    result = run_check(tmp_path, text)
+    assert (result.code != OK) == (outcome == "error"), result
+    assert ("policy.rego:3: " in result.err and ref in result.err) == (outcome != "valid")
+    assert (run_check(tmp_path, text, "--strict").code == OK) == (outcome == "valid")
 
 
 def test_check_follows_the_manifest_and_an_explicit_schema(tmp_path):
-    text = "package mine\n\nratio := input.metrics.p99_latency\n"
-    assert run_check(tmp_path, text, manifest={"scaling": "mine"}).code != OK
-    assert run_check(tmp_path, text, manifest={"scaling": "mine", "circuit": "mine"}).code == OK
+    text = "package mine\n\ndesired_replicas := input.spec.min\n\nopen := input.spec.min > 1\n"
+    both = {"scaling": "mine", "circuit": "mine"}
+    assert run_check(tmp_path, text, manifest={"scaling": "mine"}).code == OK
+    assert "policy.rego:5: " in run_check(tmp_path, text, manifest=both).err
     (tmp_path / "schema.json").write_text('{"type": "object"}')
     assert run_check(tmp_path, text, "-s", str(tmp_path / "schema.json")).code == OK
 
 
-def test_push_reports_misspelled_input_fields(dev, tmp_path):
+def test_check_knows_the_data_in_the_folder(tmp_path):
+    text = "package scaling\n\ndesired_replicas := data.scaling.size\n"
+    assert run_check(tmp_path, text).code != OK
+    (tmp_path / "data.json").write_text('{"scaling": {"size": 3}}')
+    assert run_check(tmp_path, text).code == OK
+
+
+def test_check_and_push_refuse_a_mistake_alike(dev, tmp_path):
+    text = 'package rules.a\n\ntrip contains "errors" if input.metrics.error_rate > 10\n'
+    checked = run_check(tmp_path, text)
+    pushed = dev.regent("bundle", "push", str(tmp_path), "--region", "xw", "--approve", "try it")
+    for result in checked, pushed:
+        assert result.code != OK and "policy.rego:3: " in result.err and "write 0.1" in result.err
+
+
+def test_optimized_build_keeps_rules_acceptable(dev, tmp_path):
+    policy, archive = tmp_path / "policy", str(tmp_path / "bundle.tar.gz")
+    policy.mkdir()
+    (policy / "a.rego").write_text('package rules.a\n\nsize := 6\n\nat_least["x"] := size + 1\n')
+    built = run_regent(
+        "policy", "build", "-O", "2", "-e", "rules", "-o", archive, "-b", str(policy)
+    )
+    assert built.code == OK and built.err == "", built
+    assert dev.regent("bundle", "push", archive, "--region", "xv").code == OK
+
+
+def test_push_warns_of_a_misspelled_metric(dev, tmp_path):
     text = "package scaling\n\ndesired_replicas := input.metrics.{}\n"
 
     def push(name, *words):
@@ -656,9 +687,9 @@ def test_push_reports_misspelled_input_fields(dev, tmp_path):
         return dev.regent("bundle", "push", str(tmp_path), "--region", "xy", *words)
 
     result = push("p99_latency", "--strict")
-    assert result.code == REFUSED and "undefined ref: input.metrics.p99_latency" in result.err
+    assert result.code == REFUSED and "did you mean `p99_latency_ms`" in result.err
     result = push("p99_latency")
-    assert result.code == OK and "undefined ref: input.metrics.p99_latency" in result.err
+    assert result.code == OK and "did you mean `p99_latency_ms`" in result.err
     result = push("p99_latency_ms", "--strict")
     assert result.code == OK and result.err == ""
 
@@ -671,7 +702,9 @@ def test_check_with_region_knows_its_gauges_and_queries(dev, tmp_path):
     )
 
     def code(ref):
-        (tmp_path / "policy.rego").write_text(f"package scaling\n\nx := input.metrics.{ref}\n")
+        (tmp_path / "policy.rego").write_text(
+            f"package scaling\n\ndesired_replicas := input.metrics.{ref}\n"
+        )
         return run_regent(
             "check", str(tmp_path), "--region", "xx", env={"REGENT_SOCKET": dev.any().socket}
         ).code

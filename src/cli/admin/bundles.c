@@ -53,7 +53,8 @@ static void
 describe_active(const char *region, const struct row_active *active, struct buf *out)
 {
 	if (!active->known)
-		buf_printf(out, "No bundle is active in region %s, so the default behavior applies.\n", region);
+		buf_printf(out,
+		    "No bundle is active in region %s, so the default behavior applies.\n", region);
 	else
 		buf_printf(out, "Version %" PRIu64 "%s is active in region %s.\n", active->version,
 		    str_eq_c(active->region, region) ? "" : " of the default bundle (*)", region);
@@ -81,7 +82,8 @@ read_active(const struct call *call, struct row_active *ret)
 static bool
 is_answer(enum exit_code code)
 {
-	return code != EXIT_USAGE && code != EXIT_UNREACHABLE && code != EXIT_UNKNOWN && code != EXIT_NOLEADER;
+	return code != EXIT_USAGE && code != EXIT_UNREACHABLE && code != EXIT_UNKNOWN &&
+	    code != EXIT_NOLEADER;
 }
 
 /* Runs a command that may change the active bundle, and ends by saying which one that is. JSON has
@@ -109,7 +111,8 @@ run_and_report_active(const struct call *call, enum exit_code (*run)(const struc
 		    { "version", wire_u64(call->arena, active.version) });
 	if (result.tag == VALUE_OBJECT) {
 		show_value(&options->client,
-		    value_object_with(call->arena, result, value_string_c("active_bundle"), summary));
+		    value_object_with(call->arena, result, value_string_c("active_bundle"),
+			summary));
 		return code;
 	}
 	describe_active(options->region, &active, &text);
@@ -160,7 +163,7 @@ push_bundle(const struct call *call)
 		return client_error_diag(EXIT_REFUSED, &diag);
 	}
 	if (!options->no_activate)
-		code = confirm_input_fields(&options->confirm, &client, call->arena,
+		code = confirm_check_warnings(&options->confirm, &client, call->arena,
 		    options->region, buf_str(&archive));
 	if (code == EXIT_OK)
 		code = confirm_and_call(&options->confirm, &client, call->arena, "bundle push",

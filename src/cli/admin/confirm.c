@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/resource_limits.h"
-#include "cli/rego/input_schemas.h"
+#include "cli/rego/static_check.h"
 #include "cli/rollout/wait.h"
 
 #define ACTIVATE_QUESTION "Activate this bundle anyway?"
@@ -83,33 +83,32 @@ compile_exceeds_limit(const struct bundle *bundle)
 
 	if (pid == 0) {
 		IGNORE_RESULT(setitimer(ITIMER_PROF, &limit, NULL));
-		_exit(rego_compile(bundle->sources, bundle->n_policies, &opts, &policy,
+		_exit(rego_compile(bundle->sources, bundle->n_sources, &opts, &policy,
 			  &(struct rego_errors){ .arena = arena_new() }) != OK);
 	}
 	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFSIGNALED(status);
 }
 
 enum exit_code
-confirm_input_fields(const struct confirm_options *confirm, const struct client_options *options,
+confirm_check_warnings(const struct confirm_options *confirm, const struct client_options *options,
     struct arena *arena, const char *region, struct str archive)
 {
 	const struct bundle_options opts = { .unverified = true };
-	struct buf warnings = { 0 };
+	struct rego_errors errors = { .arena = arena }, warnings = { .arena = arena };
+	struct policy_check check = { .errors = &errors, .warnings = &warnings };
 	struct bundle bundle;
 	enum exit_code code;
 
 	if (bundle_read_archive_with(arena, archive, &opts, &bundle, NULL) != OK ||
 	    compile_exceeds_limit(&bundle))
 		return EXIT_OK; /* the controller reports the error */
-	code = input_schemas_check_bundle(arena, options, region, &bundle, &warnings);
-	if (code == EXIT_OK && warnings.len != 0) {
-		command_print_error(&warnings);
-		if (confirm->strict ||
-		    (is_interactive(confirm) && !confirm_prompt(ACTIVATE_QUESTION)))
-			code = client_error(EXIT_REFUSED, "aborted; nothing was changed");
-	}
-	buf_fini(&warnings);
-	return code;
+	code = static_check_fetch_metrics(arena, options, region, &check.custom_metrics);
+	if (code != EXIT_OK || policy_check_sources(&bundle, &check) != OK || warnings.list.n == 0)
+		return code;
+	static_check_print_warnings(&warnings);
+	if (confirm->strict || (is_interactive(confirm) && !confirm_prompt(ACTIVATE_QUESTION)))
+		return client_error(EXIT_REFUSED, "aborted; nothing was changed");
+	return EXIT_OK;
 }
 
 #define RESPONSE(FIELD) \
@@ -147,7 +146,8 @@ print_rule_counts(struct arena *arena, struct value rules)
 		rule_count_read(rules.items[i], &count);
 		source = arena_printf(arena, STR_FMT ":%" PRIu64, STR_ARG(count.file), count.line);
 		if (count.matches != UINT64_MAX)
-			matches = arena_printf(arena, "%" PRIu64 " of %" PRIu64, count.matches, count.evaluated);
+			matches = arena_printf(arena, "%" PRIu64 " of %" PRIu64, count.matches,
+			    count.evaluated);
 		rows[i] = OBJECT(arena, { "rule", value_string(count.rule) },
 		    { "reason", wire_text(count.reason) }, { "source", value_string_c(source) },
 		    { "matches", value_string_c(matches) });
@@ -176,7 +176,8 @@ judge_dry_run(struct value args, struct value findings)
 	wire_dry_run_read(findings, &result);
 	if (result.reason.len == 0 || wire_str_or(args, "approve", STR("")).len != 0)
 		return EXIT_OK;
-	return client_error(EXIT_REFUSED, "the dry run did not pass: " STR_FMT, STR_ARG(result.reason));
+	return client_error(EXIT_REFUSED, "the dry run did not pass: " STR_FMT,
+	    STR_ARG(result.reason));
 }
 
 enum exit_code

@@ -44,7 +44,7 @@ struct confirm_options {
 	"circuit in the region. A harmful version is held: nothing changes " \
 	"unless you pass --approve, or a rollout judges it. Other evaluation " \
 	"errors, undefined results, results that differ widely from the " \
-	"active version's and references to unknown input fields are " \
+	"active version's and the warnings of regent policy check are " \
 	"reported on standard error. On a terminal you are then asked to " \
 	"confirm. Otherwise the command continues unless --strict is set. A " \
 	"rollback skips the dry run and the prompt."
@@ -52,11 +52,9 @@ struct confirm_options {
 /* Prints `question` on standard error, and returns true if the user answers yes. */
 bool confirm_prompt(const char *question);
 
-/* Type-checks the bundle in `archive` against the region's input schemas and
- * warns about unknown input fields. A dry run cannot detect those if the rule
- * has a default. Returns EXIT_REFUSED if there are warnings and --strict is set
- * or the user declines. */
-MUST_CHECK enum exit_code confirm_input_fields(const struct confirm_options *confirm,
+/* Prints the warnings of the static check for the bundle in `archive`; the controller reports its
+ * errors. Returns EXIT_REFUSED if there are warnings and --strict is set or the user declines. */
+MUST_CHECK enum exit_code confirm_check_warnings(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, const char *region,
     struct str archive);
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cli/backtest/replay.h"
+#include "cli/rego/static_check.h"
 
 enum {
 	BEST_EFFORT_TARGETS_MAX = 10, /* above this, a best-effort run uses minute resolution */
@@ -211,6 +212,7 @@ load_policies(struct replay_job *job)
 	struct buf archive = { 0 }, baseline = { 0 }, documents = { 0 };
 	struct arena *arena = job->arena;
 	uint64_t version = client_parse_version(path); /* 0 for a path */
+	struct bundle candidate;
 	enum exit_code code = EXIT_OK;
 
 	if (version != 0)
@@ -224,6 +226,10 @@ load_policies(struct replay_job *job)
 	if (code == EXIT_OK &&
 	    replay_compile(arena, buf_str(&archive), buf_str(&documents), &job->policy,
 		&job->diag) != OK)
+		code = EXIT_ERROR;
+	if (code == EXIT_OK && version == 0 &&
+	    (bundle_read_archive(arena, buf_str(&archive), &candidate, &job->diag) != OK ||
+		!static_check_passes(arena, &candidate)))
 		code = EXIT_ERROR;
 	if (code == EXIT_OK)
 		code = download_baseline(job, region, &baseline);

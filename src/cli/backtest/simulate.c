@@ -9,6 +9,7 @@
 #include "cli/rego/loader.h"
 #include "cli/backtest/replay.h"
 #include "cli/backtest/simulate.h"
+#include "cli/rego/static_check.h"
 #include "storage/state/state.h"
 
 enum {
@@ -312,12 +313,10 @@ read_policy(const struct call *call, const char *path, struct policy **ret)
 	struct bundle bundle;
 	enum err e = bundle_read_with(call->arena, path, &opts, &bundle, &diag);
 
+	if (e == OK && !static_check_passes(call->arena, &bundle))
+		return EXIT_FAILED;
 	if (e == OK)
 		e = policy_new(&bundle, ret, &errors, &diag);
-	if (e == OK)
-		e = bundle_check_entries(&bundle, policy_rego(*ret), &diag);
-	if (e == OK)
-		e = policy_check_rules(policy_rego(*ret), &bundle, &diag);
 	if (e == OK)
 		return EXIT_OK;
 	if (errors.list.n == 0)

@@ -362,6 +362,24 @@ add_compared(struct buf *out)
 }
 
 static void
+add_rule_kinds(struct buf *out)
+{
+	static const char *const objects[] = { [RULE_FOR_TARGETS] = "targets",
+		[RULE_FOR_CIRCUITS] = "circuits",
+		[RULE_FOR_BOTH] = "targets and circuits" };
+
+	for (const struct rule_kind_info *k = rule_kinds; k < rule_kinds + RULE__COUNT; k++) {
+		if (k->type == RULE_TYPE_NUMBERS)
+			buf_printf(out, "* `%s[REASON] := N` (%s; %g to %g): ", k->name,
+			    objects[k->objects], k->least, k->most);
+		else
+			buf_printf(out, "* `%s contains REASON` (%s): ", k->name,
+			    objects[k->objects]);
+		add_description(str_from_c(k->meaning), out);
+	}
+}
+
+static void
 add_limits(struct buf *out)
 {
 	struct buf text = { 0 };
@@ -381,6 +399,10 @@ reference_table_add(struct str name, struct buf *out)
 {
 	if (str_eq_c(name, "limits")) {
 		add_limits(out);
+		return true;
+	}
+	if (str_eq_c(name, "rule_kinds")) {
+		add_rule_kinds(out);
 		return true;
 	}
 	if (str_eq_c(name, "comparison")) {

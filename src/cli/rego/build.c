@@ -6,6 +6,7 @@
 #include "cli/rego/loader.h"
 #include "opa/bundle/roots.h"
 #include "cli/rego/signing_options.h"
+#include "decision/policy/check.h"
 #include "api/row/row.h"
 
 struct build_options {
@@ -339,6 +340,50 @@ check(struct builder *b)
 	return e;
 }
 
+static void
+warn(const char *subject, const char *text)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out, "warning: %s: %s\n", subject, text);
+	command_print_error(&out);
+	buf_fini(&out);
+}
+
+/* Returns true if a push would accept the rules in their present form. */
+static bool
+passes_static_check(const struct builder *b)
+{
+	struct rego_errors errors = { .arena = b->arena };
+	struct bundle bundle = { .scaling = "data.scaling", .circuit = "data.circuit_breaker" };
+
+	if (b->bundles.n != 0)
+		bundle = b->bundles.items[0];
+	bundle.sources = b->sources.items;
+	bundle.n_sources = b->sources.n;
+	bundle.data = b->data;
+	return policy_check_sources(&bundle, &(struct policy_check){ .errors = &errors }) == OK;
+}
+
+/* Undoes the optimization of composable rules, because decisions cite their definitions, and an
+ * inlined constant would be left as an unknown rule. If that is not enough, undoes all of it. */
+static void
+keep_rules(struct builder *b, const struct rego_source *originals)
+{
+	for (size_t i = 0; i < b->sources.n; i++) {
+		struct value root = value_get(rego_package_keys(&originals[i], b->arena),
+		    value_int(0));
+
+		if (value_eq(root, value_string_c("rules")) ||
+		    value_eq(root, value_string_c("teams")))
+			b->sources.items[i] = originals[i];
+	}
+	if (passes_static_check(b))
+		return;
+	memcpy(b->sources.items, originals, b->sources.n * sizeof(*originals));
+	warn("the bundle is not optimized", "a push would refuse the optimized rules");
+}
+
 static MUST_CHECK enum err
 optimize(struct builder *b)
 {
@@ -349,25 +394,23 @@ optimize(struct builder *b)
 		.entries = b->options->entrypoints.items,
 		.n_entries = b->options->entrypoints.n };
 	struct row_manifest manifest;
+	const struct rego_source *originals = NULL;
+	enum err e;
 
 	if (b->options->optimize == 0)
 		return OK;
 	row_manifest_read(b->manifest, &manifest);
 	opts.roots = manifest.roots;
-	return tool_optimize(b->arena, b->sources.items, b->sources.n, &opts, &b->errors, &b->diag);
+	if (passes_static_check(b))
+		originals = arena_memdup(b->arena, b->sources.items,
+		    b->sources.n * sizeof(*originals));
+	e = tool_optimize(b->arena, b->sources.items, b->sources.n, &opts, &b->errors, &b->diag);
+	if (e == OK && originals != NULL)
+		keep_rules(b, originals);
+	return e;
 }
 
 /* -- Writing -------------------------------------------------------------- */
-
-static void
-warn(const char *subject, const char *text)
-{
-	struct buf out = { 0 };
-
-	buf_printf(&out, "warning: %s: %s\n", subject, text);
-	command_print_error(&out);
-	buf_fini(&out);
-}
 
 /* Formats a module. It stays as it is if the formatted text would not parse or
  * would have another meaning. */

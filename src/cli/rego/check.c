@@ -1,6 +1,8 @@
 /* regent check: parses, compiles and type-checks Rego files, like `opa check`. */
-#include "cli/rego/input_schemas.h"
-#include "decision/pipeline/pipeline.h"
+#include <unistd.h>
+
+#include "cli/rego/loader.h"
+#include "cli/rego/static_check.h"
 
 struct check_options {
 	struct policy_options policy;
@@ -55,27 +57,118 @@ check_v0(struct arena *arena, const struct policy_paths *paths, struct rego_erro
 	    rego_check_syntax(load.sources.items, load.sources.n, paths->capabilities, errors);
 }
 
-/* Checks the bundles' entry points, and the call settings of policies for Regent. */
 static enum err
-check_entry_points(struct rego_policy *policy, const struct policy_bundles *bundles,
-    const struct rego_options *opts, struct rego_errors *errors)
+check_manifests(const struct rego_policy *policy, const struct policy_bundles *bundles,
+    struct rego_errors *errors)
 {
-	const char *circuit = "data.circuit_breaker";
 	struct diag diag = { 0 };
 
-	for (size_t i = 0; i < bundles->list.n; i++) {
+	for (size_t i = 0; i < bundles->list.n; i++)
 		if (bundle_check_entries(&bundles->list.items[i], policy, &diag) != OK) {
 			rego_error_add(errors, REGO_OK, NULL, "%s: %s", diag.file, diag.text);
 			return ERR_REFUSED;
 		}
-		if (rego_policy_has_path(policy, bundles->list.items[i].circuit))
-			circuit = bundles->list.items[i].circuit;
+	return OK;
+}
+
+/* Reads directories as bundles even without --bundle, because a push would see their manifests
+ * and their data. A directory that is no valid bundle has neither. */
+static void
+add_directories(struct arena *arena, const struct rego_policy *policy,
+    const struct policy_paths *paths)
+{
+	static const char *const packages[] = { "data.rules", "data.teams", "data.scaling",
+		"data.circuit_breaker" };
+	const struct bundle_options opts = { .unverified = true,
+		.empty = true,
+		.links = true,
+		.ignore = paths->options->ignore.items,
+		.n_ignore = paths->options->ignore.n };
+	bool is_for_regent = false;
+
+	for (size_t i = 0; i < ARRAY_LEN(packages); i++)
+		is_for_regent |= rego_policy_has_path(policy, packages[i]);
+	for (size_t i = 0; i < paths->n_data; i++) {
+		const char *manifest = arena_printf(arena, "%s/.manifest", paths->data[i]);
+		struct bundle bundle;
+
+		if ((is_for_regent || access(manifest, R_OK) == 0) &&
+		    bundle_read_with(arena, paths->data[i], &opts, &bundle, NULL) == OK)
+			avec_push(arena, &paths->loaded_bundles->list, bundle);
 	}
-	if (opts->n_inputs == 0 ||
-	    policy_check_call_settings(policy, circuit, opts->data, &diag) == OK)
-		return OK;
-	rego_error_add(errors, REGO_OK, NULL, "%s:%u: %s", diag.file, diag.row, diag.text);
-	return ERR_REFUSED;
+}
+
+/* Runs the check of a push on all paths together. */
+static enum err
+check_for_regent(struct arena *arena, const struct rego_policy *policy,
+    const struct policy_bundles *bundles, const struct policy_check *check)
+{
+	struct bundle all = { .scaling = "data.scaling",
+		.circuit = "data.circuit_breaker",
+		.data = value_object_from(NULL, 0) };
+
+	for (size_t i = 0; i < bundles->list.n; i++) {
+		const struct bundle *bundle = &bundles->list.items[i];
+
+		all.data = value_merge(arena, all.data, bundle->data);
+		if (rego_policy_has_path(policy, bundle->scaling))
+			all.scaling = bundle->scaling;
+		if (rego_policy_has_path(policy, bundle->circuit))
+			all.circuit = bundle->circuit;
+		if (rego_policy_has_path(policy, bundle->request))
+			all.request = bundle->request;
+	}
+	return policy_check_compiled(policy, &all, check);
+}
+
+static enum exit_code
+print_errors(const struct check_options *options, const struct rego_errors *errors)
+{
+	struct buf out = { 0 };
+
+	if (options->format == CHECK_JSON)
+		report_errors_json(errors, &out);
+	else
+		policy_format_errors(errors, options->bundle, &out);
+	command_print_error(&out);
+	buf_fini(&out);
+	return EXIT_FAILED;
+}
+
+static enum exit_code
+check_compiled(const struct call *call, const struct rego_policy *policy,
+    const struct policy_paths *paths, struct rego_errors *errors)
+{
+	const struct check_options *options = call->options;
+	const struct client_options client = { .region = options->region };
+	struct rego_errors warnings = { .arena = call->arena };
+	struct policy_check check = {
+		.may_be_foreign = true, .errors = errors, .warnings = &warnings
+	};
+	/* Explicit schemas or capabilities mean that the policies do not take Regent's inputs. */
+	bool is_foreign = options->schema != NULL || paths->capabilities != NULL;
+	enum exit_code code = EXIT_OK;
+
+	if (!is_foreign)
+		add_directories(call->arena, policy, paths);
+	if (check_manifests(policy, paths->loaded_bundles, errors) != OK)
+		return print_errors(options, errors);
+	if (is_foreign)
+		return EXIT_OK;
+	if (options->region != NULL)
+		code = static_check_fetch_metrics(call->arena, &client, options->region,
+		    &check.custom_metrics);
+	if (code != EXIT_OK)
+		return code;
+	if (check_for_regent(call->arena, policy, paths->loaded_bundles, &check) != OK)
+		return print_errors(options, errors);
+	code = warnings.list.n != 0 && (options->strict || options->region != NULL) ? EXIT_FAILED :
+										      EXIT_OK;
+	if (options->format != CHECK_JSON)
+		static_check_print_warnings(&warnings);
+	else if (code != EXIT_OK)
+		return print_errors(options, &warnings);
+	return code;
 }
 
 static enum exit_code
@@ -96,7 +189,6 @@ check_run(const struct call *call)
 		.errors_max = options->max_errors };
 	struct rego_errors errors = { .arena = call->arena, .limit = options->max_errors };
 	struct rego_policy *policy = NULL;
-	struct buf out = { 0 };
 	struct diag diag = { 0 };
 	struct load load = { 0 };
 	enum exit_code code;
@@ -118,27 +210,12 @@ check_run(const struct call *call)
 		e = policy_read(call->arena, &paths, &load, &errors);
 	if (options->bundle)
 		opts.data = load.data;
-	/* Explicit schemas or capabilities mean that the policies do not take
-	 * Regent's inputs. */
-	if (e == OK && options->schema == NULL && opts.capabilities == NULL) {
-		code = input_schemas_add(call->arena, &paths, options->region, &opts);
-		if (code != EXIT_OK)
-			return code;
-	}
 	if (e == OK)
 		e = rego_compile(load.sources.items, load.sources.n, &opts, &policy, &errors);
-	if (e == OK)
-		e = check_entry_points(policy, &bundles, &opts, &errors);
+	code = e == OK ? check_compiled(call, policy, &paths, &errors) :
+			 print_errors(options, &errors);
 	rego_policy_unref(policy);
-	if (e == OK)
-		return EXIT_OK;
-	if (options->format == CHECK_JSON)
-		report_errors_json(&errors, &out);
-	else
-		policy_format_errors(&errors, options->bundle, &out);
-	command_print_error(&out);
-	buf_fini(&out);
-	return EXIT_FAILED;
+	return code;
 }
 
 const struct command command_policy_check = {
@@ -148,9 +225,9 @@ const struct command command_policy_check = {
 	.args_max = SIZE_MAX,
 	.summary = "Check Rego files for syntax and compile errors",
 	.about =
-	    "The packages that decide targets and circuits (scaling and circuit_breaker, or those "
-	    "named in .manifest) are type-checked against Regent's input schemas; see regent help "
-	    "input. --schema replaces those schemas.",
+	    "The packages that Regent evaluates (rules.*, teams.*, scaling and circuit_breaker) "
+	    "get the same check as in regent bundle push; see regent help input. With --strict "
+	    "or --region, its warnings are failures too. --schema and --capabilities turn it off.",
 	.options = check_table,
 	.options_size = sizeof(struct check_options),
 	.run = check_run,

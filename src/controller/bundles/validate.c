@@ -14,6 +14,7 @@
 #include "base/resource_limits.h"
 #include "daemon/sandbox.h"
 #include "decision/pipeline/pipeline.h"
+#include "decision/policy/check.h"
 #include "rego/tool.h"
 
 /* Limits for a bundle's tests. */
@@ -143,11 +144,20 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 	}
 	validation->scales = has_rules || rego_policy_has_path(policy, bundle->scaling);
 	validation->breaks = has_rules || rego_policy_has_path(policy, bundle->circuit);
-	if (policy_check_rules(policy, bundle, &diag) == OK &&
-	    policy_check_call_settings(policy, bundle->circuit, bundle->data, &diag) == OK)
-		return true;
-	validation_fail_diag(validation, &diag);
-	return false;
+	return true;
+}
+
+/* `policy` includes the tests. `bundle` lacks data.external, whose values may change. */
+static bool
+check_rules(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    const struct rego_policy *policy)
+{
+	struct rego_errors errors = { .arena = arena };
+
+	if (policy_check_compiled(policy, bundle, &(struct policy_check){ .errors = &errors }) !=
+	    OK)
+		return fail_with_errors(validation, "the bundle fails the check: ", &errors);
+	return true;
 }
 
 static void
@@ -256,7 +266,8 @@ run_checks(struct validation *validation, struct arena *arena, const struct bund
 	if (policy != NULL && check_roots(validation, bundle, policy) &&
 	    check_reserved_paths(validation, bundle, policy) &&
 	    check_entry_points(validation, bundle, policy) &&
-	    compile_tests(validation, arena, with_data, &tested))
+	    compile_tests(validation, arena, with_data, &tested) &&
+	    check_rules(validation, arena, bundle, tested))
 		IGNORE_RESULT(test_with_pipeline(validation, arena, with_data, tested));
 	rego_policy_unref(policy);
 	rego_policy_unref(tested);

@@ -2,17 +2,14 @@
  * through local variables, other rules, data and object.union(), and checks the names
  * and constants that it finds. The dry run and each evaluation check the rest. */
 #include "api/row/call_settings.h"
-#include "decision/policy/internal.h"
+#include "decision/policy/check_internal.h"
 #include "rego/syntax/parse.h"
 
-/* What lies beyond these limits counts as computed. */
-enum { FOLLOW_DEPTH_MAX = 24, STEPS_MAX = 1000000 };
+/* What lies beyond this depth counts as computed. */
+enum { FOLLOW_DEPTH_MAX = 24 };
 
 struct checker {
-	const struct rego_policy *rego;
-	struct value data;
-	struct arena *arena;
-	size_t steps;
+	struct analysis *analysis;
 	struct diag *diag;
 	bool failed;
 };
@@ -97,12 +94,13 @@ has_conditions(const struct ast_rule *rule)
 static void
 check_rules(struct checker *c, struct position from, const struct ast_list *ref)
 {
-	for (size_t i = 0; i < rego_policy_n_rules(c->rego) && c->steps++ < STEPS_MAX; i++) {
+	for (size_t i = 0; i < rego_policy_n_rules(c->analysis->rego) && analysis_step(c->analysis);
+	     i++) {
 		struct position at = from;
 		const struct ast_list *path;
 		size_t k = ref->n;
 
-		at.rule = rego_policy_rule_ast(c->rego, i);
+		at.rule = rego_policy_rule_ast(c->analysis->rego, i);
 		path = &at.rule->path;
 		if (!policy_ref_starts_with(path, ref))
 			continue;
@@ -117,7 +115,7 @@ check_rules(struct checker *c, struct position from, const struct ast_list *ref)
 static void
 check_ref(struct checker *c, struct position at, const struct ast_term *ref)
 {
-	struct value v = c->data;
+	struct value v = c->analysis->data;
 
 	if (!str_eq_c(policy_ref_part(&ref->list, 0), "data"))
 		return;
@@ -140,7 +138,7 @@ is_var(const struct ast_term *term, struct str name)
 static void
 check_var(struct checker *c, struct position at, struct str name)
 {
-	for (size_t i = 0; i < at.rule->body.n && c->steps++ < STEPS_MAX; i++) {
+	for (size_t i = 0; i < at.rule->body.n && analysis_step(c->analysis); i++) {
 		const struct ast_expr *expr = at.rule->body.exprs[i];
 		struct ast_term *const *args;
 		const struct ast_list *op;
@@ -173,7 +171,7 @@ check_term(struct checker *c, struct position at, const struct ast_term *term)
 {
 	struct value v;
 
-	if (c->failed || at.depth++ == FOLLOW_DEPTH_MAX || c->steps++ >= STEPS_MAX)
+	if (c->failed || at.depth++ == FOLLOW_DEPTH_MAX || !analysis_step(c->analysis))
 		return;
 	if (term->kind == TERM_VAR)
 		check_var(c, at, term->var);
@@ -185,39 +183,15 @@ check_term(struct checker *c, struct position at, const struct ast_term *term)
 		if (descend(c, &member, term->object.pairs[i].key))
 			check_term(c, member, term->object.pairs[i].val);
 	}
-	if (term_to_value(c->arena, term, &v) == OK)
+	if (term_to_value(c->analysis->arena, term, &v) == OK)
 		check_value(c, at, term, v);
 }
 
-static void
-check_package(struct checker *c, const char *package)
-{
-	struct rego_errors errors = { .arena = c->arena };
-	struct ast_term *ref;
-
-	if (parse_term_text(c->arena, str_from_c(arena_printf(c->arena, "%s.settings", package)),
-		&ref, &errors) == OK &&
-	    ref->kind == TERM_REF)
-		check_rules(c, (struct position){ 0 }, &ref->list);
-}
-
 enum err
-policy_check_call_settings(const struct rego_policy *rego, const char *circuit, struct value data,
-    struct diag *diag)
+check_settings_rule(struct analysis *a, const struct ast_list *path, struct diag *diag)
 {
-	struct checker c = { .rego = rego, .data = data, .arena = arena_new(), .diag = diag };
-	const char *checked = circuit;
-	struct str namespace;
+	struct checker c = { .analysis = a, .diag = diag };
 
-	check_package(&c, circuit);
-	for (size_t i = 0; i < rego_policy_n_rules(rego); i++) {
-		const char *package = rego_policy_rule(rego, i).package;
-
-		if (is_settings_rule(rego, i, &namespace) && strcmp(package, checked) != 0) {
-			check_package(&c, package);
-			checked = package;
-		}
-	}
-	arena_free(c.arena);
+	check_rules(&c, (struct position){ 0 }, path);
 	return c.failed ? ERR_REFUSED : OK;
 }

@@ -184,26 +184,3 @@ circuit_rules_analyze(const struct rego_policy *rego, const char *package)
 	    (rules.allow_decides || (rules.can_deny && !rules.has_exceptions));
 	return rules;
 }
-
-void
-policy_warn_circuit_rules(const struct rego_policy *rego, const char *package, struct buf *out)
-{
-	struct circuit_rules rules = circuit_rules_analyze(rego, package);
-
-	if (rules.request_deny != NULL)
-		buf_printf(out,
-		    "Warning: %s:%u: this `deny` rejects no call that the circuit admits; it only "
-		    "overrules an `allow` for a rejected call "
-		    "(see `regent help circuit-breaking`)\n",
-		    rules.request_deny->loc.file, rules.request_deny->loc.row);
-	if (rules.allow_decides && !rules.can_deny && !rules.has_admit)
-		buf_printf(out,
-		    "Warning: %s.allow is never false, so it opens no circuit; "
-		    "add `deny if not allow`\n",
-		    package);
-	if (rules.bad_strategy != NULL)
-		buf_printf(out,
-		    "Warning: %s:%u: only `strategy := \"adaptive\"` without a condition "
-		    "has an effect; set other strategies in a circuit's spec\n",
-		    rules.bad_strategy->loc.file, rules.bad_strategy->loc.row);
-}

@@ -5,23 +5,22 @@
 #include "api/wire/wire.h"
 #include "decision/policy/tick.h"
 
-/* X(ident, entry, rule, type): the rules that the pipeline evaluates. A rule of
- * type NOTE does not decide anything. */
+/* X(ident, entry, rule): the rules that the pipeline evaluates. */
 #define POLICY_QUERIES(X) \
 	BUNDLE_DECIDING_RULES(X) \
-	X(REASONS, scaling, "reasons", NOTE) \
-	X(SETTINGS, circuit, "settings", NOTE) \
-	X(ROLLOUT, POLICY_ROLLOUT, "deny", NOTE)
+	X(REASONS, scaling, "reasons") \
+	X(SETTINGS, circuit, "settings") \
+	X(ROLLOUT, POLICY_ROLLOUT, "deny")
 #define POLICY_ROLLOUT "data.regent.rollout"
 
 enum query {
-#define X(ident, entry, rule, type) QUERY_##ident,
+#define X(ident, entry, rule) QUERY_##ident,
 	POLICY_QUERIES(X)
 #undef X
 };
 enum {
 	QUERY__COUNT = 0
-#define X(ident, entry, rule, type) +1
+#define X(ident, entry, rule) +1
 	POLICY_QUERIES(X)
 #undef X
 };

@@ -1,4 +1,4 @@
-/* Compiles a region's bundle into a policy, validates its rules and settings,
+/* Compiles a region's bundle into a policy, validates its settings,
  * and computes the layered settings of each object. */
 #include "decision/forecast/forecast.h"
 #include "decision/policy/internal.h"
@@ -150,7 +150,7 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	const struct {
 		const char *entry, *rule;
 	} queries[] = {
-#define X(ident, entry, rule, type) { entry, rule },
+#define X(ident, entry, rule) { entry, rule },
 		POLICY_QUERIES(X)
 #undef X
 	};
@@ -176,114 +176,6 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	    policy->settings_rules.n != 0;
 	policy->has_rollout_rules = has_rule(policy, POLICY_ROLLOUT, "deny");
 	return e;
-}
-
-/* A rule's type is checked by compiling a comparison with a value of the
- * expected type. */
-enum rule_type { NOTE, ANY, NUMBER, NUMBERS, TEXT, BOOL };
-static const struct {
-	const char *comparison, *name;
-} types[] = {
-	[NOTE] = { NULL, NULL },
-	[ANY] = { NULL, NULL },
-	[NUMBER] = { " = 0", "a number" },
-	[NUMBERS] = { "[_] = 0", "an object of numbers" },
-	[TEXT] = { " = \"\"", "a string" },
-	[BOOL] = { " = true", "a boolean" },
-};
-
-struct expected_rule {
-	const char *entry, *rule;
-	enum rule_type type;
-};
-
-static bool
-can_have_type(struct rego_policy *rego, const char *path, enum rule_type type)
-{
-	const struct rego_options options = { 0 };
-	struct rego_errors errors = { .arena = arena_new() };
-	struct rego_query *query = NULL;
-	struct buf text = { 0 };
-	bool possible;
-
-	buf_printf(&text, "%s%s", path, types[type].comparison);
-	possible = rego_prepare(rego, buf_str(&text), &options, &query, &errors) == OK ||
-	    errors.list.items[0].code != REGO_TYPE;
-	rego_query_free(query);
-	buf_fini(&text);
-	arena_free(errors.arena);
-	return possible;
-}
-
-static enum err
-check_rule(struct rego_policy *rego, const char *path, enum rule_type type, struct diag *diag)
-{
-	struct rego_rule_info rule = { .file = NULL };
-	size_t n = rego_policy_n_rules(rego);
-
-	if (types[type].comparison == NULL || can_have_type(rego, path, type))
-		return OK;
-	for (size_t i = 0; i < n; i++) {
-		rule = rego_policy_rule(rego, i);
-		if (strcmp(rule.path, path) == 0)
-			break;
-	}
-	return err_at(diag, ERR_REFUSED, rule.file, rule.row, 0,
-	    "%s can never be %s, so it cannot decide anything", path, types[type].name);
-}
-
-/* Checks the rules of the package `entry`, if it exists. */
-static enum err
-check_rules(struct rego_policy *rego, const char *entry, const struct expected_rule *rules,
-    size_t n, struct diag *diag)
-{
-	struct buf path = { 0 }, names = { 0 };
-	bool decides = !rego_policy_has_path(rego, entry);
-	enum err e = OK;
-
-	for (size_t i = 0; e == OK && i < n; i++) {
-		if (rules[i].entry != entry)
-			continue;
-		buf_clear(&path);
-		buf_printf(&path, "%s.%s", entry, rules[i].rule);
-		if (rego_policy_has_path(rego, buf_cstr(&path))) {
-			/* Call settings have an effect of their own. */
-			decides |= rules[i].type != NOTE || i == QUERY_SETTINGS;
-			e = check_rule(rego, buf_cstr(&path), rules[i].type, diag);
-		} else if (rules[i].type != NOTE) {
-			buf_printf(&names, "%s%s", names.len == 0 ? "" : ", ", rules[i].rule);
-		}
-	}
-	if (e == OK && !decides)
-		e = err_set(diag, ERR_REFUSED,
-		    "%s cannot decide anything: define one of the rules %s", entry,
-		    buf_cstr(&names));
-	buf_fini(&path);
-	buf_fini(&names);
-	return e;
-}
-
-enum err
-policy_check_rules(struct rego_policy *rego, const struct bundle *bundle, struct diag *diag)
-{
-	const char *scaling = bundle->scaling, *circuit = bundle->circuit;
-	const struct expected_rule rules[] = {
-#define X(ident, entry, rule, type) { entry, rule, type },
-		POLICY_QUERIES(X)
-#undef X
-	};
-	enum err e = check_rules(rego, scaling, rules, ARRAY_LEN(rules), diag);
-
-	/* A bundle of settings alone configures the built-in policy's guards. */
-	if (!rego_policy_has_path(rego, "data.rules") &&
-	    !rego_policy_has_path(rego, "data.teams") && !rego_policy_has_path(rego, scaling) &&
-	    !rego_policy_has_path(rego, circuit) &&
-	    (bundle->n_policies != 0 || value_object_get_c(bundle->data, "regent") == NULL))
-		return err_set(diag, ERR_REFUSED,
-		    "the bundle has no entry point: it needs a package rules.NAME, "
-		    "teams.NAMESPACE, %s or %s",
-		    scaling + strlen("data."), circuit + strlen("data."));
-	return e != OK ? e : check_rules(rego, circuit, rules, ARRAY_LEN(rules), diag);
 }
 
 void

@@ -56,15 +56,7 @@ MUST_CHECK enum err policy_new(const struct bundle *bundle, struct policy **ret,
 
 /* Frees a policy; `policy` may be NULL. */
 void policy_free(struct policy *policy);
-/* Checks that each existing entry point has a deciding rule of a usable type.
- * Without one, the policy would silently change nothing. Returns ERR_REFUSED. */
-MUST_CHECK enum err policy_check_rules(struct rego_policy *rego, const struct bundle *bundle,
-    struct diag *diag);
-/* Checks the names and constants in all branches of the rule `settings` of the package
- * `circuit`, and of those under `rules` and `teams`.
- * `data` may be undefined. Returns ERR_REFUSED with the file and line. */
-MUST_CHECK enum err policy_check_call_settings(const struct rego_policy *rego, const char *circuit,
-    struct value data, struct diag *diag);
+
 /* Returns the compiled modules, which the policy owns. */
 struct rego_policy *policy_rego(const struct policy *policy);
 
@@ -121,9 +113,6 @@ MUST_CHECK enum err policy_find_exemption(const struct policy *policy, struct st
     const struct rego_eval *eval, struct arena *arena, const char **ret_reason, struct diag *diag);
 /* Returns true if `deny`, the value of that rule, is true or a set with any message. */
 bool policy_denies(struct value deny);
-/* Appends a warning for each kind of rule in `package` that does less than it appears to. */
-void policy_warn_circuit_rules(const struct rego_policy *rego, const char *package,
-    struct buf *out);
 
 /* Settings */
 

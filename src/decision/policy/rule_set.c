@@ -1,7 +1,7 @@
 /* Finds the composable rules of a bundle, and prepares one query for each definition. */
 #include <stdlib.h>
 
-#include "decision/policy/internal.h"
+#include "decision/policy/check_internal.h"
 
 const struct rule_kind_info rule_kinds[RULE__COUNT] = {
 #define RULE(id, name, objects, type, least, most, meaning) \
@@ -112,6 +112,23 @@ by_package(const void *a, const void *b)
 	return (x->rego_index > y->rego_index) - (x->rego_index < y->rego_index);
 }
 
+/* Restricts each `warn` to the objects whose input it reads. Otherwise a condition such as
+ * `not input.spec.slo` would hold for every circuit. */
+static void
+assign_warnings(struct rule_set *set, const struct rego_policy *rego)
+{
+	struct analysis analysis;
+
+	analysis_init(&analysis, rego);
+	for (size_t i = 0; i < set->rules.n; i++) {
+		struct rule *rule = &set->rules.items[i];
+
+		if (rule->kind == RULE_WARN)
+			rule->objects = infer_rule_objects(&analysis, rule->rego_index);
+	}
+	analysis_fini(&analysis);
+}
+
 enum err
 rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors *errors)
 {
@@ -120,6 +137,8 @@ rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors
 	*set = (struct rule_set){ .arena = arena_new() };
 	for (size_t i = 0; e == OK && i < rego_policy_n_rules(rego); i++)
 		e = add_rule(set, rego, i, errors);
+	if ((set->kinds & RULE_BIT(RULE_WARN)) != 0)
+		assign_warnings(set, rego);
 	if (set->rules.n != 0)
 		qsort(set->rules.items, set->rules.n, sizeof(*set->rules.items), by_package);
 	return e;

@@ -175,16 +175,15 @@ bool bundle_covers_package(const struct bundle *bundle, const char *package);
 /* Finds the first rule outside the bundle's roots. Returns false if there is none. */
 bool bundle_find_unowned_rule(const struct bundle *bundle, const struct rego_policy *policy,
     struct rego_rule_info *ret);
-/* X(ident, entry, rule, type): the decision rules of each entry point. An entry
- * point's package must define at least one of them. `type` is the required
- * result type, or ANY if it differs between requests and circuits. */
+/* X(ident, entry, rule): the decision rules of each entry point. An entry
+ * point's package must define at least one of them. */
 #define BUNDLE_DECIDING_RULES(X) \
-	X(DESIRED, scaling, "desired_replicas", NUMBER) \
-	X(DECISION, circuit, "decision", TEXT) \
-	X(OPEN, circuit, "open", BOOL) \
-	X(ADMIT, circuit, "admit", NUMBER) \
-	X(ALLOW, circuit, "allow", ANY) \
-	X(DENY, circuit, "deny", ANY)
+	X(DESIRED, scaling, "desired_replicas") \
+	X(DECISION, circuit, "decision") \
+	X(OPEN, circuit, "open") \
+	X(ADMIT, circuit, "admit") \
+	X(ALLOW, circuit, "allow") \
+	X(DENY, circuit, "deny")
 /* Checks that the entry points named in the manifest exist in `policy`. Returns
  * ERR_REFUSED, suggesting the closest name. */
 MUST_CHECK enum err bundle_check_entries(const struct bundle *bundle,

@@ -253,7 +253,7 @@ static const struct {
 	size_t at; /* The entry point's offset, as in `entries`. */
 	const char *name;
 } rules[] = {
-#define X(ident, entry, rule, type) { offsetof(struct bundle, entry), rule },
+#define X(ident, entry, rule) { offsetof(struct bundle, entry), rule },
 	BUNDLE_DECIDING_RULES(X)
 #undef X
 	    { offsetof(struct bundle, request), "allow" },

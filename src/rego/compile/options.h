@@ -25,14 +25,6 @@ struct rego_schema {
 	struct value schema;
 };
 
-/* The input schema for the rules of one package. Even if the schema allows
- * additional properties, a name that is close to a declared one is rejected as
- * a misspelling. */
-struct rego_input {
-	const char *package; /* "data.scaling" */
-	struct value schema;
-};
-
 struct rego_capabilities;
 
 struct rego_options {
@@ -64,8 +56,6 @@ struct rego_options {
 	bool data_last; /* Checks `data` only if there is no other error. */
 	const struct rego_schema *schemas; /* Borrowed while compiling. */
 	size_t n_schemas;
-	const struct rego_input *inputs; /* Borrowed; ignored if a schema is at []. */
-	size_t n_inputs;
 	const struct rego_builtin *builtins; /* Custom builtins; copied. */
 	size_t n_builtins; /* At most REGO_BUILTINS_MAX. */
 	/* Restricts builtins and features; NULL allows all. It must outlive the

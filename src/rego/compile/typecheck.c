@@ -146,7 +146,6 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule, stru
 	const struct type *type;
 
 	t->work = 0;
-	typing_input(t, rule);
 	if (t->scopes != 0) {
 		outer = type_env_new(t, rules);
 		typing_annotations(t, outer, rule, &errors);

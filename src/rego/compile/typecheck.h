@@ -38,14 +38,11 @@ struct typing {
 	struct arena *rules_arena; /* Holds the rule types, which queries use later. */
 	struct var_set builtins; /* Cache of builtin types, in `data`. */
 	const struct type *input; /* From a schema, or NULL. */
-	bool input_of_package; /* `input` is from a per-package schema. */
-	const struct ast_module *input_for; /* The module that `input` was chosen for. */
 	/* The annotations of the current module's package and its ancestors. */
 	VEC(const struct ast_annotation *) enclosing;
 	const struct ast_module *enclosing_module;
 	unsigned scopes; /* The result of typing_scopes(). */
 	const struct type **schemas; /* Cache, parallel to the options' `schemas`. */
-	const struct type **inputs; /* Cache, parallel to the options' `inputs`. */
 	const bool *replaced; /* From graph_replaced(), or NULL. */
 	struct map relaxed; /* Maps `with` targets to struct type_node. */
 	unsigned work;
@@ -132,8 +129,6 @@ void typing_refs(struct typing *t, const struct type_env *env, struct ast_expr *
 
 /* Schemas (typecheck_schema.c) */
 
-/* Selects the input type for the rule's package, if the options provide one. */
-void typing_input(struct typing *t, const struct ast_rule *rule);
 /* Returns a bit mask of the annotation scopes that declare schemas. */
 unsigned typing_scopes(const struct compiler *c);
 /* Applies the schema annotations of a rule to `env`. */

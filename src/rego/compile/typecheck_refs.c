@@ -12,7 +12,6 @@ struct ref_check {
 	const struct type_env *env; /* The innermost environment. */
 	struct type_errors *errors;
 	const struct ast_list *ref;
-	bool input_of_package; /* `ref` is checked against a per-package schema. */
 };
 
 static void check_terms(struct ref_check *r, struct ast_expr *expr);
@@ -299,44 +298,6 @@ check_empty(struct ref_check *r, const struct type *type, size_t i)
 		invalid_part(r, i, have, keys, NULL);
 }
 
-/* Returns false if the first difference is between digits: p95_latency_ms is
- * not a misspelling of p99_latency_ms. */
-static bool
-differs_in_non_digit(struct str a, struct str b)
-{
-	static const char digits[] = "0123456789";
-
-	for (size_t i = 0; i < MIN(a.len, b.len); i++)
-		if (a.p[i] != b.p[i])
-			return memchr(digits, a.p[i], 10) == NULL ||
-			    memchr(digits, b.p[i], 10) == NULL;
-	return true;
-}
-
-/* Returns true if `name` is not in `keys`, but is a prefix of a key or within
- * two edits of one. */
-static bool
-is_misspelled(struct value name, struct value keys)
-{
-	enum { EDITS_MAX = 2, NAME_MIN = 4 };
-	bool near = false;
-
-	if (name.tag != VALUE_STRING || name.len < NAME_MIN)
-		return false;
-	for (uint32_t i = 0; i < keys.len; i++) {
-		struct str written = value_str(name), key;
-
-		if (value_eq(keys.items[i], name))
-			return false;
-		if (keys.items[i].tag != VALUE_STRING)
-			continue;
-		key = value_str(keys.items[i]);
-		near |= str_starts_with(key, written) ||
-		    (str_distance(key, written) <= EDITS_MAX && differs_in_non_digit(key, written));
-	}
-	return near;
-}
-
 /* Checks the parts from `i` on, which index a value of `type`. */
 static void
 check_parts(struct ref_check *r, const struct type *type, size_t i)
@@ -368,13 +329,6 @@ check_parts(struct ref_check *r, const struct type *type, size_t i)
 				one_of = keys_of_type(arena, type);
 				invalid_part(r, i, NULL, keys, &one_of);
 				return;
-			}
-			if (r->input_of_package) {
-				one_of = keys_of_type(arena, type);
-				if (is_misspelled(key, one_of)) {
-					invalid_part(r, i, NULL, keys, &one_of);
-					return;
-				}
 			}
 			type = next;
 			continue;
@@ -445,9 +399,7 @@ check_unknown(struct ref_check *r)
 
 	if (root && r->t->input != NULL && str_eq(head->var, STR("input")))
 		type = r->t->input;
-	r->input_of_package = type != &type_any && r->t->input_of_package;
 	check_parts(r, type, root ? 1 : 0);
-	r->input_of_package = false;
 }
 
 /* Checks part `i` as a key of `node` in `env`. If the key is missing, restarts

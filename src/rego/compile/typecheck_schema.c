@@ -42,30 +42,6 @@ stage_input_schema(struct compiler *c)
 	arena_free(arena);
 }
 
-void
-typing_input(struct typing *t, const struct ast_rule *rule)
-{
-	const struct rego_options *options = t->c->options;
-	const char *package;
-
-	if (options->n_inputs == 0 || t->c->compiled->input != NULL || t->input_for == rule->module)
-		return;
-	t->input_for = rule->module;
-	package = ref_text(t->c, rule->module->package);
-	if (t->inputs == NULL)
-		t->inputs = arena_zalloc(t->arena, options->n_inputs * sizeof(*t->inputs));
-	t->input = NULL;
-	for (size_t i = 0; i < options->n_inputs; i++) {
-		if (strcmp(package, options->inputs[i].package) != 0)
-			continue;
-		if (t->inputs[i] == NULL)
-			MUST(schema_to_type(t->arena, options->inputs[i].schema, &t->inputs[i],
-				 NULL) == OK);
-		t->input = t->inputs[i];
-	}
-	t->input_of_package = t->input != NULL;
-}
-
 /* Returns true if the ref, which starts with `schema`, names the path. */
 static bool
 ref_matches_path(const struct ast_list *ref, struct value path)

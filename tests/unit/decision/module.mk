@@ -23,6 +23,7 @@ decision_tests = \
 	tests/unit/decision/circuit/test_outlier \
 	tests/unit/decision/policy/test_policy \
 	tests/unit/decision/policy/test_rollout_rules \
+	tests/unit/decision/policy/test_check \
 	tests/unit/decision/policy/test_schema \
 	tests/unit/decision/target/test_metric_status \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
@@ -96,6 +97,7 @@ tests_unit_decision_pipeline_test_leader_changes_LDADD = $(DECISION_LIBS) $(TEST
 tests_unit_decision_circuit_test_outlier_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_policy_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_rollout_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_policy_test_check_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_subscriptions_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

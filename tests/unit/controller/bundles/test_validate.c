@@ -124,7 +124,7 @@ TEST(bundle_without_entry_point_is_rejected)
 
 	file_put(w, "other.rego", "package other\n\nx := 1\n");
 	assert_int_equal(validate(w), ERR_REFUSED);
-	expect_error(w, "neither data.scaling nor data.circuit_breaker");
+	expect_error(w, "no entry point");
 }
 
 TEST(a_package_without_a_rule_that_decides_is_refused)
@@ -136,19 +136,14 @@ TEST(a_package_without_a_rule_that_decides_is_refused)
 	    "package scaling\n\n"
 	    "desired_replica := 3\n\nreasons := \"none\"\n");
 	assert_int_equal(validate(w), ERR_REFUSED);
-	expect_error(w,
-	    "data.scaling cannot decide anything: define one of the rules desired_replicas, "
-	    "proposals, ratio");
+	expect_error(w, "data.scaling cannot decide anything");
 }
 
 TEST(a_rule_that_can_have_no_usable_type_is_refused)
 {
 	static const char *const rules[][2] = {
 		{ "desired_replicas := \"three\"", "a number" },
-		{ "desired_replicas := {1 | input.x}", "a number" },
-		{ "proposals := {\"a\": \"three\"}", "an object of numbers" },
-		{ "proposals[name] := \"3\" if some name in input.x", "an object of numbers" },
-		{ "ratio := true", "a number" },
+		{ "desired_replicas := {1 | data.x}", "a number" },
 	};
 	struct env *w = *state;
 
@@ -160,27 +155,24 @@ TEST(a_rule_that_can_have_no_usable_type_is_refused)
 		    arena_printf(w->arena, "package scaling\n\n%s\n", rules[i][0]));
 		assert_int_equal(validate(w), ERR_REFUSED);
 		expect_error(w, "scaling.rego:3");
-		expect_error(w, arena_printf(w->arena, "can never be %s", rules[i][1]));
+		expect_error(w, arena_printf(w->arena, "must be %s", rules[i][1]));
 	}
 }
 
 TEST(a_rule_that_may_have_a_usable_type_passes)
 {
 	static const char *const rules[] = {
-		"desired_replicas := input.x",
+		"desired_replicas := data.x",
 		"desired_replicas := data.x.y",
 		"default desired_replicas := null\n\ndesired_replicas := 3 if x",
-		"desired_replicas := round(input.x * 1.5)",
-		"proposals.latency := 3 if input.x",
-		"proposals[name] := n if some name, n in input.x",
-		"proposals := {\"a\": 1, \"b\": \"unknown\"}",
+		"desired_replicas := round(data.x * 1.5)",
 	};
 	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		w->n_sources = 0;
 		file_put(w, "scaling.rego",
-		    arena_printf(w->arena, "package scaling\n\nx := input.x\n\n%s\n", rules[i]));
+		    arena_printf(w->arena, "package scaling\n\nx := data.x\n\n%s\n", rules[i]));
 		if (validate(w) != OK)
 			fail_msg("%s: %s", rules[i], buf_cstr(&w->validation.error));
 	}
@@ -223,7 +215,7 @@ TEST(any_rule_that_decides_makes_an_entry_point)
 	static const struct {
 		const char *entry, *rule;
 	} rules[] = {
-#define X(ident, entry, rule, type) { #entry, rule },
+#define X(ident, entry, rule) { #entry, rule },
 		BUNDLE_DECIDING_RULES(X)
 #undef X
 	};
@@ -236,7 +228,7 @@ TEST(any_rule_that_decides_makes_an_entry_point)
 		    "{\"%s\":\"mine\"}}}",
 		    rules[i].entry);
 		file_put(w, "mine.rego",
-		    arena_printf(w->arena, "package mine\n\n%s := input.x\n", rules[i].rule));
+		    arena_printf(w->arena, "package mine\n\n%s := data.x\n", rules[i].rule));
 		if (validate(w) != OK)
 			fail_msg("%s: %s", rules[i].rule, buf_cstr(&w->validation.error));
 	}

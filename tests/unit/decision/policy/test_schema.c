@@ -164,13 +164,12 @@ TEST(result_schemas_accept_usable_results)
 	} cases[] = {
 		{ "scaling-answer", "{\"desired_replicas\": 4}", true },
 		{ "scaling-answer",
-		    "{\"proposals\": {\"a\": 4.5}, \"mine\":"
+		    "{\"desired_replicas\": 4.5, \"mine\":"
 		    " \"x\", \"reasons\": [\"r\"]}",
 		    true },
 		{ "scaling-answer", "{\"desired_replicas\": \"4\"}", false },
 		{ "scaling-answer", "{\"desired_replicas\": 1e300}", false },
-		{ "scaling-answer", "{\"proposals\": {\"a\": -1}}", false },
-		{ "scaling-answer", "{\"ratio\": -0.1}", false },
+		{ "scaling-answer", "{\"desired_replicas\": -1}", false },
 		{ "circuit-answer", "{\"decision\": \"open_circuit\"}", true },
 		{ "circuit-answer", "{\"decision\": \"close\"}", false },
 		{ "circuit-answer", "{\"open\": 1}", false },
