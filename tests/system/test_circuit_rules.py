@@ -95,9 +95,11 @@ def test_callers_get_the_reason_the_exemption_and_the_settings(dev, tmp_path, sc
     for proxy in ("nginx", "haproxy"):
         headers, _ = request(agent, f"/v1/proxy/{proxy}?circuit=pay")
         assert headers["x-regent-reason"] == "2% errors  in K%C3%B6ln"
-    explained = lambda: dev.regent("explain", "circuit", f"{region}/shop/circuit/pay").out
+
+    def explained():
+        return dev.regent("explain", "circuit", f"{region}/shop/circuit/pay").out
+
     wait_until(lambda: "(errors.rego:3)" in explained(), 60, explained)
-    print(explained())
 
 
 @pytest.mark.parametrize("package", ["rules.calls", 'teams["my-shop"]'])

@@ -5,6 +5,8 @@
  *   CLOSED            almost no call gets a response OPEN
  *   CLOSED            some calls fail                HALF_OPEN trial
  *   CLOSED            a quorum of processes tripped  OPEN outage (outage.c)
+ *   CLOSED or trial   a `trip` rule matches          OPEN
+ *   OPEN by a rule    the rule has ended             CLOSED
  *   OPEN outage       a call succeeds                CLOSED
  *   OPEN              the timer expires              HALF_OPEN probes
  *   HALF_OPEN probes  probes fail                    OPEN
@@ -18,9 +20,8 @@
  * Only the adaptive strategy has trials. Otherwise the policy's verdict
  * opens the circuit, and successful probes close it.
  *
- * A verdict counts only while the circuit admits more calls than probes, and there is
- * evidence. Missing evidence never changes the state. In the half-open state
- * only calls of the current generation count. */
+ * A verdict counts only if there is evidence. Missing evidence never changes the state. In the
+ * half-open state only calls of the current generation count. */
 #include "decision/internal.h"
 
 enum row_state
@@ -272,14 +273,25 @@ closed_tick(struct breaker_ctx *m)
 
 /* Written verdicts beside the adaptive default */
 
-/* Opens a circuit that admits more than probes if a `trip` rule matches. Returns true if so. */
+/* Returns true if the window still describes the service, and not the breaker's own rejections.
+ * That includes the default's first open period: the default judges a sudden outage by the last
+ * seconds, and so can open just before a rule matches the whole window. */
+static bool
+can_apply_rules(const struct breaker *b)
+{
+	if (b->state == ROW_OPEN)
+		return b->source == VERDICT_DEFAULT && b->failed_rounds == 0 &&
+		    b->scheduled_ns == 0;
+	return b->state == ROW_CLOSED || b->stage != BREAKER_PROBES;
+}
+
+/* Opens the circuit if a `trip` rule matches. Returns true if it has done so. */
 static bool
 open_by_rule(struct breaker_ctx *m)
 {
 	const struct breaker_verdict verdict = { .open = true, .source = VERDICT_RULE };
-	const struct breaker *b = m->breaker;
 
-	if (!m->input->rule.matches || (b->state != ROW_CLOSED && b->stage == BREAKER_PROBES))
+	if (!m->input->rule.matches || !can_apply_rules(m->breaker))
 		return false;
 	if (!has_evidence(m))
 		m->ret->rule_limited_by = "a lack of calls or reports";

@@ -329,7 +329,7 @@ find_obstacle(const struct breaker_rules *rules, const struct breaker *breaker,
 {
 	if (breaker->mode == BREAKER_FORCED_CLOSED)
 		return rules->object->stop->known ? "the emergency stop" : "an override";
-	return decision->rule_limited_by;
+	return breaker->state == ROW_OPEN ? NULL : decision->rule_limited_by;
 }
 
 void

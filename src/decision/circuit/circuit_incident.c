@@ -43,7 +43,8 @@ awaits_probes(const struct breaker *b)
 static bool
 probes_failed(const struct circuit_ctx *d)
 {
-	return awaits_probes(&d->previous) && d->breaker.opens != d->previous.opens;
+	return awaits_probes(&d->previous) && d->previous.state == ROW_HALF_OPEN &&
+	    d->breaker.opens != d->previous.opens;
 }
 
 /* Returns when the breaker left the closed state, which is when it froze its input. */
@@ -115,7 +116,7 @@ incident_update(struct breaker_set *set, const struct circuit_ctx *primary,
 		*incident = (struct row_incident){
 			.known = true, .start = now_ns, .cause = incident_cause(primary)
 		};
-	/* A rule can open a circuit whose trial has begun the incident. */
+	/* A rule can take over an incident that the default verdict has begun. */
 	if (breaker_is_held_by_rule(&primary->breaker) &&
 	    !breaker_is_held_by_rule(&primary->previous) && primary->previous.state != ROW_CLOSED)
 		incident->cause = incident_cause(primary);

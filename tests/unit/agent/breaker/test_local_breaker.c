@@ -372,7 +372,8 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 		{ "open := input.metrics.consecutive_failures >= 2", true, 5 },
 		{ "open := input.metrics.consecutive_failures >= 23", false, 23 },
 		{ "open := false", false, 5 },
-		{ "open if input.metrics.request_rate >= 10", false, 5 },
+		{ "open if input.metrics.request_rate >= 10", true, 5 }, /* It is undefined. */
+		{ "open := input.metrics.request_rate >= 10", false, 5 },
 		{ "open := \"yes\"", false, 5 }, { "admit := 0.6", false, 5 },
 		{ "default open := false\nopen if input.metrics.p99_latency_ms > 500", false, 5 },
 		{ "unrelated := 1", true, 5 }, /* The built-in policy applies. */

@@ -95,6 +95,9 @@ status(struct test_case *test)
 	"	i * j < 0\n" \
 	"}\n"
 /* clang-format on */
+#define TRIP(limit) \
+	"package rules.a\nimport rego.v1\n" \
+	"trip contains \"errors\" if input.metrics.error_rate > " limit
 #define RATE(limit) \
 	RULES "open if input.metrics.error_rate >= " limit "\n" \
 	      "open := false if input.metrics.error_rate < " limit "\n"
@@ -111,9 +114,14 @@ static const struct {
 	/* A small sample must also have 50% failures. */
 	{ RATE("0.05"), 30, 6, "closed", "policy", "", "open" },
 	{ RATE("0.05"), 30, 15, "open", "policy", "", "open" },
-	/* An undefined result changes nothing. */
-	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 160, "closed", "policy",
-	    "no result", "undefined" },
+	/* Where no rule matches, the thresholds decide as they do without a bundle. */
+	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 160, "open", "thresholds",
+	    "no rule", "open" },
+	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 60, "closed", "thresholds",
+	    "no rule", "open" },
+	{ TRIP("0.9"), 200, 160, "open", "thresholds", "no rule", "open" },
+	{ TRIP("0.9"), 200, 60, "closed", "thresholds", "no rule", "open" },
+	{ TRIP("0.05"), 200, 12, "open", "policy", "errors (", "open" },
 	{ RULES "allow if input.metrics.error_rate < 0.7\n"
 		"deny if not allow\n",
 	    200, 160, "open", "policy", "", "open" },

@@ -116,6 +116,20 @@ TEST(default_is_adaptive_until_a_written_verdict_holds)
 	}
 }
 
+TEST(trip_takes_over_a_sudden_outage_from_the_default)
+{
+	struct fixture w;
+
+	begin(&w, "{}", FILES(ERRORS_ABOVE(0.1)));
+	assert_string_equal(next_state(&w, 0), "closed");
+	assert_string_equal(next_state(&w, 100), "open");
+	assert_string_equal(winner(&w), "");
+	for (int i = 0; i < TICK_LATE_S; i++)
+		second(&w, 3, 100, 100);
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "frozen"), "rule"), "errors");
+	fixture_fini(&w);
+}
+
 TEST(trip_overrules_the_share_of_a_policy)
 {
 	struct fixture w;

@@ -89,7 +89,6 @@ static const struct {
 	{ "decision := {\"deny\"}", TICK_UNUSABLE },
 	{ "open := \"true\"", TICK_UNUSABLE },
 	{ "open := 1.5", TICK_UNUSABLE },
-	{ "open := true if input.nothing", TICK_UNDEFINED },
 	{ "open := b if { some b in [true, false] }", TICK_ERROR },
 	{ "n := numbers.range(1, 100000)\nopen if { some x in n; "
 	  "some y in n; x + y < 0 }",
