@@ -35,6 +35,10 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/poller.h \
 	src/controller/bundles/push.c \
 	src/controller/bundles/reactivate.c \
+	src/controller/bundles/rule_conflicts.c \
+	src/controller/bundles/rule_conflicts.h \
+	src/controller/bundles/rule_counts.c \
+	src/controller/bundles/rule_counts.h \
 	src/controller/bundles/service.c \
 	src/controller/bundles/service.h \
 	src/controller/bundles/signature.c \

@@ -29,19 +29,24 @@ resource_approval(const struct resource *r, struct arena *arena)
 }
 
 /* Replaces the first line of the controller's message, which is the remedy for `regent`. The
- * remedy comes first, because a long message is truncated. */
+ * remedy comes first, because a long message is truncated. A single line has a remedy that an
+ * annotation cannot replace: only an author of the region may approve. */
 static void
 set_held(struct resource *r, const char *message)
 {
 	const char *newline = strchr(message, '\n');
 	char digest[SHA256_HEX_SIZE];
 
+	if (newline == NULL) {
+		cause_set(&r->rejected, "Held", "%s", message);
+		return;
+	}
 	content_digest(r, digest);
 	cause_set(&r->rejected, "Held",
 	    "the change needs approval: run `kubectl annotate --overwrite %s." CUSTOM_RESOURCE_GROUP
 	    " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
 	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest,
-	    newline == NULL ? message : newline + 1);
+	    newline + 1);
 }
 
 void

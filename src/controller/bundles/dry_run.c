@@ -29,6 +29,7 @@ struct affected_policy {
 	const struct bundle *bundles[SIDES]; /* NULL for the built-in policy */
 	struct value externals[SIDES];
 	struct value targets, circuits;
+	bool is_unchanged; /* as in struct dry_run_object */
 };
 
 struct dry_run_objects {
@@ -76,12 +77,12 @@ compile(const struct dry_run_ctx *ctx, const struct affected_policy *affected, i
 
 static void
 add_objects(const struct dry_run_ctx *ctx, enum row_object kind, struct value rows,
-    const struct policy_active *versions, struct dry_run_objects *objects)
+    const struct policy_active *versions, bool is_unchanged, struct dry_run_objects *objects)
 {
 	const struct spec_change *edit = ctx->options->spec;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions };
+		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions, is_unchanged };
 
 		if (edit != NULL)
 			object.rows[AFTER] = value_object_with(ctx->arena, rows.items[i],
@@ -91,16 +92,32 @@ add_objects(const struct dry_run_ctx *ctx, enum row_object kind, struct value ro
 }
 
 static struct value
+evaluate_size(const struct dry_run_ctx *ctx, struct tick *tick)
+{
+	const struct size_change *change = ctx->options->size;
+	const struct pipeline_observed observed = windows_get_observed(ctx->options->service->windows, change->key);
+	const char *conflict;
+
+	tick->active = compile(ctx, &ctx->policies.items[0], BEFORE);
+	conflict = rule_conflict_find(change, tick, &observed, ctx->arena);
+	return wire_object(ctx->arena, WIRE_FIELDS(dry_run, .reason = wire_text_c(conflict),
+	    .verdict = row_enum_value(ROW_ENUM_verdict, conflict == NULL ? ROW_VERDICT_PASSED : ROW_VERDICT_FAILED)));
+}
+
+static struct value
 evaluate_all(const struct dry_run_ctx *ctx)
 {
 	const struct bundle_service *service = ctx->options->service;
 	struct tick tick = tick_init(windows_store(service->windows), latest_tick_ns(0),
 	    (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
 	struct dry_run_objects objects = { 0 };
+	struct rule_counts *counts = NULL;
 
 	tick.queried = ctx->options->queried;
 	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
 	tick.scratch = arena_new();
+	if (ctx->options->size != NULL)
+		return OBJECT(ctx->arena, { "findings", evaluate_size(ctx, &tick) });
 	for (size_t i = 0; i < ctx->policies.n; i++) {
 		const struct affected_policy *p = &ctx->policies.items[i];
 		struct policy_active *versions = arena_array(ctx->arena, SIDES, sizeof(*versions));
@@ -113,10 +130,12 @@ evaluate_all(const struct dry_run_ctx *ctx)
 			    { "findings",
 				error_findings(ctx->arena, ROW_VERDICT_FAILED,
 				    "the policy would not compile") });
-		add_objects(ctx, ROW_TARGET, p->targets, versions, &objects);
-		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, &objects);
+		if (ctx->options->bundle != NULL && counts == NULL)
+			counts = rule_counts_new(ctx->arena, policy_rule_set(versions[AFTER].policy));
+		add_objects(ctx, ROW_TARGET, p->targets, versions, p->is_unchanged, &objects);
+		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, p->is_unchanged, &objects);
 	}
-	return dry_run_findings(ctx->options, &tick, objects.list.items, objects.list.n);
+	return dry_run_findings(ctx->options, &tick, objects.list.items, objects.list.n, counts);
 }
 
 static void
@@ -143,14 +162,29 @@ load_bundle(struct dry_run_ctx *ctx, struct state_view *view, struct str sha256,
 	return e;
 }
 
+static bool
+mentions(const struct bundle *bundle, const char *text)
+{
+	for (size_t i = 0; bundle != NULL && i < bundle->n_policies; i++)
+		if (str_find(bundle->sources[i].text, str_from_c(text), 0) >= 0)
+			return true;
+	return false;
+}
+
 /* Returns false if no policy names data.external or indexes `data` with a variable. */
 static bool
 may_read_documents(const struct bundle *bundle)
 {
-	for (size_t i = 0; bundle != NULL && i < bundle->n_policies; i++)
-		if (str_find(bundle->sources[i].text, STR("external"), 0) >= 0 ||
-		    str_find(bundle->sources[i].text, STR("data["), 0) >= 0)
-			return true;
+	return mentions(bundle, "external") || mentions(bundle, "data[");
+}
+
+/* Returns false if no policy names a rule of `kinds`, which is a mask of RULE_BIT(). */
+static bool
+may_have_rules(const struct bundle *bundle, unsigned kinds)
+{
+	for (int kind = 0; kind < RULE__COUNT; kind++)
+		if ((kinds & RULE_BIT(kind)) != 0 && mentions(bundle, rule_kinds[kind].name))
+			return mentions(bundle, "rules") || mentions(bundle, "teams");
 	return false;
 }
 
@@ -185,6 +219,10 @@ changes_only_labels(struct arena *arena, const struct spec_change *edit)
 static bool
 may_affect(const struct dry_run_ctx *ctx, const struct bundle *bundle)
 {
+	const struct size_change *size = ctx->options->size;
+
+	if (size != NULL)
+		return may_have_rules(bundle, value_defined(size->spec) ? RULE_LIMITS : RULE_BIT(RULE_AT_MOST));
 	if (ctx->options->document != NULL)
 		return may_read_documents(bundle);
 	if (ctx->options->spec == NULL || !changes_only_labels(ctx->arena, ctx->options->spec))
@@ -196,13 +234,18 @@ may_affect(const struct dry_run_ctx *ctx, const struct bundle *bundle)
 }
 
 bool
-dry_run_is_needless(struct state_view *view, struct str region, const struct spec_change *edit,
-    struct arena *arena)
+region_has_bundle(struct state_view *view, struct str region, struct arena *arena)
 {
 	struct value active;
 
-	return changes_only_labels(arena, edit) &&
-	    state_active(view, region, arena, &active, NULL) == ERR_NOTFOUND;
+	return state_active(view, region, arena, &active, NULL) != ERR_NOTFOUND;
+}
+
+bool
+dry_run_is_needless(struct state_view *view, struct str region, const struct spec_change *edit,
+    struct arena *arena)
+{
+	return changes_only_labels(arena, edit) && !region_has_bundle(view, region, arena);
 }
 
 /* Reads the objects that the change may affect. */
@@ -213,6 +256,10 @@ read_objects(const struct dry_run_ctx *ctx, struct state_view *view, struct str 
 	const struct spec_change *edit = ctx->options->spec;
 	enum err e;
 
+	if (ctx->options->size != NULL) {
+		p->targets = value_array(&ctx->options->size->row, 1);
+		return OK;
+	}
 	if (edit != NULL) {
 		p->targets = value_array(&edit->row, edit->kind == ROW_TARGET);
 		p->circuits = value_array(&edit->row, edit->kind == ROW_CIRCUIT);
@@ -238,6 +285,9 @@ add_policy(struct dry_run_ctx *ctx, struct state_view *view, struct str region,
 
 	if (e != OK || !may_affect(ctx, p.bundles[BEFORE]))
 		return e;
+	p.is_unchanged = ctx->options->bundle != NULL && str_eq_c(sha256, ctx->options->sha256);
+	if (p.is_unchanged && !may_have_rules(ctx->options->bundle, ~0U))
+		return OK;
 	e = read_objects(ctx, view, region, &p, diag);
 	if (e != OK || p.targets.len + p.circuits.len == 0)
 		return e;
@@ -268,12 +318,10 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 		return e;
 	row_active_read(row, &active);
 	/* A bundle for "*" applies only where a region has none of its own. */
-	if (options->bundle != NULL &&
-	    (str_eq_c(active.sha256, options->sha256) ||
-		(str_eq_c(options->region, "*") && str_eq(active.region, region))))
+	if (options->bundle != NULL && str_eq_c(options->region, "*") && str_eq(active.region, region))
 		return OK;
 	e = add_policy(ctx, view, region, &active, active.sha256, diag);
-	if (e != OK || options->bundle != NULL)
+	if (e != OK || options->bundle != NULL || options->size != NULL)
 		return e;
 	if (state_rollout_in_progress(&active.rollout))
 		return add_policy(ctx, view, region, &active, active.rollout.sha256, diag);
@@ -291,7 +339,7 @@ static enum err
 read_circuits(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
 {
 	const struct spec_change *edit = ctx->options->spec;
-	struct str region = STR("");
+	struct str region = ctx->options->size != NULL ? ctx->options->region : STR("");
 
 	if (edit != NULL && edit->kind == ROW_CIRCUIT)
 		return OK;
@@ -315,6 +363,9 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 		e = state_regions(view, ctx->arena, &regions, diag);
 	for (uint32_t i = 0; e == OK && i < regions.len; i++)
 		e = add_region(ctx, view, value_str(regions.items[i]), diag);
+	/* Rules are listed even if there is no object for them to match. */
+	if (ctx->policies.n == 0 && may_have_rules(ctx->options->bundle, ~0U))
+		avec_push(ctx->arena, &ctx->policies, ((struct affected_policy){ .bundles[AFTER] = ctx->options->bundle }));
 	if (e == OK && ctx->policies.n != 0)
 		e = read_circuits(ctx, view, diag);
 	state_view_close(view);
@@ -359,6 +410,7 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 	dry_run_output_read(parsed, &done);
 	ret->findings = done.findings;
 	ret->peaks = done.peaks.len == 0 ? VALUE_UNDEF : done.peaks;
+	ret->rules = done.rules.len == 0 ? VALUE_UNDEF : done.rules;
 	ret->settings = done.settings;
 	ret->may_pass_later = done.may_pass_later;
 	return OK;
@@ -393,6 +445,10 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 		request_add_note(options->request,
 		    "the stress tests cover the most affected objects, and leave out %llu",
 		    (unsigned long long)findings.unstressed);
+	if (result.rules.len > RULE_COUNTS_LISTED_MAX && options->request != NULL) {
+		request_add_note(options->request, "the matches of %u more rules are not listed", result.rules.len - RULE_COUNTS_LISTED_MAX);
+		result.rules = value_array(result.rules.items, RULE_COUNTS_LISTED_MAX);
+	}
 	if (result.settings.len != 0 && options->request != NULL && options->spec == NULL)
 		request_add_note(options->request, "changed settings of " STR_FMT,
 		    STR_ARG(result.settings));

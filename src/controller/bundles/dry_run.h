@@ -1,6 +1,7 @@
 /* Dry run of a changed bundle, document or spec against live input, before it takes effect. */
 #pragma once
 
+#include "controller/bundles/rule_conflicts.h"
 #include "controller/bundles/service.h"
 #include "opa/bundle/bundle.h"
 #include "storage/state/data_history.h"
@@ -21,6 +22,8 @@ struct dry_run_options {
 	const char *sha256;
 	const struct data_change *document;
 	const struct spec_change *spec;
+	/* Instead of a comparison, this fails if it contradicts an active rule of the region. */
+	const struct size_change *size;
 	struct value peaks; /* from the document's previous dry run, or undefined */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */
 	/* The latest Prometheus results, in the format of tick.queried. */
@@ -35,6 +38,7 @@ struct dry_run_result {
 	bool may_pass_later; /* It is inconclusive for lack of metrics or time. */
 	struct str settings; /* the changed settings, by object; may be empty */
 	struct value findings; /* a wire_dry_run, or undefined if there is nothing to report */
+	struct value rules; /* rule_counts_value() of a bundle that has rules, or undefined */
 	/* The sizes that targets had before this and other recent changes shrank them, or
 	 * undefined. They expose a collapse in several steps. */
 	struct value peaks;
@@ -43,6 +47,9 @@ struct dry_run_result {
 /* Compares the decisions before and after the change for every affected target and
  * circuit. The result is allocated in `arena`. Blocks; call on a worker. */
 struct dry_run_result dry_run(const struct dry_run_options *options, struct arena *arena);
+
+/* Returns true if a bundle applies in the region. Cheap enough for the event loop. */
+bool region_has_bundle(struct state_view *view, struct str region, struct arena *arena);
 
 /* Returns true if an edit is known to pass without reading a bundle. Cheap enough for the
  * event loop. dry_run() also passes it. */

@@ -52,6 +52,7 @@ struct run {
 	struct tick *tick;
 	struct arena *arena, *scratch;
 	struct finding *findings;
+	struct rule_counts *counts; /* NULL unless the change is a bundle */
 	size_t n, evaluated, unstressed, n_circuits;
 	uint64_t fuel; /* spent */
 	bool out_of_fuel;
@@ -82,6 +83,18 @@ get_version(const struct finding *f, int side)
 		wire_get(f->object->rows[side], "spec") };
 }
 
+/* Gives `after` the need of `before`. It keeps its own rules, and the count that they give it at
+ * once, because a ceiling acts without metrics. */
+static void
+keep_need(const struct pipeline_version_result *before, struct pipeline_version_result *after)
+{
+	const struct pipeline_version_result own = *after;
+
+	*after = *before;
+	after->rules = own.rules;
+	after->desired = own.desired;
+}
+
 /* A dry run sees one moment, so it assumes that the target has traffic and needs the
  * replicas that it is heading for. */
 static void
@@ -94,11 +107,12 @@ compare_target(const struct run *run, struct finding *f)
 	if (run->options->spec != NULL) {
 		evaluate_target(run, f, f->object->rows[AFTER], &edited);
 		/* A spec has no results until the metrics that it names are collected. */
-		shadow.candidate_result = shadow.active_result.failure == TICK_UNDEFINED ||
-			edited.active_result.failure == TICK_UNDEFINED ?
-		    shadow.active_result :
-		    edited.active_result;
+		shadow.candidate_result = edited.active_result;
+		if (shadow.active_result.failure == TICK_UNDEFINED || edited.active_result.failure == TICK_UNDEFINED)
+			keep_need(&shadow.active_result, &shadow.candidate_result);
 	}
+	if (run->counts != NULL)
+		rule_counts_add(run->counts, ROW_TARGET, f->ref.key, &shadow.candidate_result.rules);
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
 	    shadow.active_result.settled, &f->difference);
 	f->difference.has_traffic = true;
@@ -111,6 +125,19 @@ static bool
 creates_object(const struct run *run)
 {
 	return run->options->spec != NULL && run->options->spec->is_new;
+}
+
+static void
+count_circuit_matches(const struct run *run, const struct finding *f)
+{
+	struct pipeline_circuit_preview preview;
+	struct tick tick = *run->tick;
+
+	tick.active = f->object->versions[AFTER];
+	if (run->counts == NULL || policy_rule_set(tick.active.policy)->rules.n == 0)
+		return;
+	pipeline_preview_circuit(&tick, f->object->rows[AFTER], run->scratch, &preview);
+	rule_counts_add(run->counts, ROW_CIRCUIT, f->ref.key, &preview.rules);
 }
 
 /* Returns the harm that the change would do in an outage, or NULL. */
@@ -152,7 +179,7 @@ static void
 track_peak(const struct run *run, struct finding *f)
 {
 	struct value peaks = run->options->peaks;
-	uint64_t before = f->difference.results[BEFORE];
+	uint64_t before = f->difference.needed;
 	int64_t now_ns = clock_wall_ns();
 
 	if (f->difference.results[AFTER] < before)
@@ -174,7 +201,8 @@ find_harm(const struct run *run, const struct finding *f)
 	static const enum difference_kind outages[] = { DIFFERENCE_FAILURE, DIFFERENCE_REJECTS,
 		DIFFERENCE_FEWER, DIFFERENCE_CALL_SETTING };
 	const struct difference *d = &f->difference;
-	uint32_t before = d->results[BEFORE], after = d->results[AFTER];
+	uint32_t before = d->kind == ROW_TARGET ? d->needed : d->results[BEFORE];
+	uint32_t after = d->results[AFTER];
 	char text[DIFFERENCE_TEXT_MAX];
 
 	for (size_t i = 0; i < ARRAY_LEN(outages); i++) {
@@ -216,7 +244,10 @@ compare_live(struct run *run, struct finding *f)
 		track_peak(run, f);
 	} else {
 		risk = compare_circuit(run, f);
+		count_circuit_matches(run, f);
 	}
+	if (f->object->is_unchanged)
+		return;
 	f->text = find_harm(run, f);
 	if (f->text == NULL)
 		f->text = risk;
@@ -242,6 +273,29 @@ require_metrics(const struct run *run, struct finding *f)
 		return;
 	f->verdict = ROW_VERDICT_INCONCLUSIVE;
 	f->text = "the change may remove replicas, and the leader has no metrics yet";
+}
+
+/* Returns false if both sides compute the need in the same way, and every ceiling already shows. */
+static bool
+may_shrink_with_metrics(const struct finding *f)
+{
+	for (int side = 0; side < SIDES; side++) {
+		const struct policy_active *version = &f->object->versions[side];
+		const struct rule_set *set;
+
+		if (version->policy == NULL)
+			continue;
+		if (policy_for_scaling(version) != policy_default())
+			return true;
+		set = policy_rule_set(version->policy);
+		for (size_t i = 0; i < set->rules.n; i++) {
+			const struct rule *rule = &set->rules.items[i];
+
+			if ((rule->kind == RULE_NEEDS || rule->kind == RULE_AT_MOST) && (rule->metrics.reads_any || rule->metrics.names.n != 0))
+				return true;
+		}
+	}
+	return f->settings[0] != '\0';
 }
 
 /* Returns the row from which the stress tests start. They model one set of metrics, and a
@@ -300,12 +354,11 @@ stress_sample(struct run *run)
 		struct finding *f = &run->findings[i];
 		size_t *n_stressed = f->object->kind == ROW_TARGET ? &n_targets : &n_circuits;
 
-		/* A first bundle is meant to differ from the built-in policy. */
-		if (f->verdict == ROW_VERDICT_FAILED ||
-		    (run->options->spec == NULL && f->object->versions[BEFORE].policy == NULL))
+		if (f->verdict == ROW_VERDICT_FAILED || f->object->is_unchanged)
 			continue;
 		if ((*n_stressed)++ >= STRESSED_MAX) {
 			run->unstressed++;
+			if (may_shrink_with_metrics(f))
 			require_metrics(run, f);
 		} else if (run->fuel > STRESS_TOTAL_FUEL) {
 			run->out_of_fuel = true;
@@ -333,7 +386,8 @@ remaining_share(const struct finding *f)
 	return f->peak.replicas == 0 ? 1 : f->difference.results[AFTER] / (double)f->peak.replicas;
 }
 
-/* Orders the targets that shrink most first, and then the objects whose settings change. */
+/* Orders the targets that shrink most first, then the objects whose settings change, and then the
+ * targets that only the stress tests can judge. */
 static int
 compare_effect(const void *left, const void *right)
 {
@@ -344,6 +398,8 @@ compare_effect(const void *left, const void *right)
 		return a < b ? -1 : 1;
 	if ((x->settings[0] == '\0') != (y->settings[0] == '\0'))
 		return x->settings[0] == '\0' ? 1 : -1;
+	if (x->blind != y->blind)
+		return x->blind ? -1 : 1;
 	return compare_severity(x, y);
 }
 
@@ -470,9 +526,9 @@ findings_value(const struct run *run)
 
 struct value
 dry_run_findings(const struct dry_run_options *options, struct tick *tick,
-    const struct dry_run_object objects[], size_t n)
+    const struct dry_run_object objects[], size_t n, struct rule_counts *counts)
 {
-	struct run run = { options, tick, arena_new(), arena_new(), .n = n };
+	struct run run = { options, tick, arena_new(), arena_new(), .counts = counts, .n = n };
 	struct value peaks, findings;
 
 	row_rollout_rules_read(VALUE_UNDEF, &run.rules);
@@ -494,6 +550,7 @@ dry_run_findings(const struct dry_run_options *options, struct tick *tick,
 	tick->fuel_used = NULL;
 	findings = findings_value(&run);
 	return OBJECT(run.arena, { "findings", findings }, { "peaks", peaks },
+{ "rules", counts == NULL ? VALUE_UNDEF : rule_counts_value(counts, run.arena) },
 	    { "settings", value_string_c(settings_text(&run)) },
 	    { "may_pass_later", value_bool(!run.out_of_fuel) });
 }

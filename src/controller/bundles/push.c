@@ -255,10 +255,9 @@ fail_proposal(struct push *push, enum err e, const struct state_result *result)
 static struct value
 with_findings(const struct push *push, struct value result)
 {
-	return !value_defined(push->dry_run.findings) ?
-	    result :
-	    value_object_with(push->request->arena, result, value_string_c("dry_run"),
-		push->dry_run.findings);
+	struct arena *arena = push->request->arena;
+
+	return value_merge(arena, result, OBJECT(arena, { "dry_run", push->dry_run.findings }, { "rules", push->dry_run.rules }));
 }
 
 /* Responds with the findings and returns true if the client wants to confirm

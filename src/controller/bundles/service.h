@@ -27,11 +27,13 @@ void bundle_reactivate(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
 
 /* Proposes STATE_OVERRIDE_TARGET, and responds. An override above `max` that takes replicas from
- * other members of its group needs an approval. `args` must live as long as the request. */
-void override_admit(struct request *request, struct value args);
+ * other members of its group needs an approval, and one above a ceiling of the region needs a
+ * role for that region. `args` must live as long as the request. */
+void override_admit(struct bundle_service *service, struct request *request, struct value args);
 
 /* Proposes STATE_PUT_TARGET or STATE_PUT_CIRCUIT if the valid `spec` in `args` is a rollback,
- * passes its dry run or is approved, and responds. `args` must live as long as the request. */
+ * passes its dry run or is approved, and responds. With `dry_run` in `args`, it only responds.
+ * `args` must live as long as the request. */
 void spec_admit(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
 

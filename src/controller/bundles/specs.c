@@ -1,10 +1,12 @@
 /* Admission of target and circuit specs. A held spec is not stored: its author repeats it with
- * an approval. An edit passes two checks:
+ * an approval. An edit passes three checks:
  *
  * 1. The size that it gives a target at once, past the policy and the guards, and what that leaves
  *    to the rest of its group. This check asks the state machine for the count, so it covers every
  *    field and override that can set one.
- * 2. The dry run of bundles and documents, for the edited object only. */
+ * 2. The dry run of bundles and documents, for the edited object only.
+ * 3. The rules of the region (rule_conflicts.h). Only an author of the whole region can approve a
+ *    conflict with them. */
 #include <inttypes.h>
 
 #include "api/row/call_settings.h"
@@ -12,6 +14,7 @@
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
+#include "controller/rpc/rbac.h"
 #include "decision/target/group_budget.h"
 #include "storage/state/object.h"
 
@@ -27,6 +30,10 @@ struct edit {
 	uint64_t desired;
 	const char *schedule_harm; /* The result of find_schedule_harm(). */
 	bool needs_dry_run;
+	bool is_approved; /* Only the rules of the region can still hold it. */
+	bool only_checks; /* Nothing is proposed. */
+	struct size_change size; /* Its key is empty if the rules need no check. */
+	struct dry_run_result conflict;
 	struct dry_run_options options;
 	struct dry_run_result result;
 };
@@ -329,7 +336,81 @@ prepare_dry_run(struct edit *edit, struct state_view *view)
 	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena);
 }
 
-/* Both checks */
+/* The rules of the region */
+
+/* Returns the size that a hold keeps, or UINT64_MAX. A target that is deleted and created again
+ * still has the size of its last decision. */
+static uint64_t
+held_size(const struct edit *edit, struct state_view *view)
+{
+	const struct state_decision_query last = { .key = edit->request->routing.key, .limit = 1 };
+	struct row_decision decision;
+	struct value rows;
+
+	if (edit->target.known && is_applied(&edit->target))
+		return edit->target.desired;
+	if (value_defined(wire_get(edit->target.status, "observed")))
+		return wire_u64_or(edit->target.status, "observed", 0);
+	if (state_decisions(view, &last, edit->request->arena, &rows, NULL) != OK || rows.len == 0)
+		return UINT64_MAX;
+	row_decision_read(rows.items[0], &decision);
+	return decision.desired;
+}
+
+/* Returns false if the edit cannot contradict a rule, or has the approval for that. */
+static bool
+prepare_rule_check(struct edit *edit, struct state_view *view)
+{
+	struct request *request = edit->request;
+
+	if (edit->change.kind != ROW_TARGET || !scaling_spec_is_enforced(&edit->spec) ||
+	    (edit->is_approved && !rbac_is_namespaced(request)) ||
+	    value_eq(edit->change.spec, wire_get(edit->row, "spec")) ||
+	    !region_has_bundle(view, state_path_scope(request->routing.key).region, request->arena))
+		return false;
+	edit->size = (struct size_change){ .key = request->routing.key, .row = edit->row,
+		.spec = edit->change.spec, .size = held_size(edit, view) };
+	return true;
+}
+
+static void
+check_rules(void *data)
+{
+	struct edit *edit = data;
+	struct dry_run_options options = edit->options;
+
+	options.spec = NULL;
+	options.size = &edit->size;
+	edit->conflict = dry_run(&options, edit->request->arena);
+}
+
+/* A caller who cannot approve gets a single line, which a custom resource shows as it is. */
+static void
+refuse_conflict(struct edit *edit)
+{
+	struct request *request = edit->request;
+	const struct str key = request->routing.key, region = edit->options.region;
+	const struct str reason = edit->conflict.reason, other = edit->result.reason;
+	bool is_managed = value_defined(wire_get(edit->args, "managed_by"));
+	struct diag diag = { 0 };
+
+	if (edit->conflict.verdict == ROW_VERDICT_INCONCLUSIVE) {
+		request_fail(request, ERR_BUSY, "cannot check the rules of region " STR_FMT ": " STR_FMT, STR_ARG(region), STR_ARG(reason));
+	} else if (edit->command == STATE_OVERRIDE_TARGET) {
+		IGNORE_RESULT(err_set(&diag, ERR_DENIED, "this requires the role operator in all of region " STR_FMT ", because " STR_FMT, STR_ARG(region), STR_ARG(reason)));
+		request_fail_diag(request, &diag);
+	} else if (rbac_is_namespaced(request)) {
+		request_fail_text(request, ERR_HELD, arena_printf(request->arena,
+		    "the change is held until an author of all of region " STR_FMT " runs `regent target put " STR_FMT " FILE%s --approve REASON`: " STR_FMT,
+		    STR_ARG(region), STR_ARG(key), is_managed ? " --force" : "", STR_ARG(reason)));
+	} else {
+		edit->result.reason = str_from_c(arena_printf(request->arena, STR_FMT ": " STR_FMT "%s" STR_FMT,
+		    STR_ARG(key), STR_ARG(reason), other.len == 0 ? "" : "; ", STR_ARG(other)));
+		dry_run_refuse(request, &edit->result);
+	}
+}
+
+/* All checks */
 
 static void
 dry_run_job(void *data)
@@ -342,6 +423,10 @@ dry_run_job(void *data)
 	struct window_stats stats;
 	const char *harm;
 
+	if (edit->size.key.len != 0)
+		check_rules(edit);
+	if (edit->is_approved)
+		return;
 	windows_lock(windows);
 	observed = windows_get_observed(windows, key);
 	window_store_read(windows_store(windows), key, WINDOW_KEEP_MIN_S,
@@ -363,23 +448,28 @@ dry_run_job(void *data)
 }
 
 static void
-on_dry_run_done(void *data)
+finish_edit(void *data)
 {
 	struct edit *edit = data;
 
-	if (edit->result.verdict == ROW_VERDICT_PASSED)
-		request_propose(edit->request, edit->command, edit->args);
-	else
+	if (edit->conflict.verdict > ROW_VERDICT_PASSED)
+		refuse_conflict(edit);
+	else if (edit->result.verdict > ROW_VERDICT_PASSED)
 		dry_run_refuse(edit->request, &edit->result);
+	else if (edit->only_checks)
+		request_done(edit->request, value_object_from(NULL, 0), 0);
+	else
+		request_propose(edit->request, edit->command, edit->args);
 }
 
 static void
-start_dry_run(struct bundle_service *service, struct edit *edit)
+start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 {
 	struct request *request = edit->request;
 	const struct state_key scope = state_path_scope(request->routing.key);
-	/* With a queue for each namespace, none waits for the edits of another. */
-	const char *tenant = arena_printf(request->arena, "spec/" STR_FMT "/" STR_FMT,
+	/* With a queue for each namespace, none waits for the edits of another. Overrides have
+	 * their own queues. */
+	const char *tenant = arena_printf(request->arena, "%s/" STR_FMT "/" STR_FMT, edit->command == STATE_OVERRIDE_TARGET ? "override" : "spec",
 	    STR_ARG(scope.region), STR_ARG(scope.space));
 
 	edit->options = (struct dry_run_options){ .service = service,
@@ -388,8 +478,7 @@ start_dry_run(struct bundle_service *service, struct edit *edit)
 		.request = request };
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &edit->options.queried));
-	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), dry_run_job,
-		on_dry_run_done, edit) != OK)
+	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), job, finish_edit, edit) != OK)
 		request_fail(request, ERR_BUSY,
 		    "the validation queue of namespace " STR_FMT " is full: try again later",
 		    STR_ARG(scope.space));
@@ -401,27 +490,23 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 {
 	struct arena *arena = request->arena;
 	struct edit *edit = arena_alloc(arena, sizeof(*edit));
-	bool is_target = kind == STATE_PUT_TARGET, is_duplicate;
+	bool is_target = kind == STATE_PUT_TARGET, needs_worker = false;
+	bool is_approved = dry_run_take_approval(arena, &args);
 	struct state_view *view;
 
-	if (dry_run_take_approval(arena, &args)) {
-		if (is_target)
-			args = value_object_with(arena, args, value_string_c("approved"),
-			    value_bool(true));
-		request_propose(request, kind, args);
-		return;
-	}
+	if (is_approved && is_target)
+		args = value_object_with(arena, args, value_string_c("approved"), value_bool(true));
 	*edit = (struct edit){ .request = request,
 		.command = kind,
-		.args = args,
-		.result = { .verdict = ROW_VERDICT_PASSED },
+		.args = value_object_without(arena, args, value_string_c("dry_run")),
+		.is_approved = is_approved,
+		.only_checks = wire_get(args, "dry_run").tag == VALUE_TRUE,
 		.change = { .kind = is_target ? ROW_TARGET : ROW_CIRCUIT,
 		    .spec = wire_get(args, "spec") } };
 	view = request_view(request);
 	if (view == NULL)
 		return;
 	state_view_ignore_stops(view);
-	is_duplicate = state_is_duplicate(view, request->client, request->seq);
 	if (state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 		request->routing.key, arena, &edit->row, NULL) != OK)
 		edit->row = VALUE_UNDEF;
@@ -431,12 +516,15 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 		edit->desired = state_desired_for_spec(&edit->target, &edit->spec);
 		edit->schedule_harm = find_schedule_harm(edit);
 	}
-	edit->needs_dry_run = !is_duplicate && prepare_dry_run(edit, view);
+	if (!state_is_duplicate(view, request->client, request->seq)) {
+		edit->needs_dry_run = !is_approved && prepare_dry_run(edit, view);
+		needs_worker = prepare_rule_check(edit, view) || edit->needs_dry_run || (!is_approved && may_harm_size(edit));
+	}
 	state_view_close(view);
-	if (edit->needs_dry_run || (!is_duplicate && may_harm_size(edit)))
-		start_dry_run(service, edit);
+	if (needs_worker)
+		start_dry_run(service, edit, dry_run_job);
 	else
-		request_propose(request, kind, args);
+		finish_edit(edit);
 }
 
 /* Overrides */
@@ -455,27 +543,41 @@ find_override_harm(struct request *request, struct row_target target, uint64_t r
 	return find_group_loss(request, &target, true);
 }
 
-/* An override must not wait behind dry runs, so its rare check runs on the event loop. */
-void
-override_admit(struct request *request, struct value args)
+/* Returns the size that an override sets, or 0. One without a size prolongs an earlier one. */
+static uint64_t
+override_size(const struct edit *edit)
 {
-	struct value row = VALUE_UNDEF;
-	struct row_target target;
-	struct state_view *view;
-	const char *harm;
+	return wire_u64_or(edit->args, "replicas", edit->target.override.known ? edit->target.desired : 0);
+}
 
-	if (!dry_run_take_approval(request->arena, &args)) {
-		view = request_view(request);
-		if (view == NULL)
-			return;
-		IGNORE_RESULT(state_get(view, STATE_TABLE_TARGET, request->routing.key,
-		    request->arena, &row, NULL));
-		state_view_close(view);
-	}
-	row_target_read(row, &target);
-	harm = find_override_harm(request, target, wire_u64_or(args, "replicas", 0));
-	if (harm == NULL)
-		request_propose(request, STATE_OVERRIDE_TARGET, args);
-	else
+/* An override must not wait behind dry runs, so the rare check of its group runs on the event loop.
+ * Only an operator of a single namespace waits for the region's ceilings. */
+void
+override_admit(struct bundle_service *service, struct request *request, struct value args)
+{
+	struct arena *arena = request->arena;
+	struct edit *edit = arena_alloc(arena, sizeof(*edit));
+	bool is_approved = dry_run_take_approval(arena, &args), checks_ceilings;
+	struct state_view *view = request_view(request);
+	const struct str key = request->routing.key;
+	const char *harm = NULL;
+
+	if (view == NULL)
+		return;
+	*edit = (struct edit){ .request = request, .command = STATE_OVERRIDE_TARGET, .args = args };
+	IGNORE_RESULT(state_get(view, STATE_TABLE_TARGET, key, arena, &edit->row, NULL));
+	row_target_read(edit->row, &edit->target);
+	edit->size = (struct size_change){ .key = key, .row = edit->row, .override = override_size(edit) };
+	checks_ceilings = rbac_is_namespaced(request) && edit->target.known && edit->size.override != 0 &&
+	    region_has_bundle(view, state_path_scope(key).region, arena) &&
+	    !state_is_duplicate(view, request->client, request->seq);
+	state_view_close(view);
+	if (!is_approved)
+		harm = find_override_harm(request, edit->target, wire_u64_or(args, "replicas", 0));
+	if (harm != NULL)
 		dry_run_refuse(request, &(struct dry_run_result){ .reason = str_from_c(harm) });
+	else if (checks_ceilings)
+		start_dry_run(service, edit, check_rules);
+	else
+		finish_edit(edit);
 }

@@ -266,7 +266,7 @@ run_target_override(struct request *request)
 	if (stop_is_key(request->routing.key))
 		propose_override(request, STATE_OVERRIDE_TARGET);
 	else
-		override_admit(request, request->args);
+		override_admit(get_handlers(request)->bundles, request, request->args);
 }
 
 static void

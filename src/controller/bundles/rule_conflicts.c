@@ -1,0 +1,193 @@
+/* Compares the sizes that a spec forces with the sizes that the region's rules allow.
+ *
+ * Under `at_most 10`, an edit from `min: 4` to `min: 20` is a conflict. Once that is approved,
+ * `min: 15` and a new label are none, but `min: 21` is. Each spec is evaluated on its own, because
+ * its labels and parameters decide which rules match. */
+#include "controller/bundles/rule_conflicts.h"
+
+#include <inttypes.h>
+
+#include "controller/replica/eval_inputs.h"
+#include "storage/state/object.h"
+
+#define NO_SIZE UINT64_MAX
+#define AHEAD_S_MAX (INT64_C(100) * 365 * 86400) /* A later time could overflow in nanoseconds. */
+
+enum size_field {
+	SPEC_MIN,
+	SPEC_MAX,
+	SPEC_INITIAL,
+	SPEC_PAUSED,
+	SPEC_GROUP,
+	SPEC_SCHEDULED_MIN,
+	SPEC_SCHEDULED_MAX,
+	SIZE_FIELDS,
+};
+
+enum {
+	UPPER_LIMITS = RULE_BIT(RULE_AT_MOST) | RULE_BIT(RULE_NO_SCALE_OUT),
+	LOWER_LIMITS = RULE_BIT(RULE_AT_LEAST) | RULE_BIT(RULE_NO_SCALE_IN),
+	HOLDS = RULE_BIT(RULE_NO_SCALE_IN) | RULE_BIT(RULE_NO_SCALE_OUT),
+};
+
+static const struct {
+	const char *name;
+	unsigned kinds; /* The rules that it can contradict. */
+	bool is_scheduled;
+} size_fields[SIZE_FIELDS] = {
+	[SPEC_MIN] = { "min", UPPER_LIMITS },
+	[SPEC_MAX] = { "max", LOWER_LIMITS },
+	[SPEC_INITIAL] = { "replicas", RULE_BIT(RULE_AT_MOST) },
+	[SPEC_PAUSED] = { "the paused size", UPPER_LIMITS | LOWER_LIMITS },
+	[SPEC_GROUP] = { "the group's limit", LOWER_LIMITS },
+	[SPEC_SCHEDULED_MIN] = { "the scheduled min", RULE_BIT(RULE_AT_MOST), true },
+	[SPEC_SCHEDULED_MAX] = { "the scheduled max", RULE_BIT(RULE_AT_LEAST), true },
+};
+
+struct conflict_check {
+	const struct size_change *change;
+	const struct tick *tick;
+	const struct pipeline_observed *observed;
+	struct row_target stored;
+	struct arena *arena;
+};
+
+struct evaluated_spec { /* At one time. All zeros contradicts nothing. */
+	uint64_t sizes[SIZE_FIELDS];
+	struct {
+		const struct rule_match *match; /* The strictest one, or NULL. */
+		uint64_t replicas;
+	} limits[RULE__COUNT];
+};
+
+static void
+read_limits(const struct conflict_check *check, const struct tick_result *result, struct evaluated_spec *ret)
+{
+	for (size_t i = 0; i < result->rules.matches.n; i++) {
+		const struct rule_match *match = &result->rules.matches.items[i];
+		uint64_t replicas = (RULE_BIT(match->kind) & HOLDS) != 0 ? check->change->size : (uint64_t)match->value;
+		uint64_t strictest = ret->limits[match->kind].replicas;
+
+		if (match->origin.is_team || replicas == NO_SIZE)
+			continue;
+		/* No ceiling takes the last replica of a target that may not scale to zero. */
+		if (match->kind == RULE_AT_MOST && result->spec.min != 0)
+			replicas = MAX(replicas, UINT64_C(1));
+		if (ret->limits[match->kind].match == NULL ||
+		    (match->kind == RULE_AT_MOST ? replicas < strictest : replicas > strictest)) {
+			ret->limits[match->kind].match = match;
+			ret->limits[match->kind].replicas = replicas;
+		}
+	}
+	/* A ceiling overrules a floor. */
+	if (ret->limits[RULE_AT_MOST].match != NULL)
+		ret->limits[RULE_AT_LEAST].replicas = MIN(ret->limits[RULE_AT_LEAST].replicas, ret->limits[RULE_AT_MOST].replicas);
+}
+
+/* Evaluates the target with `spec`, as it will be `ahead_ns` from now. */
+static struct evaluated_spec
+evaluate_spec(const struct conflict_check *check, const struct row_target_spec *spec, int64_t ahead_ns)
+{
+	const struct row_target *stored = &check->stored;
+	struct pipeline_observed observed = *check->observed;
+	struct evaluated_spec ret = { 0 };
+	struct tick tick = *check->tick;
+	struct tick_result result;
+
+	tick.tick_ns += ahead_ns;
+	observed.at_ns += ahead_ns;
+	if (ahead_ns != 0)
+		observed.forecaster = NULL;
+	pipeline_target(&tick,
+	    ROW_WRITE(check->arena, target, .key = value_string(check->change->key), .spec = spec->raw,
+		.desired = wire_u64(check->arena, state_desired_for_spec(stored, spec)), .memory = stored->memory),
+	    &observed, check->arena, &result);
+	read_limits(check, &result, &ret);
+	ret.sizes[SPEC_MIN] = spec->min;
+	ret.sizes[SPEC_MAX] = spec->max;
+	ret.sizes[SPEC_INITIAL] = state_is_decided(stored) ? NO_SIZE : spec->replicas;
+	ret.sizes[SPEC_PAUSED] = scaling_spec_paused_replicas(spec);
+	ret.sizes[SPEC_GROUP] = spec->group.known ? spec->group.max / MAX(spec->group.weight, 1U) : NO_SIZE;
+	ret.sizes[SPEC_SCHEDULED_MIN] = result.spec.scheduled_min;
+	ret.sizes[SPEC_SCHEDULED_MAX] = result.spec.max < spec->max ? result.spec.max : NO_SIZE;
+	return ret;
+}
+
+/* Returns the replicas by which `size` violates the strictest rule of a kind. */
+static uint64_t
+count_excess(const struct evaluated_spec *spec, uint64_t size, enum rule_kind kind)
+{
+	uint64_t limit = spec->limits[kind].replicas;
+
+	if (spec->limits[kind].match == NULL || size == NO_SIZE)
+		return 0;
+	return (RULE_BIT(kind) & UPPER_LIMITS) != 0 ? size - MIN(size, limit) : limit - MIN(size, limit);
+}
+
+static const char *
+describe_conflict(struct arena *arena, const struct evaluated_spec *spec, const char *name, uint64_t size, enum rule_kind kind)
+{
+	return arena_printf(arena, "%s %" PRIu64 " contradicts the region's rule %s %s%" PRIu64 ": %s", name, size,
+	    rule_kinds[kind].name, (RULE_BIT(kind) & HOLDS) != 0 ? "at a size of " : "",
+	    spec->limits[kind].replicas, rule_match_text(arena, spec->limits[kind].match));
+}
+
+/* Compares `spec` with the stored one. At a later time, only the schedule counts. */
+static const char *
+find_conflict_at(const struct conflict_check *check, const struct row_target_spec *spec, int64_t ahead_ns)
+{
+	struct evaluated_spec before = { 0 }, after = evaluate_spec(check, spec, ahead_ns);
+
+	if (check->stored.known && scaling_spec_is_enforced(&check->stored.spec))
+		before = evaluate_spec(check, &check->stored.spec, ahead_ns);
+	for (enum size_field field = 0; field < SIZE_FIELDS; field++) {
+		if (ahead_ns != 0 && !size_fields[field].is_scheduled)
+			continue;
+		for (enum rule_kind kind = 0; (int)kind < RULE__COUNT; kind++)
+			if ((size_fields[field].kinds & RULE_BIT(kind)) != 0 &&
+			    count_excess(&after, after.sizes[field], kind) > count_excess(&before, before.sizes[field], kind))
+				return describe_conflict(check->arena, &after, size_fields[field].name, after.sizes[field], kind);
+	}
+	return NULL;
+}
+
+/* A rule may depend on the time, so each scheduled period is checked at its next start. */
+static const char *
+find_spec_conflict(const struct conflict_check *check)
+{
+	int64_t now_s = check->tick->tick_ns / NS_PER_S;
+	struct setting_layer *layer = NULL;
+	struct scale_settings settings;
+	struct row_target_spec spec;
+	const char *conflict;
+
+	row_target_spec_read(check->change->spec, &spec);
+	conflict = find_conflict_at(check, &spec, 0);
+	IGNORE_RESULT(setting_layer_new(ROW_TARGET, spec.settings, &layer, NULL));
+	scale_settings_init(&settings);
+	scale_settings_apply(&settings, layer);
+	for (size_t i = 0; conflict == NULL && i < settings.schedule.n; i++) {
+		int64_t start_s = schedule_next_span(&settings.schedule.rows[i], now_s).start_s;
+
+		if (start_s > now_s && start_s - now_s <= AHEAD_S_MAX)
+			conflict = find_conflict_at(check, &spec, (start_s - now_s) * NS_PER_S);
+	}
+	setting_layer_free(layer);
+	return conflict;
+}
+
+const char *
+rule_conflict_find(const struct size_change *change, const struct tick *tick,
+    const struct pipeline_observed *observed, struct arena *arena)
+{
+	struct conflict_check check = { change, tick, observed, .arena = arena };
+	struct evaluated_spec stored;
+
+	row_target_read(change->row, &check.stored);
+	if (value_defined(change->spec))
+		return find_spec_conflict(&check);
+	stored = evaluate_spec(&check, &check.stored.spec, 0);
+	if (count_excess(&stored, change->override, RULE_AT_MOST) == 0)
+		return NULL;
+	return describe_conflict(arena, &stored, "an override to", change->override, RULE_AT_MOST);
+}

@@ -1,0 +1,19 @@
+/* Finds where a target's spec or override contradicts a rule of its region. Both overrule every
+ * rule at a tick, so only admission can make a region's limits binding for its teams. */
+#pragma once
+
+#include "decision/pipeline/pipeline.h"
+
+/* A new spec for a target, or an override of it. */
+struct size_change {
+	struct str key;
+	struct value row; /* as it is stored; undefined for a new target */
+	struct value spec; /* the new one; undefined for an override */
+	uint64_t override; /* its replicas */
+	uint64_t size; /* that a hold keeps; UINT64_MAX if it is unknown */
+};
+
+/* Returns one line about a conflict that the change creates or worsens, in `arena`, or NULL.
+ * It evaluates the policy of `tick`, so call it in the sandbox. */
+const char *rule_conflict_find(const struct size_change *change, const struct tick *tick,
+    const struct pipeline_observed *observed, struct arena *arena);
