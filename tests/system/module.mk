@@ -63,6 +63,7 @@ system_tests = \
 	tests/system/test_rollout_cli.py \
 	tests/system/test_rollout_verdicts.py \
 	tests/system/test_rule_reports.py \
+	tests/system/test_rule_admission.py \
 	tests/system/test_shared_control.py \
 	tests/system/test_slow_links.py \
 	tests/system/test_staging.py \

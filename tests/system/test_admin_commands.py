@@ -87,8 +87,8 @@ def test_rollback_reactivates_previous_version(dev, tmp_path):
 
 
 def test_rollback_skips_versions_never_activated(dev, tmp_path):
-    folder = make_bundle(str(tmp_path))
-    for args in ((), ("--no-activate",), (), ()):
+    for i, args in enumerate(((), ("--no-activate",), (), ())):
+        folder = make_bundle(str(tmp_path), manifest={"revision": str(i)})
         assert push(dev, folder, "a3b", *args).code == OK
     for version in (3, 1):
         assert dev.regent("bundle", "rollback", "--region", "a3b").code == OK
@@ -198,12 +198,10 @@ def test_large_difference_prompts_before_activation(dev, tmp_path):
     assert dev.regent("bundle", "rollback", "--region", "a11").code == OK
 
 
-def test_rollback_without_earlier_version_is_rejected(dev, tmp_path):
+def test_rollback_without_an_active_bundle_is_rejected(dev, tmp_path):
     push(dev, make_bundle(str(tmp_path)), "a4")
-    before = active(dev, "a4")
-    result = dev.regent("bundle", "rollback", "--region", "a4")
-    assert result.code in (REFUSED, NOTFOUND), result
-    assert active(dev, "a4") == before
+    assert dev.regent("bundle", "rollback", "--region", "a4").code == OK
+    assert dev.regent("bundle", "rollback", "--region", "a4").code == NOTFOUND
 
 
 def test_unknown_version_cannot_be_activated(dev, tmp_path):

@@ -89,6 +89,7 @@ def test_default_bundle_must_satisfy_regions_that_use_it(fleet):
     region.push(signed)
     default.ok("bundle", "rollback")
     region.refuses("default bundle", "bundle", "delete")
+    region.refuses("default bundle", "bundle", "rollback")
     default.ok("bundle", "delete")
 
 

@@ -31,7 +31,8 @@ static const struct option apply_table[] = {
 	    "(repeatable)",
 	    NULL },
 	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
-	    "Show the changes without applying them; exit with status 1 if there are any, or 65 if one would be held", NULL },
+	    "Show the changes without applying them; exit with status 1 if there are any, or 65 if one would be held",
+	    NULL },
 	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
 	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER
 	    ", and report those with that name that are no longer in the files",
@@ -251,7 +252,8 @@ check_admission(struct apply_ctx *a)
 	enum exit_code verdict = EXIT_FAILED;
 	enum exit_code code = client_open(&a->options->client, a->call->arena, &a->client);
 
-	for (size_t i = 0; code == EXIT_OK && response.code != ERR_DENIED && i < a->changes.list.n; i++) {
+	for (size_t i = 0; code == EXIT_OK && response.code != ERR_DENIED && i < a->changes.list.n;
+	     i++) {
 		const struct object_change *change = &a->changes.list.items[i];
 
 		if (!value_defined(change->after))
@@ -265,7 +267,8 @@ check_admission(struct apply_ctx *a)
 		if (code == EXIT_OK && response.code == ERR_HELD)
 			verdict = client_print_rejection(&response);
 		else if (code == EXIT_OK && response.code != OK)
-			IGNORE_RESULT(client_error(EXIT_OK, "note: admission was not checked: %s", response.text));
+			IGNORE_RESULT(client_error(EXIT_OK, "note: admission was not checked: %s",
+			    response.text));
 	}
 	client_close(a->client);
 	return code != EXIT_OK ? code : verdict;

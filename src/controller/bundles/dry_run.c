@@ -82,7 +82,8 @@ add_objects(const struct dry_run_ctx *ctx, enum row_object kind, struct value ro
 	const struct spec_change *edit = ctx->options->spec;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions, is_unchanged };
+		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions,
+			is_unchanged };
 
 		if (edit != NULL)
 			object.rows[AFTER] = value_object_with(ctx->arena, rows.items[i],
@@ -95,13 +96,16 @@ static struct value
 evaluate_size(const struct dry_run_ctx *ctx, struct tick *tick)
 {
 	const struct size_change *change = ctx->options->size;
-	const struct pipeline_observed observed = windows_get_observed(ctx->options->service->windows, change->key);
+	const struct pipeline_observed observed =
+	    windows_get_observed(ctx->options->service->windows, change->key);
 	const char *conflict;
 
 	tick->active = compile(ctx, &ctx->policies.items[0], BEFORE);
 	conflict = rule_conflict_find(change, tick, &observed, ctx->arena);
-	return wire_object(ctx->arena, WIRE_FIELDS(dry_run, .reason = wire_text_c(conflict),
-	    .verdict = row_enum_value(ROW_ENUM_verdict, conflict == NULL ? ROW_VERDICT_PASSED : ROW_VERDICT_FAILED)));
+	return wire_object(ctx->arena,
+	    WIRE_FIELDS(dry_run, .reason = wire_text_c(conflict),
+		.verdict = row_enum_value(ROW_ENUM_verdict,
+		    conflict == NULL ? ROW_VERDICT_PASSED : ROW_VERDICT_FAILED)));
 }
 
 static struct value
@@ -131,7 +135,8 @@ evaluate_all(const struct dry_run_ctx *ctx)
 				error_findings(ctx->arena, ROW_VERDICT_FAILED,
 				    "the policy would not compile") });
 		if (ctx->options->bundle != NULL && counts == NULL)
-			counts = rule_counts_new(ctx->arena, policy_rule_set(versions[AFTER].policy));
+			counts = rule_counts_new(ctx->arena,
+			    policy_rule_set(versions[AFTER].policy));
 		add_objects(ctx, ROW_TARGET, p->targets, versions, p->is_unchanged, &objects);
 		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, p->is_unchanged, &objects);
 	}
@@ -222,7 +227,8 @@ may_affect(const struct dry_run_ctx *ctx, const struct bundle *bundle)
 	const struct size_change *size = ctx->options->size;
 
 	if (size != NULL)
-		return may_have_rules(bundle, value_defined(size->spec) ? RULE_LIMITS : RULE_BIT(RULE_AT_MOST));
+		return may_have_rules(bundle,
+		    value_defined(size->spec) ? RULE_LIMITS : RULE_BIT(RULE_AT_MOST));
 	if (ctx->options->document != NULL)
 		return may_read_documents(bundle);
 	if (ctx->options->spec == NULL || !changes_only_labels(ctx->arena, ctx->options->spec))
@@ -318,7 +324,8 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 		return e;
 	row_active_read(row, &active);
 	/* A bundle for "*" applies only where a region has none of its own. */
-	if (options->bundle != NULL && str_eq_c(options->region, "*") && str_eq(active.region, region))
+	if (options->bundle != NULL && str_eq_c(options->region, "*") &&
+	    str_eq(active.region, region))
 		return OK;
 	e = add_policy(ctx, view, region, &active, active.sha256, diag);
 	if (e != OK || options->bundle != NULL || options->size != NULL)
@@ -365,7 +372,8 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 		e = add_region(ctx, view, value_str(regions.items[i]), diag);
 	/* Rules are listed even if there is no object for them to match. */
 	if (ctx->policies.n == 0 && may_have_rules(ctx->options->bundle, ~0U))
-		avec_push(ctx->arena, &ctx->policies, ((struct affected_policy){ .bundles[AFTER] = ctx->options->bundle }));
+		avec_push(ctx->arena, &ctx->policies,
+		    ((struct affected_policy){ .bundles[AFTER] = ctx->options->bundle }));
 	if (e == OK && ctx->policies.n != 0)
 		e = read_circuits(ctx, view, diag);
 	state_view_close(view);
@@ -446,7 +454,8 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 		    "the stress tests cover the most affected objects, and leave out %llu",
 		    (unsigned long long)findings.unstressed);
 	if (result.rules.len > RULE_COUNTS_LISTED_MAX && options->request != NULL) {
-		request_add_note(options->request, "the matches of %u more rules are not listed", result.rules.len - RULE_COUNTS_LISTED_MAX);
+		request_add_note(options->request, "the matches of %u more rules are not listed",
+		    result.rules.len - RULE_COUNTS_LISTED_MAX);
 		result.rules = value_array(result.rules.items, RULE_COUNTS_LISTED_MAX);
 	}
 	if (result.settings.len != 0 && options->request != NULL && options->spec == NULL)

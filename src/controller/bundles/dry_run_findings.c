@@ -95,8 +95,19 @@ keep_need(const struct pipeline_version_result *before, struct pipeline_version_
 	after->desired = own.desired;
 }
 
-/* A dry run sees one moment, so it assumes that the target has traffic and needs the
- * replicas that it is heading for. */
+/* A dry run sees one moment, so it assumes that the target needs the replicas that it is heading
+ * for. A ceiling is meant to limit that growth, so it is compared with the present size. */
+static uint32_t
+reference_size(const struct tick_result *now, const struct pipeline_shadow *shadow)
+{
+	const struct pipeline_version_result *after = &shadow->candidate_result;
+
+	if (after->without_holds < after->without_limits && !now->spec.overridden)
+		return now->before;
+	return MAX(shadow->active_result.without_holds, now->before);
+}
+
+/* The target is assumed to have traffic. */
 static void
 compare_target(const struct run *run, struct finding *f)
 {
@@ -108,13 +119,15 @@ compare_target(const struct run *run, struct finding *f)
 		evaluate_target(run, f, f->object->rows[AFTER], &edited);
 		/* A spec has no results until the metrics that it names are collected. */
 		shadow.candidate_result = edited.active_result;
-		if (shadow.active_result.failure == TICK_UNDEFINED || edited.active_result.failure == TICK_UNDEFINED)
+		if (shadow.active_result.failure == TICK_UNDEFINED ||
+		    edited.active_result.failure == TICK_UNDEFINED)
 			keep_need(&shadow.active_result, &shadow.candidate_result);
 	}
 	if (run->counts != NULL)
-		rule_counts_add(run->counts, ROW_TARGET, f->ref.key, &shadow.candidate_result.rules);
+		rule_counts_add(run->counts, ROW_TARGET, f->ref.key,
+		    &shadow.candidate_result.rules);
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
-	    shadow.active_result.settled, &f->difference);
+	    reference_size(&result, &shadow), &f->difference);
 	f->difference.has_traffic = true;
 	f->blind = run->options->spec == NULL && !result.evidence.warm &&
 	    result.evidence.samples == 0;
@@ -275,7 +288,7 @@ require_metrics(const struct run *run, struct finding *f)
 	f->text = "the change may remove replicas, and the leader has no metrics yet";
 }
 
-/* Returns false if both sides compute the need in the same way, and every ceiling already shows. */
+/* Returns false if both sides have the default's need, and every ceiling already shows. */
 static bool
 may_shrink_with_metrics(const struct finding *f)
 {
@@ -291,7 +304,8 @@ may_shrink_with_metrics(const struct finding *f)
 		for (size_t i = 0; i < set->rules.n; i++) {
 			const struct rule *rule = &set->rules.items[i];
 
-			if ((rule->kind == RULE_NEEDS || rule->kind == RULE_AT_MOST) && (rule->metrics.reads_any || rule->metrics.names.n != 0))
+			if ((rule->kind == RULE_NEEDS || rule->kind == RULE_AT_MOST) &&
+			    rule->metrics.names.n != 0)
 				return true;
 		}
 	}
@@ -359,7 +373,7 @@ stress_sample(struct run *run)
 		if ((*n_stressed)++ >= STRESSED_MAX) {
 			run->unstressed++;
 			if (may_shrink_with_metrics(f))
-			require_metrics(run, f);
+				require_metrics(run, f);
 		} else if (run->fuel > STRESS_TOTAL_FUEL) {
 			run->out_of_fuel = true;
 		} else {
@@ -485,7 +499,8 @@ result_text(struct arena *arena, const struct difference *d, int side)
 	uint32_t n = d->results[side];
 
 	if (d->failures[side] != TICK_OK)
-		return side == AFTER ? arena_strdup(arena, d->error) : tick_failure_name(d->failures[side]);
+		return side == AFTER ? arena_strdup(arena, d->error) :
+				       tick_failure_name(d->failures[side]);
 	if (d->kind == ROW_TARGET)
 		return arena_printf(arena, "%u", n);
 	return n == 0 ? "closed" :
@@ -550,7 +565,7 @@ dry_run_findings(const struct dry_run_options *options, struct tick *tick,
 	tick->fuel_used = NULL;
 	findings = findings_value(&run);
 	return OBJECT(run.arena, { "findings", findings }, { "peaks", peaks },
-{ "rules", counts == NULL ? VALUE_UNDEF : rule_counts_value(counts, run.arena) },
+	    { "rules", counts == NULL ? VALUE_UNDEF : rule_counts_value(counts, run.arena) },
 	    { "settings", value_string_c(settings_text(&run)) },
 	    { "may_pass_later", value_bool(!run.out_of_fuel) });
 }

@@ -257,7 +257,8 @@ with_findings(const struct push *push, struct value result)
 {
 	struct arena *arena = push->request->arena;
 
-	return value_merge(arena, result, OBJECT(arena, { "dry_run", push->dry_run.findings }, { "rules", push->dry_run.rules }));
+	return value_merge(arena, result,
+	    OBJECT(arena, { "dry_run", push->dry_run.findings }, { "rules", push->dry_run.rules }));
 }
 
 /* Responds with the findings and returns true if the client wants to confirm

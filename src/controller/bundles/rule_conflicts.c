@@ -7,7 +7,7 @@
 
 #include <inttypes.h>
 
-#include "controller/replica/eval_inputs.h"
+#include "api/wire/wire.h"
 #include "storage/state/object.h"
 
 #define NO_SIZE UINT64_MAX
@@ -27,7 +27,6 @@ enum size_field {
 enum {
 	UPPER_LIMITS = RULE_BIT(RULE_AT_MOST) | RULE_BIT(RULE_NO_SCALE_OUT),
 	LOWER_LIMITS = RULE_BIT(RULE_AT_LEAST) | RULE_BIT(RULE_NO_SCALE_IN),
-	HOLDS = RULE_BIT(RULE_NO_SCALE_IN) | RULE_BIT(RULE_NO_SCALE_OUT),
 };
 
 static const struct {
@@ -61,11 +60,14 @@ struct evaluated_spec { /* At one time. All zeros contradicts nothing. */
 };
 
 static void
-read_limits(const struct conflict_check *check, const struct tick_result *result, struct evaluated_spec *ret)
+read_limits(const struct conflict_check *check, const struct tick_result *result,
+    struct evaluated_spec *ret)
 {
 	for (size_t i = 0; i < result->rules.matches.n; i++) {
 		const struct rule_match *match = &result->rules.matches.items[i];
-		uint64_t replicas = (RULE_BIT(match->kind) & HOLDS) != 0 ? check->change->size : (uint64_t)match->value;
+		uint64_t replicas = (RULE_BIT(match->kind) & RULE_HOLDS) != 0 ?
+		    check->change->size :
+		    (uint64_t)match->value;
 		uint64_t strictest = ret->limits[match->kind].replicas;
 
 		if (match->origin.is_team || replicas == NO_SIZE)
@@ -81,14 +83,17 @@ read_limits(const struct conflict_check *check, const struct tick_result *result
 	}
 	/* A ceiling overrules a floor. */
 	if (ret->limits[RULE_AT_MOST].match != NULL)
-		ret->limits[RULE_AT_LEAST].replicas = MIN(ret->limits[RULE_AT_LEAST].replicas, ret->limits[RULE_AT_MOST].replicas);
+		ret->limits[RULE_AT_LEAST].replicas = MIN(ret->limits[RULE_AT_LEAST].replicas,
+		    ret->limits[RULE_AT_MOST].replicas);
 }
 
 /* Evaluates the target with `spec`, as it will be `ahead_ns` from now. */
 static struct evaluated_spec
-evaluate_spec(const struct conflict_check *check, const struct row_target_spec *spec, int64_t ahead_ns)
+evaluate_spec(const struct conflict_check *check, const struct row_target_spec *spec,
+    int64_t ahead_ns)
 {
 	const struct row_target *stored = &check->stored;
+	const uint64_t desired = state_desired_for_spec(stored, spec);
 	struct pipeline_observed observed = *check->observed;
 	struct evaluated_spec ret = { 0 };
 	struct tick tick = *check->tick;
@@ -99,17 +104,25 @@ evaluate_spec(const struct conflict_check *check, const struct row_target_spec *
 	if (ahead_ns != 0)
 		observed.forecaster = NULL;
 	pipeline_target(&tick,
-	    ROW_WRITE(check->arena, target, .key = value_string(check->change->key), .spec = spec->raw,
-		.desired = wire_u64(check->arena, state_desired_for_spec(stored, spec)), .memory = stored->memory),
+	    ROW_WRITE(check->arena, target, .key = value_string(check->change->key),
+		.spec = spec->raw, .desired = wire_u64(check->arena, desired),
+		.memory = stored->memory),
 	    &observed, check->arena, &result);
 	read_limits(check, &result, &ret);
 	ret.sizes[SPEC_MIN] = spec->min;
 	ret.sizes[SPEC_MAX] = spec->max;
-	ret.sizes[SPEC_INITIAL] = state_is_decided(stored) ? NO_SIZE : spec->replicas;
+	/* `replicas` has no effect on a target that already has a size. */
+	ret.sizes[SPEC_INITIAL] = desired == MIN(spec->replicas, spec->max) &&
+		spec->replicas != NO_SIZE ?
+	    desired :
+	    NO_SIZE;
 	ret.sizes[SPEC_PAUSED] = scaling_spec_paused_replicas(spec);
-	ret.sizes[SPEC_GROUP] = spec->group.known ? spec->group.max / MAX(spec->group.weight, 1U) : NO_SIZE;
+	ret.sizes[SPEC_GROUP] = spec->group.known ? spec->group.max / MAX(spec->group.weight, 1U) :
+						    NO_SIZE;
 	ret.sizes[SPEC_SCHEDULED_MIN] = result.spec.scheduled_min;
-	ret.sizes[SPEC_SCHEDULED_MAX] = result.spec.max < spec->max ? result.spec.max : NO_SIZE;
+	ret.sizes[SPEC_SCHEDULED_MAX] = wire_u64_or(wire_get(result.input, "spec"), "max", NO_SIZE);
+	if (ret.sizes[SPEC_SCHEDULED_MAX] >= spec->max)
+		ret.sizes[SPEC_SCHEDULED_MAX] = NO_SIZE;
 	return ret;
 }
 
@@ -121,20 +134,24 @@ count_excess(const struct evaluated_spec *spec, uint64_t size, enum rule_kind ki
 
 	if (spec->limits[kind].match == NULL || size == NO_SIZE)
 		return 0;
-	return (RULE_BIT(kind) & UPPER_LIMITS) != 0 ? size - MIN(size, limit) : limit - MIN(size, limit);
+	return (RULE_BIT(kind) & UPPER_LIMITS) != 0 ? size - MIN(size, limit) :
+						      limit - MIN(size, limit);
 }
 
 static const char *
-describe_conflict(struct arena *arena, const struct evaluated_spec *spec, const char *name, uint64_t size, enum rule_kind kind)
+describe_conflict(struct arena *arena, const struct evaluated_spec *spec, const char *name,
+    uint64_t size, enum rule_kind kind)
 {
-	return arena_printf(arena, "%s %" PRIu64 " contradicts the region's rule %s %s%" PRIu64 ": %s", name, size,
-	    rule_kinds[kind].name, (RULE_BIT(kind) & HOLDS) != 0 ? "at a size of " : "",
+	return arena_printf(arena,
+	    "%s %" PRIu64 " contradicts the region's rule %s %s%" PRIu64 ": %s", name, size,
+	    rule_kinds[kind].name, (RULE_BIT(kind) & RULE_HOLDS) != 0 ? "at a size of " : "",
 	    spec->limits[kind].replicas, rule_match_text(arena, spec->limits[kind].match));
 }
 
 /* Compares `spec` with the stored one. At a later time, only the schedule counts. */
 static const char *
-find_conflict_at(const struct conflict_check *check, const struct row_target_spec *spec, int64_t ahead_ns)
+find_conflict_at(const struct conflict_check *check, const struct row_target_spec *spec,
+    int64_t ahead_ns)
 {
 	struct evaluated_spec before = { 0 }, after = evaluate_spec(check, spec, ahead_ns);
 
@@ -145,8 +162,10 @@ find_conflict_at(const struct conflict_check *check, const struct row_target_spe
 			continue;
 		for (enum rule_kind kind = 0; (int)kind < RULE__COUNT; kind++)
 			if ((size_fields[field].kinds & RULE_BIT(kind)) != 0 &&
-			    count_excess(&after, after.sizes[field], kind) > count_excess(&before, before.sizes[field], kind))
-				return describe_conflict(check->arena, &after, size_fields[field].name, after.sizes[field], kind);
+			    count_excess(&after, after.sizes[field], kind) >
+				count_excess(&before, before.sizes[field], kind))
+				return describe_conflict(check->arena, &after,
+				    size_fields[field].name, after.sizes[field], kind);
 	}
 	return NULL;
 }

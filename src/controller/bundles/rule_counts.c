@@ -6,7 +6,8 @@
 
 struct rule_count {
 	int64_t evaluated, matches; /* objects */
-	int64_t last_match; /* `evaluated` at that time, because an object can give several reasons */
+	int64_t
+	    last_match; /* `evaluated` at that time, because an object can give several reasons */
 };
 
 struct rule_counts {
@@ -17,7 +18,8 @@ struct rule_counts {
 struct rule_counts *
 rule_counts_new(struct arena *arena, const struct rule_set *set)
 {
-	struct rule_counts *counts = arena_zalloc(arena, sizeof(*counts) + set->rules.n * sizeof(*counts->by_rule));
+	struct rule_counts *counts = arena_zalloc(arena,
+	    sizeof(*counts) + set->rules.n * sizeof(*counts->by_rule));
 
 	counts->set = set;
 	return counts;
@@ -33,7 +35,7 @@ rule_counts_add(struct rule_counts *counts, enum row_object kind, struct str key
 	for (size_t i = 0; i < counts->set->rules.n; i++) {
 		const struct rule *rule = &counts->set->rules.items[i];
 
-		if ((rule->objects & object) != 0 && (!rule->origin.is_team || str_eq(rule->namespace, namespace)))
+		if ((rule->objects & object) != 0 && rule_covers(rule, namespace))
 			counts->by_rule[i].evaluated++;
 	}
 	for (size_t i = 0; i < results->matches.n; i++) {
@@ -56,7 +58,8 @@ rule_counts_value(const struct rule_counts *counts, struct arena *arena)
 		bool is_counted = rule->kind != RULE_EXEMPT;
 
 		rows[i] = OBJECT(arena, { "rule", value_string_c(rule_kinds[rule->kind].name) },
-		    { "reason", row_text(rule->reason) }, { "file", value_string_c(rule->origin.file) },
+		    { "reason", row_text(rule->reason) },
+		    { "file", value_string_c(rule->origin.file) },
 		    { "line", value_int(rule->origin.line) },
 		    { "matches", is_counted ? value_int(count->matches) : VALUE_UNDEF },
 		    { "evaluated", is_counted ? value_int(count->evaluated) : VALUE_UNDEF });

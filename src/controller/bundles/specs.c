@@ -368,8 +368,10 @@ prepare_rule_check(struct edit *edit, struct state_view *view)
 	    value_eq(edit->change.spec, wire_get(edit->row, "spec")) ||
 	    !region_has_bundle(view, state_path_scope(request->routing.key).region, request->arena))
 		return false;
-	edit->size = (struct size_change){ .key = request->routing.key, .row = edit->row,
-		.spec = edit->change.spec, .size = held_size(edit, view) };
+	edit->size = (struct size_change){ .key = request->routing.key,
+		.row = edit->row,
+		.spec = edit->change.spec,
+		.size = held_size(edit, view) };
 	return true;
 }
 
@@ -395,17 +397,26 @@ refuse_conflict(struct edit *edit)
 	struct diag diag = { 0 };
 
 	if (edit->conflict.verdict == ROW_VERDICT_INCONCLUSIVE) {
-		request_fail(request, ERR_BUSY, "cannot check the rules of region " STR_FMT ": " STR_FMT, STR_ARG(region), STR_ARG(reason));
+		request_fail(request, ERR_BUSY,
+		    "cannot check the rules of region " STR_FMT ": " STR_FMT, STR_ARG(region),
+		    STR_ARG(reason));
 	} else if (edit->command == STATE_OVERRIDE_TARGET) {
-		IGNORE_RESULT(err_set(&diag, ERR_DENIED, "this requires the role operator in all of region " STR_FMT ", because " STR_FMT, STR_ARG(region), STR_ARG(reason)));
+		IGNORE_RESULT(err_set(&diag, ERR_DENIED,
+		    "this requires the role operator in all of region " STR_FMT
+		    ", because " STR_FMT,
+		    STR_ARG(region), STR_ARG(reason)));
 		request_fail_diag(request, &diag);
 	} else if (rbac_is_namespaced(request)) {
-		request_fail_text(request, ERR_HELD, arena_printf(request->arena,
-		    "the change is held until an author of all of region " STR_FMT " runs `regent target put " STR_FMT " FILE%s --approve REASON`: " STR_FMT,
-		    STR_ARG(region), STR_ARG(key), is_managed ? " --force" : "", STR_ARG(reason)));
+		request_fail_text(request, ERR_HELD,
+		    arena_printf(request->arena,
+			"the change is held until an author of all of region " STR_FMT
+			" runs `regent target put " STR_FMT " FILE%s --approve REASON`: " STR_FMT,
+			STR_ARG(region), STR_ARG(key), is_managed ? " --force" : "",
+			STR_ARG(reason)));
 	} else {
-		edit->result.reason = str_from_c(arena_printf(request->arena, STR_FMT ": " STR_FMT "%s" STR_FMT,
-		    STR_ARG(key), STR_ARG(reason), other.len == 0 ? "" : "; ", STR_ARG(other)));
+		edit->result.reason = str_from_c(arena_printf(request->arena,
+		    STR_FMT ": " STR_FMT "%s" STR_FMT, STR_ARG(key), STR_ARG(reason),
+		    other.len == 0 ? "" : "; ", STR_ARG(other)));
 		dry_run_refuse(request, &edit->result);
 	}
 }
@@ -469,8 +480,9 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 	const struct state_key scope = state_path_scope(request->routing.key);
 	/* With a queue for each namespace, none waits for the edits of another. Overrides have
 	 * their own queues. */
-	const char *tenant = arena_printf(request->arena, "%s/" STR_FMT "/" STR_FMT, edit->command == STATE_OVERRIDE_TARGET ? "override" : "spec",
-	    STR_ARG(scope.region), STR_ARG(scope.space));
+	const char *tenant = arena_printf(request->arena, "%s/" STR_FMT "/" STR_FMT,
+	    edit->command == STATE_OVERRIDE_TARGET ? "override" : "spec", STR_ARG(scope.region),
+	    STR_ARG(scope.space));
 
 	edit->options = (struct dry_run_options){ .service = service,
 		.region = scope.region,
@@ -478,7 +490,8 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 		.request = request };
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &edit->options.queried));
-	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), job, finish_edit, edit) != OK)
+	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), job, finish_edit,
+		edit) != OK)
 		request_fail(request, ERR_BUSY,
 		    "the validation queue of namespace " STR_FMT " is full: try again later",
 		    STR_ARG(scope.space));
@@ -518,7 +531,8 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 	}
 	if (!state_is_duplicate(view, request->client, request->seq)) {
 		edit->needs_dry_run = !is_approved && prepare_dry_run(edit, view);
-		needs_worker = prepare_rule_check(edit, view) || edit->needs_dry_run || (!is_approved && may_harm_size(edit));
+		needs_worker = prepare_rule_check(edit, view) || edit->needs_dry_run ||
+		    (!is_approved && may_harm_size(edit));
 	}
 	state_view_close(view);
 	if (needs_worker)
@@ -547,7 +561,8 @@ find_override_harm(struct request *request, struct row_target target, uint64_t r
 static uint64_t
 override_size(const struct edit *edit)
 {
-	return wire_u64_or(edit->args, "replicas", edit->target.override.known ? edit->target.desired : 0);
+	return wire_u64_or(edit->args, "replicas",
+	    edit->target.override.known ? edit->target.desired : 0);
 }
 
 /* An override must not wait behind dry runs, so the rare check of its group runs on the event loop.
@@ -567,8 +582,11 @@ override_admit(struct bundle_service *service, struct request *request, struct v
 	*edit = (struct edit){ .request = request, .command = STATE_OVERRIDE_TARGET, .args = args };
 	IGNORE_RESULT(state_get(view, STATE_TABLE_TARGET, key, arena, &edit->row, NULL));
 	row_target_read(edit->row, &edit->target);
-	edit->size = (struct size_change){ .key = key, .row = edit->row, .override = override_size(edit) };
-	checks_ceilings = rbac_is_namespaced(request) && edit->target.known && edit->size.override != 0 &&
+	edit->size = (struct size_change){
+		.key = key, .row = edit->row, .override = override_size(edit)
+	};
+	checks_ceilings = rbac_is_namespaced(request) && edit->target.known &&
+	    edit->size.override != 0 &&
 	    region_has_bundle(view, state_path_scope(key).region, arena) &&
 	    !state_is_duplicate(view, request->client, request->seq);
 	state_view_close(view);

@@ -219,6 +219,17 @@ is_new_divergence(const struct backtest_target *target)
 		candidate->replicas != candidate->previous);
 }
 
+/* Returns the count of a result, or its need if a rule of `kinds` has decided that count. */
+static uint32_t
+count_without(const struct tick_result *result, unsigned kinds, uint32_t replicas)
+{
+	const struct rule_match *winner = rule_results_winner(&result->rules);
+
+	if (winner == NULL || (kinds & RULE_BIT(winner->kind)) == 0 || result->failure != TICK_OK)
+		return replicas;
+	return MIN(MAX(result->proposed, result->spec.min), result->spec.max);
+}
+
 /* Advances one version of a target by a tick. */
 static struct pipeline_version_result
 advance(struct backtest *c, const struct backtest_target *target, struct backtest_series *series,
@@ -232,7 +243,10 @@ advance(struct backtest *c, const struct backtest_target *target, struct backtes
 	return (struct pipeline_version_result){ .failure = ret->failure,
 		.text = ret->text,
 		.desired = series->replicas,
-		.settled = series->replicas };
+		.settled = series->replicas,
+		.without_holds = count_without(ret, RULE_HOLDS, series->replicas),
+		.without_limits = count_without(ret, RULE_LIMITS, series->replicas),
+		.rules = ret->rules };
 }
 
 static void

@@ -114,7 +114,7 @@ object_evaluate_package(const struct object *object, const char *package, unsign
 struct rule_results
 object_evaluate_rules(const struct object *object, unsigned kinds, struct value input)
 {
-	return object_evaluate_package(object, NULL, kinds, input);
+	return object_evaluate_package(object, NULL, kinds & ~object->tick->ignored_rules, input);
 }
 
 /* Replica counts */

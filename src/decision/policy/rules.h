@@ -34,6 +34,8 @@ enum {
 #include "decision/policy/rule_kinds.def"
 };
 #define RULE_BIT(kind) (1u << (kind))
+#define RULE_HOLDS (RULE_BIT(RULE_NO_SCALE_IN) | RULE_BIT(RULE_NO_SCALE_OUT))
+#define RULE_LIMITS (RULE_HOLDS | RULE_BIT(RULE_AT_LEAST) | RULE_BIT(RULE_AT_MOST))
 
 enum rule_objects { RULE_FOR_TARGETS = 1, RULE_FOR_CIRCUITS = 2, RULE_FOR_BOTH = 3 }; /* A mask. */
 enum rule_result_type { RULE_TYPE_NUMBERS, RULE_TYPE_REASONS };

@@ -61,6 +61,7 @@ struct tick {
 	uint64_t *fuel_used; /* Accumulates the fuel spent; may be NULL. */
 	uint64_t fuel; /* Limit per evaluation; 0 = POLICY_FUEL. */
 	unsigned cluster_format; /* Limits the call settings of a policy; 0 = no limit. */
+	unsigned ignored_rules; /* The RULE_BIT() of each kind that a stress test leaves out. */
 	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	struct row_allowance allowance; /* Known if the target's group limits it. */

@@ -51,6 +51,29 @@ compare_failures(struct difference *d, enum tick_failure baseline, enum tick_fai
 		set_values(d, DIFFERENCE_FAILURE, "failure", 0, 1);
 }
 
+/* A package that fails only in the candidate counts like a failed evaluation. */
+static void
+compare_packages(struct difference *d, const struct rule_results *baseline,
+    const struct rule_results *candidate)
+{
+	for (size_t i = 0; i < candidate->failures.n; i++) {
+		const struct rule_failure *failure = &candidate->failures.items[i];
+		bool is_new = failure->error != ERR_CANCELLED;
+
+		for (size_t k = 0; is_new && k < baseline->failures.n; k++)
+			is_new = strcmp(baseline->failures.items[k].origin.package,
+				     failure->origin.package) != 0;
+		if (!is_new)
+			continue;
+		d->failures[SIDE_CANDIDATE] = TICK_ERROR;
+		IGNORE_RESULT(snprintf(d->error, sizeof(d->error), "%s:%u: %s",
+		    failure->origin.file, failure->origin.line, failure->text));
+		utf8_sanitize(d->error);
+		set_values(d, DIFFERENCE_FAILURE, "failure", 0, 1);
+		return;
+	}
+}
+
 /* Targets */
 
 bool
@@ -69,20 +92,45 @@ difference_has_traffic(struct value input)
 	return false;
 }
 
+/* A ceiling does not wait for the guards, which may keep replicas for good reasons, such as a
+ * missing metric. Its immediate effect counts if that is the larger loss. */
+static void
+compare_ceiling(struct difference *d, const struct pipeline_version_result *baseline,
+    const struct pipeline_version_result *candidate, uint32_t size)
+{
+	const struct rule_match *winner = rule_results_winner(&candidate->rules);
+	uint32_t before = MIN(size, baseline->desired), after = candidate->desired;
+
+	if (winner == NULL || winner->kind != RULE_AT_MOST || after >= before ||
+	    (uint64_t)after * d->needed > (uint64_t)d->results[SIDE_CANDIDATE] * before)
+		return;
+	d->needed = d->results[SIDE_BASELINE] = before;
+	d->results[SIDE_CANDIDATE] = after;
+}
+
 void
 difference_of_target(const struct pipeline_version_result *baseline,
     const struct pipeline_version_result *candidate, const struct setting_difference *setting,
     uint32_t size, struct difference *ret)
 {
-	uint32_t a = baseline->settled, b = candidate->settled;
+	uint32_t a = baseline->without_holds, b = candidate->without_holds;
 
 	/* Replicas that only wait for a scale-in are not needed, nor are those that the
-	 * baseline's own guards hold back. */
+	 * baseline's own guards hold back, or that only a floor keeps. */
 	*ret = (struct difference){ .kind = ROW_TARGET,
 		.results = { a, b },
-		.needed = MIN(a, MAX(size, baseline->desired)),
-		.allowed = MAX(a, baseline->desired) };
+		.needed = MIN(MIN(a, baseline->without_limits), MAX(size, baseline->desired)),
+		.allowed = MAX(MAX(a, baseline->without_limits), baseline->desired) };
 	compare_failures(ret, baseline->failure, candidate->failure, candidate->text);
+	compare_packages(ret, &baseline->rules, &candidate->rules);
+	compare_ceiling(ret, baseline, candidate, size);
+	a = ret->results[SIDE_BASELINE];
+	b = ret->results[SIDE_CANDIDATE];
+	/* The start or end of a hold is a difference, although never one beyond the limits. */
+	if (a == b) {
+		a = baseline->settled;
+		b = candidate->settled;
+	}
 	if (setting != NULL && setting->name != NULL) {
 		set_values(ret, DIFFERENCE_SETTING, setting->name, setting->values[0],
 		    setting->values[1]);
@@ -215,6 +263,7 @@ difference_of_circuit_rows(const struct tick *tick, const struct value rows[DIFF
 	if (a->stats.latency.total != 0)
 		ret->latency_ms = hist_quantile(&a->stats.latency, 0.99) / 1000;
 	compare_failures(ret, a->failure, b->failure, b->text);
+	compare_packages(ret, &a->rules, &b->rules);
 	compare_call_settings(ret, a, b, assume_traffic);
 	setting = policy_compare_breakers(&a->settings, &b->settings);
 	set_values(ret, DIFFERENCE_SETTING, setting.name, setting.values[0], setting.values[1]);

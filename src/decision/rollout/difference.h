@@ -30,7 +30,7 @@ struct difference { /* It borrows nothing. */
 	bool has_traffic;
 	enum tick_failure failures[DIFFERENCE_SIDES];
 	char error[DIFFERENCE_TEXT_MAX]; /* The candidate's. */
-	/* Settled replicas, or the percentage of calls that a circuit rejects. */
+	/* Settled replicas without holds, or the percentage of calls that a circuit rejects. */
 	uint32_t results[DIFFERENCE_SIDES];
 	struct difference_values by_kind[DIFFERENCE_KINDS];
 	char settings[DIFFERENCE_TEXT_MAX]; /* From difference_set_settings(), or "". */

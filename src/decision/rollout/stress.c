@@ -65,6 +65,18 @@ stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket, dou
 	s->result->fuel += REPORT_FUEL;
 }
 
+static void
+read_rules(struct stress *s, const struct rule_results *rules)
+{
+	const struct rule_match *winner = rule_results_winner(rules);
+
+	s->winner = winner == NULL ? 0 : RULE_BIT(winner->kind);
+	s->headroom = 1;
+	for (size_t i = 0; i < rules->matches.n; i++)
+		if (rules->matches.items[i].kind == RULE_HEADROOM)
+			s->headroom = MAX(s->headroom, rules->matches.items[i].value);
+}
+
 bool
 stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *observed)
 {
@@ -81,6 +93,7 @@ stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *obse
 	driver_tick(&s->driver, &s->tick, observed, s->step_arena, &result);
 	s->proposed = result.proposed;
 	s->guard = result.guard != NULL ? result.guard : "";
+	read_rules(s, &result.rules);
 	arena_reset(s->step_arena);
 	s->result->fuel += TICK_FUEL;
 	if (cancel != NULL && atomic_load(cancel))
@@ -175,6 +188,8 @@ stress_test(const struct stress_subject *subject, struct arena *arena, struct st
 		.summary = "",
 		.key = str_from_c(arena_strndup(arena, ref.key.p, ref.key.len)) };
 	s.tick.scratch = arena_new();
+	/* A hold is meant to keep a size, and would hide what a version does after it. */
+	s.tick.ignored_rules = RULE_HOLDS | RULE_BIT(RULE_WARN);
 	s.tick.cancel = subject->tick->cancel;
 	s.tick.fuel_used = &ret->fuel;
 	if (!prepare_object(&s))

@@ -37,6 +37,8 @@ struct stress {
 	uint64_t n_reports;
 	uint32_t proposed; /* At a target's last tick. */
 	const char *guard; /* The one that limited that proposal, or "". */
+	unsigned winner; /* The RULE_BIT() of the rule that decided that tick, or 0. */
+	double headroom; /* The highest that a rule asked for at that tick, or 1. */
 };
 
 /* Returns true until the tests have a verdict other than passed. */

@@ -110,6 +110,8 @@ struct run {
 	int64_t start_s;
 	double severity; /* Multiplies the load, the latency and the errors. */
 	uint32_t replicas[SLOTS_MAX];
+	unsigned winners[SLOTS_MAX]; /* As in struct stress. */
+	double headroom; /* The highest of the run. */
 	uint32_t first_proposal; /* At the live load. */
 	bool responds; /* The proposal changed during the run. */
 	int64_t resized_s;
@@ -569,6 +571,8 @@ run_scenario(struct model *m, struct run *run)
 			next = slot + next_interval(s->guard, slot - changed);
 		}
 		run->replicas[slot] = s->driver.desired;
+		run->winners[slot] = s->winner;
+		run->headroom = MAX(run->headroom, s->headroom);
 	}
 }
 
@@ -591,7 +595,8 @@ is_worse_at(const struct model *m, enum harm harm, const struct run *active,
 	double load = load_at(m, scenario, slot), n = candidate->replicas[slot];
 	double reference = active->replicas[slot];
 	double low = scenario->opens_circuit ? reference : MIN(reference, m->replicas * load);
-	double high = MAX(reference, m->replicas * load);
+	double high = MAX(reference, m->replicas * load) *
+	    MAX(candidate->headroom / active->headroom, 1);
 	int peak_end = scenario->minutes * MINUTE - 1;
 
 	if (harm == SATURATED)
@@ -630,6 +635,28 @@ is_at_scheduled_max(const struct model *m, const struct run *candidate, int slot
 	return b.ceiling != NULL && b.max >= m->replicas && candidate->replicas[slot] == b.max;
 }
 
+/* Returns true if a stated limit explains why the candidate has fewer replicas. Like a new `min`
+ * or `max`, the end of a floor is intended, and so is a ceiling that keeps most of today's size. */
+static bool
+has_fewer_by_limit(const struct model *m, const struct run *active, const struct run *candidate,
+    int slot)
+{
+	if (candidate->winners[slot] == RULE_BIT(RULE_AT_MOST))
+		return !row_size_is_collapse(NULL, m->replicas, candidate->replicas[slot]);
+	return active->winners[slot] == RULE_BIT(RULE_AT_LEAST) ||
+	    is_at_scheduled_max(m, candidate, slot);
+}
+
+/* Likewise for more replicas. A version that a ceiling has kept small is ahead in the trough too. */
+static bool
+has_more_by_limit(const struct run *active, const struct run *candidate, int slot)
+{
+	int peak_slot = MIN(slot, active->scenario->minutes * MINUTE - 1);
+
+	return candidate->winners[slot] == RULE_BIT(RULE_AT_LEAST) ||
+	    active->winners[peak_slot] == RULE_BIT(RULE_AT_MOST);
+}
+
 /* Returns the slot by which the candidate has been worse for too long, or -1. A collapse
  * under load counts at once, because the model's replicas return faster than real ones. */
 static int
@@ -643,7 +670,8 @@ find_harm(const struct model *m, enum harm harm, const struct run *active,
 		    COLLAPSE_FACTOR * candidate->replicas[slot] < candidate->replicas[slot - 1];
 
 		if (is_worse_at(m, harm, active, candidate, slot, least) &&
-		    (harm > SATURATED || !is_at_scheduled_max(m, candidate, slot)) &&
+		    !(harm > SATURATED ? has_more_by_limit(active, candidate, slot) :
+					 has_fewer_by_limit(m, active, candidate, slot)) &&
 		    (collapses || left-- == 0))
 			return slot;
 	}
@@ -695,6 +723,17 @@ compare_reaction(struct model *m)
 		    m->peak, active * SLOT_S, candidate * SLOT_S);
 }
 
+/* Returns true if the candidate has fewer replicas at some time, and no stated limit is the first
+ * cause. After a limit, the runs continue from different sizes. */
+static bool
+falls_behind(const struct model *m, const struct run *active, const struct run *candidate)
+{
+	for (int slot = 0; slot < count_slots(active->scenario); slot++)
+		if (candidate->replicas[slot] < active->replicas[slot])
+			return !has_fewer_by_limit(m, active, candidate, slot);
+	return false;
+}
+
 /* Runs the candidate through the scenario that `active` has finished. */
 static void
 compare_with(struct model *m, const struct run *active)
@@ -707,6 +746,7 @@ compare_with(struct model *m, const struct run *active)
 
 	run_scenario(m, &candidate);
 	if (active->scenario == &scenarios[0] &&
+	    ((active->winners[0] | active->winners[MINUTE]) & RULE_LIMITS) == 0 &&
 	    candidate.first_proposal >= active->first_proposal) {
 		m->rise_slots[STRESS_ACTIVE] = count_rise_slots(m, active);
 		m->rise_slots[STRESS_CANDIDATE] = count_rise_slots(m, &candidate);
@@ -714,8 +754,7 @@ compare_with(struct model *m, const struct run *active)
 	m->stress->result->differs |= memcmp(active->replicas, candidate.replicas,
 					  sizeof(active->replicas)) != 0;
 	m->stress->result->shrinks |= candidate.first_proposal < active->first_proposal;
-	for (int slot = 0; slot < count_slots(active->scenario); slot++)
-		m->stress->result->shrinks |= candidate.replicas[slot] < active->replicas[slot];
+	m->stress->result->shrinks |= falls_behind(m, active, &candidate);
 	/* A difference that shows today is left to the live comparison and the canary. */
 	if (!active->responds && !candidate.responds && active->scenario != &other_hours)
 		return;

@@ -81,13 +81,41 @@ follow_steps(const struct target_ctx *d, uint32_t n)
 	return n;
 }
 
-static struct pipeline_version_result
-get_result(const struct target_ctx *d, const struct scale_decision *decision)
+/* Returns the settled count under the limits of those rules whose RULE_BIT() is in `kinds`. */
+static uint32_t
+settle_with(const struct target_ctx *d, unsigned kinds, bool follows_steps)
 {
-	return (struct pipeline_version_result){ .failure = d->object.failure,
+	struct target_ctx limited = *d;
+	uint32_t n;
+
+	limited.in.ctx = &limited;
+	limited.in.n_rules = 0;
+	for (size_t i = 0; i < d->in.n_rules; i++) {
+		const struct rule_match *match = d->in.rules[i].match;
+
+		/* A failed package or a missing metric has no match, and blocks a scale-in. */
+		if ((kinds & RULE_BIT(match != NULL ? match->kind : RULE_NO_SCALE_IN)) != 0)
+			limited.in.rules[limited.in.n_rules++] = d->in.rules[i];
+	}
+	n = scale_settle(d->object.arena, &limited.in, d->memory);
+	return follows_steps ? follow_steps(&limited, n) : n;
+}
+
+static struct pipeline_version_result
+get_result(const struct target_ctx *d, const struct scale_decision *decision, bool follows_steps)
+{
+	struct pipeline_version_result result = { .failure = d->object.failure,
 		.text = d->object.text,
 		.desired = decision->desired,
-		.settled = scale_settle(d->object.arena, &d->in, d->memory) };
+		.settled = settle_with(d, RULE_LIMITS, follows_steps),
+		.rules = d->rules };
+
+	result.without_holds = result.without_limits = result.settled;
+	if (d->in.n_rules != 0) {
+		result.without_holds = settle_with(d, RULE_LIMITS & ~RULE_HOLDS, follows_steps);
+		result.without_limits = settle_with(d, 0, follows_steps);
+	}
+	return result;
 }
 
 void
@@ -122,11 +150,11 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
 	target_decide(&second, &decided);
 	shadow->memory = memory;
 	shadow->evaluated = true;
-	*a = get_result(first, decision);
-	*b = get_result(&second, &decided);
-	if (a->settled != b->settled) {
-		a->settled = follow_steps(first, a->settled);
-		b->settled = follow_steps(&second, b->settled);
+	*a = get_result(first, decision, false);
+	*b = get_result(&second, &decided, false);
+	if (a->settled != b->settled || a->without_holds != b->without_holds) {
+		*a = get_result(first, decision, true);
+		*b = get_result(&second, &decided, true);
 	}
 	setting_layer_free(second.object.spec_layer);
 }

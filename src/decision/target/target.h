@@ -59,6 +59,9 @@ struct pipeline_version_result {
 	const char *text; /* As in struct tick_result. */
 	uint32_t desired; /* The count after the guards. */
 	uint32_t settled; /* The count once their delays have passed. */
+	/* That count without the holds of rules, and without their floors and ceilings too. */
+	uint32_t without_holds, without_limits;
+	struct rule_results rules; /* As in struct tick_result. */
 };
 
 /* A candidate version that is evaluated on the same input as the active one.

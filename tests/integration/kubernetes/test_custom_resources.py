@@ -350,6 +350,31 @@ at_most["the database"] := 4 if input.spec.parameters.plan
     k8s.fleet.regent_json("bundle", "rollback", "--region", "k8s")
 
 
+def test_only_the_region_approves_a_spec_that_contradicts_its_rule(k8s, plane, namespace):
+    source = {"namespace": namespace, "name": "rules"}
+    files = {
+        "limit.rego": f'package rules.limit\nat_most["limit"] := 5 if input.namespace == "{namespace}"',
+        "team.rego": f'package teams["{namespace}"]\nat_least["sale"] := 7',
+    }
+    plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source, "data": files})
+    bundle = k8s.create("PolicyBundle", None, "rules", configMap=source)
+    k8s.wait(bundle)
+    plane.deployment(namespace, "web", 2)
+    path = k8s.target(namespace)
+    key = k8s.wait(path)["key"]
+    wait_until(lambda: k8s.row(key)["desired"] == 5, 60, "both rules apply")
+    plane.patch(path, {"spec": {"min": 6}})
+    k8s.wait(path, "Held", text="--force --approve REASON`: min 6 contradicts")
+    spec = json.dumps(k8s.row(key)["spec"] | {"min": 6})
+    k8s.fleet.regent_json("target", "put", key, "-", "--force", "--approve", "agreed", stdin=spec)
+    k8s.wait(path)
+    assert "managed_by" in k8s.row(key)
+    plane.delete(bundle)
+    plane.delete(path)
+    k8s.wait_pruned(key)
+    k8s.fleet.regent_json("bundle", "rollback", "--region", "k8s")
+
+
 def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namespace):
     source = {"namespace": namespace, "name": "policy"}
     path, second = (k8s.create("PolicyBundle", None, name, configMap=source) for name in "ba")

@@ -223,6 +223,18 @@ TEST(load_is_rescaled_to_candidate_replicas)
 	arena_free(arena);
 }
 
+TEST(rules_apply_in_a_backtest)
+{
+	struct arena *arena = arena_new();
+	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
+	    "package teams.shop\nat_least.sale := 9\nat_most.database := 7\n");
+	size_t n;
+
+	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas, 7);
+	backtest_free(candidate);
+	arena_free(arena);
+}
+
 /* None of these policies made the recorded decisions. */
 TEST(equal_results_are_not_a_divergence)
 {

@@ -303,3 +303,35 @@ TEST(timeline_merges_periods_and_keeps_two_days)
 	}
 	fixture_fini(&w);
 }
+
+#define RULES "package rules.a\n"
+#define NEEDS(n) RULES "needs.load := " #n "\n"
+#define FREEZE "no_scale_in contains \"freeze\"\nno_scale_out contains \"freeze\"\n"
+#define CONFLICT "at_least.x := input.spec.min\nat_least.x := input.spec.max\n"
+
+TEST(start_and_end_of_a_stated_limit_pass)
+{
+	static const struct scenario scenarios[] = {
+		{ NEEDS(2) FREEZE, NEEDS(2), "10 -> 2 replicas" },
+		{ NEEDS(40) FREEZE, NEEDS(40), "10 -> 40 replicas" },
+		{ NEEDS(40), NEEDS(40) FREEZE, "40 -> 10 replicas", .treated = true },
+		{ NEEDS(2) "at_least.x := 10", NEEDS(2), "10 -> 2 replicas" },
+		{ NEEDS(40) "at_most.x := 10", NEEDS(40), "10 -> 40 replicas" },
+		{ NEEDS(10), NEEDS(10) "at_most.x := 8", "10 -> 8 replicas" },
+		{ RULES CONFLICT, RULES CONFLICT, "no decision differs" },
+	};
+
+	check(scenarios, ARRAY_LEN(scenarios), ROW_VERDICT_PASSED);
+}
+
+TEST(harmful_rules_fail_also_behind_a_freeze_or_without_metrics)
+{
+	static const struct scenario scenarios[] = {
+		{ NEEDS(10) FREEZE, NEEDS(2) FREEZE, "10 -> 2 replicas" },
+		{ RULES, RULES "at_most.x := 3", "10 -> 3 replicas", .idle = true },
+		{ NEEDS(2) FREEZE, NEEDS(2) FREEZE "at_most.x := 3", "10 -> 3 replicas" },
+		{ RULES, RULES CONFLICT, "evaluation breaks" },
+	};
+
+	check(scenarios, ARRAY_LEN(scenarios), ROW_VERDICT_FAILED);
+}

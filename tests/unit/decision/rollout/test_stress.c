@@ -483,3 +483,30 @@ TEST(findings_are_bounded_and_keep_the_most_severe)
 	assert_true(str_eq_c(summary, "worse"));
 	arena_free(arena);
 }
+
+TEST(stated_limits_pass_unless_they_collapse_the_target)
+{
+	static const char *const harmless[] = { "at_most.x := 6", "at_most.x := 8",
+		"at_least.x := 6", "at_least.x := 40",
+		"no_scale_in contains \"x\"\nno_scale_out contains \"x\"", "headroom.x := 1.4" };
+	struct setup setup = { ROW_TARGET, "rules.a", .input = LIVE,
+		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
+
+	for (size_t i = 0; i < ARRAY_LEN(harmless); i++) {
+		setup.rules = harmless[i];
+		CHECK(&setup, { "", harmless[i], "" });
+		setup.rules = "# none";
+		CHECK(&setup, { "", "# none", harmless[i] });
+	}
+	CHECK(&setup, { "", "# none", "headroom.x := 2" },
+	    { PEAK, "# none", "at_most.x := 2 if input.metrics.request_rate > 600" });
+}
+
+TEST(freeze_hides_no_fault_of_the_candidate)
+{
+	const struct setup setup = { ROW_TARGET, "rules.a", .input = LIVE,
+		.rules = "no_scale_out contains \"freeze\"",
+		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
+
+	CHECK(&setup, { PEAK, .data = TARGETS("\"scale_up\": {\"select\": \"disabled\"}") });
+}
