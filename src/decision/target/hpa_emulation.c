@@ -56,7 +56,10 @@ target_emulate_hpa(struct target_ctx *d)
 	struct decision_evidence *evidence = &in->evidence;
 	uint32_t n_results = results.tag == VALUE_OBJECT ? results.len : 0;
 
-	in->propose = NULL;
+	/* An HPA has no headroom. Uncorrected, the factor would apply again to the replicas that it
+	 * has added, until the averages show them. */
+	if (d->need.headroom == NULL || d->need.headroom->value == 1)
+		in->propose = NULL;
 	in->signal = NULL;
 	if (n_results < d->object.tracked.len) {
 		in->hpa_abstains = evidence->missing_metrics != NULL;
