@@ -24,6 +24,9 @@
  *    symptom shows only that they came late. Otherwise each burst would lower the limit.
  * 4. A measured limit never exceeds the statement, and rises again while it works. A coincidence
  *    that passes these rules therefore costs replicas only for a while.
+ * 5. A size that a ceiling has forced is no experiment. A queue may grow there for hours, and no
+ *    step can show that it is one. Such a size therefore proves no load, the cut to it measures no
+ *    limit, and what has come to count as normal there is judged again when the ceiling ends.
  *
  * At each step, capacity_learn() finds the symptom (symptom.c), records it, and advances the state
  * machines of the mitigation (mitigation.h) and of the incident (incident.h). */
@@ -44,6 +47,35 @@ enum {
 /* A measured limit rises by this factor at a time. That removes 1 - 1 / 1.1 = 9% of the replicas,
  * so a rise risks no more than one step into untried load, which removes 10%. */
 #define LIMIT_RISE 1.1
+
+/* Ceilings */
+
+/* Returns true if a ceiling has just ended. A target that shrinks below it has merely left it. */
+static bool
+is_released(const struct capacity *c, const struct forecast_sample *s)
+{
+	return c->ceiling.is_reached && !s->is_capped && s->desired >= c->ceiling.desired;
+}
+
+static void
+track_ceiling(struct capacity *c, const struct forecast_sample *s)
+{
+	struct ceiling *ceiling = &c->ceiling;
+
+	if (is_released(c, s)) {
+		c->baseline.normal_s = MIN(c->baseline.normal_s, ceiling->normal_s);
+		c->tolerated = (struct tolerated){ 0 };
+		mitigation_release(&c->mitigation);
+	}
+	if (!ceiling->is_reached || ceiling->normal_s == 0)
+		ceiling->normal_s = c->baseline.normal_s;
+	if (s->is_capped && s->desired < ceiling->desired)
+		ceiling->cut_from = MAX(ceiling->cut_from, ceiling->desired);
+	else if (s->desired != ceiling->desired)
+		ceiling->cut_from = 0;
+	ceiling->is_reached = s->is_capped;
+	ceiling->desired = s->desired;
+}
 
 /* The baseline */
 
@@ -69,7 +101,7 @@ raise_limit(struct baseline *b, double in_service, uint32_t size)
 }
 
 static void
-learn_baseline(struct baseline *b, const struct observation *o)
+learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
 {
 	const struct reading *r = &o->load;
 	double call_s = o->recent.call_s > 0 ? o->recent.call_s : r->call_s;
@@ -87,8 +119,9 @@ learn_baseline(struct baseline *b, const struct observation *o)
 	if (!observation_is_settled(o) || o->steady_steps < STEPS_PER_MINUTE)
 		return;
 	/* A peak that is shorter than the mean rate may have been served from a queue. */
-	b->proven = MAX(b->proven,
-	    MIN(r->good, b->rate) * MIN(r->call_s, b->normal_s) / MAX(r->size, o->size));
+	if (!is_capped || b->proven == 0)
+		b->proven = MAX(b->proven,
+		    MIN(r->good, b->rate) * MIN(r->call_s, b->normal_s) / MAX(r->size, o->size));
 	if (b->measured_limit > 0)
 		raise_limit(b, r->good * b->call_s, o->size);
 }
@@ -101,13 +134,17 @@ track_scale_in(struct capacity *c, const struct observation *o)
 	if (o->size < c->size) {
 		/* A platform may take several steps to remove the replicas of one decision. */
 		bool continues = o->recent.size > c->size + 1e-6;
+		bool is_forced = c->ceiling.cut_from != 0;
+		/* A deep cut lowers the completed calls at once, which is no fall of the load. */
+		double rate = is_forced ? MAX(o->demand, c->demand) : o->demand;
 
 		c->scale_in = (struct scale_in){
 			.from = continues ? MAX(c->scale_in.from, c->size) : c->size,
-			.rate = o->demand,
+			.rate = rate,
 			.call_s = b->call_s,
-			.is_untried = o->demand * b->normal_s > o->size * capacity_proven(c) &&
-			    o->demand > SHORTFALL * b->rate,
+			.is_untried = rate * b->normal_s > o->size * capacity_proven(c) &&
+			    rate > SHORTFALL * b->rate,
+			.is_forced = is_forced,
 		};
 	} else if (o->size >= c->scale_in.from ||
 	    o->steady_steps > observation_delay(o) + SUSPECT_STEPS) {
@@ -144,7 +181,7 @@ measure_limit(const struct capacity *c, const struct observation *o,
 		return 0;
 	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
 	 * limit lies below the load after it. */
-	if (record->undo_size != 0 &&
+	if (record->undo_size != 0 && !record->cause.is_forced &&
 	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s)
 		return MAX(rate * call_s / record->undo_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
@@ -168,7 +205,7 @@ learn_from_incident(struct capacity *c, const struct observation *o,
 		b->proven = MIN(b->proven, FORECAST_UTILIZATION * limit);
 	}
 	if (c->mitigation.trial_size == s->desired) {
-		c->resting = c->record.desired;
+		c->resting = MIN(c->record.desired, s->desired);
 		c->surplus = s->desired;
 	}
 	if (summary->was_confirmed && o->recent.call_s > 0) {
@@ -183,7 +220,7 @@ static void
 begin_incident(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	c->record = (struct incident_record){ .size = o->recent.smallest_size,
-		.desired = c->resting != 0 ? c->resting : s->desired,
+		.desired = c->resting != 0 ? c->resting : MAX(s->desired, c->ceiling.cut_from),
 		.cause = c->scale_in,
 		.peak_rate = o->recent.offered,
 		.undo_size = c->scale_in.from };
@@ -216,7 +253,8 @@ record_symptom(struct capacity *c, const struct observation *o, const struct for
 		/* More replicas have not helped, so the scale-in was not the cause. */
 		record->cause = (struct scale_in){ 0 };
 		record->undo_size = 0;
-	} else if (record->cause.is_untried && r->failed_share > BAD_FEW) {
+	} else if (record->cause.is_untried && !record->cause.is_forced &&
+	    r->failed_share > BAD_FEW) {
 		/* If one small step fails many calls, the size before it has no room for their
 		 * queue. */
 		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.from);
@@ -336,11 +374,13 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	}
 	if (s->desired > c->surplus || s->desired <= c->resting)
 		c->resting = 0;
+	track_ceiling(c, s);
 	if (has_incident)
 		c->scale_in = (struct scale_in){ 0 };
 	else
 		track_scale_in(c, o);
 	c->size = o->size;
+	c->demand = o->demand;
 	c->symptom = symptom_find(c, o, s);
 	if (c->symptom != SYMPTOM_NONE) {
 		if (!has_incident)
@@ -350,7 +390,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	if (has_incident || c->symptom != SYMPTOM_NONE) {
 		advance_mitigation(c, o, s);
 	} else if (o->recent.steps != 0) {
-		learn_baseline(b, o);
+		learn_baseline(b, o, s->is_capped);
 		/* The tolerated symptom is about to return, and no scale-in has caused it. */
 		if (c->tolerated.steps != 0 && --c->tolerated.steps == 0) {
 			c->tolerated = (struct tolerated){ 0 };

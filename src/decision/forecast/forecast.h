@@ -53,6 +53,7 @@ struct forecast_sample {
 	bool is_rolling; /* The platform reports a rolling update. */
 	uint32_t desired; /* The current decision. */
 	uint32_t external; /* The count that another autoscaler asked for; 0 = none. */
+	bool is_capped; /* A limit, such as `max`, a rule or an override, allows no more. */
 	/* The size is not the policy's choice, or a dependency is down.
 	 * Violations are then no evidence of too little headroom. */
 	bool constrained;

@@ -201,6 +201,14 @@ struct scale_in { /* The latest one, while it could be the cause of a symptom. *
 	uint32_t from; /* 0 = none. */
 	double rate, call_s; /* Before it. */
 	bool is_untried; /* It led beyond the proven load. */
+	bool is_forced; /* A ceiling has caused it. */
+};
+
+struct ceiling { /* What the limits of the size have done to the target. */
+	bool is_reached; /* In the last step, they allowed no further replica. */
+	double normal_s; /* The baseline's, from before that began. */
+	uint32_t desired; /* The decision of the last step. */
+	uint32_t cut_from; /* The decision that a ceiling has lowered to `desired`; 0 = none. */
 };
 
 /* The observations of the open incident, from which its end measures a limit. It is all zeros
@@ -208,7 +216,7 @@ struct scale_in { /* The latest one, while it could be the cause of a symptom. *
 struct incident_record {
 	/* From the first symptom */
 	uint32_t size; /* The replicas that had it. */
-	uint32_t desired; /* The decision, without replicas that an earlier incident has left. */
+	uint32_t desired; /* The decision before an earlier incident or a ceiling changed it. */
 	struct scale_in cause; /* It is cleared if a trial shows that replicas do not help. */
 
 	/* From every symptom */
@@ -228,12 +236,14 @@ struct capacity {
 	struct baseline baseline;
 	/* The rest is not checkpointed. */
 	enum symptom symptom; /* Of the last step. */
+	struct ceiling ceiling;
 	struct scale_in scale_in;
 	struct incident incident;
 	struct incident_record record;
 	struct mitigation mitigation; /* It means something only while the incident is open. */
 	struct tolerated tolerated;
 	uint32_t size; /* Of the last step. */
+	double demand; /* Of the last step. */
 	uint32_t resting; /* The size before an incident that the load did not cause; 0 = none. */
 	uint32_t surplus; /* The size that the steps of that incident left. */
 };

@@ -74,6 +74,12 @@ mitigation_init(struct mitigation *m, uint32_t size)
 }
 
 void
+mitigation_release(struct mitigation *m)
+{
+	m->idle_steps = 0;
+}
+
+void
 mitigation_advance(struct mitigation *m, const struct mitigation_input *in)
 {
 	if (in->has_returned)

@@ -33,7 +33,8 @@ struct mitigation {
 	/* In every phase */
 	uint32_t measured_size; /* The latest size whose replicas have all reported. */
 	unsigned unmeasured_steps; /* Since that size was last confirmed. */
-	unsigned idle_steps; /* Since a trial last ran, or else since the start. */
+	unsigned
+	    idle_steps; /* Since a trial last ran or a ceiling ended, or else since the start. */
 	unsigned recurrence_steps; /* Left, in which a returned symptom gets no further step. */
 
 	/* In TRIED and IN_PLACE */
@@ -53,6 +54,9 @@ struct mitigation_input {
 
 /* Starts the mitigation of an incident whose first symptom has appeared at `size` replicas. */
 void mitigation_init(struct mitigation *mitigation, uint32_t size);
+
+/* Notes that a ceiling has ended, so that a step can now be tried. */
+void mitigation_release(struct mitigation *mitigation);
 
 /* Advances the mitigation by FORECAST_STEP_S seconds. */
 void mitigation_advance(struct mitigation *mitigation, const struct mitigation_input *in);

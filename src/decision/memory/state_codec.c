@@ -177,7 +177,7 @@ compared_read(struct value list, struct scale_memory *m)
 	m->differed_ns = number(&list.items[3], INT64_MAX);
 }
 
-enum { TRIAL_FIELDS = 11 };
+enum { TRIAL_FIELDS = 12 };
 
 /* Encodes the trial as an array, in the order in which trial_read() names its fields. */
 static void
@@ -186,7 +186,8 @@ add_trial(struct builder *builder, const struct trial *t)
 	struct value items[TRIAL_FIELDS] = { VALUE_NIL, value_int(t->phase), value_int(t->since_ns),
 		value_int(t->healthy_ns), value_int(t->from), value_int(t->to),
 		value_int(t->n_blind), value_int(t->before.replicas), value_int(t->before.symptom),
-		value_int((int64_t)t->before.goodput), value_int((int64_t)t->before.signal) };
+		value_int((int64_t)t->before.goodput), value_int((int64_t)t->before.signal),
+		value_int(t->is_cut_short) };
 
 	if (t->phase == TRIAL_IDLE)
 		return;
@@ -213,6 +214,7 @@ trial_read(struct value list, struct trial *t)
 	t->before.symptom = (enum symptom)number(&list.items[8], SYMPTOM_STALLED_SCRAPES);
 	t->before.goodput = (uint64_t)number(&list.items[9], INT64_MAX);
 	t->before.signal = (uint64_t)number(&list.items[10], INT64_MAX);
+	t->is_cut_short = number(&list.items[11], 1) != 0;
 }
 
 /* Encodes one number per built-in measure, unless all are 0. */
@@ -286,6 +288,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	/* Keys are added in sorted order, which makes the final sort cheap. */
 	add_u64(&builder, "abandoned", m->n_abandoned);
 	add_u64(&builder, "activation", m->activation);
+	add_u64(&builder, "capped", m->is_capped);
 	if (m->cause[0] != '\0')
 		add(&builder, "cause", value_string_c(arena_strdup(arena, m->cause)));
 	add_compared(&builder, m);
@@ -380,6 +383,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->n_abandoned = (uint32_t)get_int(map, "abandoned", UINT32_MAX);
 	ret->idle_ns = get_int(map, "idle", INT64_MAX);
 	watched_read(get_list(map, "watched"), &ret->watched);
+	ret->is_capped = get_int(map, "capped", 1) != 0;
 	ret->winner = (uint32_t)get_int(map, "winner", UINT32_MAX);
 	ret->woken_ns = get_int(map, "woken", INT64_MAX);
 	ret->measured = get_int(map, "measured", 1) != 0;

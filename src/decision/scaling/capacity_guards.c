@@ -160,6 +160,7 @@ collect_facts(const struct guard_ctx *g, struct trial_input *ret)
 		read_capacity(in, &facts);
 	else
 		read_signal(in, &facts);
+	facts.is_cut_short = facts.step > limits_highest_count(in);
 	facts.step = MIN(facts.step, limits_highest_count(in));
 	*ret = facts;
 	return true;
@@ -178,6 +179,16 @@ lower_recommendations(struct scale_memory *m, uint32_t most)
 	}
 }
 
+/* A step that a new ceiling interrupts cannot show whether it would have helped. One that has
+ * failed under a ceiling says nothing about the larger step that is possible without it. */
+static bool
+is_voided_by_ceiling(const struct trial *t, uint32_t highest)
+{
+	if (trial_is_running(t))
+		return t->to > highest;
+	return t->phase == TRIAL_PAUSED && t->is_cut_short && t->to < highest;
+}
+
 void
 guard_scale_out_check(struct guard_ctx *g)
 {
@@ -192,8 +203,7 @@ guard_scale_out_check(struct guard_ctx *g)
 		memset(t, 0, sizeof(*t));
 		return;
 	}
-	/* A step that a limit cuts short cannot show whether it would have helped. */
-	if (trial_is_running(t) && t->to > limits_highest_count(in))
+	if (is_voided_by_ceiling(t, limits_highest_count(in)))
 		memset(t, 0, sizeof(*t));
 	if (!collect_facts(g, &facts))
 		return;

@@ -208,6 +208,7 @@ explains_count(const struct scale_input *in, const struct scale_limit *limit, ui
 static void
 apply_limits(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 {
+	uint32_t highest = SCALE_REPLICAS_MAX;
 	struct scale_limits limits;
 
 	limits_collect(g, &limits);
@@ -215,6 +216,7 @@ apply_limits(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 		const struct scale_limit *limit = &limits.items[i];
 		uint32_t before = g->n;
 
+		highest = size_range_clamp(limit->range, highest);
 		g->n = size_range_clamp(limit->range, g->n);
 		if (g->n == before && !explains_count(g->input, limit, g->n))
 			continue;
@@ -225,6 +227,7 @@ apply_limits(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 		trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", d->cause, g->n,
 		    limit->reason);
 	}
+	g->memory->is_capped = g->n == highest && highest < g->input->max;
 	d->is_own_count = limits_is_own_count(g->input, g->memory);
 	limits_record_own_count(g->input, g->memory, g->n);
 }

@@ -201,6 +201,7 @@ struct scale_memory {
 	uint32_t progress;
 	char cause[24]; /* Name of the guard or limit that last changed the count. */
 	uint32_t winner; /* A hash of the package whose rule decided the count; 0 = none. */
+	bool is_capped; /* A limit below the input's `max` allowed no higher count. */
 	struct watched_metrics watched;
 	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
 	uint32_t ready; /* Highest ready count since then. */

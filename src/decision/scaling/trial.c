@@ -154,11 +154,19 @@ is_verdict_refuted(const struct trial *t, const struct trial_input *in)
 
 /* Phases */
 
+/* Orders the step that the policy asks for, up to `most` replicas. */
+static void
+order_step(struct trial *t, const struct trial_input *in, uint32_t most)
+{
+	t->to = MIN(in->step, most);
+	t->is_cut_short = in->is_cut_short && in->step < most;
+}
+
 static void
 begin(struct trial *t, const struct trial_input *in)
 {
 	t->from = MAX(in->desired, in->needed);
-	t->to = in->step;
+	order_step(t, in, UINT32_MAX);
 	t->before = in->now;
 	memcpy(t->metric, in->metric.p, MIN(in->metric.len, sizeof(t->metric) - 1));
 	enter(t, TRIAL_STARTING, in);
@@ -172,7 +180,8 @@ await_replicas(struct trial *t, const struct trial_input *in)
 	if (in->is_measured && in->now.symptom >= t->before.symptom &&
 	    in->now.replicas <= t->before.replicas) {
 		t->before = in->now;
-		t->to = MAX(t->to, MIN(in->step, collapse_limit(t)));
+		if (MIN(in->step, collapse_limit(t)) >= t->to)
+			order_step(t, in, collapse_limit(t));
 	}
 	if (has_arrived(t, in))
 		enter(t, TRIAL_MEASURING, in);
@@ -194,10 +203,12 @@ judge(struct trial *t, const struct trial_input *in)
 		enter(t, TRIAL_IDLE, in);
 	} else if (judges_nothing && asks_for_step(in) && in->desired < collapse_limit(t)) {
 		t->before = in->now;
-		t->to = MIN(in->step, collapse_limit(t));
+		order_step(t, in, collapse_limit(t));
 		enter(t, TRIAL_STARTING, in);
 	} else if (has_lasted(t, in, in->delay_s + drain_s)) {
 		t->n_blind += symptom_is_collapse(symptom);
+		/* A ceiling may also have prevented the further steps that a collapse gets. */
+		t->is_cut_short |= judges_nothing && in->is_cut_short && t->to < collapse_limit(t);
 		/* The undo should bring back the old symptom, and lose none of this goodput. */
 		t->before.replicas = in->now.replicas;
 		t->before.goodput = in->now.goodput;

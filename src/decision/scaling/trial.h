@@ -66,6 +66,7 @@ struct trial {
 	int64_t healthy_ns; /* Since when there has been no symptom, or 0. */
 	uint32_t from, to; /* The size to which an undo returns, and the size of the step. */
 	uint32_t n_blind; /* Consecutive failed trials against a collapse, which hides any help. */
+	bool is_cut_short; /* A ceiling has kept `to` below the step that was asked for. */
 	char metric[TRIAL_METRIC_MAX]; /* The signal of a user's policy; "" = input.capacity. */
 	struct trial_reading before; /* The baseline of the next comparison. */
 };
@@ -81,6 +82,7 @@ struct trial_input {
 	uint32_t desired; /* The current decision. */
 	uint32_t needed; /* The size that the load justifies without any symptom. */
 	uint32_t step; /* The size to try if it is above `desired` and `needed`; at most `max`. */
+	bool is_cut_short; /* A ceiling has lowered `step`. */
 };
 
 /* Advances the trial by one tick. */

@@ -176,6 +176,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 	const struct scale_input *in = &d->in;
 	struct value metrics = wire_get(wire_get(wire_get(d->input, "window"), "short"), "metrics");
 	uint32_t existing = in->observed_known ? in->observed : in->desired;
+	/* Rules read the forecast, so their limits are known only from the last decision. */
+	bool is_capped = d->memory->is_capped || in->override != NULL || in->desired >= in->max;
 	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
 		.concurrency = (double)d->object.target->spec.concurrency,
 		.ready = in->ready_known ? in->ready : existing,
@@ -183,8 +185,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.changed_s = in->observed_since_ns / NS_PER_S,
 		.is_rolling = d->rolling,
 		.desired = in->desired,
-		.constrained = in->override != NULL || in->observe || in->desired >= in->max ||
-		    in->freeze_out != NULL,
+		.is_capped = is_capped && !in->observe,
+		.constrained = is_capped || in->observe || in->freeze_out != NULL,
 		.trial = d->memory->trial };
 
 	if (in->observe && in->ready_known)

@@ -50,6 +50,7 @@ decision_tests = \
 	tests/unit/decision/sim/test_baseline_breakers \
 	tests/unit/decision/sim/test_event_loop \
 	tests/unit/decision/report/test_report \
+	tests/unit/decision/sim/test_rule_properties \
 	tests/unit/decision/sim/test_scaler \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
@@ -130,6 +131,7 @@ tests_unit_decision_report_test_report_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scaler_SOURCES = \
 	tests/unit/decision/sim/test_scaler.c $(sim_baselines)
 tests_unit_decision_sim_test_scaler_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_trace_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -137,8 +139,9 @@ tests_unit_decision_scaling_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TES
 tests_unit_decision_scaling_test_evidence_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 
-# These run fixed samples of the benchmarks `harm` and `rollouts`.
+# These run simulations, and fixed samples of the benchmarks `harm` and `rollouts`.
 sample_tests = \
+	tests/unit/decision/test_forced_sizes.py \
 	tests/unit/decision/test_harm_sample.py \
 	tests/unit/decision/test_rollout_sample.py
 if DAEMONS

@@ -110,6 +110,62 @@ TEST(load_before_a_failed_scale_in_becomes_the_plan_and_rises_slowly)
 	assert_true(t.report.measured_limit == 0);
 }
 
+TEST(cut_by_a_ceiling_measures_no_limit)
+{
+	struct target t = healthy(16);
+
+	t.sample.is_capped = true;
+	miss_slo_after_scale_in(&t, 200);
+	assert_true(t.report.measured_limit == 0);
+}
+
+TEST(ceiling_that_follows_a_falling_load_causes_no_symptom)
+{
+	struct target t = healthy(16);
+
+	t.sample.completed = 100;
+	run(&t, 2);
+	t.sample.is_capped = true;
+	resize(&t, 10);
+	run(&t, 3 * MINUTE);
+	assert_int_equal(t.report.symptom, SYMPTOM_NONE);
+}
+
+/* Returns a target whose calls have waited at a ceiling for so long that this is tolerated. */
+static struct target
+waiting_at_ceiling(void)
+{
+	struct target t = healthy(0);
+
+	t.sample.is_capped = true;
+	t.sample.latency_s = 3;
+	t.sample.slow_share = 0.5;
+	run(&t, 13 * MINUTE);
+	assert_int_equal(t.report.symptom, SYMPTOM_NONE);
+	return t;
+}
+
+TEST(wait_at_a_ceiling_proves_no_load_and_gets_a_step_when_the_ceiling_ends)
+{
+	struct target t = waiting_at_ceiling();
+
+	t.sample.is_capped = false;
+	run(&t, 2 * MINUTE);
+	assert_float_equal(t.report.proven, 2, 0.01);
+	assert_float_equal(t.capacity.baseline.normal_s, 0.2, 0.01);
+	assert_int_equal(t.report.step_replicas, 25);
+}
+
+TEST(symptom_stays_tolerated_when_the_target_shrinks_below_its_ceiling)
+{
+	struct target t = waiting_at_ceiling();
+
+	t.sample.is_capped = false;
+	resize(&t, 18);
+	run(&t, 2 * MINUTE);
+	assert_int_equal(t.report.symptom, SYMPTOM_NONE);
+}
+
 TEST(burst_after_a_scale_in_measures_no_limit)
 {
 	struct target t = healthy(4);
