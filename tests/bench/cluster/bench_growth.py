@@ -19,6 +19,7 @@ import tempfile
 import threading
 import time
 
+import rule_files
 from bench_cluster import TIMEOUT_S, AgentLoad, put_all
 from harness import fleet, wire
 from harness.fleet import Fleet, wait_until
@@ -26,8 +27,10 @@ from soak_test import DAY, Clock
 
 SHARED_OBJECTS, KEYS = 100, 10  # of each kind: in the part `agents`, and per agent
 REPORTERS = 10  # agents that divide the objects of the other parts
+RULE_FILES, RULE_TARGETS = 50, 1000
 PROMISED_AGENTS = 10000
 TICK_S, TICK_LAG_S, CHECKPOINT_S, SUBSCRIBE_S = 10, 2, 600, 10
+WINDOW_S = 60
 RATE = 90  # calls per second, which need two replicas
 SCALED = {
     "min": 1,
@@ -317,6 +320,25 @@ class Benchmark:
             f"and wrote at a rate of {per_day:,.0f} MB per day",
         )
 
+    def rules(self):
+        """50 rule files over 1,000 targets: all of the leader's CPU time, in ms per tick."""
+        cluster = self.start_cluster()
+        leader, ticks = cluster.leader(), max(1, self.options.seconds // TICK_S)
+        put_all(leader, "target", RULE_TARGETS, lambda i: (target(i), spec_for_rules(i)))
+        for path, document in rule_files.DOCUMENTS.items():
+            leader.regent_json("data", "put", path, "-", stdin=json.dumps(document))
+        shares = [range(first, RULE_TARGETS, REPORTERS) for first in range(REPORTERS)]
+        self.start_agents(cluster, [outcomes(dict.fromkeys(own, RATE)) for own in shares])
+        wait_until(lambda: has_full_window(leader), TIMEOUT_S, "the metric windows are full")
+        self.report("rules.none.tick", tick_cpu_ms(leader, ticks))
+
+        folder = self.stack.enter_context(tempfile.TemporaryDirectory())
+        rule_files.write(folder, RULE_FILES)
+        pushed = leader.regent("bundle", "push", folder, "--region", "eu", timeout="120s")
+        assert pushed.code == 0, pushed
+        self.report("rules.tick", tick_cpu_ms(leader, ticks))
+        check_rules_applied(leader)
+
     def failover(self):
         """Targets with forecasts and busy circuits: ticks and forecasts that a failover loses.
 
@@ -390,6 +412,38 @@ def scaling_ticks(member):
     return member.metric('regent_ticks_total{kind="scale"}')
 
 
+def spec_for_rules(i):
+    return {**(SCALED, FORECAST)[i % 2], **rule_files.labels_and_parameters(i)}
+
+
+def has_full_window(leader):
+    return accepted_buckets(leader) > RULE_TARGETS * (WINDOW_S + TICK_S)
+
+
+def tick_cpu_ms(leader, ticks):
+    """Returns the process's CPU time per period, from the end of the next tick on."""
+
+    def cpu_s_after(count):
+        deadline = time.monotonic() + TIMEOUT_S + ticks * TICK_S
+        while scaling_ticks(leader) < count:
+            assert time.monotonic() < deadline, "the ticks have stopped"
+            time.sleep(TICK_S / 4)  # Reading the metrics costs CPU time too.
+        return cpu_s(leader)
+
+    first = scaling_ticks(leader) + 1
+    before = cpu_s_after(first)
+    return (cpu_s_after(first + ticks) - before) * 1000 / ticks
+
+
+def check_rules_applied(leader):
+    """A tick is also cheap if rules fail, or if the region's CPU budget cuts it short."""
+    _, metrics = fleet.http_get(leader.http, "/metrics")
+    pattern = r'^regent_(?:region_limited_time|evaluation_failures(?!.*"undefined")).* [1-9].*'
+    assert not re.findall(pattern, metrics, re.M), re.findall(pattern, metrics, re.M)
+    explanation = leader.regent("explain", "target", target(0))
+    assert ".rego:" in explanation.out, explanation
+
+
 def count_missed_ticks(cluster, clock):
     """Kills the leader just before a tick. Returns how many periods around that had no tick."""
 
@@ -436,7 +490,7 @@ def write_guide(rows):
         file.write(text)
 
 
-PARTS = ("agents", "largest", "quiet", "targets", "failover")
+PARTS = ("agents", "largest", "quiet", "targets", "rules", "failover")
 COMPARED = ("agents", "quiet", "targets")
 
 

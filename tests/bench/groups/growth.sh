@@ -30,6 +30,8 @@ group_growth() {
 		targets.leader.memory) set -- KB '<=' 23 19 ;;
 		targets.agent.memory) set -- MiB ;;
 		targets.agent.writes) set -- MB/day '<=' 50 ;;
+		rules.none.tick) set -- ms ;;
+		rules.tick) set -- ms '<=' 1000 ;;
 		failover.ticks.missed) set -- ticks '<=' 0 ;;
 		failover.forecasts.lost) set -- % '<=' 0 ;;
 		*) fail "unknown result $name" ;;
