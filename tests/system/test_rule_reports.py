@@ -14,7 +14,7 @@ PACKAGES = {
     "rules.load": 'needs["the plan"] := input.spec.parameters.need',
     "rules.critical": 'at_least["a critical service"] := 6 if input.labels.tier == "critical"',
     "rules.database": 'at_most["the database"] := 4 if input.labels.tier == "database"',
-    "rules.typo": 'no_scale_in contains "a typo" if input.labels.teir == "critical"',
+    "rules.typo": 'at_least["a typo"] := 9 if input.labels.teir == "critical"',
     "rules.broken": 'at_most["a parameter"] := input.spec.parameters.limit',
     "rules.alert": 'warn contains sprintf("late \\u001b\\u009b%d", [time.now_ns()]) '
     'if input.labels.tier == "noisy"',
@@ -85,6 +85,7 @@ def test_ceiling_below_the_need_and_overruled_floors_are_reported(shop):
     assert "database.rego:3" in wait_problem(shop, SHOP + "orders", "target_at_max")["cause"]
     assert "shop.rego:3" in wait_problem(shop, SHOP + "orders", "rule_overruled")["cause"]
     assert "critical.rego:3" in wait_problem(shop, SHOP + "small", "rule_violated")["cause"]
+    assert "critical.rego:3" in shop.regent("decisions", "--target", SHOP + "small").out
     assert "the sale (shop.rego:3), overruled by" in explain(shop, "orders")
 
 
@@ -133,6 +134,7 @@ def test_warning_is_one_incident_across_reasons_and_leaders(make_fleet, tmp_path
         fleet.leader().stop()
         for key in (PAY, SHOP + "mail"):
             wait_problem(fleet, key, "policy_warning")
+        assert "warn: late" in fleet.regent("explain", "circuit", PAY).out
         steps = api(fleet, f"history/{SHOP}web")["steps"]
         assert all(step[5:] == [{"at_least": 6}] for step in steps if step[2] == 6)
         put_target(fleet, SHOP + "mail")

@@ -361,6 +361,7 @@ summarize_circuit(struct summary *s)
 		override_line(s->result->object, &s->line);
 	}
 	end_topic(s, "Held by:");
+	explain_rule_lines(s->now.rule_results, s->rule_lines_max, s->out);
 	add_calls(s);
 	explain_local_breakers(s->result->local_breakers, circuit.spec.scope == ROW_AGENT,
 	    &s->line);

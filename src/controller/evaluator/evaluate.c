@@ -846,7 +846,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 
 struct value
 evaluator_explain_circuit(struct windows *windows, struct state_view *view, struct value row,
-    struct arena *arena)
+    struct arena *arena, struct rule_results *ret_rules)
 {
 	struct region region = { .quiet = true };
 	struct tick_result result;
@@ -867,6 +867,7 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view, stru
 	windows_lock(windows);
 	pipeline_circuit(&tick, row, arena, &result);
 	windows_unlock(windows);
+	*ret_rules = rule_results_copy(arena, &result.rules);
 	policy_free(region.policy);
 	rollout_fini(&region.rollout);
 	mem_free(region.name);

@@ -41,7 +41,7 @@ void evaluator_stop(struct evaluator *evaluator);
 struct status_cache *evaluator_status_cache(const struct evaluator *evaluator);
 
 /* Evaluates the circuit in `row` against the local windows, without side
- * effects. Returns the explanation in `arena`, or undefined. Call on a worker
- * of any member. */
+ * effects. Returns the explanation in `arena`, or undefined. With an explanation, it also
+ * copies the results of the rules there. Call on a worker of any member. */
 struct value evaluator_explain_circuit(struct windows *windows, struct state_view *view,
-    struct value row, struct arena *arena);
+    struct value row, struct arena *arena, struct rule_results *ret_rules);

@@ -453,14 +453,19 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 static void
 explain_circuit_now(struct explain *explain)
 {
+	struct arena *arena = explain->request->arena;
+	struct rule_results rules = { 0 };
 	struct state_view *view;
 	struct diag diag = { 0 };
 
 	if (replica_open_view(explain->request->replica, &view, &diag) != OK)
 		return;
 	explain->now = evaluator_explain_circuit(get_handlers(explain->request)->windows, view,
-	    explain->object, explain->request->arena);
+	    explain->object, arena, &rules);
 	state_view_close(view);
+	if (value_defined(explain->now))
+		explain->now = value_merge(arena, explain->now,
+		    OBJECT(arena, { "rule_results", explain_rule_results(arena, &rules, true) }));
 }
 
 static void

@@ -86,13 +86,30 @@ explain_conditions_at(struct arena *arena, struct rego_policy *rego, const struc
 	return lines;
 }
 
-/* Returns `all` with the conditions of `rule`, and of its package's other rules of that kind. */
+/* A constant key is part of a rule's path. Without it, the explanation would have only values. */
+static const char *
+rule_path(struct arena *arena, const struct rule *rule)
+{
+	struct buf key = { 0 };
+	const char *path;
+
+	if (rule_kinds[rule->kind].type == RULE_TYPE_NUMBERS && rule->reason.len != 0) {
+		buf_add_byte(&key, '[');
+		value_to_json(value_string(rule->reason), JSON_COMPACT, &key);
+		buf_add_byte(&key, ']');
+	}
+	path = arena_printf(arena, "data.%s.%s%s", rule->origin.package,
+	    rule_kinds[rule->kind].name, buf_cstr(&key));
+	buf_fini(&key);
+	return path;
+}
+
+/* Returns `all` with the conditions of `rule`, and of the other definitions with its path. */
 static struct value
 with_conditions(struct arena *arena, struct value all, const struct policy *policy,
     const struct rego_eval *eval, const struct rule *rule)
 {
-	const char *path = arena_printf(arena, "data.%s.%s", rule->origin.package,
-	    rule_kinds[rule->kind].name);
+	const char *path = rule_path(arena, rule);
 	struct value text;
 
 	if (all.len > CONDITIONS_MAX || value_defined(wire_get(all, path)))

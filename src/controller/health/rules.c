@@ -1,7 +1,7 @@
 /* Health checks of composable rules: their warnings, and the rules that are not in force. */
 #include "controller/health/object_check.h"
 
-/* A rule can follow a noisy metric. Its problem stays for this many ticks, to remain one incident. */
+/* A rule can follow a noisy metric. Its problem stays this many ticks, to remain one incident. */
 enum { HOLD_TICKS = 3 };
 
 /* The reasons are not part of the ID, because they may contain a measurement. */

@@ -85,6 +85,22 @@ add_need(struct target_ctx *d, struct buf *text)
 	return rule != NULL || reasons[0] != '\0';
 }
 
+/* A limit that has moved the size as far as the bounds allow is a cause, but not the winner. */
+static void
+add_overruled(const struct target_ctx *d, struct buf *text)
+{
+	for (size_t i = 0; d->in.override == NULL && i < d->rules.matches.n; i++) {
+		const struct rule_match *match = &d->rules.matches.items[i];
+
+		if (match->effect != RULE_OVERRULED ||
+		    rule_kinds[match->kind].type != RULE_TYPE_NUMBERS)
+			continue;
+		add_clause(text, "%s asks for %s %.0f", rule_match_text(d->object.arena, match),
+		    match->kind == RULE_AT_LEAST ? "at least" : "at most", match->value);
+		return;
+	}
+}
+
 /* Adds what has happened to the target since its last decision. */
 static void
 add_events(const struct target_ctx *d, struct buf *text)
@@ -137,6 +153,8 @@ target_reason(struct target_ctx *d, const struct scale_decision *decision)
 	add_events(d, &text);
 	if (!add_need(d, &text) && !has_winner)
 		add_clause(&text, "the policy proposes %u", decision->raw);
+	if (!has_winner)
+		add_overruled(d, &text);
 	if (line != NULL && !has_winner)
 		add_clause(&text, "%s", line);
 	add_remarks(d, decision, &text);

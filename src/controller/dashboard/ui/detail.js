@@ -117,6 +117,7 @@ function viewObject(data) {
 	const title = id.circuit ? `${id.name} is ${labelOf(last[1] ?? 'in an unknown state')} in ${id.region}` :
 		last[2] == null ? `The size of ${id.name} is unknown` : `${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
 	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status, SEVERITY_TEXT[alert.severity])}${title}</h1>
+${explanation.now?.headline && html`<p>Decided by a rule: <b>${explanation.now.headline}.</b></p>`}
 ${series.utilization && html`<p>Its load uses ${formatUtilization(series.utilization)} of its ${series.utilization.of}.</p>`}
 ${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(a.since)}: `}${sentence(a.summary)}</b> ${renderAdvice(a.cause, a.remedy)}</div>`)}
 <div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${!explanation.object?.spec?.paused && renderActions(id, key, last[2] ?? 1, alerts.some(a => a.status === 'override'))}</div></section>
@@ -214,7 +215,7 @@ function renderExplanation(id, t, row, data) {
 	const [lead, reason, details] = (id.circuit ? explainCircuit : explainTarget)(formatClock(t, 1), row, shown, data);
 	const rules = Object.values((Array.isArray(shown.explanation) ? null : shown.explanation) ?? explanation.explanation ?? {}).join('\n');
 	return html`<section class="explanation"><p class="lead"><b>${lead}${reason ? ':' : '.'}</b> ${sentence(reason)}</p>
-<div>${details}${renderRuleResults((at ? explanation : shown).rule_results)}${rules && html`<details><summary>Rules that applied</summary><pre>${rules}</pre></details>`}
+<div>${details}${renderRuleResults((at ? explanation : shown).rule_results)}${rules && html`<details><summary>Conditions of the rules</summary><pre>${rules}</pre></details>`}
 <p class="dim small">${explanation.error?.message ?? renderDecision(id, data, decision)}</p>
 ${renderJson('Rule values of that decision', explanation.rules)}</div>
 <div><h2>Policy input${shown.input?.window?.seconds && `, over ${shown.input.window.seconds} s`}</h2>${renderInput(shown, explanation, data)}</div></section>`;

@@ -62,11 +62,11 @@ function viewPolicies({ names, region, r, active, shown, base, two: pair, files,
 	if (!r) return html`<section class="head"><h1>The built-in policy decides${region && ' in ' + region}</h1>
 <p>No policy of your own has been pushed. Your rules add floors, ceilings and warnings to the built-in behavior.</p>
 <div class="commands">${commandButton('regent policy default')}${commandButton(`regent bundle push DIR --region ${region ?? 'REGION'}`)}</div></section>`;
-	const rest = r.versions.filter(v => v !== shown), [a, b] = pair, back = r.versions.find(v => active && v.version < active.version);
+	const rest = r.versions.filter(v => v !== shown), [a, b] = pair;
 	return html`<section class="head"><h1>${active ? `Version ${active.version}` : 'No version'} is active in ${region}</h1>
 <p>${active && `Since ${formatTime(r.since)}${active.note ? `: “${active.note}”` : ''}, by ${active.user}.`}</p>${viewRollout(region, r.rollout)}
-<div class="commands">${back && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback --region ${region}`)}${canOperate(region) && actionButton('rollback', region)}
-<span class="dim">reactivates the previous version</span>`}</div></section>
+<div class="commands">${active && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback --region ${region}`)}${canOperate(region) && actionButton('rollback', region)}
+<span class="dim">returns to what applied before</span>`}</div></section>
 <div class="toolbar">${names.length > 1 && names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
 ${renderUsage(usage)}<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
 <button data-href="#/policies/${region}/${v.version}" aria-pressed="${v === shown}"><b>${v.version}</b>

@@ -87,6 +87,19 @@ TEST(deviation_is_flagged_when_it_begins)
 	fixture_fini(&w);
 }
 
+TEST(size_that_a_floor_states_is_not_anomalous)
+{
+	struct fixture w;
+
+	begin(&w, DAILY);
+	hours(&w, 7 * 24 + 12);
+	decides_now(&w, "package rules.sale\nat_least.sale := 30");
+	hours(&w, 1);
+	assert_int_equal(w.result.desired, 30);
+	assert_null(w.result.anomaly);
+	fixture_fini(&w);
+}
+
 TEST(constant_size_can_be_anomalous)
 {
 	struct fixture w;

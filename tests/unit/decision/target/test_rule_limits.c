@@ -106,6 +106,19 @@ assert_reason_begins(struct world *w, const char *start)
 
 /* The order of limits */
 
+TEST(floor_excuses_missing_metrics_only_without_a_goal)
+{
+	for (int has_goal = 0; has_goal <= 1; has_goal++) {
+		struct world w;
+
+		start(&w, REGION "at_least.a := 6", has_goal ? "\"concurrency\": 4" : "\"min\": 2",
+		    2, -1);
+		assert_int_equal(run(&w, 1), 6);
+		assert_int_equal(w.f.result.spec.needs_metrics, has_goal);
+		fixture_fini(&w.f);
+	}
+}
+
 TEST(limits_act_at_the_first_tick_in_their_order)
 {
 #define SLOW SETTINGS("\"scale_up\": {\"replicas\": 1}, \"scale_down\": {\"select\": \"disabled\"}")
