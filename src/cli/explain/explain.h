@@ -18,7 +18,7 @@ struct value decision_after(struct value row);
 /* Returns `rows` with only the last of each circuit's consecutive decisions about
  * probes. Its reason counts the failed rounds. */
 struct value decisions_fold_probes(struct arena *arena, struct value rows, bool newest_first);
-/* Appends the response to an `explain` request with one line for each topic, and a few for rules. */
+/* Appends the response to an `explain` request with one line per topic, and a few for rules. */
 void explain_summary(struct value result, struct buf *out);
 /* Appends that summary, followed by the rules, the guards and the input. */
 void explain_write(struct value result, struct buf *out);

@@ -112,7 +112,7 @@ add_object(struct usage_job *job, const struct status_object *object)
 	}
 }
 
-/* A canary's objects run another version, and those of other regions may share the bundle of `*`. */
+/* A canary's objects run another version, and other regions may share the bundle of `*`. */
 static bool
 is_included(const struct usage_job *job, const struct status_object *object)
 {

@@ -3,7 +3,7 @@
  * problem may quote keep their text. */
 #pragma once
 
-#include "decision/policy/tick.h"
+#include "decision/pipeline/pipeline.h"
 
 enum { RULE_WARNINGS_MAX = 8 }; /* `warn` rules of one object that become problems */
 

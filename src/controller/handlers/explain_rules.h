@@ -1,11 +1,11 @@
 /* The part of an explanation that describes composable rules. */
 #pragma once
 
-#include "decision/policy/policy.h"
+#include "decision/pipeline/pipeline.h"
 
 /* Returns {matches, failures, omitted} in `arena`, or undefined if `results` is empty. The winner
  * comes first, and then the overruled rules. Without `has_effects`, the results come from a new
- * evaluation of a stored input, and their effects are left out. The value borrows from `results`. */
+ * evaluation of a stored input, and their effects are left out. It borrows from `results`. */
 struct value explain_rule_results(struct arena *arena, const struct rule_results *results,
     bool has_effects);
 
