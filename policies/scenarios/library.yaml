@@ -1,5 +1,8 @@
 # Scenarios that test the cookbook as one bundle. Each scores only its last minutes, in which the
 # service must have recovered. tests/system/cli/test_simulate.py has the expected results.
+all:
+  circuit: {}
+
 scenarios:
   tripled-load:
     about: load triples within a minute, and the target has enough replicas two minutes later

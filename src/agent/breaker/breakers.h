@@ -179,7 +179,7 @@ struct local_breaker_state {
 	bool by_policy; /* The policy opened it, not the fallback thresholds. */
 	int64_t since_ns; /* Time of the last transition. */
 	uint64_t opens;
-	/* TRIP_RATE: the {metrics, window, time, rule} that opened it; valid until the next tick. */
+	/* TRIP_RATE: the input and any `rule` that opened it; valid until the next tick. */
 	struct value frozen;
 };
 

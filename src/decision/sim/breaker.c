@@ -71,6 +71,7 @@ struct regent {
 	struct sim_object object;
 	struct update updates[UPDATES_MAX]; /* Newest first. */
 	uint64_t seed; /* For sampling callers. */
+	bool has_circuit; /* From the start, or since a `trip` rule has first opened it. */
 	bool is_observed; /* Decisions are not enforced. */
 	unsigned opened;
 	size_t n_instances; /* Instances with their own breaker. */
@@ -152,9 +153,9 @@ count_instances(const struct sim_ctx *loop)
 
 /* A simulation of scaling alone must not be affected by the built-in circuit policy. */
 static bool
-has_circuit(const struct sim_ctx *loop)
+starts_with_circuit(const struct sim_ctx *loop)
 {
-	return loop->options->policy == NULL || policy_has_circuits(loop->options->policy) ||
+	return loop->options->policy == NULL || policy_has_verdict(loop->options->policy) ||
 	    value_defined(loop->scenario->circuit) || value_defined(loop->options->circuit);
 }
 
@@ -165,7 +166,7 @@ apply_settings(struct regent *r)
 	struct row_circuit row;
 
 	row_circuit_read(r->object.driver.row, &row);
-	r->is_observed = row.spec.mode == ROW_OBSERVE || !has_circuit(r->loop);
+	r->is_observed = row.spec.mode == ROW_OBSERVE || !r->has_circuit;
 	policy_breaker_settings(r->loop->options->policy, row.key, row.spec.raw, &settings);
 	r->settings = settings;
 	if (!r->is_observed)
@@ -192,6 +193,7 @@ regent_begin(struct sim_ctx *loop)
 	r->n_instances = n_instances;
 	sim_object_init(&r->object, loop, ROW_CIRCUIT, n_instances);
 	r->seed = circuit_seed(str_from_c(r->object.key));
+	r->has_circuit = starts_with_circuit(loop);
 	apply_settings(r);
 	for (size_t i = 0; i < UPDATES_MAX; i++)
 		r->updates[i].arena = arena_new();
@@ -548,6 +550,26 @@ publish(struct regent *r, const struct tick_result *result, int64_t at_ms)
 	r->loop->circuit = r->object.driver.row;
 }
 
+static bool
+has_trip_rules(const struct regent *r)
+{
+	return (policy_rule_set(r->loop->options->policy)->kinds & RULE_BIT(RULE_TRIP)) != 0;
+}
+
+/* Adds the circuit, and returns true, if a rule would open it at this tick. An earlier circuit
+ * would let a rule that never matches change the result. */
+static bool
+add_circuit_if_tripped(struct regent *r)
+{
+	struct tick_result result;
+
+	pipeline_circuit(&r->object.tick, r->object.driver.row, r->object.tick_arena, &result);
+	r->has_circuit = rule_results_winner(&result.rules) != NULL;
+	if (r->has_circuit)
+		apply_settings(r);
+	return r->has_circuit;
+}
+
 static enum err
 regent_second(void *rule, int64_t at_s, const char **ret_note, struct diag *diag)
 {
@@ -559,9 +581,11 @@ regent_second(void *rule, int64_t at_s, const char **ret_note, struct diag *diag
 		    "with `each: instance`, agents times instances must be at most %d", SERIES_MAX);
 	if (at_s > 0)
 		send_reports(r, SIM_BEGIN_S + at_s - 1);
-	if (at_s <= TICK_LATE_S || !has_circuit(r->loop))
+	if (at_s <= TICK_LATE_S || (!r->has_circuit && !has_trip_rules(r)))
 		return OK;
 	if (!sim_object_begin_tick(&r->object, at_s))
+		return OK;
+	if (!r->has_circuit && !add_circuit_if_tripped(r))
 		return OK;
 	if (sim_object_tick(&r->object, NULL, &result, diag) != OK)
 		return ERR_EVAL;

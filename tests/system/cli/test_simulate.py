@@ -324,9 +324,12 @@ def test_cookbook_serves_a_tripled_load_without_flapping(library):
 
 def test_circuit_breaker_ends_a_retry_storm(library, tmp_path):
     assert library["short-overload"]["good"] > 0.9
-    # This bundle has no circuit policy, so nothing limits the calls.
+    # A circuit that only observes does not limit the calls.
+    with open(LIBRARY_SCENARIOS, encoding="utf-8") as file:
+        observed = file.read().replace("circuit: {}", "circuit: {mode: observe}")
+    (tmp_path / "observed.yaml").write_text(observed)
     (tmp_path / "scaling.rego").write_text("package scaling\ndesired_replicas := 3\n")
-    done = simulate(tmp_path, LIBRARY_SCENARIOS, ".", "--only", "short-overload", "--json")
+    done = simulate(tmp_path, "observed.yaml", ".", "--only", "short-overload", "--json")
     assert json.loads(done.stdout)["policies"][0]["good"] < 0.1, done
 
 

@@ -3,6 +3,7 @@
 # make 300 per second, with a timeout of one second. Results cover the ten minutes from
 # the start of the fault.
 all:
+  circuit: {}
   duration: 12m
   from: 60s
   to: 11m

@@ -2,6 +2,7 @@
 # volume, few or many agents, and combined faults. They have no thresholds; review their
 # results after changing the breaker.
 all:
+  circuit: {}
   duration: 12m
   from: 60s
   to: 11m

@@ -1,6 +1,7 @@
 # Scenarios for comparing autoscalers; src/decision/sim/scenario.def lists the keys. An
 # instance can serve 50 calls per second, and both autoscalers aim at 35.
 all:
+  circuit: {}
   duration: 30m
   from: 0s
   to: 30m

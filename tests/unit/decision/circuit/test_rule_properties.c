@@ -118,3 +118,24 @@ TEST(order_of_files_changes_nothing)
 	assert_true(n_effective >= TRIALS / 4);
 	arena_free(arena);
 }
+
+TEST(scenario_without_a_circuit_gets_one_only_from_a_matching_rule)
+{
+	static const char *const texts[] = {
+		"package rules.a\ntrip contains \"a\" if input.labels.missing",
+		"package rules.a\ntrip contains \"a\" if input.metrics.error_rate > 0.3",
+	};
+	struct arena *arena = arena_new();
+	struct sim_scenario scenario = scenario_of(arena,
+	    "duration: 80s, from: 35s, to: 70s, load: 40, events: [{from: 35s, fails: 1}]");
+
+	for (size_t matches = 0; matches < ARRAY_LEN(texts); matches++) {
+		struct policy *policy = policy_of_files(arena, &texts[matches], 1);
+		struct sim_run_result result = run_of(&scenario,
+		    (struct sim_run_options){ .breaker = &rule_regent, .policy = policy });
+
+		assert_int_equal(result.denied > 0, matches);
+		policy_free(policy);
+	}
+	arena_free(arena);
+}

@@ -236,7 +236,8 @@ TEST(circuit_serves_what_a_degraded_service_can)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct sim_scenario s = scenario_of(arena,
 		    arena_printf(arena,
-			"duration: 380s, to: 6m, agents: 1, instances: 1, anonymous: true, %s",
+			"duration: 380s, to: 6m, agents: 1, instances: 1, anonymous: true, "
+			"circuit: {}, %s",
 			cases[i].scenario));
 		double good = run_of(&s,
 		    (struct sim_run_options){
@@ -265,7 +266,8 @@ TEST(circuit_protects_a_failed_service_and_recovers)
 	struct arena *arena = arena_new();
 	struct policy *policy = policy_of(arena);
 	struct sim_scenario s = scenario_of(arena,
-	    "duration: 5m, to: 3m, settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
+	    "duration: 5m, to: 3m, settle_time: 10s, circuit: {}, "
+	    "events: [{from: 60s, to: 3m, refuses: true}]");
 	struct sim_run_options options = { .policy = policy,
 		.breaker = sim_breaker_find("regent") };
 	struct sim_run_result r = run_of(&s, options), again;
