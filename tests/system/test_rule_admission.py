@@ -298,3 +298,15 @@ def test_dry_run_rollout_log_and_replay_agree(region, decision_log):
     wait_until(lambda: "20 replicas: the limit" in decision_log.read_text(), 60, "it is logged")
     replayed = ok(region.run("policy", "replay", "--exact", "--json")).json()
     assert replayed["decisions"] > 0 and replayed["differing"] == replayed["unknown"] == 0
+
+
+def test_fifty_rule_files_stay_within_the_steps_of_a_dry_run(region):
+    shop, names = f"{region.name}/shop", range(32)  # The stress tests cover this many of each kind.
+    objects = {
+        "targets": {f"{shop}/deployment/t{i}": SPEC | {"replicas": 2} for i in names},
+        "circuits": {f"{shop}/circuit/c{i}": {"service": f"c{i}"} for i in names},
+    }
+    ok(region.run("apply", "-f", "-", stdin=objects))
+    files = {f"{name}{i}": rules for name, rules in INTENTS.items() for i in range(4)}
+    ok(region.push(**files))
+    ok(region.document("freeze", True))

@@ -40,7 +40,7 @@ struct finding {
 	const struct dry_run_object *object;
 	struct row_object_ref ref;
 	struct difference difference;
-	bool blind; /* This member has no metrics for the target yet. */
+	bool blind; /* The target could collapse, and this member has no metrics for it yet. */
 	enum row_verdict verdict; /* pending if there is nothing to list */
 	const char *text; /* the reason for a verdict other than passed */
 	const char *settings; /* those that change, or "" */
@@ -130,7 +130,8 @@ compare_target(const struct run *run, struct finding *f)
 	    reference_size(&result, &shadow), &f->difference);
 	f->difference.has_traffic = true;
 	f->blind = run->options->spec == NULL && !result.evidence.warm &&
-	    result.evidence.samples == 0;
+	    result.evidence.samples == 0 &&
+	    row_size_is_collapse(&run->rules, result.before, result.spec.min);
 	f->settings = setting_changes(ROW_TARGET, f->ref.key, &before, &after, run->arena);
 }
 
@@ -275,14 +276,10 @@ compare_live(struct run *run, struct finding *f)
 
 /* Makes the finding inconclusive if missing metrics could hide a collapse of the target. */
 static void
-require_metrics(const struct run *run, struct finding *f)
+require_metrics(struct finding *f)
 {
-	struct row_target target;
-
-	row_target_read(f->object->rows[BEFORE], &target);
 	if (f->text != NULL || !f->blind ||
-	    f->difference.results[BEFORE] != f->difference.results[AFTER] ||
-	    !row_size_is_collapse(&run->rules, target.desired, target.spec.min))
+	    f->difference.results[BEFORE] != f->difference.results[AFTER])
 		return;
 	f->verdict = ROW_VERDICT_INCONCLUSIVE;
 	f->text = "the change may remove replicas, and the leader has no metrics yet";
@@ -354,7 +351,7 @@ compare_under_stress(struct run *run, struct finding *f)
 		/* The summary starts with the object's name. */
 		f->text = arena_strdup(run->arena, strchr(result.summary, ' ') + 1);
 	} else if (result.shrinks) {
-		require_metrics(run, f);
+		require_metrics(f);
 	}
 }
 
@@ -373,7 +370,7 @@ stress_sample(struct run *run)
 		if ((*n_stressed)++ >= STRESSED_MAX) {
 			run->unstressed++;
 			if (may_shrink_with_metrics(f))
-				require_metrics(run, f);
+				require_metrics(f);
 		} else if (run->fuel > STRESS_TOTAL_FUEL) {
 			run->out_of_fuel = true;
 		} else {

@@ -99,6 +99,8 @@ struct model {
 	struct value forecast, capacity; /* The live ones. */
 	VEC(struct metric_model) metrics;
 	uint32_t replicas;
+	/* One bucket per slot is faster, but rules would take the metrics for partial. */
+	bool reports_each_second;
 	bool has_cpu; /* `utilization` was measured. */
 	double rate, utilization, latency_ms, errors, peak;
 	int rise_slots[STRESS_VERSIONS]; /* At the first scenario's peak. */
@@ -269,6 +271,21 @@ watch_gauges(const struct model *m, struct window_watch *watch)
 			watch->gauges[watch->n_gauges++].name = m->metrics.items[i].name;
 }
 
+static bool
+has_rule_on_metrics(const struct stress *s, const struct policy *policy)
+{
+	const struct rule_set *set = policy_rule_set(policy);
+
+	for (size_t i = 0; i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		if ((rule->objects & RULE_FOR_TARGETS) != 0 && rule->metrics.names.n != 0 &&
+		    (RULE_BIT(rule->kind) & s->tick.ignored_rules) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void
 model_init(struct model *m, struct stress *s)
 {
@@ -279,6 +296,8 @@ model_init(struct model *m, struct stress *s)
 
 	*m = (struct model){ .stress = s,
 		.peak = PEAK,
+		.reports_each_second = has_rule_on_metrics(s, s->subject->active.policy) ||
+		    has_rule_on_metrics(s, s->subject->candidate.policy),
 		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
 		.forecast = wire_get(input, "forecast"),
 		.capacity = wire_get(input, "capacity") };
@@ -370,7 +389,7 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 	struct metric_gauge gauges[METRIC_GAUGES_MAX];
 	struct metric_bucket bucket = { .gauges = gauges };
 	struct metric_sums *sums = &bucket.sums;
-	int64_t length_s = settings->window_s % SLOT_S == 0 &&
+	int64_t length_s = !m->reports_each_second && settings->window_s % SLOT_S == 0 &&
 		settings->short_window_s % SLOT_S == 0 ?
 	    SLOT_S :
 	    1;

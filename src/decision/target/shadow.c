@@ -138,8 +138,7 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
 	object_scale_settings(&second.object, &second.settings);
 	second.in.settings = &second.settings;
 	target_read_bounds(&second);
-	shadow->setting = policy_compare_targets(&first->settings, &second.settings);
-	if (shadow->setting.name != NULL)
+	if (policy_compare_targets(&first->settings, &second.settings).name != NULL)
 		second.input = value_object_with(arena, second.input, value_string_c("spec"),
 		    spec_value(arena, &second.object.target->spec, &second.in));
 	second.in.activation = shadow->active.activation;
@@ -148,6 +147,8 @@ target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory
 	if (shadow->memory.used)
 		scale_memory_adopt(&memory, &shadow->memory);
 	target_decide(&second, &decided);
+	/* Some defaults depend on which policy has supplied the need. */
+	shadow->setting = policy_compare_targets(&first->settings, &second.settings);
 	shadow->memory = memory;
 	shadow->evaluated = true;
 	*a = get_result(first, decision, false);
