@@ -180,7 +180,11 @@ def test_v0_is_accepted_beside_v1_and_in_an_archive(dev, tmp_path):
     folder = str(tmp_path / "policy")
     write(folder, ".manifest", '{"rego_version": 1}')
     write(folder, "circuit_breaker.rego", BREAKER)
-    write(folder, "scaling.rego", "package scaling\nratio := 2 if input.metrics.cpu_avg > 0.8\n")
+    write(
+        folder,
+        "scaling.rego",
+        "package scaling\ndesired_replicas := 2 if input.metrics.cpu_avg > 0.8\n",
+    )
     for path in (folder, shutil.make_archive(folder, "gztar", folder)):
         result = push(dev, path, V0)
         assert result.code == OK, result

@@ -309,7 +309,7 @@ yield_to_policy(struct breaker_ctx *m)
 	const struct breaker *b = m->breaker;
 	struct breaker_verdict verdict = { .open = false };
 
-	if (b->state != ROW_HALF_OPEN ||
+	if (b->state != ROW_HALF_OPEN || !is_adaptive(m, b->source) ||
 	    (b->stage != BREAKER_TRIAL && b->stage != BREAKER_INEFFECTIVE) ||
 	    is_adaptive(m, VERDICT_POLICY) || !has_evidence(m))
 		return false;
