@@ -99,8 +99,9 @@ def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
 
 def test_rules_of_the_guides_pass_their_tests_and_are_accepted_together(dev, tmp_path):
     for page in "policies", "autoscaling":
-        for number, text in enumerate(code_blocks(f"src/docs/guides/{page}.md", "rego")):
-            write(str(tmp_path), f"{page}{number}.rego", text)
+        for text in code_blocks(f"src/docs/guides/{page}.md", "rego"):
+            package = text.split()[1]
+            write(str(tmp_path), f"{package}.rego", text)
     assert "PASS: 2/2" in run_regent("test", str(tmp_path)).out
     result = dev.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == 0, result

@@ -30,7 +30,7 @@ reasons contains "high call volume"
 CIRCUIT = """\
 package circuit_breaker
 strategy := "adaptive"
-open if input.metrics.error_rate > 0.5
+open := input.metrics.error_rate > 0.5
 """
 
 
@@ -100,7 +100,7 @@ def test_results_depend_only_on_the_seed(folder):
 
 def test_target_flag_selects_the_bundle_settings(folder):
     (folder / "grows" / "scaling.rego").write_text(
-        'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\n'
+        'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\nelse := 4\n'
     )
     (folder / "grows" / "data.json").write_text(
         json.dumps(
@@ -260,6 +260,7 @@ def test_observed_circuit_denies_nothing(folder):
 def test_rejections_count_only_for_the_same_service(folder, service, grows):
     (folder / "grows" / "scaling.rego").write_text(
         "package scaling\ndesired_replicas := 9 if input.metrics.rejected_rate > 0\n"
+        "else := input.current_replicas\n"
     )
     run = one_scenario(
         folder,
@@ -334,10 +335,13 @@ def test_circuit_breaker_ends_a_retry_storm(library, tmp_path):
 
 
 def test_cookbook_changes_nothing_for_a_service_that_opts_into_nothing(tmp_path):
-    def results(*bundle):
-        done = simulate(tmp_path, f"{POLICIES}/scenarios/troubles.yaml", *bundle, "--json")
-        assert done.returncode == 0, done
-        runs = [json.loads(line)["policies"][0] for line in done.stdout.splitlines()]
-        return [(run["good"], run["replica_hours"]) for run in runs]
+    # Without the key `circuit`, only a bundle with rules for circuits would get one.
+    with open(f"{POLICIES}/scenarios/troubles.yaml", encoding="utf-8") as file:
+        (tmp_path / "all.yaml").write_text(file.read().replace("all:", "all:\n  circuit: {}"))
 
-    assert results(f"{POLICIES}/rules") == results()
+    def decisions(*bundle):
+        done = simulate(tmp_path, "all.yaml", *bundle, "--only", "outage", "--json")
+        assert done.returncode == 0, done
+        return json.loads(done.stdout)["policies"][0]["decisions"]
+
+    assert decisions(f"{POLICIES}/rules") == decisions() != []
