@@ -146,6 +146,7 @@ def test_fail_if_sets_the_exit_status(folder, condition, code, expected):
 
 
 def test_text_and_html_output_are_well_formed(folder):
+    (folder / "stays" / "circuit.rego").unlink()
     words = ("s.yaml", "grows", "--with", "stays", "--only", "crowd")
     text, page = simulate(folder, *words).stdout, simulate(folder, *words, "-o", "html").stdout
     assert text.startswith("crowd: three times as many calls <at once>\n")
