@@ -86,13 +86,14 @@ def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
     apply, push, explain, rollback = commands.splitlines()
     script = f"""{START_DAEMONS}
         {apply}
-        {push}
+        {push} 2>&1
         until grep '"desired":6' /tmp/checkout.json; do sleep 0.2; done  # No call is needed.
         {explain}
         {rollback}
         while {explain} | head -n 1 | grep critical.rego; do sleep 0.2; done
     """
     output = run_script(script, tmp_path)
+    assert code_blocks("src/docs/guides/policies.md", "text")[0] in output  # The matches.
     winner, _need = code_blocks("README.md", "text")[0].split(";")
     assert f"checkout: {winner}" in output
 
@@ -136,11 +137,13 @@ def test_manual_shows_every_recipe_as_it_is():
     assert sorted(shown) == sorted(path.read_text() for path in RECIPES)
 
 
-def test_whole_cookbook_is_accepted_without_a_warning(dev, tmp_path):
+def test_whole_cookbook_passes_the_strict_check_and_is_accepted(dev, tmp_path):
     for folder in "rules", "teams":
         shutil.copytree(f"{POLICIES}/{folder}", tmp_path / folder)
+    result = run_regent("policy", "check", "--strict", str(tmp_path))
+    assert result.code == 0, result
     result = dev.regent("bundle", "push", str(tmp_path), "--region", "cookbook")
-    assert result.code == 0 and "warning" not in result.err.lower(), result
+    assert result.code == 0, result
 
 
 def test_printed_default_policy_is_the_librarys():

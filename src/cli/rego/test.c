@@ -378,15 +378,11 @@ const struct command command_policy_test = {
 	.summary = "Run Rego tests",
 	.about =
 	    "A test is a rule whose name starts with test_. It passes if it is true. Rules that "
-	    "start with todo_test_ are skipped.\n\nregent.pipeline(target, series) runs "
-	    "data.scaling "
-	    "and the guards over a series of ticks. target is a spec as for regent target put, "
-	    "plus desired, the initial replica count. series is an array of {\"time\", \"input\"}. "
-	    "The result is an array of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
-	    "\"circuit\", it runs data.circuit_breaker and the result includes {\"proposed\", "
-	    "\"state\", \"reason\", \"opens\", \"permits\", \"trace\"}; see "
-	    "policies/README.md.\n\nPut tests that call it in *_pipeline_test.rego files, so "
-	    "that opa test --ignore can skip them.",
+	    "start with todo_test_ are skipped.\n\n"
+	    "regent.pipeline(spec, ticks) runs all rules, the default policy and the guards for a "
+	    "target or a circuit, and returns the result of each tick: see regent help policies. "
+	    "Put tests that call it in *_pipeline_test.rego files, so that opa test --ignore can "
+	    "skip them.",
 	.options = test_table,
 	.defaults = &test_defaults,
 	.options_size = sizeof(struct test_options),
