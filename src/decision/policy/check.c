@@ -449,8 +449,9 @@ check_entry_decides(struct bundle_check *c, const struct entry *entry, const cha
 		if (c->has_rules && has_output(entry, rule->word))
 			return;
 		for (size_t k = 0; k < ARRAY_LEN(deciding); k++) {
-			if (strcmp(deciding[k].key, key) == 0 &&
-			    str_eq_c(rule->word, deciding[k].name))
+			if (strcmp(deciding[k].key, key) != 0)
+				continue;
+			if (str_eq_c(rule->word, deciding[k].name))
 				return;
 			is_certain |= is_typo(rule->word, deciding[k].name);
 		}

@@ -51,6 +51,20 @@ is_mistake(const struct frame *f, const struct domain *domain, unsigned holds_if
 	return (possible & holds_if) == 0 || (number > domain->most && !f->is_call);
 }
 
+/* For a lookup such as `limits[input.region]`, returns an entry that is no mistake, or else the last
+ * one. A single entry proves nothing, because the rule may never select it. */
+static struct fact
+best_entry(struct frame *f, const struct domain *domain, unsigned holds_if, struct value table)
+{
+	for (uint32_t i = 0; analysis_step(f->analysis); i++) {
+		struct fact entry = fact_from_value(table.pairs[i].val);
+
+		if (i + 1 == table.len || !is_mistake(f, domain, holds_if, &entry))
+			return entry;
+	}
+	return (struct fact){ 0 };
+}
+
 static void
 warn_of_unlikely_value(struct frame *f, const struct fact *field, unsigned holds_if, struct value v)
 {
@@ -87,14 +101,17 @@ compare_field(struct frame *f, const struct fact *field, unsigned holds_if,
 		return;
 	for (int kind = 0; kind < INPUT__COUNT; kind++) {
 		struct domain domain = domain_from_schema(field->schemas[kind]);
+		struct fact operand = *other;
 
-		if (!is_mistake(f, &domain, holds_if, other))
+		if (value_defined(other->table))
+			operand = best_entry(f, &domain, holds_if, other->table);
+		if (!is_mistake(f, &domain, holds_if, &operand))
 			continue;
 		wrong |= INPUT_BIT(kind);
 		finding.text = arena_printf(a->arena,
 		    "%s is %s, so its comparison with %s always has the same result", field->field,
-		    domain_text(a->arena, &domain), fact_text(a->arena, other));
-		finding.hint = domain_hint(a, &domain, other);
+		    domain_text(a->arena, &domain), fact_text(a->arena, &operand));
+		finding.hint = domain_hint(a, &domain, &operand);
 	}
 	if (wrong != 0)
 		input_misfit(f, field, wrong, finding);
@@ -146,6 +163,12 @@ check_membership(struct frame *f, const struct fact *item, const struct fact *co
 	/* A range, or a list that serves several fields, may have numbers that do not occur. */
 	bool may_have_spare_numbers = item->types == TYPE_BIT(TYPE_NUMBER);
 
+	if (collection->field != NULL && collection->types == TYPE_BIT(TYPE_STRING))
+		analysis_refuse(f->analysis,
+		    (struct finding){ f->loc,
+			arena_printf(f->analysis->arena, "%s is a string, so nothing is `in` it",
+			    collection->field),
+			"compare it with `==`, or search it with contains()" });
 	if (members.tag != VALUE_SET && members.tag != VALUE_ARRAY)
 		return;
 	f->summary.is_guarded |= value_defined(item->constant);

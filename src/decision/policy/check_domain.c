@@ -187,7 +187,8 @@ domain_hint(struct analysis *a, const struct domain *domain, const struct fact *
 	if (domain->types == TYPE_BIT(TYPE_NUMBER) && v.tag == VALUE_STRING)
 		return "write a number, without quotes or a unit";
 	if ((domain->types | fact->types) == (TYPE_BIT(TYPE_NUMBER) | TYPE_BIT(TYPE_STRING)))
-		return "convert the string with to_number(), or a time with time.parse_rfc3339_ns()";
+		return "convert the string with to_number(), "
+		       "or a time with time.parse_rfc3339_ns()";
 	if ((domain->types | fact->types) == (TYPE_BIT(TYPE_BOOLEAN) | TYPE_BIT(TYPE_STRING)))
 		return "the string \"true\" differs from the boolean true";
 	return NULL;

@@ -75,6 +75,8 @@ select_member(struct frame *f, const struct fact *parent, const struct fact *key
 		check_membership(f, key, parent);
 	if (value_defined(parent->constant) && value_defined(key->constant))
 		member = fact_from_value(value_get(parent->constant, key->constant));
+	else if (parent->constant.tag == VALUE_OBJECT && parent->constant.len != 0)
+		member.table = parent->constant;
 	member.is_named = parent->is_named;
 	return member;
 }
@@ -195,10 +197,11 @@ check_missing_name(struct frame *f, const struct name_node *node, const struct a
 	finding.text = buf_move(a->arena, &text).p;
 	finding.hint = nearest_is_related(&nearest) ?
 	    analysis_suggest(a, nearest.best) :
-	    "the package has no such rule, and the bundle has no such document";
+	    "the bundle has no rule, package or document with this name";
 	if (node->is_package || node->definitions.n != 0)
 		analysis_refuse(a, finding);
-	else if (nearest_is_related(&nearest) && name_match(word, nearest.best, NULL) == MATCH_TYPO)
+	else if ((used > 1 && str_eq_c(root, "rules")) ||
+	    (nearest_is_related(&nearest) && name_match(word, nearest.best, NULL) == MATCH_TYPO))
 		analysis_warn(a, finding);
 }
 

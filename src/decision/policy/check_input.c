@@ -65,6 +65,19 @@ member_schema(struct value schema, struct value key)
 	return fields.len == 0 || !value_defined(key) ? any : VALUE_UNDEF;
 }
 
+/* Follows a `$ref`. In these schemas, it always names a field at the top of the input. */
+static struct value
+resolve_ref(struct value input, struct value schema)
+{
+	struct value ref = wire_get(schema, "$ref");
+	size_t skip = strlen("#/properties/");
+
+	if (!value_defined(ref))
+		return schema;
+	return value_get(declared_fields(input),
+	    value_string(str_from(ref.text + skip, ref.len - skip)));
+}
+
 /* Returns the kinds of input that have a field. */
 static unsigned
 inputs_with(const struct fact *field)
@@ -233,7 +246,8 @@ input_select(struct frame *f, const struct fact *parent, struct value key)
 	    arena_printf(a->arena, "%s[_]", parent->field);
 	for (int kind = 0; kind < INPUT__COUNT; kind++)
 		if (value_defined(parent->schemas[kind])) {
-			member.schemas[kind] = member_schema(parent->schemas[kind], key);
+			member.schemas[kind] = resolve_ref(a->input.schemas[kind],
+			    member_schema(parent->schemas[kind], key));
 			member.types |= domain_from_schema(member.schemas[kind]).types;
 		}
 	inputs = inputs_with(&member);

@@ -41,6 +41,7 @@ struct finding {
 struct fact {
 	unsigned types; /* The TYPE_BIT() of each possible type; 0 allows all. */
 	struct value constant;
+	struct value table; /* A constant object, if the value is one of its values. */
 	bool is_named; /* The constant comes from a rule, a document or an argument. */
 	const char *field; /* Such as "input.metrics", if the value is a part of the input. */
 	struct value schemas[INPUT__COUNT]; /* Of `field`; undefined where it does not exist. */

@@ -90,10 +90,6 @@ struct package_settings_list {
 	VEC(struct package_settings) packages;
 };
 
-/* Returns true if rule `i` defines `settings` under `rules` or `teams`, and sets *ret_namespace
- * like rule_module_scope(). */
-bool is_settings_rule(const struct rego_policy *rego, size_t i, struct str *ret_namespace);
-
 /* Compiles the policy's `settings_rules`, after its rule set. Appends any errors to `errors`. */
 MUST_CHECK enum err settings_rules_prepare(struct policy *policy, struct rego_errors *errors);
 

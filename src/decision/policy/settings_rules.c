@@ -16,7 +16,9 @@
 
 /* Finding the rules */
 
-bool
+/* Returns true if rule `i` defines `settings` under `rules` or `teams`, and sets *ret_namespace
+ * like rule_module_scope(). */
+static bool
 is_settings_rule(const struct rego_policy *rego, size_t i, struct str *ret_namespace)
 {
 	const struct ast_rule *ast = rego_policy_rule_ast(rego, i);

@@ -66,6 +66,9 @@ static const struct variant mistakes[] = {
 	{ FLOOR_IF "@ > 3", "input.labels.n", "to_number(input.labels.n)", "to_number()" },
 	{ FLOOR_IF "input.labels.critical == @", "true", "\"true\"", "is a string" },
 	{ FLOOR_IF "time.clock(@)[0] > 8", "input.time", "time.now_ns()", "parse_rfc3339_ns" },
+	{ FLOOR_IF "\"critical\" @ input.labels.tier", "in", "==", "nothing is `in` it" },
+	{ TRIP_IF "input.zones[_].metrics.error_rate > @", "10", "0.1", "write 0.1" },
+	{ TRIP_IF "input.metrics.slow_rate > {\"a\": @, \"b\": 5}[input.zone]", "9", "0.9", "5%" },
 	/* References */
 	{ RULES "at_most[\"x\"] := data.lib.@" LIB "limit := 5", "limt", "limit", "`limit`?" },
 	{ RULES "import data.lib\nneeds[\"x\"] := lib.a.@" LIB "a.b := 5", "c", "b", "lib.a.c" },
@@ -108,6 +111,7 @@ static const struct variant suspicions[] = {
 	{ FLOOR_IF "input.metrics.@ > 9", "p99_latency", "p95_latency_ms", "`p99_latency_ms`?" },
 	{ FLOOR_IF "input.spec.slo @ null", "==", "!=", "never null" },
 	{ FLOOR_IF "data.@.freeze", "extrnal", "external", "`external`?" },
+	{ FLOOR_IF "data.@.shared.on", "rules", "flags", "data.rules.shared" },
 	{ TRIP_IF "input.metrics.@ > 9", "queue", "request_rate", "no metric of a circuit" },
 	{ SCALING "desired_replicas := 1\n@ := \"x\"", "reason", "reasons", "`reasons`?" },
 };
