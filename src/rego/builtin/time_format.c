@@ -128,6 +128,7 @@ fraction_at(struct str s, size_t *ret_len)
 	return s.p[1] == '0' ? EL_FRACTION0 : EL_FRACTION9;
 }
 
+/* `s` must not be empty. */
 static enum element
 element_at(struct str s, size_t *ret_len)
 {
@@ -137,7 +138,9 @@ element_at(struct str s, size_t *ret_len)
 	if (str_starts_with(s, STR("_2006")))
 		return EL_NONE;
 	for (i = 0; i < ARRAY_LEN(elements); i++) {
-		if (!str_starts_with(s, str_from_c(elements[i].text)))
+		/* The first byte rules out most elements cheaply. */
+		if (s.p[0] != elements[i].text[0] ||
+		    !str_starts_with(s, str_from_c(elements[i].text)))
 			continue;
 		len = strlen(elements[i].text);
 		if (elements[i].ends_word && len < s.len && s.p[len] >= 'a' && s.p[len] <= 'z')
