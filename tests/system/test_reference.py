@@ -81,7 +81,7 @@ def test_topic_has_every_row_of_its_generated_table(topic, table, row):
     rows, text = re.findall(row, read("src", table), re.M), help_text(topic)
     assert len(rows) >= 2
     for name in rows:
-        assert re.search(rf" - (\S+[.\[\]])?{name}(_total|_info|_bucket)?[ :]", text), name
+        assert re.search(rf" - (\S+[.\[\]])?{name}(_total|_info|_bucket)?[ :[]", text), name
 
 
 def undescribed(schema, path=""):

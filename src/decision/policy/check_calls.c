@@ -51,8 +51,8 @@ is_mistake(const struct frame *f, const struct domain *domain, unsigned holds_if
 	return (possible & holds_if) == 0 || (number > domain->most && !f->is_call);
 }
 
-/* For a lookup such as `limits[input.region]`, returns an entry that is no mistake, or else the last
- * one. A single entry proves nothing, because the rule may never select it. */
+/* For a lookup such as `limits[input.region]`, returns an entry that is no mistake, or else the
+ * last one. A single entry proves nothing, because the rule may never select it. */
 static struct fact
 best_entry(struct frame *f, const struct domain *domain, unsigned holds_if, struct value table)
 {

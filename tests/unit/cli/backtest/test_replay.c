@@ -215,7 +215,8 @@ TEST(load_is_rescaled_to_candidate_replicas)
 {
 	struct arena *arena = arena_new();
 	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
-	    "package scaling\nratio := input.metrics.cpu_avg / 0.25\n");
+	    "package scaling\n"
+	    "desired_replicas := input.current_replicas * input.metrics.cpu_avg / 0.25\n");
 	size_t n;
 
 	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas, 2 * REPLICAS);
