@@ -406,11 +406,6 @@ spec:
                     description: 'how long to wait for the next starting replica to become ready (0s to 1h); default "5m"'
                     pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
-                  requiredProposals:
-                    type: array
-                    description: names of the proposals whose absence blocks scale-in
-                    items: {type: string, maxLength: 128, minLength: 1}
-                    maxItems: 32
                   scaleDown:
                     type: object
                     description: 'limits for this direction, as in an HPA'
@@ -439,7 +434,7 @@ spec:
                         x-kubernetes-int-or-string: true
                       tolerance:
                         type: integer
-                        description: 'a ratio up to this many percent below 1 is ignored; default 10'
+                        description: 'a metric up to this many percent below its goal changes nothing; default 10'
                         maximum: 100
                         minimum: 0
                   scaleInCheck:
@@ -483,7 +478,7 @@ spec:
                         x-kubernetes-int-or-string: true
                       tolerance:
                         type: integer
-                        description: 'a ratio up to this many percent above 1 is ignored; default 10'
+                        description: 'a metric up to this many percent above its goal changes nothing; default 10'
                         maximum: 1000
                         minimum: 0
                   schedule:
