@@ -336,7 +336,7 @@ def test_circuit_breaker_ends_a_retry_storm(library, tmp_path):
 
 
 def test_cookbook_changes_nothing_for_a_service_that_opts_into_nothing(tmp_path):
-    # Without the key `circuit`, only a bundle with rules for circuits would get one.
+    # With a circuit, the comparison also covers the rules for circuits.
     with open(f"{POLICIES}/scenarios/troubles.yaml", encoding="utf-8") as file:
         (tmp_path / "all.yaml").write_text(file.read().replace("all:", "all:\n  circuit: {}"))
 
