@@ -1,6 +1,5 @@
 """Tests how explain, status, metrics, notifications and the dashboard's API report rules."""
 import contextlib
-import itertools
 import json
 
 import pytest
@@ -145,26 +144,26 @@ def test_warning_is_one_incident_across_reasons_and_leaders(make_fleet, tmp_path
 def test_expensive_package_throttles_only_its_namespace(make_fleet, tmp_path):
     fleet = make_fleet(0, "--scaling-interval", "1s")
     slow = """at_least["slow"] := 1 if {
-        range := numbers.range(1, input.spec.parameters.n)
+        range := numbers.range(1, round(input.metrics.n))
         some a in range
         some b in range
         a * b < 0
     }"""
-    put_target(fleet, SHOP + "web")
+    blog = [f"eu/blog/deployment/t{i}" for i in range(20)]
+    for key in (SHOP + "web", *blog):
+        put_target(fleet, key, metrics=[{"name": "n"}])
     push(fleet, tmp_path, {**PACKAGES, "teams.blog": slow})
 
     def problems():
         return fleet.any().status().get("problems", [])
 
     def is_throttled():
+        for key in blog:
+            agent.post("/v1/signals", {"target": key, "gauges": {"n": 5000}})
         return any(p["id"] == "quota_reached:eu:blog/cpu" for p in problems())
 
-    def add_target_until_throttled():
-        put_target(fleet, f"eu/blog/deployment/t{next(numbers)}", parameters={"n": 5000})
-        return is_throttled()
-
-    numbers = itertools.count()
-    wait_until(add_target_until_throttled, 120, problems)
+    agent = fleet.agent("n1", "eu")
+    wait_until(is_throttled, 120, problems)
     put_target(fleet, SHOP + "web", "critical")
     wait_until(lambda: f"web: {HEADLINE}" in explain(fleet, "web"), 60, "the floor decides")
     harmed = [p for p in problems() if p["type"] in ("quota_reached", "policy_failing")]

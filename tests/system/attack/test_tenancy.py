@@ -43,6 +43,8 @@ TARGET, CIRCUIT = "eu2/shop2/deployment/vault", "eu2/shop2/circuit/ledger"
 MARKERS = ("secret", "shop2", "vault", "ledger")
 REGIONS = {"outsider": "eu", "team": "eu2"}  # The team's role is limited to the namespace shop.
 POLICY = "package scaling\n\ndesired_replicas := 3\n"
+# A team sees the reasons of the rules that match its own objects, and no others.
+SECRET_RULE = 'package rules.a\n\nat_least["secret"] := 1 if input.deployment == "vault"\n'
 SPEC = {"min": 1, "max": 9, "replicas": 2}
 DIGEST, HOUR_NS = "ab" * 32, 3600 * 10**9
 PULL = {"url": "http://127.0.0.1:1/", "every_ns": HOUR_NS}
@@ -173,12 +175,13 @@ def table_rows(declaration, files):
     ]
 
 
-def archive(policy):
+def archive(*modules):
     raw = io.BytesIO()
     with tarfile.open(fileobj=raw, mode="w:gz") as tar:
-        info = tarfile.TarInfo("scaling.rego")
-        info.size = len(policy)
-        tar.addfile(info, io.BytesIO(policy.encode()))
+        for name, text in zip(("scaling.rego", "rules.rego"), modules):
+            info = tarfile.TarInfo(name)
+            info.size = len(text)
+            tar.addfile(info, io.BytesIO(text.encode()))
     return raw.getvalue()
 
 
@@ -300,7 +303,7 @@ def populate(root):
         assert (
             root.request(
                 "bundle push",
-                archive(POLICY + extra),
+                archive(POLICY + extra, SECRET_RULE) if extra else archive(POLICY),
                 region=region,
                 note=extra,
                 create_region=True,
