@@ -467,7 +467,7 @@ step_rules(struct demo *demo, struct diag *diag)
 
 	print_event(demo, "policy", "the shop's team prepares for a sale:\n" FLOOR_RULE);
 	print_event(demo, "policy",
-	    "another team protects its database, to which each replica opens 10 connections:\n" CEILING_RULE);
+	    "another team protects its database; each replica has 10 connections:\n" CEILING_RULE);
 	if (file_make_dirs("rules", diag) != OK ||
 	    file_write("rules/sale.rego", sale, strlen(sale), diag) != OK ||
 	    file_write("rules/database.rego", database, strlen(database), diag) != OK ||
