@@ -296,8 +296,10 @@ def test_dry_run_rollout_log_and_replay_agree(region, decision_log):
     )
     assert "12 -> 20 replicas" in rollout()
     wait_until(lambda: "20 replicas: the limit" in decision_log.read_text(), 60, "it is logged")
-    replayed = ok(region.run("policy", "replay", "--exact", "--json")).json()
-    assert replayed["decisions"] > 0 and replayed["differing"] == replayed["unknown"] == 0
+    replayed = ok(
+        region.run("policy", "replay", "--exact", "--region", region.name, "--json")
+    ).json()
+    assert replayed["decisions"] > 0 and replayed["differing"] == replayed["unknown"] == 0, replayed
 
 
 def test_fifty_rule_files_stay_within_the_steps_of_a_dry_run(region):

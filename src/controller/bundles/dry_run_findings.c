@@ -25,7 +25,7 @@ enum {
 	/* Samples of each kind of object, which keep a large region's dry run within seconds. */
 	STRESSED_MAX = 32,
 	REQUEST_RULES_MAX = 1000,
-	STRESS_TOTAL_FUEL = 2 * STRESS_FUEL, /* Any one object may use up its own limit. */
+	STRESSED_FUEL = STRESS_FUEL, /* With many rules, the sample ends after these steps. */
 	PEAKS_MAX = 16, /* The targets that shrank most are tracked. */
 	PEAK_S = 600, /* Changes within this time count as one. */
 };
@@ -358,23 +358,25 @@ compare_under_stress(struct run *run, struct finding *f)
 static void
 stress_sample(struct run *run)
 {
-	size_t n_targets = 0, n_circuits = 0;
+	struct sample {
+		size_t n;
+		uint64_t fuel;
+	} targets = { 0 }, circuits = { 0 };
 
-	run->fuel = 0;
 	for (size_t i = 0; i < run->evaluated && !run->out_of_fuel; i++) {
 		struct finding *f = &run->findings[i];
-		size_t *n_stressed = f->object->kind == ROW_TARGET ? &n_targets : &n_circuits;
+		struct sample *sample = f->object->kind == ROW_TARGET ? &targets : &circuits;
 
 		if (f->verdict == ROW_VERDICT_FAILED || f->object->is_unchanged)
 			continue;
-		if ((*n_stressed)++ >= STRESSED_MAX) {
+		if (sample->n++ >= STRESSED_MAX || sample->fuel > STRESSED_FUEL) {
 			run->unstressed++;
 			if (may_shrink_with_metrics(f))
 				require_metrics(f);
-		} else if (run->fuel > STRESS_TOTAL_FUEL) {
-			run->out_of_fuel = true;
 		} else {
+			run->fuel = 0;
 			compare_under_stress(run, f);
+			sample->fuel += run->fuel;
 		}
 		arena_reset(run->scratch);
 	}
