@@ -110,7 +110,8 @@ def test_unstaged_push_does_not_wait(region):
     for args in (region.push(5), ("bundle", "activate", "--version", "2")):
         result = region.run(*args, "--wait", "--json")
         assert result.code == OK, result
-        assert result.json() == {"region": region.name, "version": 2, "state": "activated"}
+        active = {"region": region.name, "version": 2}
+        assert result.json() == {**active, "state": "activated", "active_bundle": active}
 
 
 def test_failed_rollout_alerts_until_it_is_aborted(region):

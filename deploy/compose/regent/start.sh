@@ -24,7 +24,7 @@ read -r _ token _ <$state/tokens
 	regent auth role grant visitor author >/dev/null
 	regent apply -f . --name shop --create-region >/dev/null
 	# Only the first start pushes the policy, so that a restart does not undo a rollback.
-	regent bundle show --region local >/dev/null 2>&1 ||
+	regent bundle list --region local --json | grep -q sha256 ||
 		regent bundle push policy --region local >/dev/null
 	printf '\nDashboard: http://127.0.0.1:7413/#token=%s\n\n' "$token"
 ) &

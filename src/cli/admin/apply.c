@@ -31,7 +31,8 @@ static const struct option apply_table[] = {
 	    "(repeatable)",
 	    NULL },
 	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
-	    "Show the changes without applying them; exit with status 1 if there are any, or 65 if one would be held",
+	    "Show the changes without applying them; exit with status 1 if there are any, "
+	    "or 65 if one would be held",
 	    NULL },
 	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
 	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER

@@ -104,7 +104,8 @@ run_target_release(const struct call *call)
 RESOURCE_COMMAND_ABOUT(target_put, "target put", "KEY FILE", 2,
     "Create or replace a target from YAML or JSON", resource_put_table,
     "KEY is REGION/NAMESPACE/KIND/NAME. An edit is held if it would shrink the target too far, now "
-    "or under simulated load, take it above max, contradict a rule of the region, or make its policy fail. " HELD_SPEC_ABOUT);
+    "or under simulated load, take it above max, contradict a rule of the region, "
+    "or make its policy fail. " HELD_SPEC_ABOUT);
 RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "api/row/row.h"
-#include "decision/policy/rules.h"
+#include "decision/pipeline/pipeline.h"
 
 enum { RULE_COUNTS_LISTED_MAX = 1000 }; /* It keeps a response within the size of a message. */
 

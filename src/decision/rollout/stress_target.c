@@ -666,7 +666,7 @@ has_fewer_by_limit(const struct model *m, const struct run *active, const struct
 	    is_at_scheduled_max(m, candidate, slot);
 }
 
-/* Likewise for more replicas. A version that a ceiling has kept small is ahead in the trough too. */
+/* Likewise for more replicas. After a ceiling, a version also enters the trough smaller. */
 static bool
 has_more_by_limit(const struct run *active, const struct run *candidate, int slot)
 {

@@ -227,8 +227,9 @@ default_rollback_version(struct apply *a, struct str region, const struct row_ac
 		return OK;
 	return err_set(a->diag, ERR_NOTFOUND,
 	    "the versions that were active in region " STR_FMT
-	    " before version %llu were deleted: to return to the default policy, use `regent bundle delete "
-	    "--region " STR_FMT "`; to choose a stored version, use `regent bundle activate`",
+	    " before version %llu were deleted: to return to the default policy, use "
+	    "`regent bundle delete --region " STR_FMT
+	    "`; to choose a stored version, use `regent bundle activate`",
 	    STR_ARG(region), (unsigned long long)active->version, STR_ARG(region));
 }
 
@@ -261,8 +262,8 @@ state_rollback_version(struct state_view *view, const struct row_active *active,
 	return rollback_version(&a, active, wanted, ret);
 }
 
-/* Undoes a region's first activation. Its versions stay stored. The rollout rules that it keeps from
- * its bundles become its setting, because only an admin may end staging. */
+/* Undoes a region's first activation. Its versions stay stored. The rollout rules that it keeps
+ * from its bundles become its setting, because only an admin may end staging. */
 static enum err
 deactivate(struct apply *a, const struct row_active *old, struct value *ret)
 {

@@ -170,8 +170,8 @@ TEST(harm_to_one_target_fails)
 		    .objects = 5 },
 		{ WANTS "10", WANTS "8", "10 -> 8", .rules = "{\"min_replicas_percent\": 90}" },
 		{ WANTS "input.metrics.request_rate / 10", WANTS "10", "-> 10", .rate = 900 },
-		{ WANTS "10", WANTS "10 if input.deployment != \"o7\"", "o7: evaluation breaks",
-		    .objects = 30, .ticks = 3 },
+		{ WANTS "10", WANTS "10 if input.deployment != \"o7\" else := -1",
+		    "o7: evaluation breaks", .objects = 30, .ticks = 3 },
 		{ WANTS "10", WANTS "\"x\" if round(" AT ") % 9 == 8 else := 10", "breaks" },
 		{ WANTS "10", WANTS "1 if " AT " < 5 else := 10", "10 -> 1", .election = 9 },
 	};
