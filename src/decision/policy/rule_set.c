@@ -129,12 +129,45 @@ assign_warnings(struct rule_set *set, const struct rego_policy *rego)
 	analysis_fini(&analysis);
 }
 
+static void
+count_packages(struct rule_set *set, const struct rego_policy *rego)
+{
+	struct map counted = { 0 };
+
+	for (size_t i = 0; i < rego_policy_n_rules(rego); i++) {
+		struct str package = str_from_c(rego_policy_rule(rego, i).package), namespace;
+		size_t *n;
+
+		if (!rule_module_scope(rego_policy_rule_ast(rego, i)->module, &namespace) ||
+		    map_put(&counted, package, set) != NULL)
+			continue;
+		n = map_get(&set->n_packages, namespace);
+		if (n == NULL) {
+			n = arena_zalloc(set->arena, sizeof(*n));
+			map_put(&set->n_packages, namespace, n);
+		}
+		++*n;
+	}
+	map_fini(&counted);
+}
+
+uint64_t
+rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel)
+{
+	const size_t *n = map_get(&set->n_packages, namespace);
+
+	if (fuel == 0 || n == NULL || *n <= RULE_FUEL_SHARES)
+		return fuel;
+	return MAX(fuel * RULE_FUEL_SHARES / *n, (uint64_t)1);
+}
+
 enum err
 rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors *errors)
 {
 	enum err e = OK;
 
 	*set = (struct rule_set){ .arena = arena_new() };
+	count_packages(set, rego);
 	for (size_t i = 0; e == OK && i < rego_policy_n_rules(rego); i++)
 		e = add_rule(set, rego, i, errors);
 	if ((set->kinds & RULE_BIT(RULE_WARN)) != 0)
@@ -149,6 +182,7 @@ rule_set_fini(struct rule_set *set)
 {
 	for (size_t i = 0; i < set->rules.n; i++)
 		rego_query_free(set->rules.items[i].query);
+	map_fini(&set->n_packages);
 	arena_free(set->arena);
 	*set = (struct rule_set){ 0 };
 }

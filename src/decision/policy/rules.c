@@ -274,6 +274,7 @@ evaluate_package(const struct rule_set *set, size_t first, const struct rule_req
 	const char *package = rules[first].origin.package;
 	size_t i = first;
 
+	run.eval.limits.fuel = rule_set_fuel(set, rules[first].namespace, run.eval.limits.fuel);
 	arena_reset(run.scratch);
 	for (; i < set->rules.n && strcmp(rules[i].origin.package, package) == 0; i++)
 		if (run.failure.error == OK && is_selected(&rules[i], request))

@@ -20,6 +20,9 @@ enum {
 	RULES_MAX = 4096, /* Definitions in one bundle. */
 	RULE_REASON_MAX = 120, /* Bytes of a reason. A longer one is cut, and ends in "...". */
 	RULE_REASONS_MAX = 4, /* Reasons of one definition for one object. The strictest stay. */
+	/* The packages of the region, or of one team, together get the fuel of this many
+	 * evaluations. Ten endless loops take about two seconds, which is well within a tick. */
+	RULE_FUEL_SHARES = 10,
 };
 
 /* The kinds of rules */
@@ -84,6 +87,7 @@ struct rule_set {
 	struct arena *arena;
 	VEC(struct rule) rules; /* Sorted by package, file and line. */
 	unsigned kinds; /* The RULE_BIT() of each kind that occurs. */
+	struct map n_packages; /* Maps a team's namespace, or "" for the region, to a size_t. */
 };
 
 /* Returns true if `module` is under `rules` or `teams.NAME`, and sets *ret_namespace to NAME, or
@@ -101,6 +105,10 @@ rule_covers(const struct rule *rule, struct str namespace)
  * appends to `errors` if there are more than RULES_MAX. Call rule_set_fini() in either case. */
 MUST_CHECK enum err rule_set_init(struct rule_set *set, struct rego_policy *rego,
     struct rego_errors *errors);
+
+/* Returns the fuel for one package of a team, or of the region if `namespace` is "". That is `fuel`
+ * for up to RULE_FUEL_SHARES packages. More packages get equal parts, so none can use up another's. */
+uint64_t rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel);
 
 /* Frees the rules, and leaves an empty set. */
 void rule_set_fini(struct rule_set *set);
@@ -142,7 +150,7 @@ struct rule_request {
 	unsigned kinds; /* The RULE_BIT() of each kind to evaluate. */
 	struct str namespace; /* Of the object. */
 	const char *package; /* Only this origin.package runs, unless it is NULL. */
-	struct rego_eval eval; /* Each package gets its limits. */
+	struct rego_eval eval; /* Its limits are per package; see rule_set_fuel(). */
 	struct arena *scratch; /* It is reset, so it must not own the input. */
 };
 

@@ -112,6 +112,7 @@ settings_rules_evaluate(const struct policy *policy, const struct rule_request *
 	for (size_t i = 0; i < policy->settings_rules.n; i++) {
 		const struct settings_rule *rule = &policy->settings_rules.items[i];
 		struct package_settings result = { .origin = rule->origin };
+		struct rule_request limited = *request;
 
 		if (rule->origin.is_team && !str_eq(rule->namespace, request->namespace))
 			continue;
@@ -119,7 +120,9 @@ settings_rules_evaluate(const struct policy *policy, const struct rule_request *
 			continue;
 		if (package_has_failed(results, rule->origin.package))
 			continue;
-		result.settings = evaluate_rule(rule, request, arena, results);
+		limited.eval.limits.fuel = rule_set_fuel(&policy->rule_set, rule->namespace,
+		    request->eval.limits.fuel);
+		result.settings = evaluate_rule(rule, &limited, arena, results);
 		if (result.settings.tag == VALUE_OBJECT && result.settings.len != 0)
 			avec_push(arena, &list.packages, result);
 	}

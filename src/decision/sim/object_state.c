@@ -113,6 +113,12 @@ sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *o
     struct tick_result *ret, struct diag *diag)
 {
 	driver_tick(&sim_object->driver, &sim_object->tick, observed, sim_object->tick_arena, ret);
+	if (ret->rules.failures.n != 0) {
+		const struct rule_failure *failure = &ret->rules.failures.items[0];
+
+		return err_set(diag, ERR_EVAL, "%s: %s:%u: %s", sim_object->key,
+		    failure->origin.file, failure->origin.line, failure->text);
+	}
 	switch (ret->failure) {
 	case TICK_ERROR:
 	case TICK_OUT_OF_FUEL:

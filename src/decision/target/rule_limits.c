@@ -11,7 +11,7 @@
  * has not matched leaves nothing to remember, so it holds no target. */
 #include "decision/target/internal.h"
 
-/* A user's change counts as recent for this many ticks, so that one missed tick does not hide it. */
+/* An edit counts as recent for this many ticks, so that one missed tick does not hide it. */
 enum { RECENT_EDIT_TICKS = 3 };
 
 /* Returns the ID of a package or a metric in the guards' memory. It is never 0. */

@@ -153,7 +153,7 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	if (target_has_own_override(object)) {
 		if (object->target->override.kind == ROW_OVERRIDE_SET) {
 			d->size = ROW_SIZE_CONFIRMED;
-			/* Regent runs these replicas, so a ceiling applies when the override ends. */
+			/* Regent runs these replicas, so a ceiling removes them afterward. */
 			d->memory->has_own_max = false;
 		}
 		return;

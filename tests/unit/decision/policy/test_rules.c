@@ -136,6 +136,38 @@ TEST(failed_package_gives_no_match_and_leaves_the_others)
 	}
 }
 
+TEST(many_expensive_packages_of_a_team_share_their_fuel)
+{
+	enum { PACKAGES = 5 * RULE_FUEL_SHARES, FUEL = 100000 };
+	struct evaluation e = { .arena = arena_new() };
+	struct rego_errors errors = { .arena = e.arena };
+	struct rego_source sources[PACKAGES];
+	struct rule_results results = { 0 };
+	uint64_t used = 0;
+	const struct rule_request request = { .object = RULE_FOR_TARGETS,
+		.kinds = ~0u,
+		.namespace = STR("shop"),
+		.eval = { .limits.fuel = FUEL, .fuel_used = &used },
+		.scratch = arena_new() };
+
+	for (int i = 0; i < PACKAGES; i++) {
+		const char *text = arena_printf(e.arena,
+		    "package teams.shop.p%d\n"
+		    "at_most.x := 1 if { r := numbers.range(1, 999); r[_] + r[_] < 0 }",
+		    i);
+
+		sources[i] = (struct rego_source){ arena_printf(e.arena, "%d.rego", i),
+			str_from_c(text), REGO_V1 };
+	}
+	assert_int_equal(rego_compile(sources, PACKAGES, NULL, &e.rego, &errors), OK);
+	assert_int_equal(rule_set_init(&e.set, e.rego, &errors), OK);
+	rules_evaluate(&e.set, &request, e.arena, &results);
+	assert_int_equal(results.failures.n, PACKAGES);
+	assert_true(used <= RULE_FUEL_SHARES * FUEL);
+	arena_free(request.scratch);
+	finish(&e, "");
+}
+
 TEST(only_the_strictest_reasons_of_a_definition_stay)
 {
 	assert_results("package rules.a\nat_most[$\"n{n}\"] := n if some n in numbers.range(99, 8)",
