@@ -72,9 +72,7 @@ struct policy {
 	 * data.regent.circuits. */
 	struct map targets, circuits;
 	bool has_scaling; /* The entry point for targets exists. */
-	/* Its `desired_replicas` reads input.capacity, as an import or a copy of the default does.
-	 * Any other policy can agree with the default's size only by chance. */
-	bool reads_capacity;
+	VEC(struct rule) size_rules; /* The origin and the metrics of each `desired_replicas`. */
 	struct circuit_rules rules;
 	bool has_settings; /* A rule `settings` for clients exists, in any package. */
 	bool has_rollout_rules; /* A rule data.regent.rollout.deny exists. */

@@ -129,18 +129,22 @@ has_rule(const struct policy *policy, const char *circuit, const char *rule)
 	return has;
 }
 
-static bool
-size_reads_capacity(const struct policy *policy, const char *scaling)
+static void
+find_size_rules(struct policy *policy, const char *scaling)
 {
-	struct arena *arena = arena_new();
+	struct arena *arena = policy->rule_set.arena;
 	const char *path = arena_printf(arena, "%s.desired_replicas", scaling);
-	bool reads = false;
 
-	for (size_t i = 0; !reads && i < rego_policy_n_rules(policy->rego); i++)
-		reads = strcmp(rego_policy_rule(policy->rego, i).path, path) == 0 &&
-		    rule_metrics_find(arena, policy->rego, i).reads_capacity;
-	arena_free(arena);
-	return reads;
+	memset(&policy->size_rules, 0, sizeof(policy->size_rules));
+	for (size_t i = 0; i < rego_policy_n_rules(policy->rego); i++) {
+		struct rego_rule_info info = rego_policy_rule(policy->rego, i);
+		struct rule rule = { .origin = { .file = info.file, .line = info.row } };
+
+		if (strcmp(info.path, path) != 0)
+			continue;
+		rule.metrics = rule_metrics_find(arena, policy->rego, i);
+		avec_push(arena, &policy->size_rules, rule);
+	}
 }
 
 enum err
@@ -170,7 +174,7 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 		buf_fini(&text);
 	}
 	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
-	policy->reads_capacity = size_reads_capacity(policy, scaling);
+	find_size_rules(policy, scaling);
 	policy->rules = circuit_rules_analyze(policy->rego, circuit);
 	policy->has_settings = has_rule(policy, circuit, "settings") ||
 	    policy->settings_rules.n != 0;

@@ -72,13 +72,12 @@ fail_type(struct package_run *run, const struct rule *rule, const char *what, st
 
 /* Collecting members */
 
-/* A formula may leave its range on the side that asks for nothing: a floor of -3 and a ceiling of
- * a million have no effect. On the other side, the number is a mistake. */
+/* A formula may leave its range: a floor of -3 and a ceiling of a million simply have no effect.
+ * Only a number that asks for too many replicas must be a mistake. */
 static bool
 is_usable(enum rule_kind kind, double value)
 {
-	return kind == RULE_AT_MOST ? value >= rule_kinds[kind].least :
-				      value <= rule_kinds[kind].most;
+	return kind == RULE_AT_MOST || value <= rule_kinds[kind].most;
 }
 
 /* `value` is true for a member of a set. */
@@ -243,7 +242,8 @@ add_matches(struct package_run *run, const struct rule_set *set, struct rule_res
 		struct rule_match match = { .kind = rule->kind,
 			.origin = rule->origin,
 			.rule = (size_t)(rule - set->rules.items),
-			.value = round_value(rule->kind, members[i].value) };
+			.value = round_value(rule->kind, members[i].value),
+			.is_negative = members[i].value < 0 };
 
 		if (i >= RULE_REASONS_MAX && members[i - RULE_REASONS_MAX].rule == rule) {
 			vec_last(&results->matches).n_omitted++;
@@ -332,6 +332,20 @@ rule_results_copy(struct arena *arena, const struct rule_results *results)
 		avec_push(arena, &copy.failures, failure);
 	}
 	return copy;
+}
+
+struct rule_match *
+rule_results_highest(const struct rule_results *results, enum rule_kind kind)
+{
+	struct rule_match *highest = NULL;
+
+	for (size_t i = 0; i < results->matches.n; i++) {
+		struct rule_match *match = &results->matches.items[i];
+
+		if (match->kind == kind && (highest == NULL || match->value > highest->value))
+			highest = match;
+	}
+	return highest;
 }
 
 const struct rule_match *

@@ -128,6 +128,7 @@ struct rule_match {
 	size_t rule; /* The index of the definition in its rule_set. */
 	const char *reason; /* One line of at most RULE_REASON_MAX bytes. */
 	double value; /* Whole replicas, or the factor of `headroom`; 0 for a set of reasons. */
+	bool is_negative; /* The rule gave a number below 0. */
 	unsigned n_omitted; /* In a definition's last match: its reasons beyond RULE_REASONS_MAX. */
 	enum rule_effect effect;
 	const char *overruled_by; /* With RULE_OVERRULED, such as "the minimum"; otherwise NULL. */
@@ -161,6 +162,9 @@ void rules_evaluate(const struct rule_set *set, const struct rule_request *reque
 
 /* Returns a copy of `results` in `arena` that borrows nothing. */
 struct rule_results rule_results_copy(struct arena *arena, const struct rule_results *results);
+
+/* Returns the match of `kind` with the highest value, or NULL. */
+struct rule_match *rule_results_highest(const struct rule_results *results, enum rule_kind kind);
 
 /* Returns the match with RULE_DECIDED, or NULL. */
 const struct rule_match *rule_results_winner(const struct rule_results *results);

@@ -282,8 +282,8 @@ static bool
 is_temporary(enum scale_limit_source source)
 {
 	return source == SCALE_LIMIT_RESTORE || source == SCALE_LIMIT_FREEZE ||
-	    source == SCALE_LIMIT_MISSING_METRIC || source == SCALE_LIMIT_GROUP ||
-	    source == SCALE_LIMIT_OVERRIDE;
+	    source == SCALE_LIMIT_MISSING_METRIC || source == SCALE_LIMIT_ENDED_FLOOR ||
+	    source == SCALE_LIMIT_GROUP || source == SCALE_LIMIT_OVERRIDE;
 }
 
 uint32_t

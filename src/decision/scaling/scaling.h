@@ -58,8 +58,7 @@ struct scale_rule { /* A limit that comes from the rules of a policy. */
 	uint32_t replicas; /* Of a floor or a ceiling. A hold keeps the current decision. */
 	bool lacks_metric; /* This ceiling must not remove any replica. */
 	const char *reason;
-	uint32_t package; /* For scale_memory.winner. */
-	struct rule_match *match; /* NULL for the hold of a rule that cannot be evaluated. */
+	struct rule_match *match; /* NULL for the hold of a rule that has failed or ended. */
 };
 
 /* Describes a hypothetical input with which a guard evaluates the policy again. */
@@ -184,6 +183,11 @@ struct watched_metrics { /* The metrics that matching rules have read, as hashes
 	unsigned n;
 };
 
+struct overruled_ceiling { /* The ceiling of a team or a schedule, which a rule can overrule. */
+	bool is_active; /* The last decision exceeded it. */
+	int64_t floor_until_ns; /* A floor overrules it until then; INT64_MAX while it matches. */
+};
+
 /* State of the guards between ticks. All zeros is a target without decisions. */
 struct scale_memory {
 	bool used;
@@ -203,6 +207,7 @@ struct scale_memory {
 	uint32_t winner; /* A hash of the package whose rule decided the count; 0 = none. */
 	bool is_capped; /* A limit below the input's `max` allowed no higher count. */
 	struct watched_metrics watched;
+	struct overruled_ceiling overruled;
 	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
 	uint32_t ready; /* Highest ready count since then. */
 	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */

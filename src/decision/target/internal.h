@@ -107,9 +107,9 @@ struct value target_zero_signals(struct target_ctx *target, struct value input, 
 
 /* Rules as limits (rule_limits.c) */
 
-/* Evaluates the composable rules into `rules`, and adds their limits to the guards' input. */
-void target_evaluate_rules(struct target_ctx *target);
-/* Returns target_metric_gap() for the first metric of a rule that has a gap, or NULL. */
+/* Adds the limits of `rules` to the guards' input. Call it after target_find_need(). */
+void target_set_rule_limits(struct target_ctx *target);
+/* Returns why a match must not remove replicas, such as a gap in one of its metrics, or NULL. */
 const char *target_rule_gap(const struct target_ctx *target, const struct rule_match *match);
 /* Sets the effect that each matching rule has had on `decision`. */
 void target_record_effects(struct target_ctx *target, const struct scale_decision *decision);

@@ -9,21 +9,6 @@
  * input answer them, so a policy or a package that does not match cannot change a decision. */
 #include "decision/target/internal.h"
 
-/* Returns the match of `kind` with the highest value, or NULL. */
-static struct rule_match *
-highest_match(const struct rule_results *results, enum rule_kind kind)
-{
-	struct rule_match *highest = NULL;
-
-	for (size_t i = 0; i < results->matches.n; i++) {
-		struct rule_match *match = &results->matches.items[i];
-
-		if (match->kind == kind && (highest == NULL || match->value > highest->value))
-			highest = match;
-	}
-	return highest;
-}
-
 /* Returns `input` with input.rules, for the scaling policy. Both matches may be NULL. */
 static struct value
 with_rules(const struct target_ctx *d, struct value input, const struct rule_match *headroom,
@@ -71,6 +56,17 @@ try_size(const struct target_ctx *d, const struct policy *policy, struct value i
 	return evaluate_size(&what_if, policy, input);
 }
 
+/* Returns true if desired_replicas reads input.capacity, as an import or a copy of the default
+ * does. Any other policy can agree with the default's size only by chance. */
+static bool
+builds_on_default(const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->size_rules.n; i++)
+		if (policy->size_rules.items[i].metrics.reads_capacity)
+			return true;
+	return false;
+}
+
 /* Returns true if the bundle's policy has merely passed on the default's size. */
 static bool
 is_default_size(const struct target_ctx *d, struct scale_proposal size)
@@ -79,7 +75,7 @@ is_default_size(const struct target_ctx *d, struct scale_proposal size)
 
 	if (d->need.policy == policy_default())
 		return true;
-	if (size.outcome != POLICY_DEFINED || !d->need.policy->reads_capacity)
+	if (size.outcome != POLICY_DEFINED || !builds_on_default(d->need.policy))
 		return false;
 	built_in = try_size(d, policy_default(), d->need.input);
 	return built_in.outcome == POLICY_DEFINED && built_in.replicas == size.replicas;
@@ -105,8 +101,8 @@ select_policy(struct target_ctx *d)
 struct scale_proposal
 target_find_need(struct target_ctx *d)
 {
-	struct rule_match *headroom = highest_match(&d->rules, RULE_HEADROOM);
-	struct rule_match *needs = highest_match(&d->rules, RULE_NEEDS);
+	struct rule_match *headroom = rule_results_highest(&d->rules, RULE_HEADROOM);
+	struct rule_match *needs = rule_results_highest(&d->rules, RULE_NEEDS);
 	struct target_need *need = &d->need;
 	struct scale_proposal size;
 
@@ -147,7 +143,7 @@ target_need_for(const struct target_ctx *d, struct value input)
 			continue;
 		package = match->origin.package;
 		results = object_evaluate_package(&d->object, package, RULE_BIT(RULE_NEEDS), input);
-		match = highest_match(&results, RULE_NEEDS);
+		match = rule_results_highest(&results, RULE_NEEDS);
 		if (match != NULL && (needs == NULL || match->value > needs->value))
 			needs = match;
 	}

@@ -21,12 +21,6 @@ name_id(struct str name)
 	return (uint32_t)policy_seed(name, 0) | 1;
 }
 
-static uint32_t
-package_id(const struct rule_origin *origin)
-{
-	return name_id(str_from_c(origin->package));
-}
-
 static const struct rule_metrics *
 metrics_of(const struct target_ctx *d, const struct rule_match *match)
 {
@@ -37,7 +31,8 @@ const char *
 target_rule_gap(const struct target_ctx *d, const struct rule_match *match)
 {
 	const struct rule_metrics *metrics = metrics_of(d, match);
-	const char *gap = NULL;
+	/* Many exporters use -1 for "unknown", and a budget that is overdrawn is negative too. */
+	const char *gap = match->is_negative ? "the result is negative" : NULL;
 
 	for (size_t i = 0; gap == NULL && i < metrics->names.n; i++)
 		gap = target_metric_gap(d, metrics->names.items[i]);
@@ -47,8 +42,8 @@ target_rule_gap(const struct target_ctx *d, const struct rule_match *match)
 /* Holds for rules that cannot be evaluated */
 
 /* A package that cannot tell what it wants blocks a scale-in of the need, but no ceiling. The
- * exception is a package of the region that has decided the current size. It may have overruled a
- * team's ceiling, so its hold takes its place among the region's rules. */
+ * exception is a team's ceiling that the target already exceeds. The region's package may have been
+ * overruling it, so its hold then takes its place among the region's rules. */
 struct doubts {
 	struct scale_rule before_teams, of_region; /* Their reason is NULL if there is none. */
 };
@@ -57,12 +52,11 @@ static void
 add_doubt(const struct target_ctx *d, struct doubts *doubts, enum scale_limit_source source,
     const struct rule_origin *origin, const char *cause)
 {
-	bool has_decided = !origin->is_team && package_id(origin) == d->memory->winner;
-	struct scale_rule *hold = has_decided ? &doubts->of_region : &doubts->before_teams;
+	bool may_overrule = !origin->is_team && d->memory->overruled.is_active;
+	struct scale_rule *hold = may_overrule ? &doubts->of_region : &doubts->before_teams;
 
 	if (hold->reason == NULL)
 		*hold = (struct scale_rule){ .source = source,
-			.package = has_decided ? d->memory->winner : 0,
 			.reason = arena_printf(d->object.arena, "%s:%u: %s", origin->file,
 			    origin->line, cause) };
 }
@@ -91,29 +85,18 @@ keeps_capacity(enum rule_kind kind)
 	    kind == RULE_AT_LEAST;
 }
 
-/* Returns true if the input has a value for the metric. */
-static bool
-is_in_input(const struct target_ctx *d, struct str name)
+/* Watches those of `metrics` for which the input has a value. */
+static void
+watch_present(const struct target_ctx *d, const struct rule_metrics *metrics,
+    struct watched_metrics *watched)
 {
-	return str_eq_c(name, RULE_ANY_METRIC) ||
-	    value_defined(value_get(wire_get(d->input, "metrics"), value_string(name)));
-}
+	for (size_t i = 0; i < metrics->names.n; i++) {
+		struct str name = metrics->names.items[i];
 
-/* Returns the metrics that the matching rules read, as far as the target has them. */
-static struct watched_metrics
-metrics_in_use(const struct target_ctx *d)
-{
-	struct watched_metrics watched = { 0 };
-
-	for (size_t i = 0; i < d->rules.matches.n; i++) {
-		const struct rule_match *match = &d->rules.matches.items[i];
-		const struct rule_metrics *metrics = metrics_of(d, match);
-
-		for (size_t k = 0; keeps_capacity(match->kind) && k < metrics->names.n; k++)
-			if (is_in_input(d, metrics->names.items[k]))
-				watch(&watched, metrics->names.items[k]);
+		if (str_eq_c(name, RULE_ANY_METRIC) ||
+		    value_defined(value_get(wire_get(d->input, "metrics"), value_string(name))))
+			watch(watched, name);
 	}
-	return watched;
 }
 
 /* Returns true if a user has just changed the target, and it no longer expects the metric. */
@@ -125,34 +108,103 @@ was_removed(const struct target_ctx *d, struct str name)
 	    !value_defined(value_get(wire_get(d->input, "metric_status"), value_string(name)));
 }
 
-/* Adds a hold for each rule that reads a watched metric which has a gap. Such a metric stays
- * watched until it returns, or no rule reads it any more. */
+/* Adds a hold if `rule` reads a watched metric that has a gap. Such a metric stays watched until it
+ * returns, or no rule reads it any more. */
 static void
-find_lost_metrics(struct target_ctx *d, struct doubts *doubts)
+check_metrics(const struct target_ctx *d, const struct rule *rule, struct watched_metrics *now,
+    struct doubts *doubts)
 {
-	const struct rule_set *set = policy_rule_set(d->object.tick->active.policy);
-	const struct watched_metrics *before = &d->memory->watched;
-	struct watched_metrics now = metrics_in_use(d);
+	for (size_t i = 0; i < rule->metrics.names.n; i++) {
+		struct str name = rule->metrics.names.items[i];
+		bool was_in_use = is_watched(&d->memory->watched, name) && !was_removed(d, name);
+		const char *gap;
 
-	for (size_t i = 0; before->n + now.n != 0 && i < set->rules.n; i++) {
-		const struct rule *rule = &set->rules.items[i];
-
-		if (!keeps_capacity(rule->kind) || !rule_covers(rule, d->object.namespace))
+		if (!was_in_use && !is_watched(now, name))
 			continue;
-		for (size_t k = 0; k < rule->metrics.names.n; k++) {
-			struct str name = rule->metrics.names.items[k];
-			bool was_in_use = is_watched(before, name) && !was_removed(d, name);
-			const char *gap = was_in_use || is_watched(&now, name) ?
-			    target_metric_gap(d, name) :
-			    NULL;
-
-			if (gap == NULL)
-				continue;
-			watch(&now, name);
+		gap = target_metric_gap(d, name);
+		if (gap != NULL) {
+			watch(now, name);
 			add_doubt(d, doubts, SCALE_LIMIT_MISSING_METRIC, &rule->origin, gap);
 		}
 	}
+}
+
+static void
+find_lost_metrics(struct target_ctx *d, struct doubts *doubts)
+{
+	const struct policy *policy = d->object.tick->active.policy;
+	const struct rule_set *set = policy_rule_set(policy);
+	struct watched_metrics now = { 0 };
+
+	for (size_t i = 0; i < d->rules.matches.n; i++)
+		if (keeps_capacity(d->rules.matches.items[i].kind))
+			watch_present(d, metrics_of(d, &d->rules.matches.items[i]), &now);
+	for (size_t i = 0; d->memory->watched.n + now.n != 0 && i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		if (keeps_capacity(rule->kind) && rule_covers(rule, d->object.namespace))
+			check_metrics(d, rule, &now, doubts);
+	}
+	/* A desired_replicas that loses its metric must not fall to a smaller default either. */
+	for (size_t i = 0; policy != NULL && i < policy->size_rules.n; i++)
+		if (d->object.has_own_need)
+			watch_present(d, &policy->size_rules.items[i].metrics, &now);
+		else if (d->need.policy != policy)
+			check_metrics(d, &policy->size_rules.items[i], &now, doubts);
 	d->memory->watched = now;
+}
+
+/* Overruled ceilings */
+
+static bool
+has_floor_of(const struct target_ctx *d, uint32_t replicas)
+{
+	const struct rule_match *floor = rule_results_highest(&d->rules, RULE_AT_LEAST);
+
+	return floor != NULL && floor->value >= replicas;
+}
+
+/* Returns true if `replicas` exceed a ceiling that rules can overrule: a team's or a schedule's. */
+static bool
+exceeds_early_ceiling(const struct target_ctx *d, uint32_t replicas)
+{
+	for (size_t i = 0; i < d->rules.matches.n; i++) {
+		const struct rule_match *match = &d->rules.matches.items[i];
+
+		if (match->kind == RULE_AT_MOST && match->origin.is_team && replicas > match->value)
+			return true;
+	}
+	return d->in.scheduled.ceiling != NULL && replicas > d->in.scheduled.max;
+}
+
+static void
+record_overruled_ceiling(struct target_ctx *d, uint32_t decided)
+{
+	struct overruled_ceiling *overruled = &d->memory->overruled;
+
+	overruled->is_active = d->in.override == NULL && exceeds_early_ceiling(d, decided);
+	if (!overruled->is_active)
+		overruled->floor_until_ns = 0;
+	else if (has_floor_of(d, decided))
+		overruled->floor_until_ns = INT64_MAX;
+}
+
+/* The guard `stabilization` keeps the replicas of a floor that has ended, but a ceiling which that
+ * floor was overruling would remove them at once. This hold keeps them for the same time. */
+static void
+hold_ended_floor(struct target_ctx *d, struct scale_rule *hold)
+{
+	int64_t *until_ns = &d->memory->overruled.floor_until_ns;
+	int64_t window_s = d->settings.scale_down_stabilization_s;
+
+	if (has_floor_of(d, d->in.desired))
+		return;
+	if (*until_ns == INT64_MAX)
+		*until_ns = d->in.tick_ns - d->in.period_ns + window_s * NS_PER_S;
+	if (d->in.tick_ns < *until_ns && hold->reason == NULL)
+		*hold = (struct scale_rule){ .source = SCALE_LIMIT_ENDED_FLOOR,
+			.reason = arena_printf(d->object.arena, "a floor of the last %lld s",
+			    (long long)window_s) };
 }
 
 /* The limits of matching rules */
@@ -211,7 +263,6 @@ add_layer(struct target_ctx *d, const struct scale_rule *doubt, bool is_team)
 				.replicas = (uint32_t)match->value,
 				.lacks_metric = limit_classes[i].lacks_metric,
 				.reason = rule_match_text(d->object.arena, match),
-				.package = package_id(&match->origin),
 				.match = match,
 			};
 	}
@@ -231,11 +282,10 @@ disown_found_replicas(struct target_ctx *d)
 }
 
 void
-target_evaluate_rules(struct target_ctx *d)
+target_set_rule_limits(struct target_ctx *d)
 {
 	struct doubts doubts = { 0 };
 
-	d->rules = object_evaluate_rules(&d->object, ~0u, d->input);
 	for (size_t i = 0; i < d->rules.failures.n; i++) {
 		const struct rule_failure *failure = &d->rules.failures.items[i];
 
@@ -244,6 +294,7 @@ target_evaluate_rules(struct target_ctx *d)
 		add_doubt(d, &doubts, SCALE_LIMIT_FAILED_RULE, &failure->origin, failure->text);
 	}
 	find_lost_metrics(d, &doubts);
+	hold_ended_floor(d, &doubts.of_region);
 	d->in.n_rules = 0;
 	add_layer(d, &doubts.before_teams, true);
 	add_layer(d, &doubts.of_region, false);
@@ -288,7 +339,7 @@ find_overruler(const struct target_ctx *d, const struct rule_match *match,
 	if (!decision->is_own_count)
 		return "replicas that someone else has added";
 	gap = target_rule_gap(d, match);
-	return gap != NULL ? arena_printf(d->object.arena, "missing data: %s", gap) :
+	return gap != NULL ? arena_printf(d->object.arena, "unusable data: %s", gap) :
 			     decision->limit_reason;
 }
 
@@ -297,14 +348,12 @@ target_record_effects(struct target_ctx *d, const struct scale_decision *decisio
 {
 	struct rule_match *winner = NULL;
 
-	d->memory->winner = 0;
-	if (decision->rule != NULL) {
+	if (decision->rule != NULL)
 		winner = decision->rule->match;
-		d->memory->winner = decision->rule->package;
-	} else if (d->need.rule != NULL && decision->cause[0] == '\0') {
+	else if (decision->cause[0] == '\0')
 		winner = d->need.rule;
-		d->memory->winner = package_id(&winner->origin);
-	}
+	d->memory->winner = winner == NULL ? 0 : name_id(str_from_c(winner->origin.package));
+	record_overruled_ceiling(d, decision->desired);
 	for (size_t i = 0; i < d->rules.matches.n; i++) {
 		struct rule_match *match = &d->rules.matches.items[i];
 

@@ -444,11 +444,12 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	in->hpa_abstains = false;
 	in->propose = propose;
 	in->signal = target_signal;
-	target_evaluate_rules(d);
+	d->rules = object_evaluate_rules(object, ~0u, d->input);
 	in->proposal = target_find_need(d);
 	/* The default stabilization depends on the source of the need. */
 	if (object->has_own_need)
 		object_scale_settings(object, &d->settings);
+	target_set_rule_limits(d);
 	in->capacity = target_read_capacity(d);
 	/* Only the HPA's own formula can do without the guards' corrections. */
 	if (object->has_own_need || (d->need.rule != NULL && d->need.rule->kind == RULE_NEEDS))

@@ -112,7 +112,6 @@ TEST(failed_package_gives_no_match_and_leaves_the_others)
 {
 	static const char *const faults[] = {
 		"at_most.x := \"8\"",
-		"at_most.x := -1",
 		"at_most := 8",
 		"at_most contains \"x\"",
 		"at_most[8] := 8",

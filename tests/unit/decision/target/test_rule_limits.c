@@ -153,6 +153,8 @@ TEST(limits_act_at_the_first_tick_in_their_order)
 		{ REGION "at_most.x := 8", SPEC, -1, 8 },
 		{ REGION "at_most.x := 0", GOAL, 120, 1 },
 		{ REGION "at_most.x := 0", GOAL SETTINGS("\"scale_to_zero\": true"), 120, 0 },
+		/* A negative ceiling neither adds nor removes a replica. */
+		{ REGION "at_most.x := 100 - input.metrics.request_rate", SPEC, 300, 12 },
 		/* A failed package blocks only a scale-in of the need. */
 		{ REGION FAILS "\nat_most.x := 8", SPEC SETTINGS(NO_DELAY), 30, 12 },
 		{ REGION FAILS "\nat_most.x := 8", SPEC, 300, 30 },
@@ -196,12 +198,18 @@ TEST(steady_floor_leads_the_reason_and_writes_nothing)
 
 TEST(floor_that_flickers_does_not_move_the_size)
 {
-	static const char *const specs[] = { SPEC, SPEC SETTINGS("\"emulate\": \"hpa\"") };
+#define FLOOR REGION "at_least.x := 6" WHILE_LABELED
+	static const char *const cases[][2] = {
+		{ FLOOR, SPEC },
+		{ FLOOR, SPEC SETTINGS("\"emulate\": \"hpa\"") },
+		{ FLOOR, SPEC ALL_DAY("\"max\": 3") },
+		{ FLOOR TEAM "at_most.x := 3", SPEC },
+	};
 
-	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct world w;
 
-		start(&w, REGION "at_least.x := 6" WHILE_LABELED, specs[i], 2, 20);
+		start(&w, cases[i][0], cases[i][1], 2, 20);
 		for (int round = 0; round < 3; round++) {
 			set_label(&w, true);
 			assert_stays(&w, 6, 1);
@@ -254,6 +262,8 @@ TEST(rule_that_loses_its_metric_keeps_the_size_until_it_returns)
 		REGION "no_scale_in contains \"x\"" WHILE_BUSY,
 		REGION "at_least.x := 16 * object.get(input.metrics, \"cpu_avg\", 0)",
 		REGION "at_least.x := 12" WHILE_BUSY TEAM "at_most.x := 3",
+		REGION "at_least.x := 20" WHILE_BUSY OTHER "at_most.x := 12" TEAM "at_most.x := 3",
+		"package scaling\ndesired_replicas := 12" WHILE_BUSY,
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
