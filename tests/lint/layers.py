@@ -126,6 +126,7 @@ PUBLIC_HEADERS = {
         "decision/sim/scenario.def",
         "decision/report/report.h",
         "decision/scaling/guard.def",
+        "decision/scaling/limit.def",
         "decision/scaling/symptom.def",
         "decision/target/group_budget.h",
         "decision/breaker/call_clock.h",

@@ -157,6 +157,8 @@ def rego_names():
         for part, path in ("input", "rego.input"), ("answer", "rego"):
             with open(f"{SOURCE}/src/decision/policy/schema/{kind}-{part}.json", "rb") as file:
                 yield from (n for n in schema_names(path, json.load(file)) if "=" not in n)
+    kinds = read_source("src/decision/policy/rule_kinds.def")
+    yield from (f"rego.{name}" for name in re.findall(r'^RULE\(\w+, "(\w+)"', kinds, re.M))
     policy = read_source("policies/scaling/scaling.rego")
     for name in re.findall(r"^(?:default )?([a-z]\w*)", policy, re.M):
         if name not in ("package", "import", "else"):

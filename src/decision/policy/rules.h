@@ -107,7 +107,7 @@ MUST_CHECK enum err rule_set_init(struct rule_set *set, struct rego_policy *rego
     struct rego_errors *errors);
 
 /* Returns the fuel for one package of a team, or of the region if `namespace` is "". That is `fuel`
- * for up to RULE_FUEL_SHARES packages. More packages get equal parts, so none can use up another's. */
+ * for up to RULE_FUEL_SHARES packages. More get equal parts, so none can use up another's. */
 uint64_t rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel);
 
 /* Frees the rules, and leaves an empty set. */
