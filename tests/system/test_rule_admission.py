@@ -243,8 +243,13 @@ def test_spec_that_contradicts_the_region_needs_its_author(region):
     held(region.put(user="team", min=20))  # Even as the undo of the latest edit.
     ok(region.run("target", "delete", region.key, user="team"))
     held(region.put(user="team", replicas=20), "replicas 20")
-    ok(region.put(user="team", min=20, mode="observe"))
-    held(region.put(user="team", min=20), "min 20")
+    held(region.put(user="team", min=20, mode="observe"), "min 20")
+
+
+def test_team_cannot_escape_by_making_a_package_fail(region):
+    ok(region.push(limit=CEILING % 14 + '\nat_least["pool"] := input.spec.parameters.pool'))
+    edits = {"min": 30, "parameters": {"pool": "many"}}
+    held(region.put("--approve", "mine", user="team", **edits), "rules.limit fail")
 
 
 def test_bounds_cannot_force_a_change_during_a_freeze(region):

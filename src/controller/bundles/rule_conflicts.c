@@ -57,6 +57,7 @@ struct evaluated_spec { /* At one time. All zeros contradicts nothing. */
 		const struct rule_match *match; /* The strictest one, or NULL. */
 		uint64_t replicas;
 	} limits[RULE__COUNT];
+	struct rule_results rules;
 };
 
 static void
@@ -109,6 +110,7 @@ evaluate_spec(const struct conflict_check *check, const struct row_target_spec *
 		.memory = stored->memory),
 	    &observed, check->arena, &result);
 	read_limits(check, &result, &ret);
+	ret.rules = result.rules;
 	ret.sizes[SPEC_MIN] = spec->min;
 	ret.sizes[SPEC_MAX] = spec->max;
 	/* `replicas` has no effect on a target that already has a size. */
@@ -148,6 +150,23 @@ describe_conflict(struct arena *arena, const struct evaluated_spec *spec, const 
 	    spec->limits[kind].replicas, rule_match_text(arena, spec->limits[kind].match));
 }
 
+/* A package that fails has no limits, so a parameter that makes it fail would escape them all. */
+static const char *
+find_new_failure(struct arena *arena, const struct rule_results *before,
+    const struct rule_results *after)
+{
+	for (size_t i = 0; i < after->failures.n; i++) {
+		const struct rule_failure *failure = &after->failures.items[i];
+		const struct rule_origin *origin = &failure->origin;
+
+		if (!origin->is_team && !rule_results_has_failed(before, origin->package))
+			return arena_printf(arena,
+			    "the spec makes the region's package %s fail at %s:%u: %s",
+			    origin->package, origin->file, origin->line, failure->text);
+	}
+	return NULL;
+}
+
 /* Compares `spec` with the stored one. At a later time, only the schedule counts. */
 static const char *
 find_conflict_at(const struct conflict_check *check, const struct row_target_spec *spec,
@@ -155,7 +174,9 @@ find_conflict_at(const struct conflict_check *check, const struct row_target_spe
 {
 	struct evaluated_spec before = { 0 }, after = evaluate_spec(check, spec, ahead_ns);
 
-	if (check->stored.known && scaling_spec_is_enforced(&check->stored.spec))
+	/* A conflict that had no effect so far is new once the spec is enforced. */
+	if (check->stored.known &&
+	    (scaling_spec_is_enforced(&check->stored.spec) || !scaling_spec_is_enforced(spec)))
 		before = evaluate_spec(check, &check->stored.spec, ahead_ns);
 	for (enum size_field field = 0; field < SIZE_FIELDS; field++) {
 		if (ahead_ns != 0 && !size_fields[field].is_scheduled)
@@ -167,7 +188,7 @@ find_conflict_at(const struct conflict_check *check, const struct row_target_spe
 				return describe_conflict(check->arena, &after,
 				    size_fields[field].name, after.sizes[field], kind);
 	}
-	return NULL;
+	return find_new_failure(check->arena, &before.rules, &after.rules);
 }
 
 /* A rule may depend on the time, so each scheduled period is checked at its next start. */

@@ -357,13 +357,14 @@ held_size(const struct edit *edit, struct state_view *view)
 	return decision.desired;
 }
 
-/* Returns false if the edit cannot contradict a rule, or has the approval for that. */
+/* Returns false if the edit cannot contradict a rule, or has the approval for that. Observe mode
+ * is no exception, because its bounds also move the stored count, which a later edit enforces. */
 static bool
 prepare_rule_check(struct edit *edit, struct state_view *view)
 {
 	struct request *request = edit->request;
 
-	if (edit->change.kind != ROW_TARGET || !scaling_spec_is_enforced(&edit->spec) ||
+	if (edit->change.kind != ROW_TARGET ||
 	    (edit->is_approved && !rbac_is_namespaced(request)) ||
 	    value_eq(edit->change.spec, wire_get(edit->row, "spec")) ||
 	    !region_has_bundle(view, state_path_scope(request->routing.key).region, request->arena))

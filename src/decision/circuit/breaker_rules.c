@@ -39,10 +39,10 @@ add_failures(struct arena *arena, struct rule_results *to, const struct rule_res
 	size_t n = 0;
 
 	for (size_t i = 0; i < from->failures.n; i++)
-		if (!package_has_failed(to, from->failures.items[i].origin.package))
+		if (!rule_results_has_failed(to, from->failures.items[i].origin.package))
 			avec_push(arena, &to->failures, from->failures.items[i]);
 	for (size_t i = 0; i < to->matches.n; i++)
-		if (!package_has_failed(to, to->matches.items[i].origin.package))
+		if (!rule_results_has_failed(to, to->matches.items[i].origin.package))
 			to->matches.items[n++] = to->matches.items[i];
 	to->matches.n = n;
 }
@@ -365,7 +365,8 @@ breaker_rules_collect(const struct breaker_rules *rules, struct rule_results *ci
 	struct arena *arena = rules->object->arena;
 
 	for (size_t i = 0; i < rules->results.failures.n; i++)
-		if (!package_has_failed(circuit, rules->results.failures.items[i].origin.package))
+		if (!rule_results_has_failed(circuit,
+			rules->results.failures.items[i].origin.package))
 			avec_push(arena, &circuit->failures, rules->results.failures.items[i]);
 	for (size_t i = 0; i < rules->results.matches.n; i++) {
 		struct rule_match match = rules->results.matches.items[i];

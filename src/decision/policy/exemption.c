@@ -10,7 +10,7 @@ other_rules_fail(const struct policy *policy, struct rule_request request, const
 	request.kinds = RULE_BIT(RULE_TRIP) | RULE_BIT(RULE_WARN);
 	rules_evaluate(&policy->rule_set, &request, arena, results);
 	settings_rules_evaluate(policy, &request, arena, results);
-	return package_has_failed(results, package);
+	return rule_results_has_failed(results, package);
 }
 
 enum err

@@ -94,9 +94,6 @@ MUST_CHECK enum err settings_rules_prepare(struct policy *policy, struct rego_er
 /* Frees their queries. Call it before rule_set_fini(). */
 void settings_rules_free(struct policy *policy);
 
-/* Returns true if `results` lists a failure of the package. */
-bool package_has_failed(const struct rule_results *results, const char *package);
-
 /* Returns the settings of each package that `request` selects, in `arena`. Appends the packages
  * that fail to `results`. */
 struct package_settings_list settings_rules_evaluate(const struct policy *policy,

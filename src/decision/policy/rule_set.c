@@ -155,10 +155,11 @@ uint64_t
 rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel)
 {
 	const size_t *n = map_get(&set->n_packages, namespace);
+	size_t shares = namespace.len == 0 ? RULE_FUEL_SHARES : 1;
 
-	if (fuel == 0 || n == NULL || *n <= RULE_FUEL_SHARES)
+	if (fuel == 0 || n == NULL || *n <= shares)
 		return fuel;
-	return MAX(fuel * RULE_FUEL_SHARES / *n, (uint64_t)1);
+	return MAX(fuel * shares / *n, (uint64_t)1);
 }
 
 enum err

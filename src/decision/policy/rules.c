@@ -348,6 +348,15 @@ rule_results_highest(const struct rule_results *results, enum rule_kind kind)
 	return highest;
 }
 
+bool
+rule_results_has_failed(const struct rule_results *results, const char *package)
+{
+	for (size_t i = 0; i < results->failures.n; i++)
+		if (strcmp(results->failures.items[i].origin.package, package) == 0)
+			return true;
+	return false;
+}
+
 const struct rule_match *
 rule_results_winner(const struct rule_results *results)
 {

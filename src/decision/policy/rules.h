@@ -20,8 +20,8 @@ enum {
 	RULES_MAX = 4096, /* Definitions in one bundle. */
 	RULE_REASON_MAX = 120, /* Bytes of a reason. A longer one is cut, and ends in "...". */
 	RULE_REASONS_MAX = 4, /* Reasons of one definition for one object. The strictest stay. */
-	/* The packages of the region, or of one team, together get the fuel of this many
-	 * evaluations. Ten endless loops take about two seconds, which is well within a tick. */
+	/* The packages of the region together get the fuel of this many evaluations, which takes
+	 * about two seconds. Those of a team get that of one, since other teams wait for them. */
 	RULE_FUEL_SHARES = 10,
 };
 
@@ -106,8 +106,8 @@ rule_covers(const struct rule *rule, struct str namespace)
 MUST_CHECK enum err rule_set_init(struct rule_set *set, struct rego_policy *rego,
     struct rego_errors *errors);
 
-/* Returns the fuel for one package of a team, or of the region if `namespace` is "". That is `fuel`
- * for up to RULE_FUEL_SHARES packages. More get equal parts, so none can use up another's. */
+/* Returns the fuel for one package of a team, or of the region if `namespace` is "". It is at most
+ * `fuel`. The packages get equal parts of their total, so none can use up another's. */
 uint64_t rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel);
 
 /* Frees the rules, and leaves an empty set. */
@@ -165,6 +165,9 @@ struct rule_results rule_results_copy(struct arena *arena, const struct rule_res
 
 /* Returns the match of `kind` with the highest value, or NULL. */
 struct rule_match *rule_results_highest(const struct rule_results *results, enum rule_kind kind);
+
+/* Returns true if `package` is among the failures. */
+bool rule_results_has_failed(const struct rule_results *results, const char *package);
 
 /* Returns the match with RULE_DECIDED, or NULL. */
 const struct rule_match *rule_results_winner(const struct rule_results *results);

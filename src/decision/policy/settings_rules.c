@@ -66,15 +66,6 @@ settings_rules_free(struct policy *policy)
 
 /* Evaluation */
 
-bool
-package_has_failed(const struct rule_results *results, const char *package)
-{
-	for (size_t i = 0; i < results->failures.n; i++)
-		if (strcmp(results->failures.items[i].origin.package, package) == 0)
-			return true;
-	return false;
-}
-
 /* Returns the rule's result in `arena`. Returns undefined if it has none, or after appending a
  * failure to `results`. */
 static struct value
@@ -118,7 +109,7 @@ settings_rules_evaluate(const struct policy *policy, const struct rule_request *
 			continue;
 		if (request->package != NULL && strcmp(request->package, rule->origin.package) != 0)
 			continue;
-		if (package_has_failed(results, rule->origin.package))
+		if (rule_results_has_failed(results, rule->origin.package))
 			continue;
 		limited.eval.limits.fuel = rule_set_fuel(&policy->rule_set, rule->namespace,
 		    request->eval.limits.fuel);
@@ -242,7 +233,7 @@ settings_rules_combine(struct arena *arena, struct value of_entry_point,
 		const struct package_settings *package = &list->packages.items[i];
 		struct value *layer = package->origin.is_team ? &team : &region;
 
-		if (!package_has_failed(results, package->origin.package))
+		if (!rule_results_has_failed(results, package->origin.package))
 			*layer = merge_members(arena, NULL, *layer, package->settings,
 			    STRICTER_WINS);
 	}

@@ -1,6 +1,7 @@
 /* The tick schedule, and the per-tick context that targets and circuits share. */
 #include "api/row/stop.h"
 #include "api/wire/wire.h"
+#include "base/control_chars.h"
 #include "decision/policy/internal.h"
 
 #include <assert.h>
@@ -168,16 +169,20 @@ recordable_input(struct value input)
 const char *
 one_line(struct arena *arena, struct str text)
 {
-	size_t len = MIN(text.len, (size_t)POLICY_REASON_MAX), i;
+	size_t len = MIN(text.len, (size_t)POLICY_REASON_MAX);
 	char *line;
 
 	/* Do not cut inside a UTF-8 sequence. */
 	while (len < text.len && len > 0 && ((unsigned char)text.p[len] & 0xc0) == 0x80)
 		len--;
 	line = arena_strndup(arena, text.p, len);
-	for (i = 0; i < len; i++)
-		if ((unsigned char)line[i] < ' ')
-			line[i] = ' ';
+	for (size_t i = 0, n; i < len; i += n) {
+		uint32_t rune;
+
+		n = utf8_decode(line + i, len - i, &rune);
+		if (rune_is_control(rune))
+			memset(line + i, ' ', n);
+	}
 	return line;
 }
 

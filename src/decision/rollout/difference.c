@@ -58,12 +58,9 @@ compare_packages(struct difference *d, const struct rule_results *baseline,
 {
 	for (size_t i = 0; i < candidate->failures.n; i++) {
 		const struct rule_failure *failure = &candidate->failures.items[i];
-		bool is_new = failure->error != ERR_CANCELLED;
 
-		for (size_t k = 0; is_new && k < baseline->failures.n; k++)
-			is_new = strcmp(baseline->failures.items[k].origin.package,
-				     failure->origin.package) != 0;
-		if (!is_new)
+		if (failure->error == ERR_CANCELLED ||
+		    rule_results_has_failed(baseline, failure->origin.package))
 			continue;
 		d->failures[SIDE_CANDIDATE] = TICK_ERROR;
 		IGNORE_RESULT(snprintf(d->error, sizeof(d->error), "%s:%u: %s",

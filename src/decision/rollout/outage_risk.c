@@ -240,7 +240,7 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 		const struct rule *rule = &set->rules.items[i];
 
 		if (rule->kind != RULE_EXEMPT || strcmp(rule->origin.package, package) == 0 ||
-		    (rule->origin.is_team && !str_eq(rule->namespace, scoped_name_namespace(key))))
+		    !rule_covers(rule, scoped_name_namespace(key)))
 			continue;
 		package = rule->origin.package;
 		avec_push(arena, &queries,

@@ -137,7 +137,7 @@ TEST(failed_package_gives_no_match_and_leaves_the_others)
 
 TEST(many_expensive_packages_of_a_team_share_their_fuel)
 {
-	enum { PACKAGES = 5 * RULE_FUEL_SHARES, FUEL = 100000 };
+	enum { PACKAGES = 10, FUEL = 100000 };
 	struct evaluation e = { .arena = arena_new() };
 	struct rego_errors errors = { .arena = e.arena };
 	struct rego_source sources[PACKAGES];
@@ -162,7 +162,7 @@ TEST(many_expensive_packages_of_a_team_share_their_fuel)
 	assert_int_equal(rule_set_init(&e.set, e.rego, &errors), OK);
 	rules_evaluate(&e.set, &request, e.arena, &results);
 	assert_int_equal(results.failures.n, PACKAGES);
-	assert_true(used <= RULE_FUEL_SHARES * FUEL);
+	assert_true(used <= FUEL);
 	arena_free(request.scratch);
 	finish(&e, "");
 }
