@@ -509,7 +509,9 @@ add_open_circuit(const struct object_check *s)
 		.cause = circuit.reason.len == 0 ?
 		    "The policy opened the circuit." :
 		    arena_strndup(s->arena, circuit.reason.p, circuit.reason.len),
-		.remedy = "Fix the service. The circuit closes when calls succeed again." });
+		.remedy = s->facts->rules.texts[RULE_FACT_WINNER] != NULL ?
+		    "Remove the cause. The circuit closes when the rule no longer matches." :
+		    "Fix the service. The circuit closes when calls succeed again." });
 }
 
 /* Returns true if concurrency limits reject many calls, which then fail for their callers. */

@@ -75,14 +75,16 @@ limits_record_own_count(const struct scale_input *in, struct scale_memory *m, ui
 			most = MIN(most, in->rules[i].replicas);
 		may_lack_ceiling |= in->rules[i].source == SCALE_LIMIT_FAILED_RULE;
 	}
+	/* A ceiling that returns with its data must spare what a person has added meanwhile. */
+	if (may_lack_ceiling)
+		most = MIN(most, own_max(in, m));
 	if (limits_is_own_count(in, m)) {
-		most = MAX(most, MAX(in->desired, MIN(decided, in->scheduled.usual_max)));
+		/* Only an override or the platform can take the count beyond the spec. */
+		decided = MIN(decided, MAX(in->scheduled.max, in->scheduled.usual_max));
+		most = MAX(most, MAX(in->desired, decided));
 		/* Until the platform has removed them, a takeover could find the replicas again. */
 		if (!in->observe && live <= own_max(in, m))
 			most = MAX(most, live);
-	} else if (may_lack_ceiling && most > own_max(in, m) && decided == in->desired) {
-		/* A ceiling that returns with its data must still spare the person's replicas. */
-		return;
 	}
 	m->has_own_max = most != in->scheduled.usual_max;
 	m->own_max = m->has_own_max ? most : 0;

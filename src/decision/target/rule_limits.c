@@ -326,6 +326,7 @@ static const char *
 find_overruler(const struct target_ctx *d, const struct rule_match *match,
     const struct scale_decision *decision)
 {
+	const struct rule_match *floor = rule_results_highest(&d->rules, RULE_AT_LEAST);
 	const char *gap;
 
 	if (match->kind != RULE_AT_MOST || d->in.override != NULL)
@@ -334,6 +335,9 @@ find_overruler(const struct target_ctx *d, const struct rule_match *match,
 		return d->in.min_reason != NULL ? d->in.min_reason : "the minimum";
 	if (decision->desired == 1 && !d->settings.scale_to_zero)
 		return "the last replica, which only scale_to_zero can remove";
+	if (match->origin.is_team && floor != NULL && !floor->origin.is_team &&
+	    floor->value >= decision->desired)
+		return rule_match_text(d->object.arena, floor);
 	if (decision->desired > d->in.desired)
 		return decision->limit_reason;
 	if (!decision->is_own_count)

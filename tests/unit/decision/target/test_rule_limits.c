@@ -338,6 +338,23 @@ TEST(replicas_that_a_person_adds_above_a_ceiling_stay_while_needed)
 	fixture_fini(&w.f);
 }
 
+TEST(ceiling_that_returns_with_its_metric_spares_what_a_person_has_added)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8" WHILE_BUSY, SPEC, 8, 80);
+	w.cpu = 0.75;
+	assert_stays(&w, 8, 2);
+	w.cpu = 0;
+	assert_stays(&w, 8, 2 * WINDOW_TICKS);
+	take_over(&w, 20);
+	w.rate = 200;
+	assert_stays(&w, 20, 2);
+	w.cpu = 0.75;
+	assert_stays(&w, 20, 2 * WINDOW_TICKS);
+	fixture_fini(&w.f);
+}
+
 TEST(takeover_before_the_cut_was_applied_does_not_undo_it)
 {
 	struct world w;
