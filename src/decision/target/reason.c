@@ -40,12 +40,19 @@ guard_line(const struct scale_decision *decision)
 	return NULL;
 }
 
+static void
+add_rule_of_need(const struct target_ctx *d, struct buf *text)
+{
+	add_clause(text, "%s asks for %u", rule_match_text(d->object.arena, d->need.rule),
+	    d->in.proposal.replicas);
+}
+
 /* Adds the rule that decided, and what the size would be without it. */
 static void
 add_winner(const struct target_ctx *d, uint32_t desired, struct buf *text)
 {
 	const struct rule_match *winner = rule_results_winner(&d->rules);
-	struct scale_proposal load = winner == d->need.rule ? d->need.of_load : d->in.proposal;
+	struct scale_proposal load = d->need.of_load;
 
 	if (winner == NULL)
 		return;
@@ -53,6 +60,8 @@ add_winner(const struct target_ctx *d, uint32_t desired, struct buf *text)
 	    rule_match_text(d->object.arena, winner));
 	if (load.outcome == POLICY_DEFINED && load.replicas != desired)
 		add_clause(text, "the load needs %u", load.replicas);
+	if (d->need.rule != NULL && d->need.rule != winner)
+		add_rule_of_need(d, text);
 }
 
 /* A policy that only passes on the default's size need not pass on its reasons too. */
@@ -77,9 +86,8 @@ add_need(struct target_ctx *d, struct buf *text)
 	const struct rule_match *rule = d->need.rule;
 	const char *reasons = policy_reasons(d);
 
-	if (rule != NULL && rule->effect != RULE_DECIDED)
-		add_clause(text, "%s asks for %u", rule_match_text(d->object.arena, rule),
-		    d->in.proposal.replicas);
+	if (rule != NULL && rule_results_winner(&d->rules) == NULL)
+		add_rule_of_need(d, text);
 	if (reasons[0] != '\0')
 		add_clause(text, "%s", reasons);
 	return rule != NULL || reasons[0] != '\0';

@@ -250,6 +250,17 @@ TEST(headroom_multiplies_the_load_once)
 	}
 }
 
+TEST(capped_headroom_does_not_read_as_an_overload)
+{
+	struct world w;
+
+	start(&w, REGION "headroom.sale := 4\nat_most.db := 4", SPEC, 2, 20);
+	run(&w, 1);
+	assert_reason_begins(&w,
+	    "4 replicas: db (policy.rego:3); the load needs 2; sale (policy.rego:2) asks for 8");
+	fixture_fini(&w.f);
+}
+
 /* Missing metrics */
 
 TEST(rule_that_loses_its_metric_keeps_the_size_until_it_returns)
