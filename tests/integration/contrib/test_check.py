@@ -204,7 +204,9 @@ def test_tests_of_the_next_build_do_not_wait_for_the_slowest_test(toy, tmp_path)
 
 
 def test_wall_and_cpu_time_of_each_test_are_recorded(toy):
-    scripts = {"idle": "sleep 1", "busy": "ulimit -S -t 1; sh -c 'while :; do :; done'; true"}
+    # RLIMIT_CPU counts sampled ticks, which on a busy machine can end a process too early.
+    busy = "python3 -c 'import time\nwhile time.process_time() < 1: pass'; true"
+    scripts = {"idle": "sleep 1", "busy": busy}
     _, _, output = check(toy, scripts, "test")
     rows = [line.split("\t") for line in (toy / "build/times.tsv").read_text().splitlines()[1:]]
     times = {name: (float(wall_s), float(cpu_s)) for wall_s, cpu_s, _, name in rows}
