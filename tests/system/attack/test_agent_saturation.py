@@ -15,6 +15,8 @@ from test_tenancy import POLICY, archive
 
 # A request with the path /slow runs until its fuel is used up.
 AUTHZ = """
+package authz
+
 allow if not slow
 slow if {
     input.attributes.request.http.path == "/slow"
@@ -30,7 +32,7 @@ ready := "for authz"
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
     with running_teams(
-        str(tmp_path_factory.mktemp("agent")), agent_options=("--authz-decision", "scaling/allow")
+        str(tmp_path_factory.mktemp("agent")), agent_options=("--authz-decision", "authz/allow")
     ) as instance:
         yield instance
 
@@ -133,7 +135,7 @@ def test_series_and_their_objects(fleet):
 def test_authorization_workers(fleet, stack):
     slow = field(1, field(4, field(2, field(4, "/slow"))))
     assert (
-        fleet.root.request("bundle push", archive(POLICY + AUTHZ), region="eu", timeout_ms=60000)[
+        fleet.root.request("bundle push", archive(POLICY, AUTHZ), region="eu", timeout_ms=60000)[
             "code"
         ]
         == "OK"

@@ -17,4 +17,8 @@ else := input.current_replicas if busy
 
 else := max([input.current_replicas - 1, 1]) if input.metrics.request_rate
 
-reasons contains "the p99 latency or the error rate is high" if overloaded
+reasons contains sprintf("p99 latency is above %v ms", [limits.latency_ms]) if {
+	input.metrics.p99_latency_ms > limits.latency_ms
+}
+
+reasons contains "the error rate is high" if input.metrics.error_rate > limits.error_rate
