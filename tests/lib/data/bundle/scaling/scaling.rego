@@ -1,7 +1,8 @@
 # A policy that computes the size itself, one replica at a time.
 package scaling
 
-import data.lib.thresholds.limits
+# The dashboard draws these in its charts.
+limits := data.lib.thresholds.limits
 
 overloaded if input.metrics.p99_latency_ms > limits.latency_ms
 
