@@ -227,6 +227,39 @@ check_member(struct analysis *a, const struct definition *d, const struct rule_k
 		values = (struct domain){ TYPE_BIT(TYPE_NUMBER), kind->least, kind->most };
 	check_result(a, d, "the reason", &reasons, &reason, form_hint(a, kind));
 	check_result(a, d, "the value", &values, &value, form_hint(a, kind));
+	if (kind == &rule_kinds[RULE_AT_LEAST] && value.exceeds_size)
+		analysis_warn(a,
+		    (struct finding){ &d->ast->loc,
+			"this floor is above the present size, so it keeps rising while it matches",
+			"write `needs` with a condition, so that the guards pace the growth" });
+}
+
+/* Refuses two different numbers for one reason, if both are literals without a condition. */
+static void
+check_conflicts(struct analysis *a, const struct name_node *name)
+{
+	struct map by_reason = { 0 };
+
+	for (size_t i = 0; i < name->definitions.n; i++) {
+		struct definition *d = name->definitions.items[i], *other;
+		const struct ast_head *head = &d->ast->head;
+		struct str reason;
+
+		if (!d->ast->generated_body || d->ast->is_default || head->ref->list.n != 2 ||
+		    head->ref->list.items[1]->kind != TERM_SCALAR || head->value == NULL ||
+		    head->value->kind != TERM_SCALAR || !value_is_number(head->value->scalar))
+			continue;
+		reason = policy_ref_part(&head->ref->list, 1);
+		other = reason.len == 0 ? NULL : map_put(&by_reason, reason, d);
+		if (other != NULL && !value_eq(other->ast->head.value->scalar, head->value->scalar))
+			analysis_refuse(a,
+			    (struct finding){ &d->ast->loc,
+				arena_printf(a->arena,
+				    "the package always fails: %s:%u gives another value",
+				    other->ast->loc.file, other->ast->loc.row),
+				"give each value its own reason" });
+	}
+	map_fini(&by_reason);
 }
 
 static void
@@ -240,6 +273,8 @@ check_composable_result(struct analysis *a, const struct definition *d,
 	struct domain forms = domain_from_types(TYPE_BIT(TYPE_OBJECT));
 	size_t parts = head->ref->list.n;
 
+	if (d == d->name->definitions.items[0])
+		check_conflicts(a, d->name);
 	if (kind->type == RULE_TYPE_REASONS)
 		forms.types |= TYPE_BIT(TYPE_SET);
 	if (parts > 1) {

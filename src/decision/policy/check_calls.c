@@ -1,5 +1,6 @@
 /* Judges comparisons and calls of built-in functions by what is known about their operands. Rego
  * orders all values, so `0.5 > "0.1"` is no error there: it is silently false. */
+#include "api/wire/wire.h"
 #include "decision/policy/check_internal.h"
 
 /* A utilization can exceed 1, but a threshold above this one is probably a percentage. */
@@ -89,6 +90,16 @@ warn_of_unlikely_value(struct frame *f, const struct fact *field, unsigned holds
 		analysis_warn(f->analysis, finding);
 }
 
+/* Returns true if a timestamp is compared with a time of day, such as "18:00" or "8:00". */
+static bool
+confuses_times(struct value schema, struct value other)
+{
+	ptrdiff_t colon = other.tag == VALUE_STRING ? str_find(value_str(other), STR(":"), 0) : -1;
+
+	return (colon == 1 || colon == 2) &&
+	    value_eq(wire_get(schema, "format"), value_string_c("date-time"));
+}
+
 static void
 compare_field(struct frame *f, const struct fact *field, unsigned holds_if,
     const struct fact *other)
@@ -102,16 +113,20 @@ compare_field(struct frame *f, const struct fact *field, unsigned holds_if,
 	for (int kind = 0; kind < INPUT__COUNT; kind++) {
 		struct domain domain = domain_from_schema(field->schemas[kind]);
 		struct fact operand = *other;
+		bool is_time = confuses_times(field->schemas[kind], other->constant);
 
 		if (value_defined(other->table))
 			operand = best_entry(f, &domain, holds_if, other->table);
-		if (!is_mistake(f, &domain, holds_if, &operand))
+		if (!is_time && !is_mistake(f, &domain, holds_if, &operand))
 			continue;
 		wrong |= INPUT_BIT(kind);
 		finding.text = arena_printf(a->arena,
 		    "%s is %s, so its comparison with %s always has the same result", field->field,
-		    domain_text(a->arena, &domain), fact_text(a->arena, &operand));
-		finding.hint = domain_hint(a, &domain, &operand);
+		    is_time ? "a date with a time" : domain_text(a->arena, &domain),
+		    fact_text(a->arena, &operand));
+		finding.hint = is_time ?
+		    "for the hour, write `time.clock([time.now_ns(), \"UTC\"])[0]`" :
+		    domain_hint(a, &domain, &operand);
 	}
 	if (wrong != 0)
 		input_misfit(f, field, wrong, finding);
@@ -231,6 +246,41 @@ check_argument(struct frame *f, const char *name, const struct type *type, const
 			domain_hint(a, &numbers, arg) });
 }
 
+static struct fact
+weekday_fact(struct arena *arena)
+{
+	static const char text[] = "{\"enum\": [\"Monday\", \"Tuesday\", \"Wednesday\", "
+				   "\"Thursday\", \"Friday\", \"Saturday\", \"Sunday\"]}";
+	struct fact fact = { .types = TYPE_BIT(TYPE_STRING), .field = "time.weekday()" };
+	struct value schema;
+
+	MUST(value_from_json(arena, str_from_c(text), NULL, &schema, NULL) == OK);
+	for (int kind = 0; kind < INPUT__COUNT; kind++)
+		fact.schemas[kind] = schema;
+	return fact;
+}
+
+/* Returns true if `size` is at least the target's size, and `step` a constant above `neutral`. */
+static bool
+enlarges_size(const struct fact *size, const struct fact *step, double neutral)
+{
+	struct str field = str_from_c(size->field == NULL ? "" : size->field);
+
+	return (size->exceeds_size || str_eq_c(field, "input.current_replicas") ||
+		   str_eq_c(field, "input.ready_replicas")) &&
+	    value_is_number(step->constant) && value_to_double(step->constant) > neutral;
+}
+
+static bool
+result_exceeds_size(const char *name, const struct fact *args)
+{
+	if (strcmp(name, "plus") == 0)
+		return enlarges_size(&args[0], &args[1], 0) || enlarges_size(&args[1], &args[0], 0);
+	if (strcmp(name, "mul") == 0)
+		return enlarges_size(&args[0], &args[1], 1) || enlarges_size(&args[1], &args[0], 1);
+	return strcmp(name, "ceil") == 0 && args[0].exceeds_size;
+}
+
 struct fact
 check_builtin_call(struct frame *f, const char *name, const struct type *signature,
     const struct fact *args)
@@ -246,6 +296,9 @@ check_builtin_call(struct frame *f, const char *name, const struct type *signatu
 		check_membership(f, &args[0], &args[1]);
 	if (strcmp(name, "object.get") == 0 && args[0].field != NULL)
 		return get_with_fallback(f, args);
+	if (strcmp(name, "time.weekday") == 0)
+		return weekday_fact(f->analysis->arena);
+	result.exceeds_size = result_exceeds_size(name, args);
 	/* The operator also subtracts sets. */
 	if (strcmp(name, "minus") == 0 && (args[0].types | args[1].types) == TYPE_BIT(TYPE_NUMBER))
 		result.types = TYPE_BIT(TYPE_NUMBER);

@@ -178,6 +178,9 @@ check_missing_name(struct frame *f, const struct name_node *node, const struct a
 	struct value document = a->data;
 	struct buf text = { 0 };
 	struct nearest nearest;
+	/* A rule may allow for a package's absence, and a team may check only its own folder. */
+	bool may_be_absent = f->is_optional || f->has_fallback ||
+	    (node == &a->root && a->options.may_be_foreign);
 
 	for (size_t i = 1; i <= used; i++)
 		document = value_get(document, value_string(policy_ref_part(ref, i)));
@@ -198,9 +201,10 @@ check_missing_name(struct frame *f, const struct name_node *node, const struct a
 	finding.hint = nearest_is_related(&nearest) ?
 	    analysis_suggest(a, nearest.best) :
 	    "the bundle has no rule, package or document with this name";
-	if (node->is_package || node->definitions.n != 0)
+	if (node->is_package || node->definitions.n != 0 ||
+	    (str_eq_c(root, "rules") && !may_be_absent))
 		analysis_refuse(a, finding);
-	else if ((used > 1 && str_eq_c(root, "rules")) ||
+	else if (str_eq_c(root, "rules") ||
 	    (nearest_is_related(&nearest) && name_match(word, nearest.best, NULL) == MATCH_TYPO))
 		analysis_warn(a, finding);
 }

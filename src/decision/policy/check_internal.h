@@ -43,7 +43,10 @@ struct fact {
 	struct value constant;
 	struct value table; /* A constant object, if the value is one of its values. */
 	bool is_named; /* The constant comes from a rule, a document or an argument. */
-	const char *field; /* Such as "input.metrics", if the value is a part of the input. */
+	bool exceeds_size; /* It is computed to be above the target's present size. */
+	/* Such as "input.metrics", if the value is a part of the input; or a call whose result has
+	 * a schema. */
+	const char *field;
 	struct value schemas[INPUT__COUNT]; /* Of `field`; undefined where it does not exist. */
 };
 

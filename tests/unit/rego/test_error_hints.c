@@ -82,6 +82,15 @@ TEST(each_hint_shows_for_its_mistake_only)
 	}
 }
 
+TEST(hyphen_in_a_package_has_a_hint)
+{
+	struct buf hints = { 0 };
+
+	collect_hints("package teams.data-eng\n", REGO_V1, &hints);
+	assert_non_null(strstr(buf_cstr(&hints), "teams[\"data-eng\"]"));
+	buf_fini(&hints);
+}
+
 /* The error texts are OPA's. */
 TEST(type_errors_have_hints)
 {
