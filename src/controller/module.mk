@@ -39,6 +39,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/rule_conflicts.h \
 	src/controller/bundles/rule_counts.c \
 	src/controller/bundles/rule_counts.h \
+	src/controller/bundles/rule_errors.c \
+	src/controller/bundles/rule_errors.h \
 	src/controller/bundles/service.c \
 	src/controller/bundles/service.h \
 	src/controller/bundles/signature.c \

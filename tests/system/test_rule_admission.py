@@ -176,6 +176,52 @@ def test_push_counts_the_matches_of_each_rule(region):
     assert "0 of 0" in ok(region.push("--create-region", region="empty", **rules)).out
 
 
+def words(result):
+    return " ".join(result.out.split())
+
+
+def test_push_lists_the_rules_that_it_removes_even_if_it_is_held(region):
+    ok(region.push(limit=CEILING % 14, floor=FLOOR % 6, freeze=FREEZE))
+    result = region.push(floor="\n" + FLOOR % 2, team="at_most[input.region] := 3")
+    held(result, "12 -> 3")
+    kept, removed = words(result).split("This version removes these rules:")
+    assert "at_most (computed) teams/shop/own.rego:3 1 of 1" in kept
+    assert removed.endswith("MATCHES NOW at_most the limit limit.rego:3 1 of 1")
+    result = ok(region.push("--create-region", region="vacant", team=FLOOR % 2))
+    assert "no objects in namespace shop" in result.out
+
+
+def test_document_shows_the_rules_whose_matches_change(region):
+    nothing = "No rule starts or stops matching"
+    assert nothing not in ok(region.document("other", 1)).out
+    region.add_circuit()
+    ok(region.push(floor=FLOOR % 6))
+    assert nothing in ok(region.document("other", 2)).out
+    ok(region.push(floor=FLOOR % 6, a='warn contains "on" if data.external.freeze == true'))
+    assert nothing in ok(region.document("freez", True)).out
+    assert nothing in ok(region.document("freeze", "true")).out
+    shown = words(ok(region.document("freeze", True)))
+    assert "warn on a.rego:3 0 -> 2 of 2" in shown and "floor.rego" not in shown
+    assert "2 -> 0 of 2" in ok(region.run("data", "delete", "freeze", "-r", region.name)).out
+
+
+def test_error_of_a_built_in_function_is_held_if_it_ends_a_limit(region):
+    database, by_zone = INTENTS["database"], 'if time.clock([time.now_ns(), "%s"])[0] >= 0'
+    floor = 'at_least["by day"] := 4 ' + by_zone
+    ok(region.document("connections", 200))
+    ok(region.push(db=database, day=floor % "UTC"))
+    held(region.document("connections", "200"), 'end at_most "the limit": db.rego:3: div:')
+    held(region.put(parameters={"pool": "10"}), "db.rego:3: div:")
+    for steps in (), ("--canary", "1h"):
+        held(region.push(*steps, db=database, day=floor % "Europe/Berln"), "day.rego:3", "Berln")
+    ok(region.document("connections", "200", "--approve", "intended"))
+    region.add_circuit()
+    result = ok(region.push(db="\n" + database, new='trip contains "x" ' + by_zone % "Berln"))
+    assert "circuit/pay: new.rego:3: time.clock" in result.err and "db.rego" not in result.err
+    ok(region.put(parameters={}))
+    assert "db.rego:4: div:" in ok(region.put()).err
+
+
 def test_harmless_rules_need_no_approval(region):
     region.add_circuit()
     ok(region.document("freeze", True))

@@ -111,9 +111,7 @@ confirm_check_warnings(const struct confirm_options *confirm, const struct clien
 	return EXIT_OK;
 }
 
-#define RESPONSE(FIELD) \
-	FIELD(dry_run, ANY, OPTIONAL, "dry run result") \
-	FIELD(rules, LIST, OPTIONAL, "the objects that each rule matches")
+#define RESPONSE(FIELD) FIELD(dry_run, ANY, OPTIONAL, "dry run result")
 WIRE_STRUCT(response, RESPONSE)
 
 #define RULE_COUNT(FIELD) \
@@ -122,12 +120,29 @@ WIRE_STRUCT(response, RESPONSE)
 	FIELD(file, STR, REQUIRED, "within the bundle") \
 	FIELD(line, U64, REQUIRED, "of the definition") \
 	FIELD(matches, U64, NO_DEFAULT, "objects; absent if the rule depends on a request") \
-	FIELD(evaluated, U64, OPTIONAL, "objects for which the rule ran")
+	FIELD(evaluated, U64, OPTIONAL, "objects for which the rule ran") \
+	FIELD(matches_before, U64, NO_DEFAULT, "objects before the change of a document") \
+	FIELD(removed, BOOL, OPTIONAL, "only the bundle that is replaced has the rule") \
+	FIELD(empty_namespace, STR, OPTIONAL, "the team's namespace, if it has no objects")
 WIRE_STRUCT(rule_count, RULE_COUNT)
 
-/* Prints how many objects each rule matches, so that a misspelled label shows as 0. */
+static const char *
+matches_text(struct arena *arena, const struct rule_count *count)
+{
+	if (count->empty_namespace.len != 0)
+		return arena_printf(arena, "no objects in namespace " STR_FMT,
+		    STR_ARG(count->empty_namespace));
+	if (count->matches == UINT64_MAX)
+		return "depends on the request";
+	if (count->matches_before != UINT64_MAX)
+		return arena_printf(arena, "%" PRIu64 " -> %" PRIu64 " of %" PRIu64,
+		    count->matches_before, count->matches, count->evaluated);
+	return arena_printf(arena, "%" PRIu64 " of %" PRIu64, count->matches, count->evaluated);
+}
+
+/* Appends the table of the rules that the change removes, or else of the others. */
 static void
-print_rule_counts(struct arena *arena, struct value rules)
+add_rule_table(struct arena *arena, struct value rules, bool removed, struct buf *out)
 {
 	static const struct show_column columns[] = {
 		{ "RULE", "rule", false },
@@ -137,24 +152,67 @@ print_rule_counts(struct arena *arena, struct value rules)
 		{ NULL, NULL, false },
 	};
 	struct value *rows = arena_array(arena, rules.len, sizeof(*rows));
-	struct buf out = { 0 };
+	size_t n = 0;
 
 	for (uint32_t i = 0; i < rules.len; i++) {
-		const char *source, *matches = "depends on the request";
 		struct rule_count count;
+		const char *source;
 
 		rule_count_read(rules.items[i], &count);
+		if (count.removed != removed)
+			continue;
 		source = arena_printf(arena, STR_FMT ":%" PRIu64, STR_ARG(count.file), count.line);
-		if (count.matches != UINT64_MAX)
-			matches = arena_printf(arena, "%" PRIu64 " of %" PRIu64, count.matches,
-			    count.evaluated);
-		rows[i] = OBJECT(arena, { "rule", value_string(count.rule) },
+		if (count.reason.len == 0)
+			count.reason = STR("(computed)");
+		rows[n++] = OBJECT(arena, { "rule", value_string(count.rule) },
 		    { "reason", wire_text(count.reason) }, { "source", value_string_c(source) },
-		    { "matches", value_string_c(matches) });
+		    { "matches", value_string_c(matches_text(arena, &count)) });
 	}
-	show_table_text(value_array(rows, rules.len), columns, &out);
+	if (n == 0)
+		return;
+	if (removed)
+		buf_add_c(out, "This version removes these rules:\n");
+	show_table_text(value_array(rows, n), columns, out);
+}
+
+/* Prints how many objects each rule matches, so that a misspelled label shows as 0. */
+static void
+print_rule_counts(struct arena *arena, struct value result)
+{
+	struct value rules = wire_get(result, "rules");
+	struct buf out = { 0 };
+
+	if (rules.tag != VALUE_ARRAY)
+		return;
+	if (rules.len == 0)
+		buf_add_c(&out, "No rule starts or stops matching a target or circuit now.\n");
+	add_rule_table(arena, rules, false, &out);
+	add_rule_table(arena, rules, true, &out);
 	command_print(&out);
 	buf_fini(&out);
+}
+
+/* Works like client_call(), and prints the matches of the rules even if the change is held. */
+static enum exit_code
+call_and_print_rules(const struct client_options *options, struct arena *arena, const char *cmd,
+    struct value args, struct str body, struct value *ret)
+{
+	struct client_response response;
+	struct client *client;
+	enum exit_code code = client_open(options, arena, &client);
+
+	if (code != EXIT_OK)
+		return code;
+	code = client_send_request(client, cmd, args, body);
+	if (code == EXIT_OK)
+		code = client_receive_response(client, false, &response);
+	client_close(client);
+	if (code != EXIT_OK)
+		return code;
+	if (!options->json)
+		print_rule_counts(arena, response.result);
+	*ret = response.result;
+	return response.code == OK ? EXIT_OK : client_print_rejection(&response);
 }
 
 /* Removes the parts of a result that have already been printed as tables. */
@@ -192,7 +250,7 @@ confirm_and_call(const struct confirm_options *confirm, const struct client_opti
 
 	if (code != EXIT_OK)
 		return code;
-	code = client_call(options, arena, cmd,
+	code = call_and_print_rules(options, arena, cmd,
 	    !stop_on_warning ? args :
 			       value_object_with(arena, args, value_string_c("stop_on_difference"),
 				   value_bool(true)),
@@ -200,8 +258,6 @@ confirm_and_call(const struct confirm_options *confirm, const struct client_opti
 	if (code != EXIT_OK)
 		return code;
 	response_read(result, &response);
-	if (response.rules.len != 0 && !options->json)
-		print_rule_counts(arena, response.rules);
 	if (value_defined(response.dry_run)) {
 		print_dry_run(response.dry_run);
 		if (confirm->strict || (interactive && !confirm_prompt(ACTIVATE_QUESTION)))

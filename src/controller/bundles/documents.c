@@ -276,6 +276,9 @@ finish_with_findings(struct submission *submission, struct value result, uint64_
 	if (value_defined(submission->dry_run.findings))
 		result = value_object_with(submission->arena, result, value_string_c("dry_run"),
 		    submission->dry_run.findings);
+	if (value_defined(submission->dry_run.rules))
+		result = value_object_with(submission->arena, result, value_string_c("rules"),
+		    submission->dry_run.rules);
 	finish(submission, OK, "", result, revision);
 }
 

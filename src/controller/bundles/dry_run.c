@@ -30,10 +30,13 @@ struct affected_policy {
 	struct value externals[SIDES];
 	struct value targets, circuits;
 	bool is_unchanged; /* as in struct dry_run_object */
+	bool is_active; /* It is neither the candidate nor the baseline of a rollout. */
 };
 
 struct dry_run_objects {
 	VEC(struct dry_run_object) list;
+	VEC(struct rule_counts *) counts;
+	struct map counts_by_bundle; /* by digest, because regions share the default one */
 };
 
 struct dry_run_ctx {
@@ -43,6 +46,7 @@ struct dry_run_ctx {
 	struct map bundles; /* digest -> struct bundle, because regions share the default one */
 	struct value circuits; /* rows of all regions */
 	VEC(struct affected_policy) policies;
+	bool has_rules; /* An active bundle has rules, even if the change cannot affect them. */
 };
 
 static struct value
@@ -75,15 +79,36 @@ compile(const struct dry_run_ctx *ctx, const struct affected_policy *affected, i
 		.activation = affected->active.activation };
 }
 
+/* Returns the counts for the matches of a policy, or NULL if they are not shown. */
+static struct rule_counts *
+find_counts(const struct dry_run_ctx *ctx, const struct affected_policy *p,
+    const struct policy_active *versions, struct dry_run_objects *objects)
+{
+	bool is_document = ctx->options->document != NULL;
+	struct str digest = p->active.sha256.len != 0 ? p->active.sha256 : STR("built-in");
+	struct rule_counts *counts = map_get(&objects->counts_by_bundle, digest);
+
+	if (ctx->options->spec != NULL || (is_document && !p->is_active))
+		return NULL;
+	if (counts == NULL) {
+		counts = rule_counts_new(ctx->arena, versions, is_document);
+		map_put(&objects->counts_by_bundle, digest, counts);
+		avec_push(ctx->arena, &objects->counts, counts);
+	}
+	return counts;
+}
+
 static void
-add_objects(const struct dry_run_ctx *ctx, enum row_object kind, struct value rows,
-    const struct policy_active *versions, bool is_unchanged, struct dry_run_objects *objects)
+add_objects(const struct dry_run_ctx *ctx, enum row_object kind, const struct affected_policy *p,
+    const struct policy_active *versions, struct dry_run_objects *objects)
 {
 	const struct spec_change *edit = ctx->options->spec;
+	struct rule_counts *counts = find_counts(ctx, p, versions, objects);
+	struct value rows = kind == ROW_TARGET ? p->targets : p->circuits;
 
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions,
-			is_unchanged };
+			p->is_unchanged, counts };
 
 		if (edit != NULL)
 			object.rows[AFTER] = value_object_with(ctx->arena, rows.items[i],
@@ -115,7 +140,8 @@ evaluate_all(const struct dry_run_ctx *ctx)
 	struct tick tick = tick_init(windows_store(service->windows), latest_tick_ns(0),
 	    (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
 	struct dry_run_objects objects = { 0 };
-	struct rule_counts *counts = NULL;
+	struct rule_rows rules = { 0 };
+	struct value output;
 
 	tick.queried = ctx->options->queried;
 	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
@@ -134,13 +160,14 @@ evaluate_all(const struct dry_run_ctx *ctx)
 			    { "findings",
 				error_findings(ctx->arena, ROW_VERDICT_FAILED,
 				    "the policy would not compile") });
-		if (ctx->options->bundle != NULL && counts == NULL)
-			counts = rule_counts_new(ctx->arena,
-			    policy_rule_set(versions[AFTER].policy));
-		add_objects(ctx, ROW_TARGET, p->targets, versions, p->is_unchanged, &objects);
-		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, p->is_unchanged, &objects);
+		add_objects(ctx, ROW_TARGET, p, versions, &objects);
+		add_objects(ctx, ROW_CIRCUIT, p, versions, &objects);
 	}
-	return dry_run_findings(ctx->options, &tick, objects.list.items, objects.list.n, counts);
+	output = dry_run_findings(ctx->options, &tick, objects.list.items, objects.list.n);
+	for (size_t i = 0; i < objects.counts.n; i++)
+		rule_counts_list(objects.counts.items[i], ctx->arena, &rules);
+	return value_object_with(ctx->arena, output, value_string_c("rules"),
+	    value_array(rules.list.items, rules.list.n));
 }
 
 static void
@@ -284,11 +311,13 @@ add_policy(struct dry_run_ctx *ctx, struct state_view *view, struct str region,
     const struct row_active *active, struct str sha256, struct diag *diag)
 {
 	const struct data_change *document = ctx->options->document;
-	struct affected_policy p = { .active = *active };
+	struct affected_policy p = { .active = *active,
+		.is_active = str_eq(sha256, active->sha256) };
 	char digest[SHA256_HEX_SIZE];
 	enum err e = sha256.len == 0 ? OK :
 				       load_bundle(ctx, view, sha256, &p.bundles[BEFORE], diag);
 
+	ctx->has_rules |= e == OK && p.is_active && may_have_rules(p.bundles[BEFORE], ~0U);
 	if (e != OK || !may_affect(ctx, p.bundles[BEFORE]))
 		return e;
 	p.is_unchanged = ctx->options->bundle != NULL && str_eq_c(sha256, ctx->options->sha256);
@@ -421,6 +450,12 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 	ret->rules = done.rules.len == 0 ? VALUE_UNDEF : done.rules;
 	ret->settings = done.settings;
 	ret->may_pass_later = done.may_pass_later;
+	ret->breaks_limit = done.breaks_limit;
+	if (done.errors.len != 0 && ctx->options->request != NULL)
+		request_add_note(ctx->options->request, STR_FMT, STR_ARG(done.errors));
+	if (done.errors.len != 0)
+		log_warn("dry run found errors: region=" STR_FMT " error=" STR_FMT,
+		    STR_ARG(ctx->options->region), STR_ARG(done.errors));
 	return OK;
 }
 
@@ -453,6 +488,9 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 		request_add_note(options->request,
 		    "the stress tests cover the most affected objects, and leave out %llu",
 		    (unsigned long long)findings.unstressed);
+	if (options->document != NULL && ctx.has_rules && result.rules.len == 0 &&
+	    findings.error.len == 0 && findings.skipped == 0)
+		result.rules = value_array(NULL, 0);
 	if (result.rules.len > RULE_COUNTS_LISTED_MAX && options->request != NULL) {
 		request_add_note(options->request, "the matches of %u more rules are not listed",
 		    result.rules.len - RULE_COUNTS_LISTED_MAX);

@@ -38,7 +38,10 @@ struct dry_run_result {
 	bool may_pass_later; /* It is inconclusive for lack of metrics or time. */
 	struct str settings; /* the changed settings, by object; may be empty */
 	struct value findings; /* a wire_dry_run, or undefined if there is nothing to report */
-	struct value rules; /* rule_counts_value() of a bundle that has rules, or undefined */
+	/* From rule_counts_list(), or undefined. It is empty if there are rules, and a document
+	 * changes the matches of none. */
+	struct value rules;
+	bool breaks_limit; /* An error of a built-in function ends a limit (rule_errors.h). */
 	/* The sizes that targets had before this and other recent changes shrank them, or
 	 * undefined. They expose a collapse in several steps. */
 	struct value peaks;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "controller/bundles/internal.h"
+#include "controller/bundles/rule_errors.h"
 #include "controller/replica/eval_inputs.h"
 #include "decision/rollout/difference.h"
 #include "decision/rollout/outage_risk.h"
@@ -44,6 +45,7 @@ struct finding {
 	enum row_verdict verdict; /* pending if there is nothing to list */
 	const char *text; /* the reason for a verdict other than passed */
 	const char *settings; /* those that change, or "" */
+	const char *error; /* a new error of a built-in function in a rule, or NULL */
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };
 
@@ -52,7 +54,8 @@ struct run {
 	struct tick *tick;
 	struct arena *arena, *scratch;
 	struct finding *findings;
-	struct rule_counts *counts; /* NULL unless the change is a bundle */
+	struct rule_error_search errors;
+	bool breaks_limit;
 	size_t n, evaluated, unstressed, n_circuits;
 	uint64_t fuel; /* spent */
 	bool out_of_fuel;
@@ -107,25 +110,56 @@ reference_size(const struct tick_result *now, const struct pipeline_shadow *shad
 	return MAX(shadow->active_result.without_holds, now->before);
 }
 
+/* Counts the matches of the object's rules, and looks for new errors in them. */
+static void
+compare_rules(struct run *run, struct finding *f, struct rule_side before, struct rule_side after)
+{
+	const struct rule_comparison object = {
+		.kind = f->object->kind == ROW_TARGET ? RULE_FOR_TARGETS : RULE_FOR_CIRCUITS,
+		.key = f->ref.key,
+		.namespace = state_path_scope(f->ref.key).space,
+		.sides = { before, after },
+	};
+	struct rule_error error;
+	char *text;
+
+	if (f->object->counts != NULL)
+		rule_counts_add(f->object->counts, &object);
+	if (f->object->is_unchanged)
+		return;
+	error = rule_error_find(&run->errors, &object, run->tick->tick_ns, run->scratch);
+	if (error.text == NULL)
+		return;
+	text = arena_printf(run->arena, "%.*s", REASON_FINDING_BYTES, error.text);
+	utf8_sanitize(text);
+	f->error = text;
+	if (error.ended == NULL)
+		return;
+	run->breaks_limit = true;
+	f->text = arena_printf(run->arena, "an error would end %s \"%s\": %s",
+	    rule_kinds[error.ended->kind].name, error.ended->reason, text);
+}
+
 /* The target is assumed to have traffic. */
 static void
-compare_target(const struct run *run, struct finding *f)
+compare_target(struct run *run, struct finding *f)
 {
 	const struct object_version before = get_version(f, BEFORE), after = get_version(f, AFTER);
 	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] }, edited = shadow;
 	struct tick_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
+	struct value input_after = result.input;
 
 	if (run->options->spec != NULL) {
-		evaluate_target(run, f, f->object->rows[AFTER], &edited);
+		input_after = evaluate_target(run, f, f->object->rows[AFTER], &edited).input;
 		/* A spec has no results until the metrics that it names are collected. */
 		shadow.candidate_result = edited.active_result;
 		if (shadow.active_result.failure == TICK_UNDEFINED ||
 		    edited.active_result.failure == TICK_UNDEFINED)
 			keep_need(&shadow.active_result, &shadow.candidate_result);
 	}
-	if (run->counts != NULL)
-		rule_counts_add(run->counts, ROW_TARGET, f->ref.key,
-		    &shadow.candidate_result.rules);
+	compare_rules(run, f,
+	    (struct rule_side){ before.policy, result.input, shadow.active_result.rules },
+	    (struct rule_side){ after.policy, input_after, shadow.candidate_result.rules });
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
 	    reference_size(&result, &shadow), &f->difference);
 	f->difference.has_traffic = true;
@@ -141,17 +175,18 @@ creates_object(const struct run *run)
 	return run->options->spec != NULL && run->options->spec->is_new;
 }
 
-static void
-count_circuit_matches(const struct run *run, const struct finding *f)
+static struct rule_side
+evaluate_circuit_rules(const struct run *run, const struct finding *f, int side)
 {
+	const struct rule_side empty = { .policy = f->object->versions[side].policy };
 	struct pipeline_circuit_preview preview;
 	struct tick tick = *run->tick;
 
-	tick.active = f->object->versions[AFTER];
-	if (run->counts == NULL || policy_rule_set(tick.active.policy)->rules.n == 0)
-		return;
-	pipeline_preview_circuit(&tick, f->object->rows[AFTER], run->scratch, &preview);
-	rule_counts_add(run->counts, ROW_CIRCUIT, f->ref.key, &preview.rules);
+	if (rule_side_set(&empty)->rules.n == 0)
+		return empty;
+	tick.active = f->object->versions[side];
+	pipeline_preview_circuit(&tick, f->object->rows[side], run->scratch, &preview);
+	return (struct rule_side){ empty.policy, preview.input, preview.rules };
 }
 
 /* Returns the harm that the change would do in an outage, or NULL. */
@@ -258,11 +293,13 @@ compare_live(struct run *run, struct finding *f)
 		track_peak(run, f);
 	} else {
 		risk = compare_circuit(run, f);
-		count_circuit_matches(run, f);
+		compare_rules(run, f, evaluate_circuit_rules(run, f, BEFORE),
+		    evaluate_circuit_rules(run, f, AFTER));
 	}
 	if (f->object->is_unchanged)
 		return;
-	f->text = find_harm(run, f);
+	if (f->text == NULL)
+		f->text = find_harm(run, f);
 	if (f->text == NULL)
 		f->text = risk;
 	if (f->text != NULL)
@@ -491,6 +528,32 @@ settings_text(const struct run *run)
 	return buf_cstr(&text);
 }
 
+/* Lists each new error of a built-in function once, with the first object that has it. */
+static const char *
+errors_text(const struct run *run)
+{
+	struct buf text = { 0 };
+	struct map seen = { 0 };
+	size_t n = 0;
+
+	for (size_t i = 0; i < run->evaluated; i++) {
+		struct finding *f = &run->findings[i];
+
+		if (f->error == NULL || map_put(&seen, str_from_c(f->error), f) != NULL)
+			continue;
+		if (n++ < REASON_FINDINGS_MAX)
+			buf_printf(&text, "%sa rule has a new error for " STR_FMT ": %s",
+			    text.len == 0 ? "" : "; ", STR_ARG(f->ref.key), f->error);
+	}
+	if (n > REASON_FINDINGS_MAX)
+		buf_printf(&text, "; and %zu more errors", n - REASON_FINDINGS_MAX);
+	if (run->errors.is_incomplete)
+		buf_printf(&text, "%sthe search for errors in rules reached its step limit",
+		    text.len == 0 ? "" : "; ");
+	map_fini(&seen);
+	return buf_cstr(&text);
+}
+
 /* The text borrows nothing from `d`, which moves whenever the findings are sorted. */
 static const char *
 result_text(struct arena *arena, const struct difference *d, int side)
@@ -540,13 +603,15 @@ findings_value(const struct run *run)
 
 struct value
 dry_run_findings(const struct dry_run_options *options, struct tick *tick,
-    const struct dry_run_object objects[], size_t n, struct rule_counts *counts)
+    const struct dry_run_object objects[], size_t n)
 {
-	struct run run = { options, tick, arena_new(), arena_new(), .counts = counts, .n = n };
+	struct run run = { options, tick, arena_new(), arena_new(), .n = n };
 	struct value peaks, findings;
+	const char *errors;
 
 	row_rollout_rules_read(VALUE_UNDEF, &run.rules);
 	run.findings = arena_array(run.arena, n + 1, sizeof(*run.findings));
+	run.errors.fuel = LIVE_FUEL + n * OBJECT_FUEL;
 	tick->fuel_used = &run.fuel;
 	for (; run.evaluated < n && run.fuel <= LIVE_FUEL + n * OBJECT_FUEL; run.evaluated++) {
 		struct finding *f = &run.findings[run.evaluated];
@@ -563,8 +628,9 @@ dry_run_findings(const struct dry_run_options *options, struct tick *tick,
 		stress_sample(&run);
 	tick->fuel_used = NULL;
 	findings = findings_value(&run);
+	errors = errors_text(&run);
 	return OBJECT(run.arena, { "findings", findings }, { "peaks", peaks },
-	    { "rules", counts == NULL ? VALUE_UNDEF : rule_counts_value(counts, run.arena) },
+	    { "errors", value_string_c(errors) }, { "breaks_limit", value_bool(run.breaks_limit) },
 	    { "settings", value_string_c(settings_text(&run)) },
 	    { "may_pass_later", value_bool(!run.out_of_fuel) });
 }

@@ -273,7 +273,8 @@ needs_confirmation(const struct push *push)
 }
 
 /* Returns true for a bundle that must not be activated without an approval. Only a rollout
- * with a live step repeats the checks of the dry run. */
+ * with a live step repeats the checks of the dry run, and even that sees no error of a built-in
+ * function. */
 static bool
 must_hold(const struct push *push)
 {
@@ -281,7 +282,8 @@ must_hold(const struct push *push)
 
 	row_rollout_rules_read(push->plan.rules, &rules);
 	return push->dry_run.verdict > ROW_VERDICT_PASSED && push->args.approve.len == 0 &&
-	    (!value_defined(push->plan.rules) || rules.shadow_s + rules.canary_s == 0);
+	    (push->dry_run.breaks_limit || !value_defined(push->plan.rules) ||
+		rules.shadow_s + rules.canary_s == 0);
 }
 
 static void
@@ -463,6 +465,7 @@ finish_early(struct push *push)
 		    STR_ARG(push->dry_run.reason));
 	if (push->validation.code == OK && must_hold(push) && push->source_revision == 0 &&
 	    !push->args.dry_run) {
+		request->error_details = OBJECT(request->arena, { "rules", push->dry_run.rules });
 		dry_run_refuse(request, &push->dry_run);
 		return true;
 	}

@@ -1,5 +1,5 @@
-/* Counts the objects that each rule of a pushed bundle matches. No static check knows the labels,
- * parameters and documents, so a misspelled one shows only as a count of 0. */
+/* Counts the objects that each rule matches before and after a change. No static check knows the
+ * labels, parameters and documents, so a misspelled one shows only in these counts. */
 #pragma once
 
 #include "api/row/row.h"
@@ -7,15 +7,46 @@
 
 enum { RULE_COUNTS_LISTED_MAX = 1000 }; /* It keeps a response within the size of a message. */
 
+enum { BEFORE, AFTER, SIDES }; /* of a change */
+
+struct rule_side {
+	const struct policy *policy; /* NULL for the built-in one */
+	struct value input;
+	struct rule_results results;
+};
+
+struct rule_comparison { /* The rules of one object on both sides of a change. */
+	enum rule_objects kind;
+	struct str key, namespace;
+	struct rule_side sides[SIDES];
+};
+
+/* Returns the rules of the side's policy, which may be none. */
+const struct rule_set *rule_side_set(const struct rule_side *side);
+
+/* Returns true if a tick evaluates `rule` for the object. */
+bool rule_runs_for(const struct rule *rule, const struct rule_comparison *object);
+
+/* Returns true if two definitions, perhaps of different bundles, agree in their package, kind and
+ * reason. */
+bool rule_is_same(const struct rule *a, const struct rule *b);
+
 struct rule_counts;
 
-/* Returns counts of zero in `arena`. They borrow `set`. */
-struct rule_counts *rule_counts_new(struct arena *arena, const struct rule_set *set);
+/* Returns counts of zero in `arena`. They borrow the policies. With `is_document`, both are of the
+ * same bundle. */
+struct rule_counts *rule_counts_new(struct arena *arena, const struct policy_active versions[SIDES],
+    bool is_document);
 
-/* Adds the results for the object `key`. They may come from any compilation of the same bundle. */
-void rule_counts_add(struct rule_counts *counts, enum row_object kind, struct str key,
-    const struct rule_results *results);
+/* Adds an object's results. They may come from any compilation of the same bundles. */
+void rule_counts_add(struct rule_counts *counts, const struct rule_comparison *object);
 
-/* Returns {rule, reason, file, line, matches, evaluated} for each rule, in `arena`. The counts are
- * absent if the rule depends on a request. */
-struct value rule_counts_value(const struct rule_counts *counts, struct arena *arena);
+struct rule_rows {
+	VEC(struct value) list;
+};
+
+/* Appends rows in `arena`, with the fields of RULE_COUNT in cli/admin/confirm.c. For a bundle,
+ * they list the removed rules that match now, and then all of its own. For a document, they list
+ * the rules that start or stop matching an object. */
+void rule_counts_list(const struct rule_counts *counts, struct arena *arena,
+    struct rule_rows *rows);

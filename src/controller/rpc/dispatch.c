@@ -109,7 +109,8 @@ request_end(struct request *request, enum err code, const char *text)
 	if (!forwarding_should_retry(&request->forwarding, code, &now)) {
 		final_code = forwarding_final_code(&request->forwarding, code);
 		request->respond(request, final_code,
-		    final_code == code ? text : err_text(final_code), VALUE_UNDEF, 0, false);
+		    final_code == code ? text : err_text(final_code), request->error_details, 0,
+		    false);
 		return;
 	}
 	if (request->data_free != NULL)
@@ -267,6 +268,7 @@ on_forward_response(enum err e, const unsigned char *bytes, size_t len, void *da
 	wire_forwarded_read(message.fields, &msg);
 	code = err_from_name(arena_strndup(request->arena, msg.code.p, msg.code.len));
 	if (code != OK) {
+		request->error_details = msg.result;
 		request_end(request, code,
 		    msg.text.len == 0 ? NULL :
 					arena_strndup(request->arena, msg.text.p, msg.text.len));

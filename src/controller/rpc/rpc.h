@@ -129,6 +129,7 @@ struct request {
 	/* Set by the handler. */
 	struct str reply; /* body of the response */
 	const char *note; /* message for the user, or NULL */
+	struct value error_details; /* the result that accompanies a failure, or undefined */
 	struct str cursor; /* of the next page; empty on the last one */
 	/* If set, request_propose() calls this in place of request_done(). */
 	void (*on_applied)(struct request *request, struct value result, uint64_t revision);

@@ -25,6 +25,7 @@ struct pipeline_circuit_preview {
 	enum tick_failure failure; /* Of the verdict or of the call settings. */
 	const char *text;
 	struct rule_results rules; /* As in struct tick_result. */
+	struct value input; /* Of the policy, for all zones together. */
 	double admit; /* The share of calls that the policy admits. */
 	bool opens; /* The breaker would reject calls, in any zone. */
 	bool nearly_opens; /* The policy would, with 30% more failed and slow calls. */

@@ -16,6 +16,7 @@ preview_policy(struct circuit_ctx *d, struct pipeline_circuit_preview *ret)
 	const char *error;
 
 	breaker_rules_evaluate(&d->rules, object, input, input);
+	ret->input = input;
 	ret->rules = d->rules.results;
 	error = breaker_rules_call_settings(&d->rules, input, &settings);
 	if (evaluate_circuit_policy(object, input, &verdict) == POLICY_DEFINED)

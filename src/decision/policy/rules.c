@@ -301,6 +301,19 @@ rules_evaluate(const struct rule_set *set, const struct rule_request *request, s
 			i++;
 }
 
+struct rego_errors
+rule_builtin_errors(const struct rule *rule, struct rego_eval eval, struct arena *arena)
+{
+	struct rego_errors errors = { .arena = arena }, fatal = { .arena = arena };
+	struct arena *scratch = arena_new();
+	struct rego_results solutions;
+
+	eval.builtin_errors = &errors;
+	IGNORE_RESULT(rego_eval(rule->query, &eval, scratch, &solutions, &fatal));
+	arena_free(scratch);
+	return errors;
+}
+
 /* Using results */
 
 static void

@@ -160,6 +160,11 @@ struct rule_request {
 void rules_evaluate(const struct rule_set *set, const struct rule_request *request,
     struct arena *arena, struct rule_results *results);
 
+/* Evaluates one definition, and returns the errors of built-in functions in `arena`. For
+ * rules_evaluate(), such a call is merely undefined. */
+struct rego_errors rule_builtin_errors(const struct rule *rule, struct rego_eval eval,
+    struct arena *arena);
+
 /* Returns a copy of `results` in `arena` that borrows nothing. */
 struct rule_results rule_results_copy(struct arena *arena, const struct rule_results *results);
 
