@@ -1,10 +1,15 @@
 /* Judges comparisons and calls of built-in functions by what is known about their operands. Rego
  * orders all values, so `0.5 > "0.1"` is no error there: it is silently false. */
+#include <strings.h>
+
 #include "api/wire/wire.h"
 #include "decision/policy/check_internal.h"
 
 /* A utilization can exceed 1, but a threshold above this one is probably a percentage. */
 enum { UTILIZATION_PLAUSIBLE_MAX = 10 };
+
+#define WEEKDAY_CALL "time.weekday()"
+enum { WEEKDAY_PREFIX = 2 }; /* These letters identify a day. */
 
 enum { LESS = 1, EQUAL = 2, GREATER = 4 };
 
@@ -100,6 +105,21 @@ confuses_times(struct value schema, struct value other)
 	    value_eq(wire_get(schema, "format"), value_string_c("date-time"));
 }
 
+/* Returns true for a word such as "never", which stands in for a day to switch a condition off. */
+static bool
+is_placeholder_day(const struct fact *field, const struct domain *days, struct value word)
+{
+	if (strcmp(field->field, WEEKDAY_CALL) != 0 || word.tag != VALUE_STRING)
+		return false;
+	for (uint32_t i = 0; word.len >= WEEKDAY_PREFIX && i < days->choices.len; i++) {
+		struct str day = value_str(days->choices.items[i]);
+
+		if (strncasecmp(day.p, value_str(word).p, WEEKDAY_PREFIX) == 0)
+			return false;
+	}
+	return true;
+}
+
 static void
 compare_field(struct frame *f, const struct fact *field, unsigned holds_if,
     const struct fact *other)
@@ -117,6 +137,8 @@ compare_field(struct frame *f, const struct fact *field, unsigned holds_if,
 
 		if (value_defined(other->table))
 			operand = best_entry(f, &domain, holds_if, other->table);
+		if (is_placeholder_day(field, &domain, operand.constant))
+			return;
 		if (!is_time && !is_mistake(f, &domain, holds_if, &operand))
 			continue;
 		wrong |= INPUT_BIT(kind);
@@ -251,7 +273,7 @@ weekday_fact(struct arena *arena)
 {
 	static const char text[] = "{\"enum\": [\"Monday\", \"Tuesday\", \"Wednesday\", "
 				   "\"Thursday\", \"Friday\", \"Saturday\", \"Sunday\"]}";
-	struct fact fact = { .types = TYPE_BIT(TYPE_STRING), .field = "time.weekday()" };
+	struct fact fact = { .types = TYPE_BIT(TYPE_STRING), .field = WEEKDAY_CALL };
 	struct value schema;
 
 	MUST(value_from_json(arena, str_from_c(text), NULL, &schema, NULL) == OK);

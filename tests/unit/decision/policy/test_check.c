@@ -135,6 +135,7 @@ static const char *const valid[] = {
 	FLOOR_IF "{ big with input as {\"n\": 3} }\nbig if input.n > 1",
 	FLOOR_IF "f(input.metrics.error_rate)\nf(x) if x > 100\nf(x) if x < 0.5",
 	FLOOR_IF "f(input.metrics.error_rate)\nf(x) if x < 1000",
+	FLOOR_IF "not time.weekday(0) in {\"never\"}",
 	FLOOR_IF "substring(time.weekday(0), 0, 3) == \"Fri\"",
 	FLOOR_IF "substring(input.time, 11, 5) > \"18:00\"",
 	RULES "at_least[\"x\"] := min([input.current_replicas + 1, 8])",
