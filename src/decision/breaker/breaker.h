@@ -164,9 +164,10 @@ bool breaker_verdict_opens(const struct breaker_verdict *verdict, enum verdict_s
 struct breaker_rule_input { /* The `trip` rules at one tick (circuit/breaker_rules.h). */
 	bool exists; /* The bundle has one. */
 	bool matches; /* One matches the calls in the window. */
+	bool ignores_calls; /* The rule reads no metric, so no probe can change its result. */
 	/* While a rule holds the breaker: */
 	bool has_ended; /* No rule matches the calls that have opened it any more. */
-	bool ignores_calls; /* The rule reads no metric, so no probe can change its result. */
+	bool is_replaced; /* The matching rule has another reason than callers get. */
 };
 
 struct breaker_input {

@@ -195,8 +195,12 @@ half_open_tick(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 	bool failing;
 
-	if (!in->evidence.warm)
+	if (!in->evidence.warm) {
+		/* After a restart, the outcomes are lost, and agents do not use the old permits. */
+		if (b->step == 0 && in->tick_ns >= b->open_until_ns)
+			probe_begin(m, "reports of this round are missing");
 		return;
+	}
 	if (b->step != 0) {
 		ramp_tick(m);
 		return;

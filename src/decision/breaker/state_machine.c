@@ -59,6 +59,12 @@ is_adaptive(const struct breaker_ctx *m, enum verdict_source source)
 	return breaker_strategy(m->input->settings, source) == ROW_ADAPTIVE;
 }
 
+static bool
+allows_no_probes(const struct breaker_ctx *m)
+{
+	return m->breaker->source == VERDICT_RULE && m->input->rule.ignores_calls;
+}
+
 bool
 breaker_verdict_opens(const struct breaker_verdict *verdict, enum verdict_source source)
 {
@@ -138,8 +144,11 @@ breaker_open(struct breaker_ctx *m, const char *reason)
 	b->carried = 0;
 	b->demand_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; open for %.1f s", reason,
-	    (double)ns / (double)NS_PER_S);
+	if (allows_no_probes(m))
+		m->ret->reason = arena_printf(m->arena, "%s; open while the rule matches", reason);
+	else
+		m->ret->reason = arena_printf(m->arena, "%s; open for %.1f s", reason,
+		    (double)ns / (double)NS_PER_S);
 	TRACE(m, "open (for %.1f s, opening %llu)", (double)ns / (double)NS_PER_S,
 	    (unsigned long long)b->opens);
 }
@@ -345,12 +354,30 @@ stay_open(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 
 	if (b->state != ROW_OPEN || b->scheduled_ns != 0) {
+		const struct breaker before = *b;
+
+		/* No probe has failed, so the backoff neither applies nor grows. */
+		b->level = 0;
 		breaker_open(m, reason);
+		b->level = before.level;
+		b->failed_rounds = before.failed_rounds;
 	} else if (m->input->tick_ns >= b->open_until_ns) {
 		b->open_until_ns = m->input->tick_ns + open_ns(m, false);
 		m->ret->changed = true;
 		m->ret->reason = reason;
 	}
+}
+
+/* Records a decision, so that callers get the reason of the rule that now keeps the circuit open.
+ * During probes that would withdraw the permits, so the end of the round does it. */
+static void
+announce_rule(struct breaker_ctx *m)
+{
+	if (!m->input->rule.is_replaced || m->ret->changed || m->breaker->state != ROW_OPEN ||
+	    m->breaker->scheduled_ns != 0)
+		return;
+	m->ret->changed = true;
+	m->ret->reason = "this rule now keeps the circuit open";
 }
 
 /* Running one tick */
@@ -421,7 +448,7 @@ state_tick(struct breaker_ctx *m)
 		end_rule(m);
 	else if (b->mode == BREAKER_OBSERVE)
 		observe_tick(m);
-	else if (m->input->rule.ignores_calls)
+	else if (allows_no_probes(m))
 		stay_open(m);
 	else if (b->state == ROW_OPEN && b->scheduled_ns != 0)
 		outage_tick(m);
@@ -462,6 +489,7 @@ breaker_decide(struct arena *arena, const struct breaker_input *input, struct br
 			IGNORE_RESULT(outage_begin(&m));
 	} else if (!input->local) {
 		state_tick(&m);
+		announce_rule(&m);
 	} else if (breaker->state != ROW_CLOSED) {
 		breaker_close(&m, "each agent runs a local breaker");
 	}

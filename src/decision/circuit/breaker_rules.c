@@ -189,6 +189,12 @@ breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen)
 	    { "window", wire_get(rules->input, "window") });
 }
 
+static bool
+has_stored_reason(const struct rule_match *match, struct value frozen)
+{
+	return value_eq(wire_get(frozen, "rule"), value_string_c(match->reason));
+}
+
 /* Replaces the current match with that of the stored metrics. */
 static void
 evaluate_frozen(struct breaker_rules *rules, struct value frozen)
@@ -203,6 +209,14 @@ evaluate_frozen(struct breaker_rules *rules, struct value frozen)
 	rules->opened_by = evaluate_trip(rules, rules->input);
 	add_failures(arena, &rules->results, &rules->opened_by);
 	rules->trip = choose_trip(rules, &rules->opened_by);
+	/* Among rules with metrics, the one that has matched the latest probes stays. */
+	for (size_t i = 0; i < rules->opened_by.matches.n; i++) {
+		const struct rule_match *match = &rules->opened_by.matches.items[i];
+
+		if (is_effective_trip(match) && has_stored_reason(match, frozen) &&
+		    reads_metrics(rules, rules->trip) && !has_stored_reason(rules->trip, frozen))
+			rules->trip = match;
+	}
 }
 
 static bool
@@ -222,10 +236,12 @@ breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker
 
 	in->rule.exists = (set->kinds & RULE_BIT(RULE_TRIP)) != 0;
 	in->rule.matches = rules->trip != NULL;
-	if (!breaker_is_held_by_rule(breaker))
-		return;
-	evaluate_frozen(rules, frozen);
-	in->rule.has_ended = rules->trip == NULL && !was_cancelled(&rules->results);
+	if (breaker_is_held_by_rule(breaker)) {
+		evaluate_frozen(rules, frozen);
+		in->rule.has_ended = rules->trip == NULL && !was_cancelled(&rules->results);
+		in->rule.is_replaced = rules->trip != NULL &&
+		    !has_stored_reason(rules->trip, frozen);
+	}
 	in->rule.ignores_calls = rules->trip != NULL && !reads_metrics(rules, rules->trip) &&
 	    definition_trips(&rules->results, rules->trip->rule);
 }

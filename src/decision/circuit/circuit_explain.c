@@ -263,7 +263,8 @@ circuit_explain(const struct circuit_ctx *d)
 					  "not an outlier");
 	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
-	else if (d->in.rule.ignores_calls && d->previous.mode == BREAKER_AUTO)
+	else if (breaker_is_held_by_rule(&d->previous) && d->in.rule.ignores_calls &&
+	    d->previous.mode == BREAKER_AUTO)
 		buf_add_c(&text, "open without probes for as long as the rule matches");
 	else if (d->previous.scheduled_ns != 0 && d->previous.mode == BREAKER_AUTO)
 		buf_add_c(&text,

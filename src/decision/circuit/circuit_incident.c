@@ -44,7 +44,8 @@ static bool
 probes_failed(const struct circuit_ctx *d)
 {
 	return awaits_probes(&d->previous) && d->previous.state == ROW_HALF_OPEN &&
-	    d->breaker.opens != d->previous.opens;
+	    d->breaker.opens != d->previous.opens &&
+	    !(breaker_is_held_by_rule(&d->breaker) && d->in.rule.ignores_calls);
 }
 
 /* Returns when the breaker left the closed state, which is when it froze its input. */
@@ -130,6 +131,27 @@ incident_update(struct breaker_set *set, const struct circuit_ctx *primary,
 	    .failed_rounds = value_number_from_u64(arena, incident->failed_rounds));
 }
 
+/* Adds the incident's cause, without the name of a rule that the decision already has. */
+static void
+add_cause(const struct breaker_set *set, struct buf *out)
+{
+	struct str cause = set->incident.cause;
+
+	for (const struct circuit_ctx *d = set->items; d < set->items + set->n; d++) {
+		const struct rule_match *winner = rule_results_winner(&d->rules.results);
+		struct arena *arena = d->object.arena;
+		struct str name;
+
+		if (winner == NULL || !d->decision.changed)
+			continue;
+		name = str_from_c(arena_printf(arena,
+		    "%s: ", circuit_scoped_text(d, rule_match_text(arena, winner))));
+		if (str_starts_with(cause, name))
+			cause = str_from(cause.p + name.len, cause.len - name.len);
+	}
+	buf_printf(out, "; cause: " STR_FMT, STR_ARG(cause));
+}
+
 static void
 add_summary(const struct breaker_set *set, struct buf *out)
 {
@@ -146,7 +168,7 @@ add_summary(const struct breaker_set *set, struct buf *out)
 		    (unsigned long long)incident->failed_rounds,
 		    incident->failed_rounds == 1 ? "" : "s");
 	if (!ends && incident->cause.len != 0)
-		buf_printf(out, "; cause: " STR_FMT, STR_ARG(incident->cause));
+		add_cause(set, out);
 }
 
 /* Decisions */
@@ -205,6 +227,8 @@ circuit_only_probes(const struct breaker_set *set)
 
 		if (d->decision.changed &&
 		    !(awaits_probes(&d->previous) && awaits_probes(&d->breaker)))
+			return false;
+		if (d->decision.changed && d->in.rule.is_replaced && d->breaker.state == ROW_OPEN)
 			return false;
 		changed |= d->decision.changed;
 	}

@@ -16,15 +16,24 @@ circuit_agents_max(const struct circuit_ctx *d)
 
 /* The window */
 
-/* Returns true if the window's first histogram starts before the circuit last
- * closed. */
-static bool
-latency_is_old(const struct circuit_ctx *d)
+/* Leaves out a histogram that starts before the circuit closed, because it may have the calls
+ * that opened it. The later ones give a percentile once they have `min_volume` calls. */
+static void
+drop_old_latency(struct circuit_ctx *d)
 {
-	int64_t begin_s = object_tick_s(&d->object) - (int64_t)d->window_s;
+	int64_t at_s = object_tick_s(&d->object), closed_s = d->breaker.since_ns / NS_PER_S;
+	int64_t first_s = (closed_s + HIST_SPAN_S - 1) / HIST_SPAN_S * HIST_SPAN_S;
+	struct window_stats later;
 
-	return d->breaker.opens != 0 &&
-	    begin_s - begin_s % HIST_SPAN_S < d->breaker.since_ns / NS_PER_S;
+	if (at_s - (int64_t)d->window_s >= first_s)
+		return;
+	d->stats.latency = (struct hist){ 0 };
+	if (at_s <= first_s)
+		return;
+	window_store_read(d->object.tick->windows, d->metric_key, (unsigned)(at_s - first_s), at_s,
+	    &later);
+	if (later.sums.requests >= (uint64_t)d->settings.min_volume)
+		d->stats.latency = later.latency;
 }
 
 void
@@ -40,8 +49,8 @@ circuit_window_read(struct circuit_ctx *d)
 	d->window_s = (unsigned)MAX(window_s, 1);
 	window_store_read(tick->windows, d->metric_key, d->window_s, object_tick_s(&d->object),
 	    &d->stats);
-	if (d->breaker.state == ROW_CLOSED && latency_is_old(d))
-		d->stats.latency = (struct hist){ 0 };
+	if (d->breaker.state == ROW_CLOSED && d->breaker.opens != 0)
+		drop_old_latency(d);
 	evidence->warm = window_s >= 1 && window_is_complete(&d->stats);
 	evidence->samples = d->stats.sums.requests;
 	evidence->coverage = d->stats.coverage;

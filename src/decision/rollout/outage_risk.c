@@ -271,7 +271,6 @@ outage_risk_of_request_rules(const struct tick *tick, struct str key,
 	b = admitted_requests(tick, key, after, arena);
 	if (!value_defined(b))
 		return "the per-request rules need too many evaluation steps to be compared";
-	return value_eq(a, b) ?
-	    NULL :
-	    "while the circuit is open, the per-request rules admit other calls";
+	return value_eq(a, b) ? NULL :
+				"the per-request rules change which calls pass an open circuit";
 }

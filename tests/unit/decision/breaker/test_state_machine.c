@@ -266,6 +266,20 @@ TEST(incomplete_windows_do_not_evaluate_probes)
 	bench_free(b);
 }
 
+/* Restarted agents do not use the permits of the interrupted round. */
+TEST(round_with_a_gap_in_its_reports_is_repeated)
+{
+	struct bench *b = half_open(4);
+	struct breaker before = b->breaker;
+
+	b->input.evidence.warm = false;
+	for (unsigned i = 0; i < 15; i++)
+		assert_int_equal(tick(b), ROW_HALF_OPEN);
+	assert_int_equal(b->breaker.generation, before.generation + 1);
+	assert_int_equal(b->breaker.level, before.level);
+	bench_free(b);
+}
+
 TEST(bad_probes_open_it_for_longer)
 {
 	struct bench *b = half_open(4);

@@ -214,6 +214,96 @@ TEST(rule_without_metrics_allows_no_probes_and_ends_at_once)
 	fixture_fini(&w);
 }
 
+static bool
+reason_has(struct fixture *w, const char *text)
+{
+	return strstr(fixture_text(w, w->row, "reason"), text) != NULL;
+}
+
+TEST(reason_names_the_rule_once_and_promises_no_false_end)
+{
+	struct fixture w;
+
+	begin(&w, "{}", FILES(MAINTENANCE));
+	open_it(&w, 1);
+	assert_true(reason_has(&w, "; open while the rule matches"));
+	fixture_fini(&w);
+	begin(&w, "{}", FILES(ERRORS_ABOVE(0.1)));
+	half_open_it(&w, 1);
+	assert_true(reason_has(&w, "open -> half_open: errors (0.rego:2): "));
+	assert_true(reason_has(&w, "; cause: error_rate is 1 ("));
+	fixture_fini(&w);
+}
+
+/* Callers get the reason, in a decision that `regent decisions` does not fold. */
+static void
+assert_takes_over(struct fixture *w, const char *reason)
+{
+	probing_second(w, 1, 0, 0);
+	assert_string_equal(state_of(w), "open");
+	assert_string_equal(winner(w), reason);
+	assert_string_equal(fixture_text(w, fixture_get(w->row, "frozen"), "rule"), reason);
+	assert_false(value_defined(wire_get(fixture_get(w->row, "status"), "probing")));
+	assert_false(reason_has(w, "failed probe"));
+}
+
+TEST(brief_second_rule_is_recorded_and_is_no_failed_round)
+{
+	struct fixture w;
+
+	for (int is_probing = 0; is_probing < 2; is_probing++) {
+		begin(&w, "{\"settings\": {\"max_open_duration\": \"60s\"}}",
+		    FILES(ERRORS_ABOVE(0.1), MAINTENANCE " if input.labels.off"));
+		(is_probing ? half_open_it : open_it)(&w, 1);
+		set_field(&w, "spec",
+		    "{\"labels\": {\"off\": \"yes\"}, "
+		    "\"settings\": {\"max_open_duration\": \"60s\"}}");
+		assert_takes_over(&w, "maintenance");
+		set_field(&w, "spec", "{}");
+		assert_takes_over(&w, "errors");
+		for (int i = 0; i < 6; i++)
+			probing_second(&w, 1, 0, 0);
+		assert_string_equal(state_of(&w), "half_open");
+		fixture_fini(&w);
+	}
+}
+
+static void
+slow_second(struct fixture *w)
+{
+	struct hist_pair pair = { (uint16_t)hist_index(700000), 50 };
+
+	fixture_report(w, "a0",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(w) - 1,
+		.sums.requests = 50,
+		.latency = &pair,
+		.n_latency = 1 });
+	fixture_circuit(w);
+}
+
+TEST(latency_rule_trips_soon_after_a_close)
+{
+	struct fixture w;
+
+	for (int phase_s = 0; phase_s < 10; phase_s++) {
+		begin(&w, "{\"labels\": {\"off\": \"yes\"}}",
+		    FILES(MAINTENANCE
+			" if input.labels.off\n"
+			"trip contains \"slow\" if input.metrics.p99_latency_ms > 600"));
+		open_it(&w, 1);
+		for (int i = 0; i < phase_s; i++)
+			probing_second(&w, 1, 0, 0);
+		set_field(&w, "spec", "{}");
+		probing_second(&w, 1, 0, 0);
+		assert_string_equal(state_of(&w), "closed");
+		for (int i = 0; i < 12 && is_in(&w, "closed"); i++)
+			slow_second(&w);
+		assert_string_equal(winner(&w), "slow");
+		fixture_fini(&w);
+	}
+}
+
 TEST(removed_rule_closes_the_circuit_or_starts_its_ramp)
 {
 	struct fixture w;
@@ -391,6 +481,40 @@ TEST(settings_of_a_rule_end_with_it_and_those_of_the_entry_point_stay)
 	fixture_fini(&w);
 }
 
+TEST(settings_match_at_the_definition_that_holds)
+{
+	static const struct {
+		const char *rules, *match;
+	} cases[] = {
+		{ "settings := {\"retries\": 1} if input.labels.no\n"
+		  "settings := {\"retries\": 2} if input.name",
+		    "{\"retries\":2} (0.rego:3)" },
+		{ "default settings := {\"retries\": 1}\n"
+		  "settings := {\"retries\": count([input.name, 1])}",
+		    "{\"retries\":2} (0.rego:3)" },
+		{ "settings := {\"retries\": 1} if input.labels.no\n"
+		  "default settings := {\"retries\": 2}",
+		    "{\"retries\":2} (0.rego:3)" },
+		{ "settings := {} if input.labels.no\n"
+		  "else := {\"retries\": 2}",
+		    "{\"retries\":2} (0.rego:2)" },
+		{ "settings.timeout := \"1s\" if input.labels.no\n"
+		  "settings.retries.max := 2",
+		    "{\"retries\":{\"max\":2}} (0.rego:3)" },
+	};
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		circuit_fixture(&w, NULL, ROW);
+		activate(&w, FILES(arena_printf(w.arena, "package rules.a\n%s", cases[i].rules)));
+		assert_settings(&w, "{\"retries\": {\"max\": 2}}");
+		assert_int_equal(w.result.rules.matches.n, 1);
+		assert_string_equal(rule_match_text(w.arena, w.result.rules.matches.items),
+		    cases[i].match);
+		fixture_fini(&w);
+	}
+}
+
 TEST(change_of_an_exemption_is_a_risk)
 {
 #define VIP "\nexempt contains \"vip\" if input.request.rank > "
@@ -415,6 +539,8 @@ TEST(change_of_an_exemption_is_a_risk)
 
 		if ((risk != NULL) != cases[i].is_risk)
 			fail_msg("%s", cases[i].after);
+		if (risk != NULL)
+			assert_prefix(risk, "the per-request rules change which calls pass");
 		policy_free(after);
 	}
 	fixture_fini(&w);

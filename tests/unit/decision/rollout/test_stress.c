@@ -436,6 +436,21 @@ TEST(weaker_protection_of_a_dependency_needs_a_review)
 		.held = true });
 }
 
+TEST(unsafe_retries_of_a_rule_need_a_review)
+{
+	static const char *const packages[] = { "rules.a", "teams.shop" };
+	static const char retries[] = "settings := {\"retries\": 3}";
+	struct setup setup = { ROW_CIRCUIT, "teams.other", .rules = "# none" };
+
+	CHECK(&setup, { "", "# none", retries });
+	for (size_t i = 0; i < ARRAY_LEN(packages); i++) {
+		setup = (struct setup){ ROW_CIRCUIT, packages[i], .rules = "# none" };
+		CHECK(&setup, { "call settings", "# none", retries, .held = true });
+		setup.rules = retries;
+		CHECK(&setup, { "call settings", "3", "5", .held = true }, { "", "3", "1" });
+	}
+}
+
 TEST(circuit_starts_from_its_live_rate)
 {
 	const struct setup setup = { ROW_CIRCUIT, "p",
