@@ -137,9 +137,10 @@ MUST_CHECK enum err rego_prepare(struct rego_policy *policy, struct str query,
  * rego_prepare() takes. */
 MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
     struct rego_errors *errors);
-/* Prepares a query for the members that rule `i` alone adds to its document. The rule must have
- * the form `p[key] := value` or `p contains key`. Each solution has two expressions: the key, and
- * the value or true. Solutions may repeat. Fails like rego_prepare(). */
+/* Prepares a query for the members that rule `i` alone adds to its document. The rule must not be
+ * a function or a default, nor have an `else`. Each solution has two expressions: the key, and
+ * the value or true. For `p := value`, the key is true, and for `p.a.b := value` it is "a".
+ * Solutions may repeat. Fails like rego_prepare(). */
 MUST_CHECK enum err rego_prepare_definition(struct rego_policy *policy, size_t i,
     struct rego_query **ret, struct rego_errors *errors);
 

@@ -1,6 +1,7 @@
 """Tests the composable rules of circuits from a bundle to the agent's callers."""
 import http.client
 import json
+import re
 
 import pytest
 from harness.fleet import OK, REFUSED, wait_until, write
@@ -100,6 +101,9 @@ def test_callers_get_the_reason_the_exemption_and_the_settings(dev, tmp_path, sc
         return dev.regent("explain", "circuit", f"{region}/shop/circuit/pay").out
 
     wait_until(lambda: "(errors.rego:3)" in explained(), 60, explained)
+    assert 'settings: {"timeout":"2s"} (errors.rego:8)' in explained()
+    pushed = push(dev, region, tmp_path, FILES)
+    assert re.search(r"settings .*shop.rego:5 +2 ", pushed.out + pushed.err), pushed
 
 
 @pytest.mark.parametrize("package", ["rules.calls", 'teams["my-shop"]'])

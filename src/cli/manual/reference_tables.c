@@ -372,6 +372,8 @@ add_rule_kinds(struct buf *out)
 		if (k->type == RULE_TYPE_NUMBERS)
 			buf_printf(out, "* `%s[REASON] := N` (%s; %g to %g): ", k->name,
 			    objects[k->objects], k->least, k->most);
+		else if (k->type == RULE_TYPE_SETTINGS)
+			buf_printf(out, "* `%s := {...}` (%s): ", k->name, objects[k->objects]);
 		else
 			buf_printf(out, "* `%s contains REASON` (%s): ", k->name,
 			    objects[k->objects]);

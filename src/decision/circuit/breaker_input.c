@@ -308,8 +308,7 @@ circuit_evaluate_rules(struct breaker_set *set)
 	const struct policy *policy = set->items[0].object.tick->active.policy;
 	unsigned kinds = policy_rule_set(policy)->kinds;
 	bool has_warn = (kinds & RULE_BIT(RULE_WARN)) != 0;
-	bool has_rules = has_warn || (kinds & RULE_BIT(RULE_TRIP)) != 0 ||
-	    (policy != NULL && policy->settings_rules.n != 0);
+	bool has_rules = has_warn || (kinds & (RULE_BIT(RULE_TRIP) | RULE_BIT(RULE_SETTINGS))) != 0;
 
 	for (size_t i = 0; i < set->n; i++) {
 		struct circuit_ctx *d = &set->items[i];

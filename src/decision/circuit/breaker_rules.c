@@ -47,6 +47,14 @@ add_failures(struct arena *arena, struct rule_results *to, const struct rule_res
 	to->matches.n = n;
 }
 
+static void
+add_results(struct arena *arena, struct rule_results *to, struct rule_results from)
+{
+	for (size_t i = 0; i < from.matches.n; i++)
+		avec_push(arena, &to->matches, from.matches.items[i]);
+	add_failures(arena, to, &from);
+}
+
 /* Evaluating `trip` */
 
 static const struct rule_metrics *
@@ -147,11 +155,8 @@ static void
 add_trips(struct breaker_rules *rules, struct value input)
 {
 	struct rule_results trips = evaluate_trip(rules, input);
-	struct arena *arena = rules->object->arena;
 
-	add_failures(arena, &rules->results, &trips);
-	for (size_t i = 0; i < trips.matches.n; i++)
-		avec_push(arena, &rules->results.matches, trips.matches.items[i]);
+	add_results(rules->object->arena, &rules->results, trips);
 	rules->trip = choose_trip(rules, &trips);
 	rules->input = input;
 }
@@ -162,7 +167,8 @@ breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object,
 {
 	*rules = (struct breaker_rules){ .object = object,
 		.results = object_evaluate_rules(object, RULE_BIT(RULE_WARN), warn_input) };
-	rules->settings = object_evaluate_settings(object, input, &rules->results);
+	add_results(object->arena, &rules->results,
+	    object_evaluate_rules(object, RULE_BIT(RULE_SETTINGS), input));
 	add_trips(rules, input);
 }
 
@@ -407,8 +413,7 @@ breaker_rules_call_settings(const struct breaker_rules *rules, struct value inpu
 	const char *error = evaluate_call_settings(rules->object, input, &settings);
 	const char *combined_error;
 
-	settings = settings_rules_combine(rules->object->arena, settings, &rules->settings,
-	    &rules->results);
+	settings = settings_rules_combine(rules->object->arena, settings, &rules->results);
 	combined_error = object_check_call_settings(rules->object, settings);
 	if (combined_error != NULL)
 		return combined_error;

@@ -18,7 +18,6 @@
 struct breaker_rules { /* All zeros has no match. */
 	const struct object *object;
 	struct rule_results results;
-	struct package_settings_list settings;
 	/* The `trip` that would open the breaker, or that has opened it, or NULL; and the input
 	 * that it matches. */
 	const struct rule_match *trip;

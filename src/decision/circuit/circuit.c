@@ -427,14 +427,14 @@ settings_value(struct breaker_set *set)
 	else if (value_defined(own) && d->settings_error == NULL &&
 	    d->object.version != active->version)
 		own = none;
-	now = settings_rules_combine(d->object.arena, own, &d->rules.settings, &d->rules.results);
+	now = settings_rules_combine(d->object.arena, own, &d->rules.results);
 	error = object_check_call_settings(&d->object, now);
 	if (error != NULL) {
 		d->settings_error = error;
 		return VALUE_UNDEF;
 	}
 	set->entry_settings = VALUE_UNDEF;
-	if (d->rules.settings.packages.n != 0 && value_defined(now))
+	if (rule_results_highest(&d->rules.results, RULE_SETTINGS) != NULL && value_defined(now))
 		set->entry_settings = value_defined(own) ? own : none;
 	return value_defined(before) && value_eq(now, before) ? VALUE_UNDEF : now;
 }

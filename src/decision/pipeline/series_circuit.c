@@ -469,7 +469,8 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 		half_open && t->s->share != 0 ? value_number_from_double(arena, t->s->share) :
 						VALUE_UNDEF },
 	    { "settings",
-		(decision->changed || t->rules.settings.packages.n != 0) &&
+		(decision->changed ||
+		    rule_results_highest(&t->rules.results, RULE_SETTINGS) != NULL) &&
 			value_defined(settings) ?
 		    value_copy(arena, settings) :
 		    VALUE_UNDEF },

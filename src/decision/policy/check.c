@@ -91,7 +91,6 @@ composable_hint(struct analysis *a, struct str name)
 			return arena_printf(a->arena, "write `%s` in a package rules.NAME",
 			    alternatives[i].instead);
 	nearest_init(&nearest, name);
-	nearest_try(&nearest, STR("settings"));
 	for (int kind = 0; kind < RULE__COUNT; kind++)
 		nearest_try(&nearest, str_from_c(rule_kinds[kind].name));
 	return is_typo(name, nearest.best.p) ? analysis_suggest(a, nearest.best) : NULL;
@@ -130,8 +129,7 @@ check_unused_composable(struct bundle_check *c, const struct definition *d)
 		return;
 	buf_add_c(&names, "remove it, or use one of the names ");
 	for (int kind = 0; kind < RULE__COUNT; kind++)
-		buf_printf(&names, "%s, ", rule_kinds[kind].name);
-	buf_add_c(&names, "settings");
+		buf_printf(&names, "%s%s", kind == 0 ? "" : ", ", rule_kinds[kind].name);
 	analysis_refuse(a, no_effect(a, d, buf_move(a->arena, &names).p));
 }
 
@@ -169,7 +167,8 @@ check_unused_elsewhere(struct bundle_check *c, const struct definition *d)
 
 	if (kind != NULL && (head->contains || head->ref->list.n > 1)) {
 		bool is_common = kind == &rule_kinds[RULE_WARN] ||
-		    kind == &rule_kinds[RULE_EXEMPT] || kind == &rule_kinds[RULE_NEEDS];
+		    kind == &rule_kinds[RULE_EXEMPT] || kind == &rule_kinds[RULE_NEEDS] ||
+		    kind == &rule_kinds[RULE_SETTINGS];
 
 		if (!is_common || is_typo(root, "rules") || is_typo(root, "teams"))
 			analysis_refuse(a, no_effect(a, d, MOVE_HINT));
@@ -340,10 +339,8 @@ evaluated_with(const struct bundle_check *c, const struct definition *d)
 			return INPUT_BIT(INPUT_CIRCUIT);
 		return INPUT_BIT(entry->input);
 	}
-	if (!is_composable(d))
+	if (!is_composable(d) || kind == NULL)
 		return 0;
-	if (kind == NULL)
-		return str_eq_c(name, "settings") ? INPUT_BIT(INPUT_CIRCUIT) : 0;
 	if (kind == &rule_kinds[RULE_EXEMPT])
 		return INPUT_BIT(INPUT_REQUEST);
 	return ((kind->objects & RULE_FOR_TARGETS) != 0 ? INPUT_BIT(INPUT_TARGET) : 0) |

@@ -7,9 +7,8 @@ other_rules_fail(const struct policy *policy, struct rule_request request, const
     struct arena *arena, struct rule_results *results)
 {
 	request.package = package;
-	request.kinds = RULE_BIT(RULE_TRIP) | RULE_BIT(RULE_WARN);
+	request.kinds = ~RULE_BIT(RULE_EXEMPT);
 	rules_evaluate(&policy->rule_set, &request, arena, results);
-	settings_rules_evaluate(policy, &request, arena, results);
 	return rule_results_has_failed(results, package);
 }
 

@@ -51,12 +51,6 @@ bool policy_ref_starts_with(const struct ast_list *ref, const struct ast_list *p
 struct rule_metrics rule_metrics_find(struct arena *arena, const struct rego_policy *rego,
     size_t rego_index);
 
-struct settings_rule { /* The rule `settings` of one package under `rules` or `teams`. */
-	struct rule_origin origin; /* Of its first definition. */
-	struct str namespace; /* Empty for a package of the region. */
-	struct rego_query *query;
-};
-
 struct policy {
 	struct arena *arena; /* Owns `data`. */
 	const char *scaling, *circuit; /* Entry point packages. */
@@ -64,7 +58,6 @@ struct policy {
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
 	struct rule_set rule_set;
-	VEC(struct settings_rule) settings_rules; /* In the arena of `rule_set`. */
 	struct value data;
 	struct rego_precomputed
 	    *precomputed; /* Results that depend only on `data`; NULL in tests. */
@@ -80,29 +73,10 @@ struct policy {
 
 /* Call settings from several packages (settings_rules.c) */
 
-struct package_settings {
-	struct rule_origin origin;
-	struct value settings; /* Valid, and not empty. */
-};
-struct package_settings_list {
-	VEC(struct package_settings) packages;
-};
-
-/* Compiles the policy's `settings_rules`, after its rule set. Appends any errors to `errors`. */
-MUST_CHECK enum err settings_rules_prepare(struct policy *policy, struct rego_errors *errors);
-
-/* Frees their queries. Call it before rule_set_fini(). */
-void settings_rules_free(struct policy *policy);
-
-/* Returns the settings of each package that `request` selects, in `arena`. Appends the packages
- * that fail to `results`. */
-struct package_settings_list settings_rules_evaluate(const struct policy *policy,
-    const struct rule_request *request, struct arena *arena, struct rule_results *results);
-
 /* Merges the valid settings of the entry point, which may be undefined, with those of the
- * packages that have no failure in `results`. Returns undefined if there are none. */
+ * matches in `results`. Returns undefined if there are none. */
 struct value settings_rules_combine(struct arena *arena, struct value of_entry_point,
-    const struct package_settings_list *list, const struct rule_results *results);
+    const struct rule_results *results);
 
 /* Comparing settings (setting_diff.c) */
 
@@ -253,9 +227,6 @@ struct value evaluate_circuit_thresholds(const struct object *object, struct val
  * (120 calls in 30 s)". `detail` is added inside the parentheses. */
 const char *evaluate_circuit_cause(const struct object *object, struct value input,
     const char *detail);
-/* Calls settings_rules_evaluate() for a circuit. */
-struct package_settings_list object_evaluate_settings(const struct object *object,
-    struct value input, struct rule_results *results);
 /* Returns why the call settings `v` cannot be delivered, or NULL. */
 const char *object_check_call_settings(const struct object *object, struct value v);
 /* Evaluates the entry point's call settings into *ret, which is undefined if it has none.

@@ -162,9 +162,6 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	size_t i;
 	enum err e = rule_set_init(&policy->rule_set, policy->rego, errors);
 
-	memset(&policy->settings_rules, 0, sizeof(policy->settings_rules));
-	if (e == OK)
-		e = settings_rules_prepare(policy, errors);
 	for (i = 0; e == OK && i < ARRAY_LEN(queries); i++) {
 		struct buf text = { 0 };
 
@@ -177,7 +174,7 @@ policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
 	find_size_rules(policy, scaling);
 	policy->rules = circuit_rules_analyze(policy->rego, circuit);
 	policy->has_settings = has_rule(policy, circuit, "settings") ||
-	    policy->settings_rules.n != 0;
+	    (policy->rule_set.kinds & RULE_BIT(RULE_SETTINGS)) != 0;
 	policy->has_rollout_rules = has_rule(policy, POLICY_ROLLOUT, "deny");
 	return e;
 }
@@ -189,7 +186,6 @@ policy_queries_free(struct policy *policy)
 		rego_query_free(policy->queries[i]);
 		policy->queries[i] = NULL;
 	}
-	settings_rules_free(policy);
 	rule_set_fini(&policy->rule_set);
 }
 

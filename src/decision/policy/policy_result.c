@@ -462,20 +462,6 @@ locate_settings_error(const struct object *object, const char *text)
 	return text;
 }
 
-struct package_settings_list
-object_evaluate_settings(const struct object *object, struct value input,
-    struct rule_results *results)
-{
-	const struct policy *policy = object->tick->active.policy;
-	struct rule_request request = { .namespace = object->namespace,
-		.scratch = object->scratch };
-
-	if (policy == NULL)
-		return (struct package_settings_list){ 0 };
-	request.eval = eval_options(object, policy, input);
-	return settings_rules_evaluate(policy, &request, object->arena, results);
-}
-
 const char *
 object_check_call_settings(const struct object *object, struct value v)
 {

@@ -50,13 +50,36 @@ constant_reason(const struct ast_head *head)
 	return STR("");
 }
 
-/* Returns true for `name[key] := value` and `name contains key`. Other definitions, such as a
- * default or one with `else`, can only be evaluated as a part of the whole document. */
+/* Returns true for `name[key] := value`, `name contains key` and `settings := value`. Other
+ * definitions, such as a default or one with `else`, can only be evaluated as a part of the whole
+ * document. */
 static bool
-defines_members(const struct ast_rule *ast)
+stands_alone(const struct ast_rule *ast, enum rule_kind kind)
 {
 	return !ast->is_default && ast->else_rule == NULL &&
-	    ast->head.ref->list.n == (ast->head.contains ? 1 : 2);
+	    (kind == RULE_SETTINGS || ast->head.ref->list.n == (ast->head.contains ? 1 : 2));
+}
+
+static enum err
+prepare_queries(struct rule_set *set, struct rego_policy *rego, struct rule *rule,
+    struct rego_errors *errors)
+{
+	const struct rego_options options = { 0 };
+	struct str path = str_from_c(arena_printf(set->arena, "data.%s.%s", rule->origin.package,
+	    rule_kinds[rule->kind].name));
+	enum err e;
+
+	rule->is_document = !stands_alone(rego_policy_rule_ast(rego, rule->rego_index), rule->kind);
+	if (rule->is_document)
+		e = rego_prepare(rego, path, &options, &rule->query, errors);
+	else
+		e = rego_prepare_definition(rego, rule->rego_index, &rule->query, errors);
+	if (e != OK || rule->kind != RULE_SETTINGS)
+		return e;
+	e = rego_prepare(rego, path, &options, &rule->settings, errors);
+	if (e != OK)
+		rego_query_free(rule->query);
+	return e;
 }
 
 /* Adds rule `i` of `rego` to the set if it is a composable rule. */
@@ -83,16 +106,7 @@ add_rule(struct rule_set *set, struct rego_policy *rego, size_t i, struct rego_e
 		.is_team = rule.namespace.len != 0 };
 	rule.reason = constant_reason(&ast->head);
 	rule.metrics = rule_metrics_find(set->arena, rego, i);
-	rule.is_document = !defines_members(ast);
-	if (rule.is_document) {
-		const char *path = arena_printf(set->arena, "%s.%s", info.package,
-		    rule_kinds[rule.kind].name);
-
-		e = rego_prepare(rego, str_from_c(path), &(struct rego_options){ 0 }, &rule.query,
-		    errors);
-	} else {
-		e = rego_prepare_definition(rego, i, &rule.query, errors);
-	}
+	e = prepare_queries(set, rego, &rule, errors);
 	if (e != OK)
 		return e;
 	avec_push(set->arena, &set->rules, rule);
@@ -181,8 +195,10 @@ rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors
 void
 rule_set_fini(struct rule_set *set)
 {
-	for (size_t i = 0; i < set->rules.n; i++)
+	for (size_t i = 0; i < set->rules.n; i++) {
 		rego_query_free(set->rules.items[i].query);
+		rego_query_free(set->rules.items[i].settings);
+	}
 	map_fini(&set->n_packages);
 	arena_free(set->arena);
 	*set = (struct rule_set){ 0 };

@@ -5,6 +5,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "api/row/call_settings.h"
 #include "decision/policy/internal.h"
 
 /* Binary fractions make 0.1 * 30 slightly more than 3, which must not round up to 4. */
@@ -20,6 +21,7 @@ struct package_run { /* The evaluation of one package for one object. */
 	struct arena *arena, *scratch;
 	struct rego_eval eval; /* Its fuel limit is the remaining fuel. */
 	VEC(struct member) members; /* In `scratch`. */
+	struct value settings; /* In `arena`, once a definition of `settings` holds. */
 	struct rule_failure failure; /* Its error is OK while the package has not failed. */
 };
 
@@ -118,8 +120,9 @@ add_document(struct package_run *run, const struct rule *rule, struct value docu
 			add_member(run, rule, document.pairs[i].key, document.pairs[i].val);
 }
 
-static void
-evaluate_definition(struct package_run *run, const struct rule *rule)
+/* Returns no solutions after a failure. */
+static struct rego_results
+run_query(struct package_run *run, const struct rule *rule, const struct rego_query *query)
 {
 	struct rego_errors errors = { .arena = run->arena };
 	struct rego_eval eval = run->eval;
@@ -128,7 +131,7 @@ evaluate_definition(struct package_run *run, const struct rule *rule)
 	enum err e;
 
 	eval.fuel_used = &fuel;
-	e = rego_eval(rule->query, &eval, run->scratch, &solutions, &errors);
+	e = rego_eval(query, &eval, run->scratch, &solutions, &errors);
 	if (run->eval.fuel_used != NULL)
 		*run->eval.fuel_used += fuel;
 	/* A limit of 0 would select the engine's default. */
@@ -136,6 +139,61 @@ evaluate_definition(struct package_run *run, const struct rule *rule)
 		run->eval.limits.fuel -= MIN(fuel, eval.limits.fuel - 1);
 	if (e != OK) {
 		fail_evaluation(run, rule, e, &errors);
+		return (struct rego_results){ 0 };
+	}
+	return solutions;
+}
+
+/* Settings are valid only as a whole, so this reads those of all definitions in the package. */
+static void
+read_settings(struct package_run *run, const struct rule *rule)
+{
+	struct rego_results solutions = run_query(run, rule, rule->settings);
+	struct call_settings parsed;
+	struct diag cause = { 0 };
+	struct value settings;
+
+	if (solutions.n == 0)
+		return;
+	settings = solutions.list[0].exprs[0];
+	if (call_settings_parse(settings, &parsed, &cause) == OK)
+		run->settings = value_to_json_value(run->arena, value_copy(run->arena, settings));
+	else
+		fail(run, rule, ERR_INVAL,
+		    arena_printf(run->scratch, "invalid settings: %s", cause.text));
+}
+
+/* Adds a member for a definition of `settings` that holds. Its reason is what it sets, as JSON. */
+static void
+add_settings(struct package_run *run, const struct rule *rule)
+{
+	struct member member = { .rule = rule };
+	struct value shown, field = value_string(rule->reason);
+	struct buf text = { 0 };
+
+	if (!value_defined(run->settings))
+		read_settings(run, rule);
+	shown = run->settings;
+	if (shown.tag != VALUE_OBJECT || shown.len == 0)
+		return;
+	if (rule->reason.len != 0) { /* As in `settings.timeout := "1s"`. */
+		if (!value_defined(value_get(shown, field)))
+			return;
+		shown = value_object_with(run->scratch, value_object_from(NULL, 0), field,
+		    value_get(shown, field));
+	}
+	value_to_json(shown, JSON_COMPACT, &text);
+	member.reason = buf_move(run->scratch, &text);
+	avec_push(run->scratch, &run->members, member);
+}
+
+static void
+evaluate_definition(struct package_run *run, const struct rule *rule)
+{
+	struct rego_results solutions = run_query(run, rule, rule->query);
+
+	if (rule->kind == RULE_SETTINGS && solutions.n != 0) {
+		add_settings(run, rule);
 		return;
 	}
 	for (size_t i = 0; run->failure.error == OK && i < solutions.n; i++) {
@@ -190,8 +248,11 @@ remove_duplicates(struct package_run *run)
 	qsort(members, run->members.n, sizeof(*members), by_reason);
 	for (size_t i = 1; run->failure.error == OK && i < run->members.n; i++) {
 		const struct member *last = &members[n - 1], *next = &members[i];
+		/* Several definitions can each set a part of `settings.retries`. */
+		bool is_part = next->rule->kind == RULE_SETTINGS && !next->rule->is_document;
 
-		if (last->rule->kind != next->rule->kind || !str_eq(last->reason, next->reason))
+		if (is_part || last->rule->kind != next->rule->kind ||
+		    !str_eq(last->reason, next->reason))
 			members[n++] = *next;
 		else if (last->value != next->value)
 			fail(run, next->rule, ERR_EVAL,
@@ -243,6 +304,7 @@ add_matches(struct package_run *run, const struct rule_set *set, struct rule_res
 			.origin = rule->origin,
 			.rule = (size_t)(rule - set->rules.items),
 			.value = round_value(rule->kind, members[i].value),
+			.settings = rule->kind == RULE_SETTINGS ? run->settings : VALUE_UNDEF,
 			.is_negative = members[i].value < 0 };
 
 		if (i >= RULE_REASONS_MAX && members[i - RULE_REASONS_MAX].rule == rule) {
@@ -333,6 +395,8 @@ rule_results_copy(struct arena *arena, const struct rule_results *results)
 
 		copy_origin(arena, &match.origin);
 		match.reason = arena_strdup(arena, match.reason);
+		if (match.kind == RULE_SETTINGS)
+			match.settings = value_copy(arena, match.settings);
 		if (match.overruled_by != NULL)
 			match.overruled_by = arena_strdup(arena, match.overruled_by);
 		avec_push(arena, &copy.matches, match);

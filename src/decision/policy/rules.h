@@ -41,7 +41,7 @@ enum {
 #define RULE_LIMITS (RULE_HOLDS | RULE_BIT(RULE_AT_LEAST) | RULE_BIT(RULE_AT_MOST))
 
 enum rule_objects { RULE_FOR_TARGETS = 1, RULE_FOR_CIRCUITS = 2, RULE_FOR_BOTH = 3 }; /* A mask. */
-enum rule_result_type { RULE_TYPE_NUMBERS, RULE_TYPE_REASONS };
+enum rule_result_type { RULE_TYPE_NUMBERS, RULE_TYPE_REASONS, RULE_TYPE_SETTINGS };
 
 struct rule_kind_info { /* A row of rule_kinds.def. */
 	const char *name;
@@ -80,6 +80,7 @@ struct rule { /* One definition. */
 	/* The remaining fields are private. */
 	struct rego_query *query;
 	bool is_document; /* The query gives the whole set or object, instead of its members. */
+	struct rego_query *settings; /* For `settings`: gives those of the whole package. */
 };
 
 /* All zeros is an empty set. It is immutable, so threads can share it. */
@@ -128,6 +129,7 @@ struct rule_match {
 	size_t rule; /* The index of the definition in its rule_set. */
 	const char *reason; /* One line of at most RULE_REASON_MAX bytes. */
 	double value; /* Whole replicas, or the factor of `headroom`; 0 for a set of reasons. */
+	struct value settings; /* For `settings`: those of its package, which are valid. */
 	bool is_negative; /* The rule gave a number below 0. */
 	unsigned n_omitted; /* In a definition's last match: its reasons beyond RULE_REASONS_MAX. */
 	enum rule_effect effect;

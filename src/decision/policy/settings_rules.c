@@ -1,4 +1,4 @@
-/* The rule `settings` of the packages under `rules` and `teams`, and how the results combine.
+/* Combines the valid `settings` of the packages under `rules` and `teams`.
  *
  *   rules.a     {"timeout": "2s", "retries": 3}
  *   rules.b     {"retries": 1}
@@ -13,114 +13,6 @@
 #include "api/row/call_settings.h"
 #include "decision/policy/internal.h"
 #include "value/duration.h"
-
-/* Finding the rules */
-
-/* Returns true if rule `i` defines `settings` under `rules` or `teams`, and sets *ret_namespace
- * like rule_module_scope(). */
-static bool
-is_settings_rule(const struct rego_policy *rego, size_t i, struct str *ret_namespace)
-{
-	const struct ast_rule *ast = rego_policy_rule_ast(rego, i);
-
-	return !ast->head.has_args &&
-	    str_eq_c(policy_ref_part(&ast->head.ref->list, 0), "settings") &&
-	    rule_module_scope(ast->module, ret_namespace);
-}
-
-enum err
-settings_rules_prepare(struct policy *policy, struct rego_errors *errors)
-{
-	struct arena *arena = policy->rule_set.arena;
-	struct map packages = { 0 };
-	enum err e = OK;
-
-	for (size_t i = 0; e == OK && i < rego_policy_n_rules(policy->rego); i++) {
-		struct rego_rule_info info = rego_policy_rule(policy->rego, i);
-		struct settings_rule rule = { .query = NULL };
-
-		if (!is_settings_rule(policy->rego, i, &rule.namespace) ||
-		    map_put(&packages, str_from_c(info.package), policy) != NULL)
-			continue;
-		rule.origin = (struct rule_origin){ .package = info.package + strlen("data."),
-			.file = info.file,
-			.line = info.row,
-			.is_team = rule.namespace.len != 0 };
-		e = rego_prepare(policy->rego,
-		    str_from_c(arena_printf(arena, "%s.settings", info.package)),
-		    &(struct rego_options){ 0 }, &rule.query, errors);
-		if (e == OK)
-			avec_push(arena, &policy->settings_rules, rule);
-	}
-	map_fini(&packages);
-	return e;
-}
-
-void
-settings_rules_free(struct policy *policy)
-{
-	for (size_t i = 0; i < policy->settings_rules.n; i++)
-		rego_query_free(policy->settings_rules.items[i].query);
-	policy->settings_rules.n = 0;
-}
-
-/* Evaluation */
-
-/* Returns the rule's result in `arena`. Returns undefined if it has none, or after appending a
- * failure to `results`. */
-static struct value
-evaluate_rule(const struct settings_rule *rule, const struct rule_request *request,
-    struct arena *arena, struct rule_results *results)
-{
-	struct rule_failure failure = { .origin = rule->origin };
-	struct rego_errors errors = { .arena = arena };
-	struct call_settings parsed;
-	struct value v = VALUE_UNDEF;
-	struct diag cause = { 0 };
-
-	arena_reset(request->scratch);
-	failure.error = rego_eval_value(rule->query, &request->eval, request->scratch, &v, &errors);
-	if (failure.error != OK) {
-		failure.text = errors.list.n == 0 ? err_text(failure.error) :
-						    errors.list.items[0].text;
-	} else if (call_settings_parse(v, &parsed, &cause) != OK) {
-		failure.error = ERR_INVAL;
-		failure.text = arena_printf(arena, "invalid settings: %s", cause.text);
-	} else {
-		return value_defined(v) ? value_to_json_value(arena, value_copy(arena, v)) : v;
-	}
-	failure.text = one_line(arena, utf8_to_valid(arena, str_from_c(failure.text)));
-	avec_push(arena, &results->failures, failure);
-	return VALUE_UNDEF;
-}
-
-struct package_settings_list
-settings_rules_evaluate(const struct policy *policy, const struct rule_request *request,
-    struct arena *arena, struct rule_results *results)
-{
-	struct package_settings_list list = { 0 };
-
-	for (size_t i = 0; i < policy->settings_rules.n; i++) {
-		const struct settings_rule *rule = &policy->settings_rules.items[i];
-		struct package_settings result = { .origin = rule->origin };
-		struct rule_request limited = *request;
-
-		if (rule->origin.is_team && !str_eq(rule->namespace, request->namespace))
-			continue;
-		if (request->package != NULL && strcmp(request->package, rule->origin.package) != 0)
-			continue;
-		if (rule_results_has_failed(results, rule->origin.package))
-			continue;
-		limited.eval.limits.fuel = rule_set_fuel(&policy->rule_set, rule->namespace,
-		    request->eval.limits.fuel);
-		result.settings = evaluate_rule(rule, &limited, arena, results);
-		if (result.settings.tag == VALUE_OBJECT && result.settings.len != 0)
-			avec_push(arena, &list.packages, result);
-	}
-	return list;
-}
-
-/* Combining results, which are all valid */
 
 static int64_t
 duration_ns(struct value duration)
@@ -225,17 +117,16 @@ reconcile_backoff(struct arena *arena, struct value settings, struct value regio
 
 struct value
 settings_rules_combine(struct arena *arena, struct value of_entry_point,
-    const struct package_settings_list *list, const struct rule_results *results)
+    const struct rule_results *results)
 {
 	struct value region = VALUE_UNDEF, team = VALUE_UNDEF;
 
-	for (size_t i = 0; i < list->packages.n; i++) {
-		const struct package_settings *package = &list->packages.items[i];
-		struct value *layer = package->origin.is_team ? &team : &region;
+	for (size_t i = 0; i < results->matches.n; i++) {
+		const struct rule_match *match = &results->matches.items[i];
+		struct value *layer = match->origin.is_team ? &team : &region;
 
-		if (!rule_results_has_failed(results, package->origin.package))
-			*layer = merge_members(arena, NULL, *layer, package->settings,
-			    STRICTER_WINS);
+		if (match->kind == RULE_SETTINGS)
+			*layer = merge_members(arena, NULL, *layer, match->settings, STRICTER_WINS);
 	}
 	if (!value_defined(region) && !value_defined(team))
 		return of_entry_point;

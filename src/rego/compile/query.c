@@ -293,7 +293,9 @@ compile_definition_query(struct arena *arena, const struct ast_rule *rule,
 	struct compiler c = { .arena = arena };
 	const struct str names[] = { STR("$key"), STR("$value") };
 	const struct ast_loc locs[] = { head->loc, head->loc };
-	struct ast_term *terms[] = { head->contains ? head->key : head->ref->list.items[1],
+	struct ast_term *key = head->ref->list.n > 1 ? head->ref->list.items[1] :
+						       make_true(&c, &head->loc);
+	struct ast_term *terms[] = { head->contains ? head->key : key,
 		head->contains ? make_true(&c, &head->loc) : head->value };
 	struct ast_body body = { .n = rule->body.n };
 

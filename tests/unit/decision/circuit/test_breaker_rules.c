@@ -243,7 +243,7 @@ assert_takes_over(struct fixture *w, const char *reason)
 	assert_string_equal(state_of(w), "open");
 	assert_string_equal(winner(w), reason);
 	assert_string_equal(fixture_text(w, fixture_get(w->row, "frozen"), "rule"), reason);
-	assert_false(value_defined(wire_get(fixture_get(w->row, "status"), "probing")));
+	assert_false(value_defined(fixture_get(fixture_get(w->row, "status"), "probing")));
 	assert_false(reason_has(w, "failed probe"));
 }
 

@@ -62,10 +62,12 @@ static struct policy *
 compile(struct fixture *w, const struct setup *setup, const struct change *change)
 {
 	const char *entry = arena_printf(w->arena, "data.%s", setup->package);
+	bool is_composable = str_starts_with(str_from_c(entry), STR("data.rules.")) ||
+	    str_starts_with(str_from_c(entry), STR("data.teams."));
 	struct rego_source sources[ARRAY_LEN(setup->files)];
 	struct bundle bundle = { .sources = sources,
 		.scaling = setup->kind == ROW_TARGET ? entry : "data.none",
-		.circuit = setup->kind == ROW_CIRCUIT ? entry : "data.none",
+		.circuit = setup->kind == ROW_CIRCUIT && !is_composable ? entry : "data.none",
 		.data = value_merge(w->arena, fixture_json(w, change->data ? change->data : "{}"),
 		    fixture_json(w, setup->data ? setup->data : "{}")) };
 	struct rego_errors errors = { .arena = w->arena };
