@@ -111,3 +111,21 @@ def test_misspelled_setting_is_refused(dev, tmp_path, package):
     source = f'package {package}\n\nsettings := {{"timout": "1s"}}\n'
     pushed = push(dev, "misspelled", tmp_path, {"c.rego": source})
     assert pushed.code == REFUSED and "c.rego:3" in pushed.err, pushed
+
+
+def test_agent_that_restarts_during_probes_admits_calls_again(dev, tmp_path):
+    """Its permits are void, so its callers have no outcome to report."""
+    assert push(dev, "restart", tmp_path, {"errors.rego": FILES["errors.rego"]}).code == OK
+    spec = {"service": "pay", "settings": {"open_duration": "1s", "probe_timeout": "3s"}}
+    put = dev.regent("circuit", "put", "restart/shop/circuit/pay", "-", stdin=json.dumps(spec))
+    assert put.code == OK, put
+    agent = dev.agent("restart", "restart")
+    wait_until(lambda: agent.peek("pay").get("settings"), 60, "the agent has the circuit")
+    agent.outcomes(
+        {"circuit": "pay", "ok": False, "count": 4}, {"circuit": "pay", "ok": True, "count": 100}
+    )
+    wait_until(lambda: agent.peek("pay")["state"] == "half_open", 60, "probes begin")
+    agent.stop()
+    agent.start()
+    wait_until(lambda: agent.peek("pay").get("state") == "half_open", 60, "the agent is back")
+    wait_until(lambda: check(agent, "guest")[0], 60, "a call passes")

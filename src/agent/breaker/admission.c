@@ -682,6 +682,15 @@ admission_record_started(struct breakers *breakers, struct str key, uint64_t gen
 	inflight_count_admitted(breakers, key, generation, tick, n, clock_wall_ns() / NS_PER_S);
 }
 
+static bool
+has_void_permits(const struct breakers *breakers, const struct admission_result *result)
+{
+	const struct permit_pool *pool = map_get(&breakers->permit_pools,
+	    pool_key(breakers, result->key));
+
+	return pool != NULL && pool->inherited && pool->generation == result->generation;
+}
+
 /* Tracks an admitted call as in flight. Counts a denied call as demand on the
  * service's targets, and on the circuit unless no outcomes are reported for it. */
 static void
@@ -701,7 +710,8 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 	}
 	rejected_demand_add(breakers, result->key, 1);
 	concurrency_add_outcome(breakers, result->key, &denial);
-	if (!inflight_callers_report(breakers, result->key))
+	/* Without permits no caller has an outcome to report, and only demand ends the round. */
+	if (!inflight_callers_report(breakers, result->key) && !has_void_permits(breakers, result))
 		return;
 	local_trip_record(breakers, result->key, TRIP_NO_PROCESS,
 	    &(struct trip_calls){ .rejected = 1 }, clock_wall_ns());

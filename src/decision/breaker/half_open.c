@@ -196,8 +196,9 @@ half_open_tick(struct breaker_ctx *m)
 	bool failing;
 
 	if (!in->evidence.warm) {
-		/* After a restart, the outcomes are lost, and agents do not use the old permits. */
-		if (b->step == 0 && in->tick_ns >= b->open_until_ns)
+		/* After a restart, the outcomes are lost, and agents do not use the old permits.
+		 * Demand shows that they are connected again, and so will use new ones. */
+		if (b->step == 0 && in->demand && in->tick_ns >= b->open_until_ns)
 			probe_begin(m, "reports of this round are missing");
 		return;
 	}

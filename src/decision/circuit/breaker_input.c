@@ -244,6 +244,12 @@ demand_read(struct circuit_ctx *d)
 	window_store_read(d->object.tick->windows, d->metric_key, (unsigned)window_s, at_s, &stats);
 	d->probe_stats = arena_memdup(d->object.arena, &stats, sizeof(stats));
 	d->in.evidence.warm = window_is_complete(&stats);
+	/* Calls before a gap in the reports do not show that there are callers now. */
+	if (!d->in.evidence.warm) {
+		window_store_read(d->object.tick->windows, d->metric_key, 1, at_s, &stats);
+		d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
+		return;
+	}
 	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
 	/* If callers do not consult the circuit, their ordinary calls serve as
 	 * probes. */

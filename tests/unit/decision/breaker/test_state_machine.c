@@ -273,7 +273,12 @@ TEST(round_with_a_gap_in_its_reports_is_repeated)
 	struct breaker before = b->breaker;
 
 	b->input.evidence.warm = false;
+	b->input.demand = false;
 	for (unsigned i = 0; i < 15; i++)
+		assert_int_equal(tick(b), ROW_HALF_OPEN);
+	assert_int_equal(b->breaker.generation, before.generation);
+	b->input.demand = true;
+	for (unsigned i = 0; i < 5; i++)
 		assert_int_equal(tick(b), ROW_HALF_OPEN);
 	assert_int_equal(b->breaker.generation, before.generation + 1);
 	assert_int_equal(b->breaker.level, before.level);
