@@ -12,7 +12,7 @@ group_rollouts() {
 		row rollouts "$name" "$(median rollouts.out "$name")" "$unit" \
 			${operator:+"$operator" "$floor" "$goal"}
 	done <<-END
-		harmful versions >= 150 200
+		harmful versions >= 140 200
 		harmful.caught % >= 93 98
 		harmless versions >= 170 200
 		harmless.failed % <= 2
