@@ -27,6 +27,7 @@ struct fixture {
 	size_t streamed;
 	bool free_in_callback;
 	size_t n_later, later_wanted;
+	uv_timer_t *reply_timer; /* Of the latest deferred request. */
 };
 
 static void
@@ -88,6 +89,7 @@ serve_later(void *owner, const struct http_request *request, struct http_respons
 	assert_int_equal(uv_timer_init(&f->loop, &delay->timer), 0);
 	delay->timer.data = delay;
 	uv_timer_start(&delay->timer, delay_over, 20, 0);
+	f->reply_timer = &delay->timer;
 	f->n_later++;
 	if (f->n_later == f->later_wanted)
 		uv_stop(&f->loop);
@@ -558,9 +560,12 @@ TEST(server_stop_fails_deferred_requests)
 	f->later_wanted = 1;
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	assert_int_equal(f->n_results, 0);
+	/* On a busy machine, the reply could otherwise overtake the stop. */
+	uv_timer_stop(f->reply_timer);
 	http_server_free(f->server);
 	f->server = NULL;
 	wait_replies(f, 1);
+	delay_over(f->reply_timer);
 	assert_true(f->results[0].status == 503 || f->results[0].e == ERR_IO);
 	fixture_free(f);
 }
