@@ -60,7 +60,8 @@ add_winner(const struct target_ctx *d, uint32_t desired, struct buf *text)
 	    rule_match_text(d->object.arena, winner));
 	if (load.outcome == POLICY_DEFINED && load.replicas != desired)
 		add_clause(text, "the load needs %u", load.replicas);
-	if (d->need.rule != NULL && d->need.rule != winner)
+	if (d->need.rule != NULL && d->need.rule != winner &&
+	    d->in.proposal.replicas > load.replicas)
 		add_rule_of_need(d, text);
 }
 
