@@ -163,7 +163,7 @@ TEST(dry_run_treats_circuits_as_closed)
 		{ "open := false", NULL, NULL },
 		{ "admit := 0.3", "closed", "30% admitted" },
 		{ "decision := \"deny\"", "30% admitted", "open" },
-		{ "decision := \"dney\"", "open",
+		{ "decision := lower(\"DNEY\")", "open",
 		    "decision has the unsupported value \\\"dney\\\"" },
 		{ "open := false # again", NULL, NULL },
 	};
