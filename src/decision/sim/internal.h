@@ -237,7 +237,7 @@ bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
 bool sim_object_event(struct sim_object *sim_object, int64_t at_ms,
     const struct pipeline_observed *observed, struct tick_result *ret);
 /* Runs that tick, like driver_tick(). Returns ERR_EVAL if the policy or one of its packages
- * failed. A real cluster would go on, but the policy's author needs to know. */
+ * failed. A real cluster would continue, but the policy's author needs to know. */
 MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
     const struct pipeline_observed *observed, struct tick_result *ret, struct diag *diag);
 /* Passes a change to the `decided` callback, if there is one. */

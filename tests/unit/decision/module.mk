@@ -43,7 +43,7 @@ decision_tests = \
 	tests/unit/decision/rollout/test_outcomes \
 	tests/unit/decision/rollout/test_stress \
 	tests/unit/decision/scaling/test_guard_chain \
-	tests/unit/decision/scaling/test_limits \
+	tests/unit/decision/scaling/test_timing_guards \
 	tests/unit/decision/scaling/test_trial \
 	tests/unit/decision/settings/test_schedule \
 	tests/unit/decision/settings/test_settings \
@@ -117,7 +117,7 @@ tests_unit_decision_rollout_test_canary_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_outcomes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_stress_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_guard_chain_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_limits_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_scaling_test_timing_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_trial_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_schedule_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_settings_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

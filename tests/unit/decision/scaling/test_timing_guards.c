@@ -1,4 +1,4 @@
-/* Tests of the rate, cooldown, zero and freeze guards. */
+/* Tests of the rate, cooldown and zero guards, and of the limit freeze. */
 #include "unit/decision/scaling/fixture.h"
 
 enum { ROUNDS = 200, TICKS = 200 };
