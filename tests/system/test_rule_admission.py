@@ -292,6 +292,12 @@ def test_spec_that_contradicts_the_region_needs_its_author(region):
     held(region.put(user="team", min=20, mode="observe"), "min 20")
 
 
+def test_dry_run_shows_the_state_of_an_idle_circuit(region):
+    region.add_circuit()
+    result = region.push("--dry-run", maintenance='trip contains "maintenance"')
+    assert re.search(r"circuit/pay +closed +open", result.out + result.err), result
+
+
 def test_team_cannot_escape_by_making_a_package_fail(region):
     ok(region.push(limit=CEILING % 14 + '\nat_least["pool"] := input.spec.parameters.pool'))
     edits = {"min": 30, "parameters": {"pool": "many"}}

@@ -559,8 +559,10 @@ static const char *
 result_text(struct arena *arena, const struct difference *d, int side)
 {
 	uint32_t n = d->results[side];
+	/* Without calls, a circuit has no default verdict, but a rule can still match. */
+	bool is_idle_circuit = d->kind == ROW_CIRCUIT && d->failures[side] == TICK_UNDEFINED;
 
-	if (d->failures[side] != TICK_OK)
+	if (d->failures[side] != TICK_OK && !is_idle_circuit)
 		return side == AFTER ? arena_strdup(arena, d->error) :
 				       tick_failure_name(d->failures[side]);
 	if (d->kind == ROW_TARGET)
