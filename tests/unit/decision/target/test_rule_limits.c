@@ -2,6 +2,7 @@
 #include "unit/decision/pipeline/fixture.h"
 
 #define KEY "eu/shop/deployment/web"
+#define SCALING "package scaling\n"
 #define REGION "package rules.a\n"
 #define OTHER "\npackage rules.b\n"
 #define TEAM "\npackage teams.shop\n"
@@ -161,12 +162,10 @@ TEST(limits_act_at_the_first_tick_in_their_order)
 		{ REGION FAILS OTHER "at_most.x := 9", SPEC, 120, 9 },
 		{ REGION FAILS TEAM "at_most.x := 9", SPEC, 120, 9 },
 		/* Rules apply on top of desired_replicas. */
-		{ "package scaling\ndesired_replicas := 30" OTHER "at_most.x := 15", SPEC, 120,
-		    15 },
-		{ "package scaling\ndesired_replicas := 14" OTHER "needs.x := 15", SPEC, 300, 15 },
-		{ "package scaling\ndesired_replicas := 5 if input.labels.no", SPEC, 300, 30 },
-		{ "package scaling\ndesired_replicas := \"x\"" OTHER "at_most.x := 8", SPEC, 120,
-		    8 },
+		{ SCALING "desired_replicas := 30" OTHER "at_most.x := 15", SPEC, 120, 15 },
+		{ SCALING "desired_replicas := 14" OTHER "needs.x := 15", SPEC, 300, 15 },
+		{ SCALING "desired_replicas := 5 if input.labels.no", SPEC, 300, 30 },
+		{ SCALING "desired_replicas := \"x\"" OTHER "at_most.x := 8", SPEC, 120, 8 },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -274,7 +273,7 @@ TEST(rule_that_loses_its_metric_keeps_the_size_until_it_returns)
 		REGION "at_least.x := 16 * object.get(input.metrics, \"cpu_avg\", 0)",
 		REGION "at_least.x := 12" WHILE_BUSY TEAM "at_most.x := 3",
 		REGION "at_least.x := 20" WHILE_BUSY OTHER "at_most.x := 12" TEAM "at_most.x := 3",
-		"package scaling\ndesired_replicas := 12" WHILE_BUSY,
+		SCALING "desired_replicas := 12" WHILE_BUSY,
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
