@@ -198,15 +198,8 @@ call_and_print_rules(const struct client_options *options, struct arena *arena, 
     struct value args, struct str body, struct value *ret)
 {
 	struct client_response response;
-	struct client *client;
-	enum exit_code code = client_open(options, arena, &client);
+	enum exit_code code = client_exchange(options, arena, cmd, args, body, &response);
 
-	if (code != EXIT_OK)
-		return code;
-	code = client_send_request(client, cmd, args, body);
-	if (code == EXIT_OK)
-		code = client_receive_response(client, false, &response);
-	client_close(client);
 	if (code != EXIT_OK)
 		return code;
 	if (!options->json)

@@ -572,10 +572,9 @@ client_set_arena(struct client *client, struct arena *arena)
 }
 
 enum exit_code
-client_call(const struct client_options *options, struct arena *arena, const char *cmd,
-    struct value args, struct str body, struct value *ret_result)
+client_exchange(const struct client_options *options, struct arena *arena, const char *cmd,
+    struct value args, struct str body, struct client_response *ret)
 {
-	struct client_response response;
 	struct client *client;
 	enum exit_code code = client_open(options, arena, &client);
 
@@ -583,11 +582,24 @@ client_call(const struct client_options *options, struct arena *arena, const cha
 		return code;
 	code = client_send_request(client, cmd, args, body);
 	if (code == EXIT_OK)
-		code = client_wait_response(client, false, &response);
-	if (code == EXIT_OK)
-		*ret_result = response.result;
+		code = client_receive_response(client, false, ret);
 	client_close(client);
 	return code;
+}
+
+enum exit_code
+client_call(const struct client_options *options, struct arena *arena, const char *cmd,
+    struct value args, struct str body, struct value *ret_result)
+{
+	struct client_response response = { .code = OK };
+	enum exit_code code = client_exchange(options, arena, cmd, args, body, &response);
+
+	if (code != EXIT_OK)
+		return code;
+	if (response.code != OK)
+		return client_print_rejection(&response);
+	*ret_result = response.result;
+	return EXIT_OK;
 }
 
 enum exit_code

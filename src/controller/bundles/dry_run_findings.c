@@ -182,7 +182,7 @@ evaluate_circuit_rules(const struct run *run, const struct finding *f, int side)
 	struct pipeline_circuit_preview preview;
 	struct tick tick = *run->tick;
 
-	if (rule_side_set(&empty)->rules.n == 0)
+	if (policy_rule_set(empty.policy)->rules.n == 0)
 		return empty;
 	tick.active = f->object->versions[side];
 	pipeline_preview_circuit(&tick, f->object->rows[side], run->scratch, &preview);

@@ -17,14 +17,6 @@ struct rule_counts {
 	bool is_document;
 };
 
-const struct rule_set *
-rule_side_set(const struct rule_side *side)
-{
-	static const struct rule_set none;
-
-	return side->policy == NULL ? &none : policy_rule_set(side->policy);
-}
-
 bool
 rule_runs_for(const struct rule *rule, const struct rule_comparison *object)
 {
@@ -49,9 +41,7 @@ rule_counts_new(struct arena *arena, const struct policy_active versions[SIDES],
 	counts->is_document = is_document;
 	for (int side = 0; side < SIDES; side++) {
 		/* A bundle that does not compile before a document still has the same rules. */
-		const struct rule_side version = { versions[is_document ? AFTER : side].policy };
-
-		counts->sets[side] = rule_side_set(&version);
+		counts->sets[side] = policy_rule_set(versions[is_document ? AFTER : side].policy);
 		counts->by_rule[side] = arena_zalloc(arena,
 		    counts->sets[side]->rules.n * sizeof(struct rule_count));
 	}

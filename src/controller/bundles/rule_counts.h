@@ -21,9 +21,6 @@ struct rule_comparison { /* The rules of one object on both sides of a change. *
 	struct rule_side sides[SIDES];
 };
 
-/* Returns the rules of the side's policy, which may be none. */
-const struct rule_set *rule_side_set(const struct rule_side *side);
-
 /* Returns true if a tick evaluates `rule` for the object. */
 bool rule_runs_for(const struct rule *rule, const struct rule_comparison *object);
 

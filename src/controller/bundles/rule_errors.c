@@ -40,7 +40,7 @@ remove_error(struct rego_errors *errors, const char *text)
 static const char *
 find_new_error(const struct examination *x, const struct rule *rule)
 {
-	const struct rule_set *before = rule_side_set(&x->object->sides[BEFORE]);
+	const struct rule_set *before = policy_rule_set(x->object->sides[BEFORE].policy);
 	struct rego_errors errors = collect_errors(x, AFTER, rule);
 	const struct rego_error *error = errors.list.items;
 
@@ -99,7 +99,7 @@ rule_error_find(struct rule_error_search *search, const struct rule_comparison *
 {
 	const struct examination x = { search, object, tick_ns, arena };
 	const struct rule_side *after = &object->sides[AFTER];
-	const struct rule_set *set = rule_side_set(after);
+	const struct rule_set *set = policy_rule_set(after->policy);
 	struct rule_error found = { 0 };
 
 	for (size_t i = 0; found.ended == NULL && i < set->rules.n; i++) {

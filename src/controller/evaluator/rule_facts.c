@@ -80,8 +80,7 @@ add_winner(struct rule_facts *facts, const struct rule_match *winner, uint32_t d
 
 	buf_printf(&text, "%s (%s:%u)", winner->reason, winner->origin.file, winner->origin.line);
 	facts->texts[RULE_FACT_WINNER] = take_text(&text);
-	facts->is_decided_by_limit = winner->kind >= RULE_NO_SCALE_IN &&
-	    winner->kind <= RULE_AT_MOST;
+	facts->is_decided_by_limit = (RULE_BIT(winner->kind) & RULE_LIMITS) != 0;
 	add_target_match(facts, winner, desired);
 }
 

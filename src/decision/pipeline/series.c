@@ -150,10 +150,8 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 		{ "deployment", value_string(object->name) },
 		{ "time", time_value(s->arena, s->tick.tick_ns) },
 		{ "history", history_value(s->arena, &s->memory) },
-		{ "labels",
-		    object->labels.tag == VALUE_OBJECT ? object->labels :
-							 value_object_from(NULL, 0) },
-		{ "service", row_text(object->service) }, { "metrics", value_object_from(NULL, 0) },
+		{ "labels", input_labels(object) }, { "service", row_text(object->service) },
+		{ "metrics", value_object_from(NULL, 0) },
 		{ "spec", spec_value(s->arena, &s->target.spec, in) },
 		{ "current_replicas", value_int(s->desired) }));
 	target_note_missing_agents(d);

@@ -5,8 +5,8 @@
 
 /* Common fields */
 
-static struct value
-get_labels(const struct object *object)
+struct value
+input_labels(const struct object *object)
 {
 	return object->labels.tag == VALUE_OBJECT ? object->labels : value_object_from(NULL, 0);
 }
@@ -221,7 +221,7 @@ input_target(struct object *object, const struct target_windows *windows, struct
 	    { "deployment", value_string(object->name) },
 	    { "existing_replicas", in->requested_known ? value_int(in->existing) : VALUE_UNDEF },
 	    { "history", history_value(arena, memory) }, { "kind", value_string(object->kind) },
-	    { "labels", get_labels(object) },
+	    { "labels", input_labels(object) },
 	    { "metrics", target_metrics(arena, &windows->long_window, queried) },
 	    { "namespace", value_string(object->namespace) },
 	    { "ready_replicas", in->ready_known ? value_int(in->ready) : VALUE_UNDEF },
@@ -273,7 +273,7 @@ input_circuit(struct object *object, const struct window_stats *stats,
 	    { "service", value_string(service.len != 0 ? service : object->name) },
 	    { "zone", row_text(object->zone.len != 0 ? object->zone : object->circuit->spec.zone) },
 	    { "zones", object->zones }, { "instance", row_text(object->instance) },
-	    { "labels", get_labels(object) }, { "circuit", circuit }, { "metrics", metrics },
+	    { "labels", input_labels(object) }, { "circuit", circuit }, { "metrics", metrics },
 	    { "window", window_value(arena, stats, VALUE_UNDEF) },
 	    { "time", time_value(arena, object->tick->tick_ns) });
 }

@@ -240,6 +240,8 @@ struct target_windows {
 	struct window_stats long_window, short_window;
 };
 
+/* Returns input.labels, which is an empty object if the spec has none. */
+struct value input_labels(const struct object *object);
 /* Builds `input.history` from the past decisions. */
 struct value history_value(struct arena *arena, const struct scale_memory *memory);
 /* Returns input.spec, which borrows from `spec`. */

@@ -69,12 +69,10 @@ static void
 read_rules(struct stress *s, const struct rule_results *rules)
 {
 	const struct rule_match *winner = rule_results_winner(rules);
+	const struct rule_match *headroom = rule_results_highest(rules, RULE_HEADROOM);
 
 	s->winner = winner == NULL ? 0 : RULE_BIT(winner->kind);
-	s->headroom = 1;
-	for (size_t i = 0; i < rules->matches.n; i++)
-		if (rules->matches.items[i].kind == RULE_HEADROOM)
-			s->headroom = MAX(s->headroom, rules->matches.items[i].value);
+	s->headroom = headroom == NULL ? 1 : headroom->value;
 }
 
 bool
