@@ -41,6 +41,7 @@ struct decision {
 struct outcome {
 	bool ok;
 	bool overload; /* The service asked for less load. */
+	bool answered; /* A failure then trips no breaker. */
 	long long duration_ms;
 };
 
@@ -178,9 +179,10 @@ circuit_report(struct agent *agent, const char *circuit, struct decision decisio
 		return;
 	len = snprintf(body, sizeof(body),
 	    "{\"outcomes\": [{\"circuit\": \"%s\", \"generation\": %llu, \"ok\": %s, "
-	    "\"overload\": %s, \"duration_ms\": %lld}]}",
+	    "\"overload\": %s, \"answered\": %s, \"duration_ms\": %lld}]}",
 	    circuit, decision.generation, outcome.ok ? "true" : "false",
-	    outcome.overload ? "true" : "false", outcome.duration_ms);
+	    outcome.overload ? "true" : "false", outcome.answered ? "true" : "false",
+	    outcome.duration_ms);
 	if (len < (int)sizeof(body))
 		agent_request(agent, "/v1/outcomes", "", body);
 }
@@ -205,6 +207,7 @@ call_service(const char *url)
 		curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &retry_after_s);
 		outcome.ok = status != 429 && status < 500;
 		outcome.overload = status == 429 || (status >= 500 && retry_after_s != 0);
+		outcome.answered = status < 502 || status > 504;
 	}
 	curl_easy_getinfo(curl, CURLINFO_TOTAL_TIME_T, &duration_us);
 	outcome.duration_ms = duration_us / 1000;

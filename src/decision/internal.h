@@ -174,6 +174,10 @@ bool load_shedding_is_sudden_outage(struct breaker_ctx *m);
 /* Starts a trial, which admits all calls and shows whether they keep failing. */
 void load_shedding_start_trial(struct breaker_ctx *m, const char *reason);
 
+/* Returns true if the recovery must continue although the calls of this generation have failed,
+ * because they were answered. A caller that repeats a bad request takes nearly every permit, and
+ * would otherwise keep the circuit open for the others. */
+bool load_shedding_accepts_answers(struct breaker_ctx *m);
 /* Handles failed probes. If some succeeded, load may not be the cause: the
  * function starts a trial and returns true. Otherwise it
  * changes nothing and returns false. */

@@ -10,6 +10,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/internal.h \
 	src/decision/backtest/pipeline_builtin.c \
 	src/decision/backtest/verdict.c \
+	src/decision/breaker/answers.c \
+	src/decision/breaker/answers.h \
 	src/decision/breaker/breaker.h \
 	src/decision/breaker/call_clock.c \
 	src/decision/breaker/call_clock.h \

@@ -129,6 +129,7 @@ PUBLIC_HEADERS = {
         "decision/scaling/limit.def",
         "decision/scaling/symptom.def",
         "decision/target/group_budget.h",
+        "decision/breaker/answers.h",
         "decision/breaker/call_clock.h",
         "decision/breaker/limiter.h",
         "decision/breaker/sampling.h",

@@ -29,6 +29,7 @@ system_tests = \
 	tests/system/test_emergency_stop.py \
 	tests/system/test_enrollment.py \
 	tests/system/test_ext_authz.py \
+	tests/system/test_failed_answers.py \
 	tests/system/test_failure_modes.py \
 	tests/system/test_feed.py \
 	tests/system/test_formats.py \

@@ -137,7 +137,7 @@ def test_call_is_made_while_the_agent_does_not_answer(fleet, agent, service):
 
 def test_circuit_opens_on_failures_and_closes_after_probes(fleet, agent, service):
     put_circuit(fleet, "payments")
-    failing, statuses = service.url(500), set()
+    failing, statuses = service.url(503), set()
 
     def is_open():  # Sequential calls could stay below min_volume on a busy machine.
         with concurrent.futures.ThreadPoolExecutor(20) as calls:

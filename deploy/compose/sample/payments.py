@@ -8,7 +8,7 @@ class Payments(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         if self.path in ("/break", "/repair"):
             Payments.is_broken = self.path == "/break"
-        self.send_response(500 if self.path == "/pay" and self.is_broken else 200)
+        self.send_response(503 if self.path == "/pay" and self.is_broken else 200)
         self.end_headers()
 
     def log_request(self, *_):

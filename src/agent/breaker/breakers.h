@@ -186,6 +186,11 @@ struct local_breaker_state {
 /* Returns the local breaker's state. An instance uses the breaker of its service. */
 struct local_breaker_state local_breaker_get(const struct breakers *breakers, struct str key);
 
+/* Returns true if the outcome fails as a probe of the breaker that now decides the circuit. An
+ * answer passes that of the agent's own breaker, unless a written verdict has opened it. */
+bool local_breaker_fails_probe(const struct breakers *breakers, struct str key,
+    const struct outcome *outcome);
+
 /* Adds flushed metric buckets to the windows of the local breakers. */
 void local_breaker_add_buckets(struct breakers *breakers, struct value buckets, int64_t now_ns);
 

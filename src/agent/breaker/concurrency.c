@@ -75,7 +75,12 @@ concurrency_add_outcome(struct breakers *breakers, struct str key, const struct 
 		return;
 	if (outcome->rejected)
 		limiter_add_rejected(join_batch(breakers, key), outcome->count);
-	else if (outcome->duration_ms >= 0)
+	else if (outcome->duration_ms < 0)
+		return;
+	else if (outcome->answered && !outcome->overload)
+		limiter_add_answered(join_batch(breakers, key), outcome->count,
+		    outcome->duration_ms, clock_mono_ns());
+	else
 		limiter_add_ended(join_batch(breakers, key), outcome->count, !outcome->error,
 		    outcome->duration_ms, clock_mono_ns());
 }

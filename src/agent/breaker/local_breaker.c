@@ -6,7 +6,7 @@
  * on a controller, built from local metric windows. It needs BREAKER_QUORUM_VOLUME
  * calls, and below `min_volume` calls half of them must also have failed. If the
  * policy is missing, fails or has no verdict, and no `trip` rule matches, those two thresholds
- * alone decide.
+ * alone decide. They count failed answers only while no call succeeds (answers.h).
  *
  * An override, or an unexpired open or half-open state from the controllers,
  * takes precedence. When a controller is back, its state applies and only the
@@ -14,6 +14,9 @@
 #include "agent/breaker/internal.h"
 
 #include <stdio.h>
+
+#include "base/scoped_name.h"
+#include "decision/breaker/answers.h"
 
 enum {
 	FALLBACK_PERCENT = 50, /* From this error rate, opening loses no more than it saves. */
@@ -120,6 +123,28 @@ blames_faulty_process(const struct local_breaker *local, enum verdict_source sou
 	    processes.tripped != 0 && processes.succeeding != 0;
 }
 
+/* Returns true if only failed answers take the error rate to FALLBACK_PERCENT, while other calls
+ * may succeed. */
+static bool
+blames_bad_requests(const struct breakers *breakers, const struct local_breaker *local,
+    int64_t now_ns)
+{
+	int64_t at_s = now_ns / NS_PER_S, closed_s = local->trip.breaker.since_ns / NS_PER_S;
+	int64_t n = MIN(MAX(at_s - closed_s, 0), (int64_t)WINDOW_EXACT_S);
+	struct metric_flow seconds[WINDOW_EXACT_S] = { 0 };
+	uint64_t ended = 0, unanswered = 0;
+
+	if (local->settings.strategy == ROW_THRESHOLD)
+		return false;
+	window_store_flow(breakers->local_windows, local->trip.key, 0, at_s - n, at_s, seconds);
+	for (int64_t i = MAX(n - local->settings.window_s, 0); i < n; i++) {
+		ended += seconds[i].ended;
+		unanswered += answers_missing(seconds[i]);
+	}
+	return unanswered * 100 < FALLBACK_PERCENT * MAX(ended, 1U) &&
+	    !answers_only_fail(seconds, (size_t)n);
+}
+
 /* Decides by the fixed thresholds when the policy gives no usable verdict. */
 static void
 evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
@@ -128,7 +153,8 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	char text[LOCAL_REASON_MAX];
 
 	set_origin(local, ORIGIN_THRESHOLDS, reason);
-	if (query->requests < BREAKER_QUORUM_VOLUME || !exceeds_failure_threshold(query))
+	if (query->requests < BREAKER_QUORUM_VOLUME || !exceeds_failure_threshold(query) ||
+	    blames_bad_requests(breakers, local, now_ns))
 		return;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "error rate %.3g%% >= %d%% (%llu calls)",
 	    100 * (double)query->errors / (double)query->requests, FALLBACK_PERCENT,
@@ -305,6 +331,22 @@ local_breaker_report(struct breakers *breakers, struct arena *arena)
 	n += concurrency_report(breakers, arena, list + n, LOCAL_REPORTED_MAX - n);
 	breakers->local_reported = n != 0;
 	return n == 0 && !before ? VALUE_UNDEF : value_array(list, n);
+}
+
+bool
+local_breaker_fails_probe(const struct breakers *breakers, struct str key,
+    const struct outcome *outcome)
+{
+	const struct local_breaker *local;
+
+	if (!outcome->answered)
+		return outcome->error;
+	local = map_get(&breakers->local_breakers, scoped_name_without_instance(key));
+	/* The controllers learn of answers from the flows, and judge their probes themselves. */
+	if (local == NULL || local->trip.cause == TRIP_NONE)
+		return true;
+	return local->trip.cause == TRIP_RATE &&
+	    (local->origin == ORIGIN_POLICY || local->settings.strategy == ROW_THRESHOLD);
 }
 
 void

@@ -253,7 +253,7 @@ local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
 	struct local_breaker *local = get_local(breakers, key, now_ns);
 	struct trip *trip = &local->trip;
 	const struct breaker before = trip->breaker;
-	char reason[LOCAL_REASON_MAX] = "successful calls >= 1";
+	char reason[LOCAL_REASON_MAX] = "answered calls >= 1";
 
 	/* Failures that have waited for a stalled agent may belong to an outage that is over. */
 	if (calls->ok == 0 && buckets_are_outdated(breakers->buckets, clock_wall_ns() / NS_PER_S))
@@ -299,13 +299,12 @@ local_trip_add_outcome(struct breakers *breakers, struct str key, const struct o
 	local = get_local(breakers, key, now_ns);
 	if (outcome->rejected)
 		local->batch.rejected += outcome->count;
-	else if (!outcome->error)
+	else if (!outcome->error || outcome->answered)
 		local->batch.ok += outcome->count;
 	else if (is_old_failure(local, outcome, now_ns))
 		return;
-	else if (outcome->overload ||
-	    (local->settings.strategy != ROW_THRESHOLD &&
-		concurrency_explains(breakers, key, outcome)))
+	else if (local->settings.strategy != ROW_THRESHOLD &&
+	    concurrency_explains(breakers, key, outcome))
 		local->batch.overloaded += outcome->count;
 	else
 		local->batch.failed += outcome->count;

@@ -28,18 +28,19 @@
 #define FLAG(field) (UINT64_C(1) << (field))
 enum { UPSTREAM_OVERFLOW = 8, RATE_LIMITED = 12, UNAUTHORIZED = 13 };
 
-/* The flags for an upstream that was unreachable or did not finish its response. */
+/* The flags for an upstream that was unreachable or did not finish its response. "Retry limit
+ * exceeded" is not among them, because the last attempt may have been answered. */
 static const uint64_t failures = FLAG(2) /* No healthy upstream. */ |
     FLAG(3) /* Upstream request timeout. */ | FLAG(4) /* Local reset. */ |
     FLAG(5) /* Upstream remote reset. */ | FLAG(6) /* Upstream connection failure. */ |
-    FLAG(7) /* Upstream connection termination. */ | FLAG(16) /* Retry limit exceeded. */ |
+    FLAG(7) /* Upstream connection termination. */ |
     FLAG(20) /* Maximum stream duration reached. */ | FLAG(24) /* Upstream protocol error. */ |
     FLAG(27) /* DNS resolution failure. */;
 
-/* The gRPC statuses that are server errors: UNKNOWN, DEADLINE_EXCEEDED,
- * UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS. */
-static const uint64_t server_statuses = FLAG(2) | FLAG(4) | FLAG(12) | FLAG(13) | FLAG(14) |
-    FLAG(15);
+/* The gRPC statuses that are failed answers: UNKNOWN, UNIMPLEMENTED, INTERNAL and DATA_LOSS. */
+static const uint64_t answered_statuses = FLAG(2) | FLAG(12) | FLAG(13) | FLAG(15);
+/* Those that are no answer of the service. */
+static const uint64_t unanswered_statuses = FLAG(GRPC_DEADLINE_EXCEEDED) | FLAG(GRPC_UNAVAILABLE);
 
 /* The fields of an entry that determine its outcome. */
 struct response_info {
@@ -229,11 +230,15 @@ upstream_duration_ms(const struct response_info *info)
 	return MAX(info->last_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
 }
 
+/* An outcome that has already failed, as by a broken body, is no answer whatever its status. */
 void
 proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *outcome)
 {
+	bool is_answer = !outcome->error && (status < 502 || status > 504);
+
 	outcome->overload |= status == 429 || (status >= 500 && has_retry_after);
 	outcome->error |= outcome->overload || status >= 500;
+	outcome->answered = outcome->error && is_answer;
 }
 
 static struct outcome
@@ -242,7 +247,7 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	struct outcome outcome = {
 		.count = 1, .attempts = info->attempts, .duration_ms = upstream_duration_ms(info)
 	};
-	uint64_t flags = info->flags;
+	uint64_t flags = info->flags, grpc_status = FLAG(info->grpc_status % 64);
 
 	/* The overflow flag is also set when a retry is shed after a real failure. */
 	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
@@ -254,13 +259,15 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	else if (entry->cluster.len == 0 || info->code == 0)
 		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else
-		outcome.error = (server_statuses & FLAG(info->grpc_status % 64)) != 0;
+		outcome.error = (unanswered_statuses & grpc_status) != 0;
 	if (outcome.rejected || outcome.neutral)
 		return outcome;
 	outcome.overload = info->grpc_status == GRPC_RESOURCE_EXHAUSTED;
 	/* Envoy's own responses can have Retry-After too. */
 	proxy_classify_status(info->code, info->has_retry_after && info->first_rx_ms >= 0,
 	    &outcome);
+	if (!outcome.error && (answered_statuses & grpc_status) != 0)
+		outcome.error = outcome.answered = true;
 	return outcome;
 }
 

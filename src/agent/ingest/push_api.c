@@ -25,6 +25,7 @@
 	FIELD(retry, BOOL, OPTIONAL, "the attempt was not the first of its request") \
 	FIELD(attempts, U64, NO_DEFAULT, "attempts per call; all but the last failed") \
 	FIELD(overload, BOOL, OPTIONAL, "the service asked for less load") \
+	FIELD(answered, MAYBE, OPTIONAL, "the service itself answered with the failure") \
 	FIELD(slow, BOOL, OPTIONAL, "the caller considers the call slow") \
 	FIELD(rejected, BOOL, OPTIONAL, "a breaker rejected the call") \
 	FIELD(health, BOOL, OPTIONAL, "the call was a health check") \
@@ -128,6 +129,9 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome, struct 
 	outcome->tripped = decoded->tripped;
 	outcome->retry = decoded->retry;
 	outcome->overload = decoded->overload;
+	outcome->answered = outcome->error &&
+	    (value_is_bool(decoded->answered) ? decoded->answered.tag == VALUE_TRUE :
+						decoded->overload);
 	if (decoded->overload && !outcome->error)
 		return err_set(diag, ERR_INVAL,
 		    "field \"overload\" marks a failure and requires \"ok\": false");
@@ -287,6 +291,7 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 	    -1 :
 	    (int64_t)(outcome->duration_ms * NS_PER_MS);
 	bool has_result = !outcome->rejected && !outcome->health && !outcome->neutral;
+	bool fails_probe = local_breaker_fails_probe(ingest->breakers, key, outcome);
 
 	outcome->generation = posted->generation;
 	concurrency_add_outcome(ingest->breakers, key, outcome);
@@ -294,10 +299,10 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 		settle_neutral(ingest, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
 		IGNORE_RESULT(admission_settle(ingest->breakers, key, posted->generation,
-		    outcome->count, outcome->error, now_ns, &outcome->stale));
+		    outcome->count, fails_probe, now_ns, &outcome->stale));
 	else
 		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key, outcome->count,
-		    outcome->error, now_ns - MAX(duration_ns, 0), now_ns, &outcome->generation));
+		    fails_probe, now_ns - MAX(duration_ns, 0), now_ns, &outcome->generation));
 	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	if (outcome->rejected && !outcome->neutral) {
 		/* The caller rejected the call without a check. */

@@ -114,7 +114,7 @@ handle_payment(void *owner, const struct http_request *request, struct http_resp
 
 	(void)request;
 	if (atomic_load(&shop->is_down))
-		http_fail(response, 500, "payments is down");
+		http_fail(response, 503, "payments is down");
 }
 
 /* Without payments, checkout still accepts the order, to be charged later. */

@@ -33,9 +33,9 @@ bool client_breaker_passes_outage(const struct client_breaker *breaker, int64_t 
 void client_breaker_open(struct client_breaker *breaker,
     const struct client_breaker_settings *settings, int64_t now_ms);
 
-/* Records a successful attempt. */
+/* Records an attempt that the service has answered, even if with status 500 or 429. */
 void client_breaker_success(struct client_breaker *breaker);
 
-/* Records a failed attempt. */
+/* Records an attempt without an answer, such as a timeout or a status from 502 to 504. */
 void client_breaker_failure(struct client_breaker *breaker,
     const struct client_breaker_settings *settings, int64_t now_ms);

@@ -137,7 +137,8 @@ ramp_tick(struct breaker_ctx *m)
 	if (total != 0)
 		TRACE(m, "calls %llu good, %llu bad", (unsigned long long)in->probes_ok,
 		    (unsigned long long)in->probes_failed);
-	if (failing && (expired || total >= (uint64_t)s->successes))
+	if (failing && (expired || total >= (uint64_t)s->successes) &&
+	    !load_shedding_accepts_answers(m))
 		breaker_open(m, describe_outcomes(m, 0));
 	else if (!expired || reopen_by_verdict(m))
 		return;
@@ -149,13 +150,22 @@ ramp_tick(struct breaker_ctx *m)
 
 /* Probes */
 
-/* Handles a failed round of probes. Partial success may lead to a trial, unless
- * the strategy or `ramp_s` prescribes the recovery. */
+/* Handles a failed round of probes. If they were answered, the recovery may continue.
+ * Partial success may lead to a trial, unless the strategy or `ramp_s` prescribes the recovery. */
 static void
 probes_failed(struct breaker_ctx *m)
 {
 	const struct breaker_input *in = m->input;
 
+	if (load_shedding_accepts_answers(m)) {
+		static const char reason[] = "the probes failed, but the service answered them";
+
+		if (in->settings->ramp_s > 0)
+			start_ramp_step(m, 1, reason);
+		else
+			load_shedding_start_trial(m, reason);
+		return;
+	}
 	if (breaker_strategy(in->settings, m->breaker->source) != ROW_ADAPTIVE ||
 	    in->settings->ramp_s >= 0 ||
 	    !load_shedding_on_probe_failure(m, in->probes_ok + m->breaker->carried,

@@ -163,6 +163,18 @@ limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, in
 		l->slow.since_ns = now_ns;
 }
 
+void
+limiter_add_answered(struct limiter *l, uint64_t n, double duration_ms, int64_t now_ns)
+{
+	/* Under a limit they take up places. Before one, they count as if they had never begun. */
+	if (l->limit != 0) {
+		limiter_add_ended(l, n, false, duration_ms, now_ns);
+		return;
+	}
+	l->batch.started -= (double)n;
+	l->calls.started -= (double)n;
+}
+
 /* Without a limit */
 
 /* Adds successes that met no standing queue to the base latency and the normal goodput. */

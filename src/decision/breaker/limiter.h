@@ -96,6 +96,10 @@ void limiter_add_timeout(struct limiter *limiter, double timeout_ms, int64_t now
 /* Adds `n` calls that were not made. */
 void limiter_add_rejected(struct limiter *limiter, uint64_t n);
 
+/* Like limiter_add_ended(), for calls that failed with an answer that does not ask for less load,
+ * such as status 500. They start no limit, because one caller can cause any number of them. */
+void limiter_add_answered(struct limiter *limiter, uint64_t n, double duration_ms, int64_t now_ns);
+
 /* Adds `n` calls that ended after `duration_ms`, which must not be negative. */
 void limiter_add_ended(struct limiter *limiter, uint64_t n, bool ok, double duration_ms,
     int64_t now_ns);

@@ -6,6 +6,7 @@
  *   the failure ratio, the circuit closes.
  * - Ineffective: the failure ratio stayed, so load is not its cause. If at least half of the
  *   calls fail, the circuit stays half-open, and rejects nothing until almost all do.
+ * - Failed answers, such as status 500, open the circuit only while no call succeeds (answers.h).
  * - Late calls without errors may still succeed, so they open the circuit only
  *   if no answer follows. It closes again if their answers arrive after all.
  *
@@ -18,6 +19,7 @@
  * 2. A policy's share is never too small to observe the dependency. */
 #include <math.h>
 
+#include "decision/breaker/answers.h"
 #include "decision/internal.h"
 
 enum {
@@ -74,6 +76,7 @@ sum(const struct breaker_ctx *m, const struct metric_flow *seconds, int64_t from
 		ret.late += flow->late;
 		ret.succeeded += flow->succeeded;
 		ret.ended += flow->ended;
+		ret.answered += flow->answered;
 	}
 	return ret;
 }
@@ -227,6 +230,35 @@ expects_answers(struct breaker_ctx *m)
 		all.succeeded > all.good + all.late / 20);
 }
 
+/* Returns true if calls have failed with answers, and the dependency still answers. */
+static bool
+fails_with_answers(struct breaker_ctx *m)
+{
+	struct metric_flow f = sum_recent(m, BREAKER_SUDDEN_S, EVIDENCE_S, MIN_CALLS);
+
+	f.succeeded += f.answered;
+	return sum_last(m, WINDOW_EXACT_S).answered != 0 && !is_below_threshold(f);
+}
+
+/* Returns true if other calls may succeed beside those answers. A trial must run its course,
+ * because the circuit may have rejected those calls before it. */
+static bool
+others_may_succeed(struct breaker_ctx *m)
+{
+	const struct breaker *b = m->breaker;
+
+	if (b->stage == BREAKER_TRIAL && seconds_since(m, b->stage_ns / NS_PER_S) < TRIAL_S)
+		return true;
+	return !answers_only_fail(flows(m)->all, WINDOW_EXACT_S);
+}
+
+/* Returns true if most failures of `f` may be those of bad requests to a healthy service. */
+static bool
+blames_bad_requests(struct breaker_ctx *m, struct metric_flow f)
+{
+	return 2 * f.answered > f.failed + f.late && fails_with_answers(m) && others_may_succeed(m);
+}
+
 /* Returns true if the dependency answered until recently, and its silence has another
  * explanation than an outage. At the onset of an overload, agents reject calls without having
  * tripped, and all others time out until the queue is gone. When answers become slow, the
@@ -249,11 +281,18 @@ may_answer(struct breaker_ctx *m)
 	    (last.rejected != 0 || (last.failed != 0 && 4 * last.ended < 3 * last.admitted));
 }
 
-/* Returns true if almost no call of `f` got a response, or will get one. */
+/* Returns true if opening the circuit might lose calls, although almost all have failed. */
+static bool
+may_succeed(struct breaker_ctx *m)
+{
+	return fails_with_answers(m) ? others_may_succeed(m) : may_answer(m);
+}
+
+/* Returns true if almost no call of `f` has succeeded, or will. */
 static bool
 is_down(struct breaker_ctx *m, struct metric_flow f)
 {
-	return almost_all_fail(f) && !expects_answers(m) && !may_answer(m);
+	return almost_all_fail(f) && !expects_answers(m) && !may_succeed(m);
 }
 
 bool
@@ -382,6 +421,11 @@ load_shedding_choose(struct breaker_ctx *m, enum verdict_source source, bool sud
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
 	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s, (int64_t)WINDOW_EXACT_S),
 	    at);
+	/* Even a trial would be an incident, and would switch off the agents' own breakers. */
+	if (blames_bad_requests(m, all)) {
+		m->ret->limited_by = "no_help";
+		return LOAD_SHEDDING_INEFFECTIVE;
+	}
 	slow = expects_answers(m);
 	/* A few calls often fail far more than the average by chance. */
 	few = count(last) < 3 * MIN_CALLS;
@@ -403,7 +447,7 @@ load_shedding_choose(struct breaker_ctx *m, enum verdict_source source, bool sud
 	    (m->input->settings->ramp_s >= 0 &&
 		(few_succeed(m, now) || (outage && few_succeed(m, last)) ||
 		    almost_all_fail(sum_last(m, 1)))))
-		return may_answer(m) ? LOAD_SHEDDING_TRIAL : LOAD_SHEDDING_OPEN;
+		return may_succeed(m) ? LOAD_SHEDDING_TRIAL : LOAD_SHEDDING_OPEN;
 	return failure_ratio(now) < failure_ratio(all) / 2 ? LOAD_SHEDDING_WAIT :
 							     LOAD_SHEDDING_TRIAL;
 }
@@ -417,6 +461,25 @@ load_shedding_start_trial(struct breaker_ctx *m, const char *reason)
 	    arena_printf(m->arena,
 		"%s; %.3g%% of calls fail: agents limit the calls in flight if they queue up",
 		reason, 100 * m->breaker->failures_before));
+}
+
+bool
+load_shedding_accepts_answers(struct breaker_ctx *m)
+{
+	const struct breaker_input *in = m->input;
+	const struct breaker *b = m->breaker;
+	struct metric_flow f;
+
+	if (breaker_strategy(in->settings, b->source) != ROW_ADAPTIVE || b->failures_before <= 0 ||
+	    in->per_instance)
+		return false;
+	f = sum(m, flows(m)->current, tick_s(m) - WINDOW_EXACT_S, tick_s(m));
+	if (f.answered == 0 ||
+	    answers_missing(f) * 100 > (uint64_t)in->settings->probe_failures * f.ended)
+		return false;
+	/* A service that has failed every call first gets a rest. */
+	return sum_last(m, ANSWERS_ONLY_S).succeeded != 0 ||
+	    seconds_since(m, b->down_ns / NS_PER_S) >= ANSWERS_ONLY_S;
 }
 
 bool
@@ -464,7 +527,7 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 	    "rejecting calls does not help: %.3g%% fail, %.3g%% before the trial; next trial in "
 	    "%lld min",
 	    100 * failure_ratio(f), 100 * b->failures_before, (long long)(duration_s / 60));
-	if (majority_fails(f, 0))
+	if (majority_fails(f, 0) && !blames_bad_requests(m, f))
 		start_generation(m, BREAKER_INEFFECTIVE, 100, reason);
 	else
 		breaker_close(m, reason);

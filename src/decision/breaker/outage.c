@@ -3,7 +3,7 @@
  *
  * The circuit then stays open for the whole outage, and publishes a round-robin schedule:
  * one permit for each of a few agents, which repeats every `over_ms`. Probes therefore do
- * not wait for the controllers. The first successful call closes the circuit. */
+ * not wait for the controllers. The first answer closes the circuit. */
 #include "decision/internal.h"
 
 enum {
@@ -26,6 +26,7 @@ recent_calls(struct breaker_ctx *m, int64_t seconds)
 		sum.admitted += m->flows->all[s].admitted;
 		sum.rejected += m->flows->all[s].rejected;
 		sum.succeeded += m->flows->all[s].succeeded;
+		sum.answered += m->flows->all[s].answered;
 	}
 	return sum;
 }
@@ -143,20 +144,21 @@ outage_tick(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 	int64_t open_s = m->input->settings->open_ms / 1000;
 	int64_t age_s = seconds_since(m, b->scheduled_ns), overdue_s = 2 * open_s + CONFIRM_S;
-	uint64_t succeeded = recent_calls(m, seconds_since(m, b->since_ns) - CONFIRM_S).succeeded;
+	struct metric_flow probes = recent_calls(m, seconds_since(m, b->since_ns) - CONFIRM_S);
+	uint64_t answers = probes.succeeded + probes.answered;
 	struct metric_flow calls = recent_calls(m, overdue_s);
 
 	/* The agents count their processes sooner than they report their calls. */
-	succeeded = MAX(succeeded, m->input->processes.all.succeeding);
-	if (succeeded != 0) {
+	answers = MAX(answers, m->input->processes.all.succeeding);
+	if (answers != 0) {
 		b->level -= b->level != 0;
 		breaker_close(m,
-		    arena_printf(m->arena, "successful calls %llu >= 1",
-			(unsigned long long)succeeded));
+		    arena_printf(m->arena, "answered calls %llu >= 1",
+			(unsigned long long)answers));
 	} else if (!m->input->is_event && calls.rejected != 0 && age_s >= overdue_s &&
 	    (calls.admitted == 0 || (age_s >= REASSIGN_S && m->input->expected_agents > 1))) {
 		assign_turns(m,
-		    arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",
+		    arena_printf(m->arena, "answered calls 0 < 1 (in %lld s)",
 			(long long)seconds_since(m, b->since_ns)));
 	}
 }

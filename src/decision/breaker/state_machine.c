@@ -7,7 +7,7 @@
  *   CLOSED            a quorum of processes tripped  OPEN outage (outage.c)
  *   CLOSED or trial   a `trip` rule matches          OPEN
  *   OPEN by a rule    the rule has ended             CLOSED
- *   OPEN outage       a call succeeds                CLOSED
+ *   OPEN outage       a call is answered             CLOSED
  *   OPEN              the timer expires              HALF_OPEN probes
  *   HALF_OPEN probes  probes fail                    OPEN
  *   HALF_OPEN probes  probes succeed                 CLOSED

@@ -83,7 +83,7 @@ next_state(enum process_state state, const struct trip_calls *calls, bool is_tri
 
 	if (!is_tripped && calls->ok != 0 && calls->ok >= ended / BREAKER_DOWN_DIVISOR)
 		return PROCESS_SUCCEEDING;
-	/* A dependency that asks for less load is not dead, and needs a limit instead. */
+	/* A dependency whose calls queue up is not dead, and needs a limit instead. */
 	if (calls->overloaded > calls->failed || (ended == 0 && state == PROCESS_OVERLOADED))
 		return PROCESS_OVERLOADED;
 	return is_tripped ? PROCESS_TRIPPED : PROCESS_FAILING;

@@ -5,6 +5,9 @@
  * processes, for the controllers' quorum (outage.c). Callers without a breaker, such as proxies,
  * together count as one process, and the agent runs the same breaker for them.
  *
+ * Here, every answer of the service counts as a success, including a 500 or a 429. Such failures
+ * are left to the error rate (answers.h).
+ *
  * The agent's breaker opens for one of three causes:
  *
  *   cause   opens when                       rejects              closes when
@@ -38,8 +41,9 @@ struct trip_schedule { /* One agent's turns to probe during a confirmed outage. 
 };
 
 struct trip_calls { /* One report of one process. The order of its calls is unknown. */
-	uint64_t ok, failed, rejected;
-	uint64_t overloaded; /* Other failures, which a 429 or a queue explains. */
+	uint64_t ok; /* Calls that the service has answered, even if with status 500 or 429. */
+	uint64_t failed, rejected;
+	uint64_t overloaded; /* Other failures, which a queue explains. */
 	bool is_tripped; /* The process says that its own breaker is not closed. */
 };
 

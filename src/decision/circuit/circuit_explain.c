@@ -2,6 +2,8 @@
  * the traffic, so it is computed on request and not stored with decisions. */
 #include "decision/circuit/internal.h"
 
+#include "decision/breaker/answers.h"
+
 static double
 percent(uint64_t part, uint64_t whole)
 {
@@ -86,7 +88,7 @@ explain_closed(const struct circuit_ctx *d, struct buf *out)
 {
 	const struct breaker_decision *decision = &d->decision;
 
-	if (strcmp(decision->limited_by, "no_help") == 0) {
+	if (strcmp(decision->limited_by, "no_help") == 0 && d->breaker.failure_floor > 0) {
 		explain_ineffective(d, out);
 		return;
 	}
@@ -98,6 +100,11 @@ explain_closed(const struct circuit_ctx *d, struct buf *out)
 		buf_printf(out, "the policy returned no verdict: %s", d->object.text);
 	else if (strcmp(decision->limited_by, "quorum") == 0)
 		buf_add_c(out, "the policy would open the circuit, but too few agents agree");
+	else if (strcmp(decision->limited_by, "no_help") == 0)
+		buf_printf(out,
+		    "the failures are answers such as status 500, which open the circuit "
+		    "only after %d s without a success",
+		    ANSWERS_ONLY_S);
 	else if (d->in.processes.all.tripped != 0 && d->in.processes.all.succeeding != 0)
 		buf_add_c(out, "some processes have tripped, but others succeed");
 	else if (has_trace(decision, "policy open"))

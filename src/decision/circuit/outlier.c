@@ -171,6 +171,7 @@ outliers_subtract_flows(const struct circuit_ctx *service,
 			LESS(late);
 			LESS(succeeded);
 			LESS(ended);
+			LESS(answered);
 #undef LESS
 		}
 	}

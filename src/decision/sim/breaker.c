@@ -379,7 +379,7 @@ end_in_process(struct regent *r, const struct call *call, bool ok)
 	int64_t now_ms = r->loop->now_ms;
 
 	process->in_flight--;
-	if (ok) {
+	if (ok || call->answered) {
 		client_breaker_success(&process->breaker);
 		report_process(r, call, (struct trip_calls){ .ok = 1 });
 		return;
@@ -442,6 +442,7 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	struct regent *r = rule;
 	const struct verdict *verdict = get_verdict(r, call);
 	const struct outcome outcome = { .error = !ok,
+		.answered = call->answered,
 		.slow = call->late,
 		.count = 1,
 		.duration_ms = (double)(r->loop->now_ms - call->admitted_ms),
@@ -456,7 +457,10 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	struct agent_breaker *agent;
 
 	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
-	limiter_add_ended(&limit->limiter, 1, ok, outcome.duration_ms, now_ns);
+	if (call->answered)
+		limiter_add_answered(&limit->limiter, 1, outcome.duration_ms, now_ns);
+	else
+		limiter_add_ended(&limit->limiter, 1, ok, outcome.duration_ms, now_ns);
 	if (verdict->state != ROW_CLOSED && !outcome.stale && !r->is_observed) {
 		/* A slow probe that succeeds counts as a success. */
 		agent = get_agent_breaker(r, verdict, call);

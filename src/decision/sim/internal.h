@@ -30,6 +30,7 @@ struct call {
 	uint8_t tries;
 	uint8_t job; /* 1 + the index of the event whose worker makes the call, or 0. */
 	bool instance_only; /* Rejected for this instance only. */
+	bool answered; /* The attempt fails with an answer, such as status 500. */
 	bool late; /* The call has lasted longer than sim_ctx.slow_ms. */
 };
 

@@ -29,7 +29,7 @@ struct service {
 	double rate; /* Calls per millisecond per instance. */
 	double slower_ms, fails, tenants, endpoint;
 	unsigned bad_instance, bad_agent, bad_process;
-	bool refuses, hangs;
+	bool refuses, hangs, answered;
 };
 
 struct service *
@@ -64,6 +64,7 @@ apply_event(struct service *s, const struct sim_event *e, double at_s, double *c
 	s->slower_ms += e->slower_s * 1000;
 	s->refuses |= e->refuses != 0;
 	s->hangs |= e->hangs != 0;
+	s->answered |= e->answered != 0;
 	s->bad_process = MAX(s->bad_process, (unsigned)e->process);
 	s->endpoint = MIN(s->endpoint, e->endpoint);
 	if (e->every_s > 0) {
@@ -90,7 +91,7 @@ service_advance(struct service *s, int64_t now_ms)
 	s->now_ms = now_ms;
 	s->slower_ms = s->fails = s->tenants = 0;
 	s->bad_instance = s->bad_agent = s->bad_process = 0;
-	s->refuses = s->hangs = false;
+	s->refuses = s->hangs = s->answered = false;
 	s->endpoint = 1;
 	for (size_t i = 0; i < scenario->n_events; i++)
 		apply_event(s, &scenario->events[i], (double)now_ms / 1000, &capacity, &surge);
@@ -143,6 +144,7 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 	bool is_affected = call->session < s->endpoint * SIM_SESSIONS &&
 	    (s->bad_process == 0 || s->bad_process == call->process + 1U);
 
+	call->answered = false;
 	if (s->replicas.ready == 0) {
 		*ret_ms = (int64_t)latency;
 		return false;
@@ -161,8 +163,12 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 		at->work_ms += s->scenario->refusal * work;
 		return false;
 	}
-	if (*ret_ms == NEVER_MS || fails(s, call, rng))
+	if (*ret_ms == NEVER_MS)
 		return false;
+	if (fails(s, call, rng)) {
+		call->answered = s->answered;
+		return false;
+	}
 	at->free_ms = now + wait + size * work;
 	at->work_ms += size * work;
 	*ret_ms = (int64_t)(latency + wait + work + (is_affected ? s->slower_ms : 0));

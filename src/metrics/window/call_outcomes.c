@@ -32,7 +32,7 @@ static void
 slot_add(struct flow_slot *slot, uint64_t generation, const struct metric_flow *flow)
 {
 	const uint64_t from[FLOW_COUNTS] = { flow->admitted, flow->rejected, flow->good,
-		flow->failed, flow->late, flow->succeeded, flow->ended };
+		flow->failed, flow->late, flow->succeeded, flow->ended, flow->answered };
 	uint32_t counts[FLOW_COUNTS];
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
@@ -88,7 +88,7 @@ static void
 flow_add(struct metric_flow *to, const struct flow_entry *entry)
 {
 	uint64_t *counts[FLOW_COUNTS] = { &to->admitted, &to->rejected, &to->good, &to->failed,
-		&to->late, &to->succeeded, &to->ended };
+		&to->late, &to->succeeded, &to->ended, &to->answered };
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		*counts[i] += entry->counts[i];

@@ -145,7 +145,7 @@ struct probe_slot {
 
 /* Call outcomes of all agents in one second: the newest generations separately,
  * and all others in the last entry. Counts saturate at UINT32_MAX. */
-enum { FLOW_GENERATIONS = 3, FLOW_COUNTS = 7 };
+enum { FLOW_GENERATIONS = 3, FLOW_COUNTS = 8 };
 struct flow_entry {
 	uint64_t generation; /* 0 if unused, and in the last entry. */
 	uint32_t counts[FLOW_COUNTS]; /* In the order of struct metric_flow. */

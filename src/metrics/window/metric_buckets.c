@@ -191,6 +191,7 @@ flow_sum(struct metric_flow *to, const struct metric_flow *add)
 	to->failed += add->failed;
 	to->late += add->late;
 	to->succeeded += add->succeeded;
+	to->answered += add->answered;
 	to->ended += add->ended;
 }
 
@@ -240,13 +241,14 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 		flow = (struct metric_flow){ .rejected = count };
 	if (!outcome->neutral && !outcome->rejected && !outcome->health) {
 		flow.succeeded = outcome->error ? 0 : count;
+		flow.answered = outcome->answered ? count : 0;
 		*(outcome->error      ? &flow.failed :
 			outcome->slow ? &flow.late :
 					&flow.good) = uncounted;
 	}
 	flow_add(slot, outcome->generation, &flow);
-	/* The sums cannot describe calls that were partly counted earlier. */
-	slot->has_flows |= outcome->hung != 0 || outcome->admitted != 0;
+	/* The sums cannot describe answers, or calls that were partly counted earlier. */
+	slot->has_flows |= outcome->answered || outcome->hung != 0 || outcome->admitted != 0;
 }
 
 void
@@ -625,6 +627,7 @@ flow_clamp(struct metric_flow flow)
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
 		*counts[i] = MIN(*counts[i], METRIC_COUNT_MAX);
 	flow.failed = MIN(flow.failed, flow.ended - flow.succeeded);
+	flow.answered = MIN(flow.answered, flow.ended - flow.succeeded);
 	return flow;
 }
 

@@ -40,6 +40,9 @@ struct outcome {
 	uint32_t count; /* Number of calls. */
 	bool retry; /* The attempt was not the first of its request. */
 	bool overload; /* The service asked for less load, as with 429. Implies `error`. */
+	/* The service itself answered with this failure, as with 500 or 429, so it trips no
+	 * breaker. Implies `error`. */
+	bool answered;
 	/* Attempts per call, if only the last one is reported; the others failed. 0 means 1. */
 	uint32_t attempts;
 	/* The remaining fields apply only to circuits. */

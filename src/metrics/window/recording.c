@@ -554,7 +554,7 @@ static void
 codec_flow(struct codec *t, struct metric_flow *flow)
 {
 	uint64_t *counts[] = { &flow->admitted, &flow->rejected, &flow->good, &flow->failed,
-		&flow->late, &flow->succeeded, &flow->ended };
+		&flow->late, &flow->succeeded, &flow->ended, &flow->answered };
 	int64_t has = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)

@@ -219,16 +219,19 @@ static bool
 parse_flow(struct value row, struct generation_flow *ret)
 {
 	uint64_t *counts[] = { &ret->flow.admitted, &ret->flow.rejected, &ret->flow.good,
-		&ret->flow.failed, &ret->flow.late, &ret->flow.succeeded, &ret->flow.ended };
+		&ret->flow.failed, &ret->flow.late, &ret->flow.succeeded, &ret->flow.ended,
+		&ret->flow.answered };
 	const struct metric_flow *flow = &ret->flow;
 
-	if (row.tag != VALUE_ARRAY || row.len < 1 + ARRAY_LEN(counts) ||
+	ret->flow.answered = 0; /* The last count may be absent. */
+	if (row.tag != VALUE_ARRAY || row.len < ARRAY_LEN(counts) ||
 	    !value_to_u64(row.items[0], &ret->generation))
 		return false;
-	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
+	for (size_t i = 0; i < ARRAY_LEN(counts) && 1 + i < row.len; i++)
 		if (!value_to_u64(row.items[1 + i], counts[i]) || *counts[i] > METRIC_COUNT_MAX)
 			return false;
-	return flow->good <= flow->succeeded && flow->succeeded + flow->failed <= flow->ended;
+	return flow->good <= flow->succeeded &&
+	    flow->succeeded + MAX(flow->failed, flow->answered) <= flow->ended;
 }
 
 static enum err
@@ -245,7 +248,7 @@ parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
 	for (uint32_t i = 0; i < v->len; i++)
 		if (!parse_flow(v->items[i], &flows[i]))
 			return bad_field(diag, "flows",
-			    "expected a generation and seven consistent counts from 0 to 10^9");
+			    "expected a generation and 7 or 8 consistent counts from 0 to 10^9");
 	bucket->flows = flows;
 	bucket->n_flows = v->len;
 	return OK;
@@ -387,19 +390,19 @@ gauges_value(struct arena *arena, const struct metric_bucket *bucket)
 static struct value
 flows_value(struct arena *arena, const struct metric_bucket *bucket)
 {
-	enum { ROW = 8 };
+	enum { ROW = 9 };
 	struct value *rows = arena_array(arena, bucket->n_flows, sizeof(*rows));
 
 	for (size_t i = 0; i < bucket->n_flows; i++) {
 		const struct metric_flow *flow = &bucket->flows[i].flow;
 		const uint64_t row[ROW] = { bucket->flows[i].generation, flow->admitted,
 			flow->rejected, flow->good, flow->failed, flow->late, flow->succeeded,
-			flow->ended };
+			flow->ended, flow->answered };
 		struct value *items = arena_array(arena, ROW, sizeof(*items));
 
 		for (size_t k = 0; k < ROW; k++)
 			items[k] = value_number_from_u64(arena, row[k]);
-		rows[i] = value_array(items, ROW);
+		rows[i] = value_array(items, flow->answered != 0 ? ROW : ROW - 1);
 	}
 	return value_array(rows, bucket->n_flows);
 }

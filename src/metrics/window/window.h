@@ -121,6 +121,7 @@ struct metric_flow {
 	uint64_t late; /* Counted as soon as the call is too slow. */
 	uint64_t succeeded; /* Succeeded, late or not. */
 	uint64_t ended;
+	uint64_t answered; /* Failed with an answer, such as status 500, late or not. */
 };
 /* Outcomes of the calls admitted or rejected under one generation of the
  * circuit. Generation 0 means unknown. */
@@ -201,7 +202,7 @@ struct metric_report {
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
  *      processes, succeeding, tripped,
  *      flows: [[generation, admitted, rejected, good, failed, late,
- *        succeeded, ended], ...]}]}
+ *        succeeded, ended, answered (absent if 0)], ...]}]}
  *
  * The result is allocated in `arena` and borrows strings from `fields`. Returns
  * ERR_INVAL, naming the field, for an implausible number: negative (except in

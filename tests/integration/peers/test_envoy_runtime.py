@@ -81,10 +81,10 @@ def envoy(tmp_path_factory):
 @pytest.mark.main_path
 def test_failing_service_is_shed_until_it_recovers(envoy):
     assert envoy.status_counts() == {200: 20}
-    envoy.service.status = 500
+    envoy.service.status = 502
     wait_until(lambda: envoy.status_counts().get(503), 60, "the circuit opens")
     status, text = http_get(envoy.port, "/pay")
-    assert status == 500 or text == "maintenance mode"
+    assert status == 502 or text == "maintenance mode"
     envoy.service.status = 200
     wait_until(
         lambda: envoy.status_counts() == {200: 20}

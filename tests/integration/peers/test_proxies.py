@@ -172,8 +172,7 @@ def test_invalid_arguments_print_no_configuration(args):
 @pytest.mark.main_path
 def test_outage_opens_the_circuit_and_repair_closes_it(proxy):
     proxy.fleet.regent_json("circuit", "release", proxy.key)
-    # Overload opens a circuit like any failure, but only if the proxy reports it.
-    for status in (0, 429):
+    for status in (0, 502):
         proxy.service.status = status
         response, _ = proxy.expect("", 503, 0)
         assert int(response.headers["Retry-After"]) >= 1

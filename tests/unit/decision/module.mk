@@ -2,6 +2,7 @@ decision_tests = \
 	tests/unit/decision/backtest/test_change_log \
 	tests/unit/decision/backtest/test_pipeline_builtin \
 	tests/unit/decision/breaker/test_probe_assignment \
+	tests/unit/decision/breaker/test_answers \
 	tests/unit/decision/breaker/test_client_breaker \
 	tests/unit/decision/breaker/test_sampling \
 	tests/unit/decision/breaker/test_trip \
@@ -78,6 +79,9 @@ tests_unit_decision_breaker_test_client_breaker_LDADD = $(DECISION_LIBS) $(TEST_
 tests_unit_decision_breaker_test_sampling_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_trip_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_state_machine_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_answers_SOURCES = \
+	tests/unit/decision/breaker/test_answers.c $(sim_baselines)
+tests_unit_decision_breaker_test_answers_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_limiter_SOURCES = \
 	tests/unit/decision/breaker/test_limiter.c $(sim_baselines)
 tests_unit_decision_breaker_test_limiter_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -422,6 +422,35 @@ TEST(trip_for_proxies_does_not_concern_a_process_with_a_breaker)
 	fixture_stop(&fixture);
 }
 
+TEST(failed_answer_passes_the_probe_of_a_trip)
+{
+	struct outcome outcome = { .error = true, .answered = true, .count = 1 };
+	int64_t probe_ns = (NOW_S + 4) * NS_PER_S;
+	struct fixture fixture;
+
+	begin(&fixture, "hold", "auto");
+	report(&fixture, 0, 5, NOW_S);
+	local_trip_refresh(fixture.breakers, probe_ns);
+	assert_int_equal(check(&fixture, NOW_S + 4).state, ROW_HALF_OPEN);
+	local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, probe_ns);
+	local_trip_commit(fixture.breakers, TRIP_NO_PROCESS, probe_ns);
+	assert_int_equal(check(&fixture, NOW_S + 4).state, ROW_CLOSED);
+	fixture_stop(&fixture);
+}
+
+TEST(failed_answer_passes_the_probe_of_the_default_error_rate)
+{
+	const struct outcome answer = { .error = true, .answered = true },
+			     other = { .error = true };
+	struct fixture fixture;
+
+	begin(&fixture, "local", "auto");
+	run_second(&fixture, NOW_S, 30, 30);
+	assert_false(local_breaker_fails_probe(fixture.breakers, STR(KEY), &answer));
+	assert_true(local_breaker_fails_probe(fixture.breakers, STR(KEY), &other));
+	fixture_stop(&fixture);
+}
+
 TEST(probing_continues_after_an_overloaded_or_lost_probe)
 {
 	struct outcome outcome = { .error = true, .overload = true, .count = 1 };

@@ -136,7 +136,13 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 404, .ended_ms = 5 }, "good" },
 		{ { .cluster = "a", .code = 503, .ended_ms = 5 }, "error" },
 		{ { .cluster = "a", .code = 504, .flag = TIMED_OUT }, "error" },
-		{ { .cluster = "a", .code = 429, .ended_ms = 5 }, "error" },
+		{ { .cluster = "a", .code = 429, .ended_ms = 5 }, "answered" },
+		{ { .cluster = "a", .code = 500, .ended_ms = 5 }, "answered" },
+		{ { .cluster = "a", .code = 500, .flag = 16 }, "answered" }, /* The last retry. */
+		{ { .cluster = "a", .code = 500, .flag = TIMED_OUT }, "error" },
+		{ { .cluster = "a", .code = 200, .grpc_status = "13" }, "answered" },
+		{ { .cluster = "a", .code = 200, .grpc_status = "8" }, "answered" },
+		{ { .cluster = "a", .code = 200, .grpc_status = "4" }, "error" },
 		{ { .code = 503, .flag = 2 }, "error" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "14" }, "error" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "5" }, "good" },
@@ -158,10 +164,11 @@ TEST(only_upstream_failures_are_errors)
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct outcome outcome = encode_and_decode(&out, &rows[i].spec).outcome;
 
-		assert_string_equal(outcome.error ? "error" :
-			outcome.rejected	  ? "rejected" :
-			outcome.neutral		  ? "neutral" :
-						    "good",
+		assert_string_equal(outcome.answered ? "answered" :
+			outcome.error		     ? "error" :
+			outcome.rejected	     ? "rejected" :
+			outcome.neutral		     ? "neutral" :
+						       "good",
 		    rows[i].expected);
 		buf_clear(&out);
 	}
@@ -182,6 +189,26 @@ TEST(duration_excludes_client_time)
 	out.len--;
 	assert_false(access_log_decode_entry(buf_str(&out), &(struct access_log_entry){ 0 }));
 	buf_fini(&out);
+}
+
+TEST(only_complete_responses_of_the_service_are_answers)
+{
+	static const struct {
+		const char *line;
+		bool answered;
+	} rows[] = {
+		{ "regent: haproxy|a|3|500|-|--|5|6|0|-", true },
+		{ "regent: haproxy|a|3|429|1|--|5|6|0|-", true },
+		{ "regent: haproxy|a|3|503|1|--|5|6|0|-", false },
+		{ "regent: haproxy|a|3|500|-|SD|5|6|0|-", false },
+	};
+	struct reported_outcome report;
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
+		assert_true(report.outcome.error);
+		assert_int_equal(report.outcome.answered, rows[i].answered);
+	}
 }
 
 TEST(nginx_and_haproxy_lines_are_classified)

@@ -108,6 +108,28 @@ report(struct limiter *limiter, int64_t *now_ns, bool ok, double duration_ms)
 	limiter_commit(limiter, false, *now_ns);
 }
 
+/* Slow failures after one slow success look like the timeouts of a queue. */
+TEST(failed_answers_start_no_limit)
+{
+	for (int is_answered = 0; is_answered <= 1; is_answered++) {
+		struct limiter limiter = { 0 };
+		int64_t now_ns = NS_PER_S;
+
+		for (int i = 0; i < 50; i++)
+			report(&limiter, &now_ns, true, i == 49 ? 200 : 50);
+		for (int i = 0; i < 20; i++) {
+			now_ns += 100 * NS_PER_MS;
+			limiter_add_started(&limiter, 100);
+			if (is_answered)
+				limiter_add_answered(&limiter, 100, 300, now_ns);
+			else
+				limiter_add_ended(&limiter, 100, false, 300, now_ns);
+			limiter_commit(&limiter, false, now_ns);
+		}
+		assert_int_equal(limiter_get(&limiter) == 0, is_answered);
+	}
+}
+
 TEST(only_timeouts_after_a_queue_start_a_limit)
 {
 	for (int has_queue = 0; has_queue <= 1; has_queue++) {

@@ -336,7 +336,7 @@ client_ended(void *rule, const struct call *call, bool ok)
 	struct clients *c = rule;
 	struct client_breaker *breaker = &c->items[call->process].breaker;
 
-	if (ok)
+	if (ok || call->answered)
 		client_breaker_success(breaker);
 	else
 		client_breaker_failure(breaker, &client_breaker_defaults, c->loop->now_ms);
