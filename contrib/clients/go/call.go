@@ -224,6 +224,6 @@ func (a *attempt) finish(v verdict, duration time.Duration) {
 		nested := v
 		a.outer.nested.Store(&nested)
 	} else if a.flow.isNews(v.outcome) {
-		a.permit.report(v.outcome, duration, a.retry)
+		a.permit.report(v, duration, a.retry)
 	}
 }

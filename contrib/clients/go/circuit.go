@@ -278,12 +278,8 @@ func (c *Circuit) Ready(ctx context.Context) error {
 // get a neutral outcome instead.
 func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	ignored := v.outcome == Neutral
-	if v.quota {
-		key, _ := a.parent.Value(callerKey).(string)
-		ignored = ignored || key != ""
-	}
-	feed := func(b *breaker) {
-		if v.outcome.failed() {
+	feed := func(b *breaker, failed bool) {
+		if failed {
 			b.failure(c.client.clock(), v.retryAfter, a.flow != nil)
 		} else {
 			b.success()
@@ -301,15 +297,16 @@ func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	}
 	if !ignored && a.instance != "" && (a.outer == nil || a.outer.instance != a.instance) {
 		b := c.instance(a.instance)
-		feed(b)
+		feed(b, v.outcome.failed())
 		ignored, hidden = c.isolated(a, b)
+		ignored = ignored && !v.answered()
 	}
 	if a.outer != nil {
 		return false
 	}
 	if s := c.status.Load(); !ignored && c.forced == "" && !s.Passive && s.Breaker.Failures > 0 {
 		a.permit.urgent = a.permit.urgent || !c.breaker.closed()
-		feed(&c.breaker)
+		feed(&c.breaker, v.outcome.failed() && !v.answered())
 	}
 	switch v.outcome {
 	case Success:
@@ -334,10 +331,10 @@ type permit struct {
 	urgent     bool // Its outcome can end an outage or close the local breaker.
 }
 
-func (p permit) report(outcome Outcome, duration time.Duration, retry bool) {
+func (p permit) report(v verdict, duration time.Duration, retry bool) {
 	if p.subject.watched {
-		p.subject.reports.addOutcome(p.generation, outcome, duration, retry)
-		if p.fromAgent || p.urgent || outcome.failed() {
+		p.subject.reports.addOutcome(p.generation, v, duration, retry)
+		if p.fromAgent || p.urgent || v.outcome.failed() {
 			p.subject.client.urgent.notify()
 		}
 	}
@@ -418,7 +415,7 @@ func (c *circuitState) acquire(p permit, limit int64) error {
 		return nil
 	}
 	if p.fromAgent {
-		p.report(Neutral, 0, false) // This frees a probe permit.
+		p.report(verdict{outcome: Neutral}, 0, false) // This frees a probe permit.
 	}
 	if fits {
 		return errOvertaken

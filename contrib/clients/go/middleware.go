@@ -113,7 +113,7 @@ func (r *recorder) finish(outcome Outcome) {
 	r.once.Do(func() {
 		now := monotonic()
 		r.target.inFlight.add(-1, now)
-		r.target.reports.addOutcome(noGeneration, outcome, now-r.start, false)
+		r.target.reports.addOutcome(noGeneration, verdict{outcome: outcome}, now-r.start, false)
 	})
 }
 

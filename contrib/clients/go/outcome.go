@@ -12,7 +12,8 @@ import (
 // An Outcome classifies an attempt. The failures are also the conditions in Retries.On.
 type Outcome string
 
-// The outcomes of an attempt. All but the first three are failures.
+// The outcomes of an attempt. All but the first three are failures. ServerError, and Overload with
+// a status other than 502 to 504, are answers of the service, and so trip no breaker.
 const (
 	Undecided      Outcome = "" // A Classifier leaves the decision to the usual rules.
 	Success        Outcome = "success"
@@ -31,10 +32,23 @@ func (o Outcome) failed() bool { return o != Success && o != Neutral }
 type verdict struct {
 	outcome    Outcome
 	retryAfter time.Duration
-	quota      bool // It may concern only the call's key.
+	status     int  // Of a failure, if it has one.
 	final      bool // The attempt must not be repeated.
 	pending    bool // The attempt ends later, with its body.
 }
+
+// answered says whether the service itself answered with a failure, which then trips no breaker.
+func (v verdict) answered() bool {
+	switch v.outcome {
+	case ServerError, Overload:
+		return !isGatewayError(v.status)
+	case Failure:
+		return v.status != 0 && !isGatewayError(v.status)
+	}
+	return false
+}
+
+func isGatewayError(status int) bool { return status >= 502 && status <= 504 }
 
 // interrupted returns the verdict if a deadline or a cancellation ended the attempt.
 func (a *attempt) interrupted(err error) (verdict, bool) {
@@ -58,7 +72,7 @@ func judge[T any](a *attempt, result T, err error) verdict {
 	}
 	v := verdict{outcome: Success}
 	if err != nil {
-		v.outcome = classifyError(err, a.http)
+		v = classifyError(err, a.http)
 	} else if resp, _ := any(result).(*http.Response); resp != nil {
 		v = classifyResponse(resp)
 	} else if nested := a.nested.Load(); nested != nil && nested.outcome.failed() {
@@ -70,7 +84,7 @@ func judge[T any](a *attempt, result T, err error) verdict {
 		case outcome == Failure && v.outcome.failed():
 			return v // It has the details.
 		case outcome != Undecided:
-			return verdict{outcome: outcome, retryAfter: v.retryAfter, quota: outcome == Overload, final: v.final}
+			return verdict{outcome: outcome, retryAfter: v.retryAfter, status: v.status, final: v.final}
 		}
 	}
 	return v
@@ -90,7 +104,7 @@ func (c *circuitState) survive(format string) {
 }
 
 // classifyError needs a single request to tell that nothing was sent.
-func classifyError(err error, singleRequest bool) Outcome {
+func classifyError(err error, singleRequest bool) verdict {
 	var (
 		rejection *RejectedError
 		op        *net.OpError
@@ -98,23 +112,27 @@ func classifyError(err error, singleRequest bool) Outcome {
 	)
 	switch {
 	case errors.As(err, &rejection):
-		return Neutral
+		return verdict{outcome: Neutral}
 	case singleRequest && errors.As(err, &op) && (op.Op == "dial" || op.Op == "proxyconnect"):
-		return ConnectFailure
+		return verdict{outcome: ConnectFailure}
 	case errors.As(err, &netErr) && netErr.Timeout():
-		return Timeout
+		return verdict{outcome: Timeout}
 	}
-	return Failure
+	status := errorStatus(err)
+	if status >= 400 && status < 500 && status != http.StatusTooManyRequests {
+		return verdict{outcome: Success}
+	}
+	return verdict{outcome: Failure, status: status}
 }
 
 func classifyResponse(resp *http.Response) verdict {
 	switch code, after := resp.StatusCode, resp.Header.Get("Retry-After"); {
 	case code == http.StatusTooManyRequests, code >= 500 && after != "":
-		return verdict{outcome: Overload, retryAfter: parseRetryAfter(after), quota: code < 500}
-	case code >= 502 && code <= 504:
-		return verdict{outcome: GatewayError}
+		return verdict{outcome: Overload, retryAfter: parseRetryAfter(after), status: code}
+	case isGatewayError(code):
+		return verdict{outcome: GatewayError, status: code}
 	case code >= 500:
-		return verdict{outcome: ServerError}
+		return verdict{outcome: ServerError, status: code}
 	}
 	return verdict{outcome: Success}
 }

@@ -3,6 +3,7 @@ package regent
 import (
 	"context"
 	"math"
+	"net/http"
 	"sort"
 	"sync"
 	"time"
@@ -40,6 +41,7 @@ type group struct {
 	bucket     uint16
 	kind       kind
 	retry      bool
+	answered   bool
 }
 
 type tally struct {
@@ -63,7 +65,7 @@ func (b *buffer) addStarted(generation int64, timeout time.Duration) {
 
 func (b *buffer) addRejected() { b.add(group{generation: noGeneration, kind: kindRejected}, 0) }
 
-func (b *buffer) addOutcome(generation int64, outcome Outcome, duration time.Duration, retry bool) {
+func (b *buffer) addOutcome(generation int64, v verdict, duration time.Duration, retry bool) {
 	if duration < 0 {
 		duration = 0
 	} else if duration > maxDuration {
@@ -71,13 +73,13 @@ func (b *buffer) addOutcome(generation int64, outcome Outcome, duration time.Dur
 	}
 	// The exponent and five bits of the mantissa give buckets that are at most 3.2% wide.
 	bucket := uint16(math.Float32bits(float32(duration.Microseconds())) >> 18)
-	g := group{generation: generation, bucket: bucket, kind: kindFailure, retry: retry}
-	switch outcome {
-	case Success:
+	g := group{generation: generation, bucket: bucket, kind: kindFailure, retry: retry, answered: v.answered()}
+	switch {
+	case v.outcome == Success:
 		g.kind = kindSuccess
-	case Neutral:
+	case v.outcome == Neutral:
 		g.kind, g.retry = kindNeutral, false
-	case Overload:
+	case v.outcome == Overload, v.status == http.StatusTooManyRequests:
 		g.kind = kindOverload
 	}
 	b.add(g, float64(duration)/1e6)
@@ -122,6 +124,7 @@ type item struct {
 	Started    bool     `json:"started,omitempty"`
 	Neutral    bool     `json:"neutral,omitempty"`
 	Overload   bool     `json:"overload,omitempty"`
+	Answered   *bool    `json:"answered,omitempty"`
 	Rejected   bool     `json:"rejected,omitempty"`
 	Retry      bool     `json:"retry,omitempty"`
 }
@@ -132,6 +135,9 @@ func (t *tally) fill(it item) item {
 	it.Started, it.Rejected = t.kind == kindStarted, t.kind == kindRejected
 	it.Neutral, it.Overload = t.kind == kindNeutral, t.kind == kindOverload
 	it.Tripped = it.Tripped && t.kind >= kindFailure
+	if t.answered != it.Overload { // That is the default.
+		it.Answered = &t.answered
+	}
 	if it.Started && t.timed > 0 {
 		it.TimeoutMS = t.totalMS / float64(t.timed)
 	}

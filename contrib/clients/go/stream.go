@@ -91,7 +91,7 @@ func (a *attempt) beginFlow(latency time.Duration) bool {
 	// This tells the agent that the call does not hang. A probe keeps its permit instead.
 	if s := a.permit.subject.status.Load(); !a.permit.fromAgent && (!s.known || s.State == Closed) {
 		a.flow.reported = Neutral
-		a.permit.report(Neutral, latency, false)
+		a.permit.report(verdict{outcome: Neutral}, latency, false)
 	}
 	return true
 }
@@ -109,7 +109,7 @@ func (a *attempt) confirmFlow(outcome Outcome) {
 	}
 	if a.flow.isNews(outcome) {
 		a.flow.reported = outcome
-		a.permit.report(outcome, a.flow.latency, a.retry)
+		a.permit.report(verdict{outcome: outcome}, a.flow.latency, a.retry)
 	}
 }
 

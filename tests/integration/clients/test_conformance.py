@@ -200,7 +200,7 @@ def test_open_circuit_rejects_without_any_request(node, service, via):
 @pytest.mark.main_path
 def test_circuit_opens_probes_and_closes(node, service):
     name = node.circuit(None, settings={"min_volume": 10, "open_duration": "1s"})
-    node.wait_results(["open"] * 5, name, service.url(500), count=5)
+    node.wait_results(["open"] * 5, name, service.url(503), count=5)
     wait_until(
         lambda: node.client.call(name, service.url(200), count=5) == [200] * 5
         and node.agent.peek(name).get("state") == "closed",
@@ -211,9 +211,9 @@ def test_circuit_opens_probes_and_closes(node, service):
 
 def test_admin_passes_an_open_circuit(node, service):
     name = node.circuit(None, settings={"min_volume": 10, "open_duration": "5m"})
-    node.wait_results(["open"] * 5, name, service.url(500), count=5)
-    node.wait_results([500] * 5, name, service.url(500), count=5, metadata={"role": "admin"})
-    node.wait_results(["open"] * 5, name, service.url(500), count=5, metadata={"role": "user"})
+    node.wait_results(["open"] * 5, name, service.url(503), count=5)
+    node.wait_results([503] * 5, name, service.url(503), count=5, metadata={"role": "admin"})
+    node.wait_results(["open"] * 5, name, service.url(503), count=5, metadata={"role": "user"})
 
 
 def test_share_is_admitted_and_keys_are_sticky(node, service):
@@ -494,7 +494,7 @@ def test_no_fault_leaves_a_connection_open(node):
 
 def test_local_breaker_opens_recovers_and_can_be_forced(node, service):
     name, good = node.local()["circuit"], service.url(200)
-    assert node.client.call(name, service.url(500), count=7, now_ms=0) == [500] * 5 + ["open"] * 2
+    assert node.client.call(name, service.url(503), count=7, now_ms=0) == [503] * 5 + ["open"] * 2
     assert node.client.call(name, good, now_ms=249) == ["open"]
     assert node.client.call(name, good, via="nested", count=2, now_ms=250) == [200] * 2
     for state, result in (("open", "fallback"), (None, 200)):
@@ -509,16 +509,15 @@ def test_local_breaker_opens_recovers_and_can_be_forced(node, service):
     assert node.client.request("state", circuit=name, now_ms=250)["metrics"]["rejected"] == 4
 
 
-def test_retry_after_pauses_calls_unless_it_concerns_one_key_or_is_overridden(node, service):
-    name, url = node.local()["circuit"], service.url("429+3")
-    assert node.client.call(name, url, count=6, key="ann", now_ms=0) == [429] * 6
-    assert node.client.call(name, url, count=6, now_ms=0) == [429] * 5 + ["open"]
+def test_retry_after_pauses_calls_unless_it_is_overridden(node, service):
+    name, url = node.local()["circuit"], service.url("503+3")
+    assert node.client.call(name, url, count=6, now_ms=0) == [503] * 5 + ["open"]
     assert node.client.call(name, url, now_ms=2999) == ["open"]
     assert node.client.call(name, service.url(200), now_ms=3000) == [200]
     node.wait_results(
         ["open"] * 3, node.circuit(None, settings={"min_volume": 10000}), url, count=3
     )
-    assert node.client.call(node.circuit("closed"), url, count=8) == [429] * 8
+    assert node.client.call(node.circuit("closed"), url, count=8) == [503] * 8
 
 
 # -- The local breaker beside an agent ---------------------------------------------------------
@@ -528,17 +527,17 @@ ONE_LONG_WAIT = {"trip_failures": 3, "open_duration": "5m"}
 
 @pytest.mark.main_path
 def test_policy_tunes_the_local_breaker_and_lets_calls_pass_it(node, service):
-    name, url = node.circuit(None, settings=ONE_LONG_WAIT), service.url(500)
-    assert node.client.call(name, url, count=5) == [500] * 3 + ["open"] * 2
-    node.wait_results([500] * 3, name, url, count=3, metadata={"role": "admin"})
+    name, url = node.circuit(None, settings=ONE_LONG_WAIT), service.url(503)
+    assert node.client.call(name, url, count=5) == [503] * 3 + ["open"] * 2
+    node.wait_results([503] * 3, name, url, count=3, metadata={"role": "admin"})
     assert node.client.call(name, url, metadata={"role": "user"}) == ["open"]
     node.force(name, "closed")
-    node.wait_results([500] * 8, name, url, count=8)
+    node.wait_results([503] * 8, name, url, count=8)
 
 
 def test_tuned_local_breaker_stays_open_when_the_agent_is_lost(node, service):
-    name, url = node.circuit(None, settings=ONE_LONG_WAIT), service.url(500)
-    assert node.client.call(name, url, count=3) == [500] * 3
+    name, url = node.circuit(None, settings=ONE_LONG_WAIT), service.url(503)
+    assert node.client.call(name, url, count=3) == [503] * 3
     with node.agent_stopped():
         wait_until(
             lambda: node.client.request("state", circuit=name)["source"] == "local",
@@ -550,11 +549,11 @@ def test_tuned_local_breaker_stays_open_when_the_agent_is_lost(node, service):
 
 @pytest.mark.parametrize("spec", [{"mode": "observe"}, {"settings": {"trip_failures": 0}}])
 def test_local_breaker_can_be_turned_off(node, service, spec):
-    assert node.client.call(node.circuit(None, **spec), service.url(500), count=20) == [500] * 20
+    assert node.client.call(node.circuit(None, **spec), service.url(503), count=20) == [503] * 20
 
 
 def test_faulty_process_costs_a_healthy_one_on_its_agent_no_call(node, service):
-    name, good, bad = node.circuit(None), service.url(200), service.url(500)
+    name, good, bad = node.circuit(None), service.url(200), service.url(503)
     with node.start_client() as faulty:
         faulty.wait_state(name, "closed")
         assert node.client.call(name, good) == [200]
@@ -569,7 +568,7 @@ def test_faulty_process_costs_a_healthy_one_on_its_agent_no_call(node, service):
 
 
 def test_process_without_failures_passes_an_outage_and_ends_it(node, service):
-    name, bad = node.circuit(None), service.url(500)
+    name, bad = node.circuit(None), service.url(503)
     with node.start_client() as faulty:
         faulty.wait_state(name, "closed")
         wait_until(
@@ -594,34 +593,42 @@ def scripted(node, **fields):
 def test_outage_applies_only_to_a_process_that_has_tripped(node, service):
     outage = {"state": "open", "admit": 0, "outage": True}
     with scripted(node, **outage, breaker={"failures": 2, "wait_ms": 1}) as (agent, client):
-        url, bad = service.url("hang"), service.url(500)
-        assert client.call("pay", bad) == [500]
+        url, bad = service.url("hang"), service.url(503)
+        assert client.call("pay", bad) == [503]
         with in_background(service, client.call, "pay", url, count=8, concurrency=8) as results:
             wait_until(lambda: service.attempts(url) == 8, 60, "the whole burst is admitted")
         assert results.result() == [200] * 8
-        assert client.call("pay", bad, count=3) == [500] * 3  # The stray failure adds one.
+        assert client.call("pay", bad, count=3) == [503] * 3  # The stray failure adds one.
         assert_always(lambda: client.call("pay", bad) == ["open"], 0.2, "it does not probe")
     assert not any("generation" in item for item in agent.outcomes)
 
 
 def test_only_one_call_that_is_made_is_the_local_probe(node, service):
     local, url = node.local(), service.url("hang")
-    assert node.client.call(url=service.url(500), count=5, **local) == [500] * 5
+    assert node.client.call(url=service.url(503), count=5, **local) == [503] * 5
     local.update(now_ms=250, count=8, concurrency=8, defaults={"timeout_ms": 200})
     assert sorted(node.client.call(url=url, **local)) == ["open"] * 7 + ["timeout"]
     with scripted(node, breaker={"failures": 1, "wait_ms": 1}) as (agent, client):
-        assert client.call("pay", service.url(500)) == [500]
+        assert client.call("pay", service.url(503)) == [503]
         agent.circuits["pay"].update(state="open", admit=0, settings={"max_concurrency": 9})
         wait_until(lambda: client.request("state", circuit="pay")["settings"], 60, "the snapshot")
         assert client.call("pay", url, count=20) == ["open"] * 20
         assert client.request("state", circuit="pay")["state"] == "open"  # Not half-open.
 
 
+def test_reports_tell_answers_from_other_failures(node, service):
+    with scripted(node) as (agent, client):
+        client.call("pay", service.url(500, 429, "503+0", 502), count=4)
+    failures = [item for item in agent.outcomes if item.get("ok") is False]
+    kinds = {(item.get("overload"), item.get("answered")) for item in failures}
+    assert kinds == {(None, True), (True, None), (True, False), (None, None)}
+
+
 def test_reports_name_the_process_its_timeout_and_its_trip(node, service):
     with scripted(node, breaker={"failures": 1, "wait_ms": 600000}) as (agent, client):
         client.call("pay", service.url(200))
         wait_until(lambda: agent.count("pay", "ok"), 60, "the first report")
-        client.call("pay", service.url(500), count=2, defaults={"timeout_ms": 40000})
+        client.call("pay", service.url(503), count=2, defaults={"timeout_ms": 40000})
     timeouts = [item.get("timeout_ms") for item in agent.outcomes if item.get("started")]
     assert timeouts == [None, pytest.approx(40000)]
     assert agent.count("pay", "tripped") == 2 and len(agent.sources) == 1
@@ -691,7 +698,7 @@ def test_streams_that_break_together_cost_one_wait(node, service):
 
 
 def test_endless_stream_ends_an_outage(node, service):
-    name, client, bad = node.circuit(None), node.client, service.url(500)
+    name, client, bad = node.circuit(None), node.client, service.url(503)
     wait_until(
         lambda: client.call(name, bad) and node.agent.peek(name)["state"] != "closed",
         60,
@@ -767,7 +774,7 @@ def test_consecutive_calls_to_dead_hosts_spare_the_good_one(node, service):
         )
     assert node.client.call(url=good, **local) == [200]
     # With no host left, the circuit opens. The four failures that counted lengthen the run.
-    assert node.client.call(url=service.url(500), count=10, **local) == [500] * 9 + ["open"]
+    assert node.client.call(url=service.url(503), count=10, **local) == [503] * 9 + ["open"]
 
 
 def test_dead_host_does_not_trip_the_agent(node, service):
@@ -790,10 +797,10 @@ def test_dead_host_does_not_trip_the_agent(node, service):
 
 def test_absent_agent_leaves_the_local_breaker(node, service):
     with node.start_client(REGENT_AGENT_URL=f"http://{DEAD}") as client:
-        partial = [500, 200, 500, 200, 200] * 4
+        partial = [503, 200, 503, 200, 200] * 4
         assert client.call("payments", service.url(*partial), count=20) == partial
-        results = client.call("search", service.url(500), count=30)
-        assert results[:5] == [500] * 5 and "open" in results
+        results = client.call("search", service.url(503), count=30)
+        assert results[:5] == [503] * 5 and "open" in results
 
 
 def test_malformed_snapshot_fails_no_call(node, service):

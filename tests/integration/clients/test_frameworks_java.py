@@ -44,12 +44,12 @@ def test_okhttp_retries_counts_broken_bodies_and_opens(example):
                 service.url(503, 200),
                 service.url("cut"),
                 service.url(404),
-                *[service.url("429+10")] * 8,
+                *[service.url("503+10")] * 8,
             )
 
     # The retried and the broken response raise the run that opens the breaker from five to seven.
     # After a stall, the broken body counts as unread instead.
-    expected = ["200", "failed", "404"] + ["429"] * 7 + ["rejected"]
+    expected = ["200", "failed", "404"] + ["503"] * 7 + ["rejected"]
     wait_until(lambda: run() == expected, 60, run)
 
 

@@ -80,7 +80,11 @@ func classify(_ any, err error) regent.Outcome {
 	if _, rejected := errors.AsType[*regent.RejectedError](err); rejected || err == nil {
 		return regent.Undecided
 	}
-	switch status.Code(err) {
+	answer, ok := status.FromError(err)
+	if !ok { // Its code would be Unknown, although no server has answered.
+		return regent.Undecided
+	}
+	switch answer.Code() {
 	case codes.Canceled:
 		return regent.Neutral
 	case codes.DeadlineExceeded:

@@ -117,7 +117,7 @@ func TestInterceptors(t *testing.T) {
 		"not found is a success":  {unary, retries, codes.NotFound, "ok:1 started:1"},
 		"unavailable is retried":  {unary, retries, codes.Unavailable, "failed:3 retry:2 started:3"},
 		"unlisted is not retried": {unlisted, retries, codes.Unavailable, "failed:1 started:1"},
-		"internal is not retried": {unary, retries, codes.Internal, "failed:1 started:1"},
+		"internal is not retried": {unary, retries, codes.Internal, "answered:1 failed:1 started:1"},
 		"overload":                {unary, retries, codes.ResourceExhausted, "failed:1 overload:1 started:1"},
 		"timeout":                 {unary, timeout, codes.DeadlineExceeded, "failed:1 started:1"},
 		"open":                    {unary, agenttest.Open, codes.Unavailable, "rejected:1"},
@@ -138,5 +138,21 @@ func TestInterceptors(t *testing.T) {
 			client.Close()
 			agent.Expect(t, test.reports)
 		})
+	}
+}
+
+func TestOnlyCodesWithoutAnAnswerTrip(t *testing.T) {
+	for code := codes.Unknown; code <= codes.Unauthenticated; code++ {
+		client := regent.New(regent.Config{URL: "none"})
+		plain, intercepted := client.Circuit("a"), client.Circuit("b").WithClassifier(classify)
+		for _, circuit := range []*regent.Circuit{plain, intercepted} {
+			for range 5 {
+				circuit.Do(t.Context(), func(context.Context) error { return status.Error(code, "") })
+			}
+			trips := code == codes.Unavailable || code == codes.DeadlineExceeded
+			if state := circuit.State(); (state == regent.Open) != trips {
+				t.Errorf("%v leaves the circuit %s", code, state)
+			}
+		}
 	}
 }

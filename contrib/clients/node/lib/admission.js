@@ -298,9 +298,9 @@ class Admission {
   }
 
   /** Feeds an attempt to the metrics and the local breakers. Returns true to report it as neutral. */
-  record({ instance, list, outer, retry, permit, flow }, { outcome, retryAfterMs, quota }, key) {
+  record({ instance, list, outer, retry, permit, flow }, { outcome, retryAfterMs, answered }) {
     const { counts, snapshot } = this;
-    let ignored = outcome === 'neutral' || (quota && key);
+    let ignored = outcome === 'neutral';
     const failed = outcome === 'failure';
     if (flow) for (const breaker of flow.breakers) breaker.streams--;
     // A stream that breaks together with those that tripped the breaker says nothing new.
@@ -312,15 +312,16 @@ class Admission {
       ignored = this.#instances.isolated(breaker, list);
       hidden = ignored && !list && permit?.subject === this &&
         this.#instances.isolated(breaker, null, this.#link.clock() - IN_USE_MS);
+      ignored &&= !answered;
     }
     if (outer) return false;
     counts[failed ? 'failures' : outcome === 'neutral' ? 'neutral' : 'successes']++;
     if (retry) counts.retries++;
     if (ignored || this.#forced || snapshot.passive) return hidden;
     if (!this.#breaker.closed) this.#link.reporter?.expedite();
-    this.#feed(this.#breaker, failed, retryAfterMs, flow);
+    this.#feed(this.#breaker, failed && !answered, retryAfterMs, flow);
     this.#announce();
-    return false;
+    return hidden;
   }
 
   #feed(breaker, failed, retryAfterMs, flow) {

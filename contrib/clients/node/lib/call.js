@@ -91,8 +91,8 @@ class Attempt {
   }
 
   /** Counts and reports the attempt. */
-  finish(verdict, key, end = performance.now()) {
-    const hidden = this.admission.record(this, verdict, key);
+  finish(verdict, end = performance.now()) {
+    const hidden = this.admission.record(this, verdict);
     if (this.outer) {
       this.outer.nested = verdict;
       this.outer = null; // Else a chain of calls that start each other would never be freed.
@@ -101,7 +101,8 @@ class Attempt {
     this.admission.telemetry?.attempted(this.circuit, verdict.outcome, this.flow?.latencyMs ?? end - this.start);
     let outcome = verdict.outcome === 'success' ? Outcome.OK : Outcome.NEUTRAL;
     if (verdict.condition && !hidden) {
-      outcome = verdict.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;
+      if (verdict.overload) outcome = verdict.answered ? Outcome.OVERLOAD : Outcome.UNAVAILABLE;
+      else outcome = verdict.answered ? Outcome.ANSWERED : Outcome.FAILED;
     }
     const { flow } = this;
     if (flow?.reported && (outcome === flow.reported || outcome === Outcome.NEUTRAL)) return;
@@ -162,7 +163,7 @@ function discard(result) {
  * `condition` of an error, whether one is `safe` to retry, `hasBody`, and `follow` to observe that.
  */
 async function run(admission, fn, options, http) {
-  const { signal, defaults, key, fallback } = options;
+  const { signal, defaults, fallback } = options;
   const list = options.instances?.length ? options.instances : null;
   const running = enclosing.getStore()?.filter((attempt) => attempt.running) ?? [];
   const outer = running.find((attempt) => attempt.admission === admission);
@@ -213,20 +214,20 @@ async function run(admission, fn, options, http) {
       attempt.running = false;
       const refusal = !http && !threw && refuseLazy(admission.name, result);
       if (refusal) {
-        attempt.finish({ outcome: 'neutral' }, key);
+        attempt.finish({ outcome: 'neutral' });
         throw refusal;
       }
       verdict = judge(attempt, threw, result, options, http);
       const hasBody = http && !threw && http.hasBody(result);
       if (hasBody && !verdict.condition) {
         result = http.follow(result, attempt, verdict, (last, end) => {
-          attempt.finish(last, key, end);
+          attempt.finish(last, end);
           if (!attempt.flow) leave();
         });
         pending = true;
         break;
       }
-      attempt.finish(verdict, key);
+      attempt.finish(verdict);
       if (!verdict.condition) break;
       const safe = http ? http.safe(verdict.condition) : options.retry === true;
       const delayMs = safe ? backoffMs(policy, retries, verdict) : Infinity;

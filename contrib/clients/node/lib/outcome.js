@@ -2,17 +2,24 @@
 // The table of outcomes in the manual's client protocol.
 //
 // A verdict has an `outcome`. A failure also has the `condition` for a retry, and may have
-// `retryAfterMs`, `quota` if it may concern only the call's key, and `final` to prevent a retry.
+// `retryAfterMs`, `overload`, and `final` to prevent a retry. It is `answered` if the service itself
+// answered with it, and then trips no breaker.
 
 const { performance } = require('node:perf_hooks');
 const { describe, warn } = require('./agent');
 const { RejectedError } = require('./errors');
+
+// The HTTP status for each gRPC code, as google.rpc.Code maps them. OK and CANCELLED have none,
+// because they say nothing about a failure of the service.
+const GRPC_STATUSES = [0, 0, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401];
+const CAUSES_MAX = 8; // A chain of causes can be a cycle.
 
 const warned = new WeakSet();
 
 const SUCCESS = { outcome: 'success' };
 const NEUTRAL = { outcome: 'neutral' };
 const failure = (condition, fields) => ({ outcome: 'failure', condition, ...fields });
+const isAnswer = (status) => status < 502 || status > 504;
 
 /** Returns the milliseconds of a Retry-After header (RFC 9110, 10.2.3), or 0 if it is invalid. */
 function parseRetryAfter(text) {
@@ -34,10 +41,36 @@ function judgeStatus(result) {
   if (!Number.isInteger(status)) return null;
   if (status < 500 && status !== 429) return SUCCESS;
   const retryAfter = typeof headers.get === 'function' ? headers.get('retry-after') : headers['retry-after'];
+  const answered = isAnswer(status);
   if (status === 429 || retryAfter) {
-    return failure('overload', { retryAfterMs: parseRetryAfter(retryAfter), quota: status === 429 });
+    return failure('overload', { retryAfterMs: parseRetryAfter(retryAfter), overload: true, answered });
   }
-  return failure(status >= 502 && status <= 504 ? 'gateway_error' : '5xx');
+  return failure(answered ? '5xx' : 'gateway_error', { answered });
+}
+
+// Recognizes the errors of grpc-js, axios, ky, got, the AWS SDK and undici.
+function ownStatus(error) {
+  if (Number.isInteger(error.code) && typeof error.details === 'string') return GRPC_STATUSES[error.code];
+  const { response, $metadata, cause } = error;
+  if (response) return response.status ?? response.statusCode;
+  // Some libraries make up a status for a failed connection, which is then the cause.
+  return $metadata?.httpStatusCode ?? (cause ? 0 : error.statusCode ?? error.status);
+}
+
+/** Returns the verdict on the answer that an error or one of its causes carries, or null. */
+function judgeError(error) {
+  try {
+    for (let depth = 0; error && depth < CAUSES_MAX; depth++, error = error.cause) {
+      const status = ownStatus(error);
+      if (status >= 400 && status < 500 && status !== 429) return SUCCESS;
+      if (status >= 300 && status <= 599) {
+        return failure('error', { answered: isAnswer(status), overload: status === 429 });
+      }
+    }
+  } catch {
+    // The getters of an arbitrary error can throw.
+  }
+  return null;
 }
 
 /** Returns the verdict if a deadline or a cancellation ended the attempt. */
@@ -82,10 +115,10 @@ function judge(attempt, threw, result, options, http) {
     verdict = judgeResponse(result) ?? (nested?.condition ? { ...nested, final: true } : SUCCESS);
   } else if (result?.name === 'AbortError' || result?.code === 'ERR_CANCELED') {
     return canceled(attempt, result.cause); // By a signal that only the function knows.
-  } else if (result?.response?.status >= 400 && judgeResponse(result.response) === SUCCESS) {
-    verdict = SUCCESS; // As axios reports a 404.
+  } else if (result instanceof RejectedError) {
+    verdict = NEUTRAL;
   } else {
-    verdict = result instanceof RejectedError ? NEUTRAL : failure(http?.condition(result) ?? 'error');
+    verdict = judgeError(result) ?? failure(http?.condition(result) ?? 'error');
   }
   return options.classify ? classify(attempt, options.classify, threw, result, verdict) : verdict;
 }

@@ -22,6 +22,8 @@ const Outcome = {
   FAILED: { id: 1, fields: { ok: false } },
   OVERLOAD: { id: 2, fields: { ok: false, overload: true } },
   NEUTRAL: { id: 3, fields: { neutral: true } },
+  ANSWERED: { id: 4, fields: { ok: false, answered: true } },
+  UNAVAILABLE: { id: 5, fields: { ok: false, overload: true, answered: false } },
 };
 
 /** The calls of one circuit or target since the last flush. */
@@ -55,7 +57,7 @@ class Counters {
   record(outcome, generation, retry, durationMs) {
     const ratio = Math.max(durationMs / DURATION_MIN_MS, 1);
     const bucket = Math.round(Math.log2(ratio) * BUCKETS_PER_DOUBLING);
-    const key = (bucket << 3) | (outcome.id << 1) | retry;
+    const key = (bucket << 4) | (outcome.id << 1) | retry;
     const { ended } = this.#of(generation);
     const entry = ended.get(key);
     if (entry) entry.count++;

@@ -209,11 +209,23 @@ test('a slow cancellation is a failure, and a broken classifier is neutral', asy
   assert.deepEqual([circuit.metrics().failures, circuit.metrics().neutral], [1, 1]);
 });
 
-test('an error that carries a 4xx response is a success', async () => {
-  for (const [status, metric] of [[200, 'failures'], [404, 'successes'], [429, 'failures'], [500, 'failures']]) {
+test('only errors without an answer trip', async () => {
+  for (const [error, state, failures] of [
+    [{ response: { status: 200 } }, 'open', 5],
+    [{ response: { status: 404 } }, 'closed', 0],
+    [{ response: { status: 429 } }, 'closed', 5],
+    [{ response: { status: 503 } }, 'open', 5],
+    [{ response: { statusCode: 500 } }, 'closed', 5],
+    [{ $metadata: { httpStatusCode: 500 } }, 'closed', 5],
+    [{ cause: { statusCode: 500 } }, 'closed', 5],
+    [{ status: 500, cause: new TypeError('fetch failed') }, 'open', 5],
+    [{ code: 13, details: 'INTERNAL' }, 'closed', 5],
+    [{ code: 14, details: 'UNAVAILABLE' }, 'open', 5],
+  ]) {
     const circuit = regent.Client.local().circuit('a');
-    await assert.rejects(circuit.call(() => Promise.reject({ response: { status, headers: {} } })));
-    assert.equal(circuit.metrics()[metric], 1);
+    for (let i = 0; i < 5; i++) await assert.rejects(circuit.call(() => Promise.reject(error)));
+    const metrics = circuit.metrics();
+    assert.deepEqual([metrics.state, metrics.failures], [state, failures], JSON.stringify(error));
   }
 });
 

@@ -402,10 +402,14 @@ class Call:
         """Records the outcome of the running attempt, with the lock held."""
         admission, outcome, snapshot = self.admission, self.outcome, self.admission.snapshot
         self.running = False
-        metric, status = outcome.metric, outcome.status
+        metric = outcome.metric
         failed = metric == "failures"
-        telling = outcome is not NEUTRAL and not (status == 429 and request.get().key)
-        report = "overload" if status else REPORTS[metric]
+        answered = failed and outcome.answered
+        telling = outcome is not NEUTRAL
+        if outcome.overload:
+            report = "overload" if answered else "unavailable"
+        else:
+            report = "answered" if answered else REPORTS[metric]
         if flow := self.flow:
             for breaker in flow.breakers:
                 breaker.streams -= 1
@@ -415,7 +419,7 @@ class Call:
         if telling and self.instance:
             self._feed(self.instance.breaker, failed)
             if failed and admission.is_isolated(self.instance, self.options.instances):
-                telling = False
+                telling = answered
                 if (
                     not self.options.instances
                     and self.subject is admission
@@ -429,7 +433,7 @@ class Call:
             return
         if telling and not snapshot.passive:
             self.urgent |= admission.breaker.state != "closed"
-            self._feed(admission.breaker, failed)
+            self._feed(admission.breaker, failed and not answered)
             if failed or admission.state != "closed":
                 admission.refresh_state()
         admission.totals[metric] += 1

@@ -19,6 +19,21 @@ STREAM_TYPES = re.compile(
     re.IGNORECASE,
 )
 PLAIN_TYPES = frozenset({type(None), bool, int, float, str, bytes, tuple, list, dict})
+# The HTTP status for each gRPC code, as google.rpc.Code maps them. OK and CANCELLED have none,
+# because they say nothing about a failure of the service.
+GRPC_STATUSES = (0, 0, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401)
+# Where the errors of common libraries have their status.
+STATUS_GETTERS: tuple[Callable[[Any], Any], ...] = (
+    lambda error: error.response.status_code,  # requests, httpx
+    lambda error: error.response.status,
+    lambda error: error.response["ResponseMetadata"]["HTTPStatusCode"],  # botocore
+    lambda error: error.status_code,
+    lambda error: error.status,  # aiohttp, urllib
+    lambda error: GRPC_STATUSES[error.code().value[0]],
+    lambda error: last_retried_status(error),  # urllib3
+    lambda error: last_retried_status(error.args[0]),  # requests with urllib3's retries
+)
+CAUSES_MAX = 8  # A chain of causes can be a cycle.
 
 Classify = Callable[[Any, Exception | None], Literal["success", "failure", "neutral"] | None]
 
@@ -29,7 +44,13 @@ class Outcome(NamedTuple):
     metric: str
     condition: str = ""
     retry_after: float = 0  # Seconds.
-    status: int = 0
+    status: int = 0  # Of a failure, if it has one.
+    overload: bool = False
+
+    @property
+    def answered(self) -> bool:
+        """True if the service itself answered with a failure, which then trips no breaker."""
+        return self.status != 0 and not 502 <= self.status <= 504
 
 
 SUCCESS, NEUTRAL, FINAL = Outcome("successes"), Outcome("neutral"), Outcome("failures")
@@ -51,13 +72,10 @@ class Kind:
         return bool(declared)
 
     def error(self, error: Exception) -> Outcome:
-        with suppress(Exception):  # The attributes of an arbitrary error can raise anything.
-            # The errors of aiohttp and urllib have the attributes of a response themselves.
-            response: Any = getattr(error, "response", error)
-            status = getattr(response, "status_code", None) or response.status
-            if 400 <= status < 500 and status != 429:
-                return SUCCESS
-        return ERROR
+        status = error_status(error)
+        if 400 <= status < 500 and status != 429:
+            return SUCCESS
+        return ERROR._replace(status=status, overload=status == 429)
 
     def deliver(self, result: Any, call: "Call") -> None:
         """Receives the result that the caller gets, and ends the call now or with its body."""
@@ -116,10 +134,39 @@ def response_outcome(result: Any) -> Outcome | None:
             return SUCCESS
         retry_after = headers.get("Retry-After") or headers.get("retry-after")
         if status == 429 or retry_after:
-            return Outcome("failures", "overload", parse_retry_after(str(retry_after)), status)
+            seconds = parse_retry_after(str(retry_after))
+            return Outcome("failures", "overload", seconds, status, overload=True)
     except Exception:  # The attributes of an arbitrary result can raise anything.
         return None
-    return Outcome("failures", "gateway_error" if 502 <= status <= 504 else "5xx")
+    return Outcome("failures", "gateway_error" if 502 <= status <= 504 else "5xx", status=status)
+
+
+def last_retried_status(error: Any) -> int:
+    """When urllib3 gives up its own retries, it keeps the status only in a message."""
+    match = re.fullmatch(r"too many (\d+) error responses", str(error.reason))
+    return int(match[1]) if match else 0
+
+
+def own_status(error: BaseException) -> int:
+    for getter in STATUS_GETTERS:
+        with suppress(Exception):  # The attributes of an arbitrary error can raise anything.
+            if 300 <= (status := getter(error)) <= 599:
+                return int(status)
+    return 0
+
+
+def error_status(error: BaseException | None) -> int:
+    """Returns the status of the answer that an error or one of its causes carries, or 0."""
+    status = 0
+    for _ in range(CAUSES_MAX):
+        if error is None:
+            break
+        if own := own_status(error):
+            status = own
+        elif isinstance(error, OSError):
+            status = 0  # The program may have made up a status for a failed connection.
+        error = error.__cause__
+    return status
 
 
 def parse_retry_after(text: str) -> float:

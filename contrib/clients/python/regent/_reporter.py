@@ -25,7 +25,9 @@ FIELDS = {
     "ok": {"ok": True},
     "failed": {"ok": False},
     "neutral": {"neutral": True},
+    "answered": {"ok": False, "answered": True},
     "overload": {"ok": False, "overload": True},
+    "unavailable": {"ok": False, "overload": True, "answered": False},
 }
 
 
@@ -94,7 +96,7 @@ class Counters:
                 generation,
                 duration_ms=min(round(duration_ms, 4), DURATION_MAX_MS),
                 **FIELDS[outcome],
-                **(tripped if outcome in ("failed", "overload") else {}),
+                **(tripped if FIELDS[outcome].get("ok") is False else {}),
                 **({"retry": True} if retry else {}),
             )
         add(rejected, None, rejected=True, **tripped)

@@ -15,7 +15,7 @@ from . import _errors
 from ._call import TIMER_RESOLUTION_S, Call, instance, remaining
 from ._circuit import HTTPGuard
 from ._client import Client
-from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome, is_stream
+from ._outcome import FINAL, NOT_SENT, Classify, HTTPKind, Outcome, is_stream
 from ._run import Body, interrupt, run
 from ._settings import Defaults, Options
 
@@ -61,7 +61,7 @@ class _Request(HTTPKind):
         timed_out = isinstance(error, requests.Timeout) or isinstance(
             cause, urllib3.exceptions.ReadTimeoutError
         )
-        return FINAL if timed_out else ERROR
+        return FINAL if timed_out else super().error(error)
 
     def deliver(self, result: requests.Response, call: Call) -> None:
         is_loaded = getattr(result, "_content_consumed", False)

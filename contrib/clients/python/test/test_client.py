@@ -435,21 +435,6 @@ def test_multiprocessing_child_gets_new_locks_and_flushes(client, url):
         assert [item["count"] for item in reports.get(timeout=120)] == [1, 1]
 
 
-@pytest.mark.parametrize(
-    "status, metric", [(200, "failures"), (404, "successes"), (429, "failures"), (500, "failures")]
-)
-def test_error_that_carries_a_response(status, metric):
-    circuit, response = regent.circuit("a", client=regent.Client.local()), httpx.Response(status)
-
-    @circuit
-    def fail():
-        raise httpx.HTTPStatusError("", request=None, response=response)
-
-    with pytest.raises(httpx.HTTPStatusError):
-        fail()
-    assert getattr(circuit.metrics(), metric) == 1
-
-
 def test_wsgi_request_lasts_until_its_body_ends(client):
     app = flask.Flask(__name__)
     app.get("/<int:status>")(lambda status: (iter(["a", "b"]), status))

@@ -136,14 +136,14 @@ final class Admission {
       neutral++;
     }
     if (!isolated && !snapshot.passive) {
-      feed(breaker, verdict, call);
+      feed(breaker, verdict.isAnswered() ? Verdict.SUCCESS : verdict, call);
       publish();
     }
   }
 
   /** Returns true if that was a failure for the breaker. */
   boolean feed(LocalBreaker target, Verdict verdict, Call call) {
-    if (verdict.kind == Counters.Kind.NEUTRAL || (verdict.status == 429 && !call.options.key.isEmpty())) {
+    if (verdict.kind == Counters.Kind.NEUTRAL) {
       return false;
     } else if (verdict.isFailure()) {
       target.failure(client.clock.getAsLong(), NANOSECONDS.toMillis(verdict.retryAfterNanos),

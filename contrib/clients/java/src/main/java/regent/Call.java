@@ -33,7 +33,7 @@ final class Call {
   private static final long RETRY_TIME_MIN_NS = MILLISECONDS.toNanos(2);
   // An outage adds this to the wait of a tripped breaker.
   private static final long OUTAGE_WAIT_MS = 60_000;
-  private static final int CAUSES_MAX = 8; // A chain of causes can be a cycle.
+  static final int CAUSES_MAX = 8; // A chain of causes can be a cycle.
   private static final Set<String> IDEMPOTENT_METHODS =
       Set.of("GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE");
 
@@ -321,7 +321,7 @@ final class Call {
         return Verdict.NEUTRAL;
       }
     }
-    return error instanceof Error ? failure.withoutRetry() : failure;
+    return error instanceof Error ? failure.withoutRetry() : failure.withStatusOf(error);
   }
 
   /** Classifies a cancellation, which can be the deadline of a caller such as an executor. */
@@ -376,7 +376,7 @@ final class Call {
         return GIVE_UP;
       }
       urgent |= admission.breaker.isTripped();
-      admission.count(outcome, this, isolated);
+      admission.count(outcome, this, isolated && !outcome.isAnswered());
       long nanos = flowing ? flowLatency : now - attempt.start;
       admission.client.telemetry.attempted(admission, outcome, nanos);
       if (flowReported == null || (kind != Kind.NEUTRAL && kind != flowReported)) {

@@ -21,6 +21,8 @@ class Counters {
     STARTED(Map.of("started", true)),
     OK(Map.of("ok", true)),
     FAILED(Map.of("ok", false)),
+    ANSWERED(Map.of("ok", false, "answered", true)),
+    UNAVAILABLE(Map.of("ok", false, "overload", true, "answered", false)),
     OVERLOAD(Map.of("ok", false, "overload", true)),
     NEUTRAL(Map.of("neutral", true)),
     REJECTED(Map.of("rejected", true));

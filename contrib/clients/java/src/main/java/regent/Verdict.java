@@ -16,13 +16,13 @@ final class Verdict {
   /** The condition of what is never retried. */
   static final String FINAL = "";
 
-  static final Verdict SUCCESS = new Verdict(Kind.OK, FINAL, 0, 0);
-  static final Verdict NEUTRAL = new Verdict(Kind.NEUTRAL, FINAL, 0, 0);
-  static final Verdict CONNECT = new Verdict(Kind.FAILED, "connect_failure", 0, 0);
-  static final Verdict ERROR = new Verdict(Kind.FAILED, "error", 0, 0);
-  static final Verdict TIMEOUT = new Verdict(Kind.FAILED, "timeout", 0, 0);
+  static final Verdict SUCCESS = new Verdict(Kind.OK, FINAL, 0);
+  static final Verdict NEUTRAL = new Verdict(Kind.NEUTRAL, FINAL, 0);
+  static final Verdict CONNECT = new Verdict(Kind.FAILED, "connect_failure", 0);
+  static final Verdict ERROR = new Verdict(Kind.FAILED, "error", 0);
+  static final Verdict TIMEOUT = new Verdict(Kind.FAILED, "timeout", 0);
   /** The caller gave up on a slow attempt. */
-  static final Verdict ABANDONED = new Verdict(Kind.FAILED, FINAL, 0, 0);
+  static final Verdict ABANDONED = new Verdict(Kind.FAILED, FINAL, 0);
 
   // Every result is tested, and a failing instanceof is slow for an interface.
   private static final ClassValue<Boolean> IS_RESPONSE = new ClassValue<>() {
@@ -36,13 +36,11 @@ final class Verdict {
   final Kind kind;
   /** The entry of {@code retries.on} that matches. */
   final String condition;
-  final int status;
   final long retryAfterNanos;
 
-  private Verdict(Kind kind, String condition, int status, long retryAfterNanos) {
+  private Verdict(Kind kind, String condition, long retryAfterNanos) {
     this.kind = kind;
     this.condition = condition;
-    this.status = status;
     this.retryAfterNanos = retryAfterNanos;
   }
 
@@ -85,8 +83,28 @@ final class Verdict {
     return kind != Kind.OK && kind != Kind.NEUTRAL;
   }
 
+  /** Tells whether the service itself answered with a failure, which then trips no breaker. */
+  boolean isAnswered() {
+    return kind == Kind.ANSWERED || kind == Kind.OVERLOAD;
+  }
+
+  /** Refines this failure by the status that its error carries, if any. */
+  Verdict withStatusOf(Throwable error) {
+    int status = ErrorStatus.of(error);
+    if (status == 0 || isGatewayError(status)) {
+      return this;
+    } else if (status == 429) {
+      return new Verdict(Kind.OVERLOAD, condition, 0);
+    }
+    return status >= 400 && status < 500 ? SUCCESS : new Verdict(Kind.ANSWERED, condition, 0);
+  }
+
   Verdict withoutRetry() {
-    return new Verdict(kind, FINAL, status, retryAfterNanos);
+    return new Verdict(kind, FINAL, retryAfterNanos);
+  }
+
+  private static boolean isGatewayError(int status) {
+    return status >= 502 && status <= 504;
   }
 
   private static boolean isOkHttp(Class<?> type) {
@@ -97,9 +115,11 @@ final class Verdict {
     if (status < 500 && status != 429) {
       return SUCCESS;
     } else if (status == 429 || retryAfter.isPresent()) {
-      return new Verdict(Kind.OVERLOAD, "overload", status, parseRetryAfter(retryAfter.orElse("0")));
+      Kind kind = isGatewayError(status) ? Kind.UNAVAILABLE : Kind.OVERLOAD;
+      return new Verdict(kind, "overload", parseRetryAfter(retryAfter.orElse("0")));
     }
-    return new Verdict(Kind.FAILED, status >= 502 && status <= 504 ? "gateway_error" : "5xx", status, 0);
+    return isGatewayError(status) ? new Verdict(Kind.FAILED, "gateway_error", 0)
+        : new Verdict(Kind.ANSWERED, "5xx", 0);
   }
 
   /** Returns the nanoseconds of a Retry-After header (RFC 9110, 10.2.3), or 0 if it is invalid. */

@@ -1,0 +1,54 @@
+package regent
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"reflect"
+)
+
+// grpcStatuses has the HTTP status for each gRPC code, as google.rpc.Code maps them. OK and
+// Canceled have none, because they say nothing about a failure of the service.
+var grpcStatuses = [...]int{0, 0, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401}
+
+// errorStatus returns the status of the answer that err or one of its causes carries, or 0.
+func errorStatus(err error) (status int) {
+	defer func() { _ = recover() }() // The methods of an arbitrary error can panic.
+	for ; err != nil; err = errors.Unwrap(err) {
+		if own := ownStatus(err); own >= 300 && own <= 599 {
+			status = own
+		} else if _, ok := err.(net.Error); ok {
+			status = 0 // The program has made up a status for a failed connection.
+		}
+	}
+	return status
+}
+
+// ownStatus uses reflection, so that this module depends on none of the libraries.
+func ownStatus(err error) int {
+	switch e := err.(type) {
+	case interface{ StatusCode() int }:
+		return e.StatusCode()
+	case interface{ HTTPStatusCode() int }:
+		return e.HTTPStatusCode()
+	}
+	value := reflect.ValueOf(err)
+	if method := value.MethodByName("GRPCStatus"); method.IsValid() {
+		code := method.Call(nil)[0].MethodByName("Code").Call(nil)[0].Uint()
+		if code < uint64(len(grpcStatuses)) {
+			return grpcStatuses[code]
+		}
+	}
+	if value = reflect.Indirect(value); value.Kind() != reflect.Struct {
+		return 0
+	}
+	if field := value.FieldByName("StatusCode"); field.CanInt() {
+		return int(field.Int())
+	}
+	if field := value.FieldByName("Response"); field.IsValid() {
+		if resp, _ := field.Interface().(*http.Response); resp != nil {
+			return resp.StatusCode
+		}
+	}
+	return 0
+}
