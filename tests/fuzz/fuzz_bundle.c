@@ -5,6 +5,7 @@
 
 #include "opa/bundle/bundle.h"
 #include "opa/bundle/files.h"
+#include "opa/bundle/folder.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -50,18 +51,23 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct arena *arena = arena_new();
+	struct buf folder = { 0 };
 	struct bundle bundle;
 	struct diag diag;
 
 	if (bundle_read_archive(arena, str_from((const char *)data, size), &bundle, &diag) == OK) {
 		assert(bundle.n_policies <= bundle.n_sources);
 		assert(bundle.n_sources <= BUNDLE_FILES_MAX);
+		assert(bundle_find_enclosing_folder(&bundle).len <= BUNDLE_PATH_MAX);
 		assert(bundle.data.tag == VALUE_OBJECT);
 		assert(bundle.manifest.tag == VALUE_OBJECT);
 		for (size_t i = 0; i < bundle.n_sources; i++)
 			assert(bundle.sources[i].file[0] != '/' &&
 			    strstr(bundle.sources[i].file, "/../") == NULL);
 	}
+	IGNORE_RESULT(bundle_extract_folder(str_from((const char *)data, size), "*", &folder,
+	    &diag));
+	buf_fini(&folder);
 	fuzz_signature(arena, str_from((const char *)data, size));
 	fuzz_patch(arena, str_from((const char *)data, size));
 	arena_free(arena);

@@ -98,6 +98,7 @@ PUBLIC_HEADERS = {
     ],
     "opa": [
         "opa/bundle/bundle.h",
+        "opa/bundle/folder.h",
         "opa/bundle/manifest.def",
         "opa/server/config_keys.def",
         "opa/bundle/roots.h",

@@ -9,6 +9,7 @@ system_tests = \
 	tests/system/test_audit.py \
 	tests/system/test_backup.py \
 	tests/system/test_bundle_signatures.py \
+	tests/system/test_bundle_folders.py \
 	tests/system/test_bundle_sources.py \
 	tests/system/test_bundle_validation.py \
 	tests/system/test_article.py \

@@ -280,6 +280,7 @@ reconcile_url(const struct bundle_ctx *c)
 	else if (!str_eq_c(c->source.source.note, c->note))
 		send_command(c, "bundle source set",
 		    OBJECT(c->arena, { "url", value_string(url) },
+			{ "folder", row_text(k8s_string(c->spec, "folder")) },
 			{ "every_ns", value_int(every_ns) }),
 		    STR(""));
 	else if (c->source.error.known)

@@ -28,6 +28,8 @@ static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 1m)", NULL },
+	{ "folder", 0, OPTION_TEXT, AT(folder), "PATTERN",
+	    "Use this folder of the archive as the bundle, such as '*/policies'", NULL },
 	{ 0 } };
 
 static const struct option source_delete_table[] = { CLIENT_OPTIONS, OPTION_REGION,
@@ -182,6 +184,7 @@ run_bundle_source_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
 		{ "URL", "source.url", false },
+		{ "FOLDER", "source.folder", false },
 		{ "REVISION", "revision", false },
 		{ "SHA256", "sha256", false },
 		{ "USER", "source.user", false },
@@ -203,6 +206,7 @@ run_bundle_source_set(const struct call *call)
 		return command_usage(call->command, "--region is required");
 	return resource_call_and_print(call, "bundle source set",
 	    FIELDS({ "url", value_string_c(call->args[0]) },
+		{ "folder", wire_text_c(options->folder) },
 		{ "every_ns", value_int(options->every_ns) }));
 }
 

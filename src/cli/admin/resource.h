@@ -20,6 +20,7 @@ struct resource_options {
 	uint64_t if_revision, replicas; /* UINT64_MAX if unset */
 	int64_t override_ns; /* -1 if unset */
 	bool no_activate, new_region, force, all, v0;
+	const char *folder; /* in the archive of a bundle source */
 	int64_t every_ns; /* polling interval of a bundle source */
 	bool verbose;
 	struct signing_options signing; /* for bundle push and signing keys */

@@ -99,6 +99,7 @@
     x-kubernetes-validations:
     - {rule: has(self.configMap) != has(self.url), message: specify either configMap or url}
     - {rule: '!has(self.interval) || has(self.url)', message: interval needs url}
+    - {rule: '!has(self.folder) || has(self.url)', message: folder needs url}
     properties:
       configMap:
         type: object
@@ -108,6 +109,7 @@
           namespace: {type: string, description: namespace of the ConfigMap, maxLength: 63, pattern: *name_pattern}
           name: *name
       url: {type: string, description: URL of a bundle archive, minLength: 1, maxLength: 2048}
+      folder: {type: string, description: 'folder of the archive that is the bundle, such as */policies', minLength: 1, maxLength: 512}
       interval: {type: string, description: 'time between polls of the URL, such as 60s', maxLength: 32, pattern: '^([0-9]+[smh])+$'}
   status:
     <<: *common_status

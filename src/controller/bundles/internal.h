@@ -14,8 +14,9 @@ struct bundle_service {
 extern const struct rpc_command push_commands[], document_commands[];
 
 /* Validates and commits the archive in request->body, and responds.
- * `source_revision` identifies the polled source that it came from, or is 0. */
-void bundle_push(struct bundle_service *service, struct request *request, uint64_t source_revision);
+ * `source` is the polled source that it came from, or NULL. */
+void bundle_push(struct bundle_service *service, struct request *request,
+    const struct row_polled_source *source);
 
 /* Receives the outcome of document_submit(). `text` describes an error. */
 typedef void document_done_fn(enum err code, const char *text, struct value result,

@@ -13,6 +13,7 @@
 #include "base/backoff.h"
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
+#include "opa/bundle/folder.h"
 #include "storage/state/data_history.h"
 
 #include <assert.h>
@@ -329,7 +330,7 @@ submit_bundle(struct source *source, const struct row_document *row)
 	    OBJECT(request->arena, { "region", value_string(row->region) },
 		{ "from", value_string(row->source.url) }));
 	request_routing_read(request->args, &request->routing);
-	bundle_push(source->poller->service, request, source->revision);
+	bundle_push(source->poller->service, request, &row->source);
 }
 
 /* Submission queue */
@@ -366,6 +367,84 @@ submit_next(struct source_poller *poller)
 }
 
 static void
+enqueue(struct source *source)
+{
+	source->fetched = true;
+	submit_next(source->poller);
+}
+
+/* Folders of archives */
+
+/* A job that replaces a download with one of its folders. It precedes the comparison of digests,
+ * so a change elsewhere in the archive makes no new version, and does not end a rollback. */
+struct extraction {
+	struct source *source; /* stays busy, so only this job uses its body */
+	char *folder;
+	struct buf bundle;
+	enum err e;
+	struct diag diag;
+};
+
+static void
+extraction_run(void *data)
+{
+	struct extraction *job = data;
+
+	job->e = bundle_extract_folder(buf_str(&job->source->body), job->folder, &job->bundle,
+	    &job->diag);
+}
+
+static void
+extraction_done(void *data)
+{
+	struct extraction *job = data;
+	struct source *source = job->source;
+	char error[DIAG_FILE_MAX + DIAG_TEXT_MAX];
+
+	buf_fini(&source->body);
+	if (job->e == OK) {
+		source->body = job->bundle;
+		enqueue(source);
+	} else {
+		buf_fini(&job->bundle);
+		buf_fini(&source->etag);
+		diag_format(&job->diag, error, sizeof(error));
+		finish(source, error);
+	}
+	mem_free(job->folder);
+	mem_free(job);
+}
+
+static void
+extraction_start(struct source *source, struct str folder)
+{
+	struct extraction *job = mem_zalloc(sizeof(*job));
+
+	job->source = source;
+	job->folder = mem_memdup0(folder.p, folder.len);
+	if (net_pool_submit_for(source->poller->rt->background_pool, source->region, extraction_run,
+		extraction_done, job) != OK) {
+		job->e = err_set(&job->diag, ERR_BUSY, "the validation queue is full");
+		extraction_done(job);
+	}
+}
+
+/* Responses */
+
+static void
+on_downloaded(struct source *source)
+{
+	struct arena *arena = arena_new();
+	struct row_document row;
+
+	if (read_row(source, arena, &row) && row.source.folder.len != 0)
+		extraction_start(source, row.source.folder);
+	else
+		enqueue(source);
+	arena_free(arena);
+}
+
+static void
 on_response(void *owner, const struct http_reply *reply)
 {
 	struct source *source = owner;
@@ -385,8 +464,7 @@ on_response(void *owner, const struct http_reply *reply)
 		buf_add_str(&source->body, reply->body);
 		buf_add_str(&source->etag, reply->etag);
 		source->n_failed = 0;
-		source->fetched = true;
-		submit_next(source->poller);
+		on_downloaded(source);
 	}
 }
 

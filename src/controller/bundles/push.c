@@ -18,12 +18,14 @@
 #include "controller/replica/admission.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
+#include "opa/bundle/folder.h"
 
 struct push {
 	struct bundle_service *service;
 	struct request *request;
 	struct push_args args;
 	uint64_t source_revision; /* of the polled source, or 0 */
+	bool folder_stated; /* by the polled source */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
 	struct signature_proof proof;
@@ -121,6 +123,29 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	state_view_close(view);
 }
 
+/* Reports data that an enclosing folder has moved out of the policies' reach. A polled bundle is
+ * refused, because no user would see a note. */
+static enum err
+check_enclosing_folder(struct push *push, const struct bundle *bundle, struct diag *diag)
+{
+	struct str top = bundle_find_enclosing_folder(bundle);
+	const char *finding;
+
+	if (top.len == 0 || push->folder_stated)
+		return OK;
+	finding = arena_printf(push->request->arena,
+	    "all files are in one folder, which puts the data below data[\"" STR_FMT "\"]",
+	    STR_ARG(top));
+	if (push->source_revision != 0)
+		return err_set(diag, ERR_REFUSED,
+		    "%s: state the bundle's folder, such as --folder '*' or '*/policies', or "
+		    "'.' if this is intended",
+		    finding);
+	request_add_note(push->request, "%s: unless this is intended, push that folder itself",
+	    finding);
+	return OK;
+}
+
 /* Determines whether the bundle is activated at once or rolled out. */
 static void
 push_plan(struct push *push, const struct bundle *bundle)
@@ -178,6 +203,7 @@ validate_job(void *data)
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
 	if (signature_read_bundle(push->request->replica, push->request->routing.region,
 		push->bytes, arena, &bundle, &push->proof, &diag) != OK ||
+	    check_enclosing_folder(push, &bundle, &diag) != OK ||
 	    push_external(push, arena, &external, &diag) != OK) {
 		validation_fail_diag(&push->validation, &diag);
 	} else {
@@ -518,7 +544,7 @@ on_version_checked(void *data)
 /* Starts the validation job. */
 static void
 push_start(struct bundle_service *service, struct request *request, bool in_steps,
-    uint64_t source_revision, net_fn *run, net_fn *done)
+    const struct row_polled_source *source, net_fn *run, net_fn *done)
 {
 	struct push *push = arena_zalloc(request->arena, sizeof(*push));
 	enum err e;
@@ -528,7 +554,8 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 	push->args = get_push_args(request);
 	if (run == validate_job)
 		push->args.version = 0; /* The state machine numbers a new version. */
-	push->source_revision = source_revision;
+	push->source_revision = source == NULL ? 0 : source->revision;
+	push->folder_stated = source != NULL && source->folder.len != 0;
 	push->bytes = request->body;
 	push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;
@@ -557,7 +584,7 @@ activate(struct bundle_service *service, struct request *request, bool in_steps)
 		return;
 	}
 	bundle_note_source(request);
-	push_start(service, request, in_steps, 0, dry_run_version_job, on_version_checked);
+	push_start(service, request, in_steps, NULL, dry_run_version_job, on_version_checked);
 }
 
 static void
@@ -594,7 +621,8 @@ bundle_note_source(struct request *request)
 }
 
 void
-bundle_push(struct bundle_service *service, struct request *request, uint64_t source_revision)
+bundle_push(struct bundle_service *service, struct request *request,
+    const struct row_polled_source *source)
 {
 	struct diag diag = { 0 };
 	struct str region = request->routing.region;
@@ -619,15 +647,15 @@ bundle_push(struct bundle_service *service, struct request *request, uint64_t so
 		request_fail_diag(request, &diag);
 		return;
 	}
-	if (source_revision == 0)
+	if (source == NULL)
 		bundle_note_source(request);
-	push_start(service, request, false, source_revision, validate_job, on_validated);
+	push_start(service, request, false, source, validate_job, on_validated);
 }
 
 static void
 run_bundle_push(struct request *request)
 {
-	bundle_push(request->service, request, 0);
+	bundle_push(request->service, request, NULL);
 }
 
 const struct rpc_command push_commands[] = {

@@ -5,6 +5,7 @@
  * files. */
 #include <archive.h>
 #include <archive_entry.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 
 #include "opa/bundle/files.h"
@@ -22,6 +23,7 @@ fail(struct archive *a, const char *path, struct diag *diag)
 	    text == NULL ? "damaged" : text);
 }
 
+/* Reads the current entry into `content`, or discards it if that is NULL. */
 static MUST_CHECK enum err
 read_content(struct archive *a, struct bundle_files *files, const char *path, struct buf *content,
     struct diag *diag)
@@ -35,11 +37,42 @@ read_content(struct archive *a, struct bundle_files *files, const char *path, st
 			return fail(a, path, diag);
 		if (n == 0)
 			return OK;
-		e = bundle_files_grow(files, path, content->len, (size_t)n, diag);
+		e = bundle_files_grow(files, path, content == NULL ? 0 : content->len, (size_t)n,
+		    diag);
 		if (e != OK)
 			return e;
-		buf_add(content, chunk, (size_t)n);
+		if (content != NULL)
+			buf_add(content, chunk, (size_t)n);
 	}
+}
+
+/* Makes `*name` relative to the folder that matches `files->folder`, or sets it to NULL if the
+ * entry is in no such folder. */
+static MUST_CHECK enum err
+strip_folder(struct bundle_files *files, const char **name, struct diag *diag)
+{
+	const char *path = *name + (strncmp(*name, "./", 2) == 0 ? 2 : 0);
+	const char *end = strchr(path, '/');
+	char folder[BUNDLE_PATH_MAX + 1];
+
+	*name = NULL;
+	/* The folder has as many components as the pattern. */
+	for (const char *p = files->folder; end != NULL && (p = strchr(p, '/')) != NULL; p++)
+		end = strchr(end + 1, '/');
+	if (end == NULL || end - path > BUNDLE_PATH_MAX)
+		return OK;
+	memcpy(folder, path, (size_t)(end - path));
+	folder[end - path] = '\0';
+	if (fnmatch(files->folder, folder, FNM_PATHNAME | FNM_PERIOD) != 0)
+		return OK;
+	if (files->root == NULL)
+		files->root = arena_strdup(files->arena, folder);
+	if (strcmp(files->root, folder) != 0)
+		return err_set(diag, ERR_REFUSED,
+		    "the folder '%s' matches both %s and %s: state one of them", files->folder,
+		    files->root, folder);
+	*name = end + 1;
+	return OK;
 }
 
 static MUST_CHECK enum err
@@ -53,11 +86,16 @@ read_entry(struct archive *a, struct archive_entry *entry, struct bundle_files *
 		return err_set(diag, ERR_REFUSED, "the archive has an entry without a name");
 	if (archive_entry_filetype(entry) == AE_IFDIR && archive_entry_hardlink(entry) == NULL)
 		return OK;
+	if (name[0] == '/') /* `opa build` writes paths with a leading slash. */
+		name++;
+	e = files->folder == NULL ? OK : strip_folder(files, &name, diag);
+	if (e != OK)
+		return e;
+	if (name == NULL)
+		return read_content(a, files, NULL, NULL, diag);
 	if (archive_entry_filetype(entry) != AE_IFREG || archive_entry_hardlink(entry) != NULL)
 		return err_at(diag, ERR_REFUSED, name, 0, 0,
 		    "not a regular file or directory: links and devices are not allowed");
-	if (name[0] == '/') /* `opa build` writes paths with a leading slash. */
-		name++;
 	e = bundle_files_begin(files, name, &path, diag);
 	if (e != OK)
 		return e;

@@ -11,14 +11,6 @@
 
 #define V0_ADVICE "set \"rego_version\": 0 in the bundle's .manifest"
 
-static int
-by_path(const void *a, const void *b)
-{
-	const struct bundle_file *x = a, *y = b;
-
-	return strcmp(x->path, y->path);
-}
-
 static bool
 is_test(const char *path)
 {
@@ -151,8 +143,7 @@ build(struct bundle_files *files, const struct bundle_options *options, struct b
 	};
 	enum err e;
 
-	if (files->list.n > 0)
-		qsort(files->list.items, files->list.n, sizeof(*files->list.items), by_path);
+	bundle_files_sort(files);
 	e = check_root_files(files, options, diag);
 	if (e == OK && !options->unverified)
 		e = bundle_verify(files, options->verifier, diag);

@@ -63,6 +63,21 @@ bundle_walk_cmp(const char *a, const char *b)
 	return (*a == '/' ? 1 : (unsigned char)*a) - (*b == '/' ? 1 : (unsigned char)*b);
 }
 
+static int
+by_path(const void *a, const void *b)
+{
+	const struct bundle_file *x = a, *y = b;
+
+	return strcmp(x->path, y->path);
+}
+
+void
+bundle_files_sort(struct bundle_files *files)
+{
+	if (files->list.n > 0)
+		qsort(files->list.items, files->list.n, sizeof(*files->list.items), by_path);
+}
+
 /* Returns true if any component of the path is hidden. */
 static bool
 is_below_hidden(const char *path)

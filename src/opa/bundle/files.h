@@ -27,7 +27,8 @@ struct bundle_files {
 	bool links; /* Follow symbolic links to files. */
 	const char *where; /* The caller's path, for errors, or NULL. */
 	const char *directory; /* Directories only: the path that links must stay in. */
-	const char *root; /* Directories only: the relative bundle root. */
+	const char *folder; /* Archives only: a pattern for the bundle root, or NULL. */
+	const char *root; /* The relative bundle root in a directory, or the match of `folder`. */
 	VEC(struct bundle_file) list; /* In the arena. */
 	struct map paths; /* All paths seen. */
 	size_t bytes;
@@ -54,10 +55,13 @@ enum bundle_kind bundle_file_kind(const char *path);
 bool bundle_is_hidden(const char *name);
 /* Compares paths in depth-first directory order. */
 int bundle_walk_cmp(const char *a, const char *b);
+/* Sorts the files by path. */
+void bundle_files_sort(struct bundle_files *files);
 /* Drops the files that were kept only for signature verification. */
 void bundle_files_prune(struct bundle_files *files);
 
-/* Adds the files of a .tar.gz. Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
+/* Adds the files of a .tar.gz, or of its one folder that matches `files->folder`.
+ * Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
 MUST_CHECK enum err bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag);
 
 /* Appends the files as a reproducible .tar.gz, in list order. */

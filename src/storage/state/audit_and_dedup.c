@@ -306,8 +306,8 @@ static struct value
 audit_args(struct apply *a, const struct state_command *c, const struct args_common *common)
 {
 	static const char *const names[] = { "version", "activate", "replicas", "state", "for_ns",
-		"url", "every_ns", "sha256", "by_ns", "step", "verdict", "next", "approve",
-		"spec" };
+		"url", "folder", "every_ns", "sha256", "by_ns", "step", "verdict", "next",
+		"approve", "spec" };
 	static const char *const staging[] = { "mode", "rules" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */

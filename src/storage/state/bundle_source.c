@@ -93,7 +93,7 @@ apply_set_bundle_source(struct apply *a, const struct state_command *c, struct v
 	if (e != OK)
 		return e;
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
-	    .every_ns = wire_u64(a->arena, args.every_ns),
+	    .folder = row_text(args.folder), .every_ns = wire_u64(a->arena, args.every_ns),
 	    .regional = args.regional ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note));

@@ -230,6 +230,20 @@ check_source(struct str url, uint64_t ns, struct diag *diag)
 }
 
 static enum err
+check_source_folder(struct str folder, struct diag *diag)
+{
+	bool valid = folder.len <= STATE_URL_MAX && !str_starts_with(folder, STR("/"));
+
+	for (size_t i = 0; valid && i < folder.len; i++)
+		valid = (unsigned char)folder.p[i] >= ' ';
+	if (!valid)
+		return err_set(diag, ERR_INVAL,
+		    "folder: expected a relative path of at most %d bytes, such as '*/policies'",
+		    STATE_URL_MAX);
+	return OK;
+}
+
+static enum err
 check_document(struct value value, struct diag *diag)
 {
 	struct args_put_data args;
@@ -547,6 +561,8 @@ check_proposal(const struct state_command *c, struct diag *diag)
 	if (c->kind != STATE_SET_BUNDLE_SOURCE && c->kind != STATE_SET_DATA_SOURCE)
 		return OK;
 	args_set_bundle_source_read(c->args, &source);
+	if (check_source_folder(source.folder, diag) != OK)
+		return ERR_INVAL;
 	return check_source(source.url, source.every_ns, diag);
 }
 

@@ -851,6 +851,11 @@ spec:
                     maxLength: 63
                     pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
                 required: [namespace, name]
+              folder:
+                type: string
+                description: 'folder of the archive that is the bundle, such as */policies'
+                maxLength: 512
+                minLength: 1
               interval:
                 type: string
                 description: 'time between polls of the URL, such as 60s'
@@ -866,6 +871,8 @@ spec:
               rule: 'has(self.configMap) != has(self.url)'
             - message: interval needs url
               rule: '!has(self.interval) || has(self.url)'
+            - message: folder needs url
+              rule: '!has(self.folder) || has(self.url)'
           status:
             type: object
             description: state that the agent last observed

@@ -1,0 +1,98 @@
+/* Repacks one folder of an archive as a bundle, and detects archives that need it.
+ *
+ * The result is an ordinary bundle, so no later reader needs to know the folder. */
+#include "opa/bundle/folder.h"
+
+#include <ctype.h>
+
+#include "opa/bundle/files.h"
+#include "rego/tool.h"
+
+static MUST_CHECK enum err
+repack(struct bundle_files *files, struct str archive, struct buf *out, struct diag *diag)
+{
+	enum err e = bundle_unpack(files, archive, diag);
+
+	if (e != OK)
+		return e;
+	if (files->root == NULL)
+		return err_set(diag, ERR_REFUSED,
+		    "the archive has no folder '%s': list it with `tar tzf`, and write * for a "
+		    "Git host's top folder, as in '*/policies'",
+		    files->folder);
+	/* A signature covers every file. Otherwise a changed README must make no new version. */
+	if (!map_has(&files->paths, STR(".signatures.json")))
+		bundle_files_prune(files);
+	bundle_files_sort(files);
+	return bundle_pack(files, out, diag);
+}
+
+enum err
+bundle_extract_folder(struct str archive, const char *folder, struct buf *out, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct bundle_files files = {
+		.arena = arena, .all = true, .folder = load_clean_path(arena, folder)
+	};
+	enum err e = OK;
+
+	if (strcmp(files.folder, ".") == 0)
+		buf_add_str(out, archive);
+	else
+		e = repack(&files, archive, out, diag);
+	bundle_files_fini(&files);
+	arena_free(arena);
+	return e;
+}
+
+/* Returns true if the text has data.NAME or data["NAME"]. A false match only loses the detection,
+ * so the policy is not parsed. */
+static bool
+mentions_document(struct str text, struct str name)
+{
+	static const char *const prefixes[] = { "data.", "data[\"" };
+
+	for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
+		struct str prefix = str_from_c(prefixes[i]), rest = text;
+		ptrdiff_t at;
+
+		while ((at = str_find(rest, prefix, 0)) >= 0) {
+			rest = str_from(rest.p + at + prefix.len,
+			    rest.len - (size_t)at - prefix.len);
+			if (str_starts_with(rest, name) &&
+			    (rest.len == name.len ||
+				!(isalnum((unsigned char)rest.p[name.len]) ||
+				    rest.p[name.len] == '_')))
+				return true;
+		}
+	}
+	return false;
+}
+
+/* Returns the first component of a path, or an empty string for a file at the top level. */
+static struct str
+top_folder(const char *path)
+{
+	const char *slash = strchr(path, '/');
+
+	return str_from(path, slash == NULL ? 0 : (size_t)(slash - path));
+}
+
+struct str
+bundle_find_enclosing_folder(const struct bundle *bundle)
+{
+	struct str top;
+	bool encloses;
+
+	/* A manifest marks the top level as intended. */
+	if (bundle->n_data_files == 0 || bundle->manifest.len != 0)
+		return STR("");
+	top = top_folder(bundle->data_files[0]);
+	encloses = top.len != 0 && !str_eq_c(top, "regent"); /* Regent itself reads data.regent. */
+	for (size_t i = 0; encloses && i < bundle->n_data_files; i++)
+		encloses = str_eq(top_folder(bundle->data_files[i]), top);
+	for (size_t i = 0; encloses && i < bundle->n_policies; i++)
+		encloses = str_eq(top_folder(bundle->sources[i].file), top) &&
+		    !mentions_document(bundle->sources[i].text, top);
+	return encloses ? top : STR("");
+}

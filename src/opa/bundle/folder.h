@@ -1,0 +1,16 @@
+/* Bundles that are one folder of a larger archive, such as that of a Git repository. */
+#pragma once
+
+#include "opa/bundle/bundle.h"
+
+/* Appends a .tar.gz whose top level is the one folder of `archive` that matches the shell pattern
+ * `folder`. The output depends only on the bundle's files, and a signature in the folder stays
+ * valid. For ".", the archive is copied. Returns ERR_REFUSED unless exactly one folder matches, and
+ * otherwise fails like bundle_read_archive(). */
+MUST_CHECK enum err bundle_extract_folder(struct str archive, const char *folder, struct buf *out,
+    struct diag *diag);
+
+/* Detects a bundle that was packed together with its folder: all files are in one top folder, which
+ * thereby becomes part of the path of all data, and no policy names that path. Returns the top
+ * folder's name, which points into the bundle, or an empty string. */
+struct str bundle_find_enclosing_folder(const struct bundle *bundle);
