@@ -17,6 +17,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/connection_tracker.h \
 	src/net/http/egress_allowlist.c \
 	src/net/http/egress_allowlist.h \
+	src/net/http/framing.c \
+	src/net/http/framing.h \
 	src/net/http/gzip.c \
 	src/net/http/gzip.h \
 	src/net/http/header_file.c \

@@ -80,6 +80,7 @@ system_tests = \
 	tests/system/attack/test_agent_tenancy.py \
 	tests/system/attack/test_client_quotas.py \
 	tests/system/attack/test_controller_dos.py \
+	tests/system/attack/test_http_framing.py \
 	tests/system/attack/test_impersonation.py \
 	tests/system/attack/test_namespace_saturation.py \
 	tests/system/attack/test_noninterference.py \

@@ -16,6 +16,7 @@
 
 #include "base/resource_limits.h"
 #include "net/http/http.h"
+#include "net/http/framing.h"
 #include "net/http/handshake_throttle.h"
 #include "net/http/header_budget.h"
 #include "net/http/response_stream.h"
@@ -605,6 +606,21 @@ http_begin(void *arg, const char *target, struct MHD_Connection *connection)
 	return pending;
 }
 
+/* Responds with 400 and closes the connection, because the start of the next request is unknown. */
+static enum MHD_Result
+refuse_ambiguous(struct http_server *server, struct MHD_Connection *connection,
+    struct request_state *pending, const char *reason)
+{
+	static const struct http_field fields[] = { { MHD_HTTP_HEADER_CONNECTION, "close" },
+		{ NULL, NULL } };
+
+	pending->received_ns = clock_mono_ns();
+	http_response_init(&pending->response);
+	http_fail(&pending->response, MHD_HTTP_BAD_REQUEST, "ambiguous request: %s", reason);
+	pending->response.fields = fields;
+	return response_send(server, connection, pending, &pending->response);
+}
+
 /* libmicrohttpd calls this for the headers, for each body chunk, and once more
  * when the request is complete. */
 static enum MHD_Result
@@ -612,17 +628,22 @@ http_access(void *arg, struct MHD_Connection *connection, const char *url, const
     const char *version, const char *data, size_t *size, void **state)
 {
 	struct request_state *pending = *state;
+	const char *reason;
 
-	UNUSED(version);
 	if (!pending->has_headers) {
 		pending->has_headers = true;
-		return MHD_YES;
+		reason = framing_check_head(connection, method, pending->target, version);
+		return reason == NULL ? MHD_YES :
+					refuse_ambiguous(arg, connection, pending, reason);
 	}
 	if (*size != 0) {
 		body_add(arg, pending, data, *size);
 		*size = 0;
 		return MHD_YES;
 	}
+	reason = framing_check_trailers(connection);
+	if (reason != NULL)
+		return refuse_ambiguous(arg, connection, pending, reason);
 	return handle_request(arg, connection, url, method, pending);
 }
 

@@ -111,6 +111,35 @@ parse_key(struct str key, struct ws_upgrade *upgrade)
 	return strspn(upgrade->key, base64) == WS_KEY_BYTES;
 }
 
+static bool
+has_nul_or(struct str text, const char *characters)
+{
+	for (size_t i = 0; i < text.len; i++)
+		if (strchr(characters, text.p[i]) != NULL)
+			return true;
+	return false;
+}
+
+/* Returns true if a proxy might take the first frames for a body: a header announces one, or is so
+ * malformed that it may hide such a header. */
+static bool
+may_have_body(struct str headers)
+{
+	struct str line;
+
+	while ((line = next_line(&headers)).len != 0) {
+		struct str field = str_from(line.p, line.len + 2);
+		struct str length = find_header(field, "Content-Length");
+		ptrdiff_t colon = str_find(line, STR(":"), 0);
+
+		if (colon <= 0 || has_nul_or(str_from(line.p, (size_t)colon), " \t\v\f") ||
+		    has_nul_or(line, "\r\n") || (length.p != NULL && !str_eq_c(length, "0")) ||
+		    find_header(field, "Transfer-Encoding").p != NULL)
+			return true;
+	}
+	return false;
+}
+
 static enum err
 parse_headers(struct str headers, const char *address, struct ws_upgrade *upgrade,
     struct diag *diag)
@@ -119,6 +148,9 @@ parse_headers(struct str headers, const char *address, struct ws_upgrade *upgrad
 	struct str offered = find_header(headers, "Sec-WebSocket-Protocol");
 	struct str origin = find_header(headers, "Origin");
 
+	if (may_have_body(headers))
+		return err_set(diag, ERR_INVAL,
+		    "the upgrade request has a body or a malformed header");
 	if (!str_eq_c(find_header(headers, "Sec-WebSocket-Version"), "13") ||
 	    !parse_key(find_header(headers, "Sec-WebSocket-Key"), upgrade))
 		return err_set(diag, ERR_INVAL, "expected a WebSocket upgrade request, version 13");

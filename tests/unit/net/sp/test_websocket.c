@@ -31,6 +31,11 @@ TEST(invalid_requests_are_classified)
 		{ GET("/rpc", PUB), ERR_INVAL },
 		{ GET("/rpc", VERSION_LINE KEY), ERR_INVAL },
 		{ GET("/rpc", "Sec-WebSocket-Key: %41hlIHNhbXBsZSBub25jZQ==\r\n" REP), ERR_INVAL },
+		{ GET("/rpc", REP "Content-Length: 0\r\nContent-Length: 9\r\n"), ERR_INVAL },
+		{ GET("/rpc", REP "Content-Length : 9\r\n"), ERR_INVAL },
+		{ GET("/rpc", REP "Transfer-Encoding: chunked\r\n"), ERR_INVAL },
+		{ GET("/rpc", REP "A: b\nContent-Length: 9\r\n"), ERR_INVAL },
+		{ GET("/rpc", REP "A: b\r\n c\r\n"), ERR_INVAL },
 		{ GET("/", REP), ERR_NOTFOUND },
 		{ GET("/rpc%41", REP), ERR_NOTFOUND },
 		{ GET("/feed/", PUB), ERR_NOTFOUND },
@@ -54,7 +59,7 @@ TEST(canonical_request_drops_other_headers)
 	struct ws_upgrade upgrade;
 	struct buf out = { 0 };
 
-	assert_int_equal(parse(GET("/feed/eu-1", "Host: ctl1\r\nContent-Length: 9\r\n" PUB),
+	assert_int_equal(parse(GET("/feed/eu-1", "Host: ctl1\r\nContent-Length: 0\r\n" PUB),
 			     &upgrade),
 	    OK);
 	assert_int_equal(upgrade.route, SP_FEED);
