@@ -16,7 +16,7 @@
 #controllers: [ctl1.example, ctl2.example, ctl3.example:7410]
 
 # Serve the application API on this address. Empty disables it. A non-loopback address uses TLS with pki-dir.
-#http-address: 127.0.0.1:7420
+#http-address: localhost:7420
 
 # Serve gRPC for proxies and OpenTelemetry on this address, such as 127.0.0.1:7421, with the same authentication as http-address. Empty disables it.
 #grpc-address:

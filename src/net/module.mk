@@ -79,6 +79,8 @@ src_net_libnet_la_SOURCES += \
 	src/net/sp/client.h \
 	src/net/sp/endpoint.c \
 	src/net/sp/endpoint.h \
+	src/net/sp/lookup.c \
+	src/net/sp/lookup.h \
 	src/net/sp/message.c \
 	src/net/sp/message.h \
 	src/net/sp/server.c \

@@ -249,7 +249,7 @@ def references():
     """Yields (file, symbol, defining file) for references between files."""
     definitions = collections.defaultdict(list)
     for source, name, kind in symbols():
-        if kind != "U":
+        if kind != "U" and name != "getaddrinfo":  # net/sp only wraps that of the C library.
             definitions[name].append(source)
     for source, name, kind in symbols():
         if kind == "U" and name in definitions:

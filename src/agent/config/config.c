@@ -36,7 +36,7 @@ static const struct config_key agent_keys[] = {
 	    "List the controllers' agent addresses as HOST[:PORT]. The default port is 7410. An "
 	    "entry may be a comma-separated list.",
 	    CONFIG_COMMON),
-	KEY("http-address", TEXT, http_address, "127.0.0.1:7420", 0, 0, "",
+	KEY("http-address", TEXT, http_address, "localhost:7420", 0, 0, "",
 	    "Serve the application API on this address. Empty disables it. A non-loopback address "
 	    "uses TLS with pki-dir.",
 	    CONFIG_COMMON),

@@ -230,7 +230,7 @@ static const struct option doctor_table[] = {
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
 	    "Check only the agents and objects of this region", NULL },
 	{ "agent", 0, OPTION_TEXT, AT(agent), "URL",
-	    "Also ask this agent (default http://127.0.0.1:7420, if one runs there)", NULL },
+	    "Also ask this agent (default http://localhost:7420, if one runs there)", NULL },
 	{ "verbose", 'v', OPTION_FLAG, AT(verbose), NULL,
 	    "Show every check and the metrics of every target", NULL },
 	CLIENT_OPTIONS, { 0 }

@@ -5,7 +5,7 @@
 #include "cli/doctor/internal.h"
 #include "net/http/client.h"
 
-#define LOCAL_AGENT_URL "http://127.0.0.1:7420"
+#define LOCAL_AGENT_URL "http://localhost:7420"
 
 enum { AGENT_TIMEOUT_MS = 5000 };
 

@@ -259,22 +259,7 @@ static const struct http_route webhook_routes[] = {
 	{ "*", "/*", HTTP_PUBLIC, refuse_api, "Returns 403." },
 };
 
-/* Returns the address of all interfaces, including IPv6 if sockets are dual-stack. */
-static const char *
-wildcard_host(void)
-{
-	int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0), v6_only = 1;
-	socklen_t len = sizeof(v6_only);
-
-	if (fd >= 0) {
-		IGNORE_RESULT(getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, &len));
-		close(fd);
-	}
-	return v6_only ? "0.0.0.0" : "[::]";
-}
-
-/* Converts OPA's address forms "unix:///path", "http://host:port" and ":8181"
- * (all interfaces) to a listen address. */
+/* Converts OPA's address forms "unix:///path" and "http://host:port" to a listen address. */
 static const char *
 listen_address(struct arena *arena, const char *text)
 {
@@ -284,7 +269,7 @@ listen_address(struct arena *arena, const char *text)
 		text += 7;
 	else if (strncmp(text, "https://", 8) == 0)
 		text += 8;
-	return text[0] == ':' ? arena_printf(arena, "%s%s", wildcard_host(), text) : text;
+	return text;
 }
 
 /* Authorizes every identity with a certificate from the cluster's CA. */

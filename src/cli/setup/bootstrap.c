@@ -57,7 +57,7 @@ add_member(struct plan *plan, const char *host, struct diag *diag)
 		    "invalid host \"%.200s\": expected the DNS name or IP address of a machine, "
 		    "without a port",
 		    host);
-	*member = (struct member){ host, address.is_name ? "0.0.0.0" : literal,
+	*member = (struct member){ host, address.is_name ? "" : literal,
 		!address.is_name && net_address_is_local(&address) };
 	for (size_t i = 0; i < plan->n; i++) {
 		if (strcasecmp(host, plan->members[i].host) == 0)

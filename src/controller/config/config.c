@@ -37,17 +37,17 @@ static const struct config_key controller_keys[] = {
 	    CONFIG_COMMON),
 	KEY("peer-address", TEXT, peer_address, NULL, 0, 0, "",
 	    "Listen for other members on this address instead of the one in peers. If that is a "
-	    "DNS name, the default is 0.0.0.0 and its port."),
+	    "DNS name, the default is its port on all addresses."),
 	KEY("admin-socket", PATH, admin_socket, "/run/regentd/admin.sock", 0, 0, "",
 	    "Listen for the regent CLI on this Unix socket.", CONFIG_COMMON),
 	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
 	    "Listen on HOST:PORT for remote clients (regent --server). Requires pki-dir. Empty "
 	    "disables it.",
 	    CONFIG_COMMON),
-	KEY("agent-address", TEXT, agent_address, "127.0.0.1:7410", 0, 0, "",
+	KEY("agent-address", TEXT, agent_address, "localhost:7410", 0, 0, "",
 	    "Listen for agents on this address. A non-loopback address requires pki-dir.",
 	    CONFIG_COMMON),
-	KEY("http-address", TEXT, http_address, "127.0.0.1:7413", 0, 0, "",
+	KEY("http-address", TEXT, http_address, "localhost:7413", 0, 0, "",
 	    "Serve the dashboard, /metrics, /health, the REST APIs and agent enrollment on this "
 	    "address. Empty disables it. A non-loopback address uses TLS with pki-dir, and "
 	    "requires a certificate or token for everything but /health.",
@@ -434,7 +434,7 @@ set_dev_defaults(struct controller_config *config)
 	/* No other member connects, so any free port works. */
 	config->peers = (struct config_list){ &peer, 1 };
 	if (config->peer_address == NULL)
-		config->peer_address = "127.0.0.1:0";
+		config->peer_address = "localhost:0";
 }
 
 /* Builds the policy for users of all regions, with `fallback`, and the one for tenants. */

@@ -218,7 +218,7 @@ build_url(const struct api_server *server)
 
 	if (strncmp(at, "unix:", 5) == 0)
 		return NULL;
-	if (strncmp(at, "0.0.0.0:", 8) == 0 || strncmp(at, "[::]:", 5) == 0) {
+	if (at[0] == ':' || strncmp(at, "0.0.0.0:", 8) == 0 || strncmp(at, "[::]:", 5) == 0) {
 		while (i + 1 < server->rt->config->n_members &&
 		    server->rt->config->members[i].id != server->rt->config->id)
 			i++;

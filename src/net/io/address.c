@@ -54,6 +54,36 @@ net_is_host_name(const char *host)
 		"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
 }
 
+/* Returns the address of all interfaces, including IPv6 if sockets are dual-stack. */
+static const char *
+wildcard_host(void)
+{
+	int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0), v6_only = 1;
+	socklen_t len = sizeof(v6_only);
+
+	if (fd >= 0) {
+		IGNORE_RESULT(getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, &len));
+		close(fd);
+	}
+	return v6_only ? "0.0.0.0" : "::";
+}
+
+/* Returns 127.0.0.1, or ::1 on a host that lacks IPv4 even on its loopback interface. Connecting a
+ * UDP socket only looks up the route. */
+static const char *
+loopback_host(void)
+{
+	const struct sockaddr_in v4 = { .sin_family = AF_INET,
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	bool lacks_v4 = (fd < 0 || connect(fd, (const struct sockaddr *)&v4, sizeof(v4)) != 0) &&
+	    (errno == EAFNOSUPPORT || errno == ENETUNREACH || errno == EADDRNOTAVAIL);
+
+	if (fd >= 0)
+		close(fd);
+	return lacks_v4 ? "::1" : "127.0.0.1";
+}
+
 static enum err
 parse_host(const char *text, const char *host, in_port_t port, bool allow_name,
     struct net_address *address, struct diag *diag)
@@ -62,7 +92,9 @@ parse_host(const char *text, const char *host, in_port_t port, bool allow_name,
 	struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)&address->sockaddr;
 
 	if (strcmp(host, "localhost") == 0)
-		host = "127.0.0.1";
+		host = loopback_host();
+	else if (host[0] == '\0' && text[0] == ':' && !allow_name)
+		host = wildcard_host();
 	if (inet_pton(AF_INET, host, &in->sin_addr) == 1) {
 		in->sin_family = AF_INET;
 		in->sin_port = port;
@@ -164,6 +196,17 @@ net_address_is_local(const struct net_address *address)
 }
 
 void
+net_ipv6_format(const uint8_t bytes[16], char out[INET6_ADDRSTRLEN])
+{
+	static const uint8_t mapped[12] = { [10] = 0xff, [11] = 0xff }; /* RFC 4291, 2.5.5.2 */
+
+	if (memcmp(bytes, mapped, sizeof(mapped)) == 0)
+		inet_ntop(AF_INET, bytes + sizeof(mapped), out, INET6_ADDRSTRLEN);
+	else
+		inet_ntop(AF_INET6, bytes, out, INET6_ADDRSTRLEN);
+}
+
+void
 net_address_format(const struct sockaddr *sockaddr, char out[NET_ADDRESS_TEXT_MAX])
 {
 	const struct sockaddr_in *in = (const struct sockaddr_in *)sockaddr;
@@ -181,8 +224,9 @@ net_address_format(const struct sockaddr *sockaddr, char out[NET_ADDRESS_TEXT_MA
 		snprintf(out, NET_ADDRESS_TEXT_MAX, "%s:%u", host, ntohs(in->sin_port));
 		break;
 	case AF_INET6:
-		inet_ntop(AF_INET6, &in6->sin6_addr, host, sizeof(host));
-		snprintf(out, NET_ADDRESS_TEXT_MAX, "[%s]:%u", host, ntohs(in6->sin6_port));
+		net_ipv6_format(in6->sin6_addr.s6_addr, host);
+		snprintf(out, NET_ADDRESS_TEXT_MAX, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u",
+		    host, ntohs(in6->sin6_port));
 		break;
 	default:
 		snprintf(out, NET_ADDRESS_TEXT_MAX, "unknown");

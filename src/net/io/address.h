@@ -1,6 +1,7 @@
 /* Socket addresses: parsing, formatting and binding of HOST:PORT and Unix socket paths. */
 #pragma once
 
+#include <netinet/in.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -20,12 +21,13 @@ struct net_address {
 };
 
 /* Parses "127.0.0.1:7000", "[::1]:7000", "localhost:7000", "unix:/path" or
- * "/path". Other host names are not resolved. Returns ERR_INVAL. */
+ * "/path". localhost is 127.0.0.1 if the host has it, and otherwise ::1. ":7000" means all
+ * addresses of both IP versions. Other host names are not resolved. Returns ERR_INVAL. */
 MUST_CHECK enum err net_address_parse(const char *text, struct net_address *ret_address,
     struct diag *diag);
 
-/* Parses an address to connect to. It works like net_address_parse(), and also accepts
- * a DNS name, such as "ctl1.example:7000", which net_connect() resolves. */
+/* Parses an address to connect to. It works like net_address_parse(), but needs a host, which
+ * may be a DNS name, such as "ctl1.example:7000", which net_connect() resolves. */
 MUST_CHECK enum err net_address_parse_remote(const char *text, struct net_address *ret_address,
     struct diag *diag);
 
@@ -51,5 +53,7 @@ bool net_address_is_local(const struct net_address *address);
 /* Returns true if both have one IP address, ignoring ports. Always false for
  * Unix sockets. */
 bool net_address_is_same_host(const struct sockaddr_storage *a, const struct sockaddr_storage *b);
+/* Formats an IPv6 address. An IPv4 client of a dual-stack socket gets its IPv4 form. */
+void net_ipv6_format(const uint8_t bytes[16], char out[INET6_ADDRSTRLEN]);
 /* Formats an address as "127.0.0.1:7000" or a path. */
 void net_address_format(const struct sockaddr *sockaddr, char out[NET_ADDRESS_TEXT_MAX]);

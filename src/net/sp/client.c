@@ -18,6 +18,7 @@
 
 #include "base/backoff.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/lookup.h"
 #include "net/sp/message.h"
 #include "net/sp/task_barrier.h"
 #include "net/sp/tls_engine.h"
@@ -191,7 +192,7 @@ schedule_redial(struct sp_client *client, int result)
 	struct sp_endpoint_status seen = sp_endpoint_take_status(client->endpoint);
 	struct sp_client_status *status = &client->status;
 	unsigned wait_ms = client->backoff_ms;
-	const char *error = nng_strerror(result);
+	const char *error = sp_error_text(result);
 
 	if (seen.n_errors != 0)
 		error = seen.error;
@@ -204,8 +205,13 @@ schedule_redial(struct sp_client *client, int result)
 		    "(--pki-dir)";
 	else if (result == NNG_ETIMEDOUT || result == NNG_ECLOSED || result == NNG_ECANCELED)
 		error = "no response";
+	else if (result == NNG_EAGAIN)
+		error = "cannot resolve the host name: the name server failed or did not answer";
 	else if (result == NNG_EADDRINVAL)
-		error = "cannot resolve the host name";
+		error = net_address_parse(client->address, &(struct net_address){ .len = 0 },
+			    NULL) == OK ?
+		    "this host has no address from which to reach it" :
+		    "cannot resolve the host name";
 	*status = (struct sp_client_status){ .reachable = result == 0 && !status->connected };
 	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
 	net_timer_start(client->redial_timer, backoff_jitter(wait_ms / 2, wait_ms), 0);

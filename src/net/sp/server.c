@@ -25,6 +25,7 @@
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/lookup.h"
 #include "net/sp/task_barrier.h"
 #include "net/sp/tls_engine.h"
 
@@ -451,7 +452,7 @@ sp_server_open_feed(struct sp_server *server, struct str name, struct diag *diag
 		rv = listen_on(server, feed->socket, SP_FEED, feed);
 	return rv == 0 ?
 	    OK :
-	    err_set(diag, ERR_IO, "cannot open the feed %s: %s", feed->name, nng_strerror(rv));
+	    err_set(diag, ERR_IO, "cannot open the feed %s: %s", feed->name, sp_error_text(rv));
 }
 
 const char *
@@ -601,7 +602,9 @@ sp_server_open(uv_loop_t *loop, const struct sp_server_config *config, struct sp
 		rv = responder_open(&server->report, server, SP_REPORT, config->on_report);
 	if (rv != 0) {
 		sp_server_close(server);
-		return err_set(diag, ERR_IO, "cannot listen on %s: %s", address, nng_strerror(rv));
+		return err_set(diag, ERR_IO, "cannot listen on %s: %s", address,
+		    rv == NNG_EADDRINVAL ? "this host does not have that address" :
+					   sp_error_text(rv));
 	}
 	raise_backlog(address);
 	*ret = server;

@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 
 #include "base/base.h"
+#include "net/io/address.h"
 
 void
 sp_stream_retry_read(nng_stream *stream)
@@ -24,7 +25,7 @@ sp_stream_peer_host(nng_stream *stream, char out[INET6_ADDRSTRLEN])
 	if (nng_stream_get_addr(stream, NNG_OPT_REMADDR, &peer) != 0)
 		return false;
 	if (peer.s_family == NNG_AF_INET6)
-		inet_ntop(AF_INET6, peer.s_in6.sa_addr, out, INET6_ADDRSTRLEN);
+		net_ipv6_format(peer.s_in6.sa_addr, out);
 	else
 		inet_ntop(AF_INET, &peer.s_in.sa_addr, out, INET6_ADDRSTRLEN);
 	return true;

@@ -723,7 +723,6 @@ static enum err
 get_listen_address(const char *listen, const char *advertised, struct net_address *ret_address,
     struct diag *diag)
 {
-	char any[NET_ADDRESS_TEXT_MAX];
 	enum err e;
 
 	if (listen != NULL)
@@ -731,8 +730,7 @@ get_listen_address(const char *listen, const char *advertised, struct net_addres
 	e = net_address_parse_remote(advertised, ret_address, diag);
 	if (e != OK || !ret_address->is_name)
 		return e;
-	snprintf(any, sizeof(any), "0.0.0.0%.6s", strrchr(advertised, ':'));
-	return net_address_parse(any, ret_address, diag);
+	return net_address_parse(strrchr(advertised, ':'), ret_address, diag);
 }
 
 enum err

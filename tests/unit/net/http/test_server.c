@@ -592,7 +592,7 @@ TEST(a_wrong_address_is_refused)
 		{ "0.0.0.0:0", ERR_DENIED },
 		{ "[::]:0", ERR_DENIED },
 		{ "nonsense", ERR_INVAL },
-		{ ":80", ERR_INVAL },
+		{ ":80", ERR_DENIED },
 		{ "no.such.host:80", ERR_INVAL },
 	};
 	struct http_server *server;

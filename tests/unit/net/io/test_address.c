@@ -27,7 +27,8 @@ static const struct {
 	{ "127.0.0.1:+1", NULL, false, false },
 	{ "127.0.0.1:80x", NULL, false, false },
 	{ "host.example:80", NULL, false, false },
-	{ ":80", NULL, false, false },
+	{ "[]:80", NULL, false, false },
+	{ "[::ffff:10.0.0.1]:80", "10.0.0.1:80", false, false },
 };
 
 TEST(addresses_are_read_and_written)
