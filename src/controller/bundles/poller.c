@@ -328,7 +328,8 @@ submit_bundle(struct source *source, const struct row_document *row)
 	request->forwarding.deadline_ns = clock_mono_ns() + PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
 	request->args = value_copy(request->arena,
 	    OBJECT(request->arena, { "region", value_string(row->region) },
-		{ "from", value_string(row->source.url) }));
+		/* The region's name was checked when the source was set. */
+		{ "create_region", value_bool(true) }, { "from", value_string(row->source.url) }));
 	request_routing_read(request->args, &request->routing);
 	bundle_push(source->poller->service, request, &row->source);
 }
