@@ -4,8 +4,8 @@
 #	docker build -f deploy/Dockerfile -t regent -t regent:0.1.0 .
 #	docker run --rm -p 127.0.0.1:7413:7413 regent demo
 #
-# The target `plugins` adds the plugins for AWS, Nomad and Docker. `regent help install` shows
-# how to run the daemons.
+# The target `plugins` adds the plugins for AWS, Nomad, Docker and Datadog.
+# `regent help install` shows how to run the daemons.
 #
 # The chart's scripts need sh, date, sleep and getent, which every Debian system has.
 
@@ -53,7 +53,7 @@ COPY contrib/plugins /tmp/plugins
 RUN apt-get update && \
     apt-get install -y --no-install-recommends python3-venv && \
     python3 -m venv /opt/regent-plugins && \
-    /opt/regent-plugins/bin/pip install --no-cache-dir '/tmp/plugins[aws,nomad,docker]' && \
+    /opt/regent-plugins/bin/pip install --no-cache-dir '/tmp/plugins[aws,nomad,docker,datadog]' && \
     rm -rf /tmp/plugins /var/lib/apt/lists/*
 USER 65532:65532
 

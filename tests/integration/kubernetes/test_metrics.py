@@ -120,6 +120,17 @@ def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
     assert replay.code == 0, replay
 
 
+def test_external_metric_of_the_datadog_guide_scales(plane, web):
+    blocks = code_blocks("src/docs/guides/datadog.md", "yaml", "External metrics on Kubernetes")
+    definition, spec = (
+        yaml.safe_load(text.replace("perReplica", "per_replica")) for text in blocks
+    )
+    name = "datadogmetric@{namespace}:{name}".format(**definition["metadata"])
+    plane.set_metrics(web.namespace, external={name: [120]}, age_s={name: 90})
+    web.put(*spec["metrics"])
+    web.wait_size(4)
+
+
 def test_old_samples_change_no_size(plane, web):
     plane.set_metrics(web.namespace, age_s={"web-0": 200, "web-1": 200, "backlog": 600})
     plane.set_metrics(web.namespace, external={"backlog": [90]})

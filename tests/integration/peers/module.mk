@@ -13,6 +13,7 @@ peers_tests = \
 	tests/integration/peers/test_aws.py \
 	tests/integration/peers/test_nomad.py \
 	tests/integration/peers/test_compose_example.py \
+	tests/integration/peers/test_datadog.py \
 	tests/integration/peers/test_docker.py \
 	tests/integration/peers/test_docker_files.py \
 	tests/integration/peers/test_hpa.py \
