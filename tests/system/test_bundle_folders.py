@@ -95,14 +95,17 @@ def test_folder_reaches_agents_and_other_commits_make_no_version(fleet, reposito
 
 def test_misplaced_data_is_reported_unless_it_is_intended(fleet, repository, tmp_path):
     repository.poll()
-    repository.wait_error("or '.' if this is intended")
+    repository.wait_error("if this is intended")
     assert repository.bundle("list", "--json").json() == []
     assert "all files are in one folder" in fleet.regent("status").out
     (tmp_path / "main.tar.gz").write_bytes(repository.server.body)
     result = repository.bundle("push", str(tmp_path / "main.tar.gz"), "--dry-run")
     assert "all files are in one folder" in result.err, result
-    repository.poll("--folder", ".")
-    repository.wait_version(1)
+    repository.poll("--folder", "*")  # The bundle is one level further down.
+    repository.wait_error("if this is intended")
+    for version, folder in enumerate([".", "*/."], 1):
+        repository.poll("--folder", folder)
+        repository.wait_version(version)
 
 
 def test_single_folder_that_a_policy_reads_needs_no_flag(repository):

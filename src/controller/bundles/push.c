@@ -25,7 +25,7 @@ struct push {
 	struct request *request;
 	struct push_args args;
 	uint64_t source_revision; /* of the polled source, or 0 */
-	bool folder_stated; /* by the polled source */
+	bool layout_confirmed; /* the polled source's folder is "." or ends with "/." */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
 	struct signature_proof proof;
@@ -131,7 +131,7 @@ check_enclosing_folder(struct push *push, const struct bundle *bundle, struct di
 	struct str top = bundle_find_enclosing_folder(bundle);
 	const char *finding;
 
-	if (top.len == 0 || push->folder_stated)
+	if (top.len == 0 || push->layout_confirmed)
 		return OK;
 	finding = arena_printf(push->request->arena,
 	    "all files are in one folder, which puts the data below data[\"" STR_FMT "\"]",
@@ -139,7 +139,7 @@ check_enclosing_folder(struct push *push, const struct bundle *bundle, struct di
 	if (push->source_revision != 0)
 		return err_set(diag, ERR_REFUSED,
 		    "%s: state the bundle's folder, such as --folder '*' or '*/policies', or "
-		    "'.' if this is intended",
+		    "'.' or 'FOLDER/.' if this is intended",
 		    finding);
 	request_add_note(push->request, "%s: unless this is intended, push that folder itself",
 	    finding);
@@ -555,7 +555,8 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 	if (run == validate_job)
 		push->args.version = 0; /* The state machine numbers a new version. */
 	push->source_revision = source == NULL ? 0 : source->revision;
-	push->folder_stated = source != NULL && source->folder.len != 0;
+	push->layout_confirmed = source != NULL &&
+	    (str_eq_c(source->folder, ".") || str_ends_with(source->folder, STR("/.")));
 	push->bytes = request->body;
 	push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;

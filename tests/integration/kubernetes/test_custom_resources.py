@@ -495,6 +495,8 @@ def test_bundles_from_url_and_config_map_need_the_signature(k8s, plane, namespac
         k8s.wait(path, "SourceFailed", text="sign", version=version)
         server.body = build(3, "--signing-key", key)
         k8s.wait(path, version=version + 1)
+        plane.patch(path, {"spec": {"folder": "*/policies"}})
+        k8s.wait(path, "SourceFailed", text="has no folder")
     finally:
         server.close()
     plane.delete(path)
