@@ -138,7 +138,7 @@
 # Watch only these namespaces, so that a Role in each suffices. An entry may be a comma-separated list. Empty watches all.
 #kubernetes-namespaces: [shop, billing]
 
-# Use this Kubernetes API server. Leave it empty in a pod.
+# Use this Kubernetes API server. Leave it empty in a pod. The URL may be followed by ca=FILE, pki=DIR, token=FILE, headers=FILE and proxy=URL.
 #kubernetes-url:
 
 # Read the bearer token from this file for every request, so that it can be rotated. Empty sends none.
@@ -168,14 +168,8 @@
 # Keep a circuit open for this long past its open time while no controller is reachable. Reloadable.
 #disconnect-grace-period: 10s
 
-# Write a decision log in OPA's format to an http or https collector, to a file (one event per line), or to standard output (-). A URL without a path gets /logs.
+# Write a decision log in OPA's format to an http or https collector, to a file (one event per line), or to standard output (-). A URL without a path gets /logs. The URL may be followed by ca=FILE, pki=DIR, token=FILE, headers=FILE and proxy=URL.
 #decision-log:
-
-# Read the collector's bearer token from this file.
-#decision-log-token-file:
-
-# Read the collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional.
-#decision-log-pki:
 
 # Limit the disk space for events that are not yet uploaded. The oldest events are dropped first.
 #decision-log-size: 256MiB
@@ -183,17 +177,11 @@
 # Wait at most this long between uploads, and at least a fifth of it unless a batch is full.
 #decision-log-delay: 5s
 
-# Export this daemon's own metrics to this OTLP/HTTP URL, such as http://127.0.0.1:4318/v1/metrics. Reloadable.
+# Export this daemon's own metrics to this OTLP/HTTP URL, such as http://127.0.0.1:4318/v1/metrics. The URL may be followed by ca=FILE, pki=DIR, token=FILE, headers=FILE and proxy=URL. Reloadable.
 #otlp-url:
 
 # Export metrics at this interval. Reloadable.
 #otlp-interval: 1m
-
-# Send the headers in this file, one Name: value per line, to the OTLP collector. Reloadable.
-#otlp-headers:
-
-# Read the OTLP collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional. Reloadable.
-#otlp-pki:
 
 # Allow unencrypted traffic on non-loopback addresses.
 #insecure: false

@@ -73,7 +73,9 @@ curl_easy_init(void)
 {
 	CURL *easy = real_curl_easy_init();
 
-	if (easy != NULL)
+	if (easy != NULL) {
 		curl_easy_setopt(easy, CURLOPT_CAINFO, ca_file);
+		curl_easy_setopt(easy, CURLOPT_PROXY_CAINFO, ca_file);
+	}
 	return easy;
 }

@@ -64,8 +64,9 @@ list_cert_files(struct cert_files *files, const void *data)
 
 	if (config->kubernetes)
 		cert_files_add(files, "kubernetes-ca-file", config->kubernetes_ca, CERT_FILE_CA);
-	cert_files_add_trust(files, "otlp-pki", str_from_c(config->otlp.pki));
-	cert_files_add_trust(files, "decision-log-pki", str_from_c(config->log.pki));
+	cert_files_add_service(files, "kubernetes-url", str_from_c(config->kubernetes_url));
+	cert_files_add_service(files, "otlp-url", str_from_c(config->otlp.url));
+	cert_files_add_service(files, "decision-log", str_from_c(config->log.to));
 }
 
 /* Runs once when the watcher starts, and again after each certificate rotation. */

@@ -1,7 +1,8 @@
-/* Runs curl_global_init() exactly once, through pthread_once(). */
+/* Initializes libcurl exactly once, and gives its handles the process's trust store. */
 #include "base/libcurl_init.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 
 #include "base/base.h"
 
@@ -20,4 +21,17 @@ libcurl_init(void)
 
 	MUST(pthread_once(&once, init_once) == 0);
 	return initialized;
+}
+
+void
+libcurl_apply_ssl_cert_file(CURL *easy)
+{
+	const char *file = getenv("SSL_CERT_FILE");
+
+	if (file == NULL || file[0] == '\0')
+		return;
+	MUST(curl_easy_setopt(easy, CURLOPT_CAINFO, file) == CURLE_OK);
+	MUST(curl_easy_setopt(easy, CURLOPT_CAPATH, NULL) == CURLE_OK);
+	MUST(curl_easy_setopt(easy, CURLOPT_PROXY_CAINFO, file) == CURLE_OK);
+	MUST(curl_easy_setopt(easy, CURLOPT_PROXY_CAPATH, NULL) == CURLE_OK);
 }

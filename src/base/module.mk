@@ -56,6 +56,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/rng.h \
 	src/base/str.c \
 	src/base/str.h \
+	src/base/str_split.h \
 	src/base/typo_suggest.c \
 	src/base/typo_suggest.h \
 	src/base/version.c \

@@ -202,7 +202,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
 	queue-workers retries uninstall
-guide_topics += aws docker nomad datadog plugins cookbook
+guide_topics += aws docker nomad datadog plugins cookbook company-networks
 reference_topics = api circuit client-protocol commands configuration custom-resources \
 	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \
 	sources target

@@ -430,12 +430,19 @@ list_cert_files(struct cert_files *files, const void *data)
 	cert_files_add(files, "issuer", buf_cstr(&issuer), CERT_FILE_ISSUER);
 	buf_fini(&issuer);
 	cert_files_add(files, "front-proxy-ca-file", config->front_proxy, CERT_FILE_CA_AT_START);
-	cert_files_add(files, "oidc-ca-file", config->oidc.ca_file, CERT_FILE_CA);
-	cert_files_add_trust(files, "otlp-pki", str_from_c(config->otlp.pki));
-	cert_files_add_trust(files, "decision-log-pki", str_from_c(config->log.pki));
-	cert_files_add_trust(files, "audit-log-pki", str_from_c(config->audit_log.pki));
+	cert_files_add_service(files, "oidc-issuer", str_from_c(config->oidc.issuer));
+	cert_files_add_service(files, "otlp-url", str_from_c(config->otlp.url));
+	cert_files_add_service(files, "decision-log", str_from_c(config->log.to));
+	cert_files_add_service(files, "audit-log", str_from_c(config->audit_log.to));
 	for (size_t i = 0; i < config->prometheus.n; i++)
-		cert_files_add_trust(files, "prometheus-pki", config->prometheus.items[i].pki);
+		cert_files_add_service(files, "Prometheus",
+		    config->prometheus.items[i].description);
+	for (size_t i = 0; i < config->pull_servers.n; i++)
+		cert_files_add_service(files, "pull-servers",
+		    str_from_c(config->pull_servers.items[i]));
+	for (size_t i = 0; i < config->notify_servers.n; i++)
+		cert_files_add_service(files, "notify-servers",
+		    str_from_c(config->notify_servers.items[i]));
 }
 
 static enum err

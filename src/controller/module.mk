@@ -54,6 +54,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/config/config.h \
 	src/controller/config/prometheus_servers.c \
 	src/controller/config/prometheus_servers.h \
+	src/controller/config/user_url.c \
+	src/controller/config/user_url.h \
 	src/controller/controller.c \
 	src/controller/controller.h \
 	src/controller/preflight.c \

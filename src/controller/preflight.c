@@ -1,6 +1,7 @@
 /* Runs the validation step of each of regentd's components, without starting them. */
 #include "controller/preflight.h"
 
+#include "controller/config/user_url.h"
 #include "controller/rpc/admin_server.h"
 #include "controller/runtime/credentials.h"
 #include "daemon/preflight.h"
@@ -55,7 +56,6 @@ static enum err
 check_client_credentials(const struct controller_config *config, struct diag *diag)
 {
 	struct pki_proxy *proxy = NULL;
-	struct buf token = { 0 };
 	enum err e = OK;
 
 	if (config->front_proxy[0] != '\0')
@@ -63,14 +63,7 @@ check_client_credentials(const struct controller_config *config, struct diag *di
 		    pki_proxy_open(config->front_proxy, config->front_proxy_name, &proxy, diag),
 		    diag);
 	pki_proxy_free(proxy);
-	/* controller_config_check() has verified that each entry ends with an absolute path. */
-	for (size_t i = 0; e == OK && i < config->pull_tokens.n; i++) {
-		e = preflight_for_key("pull-tokens",
-		    http_bearer(strstr(config->pull_tokens.items[i], " /") + 1, &token, diag),
-		    diag);
-		buf_fini(&token);
-	}
-	return e;
+	return e == OK ? user_url_check_servers(config, 0, diag) : e;
 }
 
 static void

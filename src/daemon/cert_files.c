@@ -3,13 +3,14 @@
 #include "daemon/cert_files.h"
 
 #include "base/utf8.h"
+#include "net/http/service.h"
 #include "net/pki/pki.h"
 
 enum {
 	POLL_INTERVAL_MS = 2000,
 	/* Others choose the lifetime of these files, and a fifth of it can be years. */
 	FOREIGN_WARNING_DAYS = 30,
-	PATH_BYTES_MAX = 160, /* as reported; an agent's five files must fit its status */
+	PATH_BYTES_MAX = 100, /* as reported; an agent's seven files must fit its status */
 };
 
 struct cert_file {
@@ -45,12 +46,17 @@ cert_files_add(struct cert_files *files, const char *key, const char *path,
 }
 
 void
-cert_files_add_trust(struct cert_files *files, const char *key, struct str dir)
+cert_files_add_service(struct cert_files *files, const char *key, struct str description)
 {
+	struct str ca = http_service_option(description, "ca");
+	struct str dir = http_service_option(description, "pki");
+
+	cert_files_add(files, key, arena_strndup(files->arena, ca.p, ca.len), CERT_FILE_CA);
 	if (dir.len == 0)
 		return;
-	cert_files_add(files, key, arena_printf(files->arena, STR_FMT "/ca.pem", STR_ARG(dir)),
-	    CERT_FILE_CA);
+	if (ca.len == 0)
+		cert_files_add(files, key,
+		    arena_printf(files->arena, STR_FMT "/ca.pem", STR_ARG(dir)), CERT_FILE_CA);
 	cert_files_add(files, key, arena_printf(files->arena, STR_FMT "/cert.pem", STR_ARG(dir)),
 	    CERT_FILE_CLIENT);
 }

@@ -18,8 +18,8 @@ struct cert_files;
 void cert_files_add(struct cert_files *files, const char *key, const char *path,
     enum cert_file_kind kind);
 
-/* Adds the files that http_trust_find() uses in `dir`. Ignores an empty one. */
-void cert_files_add_trust(struct cert_files *files, const char *key, struct str dir);
+/* Adds the CA and the client certificate that a server's description names, if any. */
+void cert_files_add_service(struct cert_files *files, const char *key, struct str description);
 
 /* Adds the files of `config`. It is called for every poll, since a reload can change them. */
 typedef void cert_files_list_fn(struct cert_files *files, const void *config);

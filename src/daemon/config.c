@@ -310,8 +310,10 @@ resolve_paths(struct arena *arena, const char *dir, const struct config_key *key
 		if (key->type == CONFIG_TREE)
 			*(struct value *)field = resolve_fields(arena, dir, *(struct value *)field,
 			    *name, 1);
-		else
+		else if (key->type == CONFIG_TEXTS)
 			resolve_options(arena, dir, field, *name);
+		else if (*(const char **)field != NULL)
+			resolve_options(arena, dir, &(struct config_list){ field, 1 }, *name);
 }
 
 static enum err

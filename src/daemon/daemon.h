@@ -50,7 +50,7 @@ struct config_key {
 	 * commented-out lines. */
 	const char *example;
 	/* NULL-terminated names of the parts that are like CONFIG_PATH: NAME=VALUE
-	 * options in a list's items, or fields at the second level of a tree. */
+	 * options in a text or a list's items, or fields at the second level of a tree. */
 	const char *const *paths;
 	bool reloadable; /* See reload.h. */
 	bool common; /* A normal installation may need it. The others are listed as advanced. */

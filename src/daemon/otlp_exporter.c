@@ -18,7 +18,6 @@
 #include "base/protobuf.h"
 #include "net/http/client.h"
 #include "net/http/gzip.h"
-#include "net/http/header_file.h"
 #include "net/io/background_task.h"
 #include "net/net.h"
 #include "regent/version.h"
@@ -30,7 +29,7 @@ enum {
 
 struct otlp_exporter {
 	struct otlp_exporter_config config;
-	char *service, *instance;
+	char *url, *service, *instance;
 	const struct metrics *metrics;
 	struct http_client *client;
 	struct net_timer *timer;
@@ -39,9 +38,8 @@ struct otlp_exporter {
 	unsigned failures;
 	/* Reads the credentials before each export, and meanwhile owns the fields below. */
 	struct net_task *reader;
-	struct http_trust trust;
-	struct buf header_text;
-	const char *headers[HTTP_HEADERS_MAX + 1];
+	struct arena *access_arena;
+	struct http_access access;
 	enum err read_error;
 	struct diag read_diag;
 };
@@ -217,8 +215,6 @@ otlp_encode_metrics(const struct metrics *metrics, const struct otlp_resource *r
 
 /* Sending */
 
-#define FIXED_HEADERS "Content-Type: application/x-protobuf", "Content-Encoding: gzip", "Expect:"
-
 /* Schedules the next export. The jitter spreads out daemons that started together. */
 static void
 schedule_export(struct otlp_exporter *export)
@@ -236,8 +232,7 @@ static void
 fail(struct otlp_exporter *export, const char *error)
 {
 	if (export->failures++ == 0)
-		log_warn("cannot export metrics; will retry: url=%s error=%s", export->config.url,
-		    error);
+		log_warn("cannot export metrics; will retry: url=%s error=%s", export->url, error);
 	schedule_export(export);
 }
 
@@ -254,7 +249,7 @@ on_response(void *data, const struct http_reply *reply)
 		fail(export, status);
 	} else {
 		if (export->failures != 0)
-			log_info("metrics export recovered: url=%s", export->config.url);
+			log_info("metrics export recovered: url=%s", export->url);
 		export->failures = 0;
 		send_batch(export);
 	}
@@ -264,9 +259,12 @@ on_response(void *data, const struct http_reply *reply)
 static void
 send_batch(struct otlp_exporter *export)
 {
+	static const char *const headers[] = { "Content-Type: application/x-protobuf",
+		"Content-Encoding: gzip", "Expect:", NULL };
 	const struct otlp_resource resource = { export->service, export->instance };
-	struct http_call_options request = { .url = export->config.url,
-		.headers = export->headers,
+	struct http_call_options request = { .url = export->url,
+		.headers = headers,
+		.access = &export->access,
 		.fn = on_response,
 		.owner = export };
 	struct buf body = { 0 };
@@ -278,9 +276,6 @@ send_batch(struct otlp_exporter *export)
 	} else {
 		gzip_compress(&body);
 		request.body = buf_str(&body);
-		request.ca_file = export->trust.ca;
-		request.certificate = export->trust.certificate;
-		request.key = export->trust.key;
 		if (http_call(export->client, &request, NULL, &diag) != OK)
 			fail(export, diag.text);
 	}
@@ -290,15 +285,13 @@ send_batch(struct otlp_exporter *export)
 static void
 read_credentials(void *data)
 {
-	const char *const fixed[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
 	struct otlp_exporter *export = data;
 
-	memcpy(export->headers, fixed, sizeof(fixed));
-	buf_clear(&export->header_text);
+	arena_free(export->access_arena);
+	export->access_arena = arena_new();
 	export->read_diag = (struct diag){ 0 };
-	http_trust_find(&export->trust, export->config.pki);
-	export->read_error = http_header_file_read(export->config.headers, &export->header_text,
-	    export->headers, &export->read_diag);
+	export->read_error = http_service_read(str_from_c(export->config.url), 0,
+	    export->access_arena, &export->access, &export->read_diag);
 }
 
 static void
@@ -326,19 +319,9 @@ start_export(void *data)
 enum err
 otlp_exporter_check(const struct otlp_exporter_config *config, struct diag *diag)
 {
-	const char *headers[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
-	struct str url = str_from_c(config->url == NULL ? "" : config->url);
-	struct buf text = { 0 };
-	enum err e;
-
-	if (url.len == 0)
+	if (config->url == NULL || config->url[0] == '\0')
 		return OK;
-	if (!str_starts_with(url, STR("http://")) && !str_starts_with(url, STR("https://")))
-		return err_set(diag, ERR_INVAL,
-		    "otlp-url: %.200s begins with neither http:// nor https://", config->url);
-	e = http_header_file_read(config->headers, &text, headers, diag);
-	buf_fini(&text);
-	return e;
+	return http_service_check("otlp-url", str_from_c(config->url), 0, diag);
 }
 
 enum err
@@ -354,6 +337,7 @@ otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
 		return e;
 	export = mem_zalloc(sizeof(*export));
 	export->config = *config;
+	export->url = mem_memdup0(config->url, http_service_url(str_from_c(config->url)).len);
 	export->service = mem_strdup(resource->service);
 	export->instance = mem_strdup(resource->instance);
 	export->metrics = metrics;
@@ -373,8 +357,8 @@ otlp_exporter_free(struct otlp_exporter *export)
 	net_timer_free(export->timer);
 	net_task_free(export->reader);
 	http_client_free(export->client);
-	buf_fini(&export->header_text);
-	http_trust_fini(&export->trust);
+	arena_free(export->access_arena);
+	mem_free(export->url);
 	mem_free(export->service);
 	mem_free(export->instance);
 	mem_free(export);

@@ -16,10 +16,7 @@ enum {
 };
 
 struct otlp_exporter_config { /* The strings are borrowed. */
-	const char *url; /* NULL or "" disables the exporter. */
-	const char *headers; /* File with one "Name: value" per line, or "". */
-	/* TLS directory as for http_trust_find(), or "" to use the system's CAs. */
-	const char *pki;
+	const char *url; /* With options (net/http/service.h). NULL or "" disables the exporter. */
 	uint64_t interval_ms;
 };
 
@@ -35,8 +32,7 @@ MUST_CHECK enum err otlp_exporter_check(const struct otlp_exporter_config *confi
     struct diag *diag);
 
 /* Starts the exporter, or stores NULL in `*ret` if no URL is configured.
- * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or header file, and
- * ERR_IO or ERR_NOTFOUND if the file cannot be read. */
+ * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or credential file. */
 MUST_CHECK enum err otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
     const struct otlp_resource *resource, const struct metrics *metrics, struct otlp_exporter **ret,
     struct diag *diag);
@@ -56,9 +52,9 @@ size_t otlp_encode_metrics(const struct metrics *metrics, const struct otlp_reso
 	"They have the same names, without the _total suffix that Prometheus " \
 	"adds. Counters are cumulative, so nothing is buffered while the " \
 	"collector is down. The resource attributes are service.name (the " \
-	"program) and service.instance.id. otlp-headers names a file with " \
+	"program) and service.instance.id. The option headers= names a file with " \
 	"extra request headers, such as Authorization: Bearer TOKEN. An " \
 	"https collector is verified against the system's CAs, or against " \
-	"ca.pem in the otlp-pki directory. These files are read for every " \
+	"the file in ca=. These files are read for every " \
 	"request."
 #define OTLP_EXPORT_EXAMPLE "otlp-url: http://127.0.0.1:4318/v1/metrics\notlp-interval: 15s\n"

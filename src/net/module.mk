@@ -21,8 +21,6 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/framing.h \
 	src/net/http/gzip.c \
 	src/net/http/gzip.h \
-	src/net/http/header_file.c \
-	src/net/http/header_file.h \
 	src/net/http/handshake_throttle.c \
 	src/net/http/handshake_throttle.h \
 	src/net/http/header_budget.c \
@@ -36,6 +34,12 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/server.c \
 	src/net/http/response_stream.c \
 	src/net/http/response_stream.h \
+	src/net/http/egress_route.c \
+	src/net/http/egress_route.h \
+	src/net/http/service.c \
+	src/net/http/service.h \
+	src/net/http/url.c \
+	src/net/http/url.h \
 	src/net/http/server_tls.c \
 	src/net/http/server_tls.h \
 	src/net/io/address.c \

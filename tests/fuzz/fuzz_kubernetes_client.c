@@ -42,19 +42,6 @@ http_client_free(struct http_client *client)
 	UNUSED(client);
 }
 
-bool
-http_url_is_local(const char *url)
-{
-	return url != NULL;
-}
-
-enum err
-http_bearer(const char *path, struct buf *header, struct diag *diag)
-{
-	UNUSED(header);
-	return err_errno(diag, path);
-}
-
 enum err
 http_call(struct http_client *client, const struct http_call_options *options,
     struct http_call **ret, struct diag *diag)

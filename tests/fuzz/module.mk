@@ -8,6 +8,7 @@ fuzzers = \
 	tests/fuzz/fuzz_bundle \
 	tests/fuzz/fuzz_compile \
 	tests/fuzz/fuzz_decision_replay \
+	tests/fuzz/fuzz_egress \
 	tests/fuzz/fuzz_eval \
 	tests/fuzz/fuzz_format \
 	tests/fuzz/fuzz_glob \
@@ -77,6 +78,9 @@ tests_fuzz_fuzz_compile_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_decision_replay_SOURCES = tests/fuzz/fuzz_decision_replay.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_decision_replay_LDADD = $(DECISION_LIBS)
 tests_fuzz_fuzz_decision_replay_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_egress_SOURCES = tests/fuzz/fuzz_egress.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_egress_LDADD = $(NET_LIBS)
+tests_fuzz_fuzz_egress_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_envoy_SOURCES = tests/fuzz/fuzz_envoy.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_envoy_LDADD = $(AGENT_LIBS)
 tests_fuzz_fuzz_envoy_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
@@ -109,7 +113,7 @@ tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_LDADD = $(API_LIBS)
 tests_fuzz_fuzz_json_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_kubernetes_client_SOURCES = tests/fuzz/fuzz_kubernetes_client.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_kubernetes_client_LDADD = src/kubernetes/libkubernetes.la $(UV_LIBS) $(VALUE_LIBS)
+tests_fuzz_fuzz_kubernetes_client_LDADD = src/kubernetes/libkubernetes.la $(NET_LIBS)
 tests_fuzz_fuzz_kubernetes_client_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_json_schema_SOURCES = tests/fuzz/fuzz_json_schema.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_schema_LDADD = $(REGO_LIBS)

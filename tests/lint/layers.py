@@ -79,7 +79,7 @@ PUBLIC_HEADERS = {
         "net/http/http.h",
         "net/http/client.h",
         "net/http/gzip.h",
-        "net/http/header_file.h",
+        "net/http/service.h",
         "net/io/conn_limit.h",
         "net/io/datagram.h",
         "net/io/background_task.h",

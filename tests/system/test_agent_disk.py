@@ -42,11 +42,9 @@ def test_event_loop_touches_no_file(make_fleet, collector, tmp_path):
             "--envoy-runtime-file",
             str(home / "layer"),
             "--otlp-url",
-            collector.url,
+            f"{collector.url} headers=" + private_file(home, "headers", "Key: secret\n"),
             "--otlp-interval",
             "1s",
-            "--otlp-headers",
-            private_file(home, "headers", "Key: secret\n"),
         ),
     )
     # Without -f, only the main thread is traced. With -D, it stays the child of this process.

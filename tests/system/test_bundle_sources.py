@@ -170,9 +170,9 @@ def test_poll_sends_token_and_requires_signature(tmp_path):
 
     server = HttpServer("application/gzip")
     server.body = build()
-    tokens = f"{server.url} {write(str(tmp_path), 'token', 't0ken')}"
+    tokens = f"{server.url} token={write(str(tmp_path), 'token', 't0ken')}"
     try:
-        with running_fleet(0, *FAST_ELECTION, "--pull-tokens", tokens) as fleet:
+        with running_fleet(0, *FAST_ELECTION, "--pull-servers", tokens) as fleet:
             assert (
                 fleet.regent(
                     "auth", "signing-key", "add", "ci", key + ".pub", "--region", "k1"

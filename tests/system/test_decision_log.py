@@ -247,17 +247,11 @@ def test_upload_uses_client_certificate_and_token(tmp_path):
         with running_fleet(
             0,
             "--decision-log",
-            url,
-            "--decision-log-pki",
-            str(tmp_path / "2"),
+            f"{url} pki={tmp_path}/2 token={token}",
             "--otlp-url",
-            url + "/v1/metrics",
+            f"{url}/v1/metrics pki={tmp_path}/2",
             "--otlp-interval",
             "1s",
-            "--otlp-pki",
-            str(tmp_path / "2"),
-            "--decision-log-token-file",
-            token,
         ) as fleet:
             result = fleet.regent("bundle", "push", folder, "--region", "eu")
             assert result.code == OK, result

@@ -224,15 +224,17 @@ def test_expiry_of_other_certificate_files_is_reported(make_fleet, tmp_path):
         1,
         "--front-proxy-ca-file",
         write_ca("proxy", "2s") + "/ca.pem",
-        "--otlp-pki",
-        write_ca("otlp", "2s"),
+        "--otlp-url",
+        "https://localhost:1 pki=" + write_ca("otlp", "2s"),
         validity="1d",
     )
-    fleet.agent("n1", "eu", "--decision-log-pki", write_ca("log", "2s"))
+    fleet.agent(
+        "n1", "eu", "--decision-log", f"https://localhost:1 ca={write_ca('log', '2s')}/ca.pem"
+    )
     expected = {
         ("front-proxy-ca-file", "controller"),
-        ("otlp-pki", "controller"),
-        ("decision-log-pki", "agent"),
+        ("otlp-url", "controller"),
+        ("decision-log", "agent"),
     }
     wait_until(lambda: reported() == expected, 60, reported)
     for name in ("proxy", "otlp", "log"):

@@ -74,7 +74,7 @@ def test_password_in_a_url_is_used_but_never_shown(dev):
 @pytest.mark.parametrize("command", ["bundle source set", "data source set limits"])
 def test_source_url_with_credentials_is_refused(dev, command, url):
     result = dev.regent(*command.split(), url, "--region", "eu")
-    assert result.code != OK and "pull-tokens" in result.err, result
+    assert result.code != OK and "pull-servers" in result.err, result
 
 
 def test_control_characters_are_escaped_in_text_json_and_errors(dev, tmp_path):

@@ -279,7 +279,7 @@ def test_public_address_is_accepted_with_insecure(tmp_path):
         (["--db-max-size", "much"], "db-max-size"),
         (["--db-max-size", "1MiB"], "db-max-size"),
         (["--log-format", "xml"], "log-format"),
-        (["--pull-tokens", "https://a.example /secret"], "pull-tokens"),
+        (["--pull-servers", "https://a.example /secret"], "pull-servers"),
         (["--id"], "--id"),
         (["--id", "0"], "id"),
         (["start"], "start"),

@@ -16,6 +16,7 @@ from harness.fleet import (
     free_port,
     http_get,
     program,
+    run_regent,
     wait_until,
     write,
     write_volume,
@@ -348,6 +349,17 @@ def protected(tmp_path):
     process.kill()
 
 
+def test_init_uses_and_stores_the_options_of_a_server(protected, tmp_path, monkeypatch):
+    url, pki = protected
+    login = base64.b64encode(b"shop:hunter2").decode()
+    secret = write_volume(tmp_path / "secret", {**pki, "headers": f"Authorization: Basic {login}"})
+    monkeypatch.chdir(tmp_path)
+    init = "init", "project", "--prometheus", f"{url}/ pki=secret headers=secret/headers"
+    wait_until(lambda: run_regent(*init).code == OK, 60, lambda: run_regent(*init).err)
+    config = (tmp_path / "project/regentd.yaml").read_text()
+    assert f"{url} pki={secret} headers={secret}/headers" in config
+
+
 def test_servers_have_their_own_credentials_and_tenants(
     make_fleet, protected, prometheus, tmp_path
 ):
@@ -360,11 +372,7 @@ def test_servers_have_their_own_credentials_and_tenants(
         "1s",
         "--verbose",
         "--prometheus-url",
-        url,
-        "--prometheus-headers",
-        f"{secret}/headers",
-        "--prometheus-pki",
-        secret,
+        f"{url} headers={secret}/headers pki={secret}",
         "--prometheus-servers",
         f"open http://127.0.0.1:{prometheus} allow=us/*,*/shop",
         "--prometheus-servers",

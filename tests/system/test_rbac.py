@@ -594,7 +594,7 @@ def test_only_an_author_of_all_regions_may_pull_from_a_private_network(fleet):
     fleet.regent_json("data", "delete", "private", "--region", "eu")
 
 
-def test_pull_is_limited_to_allowlist_without_redirects(make_fleet):
+def test_pull_is_limited_to_allowlist_also_after_a_redirect(make_fleet):
     server = HttpServer()
     server.body = b'{"a": 1}'
     fleet = make_fleet(1, "--pull-allowlist", "127.0.0.0/8")
@@ -606,11 +606,10 @@ def test_pull_is_limited_to_allowlist_without_redirects(make_fleet):
         )
         result = fleet.regent("data", "source", "set", "t", "http://192.0.2.1/")
         assert result.code == REFUSED, result
-        # Redirects are not followed.
-        server.status = 302
+        server.status, server.response_headers = 302, {"Location": "http://192.0.2.1/"}
         assert fleet.regent("data", "source", "set", "r", url).code == OK
         wait_until(
-            lambda: "HTTP status 302" in fleet.regent("data", "list").out,
+            lambda: "refused a redirect" in fleet.regent("data", "list").out,
             30,
             "the redirect is reported as an error",
         )

@@ -66,6 +66,7 @@ controller:
   priorityClassName: ""
   podLabels: {}
   podAnnotations: {}
+  # For a proxy, a private CA or an S3 key, see `regent help company-networks`.
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
@@ -137,7 +138,9 @@ prometheus:
   headersSecret: ""
   # A Secret with ca.pem and, for a client certificate, cert.pem and key.pem.
   pkiSecret: ""
-  # Further servers by name, each with the three keys above. `allow` optionally lists
+  # A proxy's URL, or "environment" for the variables in controller.extraEnv.
+  proxy: ""
+  # Further servers by name, each with the four keys above. `allow` optionally lists
   # the namespaces whose targets may use a server, as REGION/NAMESPACE.
   servers: {}
 

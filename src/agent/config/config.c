@@ -124,7 +124,8 @@ static const struct config_key agent_keys[] = {
 	    "Watch only these namespaces, so that a Role in each suffices. An entry may be a "
 	    "comma-separated list. Empty watches all."),
 	KEY("kubernetes-url", TEXT, kubernetes_url, "", 0, 0, "",
-	    "Use this Kubernetes API server. Leave it empty in a pod."),
+	    "Use this Kubernetes API server. Leave it empty in a pod." HTTP_SERVICE_HELP,
+	    .paths = http_service_paths),
 	KEY("kubernetes-token-file", PATH, kubernetes_token, KUBE_FILES "token", 0, 0, "",
 	    "Read the bearer token from this file for every request, so that it can be rotated. "
 	    "Empty sends none."),

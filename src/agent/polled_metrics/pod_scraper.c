@@ -361,7 +361,7 @@ void
 scrape_poll_start(struct poll *poll)
 {
 	struct source *source = CONTAINER_OF(poll, struct source, poll);
-	bool local_cluster = http_url_is_local(poll->metrics->runtime->config->kubernetes_url);
+	bool local_cluster = k8s_url_is_local(poll->metrics->runtime->config->kubernetes_url);
 	struct pod_scraper *scraper;
 	struct pod_list pods = { 0 };
 	struct diag diag = { 0 };

@@ -84,7 +84,7 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 		const struct http_reply reply =
 		    http_call_blocking(&(struct http_call_options){ .url = url,
 					   .body = buf_str(&body),
-					   .skip_verify = true },
+					   .access = &(struct http_access){ .skip_verify = true } },
 			scratch);
 
 		e = handle_response(config, scratch, token, &reply, diag);

@@ -309,8 +309,8 @@ const struct command command_bundle_source_set = {
 	    "The leader polls the URL, then validates, stores and activates each new bundle as "
 	    "bundle push does. If a bundle cannot be fetched or is rejected, the active version is "
 	    "kept. A version that an operator pushes, activates or rolls back to stays active "
-	    "until the URL serves a new bundle. Bearer tokens for the server come from the "
-	    "controller's pull-tokens setting.",
+	    "until the URL serves a new bundle. Credentials for the server come from the "
+	    "controller's pull-servers setting.",
 	.options = pull_table,
 	.defaults = &resource_defaults,
 	.options_size = sizeof(struct resource_options),

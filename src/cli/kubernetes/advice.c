@@ -36,7 +36,7 @@ const struct source_advice translation_advice[] = {
 	  "tls|" TRIGGER "enableTLS|" TRIGGER "unsafeSsl|" TRIGGER "identityOwner|" TRIGGER
 	  "username|" TRIGGER "password",
 	    "credentials are not imported; give a broker's to its exporter, and those of "
-	    "Prometheus to the controllers (--prometheus-headers, --prometheus-pki)" },
+	    "Prometheus to the controllers (headers= and pki= in prometheus-url)" },
 	{ TRIGGER "host*|" TRIGGER "port*|" TRIGGER "address*|" TRIGGER "bootstrapServers|" TRIGGER
 		  "*Endpoint|" TRIGGER "adminURL|" TRIGGER "awsRegion|" TRIGGER "namespace|" TRIGGER
 		  "connection*|" TRIGGER "sentinel*",

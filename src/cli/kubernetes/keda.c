@@ -125,7 +125,7 @@ prometheus_read(struct translation *t, struct source_field metadata, struct metr
 	if (source_has(headers)) {
 		source_note(headers,
 		    "not sent with the query, so an empty result counts as missing instead of 0; "
-		    "use --prometheus-headers, then set ifEmpty");
+		    "use headers= in prometheus-url, then set ifEmpty");
 		empty_is_zero = false;
 	}
 	draft->name = source_text(source_get(metadata, "metricName"), draft->name);

@@ -8,10 +8,7 @@ bundle_source_check_reply(const struct http_reply *reply, struct diag *diag)
 		return err_set(diag, ERR_IO, "%s", reply->text);
 	return reply->status == 200 ?
 	    OK :
-	    err_set(diag, ERR_IO, "download failed with HTTP status %u%s", reply->status,
-		reply->status / 100 == 3 && reply->status != 304 ?
-		    ": too many redirects, or one to an insecure or invalid URL" :
-		    "");
+	    err_set(diag, ERR_IO, "download failed with HTTP status %u", reply->status);
 }
 
 static enum err

@@ -163,10 +163,10 @@ add_header(struct reader *r, const char *name, struct http_service *service, con
 	if (strpbrk(line, "\r\n") != NULL)
 		fail(r, "services/%s: header %.*s must be a single line of text", name,
 		    (int)strcspn(line, ":\r\n"), line);
-	else if (service->n_headers == ARRAY_LEN(service->headers))
-		fail(r, "services/%s: more than %zu headers", name, service->n_headers);
+	else if (service->access.n_headers == ARRAY_LEN(service->access.headers))
+		fail(r, "services/%s: more than %zu headers", name, service->access.n_headers);
 	else
-		service->headers[service->n_headers++] = line;
+		service->access.headers[service->access.n_headers++] = line;
 }
 
 static void
@@ -175,22 +175,22 @@ read_credentials(struct reader *r, const char *name, struct value section,
 {
 	const char *token = text_or(r, GET(section, "bearer", "token"), NULL);
 
-	service->scheme = text_or(r, GET(section, "bearer", "scheme"), "Bearer");
+	service->token_scheme = text_or(r, GET(section, "bearer", "scheme"), "Bearer");
 	service->token_file = text_or(r, GET(section, "bearer", "token_path"), NULL);
-	service->certificate = text_or(r, GET(section, "client_tls", "cert"), NULL);
-	service->key = text_or(r, GET(section, "client_tls", "private_key"), NULL);
+	service->access.certificate = text_or(r, GET(section, "client_tls", "cert"), NULL);
+	service->access.key = text_or(r, GET(section, "client_tls", "private_key"), NULL);
 	if (token != NULL && service->token_file != NULL)
 		fail(r,
 		    "services/%s/credentials/bearer: token and token_path are mutually exclusive",
 		    name);
-	if (strpbrk(service->scheme, "\r\n") != NULL)
+	if (strpbrk(service->token_scheme, "\r\n") != NULL)
 		fail(r, "services/%s/credentials/bearer/scheme: must be a single line", name);
-	if ((service->certificate == NULL) != (service->key == NULL))
+	if ((service->access.certificate == NULL) != (service->access.key == NULL))
 		fail(r, "services/%s/credentials/client_tls: needs both cert and private_key",
 		    name);
 	if (token != NULL)
 		add_header(r, name, service,
-		    arena_printf(r->arena, "Authorization: %s %s", service->scheme, token));
+		    arena_printf(r->arena, "Authorization: %s %s", service->token_scheme, token));
 }
 
 /* Reads the service that the section `user` at `path` names, or the only one. */
@@ -210,10 +210,12 @@ read_service(struct reader *r, const char *path, struct value user)
 		    arena_printf(r->arena, "%s: %s", text_or(r, headers.pairs[i].key, ""),
 			text_or(r, headers.pairs[i].val, "")));
 	read_credentials(r, name, GET(section, "credentials"), service);
-	service->ca_file = text_or(r, GET(section, "tls", "ca_cert"), NULL);
-	service->skip_verify = GET(section, "allow_insecure_tls").tag == VALUE_TRUE;
-	service->silence_s = (unsigned)number_or(GET(section, "response_header_timeout_seconds"),
+	service->access.ca_file = text_or(r, GET(section, "tls", "ca_cert"), NULL);
+	service->access.skip_verify = GET(section, "allow_insecure_tls").tag == VALUE_TRUE;
+	service->access.silence_s = (unsigned)number_or(GET(section,
+							    "response_header_timeout_seconds"),
 	    SILENCE_S);
+	service->access.proxy = HTTP_PROXY_ENVIRONMENT;
 	service->url = text_or(r, GET(section, "url"), "");
 	if (service->url[0] == '\0')
 		fail(r, "services/%s/url: missing", name);

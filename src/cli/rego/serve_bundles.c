@@ -227,7 +227,7 @@ on_reply(void *owner, const struct http_reply *reply)
 		b->answered_ns = clock_wall_ns();
 		finish(b, NULL);
 	} else if (bundle_source_check_reply(reply, &diag) != OK) {
-		b->http_error = reply->e == OK ? reply->status : 0;
+		b->http_error = reply->e == OK || reply->e == ERR_DENIED ? reply->status : 0;
 		finish(b, diag.text);
 	} else {
 		b->long_polling = b->source->long_poll_s > 0 &&
@@ -236,32 +236,46 @@ on_reply(void *owner, const struct http_reply *reply)
 	}
 }
 
-static void
-poll_bundle(void *data)
+static enum err
+start_download(struct polled_bundle *b, struct diag *diag)
 {
-	struct polled_bundle *b = data;
+	struct http_access access = { 0 };
 	unsigned wait_s = b->source->long_poll_s;
 	const char *headers[] = { "Prefer: modes=snapshot,delta", NULL, NULL };
 	const struct http_call_options request = { .url = b->source->url,
 		.headers = headers,
 		.reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
 		.timeout_ms = BUNDLE_DOWNLOAD_MS + wait_s * 1000,
-		.silence_s = wait_s,
+		.access = &access,
+		.follow_redirects = true,
 		.fn = on_reply,
 		.owner = b };
 	struct arena *arena = arena_new();
-	struct diag diag = { 0 };
+	enum err e = http_service_load(b->source->service, arena, &access, diag);
 
+	if (access.silence_s != 0)
+		access.silence_s += wait_s;
 	if (wait_s > 0)
 		headers[0] = arena_printf(arena, "%s;wait=%u", headers[0], wait_s);
 	if (b->etag.len > 0)
 		headers[1] = arena_printf(arena, "If-None-Match: %s", buf_cstr(&b->etag));
+	if (e == OK)
+		e = http_call(b->poller->client, &request, NULL, diag);
+	arena_free(arena);
+	return e;
+}
+
+static void
+poll_bundle(void *data)
+{
+	struct polled_bundle *b = data;
+	struct diag diag = { 0 };
+
 	b->requested_ns = clock_wall_ns();
 	if (b->source->path != NULL)
 		start_activation(b, STR(""), STR(""));
-	else if (http_service_call(b->poller->client, b->source->service, &request, &diag) != OK)
+	else if (start_download(b, &diag) != OK)
 		finish(b, diag.text);
-	arena_free(arena);
 }
 
 /* -- Status --------------------------------------------------------------- */

@@ -30,18 +30,25 @@ upload(struct status_reporter *reporter)
 {
 	static const char *const headers[] = { "Content-Type: application/json", "Expect:", NULL };
 	const struct status_settings *status = &reporter->settings->status;
+	struct http_access access;
 	const struct http_call_options request = { .url = status->url,
+		.access = &access,
 		.body = buf_str(&reporter->waiting),
 		.headers = headers,
 		.fn = on_uploaded,
 		.owner = reporter };
 	struct diag diag = { 0 };
+	struct arena *arena;
 	enum err e;
 
 	if (reporter->in_flight || reporter->waiting.len == 0)
 		return;
 	reporter->in_flight = true;
-	e = http_service_call(reporter->client, status->service, &request, &diag);
+	arena = arena_new();
+	e = http_service_load(status->service, arena, &access, &diag);
+	if (e == OK)
+		e = http_call(reporter->client, &request, NULL, &diag);
+	arena_free(arena);
 	buf_clear(&reporter->waiting);
 	if (e != OK)
 		on_uploaded(reporter, &(struct http_reply){ .e = e, .text = diag.text });

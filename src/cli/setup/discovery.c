@@ -13,7 +13,7 @@
 #include "cli/client/client.h"
 #include "cli/setup/service_names.h"
 #include "metrics/promql/promql.h"
-#include "net/http/header_file.h"
+#include "net/http/client.h"
 
 enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
 enum {
@@ -151,7 +151,8 @@ query(struct session *s, const char *text, double *ret, struct diag *diag)
 		return err_set(diag, ERR_IO, "%s", s->reply.text);
 	if (s->reply.status == 401 || s->reply.status == 403)
 		return err_set(diag, ERR_IO,
-		    "HTTP status %u: pass credentials with --prometheus-headers", s->reply.status);
+		    "HTTP status %u: pass credentials with --prometheus 'URL headers=FILE'",
+		    s->reply.status);
 	return promql_read(s->reply.status, s->reply.body, ret, reason) != PROMQL_FAILED ?
 	    OK :
 	    err_set(diag, ERR_IO, "%s", reason);
@@ -764,22 +765,17 @@ discover_services(struct arena *arena, const struct discovery_source *source,
     struct plugin_proposals *resources, struct services *ret, struct diag *diag)
 {
 	struct session s = { .arena = arena, .url = source->url, .space = resources->space };
-	const char *headers[HTTP_HEADERS_MAX + 1] = { NULL };
-	struct http_trust trust = { 0 };
-	struct buf header_text = { 0 };
-	enum err e = http_header_file_read(source->headers, &header_text, headers, diag);
+	struct http_access access;
+	enum err e = http_service_read(str_from_c(source->description), HTTP_SERVICE_DIRECT, arena,
+	    &access, diag);
 
 	memset(ret, 0, sizeof(*ret));
 	for (size_t i = 0; i < resources->n; i++)
 		add_candidate(&s, resources->items[i].name, NULL)->service.resource =
 		    &resources->items[i];
-	http_trust_find(&trust, source->pki);
 	s.request = (struct http_call_options){ .reply_max = RESPONSE_BYTES_MAX,
 		.timeout_ms = QUERY_TIMEOUT_MS,
-		.headers = headers,
-		.ca_file = trust.ca,
-		.certificate = trust.certificate,
-		.key = trust.key,
+		.access = &access,
 		.fn = on_reply,
 		.owner = &s };
 	MUST(uv_loop_init(&s.loop) == 0);
@@ -789,8 +785,6 @@ discover_services(struct arena *arena, const struct discovery_source *source,
 	http_client_free(s.client);
 	uv_run(&s.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&s.loop);
-	http_trust_fini(&trust);
-	buf_fini(&header_text);
 	redact_urls(diag->text);
 	return e;
 }

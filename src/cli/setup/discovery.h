@@ -11,7 +11,7 @@ enum {
 
 struct discovery_source {
 	const char *url;
-	const char *headers, *pki; /* As in the controller's configuration; "" if unset. */
+	const char *description; /* The URL with its options (net/http/service.h). */
 };
 
 struct service {

@@ -9,6 +9,7 @@
 #include "cli/setup/discovery.h"
 #include "cli/setup/scaffold.h"
 #include "cli/setup/service_names.h"
+#include "net/http/service.h"
 
 enum {
 	NAME_BYTES = NAME_ID_BYTES - 4, /* leaves room for a number */
@@ -19,18 +20,14 @@ enum {
 
 struct init_options {
 	const char *region, *space, *agent;
-	struct discovery_source prometheus;
+	const char *prometheus;
 	struct option_list plugins;
 };
 
 #define AT(field) offsetof(struct init_options, field)
 static const struct option init_table[] = {
-	{ "prometheus", 0, OPTION_TEXT, AT(prometheus.url), "URL",
+	{ "prometheus", 0, OPTION_TEXT, AT(prometheus), "URL",
 	    "Propose a target for each request histogram and job queue on this server", NULL },
-	{ "prometheus-headers", 0, OPTION_TEXT, AT(prometheus.headers), "FILE",
-	    "Send the Name: value lines of this file as headers", NULL },
-	{ "prometheus-pki", 0, OPTION_TEXT, AT(prometheus.pki), "DIR",
-	    "Use ca.pem, cert.pem and key.pem in this directory for TLS", NULL },
 	{ "plugin", 0, OPTION_LIST, AT(plugins), "COMMAND",
 	    "Propose a target for each resource that this plugin can scale", NULL },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
@@ -237,13 +234,21 @@ add_other_proposals(struct project *p)
 		    "The plugins found nothing to scale. Check their permissions and options.\n");
 }
 
-static void
-add_path_key(struct project *p, const char *key, const char *path)
+/* Makes the paths in a server's description absolute. In the project's configuration, they would
+ * start at another directory. Symbolic links stay, because a rotation replaces their targets. */
+static const char *
+with_absolute_paths(struct arena *arena, const char *text)
 {
-	char absolute[PATH_MAX];
+	char here[PATH_MAX];
 
-	if (path[0] != '\0' && realpath(path, absolute) != NULL)
-		buf_printf(&p->config, "%s: %s\n", key, scaffold_quote(p->arena, absolute));
+	for (const char *const *name = http_service_paths; *name != NULL; name++) {
+		struct str path = http_service_option(str_from_c(text), *name);
+
+		if (path.len != 0 && path.p[0] != '/' && realpath(".", here) != NULL)
+			text = arena_printf(arena, "%.*s%s/%s", (int)(path.p - text), text, here,
+			    path.p);
+	}
+	return text;
 }
 
 static void
@@ -266,16 +271,20 @@ static enum exit_code
 add_discovered(struct project *p)
 {
 	struct services *found = arena_alloc(p->arena, sizeof(*found));
-	struct discovery_source source = p->options.prometheus;
+	const char *given = p->options.prometheus;
+	struct str url = http_service_url(str_from_c(given));
+	struct discovery_source source;
 	struct diag diag = { 0 };
 
-	if (redact_urls(arena_strdup(p->arena, source.url)))
+	if (redact_urls(arena_strdup(p->arena, given)))
 		return client_error(EXIT_USAGE,
 		    "--prometheus contains credentials, which would be stored in the project: use "
-		    "--prometheus-headers");
-	source.url = scaffold_prometheus_url(p->arena, source.url);
+		    "--prometheus 'URL headers=FILE'");
+	source.url = scaffold_prometheus_url(p->arena, arena_strndup(p->arena, url.p, url.len));
 	if (source.url == NULL)
 		return client_error(EXIT_USAGE, PROMETHEUS_URL_ERROR);
+	source.description = with_absolute_paths(p->arena,
+	    arena_printf(p->arena, "%s%s", source.url, given + url.len));
 	if (discover_services(p->arena, &source, p->proposals, found, &diag) != OK)
 		return client_error(EXIT_FAILED,
 		    "cannot query Prometheus at %s: %s%s%s; nothing was written", source.url,
@@ -296,9 +305,8 @@ add_discovered(struct project *p)
 		buf_add_c(&p->report,
 		    "Prometheus has no histogram of request durations. For other metrics, "
 		    "see regent help metric-sources.\n");
-	buf_printf(&p->config, "prometheus-url: %s\n", scaffold_quote(p->arena, source.url));
-	add_path_key(p, "prometheus-headers", source.headers);
-	add_path_key(p, "prometheus-pki", source.pki);
+	buf_printf(&p->config, "prometheus-url: %s\n",
+	    scaffold_quote(p->arena, source.description));
 	return EXIT_OK;
 }
 
@@ -396,7 +404,7 @@ init_run(const struct call *call)
 	if (plugins_discover(p.proposals, p.options.plugins.items, p.options.plugins.n, &diag) !=
 	    OK)
 		return client_error(EXIT_FAILED, "%s; nothing was written", diag.text);
-	if (p.options.prometheus.url != NULL)
+	if (p.options.prometheus != NULL)
 		code = add_discovered(&p);
 	else
 		buf_add_c(&p.config, "#prometheus-url: http://127.0.0.1:9090\n");
@@ -422,9 +430,7 @@ const struct command command_init = {
 	    "the configuration of a controller and an agent on this machine. It needs no "
 	    "controller and overwrites no file. See regent help first-service.",
 	.options = init_table,
-	.defaults = &(const struct init_options){ .region = DEFAULT_REGION,
-	    .agent = "node-1",
-	    .prometheus = { .headers = "", .pki = "" } },
+	.defaults = &(const struct init_options){ .region = DEFAULT_REGION, .agent = "node-1" },
 	.options_size = sizeof(struct init_options),
 	.run = init_run,
 };

@@ -15,6 +15,7 @@
 #include "base/resource_limits.h"
 #include "opa/bundle/folder.h"
 #include "storage/state/data_history.h"
+#include "controller/config/user_url.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -471,27 +472,6 @@ on_response(void *owner, const struct http_reply *reply)
 
 /* Scheduling */
 
-/* Builds the Authorization and If-None-Match headers. */
-static enum err
-build_headers(const struct source *source, const char *url, struct arena *arena, const char *ret[3],
-    struct diag *diag)
-{
-	const struct verdict *verdict = &source->verdict;
-	const char *token = NULL;
-	size_t n = 0;
-	enum err e = controller_config_find_token(source->poller->rt->config, url,
-	    state_path_scope(str_from_c(source->key)).region, source->row.regional, arena, &token,
-	    diag);
-
-	if (token != NULL)
-		ret[n++] = arena_printf(arena, "Authorization: Bearer %s", token);
-	if (verdict_is_valid(verdict) && verdict->etag.len != 0)
-		ret[n++] = arena_printf(arena, "If-None-Match: " STR_FMT,
-		    STR_ARG(buf_str(&verdict->etag)));
-	ret[n] = NULL;
-	return e;
-}
-
 static void
 start_download(struct source *source, int64_t now_ns)
 {
@@ -499,14 +479,14 @@ start_download(struct source *source, int64_t now_ns)
 	struct source_poller *poller = source->poller;
 	int64_t every = every_ns(source);
 	struct arena *arena = arena_new();
-	const char *headers[3];
+	const struct user_url url = { USER_URL_SOURCE, row->url, source->region, row->regional };
+	const char *headers[2] = { NULL };
 	struct http_call_options request = {
-		.url = arena_strndup(arena, row->url.p, row->url.len),
 		.headers = headers,
 		.reply_max = source->kind->reply_max,
 		.timeout_ms = source->kind->timeout_ms,
 		.fn = on_response,
-		.allowlist = &poller->rt->config->pull_egress[row->regional],
+		.follow_redirects = true,
 		.owner = source,
 	};
 	struct diag diag = { 0 };
@@ -516,7 +496,10 @@ start_download(struct source *source, int64_t now_ns)
 	/* Align to multiples of the interval, so that a new leader keeps the
 	 * schedule. */
 	source->next_ns = now_ns - now_ns % every + every;
-	if (build_headers(source, request.url, arena, headers, &diag) != OK ||
+	if (verdict_is_valid(&source->verdict) && source->verdict.etag.len != 0)
+		headers[0] = arena_printf(arena, "If-None-Match: %s",
+		    buf_cstr(&source->verdict.etag));
+	if (user_url_prepare(poller->rt->config, &url, arena, &request, &diag) != OK ||
 	    http_call(poller->rt->http, &request, NULL, &diag) != OK)
 		finish(source, diag.text);
 	arena_free(arena);

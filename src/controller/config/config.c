@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { PULL_TOKEN_MAX = 8 << 10 }; /* Size limit of a token file, in bytes. */
+#include "base/str_split.h"
+#include "controller/config/user_url.h"
 
 /* clang-format off */
 #define KEY(name, type, field, fallback, min, max, unit, ...) \
@@ -76,13 +77,11 @@ static const struct config_key controller_keys[] = {
 	    "(requestheader-allowed-names)."),
 	KEY("oidc-issuer", TEXT, oidc.issuer, "", 0, 0, "",
 	    "Accept ID tokens of the OpenID Connect provider with this issuer URL. Requires "
-	    "oidc-audience.",
-	    CONFIG_COMMON),
+	    "oidc-audience." HTTP_SERVICE_HELP,
+	    CONFIG_COMMON, .paths = http_service_paths),
 	KEY("oidc-audience", TEXT, oidc.audience, "", 0, 0, "",
 	    "Require this audience in tokens. It is Regent's client ID at the provider.",
 	    CONFIG_COMMON),
-	KEY("oidc-ca-file", PATH, oidc.ca_file, "", 0, 0, "",
-	    "Verify the provider's certificate with the CAs in this PEM file."),
 	KEY("oidc-username-claim", TEXT, oidc.username_claim, "sub", 0, 0, "",
 	    "Name users oidc:VALUE after this claim."),
 	KEY("oidc-groups-claim", TEXT, oidc.groups_claim, "groups", 0, 0, "",
@@ -97,36 +96,37 @@ static const struct config_key controller_keys[] = {
 	    "--authorization=basic. A bearer token is input.identity. Roles are checked first; "
 	    "document writes are authorized by roles only."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
-	    "Send targets' PromQL queries to this server, http://HOST:PORT.", CONFIG_RELOADABLE,
-	    CONFIG_COMMON),
-	KEY("prometheus-headers", PATH, prometheus_headers, "", 0, 0, "",
-	    "Send the Name: value lines of this file as headers to prometheus-url.",
-	    CONFIG_RELOADABLE, CONFIG_COMMON),
-	KEY("prometheus-pki", PATH, prometheus_pki, "", 0, 0, "",
-	    "Verify prometheus-url with ca.pem in this directory, and authenticate with cert.pem "
-	    "and key.pem if they exist.",
-	    CONFIG_RELOADABLE, CONFIG_COMMON),
+	    "Send targets' PromQL queries to this server, http://HOST:PORT." HTTP_SERVICE_HELP,
+	    CONFIG_RELOADABLE, CONFIG_COMMON, .paths = http_service_paths),
 	KEY_WITH_EXAMPLE("prometheus-servers", TEXTS, prometheus_servers, 0, 0,
 	    "thanos https://thanos.example allow=eu/shop",
 	    "Define servers that a target's metrics select by name. Each entry is NAME URL "
-	    "[headers=FILE] [token=FILE] [pki=DIR] [allow=REGION/NAMESPACE,...].",
-	    CONFIG_RELOADABLE, .paths = (const char *const[]){ "headers", "token", "pki", NULL }),
+	    "[allow=REGION/NAMESPACE,...]." HTTP_SERVICE_HELP,
+	    CONFIG_RELOADABLE, .paths = http_service_paths),
 	KEY_WITH_EXAMPLE("notify-allowlist", TEXTS, notify_allowlist, 0, 0,
-	    "10.1.0.0/16, 192.0.2.7",
-	    "Send notifications only to these networks. By default, public addresses are allowed, "
-	    "and an admin of all regions may also use private networks and this host.",
+	    "10.1.0.0/16, chat.example",
+	    "Send notifications only to these networks and hosts. By default, public addresses are "
+	    "allowed, and an admin of all regions may also use private networks, this host and a "
+	    "proxy.",
 	    CONFIG_RELOADABLE),
-	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0, "10.1.0.0/16, 192.0.2.7",
-	    "Allow bundle and data sources only in these networks. By default, public addresses "
-	    "other than this host's are allowed, and an author of all regions may also use private "
-	    "networks.",
+	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0, "10.1.0.0/16, git.example",
+	    "Allow bundle and data sources only in these networks and on these hosts. By default, "
+	    "public addresses other than this host's are allowed, and an author of all regions may "
+	    "also use private networks and a proxy.",
 	    CONFIG_RELOADABLE),
-	KEY_WITH_EXAMPLE("pull-tokens", TEXTS, pull_tokens, 0, 0,
-	    "https://bundles.example/ /etc/regent/bundles.token",
-	    "Send bearer tokens to bundle and data sources. Each entry is [REGION] URL FILE, where "
-	    "URL is a prefix that ends with a slash. Without REGION, the token is only for sources "
-	    "that an author in all regions has set.",
-	    CONFIG_RELOADABLE),
+	KEY_WITH_EXAMPLE("pull-servers", TEXTS, pull_servers, 0, 0,
+	    "https://bundles.example/eu/ token=/etc/regent/bundles.token allow=eu",
+	    "Describe the servers of bundle and data sources. Each entry is URL [allow=REGION,...] "
+	    "[s3-key=FILE s3-region=NAME], where URL is a prefix that ends with a slash. Without "
+	    "allow, it is only for sources that an author in all regions "
+	    "has set." HTTP_SERVICE_HELP,
+	    CONFIG_RELOADABLE, .paths = http_service_paths),
+	KEY_WITH_EXAMPLE("notify-servers", TEXTS, notify_servers, 0, 0,
+	    "https://alerts.example/ ca=/etc/regent/company-ca.pem",
+	    "Describe the servers of webhooks. Each entry is URL [allow=REGION,...], where URL is "
+	    "a prefix that ends with a slash. Without allow, it is only for receivers that an "
+	    "admin in all regions has added." HTTP_SERVICE_HELP,
+	    CONFIG_RELOADABLE, .paths = http_service_paths),
 	KEY_WITH_EXAMPLE("resource-agents", TEXTS, resource_agents, 0, 0, "default/kubernetes",
 	    "Let these agents, as REGION/ID, write the targets, circuits and bundle of their "
 	    "region from Kubernetes custom resources. An entry may be a comma-separated list.",
@@ -146,12 +146,8 @@ static const struct config_key controller_keys[] = {
 	    CONFIG_RELOADABLE),
 	KEY("audit-log", PATH, audit_log.to, "", 0, 0, "",
 	    "Export audit records to an http or https collector, to a file (one record per line), "
-	    "or to standard output (-). A URL without a path gets /audit."),
-	KEY("audit-log-token-file", PATH, audit_log.token, "", 0, 0, "",
-	    "Read the audit collector's bearer token from this file."),
-	KEY("audit-log-pki", PATH, audit_log.pki, "", 0, 0, "",
-	    "Read the audit collector's CA and a client certificate from this directory, as for "
-	    "decision-log-pki."),
+	    "or to standard output (-). A URL without a path gets /audit." HTTP_SERVICE_HELP,
+	    .paths = http_service_paths),
 	KEY("write-rate-limit", NUMBER, write_rate, "50", 0, 1000000, "",
 	    "Limit each user to this many changes per second, after a burst of ten times as many. "
 	    "Root on the admin socket is exempt. 0 disables the limit.",
@@ -225,81 +221,6 @@ const struct config_program controller_program = {
 	.sections = controller_sections,
 	.limits = true,
 };
-
-/* Splits the optional region from a pull-tokens entry, and returns the rest. */
-static const char *
-split_token_region(const char *entry, struct str *ret_region)
-{
-	struct str word = str_from(entry, strcspn(entry, " :"));
-	bool present = entry[word.len] == ' ' && name_is_valid(NAME_ID, word);
-
-	*ret_region = present ? word : STR("");
-	return present ? entry + word.len + 1 : entry;
-}
-
-/* Requires a slash after the host. Otherwise the prefix https://bundles.example
- * would also send the token to https://bundles.example.net. */
-static enum err
-check_pull_token(const char *entry, size_t index, struct diag *diag)
-{
-	struct str region;
-	const char *text = split_token_region(entry, &region);
-	const char *space = strchr(text, ' ');
-	const char *host = strstr(text, "://");
-
-	if (space != NULL && host != NULL && host < space && space[-1] == '/' &&
-	    memchr(host + 3, '/', (size_t)(space - host) - 3) != NULL && space[1] == '/')
-		return OK;
-	/* The entry is not quoted, because it may have a token in place of the file. */
-	return err_set(diag, ERR_INVAL,
-	    "pull-tokens: entry %zu is not [REGION] URL FILE, such as https://bundles.example/ "
-	    "/etc/regent/bundles.token",
-	    index + 1);
-}
-
-/* Returns true if the URL could escape its prefix by path traversal. */
-static bool
-may_traverse(const char *url)
-{
-	return strstr(url, "/..") != NULL || strstr(url, "%2e") != NULL ||
-	    strstr(url, "%2E") != NULL;
-}
-
-enum err
-controller_config_find_token(const struct controller_config *config, const char *url,
-    struct str region, bool regional, struct arena *arena, const char **ret, struct diag *diag)
-{
-	struct buf text = { 0 };
-	const char *file = NULL;
-	enum err e;
-
-	for (size_t i = 0; file == NULL && i < config->pull_tokens.n; i++) {
-		struct str owner;
-		const char *row = split_token_region(config->pull_tokens.items[i], &owner);
-		size_t len = strcspn(row, " ");
-
-		if ((owner.len == 0 ? !regional : str_eq(owner, region)) &&
-		    strncmp(row, url, len) == 0)
-			file = row + len + 1;
-	}
-	*ret = NULL;
-	if (file == NULL)
-		return OK;
-	if (may_traverse(url))
-		return err_set(diag, ERR_INVAL,
-		    "%s: cannot use a token from pull-tokens for a path that contains ..", url);
-	e = file_read(file, PULL_TOKEN_MAX, &text, diag);
-	while (text.len > 0 && strchr("\r\n", text.data[text.len - 1]) != NULL)
-		text.len--;
-	for (size_t i = 0; e == OK && i < MAX(text.len, (size_t)1); i++)
-		if (text.len == 0 || text.data[i] <= ' ' || text.data[i] > '~')
-			e = err_set(diag, ERR_INVAL, "%s: the file must contain exactly one token",
-			    file);
-	if (e == OK)
-		*ret = arena_strndup(arena, text.data, text.len);
-	buf_fini(&text);
-	return e;
-}
 
 /* Removes the first item from a comma-separated list, and returns it. */
 static struct str
@@ -398,28 +319,20 @@ parse_members(struct controller_config *config, struct diag *diag)
 static enum err
 check_prometheus(struct controller_config *config, struct diag *diag)
 {
-	struct prometheus_server server;
-	struct diag cause = { 0 };
-
 	config->prometheus.n = 0;
-	for (size_t i = 0; i < config->prometheus_servers.n; i++)
-		if (prometheus_server_parse(str_from_c(config->prometheus_servers.items[i]),
-			&server, &cause) != OK ||
-		    prometheus_servers_add(&config->prometheus, &server, &cause) != OK)
-			return err_set(diag, ERR_INVAL, "prometheus-servers: entry %zu: %s%s%s",
-			    i + 1, cause.file, cause.file[0] == '\0' ? "" : ": ", cause.text);
-	server = (struct prometheus_server){ .name = STR("default"),
-		.url = str_from_c(config->prometheus_url),
-		.headers = str_from_c(config->prometheus_headers),
-		.pki = str_from_c(config->prometheus_pki) };
-	if (server.url.len == 0 && server.headers.len + server.pki.len != 0)
-		return err_set(diag, ERR_INVAL,
-		    "prometheus-headers and prometheus-pki need prometheus-url");
-	if (server.url.len != 0 &&
-	    prometheus_servers_add(&config->prometheus, &server, &cause) != OK)
-		return err_set(diag, ERR_INVAL, "prometheus-url: %s%s%s", cause.file,
-		    cause.file[0] == '\0' ? "" : ": ", cause.text);
-	return OK;
+	for (size_t i = 0; i < config->prometheus_servers.n; i++) {
+		struct str entry = str_from_c(config->prometheus_servers.items[i]);
+		struct str name = str_take_until(&entry, " ");
+		char key[64];
+
+		IGNORE_RESULT(snprintf(key, sizeof(key), "prometheus-servers: entry %zu", i + 1));
+		if (prometheus_servers_add(&config->prometheus, key, name, entry, diag) != OK)
+			return ERR_INVAL;
+	}
+	if (config->prometheus_url[0] == '\0')
+		return OK;
+	return prometheus_servers_add(&config->prometheus, "prometheus-url", STR("default"),
+	    str_from_c(config->prometheus_url), diag);
 }
 
 static void
@@ -473,9 +386,9 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	    parse_allowlist("notify-allowlist", &config->notify_allowlist, EGRESS_WITH_HOST,
 		config->notify_egress, diag) != OK)
 		return ERR_INVAL;
-	for (size_t i = 0; i < config->pull_tokens.n; i++)
-		if (check_pull_token(config->pull_tokens.items[i], i, diag) != OK)
-			return ERR_INVAL;
+	/* A missing file fails its own sources, and must not keep the controller from starting. */
+	if (user_url_check_servers(config, HTTP_SERVICE_SYNTAX_ONLY, diag) != OK)
+		return ERR_INVAL;
 	for (size_t i = 0; i < config->resource_agents.n; i++)
 		if (check_resource_agents(config->resource_agents.items[i], diag) != OK)
 			return ERR_INVAL;

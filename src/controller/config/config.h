@@ -10,7 +10,8 @@
 #include "opa/decision_log/logger.h"
 
 struct oidc_config {
-	const char *issuer, *audience, *ca_file;
+	const char *issuer; /* With options (net/http/service.h). */
+	const char *audience;
 	const char *username_claim, *groups_claim, *scopes;
 };
 
@@ -33,11 +34,11 @@ struct controller_config {
 	struct oidc_config oidc;
 	bool authorization;
 	bool anonymous_data_api;
-	const char *prometheus_url, *prometheus_headers, *prometheus_pki;
+	const char *prometheus_url;
 	struct config_list prometheus_servers; /* "NAME URL [OPTION=VALUE]..." */
 	struct config_list pull_allowlist;
 	struct config_list notify_allowlist;
-	struct config_list pull_tokens; /* "[REGION] URL FILE" */
+	struct config_list pull_servers, notify_servers; /* "URL [OPTION=VALUE]..." */
 	struct config_list resource_agents; /* "REGION/ID,..." */
 	struct config_list dashboard_links; /* "NAME=URL" */
 	struct decision_log_config log;
@@ -72,15 +73,6 @@ extern const struct config_program controller_program;
 /* Validates what the key table cannot express, and fills in the derived
  * fields and the defaults of --dev. Returns ERR_INVAL with the name of the key. */
 MUST_CHECK enum err controller_config_check(struct controller_config *config, struct diag *diag);
-/* Finds the bearer token for `url` in the first pull-tokens entry that is a
- * prefix of it and belongs to `region`. An entry without a region matches
- * unless the source is `regional` (api/row/polled_source.def).
- * Stores the token, allocated in `arena`, or NULL. Reads the file
- * on every call, so that tokens can be rotated. Returns ERR_INVAL for a
- * malformed token or a URL with "..", or the error from reading the file. */
-MUST_CHECK enum err controller_config_find_token(const struct controller_config *config,
-    const char *url, struct str region, bool regional, struct arena *arena, const char **ret,
-    struct diag *diag);
 /* Returns true if resource-agents lists `agent`, which is REGION/ID. */
 bool controller_config_has_resource_agent(const struct controller_config *config, struct str agent);
 /* Chooses the data directory of --dev, and names the cluster after it. A temporary one

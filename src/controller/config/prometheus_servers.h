@@ -4,12 +4,15 @@
 
 #include "net/http/client.h"
 
-enum { PROMETHEUS_SERVERS_MAX = 256 };
+enum {
+	PROMETHEUS_SERVERS_MAX = 256,
+	PROMETHEUS_SERVICE_FLAGS = HTTP_SERVICE_DIRECT | HTTP_SERVICE_ALLOW,
+};
 
 /* The strings borrow from the configuration. Unset ones are empty. */
 struct prometheus_server {
 	struct str name, url;
-	struct str headers, token, pki; /* Paths. */
+	struct str description; /* For http_service_read(). */
 	struct str allow; /* "REGION/NAMESPACE,...", in which "*" is any. */
 };
 
@@ -18,27 +21,15 @@ struct prometheus_servers {
 	size_t n;
 };
 
-struct prometheus_credentials {
-	const char *headers[HTTP_HEADERS_MAX + 1];
-	const char *ca, *certificate, *key; /* Paths, or NULL. */
-};
-
-/* Parses "NAME URL [OPTION=VALUE]...". Returns ERR_INVAL without quoting the entry. */
-MUST_CHECK enum err prometheus_server_parse(struct str entry, struct prometheus_server *ret,
-    struct diag *diag);
-
-/* Appends a server, after checking its URL and that its credentials can be read. */
-MUST_CHECK enum err prometheus_servers_add(struct prometheus_servers *servers,
-    const struct prometheus_server *server, struct diag *diag);
+/* Appends a server, after checking its description and that its credentials can be read. Returns
+ * ERR_INVAL with a message that begins with `key`. */
+MUST_CHECK enum err prometheus_servers_add(struct prometheus_servers *servers, const char *key,
+    struct str name, struct str description, struct diag *diag);
 
 /* Finds the first server called `name` (empty for "default") that the target `key`
  * may use. Returns ERR_NOTFOUND, with a message for the target's author. */
 MUST_CHECK enum err prometheus_servers_find(const struct prometheus_servers *servers,
     struct str name, struct str key, const struct prometheus_server **ret, struct diag *diag);
-
-/* Reads the server's current credentials from its files into `arena`. */
-MUST_CHECK enum err prometheus_credentials_read(const struct prometheus_server *server,
-    struct arena *arena, struct prometheus_credentials *ret, struct diag *diag);
 
 /* Returns a deep copy in `arena`, which stays valid across a configuration reload. */
 const struct prometheus_servers *prometheus_servers_copy(struct arena *arena,

@@ -5,6 +5,7 @@
 #include "controller/replica/admission.h"
 #include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
+#include "controller/config/user_url.h"
 
 void
 respond_with(struct request *request, enum err e, struct value result, const struct diag *diag)
@@ -162,16 +163,17 @@ propose_source(struct request *request, enum state_command_kind kind)
 {
 	struct str url = get_create_args(request).url;
 	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_AUTHOR;
+	const struct user_url source = { USER_URL_SOURCE, url, request->routing.region, regional };
 	struct diag diag = { 0 };
 
 	/* The URL appears in listings, the audit log, backups and agents' caches. */
 	if (redact_urls(arena_strndup(request->arena, url.p, url.len))) {
 		request_fail(request, ERR_INVAL,
 		    "the URL contains credentials or a fragment, and every viewer can read it: "
-		    "remove them, and put a token into the controllers' pull-tokens");
+		    "remove them, and put the credentials into the controllers' pull-servers");
 	} else if (typo_check_region(request, request->routing.region, &diag) != OK ||
-	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
-		&get_handlers(request)->rt->config->pull_egress[regional], &diag) != OK) {
+	    user_url_admit(get_handlers(request)->rt->config, &source, request->arena, &diag) !=
+		OK) {
 		request_fail_diag(request, &diag);
 	} else {
 		if (regional)

@@ -1,5 +1,6 @@
 /* Admin commands for notification receivers. No response contains more of a webhook
  * URL than its scheme, host and port. */
+#include "controller/config/user_url.h"
 #include "controller/notify/internal.h"
 #include "controller/rpc/typo_check.h"
 
@@ -81,6 +82,8 @@ run_add(struct request *request)
 	struct webhook webhook = webhook_parse(args.webhook, arena);
 	const char *url = arena_strndup(arena, args.webhook.p, args.webhook.len);
 	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_ADMIN;
+	const struct user_url destination = { USER_URL_WEBHOOK, args.webhook,
+		request_region(request), regional };
 	enum message_format format = args.format.p == NULL ? message_format_infer(&webhook) :
 							     message_format_parse(args.format);
 	struct diag diag = { 0 };
@@ -92,8 +95,8 @@ run_add(struct request *request)
 	else if (check_categories(args.on, arena, &diag) != OK ||
 	    typo_check_region(request, request->routing.region, &diag) != OK)
 		request_fail_diag(request, &diag);
-	else if (http_url_check_allowlist(url, notifier_allowlist(request->service, regional),
-		     &diag) != OK)
+	else if (user_url_admit(notifier_config(request->service), &destination, arena, &diag) !=
+	    OK)
 		request_fail(request, ERR_REFUSED, "%s", diag.text);
 	else
 		request_propose(request, STATE_ADD_RECEIVER,

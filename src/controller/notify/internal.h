@@ -6,8 +6,8 @@
 
 extern const struct rpc_command notify_commands[];
 
-/* Returns the addresses that a receiver may use. `regional` is as in receiver_row. */
-const struct egress_allowlist *notifier_allowlist(const struct notifier *notifier, bool regional);
+/* Returns the controller's current configuration. */
+const struct controller_config *notifier_config(const struct notifier *notifier);
 
 /* Sends a test message to the receiver "REGION/NAME", and responds with the outcome. */
 void notifier_test(struct notifier *notifier, const char *key, struct request *request);

@@ -2,6 +2,7 @@
  * its progress through Raft. Receivers share no queue, so none can delay another. */
 #include "base/backoff.h"
 #include "controller/notify/internal.h"
+#include "controller/config/user_url.h"
 
 #include <stdio.h>
 
@@ -124,10 +125,10 @@ out:
 
 /* Delivery */
 
-const struct egress_allowlist *
-notifier_allowlist(const struct notifier *notifier, bool regional)
+const struct controller_config *
+notifier_config(const struct notifier *notifier)
 {
-	return &notifier->rt->config->notify_egress[regional];
+	return notifier->rt->config;
 }
 
 /* A format that only a newer member knows is sent as JSON. */
@@ -146,10 +147,16 @@ post(struct receiver *receiver, const struct outbox_batch *batch, unsigned timeo
 {
 	static const char *const headers[] = { "Content-Type: application/json", NULL };
 	struct notifier *notifier = receiver->notifier;
-	struct buf url = { 0 }, body = { 0 };
-	enum err e;
+	const struct user_url url = { USER_URL_WEBHOOK, receiver->row.webhook, receiver->row.region,
+		receiver->row.regional };
+	struct http_call_options request = {
+		.headers = headers, .timeout_ms = timeout_ms, .fn = done, .owner = receiver
+	};
+	struct arena *arena = arena_new();
+	struct diag diag = { 0 };
+	struct buf body = { 0 };
+	enum err e = user_url_prepare(notifier->rt->config, &url, arena, &request, &diag);
 
-	buf_add_str(&url, receiver->row.webhook);
 	message_render(&(struct message){ .format = receiver_format(receiver),
 			   .cluster = notifier->rt->config->cluster_name,
 			   .member = notifier->rt->config->id,
@@ -157,19 +164,14 @@ post(struct receiver *receiver, const struct outbox_batch *batch, unsigned timeo
 			   .wall_ns = clock_wall_ns(),
 			   .batch = batch },
 	    &body);
-	e = http_call(notifier->http,
-	    &(struct http_call_options){ .url = buf_cstr(&url),
-		.body = buf_str(&body),
-		.headers = headers,
-		.timeout_ms = timeout_ms,
-		.allowlist = notifier_allowlist(notifier, receiver->row.regional),
-		.fn = done,
-		.owner = receiver },
-	    batch == NULL ? NULL : &receiver->call, NULL);
-	buf_fini(&url);
+	request.body = buf_str(&body);
+	if (e == OK)
+		e = http_call(notifier->http, &request, batch == NULL ? NULL : &receiver->call,
+		    &diag);
+	arena_free(arena);
 	buf_fini(&body);
-	if (e != OK) /* The detailed error would quote the URL. */
-		done(receiver, &(struct http_reply){ .e = e, .text = err_text(e) });
+	if (e != OK)
+		done(receiver, &(struct http_reply){ .e = e, .text = diag.text });
 }
 
 /* Records the outcome of an attempt, and returns true if the message was accepted. The

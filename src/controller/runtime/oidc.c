@@ -7,7 +7,6 @@
 #include "controller/runtime/oidc.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 #include "controller/runtime/oidc_token.h"
 
@@ -18,7 +17,7 @@ enum {
 
 struct oidc {
 	const struct runtime *rt;
-	const struct oidc_config *config;
+	struct oidc_config config; /* Its issuer is the URL without options. */
 	char *discovery_url;
 	struct oidc_endpoints endpoints;
 	struct oidc_keys keys;
@@ -40,38 +39,51 @@ oidc_url_is_secure(const char *url)
 	    (strncmp(url, "http://", 7) == 0 && http_url_is_local(url));
 }
 
+static char *
+copy_issuer_url(const struct oidc_config *config)
+{
+	return mem_memdup0(config->issuer, http_service_url(str_from_c(config->issuer)).len);
+}
+
 enum err
 oidc_config_check(const struct oidc_config *oidc, struct diag *diag)
 {
-	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0' && oidc->ca_file[0] == '\0')
+	char *issuer = copy_issuer_url(oidc);
+	bool secure = oidc_url_is_secure(issuer) && strchr(issuer, '?') == NULL;
+
+	mem_free(issuer);
+	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0')
 		return OK;
-	if (!oidc_url_is_secure(oidc->issuer) || strchr(oidc->issuer, '?') != NULL)
+	if (!secure)
 		return err_set(diag, ERR_INVAL,
 		    "oidc-issuer: expected the provider's https URL, without credentials or a "
 		    "query");
 	if (oidc->audience[0] == '\0')
 		return err_set(diag, ERR_INVAL,
 		    "oidc-audience: missing: set it to Regent's client ID at the provider");
-	if (oidc->ca_file[0] != '\0' && access(oidc->ca_file, R_OK) != 0)
-		return err_set(diag, ERR_INVAL, "oidc-ca-file: cannot read %s", oidc->ca_file);
 	if (oidc->username_claim[0] == '\0')
 		return err_set(diag, ERR_INVAL,
 		    "oidc-username-claim: expected the name of a claim, such as sub or email");
-	return OK;
+	return http_service_check("oidc-issuer", str_from_c(oidc->issuer), 0, diag);
 }
 
 static void
 fetch(struct oidc *oidc, const char *url, http_reply_fn *fn)
 {
-	const char *ca_file = oidc->config->ca_file;
+	struct arena *arena = arena_new();
+	struct http_access access;
 	const struct http_call_options options = { .url = url,
 		.reply_max = OIDC_DOCUMENT_MAX,
 		.fn = fn,
 		.owner = oidc,
-		.ca_file = ca_file[0] == '\0' ? NULL : ca_file };
+		.access = &access };
 	struct diag diag = { 0 };
-	enum err e = http_call(oidc->rt->http, &options, NULL, &diag);
+	enum err e = http_service_read(str_from_c(oidc->rt->config->oidc.issuer), 0, arena, &access,
+	    &diag);
 
+	if (e == OK)
+		e = http_call(oidc->rt->http, &options, NULL, &diag);
+	arena_free(arena);
 	if (e != OK)
 		fn(oidc, &(struct http_reply){ .e = e, .text = diag.text });
 }
@@ -128,7 +140,7 @@ read_discovery(struct oidc *oidc, struct value document, struct diag *diag)
 	struct str issuer = oidc_get_string(document, "issuer");
 	struct oidc_endpoints found;
 
-	if (!str_eq_c(issuer, oidc->config->issuer))
+	if (!str_eq_c(issuer, oidc->config.issuer))
 		return err_set(diag, ERR_INVAL,
 		    "oidc-issuer must equal the provider's issuer, which is \"" STR_FMT "\"",
 		    STR_ARG(issuer));
@@ -178,11 +190,13 @@ oidc_start(const struct runtime *rt)
 
 	if (issuer[0] == '\0')
 		return NULL;
+	issuer = copy_issuer_url(&rt->config->oidc);
 	buf_printf(&url, "%s%s.well-known/openid-configuration", issuer,
 	    str_ends_with(str_from_c(issuer), STR("/")) ? "" : "/");
 	oidc = mem_zalloc(sizeof(*oidc));
 	oidc->rt = rt;
-	oidc->config = &rt->config->oidc;
+	oidc->config = rt->config->oidc;
+	oidc->config.issuer = issuer;
 	oidc->discovery_url = buf_take(&url);
 	oidc->discovery_warning.log = oidc->keys_warning.log = daemon_log_warning;
 	oidc->timer = net_timer_new(rt->loop, refresh_start, oidc);
@@ -194,7 +208,7 @@ enum err
 oidc_authenticate(struct oidc *oidc, struct str token, struct http_user *ret, struct diag *diag)
 {
 	int64_t age_ms = (clock_mono_ns() - oidc->refreshed_ns) / NS_PER_MS;
-	enum err e = oidc_token_verify(oidc->config, &oidc->keys, token, clock_wall_ns(), ret,
+	enum err e = oidc_token_verify(&oidc->config, &oidc->keys, token, clock_wall_ns(), ret,
 	    diag);
 
 	if (e != ERR_STALE)

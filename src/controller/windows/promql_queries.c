@@ -264,10 +264,7 @@ send_text(struct query *query, struct str text)
 	int64_t left_ms = (query->round->deadline_ns - clock_mono_ns()) / NS_PER_MS;
 	struct http_call_options request = { .reply_max = RESPONSE_BYTES_MAX,
 		.timeout_ms = (uint64_t)MAX(left_ms, 1),
-		.headers = queue->credentials.headers,
-		.ca_file = queue->credentials.ca,
-		.key = queue->credentials.key,
-		.certificate = queue->credentials.certificate,
+		.access = &queue->access,
 		.fn = on_response,
 		.owner = query };
 	struct buf url = { 0 };

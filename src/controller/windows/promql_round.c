@@ -22,8 +22,8 @@ get_or_add_queue(struct round *round, struct str region, const struct prometheus
 	queue->server = server;
 	fair_queue_init(&queue->turns);
 	queue->url = arena_strndup(round->arena, server->url.p, server->url.len);
-	IGNORE_RESULT(prometheus_credentials_read(server, round->arena, &queue->credentials,
-	    &queue->failure));
+	IGNORE_RESULT(http_service_read(server->description, PROMETHEUS_SERVICE_FLAGS, round->arena,
+	    &queue->access, &queue->failure));
 	avec_push(round->arena, &round->queues, queue);
 	return queue;
 }

@@ -24,7 +24,7 @@ struct region_queue {
 	struct str region;
 	const struct prometheus_server *server;
 	const char *url;
-	struct prometheus_credentials credentials;
+	struct http_access access;
 	struct diag failure; /* of reading the credentials */
 	VEC(struct query *) queries; /* lookback queries come last */
 	struct fair_queue turns; /* unanswered queries, with a lane per namespace */

@@ -47,7 +47,8 @@ struct k8s_client {
 	bool awake; /* The timer is about to fire. */
 	struct metrics *metrics;
 	struct arena *arena; /* owns the strings */
-	const char *url, *token_file, *ca_file, *program, *user_agent;
+	struct http_service service;
+	const char *url, *ca_file, *program, *user_agent;
 	struct queue queues[QUEUES];
 };
 
@@ -354,7 +355,9 @@ static enum err
 call_send(struct k8s_call *call, struct diag *diag)
 {
 	const struct k8s_client *client = call->client;
-	const char *headers[5] = { client->user_agent, buf_cstr(&call->accept) };
+	const char *headers[] = { client->user_agent, buf_cstr(&call->accept),
+		k8s_verbs[call->verb].content_type, NULL };
+	struct http_access access = { 0 };
 	const struct http_call_options options = {
 		.url = buf_cstr(&call->url),
 		.method = k8s_verbs[call->verb].method,
@@ -362,34 +365,31 @@ call_send(struct k8s_call *call, struct diag *diag)
 		.headers = headers,
 		.reply_max = call->verb == K8S_GET ? K8S_PAGE_MAX : K8S_OBJECT_MAX,
 		.timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : K8S_TIMEOUT_MS,
-		.silence_s = call->verb == K8S_WATCH ? K8S_WATCH_SILENCE_S : 0,
-		.ca_file = client->ca_file[0] != '\0' ? client->ca_file : NULL,
+		.access = &access,
 		.until_ns = call->until_ns,
 		.exclusive = true,
 		.data = call->filter != NULL ? on_data : NULL,
 		.fn = on_reply,
 		.owner = call,
 	};
-	struct buf token = { 0 };
-	size_t n = 2;
-	enum err e = OK;
+	struct arena *arena;
+	enum err e;
 
 	if (call->until_ns != 0 && clock_boot_ns() >= call->until_ns)
 		return err_set(diag, ERR_CANCELLED,
 		    "the deadline passed before the request was sent");
-	if (client->token_file[0] != '\0') {
-		/* A missing file must not look like a missing object. */
-		e = http_bearer(client->token_file, &token, diag) == OK ? OK : ERR_IO;
-		headers[n++] = buf_cstr(&token);
-	}
-	headers[n] = k8s_verbs[call->verb].content_type;
+	arena = arena_new();
+	e = http_service_load(&client->service, arena, &access, diag);
+	if (access.ca_file == NULL && client->ca_file[0] != '\0')
+		access.ca_file = client->ca_file;
+	access.silence_s = call->verb == K8S_WATCH ? K8S_WATCH_SILENCE_S : 0;
 	call->sent_ns = clock_mono_ns();
 	call->received = 0;
 	if (call->filter != NULL)
 		k8s_filter_reset(call->filter);
 	if (e == OK)
 		e = http_call(client->http, &options, &call->http, diag);
-	buf_fini(&token);
+	arena_free(arena);
 	return e;
 }
 
@@ -499,7 +499,10 @@ find_url(const char *configured, struct buf *url, struct diag *diag)
 	const char *port = getenv("KUBERNETES_SERVICE_PORT");
 
 	if (configured[0] != '\0') {
-		buf_add_c(url, configured);
+		if (http_service_check("kubernetes-url", str_from_c(configured),
+			HTTP_SERVICE_DIRECT, diag) != OK)
+			return ERR_INVAL;
+		buf_add_str(url, http_service_url(str_from_c(configured)));
 		while (url->len > 0 && url->data[url->len - 1] == '/')
 			url->len--;
 	} else if (host == NULL || port == NULL) {
@@ -514,6 +517,30 @@ find_url(const char *configured, struct buf *url, struct diag *diag)
 		return err_set(diag, ERR_INVAL,
 		    "kubernetes-url: %s: a remote URL must begin with https://", buf_cstr(url));
 	return OK;
+}
+
+bool
+k8s_url_is_local(const char *configured)
+{
+	char *url = mem_memdup0(configured, http_service_url(str_from_c(configured)).len);
+	bool local = http_url_is_local(url);
+
+	mem_free(url);
+	return local;
+}
+
+/* Returns the API server's description. find_url() has validated it, and returned `url`. */
+static struct http_service
+describe_server(const struct k8s_client_config *config, const char *url, struct arena *arena)
+{
+	struct http_service service = { .url = url };
+
+	if (k8s_text(config->url)[0] != '\0')
+		MUST(http_service_parse(str_from_c(config->url), HTTP_SERVICE_DIRECT, arena,
+			 &service, NULL) == OK);
+	if (service.token_file == NULL && k8s_text(config->token_file)[0] != '\0')
+		service.token_file = arena_strdup(arena, config->token_file);
+	return service;
 }
 
 enum err
@@ -543,7 +570,7 @@ k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config, struct k
 		client->metrics = config->metrics;
 		client->arena = arena;
 		client->url = arena_strdup(arena, buf_cstr(&url));
-		client->token_file = arena_strdup(arena, k8s_text(config->token_file));
+		client->service = describe_server(config, client->url, arena);
 		client->ca_file = arena_strdup(arena, k8s_text(config->ca_file));
 		client->program = k8s_text(config->program)[0] != '\0' ?
 		    arena_strdup(arena, config->program) :

@@ -37,12 +37,17 @@ struct k8s_client;
 struct k8s_call; /* a request that is queued or in flight */
 
 struct k8s_client_config { /* Strings are copied. NULL and "" mean unset. */
-	const char *url; /* unset: the in-cluster address from the environment */
+	/* Its options (net/http/service.h) take precedence over the two files. If it is unset, the
+	 * in-cluster address comes from the environment. */
+	const char *url;
 	const char *token_file; /* read for each request, because it is rotated */
 	const char *ca_file; /* unset: the system's CAs */
 	const char *program; /* for User-Agent and fieldManager; unset: regent-agent */
 	struct metrics *metrics; /* borrowed; may be NULL */
 };
+
+/* Returns true if the `url` of a configuration names a server on loopback. */
+bool k8s_url_is_local(const char *configured);
 
 /* Creates a client without contacting the server. Returns ERR_INVAL if there is
  * no address, or if a remote one does not use HTTPS. */

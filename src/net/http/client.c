@@ -7,18 +7,15 @@
 #include <assert.h>
 #include <stdio.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "net/http/client.h"
 #include "base/libcurl_init.h"
-#include "net/http/origin_check.h"
 #include "net/io/fd_budget.h"
 #include "net/pki/pki.h"
 
 enum {
 	CLIENT_IDLE_MAX = 32, /* idle connections in the pool */
 	CLIENT_TYPE_MAX = 256, /* bytes kept of a header value */
-	CLIENT_TOKEN_MAX = 16 << 10, /* size of a token file */
 	CLIENT_REDIRECTS_MAX = 10,
 	CLIENT_PENDING_MAX = 64 << 20, /* streamed bytes read in one loop iteration */
 	/* With Linux's nine probes, a dead peer is detected after 37 s. */
@@ -39,19 +36,20 @@ struct http_client {
 struct http_call {
 	struct http_client *client;
 	struct http_call *prev, *next;
+	struct arena *arena;
+	/* Copies, from which the request after a redirect is built. */
+	struct http_call_options options;
+	struct http_access access;
+	int64_t deadline_ns; /* monotonic; covers all redirects */
+	unsigned n_redirects;
+	bool left_scope; /* A URL was outside `access.scope`, so no later one gets credentials. */
+	struct egress_route route;
 	CURL *easy;
 	struct curl_slist *headers;
-	struct curl_slist *public_headers; /* the tail of `headers` without credentials */
-	unsigned redirects_left;
-	http_reply_fn *fn;
-	http_data_fn *data;
-	struct buf pending; /* bytes for `data` */
-	void *owner;
+	struct buf pending; /* bytes for `options.data` */
 	size_t reply_max, head_bytes;
-	int64_t until_ns; /* 0 for no deadline */
 	bool too_long, too_late;
-	const struct egress_allowlist *allowlist; /* NULL allows all addresses */
-	char refused[CURL_ERROR_SIZE]; /* why the allowlist rejected the last address */
+	const char *refused; /* why the last address or a redirect was refused */
 	struct buf body, content_type, etag;
 	char text[CURL_ERROR_SIZE];
 };
@@ -117,7 +115,7 @@ call_detach(struct http_call *call)
 		call->prev->next = call->next;
 	else
 		client->calls = call->next;
-	if (call->data != NULL)
+	if (call->options.data != NULL)
 		client_set_streams(client, client->n_streams - 1);
 	else
 		client->n_calls--;
@@ -133,6 +131,7 @@ call_free(struct http_call *call)
 	buf_fini(&call->pending);
 	buf_fini(&call->content_type);
 	buf_fini(&call->etag);
+	arena_free(call->arena);
 	mem_free(call);
 }
 
@@ -152,7 +151,7 @@ call_error(const struct http_call *call, CURLcode code)
 		return ERR_CANCELLED;
 	if (code == CURLE_OPERATION_TIMEDOUT)
 		return ERR_TIMEOUT;
-	if (code != CURLE_OK && call->refused[0] != '\0')
+	if (code != CURLE_OK && call->refused != NULL)
 		return ERR_DENIED;
 	return code == CURLE_OK ? OK : ERR_IO;
 }
@@ -189,10 +188,12 @@ call_report(struct http_call *call, CURLcode code)
 		reply.text = call->refused;
 	if (reply.text[0] == '\0' && reply.e != OK)
 		reply.text = call->text[0] != '\0' ? call->text : curl_easy_strerror(code);
-	call->fn(call->owner, &reply);
+	if (call->route.proxy != NULL && (reply.e == ERR_IO || reply.e == ERR_TIMEOUT))
+		reply.text = arena_printf(call->arena, "through the proxy: %s", reply.text);
+	call->options.fn(call->options.owner, &reply);
 }
 
-static bool call_follow_redirect(struct http_call *call);
+static bool call_follow_redirect(struct http_call *call, CURLcode *code);
 
 /* Delivers the pending bytes of one stream, or returns false if there are none.
  * The callback may remove any call, so each search starts over. */
@@ -208,7 +209,7 @@ client_deliver_data(struct http_client *client)
 		return false;
 	data = call->pending;
 	call->pending = (struct buf){ 0 };
-	call->data(call->owner, buf_str(&data));
+	call->options.data(call->options.owner, buf_str(&data));
 	buf_fini(&data);
 	return true;
 }
@@ -231,7 +232,7 @@ client_deliver(struct http_client *client)
 		assert(message->msg == CURLMSG_DONE);
 		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &call));
 		assert(call != NULL);
-		if (code == CURLE_OK && call_follow_redirect(call))
+		if (code == CURLE_OK && call_follow_redirect(call, &code))
 			continue;
 		call_detach(call); /* The callback may free the client. */
 		call_report(call, code);
@@ -337,7 +338,7 @@ static size_t
 on_body(char *p, size_t size, size_t n, void *owner)
 {
 	struct http_call *call = owner;
-	bool streamed = call->data != NULL && call_status(call) / 100 == 2;
+	bool streamed = call->options.data != NULL && call_status(call) / 100 == 2;
 	struct buf *to = streamed ? &call->pending : &call->body;
 
 	assert(size == 1);
@@ -382,64 +383,6 @@ on_header(char *p, size_t size, size_t n, void *owner)
 	return n;
 }
 
-static bool
-url_is_http(const char *url)
-{
-	return strncmp(url, "http://", 7) == 0 || strncmp(url, "https://", 8) == 0;
-}
-
-static CURLU *
-url_new(void)
-{
-	CURLU *url;
-
-	MUST(libcurl_init());
-	url = curl_url();
-	assert(url != NULL);
-	return url;
-}
-
-void
-http_url_normalize(const char *url, struct buf *plain, struct buf *all)
-{
-	static const CURLUPart names[] = { CURLUPART_SCHEME, CURLUPART_HOST, CURLUPART_PORT,
-		CURLUPART_PATH, CURLUPART_QUERY };
-	char *parts[ARRAY_LEN(names)] = { NULL };
-	CURLU *parsed = url_new();
-	bool ok;
-
-	ok = curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
-	/* Only the query is optional. */
-	for (size_t i = 0; ok && i < ARRAY_LEN(names); i++)
-		ok = curl_url_get(parsed, names[i], &parts[i], CURLU_DEFAULT_PORT) == CURLUE_OK ||
-		    names[i] == CURLUPART_QUERY;
-	if (ok)
-		buf_printf(plain, "%s://%s:%s%s", parts[0],
-		    strcmp(parts[1], "localhost") == 0 ? "127.0.0.1" : parts[1], parts[2],
-		    parts[3]);
-	buf_add_str(all, ok ? buf_str(plain) : str_from_c(url));
-	if (ok && parts[4] != NULL)
-		buf_printf(all, "?%s", parts[4]);
-	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		curl_free(parts[i]);
-	curl_url_cleanup(parsed);
-}
-
-bool
-http_url_is_local(const char *url)
-{
-	CURLU *parts = url_new();
-	char *host = NULL;
-	bool local;
-
-	local = url_is_http(url) && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
-	    origin_is_loopback(str_from_c(host));
-	curl_free(host);
-	curl_url_cleanup(parts);
-	return local;
-}
-
 /* -- Egress allowlist ------------------------------------------------------ */
 
 static void
@@ -463,34 +406,12 @@ on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 
 	UNUSED(purpose);
 	write_address(&to->addr, address);
-	if (egress_allowlist_check(call->allowlist, address, &diag) != OK) {
-		IGNORE_RESULT(snprintf(call->refused, sizeof(call->refused), "%.*s",
-		    (int)sizeof(call->refused) - 1, diag.text));
+	if (egress_allowlist_check_resolved(call->options.allowlist, call->route.host, address,
+		&diag) != OK) {
+		call->refused = arena_strdup(call->arena, diag.text);
 		return CURL_SOCKET_BAD;
 	}
 	return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
-}
-
-enum err
-http_url_check_allowlist(const char *url, const struct egress_allowlist *allowlist,
-    struct diag *diag)
-{
-	struct diag cause = { 0 };
-	CURLU *parts = url_new();
-	char *host = NULL;
-	enum err e = OK;
-
-	if (curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
-		host[strcspn(host, "]")] = '\0';
-		if (egress_allowlist_check(allowlist,
-			strcmp(host, "localhost") == 0 ? "127.0.0.1" : host + (host[0] == '['),
-			&cause) == ERR_DENIED)
-			e = err_set(diag, ERR_DENIED, "%s", cause.text);
-	}
-	curl_free(host);
-	curl_url_cleanup(parts);
-	return e;
 }
 
 /* -- Requests -------------------------------------------------------------- */
@@ -512,15 +433,15 @@ call_set_body(struct http_call *call, const struct http_call_options *options)
 static void
 call_set_limits(struct http_call *call, const struct http_call_options *options)
 {
-	long ms = options->timeout_ms != 0 ? (long)options->timeout_ms : HTTP_TIMEOUT_MS;
+	long ms = (long)MAX((call->deadline_ns - clock_mono_ns()) / NS_PER_MS, (int64_t)1);
 
 	call->reply_max = options->reply_max != 0 ? options->reply_max : HTTP_REPLY_MAX;
 	SET(call, CURLOPT_TIMEOUT_MS, ms);
 	SET(call, CURLOPT_CONNECTTIMEOUT_MS,
-	    call->data != NULL ? MIN(ms, (long)HTTP_TIMEOUT_MS) : ms);
-	SET(call, CURLOPT_LOW_SPEED_LIMIT, options->silence_s > 0 ? 1L : 0L);
-	SET(call, CURLOPT_LOW_SPEED_TIME, (long)options->silence_s);
-	if (call->data == NULL)
+	    call->options.data != NULL ? MIN(ms, (long)HTTP_TIMEOUT_MS) : ms);
+	SET(call, CURLOPT_LOW_SPEED_LIMIT, call->access.silence_s > 0 ? 1L : 0L);
+	SET(call, CURLOPT_LOW_SPEED_TIME, (long)call->access.silence_s);
+	if (call->options.data == NULL)
 		SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
 	if (options->exclusive) {
 		SET(call, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -529,37 +450,68 @@ call_set_limits(struct http_call *call, const struct http_call_options *options)
 		SET(call, CURLOPT_TCP_KEEPINTVL, (long)CLIENT_KEEPALIVE_INTERVAL_S);
 	}
 	SET(call, CURLOPT_PROTOCOLS_STR, "http,https");
-	SET(call, CURLOPT_PROXY, ""); /* also disables proxy environment variables */
 	SET(call, CURLOPT_SSL_CIPHER_LIST, PKI_TLS12_CIPHERS);
 	SET(call, CURLOPT_NOSIGNAL, 1L);
 	SET(call, CURLOPT_QUICK_EXIT, 1L); /* do not wait for the resolver */
 }
 
 static void
-call_set_credentials(struct http_call *call, const struct http_call_options *options)
+call_add_header(struct http_call *call, const char *line)
 {
-	if (options->certificate != NULL)
-		SET(call, CURLOPT_SSLCERT, options->certificate);
-	if (options->key != NULL)
-		SET(call, CURLOPT_SSLKEY, options->key);
+	call->headers = curl_slist_append(call->headers, line);
+	assert(call->headers != NULL);
 }
 
-/* With an allowlist, connections are not reused, because a pooled one was never
- * checked against it. */
+/* Signs a request without a body. libcurl 7 neither sends the hash of the body, which S3
+ * requires, nor encodes the path. */
 static void
-call_set_allowlist(struct http_call *call, const struct http_call_options *options)
+call_sign_for_s3(struct http_call *call)
 {
-	if (options->skip_verify) {
-		SET(call, CURLOPT_SSL_VERIFYPEER, 0L);
-		SET(call, CURLOPT_SSL_VERIFYHOST, 0L);
-	}
-	if (options->allowlist == NULL)
+	char hash[SHA256_HEX_SIZE];
+
+	sha256_hex("", 0, hash);
+	call_add_header(call, arena_printf(call->arena, "x-amz-content-sha256: %s", hash));
+	SET(call, CURLOPT_URL, http_url_encode_s3(call->arena, call->options.url));
+	SET(call, CURLOPT_AWS_SIGV4,
+	    arena_printf(call->arena, "aws:amz:%s:s3", call->access.s3_region));
+	SET(call, CURLOPT_USERNAME, call->access.s3_key_id);
+	SET(call, CURLOPT_PASSWORD, call->access.s3_secret);
+}
+
+static void
+call_set_credentials(struct http_call *call)
+{
+	const struct http_access *access = &call->access;
+
+	call->left_scope |= access->scope == NULL ||
+	    !http_url_is_within(call->options.url, access->scope);
+	if (call->left_scope)
 		return;
-	call->allowlist = options->allowlist;
-	SET(call, CURLOPT_OPENSOCKETFUNCTION, on_open_socket);
-	SET(call, CURLOPT_OPENSOCKETDATA, call);
+	SET(call, CURLOPT_SSLCERT, access->certificate);
+	SET(call, CURLOPT_SSLKEY, access->key);
+	for (size_t i = 0; i < access->n_headers; i++)
+		call_add_header(call, access->headers[i]);
+	if (access->s3_secret != NULL)
+		call_sign_for_s3(call);
+}
+
+static void
+call_set_route(struct http_call *call)
+{
+	/* With both options set, libcurl reads no proxy variable. */
+	SET(call, CURLOPT_PROXY, call->route.proxy == NULL ? "" : call->route.proxy);
+	SET(call, CURLOPT_NOPROXY, "");
+	SET(call, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
+	if (call->options.allowlist == NULL)
+		return;
+	/* A pooled connection was never checked against the allowlist. */
 	SET(call, CURLOPT_FRESH_CONNECT, 1L);
 	SET(call, CURLOPT_FORBID_REUSE, 1L);
+	/* The operator has chosen the proxy, so its address needs no check. */
+	if (call->route.proxy == NULL) {
+		SET(call, CURLOPT_OPENSOCKETFUNCTION, on_open_socket);
+		SET(call, CURLOPT_OPENSOCKETDATA, call);
+	}
 }
 
 /* Checks the deadline after connecting and before sending. */
@@ -572,23 +524,23 @@ on_ready(void *owner, char *to, char *from, int to_port, int from_port)
 	UNUSED(from);
 	UNUSED(to_port);
 	UNUSED(from_port);
-	call->too_late = clock_boot_ns() >= call->until_ns;
+	call->too_late = clock_boot_ns() >= call->options.until_ns;
 	return call->too_late ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
 }
 
 /* The CA file is not cached, because it may be rotated at any time. */
 static void
-call_set_trust(struct http_call *call, const struct http_call_options *options)
+call_set_trust(struct http_call *call)
 {
-	if (options->ca_file != NULL) {
-		SET(call, CURLOPT_CAINFO, options->ca_file);
+	SET(call, CURLOPT_CA_CACHE_TIMEOUT, 0L);
+	libcurl_apply_ssl_cert_file(call->easy);
+	if (call->access.ca_file != NULL) {
+		SET(call, CURLOPT_CAINFO, call->access.ca_file);
 		SET(call, CURLOPT_CAPATH, NULL);
-		SET(call, CURLOPT_CA_CACHE_TIMEOUT, 0L);
 	}
-	call->until_ns = options->until_ns;
-	if (call->until_ns != 0) {
-		SET(call, CURLOPT_PREREQFUNCTION, on_ready);
-		SET(call, CURLOPT_PREREQDATA, call);
+	if (call->access.skip_verify) {
+		SET(call, CURLOPT_SSL_VERIFYPEER, 0L);
+		SET(call, CURLOPT_SSL_VERIFYHOST, 0L);
 	}
 }
 
@@ -601,40 +553,67 @@ call_set_callbacks(struct http_call *call)
 	SET(call, CURLOPT_WRITEDATA, call);
 	SET(call, CURLOPT_HEADERFUNCTION, on_header);
 	SET(call, CURLOPT_HEADERDATA, call);
-}
-
-static void
-call_set_headers(struct http_call *call, const struct http_call_options *options)
-{
-	const char *const *header;
-
-	for (header = options->headers; header != NULL && *header != NULL; header++) {
-		struct curl_slist *list = curl_slist_append(call->headers, *header);
-
-		assert(list != NULL);
-		call->headers = list;
+	if (call->options.until_ns != 0) {
+		SET(call, CURLOPT_PREREQFUNCTION, on_ready);
+		SET(call, CURLOPT_PREREQDATA, call);
 	}
-	SET(call, CURLOPT_HTTPHEADER, call->headers);
 }
 
+/* Checks the route to `url`, and replaces the call's libcurl handle by one for that URL. A new
+ * handle retains no authentication state of the previous request. Changes nothing on failure. */
 static enum err
-check_options(const struct http_client *client, const struct http_call_options *options,
-    struct diag *diag)
+call_prepare(struct http_call *call, const char *url, struct diag *diag)
 {
-	size_t n = 0;
+	enum err e;
 
-	if (!url_is_http(options->url))
-		return err_set(diag, ERR_INVAL,
-		    "%.200s: the URL must start with http:// or https://", options->url);
-	if (strlen(options->url) > HTTP_URL_MAX)
+	if (strlen(url) > HTTP_URL_MAX)
 		return err_set(diag, ERR_INVAL, "the URL is longer than %d bytes", HTTP_URL_MAX);
-	while (options->headers != NULL && options->headers[n] != NULL)
-		n++;
-	if (n > HTTP_HEADERS_MAX)
-		return err_set(diag, ERR_INVAL, "more than %d headers", HTTP_HEADERS_MAX);
-	if (options->data == NULL && client->n_calls >= HTTP_CALLS_MAX)
-		return err_set(diag, ERR_BUSY, "more than %d requests in flight", HTTP_CALLS_MAX);
+	e = egress_route_find(url, call->access.proxy, call->options.allowlist, call->arena,
+	    &call->route, diag);
+	if (e != OK)
+		return e;
+	call->options.url = arena_strdup(call->arena, url);
+	if (call->easy != NULL)
+		IGNORE_RESULT(curl_multi_remove_handle(call->client->multi, call->easy));
+	curl_easy_cleanup(call->easy);
+	curl_slist_free_all(call->headers);
+	call->headers = NULL;
+	call->easy = curl_easy_init();
+	assert(call->easy != NULL);
+	SET(call, CURLOPT_URL, call->options.url);
+	call_set_limits(call, &call->options);
+	call_set_route(call);
+	call_set_trust(call);
+	call_set_credentials(call);
+	call_set_callbacks(call);
+	for (const char *const *header = call->options.headers; *header != NULL; header++)
+		call_add_header(call, *header);
+	SET(call, CURLOPT_HTTPHEADER, call->headers);
 	return OK;
+}
+
+static struct http_call *
+call_new(struct http_client *client, const struct http_call_options *options, size_t n_headers)
+{
+	struct http_call *call = mem_zalloc(sizeof(*call));
+	int64_t timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : HTTP_TIMEOUT_MS;
+	const char **headers;
+
+	call->client = client;
+	call->arena = arena_new();
+	call->deadline_ns = clock_mono_ns() + timeout_ms * NS_PER_MS;
+	if (options->access != NULL)
+		call->access = http_access_copy(call->arena, options->access);
+	headers = arena_zalloc(call->arena, (n_headers + 1) * sizeof(*headers));
+	for (size_t i = 0; i < n_headers; i++)
+		headers[i] = arena_strdup(call->arena, options->headers[i]);
+	call->options = *options;
+	call->options.access = &call->access;
+	call->options.headers = headers;
+	/* libcurl copies these two, and a request that has them is never redirected. */
+	call->options.method = NULL;
+	call->options.body = STR("");
+	return call;
 }
 
 enum err
@@ -642,34 +621,29 @@ http_call(struct http_client *client, const struct http_call_options *options,
     struct http_call **ret, struct diag *diag)
 {
 	struct http_call *call;
-	enum err e = check_options(client, options, diag);
+	size_t n_headers = 0;
+	enum err e;
 
 	assert(!client->closing && options->fn != NULL);
-	if (e != OK)
-		return e;
-	call = mem_zalloc(sizeof(*call));
-	call->client = client;
-	call->fn = options->fn;
-	call->data = options->data;
-	call->owner = options->owner;
-	call->easy = curl_easy_init();
-	assert(call->easy != NULL);
-	if (curl_easy_setopt(call->easy, CURLOPT_URL, options->url) != CURLE_OK) {
+	assert(!options->follow_redirects || (options->method == NULL && options->body.len == 0));
+	while (options->headers != NULL && options->headers[n_headers] != NULL)
+		n_headers++;
+	if (n_headers > HTTP_HEADERS_MAX)
+		return err_set(diag, ERR_INVAL, "more than %d headers", HTTP_HEADERS_MAX);
+	if (options->data == NULL && client->n_calls >= HTTP_CALLS_MAX)
+		return err_set(diag, ERR_BUSY, "more than %d requests in flight", HTTP_CALLS_MAX);
+	call = call_new(client, options, n_headers);
+	e = call_prepare(call, options->url, diag);
+	if (e != OK) {
 		call_free(call);
-		return err_set(diag, ERR_INVAL, "%.200s: not a URL", options->url);
+		return e;
 	}
-	call_set_limits(call, options);
-	call_set_allowlist(call, options);
-	call_set_trust(call, options);
-	call_set_credentials(call, options);
-	call_set_callbacks(call);
 	call_set_body(call, options);
-	call_set_headers(call, options);
 	call->next = client->calls;
 	if (call->next != NULL)
 		call->next->prev = call;
 	client->calls = call;
-	if (call->data != NULL)
+	if (call->options.data != NULL)
 		client_set_streams(client, client->n_streams + 1);
 	else
 		client->n_calls++;
@@ -682,51 +656,42 @@ http_call(struct http_client *client, const struct http_call_options *options,
 
 /* -- Redirects ------------------------------------------------------------- */
 
-/* Returns true if both URLs have the same scheme, host and port. */
-static bool
-is_same_origin(const char *a, const char *b)
+static enum err
+call_prepare_redirect(struct http_call *call, const char *location, struct diag *diag)
 {
-	struct buf plain_a = { 0 }, plain_b = { 0 }, unused = { 0 };
-	ptrdiff_t path;
-	bool same;
+	/* CURLINFO_REDIRECT_URL would insert the S3 key into a relative URL, as its password. */
+	const char *to = http_url_resolve(call->arena, call->options.url, location);
 
-	http_url_normalize(a, &plain_a, &unused);
-	http_url_normalize(b, &plain_b, &unused);
-	path = plain_a.len == 0 ? -1 : str_find(buf_str(&plain_a), STR("/"), strlen("https://"));
-	same = path >= 0 &&
-	    str_starts_with(buf_str(&plain_b), str_from(plain_a.data, (size_t)path + 1));
-	buf_fini(&plain_a);
-	buf_fini(&plain_b);
-	buf_fini(&unused);
-	return same;
+	if (call->n_redirects++ == CLIENT_REDIRECTS_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d redirects", CLIENT_REDIRECTS_MAX);
+	if (http_url_is_https(call->options.url) && !http_url_is_https(to))
+		return err_set(diag, ERR_DENIED, "it leads from HTTPS to an insecure URL");
+	return call_prepare(call, to, diag);
 }
 
-/* Restarts a finished call at its Location, or returns false. With
- * CURLOPT_FOLLOWLOCATION, any host would get the custom headers and the client
- * certificate. */
+/* Restarts a finished call at its Location, or returns false. A refused redirect also sets
+ * `*code`. With CURLOPT_FOLLOWLOCATION, any host would get the custom headers and the client
+ * certificate, and a proxy would fetch the new URL unchecked. */
 static bool
-call_follow_redirect(struct http_call *call)
+call_follow_redirect(struct http_call *call, CURLcode *code)
 {
-	char *from = NULL, *to = NULL;
+	struct diag diag = { 0 };
+	unsigned status = call_status(call);
+	struct curl_header *location;
 
-	if (call->redirects_left == 0)
+	if (!call->options.follow_redirects || status / 100 != 3 || status == 304 ||
+	    curl_easy_header(call->easy, "Location", 0, CURLH_HEADER, -1, &location) != CURLHE_OK)
 		return false;
-	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_EFFECTIVE_URL, &from));
-	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_REDIRECT_URL, &to));
-	if (from == NULL || to == NULL || !url_is_http(to) || strlen(to) > HTTP_URL_MAX ||
-	    (strncmp(from, "https:", 6) == 0 && strncmp(to, "https:", 6) != 0))
+	if (call_prepare_redirect(call, location->value, &diag) != OK) {
+		call->refused = arena_printf(call->arena, "refused a redirect: %s", diag.text);
+		*code = CURLE_ABORTED_BY_CALLBACK;
 		return false;
-	if (!is_same_origin(from, to)) {
-		SET(call, CURLOPT_HTTPHEADER, call->public_headers);
-		SET(call, CURLOPT_SSLCERT, NULL);
-		SET(call, CURLOPT_SSLKEY, NULL);
 	}
-	SET(call, CURLOPT_URL, to);
-	call->redirects_left--;
+	call->refused = NULL;
+	call->head_bytes = 0;
 	buf_clear(&call->body);
 	buf_clear(&call->content_type);
 	buf_clear(&call->etag);
-	IGNORE_RESULT(curl_multi_remove_handle(call->client->multi, call->easy));
 	MUST(curl_multi_add_handle(call->client->multi, call->easy) == CURLM_OK);
 	return true;
 }
@@ -768,102 +733,4 @@ http_client_free(struct http_client *client)
 	/* This closes idle connections and their poll handles. */
 	IGNORE_RESULT(curl_multi_cleanup(client->multi));
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
-}
-
-static enum err
-read_token(const char *path, const char *scheme, struct buf *header, struct diag *diag)
-{
-	size_t before = header->len, begin;
-	enum err e;
-
-	buf_printf(header, "Authorization: %s ", scheme);
-	begin = header->len;
-	e = file_read_regular(path, CLIENT_TOKEN_MAX, header, diag);
-	while (header->len > begin && (unsigned char)header->data[header->len - 1] <= ' ')
-		header->len--;
-	if (e == OK && header->len == begin)
-		e = err_at(diag, ERR_INVAL, path, 0, 0, "the token is empty");
-	for (size_t i = begin; e == OK && i < header->len; i++)
-		if ((unsigned char)header->data[i] <= ' ')
-			e = err_at(diag, ERR_INVAL, path, 0, 0, "the token contains white space");
-	if (e != OK)
-		header->len = before;
-	return e;
-}
-
-enum err
-http_bearer(const char *path, struct buf *header, struct diag *diag)
-{
-	return read_token(path, "Bearer", header, diag);
-}
-
-enum err
-http_service_call(struct http_client *client, const struct http_service *service,
-    const struct http_call_options *options, struct diag *diag)
-{
-	struct http_call_options request = *options;
-	VEC(const char *) headers = { 0 };
-	struct buf authorization = { 0 };
-	struct http_call *call = NULL;
-	size_t n_private;
-	enum err e = OK;
-
-	if (service == NULL)
-		return http_call(client, options, NULL, diag);
-	for (size_t i = 0; i < service->n_headers; i++)
-		vec_push(&headers, service->headers[i]);
-	if (service->token_file != NULL) {
-		e = read_token(service->token_file, service->scheme, &authorization, diag);
-		vec_push(&headers, buf_cstr(&authorization));
-	}
-	n_private = headers.n;
-	for (size_t i = 0; options->headers != NULL && options->headers[i] != NULL; i++)
-		vec_push(&headers, options->headers[i]);
-	vec_push(&headers, NULL);
-	request.headers = headers.items;
-	request.ca_file = service->ca_file;
-	request.certificate = service->certificate;
-	request.key = service->key;
-	request.skip_verify = service->skip_verify;
-	request.silence_s = service->silence_s == 0 ? 0 : service->silence_s + options->silence_s;
-	if (e == OK)
-		e = http_call(client, &request, &call, diag);
-	if (call != NULL && options->method == NULL && options->body.len == 0) {
-		call->redirects_left = CLIENT_REDIRECTS_MAX;
-		for (call->public_headers = call->headers; n_private > 0; n_private--)
-			call->public_headers = call->public_headers->next;
-	}
-	buf_fini(&authorization);
-	vec_fini(&headers);
-	return e;
-}
-
-static char *
-file_in(const char *folder, const char *name)
-{
-	struct buf path = { 0 };
-
-	buf_printf(&path, "%s/%s", folder, name);
-	if (folder[0] != '\0' && access(buf_cstr(&path), F_OK) == 0)
-		return buf_take(&path);
-	buf_fini(&path);
-	return NULL;
-}
-
-void
-http_trust_find(struct http_trust *trust, const char *folder)
-{
-	http_trust_fini(trust);
-	trust->ca = file_in(folder, "ca.pem");
-	trust->certificate = file_in(folder, "cert.pem");
-	trust->key = file_in(folder, "key.pem");
-}
-
-void
-http_trust_fini(struct http_trust *trust)
-{
-	mem_free(trust->ca);
-	mem_free(trust->certificate);
-	mem_free(trust->key);
-	*trust = (struct http_trust){ 0 };
 }

@@ -31,7 +31,7 @@ http_call_blocking(const struct http_call_options *options, struct arena *arena)
 	request.owner = &call;
 	MUST(uv_loop_init(&call.loop) == 0);
 	client = http_client_new(&call.loop);
-	call.reply.e = http_service_call(client, NULL, &request, &diag);
+	call.reply.e = http_call(client, &request, NULL, &diag);
 	call.reply.text = arena_strdup(arena, diag.text);
 	if (call.reply.e == OK)
 		IGNORE_RESULT(uv_run(&call.loop, UV_RUN_DEFAULT));

@@ -2,9 +2,11 @@
 #include "net/http/egress_allowlist.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -54,17 +56,59 @@ parse_network(const char *text, struct ip_network *ret)
 	return bits <= bits_max;
 }
 
-enum err
-egress_allowlist_add(struct egress_allowlist *allowlist, const char *network, struct diag *diag)
+/* Accepts only names that every proxy reads alike. The last label begins with a letter, which
+ * tells a name from a mistyped address. */
+static bool
+is_host_name(const char *text)
 {
-	if (allowlist->n == EGRESS_NETWORKS_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d networks", EGRESS_NETWORKS_MAX);
-	if (!parse_network(network, &allowlist->networks[allowlist->n]))
+	const char *label = text;
+
+	for (const char *p = text; *p != '\0'; p++) {
+		if (*p == '.' && p != label)
+			label = p + 1;
+		else if (!isalnum((unsigned char)*p) && *p != '-' && *p != '_')
+			return false;
+	}
+	return isalpha((unsigned char)*label);
+}
+
+enum err
+egress_allowlist_add(struct egress_allowlist *allowlist, const char *entry, struct diag *diag)
+{
+	if (allowlist->n + allowlist->n_hosts == EGRESS_ENTRIES_MAX)
+		return err_set(diag, ERR_LIMIT, "more than %d entries", EGRESS_ENTRIES_MAX);
+	if (parse_network(entry, &allowlist->networks[allowlist->n]))
+		allowlist->n++;
+	else if (is_host_name(strncmp(entry, "*.", 2) == 0 ? entry + 2 : entry))
+		allowlist->hosts[allowlist->n_hosts++] = entry;
+	else
 		return err_set(diag, ERR_INVAL,
-		    "invalid network %s: use a form such as 10.0.0.0/8, 192.0.2.7 or fd00::/8",
-		    network);
-	allowlist->n++;
+		    "invalid entry %s: use a form such as 10.0.0.0/8, 192.0.2.7, fd00::/8, "
+		    "git.example or *.git.example",
+		    entry);
 	return OK;
+}
+
+static bool
+is_empty(const struct egress_allowlist *allowlist)
+{
+	return allowlist->n + allowlist->n_hosts == 0;
+}
+
+static bool
+lists_host(const struct egress_allowlist *allowlist, const char *host)
+{
+	for (size_t i = 0; i < allowlist->n_hosts; i++) {
+		const char *entry = allowlist->hosts[i], *end = host;
+
+		if (entry[0] == '*' && strlen(host) >= strlen(entry)) {
+			entry++;
+			end += strlen(host) - strlen(entry);
+		}
+		if (strcasecmp(end, entry) == 0)
+			return is_host_name(host);
+	}
+	return false;
 }
 
 static bool
@@ -74,6 +118,23 @@ network_contains(const struct ip_network *network, const unsigned char bytes[16]
 
 	return memcmp(network->bytes, bytes, whole) == 0 &&
 	    (rest == 0 || (network->bytes[whole] ^ bytes[whole]) >> (8 - rest) == 0);
+}
+
+bool
+ip_is_address(const char *text)
+{
+	return ip_is_in_network(text, "::/0");
+}
+
+bool
+ip_is_in_network(const char *address, const char *network)
+{
+	struct ip_network parsed;
+	unsigned char bytes[16];
+	bool is_v4;
+
+	return parse_address(address, bytes, &is_v4) && parse_network(network, &parsed) &&
+	    network_contains(&parsed, bytes);
 }
 
 enum address_class { CLASS_PUBLIC, CLASS_PRIVATE, CLASS_HOST, CLASS_SPECIAL };
@@ -192,7 +253,7 @@ classify(const unsigned char bytes[16])
 }
 
 static bool
-permits(const struct egress_allowlist *allowlist, const unsigned char bytes[16],
+permits(const struct egress_allowlist *allowlist, const char *host, const unsigned char bytes[16],
     struct classification found)
 {
 	static const enum address_class highest[] = { [EGRESS_PUBLIC] = CLASS_PUBLIC,
@@ -205,12 +266,12 @@ permits(const struct egress_allowlist *allowlist, const unsigned char bytes[16],
 		if (allowlist->networks[i].bits >= bits_min &&
 		    network_contains(&allowlist->networks[i], bytes))
 			return true;
-	return allowlist->n == 0 && by_default;
+	return by_default && (is_empty(allowlist) || lists_host(allowlist, host));
 }
 
 enum err
-egress_allowlist_check(const struct egress_allowlist *allowlist, const char *address,
-    struct diag *diag)
+egress_allowlist_check_resolved(const struct egress_allowlist *allowlist, const char *host,
+    const char *address, struct diag *diag)
 {
 	unsigned char bytes[16], embedded[16];
 	struct classification found;
@@ -225,11 +286,39 @@ egress_allowlist_check(const struct egress_allowlist *allowlist, const char *add
 		if (inner.class > found.class)
 			found = (struct classification){ inner.class, ADDRESS_BITS };
 	}
-	if (permits(allowlist, bytes, found))
+	if (permits(allowlist, host, bytes, found))
 		return OK;
 	if (allowlist->key == NULL)
 		return err_set(diag, ERR_DENIED, "%s %s", address, class_names[found.class]);
 	return err_set(diag, ERR_DENIED, "%s %s: to allow it, add %s to %s on every controller",
 	    address, class_names[found.class],
 	    found.class < CLASS_HOST ? "its network" : "this address", allowlist->key);
+}
+
+enum err
+egress_allowlist_check(const struct egress_allowlist *allowlist, const char *address,
+    struct diag *diag)
+{
+	return egress_allowlist_check_resolved(allowlist, "", address, diag);
+}
+
+enum err
+egress_allowlist_check_proxied(const struct egress_allowlist *allowlist, const char *host,
+    struct diag *diag)
+{
+	bool any_host = is_empty(allowlist) && allowlist->fallback != EGRESS_PUBLIC;
+
+	if (ip_is_address(host)) {
+		if (any_host || !is_empty(allowlist))
+			return egress_allowlist_check(allowlist, host, diag);
+	} else if (!is_host_name(host)) {
+		return err_set(diag, ERR_DENIED,
+		    "through a proxy, the host must be a DNS name in ASCII");
+	} else if (any_host || lists_host(allowlist, host)) {
+		return OK;
+	}
+	return err_set(diag, ERR_DENIED,
+	    "%.200s would be reached through a proxy: to allow it, add this host to %s on every "
+	    "controller",
+	    host, allowlist->key == NULL ? "the allowlist" : allowlist->key);
 }

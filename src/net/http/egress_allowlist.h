@@ -1,13 +1,14 @@
 /* The egress policy for every address that a tenant can choose, against server-side
  * request forgery (SSRF). It checks the IP address of each connection, because a host
- * name's owner can point it anywhere at any time. */
+ * name's owner can point it anywhere at any time. Behind a proxy that address is unknown, so a
+ * tenant reaches only the hosts that the operator has listed. */
 #pragma once
 
 #include <stdbool.h>
 
 #include "base/base.h"
 
-enum { EGRESS_NETWORKS_MAX = 64 };
+enum { EGRESS_ENTRIES_MAX = 64 };
 
 struct ip_network {
 	unsigned char bytes[16]; /* IPv4 is stored as ::ffff:a.b.c.d */
@@ -23,15 +24,18 @@ enum egress_fallback {
 };
 
 struct egress_allowlist {
-	struct ip_network networks[EGRESS_NETWORKS_MAX]; /* if any, only these are allowed */
-	size_t n;
+	/* If there are any networks or hosts, only they are allowed. */
+	struct ip_network networks[EGRESS_ENTRIES_MAX];
+	const char *hosts[EGRESS_ENTRIES_MAX];
+	size_t n, n_hosts;
 	enum egress_fallback fallback;
 	const char *key; /* the configuration key that errors name; static, or NULL */
 };
 
-/* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8". Returns
+/* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8", or a host such as
+ * "git.example" or "*.git.example", which it borrows. Returns
  * ERR_INVAL for bad syntax, or ERR_LIMIT if the list is full. */
-MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist, const char *network,
+MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist, const char *entry,
     struct diag *diag);
 
 /* Returns OK if connecting to `address`, an IP address as text, is allowed, ERR_DENIED if it is
@@ -39,3 +43,19 @@ MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist, con
  * the special networks inside it: only an entry within such a network does. Thread-safe. */
 MUST_CHECK enum err egress_allowlist_check(const struct egress_allowlist *allowlist,
     const char *address, struct diag *diag);
+
+/* Checks an address to which the name `host` has resolved. A listed host may also have the
+ * addresses that an empty allowlist permits. Thread-safe. */
+MUST_CHECK enum err egress_allowlist_check_resolved(const struct egress_allowlist *allowlist,
+    const char *host, const char *address, struct diag *diag);
+
+/* Returns OK if a proxy may be asked for `host`, a name or an IP address, and ERR_DENIED if not.
+ * Thread-safe. */
+MUST_CHECK enum err egress_allowlist_check_proxied(const struct egress_allowlist *allowlist,
+    const char *host, struct diag *diag);
+
+/* Returns true if `text` is an IPv4 or IPv6 address. */
+bool ip_is_address(const char *text);
+
+/* Returns true if both texts are valid, and the network contains the address. */
+bool ip_is_in_network(const char *address, const char *network);

@@ -14,14 +14,12 @@ enum {
 /* -- Lifecycle -- */
 
 enum err
-http_sink_check(const struct decision_log_config *config, struct diag *diag)
+http_sink_check(const struct decision_log_config *config, unsigned flags, struct diag *diag)
 {
-	struct str to = str_from_c(config->to);
-
-	if (!str_starts_with(to, STR("http://")) && !str_starts_with(to, STR("https://")))
-		return err_set(diag, ERR_INVAL,
-		    "%s-log: %.200s begins with neither http:// nor https://",
-		    config->audit ? "audit" : "decision", config->to);
+	if (config->service == NULL &&
+	    http_service_check(config->audit ? "audit-log" : "decision-log", str_from_c(config->to),
+		flags, diag) != OK)
+		return ERR_INVAL;
 	if (config->directory[0] == '\0')
 		return err_set(diag, ERR_INVAL,
 		    "decision-log: uploading to a collector requires a data directory for the "
@@ -30,17 +28,17 @@ http_sink_check(const struct decision_log_config *config, struct diag *diag)
 }
 
 static char *
-upload_url(const struct decision_log_config *config)
+upload_url(const struct decision_log_config *config, const char *base)
 {
-	const char *resource = config->resource, *host = strstr(config->to, "://");
-	struct str to = str_from_c(config->to);
+	const char *resource = config->resource, *host = strstr(base, "://");
+	struct str to = str_from_c(base);
 	struct buf url = { 0 };
 
 	if (resource == NULL || resource[0] == '\0') {
 		const char *path = host == NULL ? NULL : strchr(host + 3, '/');
 
 		if (path != NULL && path[1] != '\0')
-			return mem_strdup(config->to);
+			return mem_strdup(base);
 		resource = config->audit ? "/audit" : "/logs";
 	}
 	if (str_ends_with(to, STR("/")))
@@ -56,17 +54,21 @@ http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
 	struct buf spool = { 0 };
 	enum err e;
 
-	sink->url = upload_url(config);
-	sink->token = mem_strdup(config->token == NULL ? "" : config->token);
-	sink->pki = mem_strdup(config->pki == NULL ? "" : config->pki);
-	sink->service = config->service;
 	sink->packed_max = config->upload_max != 0 ? config->upload_max : UPLOAD_BYTES;
 	sink->text_max = sink->packed_max;
 	sink->delay_min_ms = config->delay_min_ms;
 	sink->delay_max_ms = MAX(config->delay_max_ms, config->delay_min_ms);
-	e = http_sink_check(config, diag);
+	/* While a credential file is missing, the events wait in the spool. */
+	e = http_sink_check(config, HTTP_SERVICE_SYNTAX_ONLY, diag);
+	sink->service_arena = arena_new();
+	if (config->service != NULL)
+		sink->service = *config->service;
+	else if (e == OK)
+		e = http_service_parse(str_from_c(config->to), 0, sink->service_arena,
+		    &sink->service, diag);
 	if (e != OK)
 		return e;
+	sink->url = upload_url(config, sink->service.url);
 	buf_printf(&spool, "%s/%s", config->directory, config->audit ? "audit" : "decisions");
 	e = spool_open(buf_cstr(&spool),
 	    MAX(config->spool_mib, (uint64_t)DECISION_LOG_SPOOL_MIN_MIB) << 20, &sink->spool, diag);
@@ -79,11 +81,9 @@ http_sink_close(struct http_sink *sink)
 {
 	spool_close(sink->spool);
 	buf_fini(&sink->ready);
-	buf_fini(&sink->authorization);
-	http_trust_fini(&sink->trust);
+	arena_free(sink->access_arena);
+	arena_free(sink->service_arena);
 	mem_free(sink->url);
-	mem_free(sink->token);
-	mem_free(sink->pki);
 }
 
 /* -- Scheduling -- */
@@ -123,9 +123,9 @@ http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms)
 static enum err
 read_secrets(struct http_sink *sink, struct diag *diag)
 {
-	http_trust_find(&sink->trust, sink->pki);
-	buf_clear(&sink->authorization);
-	return sink->token[0] == '\0' ? OK : http_bearer(sink->token, &sink->authorization, diag);
+	arena_free(sink->access_arena);
+	sink->access_arena = arena_new();
+	return http_service_load(&sink->service, sink->access_arena, &sink->access, diag);
 }
 
 /* Builds a batch from as many of the oldest events as fit. The compression

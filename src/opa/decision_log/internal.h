@@ -27,8 +27,9 @@ void file_sink_write(struct file_sink *sink, struct str events, struct decision_
 
 /* Uploads one batch at a time. */
 struct http_sink {
-	char *url, *token, *pki; /* `token` and `pki` may be "". */
-	const struct http_service *service; /* May be NULL. */
+	char *url;
+	struct arena *service_arena;
+	struct http_service service;
 	size_t packed_max;
 	uint64_t delay_min_ms, delay_max_ms;
 	/* Owned by the event loop. */
@@ -44,12 +45,13 @@ struct http_sink {
 	struct buf ready; /* The compressed batch. */
 	size_t n; /* Events in the batch. */
 	bool more; /* More events are waiting after the batch. */
-	struct buf authorization; /* A header line, or empty. */
-	struct http_trust trust;
+	struct arena *access_arena;
+	struct http_access access;
 };
 
-/* Returns the ERR_INVAL that http_sink_open() would. */
-MUST_CHECK enum err http_sink_check(const struct decision_log_config *config, struct diag *diag);
+/* Validates the configuration, and returns ERR_INVAL. `flags` are for http_service_check(). */
+MUST_CHECK enum err http_sink_check(const struct decision_log_config *config, unsigned flags,
+    struct diag *diag);
 
 /* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
  * URL or a missing directory. Call http_sink_close() even on failure. */

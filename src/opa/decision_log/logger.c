@@ -133,22 +133,18 @@ send_batch(struct decision_logger *logger)
 {
 	struct http_sink *sink = &logger->http_sink;
 	const char *headers[] = { "Content-Type: application/json", "Content-Encoding: gzip",
-		"Expect:", NULL, NULL };
+		"Expect:", NULL };
 	const struct http_call_options request = { .url = sink->url,
 		.body = buf_str(&sink->ready),
 		.headers = headers,
 		.timeout_ms = UPLOAD_TIMEOUT_MS,
-		.ca_file = sink->trust.ca,
-		.certificate = sink->trust.certificate,
-		.key = sink->trust.key,
+		.access = &sink->access,
 		.fn = on_upload_done,
 		.owner = logger };
 	struct diag diag = { 0 };
 
-	if (sink->authorization.len > 0)
-		headers[3] = buf_cstr(&sink->authorization);
 	sink->in_flight = true;
-	if (http_service_call(logger->client, sink->service, &request, &diag) != OK)
+	if (http_call(logger->client, &request, NULL, &diag) != OK)
 		on_upload_done(logger, &(struct http_reply){ .e = diag.code, .text = diag.text });
 	buf_fini(&sink->ready);
 }
@@ -210,16 +206,7 @@ decision_log_daemon_config(const struct decision_log_config *keys, const char *d
 enum err
 decision_log_check(const struct decision_log_config *config, struct diag *diag)
 {
-	struct buf header = { 0 };
-	enum err e;
-
-	if (config->to == NULL || !is_url(config->to))
-		return OK;
-	e = http_sink_check(config, diag);
-	if (e == OK && config->token != NULL && config->token[0] != '\0')
-		e = http_bearer(config->token, &header, diag);
-	buf_fini(&header);
-	return e;
+	return config->to == NULL || !is_url(config->to) ? OK : http_sink_check(config, 0, diag);
 }
 
 enum err

@@ -37,11 +37,8 @@ struct decision_log_config { /* Copied, except for `service` and `metrics`. */
 	 * wait. Retries back off from one second to the maximum delay or one
 	 * minute, whichever is longer. */
 	uint64_t delay_min_ms, delay_max_ms;
-	const char *token; /* Bearer token file; NULL or "" if none. */
-	/* Directory with the client certificate, key and CA. NULL or "" uses no
-	 * certificate and the system's CAs. */
-	const char *pki;
-	const struct http_service *service; /* Replaces `token` and `pki`; may be NULL. */
+	/* The collector, which is borrowed. If NULL, `to` is its description. */
+	const struct http_service *service;
 	struct metrics *metrics;
 	bool audit; /* Use the spool, metrics and messages of the audit log. */
 };
@@ -52,7 +49,7 @@ struct decision_logger;
  * them and from the other arguments, which are borrowed. */
 struct decision_log_config decision_log_daemon_config(const struct decision_log_config *keys,
     const char *data_dir, struct metrics *metrics);
-/* Validates a collector's URL and token file, without opening the spool. */
+/* Validates a collector's URL and credentials, without opening the spool. */
 MUST_CHECK enum err decision_log_check(const struct decision_log_config *config, struct diag *diag);
 /* Creates a logger. `*ret` is NULL if logging is disabled. Returns ERR_INVAL
  * for an invalid URL, or an error from opening the spool. */

@@ -357,6 +357,8 @@ set_trust(struct exchange *x)
 		set_blob(x, CURLOPT_CAINFO_BLOB, request->authorities);
 		if (!request->system_authorities)
 			SET(x, CURLOPT_CAPATH, NULL);
+	} else {
+		libcurl_apply_ssl_cert_file(x->easy);
 	}
 	if (request->key.len > 0) {
 		set_blob(x, CURLOPT_SSLCERT_BLOB, request->certificate);

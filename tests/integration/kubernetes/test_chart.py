@@ -108,6 +108,24 @@ def test_invalid_values_are_refused(values, named):
     assert result.returncode != 0 and named in result.stderr
 
 
+def test_values_of_the_guide_to_company_networks_reach_the_controllers(tmp_path):
+    values = tmp_path / "values.yaml"
+    values.write_text(
+        read("src/docs/guides/company-networks.md").split("```yaml")[-1].split("```")[0]
+    )
+    manifests = parse(template("-f", str(values)))
+    (config,) = [
+        parse(m["data"]["regentd.yaml"])[0]
+        for m in manifests
+        if "regentd.yaml" in m.get("data", {})
+    ]
+    assert config["prometheus-url"] == "https://mimir.example/prometheus proxy=environment"
+    assert "s3-key=/egress/" in config["pull-servers"][0]
+    (container,) = specs(manifests, "StatefulSet")[MEMBERS[0]]["template"]["spec"]["containers"]
+    assert {"https_proxy", "SSL_CERT_FILE"} <= {variable["name"] for variable in container["env"]}
+    assert "/egress" in [mount["mountPath"] for mount in container["volumeMounts"]]
+
+
 def test_pods_whose_turn_never_comes_stop_one_after_another():
     """A member that is down for another reason must neither block an upgrade nor undo its order."""
     manifests = parse(template())

@@ -20,6 +20,7 @@ peers_tests = \
 	tests/integration/peers/test_opa_java_client.py \
 	tests/integration/peers/test_opa_javascript_sdk.py \
 	tests/integration/peers/test_keda.py \
+	tests/integration/peers/test_company_network.py \
 	tests/integration/peers/test_oidc.py \
 	tests/integration/peers/test_opa_bundle_download.py \
 	tests/integration/peers/test_opa_sidecar.py \

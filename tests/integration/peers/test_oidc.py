@@ -62,8 +62,8 @@ def fleet(tmp_path_factory):
         with running_fleet(
             0,
             *flags,
-            "--oidc-ca-file",
-            certificate,
+            "--oidc-issuer",
+            f"https://localhost:{provider.http} ca={certificate}",
             "--http-address",
             f"127.0.0.1:{port}",
             validity="1d",

@@ -205,21 +205,22 @@ def example(url):
 def test_both_daemons_export_valid_otlp(make_fleet, tmp_path):
     collector = HttpServer("application/x-protobuf")
     collector.status = 503
-    secret = "--otlp-headers", write(str(tmp_path), "headers", "X-Key: secret\n")
+    headers = write(str(tmp_path), "headers", "X-Key: secret\n")
+    export = "--otlp-url", f"{collector.url}v1/metrics headers={headers}"
     sources = {"otlp": {"rules": [{"match": "regent_ticks", "target": "x", "signal": "requests"}]}}
     try:
-        fleet = make_fleet(
-            0, *secret, "--otlp-interval", "1s", "--otlp-url", collector.url + "v1/metrics"
-        )
+        fleet = make_fleet(0, *export, "--otlp-interval", "1s")
         agent = fleet.agent(
             "a1",
             "eu",
-            *secret,
             "--config",
             write(
                 str(tmp_path),
                 "agent.yaml",
-                example(collector.url) + "sources: " + json.dumps(sources) + "\n",
+                example(collector.url).replace("/v1/metrics", f"/v1/metrics headers={headers}")
+                + "sources: "
+                + json.dumps(sources)
+                + "\n",
             ),
         )
         wait_until(lambda: len(collector.posted) > 2, 60, "the export is retried")

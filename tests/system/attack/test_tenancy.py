@@ -355,12 +355,12 @@ def fleet(tmp_path_factory):
         f"[::ffff:127.0.0.1]:{https_port}",
         "--grpc-address",
         f"[::ffff:127.0.0.1]:{grpc_port}",
-        "--pull-tokens",
-        f"{source.url}global/ {token}",
-        "--pull-tokens",
-        f"eu {source.url}ours/ {token}",
-        "--pull-tokens",
-        f"eu2 {source.url}theirs/ {token}",
+        "--pull-servers",
+        f"{source.url}global/ token={token}",
+        "--pull-servers",
+        f"{source.url}ours/ token={token} allow=eu",
+        "--pull-servers",
+        f"{source.url}theirs/ token={token} allow=eu2",
         validity="1d",
     ) as fleet, wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
         fleet.https_port, fleet.grpc_port, fleet.source = https_port, grpc_port, source

@@ -34,8 +34,8 @@ EXTRA_DIST += \
 tests_unit_agent_actuator_test_choice_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_drift_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_exec_hook_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
-tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(UV_LIBS) \
-	$(VALUE_LIBS) $(TEST_LIBS)
+tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(NET_LIBS) \
+	$(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_removal_plan_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)

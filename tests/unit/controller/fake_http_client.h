@@ -32,32 +32,14 @@ http_call(struct http_client *client, const struct http_call_options *ask, struc
 	*call = (struct http_call){
 		.url = arena_strdup(m.f->arena, ask->url), .ask = *ask, .open = true, .headers = ""
 	};
+	for (size_t i = 0; ask->access != NULL && i < ask->access->n_headers; i++)
+		call->headers = arena_printf(m.f->arena, "%s%s\n", call->headers,
+		    ask->access->headers[i]);
 	for (size_t i = 0; ask->headers != NULL && ask->headers[i] != NULL; i++)
 		call->headers = arena_printf(m.f->arena, "%s%s\n", call->headers, ask->headers[i]);
 	if (ret != NULL)
 		*ret = call;
 	return OK;
-}
-
-/* No credential files exist. */
-enum err
-http_bearer(const char *path, struct buf *header, struct diag *diag)
-{
-	UNUSED(header);
-	return err_set(diag, ERR_NOTFOUND, "%s", path);
-}
-
-void
-http_trust_find(struct http_trust *trust, const char *folder)
-{
-	UNUSED(trust);
-	UNUSED(folder);
-}
-
-void
-http_trust_fini(struct http_trust *trust)
-{
-	UNUSED(trust);
 }
 
 void

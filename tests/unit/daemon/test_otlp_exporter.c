@@ -105,7 +105,7 @@ TEST(series_beyond_the_limit_go_in_the_next_request)
 TEST(invalid_configuration_is_rejected)
 {
 	const struct otlp_exporter_config ftp = { .url = "ftp://x" },
-					  nowhere = { .url = "http://x", .headers = "/nowhere" },
+					  nowhere = { .url = "http://x headers=/nowhere" },
 					  none = { .url = "" };
 	struct metrics *metrics = metrics_new();
 	struct otlp_exporter *export;

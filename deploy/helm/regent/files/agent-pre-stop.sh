@@ -6,6 +6,7 @@
 # has the same image, and an updated and ready pod. A pod that is deleted for another reason does
 # not wait, and neither does one that cannot read the API.
 set -u
+export no_proxy='*' # The pod may have proxy variables, which are not for the in-cluster API.
 now=$(date +%s)
 deadline=$((now + $1))
 turn_at=$((now + 5))

@@ -1,3 +1,15 @@
+{{- /* Describes a Prometheus server. Takes (list VALUES SUFFIX_OF_ITS_SECRET_FOLDERS). */}}
+{{- define "regent.prometheusServer" -}}
+{{- $suffix := last . }}
+{{- with first . }}
+  {{- trimSuffix "/" .url }}
+  {{- if .headersSecret }} headers=/secrets/prometheus-headers{{ $suffix }}/headers{{ end }}
+  {{- if .pkiSecret }} pki=/secrets/prometheus-pki{{ $suffix }}{{ end }}
+  {{- with .proxy }} proxy={{ . }}{{ end }}
+  {{- with .allow }} allow={{ join "," . }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "regent.controllerConfig" -}}
 cluster: {{ .Values.clusterName | quote }}
 data-dir: /var/lib/regentd/state
@@ -18,22 +30,13 @@ grpc-address: "{{ .Values.listenAddress }}:7416"
 {{- if .Values.externalMetrics.enabled }}
 front-proxy-ca-file: /secrets/front-proxy/ca.crt
 {{- end }}
-{{- with .Values.prometheus.url }}
-prometheus-url: {{ trimSuffix "/" . | quote }}
-{{- end }}
-{{- if .Values.prometheus.headersSecret }}
-prometheus-headers: /secrets/prometheus-headers/headers
-{{- end }}
-{{- if .Values.prometheus.pkiSecret }}
-prometheus-pki: /secrets/prometheus-pki
+{{- if .Values.prometheus.url }}
+prometheus-url: {{ include "regent.prometheusServer" (list .Values.prometheus "") | quote }}
 {{- end }}
 {{- with .Values.prometheus.servers }}
 prometheus-servers:
   {{- range $server, $_ := . }}
-  - {{ $server }} {{ trimSuffix "/" .url }}
-    {{- if .headersSecret }} headers=/secrets/prometheus-headers-{{ $server }}/headers{{ end }}
-    {{- if .pkiSecret }} pki=/secrets/prometheus-pki-{{ $server }}{{ end }}
-    {{- with .allow }} allow={{ join "," . }}{{ end }}
+  - {{ $server }} {{ include "regent.prometheusServer" (list . (print "-" $server)) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -443,15 +443,13 @@ TEST(failing_source_backs_off)
 
 TEST(token_is_sent_only_to_its_url_prefix)
 {
-	static const char *const traversals[] = { "http://shop/a/../b", "http://shop/a/%2e%2e/b",
-		"http://shop/a/%2E./b" };
 	char path[64], row[128];
-	const char *rows[] = { row }, *token;
+	const char *rows[] = { row };
 	struct diag diag = { 0 };
 
 	snprintf(path, sizeof(path), "%s/token", m.f->dir);
-	snprintf(row, sizeof(row), "http://shop/ %s", path);
-	config.pull_tokens = (struct config_list){ rows, 1 };
+	snprintf(row, sizeof(row), "http://shop/ token=%s", path);
+	config.pull_servers = (struct config_list){ rows, 1 };
 	add_bundle_source("shop");
 	advance(1);
 	commit_all();
@@ -460,12 +458,8 @@ TEST(token_is_sent_only_to_its_url_prefix)
 	advance(60);
 	expect_headers("shop", "Authorization: Bearer secret\n");
 	respond_to("shop", 503, "");
-	for (size_t i = 0; i < ARRAY_LEN(traversals); i++)
-		assert_int_equal(controller_config_find_token(&config, traversals[i], STR("eu"),
-				     false, m.f->arena, &token, &diag),
-		    ERR_INVAL);
 	add_bundle_source("shop.example");
 	advance(1);
 	expect_headers("shop.example", "");
-	config.pull_tokens.n = 0;
+	config.pull_servers.n = 0;
 }

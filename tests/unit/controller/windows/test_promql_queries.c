@@ -10,7 +10,10 @@ enum { TICK_S = 1700000010 };
 
 static struct controller_config config = { .id = 1,
 	.scale_ms = 10000,
-	.prometheus = { { { .name = { "default", 7 }, .url = { "http://prom", 11 } } }, 1 } };
+	.prometheus = { { { .name = { "default", 7 },
+			    .url = { "http://prom", 11 },
+			    .description = { "http://prom", 11 } } },
+	    1 } };
 
 static int
 begin(void **state)

@@ -519,8 +519,9 @@ TEST(silent_stream_times_out_with_its_status)
 	struct fixture *f = fixture_new();
 
 	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n" },
-	    &(struct http_call_options){
-		.data = on_data, .silence_s = 3, .timeout_ms = 3600 * 1000 });
+	    &(struct http_call_options){ .data = on_data,
+		.access = &(struct http_access){ .silence_s = 3 },
+		.timeout_ms = 3600 * 1000 });
 	assert_int_equal(f->results[0].e, ERR_TIMEOUT);
 	assert_int_equal(f->results[0].status, 200);
 	fixture_free(f);

@@ -106,15 +106,16 @@ TEST(own_address_needs_its_own_entry)
 
 TEST(invalid_networks_are_rejected)
 {
-	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/", "10.0.0.0/33",
-		"10.0.0.0/-1", "10.0.0.0/8 ", "::/129", "::/0000", "localhost", "1.2.3.4:80" };
+	static const char *const bad[] = { "", "*", "*a.b", "a..b", "10.0.0", "10.0.0.0/",
+		"10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8 ", "::/129", "::/0000", "http://a",
+		"1.2.3.4:80" };
 	struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
 		if (egress_allowlist_add(&reach, bad[i], &diag) != ERR_INVAL)
 			fail_msg("%s is a network", bad[i]);
-	for (size_t i = 0; i < EGRESS_NETWORKS_MAX; i++)
+	for (size_t i = 0; i < EGRESS_ENTRIES_MAX; i++)
 		assert_int_equal(egress_allowlist_add(&reach, "::1", &diag), OK);
 	assert_int_equal(egress_allowlist_add(&reach, "::1", &diag), ERR_LIMIT);
 }
@@ -132,9 +133,13 @@ TEST(url_with_denied_address_is_rejected)
 		{ "http://example.com/", OK }, /* checked after DNS resolution */
 	};
 	const struct egress_allowlist reach = { .n = 0 };
+	struct arena *arena = arena_new();
+	struct egress_route route;
 	struct diag diag = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		if (http_url_check_allowlist(cases[i].url, &reach, &diag) != cases[i].e)
+		if (egress_route_find(cases[i].url, NULL, &reach, arena, &route, &diag) !=
+		    cases[i].e)
 			fail_msg("%s", cases[i].url);
+	arena_free(arena);
 }

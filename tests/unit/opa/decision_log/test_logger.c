@@ -96,7 +96,7 @@ teardown(void **state)
 TEST_FIXTURE(setup, teardown);
 
 static void
-open_logger(struct fixture *f, const char *to, int stream, const char *token)
+open_logger(struct fixture *f, const char *to, int stream)
 {
 	const struct decision_log_config config = { .to = to,
 		.stream = stream,
@@ -104,7 +104,6 @@ open_logger(struct fixture *f, const char *to, int stream, const char *token)
 		.upload_max = 4096,
 		.delay_min_ms = 1,
 		.delay_max_ms = 2,
-		.token = token,
 		.metrics = f->metrics };
 	struct diag diag = { 0 };
 
@@ -169,7 +168,7 @@ TEST(file_gets_json_lines_and_can_be_rotated)
 
 	buf_printf(&path, "%s/log", f->dir);
 	buf_printf(&old, "%s/log.1", f->dir);
-	open_logger(f, buf_cstr(&path), -1, NULL);
+	open_logger(f, buf_cstr(&path), -1);
 	decision_log_add(f->logger, STR("{1}"));
 	while (events(f, "written") < 1)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -191,7 +190,7 @@ TEST(stalled_pipe_does_not_block)
 	int ends[2];
 
 	assert_int_equal(pipe(ends), 0);
-	open_logger(f, "-", ends[1], NULL);
+	open_logger(f, "-", ends[1]);
 	for (unsigned i = 0; i < 10; i++)
 		add(f, i * 10000, 10000); /* 14 MB in total. */
 	close_logger(f);
@@ -207,7 +206,7 @@ TEST(fifo_without_reader_does_not_block)
 
 	buf_printf(&path, "%s/pipe", f->dir);
 	assert_int_equal(mkfifo(buf_cstr(&path), 0600), 0);
-	open_logger(f, buf_cstr(&path), -1, NULL);
+	open_logger(f, buf_cstr(&path), -1);
 	decision_log_add(f->logger, STR("{}"));
 	close_logger(f);
 	assert_int_equal(events(f, "lost"), 1);
@@ -222,7 +221,9 @@ TEST(uploads_respect_the_size_limit)
 
 	buf_printf(&path, "%s/token", f->dir);
 	assert_int_equal(file_write(buf_cstr(&path), "abc\n", 4, &diag), OK);
-	open_logger(f, f->url, -1, buf_cstr(&path));
+	buf_clear(&path);
+	buf_printf(&path, "%s token=%s/token", f->url, f->dir);
+	open_logger(f, buf_cstr(&path), -1);
 	add(f, 0, 1000);
 	while (events(f, "written") < 1000)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -239,14 +240,14 @@ TEST(failed_upload_is_retried_after_restart)
 	struct fixture *f = *state;
 
 	f->n_failures = 1;
-	open_logger(f, f->url, -1, NULL);
+	open_logger(f, f->url, -1);
 	add(f, 0, 10);
 	while (f->n_failures > 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	add(f, 10, 10);
 	close_logger(f);
 	assert_int_equal(f->n_uploads, 0);
-	open_logger(f, f->url, -1, NULL);
+	open_logger(f, f->url, -1);
 	while (events(f, "written") < 20)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	expect_all(f, 20);
@@ -258,7 +259,7 @@ TEST(spool_is_uploaded_while_the_disk_is_full)
 	struct fixture *f = *state;
 	struct rlimit before, none;
 
-	open_logger(f, f->url, -1, NULL);
+	open_logger(f, f->url, -1);
 	add(f, 0, 10);
 	while (metric_value(f->metrics, METRIC_DECISION_BYTES, NULL, NULL) <= 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -280,7 +281,7 @@ TEST(only_the_oversized_event_is_lost)
 	struct fixture *f = *state;
 	struct buf event = { 0 };
 
-	open_logger(f, f->url, -1, NULL);
+	open_logger(f, f->url, -1);
 	add(f, 0, 1);
 	for (unsigned i = 0; i < 10000; i++)
 		buf_printf(&event, "%016llx", (unsigned long long)rng_os_u64());
@@ -298,7 +299,7 @@ TEST(lost_events_are_counted)
 	struct fixture *f = *state;
 	struct buf large = { 0 };
 
-	open_logger(f, "/dev/full", -1, NULL);
+	open_logger(f, "/dev/full", -1);
 	decision_log_count_lost(f->logger, "%s", "no mask");
 	buf_reserve(&large, DECISION_LOG_EVENT_MAX + 1);
 	memset(large.data, 'x', DECISION_LOG_EVENT_MAX + 1);
