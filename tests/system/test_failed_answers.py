@@ -18,6 +18,8 @@ SUCCESS = {"ok": True, "duration_ms": 5}
 STAY_CLOSED = {
     "mixed": ({}, [ANSWERS, SUCCESS]),
     "mixed-local": ({"scope": "agent"}, [ANSWERS, SUCCESS]),
+    "retried": ({}, [{**ANSWERS, "attempts": 3}, SUCCESS]),
+    "retried-local": ({"scope": "agent"}, [{**ANSWERS, "attempts": 3}, SUCCESS]),
     "quota": ({}, [QUOTA, SUCCESS]),
     "quiet": ({"settings": {"min_volume": 1000000}}, [ANSWERS]),
 }
@@ -52,7 +54,6 @@ def test_answers_open_a_circuit_only_by_a_rule_or_without_any_success(dev, tmp_p
         return opened_s.keys() >= {*OPEN_LATE, *OPEN_EARLY}
 
     wait_until(report_until_open, 120, lambda: f"opened after: {opened_s}")
-    print(opened_s)
     assert not opened_s.keys() & STAY_CLOSED
     # The 20 s without a success are counted in whole seconds.
     assert min(opened_s[name] for name in OPEN_LATE) >= 19

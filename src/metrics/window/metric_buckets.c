@@ -357,12 +357,14 @@ has_room(const struct metric_sums *sums, uint64_t n)
 		n <= MAX(left / BUCKETS_SHARE_DIVISOR, UINT64_C(1)));
 }
 
-/* Counts the failed attempts that preceded those of `outcome`. */
+/* Counts the failed attempts that preceded those of `outcome`. Their kind is not reported, so
+ * it is taken to be that of the last one. */
 static void
 add_earlier_attempts(struct bucket *slot, const struct outcome *outcome, uint64_t n)
 {
 	flow_add(slot, outcome->generation,
-	    &(struct metric_flow){ .admitted = n, .failed = n, .ended = n });
+	    &(struct metric_flow){
+		.admitted = n, .failed = n, .ended = n, .answered = outcome->answered ? n : 0 });
 	if (outcome->stale)
 		return;
 	slot->sums.requests += n;
