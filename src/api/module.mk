@@ -58,6 +58,9 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/proposed_decision.def \
 	src/api/row/polled_source.def \
 	src/api/row/decode.c \
+	src/api/row/dialect.c \
+	src/api/row/dialect.h \
+	src/api/row/dialects.def \
 	src/api/row/command_result.def \
 	src/api/row/rollout.def \
 	src/api/row/rollout_comparison.def \

@@ -94,6 +94,7 @@ regent_SOURCES = \
 	src/cli/suggest.c \
 	src/cli/doctor/checks.c \
 	src/cli/doctor/doctor.c \
+	src/cli/doctor/histogram.c \
 	src/cli/doctor/internal.h \
 	src/cli/doctor/nodes.c \
 	src/cli/doctor/objects.c \
@@ -205,7 +206,7 @@ guide_topics += kubernetes-metrics kubernetes-migration model-servers process-po
 guide_topics += aws docker nomad datadog plugins cookbook company-networks
 reference_topics = api circuit client-protocol commands configuration custom-resources \
 	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \
-	sources target
+	exporters sources target
 reference_topics += circuit-details measurements scaling-details
 manual_images = architecture autoscaling circuit-states decision hpa-comparison memory rollout \
 	slo-steps

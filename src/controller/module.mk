@@ -214,6 +214,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/windows/disk_reclaim.h \
 	src/controller/windows/forecasters.c \
 	src/controller/windows/forecasters.h \
+	src/controller/windows/histogram_results.c \
+	src/controller/windows/histogram_results.h \
 	src/controller/windows/observed_replicas.c \
 	src/controller/windows/observed_replicas.h \
 	src/controller/windows/block_store.c \

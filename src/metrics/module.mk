@@ -30,6 +30,10 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/rate_smoothing.c \
 	src/metrics/collect/statsd.c \
 	src/metrics/collect/statsd.h \
+	src/metrics/promql/call_query.c \
+	src/metrics/promql/call_query.h \
+	src/metrics/promql/call_rates.c \
+	src/metrics/promql/call_rates.h \
 	src/metrics/promql/diagnosis.c \
 	src/metrics/promql/diagnosis.h \
 	src/metrics/promql/promql.c \

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "api/row/request_histogram.h"
+#include "metrics/promql/call_rates.h"
 #include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 #include "net/http/http.h"
@@ -15,6 +15,28 @@ must(bool condition)
 {
 	if (!condition)
 		abort();
+}
+
+/* Reads the input as the response to the queries of a histogram. */
+static void
+read_calls(struct arena *arena, struct str selector, struct str body)
+{
+	char error[PROMQL_REASON_MAX];
+	struct value series = promql_read_vector(arena, 200, body, error);
+	struct request_histogram histogram;
+	const struct call_source *source;
+	const struct call_rates *rates;
+	struct long_route route;
+
+	if (request_histogram_parse(selector, &histogram, NULL) != OK)
+		return;
+	source = call_source_new(arena, &histogram, VALUE_UNDEF);
+	must(call_query(arena, source, CALL_QUERY_ALL) != NULL);
+	rates = call_rates_read(arena, source, series);
+	must(!(rates->rate < 0) && !(rates->error_share > 1) && !(call_rates_p99_ms(rates) < 0));
+	must(!(call_rates_slow_share(rates, 500) > 1));
+	must(call_rates_boundaries(arena, rates).len <= rates->buckets.n);
+	must(!call_rates_find_long_route(source, series, &route) || route.name.len != 0);
 }
 
 int
@@ -41,6 +63,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		    histogram.name.len + histogram.matchers.len <= size);
 	must((promql_sample_time_query(arena, &diagnosis->selectors, true) == NULL) ==
 	    (diagnosis->selectors.n == 0));
+	read_calls(arena, body, STR(""));
+	read_calls(arena, STR("calls"), body);
+	read_calls(arena, STR("kong_request_latency_ms"), body);
 	must(!isinf(promql_read_times(body).newest));
 	while (promql_diagnosis_query(diagnosis) != NULL)
 		promql_diagnosis_read(diagnosis, body);

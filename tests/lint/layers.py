@@ -115,6 +115,7 @@ PUBLIC_HEADERS = {
         "metrics/collect/config_keys.h",
         "metrics/collect/signal_types.def",
         "metrics/promql/promql.h",
+        "metrics/promql/call_rates.h",
         "metrics/promql/diagnosis.h",
     ],
     "decision": [

@@ -568,11 +568,7 @@ def test_init_prefers_the_metrics_of_a_proxy(project):
                 )
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert not [key for key in targets if "docker" in key]
-    assert_queries_are_steady(targets, project.parent)
-    assert any(
-        entry["name"] == "request_rate" and "haproxy_" in entry["query"]
-        for entry in targets["local/shop/deployment/haproxied"]["metrics"]
-    )
+    assert "haproxy_" in targets["local/shop/deployment/haproxied"]["dialect"]["counter"]
 
 
 @pytest.fixture(scope="module")

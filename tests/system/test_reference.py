@@ -314,7 +314,7 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     }  # Of the client and plugin protocols.
     for path in (
         "src/cli/backtest/simulate_trace.c",
-        "src/api/row/request_histogram.c",
+        "src/api/row/dialects.def",
         "src/decision/target/forecast_input.c",
     ):
         known |= set(re.findall(r'"(\w+)"', read(path)))

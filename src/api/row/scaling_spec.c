@@ -76,42 +76,47 @@ scaling_spec_scrapes_jobs(const struct row_target_spec *spec)
 	return false;
 }
 
-/* Adds a query of the histogram, unless the metric has a source of its own. */
-static struct value
-with_derived(struct arena *arena, const struct row_target_spec *spec, struct value queries,
-    struct str name, const char *query)
+bool
+scaling_spec_is_derived(const struct row_target_spec *spec, struct str name)
 {
-	if (scaling_spec_entry(spec, name).from != METRIC_FROM_AGENTS)
-		return queries;
-	return with_name(arena, queries, name, str_from_c(query));
+	return spec->histogram.len != 0 &&
+	    scaling_spec_entry(spec, name).from == METRIC_FROM_AGENTS;
 }
 
 static struct value
 with_histogram(struct arena *arena, const struct row_target_spec *spec, struct value queries)
 {
+	static const struct {
+		const char *name;
+		bool needs_slo;
+		bool needs_replicas; /* The scrapes of a proxy say nothing about those behind it. */
+	} derived[] = {
+		{ "request_rate" },
+		{ "error_rate" },
+		{ "mean_latency_ms" },
+		{ "p99_latency_ms" },
+		{ "slow_rate", .needs_slo = true },
+		{ "scrapes_answered", .needs_replicas = true },
+		{ "scrapes_timed_out", .needs_replicas = true },
+	};
 	struct request_histogram h;
-	double slo_ms, budget;
+	const char *rate;
+	bool is_proxy;
 
 	if (spec->histogram.len == 0 || request_histogram_parse(spec->histogram, &h, NULL) != OK)
 		return queries;
-	queries = with_derived(arena, spec, queries, STR("request_rate"),
-	    request_histogram_rate(arena, &h, "_count"));
-	queries = with_derived(arena, spec, queries, STR("error_rate"),
-	    request_histogram_errors(arena, &h, "_count", NULL));
-	queries = with_derived(arena, spec, queries, STR("mean_latency_ms"),
-	    request_histogram_mean(arena, &h));
-	if (scaling_spec_slo(spec, &slo_ms, &budget))
-		queries = with_derived(arena, spec, queries, STR("slow_rate"),
-		    request_histogram_slow(arena, &h, slo_ms));
-	/* The scrapes of a proxy say nothing about the replicas behind it. */
-	if (!request_histogram_is_proxy(h.name)) {
-		queries = with_derived(arena, spec, queries, STR("scrapes_answered"),
-		    request_histogram_answered(arena, &h));
-		queries = with_derived(arena, spec, queries, STR("scrapes_timed_out"),
-		    request_histogram_timed_out(arena, &h));
+	is_proxy = dialect_is_proxy(h.name, spec->dialect);
+	rate = arena_printf(arena, "rate(%s[" STR_FMT "])",
+	    request_histogram_series(arena, &h, "_count", ""), STR_ARG(h.range));
+	for (size_t i = 0; i < ARRAY_LEN(derived); i++) {
+		struct str name = str_from_c(derived[i].name);
+
+		if ((derived[i].needs_slo && !value_defined(spec->slo)) ||
+		    (derived[i].needs_replicas && is_proxy) || !scaling_spec_is_derived(spec, name))
+			continue;
+		queries = with_name(arena, queries, name, str_from_c(rate));
 	}
-	return with_derived(arena, spec, queries, STR("p99_latency_ms"),
-	    request_histogram_p99(arena, &h));
+	return queries;
 }
 
 struct value

@@ -50,8 +50,12 @@ bool scaling_spec_states_capacity(const struct row_target_spec *spec);
 /* Returns true if Regent computes the metric `name` itself. */
 bool metric_name_is_builtin(struct str name);
 
-/* Returns {name: PromQL} from `metrics` and `histogram`, or undefined without
- * queries. The result is allocated in `arena` and borrows from the spec. */
+/* Returns true if a metric of calls comes from `histogram`, and not from a source of its own. */
+bool scaling_spec_is_derived(const struct row_target_spec *spec, struct str name);
+
+/* Returns {name: PromQL} from `metrics` and `histogram`, or undefined without queries. The metrics
+ * of the histogram share one query (metrics/promql/call_query.h), so their text only names its
+ * series and its range. The result is allocated in `arena` and borrows from the spec. */
 struct value scaling_spec_queries(struct arena *arena, const struct row_target_spec *spec);
 
 /* Returns the entry of `metrics` with this name. Without one, all fields are absent. */

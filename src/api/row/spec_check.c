@@ -33,6 +33,15 @@ check_histogram(struct value v, struct diag *diag)
 }
 
 static enum err
+check_counter(struct value v, struct diag *diag)
+{
+	if (check_histogram(v, NULL) == OK && !str_ends_with(value_str(v), STR("]")))
+		return OK;
+	return err_set(diag, ERR_INVAL,
+	    "expected a selector without a range, such as http_requests_total{job=\"checkout\"}");
+}
+
+static enum err
 check_parameters(struct value v, struct diag *diag)
 {
 	struct buf json = { 0 };
@@ -165,6 +174,11 @@ check_metrics(struct arena *arena, const struct row_target_spec *spec, struct di
 		return err_set(diag, ERR_INVAL,
 		    "metrics: request_rate is scraped, but service takes it from the callers' "
 		    "reports: remove one of them");
+	if (value_defined(spec->dialect) && spec->histogram.len == 0 &&
+	    !scaling_spec_scrapes_calls(spec))
+		return err_set(diag, ERR_INVAL,
+		    "dialect: needs `histogram` or a scraped request_rate; for an agent's own "
+		    "sources, state it in the mapping rule");
 	if (n_tracked > SPEC_METRICS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "metrics: at most %d entries may have a goal, or a source other than a query",
@@ -235,6 +249,7 @@ check_circuit(struct value v, struct diag *diag)
 		LIST(ENUM_TEXT) NULL \
 	}
 #define IS_LABELS(low, high) .type = SPEC_LABELS, .min = (low), .max = (high)
+#define IS_CONDITIONS IS_LABELS(0, 8), .check = dialect_check_conditions
 #define IS_MAP(table) .type = SPEC_MAP, .fields = (table)
 #define REQUIRED .role = SPEC_REQUIRED
 #define FROM(source) (1u << METRIC_FROM_##source)
@@ -252,6 +267,7 @@ static const struct spec_field scrape_fields[] = TABLE(SPEC_SCRAPE_FIELDS);
 static const struct spec_field plugin_fields[] = TABLE(SPEC_PLUGIN_FIELDS);
 const struct spec_field spec_metric_fields[] = TABLE(SPEC_METRIC_FIELDS);
 static const struct spec_field paused_fields[] = TABLE(SPEC_PAUSED_FIELDS);
+static const struct spec_field dialect_fields[] = TABLE(SPEC_DIALECT_FIELDS);
 static const struct spec_field slo_fields[] = TABLE(SPEC_SLO_FIELDS);
 static const struct spec_field actuator_fields[] = TABLE(SPEC_ACTUATOR_FIELDS);
 static const struct spec_field group_fields[] = TABLE(SPEC_GROUP_FIELDS);

@@ -51,9 +51,13 @@
 	    "source, and at most one goal; without a goal it is only input for the policy", \
 	    IS_MAP(spec_metric_fields), .max_items = SPEC_ENTRIES_MAX, .check = check_metric) \
 	FIELD(histogram, STR, \
-	    "Prometheus histogram of request durations, as NAME{LABELS}; it " \
-	    "supplies request_rate, error_rate and p99_latency_ms", \
+	    "Prometheus histogram or timer of request durations, as NAME{LABELS}; it " \
+	    "supplies the rate, the errors and the latency", \
 	    IS_STRING, .check = check_histogram) \
+	FIELD(dialect, ANY, \
+	    "how to read `histogram` or a scraped request_rate, where that differs from " \
+	    "`regent help exporters`", \
+	    IS_MAP(dialect_fields)) \
 	FIELD(slo, ANY, "latency objective", IS_MAP(slo_fields)) \
 	FIELD(concurrency, COUNT(0), \
 	    "calls that one replica serves at once: its workers, threads or " \
@@ -92,6 +96,20 @@
 #define SPEC_PAUSED_FIELDS(FIELD) \
 	FIELD(replicas, ANY, "size to hold, which may be outside min and max", IS_REPLICAS, \
 	    REQUIRED)
+
+#define SPEC_DIALECT_FIELDS(FIELD) \
+	FIELD(failures, ANY, "labels of failed calls, such as `{result: error|timeout}`", \
+	    IS_CONDITIONS) \
+	FIELD(streams, ANY, "labels of calls whose duration is no latency", IS_CONDITIONS) \
+	FIELD(health_checks, ANY, "labels of health checks, which are not counted", IS_CONDITIONS) \
+	FIELD(outgoing, ANY, "labels of calls to other services, which are not counted", \
+	    IS_CONDITIONS) \
+	FIELD(unit, STR, "unit of the durations", IS_CHOICE("s", "ms", "us", "ns")) \
+	FIELD(proxy, BOOL, "the exporter is in front of the service, not in each replica", \
+	    IS(BOOL)) \
+	FIELD(counter, STR, \
+	    "counter with the statuses that the histogram lacks, as NAME or NAME{LABELS}", \
+	    IS_STRING, .check = check_counter)
 
 #define SPEC_SLO_FIELDS(FIELD) \
 	FIELD(p99_latency, ANY, "limit of the 99th percentile of the latency", \

@@ -99,6 +99,10 @@ bool doctor_agent_is_reporting(struct value row);
 /* Asks the agent on this host, or the one at --agent, for its own status. */
 void doctor_check_local_agent(struct doctor *doctor);
 
+/* Checks a target's histogram, given the `results` of "target check", which may be undefined. */
+void doctor_check_histogram(struct doctor *doctor, struct str key,
+    const struct row_target_spec *spec, struct value results);
+
 /* Checks the metrics and actuators of the stored targets. */
 void doctor_check_targets(struct doctor *doctor);
 

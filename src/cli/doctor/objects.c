@@ -76,6 +76,12 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 		    STR_ARG(key), STR_ARG(name));
 		return;
 	}
+	if (result.tag != VALUE_STRING && str_eq_c(name, "p99_latency_ms") &&
+	    wire_bool_or(wire_get(values, HISTOGRAM_DETAILS), "lacks_buckets", false)) {
+		doctor_ok(doctor, SECTION_METRIC, STR_FMT " " STR_FMT ": the timer has no buckets",
+		    STR_ARG(key), STR_ARG(name));
+		return;
+	}
 	if (result.tag == VALUE_STRING)
 		doctor_add(doctor, SECTION_METRIC, CHECK_FAIL,
 		    "Correct the query, or check that Prometheus runs at the controllers' "
@@ -100,14 +106,14 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 		    "The query is " STR_FMT, STR_ARG(value_str(query.val)));
 }
 
-/* If a query had no value at the last tick, runs them all again to learn why. Returns their
- * results, or undefined. */
+/* Runs the queries again, to learn why one had no value at the last tick, or the details of a
+ * histogram. Returns their results, or undefined. */
 static struct value
 rerun_queries(struct doctor *doctor, const struct row_target *target, struct value queries,
     struct value values)
 {
 	struct client_response response;
-	bool lacking = false;
+	bool lacking = target->spec.histogram.len != 0;
 
 	for (uint32_t i = 0; i < queries.len; i++)
 		lacking |= !value_is_number(value_get(values, queries.pairs[i].key));
@@ -153,6 +159,7 @@ add_stored_queries(struct doctor *doctor, const struct row_target *target, struc
 		else
 			add_query(doctor, target->key, queries.pairs[i], values, status.error);
 	}
+	doctor_check_histogram(doctor, target->key, &target->spec, fresh);
 }
 
 /* Adds the metrics in a policy's input, except those from queries. */
@@ -265,7 +272,7 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 		    STR_ARG(key), STR_ARG(agent.agent));
 }
 
-/* Capacity and SLO */
+/* Capacity */
 
 static bool
 is_capacity_unknown(struct str type)
@@ -281,56 +288,6 @@ check_capacity(struct doctor *doctor, struct str key, const struct row_target_sp
 
 	if (notice != NULL && !has_problem(doctor, key, is_capacity_unknown))
 		doctor_add(doctor, SECTION_OTHER, CHECK_WARN, CAPACITY_REMEDY, "%s", notice);
-}
-
-/* Runs a query on the leader, as the only metric of a draft of the target. Returns NaN if it has
- * no value, or if the user may not edit the target. */
-static double
-run_query(struct doctor *doctor, struct str key, const char *query)
-{
-	struct value entry = OBJECT(doctor->arena, { "name", value_string_c("result") },
-	    { "query", value_string_c(query) }, { "per_replica", value_int(1) });
-	struct manifest_object draft = { .kind = ROW_TARGET,
-		.key = key,
-		.spec = OBJECT(doctor->arena, { "min", value_int(1) }, { "max", value_int(1) },
-		    { "metrics", value_array(&entry, 1) }) };
-	struct value result = show_value_at(send_check(doctor, &draft, true).result, "result");
-
-	return value_is_number(result) ? value_to_double(result) : (double)NAN;
-}
-
-static void
-check_slo(struct doctor *doctor, struct str key, const struct row_target_spec *spec)
-{
-	static const char remedy[] =
-	    "Set slo.p99_latency to a boundary, or add a bucket to the histogram.";
-	struct arena *arena = doctor->arena;
-	double slo_ms, budget, above_ms, below_ms;
-	struct request_histogram h;
-	const char *boundaries;
-
-	if (!scaling_spec_slo(spec, &slo_ms, &budget) ||
-	    request_histogram_parse(spec->histogram, &h, NULL) != OK ||
-	    clock_mono_ns() >= doctor->rerun_until_ns)
-		return;
-	slo_ms = floor(slo_ms);
-	boundaries = request_histogram_bounds(arena, &h);
-	above_ms = run_query(doctor, key,
-	    arena_printf(arena, "min(%s >= %.0f)", boundaries, slo_ms));
-	if (above_ms == slo_ms)
-		return;
-	below_ms = run_query(doctor, key,
-	    arena_printf(arena, "max(%s < %.0f)", boundaries, slo_ms));
-	if (!isnan(above_ms))
-		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, remedy,
-		    STR_FMT ": its SLO of %.0f ms is between the bucket boundaries %.0f ms and "
-			    "%.0f ms, and is checked at the higher one",
-		    STR_ARG(key), slo_ms, isnan(below_ms) ? 0 : below_ms, above_ms);
-	else if (!isnan(below_ms))
-		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, remedy,
-		    STR_FMT ": its SLO of %.0f ms is above the highest bucket boundary, %.0f ms, "
-			    "so it cannot be checked",
-		    STR_ARG(key), slo_ms, below_ms);
 }
 
 /* Stored targets */
@@ -360,7 +317,6 @@ check_target(struct doctor *doctor, const struct row_target *target)
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
 		    "Give it a source; see regent help metric-sources.", STR_FMT " has no metrics",
 		    STR_ARG(target->key));
-	check_slo(doctor, target->key, &target->spec);
 	check_capacity(doctor, target->key, &target->spec, response.result);
 	check_actuator(doctor, target->key, &target->spec, response.result);
 }
@@ -410,7 +366,7 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 	for (uint32_t i = 0; i < queries.len; i++)
 		add_query(doctor, object->key, queries.pairs[i], results, STR(""));
 	add_metrics(doctor, object->key, show_value_at(explained, "now.input"));
-	check_slo(doctor, object->key, &spec);
+	doctor_check_histogram(doctor, object->key, &spec, results);
 	check_capacity(doctor, object->key, &spec, explained);
 	check_actuator(doctor, object->key, &spec,
 	    value_defined(actuator) && spec.actuator.known &&

@@ -1,6 +1,7 @@
 /* Generates the manual's reference tables, as Markdown lists, from the X-macro tables
  * (.def files) and JSON Schemas that the programs themselves use. */
 #include "cli/manual/topics.h"
+#include "api/row/dialect.h"
 #include "api/row/row.h"
 #include "base/limit_events.h"
 #include "decision/pipeline/pipeline.h"
@@ -396,9 +397,70 @@ add_limits(struct buf *out)
 	buf_fini(&text);
 }
 
+/* Appends the alternatives of a pattern, so that a line can break between them. */
+static void
+add_pattern(const char *pattern, struct buf *out)
+{
+	buf_add_byte(out, '`');
+	for (const char *c = pattern; *c != '\0'; c++)
+		if (*c != '|')
+			buf_add_byte(out, *c);
+		else
+			buf_add_c(out, strchr(c + 1, '|') != NULL ? "`, `" : "` or `");
+	buf_add_byte(out, '`');
+}
+
+/* Appends a sentence, in which neighboring labels with the same pattern share it. */
+static void
+add_conditions(const char *title, const struct label_condition *conditions, struct buf *out)
+{
+	if (conditions == NULL)
+		return;
+	buf_printf(out, " %s:", title);
+	for (const struct label_condition *c = conditions; c->label != NULL; c++) {
+		bool is_last = c[1].label == NULL;
+
+		buf_printf(out, " `%s`", c->label);
+		if (!is_last && strcmp(c->pattern, c[1].pattern) == 0) {
+			buf_add_c(out, " or");
+			continue;
+		}
+		buf_add_c(out, " is ");
+		add_pattern(c->pattern, out);
+		buf_add_c(out, is_last ? "." : "; or");
+	}
+}
+
+static void
+add_exporter(const struct exporter *x, struct buf *out)
+{
+	buf_printf(out, "* **%s.**", x->title);
+	if (x->metrics != NULL) {
+		buf_printf(out, " Measures %s the service, in ",
+		    x->is_proxy ? "in front of" : "inside");
+		add_pattern(x->histogram != NULL ? x->histogram : x->metrics, out);
+		buf_add_byte(out, '.');
+	}
+	if (x->unit != NULL)
+		buf_printf(out, " Unit: `%s`.", x->unit);
+	if (x->counter != NULL)
+		buf_printf(out, " Counter: `%s`.", x->counter);
+	add_conditions("Failures", x->conditions[SERIES_FAILURE], out);
+	add_conditions("Streams", x->conditions[SERIES_STREAM], out);
+	add_conditions("Health checks", x->conditions[SERIES_HEALTH_CHECK], out);
+	add_conditions("Outgoing calls", x->conditions[SERIES_OUTGOING], out);
+	buf_add_byte(out, '\n');
+}
+
 bool
 reference_table_add(struct str name, struct buf *out)
 {
+	if (str_eq_c(name, "exporters")) {
+		add_exporter(&exporter_conventions, out);
+		for (const struct exporter *x = exporters; x->title != NULL; x++)
+			add_exporter(x, out);
+		return true;
+	}
 	if (str_eq_c(name, "limits")) {
 		add_limits(out);
 		return true;

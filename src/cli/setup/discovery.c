@@ -5,13 +5,14 @@
  * backlog and the calls that time out there, and overload does not delay their scrapes. */
 #include "cli/setup/discovery.h"
 
+#include <math.h>
 #include <stdlib.h>
 
-#include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
 #include "cli/setup/service_names.h"
+#include "metrics/promql/call_rates.h"
 #include "metrics/promql/promql.h"
 #include "net/http/client.h"
 
@@ -21,47 +22,20 @@ enum {
 	SLO_MIN_MS = 100, /* A garbage collection could violate a lower one. */
 	SLO_MAX_MS = 600000,
 };
+enum { USUAL_RANGE_S = 240, USUAL_RANGES = 15 }; /* The usual latency is that of the last hour. */
+enum { KNOWN_EXPORTER_SCORE = 100 }; /* Above what the words of any name add up to. */
 
-#define HISTOGRAMS ".*(request|http|rpc|response|latency|duration).*_bucket"
+#define DURATIONS ".*(request|http|rpc|response|latency|duration).*"
 #define COUNTERS ".*(requests?|responses?|server_handled)(_count)?_total"
-/* Infrastructure, the proxies below, outgoing calls, and anything but a request's duration. */
+/* Infrastructure, outgoing calls, and anything but the duration of an ended request. */
 #define IGNORED \
 	"(prometheus|promhttp|alertmanager|grafana|regent|apiserver|etcd|kubelet|workqueue|" \
-	"traefik|istio|envoy|haproxy|nginx_ingress|kong|coredns|" \
-	"scheduler|go|jvm|nodejs|process|db)_.*|(.*_)?((http)?client|sizes?|bytes|length|gc)_.*"
+	"coredns|scheduler|go|jvm|nodejs|process|db|scrape|node|spring_security)[_.].*|" \
+	"(.*[_.])?((http)?client|sizes?|bytes|length|gc|active)([_.].*)?"
 
 /* The labels that identify a service. The last one that a series has is its name. */
 static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name", "app",
 	"application", "compose_service", "service_name", "service" };
-
-/* The metrics that a proxy has for each upstream service. */
-struct proxy {
-	const char *title;
-	const char *name_label, *space_label; /* The latter may be NULL. */
-	const char *matchers; /* Further ones, with a trailing comma. */
-	const char *histogram; /* NULL if it has none. */
-	const char *counter; /* Of all responses; NULL if the histogram counts them. */
-	struct status_label status; /* Of the counter. */
-	bool lists_dependencies; /* An upstream that nothing else knows may be a third party. */
-};
-
-/* The first proxy that knows a service is used. */
-static const struct proxy proxies[] = {
-	{ "Istio", "destination_canonical_service", "destination_workload_namespace",
-	    "reporter=\"destination\",", "istio_request_duration_milliseconds", NULL, { 0 },
-	    false },
-	{ "ingress-nginx", "service", "namespace", "",
-	    "nginx_ingress_controller_request_duration_seconds", NULL, { 0 }, false },
-	{ "Traefik", "service", NULL, "", "traefik_service_request_duration_seconds", NULL, { 0 },
-	    false },
-	{ "Kong", "service", NULL, "", "kong_request_latency_ms", "kong_http_requests_total",
-	    { "code", "5..|499" }, false },
-	/* Envoy's histogram omits the calls that time out. */
-	{ "Envoy", "envoy_cluster_name", NULL, "", "envoy_cluster_upstream_rq_time",
-	    "envoy_cluster_upstream_rq_xx", { "envoy_response_code_class", "5" }, true },
-	{ "HAProxy", "proxy", NULL, "", NULL, "haproxy_backend_http_responses_total",
-	    { "code", "5xx" }, false },
-};
 
 /* The gauges that show a limit on the concurrent calls of a replica. 0 and -1 mean no limit. */
 static const struct pool {
@@ -80,8 +54,8 @@ static const struct pool {
 
 struct histogram {
 	struct request_histogram selector;
-	bool has_status;
-	unsigned n_buckets, slo_ms; /* Set by propose_slo(). */
+	const struct call_rates *rates; /* This and the following are set by propose_slo(). */
+	unsigned slo_ms;
 };
 
 /* The metrics that a service exports itself. */
@@ -90,15 +64,14 @@ struct job {
 	const char *matchers;
 	VEC(struct histogram) histograms; /* Those whose names have the highest score. */
 	int score;
-	struct str counter;
-	const struct status_label *counter_status;
+	const char *counter; /* One that has a status, or NULL. */
 };
 
 /* A service, and the sources of its metrics. */
 struct candidate {
 	struct service service;
 	const struct job *job; /* NULL if the service exports no histogram. */
-	const struct proxy *proxy; /* NULL if none knows the service. */
+	const struct exporter *proxy; /* NULL if none knows the service. */
 	const char *proxy_matchers;
 	unsigned proxy_rank; /* Of the upstream's name. */
 };
@@ -111,6 +84,7 @@ struct session {
 	struct http_call_options request;
 	struct http_reply reply; /* the latest, copied into the arena */
 	bool done;
+	bool is_refused; /* the server has rejected the latest query as invalid */
 	const char *space; /* the project's namespace */
 	VEC(struct candidate) candidates;
 };
@@ -129,18 +103,17 @@ on_reply(void *owner, const struct http_reply *reply)
 	s->done = true;
 }
 
-/* Runs a query. `*ret` is its value, or 0 if it has none or several. */
+/* Runs a query as of `ago_s` seconds ago, and returns the array of its series. */
 static enum err
-query(struct session *s, const char *text, double *ret, struct diag *diag)
+query_at(struct session *s, const char *text, int64_t ago_s, struct value *ret, struct diag *diag)
 {
 	char reason[PROMQL_REASON_MAX];
 	struct buf url = { 0 };
 	enum err e;
 
-	*ret = 0;
-	s->done = false;
-	promql_url(s->url, str_from_c(text), clock_wall_ns(), &url);
-	s->request.url = buf_cstr(&url);
+	s->done = s->is_refused = false;
+	promql_url(s->url, str_from_c(text), clock_wall_ns() - ago_s * NS_PER_S, &url);
+	promql_set_request(&url, &s->request);
 	e = http_call(s->client, &s->request, NULL, diag);
 	buf_fini(&url);
 	while (e == OK && !s->done)
@@ -153,34 +126,33 @@ query(struct session *s, const char *text, double *ret, struct diag *diag)
 		return err_set(diag, ERR_IO,
 		    "HTTP status %u: pass credentials with --prometheus 'URL headers=FILE'",
 		    s->reply.status);
-	return promql_read(s->reply.status, s->reply.body, ret, reason) != PROMQL_FAILED ?
-	    OK :
-	    err_set(diag, ERR_IO, "%s", reason);
+	s->is_refused = s->reply.status == 400 || s->reply.status == 422;
+	*ret = promql_read_vector(s->arena, s->reply.status, s->reply.body, reason);
+	return value_defined(*ret) ? OK : err_set(diag, ERR_IO, "%s", reason);
 }
 
-/* Runs a query, and returns the array of its series. */
 static enum err
 query_series(struct session *s, const char *text, struct value *ret, struct diag *diag)
 {
-	double unused;
-	enum err e = query(s, text, &unused, diag);
-
-	if (e == OK)
-		e = value_from_json(s->arena, s->reply.body, &json_limits_default, ret, diag);
-	if (e == OK)
-		*ret = show_value_at(*ret, "data.result");
-	return e;
+	return query_at(s, text, 0, ret, diag);
 }
 
-/* Returns the value of one series of a result. */
+/* Returns the value of one series of a result, or NAN. */
 static double
-series_value(struct arena *arena, struct value series)
+series_value(struct value series)
 {
-	struct value sample = show_value_at(series, "value");
+	return promql_number(promql_sample_value(wire_get(series, "value")));
+}
 
-	if (sample.tag != VALUE_ARRAY || sample.len != 2 || sample.items[1].tag != VALUE_STRING)
-		return 0;
-	return strtod(arena_strndup(arena, sample.items[1].text, sample.items[1].len), NULL);
+/* Runs a query. `*ret` is its value, or 0 if it has none or several. */
+static enum err
+query(struct session *s, const char *text, double *ret, struct diag *diag)
+{
+	struct value series = VALUE_UNDEF;
+	enum err e = query_series(s, text, &series, diag);
+
+	*ret = series.len == 1 ? fmax(series_value(series.items[0]), 0) : 0;
+	return e;
 }
 
 static const char *
@@ -193,21 +165,30 @@ service_label_list(struct arena *arena)
 	return buf_move(arena, &text).p;
 }
 
+/* Lists the classic histograms and timers of all services, and their counters by status. */
 static enum err
-list_series(struct session *s, struct value *ret, struct diag *diag)
+list_classic(struct session *s, struct value *ret, struct diag *diag)
 {
-	struct buf text = { 0 };
-	enum err e;
+	struct call_metric any = { .dialect = dialect_get(s->arena, STR(""), VALUE_UNDEF) };
 
-	buf_printf(&text, "count by (__name__,%s", service_label_list(s->arena));
-	for (const struct status_label *l = request_status_labels; l->name != NULL; l++)
-		buf_printf(&text, ",%s", l->name);
-	buf_add_c(&text,
-	    ") ({__name__=~\"" HISTOGRAMS "|" COUNTERS "\",__name__!~\"" IGNORED
-	    "\",le=~\"[+]Inf|\"})");
-	e = query_series(s, buf_cstr(&text), ret, diag);
-	buf_fini(&text);
-	return e;
+	return query_series(s,
+	    arena_printf(s->arena,
+		"count by (__name__,%s,%s) ({__name__=~'" DURATIONS "_(bucket|sum)|" COUNTERS "',"
+		"__name__!~'" IGNORED "',le=~'[+]Inf|'})",
+		service_label_list(s->arena), call_outcome_labels(s->arena, &any)),
+	    ret, diag);
+}
+
+/* Lists the metrics whose names could be those of native histograms. A sum shows which are. */
+static enum err
+list_native(struct session *s, struct value *ret, struct diag *diag)
+{
+	return query_series(s,
+	    arena_printf(s->arena,
+		"sum by (__name__,%s) ({__name__=~'" DURATIONS "',quantile='',"
+		"__name__!~'.*_(bucket|count|sum|total|created|max)|" IGNORED "'})",
+		service_label_list(s->arena)),
+	    ret, diag);
 }
 
 /* Labels */
@@ -336,46 +317,71 @@ add_candidate(struct session *s, const char *name, const char *space)
 
 /* Finding each service's own metrics */
 
-/* Keeps the histograms with the most request-related words in their names. */
-static void
-add_job_metric(struct arena *arena, struct job *job, const char *name, struct value labels)
+/* Rates how likely a histogram is to time the service's calls. 0 rules it out. */
+static int
+score_histogram(const char *name, const struct exporter *exporter, bool has_status)
 {
 	static const struct {
 		const char *word;
 		int score;
 	} words[] = { { "http", 4 }, { "rpc", 4 }, { "server", 4 }, { "request", 4 },
 		{ "response", 1 }, { "api", 1 }, { "handl", 1 }, { "latency", 1 } };
-	const struct status_label *status = request_status_labels;
-	struct str text = str_from_c(name);
 	int score = 0;
 
-	while (status->name != NULL && get_label(arena, labels, status->name) == NULL)
-		status++;
-	if (!str_ends_with(text, STR("_bucket"))) {
-		if (status->name != NULL &&
-		    (job->counter.len == 0 || text.len < job->counter.len)) {
-			job->counter = text;
-			job->counter_status = status;
-		}
-		return;
-	}
-	text.len -= strlen("_bucket");
+	/* A proxy's row matches all of its metrics, and the last row matches any name. */
+	if (!exporter->is_proxy && exporter[1].title != NULL)
+		return KNOWN_EXPORTER_SCORE;
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)
 		score += strstr(name, words[i].word) != NULL ? words[i].score : 0;
-	if (score == 0 && status->name == NULL)
-		return; /* It times something else, such as a backup. */
-	score += strstr(name, "seconds") != NULL ? 4 : 0;
-	if (score < job->score)
+	if (score == 0 && !has_status)
+		return 0; /* It times something else, such as a backup. */
+	return 1 + score + (strstr(name, "seconds") != NULL ? 4 : 0);
+}
+
+static struct request_histogram
+usual_selector(struct arena *arena, const char *name, const char *matchers)
+{
+	return (struct request_histogram){ .name = str_from_c(name),
+		.matchers = str_from_c(matchers),
+		.range = str_from_c(arena_printf(arena, "%ds", USUAL_RANGE_S)),
+		.range_s = USUAL_RANGE_S };
+}
+
+/* Keeps the histograms with the highest score. */
+static void
+add_job_histogram(struct arena *arena, struct job *job, const char *name, int score)
+{
+	if (score == 0 || score < job->score)
 		return;
 	if (score > job->score)
 		job->histograms.n = 0;
 	job->score = score;
 	for (size_t i = 0; i < job->histograms.n; i++)
-		if (str_eq(job->histograms.items[i].selector.name, text))
+		if (str_eq_c(job->histograms.items[i].selector.name, name))
 			return;
 	avec_push(arena, &job->histograms,
-	    ((struct histogram){ .selector = { text, str_from_c(job->matchers), STR("4m") },
-		.has_status = status->name != NULL }));
+	    ((struct histogram){ .selector = usual_selector(arena, name, job->matchers) }));
+}
+
+static void
+add_job_metric(struct arena *arena, struct job *job, const char *name, struct value series)
+{
+	struct str text = str_from_c(name);
+	bool is_classic = str_ends_with(text, STR("_bucket")) || str_ends_with(text, STR("_sum"));
+	struct dialect dialect;
+	bool has_status;
+
+	if (is_classic)
+		name = arena_strndup(arena, name, (size_t)(strrchr(name, '_') - name));
+	dialect = dialect_get(arena, str_from_c(name), VALUE_UNDEF);
+	if (dialect.exporter->service_labels != NULL)
+		return; /* It describes the services behind a proxy, not this job. */
+	has_status = dialect_has_status(&dialect, wire_get(series, "metric"));
+	if (is_classic || value_defined(wire_get(series, "histogram")))
+		add_job_histogram(arena, job, name,
+		    score_histogram(name, dialect.exporter, has_status));
+	else if (has_status && (job->counter == NULL || text.len < strlen(job->counter)))
+		job->counter = name;
 }
 
 static void
@@ -401,12 +407,16 @@ static enum err
 find_jobs(struct session *s, struct diag *diag)
 {
 	VEC(struct job *) jobs = { 0 };
-	struct value series = VALUE_UNDEF;
+	struct value classic = VALUE_UNDEF, native = VALUE_UNDEF;
 	struct map known = { 0 };
-	enum err e = list_series(s, &series, diag);
+	enum err e = list_classic(s, &classic, diag);
 
-	for (uint32_t i = 0; series.tag == VALUE_ARRAY && i < series.len; i++) {
-		struct value labels = show_value_at(series.items[i], "metric");
+	if (e == OK)
+		e = list_native(s, &native, diag);
+	for (uint32_t i = 0; i < classic.len + native.len; i++) {
+		struct value series = i < classic.len ? classic.items[i] :
+							native.items[i - classic.len];
+		struct value labels = show_value_at(series, "metric");
 		const char *name = get_label(s->arena, labels, "__name__");
 		const char *matchers = service_matchers(s->arena, labels);
 		struct job *job = map_get(&known, str_from_c(matchers));
@@ -419,7 +429,7 @@ find_jobs(struct session *s, struct diag *diag)
 			map_put(&known, str_from_c(matchers), job);
 			avec_push(s->arena, &jobs, job);
 		}
-		add_job_metric(s->arena, job, name, labels);
+		add_job_metric(s->arena, job, name, series);
 	}
 	map_fini(&known);
 	if (jobs.n != 0)
@@ -443,7 +453,7 @@ find_pools(struct session *s, const struct pool *pool, struct diag *diag)
 
 	for (uint32_t i = 0; series.tag == VALUE_ARRAY && i < series.len; i++) {
 		struct candidate *c = match_series(s, show_value_at(series.items[i], "metric"));
-		double size = series_value(s->arena, series.items[i]);
+		double size = series_value(series.items[i]);
 
 		if (c != NULL && size >= 1 && size <= SPEC_CONCURRENCY_MAX &&
 		    (c->service.concurrency == 0 || size < c->service.concurrency)) {
@@ -474,21 +484,52 @@ match_label(struct arena *arena, struct value labels, const char *name, struct b
 	return value;
 }
 
+struct upstream {
+	const char *name, *space; /* Either may be NULL. */
+	const char *matchers;
+};
+
+/* Envoy Gateway names the cluster of each rule of a route KIND/NAMESPACE/NAME/rule/NUMBER. */
+static void
+join_gateway_rules(struct arena *arena, const struct exporter *proxy, struct upstream *upstream)
+{
+	char kind[5], space[64], name[254], digit;
+
+	if (sscanf(upstream->name, "%4[a-z]route/%63[a-z0-9-]/%253[a-z0-9.-]/rule/%c", kind, space,
+		name, &digit) != 4)
+		return;
+	*upstream = (struct upstream){ arena_strdup(arena, name), arena_strdup(arena, space),
+		arena_printf(arena, "%s=~\"%sroute/%s/%s/rule/.+\"", proxy->service_labels[0], kind,
+		    space, name) };
+}
+
+static struct upstream
+read_upstream(struct arena *arena, const struct exporter *proxy, struct value labels)
+{
+	struct upstream upstream = { 0 };
+	struct buf text = { 0 };
+
+	upstream.space = match_label(arena, labels, proxy->namespace_label, &text);
+	for (const char *const *l = proxy->service_labels; upstream.name == NULL && *l != NULL; l++)
+		upstream.name = match_label(arena, labels, *l, &text);
+	IGNORE_RESULT(match_label(arena, labels, proxy->hop_label, &text));
+	upstream.matchers = buf_move(arena, &text).p;
+	if (upstream.name != NULL)
+		join_gateway_rules(arena, proxy, &upstream);
+	return upstream;
+}
+
 /* Assigns an upstream to its service, or adds a service that only the proxy knows. */
 static void
-assign_upstream(struct session *s, const struct proxy *proxy, struct value labels)
+assign_upstream(struct session *s, const struct exporter *proxy, struct upstream upstream)
 {
-	struct buf text = { 0 };
-	const char *name, *space, *matchers;
+	const char *name = upstream.name, *space = upstream.space;
 	struct candidate *c;
 	struct match match;
 
-	buf_add_c(&text, proxy->matchers);
-	space = match_label(s->arena, labels, proxy->space_label, &text);
-	name = match_label(s->arena, labels, proxy->name_label, &text);
-	matchers = buf_move(s->arena, &text).p;
-	if (name == NULL || str_ends_with(str_from_c(name), STR("@internal")))
-		return; /* Traefik's dashboard is api@internal. */
+	/* Traefik's dashboard is api@internal, and Caddy counts unknown hosts as _other. */
+	if (str_ends_with(str_from_c(name), STR("@internal")) || strcmp(name, "_other") == 0)
+		return;
 	match = match_name(s, BY_NAME, name, space);
 	if (match.rank == 0)
 		match = match_name(s, BY_JOB_LABEL, name, space);
@@ -496,102 +537,167 @@ assign_upstream(struct session *s, const struct proxy *proxy, struct value label
 	/* Two upstreams of one proxy, such as web and web-backend, do not name each other. */
 	if (c != NULL && c->proxy == proxy && c->job == NULL && c->service.resource == NULL)
 		match.rank = 0;
-	if (match.rank == 0 && !proxy->lists_dependencies)
+	/* An upstream that has a namespace is no third party. */
+	if (match.rank == 0 && (!proxy->lists_dependencies || space != NULL))
 		c = add_candidate(s, service_name_of_upstream(s->arena, name, s->space), space);
 	if (c != NULL && (c->proxy == NULL || (c->proxy == proxy && match.rank > c->proxy_rank))) {
 		c->proxy = proxy;
-		c->proxy_matchers = matchers;
+		c->proxy_matchers = upstream.matchers;
 		c->proxy_rank = match.rank;
 	}
 }
 
-static enum err
-find_upstreams(struct session *s, const struct proxy *proxy, struct diag *diag)
+static void
+add_proxy_label(struct buf *labels, const char *name)
 {
-	const char *name = proxy->name_label;
-	const char *space = proxy->space_label != NULL ? proxy->space_label : name;
-	struct value series = VALUE_UNDEF;
-	/* Among equally good names, the upstream with the most calls is the way to the service. */
-	enum err e = query_series(s,
-	    arena_printf(s->arena,
-		"sort_desc(sum by (%s,exported_%s,%s,exported_%s) (%s%s{%s} > 0))", name, name,
-		space, space, proxy->histogram != NULL ? proxy->histogram : proxy->counter,
-		proxy->histogram != NULL ? "_count" : "", proxy->matchers),
-	    &series, diag);
+	if (name != NULL)
+		buf_printf(labels, "%s,exported_%s,", name, name);
+}
 
-	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
-		assign_upstream(s, proxy, show_value_at(series.items[i], "metric"));
+/* Returns the query for the upstreams that have had calls. Among equally good names or hops, the
+ * one with the most calls is the way to the service, so it comes first. */
+static const char *
+upstreams_query(struct arena *arena, const struct exporter *proxy)
+{
+	const char *name = proxy->histogram != NULL ? proxy->histogram : proxy->counter, *by;
+	struct request_histogram h = usual_selector(arena, name, "");
+	const struct call_metric *metric = &call_source_new(arena, &h, VALUE_UNDEF)->histogram;
+	const char *bare = call_series(arena, metric, "", SERIES_OUTGOING);
+	struct buf labels = { 0 };
+
+	for (const char *const *l = proxy->service_labels; *l != NULL; l++)
+		add_proxy_label(&labels, *l);
+	add_proxy_label(&labels, proxy->namespace_label);
+	add_proxy_label(&labels, proxy->hop_label);
+	by = buf_move(arena, &labels).p;
+	if (proxy->histogram == NULL)
+		return arena_printf(arena, "sort_desc(sum by (%s) (%s > 0))", by, bare);
+	return arena_printf(arena, "sort_desc(sum by (%s) (%s > 0) or count by (%s) (%s))", by,
+	    call_series(arena, metric, "_count", SERIES_OUTGOING), by, bare);
+}
+
+static enum err
+find_upstreams(struct session *s, const struct exporter *proxy, struct diag *diag)
+{
+	struct value series = VALUE_UNDEF;
+	struct map seen = { 0 };
+	enum err e = query_series(s, upstreams_query(s->arena, proxy), &series, diag);
+
+	for (uint32_t i = 0; i < series.len; i++) {
+		struct upstream u = read_upstream(s->arena, proxy,
+		    wire_get(series.items[i], "metric"));
+		const char *key;
+
+		if (u.name == NULL)
+			continue;
+		key = arena_printf(s->arena, "%s/%s", u.space != NULL ? u.space : "", u.name);
+		if (map_put(&seen, str_from_c(key), s) == NULL)
+			assign_upstream(s, proxy, u);
+	}
+	map_fini(&seen);
 	return e;
 }
 
 /* Measuring a service */
 
-/* A rate needs several samples, so the range grows with the scrape interval. */
 static enum err
-choose_range(struct session *s, const char *series, struct str *ret, struct diag *diag)
+read_calls(struct session *s, const struct call_source *source, int64_t ago_s,
+    const struct call_rates **ret, struct diag *diag)
 {
-	double per_minute, in_five = 0;
-	enum err e = query(s, arena_printf(s->arena, "max(count_over_time(%s[1m]))", series),
-	    &per_minute, diag);
-
-	if (e == OK && per_minute < 3)
-		e = query(s, arena_printf(s->arena, "max(count_over_time(%s[5m]))", series),
-		    &in_five, diag);
-	*ret = in_five <= per_minute ? STR("1m") : per_minute == 2 ? STR("2m") : STR("4m");
-	return e;
-}
-
-/* Takes the rate and the errors from a counter of the proxy. */
-static enum err
-use_proxy_counter(struct session *s, const struct candidate *c, struct service *ret,
-    struct diag *diag)
-{
-	struct request_histogram h = { .name = str_from_c(c->proxy->counter),
-		.matchers = str_from_c(c->proxy_matchers) };
-	enum err e = choose_range(s,
-	    arena_printf(s->arena, "%s{%s}", c->proxy->counter, c->proxy_matchers), &h.range, diag);
-
-	ret->rate_query = request_histogram_rate(s->arena, &h, "");
-	ret->error_query = request_histogram_errors(s->arena, &h, "", &c->proxy->status);
-	return e;
-}
-
-/* Queries an hour's median, which keeps a recent overload out of the SLO. A service that is under
- * a minute old has only its current latency. */
-static enum err
-query_usual(struct session *s, const char *latency, double *ret, struct diag *diag)
-{
-	enum err e = query(s,
-	    arena_printf(s->arena, "quantile_over_time(0.5, ((%s) > 0)[1h:1m])", latency), ret,
+	struct value series = VALUE_UNDEF;
+	enum err e = query_at(s, call_query(s->arena, source, CALL_QUERY_LATENCIES), ago_s, &series,
 	    diag);
 
-	return e == OK && *ret == 0 ? query(s, latency, ret, diag) : e;
+	*ret = call_rates_read(s->arena, source, series);
+	return e;
+}
+
+/* Counts the samples that a counter, or a histogram of either form, has in `range`. */
+static enum err
+count_samples(struct session *s, const struct request_histogram *h, const char *range, double *ret,
+    struct diag *diag)
+{
+	return query(s,
+	    arena_printf(s->arena, "max(count_over_time(%s[%s]) or count_over_time(%s[%s]))",
+		request_histogram_series(s->arena, h, "_count", ""), range,
+		request_histogram_series(s->arena, h, "", ""), range),
+	    ret, diag);
+}
+
+/* Raises `*minutes` to the range that a rate of `h` needs, which grows with the scrape interval. */
+static enum err
+widen_range(struct session *s, const struct request_histogram *h, int *minutes, struct diag *diag)
+{
+	double per_minute, in_five = 0;
+	enum err e = count_samples(s, h, "1m", &per_minute, diag);
+
+	if (e == OK && per_minute < 3)
+		e = count_samples(s, h, "5m", &in_five, diag);
+	if (in_five > per_minute)
+		*minutes = MAX(*minutes, per_minute == 2 ? 2 : 4);
+	return e;
+}
+
+struct latency {
+	double p99_ms, mean_ms;
+};
+
+static int
+by_p99(const void *a, const void *b)
+{
+	const struct latency *x = a, *y = b;
+
+	return (x->p99_ms > y->p99_ms) - (x->p99_ms < y->p99_ms);
+}
+
+/* Reads `h->rates`, and the latency of the last hour's median range, which keeps a recent overload
+ * out of the SLO. The latency is 0 without calls or buckets. */
+static enum err
+read_usual(struct session *s, struct histogram *h, struct latency *ret, struct diag *diag)
+{
+	const struct call_source *source = call_source_new(s->arena, &h->selector, VALUE_UNDEF);
+	struct latency ranges[USUAL_RANGES];
+	enum err e = OK;
+	size_t n = 0;
+
+	for (int64_t i = 0; e == OK && i < USUAL_RANGES; i++) {
+		const struct call_rates *rates;
+		double p99_ms;
+
+		e = read_calls(s, source, i * USUAL_RANGE_S, &rates, diag);
+		if (i == 0)
+			h->rates = rates;
+		if (isnan(rates->rate) || rates->lacks_buckets)
+			break;
+		p99_ms = call_rates_p99_ms(rates);
+		if (p99_ms > 0)
+			ranges[n++] = (struct latency){ p99_ms, fmax(rates->mean_ms, 0) };
+	}
+	qsort(ranges, n, sizeof(*ranges), by_p99);
+	*ret = n == 0 ? (struct latency){ 0 } : ranges[(n - 1) / 2];
+	return e;
 }
 
 /* Proposes the first boundary with a margin over the p99. Wide buckets exaggerate the p99, so
  * the last resort is one that 99% of the calls meet, with a margin over their mean. The highest
- * boundary is left out, because the reported p99 could never exceed it. */
+ * boundary is left out, because the reported p99 could never exceed it. A native histogram has a
+ * boundary near every round number. */
 static enum err
 propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 {
-	struct arena *arena = s->arena;
-	struct value boundaries = VALUE_UNDEF;
-	double p99_ms, mean_ms = 0, wanted_ms;
-	enum err e = query_usual(s, request_histogram_p99(arena, &h->selector), &p99_ms, diag);
+	struct latency usual;
+	enum err e = read_usual(s, h, &usual, diag);
+	struct value boundaries = call_rates_boundaries(s->arena, h->rates);
+	double wanted_ms = usual.p99_ms > 0 ? fmax(SLO_MARGIN * usual.p99_ms, SLO_MIN_MS) :
+					      DISCOVERY_IDLE_SLO_MS;
 
-	if (e == OK)
-		e = query_usual(s, request_histogram_mean(arena, &h->selector), &mean_ms, diag);
-	if (e == OK)
-		e = query_series(s,
-		    arena_printf(arena, "sort(%s)", request_histogram_bounds(arena, &h->selector)),
-		    &boundaries, diag);
-	h->n_buckets = boundaries.tag == VALUE_ARRAY ? boundaries.len : 0;
-	wanted_ms = p99_ms > 0 ? MAX(SLO_MARGIN * p99_ms, (double)SLO_MIN_MS) :
-				 DISCOVERY_IDLE_SLO_MS;
-	for (uint32_t i = 0; i + 1 < h->n_buckets && h->slo_ms < wanted_ms; i++) {
-		double ms = series_value(arena, boundaries.items[i]);
+	if (h->rates->is_native && wanted_ms <= SLO_MAX_MS)
+		h->slo_ms = SLO_MIN_MS * (unsigned)ceil(wanted_ms / SLO_MIN_MS);
+	for (uint32_t i = 0; i + 1 < boundaries.len && h->slo_ms < wanted_ms; i++) {
+		double ms = value_to_double(boundaries.items[i]);
 
-		if (ms >= 1 && ms >= p99_ms && ms >= SLO_MARGIN * mean_ms && ms <= SLO_MAX_MS)
+		if (ms >= 1 && ms >= usual.p99_ms && ms >= SLO_MARGIN * usual.mean_ms &&
+		    ms <= SLO_MAX_MS)
 			h->slo_ms = (unsigned)ms;
 	}
 	return e;
@@ -600,12 +706,15 @@ propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 static bool
 is_better(const struct histogram *a, const struct histogram *b)
 {
+	/* The HTTP server of a gRPC service may get only health checks. */
+	if ((a->rates->rate > 0) != (b->rates->rate > 0))
+		return a->rates->rate > 0;
 	if ((a->slo_ms != 0) != (b->slo_ms != 0))
 		return a->slo_ms != 0;
-	if (a->has_status != b->has_status)
-		return a->has_status;
-	if (a->n_buckets != b->n_buckets)
-		return a->n_buckets > b->n_buckets;
+	if (a->rates->lacks_status != b->rates->lacks_status)
+		return b->rates->lacks_status;
+	if (a->rates->buckets.n != b->rates->buckets.n)
+		return a->rates->buckets.n > b->rates->buckets.n;
 	return a->selector.name.len < b->selector.name.len;
 }
 
@@ -624,8 +733,7 @@ choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, 
 	enum err e = OK;
 
 	if (has_proxy_histogram(c)) {
-		proxied.selector = (struct request_histogram){ str_from_c(c->proxy->histogram),
-			str_from_c(c->proxy_matchers), STR("4m") };
+		proxied.selector = usual_selector(s->arena, c->proxy->histogram, c->proxy_matchers);
 		e = propose_slo(s, &proxied, diag);
 	}
 	for (size_t i = 0;
@@ -642,7 +750,29 @@ choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, 
 	return e;
 }
 
-/* Completes `c->service`. */
+/* Returns the counter that knows more than the chosen histogram, or NULL. */
+static const char *
+choose_counter(struct arena *arena, const struct candidate *c, const struct histogram *chosen)
+{
+	if (c->proxy == NULL)
+		return chosen->rates->lacks_status ? c->job->counter : NULL;
+	if (has_proxy_histogram(c))
+		return NULL;
+	return arena_printf(arena, "%s{%s}", c->proxy->counter, c->proxy_matchers);
+}
+
+static enum err
+count_instances(struct session *s, const struct request_histogram *h, double *ret,
+    struct diag *diag)
+{
+	return query(s,
+	    arena_printf(s->arena, "count(count by (instance) (%s or %s))",
+		request_histogram_series(s->arena, h, "_count", ""),
+		request_histogram_series(s->arena, h, "", "")),
+	    ret, diag);
+}
+
+/* Completes `c->service`, with the same query as the controller will use. */
 static enum err
 measure(struct session *s, struct candidate *c, struct diag *diag)
 {
@@ -651,34 +781,36 @@ measure(struct session *s, struct candidate *c, struct diag *diag)
 	struct histogram chosen;
 	enum err e = choose_histogram(s, c, &chosen, diag);
 	struct request_histogram h = chosen.selector;
+	struct value dialect;
+	int minutes = 1;
 
+	service->counter = choose_counter(arena, c, &chosen);
+	dialect = OBJECT(arena,
+	    { "counter",
+		service->counter != NULL ? value_string_c(service->counter) : VALUE_UNDEF });
 	if (e == OK && c->job != NULL)
-		e = query(s,
-		    arena_printf(arena, "count(count by (instance) (" STR_FMT "_count{%s}))",
-			STR_ARG(c->job->histograms.items[0].selector.name), c->job->matchers),
-		    &service->instances, diag);
+		e = count_instances(s, &c->job->histograms.items[0].selector, &service->instances,
+		    diag);
 	if (e == OK)
-		e = choose_range(s,
-		    arena_printf(arena, STR_FMT "_count{" STR_FMT "}", STR_ARG(h.name),
-			STR_ARG(h.matchers)),
-		    &h.range, diag);
-	if (e == OK)
-		e = query(s, request_histogram_rate(arena, &h, "_count"), &service->rate, diag);
+		e = widen_range(s, &h, &minutes, diag);
+	if (e == OK && service->counter != NULL)
+		e = widen_range(s, &call_source_new(arena, &h, dialect)->counter.selector, &minutes,
+		    diag);
+	h.range = str_from_c(arena_printf(arena, "%dm", minutes));
+	service->histogram = request_histogram_format(arena, &h, "");
 	service->slo_ms = chosen.slo_ms;
 	service->proxy = c->proxy != NULL ? c->proxy->title : NULL;
-	service->histogram = arena_printf(arena, STR_FMT "{" STR_FMT "}%s", STR_ARG(h.name),
-	    STR_ARG(h.matchers),
-	    str_eq_c(h.range, "1m") ? "" : arena_printf(arena, "[" STR_FMT "]", STR_ARG(h.range)));
-	service->has_errors = c->proxy != NULL || chosen.has_status;
-	if (!service->has_errors && c->job->counter_status != NULL) {
-		h.name = c->job->counter;
-		service->error_query = request_histogram_errors(arena, &h, "",
-		    c->job->counter_status);
-		service->has_errors = true;
-	}
-	if (e == OK && c->proxy != NULL && c->proxy->counter != NULL)
-		e = use_proxy_counter(s, c, service, diag);
-	return e;
+	if (e == OK)
+		e = read_calls(s, call_source_new(arena, &h, dialect), 0, &chosen.rates, diag);
+	service->rate = fmax(chosen.rates->rate, 0);
+	service->lacks_status = chosen.rates->lacks_status;
+	service->lacks_buckets = chosen.rates->lacks_buckets;
+	if (e == OK || !s->is_refused)
+		return e;
+	/* One service with an unusual name must not keep the others from getting targets. */
+	service->error = arena_strndup(arena, diag->text, strcspn(diag->text, "\r\n"));
+	*diag = (struct diag){ 0 };
+	return OK;
 }
 
 /* Finding job queues */
@@ -736,8 +868,9 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 {
 	enum err e = find_jobs(s, diag);
 
-	for (size_t i = 0; e == OK && i < ARRAY_LEN(proxies); i++)
-		e = find_upstreams(s, &proxies[i], diag);
+	for (const struct exporter *x = exporters; e == OK && x->title != NULL; x++)
+		if (x->service_labels != NULL)
+			e = find_upstreams(s, x, diag);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(pools); i++)
 		e = find_pools(s, &pools[i], diag);
 	for (size_t i = 0; e == OK && i < s->candidates.n; i++) {

@@ -18,9 +18,10 @@ struct service {
 	const char *name, *space; /* `space` is NULL without the label `namespace`. */
 	struct plugin_proposal *resource; /* NULL if no plugin scales the service. */
 	const char *histogram; /* A selector for the target's spec. */
-	const char *rate_query, *error_query; /* NULL unless a counter is the better source. */
+	const char *counter; /* The spec's dialect.counter, or NULL. */
+	const char *error; /* Why Prometheus cannot measure the service, or NULL. */
 	const char *proxy; /* The kind of proxy that measures the calls, or NULL. */
-	bool has_errors; /* The error rate can be measured. */
+	bool lacks_status, lacks_buckets; /* As in struct call_rates. */
 	double instances, rate; /* 0 if unknown. */
 	unsigned slo_ms; /* A bucket boundary, or 0 if none is suitable. */
 	unsigned concurrency; /* The size of the smallest pool, or 0 if no metric shows one. */

@@ -122,14 +122,6 @@ format_target(struct project *p, const struct service *service, const char *pref
 		    "    max: %u\n    actuator: {agent: %s}\n",
 		    prefix, name, MIN(instances, 2u), MAX(4 * instances, 10u),
 		    scaffold_quote(arena, p->options.agent));
-	/* A plugin's metrics end its proposal, so that their list continues here. */
-	if (service->error_query != NULL)
-		buf_printf(&out, "%s    - name: error_rate\n      query: %s\n",
-		    has_goal(service) ? "" : "    metrics:\n",
-		    scaffold_quote(arena, service->error_query));
-	if (service->rate_query != NULL)
-		buf_printf(&out, "    - name: request_rate\n      query: %s\n",
-		    scaffold_quote(arena, service->rate_query));
 	if (service->concurrency != 0)
 		buf_printf(&out, "    concurrency: %u # from %s\n", service->concurrency,
 		    service->pool_metric);
@@ -139,6 +131,9 @@ format_target(struct project *p, const struct service *service, const char *pref
 		buf_printf(&out, "    slo: {p99_latency: %ums}\n", service->slo_ms);
 	if (service->histogram != NULL)
 		buf_printf(&out, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
+	if (service->counter != NULL)
+		buf_printf(&out, "    dialect: {counter: %s}\n",
+		    scaffold_quote(arena, service->counter));
 	return buf_move(arena, &out).p;
 }
 
@@ -158,9 +153,11 @@ report_service(struct buf *out, const struct service *service, const char *name)
 	buf_printf(out, "Found %s\n  %.1f requests/s, measured by %s\n",
 	    service->resource != NULL ? service->resource->summary : name, service->rate,
 	    service->proxy != NULL ? service->proxy : "the service");
-	if (!service->has_errors)
+	if (service->lacks_status)
 		buf_add_c(out, "  Its metrics have no status label, so errors are not counted.\n");
-	if (service->slo_ms == 0)
+	if (service->lacks_buckets)
+		buf_add_c(out, "  It gets no SLO, because its timer has no buckets.\n");
+	else if (service->slo_ms == 0)
 		buf_add_c(out,
 		    "  It gets no SLO: add two buckets well above its latency to the histogram.\n");
 	if (service->concurrency != 0)
@@ -178,6 +175,8 @@ exclusion_reason(const struct project *p, const struct service *service)
 {
 	if (service_name_is_infrastructure(service->name))
 		return "it looks like infrastructure";
+	if (service->error != NULL)
+		return arena_printf(p->arena, "Prometheus refuses its query: %s", service->error);
 	if (p->has_joined && service->resource == NULL)
 		return "no plugin has a resource of this name";
 	if (p->has_joined && service->histogram == NULL && !has_goal(service))

@@ -23,6 +23,7 @@ static const struct convention {
 	{ "N-cluster", false },
 	{ "N-metrics", false },
 	{ "N-exporter", false },
+	{ "N.*.*", false }, /* the host name of a site, as in Caddy */
 	{ "N-*@docker", true },
 	{ "*-N@swarm", true },
 };
@@ -63,6 +64,8 @@ matches(const char *pattern, struct service_name service, const char *text)
 			text += strspn(text, "0123456789");
 		else if (*pattern == '*')
 			text += strcspn(text, SEPARATORS "@");
+		else if (*pattern == '.')
+			text = *text == '.' ? text + 1 : NULL;
 		else
 			text = skip_prefix(text, str_from(pattern, 1));
 	}

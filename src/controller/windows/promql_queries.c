@@ -25,6 +25,7 @@
 #include "base/region_key.h"
 #include "base/resource_limits.h"
 #include "controller/runtime/region_limits.h"
+#include "controller/windows/histogram_results.h"
 #include "controller/windows/promql_round.h"
 
 enum {
@@ -36,7 +37,8 @@ enum {
 	 * like a late one. This time covers a delay of a minute and a 20 s scrape interval. */
 	LATE_SERIES_S = 80,
 	LAG_S_MAX = 7 * 86400, /* a time probe with an earlier result has not returned a time */
-	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
+	/* Of one response. A native histogram of 160 buckets takes 12 KiB for each status. */
+	RESPONSE_BYTES_MAX = 1 << 20,
 	DIAGNOSIS_MS = 2000, /* into a trial, after which it sends no further query */
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 	IDLE_POLL_MS = 2000, /* leaves 3 s to start a worker within 5 s of its first job */
@@ -145,6 +147,31 @@ on_round_timeout(void *data)
 static void round_send(struct round *round);
 static bool send_text(struct query *query, struct str text);
 
+static enum promql_result
+read_calls(struct query *query, const struct http_reply *reply, char error[PROMQL_REASON_MAX])
+{
+	struct arena *scratch = arena_new(), *arena = query->round->arena;
+	struct value series = promql_read_vector(scratch, reply->status, reply->body, error);
+
+	if (value_defined(series) && query->kind == CALL_QUERY_ROUTES)
+		query->long_route = histogram_long_route(arena, query->source, series);
+	else if (value_defined(series))
+		query->rates = call_rates_read(arena, query->source, series);
+	arena_free(scratch);
+	if (error[0] != '\0')
+		return PROMQL_FAILED;
+	return query->rates != NULL && isnan(query->rates->rate) ? PROMQL_NOTHING : PROMQL_NUMBER;
+}
+
+/* Returns PromQL with the selectors whose absence could explain an empty result. */
+static struct str
+required_series(const struct query *query)
+{
+	if (query->source == NULL)
+		return query->text;
+	return str_from_c(call_query_required(query->round->arena, query->source));
+}
+
 static void
 read_result(struct query *query, const struct http_reply *reply)
 {
@@ -155,6 +182,8 @@ read_result(struct query *query, const struct http_reply *reply)
 	else if (reply->status == 401 || reply->status == 403) /* The body may quote them. */
 		snprintf(error, sizeof(error), "the server refused the credentials: HTTP status %u",
 		    reply->status);
+	else if (query->source != NULL)
+		query->outcome = read_calls(query, reply, error);
 	else
 		query->outcome = promql_read(reply->status, reply->body, &query->number, error);
 	/* With status 400 or 422, the server cannot evaluate the probe. The age stays unknown. */
@@ -172,7 +201,8 @@ read_result(struct query *query, const struct http_reply *reply)
 		    STR_ARG(query->text), error);
 	if (query->round->on_tried != NULL && query->outcome == PROMQL_NOTHING &&
 	    !query->is_probe && query->at_ns > query->round->tick_ns - BEFORE_S * NS_PER_S)
-		query->diagnosis = promql_diagnosis_new(query->round->arena, query->text);
+		query->diagnosis = promql_diagnosis_new(query->round->arena,
+		    required_series(query));
 }
 
 /* Returns how far one of a probe's times lies before the tick, or -1 if that is unknown. */
@@ -273,14 +303,7 @@ send_text(struct query *query, struct str text)
 	if (query->dependents.n != 0) /* They need the other half. */
 		request.timeout_ms -= request.timeout_ms / 2;
 	promql_url(queue->url, text, query->at_ns, &url);
-	request.url = buf_cstr(&url);
-	/* Some proxies allow only GET, so only a long query is posted as a form. */
-	if (url.len > HTTP_URL_MAX) {
-		char *form = strrchr(url.data, '?');
-
-		*form = '\0';
-		request.body = str_from_c(form + 1);
-	}
+	promql_set_request(&url, &request);
 	sent = http_call(query->round->prometheus->rt->http, &request, &query->call, NULL) == OK;
 	query->round->n_waiting += sent;
 	queue->n_waiting += sent;
@@ -480,11 +503,16 @@ static struct value
 result_value(const struct binding *binding, const struct query *query, struct arena *arena)
 {
 	const char *error = query == NULL ? binding->error : query->error;
+	struct value result = VALUE_UNDEF;
 
 	if (error != NULL)
 		return value_string_c(error);
-	if (query->outcome == PROMQL_NUMBER)
-		return value_number_from_double(arena, query->number);
+	if (query->rates != NULL)
+		result = histogram_result(arena, query->rates, binding->name, binding->slo_ms);
+	else if (query->outcome == PROMQL_NUMBER)
+		result = value_number_from_double(arena, query->number);
+	if (value_defined(result))
+		return result;
 	if (value_defined(binding->if_empty))
 		return binding->if_empty;
 	if (query->diagnosis == NULL || query->diagnosis->finding == NULL)
@@ -517,6 +545,9 @@ result_quality(const struct binding *binding, struct arena *arena)
 	    { "gauge_lag_s", lag_value(probe, probe->times.oldest_gauge) },
 	    { "omits_series", true_or_absent(omits_late_series(probe)) },
 	    { "probe_failed", true_or_absent(probe->error != NULL) },
+	    { "mostly_streams",
+		true_or_absent(binding_is_rate(binding) && query->rates != NULL &&
+		    query->rates->is_mostly_streams) },
 	    { "if_empty",
 		true_or_absent(query->outcome == PROMQL_NOTHING &&
 		    value_defined(binding->if_empty)) });
@@ -695,8 +726,19 @@ prometheus_take_idle(struct prometheus *prometheus, struct arena *arena)
 static void
 trial_end(struct round *round)
 {
+	struct arena *arena = round->arena;
+	struct value results = target_results(round, 0, round->bindings.n, arena);
+	const struct query *routes = round->routes;
+	struct value long_route = VALUE_UNDEF;
+
+	if (routes != NULL)
+		long_route = routes->error != NULL ? value_string_c(routes->error) :
+						     routes->long_route;
+	if (round->calls != NULL && round->calls->rates != NULL)
+		results = value_object_with(arena, results, value_string_c(HISTOGRAM_DETAILS),
+		    histogram_details(arena, round->calls->rates, long_route));
 	LIST_REMOVE(round, link);
-	round->on_tried(round->arg, target_results(round, 0, round->bindings.n, round->arena));
+	round->on_tried(round->arg, results);
 	round_free(round);
 }
 

@@ -66,6 +66,8 @@ query_add(struct round *round, const struct query *fields)
 		.probe = fields->probe,
 		.is_probe = fields->is_probe,
 		.has_range = fields->has_range,
+		.source = fields->source,
+		.kind = fields->kind,
 		.queue = queue,
 		.group = group,
 		.times = { NAN, NAN, NAN },
@@ -88,7 +90,7 @@ query_share(struct round *round, struct query fields)
 {
 	struct query *query = map_get(&fields.queue->by_text, fields.text);
 
-	if (query != NULL && query->probe == fields.probe)
+	if (query != NULL && query->probe == fields.probe && query->source == fields.source)
 		return query;
 	fields.group = fields.queue->group;
 	query = query_add(round, &fields);
@@ -99,8 +101,8 @@ query_share(struct round *round, struct query fields)
 
 /* Adds a query, and the time probe for the selectors in `timed`. */
 static struct query *
-query_add_with_probe(struct round *round, struct region_queue *queue, struct str text,
-    struct str timed, bool includes_ended)
+query_add_with_probe(struct round *round, struct query fields, struct str timed,
+    bool includes_ended)
 {
 	struct promql_selectors selectors;
 	struct query *probe = NULL;
@@ -111,41 +113,81 @@ query_add_with_probe(struct round *round, struct region_queue *queue, struct str
 	if (probe_text != NULL) {
 		probe = query_share(round,
 		    (struct query){
-			.queue = queue, .text = str_from_c(probe_text), .is_probe = true });
+			.queue = fields.queue, .text = str_from_c(probe_text), .is_probe = true });
 		if (probe == NULL)
 			return NULL;
 	}
-	return query_share(round,
-	    (struct query){ .queue = queue,
-		.text = text,
-		.probe = probe,
-		.has_range = probe != NULL && selectors.has_range });
+	fields.probe = probe;
+	fields.has_range = probe != NULL && selectors.has_range;
+	return query_share(round, fields);
 }
 
-/* The queries of a histogram must describe one moment, so they share the probe of its rate.
- *
- * Ended series count as old ones only for a query of the user's own, unless their end is expected:
- * the target is at zero, or `if_empty` says what it means. A histogram's rate is empty at once. */
-static void
-binding_add(struct round *round, struct str key, struct str name, struct str text,
-    struct metric_entry entry, struct str histogram_rate, bool is_at_zero)
+/* Returns a binding without a name, whose query goes to the server with this name. */
+static struct binding
+bind_query(struct round *round, struct str key, struct str server_name, struct query fields,
+    struct str timed, bool includes_ended)
 {
-	struct binding binding = { key, name, value_copy(round->arena, entry.if_empty), NULL,
-		"not sent: the namespace has too many queries for the server" };
+	struct binding binding = { .key = key,
+		.error = "not sent: the namespace has too many queries for the server" };
 	const struct prometheus_server *server;
-	struct region_queue *queue;
 	struct diag diag = { 0 };
-	bool is_own = entry.query.len != 0;
 
-	if (prometheus_servers_find(round->servers, entry.server, key, &server, &diag) != OK) {
+	if (prometheus_servers_find(round->servers, server_name, key, &server, &diag) != OK) {
 		binding.error = arena_strdup(round->arena, diag.text);
-	} else {
-		queue = get_or_add_queue(round, region_key_region(key), server);
-		enter_namespace(round, queue);
-		binding.query = query_add_with_probe(round, queue, text,
-		    is_own ? text : histogram_rate,
-		    is_own && !is_at_zero && !value_defined(entry.if_empty));
+		return binding;
 	}
+	fields.queue = get_or_add_queue(round, region_key_region(key), server);
+	enter_namespace(round, fields.queue);
+	binding.query = query_add_with_probe(round, fields, timed, includes_ended);
+	return binding;
+}
+
+/* Ended series count as old ones, unless their end is expected: the target is at zero, or
+ * `if_empty` says what it means. */
+static struct binding
+bind_own_query(struct round *round, struct str key, struct metric_entry entry, bool is_at_zero)
+{
+	struct str text = str_copy(round->arena, entry.query);
+	struct binding binding = bind_query(round, key, entry.server,
+	    (struct query){ .text = text }, text, !is_at_zero && !value_defined(entry.if_empty));
+
+	binding.if_empty = value_copy(round->arena, entry.if_empty);
+	return binding;
+}
+
+/* Returns `fields` with the text for this kind of query, if they have a histogram's source. */
+static struct query
+with_kind(struct round *round, struct query fields, enum call_query_kind kind)
+{
+	fields.kind = kind;
+	if (fields.source != NULL)
+		fields.text = str_from_c(call_query(round->arena, fields.source, kind));
+	return fields;
+}
+
+/* Returns the binding that all metrics of the histogram share, or an empty one without it. */
+static struct binding
+bind_histogram(struct round *round, struct str key, const struct row_target_spec *spec)
+{
+	struct arena *arena = round->arena;
+	struct query fields = { 0 };
+	struct request_histogram h;
+	struct binding binding;
+	double budget;
+
+	if (request_histogram_parse(str_copy(arena, spec->histogram), &h, NULL) != OK)
+		return (struct binding){ 0 };
+	fields.source = call_source_new(arena, &h, value_copy(arena, spec->dialect));
+	binding = bind_query(round, key, STR(""), with_kind(round, fields, CALL_QUERY_ALL),
+	    str_from_c(call_query_timed(arena, fields.source)), false);
+	IGNORE_RESULT(scaling_spec_slo(spec, &binding.slo_ms, &budget));
+	return binding;
+}
+
+static void
+binding_add(struct round *round, struct binding binding, struct str name)
+{
+	binding.name = str_copy(round->arena, name);
 	avec_push(round->arena, &round->bindings, binding);
 }
 
@@ -153,11 +195,12 @@ static void
 add_lookback_queries(struct round *round)
 {
 	for (size_t i = 0; i < round->bindings.n; i++) {
-		struct query *query = round->bindings.items[i].query;
+		struct query *query = round->bindings.items[i].query, fields;
 
 		if (!binding_is_rate(&round->bindings.items[i]) || query->before != NULL)
 			continue;
-		query->before = query_add(round, query);
+		fields = with_kind(round, *query, CALL_QUERY_COUNTS);
+		query->before = query_add(round, &fields);
 		if (query->before != NULL)
 			query->before->at_ns -= BEFORE_S * NS_PER_S;
 	}
@@ -192,9 +235,9 @@ add_target_queries(void *data, struct value row, struct arena *arena)
 {
 	struct round *round = data;
 	struct row_target target;
-	struct request_histogram h;
+	struct binding calls;
 	struct value all;
-	struct str key, histogram_rate = STR("");
+	struct str key;
 
 	row_target_read(row, &target);
 	namespace_add(round, region_key_scope(target.key));
@@ -202,24 +245,25 @@ add_target_queries(void *data, struct value row, struct arena *arena)
 	if (!value_defined(all))
 		return;
 	key = value_str(value_copy(round->arena, value_string(target.key)));
-	if (request_histogram_parse(target.spec.histogram, &h, NULL) == OK) {
-		bool sums_replicas = !request_histogram_is_proxy(h.name) &&
-		    scaling_spec_entry(&target.spec, STR(TICK_QUERY_RATE)).from ==
-			METRIC_FROM_AGENTS;
-
-		histogram_rate = str_from_c(request_histogram_rate(arena, &h, "_count"));
-		if (sums_replicas && !round->is_idle_poll)
-			all = value_object_with(arena, all, value_string_c(TICK_QUERY_COVERED),
-			    value_string_c(request_histogram_covered(arena, &h)));
-	}
-	all = value_copy(round->arena, all);
 	if (!round->is_idle_poll && target.spec.mode != ROW_OBSERVE &&
 	    counts_running_jobs(&target.spec))
 		avec_push(round->arena, &round->workers, key);
-	for (uint32_t i = 0; i < all.len; i++)
-		binding_add(round, key, value_str(all.pairs[i].key), value_str(all.pairs[i].val),
-		    scaling_spec_entry(&target.spec, value_str(all.pairs[i].key)), histogram_rate,
-		    target.desired == 0);
+	calls = bind_histogram(round, key, &target.spec);
+	for (uint32_t i = 0; i < all.len; i++) {
+		struct str name = value_str(all.pairs[i].key);
+		struct metric_entry entry = scaling_spec_entry(&target.spec, name);
+
+		if (entry.from == METRIC_FROM_QUERY)
+			binding_add(round, bind_own_query(round, key, entry, target.desired == 0),
+			    name);
+		else
+			binding_add(round, calls, name);
+	}
+	if (calls.query != NULL && call_source_sums_replicas(calls.query->source) &&
+	    scaling_spec_is_derived(&target.spec, STR(TICK_QUERY_RATE)) && !round->is_idle_poll)
+		binding_add(round, calls, STR(TICK_QUERY_COVERED));
+	if (round->on_tried != NULL)
+		round->calls = calls.query;
 }
 
 static void
@@ -259,4 +303,10 @@ round_collect_target(struct round *round, struct value row)
 {
 	add_target_queries(round, row, round->arena);
 	add_lookback_queries(round);
+	if (round->calls != NULL &&
+	    round->calls->source->histogram.dialect.exporter->route_labels != NULL) {
+		struct query fields = with_kind(round, *round->calls, CALL_QUERY_ROUTES);
+
+		round->routes = query_add(round, &fields);
+	}
 }

@@ -5,6 +5,7 @@
 #include "base/fair_queue.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/windows/promql_queries.h"
+#include "metrics/promql/call_rates.h"
 #include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 
@@ -46,9 +47,13 @@ struct query {
 	struct query *probe; /* its time probe, or NULL */
 	VEC(struct query *) dependents; /* of a time probe: the queries that wait for it */
 	bool is_probe, has_range;
+	const struct call_source *source; /* NULL unless it is the query of a histogram */
+	enum call_query_kind kind; /* of such a query */
 	const char *error; /* why it has no result; NULL if it succeeded */
 	enum promql_result outcome;
 	double number;
+	const struct call_rates *rates; /* the result of a histogram's query, or NULL */
+	struct value long_route; /* the result of a CALL_QUERY_ROUTES */
 	struct promql_times times; /* the result of a time probe */
 	struct http_call *call; /* NULL unless in flight */
 	struct promql_diagnosis *diagnosis; /* of an empty result in a trial, or NULL */
@@ -57,6 +62,7 @@ struct query {
 struct binding { /* binds a query to one metric of one target */
 	struct str key, name;
 	struct value if_empty;
+	double slo_ms; /* for a histogram's slow_rate */
 	struct query *query;
 	const char *error; /* why `query` is NULL */
 };
@@ -78,6 +84,7 @@ struct round {
 	bool done;
 	prometheus_tried_fn *on_tried; /* NULL in the round of a tick */
 	void *arg;
+	struct query *calls, *routes; /* those of the histogram of a trial, or NULL */
 	struct state_key scope; /* of the target of a trial */
 	LIST_ENTRY(round) link; /* among the trials */
 };

@@ -31,6 +31,7 @@ bool tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_
  *   gauge_lag_s    Its most outdated selector without a range is this old.
  *   omits_series   Some series were too late to be included.
  *   probe_failed   The time of its samples could not be read.
+ *   mostly_streams The rate has more streams than other calls, and the spec does not name them.
  *   if_empty       The result was empty, and is the value of `if_empty`. */
 #define TICK_QUERY_QUALITY "quality of the results"
 /* Among a target's query results, the number of instances that its histogram's rate covers. */

@@ -94,9 +94,6 @@ target_query_age(const struct target_ctx *d, struct value_pair query)
 	/* Such an offset compares the present with an earlier hour or day. */
 	if (timing.offset_s >= HOUR_S)
 		timing.offset_s = 0;
-	/* The long range of this query only lists the instances. */
-	if (str_eq_c(value_str(query.key), "scrapes_timed_out"))
-		timing.lookback_s = 0;
 	return (struct metric_age){
 		.age_s = (int64_t)MIN(MAX(value_to_double(lag), 0), INT32_MAX) + timing.offset_s,
 		.delay_s = timing.offset_s + timing.lookback_s,
@@ -357,11 +354,23 @@ check_result(struct survey *s, struct str name, struct status *status)
 		status->gap = "has series that are stale";
 		status->is_settling = is_complete(status->coverage) &&
 		    in->tick_ns - in->observed_since_ns < ENDED_SERIES_S * NS_PER_S;
+	} else if (value_defined(wire_get(quality, "mostly_streams")) &&
+	    s->d->object.target->spec.concurrency != 0) {
+		status->gap = "is mostly streams, whose work is unknown: set `dialect.streams`";
 	} else {
 		/* Once all replicas answer, their series only have to fill the range. */
 		status->is_settling = status->coverage.measured != 0 &&
 		    is_complete(instance_coverage(s, "scrapes_answered"));
 	}
+}
+
+/* A timer without buckets has no p99, and the default policy needs none. */
+static bool
+is_optional_p99(const struct survey *s, struct str name)
+{
+	return str_eq_c(name, "p99_latency_ms") &&
+	    scaling_spec_is_derived(&s->d->object.target->spec, name) &&
+	    !is_in_spec(s, find_builtin(name));
 }
 
 static void
@@ -377,7 +386,7 @@ add_queries(struct survey *s)
 		struct value result = results.tag == VALUE_STRING ?
 		    results :
 		    value_get(results, value_string(name));
-		bool expected = !is_excused(s, find_builtin(name));
+		bool expected = !is_excused(s, find_builtin(name)) && !is_optional_p99(s, name);
 
 		if (has_member(s->metrics, name)) {
 			status.state = STATE_FRESH;

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "api/wire/wire.h"
 #include "base/redact.h"
-#include "value/value.h"
 
 enum {
 	RESPONSE_DEPTH_MAX = 16,
@@ -38,16 +38,20 @@ promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out)
 	buf_printf(out, "&time=%lld.%03d", (long long)(ms / 1000), (int)(ms % 1000));
 }
 
-/* -- Responses -- */
-
-static struct value
-get_field(struct value object, const char *name)
+void
+promql_set_request(struct buf *url, struct http_call_options *request)
 {
-	const struct value *v = object.tag == VALUE_OBJECT ? value_object_get_c(object, name) :
-							     NULL;
+	request->url = buf_cstr(url);
+	request->body = (struct str){ 0 };
+	if (url->len > HTTP_URL_MAX) {
+		char *form = strrchr(url->data, '?');
 
-	return v == NULL ? VALUE_UNDEF : *v;
+		*form = '\0';
+		request->body = str_from_c(form + 1);
+	}
 }
+
+/* -- Responses -- */
 
 static bool
 is_text(struct value v, const char *text)
@@ -55,38 +59,54 @@ is_text(struct value v, const char *text)
 	return v.tag == VALUE_STRING && str_eq_c(value_str(v), text);
 }
 
-/* Parses [time, "value"]. The value is a string so that it can be NaN or Inf. */
+static bool
+parse_number(struct value v, double *ret)
+{
+	char text[NUMBER_MAX], *end;
+
+	if (v.tag != VALUE_STRING || v.len == 0 || v.len >= sizeof(text))
+		return false;
+	memcpy(text, v.text, v.len);
+	text[v.len] = '\0';
+	*ret = strtod(text, &end);
+	return *end == '\0';
+}
+
+double
+promql_number(struct value text)
+{
+	double number;
+
+	return parse_number(text, &number) ? number : (double)NAN;
+}
+
+struct value
+promql_sample_value(struct value sample)
+{
+	return sample.tag == VALUE_ARRAY && sample.len == 2 ? sample.items[1] : VALUE_UNDEF;
+}
+
 static enum promql_result
 read_sample(struct value sample, double *ret, char reason[PROMQL_REASON_MAX])
 {
-	char text[NUMBER_MAX], *end;
-	struct str s;
 	double number;
 
-	if (sample.tag != VALUE_ARRAY || sample.len != 2 || sample.items[1].tag != VALUE_STRING)
-		goto bad;
-	s = value_str(sample.items[1]);
-	if (s.len == 0 || s.len >= sizeof(text))
-		goto bad;
-	memcpy(text, s.p, s.len);
-	text[s.len] = '\0';
-	number = strtod(text, &end);
-	if (*end != '\0')
-		goto bad;
+	if (!parse_number(promql_sample_value(sample), &number)) {
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
+		    "the sample value is not a number"));
+		return PROMQL_FAILED;
+	}
 	if (!isfinite(number))
 		return PROMQL_NOTHING;
 	*ret = number;
 	return PROMQL_NUMBER;
-bad:
-	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, "the sample value is not a number"));
-	return PROMQL_FAILED;
 }
 
 static enum promql_result
 read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 {
-	struct value type = get_field(data, "resultType");
-	struct value result = get_field(data, "result");
+	struct value type = wire_get(data, "resultType");
+	struct value result = wire_get(data, "result");
 
 	if (is_text(type, "scalar"))
 		return read_sample(result, ret, reason);
@@ -98,7 +118,7 @@ read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 	if (result.len == 0)
 		return PROMQL_NOTHING;
 	if (result.len == 1)
-		return read_sample(get_field(result.items[0], "value"), ret, reason);
+		return read_sample(wire_get(result.items[0], "value"), ret, reason);
 	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
 	    "the query returned %u series: aggregate them, for example with sum()",
 	    (unsigned)result.len));
@@ -111,53 +131,71 @@ read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 static bool
 is_partial(struct value response)
 {
-	struct value warnings = get_field(response, "warnings");
+	struct value warnings = wire_get(response, "warnings");
 
 	for (uint32_t i = 0; warnings.tag == VALUE_ARRAY && i < warnings.len; i++)
 		if (warnings.items[i].tag == VALUE_STRING &&
 		    !str_starts_with(value_str(warnings.items[i]), STR("PromQL ")))
 			return true;
-	return get_field(response, "isPartial").tag == VALUE_TRUE;
+	return wire_get(response, "isPartial").tag == VALUE_TRUE;
+}
+
+/* Returns the `data` of a response in `arena`. `reason` is empty unless the query has failed. */
+static struct value
+read_response(struct arena *arena, unsigned status, struct str body, char reason[PROMQL_REASON_MAX])
+{
+	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
+	struct value response;
+	struct str error;
+
+	reason[0] = '\0';
+	if (value_from_json(arena, body, &limits, &response, NULL) != OK)
+		response = VALUE_UNDEF;
+	error = wire_str_or(response, "error", STR(""));
+	if (is_partial(response))
+		error = STR("the response is partial: see the server's warnings");
+	else if (is_text(wire_get(response, "status"), "success"))
+		return wire_get(response, "data");
+	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, STR_FMT,
+	    (int)MIN(error.len, (size_t)PROMQL_REASON_MAX), error.p));
+	if (reason[0] == '\0')
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
+		    "not a Prometheus response: HTTP status %u", status));
+	utf8_sanitize(reason);
+	return VALUE_UNDEF;
 }
 
 enum promql_result
 promql_read(unsigned status, struct str body, double *ret, char reason[PROMQL_REASON_MAX])
 {
-	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
-	enum promql_result outcome = PROMQL_FAILED;
 	struct arena *arena = arena_new();
-	struct value response, error;
+	struct value data = read_response(arena, status, body, reason);
+	enum promql_result outcome = reason[0] == '\0' ? read_data(data, ret, reason) :
+							 PROMQL_FAILED;
 
-	reason[0] = '\0';
-	if (value_from_json(arena, body, &limits, &response, NULL) != OK)
-		response = VALUE_UNDEF;
-	error = get_field(response, "error");
-	if (is_partial(response))
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
-		    "the response is partial: see the server's warnings"));
-	else if (is_text(get_field(response, "status"), "success"))
-		outcome = read_data(get_field(response, "data"), ret, reason);
-	else if (error.tag == VALUE_STRING)
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, STR_FMT,
-		    (int)MIN(value_str(error).len, (size_t)PROMQL_REASON_MAX), value_str(error).p));
-	if (outcome == PROMQL_FAILED && reason[0] == '\0')
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
-		    "not a Prometheus response: HTTP status %u", status));
-	utf8_sanitize(reason);
 	arena_free(arena);
 	return outcome;
 }
 
-/* Returns the array of a response's series, or undefined. */
+struct value
+promql_read_vector(struct arena *arena, unsigned status, struct str body,
+    char reason[PROMQL_REASON_MAX])
+{
+	struct value series = wire_get(read_response(arena, status, body, reason), "result");
+
+	if (series.tag == VALUE_ARRAY)
+		return series;
+	if (reason[0] == '\0')
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, "the query returned no vector"));
+	return VALUE_UNDEF;
+}
+
 static struct value
 read_series(struct arena *arena, struct str body)
 {
-	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
-	struct value response;
+	char ignored[PROMQL_REASON_MAX];
 
-	if (value_from_json(arena, body, &limits, &response, NULL) != OK || is_partial(response))
-		return VALUE_UNDEF;
-	return get_field(get_field(response, "data"), "result");
+	return promql_read_vector(arena, 200, body, ignored);
 }
 
 struct promql_times
@@ -170,14 +208,14 @@ promql_read_times(struct str body)
 	double time;
 
 	for (uint32_t i = 0; all.tag == VALUE_ARRAY && i < all.len; i++) {
-		struct value labels = get_field(all.items[i], "metric");
+		struct value labels = wire_get(all.items[i], "metric");
 
-		if (read_sample(get_field(all.items[i], "value"), &time, reason) != PROMQL_NUMBER)
+		if (read_sample(wire_get(all.items[i], "value"), &time, reason) != PROMQL_NUMBER)
 			continue;
 		times.newest = fmax(times.newest, time);
-		if (value_defined(get_field(labels, "complete")))
+		if (value_defined(wire_get(labels, "complete")))
 			times.complete = fmin(times.complete, time);
-		if (value_defined(get_field(labels, "gauge")))
+		if (value_defined(wire_get(labels, "gauge")))
 			times.oldest_gauge = fmin(times.oldest_gauge, time);
 	}
 	arena_free(arena);
@@ -187,7 +225,7 @@ promql_read_times(struct str body)
 static const char *
 get_label(struct arena *arena, struct value series, const char *name)
 {
-	struct value label = get_field(get_field(series, "metric"), name);
+	struct value label = wire_get(wire_get(series, "metric"), name);
 	struct str text = label.tag == VALUE_STRING ? value_str(label) : STR("(none)");
 	char *copy = arena_strndup(arena, text.p, MIN(text.len, (size_t)PROMQL_REASON_MAX));
 

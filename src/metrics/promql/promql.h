@@ -2,7 +2,8 @@
  * I/O and are thread-safe. */
 #pragma once
 
-#include "base/base.h"
+#include "net/http/client.h"
+#include "value/value.h"
 
 enum { PROMQL_REASON_MAX = 200, PROMQL_INSTANCES_MAX = 3 };
 
@@ -18,11 +19,24 @@ const char *promql_result_name(enum promql_result result);
 /* Appends the URL that evaluates `query` at `time_ns`. `base` is the server's
  * URL without a trailing slash. */
 void promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out);
+/* Sets the URL and the body of `request`, which then borrow from a `url` of promql_url(). Some
+ * proxies allow only GET, so only a long query is posted as a form. */
+void promql_set_request(struct buf *url, struct http_call_options *request);
+
 /* Parses a response with the HTTP `status`. Writes `*ret` only for
  * PROMQL_NUMBER. `reason` describes PROMQL_MANY and PROMQL_FAILED, and is
  * otherwise empty. */
 enum promql_result promql_read(unsigned status, struct str body, double *ret,
     char reason[PROMQL_REASON_MAX]);
+
+/* Returns the array of a response's series, which is in `arena` and borrows from `body`. If the
+ * query has failed, returns undefined and writes `reason`, which is otherwise empty. */
+struct value promql_read_vector(struct arena *arena, unsigned status, struct str body,
+    char reason[PROMQL_REASON_MAX]);
+/* Returns the second member of [time, value], or undefined. */
+struct value promql_sample_value(struct value sample);
+/* Returns the number in a string, which is how the API writes numbers, or NAN. */
+double promql_number(struct value text);
 
 /* The times of a query's samples, in Unix seconds. Each is NAN if there is no such sample. */
 struct promql_times {

@@ -7,6 +7,7 @@ peers_tests = \
 	tests/integration/peers/test_opa_go_client.py \
 	tests/integration/peers/test_workers.py \
 	tests/integration/peers/test_proxies.py \
+	tests/integration/peers/test_exporters.py \
 	tests/integration/peers/test_partial_metrics.py \
 	tests/integration/peers/test_haproxy_tutorial.py \
 	tests/integration/peers/test_plugin_conformance.py \

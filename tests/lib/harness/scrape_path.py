@@ -16,7 +16,7 @@ WRITE_HEADERS = {"Content-Type": "application/x-protobuf", "Content-Encoding": "
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def start_prometheus(config, folder, log, port):
+def start_prometheus(config, folder, log, port, *flags):
     """Starts a Prometheus that also accepts remote writes, and returns its process."""
     argv = [
         "prometheus",
@@ -24,6 +24,7 @@ def start_prometheus(config, folder, log, port):
         f"--storage.tsdb.path={folder}",
         f"--web.listen-address=127.0.0.1:{port}",
         "--web.enable-remote-write-receiver",
+        *flags,
     ]
     process = Process("prometheus", argv, log).start()
     wait_until(lambda: http_get(port, "/-/ready")[0] == 200, 60, process.log_text)

@@ -98,6 +98,44 @@ spec:
                   maxLength: 253
                   pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
                 maxItems: 32
+              dialect:
+                type: object
+                description: 'how to read `histogram` or a scraped request_rate, where that differs from `regent help exporters`'
+                properties:
+                  counter:
+                    type: string
+                    description: 'counter with the statuses that the histogram lacks, as NAME or NAME{LABELS}'
+                  failures:
+                    type: object
+                    description: 'labels of failed calls, such as `{result: error|timeout}`'
+                    additionalProperties: {type: string}
+                    maxProperties: 8
+                    minProperties: 0
+                  healthChecks:
+                    type: object
+                    description: 'labels of health checks, which are not counted'
+                    additionalProperties: {type: string}
+                    maxProperties: 8
+                    minProperties: 0
+                  outgoing:
+                    type: object
+                    description: 'labels of calls to other services, which are not counted'
+                    additionalProperties: {type: string}
+                    maxProperties: 8
+                    minProperties: 0
+                  proxy:
+                    type: boolean
+                    description: 'the exporter is in front of the service, not in each replica'
+                  streams:
+                    type: object
+                    description: labels of calls whose duration is no latency
+                    additionalProperties: {type: string}
+                    maxProperties: 8
+                    minProperties: 0
+                  unit:
+                    type: string
+                    description: unit of the durations
+                    enum: [s, ms, us, ns]
               group:
                 type: object
                 description: budget shared with other targets of the namespace
@@ -124,7 +162,7 @@ spec:
                 required: [name, max]
               histogram:
                 type: string
-                description: 'Prometheus histogram of request durations, as NAME{LABELS}; it supplies request_rate, error_rate and p99_latency_ms'
+                description: 'Prometheus histogram or timer of request durations, as NAME{LABELS}; it supplies the rate, the errors and the latency'
               hookTimeout:
                 type: string
                 description: 'timeout of the scale hook (default: 30s)'

@@ -1,45 +1,100 @@
-/* Tests the selection of buckets in the query for slow calls. */
-#include <regex.h>
-#include <stdlib.h>
-
+/* Tests the forms of a histogram's selector, and the dialect that follows from it. */
 #include "api/row/request_histogram.h"
 #include "unit/harness.h"
 
-static void
-check_buckets(const char *name, double per_ms, double limit_ms, const char *const *bounds)
+static struct arena *arena;
+
+static int
+setup(void **state)
 {
-	struct arena *arena = arena_new();
-	struct request_histogram h;
-	const char *le;
-	regex_t regex;
-
-	assert_int_equal(request_histogram_parse(str_from_c(name), &h, NULL), OK);
-	le = strstr(request_histogram_slow(arena, &h, limit_ms), "le=~\"") + strlen("le=~\"");
-	le = arena_printf(arena, "^(%.*s)$", (int)strcspn(le, "\""), le);
-	assert_int_equal(regcomp(&regex, le, REG_EXTENDED | REG_NOSUB), 0);
-	for (; *bounds != NULL; bounds++) {
-		bool is_at_least = strtod(*bounds, NULL) / per_ms >= limit_ms - 1e-9;
-
-		if ((regexec(&regex, *bounds, 0, NULL, 0) == 0) != is_at_least)
-			fail_msg("bound %s, limit %g ms: %s", *bounds, limit_ms, le);
-	}
-	regfree(&regex);
-	arena_free(arena);
+	UNUSED(state);
+	arena = arena_new();
+	return 0;
 }
 
-TEST(slow_calls_are_counted_from_the_first_bound_that_is_not_below_the_slo)
+static int
+teardown(void **state)
 {
-	static const double limits_ms[] = { 0.5, 5, 99, 100, 250, 500, 999, 1000, 1050, 1200, 10000,
-		35000 };
-	static const char *const bounds[] = { "0", "0.0005", "0.005", "0.099", "0.1", "0.25", "0.3",
-		"0.499", "0.5", "0.536870911", "1", "1.0", "1.05", "1.2", "5", "9.9", "10", "10.0",
-		"35", "100", "250.0", "1000", "60000", "+Inf", NULL };
-	static const char *const large[] = { "500000", "1e+06", "1e+08", "2.5e+08", "5e+08",
-		"1e+09", "+Inf", NULL };
+	UNUSED(state);
+	arena_free(arena);
+	return 0;
+}
 
-	for (size_t i = 0; i < ARRAY_LEN(limits_ms); i++) {
-		check_buckets("calls_seconds", 1e-3, limits_ms[i], bounds);
-		check_buckets("calls_milliseconds", 1, limits_ms[i], bounds);
+TEST_FIXTURE(setup, teardown);
+
+static struct request_histogram
+parse(const char *selector)
+{
+	struct request_histogram h;
+
+	assert_int_equal(request_histogram_parse(str_from_c(selector), &h, NULL), OK);
+	return h;
+}
+
+static struct value
+json(const char *text)
+{
+	struct value v;
+
+	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &v, NULL),
+	    OK);
+	return v;
+}
+
+static enum series_class
+classify(const char *selector, const char *stated, const char *labels)
+{
+	struct request_histogram h = parse(selector);
+	struct dialect dialect = request_histogram_dialect(arena, &h, json(stated));
+
+	return dialect_classify(&dialect, json(labels));
+}
+
+TEST(each_form_of_a_dotted_name_gives_the_same_selector)
+{
+	static const char *const forms[] = { "a.b{job='x'}[2m]", "{\"a.b\",job='x'}[2m]",
+		"{__name__=\"a.b_bucket\",job='x'}[2m]" };
+
+	for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
+		struct request_histogram h = parse(forms[i]);
+
+		assert_string_equal(request_histogram_format(arena, &h, ""),
+		    "{\"a.b\",job='x'}[2m]");
 	}
-	check_buckets("calls_nanoseconds", 1e6, 250, large);
+}
+
+TEST(only_an_equality_overrides_an_exclusion)
+{
+	const char *labels = "{\"reporter\": \"source\"}";
+
+	assert_int_equal(classify("istio_x", "{}", labels), SERIES_OUTGOING);
+	assert_int_equal(classify("istio_x{a=',', reporter='source'}", "{}", labels),
+	    SERIES_SUCCESS);
+	assert_int_equal(classify("istio_x{reporter=~'.+'}", "{}", labels), SERIES_OUTGOING);
+	assert_int_equal(classify("istio_x{a='\\',reporter=b'}", "{}", labels), SERIES_OUTGOING);
+}
+
+TEST(stated_fact_replaces_only_the_same_fact)
+{
+	const char *stated = "{\"failures\": {\"code\": \"429\"}}";
+
+	assert_int_equal(classify("x", stated, "{\"code\": \"429\"}"), SERIES_FAILURE);
+	assert_int_equal(classify("x", stated, "{\"code\": \"500\"}"), SERIES_SUCCESS);
+	assert_int_equal(classify("x", stated, "{\"code\": \"101\"}"), SERIES_STREAM);
+}
+
+TEST(short_codes_are_not_http_failures)
+{
+	assert_int_equal(classify("x", "{}", "{\"code\": \"5\"}"), SERIES_SUCCESS);
+	assert_int_equal(classify("x", "{}", "{\"response_code\": \"0\"}"), SERIES_SUCCESS);
+}
+
+TEST(condition_that_would_never_match_is_refused)
+{
+	static const char *const invalid[] = { "{\"code\": \"5..\"}", "{\"path\": \"/a/.*\"}",
+		"{\"code\": \"\"}", "{\"code\": \"500|\"}", "{\"a b\": \"1\"}", "{\"a)\": \"1\"}" };
+
+	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
+		assert_int_equal(dialect_check_conditions(json(invalid[i]), NULL), ERR_INVAL);
+	assert_int_equal(dialect_check_conditions(json("{\"a.b\": \"5*|/a.php\"}"), NULL), OK);
 }

@@ -510,6 +510,25 @@ decide_queried(struct fixture *w, int rate, int lag_s, int covered, int ready)
 	return w->result.desired;
 }
 
+TEST(timer_without_a_p99_allows_scale_in)
+{
+	struct fixture w;
+
+	fixture_init(&w, SCALING "desired_replicas := 4", "{}",
+	    ROW("8", ", \"histogram\": \"calls\""));
+	w.tick.queried = fixture_json(&w,
+	    "{\"" KEY "\": {\"request_rate\": 40, \"" TICK_QUERY_RATE_BEFORE "\": 40, "
+	    "\"error_rate\": 0, \"mean_latency_ms\": 100, \"p99_latency_ms\": null}}");
+	for (int s = 0; s <= 400; s += 10) {
+		w.observed = (struct pipeline_observed){
+			.known = true, .replicas = 8, .at_ns = w.tick.tick_ns
+		};
+		fixture_target(&w);
+	}
+	assert_true(w.result.desired < 8);
+	fixture_fini(&w);
+}
+
 TEST(rare_failed_scrapes_do_not_restart_stabilization)
 {
 	struct fixture w;

@@ -1,0 +1,264 @@
+/* Looks up an exporter in dialects.def, and classifies series by their labels. */
+#include "api/row/dialect.h"
+
+#include <ctype.h>
+
+#include "api/wire/wire.h"
+
+enum { CONDITION_BYTES_MAX = 200 }; /* Of a label or a pattern. A query repeats each six times. */
+
+/* clang-format off */
+#define WHEN(kind, ...) \
+	.conditions[SERIES_##kind] = (const struct label_condition[]){ __VA_ARGS__, { NULL } }
+#define LABELS(...) (const char *const[]){ __VA_ARGS__, NULL }
+/* clang-format on */
+#include "api/row/dialects.def"
+
+static const char *const class_fields[] = {
+#define X(id, field) [SERIES_##id] = #field,
+	SERIES_CLASSES(X)
+#undef X
+};
+
+static const struct unit {
+	const char *name;
+	const char *metrics; /* A pattern for the names that state this unit. */
+	double ms;
+} units[] = {
+	{ "s", "*_seconds", 1e3 },
+	{ "ms", "*_milliseconds|*_millis|*_ms", 1 },
+	{ "us", "*_microseconds|*_micros|*_us", 1e-3 },
+	{ "ns", "*_nanoseconds|*_nanos|*_ns", 1e-6 },
+};
+
+/* Patterns */
+
+enum text_kind { TEXT_NAME, TEXT_VALUE };
+
+static char
+fold(char c, enum text_kind kind)
+{
+	return kind == TEXT_NAME && c == '.' ? '_' : c;
+}
+
+/* Backtracks only to the last star, so it takes at most pattern.len * text.len steps. */
+static bool
+alternative_matches(struct str pattern, struct str text, enum text_kind kind)
+{
+	size_t p = 0, t = 0, after_star = 0, star_end = 0;
+
+	while (p < pattern.len || t < text.len) {
+		if (p < pattern.len && pattern.p[p] == '*') {
+			after_star = ++p;
+			star_end = t;
+		} else if (p < pattern.len && t < text.len &&
+		    (pattern.p[p] == '?' || fold(pattern.p[p], kind) == fold(text.p[t], kind))) {
+			p++;
+			t++;
+		} else if (after_star != 0 && star_end < text.len) {
+			p = after_star;
+			t = ++star_end;
+		} else {
+			return false;
+		}
+	}
+	return true;
+}
+
+static bool
+matches(const char *pattern, struct str text, enum text_kind kind)
+{
+	for (;;) {
+		size_t len = strcspn(pattern, "|");
+
+		if (alternative_matches(str_from(pattern, len), text, kind))
+			return true;
+		if (pattern[len] == '\0')
+			return false;
+		pattern += len + 1;
+	}
+}
+
+/* The facts about a metric */
+
+const struct exporter *
+exporter_find(struct str metric)
+{
+	const struct exporter *exporter = exporters;
+
+	while (!matches(exporter->metrics, metric, TEXT_NAME))
+		exporter++;
+	return exporter;
+}
+
+/* A stated unit precedes the one in the name, which precedes the exporter's. */
+static double
+find_unit_ms(const struct exporter *exporter, struct str metric, struct value stated)
+{
+	struct str name = str_from_c(exporter->unit != NULL ? exporter->unit : units[0].name);
+
+	for (size_t i = 0; i < ARRAY_LEN(units); i++)
+		if (matches(units[i].metrics, metric, TEXT_NAME))
+			name = str_from_c(units[i].name);
+	name = wire_str_or(stated, "unit", name);
+	for (size_t i = 0; i < ARRAY_LEN(units); i++)
+		if (str_eq_c(name, units[i].name))
+			return units[i].ms;
+	return units[0].ms;
+}
+
+bool
+dialect_is_proxy(struct str metric, struct value stated)
+{
+	return wire_bool_or(stated, "proxy", exporter_find(metric)->is_proxy);
+}
+
+static void
+add_listed(struct arena *arena, struct dialect *dialect, enum series_class kind,
+    const struct exporter *exporter)
+{
+	for (const struct label_condition *c = exporter->conditions[kind];
+	     c != NULL && c->label != NULL; c++)
+		avec_push(arena, &dialect->conditions[kind], *c);
+}
+
+static void
+add_stated(struct arena *arena, struct dialect *dialect, enum series_class kind,
+    struct value conditions)
+{
+	for (uint32_t i = 0; i < conditions.len; i++) {
+		struct label_condition condition = {
+			str_copy(arena, value_str(conditions.pairs[i].key)).p,
+			str_copy(arena, value_str(conditions.pairs[i].val)).p,
+		};
+
+		avec_push(arena, &dialect->conditions[kind], condition);
+	}
+}
+
+struct dialect
+dialect_get(struct arena *arena, struct str metric, struct value stated)
+{
+	const struct exporter *exporter = exporter_find(metric);
+	struct dialect dialect = { .exporter = exporter,
+		.unit_ms = find_unit_ms(exporter, metric, stated),
+		.is_proxy = dialect_is_proxy(metric, stated) };
+
+	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++) {
+		struct value conditions = wire_get(stated, class_fields[kind]);
+
+		if (conditions.tag == VALUE_OBJECT) {
+			add_stated(arena, &dialect, kind, conditions);
+		} else {
+			add_listed(arena, &dialect, kind, exporter);
+			add_listed(arena, &dialect, kind, &exporter_conventions);
+		}
+	}
+	return dialect;
+}
+
+void
+dialect_select(struct dialect *dialect, struct str label)
+{
+	for (enum series_class kind = 0; kind < SERIES_FAILURE; kind++) {
+		struct label_condition *conditions = dialect->conditions[kind].items;
+		size_t kept = 0;
+
+		for (size_t i = 0; i < dialect->conditions[kind].n; i++)
+			if (!matches(conditions[i].label, label, TEXT_NAME))
+				conditions[kept++] = conditions[i];
+		dialect->conditions[kind].n = kept;
+	}
+}
+
+/* Classifying a series */
+
+const struct value_pair *
+dialect_find_label(struct value labels, const char *name)
+{
+	size_t len = strlen(name);
+
+	for (uint32_t i = 0; labels.tag == VALUE_OBJECT && i < labels.len; i++) {
+		const struct value_pair *label = &labels.pairs[i];
+
+		if (label->key.len == len && label->val.tag == VALUE_STRING &&
+		    label->val.len != 0 && matches(name, value_str(label->key), TEXT_NAME))
+			return label;
+	}
+	return NULL;
+}
+
+enum series_class
+dialect_classify(const struct dialect *dialect, struct value labels)
+{
+	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++) {
+		for (size_t i = 0; i < dialect->conditions[kind].n; i++) {
+			const struct label_condition *c = &dialect->conditions[kind].items[i];
+			const struct value_pair *label = dialect_find_label(labels, c->label);
+
+			if (label != NULL && matches(c->pattern, value_str(label->val), TEXT_VALUE))
+				return kind;
+		}
+	}
+	return SERIES_SUCCESS;
+}
+
+bool
+dialect_has_status(const struct dialect *dialect, struct value labels)
+{
+	for (size_t i = 0; i < dialect->conditions[SERIES_FAILURE].n; i++)
+		if (dialect_find_label(labels,
+			dialect->conditions[SERIES_FAILURE].items[i].label) != NULL)
+			return true;
+	return false;
+}
+
+/* Validation */
+
+static bool
+is_label_name(struct str name)
+{
+	for (size_t i = 0; i < name.len; i++)
+		if (!isalnum((unsigned char)name.p[i]) && fold(name.p[i], TEXT_NAME) != '_')
+			return false;
+	return name.len != 0 && name.len <= CONDITION_BYTES_MAX &&
+	    !isdigit((unsigned char)name.p[0]);
+}
+
+/* Returns why a pattern is invalid, or NULL. A regular expression would silently match nothing. */
+static const char *
+pattern_problem(struct str pattern)
+{
+	static const char *const regex_signs[] = { "..", ".*", ".+", "\\", "[0-9]", "^" };
+
+	if (pattern.len == 0 || pattern.len > CONDITION_BYTES_MAX)
+		return "must have 1 to 200 bytes";
+	if (pattern.p[0] == '|' || str_ends_with(pattern, STR("|")) ||
+	    str_find(pattern, STR("||"), 0) >= 0)
+		return "has an empty alternative";
+	if (str_find(pattern, STR("**"), 0) >= 0 || memchr(pattern.p, '\0', pattern.len) != NULL)
+		return "has two stars in a row, or a NUL";
+	for (size_t i = 0; i < ARRAY_LEN(regex_signs); i++)
+		if (str_find(pattern, str_from_c(regex_signs[i]), 0) >= 0)
+			return "looks like a regular expression";
+	return NULL;
+}
+
+enum err
+dialect_check_conditions(struct value conditions, struct diag *diag)
+{
+	for (uint32_t i = 0; i < conditions.len; i++) {
+		struct str label = value_str(conditions.pairs[i].key);
+		const char *problem = pattern_problem(value_str(conditions.pairs[i].val));
+
+		if (!is_label_name(label))
+			return err_set(diag, ERR_INVAL,
+			    "\"" STR_FMT "\" is not the name of a label", STR_ARG(label));
+		if (problem != NULL)
+			return err_set(diag, ERR_INVAL,
+			    STR_FMT ": the pattern %s; write alternatives such as `5*|timeout`, "
+				    "with * for any text and ? for one character",
+			    STR_ARG(label), problem);
+	}
+	return OK;
+}

@@ -1,0 +1,85 @@
+/* The dialects of request metrics: how each exporter labels failures, streams, health checks and
+ * outgoing calls. dialects.def has the table, and a user can state the same facts in a `dialect`.
+ *
+ * A pattern is a list of alternatives such as "5??|499", in which `*` stands for any text and `?`
+ * for one byte. In the names of metrics and labels, a dot equals an underscore, because
+ * OpenTelemetry's names reach Regent in both forms. All functions are thread-safe. */
+#pragma once
+
+#include "value/value.h"
+
+/* X(ID, field of a `dialect`), in order of precedence. */
+#define SERIES_CLASSES(X) \
+	X(OUTGOING, outgoing) /* Not a call to the service. */ \
+	X(HEALTH_CHECK, health_checks) /* Not a call, but a sign that the exporter works. */ \
+	X(STREAM, streams) /* A successful call whose duration is a lifetime, not a latency. */ \
+	X(FAILURE, failures)
+
+enum series_class {
+#define X(id, field) SERIES_##id,
+	SERIES_CLASSES(X)
+#undef X
+	    SERIES_SUCCESS, /* A series that meets no condition. */
+};
+
+/* A series meets the condition if it has the label, with a value that matches the pattern. */
+struct label_condition {
+	const char *label, *pattern;
+};
+
+/* A row of dialects.def. Each list ends with a NULL name, and is itself NULL if it is empty. */
+struct exporter {
+	const char *title;
+	const char *metrics; /* A pattern for its names, without _bucket, _count and _sum. */
+	const char *unit; /* Of durations, if their name states none; NULL means seconds. */
+	bool is_proxy; /* It measures in front of the service, and so sees the calls that wait. */
+	const struct label_condition *conditions[SERIES_SUCCESS];
+	const char *const *route_labels;
+	const char *histogram; /* The metric that `counter` completes, and that `init` proposes. */
+	const char *counter; /* Has the outcomes that the histogram lacks; may be NULL. */
+
+	/* How `regent init` finds the services behind a proxy. */
+	const char *const *service_labels; /* The first one that a series has names the service. */
+	const char *namespace_label;
+	const char *hop_label; /* Each of its values counts the same call again. */
+	bool lists_dependencies; /* An upstream that nothing else knows may be a third party. */
+};
+
+/* The table, which ends with a NULL title. Its last row matches every metric. */
+extern const struct exporter exporters[];
+
+/* The conditions that hold for all exporters, in addition to their own. */
+extern const struct exporter exporter_conventions;
+
+/* Returns the first row that matches the name of a metric. */
+const struct exporter *exporter_find(struct str metric);
+
+/* The facts about one metric: those of its exporter, except for those that the user has stated. */
+struct dialect {
+	const struct exporter *exporter;
+	VEC(struct label_condition) conditions[SERIES_SUCCESS]; /* Meeting one of them suffices. */
+	double unit_ms; /* The milliseconds in one unit of a duration. */
+	bool is_proxy;
+};
+
+/* Returns the dialect of a metric, in `arena`. `stated` is a valid `dialect`, or undefined. */
+struct dialect dialect_get(struct arena *arena, struct str metric, struct value stated);
+
+/* Returns what dialect_get() would in `is_proxy`, and allocates nothing. */
+bool dialect_is_proxy(struct str metric, struct value stated);
+
+/* Makes the series count as calls whatever value `label` has. Call it if the user has selected one
+ * value of that label, as in {reporter="source"}, which the dialect might exclude entirely. */
+void dialect_select(struct dialect *dialect, struct str label);
+
+/* Returns the class of a series. `labels` is an object of strings. */
+enum series_class dialect_classify(const struct dialect *dialect, struct value labels);
+
+/* Returns true if one of a series' labels could show a failure. */
+bool dialect_has_status(const struct dialect *dialect, struct value labels);
+
+/* Returns the member of `labels` with this name in either form, or NULL without a value. */
+const struct value_pair *dialect_find_label(struct value labels, const char *name);
+
+/* Checks the conditions of one class in a `dialect`. Returns ERR_INVAL. */
+MUST_CHECK enum err dialect_check_conditions(struct value conditions, struct diag *diag);

@@ -1,0 +1,94 @@
+/* The checks of regent doctor on what a target's `histogram` can measure. */
+#include <math.h>
+
+#include "api/row/request_histogram.h"
+#include "api/row/scaling_spec.h"
+#include "cli/doctor/internal.h"
+
+static void
+check_slo(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
+    struct value boundaries)
+{
+	static const char remedy[] =
+	    "Set slo.p99_latency to a boundary, or add a bucket to the histogram.";
+	double slo_ms, budget, below_ms = 0;
+
+	if (!scaling_spec_slo(spec, &slo_ms, &budget) || boundaries.tag != VALUE_ARRAY ||
+	    boundaries.len == 0)
+		return;
+	slo_ms = floor(slo_ms);
+	for (uint32_t i = 0; i < boundaries.len; i++) {
+		double ms = value_to_double(boundaries.items[i]);
+
+		if (ms > slo_ms)
+			doctor_add(doctor, SECTION_METRIC, CHECK_WARN, remedy,
+			    STR_FMT ": its SLO of %.0f ms is between the bucket boundaries %.0f ms "
+				    "and %.0f ms, and is checked at the higher one",
+			    STR_ARG(key), slo_ms, below_ms, ms);
+		if (ms >= slo_ms)
+			return;
+		below_ms = ms;
+	}
+	doctor_add(doctor, SECTION_METRIC, CHECK_WARN, remedy,
+	    STR_FMT ": its SLO of %.0f ms is above the highest bucket boundary, %.0f ms, so it "
+		    "cannot be checked",
+	    STR_ARG(key), slo_ms, below_ms);
+}
+
+/* Returns the selector of `h` without a route. */
+static const char *
+selector_without(struct arena *arena, const struct request_histogram *h, struct value route)
+{
+	struct str label = wire_str_or(route, "label", STR(""));
+	const char *quote = str_is_identifier(label) ? "" : "\"";
+	struct buf matcher = { 0 };
+
+	buf_printf(&matcher, "%s" STR_FMT "%s!=", quote, STR_ARG(label), quote);
+	value_to_json(value_string(wire_str_or(route, "name", STR(""))), JSON_COMPACT, &matcher);
+	buf_add_byte(&matcher, ',');
+	return request_histogram_format(arena, h, buf_move(arena, &matcher).p);
+}
+
+static void
+check_routes(struct doctor *doctor, struct str key, const struct request_histogram *h,
+    struct value route)
+{
+	if (route.tag == VALUE_STRING)
+		doctor_ok(doctor, SECTION_METRIC,
+		    STR_FMT ": its routes were not checked for long polls: " STR_FMT, STR_ARG(key),
+		    STR_ARG(value_str(route)));
+	if (route.tag != VALUE_OBJECT)
+		return;
+	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+	    arena_printf(doctor->arena,
+		"If it is a long poll or a stream that occupies no worker, set `histogram` to %s",
+		selector_without(doctor->arena, h, route)),
+	    STR_FMT ": the route " STR_FMT " takes %.0f%% of the time, with %.2g%% of the calls at "
+		    "%.0f s each",
+	    STR_ARG(key), STR_ARG(wire_str_or(route, "name", STR(""))),
+	    100 * value_to_double(wire_get(route, "time_share")),
+	    100 * value_to_double(wire_get(route, "call_share")),
+	    value_to_double(wire_get(route, "mean_ms")) / 1000);
+	vec_last(&doctor->checks).cause =
+	    "Regent counts that time as work, and adds replicas for it.";
+}
+
+void
+doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
+    struct value results)
+{
+	struct value details = wire_get(results, HISTOGRAM_DETAILS);
+	struct request_histogram h;
+
+	if (request_histogram_parse(spec->histogram, &h, NULL) != OK)
+		return;
+	if (wire_bool_or(details, "lacks_status", false) &&
+	    scaling_spec_is_derived(spec, STR("error_rate")))
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+		    "Name the label in `dialect.failures`, or a counter that has one in "
+		    "`dialect.counter`; see regent help exporters.",
+		    STR_FMT ": its histogram has no status label, so no call counts as failed",
+		    STR_ARG(key));
+	check_slo(doctor, key, spec, wire_get(details, "boundaries_ms"));
+	check_routes(doctor, key, &h, wire_get(details, "long_route"));
+}

@@ -1,0 +1,76 @@
+/* Builds the one PromQL query that describes the calls of a target.
+ *
+ * The query is a union of parts, which a label tells apart. For example, CALL_PART_COUNT is
+ *
+ *   sum by (code) (rate(http_request_duration_seconds_count{path!~"/health",job="web"}[1m]))
+ *
+ * Prometheus only filters and sums, and call_rates.h computes the rest. Routes are too many to
+ * group by, so matchers remove the health checks and the outgoing calls. The query uses no function
+ * for native histograms, which older servers would refuse. Nothing here does I/O. */
+#pragma once
+
+#include "api/row/request_histogram.h"
+
+#define CALL_PART_LABEL "regent_part"
+
+/* The value of CALL_PART_LABEL. A native histogram has no such label. It counts as CALL_PART_COUNT,
+ * and brings its own sum and buckets. */
+enum call_part {
+	CALL_PART_COUNT, /* Calls per second, by the labels of failures and streams. */
+	CALL_PART_SUM, /* Their time per second, by the same labels. */
+	CALL_PART_BUCKETS, /* Calls per second without the streams, by `le`. */
+	CALL_PART_COUNTER, /* The counter's calls per second, by the same labels as the count. */
+	CALL_PART_LIVE, /* Present if the histogram has a rate, and is still being scraped. */
+	CALL_PART_LIVE_COUNTER,
+	CALL_PART_ANSWERED, /* The instances whose last scrape gave the histogram. */
+	CALL_PART_COVERED, /* The instances whose calls the rate includes in full. */
+	CALL_PART_TIMED_OUT, /* The instances whose last scrape timed out. */
+	CALL_PART_NOT_NATIVE, /* Numbers in the place of native histograms; it has no label. */
+	CALL_PART__COUNT,
+};
+
+struct call_metric {
+	struct request_histogram selector;
+	struct dialect dialect;
+	bool is_counter;
+};
+
+/* The metrics that describe a target's calls. */
+struct call_source {
+	struct call_metric histogram;
+	struct call_metric counter; /* Has the outcomes; its name is empty if there is none. */
+	bool needs_counter; /* The user has named it, so the histogram does not stand in for it. */
+	bool has_stated_streams;
+};
+
+/* Returns the source for a histogram and a valid or undefined `dialect`. It is allocated in
+ * `arena`, and borrows from both. */
+struct call_source *call_source_new(struct arena *arena, const struct request_histogram *histogram,
+    struct value stated);
+
+/* Returns true if the request rate is a sum over the replicas' own series. */
+bool call_source_sums_replicas(const struct call_source *source);
+
+/* Returns the selector of NAME + `suffix` in `arena`, without the classes up to `last_excluded`. */
+const char *call_series(struct arena *arena, const struct call_metric *metric, const char *suffix,
+    enum series_class last_excluded);
+
+/* Returns the labels that tell streams, failures and successes apart, as a list in `arena`. */
+const char *call_outcome_labels(struct arena *arena, const struct call_metric *metric);
+
+enum call_query_kind {
+	CALL_QUERY_COUNTS, /* The parts that give the rate and the errors. */
+	CALL_QUERY_LATENCIES, /* Also the sum and the buckets. */
+	CALL_QUERY_ALL, /* Also the numbers of instances. */
+	CALL_QUERY_ROUTES, /* The count and the sum by route, without the streams. */
+};
+
+/* Returns a query, in `arena`. CALL_QUERY_ROUTES needs an exporter that has `route_labels`. */
+const char *call_query(struct arena *arena, const struct call_source *source,
+    enum call_query_kind kind);
+
+/* Returns PromQL in `arena` with the selectors without which a classic histogram gives no rate. */
+const char *call_query_required(struct arena *arena, const struct call_source *source);
+
+/* Returns PromQL in `arena` with the selectors whose samples determine the age of the result. */
+const char *call_query_timed(struct arena *arena, const struct call_source *source);

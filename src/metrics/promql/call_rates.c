@@ -1,0 +1,375 @@
+/* Sums the parts of a call query by the class of their series, and derives the latencies. */
+#include "metrics/promql/call_rates.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#include "api/wire/wire.h"
+#include "metrics/promql/promql.h"
+
+enum {
+	/* A boundary of both Envoy's and Kong's histogram, and twice Envoy's default timeout. */
+	UNLABELED_STREAM_MS = 30000,
+	LONG_ROUTE_MS = 5000, /* Long polls usually wait for 20 s or more, but some end early. */
+	LONG_ROUTE_FACTOR = 10, /* Times the mean of the other routes. */
+};
+#define LONG_ROUTE_SHARE 0.25 /* Of all time. Such routes add a third to the replicas. */
+#define ROUNDING_MS 1e-6 /* Makes up for binary fractions, as in 0.3 s * 1000. */
+
+/* One series of a response */
+
+struct part_series {
+	enum call_part part;
+	struct value labels;
+	struct value native; /* Its histogram, or undefined if it is a number. */
+	double number; /* Of a native histogram, the count. */
+};
+
+/* Returns false unless the series belongs to a part, and has a valid number. */
+static bool
+series_read(struct value series, struct part_series *ret)
+{
+	struct value labels = wire_get(series, "metric");
+	struct value native = promql_sample_value(wire_get(series, "histogram"));
+	double part = promql_number(wire_get(labels, CALL_PART_LABEL));
+	double number = promql_number(promql_sample_value(wire_get(series, "value")));
+
+	if (value_defined(native)) {
+		part = CALL_PART_COUNT;
+		number = promql_number(wire_get(native, "count"));
+	} else if (isnan(part)) {
+		part = CALL_PART_NOT_NATIVE;
+	}
+	if (!(part >= 0 && part < CALL_PART__COUNT && number >= 0 && isfinite(number)))
+		return false;
+	*ret = (struct part_series){ (enum call_part)part, labels, native, number };
+	return true;
+}
+
+static double
+native_sum(const struct part_series *s)
+{
+	return fmax(promql_number(wire_get(s->native, "sum")), 0);
+}
+
+/* Sums */
+
+struct part_sum {
+	double all, by_class[SERIES_SUCCESS + 1];
+	bool is_present, has_status, has_streams;
+};
+
+struct reader {
+	struct arena *arena;
+	const struct call_source *source;
+	struct part_sum parts[CALL_PART__COUNT];
+	VEC(struct latency_bucket) cumulative; /* The classic buckets, each from 0. */
+	struct call_rates *rates;
+};
+
+static void
+part_add(struct part_sum *sum, enum series_class kind, double number)
+{
+	sum->all += number;
+	sum->by_class[kind] += number;
+	sum->is_present = true;
+	sum->has_streams |= kind == SERIES_STREAM;
+}
+
+/* Each bucket is [rule for its ends, lower bound, upper bound, count]. */
+static void
+add_native_buckets(struct reader *r, struct value buckets)
+{
+	double unit_ms = r->source->histogram.dialect.unit_ms;
+
+	for (uint32_t i = 0; buckets.tag == VALUE_ARRAY && i < buckets.len; i++) {
+		struct value v = buckets.items[i];
+		struct latency_bucket bucket;
+
+		if (v.tag != VALUE_ARRAY || v.len != 4)
+			continue;
+		bucket = (struct latency_bucket){ fmax(promql_number(v.items[1]), 0) * unit_ms,
+			promql_number(v.items[2]) * unit_ms, promql_number(v.items[3]) };
+		if (bucket.low_ms <= bucket.high_ms && bucket.rate > 0 && isfinite(bucket.rate))
+			avec_push(r->arena, &r->rates->buckets, bucket);
+	}
+}
+
+static void
+add_series(struct reader *r, const struct part_series *s)
+{
+	const struct dialect *dialect = s->part == CALL_PART_COUNTER ?
+	    &r->source->counter.dialect :
+	    &r->source->histogram.dialect;
+	enum series_class kind = dialect_classify(dialect, s->labels);
+	double le_ms = promql_number(wire_get(s->labels, "le")) * dialect->unit_ms;
+
+	part_add(&r->parts[s->part], kind, s->number);
+	r->parts[s->part].has_status |= dialect_has_status(dialect, s->labels);
+	if (s->part == CALL_PART_BUCKETS && le_ms >= 0)
+		avec_push(r->arena, &r->cumulative,
+		    ((struct latency_bucket){ 0, le_ms, s->number }));
+	if (s->part != CALL_PART_COUNT || !value_defined(s->native))
+		return;
+	r->rates->is_native = true;
+	part_add(&r->parts[CALL_PART_SUM], kind, native_sum(s));
+	if (kind != SERIES_STREAM)
+		add_native_buckets(r, wire_get(s->native, "buckets"));
+}
+
+/* Buckets */
+
+static int
+by_bounds(const void *a, const void *b)
+{
+	const struct latency_bucket *x = a, *y = b;
+
+	if (x->high_ms != y->high_ms)
+		return x->high_ms < y->high_ms ? -1 : 1;
+	return (x->low_ms > y->low_ms) - (x->low_ms < y->low_ms);
+}
+
+/* Sorts buckets, adds up those with equal bounds, such as le="1" and le="1.0", and returns how many
+ * remain. */
+static size_t
+buckets_merge(struct latency_bucket *buckets, size_t n)
+{
+	size_t kept = 0;
+
+	if (n != 0)
+		qsort(buckets, n, sizeof(*buckets), by_bounds);
+	for (size_t i = 0; i < n; i++) {
+		if (kept != 0 && by_bounds(&buckets[kept - 1], &buckets[i]) == 0)
+			buckets[kept - 1].rate += buckets[i].rate;
+		else
+			buckets[kept++] = buckets[i];
+	}
+	return kept;
+}
+
+/* A cumulative count can fall, where only some replicas have a boundary. Its bucket is empty. */
+static void
+add_classic_buckets(struct reader *r)
+{
+	size_t n = buckets_merge(r->cumulative.items, r->cumulative.n);
+	double low_ms = 0, below = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		struct latency_bucket up_to = r->cumulative.items[i];
+
+		avec_push(r->arena, &r->rates->buckets,
+		    ((struct latency_bucket){
+			low_ms, up_to.high_ms, fmax(up_to.rate - below, 0) }));
+		low_ms = up_to.high_ms;
+		below = fmax(below, up_to.rate);
+	}
+}
+
+/* Returns the calls per second in the buckets that lie entirely above `limit_ms`. */
+static double
+rate_above(const struct call_rates *rates, double limit_ms)
+{
+	double rate = 0;
+
+	for (size_t i = 0; i < rates->buckets.n; i++)
+		if (rates->buckets.items[i].low_ms >= limit_ms - ROUNDING_MS)
+			rate += rates->buckets.items[i].rate;
+	return rate;
+}
+
+/* The histograms of Envoy and Kong have no status, so only their counters show that a service has
+ * WebSockets. The longest buckets are then taken to hold those. The sum cannot be split, so the
+ * middles of the other buckets give the mean. */
+static void
+remove_unlabeled_streams(struct call_rates *rates)
+{
+	double calls = 0, time_ms = 0;
+
+	if (rate_above(rates, UNLABELED_STREAM_MS) == 0)
+		return;
+	for (size_t i = 0; i < rates->buckets.n; i++) {
+		struct latency_bucket *bucket = &rates->buckets.items[i];
+
+		if (bucket->low_ms >= UNLABELED_STREAM_MS - ROUNDING_MS)
+			bucket->rate = 0;
+		else
+			time_ms += bucket->rate * (bucket->low_ms + bucket->high_ms) / 2;
+		calls += bucket->rate;
+	}
+	rates->mean_ms = time_ms / calls;
+}
+
+/* The result */
+
+/* Returns the sum of `part`, which is 0 without series, provided that `proof` has a series. */
+static double
+sum_if(const struct reader *r, enum call_part part, enum call_part proof)
+{
+	return r->parts[proof].is_present ? r->parts[part].all : (double)NAN;
+}
+
+static void
+compute_counts(const struct reader *r, struct call_rates *rates)
+{
+	bool uses_counter = r->source->needs_counter || r->parts[CALL_PART_LIVE_COUNTER].is_present;
+	const struct part_sum *calls =
+	    &r->parts[uses_counter ? CALL_PART_COUNTER : CALL_PART_COUNT];
+
+	/* Inside a service, the rate must count the same calls as the mean that multiplies it.
+	 * A proxy's counter also has the calls that never reached the service. */
+	if (uses_counter && r->source->counter.dialect.is_proxy)
+		rates->rate = sum_if(r, CALL_PART_COUNTER, CALL_PART_LIVE_COUNTER);
+	else
+		rates->rate = sum_if(r, CALL_PART_COUNT, CALL_PART_LIVE);
+	rates->error_share = calls->by_class[SERIES_FAILURE] / calls->all;
+	rates->is_other_metric = r->parts[CALL_PART_NOT_NATIVE].is_present &&
+	    !r->parts[CALL_PART_COUNT].is_present;
+	rates->lacks_status = calls->is_present && !calls->has_status;
+	rates->is_mostly_streams = !r->source->has_stated_streams &&
+	    calls->by_class[SERIES_STREAM] > calls->all / 2;
+	rates->answered = sum_if(r, CALL_PART_ANSWERED, CALL_PART_ANSWERED);
+	rates->timed_out = sum_if(r, CALL_PART_TIMED_OUT, CALL_PART_TIMED_OUT);
+	rates->covered = r->parts[CALL_PART_COVERED].all;
+}
+
+static void
+compute_latencies(struct reader *r, struct call_rates *rates)
+{
+	const struct part_sum *count = &r->parts[CALL_PART_COUNT], *sum = &r->parts[CALL_PART_SUM];
+	double time_ms = sum->by_class[SERIES_SUCCESS] * r->source->histogram.dialect.unit_ms;
+
+	rates->mean_ms = sum->is_present ? time_ms / count->by_class[SERIES_SUCCESS] : (double)NAN;
+	/* The bucket +Inf alone is only a count. */
+	if (r->cumulative.n > 1)
+		add_classic_buckets(r);
+	rates->buckets.n = buckets_merge(rates->buckets.items, rates->buckets.n);
+	rates->lacks_buckets = rates->buckets.n == 0 && count->all > count->by_class[SERIES_STREAM];
+	if (r->parts[CALL_PART_COUNTER].has_streams && !count->has_streams && !count->has_status)
+		remove_unlabeled_streams(rates);
+}
+
+struct call_rates *
+call_rates_read(struct arena *arena, const struct call_source *source, struct value series)
+{
+	struct reader r = { arena, source, .rates = arena_zalloc(arena, sizeof(*r.rates)) };
+	struct part_series s;
+
+	for (uint32_t i = 0; i < series.len; i++)
+		if (series_read(series.items[i], &s))
+			add_series(&r, &s);
+	compute_counts(&r, r.rates);
+	compute_latencies(&r, r.rates);
+	return r.rates;
+}
+
+double
+call_rates_p99_ms(const struct call_rates *rates)
+{
+	double rank = 0.99 * rate_above(rates, 0);
+
+	for (size_t i = 0; rank > 0 && i < rates->buckets.n; i++) {
+		const struct latency_bucket *b = &rates->buckets.items[i];
+
+		if (rank <= b->rate && isinf(b->high_ms))
+			return b->low_ms;
+		if (rank <= b->rate)
+			return b->low_ms + (b->high_ms - b->low_ms) * rank / b->rate;
+		rank -= b->rate;
+	}
+	return NAN;
+}
+
+double
+call_rates_slow_share(const struct call_rates *rates, double limit_ms)
+{
+	return rate_above(rates, limit_ms) / rate_above(rates, 0);
+}
+
+struct value
+call_rates_boundaries(struct arena *arena, const struct call_rates *rates)
+{
+	VEC(struct value) all = { 0 };
+
+	for (size_t i = 0; !rates->is_native && i < rates->buckets.n; i++) {
+		double ms = floor(rates->buckets.items[i].high_ms + ROUNDING_MS);
+
+		if (isfinite(ms))
+			avec_push(arena, &all, value_number_from_double(arena, ms));
+	}
+	return value_array(all.items, all.n);
+}
+
+/* Routes */
+
+struct route_sum {
+	const struct value_pair *label; /* NULL for the series without a route. */
+	double calls, time_ms; /* Per second. */
+};
+
+/* Adds a series to its route in `routes`, which is keyed by their names. */
+static void
+route_add(struct arena *arena, struct map *routes, const struct dialect *dialect,
+    const struct part_series *s)
+{
+	const struct value_pair *label = NULL;
+	struct route_sum *route;
+	struct str name;
+
+	for (const char *const *l = dialect->exporter->route_labels; label == NULL && *l != NULL;
+	     l++)
+		label = dialect_find_label(s->labels, *l);
+	name = label != NULL ? value_str(label->val) : STR("");
+	route = map_get(routes, name);
+	if (route == NULL) {
+		route = arena_zalloc(arena, sizeof(*route));
+		route->label = label;
+		IGNORE_RESULT(map_put(routes, name, route));
+	}
+	route->calls += s->part == CALL_PART_COUNT ? s->number : 0;
+	route->time_ms += dialect->unit_ms * (s->part == CALL_PART_SUM ? s->number : native_sum(s));
+}
+
+static bool
+find_long_route(struct map *routes, struct long_route *ret)
+{
+	struct route_sum all = { 0 }, ordinary = { 0 }, worst = { 0 };
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(routes, &i)) != NULL;) {
+		const struct route_sum *route = entry->data;
+
+		all.calls += route->calls;
+		all.time_ms += route->time_ms;
+		if (route->label == NULL || route->time_ms <= LONG_ROUTE_MS * route->calls) {
+			ordinary.calls += route->calls;
+			ordinary.time_ms += route->time_ms;
+		} else if (route->calls > 0 && route->time_ms > worst.time_ms) {
+			worst = *route;
+		}
+	}
+	if (worst.label == NULL || ordinary.calls == 0 ||
+	    ordinary.time_ms > (1 - LONG_ROUTE_SHARE) * all.time_ms ||
+	    worst.time_ms / worst.calls < LONG_ROUTE_FACTOR * ordinary.time_ms / ordinary.calls)
+		return false;
+	*ret = (struct long_route){ value_str(worst.label->key), value_str(worst.label->val),
+		worst.time_ms / worst.calls, worst.calls / all.calls, worst.time_ms / all.time_ms };
+	return true;
+}
+
+bool
+call_rates_find_long_route(const struct call_source *source, struct value series,
+    struct long_route *ret)
+{
+	struct arena *arena = arena_new();
+	struct map routes = { 0 };
+	struct part_series s;
+	bool is_found;
+
+	for (uint32_t i = 0; i < series.len; i++)
+		if (series_read(series.items[i], &s))
+			route_add(arena, &routes, &source->histogram.dialect, &s);
+	is_found = find_long_route(&routes, ret);
+	map_fini(&routes);
+	arena_free(arena);
+	return is_found;
+}

@@ -1,0 +1,52 @@
+/* Computes a target's rate, errors and latency from the response to a query of call_query.h. The
+ * functions do no I/O and are thread-safe. */
+#pragma once
+
+#include "metrics/promql/call_query.h"
+
+/* The calls per second that took longer than `low_ms`, and at most `high_ms`. */
+struct latency_bucket {
+	double low_ms, high_ms, rate;
+};
+
+/* Each number is NAN if the response does not show it. */
+struct call_rates {
+	double rate; /* Calls per second. */
+	double error_share;
+	double mean_ms; /* Of the successful calls that are not streams. */
+	double answered, covered, timed_out; /* Numbers of instances, as in enum call_part. */
+	VEC(struct latency_bucket) buckets; /* Sorted by `high_ms`; without the streams. */
+	bool is_native; /* The histogram adds buckets as it needs them. */
+	bool is_other_metric; /* The name is that of a counter or a gauge. */
+	bool lacks_buckets; /* The metric has only a count and a sum. */
+	bool lacks_status; /* There are calls, but no label could show their failure. */
+	bool
+	    is_mostly_streams; /* They outnumber the other calls, and no `dialect` names them. */
+};
+
+/* Reads `series`, the vector of a response, into a result in `arena`. Ignores invalid series. */
+struct call_rates *call_rates_read(struct arena *arena, const struct call_source *source,
+    struct value series);
+
+/* Returns the 99th percentile, or NAN without calls. Like PromQL's histogram_quantile(), it
+ * interpolates within a bucket, and never exceeds the highest finite boundary. */
+double call_rates_p99_ms(const struct call_rates *rates);
+
+/* Returns the share of calls that were certainly slower than `limit_ms`, or NAN without calls. */
+double call_rates_slow_share(const struct call_rates *rates, double limit_ms);
+
+/* Returns an ascending array in `arena` with the finite boundaries of a classic histogram. They are
+ * rounded down to milliseconds, so each is an SLO that is checked at its boundary. */
+struct value call_rates_boundaries(struct arena *arena, const struct call_rates *rates);
+
+/* A route whose calls look like long polls. The strings borrow from the series. */
+struct long_route {
+	struct str label, name;
+	double mean_ms;
+	double call_share, time_share; /* Among the calls of all routes. */
+};
+
+/* Reads the vector of a CALL_QUERY_ROUTES. Returns true if long routes distort the mean, and writes
+ * the one that takes the most time. */
+bool call_rates_find_long_route(const struct call_source *source, struct value series,
+    struct long_route *ret);

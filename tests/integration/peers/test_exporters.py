@@ -1,0 +1,287 @@
+"""Tests that `init`, the controller and `doctor` read each exporter, through a real Prometheus.
+
+Each sample in tests/lib/data/exporters becomes a service of its own name. The tests use the
+`prometheus` on PATH, and include the names with dots if that is version 3.
+"""
+import contextlib
+import json
+import math
+import pathlib
+import re
+import shutil
+import subprocess
+import time
+
+import pytest
+import yaml
+from harness import SOURCE, native_histogram
+from harness.fixtures import running_fleet
+from harness.fleet import OK, HttpServer, free_port, http_get, run_regent, wait_until
+from harness.scrape_path import start_prometheus
+
+pytestmark = [
+    pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed"),
+    pytest.mark.main_path,
+]
+
+IS_VERSION_3 = "version 2." not in subprocess.getoutput("prometheus --version")
+SAMPLES = {
+    path.stem: path.read_text()
+    for path in sorted(pathlib.Path(SOURCE, "tests/lib/data/exporters").glob("*.prom"))
+    if IS_VERSION_3 or "dotted" not in path.stem
+}
+SAMPLE_S = 10  # The 100 calls of a sample are repeated this often.
+RANGE = "[10s]"
+
+
+def timer(name, labels, calls, duration, bounds=()):
+    """Returns the series of `calls` that each take `duration`."""
+    buckets = [
+        f'{name}_bucket{{{labels},le="{"+Inf" if le == math.inf else le}"}} '
+        f"{calls * (duration <= le)}\n"
+        for le in bounds and (*bounds, math.inf)
+    ]
+    return "".join(buckets) + (
+        f"{name}_count{{{labels}}} {calls}\n{name}_sum{{{labels}}} {calls * duration}\n"
+    )
+
+
+HTTP, BOUNDS = "http_request_duration_seconds", (0.1, 0.25, 0.5, 1)
+ENVOY_BOUNDS, CLUSTER = (100, 250, 500, 30000, 600000), 'envoy_cluster_name="checkout"'
+OTHERS = {
+    "idle": timer(HTTP, 'code="200",path="/healthz"', 30, 0.001, BOUNDS),
+    "polled": timer(HTTP, 'code="200",route="/cart"', 100, 0.2, BOUNDS)
+    + timer(HTTP, 'code="200",route="/events/{id}"', 1, 30, BOUNDS),
+    "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS) + timer(HTTP, 'code="101"', 99, 2, BOUNDS),
+    "unlabeled": timer("envoy_cluster_upstream_rq_time", CLUSTER + ',n="1"', 100, 175, ENVOY_BOUNDS)
+    + timer("envoy_cluster_upstream_rq_time", CLUSTER + ',n="2"', 1, 500000, ENVOY_BOUNDS)
+    + f'envoy_cluster_upstream_rq_xx{{{CLUSTER},envoy_response_code_class="2"}} 100\n'
+    + f'envoy_cluster_upstream_rq_xx{{{CLUSTER},envoy_response_code_class="1"}} 1\n',
+    "unknown": timer("gate_time", 'result="ok"', 80, 200)
+    + timer("gate_time", 'result="timeout"', 20, 5000)
+    + timer("gate_time", 'result="ok",kind="socket"', 1, 600000)
+    + timer("gate_time", 'result="ok",page="/alive.php"', 30, 1)
+    + timer("gate_time", 'result="ok",peer="db"', 50, 1),
+}
+NATIVE = [
+    ({"code": "200", "handler": "/cart"}, 800, 0.2),
+    ({"code": "503", "handler": "/cart"}, 200, 2),
+    ({"code": "101", "handler": "/ws"}, 2, 600),
+    ({"code": "200", "handler": "/healthz"}, 300, 0.001),
+]
+
+
+class Exporter(HttpServer):
+    """Repeats the traffic of a sample. Timestamps keep a busy machine from distorting its rate."""
+
+    def __init__(self, name, text):
+        text = text.replace("checkout", name).replace("search", "beside" + name)
+        stated = "".join(re.findall(r"^# Target labels: (.*)", text, re.M))
+        self.labels = dict(re.findall(r'(\w+)="(.*?)"', stated))
+        self.series = re.findall(r"^([^#\n].*) (\S+)$", text, re.M)
+        self.start = time.time() - 600
+        super().__init__("text/plain; version=0.0.4")
+
+    @property
+    def body(self):
+        now = round(time.time(), 3)
+        times = (now - self.start) / SAMPLE_S
+        return "".join(
+            f"{series} {float(value) * times} {round(1000 * now)}\n"
+            for series, value in self.series
+        ).encode()
+
+    @body.setter
+    def body(self, _):
+        pass
+
+
+def scrape_job(name, port, labels=None):
+    job = {"job_name": name, "scrape_interval": "1s", "honor_labels": True}
+    if IS_VERSION_3:
+        job["scrape_native_histograms"] = True
+    return job | {"static_configs": [{"targets": [f"127.0.0.1:{port}"], "labels": labels or {}}]}
+
+
+@pytest.fixture(scope="module")
+def prometheus(tmp_path_factory):
+    home, port = tmp_path_factory.mktemp("prometheus"), free_port()
+    texts = SAMPLES | OTHERS
+    # HAProxy has no durations, and a cluster of Envoy could be a third party. So these services
+    # also have a histogram of their own, which sees none of the failures.
+    for name in "haproxy", "envoy":
+        texts[name] += timer(HTTP, 'code="200"', 80, 0.2, BOUNDS)
+    with contextlib.ExitStack() as stack:
+        jobs = [scrape_job("native", stack.enter_context(native_histogram.serve(HTTP, NATIVE)))]
+        for name, text in texts.items():
+            exporter = stack.enter_context(contextlib.closing(Exporter(service_name(name), text)))
+            jobs.append(scrape_job(service_name(name), exporter.port, exporter.labels))
+        flag = "--enable-feature=native-histograms"
+        stack.callback(
+            start_prometheus({"scrape_configs": jobs}, f"{home}/db", f"{home}/log", port, flag).kill
+        )
+        query = f"/api/v1/query?query=count(sum_over_time(up%5B1m%5D)%3E3)%3D%3D{len(jobs)}"
+        wait_until(lambda: "value" in (http_get(port, query)[1] or ""), 120, "four scrapes of all")
+        yield f"http://127.0.0.1:{port}"
+
+
+def service_name(sample):
+    """`init` would take a service named traefik for the proxy itself."""
+    return "my" + sample.replace("-", "") if sample in SAMPLES else sample
+
+
+@pytest.fixture(scope="module")
+def proposed(prometheus, tmp_path_factory):
+    """The specs that `init` writes, by name."""
+    project = tmp_path_factory.mktemp("project") / "shop"
+    result = run_regent("init", str(project), "--prometheus", prometheus)
+    assert result.code == OK, result
+    targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+    return {key.rpartition("/")[2].partition(".")[0]: spec for key, spec in targets.items()}
+
+
+class Targets:
+    def __init__(self, fleet):
+        self.fleet = fleet
+        fleet.agent("n1", "eu").observe(1)
+
+    def put(self, name, **spec):
+        spec = {"min": 1, "max": 20, "mode": "observe", "concurrency": 4} | spec
+        spec |= {"actuator": {"agent": "n1"}, "histogram": spec["histogram"] + RANGE}
+        self.fleet.regent_json("target", "put", f"eu/a/job/{name}", "-", stdin=json.dumps(spec))
+
+    def input(self, name):
+        return self.fleet.regent_json("explain", "target", name).get("now", {}).get("input", {})
+
+    def await_metrics(self, name, **expected):
+        def read():
+            metrics = self.input(name).get("metrics", {})
+            return {key: metrics.get(key) for key in expected}
+
+        # A sample has up to four streams, and its recorded calls took up to 212 ms.
+        wait_until(lambda: read() == pytest.approx(expected, rel=0.07), 60, read)
+
+    def await_output(self, pattern, *command):
+        def read():
+            return " ".join(self.fleet.regent(*command).out.split())
+
+        return wait_until(lambda: re.search(pattern, read()), 90, read)
+
+    def doctor(self, folder, **spec):
+        path = folder / "targets.yaml"
+        path.write_text(json.dumps({"targets": {"eu/a/job/draft": {"min": 1, "max": 2} | spec}}))
+        return " ".join(self.fleet.regent("doctor", "-f", str(path)).out.split())
+
+
+@pytest.fixture(scope="module")
+def targets(prometheus, proposed):
+    with running_fleet(0, "--scaling-interval", "1s", "--prometheus-url", prometheus) as fleet:
+        targets = Targets(fleet)
+        for name, spec in proposed.items():
+            if not name.startswith("beside"):
+                targets.put(name, **spec)
+        yield targets
+
+
+def test_every_row_of_the_table_has_a_sample():
+    table = pathlib.Path(SOURCE, "src/api/row/dialects.def").read_text()
+    patterns = re.findall(r'^\t\t"[A-Za-z, -]+",\s+"([^"|]+)', table, re.M)
+    assert len(patterns) == table.count("\n\t{\n")
+    for pattern in patterns:
+        prefix = "\n" + pattern.replace(".", "_").rstrip("*")
+        assert any(prefix in text for text in SAMPLES.values()), pattern
+
+
+@pytest.mark.parametrize("sample", SAMPLES)
+def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
+    # FastAPI's finest histogram has no labels, so it includes the 30 health checks.
+    calls = 130 if sample == "fastapi" else 100
+    assert service_name(sample) in proposed
+    targets.await_metrics(
+        service_name(sample),
+        request_rate=calls / SAMPLE_S,
+        error_rate=0.2,
+        mean_latency_ms=200 * 100 / calls,
+    )
+
+
+def test_init_proposes_no_service_twice(proposed):
+    names = {name.removeprefix("beside") for name in proposed}
+    assert names == {*map(service_name, SAMPLES), "native", "idle", "polled", "sockets"}
+
+
+def test_native_histogram_measures_an_slo(targets, proposed):
+    assert proposed["native"]["slo"] == {"p99_latency": "4000ms"}
+    targets.put("native", **proposed["native"] | {"slo": {"p99_latency": "1s"}})
+    targets.await_metrics(
+        "native",
+        request_rate=1000,
+        error_rate=0.2,
+        mean_latency_ms=200,
+        p99_latency_ms=2000,
+        slow_rate=0.2,
+        scrapes_answered=1,
+    )
+    targets.await_output(r"\(promql, \d+s ago\)", "explain", "target", "native")
+
+
+def test_timer_without_buckets_lacks_nothing_until_it_has_an_slo(targets, proposed, tmp_path):
+    spec = proposed["myspringboot"]
+    assert "slo" not in spec
+    targets.await_output(r"^(?!.*Missing).* requests/s", "explain", "target", "myspringboot")
+    assert "returns no value" not in targets.doctor(tmp_path, **spec)
+    assert "remove `slo`" in targets.doctor(tmp_path, **spec, slo={"p99_latency": "1s"})
+
+
+def test_service_with_only_health_checks_is_idle(targets):
+    targets.await_metrics("idle", request_rate=0)
+
+
+def test_doctor_names_a_long_poll_and_the_selector_without_it(targets, proposed, tmp_path):
+    report = targets.doctor(tmp_path, **proposed["polled"])
+    assert "the route /events/{id} takes 60% of the time" in report
+    selector = re.search(r"set `histogram` to (\S+)", report)[1]
+    assert "the route" not in targets.doctor(tmp_path, histogram=selector)
+    targets.put("polled", histogram=selector)
+    targets.await_metrics("polled", request_rate=10, mean_latency_ms=200)
+
+
+def test_service_of_streams_is_partial_until_they_are_stated(targets, proposed):
+    def has_state(state):
+        status = targets.input("sockets").get("metric_status", {}).get("request_rate", {})
+        return status.get("state") == state and "coverage" not in status
+
+    wait_until(lambda: has_state("partial"), 60, "a partial rate that covers all replicas")
+    targets.put("sockets", **proposed["sockets"], dialect={"streams": {}})
+    targets.await_metrics("sockets", request_rate=10, mean_latency_ms=2000)
+    wait_until(lambda: has_state("fresh"), 60, "a fresh rate")
+
+
+def test_sockets_that_only_the_counter_shows_stay_out_of_the_mean(targets):
+    targets.put("unlabeled", histogram='envoy_cluster_upstream_rq_time{job="unlabeled"}')
+    targets.await_metrics("unlabeled", request_rate=10, mean_latency_ms=175)
+
+
+def test_stated_dialect_describes_an_unknown_exporter(targets, tmp_path):
+    assert "dialect.failures" in targets.doctor(tmp_path, histogram="gate_time")
+    dialect = {
+        "failures": {"result": "error|time*"},
+        "streams": {"kind": "socket"},
+        "health_checks": {"page": "/alive.???"},
+        "outgoing": {"peer": "*"},
+        "unit": "ms",
+        "proxy": True,
+    }
+    targets.put("unknown", histogram="gate_time", dialect=dialect)
+    targets.await_metrics(
+        "unknown", request_rate=10, error_rate=0.2, mean_latency_ms=200, scrapes_answered=None
+    )
+
+
+def test_selector_can_choose_what_the_table_excludes(targets):
+    targets.put("checks", histogram=HTTP + '{job="idle", path = "/healthz"}')
+    targets.await_metrics("checks", request_rate=3)
+
+
+def test_counter_is_not_taken_for_an_idle_histogram(targets, tmp_path):
+    assert "not a histogram" in targets.doctor(tmp_path, histogram="http_requests_total")

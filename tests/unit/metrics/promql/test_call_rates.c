@@ -1,0 +1,134 @@
+/* Tests the arithmetic on a call query's response. tests/integration/peers/test_exporters.py runs
+ * the query itself. */
+#include <math.h>
+
+#include "metrics/promql/call_rates.h"
+#include "unit/harness.h"
+
+static struct arena *arena;
+static VEC(struct value) response;
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	arena = arena_new();
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	vec_fini(&response);
+	arena_free(arena);
+	return 0;
+}
+
+TEST_FIXTURE(setup, teardown);
+
+static void
+add_json(const char *text)
+{
+	struct value v;
+
+	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &v, NULL),
+	    OK);
+	vec_push(&response, v);
+}
+
+static void
+add(enum call_part part, const char *label, const char *value, double number)
+{
+	add_json(arena_printf(arena,
+	    "{\"metric\": {\"" CALL_PART_LABEL
+	    "\": \"%d\", \"%s\": \"%s\"}, \"value\": [1, \"%g\"]}",
+	    (int)part, label, value, number));
+}
+
+static const struct call_source *
+source(const char *selector)
+{
+	struct request_histogram h;
+
+	assert_int_equal(request_histogram_parse(str_from_c(selector), &h, NULL), OK);
+	return call_source_new(arena, &h, VALUE_UNDEF);
+}
+
+static const struct call_rates *
+read_rates(const char *selector)
+{
+	return call_rates_read(arena, source(selector), value_array(response.items, response.n));
+}
+
+#define assert_near(actual, expected) assert_true(fabs((actual) - (expected)) < 1e-6)
+
+TEST(slow_calls_are_counted_from_the_first_bound_that_is_not_below_the_slo)
+{
+	const struct call_rates *rates;
+
+	add(CALL_PART_BUCKETS, "le", "+Inf", 100);
+	add(CALL_PART_BUCKETS, "le", "3e+08", 60);
+	add(CALL_PART_BUCKETS, "le", "1.2e+09", 90);
+	rates = read_rates("calls_nanoseconds");
+	assert_near(call_rates_slow_share(rates, 300), 0.4);
+	assert_near(call_rates_slow_share(rates, 301), 0.1);
+	assert_near(call_rates_slow_share(rates, 1200), 0.1);
+	assert_near(call_rates_slow_share(rates, 1201), 0);
+	assert_near(call_rates_p99_ms(rates), 1200);
+}
+
+TEST(two_spellings_of_a_bound_are_one_bucket)
+{
+	add(CALL_PART_BUCKETS, "le", "1", 50);
+	add(CALL_PART_BUCKETS, "le", "1.0", 50);
+	add(CALL_PART_BUCKETS, "le", "+Inf", 100);
+	assert_near(call_rates_slow_share(read_rates("calls"), 1000), 0);
+	assert_near(call_rates_p99_ms(read_rates("calls")), 990);
+}
+
+TEST(fading_rate_of_a_dead_exporter_is_missing)
+{
+	add(CALL_PART_COUNT, "code", "200", 5);
+	assert_true(isnan(read_rates("calls")->rate));
+	add(CALL_PART_LIVE, "", "", 1);
+	assert_near(read_rates("calls")->rate, 5);
+}
+
+TEST(classic_and_native_replicas_add_up)
+{
+	add(CALL_PART_LIVE, "", "", 1);
+	add(CALL_PART_COUNT, "code", "200", 30);
+	add(CALL_PART_SUM, "code", "200", 3);
+	add(CALL_PART_BUCKETS, "le", "0.5", 30);
+	add(CALL_PART_BUCKETS, "le", "+Inf", 30);
+	add_json("{\"metric\": {}, \"histogram\": [1, {\"count\": \"10\", \"sum\": \"17\", "
+		 "\"buckets\": [[0, \"1\", \"2\", \"10\"]]}]}");
+	assert_near(read_rates("calls")->rate, 40);
+	assert_near(read_rates("calls")->mean_ms, 500);
+	assert_near(call_rates_slow_share(read_rates("calls"), 500), 0.25);
+}
+
+TEST(labels_with_dots_are_requested_only_for_a_name_with_dots)
+{
+	const char *dotted = "http.server.request.duration",
+		   *label = "\"http.response.status_code\"";
+
+	assert_non_null(strstr(call_query(arena, source(dotted), CALL_QUERY_ALL), label));
+	assert_null(strstr(call_query(arena, source("calls"), CALL_QUERY_ALL), label));
+	add(CALL_PART_COUNT, "http.response.status_code", "200", 8);
+	add(CALL_PART_COUNT, "http.response.status_code", "503", 2);
+	assert_near(read_rates(dotted)->error_share, 0.2);
+}
+
+TEST(service_whose_calls_are_all_slow_has_no_long_route)
+{
+	struct long_route route;
+
+	add(CALL_PART_COUNT, "route", "/render", 1);
+	add(CALL_PART_SUM, "route", "/render", 20);
+	add(CALL_PART_COUNT, "route", "/preview", 1);
+	add(CALL_PART_SUM, "route", "/preview", 4);
+	assert_false(call_rates_find_long_route(source("calls"),
+	    value_array(response.items, response.n), &route));
+}
