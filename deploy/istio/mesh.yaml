@@ -19,5 +19,5 @@ spec:
         service: regent-node-agent.regent.svc.cluster.local
         port: 7421
         logName: regent
-        additionalResponseHeadersToLog: [grpc-status]
+        additionalResponseHeadersToLog: [content-type, grpc-status]
         additionalResponseTrailersToLog: [grpc-status]

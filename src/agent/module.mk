@@ -66,6 +66,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/envoy/retry_budget.h \
 	src/agent/envoy/rtds.c \
 	src/agent/envoy/rtds.h \
+	src/agent/envoy/streams.c \
+	src/agent/envoy/streams.h \
 	src/agent/ingest/collectors.c \
 	src/agent/ingest/ingest.c \
 	src/agent/ingest/ingest.h \

@@ -18,11 +18,11 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct access_log_entry entry = { 0 };
-	struct reported_outcome report;
+	struct proxy_log_line line;
 	const struct outcome *outcome = &entry.outcome;
 
-	if (proxy_log_parse(str_from((const char *)data, size), &report))
-		outcome = &report.outcome;
+	if (proxy_log_parse(str_from((const char *)data, size), &line))
+		outcome = &line.report.outcome;
 	else if (!access_log_decode_entry(str_from((const char *)data, size), &entry))
 		return 0;
 	must(outcome->error + outcome->rejected + outcome->neutral <= 1);

@@ -1,6 +1,10 @@
 # Envoy with access control by a Regent policy, in addition to circuit breaking. It fails
 # closed: no request passes without the agent's approval. Set
 # `grpc-address: 127.0.0.1:7421` and `authz-decision` in regent-agent.yaml.
+layered_runtime:
+  layers:
+  - name: websockets # The timeout also applies to a WebSocket's handshake.
+    static_layer: {envoy.reloadable_features.websocket_enable_timeout_on_upgrade_response: true}
 static_resources:
   listeners:
   - address: {socket_address: {address: 127.0.0.1, port_value: 10000}}
@@ -15,12 +19,15 @@ static_resources:
           merge_slashes: true
           path_with_escaped_slashes_action: REJECT_REQUEST
           common_http_protocol_options: {headers_with_underscores_action: REJECT_REQUEST}
+          upgrade_configs: [{upgrade_type: websocket}]
+          stream_idle_timeout: 300s # A stream ends if it carries no data for this long.
+          access_log_options: {access_log_flush_interval: 1s} # Reports the streams that are running.
           access_log: # Reports the outcome of each request.
           - name: regent
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig
               common_config: {log_name: regent, transport_api_version: V3, grpc_service: {envoy_grpc: {cluster_name: regent}}}
-              additional_response_headers_to_log: [grpc-status]
+              additional_response_headers_to_log: [content-type, grpc-status]
               additional_response_trailers_to_log: [grpc-status]
           http_filters:
           - name: regent
@@ -39,18 +46,21 @@ static_resources:
             virtual_hosts:
             - name: shop
               domains: ["*"]
+              # A route's timeout would cut streams. The timeout per try ends when the response begins.
               routes:
               - match: {prefix: /pay}
-                route: {cluster: payments}
+                route: {cluster: payments, timeout: 0s, retry_policy: {per_try_timeout: 15s}}
                 typed_per_filter_config:
                   regent:
                     "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute
                     check_settings: {context_extensions: {circuit: payments}}
               # If a route names no circuit, the agent's authz-routes apply.
               - match: {prefix: /}
-                route: {cluster: payments}
+                route: {cluster: payments, timeout: 0s, retry_policy: {per_try_timeout: 15s}}
   clusters:
   - name: payments
+    # Each stream holds a connection, and Envoy's default is 1,024.
+    circuit_breakers: {thresholds: [{max_connections: 65536, max_requests: 65536}]}
     load_assignment:
       cluster_name: payments
       endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8080}}}}]}]

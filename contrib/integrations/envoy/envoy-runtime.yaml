@@ -6,6 +6,8 @@
 node: {id: edge-1, cluster: shop}
 layered_runtime:
   layers:
+  - name: websockets # The timeout also applies to a WebSocket's handshake.
+    static_layer: {envoy.reloadable_features.websocket_enable_timeout_on_upgrade_response: true}
   - name: regent
     rtds_layer:
       name: regent
@@ -26,12 +28,15 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: shop
+          upgrade_configs: [{upgrade_type: websocket}]
+          stream_idle_timeout: 300s # A stream ends if it carries no data for this long.
+          access_log_options: {access_log_flush_interval: 1s} # Reports the streams that are running.
           access_log:
           - name: regent
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig
               common_config: {log_name: regent, transport_api_version: V3, grpc_service: {envoy_grpc: {cluster_name: regent}}}
-              additional_response_headers_to_log: [grpc-status]
+              additional_response_headers_to_log: [content-type, grpc-status]
               additional_response_trailers_to_log: [grpc-status]
           http_filters:
           - name: router
@@ -40,9 +45,12 @@ static_resources:
             virtual_hosts:
             - name: shop
               domains: ["*"]
-              routes: [{match: {prefix: /}, route: {cluster: payments}}]
+              # A route's timeout would cut streams. The timeout per try ends when the response begins.
+              routes: [{match: {prefix: /}, route: {cluster: payments, timeout: 0s, retry_policy: {per_try_timeout: 15s}}}]
   clusters:
   - name: payments
+    # Each stream holds a connection, and Envoy's default is 1,024.
+    circuit_breakers: {thresholds: [{max_connections: 65536, max_requests: 65536}]}
     load_assignment:
       cluster_name: payments
       endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8080}}}}]}]

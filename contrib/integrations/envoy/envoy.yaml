@@ -7,8 +7,10 @@
 # See `regent help envoy`.
 node: {id: envoy, cluster: "payments"}
 layered_runtime:
-  layers: # The agent sets the concurrency limit and the backoff through this layer.
-  - name: "limits/payments"
+  layers:
+  - name: websockets # The timeout also applies to a WebSocket's handshake.
+    static_layer: {envoy.reloadable_features.websocket_enable_timeout_on_upgrade_response: true}
+  - name: "limits/payments" # The agent sets the concurrency limit and the backoff through this layer.
     rtds_layer:
       name: "limits/payments"
       rtds_config:
@@ -31,6 +33,9 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: ingress
+          upgrade_configs: [{upgrade_type: websocket}]
+          stream_idle_timeout: 300s # A stream ends if it carries no data for this long.
+          access_log_options: {access_log_flush_interval: 1s} # Reports the streams that are running.
           access_log: # Reports the outcome of each request.
           - name: regent
             typed_config:
@@ -40,7 +45,7 @@ static_resources:
                 transport_api_version: V3
                 buffer_flush_interval: 0.025s
                 grpc_service: {envoy_grpc: {cluster_name: regent+agent}}
-              additional_response_headers_to_log: [grpc-status, retry-after]
+              additional_response_headers_to_log: [content-type, grpc-status, retry-after]
               additional_response_trailers_to_log: [grpc-status]
           local_reply_config:
             mappers: # Matches the requests above max_concurrency.
@@ -61,21 +66,47 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
               upstream_http_filters:
-              - name: overload
+              - name: attempts
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
                   default_source_code:
                     inline_string: |
-                      -- Retries an overloaded service only if the policy accepts the wait.
-                      -- Envoy does not retry a response with x-envoy-ratelimited.
-                      function envoy_on_request() end
+                      -- Runs for each attempt. Envoy does not retry a response with x-envoy-ratelimited.
+                      local function metadata(handle, name)
+                        return handle:streamInfo():dynamicMetadata():get(name) or {}
+                      end
+                      local function check(handle) return metadata(handle, "envoy.filters.http.ext_authz") end
+
+                      -- No retry starts after 90% of the call's timeout. The rest allows for inexact timers.
+                      function envoy_on_request(handle)
+                        local timeout, now = check(handle).retry_within_ms, tonumber(handle:timestampString())
+                        if not timeout then return end
+                        local deadline = metadata(handle, "regent").deadline or now + 0.9 * timeout
+                        if now >= deadline then handle:respond({[":status"] = "504"}, "upstream request timeout") end
+                        handle:streamInfo():dynamicMetadata():set("regent", "deadline", deadline)
+                        handle:streamInfo():dynamicMetadata():set("regent", "sent", now)
+                      end
+
+                      -- Returns true if another attempt like this one would end in time, after `wait` seconds.
+                      local function has_time(handle, wait)
+                        local call, now = metadata(handle, "regent"), tonumber(handle:timestampString())
+                        return not call.deadline or now + 1000 * wait + (now - call.sent) < call.deadline
+                      end
+
                       function envoy_on_response(handle)
                         local headers = handle:headers()
                         local status, after = tonumber(headers:get(":status")), headers:get("retry-after")
-                        if status ~= 429 and not (status >= 500 and after) then return end
-                        local check = handle:streamInfo():dynamicMetadata():get("envoy.filters.http.ext_authz")
-                        local limit, wait = check and check.retry_after_max_s, tonumber((after or "0"):match("^%d+$") or "")
-                        headers:replace(limit and wait and wait <= limit and "x-regent-retry" or "x-envoy-ratelimited", "true")
+                        if status == 429 or (status >= 500 and after) then
+                          -- An overloaded service is retried only if the policy accepts the wait.
+                          local limit, wait = check(handle).retry_after_max_s, tonumber((after or "0"):match("^%d+$") or "")
+                          local retry = limit and wait and wait <= limit and has_time(handle, wait)
+                          headers:replace(retry and "x-regent-retry" or "x-envoy-ratelimited", "true")
+                        elseif status >= 500 or (headers:get("grpc-status") or "0") ~= "0" then
+                          if not has_time(handle, 0) then headers:replace("x-envoy-ratelimited", "true") end
+                        end
+                        -- The timeout ends when the headers are passed on, so wait for a short body first.
+                        local length = tonumber(headers:get("content-length") or "0")
+                        if status >= 200 and length > 0 and length <= 256 * 1024 then handle:body() end
                       end
               - name: codec
                 typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec}
@@ -88,7 +119,9 @@ static_resources:
               - match: {prefix: /}
                 route:
                   cluster: "payments"
+                  timeout: 0s # It would cut streams. The timeout per try ends when the response begins.
                   retry_policy:
+                    per_try_timeout: 15s
                     rate_limited_retry_back_off: {reset_headers: [{name: retry-after, format: SECONDS}]}
                 typed_per_filter_config:
                   regent:
@@ -98,6 +131,8 @@ static_resources:
   - name: "payments"
     type: STATIC
     dns_lookup_family: V4_PREFERRED
+    # Each stream holds a connection, and Envoy's default is 1,024.
+    circuit_breakers: {thresholds: [{max_connections: 65536, max_requests: 65536}]}
     load_assignment:
       cluster_name: "payments"
       endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: "127.0.0.1", port_value: 8080}}}}]}]

@@ -21,6 +21,7 @@
 #include "decision/breaker/trip.h"
 
 struct breakers;
+struct call_settings;
 
 /* Creates the component, which borrows `runtime` and `state`. */
 struct breakers *breakers_open(const struct agent_runtime *runtime, struct agent_state *state);
@@ -129,6 +130,13 @@ void rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n);
 
 /* -- In-flight calls ------------------------------------------------------ */
 
+#define INFLIGHT_NO_NOTICE UINT32_MAX
+
+/* Says that a proxy makes the call that was just recorded, and needs `notice_ms` to report that it
+ * has become a stream. The call does not count as hung before then, and with INFLIGHT_NO_NOTICE
+ * never. */
+void inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t notice_ms);
+
 /* Ends `n` calls that a collector has counted, matching them by `duration_ns`
  * (negative if unknown). If `*generation` is 0, any generation matches and the match
  * is stored. Returns how many of the calls were already counted as hung. */
@@ -136,9 +144,9 @@ uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key, uin
     uint32_t n, bool succeeded, int64_t duration_ns, int64_t now_ns);
 
 /* Ends the calls of a caller's outcome in the same way, and sets its `generation`,
- * `hung` and `admitted`. */
+ * `hung` and `admitted`. Their bodies took another `body_ns` after `duration_ns`. */
 void inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *outcome,
-    bool succeeded, int64_t duration_ns, int64_t now_ns);
+    bool succeeded, int64_t duration_ns, int64_t body_ns, int64_t now_ns);
 
 /* Returns the circuit's slow_call_duration in nanoseconds, or INT64_MAX if it is unset. */
 int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
@@ -160,6 +168,9 @@ void concurrency_add_timeout(struct breakers *breakers, struct str key, double t
 /* Ends the batch, and updates the limits of its circuits. A change runs the callback of
  * local_trip_watch(). */
 void concurrency_commit(struct breakers *breakers);
+
+/* Returns the time that call settings allow one attempt, or 0 if they set no limit. */
+uint32_t admission_attempt_timeout_ms(const struct call_settings *settings);
 
 /* Returns the result's call settings for a caller that enforces only those: with its limit as
  * `max_concurrency`, and without retries while there is one. May allocate in `arena`. */

@@ -94,18 +94,14 @@ concurrency_add_timeout(struct breakers *breakers, struct str key, double timeou
 	find(breakers, key)->reported_until_ns = now_ns + REPORTED_TIMEOUT_S * NS_PER_S;
 }
 
-/* Returns the time that the call settings allow one attempt, or 0 if they set no limit. */
-static uint32_t
-attempt_timeout_ms(const struct row_circuit *row)
+uint32_t
+admission_attempt_timeout_ms(const struct call_settings *settings)
 {
-	struct call_settings settings = { 0 };
-	uint32_t per_try_ms;
+	uint32_t per_try_ms = settings->retries.per_try_timeout_ms;
 
-	call_settings_read(row->settings, &settings);
-	per_try_ms = settings.retries.per_try_timeout_ms;
-	if (per_try_ms == 0 || settings.timeout_ms == 0)
-		return MAX(per_try_ms, settings.timeout_ms);
-	return MIN(per_try_ms, settings.timeout_ms);
+	if (per_try_ms == 0 || settings->timeout_ms == 0)
+		return MAX(per_try_ms, settings->timeout_ms);
+	return MIN(per_try_ms, settings->timeout_ms);
 }
 
 /* A bundle that is not loaded yet might forbid rejections. */
@@ -182,8 +178,12 @@ commit(struct breakers *breakers, struct concurrency *c)
 	int64_t now_ns = clock_mono_ns();
 	uint32_t limit;
 
-	if (c->limiter.batch.started != 0 && now_ns >= c->reported_until_ns)
-		limiter_add_timeout(&c->limiter, attempt_timeout_ms(row), now_ns);
+	if (c->limiter.batch.started != 0 && now_ns >= c->reported_until_ns) {
+		struct call_settings settings = { 0 };
+
+		call_settings_read(row->settings, &settings);
+		limiter_add_timeout(&c->limiter, admission_attempt_timeout_ms(&settings), now_ns);
+	}
 	limit = limiter_enforce(&c->limiter, c->is_open, may_enforce, c, now_ns);
 	c->is_uncommitted = false;
 	record_observed(c);

@@ -50,6 +50,7 @@ struct cohort {
 	uint32_t hung; /* Open calls that were counted as slow. */
 	uint32_t unreported; /* Open calls that were counted as unreported. */
 	uint32_t admitted; /* Open calls that were counted as admitted. */
+	uint32_t notice_ms; /* The longest of inflight_expect_notice(). */
 	bool classified;
 };
 
@@ -155,6 +156,18 @@ inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t gene
 }
 
 void
+inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t notice_ms)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
+	struct cohort *cohort;
+
+	if (tracker == NULL || tracker->cohorts.n == 0)
+		return;
+	cohort = &vec_last(&tracker->cohorts);
+	cohort->notice_ms = MAX(cohort->notice_ms, notice_ms);
+}
+
+void
 inflight_mark_probing(struct breakers *breakers, struct str key, uint64_t generation)
 {
 	struct call_tracker *tracker = get_tracker(breakers, key);
@@ -228,9 +241,9 @@ struct matched {
 
 static struct matched
 match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n, bool succeeded,
-    int64_t duration_ns, int64_t now_ns)
+    int64_t duration_ns, int64_t body_ns, int64_t now_ns)
 {
-	int64_t age = MAX(duration_ns, 0) / (CIRCUIT_TICK_MS * NS_PER_MS);
+	int64_t age = (MAX(duration_ns, 0) + body_ns) / (CIRCUIT_TICK_MS * NS_PER_MS);
 	uint64_t wanted = *generation;
 	struct matched ret = { 0 };
 
@@ -273,12 +286,12 @@ inflight_end_by_duration(struct breakers *breakers, struct str key, uint64_t *ge
 	if (tracker == NULL)
 		return 0;
 	tracker->collected = true;
-	return match_calls(tracker, generation, n, succeeded, duration_ns, now_ns).hung;
+	return match_calls(tracker, generation, n, succeeded, duration_ns, 0, now_ns).hung;
 }
 
 void
 inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *outcome,
-    bool succeeded, int64_t duration_ns, int64_t now_ns)
+    bool succeeded, int64_t duration_ns, int64_t body_ns, int64_t now_ns)
 {
 	struct call_tracker *tracker = map_get(&breakers->trackers, key);
 	struct matched matched;
@@ -286,7 +299,7 @@ inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *
 	if (tracker == NULL)
 		return;
 	matched = match_calls(tracker, &outcome->generation, outcome->count, succeeded, duration_ns,
-	    now_ns);
+	    body_ns, now_ns);
 	outcome->hung = matched.hung;
 	outcome->admitted = matched.admitted;
 }
@@ -376,8 +389,8 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now
 	tracker->samples += cohort->began - open;
 	tracker->recent += cohort->began;
 	tracker->open += open;
-	if (!from_pollers && tracker->samples >= SAMPLES_MIN &&
-	    2 * tracker->unreported <= tracker->samples)
+	if (!from_pollers && cohort->notice_ms != INFLIGHT_NO_NOTICE &&
+	    tracker->samples >= SAMPLES_MIN && 2 * tracker->unreported <= tracker->samples)
 		hung = (uint32_t)MIN(excess_open_calls(tracker), (uint64_t)open);
 	tracker->hung += hung;
 	if (tracker->recent > RECENT_MAX) {
@@ -431,9 +444,12 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker, int64
 		struct cohort *cohort = &tracker->cohorts.items[i];
 		unsigned since = circuit_ticks_since(cohort->tick, now_ns);
 		bool expired = since >= CIRCUIT_TICKS_MAX - 10;
+		int64_t limit_ns = cohort->notice_ms == INFLIGHT_NO_NOTICE ?
+		    slow_ns :
+		    MAX(slow_ns, cohort->notice_ms * NS_PER_MS);
 
 		if (!cohort->classified &&
-		    (expired || (int64_t)since * CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
+		    (expired || (int64_t)since * CIRCUIT_TICK_MS * NS_PER_MS > limit_ns)) {
 			cohort_classify(tracker, cohort, now_ns);
 			count_hung(breakers->buckets, key, cohort, now_s);
 		}

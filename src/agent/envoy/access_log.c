@@ -6,16 +6,17 @@
  *   HTTPAccessLogEntry { AccessLogCommon common_properties = 1;
  *       HTTPRequestProperties request = 3;
  *       HTTPResponseProperties response = 4; }
- *   AccessLogCommon { Duration time_to_first_upstream_tx_byte = 7,
+ *   AccessLogCommon { Address downstream_remote_address = 2; Timestamp start_time = 5;
+ *       Duration time_to_first_upstream_tx_byte = 7,
  *       time_to_first_upstream_rx_byte = 9,
  *       time_to_last_upstream_rx_byte = 10; string upstream_cluster = 15;
  *       ResponseFlags response_flags = 16; Metadata metadata = 17;
  *       map custom_tags = 22; Duration duration = 23;
- *       uint32 upstream_request_attempt_count = 24;
+ *       uint32 upstream_request_attempt_count = 24; string stream_id = 26;
  *       bool intermediate_log_entry = 27; }
  *   HTTPRequestProperties { string authority = 3; string path = 5; }
- *   HTTPResponseProperties { UInt32Value response_code = 1;
- *       map response_headers = 4, response_trailers = 5; }
+ *   HTTPResponseProperties { UInt32Value response_code = 1; uint64 response_body_bytes = 3;
+ *       map response_headers = 4, response_trailers = 5; string response_code_details = 6; }
  *
  * A circuit measures the upstream service. A response that the proxy generated
  * is therefore neutral, unless the service was unreachable. A request that the
@@ -26,14 +27,19 @@
 
 /* ResponseFlags is stored as a bit set, indexed by field number. */
 #define FLAG(field) (UINT64_C(1) << (field))
-enum { UPSTREAM_OVERFLOW = 8, RATE_LIMITED = 12, UNAUTHORIZED = 13 };
+enum {
+	REQUEST_TIMEOUT = 3,
+	UPSTREAM_OVERFLOW = 8,
+	RATE_LIMITED = 12,
+	UNAUTHORIZED = 13,
+	STREAM_IDLE = 17
+};
 
 /* The flags for an upstream that was unreachable or did not finish its response. "Retry limit
  * exceeded" is not among them, because the last attempt may have been answered. */
-static const uint64_t failures = FLAG(2) /* No healthy upstream. */ |
-    FLAG(3) /* Upstream request timeout. */ | FLAG(4) /* Local reset. */ |
-    FLAG(5) /* Upstream remote reset. */ | FLAG(6) /* Upstream connection failure. */ |
-    FLAG(7) /* Upstream connection termination. */ |
+static const uint64_t failures = FLAG(2) /* No healthy upstream. */ | FLAG(REQUEST_TIMEOUT) |
+    FLAG(4) /* Local reset. */ | FLAG(5) /* Upstream remote reset. */ |
+    FLAG(6) /* Upstream connection failure. */ | FLAG(7) /* Upstream connection termination. */ |
     FLAG(20) /* Maximum stream duration reached. */ | FLAG(24) /* Upstream protocol error. */ |
     FLAG(27) /* DNS resolution failure. */;
 
@@ -48,15 +54,17 @@ struct response_info {
 	uint64_t code; /* HTTP status; 0 if no response was sent. */
 	uint64_t grpc_status;
 	uint32_t attempts;
-	bool has_retry_after;
+	uint64_t body_bytes;
+	bool has_retry_after, has_stream_type;
+	bool is_retry_refused; /* The script in envoy.yaml.in did not send the last attempt. */
 	double first_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* Each is -1 if absent. */
 };
 
 /* -- Decoding --------------------------------------------------------------- */
 
-/* Decodes a google.protobuf.Duration. */
+/* Decodes a google.protobuf.Timestamp or Duration. */
 static bool
-read_duration(struct str message, double *ret_ms)
+read_time(struct str message, double *ret_ms)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -67,8 +75,17 @@ read_duration(struct str message, double *ret_ms)
 			ms += (double)f.n * 1000;
 		else if (f.tag == PROTO_NUMBER(2))
 			ms += (double)f.n / (double)NS_PER_MS;
-	*ret_ms = MIN(ms, OUTCOME_DURATION_MAX_MS);
+	*ret_ms = ms;
 	return !in.malformed;
+}
+
+static bool
+read_duration(struct str message, double *ret_ms)
+{
+	bool valid = read_time(message, ret_ms);
+
+	*ret_ms = MIN(*ret_ms, OUTCOME_DURATION_MAX_MS);
+	return valid;
 }
 
 static bool
@@ -139,7 +156,12 @@ read_common(struct str message, struct access_log_entry *ret, struct response_in
 	bool valid = true;
 
 	while (valid && proto_next(&in, &f)) {
-		if (f.tag == PROTO_BYTES(7))
+		/* A client can choose the stream's ID, so that alone is not unique. */
+		if (f.tag == PROTO_BYTES(2) || f.tag == PROTO_BYTES(5) || f.tag == PROTO_BYTES(26))
+			ret->id ^= hash_bytes(f.bytes.p, f.bytes.len);
+		if (f.tag == PROTO_BYTES(5))
+			valid = read_time(f.bytes, &ret->started_ms);
+		else if (f.tag == PROTO_BYTES(7))
 			valid = read_duration(f.bytes, &info->first_tx_ms);
 		else if (f.tag == PROTO_BYTES(9))
 			valid = read_duration(f.bytes, &info->first_rx_ms);
@@ -194,6 +216,31 @@ read_status(struct str text)
 	return n;
 }
 
+/* Removes `prefix` if `text` starts with it, in any case. */
+static bool
+skip_prefix(struct str *text, const char *prefix)
+{
+	size_t len = strlen(prefix);
+
+	if (text->len < len || strncasecmp(text->p, prefix, len) != 0)
+		return false;
+	*text = str_from(text->p + len, text->len - len);
+	return true;
+}
+
+bool
+proxy_is_stream_type(struct str type)
+{
+	static const char *const subtypes[] = { "ndjson", "jsonl", "json-seq", "stream+json" };
+
+	if (!skip_prefix(&type, "application/x-") && !skip_prefix(&type, "application/"))
+		return skip_prefix(&type, "text/event-stream");
+	for (size_t i = 0; i < ARRAY_LEN(subtypes); i++)
+		if (skip_prefix(&type, subtypes[i]))
+			return true;
+	return false;
+}
+
 static bool
 read_response(struct str message, struct response_info *info)
 {
@@ -209,6 +256,10 @@ read_response(struct str message, struct response_info *info)
 				if (n.tag == PROTO_NUMBER(1))
 					info->code = n.n;
 			valid = !code.malformed;
+		} else if (f.tag == PROTO_NUMBER(3)) {
+			info->body_bytes = f.n;
+		} else if (f.tag == PROTO_BYTES(6)) {
+			info->is_retry_refused = str_eq_c(f.bytes, "lua_response");
 		}
 		if (f.tag != PROTO_BYTES(4) && f.tag != PROTO_BYTES(5))
 			continue;
@@ -216,6 +267,8 @@ read_response(struct str message, struct response_info *info)
 		if (str_eq_c(name, "grpc-status"))
 			info->grpc_status = read_status(value);
 		info->has_retry_after |= str_eq_c(name, "retry-after");
+		info->has_stream_type |= str_eq_c(name, "content-type") &&
+		    (proxy_is_stream_type(value) || skip_prefix(&value, "application/grpc"));
 	}
 	return valid && !in.malformed;
 }
@@ -228,6 +281,20 @@ upstream_duration_ms(const struct response_info *info)
 	if (info->last_rx_ms < 0 || info->attempts > 1)
 		return info->total_ms;
 	return MAX(info->last_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
+}
+
+/* Keeps a stream's lifetime out of its duration. */
+static void
+split_duration(const struct response_info *info, struct access_log_entry *entry)
+{
+	entry->headers_ms = entry->outcome.duration_ms;
+	if (info->first_rx_ms < 0)
+		return;
+	entry->headers_ms = info->attempts > 1 ?
+	    info->first_rx_ms :
+	    MAX(info->first_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
+	if (entry->is_stream || !entry->complete)
+		entry->outcome.duration_ms = entry->headers_ms;
 }
 
 /* An outcome that has already failed, as by a broken body, is no answer whatever its status. */
@@ -249,6 +316,12 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	};
 	uint64_t flags = info->flags, grpc_status = FLAG(info->grpc_status % 64);
 
+	/* A WebSocket's call ends with its handshake. Either side may close it in any way. */
+	if (info->code == HTTP_SWITCHING_PROTOCOLS)
+		return outcome;
+	/* A stream may fall silent, but another body that does so has stalled. */
+	if ((flags & FLAG(STREAM_IDLE)) != 0 && !entry->is_stream && info->first_rx_ms >= 0)
+		flags |= FLAG(REQUEST_TIMEOUT);
 	/* The overflow flag is also set when a retry is shed after a real failure. */
 	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
 	    ((flags & FLAG(UPSTREAM_OVERFLOW)) != 0 && (flags & failures) == 0 &&
@@ -256,7 +329,8 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 		outcome.rejected = true;
 	else if ((flags & failures) != 0)
 		outcome.error = true;
-	else if (entry->cluster.len == 0 || info->code == 0)
+	else if (entry->cluster.len == 0 || info->code == 0 ||
+	    ((flags & FLAG(STREAM_IDLE)) != 0 && info->code == HTTP_REQUEST_TIMEOUT))
 		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else
 		outcome.error = (unanswered_statuses & grpc_status) != 0;
@@ -292,7 +366,12 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	if (!valid || in.malformed)
 		return false;
 	entry.denied = (info.flags & FLAG(UNAUTHORIZED)) != 0;
+	entry.is_stream = info.has_stream_type || info.code == HTTP_SWITCHING_PROTOCOLS;
+	entry.body_bytes = info.body_bytes;
+	if (info.is_retry_refused && info.attempts > 1)
+		info.attempts--;
 	entry.outcome = classify(&entry, &info);
+	split_duration(&info, &entry);
 	*ret = entry;
 	return true;
 }
@@ -330,6 +409,18 @@ account_settings(struct envoy *envoy, struct str key, const struct access_log_en
 	}
 }
 
+/* Returns how long ago a stream's response began, or 0 for another response. The entry's own
+ * duration would leave out the time that Envoy has buffered it. */
+static double
+stream_age_ms(const struct access_log_entry *entry)
+{
+	double ms = (double)(clock_wall_ns() / NS_PER_MS) - entry->started_ms - entry->headers_ms;
+
+	if (entry->started_ms == 0 || (entry->complete && !entry->is_stream))
+		return 0;
+	return MIN(MAX(ms, 0.0), OUTCOME_DURATION_MAX_MS);
+}
+
 /* Converts an entry to an outcome. Returns false if the entry must not be counted. */
 static bool
 entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
@@ -338,15 +429,19 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	struct str name = scoped_name(arena, namespace, entry_circuit(envoy, arena, entry)), key;
 
 	/* An agent counted a denied request when it denied it. */
-	if (!entry->complete || name.len == 0 || entry->denied ||
+	if (name.len == 0 || entry->denied ||
 	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
-	account_settings(envoy, key, entry);
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = name,
 		.outcome = entry->outcome,
+		.body_ms = stream_age_ms(entry),
 		.has_generation = entry->checked_circuit.len != 0,
 		.generation = entry->generation };
+	if (!streams_add_envoy_entry(envoy, key, entry, ret))
+		return false;
+	if (!ret->is_late_break)
+		account_settings(envoy, key, entry);
 	return true;
 }
 

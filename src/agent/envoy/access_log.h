@@ -18,6 +18,11 @@ struct access_log_entry {
 	struct str cluster; /* The upstream cluster, or "". */
 	bool complete; /* False for an intermediate entry of a running request. */
 	bool denied; /* An authorization service denied the request. */
+	uint64_t id; /* The same in all entries of one request. */
+	bool is_stream; /* The response is a WebSocket, or has a stream's content type. */
+	uint64_t body_bytes; /* Of the response so far. */
+	double headers_ms; /* The time until the response began; negative if unknown. */
+	double started_ms; /* Since the epoch; 0 if unknown. */
 	struct outcome outcome;
 };
 

@@ -14,6 +14,8 @@ envoy_new(const struct agent_runtime *runtime, const struct agent_state *state,
 	envoy->ingest = ingest;
 	envoy->api = api;
 	envoy->shares = input_status_share_observer(agent_state_inputs(state));
+	envoy->responses = (struct namespace_share){ "streams through Envoy", PROXY_STREAMS_MAX,
+		envoy->shares };
 	authz_eval_open(envoy);
 	rtds_open(envoy);
 	return envoy;
@@ -53,6 +55,10 @@ envoy_refresh(struct envoy *envoy)
 void
 envoy_poll(struct envoy *envoy)
 {
+	struct map_entry *e;
+
 	proxy_circuits_prune(envoy, false);
+	for (size_t i = 0; (e = map_next(&envoy->circuits, &i)) != NULL;)
+		streams_poll(envoy, e->key, &((struct proxy_circuit *)e->data)->streams);
 	rtds_poll(envoy);
 }

@@ -23,6 +23,8 @@ enum {
 	HTTP_FIELD_BYTES_MAX = 12 << 10,
 	HTTP_DENIAL_BODY_MAX = 64 << 10, /* The server may replace a larger response with 503. */
 	CIRCUIT_DENIED_STATUS = 503, /* Status for the client when a circuit denies. */
+	/* Two entries a second apart show a download, and Envoy may buffer them for one more. */
+	ENVOY_NOTICE_MS = 3000,
 };
 
 /* -- Route matching --------------------------------------------------------- */
@@ -122,10 +124,12 @@ add_header(struct arena *arena, struct opa_authz_result *ruling, const char *nam
 
 bool
 proxy_admit(struct envoy *envoy, struct arena *arena, struct str name, struct str caller,
-    struct admission_result *ret)
+    uint32_t notice_ms, struct admission_result *ret)
 {
 	if (name.len != 0 && admission_check(envoy->breakers, name, caller, clock_wall_ns(), ret)) {
 		admission_record(envoy->breakers, arena, ret);
+		if (ret->allow)
+			inflight_expect_notice(envoy->breakers, ret->key, notice_ms);
 		return true;
 	}
 	metric_add(envoy->runtime->metrics, METRIC_CHECKS, "", "unknown", 1);
@@ -180,13 +184,13 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str nam
 	    request->circuit :
 	    ext_authz_match_route(envoy, arena, request->host, request->path);
 	struct value policy_metadata = ruling->metadata, metadata;
-	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF };
+	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF, VALUE_UNDEF };
 	struct admission_result admission;
 
 	if (ruling->denied)
 		return; /* A request that the policy denied must not consume a permit. */
 	name = proxy_scoped_name(envoy, arena, namespace, name);
-	if (!proxy_admit(envoy, arena, name, request->key, &admission))
+	if (!proxy_admit(envoy, arena, name, request->key, ENVOY_NOTICE_MS, &admission))
 		return;
 	if (admission.allow)
 		grant = proxy_settings_apply(envoy, arena, &admission, request,
@@ -198,6 +202,7 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str nam
 	    { "state", row_enum_value(ROW_ENUM_state, (int)admission.state) },
 	    { "generation", wire_u64(arena, admission.generation) },
 	    { "granted_retries", grant.retries }, { "retry_after_max_s", grant.retry_after_max_s },
+	    { "retry_within_ms", grant.retry_within_ms },
 	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) });
 	ruling->metadata = policy_metadata.tag == VALUE_OBJECT ?
 	    value_merge(arena, policy_metadata, metadata) :

@@ -3,20 +3,31 @@
  * A check returns 204 whatever the circuit's state, so that the proxy can treat every
  * other status as a failure of the agent. A log line follows the syslog tag "regent: ":
  *
- *   nginx|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|UPSTREAM_STATUSES|UPSTREAM_SECONDS
+ *   nginx|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|UPSTREAM_STATUSES|UPSTREAM_SECONDS|
+ *       HEADER_SECONDS|IS_STREAM|CONNECTION
  *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TERMINATION_STATE|RESPONSE_MS|
- *       TOTAL_MS|RETRIES|VERDICT
- *   target|TARGET|STATUS|DURATION
+ *       TOTAL_MS|RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR
+ *   target|TARGET|STATUS|DURATION[|CONTENT_TYPE]
  *
- * No field contains text from a client or from the service. */
+ * No field contains text from a client, and only CONTENT_TYPE comes from the service. nginx also
+ * sends its error log, with the tag "regent_error: ". Of such a line, only the part before the
+ * client's text is read. */
 #include "agent/envoy/http_proxies.h"
 
 #include "agent/envoy/internal.h"
 #include "base/name_validation.h"
 
-enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499 };
+enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499, NGINX_INVALID_RESPONSE = 9 };
 
 /* -- Checks ----------------------------------------------------------------- */
+
+static struct str
+query_text(const struct http_request *request, const char *name)
+{
+	const char *text = http_query(request, name);
+
+	return str_from_c(text != NULL ? text : "");
+}
 
 /* Returns the request's circuit, or "" for one of another namespace. Without a circuit, fails
  * the response and leaves it without an arena. */
@@ -24,8 +35,7 @@ static struct str
 begin_response(struct envoy *envoy, const struct http_request *request,
     struct http_response *response)
 {
-	const char *circuit = http_query(request, "circuit");
-	struct str name = str_from_c(circuit != NULL ? circuit : "");
+	struct str name = query_text(request, "circuit");
 
 	if (name.len == 0) {
 		http_fail(response, 400, "the query parameter circuit is required");
@@ -81,8 +91,12 @@ proxy_handle_nginx(struct envoy *envoy, const struct http_request *request,
 	struct admission_result admission;
 	struct call_settings settings;
 
-	if (name.len == 0 || !proxy_admit(envoy, arena, name, STR(""), &admission))
+	if (name.len == 0 ||
+	    !proxy_admit(envoy, arena, name, STR(""), INFLIGHT_NO_NOTICE, &admission))
 		return;
+	if (admission.allow && admission.limited)
+		streams_add_nginx_probe(&proxy_circuit_get(envoy, admission.key)->streams,
+		    admission.generation, str_eq_c(query_text(request, "kind"), "stream"));
 	settings = proxy_settings_read(&admission);
 	proxy_settings_warn(envoy, PROXY_NGINX, admission.key, &settings);
 	proxy_header_add(arena, &headers, "x-regent-generation", admission.generation);
@@ -103,32 +117,51 @@ rejected_permille(const struct admission_result *state)
 	    PERMILLE - MAX(state->share * PERMILLE / CIRCUIT_ALL, UINT64_C(1));
 }
 
+/* Returns the number of streams that have begun since the last health check that HAProxy
+ * completed, and acknowledges them. Returns 0 if its counter was reset. */
+static uint32_t
+acknowledge_streams(struct arena *arena, const struct http_request *request,
+    struct opa_fields *headers)
+{
+	uint64_t total = 0, acknowledged = 0;
+
+	IGNORE_RESULT(str_to_u64(query_text(request, "streams"), &total));
+	IGNORE_RESULT(str_to_u64(query_text(request, "acknowledged"), &acknowledged));
+	proxy_header_add(arena, headers, "x-regent-streams", total);
+	return total > acknowledged ?
+	    (uint32_t)MIN(total - acknowledged, (uint64_t)PROXY_STREAMS_MAX) :
+	    0;
+}
+
 void
 proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
     struct http_response *response)
 {
 	struct str name = begin_response(envoy, request, response), key;
-	const char *waiting = http_query(request, "waiting");
 	struct admission_result state = { .allow = true, .reason = "" }, probe;
 	struct arena *arena = response->arena;
 	struct call_settings settings = { 0 };
 	struct opa_fields headers = { 0 };
 	int64_t now_ns = clock_wall_ns();
 	const struct row_circuit *row;
+	uint32_t n_begun;
 
 	if (arena == NULL)
 		return;
+	n_begun = acknowledge_streams(arena, request, &headers);
 	row = state_cache_find_circuit(envoy->cache, name, &key);
 	if (row->known) {
 		state = admission_peek(envoy->breakers, key, row, now_ns);
 		state.settings = admission_limited_settings(arena, &state);
 		settings = proxy_settings_read(&state);
 		proxy_settings_warn(envoy, PROXY_HAPROXY, key, &settings);
+		streams_add_haproxy_begun(&proxy_circuit_get(envoy, key)->streams, state.generation,
+		    n_begun);
 	} else if (name.len != 0) {
 		proxy_log_unknown(envoy, name);
 	}
 	/* The probe is not tracked as in flight, because HAProxy may get no request for it. */
-	if (!state.allow && state.share == 0 && waiting != NULL && strcmp(waiting, "1") == 0 &&
+	if (!state.allow && state.share == 0 && str_eq_c(query_text(request, "waiting"), "1") &&
 	    admission_check(envoy->breakers, name, STR(""), now_ns, &probe) && probe.allow)
 		proxy_header_add(arena, &headers, "x-regent-permit", probe.generation);
 	proxy_header_add(arena, &headers, "x-regent-generation", state.generation);
@@ -163,39 +196,83 @@ next_number(struct str *rest, const char *separator)
 	return str_to_u64(next_field(rest, separator), &n) ? (double)n : -1;
 }
 
-/* nginx lists one status and one time per attempt, or "-" if it made none. */
-static void
-parse_nginx(struct str rest, uint64_t status, struct outcome *outcome)
+/* Parses the next of nginx's times, such as "1.250". Returns -1 for other text. */
+static double
+next_nginx_ms(struct str *times)
 {
-	struct str statuses = next_field(&rest, "|");
+	struct str time = next_field(times, ", ");
+	double seconds = next_number(&time, "."), ms = next_number(&time, " ");
 
+	return seconds >= 0 && ms >= 0 ? seconds * 1000 + ms : -1;
+}
+
+/* nginx lists one status and two times per attempt, or "-" if it made none. */
+static void
+parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
+{
+	struct outcome *outcome = &line->report.outcome;
+	struct str statuses = next_field(&rest, "|"), totals = next_field(&rest, "|");
+	struct str headers = next_field(&rest, "|");
+
+	line->kind = LINE_NGINX;
+	line->is_stream = str_eq_c(next_field(&rest, "|"), "1") && status < 400;
+	IGNORE_RESULT(str_to_u64(rest, &line->connection));
 	outcome->neutral = status == NGINX_CLIENT_CLOSED || next_number(&statuses, ", ") < 0;
-	while (rest.len != 0 && outcome->attempts < OUTCOME_ATTEMPTS_MAX) {
-		struct str time = next_field(&rest, ", ");
-		double seconds = next_number(&time, "."), ms = next_number(&time, " ");
+	/* nginx passes on a response without a valid status line, and logs it as HTTP/0.9. */
+	outcome->error = status == NGINX_INVALID_RESPONSE && !outcome->neutral;
+	while (totals.len != 0 && outcome->attempts < OUTCOME_ATTEMPTS_MAX) {
+		double total_ms = next_nginx_ms(&totals), headers_ms = next_nginx_ms(&headers);
+		double ms = headers_ms >= 0 ? headers_ms : total_ms;
 
 		outcome->attempts++;
-		if (seconds >= 0 && ms >= 0)
-			outcome->duration_ms = MAX(outcome->duration_ms, 0.0) + seconds * 1000 + ms;
+		if (ms >= 0)
+			outcome->duration_ms = MAX(outcome->duration_ms, 0.0) + ms;
+		line->report.body_ms = MAX(total_ms - ms, 0.0);
 	}
+}
+
+/* Parses a line such as "... [error] 7#7: *12 upstream timed out (110: Connection timed out) while
+ * reading upstream, client: ...". Errors before the body show in the status, and are ignored. */
+static struct nginx_error
+parse_nginx_error(struct str rest)
+{
+	struct str message = next_field(&rest, ", client: ");
+	struct nginx_error error = { 0 };
+
+	next_field(&message, ": *");
+	if (str_ends_with(message, STR(" while reading upstream")) ||
+	    str_ends_with(message, STR(" while sending to client")))
+		IGNORE_RESULT(str_to_u64(next_field(&message, " "), &error.connection));
+	error.is_timeout = str_starts_with(message, STR("upstream timed out"));
+	return error;
 }
 
 /* The termination state starts with S or s if the server failed or timed out, is PH with
  * 502 for an invalid response, and is "--" for a complete exchange. */
 static void
-parse_haproxy(struct str rest, uint64_t status, struct outcome *outcome)
+parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 {
+	struct outcome *outcome = &line->report.outcome;
 	struct str state = next_field(&rest, "|");
 	double response_ms = next_number(&rest, "|"), total_ms = next_number(&rest, "|");
-	struct str retries = next_field(&rest, "|");
+	struct str retries = next_field(&rest, "|"), verdict = next_field(&rest, "|");
 	uint64_t n;
 
+	line->kind = LINE_HAPROXY;
+	line->is_stream = str_eq_c(next_field(&rest, "|"), "1");
 	if (str_starts_with(retries, STR("+"))) /* The request moved to another server. */
 		next_field(&retries, "+");
 	if (str_to_u64(retries, &n))
 		outcome->attempts = (uint32_t)MIN(n, (uint64_t)OUTCOME_ATTEMPTS_MAX - 1) + 1;
 	outcome->duration_ms = response_ms >= 0 ? response_ms : total_ms;
-	if (str_eq_c(rest, "open") || str_eq_c(rest, "limit"))
+	line->report.body_ms = MAX(total_ms - outcome->duration_ms, 0.0);
+	/* HAProxy 3.0 logs a body that stalls, or that breaks at once, as the client's abort. */
+	if (str_eq_c(state, "CD") && str_eq_c(rest, "1|0"))
+		state = line->report.body_ms < STREAM_CONFIRM_MS ? STR("SD") : STR("sD");
+	/* A WebSocket's call ends with its handshake, and a stream may fall silent. */
+	if (status == HTTP_SWITCHING_PROTOCOLS || (line->is_stream && str_eq_c(state, "sD")))
+		return;
+	if (str_eq_c(verdict, "open") || str_eq_c(verdict, "limit"))
 		*outcome = (struct outcome){ .rejected = true, .count = 1, .duration_ms = -1 };
 	else if (str_starts_with(state, STR("S")) || str_starts_with(state, STR("s")) ||
 	    (str_eq_c(state, "PH") && status == 502))
@@ -206,16 +283,19 @@ parse_haproxy(struct str rest, uint64_t status, struct outcome *outcome)
 
 /* Parses a request to a target. nginx logs seconds with three decimals, and HAProxy
  * milliseconds. A request that its client abandoned is still load, and with status 499
- * also a failure. */
+ * also a failure. A stream's lifetime is no latency. */
 static bool
 parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 {
-	double status = next_number(&rest, "|"), ms = next_number(&rest, ".");
+	double status = next_number(&rest, "|");
+	struct str time = next_field(&rest, "|");
+	double ms = next_number(&time, ".");
+	bool is_stream = status == HTTP_SWITCHING_PROTOCOLS || proxy_is_stream_type(rest);
 
 	if (ms < 0 || !name_is_valid(NAME_TEXT, name))
 		return false;
-	if (rest.len != 0) {
-		double fraction_ms = next_number(&rest, "|");
+	if (time.len != 0) {
+		double fraction_ms = next_number(&time, "|");
 
 		if (fraction_ms < 0)
 			return false;
@@ -225,46 +305,87 @@ parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 		.name = name,
 		.outcome = { .count = 1,
 		    .error = status >= 500 || status == NGINX_CLIENT_CLOSED,
-		    .duration_ms = MIN(ms, OUTCOME_DURATION_MAX_MS) } };
+		    .duration_ms = is_stream ? -1 : MIN(ms, OUTCOME_DURATION_MAX_MS) } };
 	return true;
 }
 
 bool
-proxy_log_parse(struct str packet, struct reported_outcome *ret)
+proxy_log_parse(struct str packet, struct proxy_log_line *ret)
 {
-	struct reported_outcome report = { .object = ROW_CIRCUIT,
-		.outcome = { .count = 1, .duration_ms = -1 } };
-	struct outcome *outcome = &report.outcome;
+	struct reported_outcome *report = &ret->report;
+	struct outcome *outcome = &report->outcome;
 	struct str proxy, generation;
 	uint64_t status = 0;
 	bool has_retry_after;
 
+	*ret = (struct proxy_log_line){ .kind = LINE_TARGET,
+		.report = { .object = ROW_CIRCUIT, .outcome = { .count = 1, .duration_ms = -1 } } };
 	/* A web page can put text into a STUN datagram, but not at its start. */
 	if (!str_starts_with(packet, STR("<")) && !str_starts_with(packet, STR("regent: ")))
 		return false;
 	packet.len -= str_ends_with(packet, STR("\n"));
+	if (str_find(packet, STR("regent_error: "), 0) >= 0) {
+		ret->kind = LINE_NGINX_ERROR;
+		ret->error = parse_nginx_error(packet);
+		return true;
+	}
 	next_field(&packet, "regent: ");
 	proxy = next_field(&packet, "|");
-	report.name = next_field(&packet, "|");
+	report->name = next_field(&packet, "|");
 	if (str_eq_c(proxy, "target"))
-		return parse_target(packet, report.name, ret);
+		return parse_target(packet, report->name, report);
 	generation = next_field(&packet, "|");
 	IGNORE_RESULT(str_to_u64(next_field(&packet, "|"), &status));
 	has_retry_after = str_eq_c(next_field(&packet, "|"), "1");
-	if (packet.len == 0 || !name_is_valid(NAME_TEXT, report.name))
+	if (packet.len == 0 || !name_is_valid(NAME_TEXT, report->name))
 		return false;
 	if (str_eq_c(proxy, "nginx"))
-		parse_nginx(packet, status, outcome);
+		parse_nginx(packet, status, ret);
 	else if (str_eq_c(proxy, "haproxy"))
-		parse_haproxy(packet, status, outcome);
+		parse_haproxy(packet, status, ret);
 	else
 		return false;
 	if (!outcome->rejected && !outcome->neutral)
 		proxy_classify_status(status, has_retry_after, outcome);
 	outcome->duration_ms = MIN(outcome->duration_ms, OUTCOME_DURATION_MAX_MS);
+	report->body_ms = MIN(report->body_ms, OUTCOME_DURATION_MAX_MS);
 	/* A generation on a rejection would mean that the agent has already counted it. */
-	report.has_generation = !outcome->rejected && str_to_u64(generation, &report.generation);
-	*ret = report;
+	report->has_generation = !outcome->rejected && str_to_u64(generation, &report->generation);
+	return true;
+}
+
+/* Makes a request a failure if the error log has said that its response broke off or stalled. */
+static void
+apply_nginx_error(struct envoy *envoy, struct proxy_log_line *line)
+{
+	struct nginx_error *error = &envoy->nginx_errors[line->connection % NGINX_ERRORS_MAX];
+
+	if (line->connection == 0 || error->connection != line->connection)
+		return;
+	if (!line->report.outcome.neutral && !(line->is_stream && error->is_timeout)) {
+		line->report.outcome.error = true;
+		line->report.outcome.answered = false;
+	}
+	error->connection = 0;
+}
+
+/* Adjusts a circuit's line to what is known of its response. Returns true if it must be counted. */
+static bool
+end_request(struct envoy *envoy, struct proxy_log_line *line)
+{
+	struct proxy_streams *streams;
+	struct str key;
+
+	/* A request that was never checked, such as a malformed one, holds no permit. */
+	if (line->report.outcome.neutral && !line->report.has_generation)
+		return false;
+	if (!state_cache_find_circuit(envoy->cache, line->report.name, &key)->known)
+		return true;
+	streams = &proxy_circuit_get(envoy, key)->streams;
+	if (line->kind == LINE_HAPROXY)
+		return !line->is_stream || streams_add_haproxy_end(streams, &line->report);
+	apply_nginx_error(envoy, line);
+	streams_add_nginx_end(streams, line->is_stream, &line->report);
 	return true;
 }
 
@@ -272,19 +393,14 @@ void
 proxy_log_handle(void *owner, struct str packet)
 {
 	struct envoy *envoy = owner;
-	struct reported_outcome report;
-	struct arena *arena;
+	struct proxy_log_line line;
 
-	if (!proxy_log_parse(packet, &report)) {
+	if (!proxy_log_parse(packet, &line)) {
 		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES, "refused", NULL, 1);
-		return;
+	} else if (line.kind == LINE_NGINX_ERROR) {
+		if (line.error.connection != 0)
+			envoy->nginx_errors[line.error.connection % NGINX_ERRORS_MAX] = line.error;
+	} else if (line.kind == LINE_TARGET || end_request(envoy, &line)) {
+		proxy_count_outcome(envoy, &line.report);
 	}
-	/* A request that was never checked, such as a malformed one, holds no permit. */
-	if (report.outcome.neutral && !report.has_generation)
-		return;
-	arena = arena_new();
-	if (push_api_add_outcomes(envoy->ingest, arena, STR(""), &report, 1, clock_wall_ns(),
-		NULL) != OK)
-		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, 1);
-	arena_free(arena);
 }

@@ -15,9 +15,23 @@ void proxy_handle_nginx(struct envoy *envoy, const struct http_request *request,
 void proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
     struct http_response *response);
 
-/* Parses and classifies an access log datagram. `*ret` borrows from `packet`. Returns
- * false if it is malformed. Thread-safe. */
-bool proxy_log_parse(struct str packet, struct reported_outcome *ret);
+/* A response that did not arrive whole, from nginx's error log. */
+struct nginx_error {
+	uint64_t connection; /* Its serial number; 0 if there is no such error. */
+	bool is_timeout;
+};
+
+struct proxy_log_line {
+	enum { LINE_TARGET, LINE_HAPROXY, LINE_NGINX, LINE_NGINX_ERROR } kind;
+	struct reported_outcome report; /* Except for LINE_NGINX_ERROR. */
+	bool is_stream;
+	uint64_t connection; /* Only for LINE_NGINX. */
+	struct nginx_error error; /* Only for LINE_NGINX_ERROR. */
+};
+
+/* Parses and classifies a log datagram. `*ret` borrows from `packet`. Returns false if it is
+ * malformed. Thread-safe. */
+bool proxy_log_parse(struct str packet, struct proxy_log_line *ret);
 
 /* Counts the outcome in an access log datagram. `owner` is the struct envoy. */
 void proxy_log_handle(void *owner, struct str packet);

@@ -4,10 +4,16 @@
 #include "agent/api/response.h"
 #include "agent/envoy/access_log.h"
 #include "agent/envoy/ext_authz.h"
+#include "agent/envoy/http_proxies.h"
 #include "agent/envoy/retry_budget.h"
 #include "agent/envoy/rtds.h"
+#include "agent/envoy/streams.h"
 #include "agent/ingest/push_api.h"
 #include "base/scoped_name.h"
+
+/* nginx logs an error just before its request, so only other workers' lines come between. */
+enum { NGINX_ERRORS_MAX = 256 };
+enum { HTTP_SWITCHING_PROTOCOLS = 101, HTTP_REQUEST_TIMEOUT = 408 };
 
 struct envoy {
 	const struct agent_runtime *runtime;
@@ -23,6 +29,9 @@ struct envoy {
 	struct arena *spare_arena; /* Kept for the next request; may be NULL. */
 	struct share_observer shares;
 	struct namespace_share queued_bytes; /* Of the large messages that workers have. */
+	struct namespace_share responses; /* Those in each struct proxy_streams. */
+	struct nginx_error
+	    nginx_errors[NGINX_ERRORS_MAX]; /* Indexed by connection, modulo the size. */
 	struct ratelimited_warning policy_warning;
 	unsigned inline_skips; /* Requests that go straight to a worker. */
 	struct rtds *rtds; /* NULL after envoy_stop(). */
@@ -89,6 +98,7 @@ enum proxy_kind {
 /* The state of a circuit that proxies use. Its instances share it. */
 struct proxy_circuit {
 	struct retry_budget budget;
+	struct proxy_streams streams;
 	unsigned warned[PROXY__COUNT]; /* Bits of the settings that were logged. */
 	char key[];
 };
@@ -97,6 +107,7 @@ struct proxy_circuit {
 struct retry_grant {
 	struct value retries; /* Comes back in the access log. */
 	struct value retry_after_max_s; /* Set if overload may be retried. */
+	struct value retry_within_ms; /* No retry starts this long after the first attempt. */
 };
 
 /* Returns the state of a known circuit, creating it on first use. */
@@ -105,9 +116,13 @@ struct proxy_circuit *proxy_circuit_get(struct envoy *envoy, struct str key);
 /* Frees the state of all circuits, or only of deleted ones. */
 void proxy_circuits_prune(struct envoy *envoy, bool all);
 
-/* Checks and counts one request. Returns false for an unknown circuit or an empty name. */
+/* Checks and counts one request. Returns false for an unknown circuit or an empty name.
+ * `notice_ms` is as in inflight_expect_notice(). */
 bool proxy_admit(struct envoy *envoy, struct arena *arena, struct str name, struct str caller,
-    struct admission_result *ret);
+    uint32_t notice_ms, struct admission_result *ret);
+
+/* Counts an outcome of nginx or HAProxy, or drops it above the rate limit. */
+void proxy_count_outcome(struct envoy *envoy, const struct reported_outcome *report);
 
 /* Returns the scoped_name() of a proxy's circuit, and logs one of another namespace. */
 struct str proxy_scoped_name(struct envoy *envoy, struct arena *arena, struct str namespace,
@@ -121,6 +136,10 @@ uint64_t proxy_retry_after_s(const struct admission_result *admission);
 
 /* Sets the outcome's failure and overload flags from the service's HTTP status. */
 void proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *outcome);
+
+/* Returns true for the content types of streams that regent-client-protocol(7) lists. gRPC's type
+ * is not among them, because single calls have it too. */
+bool proxy_is_stream_type(struct str type);
 
 /* Appends a header with a numeric value. Borrows `name`. */
 void proxy_header_add(struct arena *arena, struct opa_fields *headers, const char *name,

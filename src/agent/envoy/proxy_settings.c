@@ -7,6 +7,7 @@ enum {
 	RETRY_AFTER_MAX_S = 10, /* Longest Retry-After that a retry waits for. */
 	ENVOY_WAIT_MS_PER_S = 1500, /* Envoy adds up to 50% of jitter to Retry-After. */
 	ENVOY_BACKOFF_FACTOR = 10, /* Envoy's longest backoff, as a multiple of the first. */
+	ENVOY_DEFAULT_TIMEOUT_MS = 15000, /* As in envoy.yaml.in. */
 };
 
 /* -- State per circuit ------------------------------------------------------ */
@@ -32,8 +33,10 @@ proxy_circuits_prune(struct envoy *envoy, bool all)
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(&envoy->circuits, &i)) != NULL;)
-		if (all || !state_cache_circuit(envoy->cache, e->key)->known)
+		if (all || !state_cache_circuit(envoy->cache, e->key)->known) {
+			streams_fini(envoy, e->key, &((struct proxy_circuit *)e->data)->streams);
 			mem_free(map_delete(&envoy->circuits, e->key));
+		}
 }
 
 /* -- Unenforced settings ---------------------------------------------------- */
@@ -73,7 +76,10 @@ proxy_settings_warn(struct envoy *envoy, enum proxy_kind proxy, struct str key,
 		const char *name;
 		bool is_unenforced;
 	} rows[] = {
-		{ "timeout", s->timeout_ms != 0 && !by_headers && proxy != PROXY_HAPROXY },
+		{ "timeout",
+		    s->timeout_ms != 0 &&
+			(by_headers ? retries && proxy == PROXY_ENVOY_AUTHZ :
+				      proxy != PROXY_HAPROXY) },
 		{ "retries", retries && !by_headers },
 		{ "retry_budget", retries && !by_headers },
 		{ "retries.per_try_timeout", s->retries.per_try_timeout_ms != 0 && !by_headers },
@@ -154,6 +160,21 @@ add_conditions(struct arena *arena, uint32_t on, struct opa_fields *headers)
 	}
 }
 
+/* Envoy's overall timeout includes the whole body, and would cut a stream. Its timeout per try
+ * ends when the response begins, so that one takes its place. The script in envoy.yaml.in then
+ * keeps the retries within the call's timeout. */
+static void
+add_timeouts(struct arena *arena, const struct call_settings *s, struct opa_fields *headers)
+{
+	uint32_t attempt_ms = admission_attempt_timeout_ms(s);
+
+	if (s->timeout_ms != 0)
+		proxy_header_add(arena, headers, "x-envoy-upstream-rq-timeout-ms", 0);
+	if (attempt_ms != 0)
+		proxy_header_add(arena, headers, "x-envoy-upstream-rq-per-try-timeout-ms",
+		    attempt_ms);
+}
+
 /* Returns the conditions under which this request may be sent again. */
 static uint32_t
 request_conditions(const struct call_settings *s, const struct opa_envoy_route *request)
@@ -173,20 +194,16 @@ proxy_settings_apply(struct envoy *envoy, struct arena *arena,
 	bool admits_all = admission->limit == 0 &&
 	    (!admission->limited || admission->share == CIRCUIT_ALL);
 	uint32_t on = admits_all ? request_conditions(&s, request) : 0;
-	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF };
+	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF, VALUE_UNDEF };
 	uint32_t n;
 
 	if (!value_defined(admission->settings))
 		return grant;
 	proxy_settings_warn(envoy, rtds_is_unused(envoy) ? PROXY_ENVOY_AUTHZ : PROXY_ENVOY,
 	    admission->key, &s);
-	if (s.timeout_ms != 0)
-		proxy_header_add(arena, headers, "x-envoy-upstream-rq-timeout-ms", s.timeout_ms);
+	add_timeouts(arena, &s, headers);
 	if (!s.retries.is_set)
 		return grant;
-	if (s.retries.per_try_timeout_ms != 0)
-		proxy_header_add(arena, headers, "x-envoy-upstream-rq-per-try-timeout-ms",
-		    s.retries.per_try_timeout_ms);
 	n = retry_budget_grant(&proxy_circuit_get(envoy, admission->key)->budget, &s,
 	    on != 0 ? s.retries.max : 0, clock_mono_ns() / NS_PER_S);
 	/* A zero also overrides the retry policy of the route. */
@@ -195,6 +212,8 @@ proxy_settings_apply(struct envoy *envoy, struct arena *arena,
 		return grant;
 	add_conditions(arena, on, headers);
 	grant.retries = value_int(n);
+	grant.retry_within_ms = value_int(s.timeout_ms != 0 ? s.timeout_ms :
+							      ENVOY_DEFAULT_TIMEOUT_MS);
 	if ((on & RETRY_ON_OVERLOAD) != 0)
 		grant.retry_after_max_s = value_int(s.timeout_ms == 0 ?
 			RETRY_AFTER_MAX_S :

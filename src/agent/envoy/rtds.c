@@ -96,11 +96,13 @@ rejected_percent(const struct envoy *envoy, const struct admission_result *admis
 	return 100 - passing;
 }
 
+/* Envoy counts running streams as requests, so they raise its limit. */
 static void
-add_limits(struct layer *layer, struct str cluster, const struct call_settings *settings)
+add_limits(struct layer *layer, struct str cluster, const struct call_settings *settings,
+    uint32_t n_streams)
 {
 	enum { ENVOY_DEFAULT_LIMIT = 1024 };
-	unsigned n = settings->max_concurrency;
+	unsigned n = settings->max_concurrency == 0 ? 0 : settings->max_concurrency + n_streams;
 
 	if (n != 0)
 		add_entry(layer, "circuit_breakers.", cluster, ".default.max_requests", n);
@@ -144,7 +146,7 @@ build_limits_layer(struct envoy *envoy, struct str namespace, struct str name, s
 		return;
 	admission = admission_peek(envoy->breakers, key, row, clock_wall_ns());
 	settings = proxy_settings_read(&admission);
-	add_limits(layer, cluster, &settings);
+	add_limits(layer, cluster, &settings, streams_count_envoy(envoy, key));
 	if (settings.retries.max == 0)
 		return;
 	/* This bounds the concurrent retries that were granted before an outage began. */
@@ -170,7 +172,7 @@ add_cluster(struct envoy *envoy, struct layer *layer, struct str cluster, struct
 	settings = proxy_settings_read(&admission);
 	if (percent != 0)
 		add_entry(layer, "upstream.maintenance_mode.", cluster, "", percent);
-	add_limits(layer, cluster, &settings);
+	add_limits(layer, cluster, &settings, streams_count_envoy(envoy, key));
 }
 
 /* Adds all clusters. A cluster belongs to the circuit that envoy-clusters

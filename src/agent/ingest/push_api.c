@@ -290,6 +290,7 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 	int64_t duration_ns = outcome->duration_ms < 0 ?
 	    -1 :
 	    (int64_t)(outcome->duration_ms * NS_PER_MS);
+	int64_t body_ns = (int64_t)(posted->body_ms * NS_PER_MS);
 	bool has_result = !outcome->rejected && !outcome->health && !outcome->neutral;
 	bool fails_probe = local_breaker_fails_probe(ingest->breakers, key, outcome);
 
@@ -302,8 +303,10 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 		    outcome->count, fails_probe, now_ns, &outcome->stale));
 	else
 		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key, outcome->count,
-		    fails_probe, now_ns - MAX(duration_ns, 0), now_ns, &outcome->generation));
-	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
+		    fails_probe, now_ns - MAX(duration_ns, 0) - body_ns, now_ns,
+		    &outcome->generation));
+	if (!posted->is_late_break)
+		local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	if (outcome->rejected && !outcome->neutral) {
 		/* The caller rejected the call without a check. */
 		if (!outcome->health)
@@ -311,7 +314,7 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 		return;
 	}
 	inflight_end_outcome(ingest->breakers, key, outcome, has_result && !outcome->error,
-	    duration_ns, clock_mono_ns());
+	    duration_ns, body_ns, clock_mono_ns());
 	outcome->slow |= has_result && duration_ns >= inflight_slow_ns(ingest->breakers, key);
 }
 

@@ -25,6 +25,10 @@ static const struct option integrate_table[] = {
 };
 #undef AT
 
+/* Matches the content types of streams, like proxy_is_stream_type(), and those of gRPC. */
+#define STREAM_TYPES \
+	"^(text/event-stream|application/(x-)?(grpc|ndjson|jsonl|json-seq|stream[+]json))"
+
 enum host_rule { HOST_ANY, HOST_IP, HOST_LOOPBACK };
 
 static const struct proxy {
@@ -121,6 +125,7 @@ integrate_run(const struct call *call)
 		    o->agent != NULL ? o->agent : proxy->agent, proxy->agent_rule, &diag);
 	if (e == OK) {
 		template_substitute(&text, "CIRCUIT", "", str_from_c(o->circuit));
+		template_substitute(&text, "STREAM_TYPES", "", STR(STREAM_TYPES));
 		command_print(&text);
 	}
 	buf_fini(&text);

@@ -14,9 +14,9 @@ from harness.proxy_helpers import Proxy
 KEY = "eu/shop/circuit/payments"
 RATE, SECONDS = 100, 12
 STATIC_BUDGET = {
-    "rate_limited_retry_back_off: {reset_headers: [{name: retry-after, format: SECONDS}]}": "{retry_on: gateway-error, num_retries: 3}",
-    '- name: "static"\n': '- name: "static"\n    circuit_breakers: {thresholds: [{retry_budget: '
-    "{budget_percent: {value: 10}, min_retry_concurrency: 1}}]}\n",
+    "per_try_timeout: 15s": "retry_on: gateway-error\n" + " " * 20 + "num_retries: 3",
+    "thresholds: [{": "thresholds: [{retry_budget: "
+    "{budget_percent: {value: 10}, min_retry_concurrency: 1}, ",
 }
 
 

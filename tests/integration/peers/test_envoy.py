@@ -6,6 +6,7 @@ import json
 import os
 
 import pytest
+import yaml
 from harness import peers
 from harness.fixtures import running_fleet
 from harness.fleet import (
@@ -180,6 +181,13 @@ def read_mesh(name):
     return result.json()
 
 
+def read_envoy_filter():
+    """Returns the fields that the EnvoyFilter in policy.yaml adds to a listener."""
+    with open(os.path.join(SOURCE, "deploy/istio/policy.yaml"), encoding="utf-8") as file:
+        *_, envoy_filter = yaml.safe_load_all(file)
+    return envoy_filter["spec"]["configPatches"][0]["patch"]["value"]["typed_config"]
+
+
 class Envoy(peers.Envoy):
     """Envoy with the example configuration and three more listeners: HTTP ext_authz, Istio's
     setup, and an upstream service that echoes the request timeout.
@@ -204,7 +212,13 @@ class Envoy(peers.Envoy):
                 [("http.ext_authz.v3.ExtAuthz", http_authz)],
                 {"route": {"cluster": "payments"}},
             ),
-            listener(self.by_istio, filters, {"route": {"cluster": "payments"}}, access_log=[log]),
+            listener(
+                self.by_istio,
+                filters,
+                {"route": {"cluster": "payments"}},
+                access_log=[log],
+                **read_envoy_filter(),
+            ),
             listener(
                 service,
                 [],

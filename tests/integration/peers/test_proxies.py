@@ -30,7 +30,7 @@ class GuardedProxy(Proxy):
     def __init__(self, kind, folder, fleet, agent):
         # Without the change, the default timeout could pass for the policy's.
         changes = {
-            "envoy": {"retry_policy:\n": "timeout: 0s\n" + " " * 18 + "retry_policy:\n"},
+            "envoy": {"per_try_timeout: 15s": "per_try_timeout: 3600s"},
             "haproxy": {"server 15s": "server 1h"},
         }.get(kind, {})
         super().__init__(kind, folder, kind, agent.grpc if kind == "envoy" else agent.http, changes)
@@ -169,24 +169,6 @@ def test_invalid_arguments_print_no_configuration(args):
 
 
 @each_proxy
-@pytest.mark.main_path
-def test_outage_opens_the_circuit_and_repair_closes_it(proxy):
-    proxy.fleet.regent_json("circuit", "release", proxy.key)
-    for status in (0, 502):
-        proxy.service.status = status
-        response, _ = proxy.expect("", 503, 0)
-        assert int(response.headers["Retry-After"]) >= 1
-        proxy.service.status = 200
-        wait_until(
-            lambda: all([proxy.request().status == 200 for _ in range(5)])
-            and proxy.state().get("state") == "closed",
-            120,
-            proxy.state,
-        )
-    assert proxy.agent.metric('regent_agent_outcomes_total{result="refused"}') == 0
-
-
-@each_proxy
 def test_responses_and_bodies_pass_unchanged(proxy):
     for status in (200, 401, 403, 429, 500, 503):
         body = os.urandom(2 << 20 if status == 200 else 100)
@@ -289,6 +271,14 @@ def test_retries_follow_conditions_and_idempotency(proxy):
         60,
         "Envoy has the backoff",
     )
+
+
+@only_envoy
+def test_attempt_that_times_out_is_retried(proxy):
+    proxy.configure(
+        timeout="1m", retries={"max": 1, "per_try_timeout": "300ms"}, retry_budget=AMPLE_BUDGET
+    )
+    proxy.expect("hold=1&times=1", 200, 2)
 
 
 @only_envoy

@@ -64,7 +64,7 @@ end_calls(struct fixture *fixture, int64_t now_s, uint32_t n, bool succeeded, in
 	};
 
 	inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, succeeded,
-	    duration_ms * NS_PER_MS, S(now_s));
+	    duration_ms * NS_PER_MS, 0, S(now_s));
 	assert_true(buckets_add_outcome(fixture->buckets, STR(KEY), &outcome, now_s));
 	return outcome.hung;
 }
@@ -96,7 +96,7 @@ static void
 end_checked_call(struct fixture *fixture)
 {
 	inflight_end_outcome(fixture->breakers, STR(KEY), &(struct outcome){ .count = 1 }, true, 0,
-	    clock_mono_ns());
+	    0, clock_mono_ns());
 }
 
 static struct admission_result
@@ -380,7 +380,7 @@ checked_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t 
 
 	inflight_begin(fixture->breakers, STR(KEY), generation, circuit_tick(S(s)), n);
 	if (succeeded != 0)
-		inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, true, NS_PER_S / 10,
+		inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, true, NS_PER_S / 10, 0,
 		    S(s));
 	assert_int_equal(outcome.hung, 0);
 	return close_second(fixture, s).slow;
@@ -474,7 +474,7 @@ TEST(calls_count_as_admitted_when_they_start)
 	for (int i = 0; i < 2; i++) {
 		struct outcome outcome = { .count = i == 0 ? 6 : 4 };
 
-		inflight_end_outcome(fixture.breakers, STR(KEY), &outcome, true, S(i), S(s + i));
+		inflight_end_outcome(fixture.breakers, STR(KEY), &outcome, true, S(i), 0, S(s + i));
 		assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &outcome, s + i));
 		assert_int_equal(close_second(&fixture, s + i).flow.admitted, i == 0 ? 10 : 0);
 	}

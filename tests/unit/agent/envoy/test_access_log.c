@@ -202,12 +202,12 @@ TEST(only_complete_responses_of_the_service_are_answers)
 		{ "regent: haproxy|a|3|503|1|--|5|6|0|-", false },
 		{ "regent: haproxy|a|3|500|-|SD|5|6|0|-", false },
 	};
-	struct reported_outcome report;
+	struct proxy_log_line line;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
-		assert_true(report.outcome.error);
-		assert_int_equal(report.outcome.answered, rows[i].answered);
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &line));
+		assert_true(line.report.outcome.error);
+		assert_int_equal(line.report.outcome.answered, rows[i].answered);
 	}
 }
 
@@ -224,17 +224,23 @@ TEST(nginx_and_haproxy_lines_are_classified)
 		{ "regent: nginx|a|3|503|1|503|0.000", "overload", 1, 0 },
 		{ "regent: nginx|a|3|499|0|-|1.000", "neutral", 1, 1000 },
 		{ "regent: nginx|a|3|503|0|-|-", "neutral", 1, -1 },
+		{ "regent: nginx|a|3|200|0|200|60.000|0.020|1|7", "good", 1, 20 },
+		{ "regent: nginx|a|3|009|0|200|0.001|0.001|0|7", "error", 1, 1 },
+		{ "regent: haproxy|a|3|200|-|CD|5|2000|0|-|-|1|0\n", "error", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|CD|5|2000|0|-|-|1|45\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|CD|5|2000|0|-|-|-|0\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|101|-|SD|5|60000|0|-|1\n", "good", 1, 5 },
 		{ "regent: haproxy|a|3|200|-|--|5|90|+2|probe\n", "good", 3, 5 },
 		{ "regent: haproxy|a|3|429|-|--|5|6|0|-\n", "overload", 1, 5 },
 		{ "regent: haproxy|a|3|200|-|SD|5|6|0|-\n", "error", 1, 5 },
 		{ "regent: haproxy|a|3|503|-|CC|-1|6|0|-\n", "neutral", 1, 6 },
 		{ "regent: haproxy|a|3|503|-|LR|-1|0|0|open\n", "rejected", 0, -1 },
 	};
-	struct reported_outcome report;
-	const struct outcome *o = &report.outcome;
+	struct proxy_log_line line;
+	const struct outcome *o = &line.report.outcome;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &line));
 		assert_string_equal(o->overload ? "overload" :
 			o->error		? "error" :
 			o->rejected		? "rejected" :
@@ -243,17 +249,48 @@ TEST(nginx_and_haproxy_lines_are_classified)
 		    rows[i].expected);
 		assert_int_equal(o->attempts, rows[i].attempts);
 		assert_true(o->duration_ms == rows[i].ms);
-		assert_int_equal(report.generation, o->rejected ? 0 : 3);
+		assert_int_equal(line.report.generation, o->rejected ? 0 : 3);
 	}
-	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &report));
-	assert_true(report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
-	assert_true(proxy_log_parse(STR("regent: target|a|499|5.000"), &report));
+	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &line));
+	assert_true(line.report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
+	assert_true(proxy_log_parse(STR("regent: target|a|499|5.000"), &line));
 	assert_true(o->error);
-	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &report));
+	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &line));
 	assert_true(!o->error && o->duration_ms == 7);
-	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &report));
-	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &report));
-	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &report));
+	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &line));
+	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &line));
+	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &line));
+}
+
+TEST(stream_to_a_target_has_no_latency)
+{
+	static const struct {
+		const char *line;
+		double ms;
+	} rows[] = {
+		{ "regent: target|a|101|60000", -1 },
+		{ "regent: target|a|200|60.000|Text/Event-Stream; charset=utf-8", -1 },
+		{ "regent: target|a|200|60000|application/x-ndjson\n", -1 },
+		{ "regent: target|a|200|7|application/vnd.api+json", 7 },
+		{ "regent: target|a|200|0.007|application/grpc", 7 },
+	};
+	struct proxy_log_line line;
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &line));
+		assert_true(line.report.outcome.duration_ms == rows[i].ms);
+	}
+}
+
+TEST(request_text_in_an_nginx_error_is_not_read)
+{
+	struct proxy_log_line line;
+
+	assert_true(proxy_log_parse(
+	    STR("<187>x regent_error: [error] 7#7: *4 client intended to send too large body, client: ::1, request: \"GET /regent: nginx|a|3|502|0|502|0.000: *5 x while reading upstream, client: "),
+	    &line));
+	assert_int_equal(line.kind, LINE_NGINX_ERROR);
+	assert_int_equal(line.error.connection, 0);
 }
 
 TEST(reported_retries_spend_the_budget)

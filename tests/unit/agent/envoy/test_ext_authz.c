@@ -122,8 +122,9 @@ TEST(closed_circuit_allows_with_settings)
 		"\"settings\":{\"timeout\":\"250ms\",\"retries\":0,\"x\":1}") "]");
 	ruling = check(&fixture, "payments", "", "/");
 	assert_false(ruling.denied);
-	assert_int_equal(ruling.lists[OPA_HEADERS].n, 2);
-	assert_string_equal(header(&ruling, "x-envoy-upstream-rq-timeout-ms"), "250");
+	assert_int_equal(ruling.lists[OPA_HEADERS].n, 3);
+	assert_string_equal(header(&ruling, "x-envoy-upstream-rq-timeout-ms"), "0");
+	assert_string_equal(header(&ruling, "x-envoy-upstream-rq-per-try-timeout-ms"), "250");
 	assert_string_equal(header(&ruling, "x-envoy-max-retries"), "0");
 	fixture_stop(&fixture);
 }
