@@ -2,6 +2,7 @@
 # and the agent's side of their protocol.
 clients_tests = \
 	tests/integration/clients/test_conformance.py \
+	tests/integration/clients/test_failure_rule.py \
 	tests/integration/clients/test_frameworks_go.py \
 	tests/integration/clients/test_frameworks_java.py \
 	tests/integration/clients/test_frameworks_node.py \
@@ -9,9 +10,11 @@ clients_tests = \
 	tests/integration/clients/test_later_agent.py \
 	tests/integration/clients/test_load.py \
 	tests/integration/clients/test_packages.py \
-	tests/integration/clients/test_protocol.py
+	tests/integration/clients/test_protocol.py \
+	tests/integration/clients/test_streams.py \
+	tests/integration/clients/test_streams_in_proxies.py
 TESTS += $(clients_tests)
-EXTRA_DIST += $(clients_tests) \
+EXTRA_DIST += $(clients_tests) tests/integration/clients/conftest.py \
 	tests/integration/clients/drivers tests/integration/clients/local_breaker.txt \
 	tests/integration/clients/metrics.txt
 # It takes an hour, so only contrib/check --long runs it.

@@ -637,13 +637,6 @@ def test_reports_name_the_process_its_timeout_and_its_trip(node, service):
 # -- Streams -----------------------------------------------------------------------------------
 
 
-@pytest.mark.main_path
-def test_broken_streams_open_the_local_breaker(node, service):
-    client, local, url = node.client, node.local(), service.url("events:byte,cut")
-    wait_until(lambda: client.call(url=url, **local) == ["open"], 60, "the breaker trips")
-    assert client.request("state", **local)["metrics"]["successes"] == 0
-
-
 @pytest.mark.parametrize("callers", [1, 10])
 def test_streams_that_all_break_late_open_the_local_breaker(node, service, callers):
     client, local, url = node.client, node.local(), service.url("events:byte,pause,cut")
@@ -695,17 +688,6 @@ def test_streams_that_break_together_cost_one_wait(node, service):
         )
         assert client.request("state", circuit="pay")["metrics"]["failures"] == 21
         wait_until(lambda: agent.failures() == 10 + 5 + 1, 60, "the probe is reported")
-
-
-def test_endless_stream_ends_an_outage(node, service):
-    name, client, bad = node.circuit(None), node.client, service.url(503)
-    wait_until(
-        lambda: client.call(name, bad) and node.agent.peek(name)["state"] != "closed",
-        60,
-        "the circuit opens",
-    )
-    with in_background(service, call_until_admitted, client, name, service.url("events:byte,hold")):
-        wait_until(lambda: node.agent.peek(name)["state"] == "closed", 60, "it closes")
 
 
 def call_until_admitted(client, name, url):

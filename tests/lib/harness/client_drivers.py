@@ -180,11 +180,12 @@ class Dependency(http.server.ThreadingHTTPServer):
     A URL lists the responses to successive requests, and the last one repeats. Each is a
     status, "STATUS+RETRY_AFTER", "reset", or "hang", which responds once `release` is set.
     "cut" and "stall" send status 200 and part of the body, and then close or wait for `release`.
-    "flaky" alternates between 500 and 200.
+    "flaky" alternates between 500 and 200. "slow" is a 503 after 1.2 s.
 
     "events:STEPS" and "ndjson:STEPS" are streams, such as "events:byte,hold,cut". After the
     headers, "byte" sends data, "pause" waits for 0.4 s, "hold" for `release`, "cue" for `cue`,
-    and "cut" breaks off.
+    and "cut" breaks off. "download:STEPS" is a chunked body of another type. "socket" accepts a
+    WebSocket's handshake, and echoes bytes.
     """
 
     request_queue_size = 128
@@ -224,6 +225,10 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
             with contextlib.suppress(OSError):
                 self.stream(*status.split(":"))
             return
+        if status == "socket":
+            with contextlib.suppress(OSError):
+                self.echo()
+            return
         if status == "reset":
             # Some HTTP libraries repeat a request by themselves if they received nothing.
             self.wfile.write(b"broken\r\n\r\n")
@@ -236,6 +241,9 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
             return
         if status == "flaky":
             status = 500 if len(arrivals) % 2 else 200
+        if status == "slow":
+            self.server.release.wait(1.2)
+            status = 503
         if status == "hang":
             self.server.release.wait()
             status = 200
@@ -249,8 +257,22 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
 
     do_POST = do_PUT = do_PATCH = do_GET
 
+    def echo(self):
+        assert self.headers["Upgrade"] == "websocket"
+        assert self.headers["Connection"].lower() == "upgrade"
+        self.wfile.write(
+            b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+            b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
+        )
+        while data := self.rfile.read1():
+            self.wfile.write(data)
+
     def stream(self, kind, steps):
-        types = {"events": b"text/event-stream; charset=utf-8", "ndjson": b"application/x-ndjson"}
+        types = {
+            "events": b"text/event-stream; charset=utf-8",
+            "ndjson": b"application/x-ndjson",
+            "download": b"application/zip",
+        }
         # After this header, the fetch() of Node.js takes a broken body for a complete one.
         close = b"" if "cut" in steps else b"Connection: close\r\n"
         self.wfile.write(

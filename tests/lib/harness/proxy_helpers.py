@@ -3,13 +3,15 @@ import collections
 import http.client
 import http.server
 import os
+import pathlib
+import re
 import shutil
 import threading
 import time
 import urllib.parse
 
 from harness import peers
-from harness.fleet import OK, SLOW, Process, free_port, run_regent, write
+from harness.fleet import OK, SLOW, SOURCE, Process, free_port, run_regent, write
 
 Response = collections.namedtuple("Response", "status headers body")
 
@@ -57,16 +59,18 @@ class Service(http.server.ThreadingHTTPServer):
 
 
 class Proxy(Process):
-    """One proxy and its service. `changes` maps text in the configuration to replacements."""
+    """One proxy and its service. `changes` maps text in the configuration to replacements.
+    `example` names a file in contrib/integrations/envoy that replaces the generated configuration.
+    """
 
-    def __init__(self, kind, folder, circuit, agent_port, changes=()):
+    def __init__(self, kind, folder, circuit, agent_port, changes=(), service=None, example=None):
         program = (
             peers.peer(kind)
             if kind == "envoy"
             else shutil.which(kind, path="/usr/sbin") or peers.installed(kind)
         )
         super().__init__(kind, [], os.path.join(folder, f"{kind}.log"))
-        self.service, self.admin = Service(), free_port()
+        self.service, self.admin = service or Service(), free_port()
         result = run_regent(
             "integrate",
             kind,
@@ -81,6 +85,15 @@ class Proxy(Process):
         )
         assert result.code == OK, result
         text = result.out
+        if example:
+            values = {
+                "payments": circuit,
+                "10000": self.http,
+                "8080": self.service.server_port,
+                "7421": agent_port,
+            }
+            text = pathlib.Path(SOURCE, "contrib/integrations/envoy", example).read_text("utf-8")
+            text = re.sub("|".join(values), lambda match: str(values[match[0]]), text)
         for old, new in dict(changes).items():
             assert old in text, old
             text = text.replace(old, new)

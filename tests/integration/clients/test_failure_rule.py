@@ -1,0 +1,91 @@
+"""What trips a breaker and what is an answer, in every client library and proxy."""
+
+import pytest
+from harness.callers import STAYS_OPEN, TRIP_FAILURES, callers, each_caller
+from harness.client_drivers import LANGUAGES
+from harness.fleet import wait_until
+
+AMPLE_BUDGET = {"ratio": 1, "min_per_second": 100}
+
+
+@each_caller
+@pytest.mark.parametrize(
+    "fault",
+    [
+        502,
+        503,
+        504,
+        "reset",
+        "hang",
+        "stall",
+        "cut",
+        "download:byte,cut",
+        "events:byte,cut",
+    ],
+)
+def test_failures_without_an_answer_trip(caller, fault):
+    caller.start(0.3 if fault in ("hang", "stall") else 60, STAYS_OPEN)
+    caller.trip(fault)
+    assert caller.wait_metrics(TRIP_FAILURES)["error_rate"] > 0.5
+
+
+@each_caller
+def test_refused_connections_trip(caller):
+    caller.start(settings=STAYS_OPEN)
+    caller.service.server_close()
+    caller.trip(200)
+
+
+@each_caller
+def test_answers_do_not_trip_but_count_in_the_error_rate(caller):
+    caller.start(settings=STAYS_OPEN)
+    statuses = [status for status in (200, 500, 429, 501, 404) for _ in range(2 * TRIP_FAILURES)]
+    assert [caller.get(status) for status in statuses] == statuses
+    assert caller.wait_metrics(len(statuses))["error_rate"] == pytest.approx(3 / 5)
+    assert caller.get(200) == 200
+
+
+@each_caller
+@pytest.mark.parametrize("answer", [429, 500])
+def test_answer_ends_the_streak(caller, answer):
+    caller.start(settings=STAYS_OPEN)
+    statuses = ([502] * (TRIP_FAILURES - 1) + [answer]) * 4
+    assert [caller.get(status) for status in statuses] == statuses
+    caller.wait_metrics(len(statuses))
+    assert caller.get(200) == 200
+
+
+@each_caller
+@pytest.mark.parametrize("answer", [200, 429, pytest.param(500, marks=pytest.mark.main_path)])
+def test_answer_passes_the_probe(caller, answer):
+    caller.start()
+    caller.trip(502)
+    url = caller.service.url(answer)
+    wait_until(
+        lambda: all(caller.call(url) == answer for _ in range(20))
+        and caller.state()["state"] == "closed",
+        60,
+        caller.state,
+    )
+
+
+@callers(*LANGUAGES, "envoy")
+def test_retried_answers_do_not_trip(caller):
+    caller.start(settings=STAYS_OPEN, retries={"max": 1, "on": ["5xx"]}, retry_budget=AMPLE_BUDGET)
+    url, n = caller.service.url(500), 2 * TRIP_FAILURES
+    assert [caller.call(url) for _ in range(n)] == [500] * n
+    assert caller.service.attempts(url) == 2 * n
+    caller.wait_metrics(n)
+    assert caller.get(200) == 200
+
+
+@each_caller
+@pytest.mark.parametrize("fault,most_attempts", [("hang", 1), ("stall", 1), ("slow", 2)])
+def test_timeout_bounds_a_call_with_its_retries(caller, fault, most_attempts):
+    caller.start(2, retries=5, retry_budget=AMPLE_BUDGET)
+    url = caller.service.url(fault)
+    assert caller.call(url) in ("failed", 503, 504)
+    assert caller.service.attempts(url) <= most_attempts
+    metrics = caller.wait_metrics(1)
+    assert metrics["error_rate"] == 1 and metrics["samples"] <= most_attempts
+    assert metrics["p99_latency_ms"] < 15000  # A proxy's default timeout.
