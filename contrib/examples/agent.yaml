@@ -74,13 +74,8 @@
 #  - url: http://127.0.0.1:9100/metrics
 #    interval: 5s
 #    rules:
-#    - {match: http_requests_total, target: web, signal: requests}
-#    - {match: http_requests_total, tags: {code: 5*}, target: web,
-#       signal: errors}
-#    - {match: http_requests_total, tags: {code: 499}, target: web,
-#       signal: errors}        # the caller gave up
 #    - {match: http_request_duration_seconds, target: web,
-#       signal: latency}
+#       signal: calls}         # the rate, the errors and the latency
 #    - {match: process_cpu_seconds_total, target: web, signal: cpu,
 #       scale: 0.5}            # the limit is two CPUs
 #  remote_write:                 # from Prometheus, to /api/v1/write

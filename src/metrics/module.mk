@@ -1,6 +1,12 @@
 noinst_LTLIBRARIES += src/metrics/libmetrics.la
 src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/resource_usage.c \
+	src/metrics/collect/bucket_list.c \
+	src/metrics/collect/bucket_list.h \
+	src/metrics/collect/call_class.c \
+	src/metrics/collect/call_class.h \
+	src/metrics/collect/native_histogram.c \
+	src/metrics/collect/native_histogram.h \
 	src/metrics/collect/collect.h \
 	src/metrics/collect/counter_reset.h \
 	src/metrics/collect/decompress.c \

@@ -14,15 +14,19 @@ static void
 read_scrapes(struct str text)
 {
 	struct series_totals totals[2] = { { 0 } };
+	struct series_query query = { STR("m") };
+	struct arena *arena = arena_new();
 	struct update_builder builder;
 
+	series_query_set_dialect(&query, arena, VALUE_UNDEF);
 	for (size_t i = 0; text.len != 0 && i < 2; i++)
 		IGNORE_RESULT(series_totals_parse(str_from(text.p + i * (text.len / 2),
 						      text.len / 2),
-		    "m", &(struct kube_selector){ 0 }, &totals[i], NULL));
+		    &query, &totals[i], NULL));
 	series_totals_latency(&totals[0], &totals[1], 500, &builder);
 	series_totals_fini(&totals[0]);
 	series_totals_fini(&totals[1]);
+	arena_free(arena);
 }
 
 static void

@@ -12,6 +12,7 @@ static const char yaml[] = "- url: http://127.0.0.1:9/\n"
 			   "  - {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
 			   "  - {match: d, target: t, signal: calls, slow_call_duration: 10ms}\n"
 			   "  - {match: d, circuit: '$1${job}', signal: latency, unit: us}\n"
+			   "  - {match: d, circuit: c, signal: calls, dialect: {counter: r}}\n"
 			   "  - {match: '*', target: t, signal: cpu}\n"
 			   "  - {match: g, target: t, signal: memory, counter: true}\n"
 			   "  - {match: '*', target: t, signal: replicas}\n";

@@ -1,8 +1,9 @@
 """Tests what the default policy and a user's rule do with failed answers, such as status 500."""
 import json
+import socket
 import time
 
-from harness.fleet import OK, wait_until, write
+from harness.fleet import OK, free_port, wait_until, write
 
 RULE = """package rules.streak
 
@@ -30,6 +31,9 @@ OPEN_EARLY = {
     "unstated": ({}, [{"ok": False}]),
     "unavailable": ({}, [{"ok": False, "overload": True, "answered": False}]),
 }
+# These circuits get their calls from statsd, with these statuses.
+STATUSES = {"tagged-mixed": 50 * [500] + [200], "tagged-500": 50 * [500], "tagged-503": 50 * [503]}
+STAY_CLOSED["tagged-mixed"] = OPEN_LATE["tagged-500"] = OPEN_EARLY["tagged-503"] = ({}, [])
 CIRCUITS = {**STAY_CLOSED, **OPEN_LATE, **OPEN_EARLY}
 
 
@@ -41,7 +45,11 @@ def test_answers_open_a_circuit_only_by_a_rule_or_without_any_success(dev, tmp_p
         text = json.dumps({"service": name, **spec})
         put = dev.regent("circuit", "put", f"eu/shop/circuit/{name}", "-", stdin=text)
         assert put.code == OK, put
-    agent = dev.agent("eu", "eu")
+    port, rule = free_port(), {"match": "*", "circuit": "$1", "signal": "calls"}
+    config = {"sources": {"statsd": {"address": f"127.0.0.1:{port}", "rules": [rule]}}}
+    agent = dev.agent(
+        "eu", "eu", "--config", write(str(tmp_path), "agent.yaml", json.dumps(config))
+    )
     wait_until(lambda: all(agent.peek(name).get("state") for name in CIRCUITS), 60, "the circuits")
     start, opened_s = time.monotonic(), {}
 
@@ -51,6 +59,12 @@ def test_answers_open_a_circuit_only_by_a_rule_or_without_any_success(dev, tmp_p
                 agent.outcomes({"circuit": name, **outcome})
                 if agent.peek(name)["state"] != "closed":
                     opened_s.setdefault(name, time.monotonic() - start)
+        for name, statuses in STATUSES.items():
+            lines = "".join(f"{name}:5|ms|#status:{status}\n" for status in statuses)
+            with socket.socket(type=socket.SOCK_DGRAM) as statsd:
+                statsd.sendto(lines.encode(), ("127.0.0.1", port))
+            if agent.peek(name)["state"] != "closed":
+                opened_s.setdefault(name, time.monotonic() - start)
         return opened_s.keys() >= {*OPEN_LATE, *OPEN_EARLY}
 
     wait_until(report_until_open, 120, lambda: f"opened after: {opened_s}")

@@ -8,6 +8,7 @@ import subprocess
 import threading
 
 import pytest
+from harness import native_histogram
 from harness.fleet import (
     OK,
     SLOW,
@@ -19,6 +20,7 @@ from harness.fleet import (
     wait_until,
     write,
 )
+from harness.scrape_path import start_prometheus
 
 KEY = "eu/shop/deployment/web"
 EXPOSITION = """# TYPE http_requests_total counter
@@ -83,6 +85,35 @@ def samples(port, outcome):
     )
     assert matches
     return sum(map(float, matches))
+
+
+@pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed")
+def test_remote_write_reads_native_histograms(web, tmp_path):
+    rule = {"match": "took_seconds", "target": "web", "signal": "calls"}
+    agent = start_agent(web, tmp_path, {"remote_write": {"rules": [rule]}})
+    series = [({"code": "200"}, 70, 0.2), ({"code": "503"}, 20, 2), ({"code": "101"}, 10, 600)]
+    remote = {
+        "url": f"http://127.0.0.1:{agent.http}/api/v1/write",
+        "send_native_histograms": True,
+        "queue_config": {"batch_send_deadline": "1s"},
+    }
+
+    def is_read():
+        now = metrics(web)
+        return 0.18 < now.get("error_rate", 0) < 0.22 and 1900 < now.get("p99_latency_ms", 0) < 2100
+
+    with native_histogram.serve("took_seconds", series) as port:
+        job = {"job_name": "web", "scrape_interval": "1s"}
+        job["static_configs"] = [{"targets": [f"127.0.0.1:{port}"]}]
+        if "version 2." not in subprocess.getoutput("prometheus --version"):
+            job["scrape_native_histograms"] = True
+        config = {"scrape_configs": [job], "remote_write": [remote]}
+        flag = "--enable-feature=native-histograms"
+        process = start_prometheus(config, f"{tmp_path}/db", f"{tmp_path}/log", free_port(), flag)
+        try:
+            wait_until(is_read, 90, lambda: f"20% errors and a p99 of 2 s: {metrics(web)}")
+        finally:
+            process.kill()
 
 
 @pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed")

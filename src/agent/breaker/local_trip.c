@@ -335,6 +335,7 @@ local_trip_add_counts(struct breakers *breakers, struct str key, const struct me
 
 	collected->requests += MIN(sums->requests, METRIC_COUNT_MAX);
 	collected->errors += MIN(sums->errors, METRIC_COUNT_MAX);
+	collected->answered += MIN(sums->answered, METRIC_COUNT_MAX);
 	collected->rejected += MIN(sums->rejected, METRIC_COUNT_MAX);
 }
 
@@ -342,7 +343,7 @@ static void
 commit_counts(struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
 {
 	const struct metric_sums *sums = &local->collected;
-	uint64_t failed = MIN(sums->errors, sums->requests);
+	uint64_t failed = MIN(sums->errors - MIN(sums->answered, sums->errors), sums->requests);
 	const struct trip_calls calls = {
 		.ok = sums->requests - failed, .failed = failed, .rejected = sums->rejected
 	};

@@ -43,7 +43,7 @@ struct scrape_round {
 
 struct pod_scraper {
 	struct source *source;
-	struct kube_selector selector; /* In the arena of the current round. */
+	struct series_query query; /* In the arena of the current round. */
 	struct map pods; /* By uid. */
 	struct scrape_round round;
 	struct call_rates rates, remainder; /* Of the last round, and not yet counted. */
@@ -149,15 +149,21 @@ pod_rates(struct scraped_pod *pod, const struct series_totals *totals, struct ca
 	return true;
 }
 
-static double
-get_slo_ms(const struct pod_scraper *scraper)
+static const struct row_target_spec *
+get_spec(const struct pod_scraper *scraper)
 {
 	const struct agent_state *state = scraper->source->poll.metrics->state;
 	struct str key = str_from_c(scraper->source->target->key);
-	const struct row_target *row = state_cache_target(agent_state_cache(state), key);
+
+	return &state_cache_target(agent_state_cache(state), key)->spec;
+}
+
+static double
+get_slo_ms(const struct pod_scraper *scraper)
+{
 	double slo_ms, budget;
 
-	return scaling_spec_slo(&row->spec, &slo_ms, &budget) ? slo_ms : 0;
+	return scaling_spec_slo(get_spec(scraper), &slo_ms, &budget) ? slo_ms : 0;
 }
 
 static void
@@ -209,8 +215,7 @@ on_reply(void *owner, const struct http_reply *reply)
 	else if (reply->status != 200)
 		e = err_set(&diag, ERR_IO, "GET %s returned status %u", pod->url, reply->status);
 	else
-		e = series_totals_parse(reply->body, scraper->source->metric, &scraper->selector,
-		    &totals, &diag);
+		e = series_totals_parse(reply->body, &scraper->query, &totals, &diag);
 	if (e == OK)
 		pod_record(pod, &totals);
 	else
@@ -372,8 +377,11 @@ scrape_poll_start(struct poll *poll)
 	scraper = source->scraper;
 	scraper->source = source;
 	scraper->round = (struct scrape_round){ 0 };
-	e = kube_selector_parse(poll->arena, str_from_c(source->selector), &scraper->selector,
+	scraper->query = (struct series_query){ str_from_c(source->metric) };
+	e = kube_selector_parse(poll->arena, str_from_c(source->selector), &scraper->query.selector,
 	    &diag);
+	if (e == OK && counts_calls(scraper))
+		series_query_set_dialect(&scraper->query, poll->arena, get_spec(scraper)->dialect);
 	if (e == OK)
 		e = polled_target_pods(source->target, poll->arena, &pods, &diag);
 	if (e == OK && pods.n > SCRAPE_PODS_MAX)

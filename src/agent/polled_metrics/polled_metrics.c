@@ -219,6 +219,17 @@ spec_metrics(const struct polled_metrics *metrics, struct str key)
 	return list.tag == VALUE_ARRAY ? list : value_array(NULL, 0);
 }
 
+/* Another dialect gives other totals, so a scrape then needs new baselines. */
+static uint64_t
+sources_hash(const struct polled_metrics *metrics, struct str key)
+{
+	struct value dialect =
+	    state_cache_target(agent_state_cache(metrics->state), key)->spec.dialect;
+
+	return value_hash(spec_metrics(metrics, key)) ^
+	    (value_defined(dialect) ? value_hash(dialect) : 0);
+}
+
 static struct polled_namespace *
 namespace_get(struct polled_metrics *metrics, struct str name)
 {
@@ -245,7 +256,7 @@ target_add(struct polled_metrics *metrics, struct str key)
 
 	target->key = text_copy(key);
 	target->has_workload = workload_get(metrics, key) != NULL;
-	target->spec_hash = value_hash(list);
+	target->spec_hash = sources_hash(metrics, key);
 	target->namespace = namespace_get(metrics, region_key_namespace(key));
 	LIST_INSERT_HEAD(&target->namespace->targets, target, link);
 	map_put(&metrics->targets, str_from_c(target->key), target);
@@ -309,7 +320,7 @@ targets_sync(struct polled_metrics *metrics)
 		row = state_cache_target(cache, entry->key);
 		if (!has_polled_sources(metrics, entry->key, row) ||
 		    target->has_workload != (workload_get(metrics, entry->key) != NULL) ||
-		    target->spec_hash != value_hash(spec_metrics(metrics, entry->key)))
+		    target->spec_hash != sources_hash(metrics, entry->key))
 			target_remove(metrics, target);
 	}
 	if (state_cache_is_summary(cache))

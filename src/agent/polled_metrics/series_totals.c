@@ -3,32 +3,52 @@
 
 #include <math.h>
 
+#include "api/wire/wire.h"
+
 /* clang-format off */
 #define LATENCY_RULE \
 	{ .object = ROW_TARGET, .signal = MAPPING_SIGNAL_LATENCY, .kind = METRIC_KIND_TIME, \
 	    .scale = 1e6 }
 /* clang-format on */
 
-/* The labels with which client libraries, OpenTelemetry and proxies give the result. */
-static const char *const status_labels[] = { "code", "status", "status_code", "response_code",
-	"http_status_code", "http_response_status_code", "grpc_code" };
-/* These fail a call besides 5xx. A proxy records 499 when the caller has given up. */
-static const char *const error_statuses[] = { "499", "Unknown", "DeadlineExceeded", "Unimplemented",
-	"Internal", "Unavailable", "DataLoss" };
+struct call_sums {
+	double calls, errors, streams;
+	bool is_present;
+};
 
-static bool
-is_error(struct value labels)
+struct reader {
+	const struct series_query *query;
+	struct series_totals totals;
+	struct call_sums metric, counter;
+	bool has_sum, shows_streams;
+};
+
+void
+series_query_set_dialect(struct series_query *query, struct arena *arena, struct value stated)
 {
-	for (size_t i = 0; i < ARRAY_LEN(status_labels); i++) {
-		const struct value *status = value_object_get_c(labels, status_labels[i]);
+	struct str family = query->metric;
 
-		if (status != NULL && status->len == 3 && status->text[0] == '5')
-			return true;
-		for (size_t k = 0; status != NULL && k < ARRAY_LEN(error_statuses); k++)
-			if (str_eq_c(value_str(*status), error_statuses[k]))
-				return true;
+	if (str_ends_with(family, STR("_count")))
+		family.len -= strlen("_count");
+	query->dialect = dialect_get(arena, family, stated);
+	query->has_stated_unit = value_defined(wire_get(stated, "unit"));
+	query->counter = str_copy(arena, dialect_counter(family, stated));
+	for (size_t i = 0; i < query->selector.requirements.n; i++) {
+		const struct kube_requirement *term = &query->selector.requirements.items[i];
+
+		if (!term->negated && term->values.n == 1)
+			dialect_select(&query->dialect, term->key);
 	}
-	return false;
+}
+
+/* A health check is no call, but it shows that the pod is idle and not unmeasured. */
+static void
+calls_add(struct call_sums *sums, enum series_class kind, double n)
+{
+	sums->is_present = true;
+	sums->calls += kind != SERIES_HEALTH_CHECK ? n : 0;
+	sums->errors += kind == SERIES_FAILURE ? n : 0;
+	sums->streams += kind == SERIES_STREAM ? n : 0;
 }
 
 /* Returns false at the limit. */
@@ -56,69 +76,106 @@ bucket_add(struct series_totals *totals, struct value labels, double count)
 	return true;
 }
 
-/* Adds a sample whose name is the metric's followed by `suffix`. Returns OK if it is a
- * part of the value, and otherwise ERR_NOTFOUND or ERR_LIMIT. */
-static enum err
-sample_add(struct series_totals *totals, const struct exposition_sample *s, struct str suffix,
-    struct value labels)
+static double
+get_unit_factor(const struct series_query *query, const struct exposition_sample *s)
 {
-	bool distribution = s->type == EXPOSE_HISTOGRAM || s->type == EXPOSE_OTHER;
+	if (query->has_stated_unit)
+		return query->dialect.unit_ms / 1000;
+	return mapping_unit_factor(&(struct mapping_rule)LATENCY_RULE,
+	    &(struct metric_sample){ .name = s->family, .unit = s->sample.unit });
+}
 
-	if (distribution && str_eq_c(suffix, "_bucket")) {
-		totals->unit_factor = mapping_unit_factor(&(struct mapping_rule)LATENCY_RULE,
-		    &(struct metric_sample){ .name = s->family, .unit = s->sample.unit });
-		return bucket_add(totals, labels, s->value) ? ERR_NOTFOUND : ERR_LIMIT;
+/* Adds a sample whose name starts with the metric's. Returns false at the limit. */
+static bool
+metric_add_sample(struct reader *r, const struct exposition_sample *s, struct value labels,
+    enum series_class kind)
+{
+	size_t prefix = r->query->metric.len;
+	struct str suffix = str_from(s->sample.name.p + prefix, s->sample.name.len - prefix);
+	bool distribution = s->type == EXPOSE_HISTOGRAM || s->type == EXPOSE_OTHER;
+	double timed = kind == SERIES_SUCCESS || kind == SERIES_FAILURE ? s->value : 0;
+
+	if (distribution && str_eq_c(suffix, "_bucket"))
+		return bucket_add(&r->totals, labels, timed);
+	if (distribution && str_eq_c(suffix, "_sum")) {
+		r->totals.sum += timed;
+		r->has_sum = true;
 	}
-	if (distribution && str_eq_c(suffix, "_sum"))
-		totals->sum += s->value;
 	if (suffix.len == 0 ? distribution && str_eq(s->sample.name, s->family) :
 			      !distribution || !str_eq_c(suffix, "_count"))
-		return ERR_NOTFOUND;
-	totals->cumulative = distribution || s->type == EXPOSE_COUNTER ||
+		return true;
+	if (!r->metric.is_present) {
+		r->totals.unit_factor = get_unit_factor(r->query, s);
+		r->shows_streams = dialect_shows_streams(&r->query->dialect, labels);
+	}
+	r->totals.cumulative = distribution || s->type == EXPOSE_COUNTER ||
 	    (s->type == EXPOSE_UNTYPED && str_ends_with(s->sample.name, STR("_total")));
-	totals->value += s->value;
-	totals->errors += is_error(labels) ? s->value : 0;
-	return OK;
+	calls_add(&r->metric, kind, s->value);
+	return true;
+}
+
+/* Returns false at the limit. */
+static bool
+reader_add(struct reader *r, const struct exposition_sample *s)
+{
+	bool is_counter = str_eq(s->sample.name, r->query->counter);
+	struct value_pair pairs[EXPOSE_LABELS_MAX];
+	enum series_class kind;
+	struct value labels;
+
+	if ((!is_counter && !str_starts_with(s->sample.name, r->query->metric)) ||
+	    !(s->value >= 0 && s->value <= 0x1p64))
+		return true;
+	labels = exposition_labels(&s->sample, pairs);
+	if (!kube_selector_matches(&r->query->selector, labels))
+		return true;
+	kind = dialect_classify(&r->query->dialect, labels);
+	if (kind == SERIES_OUTGOING)
+		return true;
+	if (!is_counter)
+		return metric_add_sample(r, s, labels, kind);
+	calls_add(&r->counter, kind, s->value);
+	return true;
+}
+
+static struct series_totals
+reader_finish(struct reader *r)
+{
+	const struct call_sums *sums = r->counter.is_present ? &r->counter : &r->metric;
+	struct bucket all = { .le = INFINITY, .now = r->metric.calls - r->metric.streams };
+
+	r->totals.cumulative |= r->counter.is_present;
+	r->totals.value = sums->calls;
+	r->totals.errors = sums->errors;
+	r->totals.has_unlabeled_streams = r->counter.streams != 0 && !r->shows_streams;
+	if (r->has_sum && r->totals.buckets.n == 0)
+		vec_push(&r->totals.buckets, all);
+	return r->totals;
 }
 
 enum err
-series_totals_parse(struct str text, const char *metric, const struct kube_selector *selector,
-    struct series_totals *ret, struct diag *diag)
+series_totals_parse(struct str text, const struct series_query *query, struct series_totals *ret,
+    struct diag *diag)
 {
 	struct exposition_parser *parser = exposition_new(text);
-	struct str prefix = str_from_c(metric);
-	struct series_totals totals = { 0 };
+	struct reader r = { query };
 	struct exposition_sample s;
 	enum exposition_step step;
-	enum err e = OK;
-	bool found = false;
+	bool fits = true;
 
-	while (e != ERR_LIMIT && (step = exposition_next(parser, &s)) != EXPOSE_END) {
-		struct value_pair pairs[EXPOSE_LABELS_MAX];
-		struct value labels;
-
-		if (step != EXPOSE_SAMPLE || !str_starts_with(s.sample.name, prefix) ||
-		    !(s.value >= 0 && s.value <= 0x1p64))
-			continue;
-		for (size_t i = 0; i < s.sample.n_labels; i++)
-			pairs[i] = (struct value_pair){ value_string(s.sample.labels[i].name),
-				value_string(s.sample.labels[i].value) };
-		labels = value_object_from(pairs, s.sample.n_labels);
-		if (!kube_selector_matches(selector, labels))
-			continue;
-		e = sample_add(&totals, &s,
-		    str_from(s.sample.name.p + prefix.len, s.sample.name.len - prefix.len), labels);
-		found |= e == OK;
-	}
+	while (fits && (step = exposition_next(parser, &s)) != EXPOSE_END)
+		fits = step != EXPOSE_SAMPLE || reader_add(&r, &s);
 	exposition_free(parser);
-	if (found && e != ERR_LIMIT) {
-		*ret = totals;
+	if (fits && (r.metric.is_present || r.counter.is_present)) {
+		*ret = reader_finish(&r);
 		return OK;
 	}
-	series_totals_fini(&totals);
-	return e == ERR_LIMIT ?
-	    err_set(diag, e, "%s has more than %d buckets", metric, TOTALS_BUCKETS_MAX) :
-	    err_set(diag, ERR_NOTFOUND, "the response has no matching series of %s", metric);
+	series_totals_fini(&r.totals);
+	if (!fits)
+		return err_set(diag, ERR_LIMIT, STR_FMT " has more than %d buckets",
+		    STR_ARG(query->metric), TOTALS_BUCKETS_MAX);
+	return err_set(diag, ERR_NOTFOUND, "the response has no matching series of " STR_FMT,
+	    STR_ARG(query->metric));
 }
 
 void
@@ -144,6 +201,11 @@ series_totals_latency(const struct series_totals *before, struct series_totals *
 			return false;
 	}
 	increase = buckets_increase(now->buckets.items, now->buckets.n, now->sum - before->sum);
-	return buckets_to_update(&increase,
-	    &(struct mapping_match){ .rule = &rule, .unit_factor = now->unit_factor }, slo_ms, ret);
+	if (!buckets_to_update(&increase,
+		&(struct mapping_match){ .rule = &rule, .unit_factor = now->unit_factor }, slo_ms,
+		ret))
+		return false;
+	if (now->has_unlabeled_streams)
+		update_remove_unlabeled_streams(&ret->update);
+	return true;
 }

@@ -10,15 +10,29 @@ enum { TOTALS_BUCKETS_MAX = 128 };
 struct series_totals { /* Zero-initialize it. */
 	bool cumulative; /* It is a counter, or the count of a histogram or summary. */
 	double value;
-	double errors; /* The part of `value` whose labels show a server error. */
+	double errors; /* The part of `value` whose labels show a failure. */
+	bool has_unlabeled_streams; /* Only the counter of statuses shows them. */
 	double sum, unit_factor; /* A histogram's sum, and its unit in seconds. */
 	VEC(struct bucket) buckets; /* By ascending bound. */
 };
 
-/* Sums the series of `metric` that match `selector`. Returns ERR_NOTFOUND if there is
+struct series_query {
+	struct str metric;
+	struct kube_selector selector;
+	/* The rest is zero unless the metric counts calls. */
+	struct dialect dialect;
+	bool has_stated_unit;
+	struct str counter; /* If the pod has it, it gives the calls and their statuses. */
+};
+
+/* Makes a query classify its series as calls. `stated` is the target's `dialect`, or undefined.
+ * What the query needs of it is copied to `arena`. */
+void series_query_set_dialect(struct series_query *query, struct arena *arena, struct value stated);
+
+/* Sums the series that match the query. Returns ERR_NOTFOUND if there is
  * none, and ERR_LIMIT beyond TOTALS_BUCKETS_MAX. No error quotes `text`. */
-MUST_CHECK enum err series_totals_parse(struct str text, const char *metric,
-    const struct kube_selector *selector, struct series_totals *ret, struct diag *diag);
+MUST_CHECK enum err series_totals_parse(struct str text, const struct series_query *query,
+    struct series_totals *ret, struct diag *diag);
 
 /* Frees the buckets. */
 void series_totals_fini(struct series_totals *totals);

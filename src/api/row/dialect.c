@@ -91,6 +91,15 @@ exporter_find(struct str metric)
 	return exporter;
 }
 
+double
+dialect_unit_ms(struct str unit)
+{
+	for (size_t i = 0; i < ARRAY_LEN(units); i++)
+		if (str_eq_c(unit, units[i].name))
+			return units[i].ms;
+	return 0;
+}
+
 /* A stated unit precedes the one in the name, which precedes the exporter's. */
 static double
 find_unit_ms(const struct exporter *exporter, struct str metric, struct value stated)
@@ -100,17 +109,23 @@ find_unit_ms(const struct exporter *exporter, struct str metric, struct value st
 	for (size_t i = 0; i < ARRAY_LEN(units); i++)
 		if (matches(units[i].metrics, metric, TEXT_NAME))
 			name = str_from_c(units[i].name);
-	name = wire_str_or(stated, "unit", name);
-	for (size_t i = 0; i < ARRAY_LEN(units); i++)
-		if (str_eq_c(name, units[i].name))
-			return units[i].ms;
-	return units[0].ms;
+	return dialect_unit_ms(wire_str_or(stated, "unit", name));
 }
 
 bool
 dialect_is_proxy(struct str metric, struct value stated)
 {
 	return wire_bool_or(stated, "proxy", exporter_find(metric)->is_proxy);
+}
+
+struct str
+dialect_counter(struct str metric, struct value stated)
+{
+	const struct exporter *exporter = exporter_find(metric);
+	bool is_listed = exporter->counter != NULL && exporter->histogram != NULL &&
+	    str_eq_c(metric, exporter->histogram);
+
+	return wire_str_or(stated, "counter", str_from_c(is_listed ? exporter->counter : ""));
 }
 
 static void
@@ -188,29 +203,54 @@ dialect_find_label(struct value labels, const char *name)
 	return NULL;
 }
 
+static bool
+meets_any(struct value labels, const struct label_condition *conditions, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		const struct value_pair *label = dialect_find_label(labels, conditions[i].label);
+
+		if (label != NULL &&
+		    matches(conditions[i].pattern, value_str(label->val), TEXT_VALUE))
+			return true;
+	}
+	return false;
+}
+
 enum series_class
 dialect_classify(const struct dialect *dialect, struct value labels)
 {
-	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++) {
-		for (size_t i = 0; i < dialect->conditions[kind].n; i++) {
-			const struct label_condition *c = &dialect->conditions[kind].items[i];
-			const struct value_pair *label = dialect_find_label(labels, c->label);
-
-			if (label != NULL && matches(c->pattern, value_str(label->val), TEXT_VALUE))
-				return kind;
-		}
-	}
+	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++)
+		if (meets_any(labels, dialect->conditions[kind].items, dialect->conditions[kind].n))
+			return kind;
 	return SERIES_SUCCESS;
+}
+
+bool
+dialect_is_answer(struct value labels)
+{
+	return meets_any(labels, failed_statuses, ARRAY_LEN(failed_statuses)) &&
+	    !meets_any(labels, unanswered_statuses, ARRAY_LEN(unanswered_statuses));
+}
+
+static bool
+has_label_of(const struct dialect *dialect, enum series_class kind, struct value labels)
+{
+	for (size_t i = 0; i < dialect->conditions[kind].n; i++)
+		if (dialect_find_label(labels, dialect->conditions[kind].items[i].label) != NULL)
+			return true;
+	return false;
 }
 
 bool
 dialect_has_status(const struct dialect *dialect, struct value labels)
 {
-	for (size_t i = 0; i < dialect->conditions[SERIES_FAILURE].n; i++)
-		if (dialect_find_label(labels,
-			dialect->conditions[SERIES_FAILURE].items[i].label) != NULL)
-			return true;
-	return false;
+	return has_label_of(dialect, SERIES_FAILURE, labels);
+}
+
+bool
+dialect_shows_streams(const struct dialect *dialect, struct value labels)
+{
+	return has_label_of(dialect, SERIES_STREAM, labels);
 }
 
 /* Validation */

@@ -22,6 +22,10 @@ enum series_class {
 	    SERIES_SUCCESS, /* A series that meets no condition. */
 };
 
+/* Where only a counter shows that a service has streams, longer calls are taken for those. It is a
+ * boundary of both Envoy's and Kong's histogram, and twice Envoy's default timeout. */
+enum { UNLABELED_STREAM_MS = 30000 };
+
 /* A series meets the condition if it has the label, with a value that matches the pattern. */
 struct label_condition {
 	const char *label, *pattern;
@@ -68,6 +72,12 @@ struct dialect dialect_get(struct arena *arena, struct str metric, struct value 
 /* Returns what dialect_get() would in `is_proxy`, and allocates nothing. */
 bool dialect_is_proxy(struct str metric, struct value stated);
 
+/* Returns the counter that has the statuses of a histogram's calls, or "" if there is none. */
+struct str dialect_counter(struct str metric, struct value stated);
+
+/* Returns the milliseconds in a unit such as "us", or 0 if it is unknown. */
+double dialect_unit_ms(struct str unit);
+
 /* Makes the series count as calls whatever value `label` has. Call it if the user has selected one
  * value of that label, as in {reporter="source"}, which the dialect might exclude entirely. */
 void dialect_select(struct dialect *dialect, struct str label);
@@ -75,8 +85,14 @@ void dialect_select(struct dialect *dialect, struct str label);
 /* Returns the class of a series. `labels` is an object of strings. */
 enum series_class dialect_classify(const struct dialect *dialect, struct value labels);
 
+/* Returns true if the labels of failed calls show that the service answered, as with status 500. */
+bool dialect_is_answer(struct value labels);
+
 /* Returns true if one of a series' labels could show a failure. */
 bool dialect_has_status(const struct dialect *dialect, struct value labels);
+
+/* Returns true if one of a series' labels could show a stream. */
+bool dialect_shows_streams(const struct dialect *dialect, struct value labels);
 
 /* Returns the member of `labels` with this name in either form, or NULL without a value. */
 const struct value_pair *dialect_find_label(struct value labels, const char *name);

@@ -57,6 +57,9 @@ const struct spec_field *spec_field_find(const struct spec_field *map, struct st
  * the field, and suggests the nearest name for an unknown one. */
 MUST_CHECK enum err spec_check(enum row_object kind, struct value spec, struct diag *diag);
 
+/* Validates a `dialect`. Returns ERR_INVAL. */
+MUST_CHECK enum err spec_check_dialect(struct value dialect, struct diag *diag);
+
 /* Validates one entry of `metrics`. Returns ERR_INVAL with a message that starts with `at`. */
 MUST_CHECK enum err spec_check_metric(struct value entry, const char *at, struct diag *diag);
 

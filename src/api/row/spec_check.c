@@ -179,6 +179,10 @@ check_metrics(struct arena *arena, const struct row_target_spec *spec, struct di
 		return err_set(diag, ERR_INVAL,
 		    "dialect: needs `histogram` or a scraped request_rate; for an agent's own "
 		    "sources, state it in the mapping rule");
+	if (scaling_spec_scrapes_calls(spec) &&
+	    str_ends_with(wire_str_or(spec->dialect, "counter", STR("")), STR("}")))
+		return err_set(diag, ERR_INVAL,
+		    "dialect: counter: write only its name; the scrape's selector applies to it");
 	if (n_tracked > SPEC_METRICS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "metrics: at most %d entries may have a goal, or a source other than a query",
@@ -560,4 +564,12 @@ enum err
 spec_check_metric(struct value entry, const char *at, struct diag *diag)
 {
 	return check_value(spec_field_find(spec_root(ROW_TARGET), STR("metrics")), at, entry, diag);
+}
+
+enum err
+spec_check_dialect(struct value dialect, struct diag *diag)
+{
+	const struct spec_field *field = spec_field_find(spec_root(ROW_TARGET), STR("dialect"));
+
+	return check_value(field, field->name, dialect, diag);
 }

@@ -50,13 +50,8 @@ const char collectors_example[] =
     "#  - url: http://127.0.0.1:9100/metrics\n"
     "#    interval: 5s\n"
     "#    rules:\n"
-    "#    - {match: http_requests_total, target: web, signal: requests}\n"
-    "#    - {match: http_requests_total, tags: {code: 5*}, target: web,\n"
-    "#       signal: errors}\n"
-    "#    - {match: http_requests_total, tags: {code: 499}, target: web,\n"
-    "#       signal: errors}        # the caller gave up\n"
     "#    - {match: http_request_duration_seconds, target: web,\n"
-    "#       signal: latency}\n"
+    "#       signal: calls}         # the rate, the errors and the latency\n"
     "#    - {match: process_cpu_seconds_total, target: web, signal: cpu,\n"
     "#       scale: 0.5}            # the limit is two CPUs\n"
     "#  remote_write:                 # from Prometheus, to /api/v1/write\n"
@@ -146,6 +141,12 @@ open_statsd(struct collector_set *sources, struct value v, bool insecure, struct
 		e = err_set(diag, ERR_INVAL, "statsd: \"address\" or \"socket\" is required");
 	if (e == OK)
 		e = mapping_rules_parse(sources->arena, parsed.rules, 1e3, &sources->rules, diag);
+	for (size_t i = 0; e == OK && i < sources->rules.n; i++)
+		if (value_defined(wire_get(sources->rules.items[i].dialect, "counter")))
+			e = err_set(diag, ERR_INVAL,
+			    "rules[%zu]: dialect: counter: statsd needs two rules, with the "
+			    "signals requests and latency",
+			    i);
 	if (e != OK)
 		return e;
 	sources->statsd = statsd_new(&sources->rules, sink_for(sources, METRIC_SOURCE_STATSD));

@@ -11,12 +11,12 @@
 	    "packet") \
 	FIELD(scrape, LIST, OPTIONAL, \
 	    "scrape Prometheus or OpenMetrics endpoints; supports counter " \
-	    "resets and classic histograms") \
+	    "resets, classic histograms and summaries") \
 	FIELD(remote_write, MAP, OPTIONAL, \
-	    "receive Prometheus remote write 1.0; rules work as for a scrape") \
+	    "receive Prometheus remote write 1.0, including native histograms") \
 	FIELD(otlp, MAP, OPTIONAL, \
 	    "receive OpenTelemetry metrics over HTTP or gRPC: sums, gauges, " \
-	    "histograms and exponential histograms, cumulative or delta") \
+	    "summaries, histograms and exponential histograms, cumulative or delta") \
 	FIELD(cgroup, LIST, OPTIONAL, \
 	    "read cgroup v2 CPU usage, throttling or pressure as `cpu`, and " \
 	    "memory usage as `memory`") \
@@ -100,9 +100,12 @@
 	FIELD(name, STR, OPTIONAL, \
 	    "name of a custom gauge in the target's " \
 	    "metrics") \
+	FIELD(dialect, MAP, OPTIONAL, \
+	    "labels of failures, streams, health checks and outgoing calls, where " \
+	    "they differ from `regent help exporters`") \
 	FIELD(unit, STR, OPTIONAL, \
 	    "unit of durations: s, ms, us or ns; default ms for statsd, " \
-	    "otherwise the declared unit or s") \
+	    "otherwise the declared unit, the exporter's, or s") \
 	FIELD(slow_call_duration, DURATION, OPTIONAL, \
 	    "latency above which a " \
 	    "call counts as slow") \

@@ -26,7 +26,7 @@ static void
 add_rules(const struct scrape_endpoint *endpoint, enum row_object object, struct str name,
     struct buf *buf)
 {
-	for (size_t i = 0; i < endpoint->rules.n; i++) {
+	for (size_t i = 0; i < endpoint->list.len; i++) {
 		const struct mapping_rule *rule = &endpoint->rules.items[i];
 
 		if (rule->object == object &&

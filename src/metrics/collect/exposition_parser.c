@@ -2,6 +2,7 @@
  * family at a time, since both formats keep a family's lines together. */
 #include "metrics/collect/exposition_parser.h"
 
+#include <assert.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -35,11 +36,30 @@ skip_blanks(struct scan *scan)
 		scan->p++;
 }
 
+/* Returns the text between quotes, or "" if it is malformed. Its escapes stay as they are. */
+static struct str
+scan_quoted_name(struct scan *scan)
+{
+	const char *from = ++scan->p;
+
+	for (; scan->p < scan->end && *scan->p != '\0'; scan->p++) {
+		if (*scan->p == '"')
+			return str_from(from, (size_t)(scan->p++ - from));
+		if (*scan->p == '\\' && scan->p + 1 < scan->end && scan->p[1] != '\0')
+			scan->p++;
+	}
+	return STR("");
+}
+
 static struct str
 scan_name(struct scan *scan)
 {
-	const char *from = scan->p;
+	const char *from;
 
+	skip_blanks(scan);
+	from = scan->p;
+	if (scan->p < scan->end && *scan->p == '"')
+		return scan_quoted_name(scan);
 	while (scan->p < scan->end && is_name_byte(*scan->p))
 		scan->p++;
 	return str_from(from, (size_t)(scan->p - from));
@@ -90,12 +110,12 @@ parse_comment(struct exposition_parser *parser, struct scan scan)
 	struct str token = scan_token(&scan);
 
 	if (str_eq_c(token, "UNIT")) {
-		parser->unit_family = scan_token(&scan);
+		parser->unit_family = scan_name(&scan);
 		parser->unit = scan_token(&scan);
 	}
 	if (!str_eq_c(token, "TYPE"))
 		return;
-	parser->family = scan_token(&scan);
+	parser->family = scan_name(&scan);
 	parser->type = parse_type(scan_token(&scan));
 }
 
@@ -126,23 +146,33 @@ scan_value(struct exposition_parser *parser, struct scan *scan, size_t *ret_from
 	return scan_byte(scan, '"');
 }
 
+/* Reads what is between the braces. If `*metric` is empty, the metric's name may be among it. */
 static bool
-scan_labels(struct exposition_parser *parser, struct scan *scan, size_t *ret_n)
+scan_labels(struct exposition_parser *parser, struct scan *scan, struct str *metric, size_t *ret_n)
 {
 	size_t from[EXPOSE_LABELS_MAX];
 	size_t n = 0, i;
 
 	buf_clear(&parser->values);
-	while (!scan_byte(scan, '}')) {
-		if (n == EXPOSE_LABELS_MAX || (n != 0 && !scan_byte(scan, ',')))
+	for (bool is_first = true; !scan_byte(scan, '}'); is_first = false) {
+		struct str name;
+
+		if (n == EXPOSE_LABELS_MAX || (!is_first && !scan_byte(scan, ',')))
 			return false;
-		if (n != 0 && scan_byte(scan, '}')) /* Trailing comma. */
+		if (scan_byte(scan, '}')) /* Trailing comma. */
 			break;
-		skip_blanks(scan);
-		parser->labels[n].name = scan_name(scan);
-		if (parser->labels[n].name.len == 0 || !scan_byte(scan, '=') ||
-		    !scan_value(parser, scan, &from[n]))
+		name = scan_name(scan);
+		if (name.len == 0)
 			return false;
+		if (!scan_byte(scan, '=')) {
+			if (metric->len != 0 || name.p[-1] != '"')
+				return false;
+			*metric = name;
+			continue;
+		}
+		if (!scan_value(parser, scan, &from[n]))
+			return false;
+		parser->labels[n].name = name;
 		parser->labels[n].value.len = parser->values.len - from[n];
 		n++;
 	}
@@ -208,7 +238,8 @@ parse_sample(struct exposition_parser *parser, struct scan scan, struct expositi
 	struct str name = scan_name(&scan);
 	size_t n_labels = 0;
 
-	if (name.len == 0 || (scan_byte(&scan, '{') && !scan_labels(parser, &scan, &n_labels)))
+	if ((scan_byte(&scan, '{') && !scan_labels(parser, &scan, &name, &n_labels)) ||
+	    name.len == 0)
 		return false;
 	ret->series = str_from(from, (size_t)(scan.p - from));
 	if (!exposition_parse_number(scan_token(&scan), &ret->value))
@@ -252,6 +283,16 @@ exposition_next(struct exposition_parser *parser, struct exposition_sample *ret)
 		return parse_sample(parser, scan, ret) ? EXPOSE_SAMPLE : EXPOSE_BAD;
 	}
 	return EXPOSE_END;
+}
+
+struct value
+exposition_labels(const struct metric_sample *sample, struct value_pair pairs[EXPOSE_LABELS_MAX])
+{
+	assert(sample->n_labels <= EXPOSE_LABELS_MAX);
+	for (size_t i = 0; i < sample->n_labels; i++)
+		pairs[i] = (struct value_pair){ value_string(sample->labels[i].name),
+			value_string(sample->labels[i].value) };
+	return value_object_from(pairs, sample->n_labels);
 }
 
 /* Returns true if the sample is cumulative, so its increase is meaningful. */

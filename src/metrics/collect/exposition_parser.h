@@ -1,5 +1,5 @@
 /* Streaming parser for the Prometheus text exposition format 0.0.4 and
- * OpenMetrics 1.0. */
+ * OpenMetrics 1.0, with the quoted names of Prometheus 3: {"a.b","c.d"="e"} 1. */
 #pragma once
 
 #include "metrics/collect/mapping.h"
@@ -44,6 +44,10 @@ enum exposition_step {
 /* Parses the next sample into `ret`. */
 enum exposition_step exposition_next(struct exposition_parser *parser,
     struct exposition_sample *ret);
+
+/* Returns a sample's labels as an object, which borrows from both arguments. */
+struct value exposition_labels(const struct metric_sample *sample,
+    struct value_pair pairs[EXPOSE_LABELS_MAX]);
 
 /* Returns true if the rule's kind is compatible with the sample's type. */
 bool rule_accepts_type(const struct mapping_rule *rule, const struct exposition_sample *s);

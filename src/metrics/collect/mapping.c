@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <math.h>
 
+#include "api/row/spec.h"
 #include "api/wire/wire.h"
 #include "value/duration.h"
 
@@ -22,16 +23,6 @@ static const struct {
 #define X(ident, name, kind, description) [MAPPING_SIGNAL_##ident] = { name, METRIC_KIND_##kind },
 #include "metrics/collect/signal_types.def"
 #undef X
-};
-
-static const struct {
-	const char *name;
-	double us;
-} units[] = {
-	{ "s", 1e6 },
-	{ "ms", 1e3 },
-	{ "us", 1 },
-	{ "ns", 1e-3 },
 };
 
 /* Units that sources declare, as UCUM codes and as Prometheus name suffixes. */
@@ -187,6 +178,19 @@ mapping_rule_counts_calls(const struct mapping_rule *rule)
 	    rule->signal == MAPPING_SIGNAL_CALLS;
 }
 
+bool
+mapping_rule_counts_errors(const struct mapping_rule *rule)
+{
+	return rule->signal == MAPPING_SIGNAL_ERRORS || rule->signal == MAPPING_SIGNAL_FAILURES;
+}
+
+bool
+mapping_rule_has_dialect(const struct mapping_rule *rule)
+{
+	return mapping_rule_counts_calls(rule) || mapping_rule_counts_errors(rule) ||
+	    rule->signal == MAPPING_SIGNAL_SLOW || rule->signal == MAPPING_SIGNAL_LATENCY;
+}
+
 /* Returns the last word of a metric name, ignoring "_total". */
 static struct str
 name_suffix(struct str name)
@@ -204,6 +208,7 @@ double
 mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample *sample)
 {
 	struct str unit = sample->unit;
+	const char *usual;
 
 	if (rule->has_scale ||
 	    (rule->kind != METRIC_KIND_TIME && rule->signal != MAPPING_SIGNAL_CPU &&
@@ -217,7 +222,8 @@ mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample 
 		    (str_eq_c(unit, declared_units[i].code) &&
 			(sample->unit.len != 0 || declared_units[i].factor < 1)))
 			return declared_units[i].factor;
-	return 1;
+	usual = rule->kind == METRIC_KIND_TIME ? exporter_find(sample->name)->unit : NULL;
+	return usual != NULL ? dialect_unit_ms(str_from_c(usual)) / 1000 : 1;
 }
 
 static void
@@ -431,9 +437,8 @@ static enum err
 parse_unit(const struct rule_config *parsed, double unit_us, struct mapping_rule *rule,
     struct diag *diag)
 {
-	struct str unit = parsed->unit;
+	struct str unit = wire_str_or(parsed->dialect, "unit", parsed->unit);
 	int64_t slow_ns = 0;
-	size_t i;
 	enum err e = get_positive(parsed->scale, "scale", 1, &rule->scale, diag);
 
 	if (e == OK && value_defined(parsed->slow_call_duration))
@@ -447,13 +452,53 @@ parse_unit(const struct rule_config *parsed, double unit_us, struct mapping_rule
 		rule->scale *= unit_us;
 	if (unit.len == 0)
 		return OK;
-	for (i = 0; i < ARRAY_LEN(units); i++)
-		if (str_eq_c(unit, units[i].name)) {
-			rule->scale *= units[i].us / unit_us;
-			return OK;
-		}
-	return err_set(diag, ERR_INVAL, "\"unit\": " STR_FMT " is not one of s, ms, us, ns",
-	    STR_ARG(unit));
+	if (dialect_unit_ms(unit) == 0)
+		return err_set(diag, ERR_INVAL, "\"unit\": " STR_FMT " is not one of s, ms, us, ns",
+		    STR_ARG(unit));
+	rule->scale *= dialect_unit_ms(unit) * 1000 / unit_us;
+	return OK;
+}
+
+/* Returns why a valid `dialect` does not suit its rule, or NULL. */
+static const char *
+dialect_problem(const struct rule_config *parsed, const struct mapping_rule *rule)
+{
+	struct str counter = wire_str_or(parsed->dialect, "counter", STR(""));
+
+	if (!mapping_rule_has_dialect(rule))
+		return "has no effect on this signal; remove it";
+	if (value_defined(wire_get(parsed->dialect, "proxy")))
+		return "proxy: has no effect in a rule; remove it";
+	if (value_defined(wire_get(parsed->dialect, "outgoing")) && parsed->circuit.len != 0)
+		return "outgoing: a circuit counts outgoing calls; select its calls with \"tags\"";
+	if (value_defined(wire_get(parsed->dialect, "failures")) &&
+	    rule->signal != MAPPING_SIGNAL_CALLS && rule->signal != MAPPING_SIGNAL_REQUESTS)
+		return "failures: needs the signal calls or requests";
+	if (value_defined(wire_get(parsed->dialect, "unit")) &&
+	    (rule->kind != METRIC_KIND_TIME || parsed->unit.len != 0))
+		return "unit: needs the signal calls or latency, and no other \"unit\"";
+	if (counter.len != 0 &&
+	    (rule->signal != MAPPING_SIGNAL_CALLS || str_find(parsed->match, STR("*"), 0) >= 0))
+		return "counter: needs the signal calls, and a \"match\" without a star";
+	if (str_ends_with(counter, STR("}")))
+		return "counter: write only its name; the rule's \"tags\" apply to it";
+	return NULL;
+}
+
+static enum err
+parse_dialect(const struct rule_config *parsed, struct mapping_rule *rule, struct diag *diag)
+{
+	const char *problem;
+	enum err e;
+
+	rule->dialect = parsed->dialect;
+	if (parsed->dialect.tag != VALUE_OBJECT)
+		return OK;
+	e = spec_check_dialect(parsed->dialect, diag);
+	if (e != OK)
+		return e;
+	problem = dialect_problem(parsed, rule);
+	return problem == NULL ? OK : err_set(diag, ERR_INVAL, "dialect: %s", problem);
 }
 
 static enum err
@@ -521,6 +566,8 @@ parse_rule(struct arena *arena, struct value v, double unit_us, struct mapping_r
 	if (e == OK)
 		e = parse_signal(parsed.signal, ret, diag);
 	if (e == OK)
+		e = parse_dialect(&parsed, ret, diag);
+	if (e == OK)
 		e = parse_unit(&parsed, unit_us, ret, diag);
 	if (e == OK)
 		e = parse_tags(arena, parsed.tags, ret, diag);
@@ -538,7 +585,7 @@ enum err
 mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
     struct mapping_rules *ret, struct diag *diag)
 {
-	struct mapping_rules rules = { 0 };
+	struct mapping_rules rules = { .arena = arena };
 	struct diag inner = { 0 };
 	uint32_t i;
 	enum err e;
@@ -547,7 +594,8 @@ mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
 		return err_set(diag, ERR_INVAL, "rules: at least one rule is required");
 	if (list.len > COLLECTOR_RULES_MAX)
 		return err_set(diag, ERR_LIMIT, "rules: more than %d", COLLECTOR_RULES_MAX);
-	rules.items = arena_array(arena, list.len, sizeof(*rules.items));
+	/* mapping_rules_add_counters() may add one for each. */
+	rules.items = arena_array(arena, 2 * (size_t)list.len, sizeof(*rules.items));
 	for (i = 0; i < list.len; i++) {
 		e = parse_rule(arena, list.items[i], unit_us, &rules.items[rules.n++], &inner);
 		if (e != OK)
@@ -555,4 +603,39 @@ mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
 	}
 	*ret = rules;
 	return OK;
+}
+
+/* Returns true if a rule already counts the calls of `counter` for the object of `rule`. */
+static bool
+is_counted(const struct mapping_rules *rules, const struct mapping_rule *rule, struct str counter)
+{
+	for (size_t i = 0; i < rules->n; i++) {
+		const struct mapping_rule *other = &rules->items[i];
+
+		if (mapping_rule_counts_calls(other) && str_eq(other->match, counter) &&
+		    other->object == rule->object && str_eq(other->to, rule->to))
+			return true;
+	}
+	return false;
+}
+
+void
+mapping_rules_add_counters(struct mapping_rules *rules)
+{
+	const struct mapping_rules stated = *rules;
+
+	for (size_t i = 0; i < stated.n; i++) {
+		struct mapping_rule *rule = &rules->items[i], *added;
+		struct str counter = dialect_counter(rule->match, rule->dialect);
+
+		if (rule->signal != MAPPING_SIGNAL_CALLS || counter.len == 0 ||
+		    is_counted(&stated, rule, counter))
+			continue;
+		rule->status_counters = arena_zalloc(rules->arena, sizeof(*rule->status_counters));
+		added = &rules->items[rules->n++];
+		*added = *rule;
+		added->match = counter;
+		added->signal = MAPPING_SIGNAL_REQUESTS;
+		added->kind = METRIC_KIND_COUNT;
+	}
 }

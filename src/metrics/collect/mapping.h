@@ -2,6 +2,7 @@
  * updates for a target or circuit. */
 #pragma once
 
+#include "api/row/dialect.h"
 #include "metrics/collect/config_keys.h"
 #include "metrics/collect/collect.h"
 
@@ -43,17 +44,32 @@ struct mapping_rule {
 	double slow_us; /* Slow-call threshold; 0 if none. */
 	bool counter; /* The gauge is a counter's rate. */
 	double remainder; /* Fractional count carried over. */
+	struct value dialect; /* As stated; may be undefined. */
+	VEC(struct dialect) dialects; /* A cache, with one for each exporter that has matched. */
+	/* Set in a rule for a histogram, and in the one that was added for its counter of statuses.
+	 * It maps each target or circuit that has this counter to a struct status_counter. */
+	struct map *status_counters;
 };
 
 struct mapping_rules {
 	struct mapping_rule *items;
 	size_t n;
+	struct arena *arena;
 };
 
 /* Parses a list of rules. The result lives in `arena` and borrows from `list`.
  * `unit_us` is the default unit of durations. Returns ERR_INVAL or ERR_LIMIT. */
 MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
     struct mapping_rules *ret, struct diag *diag);
+
+/* Appends a `requests` rule for each `calls` rule whose histogram has its statuses in a counter. */
+void mapping_rules_add_counters(struct mapping_rules *rules);
+
+/* Returns true if the dialect of a series affects what the rule counts. */
+bool mapping_rule_has_dialect(const struct mapping_rule *rule);
+
+/* Returns true if the rule's signal is `errors` or `failures`. */
+bool mapping_rule_counts_errors(const struct mapping_rule *rule);
 
 /* Returns true if the rule matches the sample, and writes the expanded target
  * or circuit name to `to`. */
@@ -65,7 +81,8 @@ bool mapping_rule_counts_calls(const struct mapping_rule *rule);
 
 /* Returns the factor that converts the sample's durations to seconds, or its
  * percentages to fractions. The unit is the declared one, or else the suffix of the
- * name. Returns 1 for other units, and if the rule has `unit` or `scale`. */
+ * name, or else the exporter's. Returns 1 for other units, and if the rule has
+ * `unit` or `scale`. */
 double mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample *sample);
 
 enum { MAPPING_PAIRS_MAX = HIST_BUCKETS };

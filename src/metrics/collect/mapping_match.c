@@ -17,6 +17,11 @@
 #define CUT_MAX 0.999 /* Of a bucket's range. Rounding must not swap its ends. */
 #define SUM_TOLERANCE 0.1 /* An exporter may not read its sum and its buckets atomically. */
 
+struct status_counter { /* The series of such a counter for one target or circuit. */
+	size_t n_series, n_streams;
+	char name[];
+};
+
 size_t
 rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
     struct buf *to, struct mapping_match ret[MAPPING_MATCHES_MAX])
@@ -34,18 +39,70 @@ rule_matches_find(const struct mapping_rules *rules, const struct exposition_sam
 		}
 		ret[n++] = (struct mapping_match){ rule,
 			str_from(mem_memdup0(to->data, to->len), to->len), NAN,
-			mapping_unit_factor(rule, &s->sample) };
+			mapping_unit_factor(rule, &s->sample),
+			call_class_find(rules, rule, &s->sample, buf_str(to)) };
 	}
 	return n;
 }
 
 void
+mapping_matches_register(struct mapping_match *matches, size_t n)
+{
+	for (struct mapping_match *match = matches; match < matches + n; match++) {
+		struct map *counters = match->rule->status_counters;
+
+		if (counters == NULL || match->rule->kind != METRIC_KIND_COUNT)
+			continue;
+		match->counter = map_get(counters, match->to);
+		if (match->counter == NULL) {
+			match->counter = mem_zalloc(sizeof(*match->counter) + match->to.len);
+			memcpy(match->counter->name, match->to.p, match->to.len);
+			IGNORE_RESULT(map_put(counters,
+			    str_from(match->counter->name, match->to.len), match->counter));
+		}
+		match->counter->n_series++;
+		match->counter->n_streams += match->calls.kind == SERIES_STREAM;
+	}
+}
+
+static void
+match_unregister(struct mapping_match *match)
+{
+	struct map *counters = match->rule->status_counters;
+
+	match->counter->n_streams -= match->calls.kind == SERIES_STREAM;
+	if (--match->counter->n_series != 0)
+		return;
+	IGNORE_RESULT(map_delete(counters, match->to));
+	mem_free(match->counter);
+	if (counters->n == 0)
+		map_fini(counters); /* Rules live in an arena, and have no destructor. */
+}
+
+void
+mapping_match_classify(const struct mapping_match *match, struct metric_update *update)
+{
+	const struct status_counter *counter = NULL;
+
+	if (match->rule->status_counters != NULL && match->rule->kind == METRIC_KIND_TIME)
+		counter = map_get(match->rule->status_counters, match->to);
+	if (counter != NULL) {
+		update->sums.requests = 0;
+		update->counts_calls = false;
+		if (counter->n_streams != 0 && !match->calls.shows_streams)
+			update_remove_unlabeled_streams(update);
+	}
+	call_class_apply(match->calls, update);
+}
+
+void
 mapping_matches_fini(struct mapping_match *matches, size_t n)
 {
-	size_t i;
-
-	for (i = 0; i < n; i++)
+	for (size_t i = 0; i < n; i++) {
+		if (matches[i].counter != NULL)
+			match_unregister(&matches[i]);
 		mem_free((void *)(uintptr_t)matches[i].to.p);
+	}
 }
 
 double
@@ -204,6 +261,18 @@ add_calls(const struct mapping_rule *rule, struct call_range range, double cut, 
 	return update_add_range(rule, duration, duration, (uint64_t)n_above, builder);
 }
 
+/* A mean does not show how many calls were slow. It cannot show that an SLO is met either, so a
+ * target that has one keeps the mark of an overflow, which holds its size. */
+static void
+keep_only_mean(double sum, double slo_ms, struct metric_update *update)
+{
+	update->sums.slow = 0;
+	if (slo_ms == 0)
+		update->overflow_index = 0;
+	if (!(sum >= 0))
+		update_remove_durations(update);
+}
+
 bool
 buckets_to_update(const struct bucket_increase *increase, const struct mapping_match *match,
     double slo_ms, struct update_builder *builder)
@@ -222,6 +291,8 @@ buckets_to_update(const struct bucket_increase *increase, const struct mapping_m
 			i == fit.excess_bucket ? fit.excess : 0, builder))
 			return false;
 	}
+	if (increase->n == 1 && increase->buckets[0].le == INFINITY)
+		keep_only_mean(increase->sum, slo_ms, &builder->update);
 	return true;
 }
 

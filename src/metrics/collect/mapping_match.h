@@ -2,6 +2,7 @@
  * histogram buckets to latency updates. */
 #pragma once
 
+#include "metrics/collect/call_class.h"
 #include "metrics/collect/counter_reset.h"
 #include "metrics/collect/exposition_parser.h"
 
@@ -19,6 +20,8 @@ struct mapping_match {
 	struct str to; /* The expanded target or circuit name. */
 	double gauge; /* The last gauge value, or NAN. */
 	double unit_factor; /* The result of mapping_unit_factor(). */
+	struct call_class calls;
+	struct status_counter *counter; /* The one that the series is a part of, or NULL. */
 	struct playout playout;
 };
 
@@ -27,7 +30,14 @@ struct mapping_match {
 size_t rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
     struct buf *to, struct mapping_match ret[MAPPING_MATCHES_MAX]);
 
-/* Frees the names owned by `n` matches. */
+/* Registers the matches of a new series, once their names are final. While a counter of statuses
+ * has a series, it counts the calls of that target or circuit in place of its histogram. */
+void mapping_matches_register(struct mapping_match *matches, size_t n);
+
+/* Corrects an update of the match's series according to its dialect. */
+void mapping_match_classify(const struct mapping_match *match, struct metric_update *update);
+
+/* Unregisters `n` matches, and frees their names. */
 void mapping_matches_fini(struct mapping_match *matches, size_t n);
 
 /* Returns the latency SLO of the match's target, or 0 if there is none. */
@@ -52,7 +62,9 @@ struct bucket_increase { /* What all rules that match a histogram share. */
  * `sum` is the total duration of the new calls, or NAN if it is unknown. */
 struct bucket_increase buckets_increase(const struct bucket *buckets, size_t n, double sum);
 /* Builds a latency update whose mean follows the sum. Unless `slo_ms` is 0, only the calls that
- * must have taken longer are above it. Returns false if the buckets are inconsistent. */
+ * must have taken longer are above it. Returns false if the buckets are inconsistent.
+ *
+ * A timer without buckets has the one bucket +Inf. Its calls all get their mean duration. */
 bool buckets_to_update(const struct bucket_increase *increase, const struct mapping_match *match,
     double slo_ms, struct update_builder *builder);
 /* Applies counter_trend_accept() to the histogram's total count. */

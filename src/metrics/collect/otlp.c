@@ -3,7 +3,7 @@
  *   request        1 resource metrics: 1 resource (1 attributes),
  *                  2 scope metrics
  *   scope metrics  1 scope, 2 metrics
- *   metric         1 name, 3 unit; 5 gauge, 7 sum, 9 histogram or 10 exponential
+ *   metric         1 name, 3 unit; 5 gauge, 7 sum, 9 histogram, 10 exponential or 11 summary
  *   gauge, ...     1 points, 2 temporality, 3 is monotonic
  *
  * Resource and point attributes become labels. A cumulative metric with a new
@@ -15,7 +15,7 @@
 #include <stdio.h>
 
 #include "base/protobuf.h"
-#include "metrics/collect/push_receiver.h"
+#include "metrics/collect/bucket_list.h"
 #include "metrics/collect/decompress.h"
 
 enum {
@@ -27,7 +27,7 @@ enum {
 	SCALE_MAX = 20,
 };
 
-enum points { NUMBERS, HISTOGRAMS, EXPONENTIALS };
+enum points { NUMBERS, HISTOGRAMS, EXPONENTIALS, SUMMARIES };
 
 /* The field numbers of a point's attributes and flags, by point type. */
 static const struct {
@@ -36,6 +36,7 @@ static const struct {
 	[NUMBERS] = { PROTO_BYTES(7), PROTO_NUMBER(8) },
 	[HISTOGRAMS] = { PROTO_BYTES(9), PROTO_NUMBER(10) },
 	[EXPONENTIALS] = { PROTO_BYTES(1), PROTO_NUMBER(10) },
+	[SUMMARIES] = { PROTO_BYTES(7), PROTO_NUMBER(8) },
 };
 
 struct metric {
@@ -63,8 +64,7 @@ struct otlp {
 	size_t n_labels;
 	struct buf count_name; /* NAME_count of the current histogram. */
 	struct buf key;
-	struct bucket buckets[PUSH_BUCKETS_MAX];
-	size_t n_buckets;
+	struct bucket_list buckets;
 };
 
 static enum err
@@ -130,20 +130,6 @@ add_attribute(struct otlp *otlp, struct str message)
 
 /* -- Histograms -- */
 
-/* Appends a bucket with `n` samples up to `le`, and accumulates the count. */
-static bool
-add_bucket(struct otlp *otlp, double le, double n)
-{
-	size_t i = otlp->n_buckets;
-
-	if (i == PUSH_BUCKETS_MAX)
-		return false;
-	otlp->buckets[i] = (struct bucket){ .le = le,
-		.now = n + (i == 0 ? 0 : otlp->buckets[i - 1].now) };
-	otlp->n_buckets++;
-	return true;
-}
-
 static bool
 read_explicit(struct otlp *otlp, const struct point *point)
 {
@@ -152,7 +138,7 @@ read_explicit(struct otlp *otlp, const struct point *point)
 	uint64_t n, bits;
 
 	while (proto_next_fixed64(&counts, &n))
-		if (!add_bucket(otlp,
+		if (!bucket_list_add(&otlp->buckets,
 			proto_next_fixed64(&bounds, &bits) ? proto_as_double(bits) : INFINITY,
 			(double)n))
 			return false;
@@ -176,10 +162,6 @@ read_buckets(struct str message, int64_t *ret_index)
 	return proto_from(counts);
 }
 
-/* Converts an exponential histogram to explicit buckets. Bucket i holds (2^(i /
- * 2^scale), 2^((i + 1) / 2^scale)]. A coarser scale shares every second bound
- * exactly, so deltas stay correct after downscaling. Empty buckets are omitted,
- * except as the lower bound of the next one. */
 static bool
 read_exponential(struct otlp *otlp, const struct point *point)
 {
@@ -193,23 +175,14 @@ read_exponential(struct otlp *otlp, const struct point *point)
 	counts = read_buckets(point->negative, &i);
 	while (proto_next_number(&counts, &n))
 		below += (double)n;
-	if (below != 0 && !add_bucket(otlp, point->zero_threshold, below))
+	if (below != 0 && !bucket_list_add(&otlp->buckets, point->zero_threshold, below))
 		return false;
 	counts = read_buckets(point->positive, &i);
 	if (i < INT32_MIN || i > INT32_MAX)
 		return false;
-	for (; proto_next_number(&counts, &n); i++) {
-		double low;
-
-		if (n == 0)
-			continue;
-		low = exp2(ldexp((double)i, -(int)point->scale));
-		if ((otlp->n_buckets == 0 || otlp->buckets[otlp->n_buckets - 1].le < low) &&
-		    !add_bucket(otlp, low, 0))
+	for (; proto_next_number(&counts, &n); i++)
+		if (!bucket_list_add_exponential(&otlp->buckets, (int)point->scale, i, (double)n))
 			return false;
-		if (!add_bucket(otlp, exp2(ldexp((double)i + 1, -(int)point->scale)), (double)n))
-			return false;
-	}
 	return !counts.malformed;
 }
 
@@ -282,13 +255,17 @@ ingest_histogram(struct otlp *otlp, const struct metric *metric, const struct po
 {
 	bool is_good;
 
-	otlp->n_buckets = 0;
-	is_good = metric->points == HISTOGRAMS ? read_explicit(otlp, point) :
-						 read_exponential(otlp, point);
-	push_charge_buckets(otlp->push, otlp->n_buckets);
+	otlp->buckets.n = 0;
+	if (metric->points == EXPONENTIALS)
+		is_good = read_exponential(otlp, point);
+	else if (metric->points == HISTOGRAMS && point->counts.len != 0)
+		is_good = read_explicit(otlp, point);
+	else
+		is_good = bucket_list_add(&otlp->buckets, INFINITY, point->value);
+	push_charge_buckets(otlp->push, otlp->buckets.n);
 	s->value = point->sum;
 	if (is_good)
-		push_histogram(otlp->push, s, otlp->buckets, otlp->n_buckets, point->at);
+		push_histogram(otlp->push, s, otlp->buckets.items, otlp->buckets.n, point->at);
 	else
 		push_reject_sample(otlp->push);
 	s->type = EXPOSE_HISTOGRAM;
@@ -393,6 +370,10 @@ ingest_metric(struct otlp *otlp, struct str message, struct diag *diag)
 		case PROTO_BYTES(9):
 		case PROTO_BYTES(10):
 			metric.points = f.tag == PROTO_BYTES(9) ? HISTOGRAMS : EXPONENTIALS;
+			points = f.bytes;
+			break;
+		case PROTO_BYTES(11):
+			metric.points = SUMMARIES;
 			points = f.bytes;
 			break;
 		}

@@ -75,6 +75,15 @@ static const struct field exponential_point[] = {
 	{ "zeroThreshold", 14, DOUBLE },
 	{ 0 },
 };
+static const struct field summary_point[] = {
+	{ "startTimeUnixNano", 2, FIXED },
+	{ "timeUnixNano", 3, FIXED },
+	{ "count", 4, FIXED },
+	{ "sum", 5, DOUBLE },
+	{ "attributes", 7, MESSAGE, attribute },
+	{ "flags", 8, NUMBER },
+	{ 0 },
+};
 #define POINTS(kind) \
 	static const struct field kind[] = { \
 		{ "dataPoints", 1, MESSAGE, kind##_point }, \
@@ -85,6 +94,7 @@ static const struct field exponential_point[] = {
 POINTS(number);
 POINTS(histogram);
 POINTS(exponential);
+POINTS(summary);
 static const struct field metric[] = {
 	{ "name", 1, TEXT },
 	{ "unit", 3, TEXT },
@@ -92,6 +102,7 @@ static const struct field metric[] = {
 	{ "sum", 7, MESSAGE, number },
 	{ "histogram", 9, MESSAGE, histogram },
 	{ "exponentialHistogram", 10, MESSAGE, exponential },
+	{ "summary", 11, MESSAGE, summary },
 	{ 0 },
 };
 static const struct field scope[] = {

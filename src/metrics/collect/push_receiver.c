@@ -33,6 +33,7 @@ struct series {
 	int64_t sum_ms; /* Its timestamp; 0 if none. */
 	bool awaits_sum; /* The buckets of `time_ms` are complete, but not yet emitted. */
 	bool is_histogram;
+	bool is_whole; /* The histogram arrives in one piece, and not bucket by bucket. */
 	size_t n_matches;
 	struct mapping_match matches[];
 };
@@ -172,6 +173,7 @@ get_series(struct push *push, const struct exposition_sample *s)
 	series->is_histogram = is_histogram;
 	series->n_matches = n;
 	memcpy(series->matches, matches, n * sizeof(*matches));
+	mapping_matches_register(series->matches, n);
 	IGNORE_RESULT(map_put(&push->series, series->key, series));
 	return series;
 }
@@ -217,6 +219,7 @@ emit(struct push *push, struct series *series, struct mapping_match *match, int6
 	int64_t new_ms = MIN(MAX(series->time_ms - playout->until_ms, (int64_t)0), elapsed_ms);
 	int64_t all_ms = MAX(playout->ms + new_ms, elapsed_ms);
 
+	mapping_match_classify(match, update);
 	if (update->object == ROW_CIRCUIT && is_outdated(push, series->time_ms)) {
 		collector_count(push->owner, push->source, SAMPLE_LATE);
 		return;
@@ -439,6 +442,23 @@ baseline_up_to(const struct series *series, double le, size_t *i)
 	return *i == 0 ? 0 : series->buckets.items[*i - 1].last;
 }
 
+/* Prometheus can send a histogram in both its native and its classic form. Returns true if the
+ * sample has the form that counts: the native one, for as long as that arrives. */
+static bool
+select_form(struct push *push, struct series *series, bool is_whole, int64_t time_ms)
+{
+	if (series->is_whole == is_whole)
+		return true;
+	if (!is_whole && time_ms <= series->time_ms + PUSH_GAP_MS)
+		return false;
+	namespace_share_release(&push->bucket_share, push->namespace, series->buckets.n);
+	series->buckets.n = 0;
+	series->time_ms = series->complete_ms = 0;
+	series->awaits_sum = false;
+	series->is_whole = is_whole;
+	return true;
+}
+
 void
 push_histogram(struct push *push, const struct exposition_sample *s, const struct bucket *buckets,
     size_t n, struct push_time at)
@@ -446,8 +466,8 @@ push_histogram(struct push *push, const struct exposition_sample *s, const struc
 	struct series *series = get_series(push, s), old;
 	size_t i, k = 0;
 
-	if (series == NULL || is_ahead(push, at.ms) || is_duplicate(series, at) ||
-	    !buckets_fit(push, n))
+	if (series == NULL || is_ahead(push, at.ms) || !select_form(push, series, true, at.ms) ||
+	    is_duplicate(series, at) || !buckets_fit(push, n))
 		return;
 	namespace_share_add(&push->bucket_share, push->namespace, n);
 	namespace_share_release(&push->bucket_share, push->namespace, series->buckets.n);
@@ -486,7 +506,8 @@ push_sum(struct push *push, struct str histogram, double sum, int64_t time_ms)
 {
 	struct series *series = series_find(push, histogram);
 
-	if (series == NULL || !series->is_histogram || time_ms < series->time_ms)
+	if (series == NULL || !series->is_histogram || series->is_whole ||
+	    time_ms < series->time_ms)
 		return;
 	series->sum = sum;
 	series->sum_ms = time_ms;
@@ -502,7 +523,7 @@ push_bucket(struct push *push, const struct exposition_sample *s, double le, int
 	struct series *series = get_series(push, s);
 	struct bucket *bucket;
 
-	if (series == NULL || is_ahead(push, time_ms))
+	if (series == NULL || is_ahead(push, time_ms) || !select_form(push, series, false, time_ms))
 		return;
 	if (series->awaits_sum && time_ms > series->time_ms)
 		histogram_end_parts(push, series); /* The sum was lost. */
@@ -655,6 +676,7 @@ push_open(struct arena *arena, struct value config, const struct collector_sink 
 		e = mapping_rules_parse(arena, parsed.rules, 1e6, &rules, diag);
 	if (e != OK)
 		return e;
+	mapping_rules_add_counters(&rules);
 	push = mem_zalloc(sizeof(*push));
 	push->rules = rules;
 	push->owner = owner;

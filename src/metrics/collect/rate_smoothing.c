@@ -13,6 +13,7 @@ enum { STREAMS_MAX = 1400 };
 static const size_t counters[] = {
 	offsetof(struct metric_sums, requests),
 	offsetof(struct metric_sums, errors),
+	offsetof(struct metric_sums, answered),
 	offsetof(struct metric_sums, slow),
 	offsetof(struct metric_sums, rejected),
 	offsetof(struct metric_sums, health),
@@ -182,7 +183,7 @@ smoother_put_lost(struct smoother *smoother, const struct mapping_match *matches
 			.object = ROW_TARGET, .name = matches[i].to, .lost_s = lost_s
 		};
 
-		if (matches[i].rule->object == ROW_TARGET &&
+		if (matches[i].rule->object == ROW_TARGET && call_class_is_call(matches[i].calls) &&
 		    mapping_rule_counts_calls(matches[i].rule))
 			reported |= smoother_put(smoother, &update, 1);
 	}

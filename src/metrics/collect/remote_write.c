@@ -1,19 +1,21 @@
 /* Decoder for Prometheus remote write 1.0.
  *
  *   WriteRequest { repeated TimeSeries timeseries = 1; }
- *   TimeSeries { repeated Label labels = 1; repeated Sample samples = 2; }
+ *   TimeSeries { repeated Label labels = 1; repeated Sample samples = 2;
+ *                repeated Histogram histograms = 4; }
  *   Label { string name = 1; string value = 2; }
  *   Sample { double value = 1; int64 timestamp = 2; }
  *
  * Metadata is ignored: counters are recognized by their OpenMetrics suffix.
  * A histogram's buckets and sum are separate series and may arrive in any order,
- * over several requests. */
+ * over several requests. Its count equals the bucket +Inf, and is taken for that, so a timer
+ * without buckets needs no other treatment. */
 #include "metrics/collect/remote_write.h"
 
 #include <math.h>
 
 #include "base/protobuf.h"
-#include "metrics/collect/push_receiver.h"
+#include "metrics/collect/native_histogram.h"
 #include "metrics/collect/decompress.h"
 
 #define STALE UINT64_C(0x7ff0000000000002) /* Prometheus' staleness marker. */
@@ -22,7 +24,8 @@ struct remote {
 	struct push *push;
 	struct sample_label labels[EXPOSE_LABELS_MAX];
 	struct buf key;
-	struct buf histogram_key; /* For NAME_sum, the key of NAME_bucket; otherwise empty. */
+	struct buf sibling_key;
+	struct native_histogram native;
 };
 
 /* The series being decoded. */
@@ -50,18 +53,15 @@ read_label(struct str message, bool *ret_broken)
 	return label;
 }
 
-/* Ends the key with the metric's name, and derives the key of a sum's histogram. */
-static void
-finish_keys(struct remote *remote, struct str name)
+/* Returns the key that the current series would have if its name ended in `to` instead of `from`.
+ * It is valid until the next call. */
+static struct str
+sibling_key(struct remote *remote, const char *from, const char *to)
 {
-	buf_add_byte(&remote->key, '\0');
-	buf_add_str(&remote->key, name);
-	buf_clear(&remote->histogram_key);
-	if (str_ends_with(name, STR("_sum"))) {
-		buf_add_str(&remote->histogram_key,
-		    str_from(remote->key.data, remote->key.len - strlen("_sum")));
-		buf_add_c(&remote->histogram_key, "_bucket");
-	}
+	buf_clear(&remote->sibling_key);
+	buf_add(&remote->sibling_key, remote->key.data, remote->key.len - strlen(from));
+	buf_add_c(&remote->sibling_key, to);
+	return buf_str(&remote->sibling_key);
 }
 
 /* Builds the series key from the encoded labels. The "le" label of a bucket is
@@ -109,13 +109,52 @@ read_labels(struct remote *remote, struct str message, struct remote_series *ret
 		if (str_ends_with(sample->name, STR("_total")))
 			ret->s.type = EXPOSE_COUNTER;
 	}
-	finish_keys(remote, ret->s.family);
+	buf_add_byte(&remote->key, '\0');
+	buf_add_str(&remote->key, ret->s.family);
 	ret->s.series = buf_str(&remote->key);
 	return !in.malformed && !broken && !too_many && sample->name.len != 0 &&
 	    ret->s.series.len <= PUSH_KEY_MAX;
 }
 
 /* -- Samples -- */
+
+static void
+ingest_count_as_bucket(struct remote *remote, struct exposition_sample s, int64_t time_ms)
+{
+	s.type = EXPOSE_FULL_HISTOGRAM;
+	s.sample.name.len -= strlen("_count");
+	s.series = sibling_key(remote, "_count", "_bucket");
+	push_bucket(remote->push, &s, INFINITY, time_ms);
+}
+
+/* Ingests a native histogram and its count, with the keys of the classic form. */
+static void
+ingest_native(struct remote *remote, struct exposition_sample s, struct str message)
+{
+	struct native_histogram *native = &remote->native;
+	bool is_good = native_histogram_decode(message, native);
+	struct push_time at = { .ms = native->time_ms };
+	size_t name_at = s.series.len - s.family.len;
+
+	push_charge_buckets(remote->push, native->buckets.n);
+	if (!is_good) {
+		push_reject_sample(remote->push);
+		return;
+	}
+	if (isnan(native->sum) && native->count == 0) {
+		push_mark_stale(remote->push, sibling_key(remote, "", "_count"));
+		return;
+	}
+	s.type = EXPOSE_FULL_HISTOGRAM;
+	s.series = sibling_key(remote, "", "_bucket");
+	s.value = native->sum;
+	push_histogram(remote->push, &s, native->buckets.items, native->buckets.n, at);
+	s.type = EXPOSE_HISTOGRAM;
+	s.series = sibling_key(remote, "", "_count");
+	s.sample.name = str_from(s.series.p + name_at, s.series.len - name_at);
+	s.value = native->count;
+	push_number(remote->push, &s, at);
+}
 
 static bool
 ingest_sample(struct remote *remote, struct remote_series *series, struct str message)
@@ -133,8 +172,11 @@ ingest_sample(struct remote *remote, struct remote_series *series, struct str me
 	if (in.malformed)
 		return false;
 	series->s.value = proto_as_double(bits);
-	if (remote->histogram_key.len != 0)
-		push_sum(remote->push, buf_str(&remote->histogram_key), series->s.value, time_ms);
+	if (str_ends_with(series->s.family, STR("_sum")))
+		push_sum(remote->push, sibling_key(remote, "_sum", "_bucket"), series->s.value,
+		    time_ms);
+	if (str_ends_with(series->s.family, STR("_count")) && bits != STALE)
+		ingest_count_as_bucket(remote, series->s, time_ms);
 	if (bits == STALE)
 		push_mark_stale(remote->push, series->s.series);
 	else if (series->is_bucket)
@@ -158,10 +200,12 @@ ingest_series(struct remote *remote, struct str message, struct diag *diag)
 		return e;
 	}
 	while (e == OK && proto_next(&in, &f)) {
-		if (f.tag != PROTO_BYTES(2))
+		if (f.tag != PROTO_BYTES(2) && f.tag != PROTO_BYTES(4))
 			continue;
 		e = push_next_sample(remote->push, diag);
-		if (e == OK && !ingest_sample(remote, &series, f.bytes))
+		if (e == OK && f.tag == PROTO_BYTES(4))
+			ingest_native(remote, series.s, f.bytes);
+		else if (e == OK && !ingest_sample(remote, &series, f.bytes))
 			e = err_set(diag, ERR_SYNTAX, "malformed sample");
 	}
 	return e;
@@ -214,6 +258,6 @@ remote_write_close(struct remote *remote)
 		return;
 	push_close(remote->push);
 	buf_fini(&remote->key);
-	buf_fini(&remote->histogram_key);
+	buf_fini(&remote->sibling_key);
 	mem_free(remote);
 }

@@ -4,6 +4,9 @@
  * and the whole new value counts. A histogram was reset if any bucket
  * decreased. A series that was absent for a while starts with a new baseline.
  *
+ * Most exporters create a series at its first call, such as the first one with status 503. A series
+ * of calls that no earlier response had therefore counts from zero.
+ *
  * A growing series that vanishes from a response is reported as lost. The controllers
  * tell that from label churn by the rate of the others (window/call_gaps.c).
  *
@@ -33,9 +36,11 @@ enum {
 	SCRAPE_SERIES_MAX = 5000, /* Matched series per endpoint. */
 	SCRAPE_BUCKETS_MAX = 256, /* Per histogram. */
 	SCRAPE_EXPIRE_ROUNDS = 10, /* Scrapes after which an absent series expires. */
+	SCRAPE_EXPIRED_SLOTS = 8192, /* A collision only loses the first calls of a series. */
 	SCRAPE_STALE_S = 60, /* A longer outage resets all baselines. */
 	SCRAPE_LATE_S = 60, /* Maximum age of a sample, besides the interval. */
 	SCRAPE_JITTER_MS = 500, /* A scrape that starts later than this follows an outage. */
+	SCRAPE_NEW_RATE_MAX = 100, /* Calls per second. A new series with more may have a past. */
 };
 
 struct period { /* The time that an increase covers. */
@@ -64,6 +69,8 @@ struct histogram {
 	size_t n, n_last; /* n_last is 0 without a baseline. */
 	double sum, sum_last; /* NAN if unknown. */
 	uint64_t sum_round; /* The scrape that contained `sum`. */
+	double count; /* It serves as the bucket +Inf of a timer without buckets. */
+	uint64_t count_round;
 	int64_t time_ms, time_last_ms; /* Timestamps of the buckets, or 0. */
 	struct counter_trend trend;
 	struct mapping_match matches[MAPPING_MATCHES_MAX];
@@ -86,6 +93,9 @@ struct scrape {
 	int64_t started_ns; /* The start of the last scrape. */
 	int64_t success_started_ns; /* The start of the last successful one. */
 	struct period period; /* Between the last two successful scrapes. */
+	/* A Bloom filter of the expired series, which may return with their old counts. */
+	bool expired[SCRAPE_EXPIRED_SLOTS];
+	uint64_t dropped_round; /* The last scrape that had a sample which could not be kept. */
 	int up; /* 1, 0, or -1 before the first scrape. */
 	struct buf key, to;
 	struct update_builder builder;
@@ -112,6 +122,7 @@ counter_new(struct scrape *scrape, const struct exposition_sample *s)
 	counter->key = mem_memdup0(s->series.p, s->series.len);
 	counter->n_matches = n;
 	memcpy(counter->matches, matches, n * sizeof(*matches));
+	mapping_matches_register(counter->matches, n);
 	return counter;
 }
 
@@ -167,6 +178,15 @@ scrape_has_room(const struct scrape *scrape)
 	return scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX / 2;
 }
 
+static size_t
+expired_slot(struct str key)
+{
+	unsigned char sum[SHA256_SIZE];
+
+	sha256_bytes(key.p, key.len, sum);
+	return (size_t)(sum[0] << 8 | sum[1]) % SCRAPE_EXPIRED_SLOTS;
+}
+
 /* Removes series last seen before `round`. With `keep_lost`, those that may hide
  * traffic lose only their baseline. */
 static void
@@ -183,6 +203,7 @@ scrape_expire(struct scrape *scrape, uint64_t round, bool keep_lost)
 		counter->has_baseline = false;
 		if (keep_lost && is_missed(&counter->trend, counter->lost_s))
 			continue;
+		scrape->expired[expired_slot(e->key)] = true;
 		IGNORE_RESULT(map_delete(&scrape->counters, e->key));
 		counter_free(counter);
 	}
@@ -194,6 +215,7 @@ scrape_expire(struct scrape *scrape, uint64_t round, bool keep_lost)
 		h->n_last = 0;
 		if (keep_lost && is_missed(&h->trend, h->lost_s))
 			continue;
+		scrape->expired[expired_slot(e->key)] = true;
 		IGNORE_RESULT(map_delete(&scrape->histograms, e->key));
 		histogram_free(h);
 	}
@@ -204,6 +226,7 @@ scrape_is_full(struct scrape *scrape)
 {
 	if (scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX)
 		return false;
+	scrape->dropped_round = scrape->round;
 	limit_reached(LIMIT_ID_SAMPLES);
 	collector_count(scrape->scrapes->owner, scrape->name, SAMPLE_LIMIT);
 	return true;
@@ -234,13 +257,23 @@ get_period(const struct scrape *scrape, uint64_t last_round, int64_t last_ms, in
 	return time_ms > last_ms;
 }
 
+/* Returns true if the `calls` of an unknown series were all made since the previous scrape. */
+static bool
+starts_at_zero(const struct scrape *scrape, struct str key, double calls, int64_t time_ms)
+{
+	return scrape->round > scrape->dropped_round + 1 && !scrape->period.is_outage &&
+	    !scrape->expired[expired_slot(key)] && time_ms == 0 &&
+	    calls <= SCRAPE_NEW_RATE_MAX * scrape->interval_s;
+}
+
 /* Queues the built update. The controllers have filled a target's outage already, so
  * only the share of the last interval counts. The rest would look like a burst. */
 static void
-scrape_emit(struct scrape *scrape, struct period period)
+scrape_emit(struct scrape *scrape, const struct mapping_match *match, struct period period)
 {
 	struct metric_update *update = &scrape->builder.update;
 
+	mapping_match_classify(match, update);
 	if (period.is_outage && update->object == ROW_CIRCUIT &&
 	    period.elapsed_s > scrape->interval_s + COLLECTOR_OUTDATED_S) {
 		scrape_count(scrape, SAMPLE_LATE);
@@ -253,26 +286,36 @@ scrape_emit(struct scrape *scrape, struct period period)
 	smoother_add(scrape->smoother, update, period.spread_s);
 }
 
+/* Finds or creates a sample's counter. Returns NULL for an unusable value, or at the limit. */
+static struct counter *
+get_counter(struct scrape *scrape, const struct exposition_sample *s)
+{
+	struct counter *counter = map_get(&scrape->counters, s->series);
+
+	if (!(s->value >= 0) || !isfinite(s->value)) {
+		scrape->dropped_round = scrape->round;
+		scrape_count(scrape, SAMPLE_BAD);
+		return NULL;
+	}
+	if (counter != NULL || scrape_is_full(scrape))
+		return counter;
+	counter = counter_new(scrape, s);
+	counter->round = scrape->round - 1;
+	counter->has_baseline = starts_at_zero(scrape, s->series, s->value, s->time_ms);
+	for (size_t i = 0; i < counter->n_matches; i++)
+		counter->has_baseline &= counter->matches[i].rule->kind == METRIC_KIND_COUNT;
+	IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key, s->series.len), counter));
+	return counter;
+}
+
 /* Computes a counter's increase and its period. Returns false if there is no baseline,
  * no newer sample, or an implausible reset. */
 static bool
-counter_increase(struct scrape *scrape, const struct exposition_sample *s, double *ret,
-    struct period *ret_period)
+counter_increase(struct scrape *scrape, struct counter *counter, const struct exposition_sample *s,
+    double *ret, struct period *ret_period)
 {
-	struct counter *counter = map_get(&scrape->counters, s->series);
-	bool known = counter != NULL && counter->has_baseline, reset;
+	bool known = counter->has_baseline, reset;
 
-	if (!(s->value >= 0) || !isfinite(s->value)) {
-		scrape_count(scrape, SAMPLE_BAD);
-		return false;
-	}
-	if (counter == NULL) {
-		if (scrape_is_full(scrape))
-			return false;
-		counter = counter_new(scrape, s);
-		IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key, s->series.len),
-		    counter));
-	}
 	reset = s->value < counter->last;
 	*ret = reset ? s->value : s->value - counter->last;
 	known &= get_period(scrape, counter->round, counter->time_ms, s->time_ms, ret_period);
@@ -351,6 +394,24 @@ get_histogram(struct scrape *scrape, const struct metric_sample *sample)
 	return h;
 }
 
+static void
+histogram_add_bucket(struct scrape *scrape, struct histogram *h, double le, double count)
+{
+	if (h->round != scrape->round) {
+		h->round = scrape->round;
+		h->lost_s = 0;
+		h->n = 0;
+	}
+	if (h->n == SCRAPE_BUCKETS_MAX || !(count >= 0) || !isfinite(count)) {
+		scrape_count(scrape, SAMPLE_BAD);
+		return;
+	}
+	if (h->n < h->n_last && h->buckets[h->n].le != le)
+		h->n_last = 0; /* The bounds changed, so reset the baseline. */
+	h->buckets[h->n].le = le;
+	h->buckets[h->n++].now = count;
+}
+
 /* Adds a bucket to its histogram. Returns false if the sample is not a bucket
  * of a matched histogram. */
 static bool
@@ -368,38 +429,34 @@ histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 	h = get_histogram(scrape, &sample);
 	if (h == NULL)
 		return false;
-	if (h->round != scrape->round) {
-		h->round = scrape->round;
-		h->lost_s = 0;
-		h->n = 0;
-		h->time_ms = s->time_ms;
-	}
-	if (h->n == SCRAPE_BUCKETS_MAX || !(s->value >= 0) || !isfinite(s->value)) {
-		scrape_count(scrape, SAMPLE_BAD);
-		return true;
-	}
-	if (h->n < h->n_last && h->buckets[h->n].le != le)
-		h->n_last = 0; /* The bounds changed, so reset the baseline. */
-	h->buckets[h->n].le = le;
-	h->buckets[h->n++].now = s->value;
+	h->time_ms = s->time_ms;
+	histogram_add_bucket(scrape, h, le, s->value);
 	return true;
 }
 
-/* Stores the sample if it is the sum of a known histogram. */
-static void
-histogram_add_sum(struct scrape *scrape, const struct exposition_sample *s)
+/* Stores the sum or the count of a matched histogram or timer. Returns false for other samples. */
+static bool
+histogram_add_total(struct scrape *scrape, const struct exposition_sample *s)
 {
 	struct metric_sample sample = s->sample;
+	bool is_sum = str_ends_with(sample.name, STR("_sum"));
 	struct histogram *h;
 
-	if (!str_ends_with(sample.name, STR("_sum")))
-		return;
-	sample.name.len -= strlen("_sum");
-	h = map_get(&scrape->histograms, histogram_key(scrape, &sample));
+	if (s->type == EXPOSE_GAUGE || (!is_sum && !str_ends_with(sample.name, STR("_count"))))
+		return false;
+	sample.name.len -= strlen(is_sum ? "_sum" : "_count");
+	h = get_histogram(scrape, &sample);
 	if (h == NULL)
-		return;
-	h->sum = s->value;
-	h->sum_round = scrape->round;
+		return false;
+	if (is_sum) {
+		h->sum = s->value;
+		h->sum_round = scrape->round;
+	} else {
+		h->count = s->value;
+		h->count_round = scrape->round;
+		h->time_ms = s->time_ms;
+	}
+	return true;
 }
 
 static void
@@ -421,7 +478,7 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 		double slo_ms = mapping_match_slo_ms(&h->matches[i], scrape->scrapes->owner);
 
 		if (buckets_to_update(&increase, &h->matches[i], slo_ms, &scrape->builder))
-			scrape_emit(scrape, period);
+			scrape_emit(scrape, &h->matches[i], period);
 		else
 			scrape_count(scrape, SAMPLE_BAD);
 	}
@@ -432,33 +489,69 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	h->time_last_ms = h->time_ms;
 }
 
+/* Emits the histograms and timers of a response, once all their parts are known. */
+static void
+histograms_end(struct scrape *scrape)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&scrape->histograms, &i)) != NULL;) {
+		struct histogram *h = e->data;
+
+		if (h->round != scrape->round && h->count_round == scrape->round)
+			histogram_add_bucket(scrape, h, INFINITY, h->count);
+		if (h->round != scrape->round)
+			continue;
+		if (h->round_last == 0 && h->n != 0 &&
+		    starts_at_zero(scrape, e->key, h->buckets[h->n - 1].now, h->time_ms)) {
+			h->round_last = h->round - 1;
+			h->n_last = h->n;
+		}
+		histogram_end(scrape, h);
+	}
+}
+
 /* -- Responses -- */
 
-static bool
-build_update(struct scrape *scrape, struct mapping_rule *rule, const struct exposition_sample *s,
-    bool has_increase, double increase, double elapsed_s)
+/* Applies the rules that use the sample's increase. */
+static void
+ingest_counter(struct scrape *scrape, const struct exposition_sample *s)
 {
-	struct str to = buf_str(&scrape->to);
-	double factor = mapping_unit_factor(rule, &s->sample);
+	struct counter *counter = get_counter(scrape, s);
+	struct period period;
+	double increase;
 
-	if (rule->kind == METRIC_KIND_COUNT)
-		return has_increase && update_from_count(rule, increase, to, &scrape->builder);
-	if (!rule_uses_increase(rule, s))
-		return update_from_gauge(rule, s->value * factor, to, &scrape->builder);
-	return has_increase &&
-	    update_from_gauge(rule, increase * factor / elapsed_s, to, &scrape->builder);
+	if (counter == NULL || !counter_increase(scrape, counter, s, &increase, &period))
+		return;
+	for (size_t i = 0; i < counter->n_matches; i++) {
+		const struct mapping_match *match = &counter->matches[i];
+		double rate = increase * match->unit_factor / period.elapsed_s;
+
+		if (!rule_uses_increase(match->rule, s))
+			continue;
+		if (match->rule->kind == METRIC_KIND_COUNT ?
+			update_from_count(match->rule, increase, match->to, &scrape->builder) :
+			update_from_gauge(match->rule, rate, match->to, &scrape->builder))
+			scrape_emit(scrape, match, period);
+	}
+}
+
+static void
+ingest_gauge(struct scrape *scrape, struct mapping_rule *rule, const struct exposition_sample *s)
+{
+	if (update_from_gauge(rule, s->value * mapping_unit_factor(rule, &s->sample),
+		buf_str(&scrape->to), &scrape->builder))
+		smoother_add(scrape->smoother, &scrape->builder.update,
+		    scrape->period.is_outage ? scrape->interval_s : scrape->period.spread_s);
 }
 
 static void
 ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 {
-	bool matched = histogram_add(scrape, s);
-	bool computed = false, known = false;
-	double increase = 0;
-	struct period period = scrape->period;
+	bool matched = histogram_add(scrape, s) || histogram_add_total(scrape, s);
+	bool is_counter = false;
 	size_t i;
 
-	histogram_add_sum(scrape, s);
 	if (str_eq_c(s->sample.name, "process_start_time_seconds") && s->sample.n_labels == 0 &&
 	    isfinite(s->value))
 		scrape->endpoint.started = s->value;
@@ -469,13 +562,13 @@ ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 		    !mapping_rule_matches(rule, &s->sample, &scrape->to))
 			continue;
 		matched = true;
-		if (!computed && rule_uses_increase(rule, s)) {
-			known = counter_increase(scrape, s, &increase, &period);
-			computed = true;
-		}
-		if (build_update(scrape, rule, s, known, increase, period.elapsed_s))
-			scrape_emit(scrape, period);
+		if (rule_uses_increase(rule, s))
+			is_counter = true;
+		else
+			ingest_gauge(scrape, rule, s);
 	}
+	if (is_counter)
+		ingest_counter(scrape, s);
 	if (!matched)
 		scrape_count(scrape, SAMPLE_UNUSED);
 }
@@ -493,11 +586,11 @@ ingest_text(struct scrape *scrape, struct str text)
 	struct exposition_parser *parser = exposition_new(text);
 	struct exposition_sample sample;
 	enum exposition_step step;
-	struct map_entry *e;
-	size_t i = 0, n = 0;
+	size_t n = 0;
 
 	while ((step = exposition_next(parser, &sample)) != EXPOSE_END) {
 		if (n++ == SCRAPE_SAMPLES_MAX) {
+			scrape->dropped_round = scrape->round;
 			limit_reached(LIMIT_ID_SAMPLES);
 			scrape_count(scrape, SAMPLE_LIMIT);
 			break;
@@ -514,12 +607,7 @@ ingest_text(struct scrape *scrape, struct str text)
 	exposition_free(parser);
 	if (scrape->endpoint.started != scrape->id_started)
 		scrape_update_id(scrape);
-	while ((e = map_next(&scrape->histograms, &i)) != NULL) {
-		struct histogram *h = e->data;
-
-		if (h->round == scrape->round)
-			histogram_end(scrape, h);
-	}
+	histograms_end(scrape);
 	if (scrape->round > SCRAPE_EXPIRE_ROUNDS)
 		scrape_expire(scrape, scrape->round - SCRAPE_EXPIRE_ROUNDS,
 		    scrape_has_room(scrape));
@@ -664,6 +752,7 @@ scrape_parse(struct arena *arena, struct value v, bool insecure, struct scrape *
 		e = mapping_rules_parse(arena, parsed.rules, 1e6, &scrape->endpoint.rules, diag);
 	if (e != OK)
 		return e;
+	mapping_rules_add_counters(&scrape->endpoint.rules);
 	scrape->endpoint.list = parsed.rules;
 	scrape->endpoint.url = arena_strndup(arena, parsed.url.p, parsed.url.len);
 	scrape->name = arena_strdup(arena, scrape->endpoint.url);

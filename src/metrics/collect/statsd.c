@@ -6,6 +6,7 @@
 
 #include "base/limit_events.h"
 #include "base/name_validation.h"
+#include "metrics/collect/call_class.h"
 #include "metrics/collect/exposition_parser.h"
 #include "metrics/collect/internal.h"
 
@@ -229,8 +230,11 @@ accepts_type(const struct mapping_rule *rule, const struct statsd_line *line)
 }
 
 static void
-rule_apply(struct statsd *statsd, struct mapping_rule *rule, const struct gauge *gauge)
+rule_apply(struct statsd *statsd, struct mapping_rule *rule, const struct metric_sample *sample,
+    const struct gauge *gauge)
 {
+	struct call_class calls = call_class_find(statsd->rules, rule, sample,
+	    buf_str(&statsd->to));
 	const struct statsd_line *line = &statsd->line;
 	size_t i;
 
@@ -239,10 +243,12 @@ rule_apply(struct statsd *statsd, struct mapping_rule *rule, const struct gauge 
 		if (gauge != NULL && i + 1 < line->n_values)
 			continue;
 		if (build_update(statsd, rule, line->values[i].number,
-			gauge == NULL ? 0 : gauge->value))
+			gauge == NULL ? 0 : gauge->value)) {
+			call_class_apply(calls, &statsd->builder.update);
 			collector_emit(statsd->owner, "statsd", &statsd->builder.update);
-		else
+		} else {
 			collector_count(statsd->owner, "statsd", SAMPLE_BAD);
+		}
 	}
 }
 
@@ -276,7 +282,7 @@ statsd_ingest(struct statsd *statsd)
 		if (line->type == STATSD_GAUGE && gauge == NULL)
 			gauge = gauge_set(statsd);
 		matched = true;
-		rule_apply(statsd, rule, gauge);
+		rule_apply(statsd, rule, &sample, gauge);
 	}
 	if (!matched)
 		collector_count(statsd->owner, "statsd", SAMPLE_UNUSED);

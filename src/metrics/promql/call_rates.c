@@ -8,8 +8,6 @@
 #include "metrics/promql/promql.h"
 
 enum {
-	/* A boundary of both Envoy's and Kong's histogram, and twice Envoy's default timeout. */
-	UNLABELED_STREAM_MS = 30000,
 	LONG_ROUTE_MS = 5000, /* Long polls usually wait for 20 s or more, but some end early. */
 	LONG_ROUTE_FACTOR = 10, /* Times the mean of the other routes. */
 };

@@ -520,6 +520,8 @@ buckets_add_sums(struct buckets *set, struct str key, const struct metric_sums *
 		notify_request(set, key);
 	sums_add(to, sums);
 	sums_add(&slot->collected, sums);
+	slot->collected.answered += sums->answered;
+	slot->has_flows |= sums->answered != 0;
 	gauge_mean(sums->cpu_sum, sums->cpu_n, &to->cpu_sum, &to->cpu_n);
 	gauge_mean(sums->memory_sum, sums->memory_n, &to->memory_sum, &to->memory_n);
 	for (i = 0; i < n_latency; i++)
@@ -647,6 +649,7 @@ flow_from_sums(const struct metric_sums *sums)
 		.failed = errors,
 		.late = bad - errors,
 		.succeeded = sums->requests - errors,
+		.answered = MIN(sums->answered, errors),
 		.ended = sums->requests };
 }
 

@@ -71,6 +71,7 @@ struct metric_sums {
 	double cpu_sum, memory_sum; /* Utilization, as a fraction of the limit. */
 	uint64_t cpu_n, memory_n;
 	uint64_t retries, overloads; /* Subsets of requests; circuits only. */
+	uint64_t answered; /* Subset of a collector's errors. Reports have it in their flows. */
 };
 
 /* A custom gauge, such as a queue depth. A negative value means unknown, which

@@ -164,6 +164,36 @@ def test_sdk_metrics_scale_target(make_fleet, tmp_path):
             sender.stopping.set()
 
 
+def test_one_rule_reads_the_conventional_histogram(make_fleet, tmp_path):
+    # pylint: disable=import-error,import-outside-toplevel
+    from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
+
+    name, fleet = "http.server.request.duration", make_fleet(0, "--scaling-interval", "1s")
+    fleet.regent_json("target", "put", KEYS[0], "-", stdin='{"min": 1, "max": 2, "replicas": 1}')
+    sources = {"otlp": {"rules": [{"match": name, "signal": "calls", **TARGET_BY_SERVICE}]}}
+    config = write(str(tmp_path), "agent.yaml", json.dumps({"sources": sources}))
+    agent = fleet.agent("a1", "eu", "--config", config)
+    wait_until(lambda: http_get(agent.http, "/health")[0] != 0, 30, "the agent listens")
+    url = f"http://127.0.0.1:{agent.http}/v1/metrics"
+    sender = Application("web", "CUMULATIVE", OTLPMetricExporter, endpoint=url)
+    histogram, metrics = sender.provider.get_meter("http").create_histogram(name, "s"), {}
+    calls = 7 * [("/cart", 200, 0.2)] + 2 * [("/cart", 503, 0.2)] + [("/ws", 101, 600)]
+
+    def is_read():
+        for route, status, seconds in calls + 30 * [("/healthz", 200, 0.001)]:
+            histogram.record(seconds, {"http.route": route, "http.response.status_code": status})
+        metrics.update(fleet.regent_json("explain", "target", KEYS[0])["now"]["input"]["metrics"])
+        return (
+            0.18 < metrics.get("error_rate", 0) < 0.22
+            and 190 < metrics.get("p99_latency_ms", 0) < 500
+        )
+
+    try:
+        wait_until(is_read, 60, lambda: f"20% errors, and no stream in the latency: {metrics}")
+    finally:
+        sender.stopping.set()
+
+
 def decode_points(body):
     """Returns the data points by (service, instance, metric). Fails on unknown fields."""
     # pylint: disable=import-error,import-outside-toplevel

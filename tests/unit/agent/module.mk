@@ -14,6 +14,7 @@ agent_tests = \
 	tests/unit/agent/envoy/test_ext_authz \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
+	tests/unit/agent/ingest/test_exporter_samples \
 	tests/unit/agent/ingest/test_push_api \
 	tests/unit/agent/kubernetes/test_informer \
 	tests/unit/agent/kubernetes/test_objects \
@@ -36,6 +37,9 @@ tests_unit_agent_actuator_test_drift_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_exec_hook_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(NET_LIBS) \
 	$(TEST_LIBS)
+tests_unit_agent_ingest_test_exporter_samples_SOURCES = \
+	tests/unit/agent/ingest/test_exporter_samples.c tests/unit/metrics/collect/fixture.c
+tests_unit_agent_ingest_test_exporter_samples_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_removal_plan_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)

@@ -71,6 +71,19 @@ TEST(selectors_match_and_format)
 	arena_free(arena);
 }
 
+static struct series_totals
+parse_calls(struct str text, const char *metric)
+{
+	struct series_query query = { str_from_c(metric) };
+	struct arena *arena = arena_new();
+	struct series_totals totals = { 0 };
+
+	series_query_set_dialect(&query, arena, VALUE_UNDEF);
+	assert_int_equal(series_totals_parse(text, &query, &totals, NULL), OK);
+	arena_free(arena);
+	return totals;
+}
+
 TEST(scraped_series_are_summed_by_type)
 {
 	static const struct {
@@ -87,11 +100,9 @@ TEST(scraped_series_are_summed_by_type)
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct series_totals totals = { 0 };
+		struct series_totals totals = parse_calls(str_from_c(cases[i].text),
+		    cases[i].metric);
 
-		assert_int_equal(series_totals_parse(str_from_c(cases[i].text), cases[i].metric,
-				     &(struct kube_selector){ 0 }, &totals, NULL),
-		    OK);
 		if (totals.cumulative != cases[i].cumulative || totals.value != cases[i].value ||
 		    totals.errors != cases[i].errors)
 			fail_msg("%s", cases[i].text);
@@ -234,11 +245,8 @@ TEST(autoscaler_that_reads_regent_follows)
 TEST(status_499_is_an_error)
 {
 	struct str text = STR("m{code=\"404\"} 1\nm{code=\"499\"} 2\nm{code=\"503\"} 4\n");
-	struct series_totals totals;
+	struct series_totals totals = parse_calls(text, "m");
 
-	assert_int_equal(series_totals_parse(text, "m", &(struct kube_selector){ 0 }, &totals,
-			     NULL),
-	    OK);
 	assert_true(totals.errors == 6);
 	series_totals_fini(&totals);
 }

@@ -23,6 +23,7 @@ add_sums(struct metric_sums *to, const struct metric_sums *from)
 {
 	to->requests += from->requests;
 	to->errors += from->errors;
+	to->answered += from->answered;
 	to->slow += from->slow;
 	to->rejected += from->rejected;
 	to->health += from->health;

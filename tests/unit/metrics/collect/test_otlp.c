@@ -170,7 +170,7 @@ TEST(retried_deltas_count_once)
 	advance(f, 20);
 	for (i = 0; i < 3; i++) {
 		send_two_deltas(f, "calls", "sum", "'asInt':5");
-		send_two_deltas(f, "took", "histogram", "'bucketCounts':[4]");
+		send_two_deltas(f, "took", "histogram", "'bucketCounts':[4],'sum':1");
 	}
 	advance(f, 30);
 	assert_int_equal(sums(f)->requests, 10);
@@ -437,4 +437,28 @@ TEST(histogram_uses_its_unit_and_sum)
 	assert_in_range((int)hist_quantile(&web->latency, 0.99), 690000, 710000);
 	assert_int_equal(web->overflow_index, hist_index(40000));
 	fixture_free(f);
+}
+
+TEST(timers_without_buckets_give_calls_errors_and_the_mean)
+{
+	static const char *const kinds[] = { "summary", "histogram" };
+
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
+		struct fixture *f =
+		    fixture_new("- {match: http.server.duration, target: web, signal: calls}\n");
+
+		advance(f, 10);
+		send_metric(f, -5,
+		    arena_printf(f->arena,
+			"{'name':'http.server.duration','%s':{'dataPoints':[{START,NOW,'count':4,"
+			"'sum':800,'attributes':[{'key':'status','value':{'intValue':503}}]}]}}",
+			kinds[i]));
+		advance(f, 10);
+		assert_int_equal(sums(f)->requests, 4);
+		assert_int_equal(sums(f)->errors, 4);
+		/* Only the table of exporters knows the unit. */
+		assert_in_range(hist_quantile(&recorder_get(&f->recorder, "web")->latency, 0.5),
+		    190000, 210000);
+		fixture_free(f);
+	}
 }

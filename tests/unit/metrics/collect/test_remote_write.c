@@ -450,3 +450,44 @@ TEST(sum_with_a_late_gauge_is_unknown)
 	assert_true(recorder_get(&f->recorder, "a")->gauge < 0);
 	fixture_free(f);
 }
+
+/* Adds a native histogram `d` whose `n` calls are in (0.125, 0.25], with floats as counts. */
+static void
+add_native(struct fixture *f, double n)
+{
+	struct buf series = { 0 }, histogram = { 0 }, part = { 0 };
+	uint64_t bits;
+
+	proto_add_bytes(&part, 1, STR("__name__"));
+	proto_add_bytes(&part, 2, STR("d"));
+	put_message(&series, 1, &part);
+	put_double(&histogram, 2, n);
+	put_double(&histogram, 3, 0.2 * n);
+	put_number(&part, 1, 3); /* The offset -2. */
+	put_number(&part, 2, 1);
+	put_message(&histogram, 11, &part);
+	memcpy(&bits, &n, sizeof(bits));
+	proto_add_fixed64(&part, bits);
+	put_message(&histogram, 13, &part);
+	put_number(&histogram, 15, (uint64_t)f->now_ms);
+	put_message(&series, 4, &histogram);
+	put_message(&f->request, 1, &series);
+}
+
+TEST(histogram_in_both_forms_counts_once)
+{
+	struct fixture *f = fixture_new("- {match: d, target: a, signal: calls}\n"
+					"- {match: d_count, target: b, signal: requests}\n");
+
+	for (int n = 100; n <= 300; n += 100) {
+		add(f, "__name__=d_bucket,le=10", n, f->now_ms);
+		add_native(f, n);
+		send_sample(f, "__name__=d_count", n);
+		advance(f, 15);
+	}
+	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, 200);
+	assert_int_equal(recorder_get(&f->recorder, "b")->sums.requests, 200);
+	assert_in_range(hist_quantile(&recorder_get(&f->recorder, "a")->latency, 0.5), 190000,
+	    210000);
+	fixture_free(f);
+}

@@ -619,7 +619,7 @@ TEST(vanished_series_is_lost_until_it_returns)
 	feed(f, HISTOGRAM(1, 1, 1));
 	feed(f, HISTOGRAM(9, 9, 9));
 	for (int i = 0; i < 20; i++)
-		feed(f, "d_count{job=\"y\"} 1\n");
+		feed(f, "d_count{job=\"y\"} 0\n");
 	assert_int_equal(recorder_get(&f->recorder, "x")->lost_s, 40);
 	assert_int_equal(recorder_get(&f->recorder, "n")->lost_s, 40);
 	/* The first value is only a baseline. The idle series is not missed. */
@@ -657,5 +657,61 @@ TEST(series_that_returns_is_no_burst)
 	scrape(f, "r_total 1000\n");
 	/* One interval's share of at least five. */
 	assert_in_range(sums(f, "a")->requests, 1, 200);
+	fixture_free(f);
+}
+
+TEST(series_that_appears_counts_from_zero_unless_it_may_have_a_past)
+{
+	struct fixture *f = fixture_new("  - {match: r_total, target: a, signal: requests}\n");
+
+	feed(f, "r_total{code=\"200\"} 7\n");
+	for (int i = 0; i < 20; i++)
+		feed(f, "r_total{code=\"503\"} 3\nr_total{code=\"404\"} 90000\n");
+	feed(f, "r_total{code=\"200\"} 7\n"); /* It has expired. */
+	assert_int_equal(sums(f, "a")->requests, 3);
+	assert_int_equal(sums(f, "a")->errors, 3);
+	fixture_free(f);
+}
+
+TEST(health_checks_show_that_a_service_is_idle)
+{
+	struct fixture *f = fixture_new("  - {match: d, target: a, signal: calls}\n");
+
+	feed(f, "d_count{path=\"/healthz\"} 1\n");
+	feed(f, "d_count{path=\"/healthz\"} 9\n");
+	assert_int_equal(sums(f, "a")->requests, 0);
+	assert_int_not_equal(recorder_get(&f->recorder, "a")->n_counted, 0);
+	fixture_free(f);
+}
+
+TEST(timer_without_buckets_cannot_show_that_an_slo_is_met)
+{
+	struct fixture *f = fixture_new("  - {match: d, target: a, signal: calls}\n");
+
+	feed(f, "d_count 10\nd_sum 2\n");
+	feed(f, "d_count 20\nd_sum 4\n");
+	assert_int_equal(recorder_get(&f->recorder, "a")->overflow_index, 0);
+	f->recorder.slo_ms = 500;
+	feed(f, "d_count 30\nd_sum 6\n");
+	assert_int_not_equal(recorder_get(&f->recorder, "a")->overflow_index, 0);
+	fixture_free(f);
+}
+
+TEST(counter_of_statuses_affects_only_the_targets_that_have_it)
+{
+	struct fixture *f =
+	    fixture_new("  - {match: d, target: '${s}', signal: calls, dialect: {counter: r}}\n");
+
+	feed(f, "");
+	feed(f,
+	    "d_bucket{s=\"a\",le=\"1\"} 8\nd_bucket{s=\"a\",le=\"30\"} 8\n"
+	    "d_bucket{s=\"a\",le=\"+Inf\"} 9\n"
+	    "d_bucket{s=\"b\",le=\"30\"} 8\nd_bucket{s=\"b\",le=\"+Inf\"} 9\n"
+	    "r{s=\"a\",code=\"200\"} 8\nr{s=\"a\",code=\"101\"} 1\nr{s=\"a\",code=\"504\"} 2\n");
+	assert_int_equal(sums(f, "a")->requests, 11);
+	assert_int_equal(recorder_get(&f->recorder, "a")->latency.total, 8);
+	assert_int_equal(recorder_get(&f->recorder, "a")->overflow_index, 0);
+	assert_int_equal(sums(f, "b")->requests, 9);
+	assert_int_equal(recorder_get(&f->recorder, "b")->latency.total, 9);
 	fixture_free(f);
 }

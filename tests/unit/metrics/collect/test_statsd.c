@@ -308,3 +308,51 @@ TEST(unknown_targets_are_counted)
 	assert_int_equal(f->recorder.outcomes[SAMPLE_UNKNOWN], 1);
 	fixture_free(f);
 }
+
+TEST(tags_classify_a_call)
+{
+	static const struct {
+		const char *rule, *line;
+		unsigned requests, errors, answered, durations;
+	} cases[] = {
+		{ "target: a", "m:9|ms|#status:500", 1, 1, 0, 1 },
+		{ "target: a", "m:9|ms|#status:404", 1, 0, 0, 1 },
+		{ "target: a", "m:9|ms|#status:101", 1, 0, 0, 0 },
+		{ "target: a", "m:9|ms|#status:503,path:/healthz", 0, 0, 0, 0 },
+		{ "target: a, tags: {path: /healthz}", "m:9|ms|#path:/healthz", 1, 0, 0, 1 },
+		{ "target: a, tags: {path: /*}", "m:9|ms|#path:/healthz", 0, 0, 0, 0 },
+		{ "target: a, dialect: {failures: {r: bad}}", "m:9|ms|#r:bad", 1, 1, 0, 1 },
+		{ "target: a, dialect: {failures: {}}", "m:9|ms|#status:500", 1, 0, 0, 1 },
+		{ "target: a", "istio_m:9|ms|#reporter:source", 0, 0, 0, 0 },
+		{ "circuit: a", "istio_m:9|ms|#reporter:source", 1, 0, 0, 1 },
+		{ "circuit: a", "m:9|ms|#status:500", 1, 1, 1, 1 },
+		{ "circuit: a", "m:9|ms|#status:503", 1, 1, 0, 1 },
+		{ "circuit: a", "m:9|ms|#status:5xx", 1, 1, 0, 1 },
+		{ "circuit: a", "m:9|ms|#grpc_code:Internal", 1, 1, 1, 1 },
+		{ "circuit: a", "m:9|ms|#grpc_code:Unavailable", 1, 1, 0, 1 },
+		{ "circuit: a", "istio_m:9|ms|#response_code:0,grpc_response_status:2", 1, 1, 0,
+		    1 },
+		{ "circuit: a}, {match: e, signal: errors, circuit: a",
+		    "m:9|ms|#status:500\ne:1|c|#status:500", 1, 1, 1, 1 },
+		{ "target: a}, {match: e, signal: errors, target: b", "m:9|ms|#status:500", 1, 1, 0,
+		    1 },
+	};
+	struct arena *arena = arena_new();
+	struct recorder *recorder = arena_alloc(arena, sizeof(*recorder));
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct mapping_rules rules = fixture_rules(arena,
+		    arena_printf(arena, "[{match: '*', signal: calls, %s}]", cases[i].rule), 1e3);
+		struct statsd *statsd = statsd_new(&rules, &recorder->owner);
+		const struct recorded_totals *a;
+
+		recorder_init(recorder);
+		statsd_packet(statsd, str_from_c(cases[i].line));
+		a = recorder_get(recorder, "a");
+		if (a->sums.requests != cases[i].requests || a->sums.errors != cases[i].errors ||
+		    a->sums.answered != cases[i].answered || a->latency.total != cases[i].durations)
+			fail_msg("%s: %s", cases[i].rule, cases[i].line);
+		statsd_free(statsd);
+	}
+	arena_free(arena);
+}
