@@ -124,6 +124,13 @@ def test_folder_must_be_unique_and_free_of_links(repository):
     assert repository.bundle("source", "set", repository.server.url, "--folder=/a").code == REFUSED
 
 
+def test_star_is_the_only_wildcard(repository):
+    repository.commit({"[eu]-a-a/scaling.rego": POLICY, "[eu]-a-a/data.json": '{"size": 3}'})
+    repository.commit({f"{name}/a.rego": "not Rego" for name in ("e-a-a", "[eu]-a", ".[eu]-a-a")})
+    repository.poll("--folder", "i*-*/*[eu]*-a*-a")
+    repository.wait_version(1)
+
+
 def test_signature_in_the_folder_is_verified(fleet, repository, tmp_path):
     key, folder = str(tmp_path / "key"), str(repository.path / "policies")
     subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True)

@@ -5,9 +5,9 @@
  * files. */
 #include <archive.h>
 #include <archive_entry.h>
-#include <fnmatch.h>
 #include <stdlib.h>
 
+#include "base/str_split.h"
 #include "opa/bundle/files.h"
 
 enum { CHUNK = 64 << 10 };
@@ -46,32 +46,52 @@ read_content(struct archive *a, struct bundle_files *files, const char *path, st
 	}
 }
 
+/* Matches one component of a path, where * stands for any text but a leading dot. This takes linear
+ * time. With fnmatch(), a hostile pattern and archive would occupy a worker for a minute. */
+static bool
+component_matches(struct str pattern, struct str name)
+{
+	struct str literal;
+
+	if (str_find(pattern, STR("*"), 0) < 0)
+		return str_eq(pattern, name);
+	literal = str_take_until(&pattern, "*");
+	if (literal.len == 0 ? str_starts_with(name, STR(".")) : !str_starts_with(name, literal))
+		return false;
+	for (;;) {
+		ptrdiff_t at = str_find(name, literal, 0);
+
+		if (at < 0)
+			return false;
+		name = str_from(name.p + at + literal.len, name.len - (size_t)at - literal.len);
+		if (str_find(pattern, STR("*"), 0) < 0)
+			return str_ends_with(name, pattern);
+		literal = str_take_until(&pattern, "*");
+	}
+}
+
 /* Makes `*name` relative to the folder that matches `files->folder`, or sets it to NULL if the
  * entry is in no such folder. */
 static MUST_CHECK enum err
 strip_folder(struct bundle_files *files, const char **name, struct diag *diag)
 {
 	const char *path = *name + (strncmp(*name, "./", 2) == 0 ? 2 : 0);
-	const char *end = strchr(path, '/');
-	char folder[BUNDLE_PATH_MAX + 1];
+	struct str pattern = str_from_c(files->folder), rest = str_from_c(path), folder;
 
 	*name = NULL;
-	/* The folder has as many components as the pattern. */
-	for (const char *p = files->folder; end != NULL && (p = strchr(p, '/')) != NULL; p++)
-		end = strchr(end + 1, '/');
-	if (end == NULL || end - path > BUNDLE_PATH_MAX)
-		return OK;
-	memcpy(folder, path, (size_t)(end - path));
-	folder[end - path] = '\0';
-	if (fnmatch(files->folder, folder, FNM_PATHNAME | FNM_PERIOD) != 0)
-		return OK;
+	do {
+		if (str_find(rest, STR("/"), 0) < 0 ||
+		    !component_matches(str_take_until(&pattern, "/"), str_take_until(&rest, "/")))
+			return OK;
+	} while (pattern.len != 0);
+	folder = str_from(path, (size_t)(rest.p - path) - 1);
 	if (files->root == NULL)
-		files->root = arena_strdup(files->arena, folder);
-	if (strcmp(files->root, folder) != 0)
+		files->root = arena_strndup(files->arena, folder.p, folder.len);
+	if (!str_eq_c(folder, files->root))
 		return err_set(diag, ERR_REFUSED,
-		    "the folder '%s' matches both %s and %s: state one of them", files->folder,
-		    files->root, folder);
-	*name = end + 1;
+		    "the folder '%s' matches both %s and " STR_FMT ": state one of them",
+		    files->folder, files->root, STR_ARG(folder));
+	*name = rest.p;
 	return OK;
 }
 

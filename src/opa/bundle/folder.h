@@ -3,7 +3,7 @@
 
 #include "opa/bundle/bundle.h"
 
-/* Appends a .tar.gz whose top level is the one folder of `archive` that matches the shell pattern
+/* Appends a .tar.gz whose top level is the one folder of `archive` that matches the * pattern
  * `folder`. The output depends only on the bundle's files, and a signature in the folder stays
  * valid. For ".", the archive is copied. Returns ERR_REFUSED unless exactly one folder matches, and
  * otherwise fails like bundle_read_archive(). */
