@@ -353,12 +353,12 @@ set_trust(struct exchange *x)
 {
 	const struct request *request = x->send_ctx->request;
 
+	libcurl_apply_ssl_cert_file(x->easy);
 	if (request->authorities.len > 0) {
+		SET(x, CURLOPT_CAINFO, NULL);
 		set_blob(x, CURLOPT_CAINFO_BLOB, request->authorities);
 		if (!request->system_authorities)
 			SET(x, CURLOPT_CAPATH, NULL);
-	} else {
-		libcurl_apply_ssl_cert_file(x->easy);
 	}
 	if (request->key.len > 0) {
 		set_blob(x, CURLOPT_SSLCERT_BLOB, request->certificate);

@@ -158,6 +158,23 @@ read_pem(struct arena *arena, struct value from, const char *name, size_t source
 	return e;
 }
 
+/* Appends the file in SSL_CERT_FILE, if that replaces the system's CAs. libcurl would ignore the
+ * file beside CAs that it is given in memory. */
+static MUST_CHECK enum err
+add_ssl_cert_file(struct buf *authorities, struct diag *diag)
+{
+	const char *path = getenv("SSL_CERT_FILE");
+	struct diag cause = { 0 };
+	struct buf file = { 0 };
+	enum err e = OK;
+
+	if (path != NULL && path[0] != '\0' && file_read(path, PEM_MAX, &file, &cause) != OK)
+		e = err_set(diag, ERR_EVAL, "SSL_CERT_FILE: %s", cause.text);
+	buf_add_str(authorities, buf_str(&file));
+	buf_fini(&file);
+	return e;
+}
+
 /* Combines the CA certificates of all sources, and uses the first client
  * certificate that has a key. */
 static MUST_CHECK enum err
@@ -185,6 +202,10 @@ read_certificates(struct arena *arena, struct value from, struct request *ret, s
 		if (e == OK && ret->key.len == 0 && certificate.len > 0 && key.len > 0)
 			ret->certificate = certificate, ret->key = key;
 	}
+	if (e == OK)
+		e = read_flag(from, "tls_use_system_certs", &ret->system_authorities, diag);
+	if (e == OK && all.len > 0 && ret->system_authorities)
+		e = add_ssl_cert_file(&all, diag);
 	ret->authorities = buf_move(arena, &all);
 	if (e == OK &&
 	    (ret->authorities.len > PEM_MAX || ret->certificate.len > PEM_MAX ||
@@ -348,8 +369,6 @@ http_send_request_parse(struct arena *arena, struct value from, struct request *
 		e = read_c_string(arena, from, "tls_server_name", &ret->server_name, diag);
 	if (e == OK)
 		e = read_certificates(arena, from, ret, diag);
-	if (e == OK)
-		e = read_flag(from, "tls_use_system_certs", &ret->system_authorities, diag);
 	if (e == OK)
 		e = read_flag(from, "tls_insecure_skip_verify", &ret->insecure, diag);
 	if (e == OK)
