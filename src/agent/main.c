@@ -9,6 +9,7 @@
 #include "agent/sync/sync.h"
 #include "base/log_output.h"
 #include "base/redact.h"
+#include "net/http/service.h"
 #include "net/net.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
@@ -78,6 +79,7 @@ main(int argc, char **argv)
 
 	config_reload_catch_signal();
 	file_open_standard();
+	egress_route_exempt_local_hosts();
 	argv = redact_arguments(arena, argc, argv);
 	switch (config_load(&agent_program, argc, argv, arena, &config, &subcommand, &diag)) {
 	case CONFIG_SHOWN:

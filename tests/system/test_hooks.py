@@ -100,6 +100,7 @@ def test_http_hook_scales_and_reports_errors(dev):
             hook,
             server.url + "count",
             hook=(),
+            env={"http_proxy": "http://127.0.0.1:1", "no_proxy": "corp.example"},  # It is bypassed.
         )
         dev.regent_json(
             "target",

@@ -400,6 +400,7 @@ init_run(const struct call *call)
 	*p.proposals = (struct plugin_proposals){
 		.arena = p.arena, .agent = p.options.agent, .space = p.options.space
 	};
+	egress_route_exempt_local_hosts();
 	if (plugins_discover(p.proposals, p.options.plugins.items, p.options.plugins.n, &diag) !=
 	    OK)
 		return client_error(EXIT_FAILED, "%s; nothing was written", diag.text);

@@ -81,6 +81,42 @@ find_in_environment(const char *url, struct arena *arena, struct egress_route *r
 	return OK;
 }
 
+/* Programs differ in which spelling they prefer, so an unset one gets the list of the other. */
+static const char *
+extend_exemptions(struct arena *arena, const char *list, const char *other_spelling)
+{
+	const char *cluster = get_variable("KUBERNETES_SERVICE_HOST");
+	const char *local = "localhost,127.0.0.1,::1";
+
+	if (cluster != NULL)
+		local = arena_printf(arena, "%s,%s", local, cluster);
+	if (list == NULL)
+		list = other_spelling;
+	if (list == NULL)
+		return local;
+	/* The star is a wildcard only if it stands alone. */
+	return strcmp(list, "*") == 0 ? "*" : arena_printf(arena, "%s,%s", list, local);
+}
+
+void
+egress_route_exempt_local_hosts(void)
+{
+	bool has_proxy = get_variable("HTTP_PROXY") != NULL; /* Python and Go obey it. */
+	const char *lower, *upper;
+	struct arena *arena;
+
+	for (size_t i = 0; i < ARRAY_LEN(proxy_variables); i++)
+		has_proxy |= get_variable(proxy_variables[i].name) != NULL;
+	if (!has_proxy)
+		return;
+	arena = arena_new();
+	lower = extend_exemptions(arena, get_variable("no_proxy"), get_variable("NO_PROXY"));
+	upper = extend_exemptions(arena, get_variable("NO_PROXY"), get_variable("no_proxy"));
+	MUST(setenv("no_proxy", lower, 1) == 0);
+	MUST(setenv("NO_PROXY", upper, 1) == 0);
+	arena_free(arena);
+}
+
 bool
 http_proxy_is_valid(const char *proxy)
 {

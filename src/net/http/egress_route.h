@@ -2,7 +2,7 @@
  *
  * libcurl could read the proxy variables itself, but would not report its choice before it
  * connects. The policy depends on that choice: a direct connection is judged by its address, and a
- * proxied one by its host name. All functions are thread-safe. */
+ * proxied one by its host name. Functions are thread-safe unless stated otherwise. */
 #pragma once
 
 #include "net/http/egress_allowlist.h"
@@ -26,3 +26,7 @@ bool http_proxy_is_valid(const char *proxy);
 MUST_CHECK enum err egress_route_find(const char *url, const char *proxy,
     const struct egress_allowlist *allowlist, struct arena *arena, struct egress_route *ret,
     struct diag *diag);
+
+/* Adds loopback and the in-cluster Kubernetes API to no_proxy and NO_PROXY if a proxy is set, for
+ * the hooks and plugins that inherit them. Not thread-safe: it changes the environment. */
+void egress_route_exempt_local_hosts(void);
