@@ -89,6 +89,10 @@ find_service(struct rules rules, const struct user_url *url, struct arena *arena
 			enum err e = http_service_parse(entry, rules.flags, arena, service, diag);
 
 			service->url = text;
+			if (service->s3_key_file != NULL && !http_url_is_s3_object(text))
+				return err_set(diag, ERR_DENIED,
+				    "a URL with an S3 key may have no query, except for a "
+				    "versionId of letters, digits and -._");
 			return e;
 		}
 		if (str_starts_with(url->url, prefix))

@@ -364,6 +364,9 @@ keep_header(struct str line, const char *name, struct buf *ret)
 	while (end > p && (unsigned char)end[-1] <= ' ')
 		end--;
 	buf_clear(ret);
+	/* An ETag is sent back, and a proxy might take a bare CR in it for the end of the line. */
+	if (memchr(p, '\r', (size_t)(end - p)) != NULL)
+		return;
 	buf_add(ret, p, MIN((size_t)(end - p), (size_t)CLIENT_TYPE_MAX));
 }
 
@@ -484,7 +487,8 @@ call_set_credentials(struct http_call *call)
 	const struct http_access *access = &call->access;
 
 	call->left_scope |= access->scope == NULL ||
-	    !http_url_is_within(call->options.url, access->scope);
+	    !http_url_is_within(call->options.url, access->scope) ||
+	    (access->s3_secret != NULL && !http_url_is_s3_object(call->options.url));
 	if (call->left_scope)
 		return;
 	SET(call, CURLOPT_SSLCERT, access->certificate);

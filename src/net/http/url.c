@@ -140,12 +140,17 @@ http_url_resolve(struct arena *arena, const char *base, const char *reference)
 {
 	CURLU *parts = url_new();
 	const char *url = "";
+	struct buf encoded = { 0 };
 	char *text = NULL;
 
+	/* Some servers leave spaces in a file's name unencoded, and curl follows them too. */
+	for (const char *p = reference; *p != '\0'; p++)
+		buf_add_str(&encoded, *p == ' ' ? STR("%20") : str_from(p, 1));
 	if (curl_url_set(parts, CURLUPART_URL, base, 0) == CURLUE_OK &&
-	    curl_url_set(parts, CURLUPART_URL, reference, 0) == CURLUE_OK &&
+	    curl_url_set(parts, CURLUPART_URL, buf_cstr(&encoded), 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_URL, &text, 0) == CURLUE_OK)
 		url = arena_strdup(arena, text);
+	buf_fini(&encoded);
 	curl_free(text);
 	curl_url_cleanup(parts);
 	return url;
@@ -198,6 +203,23 @@ http_url_is_within(const char *url, const char *prefix)
 	if (find_path(prefix) == prefix + slash) /* No path leads out of the root. */
 		return url[slash] == '/' || url[slash] == '?' || url[slash] == '\0';
 	return url[slash] == '/' && !may_traverse(url + slash);
+}
+
+bool
+http_url_is_s3_object(const char *url)
+{
+	static const char version[] = "?versionId=";
+	const char *p = strchr(url, '?');
+
+	if (p == NULL)
+		return true;
+	if (strncmp(p, version, strlen(version)) != 0)
+		return false;
+	/* SeaweedFS appends the version to a path, where "/.." would lead to any other object. */
+	for (p += strlen(version); *p != '\0'; p++)
+		if (!isalnum((unsigned char)*p) && strchr("-._", *p) == NULL)
+			return false;
+	return true;
 }
 
 const char *

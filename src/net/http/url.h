@@ -34,5 +34,9 @@ const char *http_url_root(struct arena *arena, const char *url);
  * rest of its path as leading out of it. */
 bool http_url_is_within(const char *url, const char *prefix);
 
+/* Returns true if the URL has no query, or only a plain versionId. Any other query could select
+ * another operation or object than the path states, so it must not be signed. */
+bool http_url_is_s3_object(const char *url);
+
 /* Returns the URL with its path percent-encoded as S3 does before it verifies a signature. */
 const char *http_url_encode_s3(struct arena *arena, const char *url);

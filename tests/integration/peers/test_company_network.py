@@ -9,6 +9,7 @@ import http.client
 import http.server
 import itertools
 import json
+import os
 import re
 import ssl
 import subprocess
@@ -26,6 +27,7 @@ from harness.fleet import (
     Process,
     free_port,
     make_bundle,
+    program,
     run_regent,
     wait_until,
     write,
@@ -42,7 +44,7 @@ _numbers = itertools.count()
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Records each request. It redirects to the parameter `to`, or else returns a document."""
+    """Records each request. It redirects by `moved` or the parameter `to`, or returns JSON."""
 
     def do_GET(self):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
@@ -51,7 +53,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.server.ca and self.connection.getpeercert():
             seen["certificate"] = True
         self.server.seen[url.path] = seen
-        to = "/loop" if url.path == "/loop" else dict(urllib.parse.parse_qsl(url.query)).get("to")
+        to = dict(urllib.parse.parse_qsl(url.query)).get("to", self.server.moved.get(url.path))
         self.send_response(302 if to else 200)
         if to:
             self.send_header("Location", to)
@@ -71,11 +73,13 @@ class Site(http.server.ThreadingHTTPServer):
     def __init__(self, stack, pki=None):
         super().__init__(("127.0.0.1", 0), Handler)
         self.seen, self.pki, self.ca = {}, pki, pki and f"{pki}/cert.pem"
+        self.moved = {"/loop": "/loop"}
         if pki:
             pki.mkdir()
             command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
             command += f" -keyout key.pem -out cert.pem -subj /CN={pki.name}"
             command += " -addext subjectAltName=" + ",".join(f"DNS:{host}" for host in HOSTS)
+            command += ",IP:127.0.0.1"
             subprocess.run(command.split(), cwd=pki, check=True, capture_output=True)
             tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=self.ca)
             tls.load_cert_chain(self.ca, pki / "key.pem")
@@ -97,12 +101,12 @@ class Site(http.server.ThreadingHTTPServer):
 
 
 def start_proxy(stack, home):
-    program = peers.installed("tinyproxy")
+    tinyproxy = peers.installed("tinyproxy")
     if not glob.glob("/usr/lib/*/libnss_wrapper.so"):
         pytest.skip("libnss-wrapper is not installed; run contrib/peers")
     proxy = Process("tinyproxy", [], f"{home}/proxy.log")
     settings = f"Listen 127.0.0.1\nPort {proxy.http}\nBasicAuth regent {SECRET}\nMaxClients 50\n"
-    proxy.argv = [program, "-d", "-c", write(home, "proxy.conf", settings)]
+    proxy.argv = [tinyproxy, "-d", "-c", write(home, "proxy.conf", settings)]
     hosts = write(home, "hosts", "".join(f"127.0.0.1 {host}\n" for host in HOSTS))
     proxy.env = {"LD_PRELOAD": "libnss_wrapper.so", "NSS_WRAPPER_HOSTS": hosts}
     stack.callback(proxy.start().kill)
@@ -208,6 +212,94 @@ def test_ssl_cert_file_does_not_extend_a_stated_ca(net):
         assert "certificate" in error
 
 
+@pytest.fixture
+def run_with_system_ca(net, tmp_path):
+    """Returns a function that runs the CLI on a host whose store has only the CA of `private`."""
+    unshare = ["unshare", "--map-root-user", "--mount"]
+    if subprocess.run([*unshare, "true"]).returncode != 0:
+        pytest.skip("mount and network namespaces are not available")
+    store = tmp_path / "certs"
+    write(store, "ca-certificates.crt", (net.private.pki / "cert.pem").read_text())
+    subprocess.run(["openssl", "rehash", store], check=True)  # libcurl also searches the folder.
+    enter = [*unshare, "sh", "-c", 'mount --bind "$0" /etc/ssl/certs && exec "$@"', store]
+
+    def run(ssl_cert_file, *args):
+        env = {**os.environ, "SSL_CERT_FILE": ssl_cert_file}
+        subprocess.run([*enter, program("regent"), *args], env=env, cwd=tmp_path, timeout=60)
+
+    return run
+
+
+@pytest.mark.parametrize("client", ["shared", "http.send", "http.send with another CA"])
+def test_ssl_cert_file_replaces_the_system_store(net, run_with_system_ca, client):
+    def reaches(site, ssl_cert_file):
+        name = f"trust{next(_numbers)}"
+        request = {"method": "GET", "url": site.url(f"/{name}/", "127.0.0.1")}
+        if client == "http.send with another CA":
+            request.update(tls_ca_cert_file=f"{net.users['eu']}/ca.pem", tls_use_system_certs=True)
+        if client == "shared":  # `init` has the HTTP client of the daemons.
+            run_with_system_ca(ssl_cert_file, "init", name, "--prometheus", request["url"])
+        else:
+            run_with_system_ca(ssl_cert_file, "eval", f"http.send({json.dumps(request)})")
+        return any(path.startswith(f"/{name}/") for path in list(site.seen))
+
+    assert reaches(net.private, "")
+    assert reaches(net.company, net.company.ca)
+    assert not reaches(net.private, net.company.ca)
+
+
+def test_kubernetes_url_takes_options_and_else_uses_the_cluster_ca_directly(net):
+    def start(name, url, **env):
+        flags = "--kubernetes", "--kubernetes-url", url, "--kubernetes-ca-file", net.private.ca
+        flags += "--kubernetes-token-file", write(net.home, "account", "of-the-pod")
+        return net.fleet.agent(name, "eu", *flags, hook=(), env={**net.env, **env})
+
+    def tokens(site, prefix):
+        seen = dict(site.seen)
+        return {seen[path].get("authorization") for path in seen if path.startswith(prefix)}
+
+    options = f" proxy=environment ca={net.company.ca} token={net.home}/token"
+    stated = start("stated", net.company.url("/k8s-stated") + options)
+    cluster = start("cluster", net.private.url("/k8s-cluster", "127.0.0.1"))
+    foreign = start("foreign", net.company.url("/k8s-foreign", "127.0.0.1"))
+    direct = start("direct", net.private.url("/k8s-direct"))
+    port = str(net.private.server_port)
+    pod = start("pod", "", KUBERNETES_SERVICE_HOST="git.test", KUBERNETES_SERVICE_PORT=port)
+    wait_until(
+        lambda: tokens(net.company, "/k8s-stated") == {f"Bearer {SECRET}"}, 60, stated.log_text
+    )
+    wait_until(
+        lambda: tokens(net.private, "/k8s-cluster") == {"Bearer of-the-pod"}, 60, cluster.log_text
+    )
+    for name, error in ("foreign", "SSL certificate"), ("direct", DIRECT), ("pod", DIRECT):
+        spec = json.dumps({"min": 1, "max": 9, "actuator": {"agent": name}})
+        net.fleet.regent_json("target", "put", f"eu/shop/deployment/{name}", "-", stdin=spec)
+
+        def explain():
+            return net.fleet.regent("explain", "target", f"eu/shop/deployment/{name}").out
+
+        wait_until(lambda: re.search(error, " ".join(explain().split())), 60, explain)
+    assert not tokens(net.company, "/k8s-foreign")
+    assert not tokens(net.private, ("/k8s-direct", "/api"))
+    for agent in (stated, cluster, foreign, direct, pod):
+        agent.stop()
+
+
+def test_plugins_use_the_proxy_except_for_local_servers(net, tmp_path):
+    hosts = "127.0.0.1", "localhost", "internal.test", "s3.test", "git.test"
+    urls = " ".join(net.plain.url(f"/plugin/{host}", host) for host in hosts)
+    script = write(tmp_path, "plugin.sh", f"curl --silent --max-time 5 {urls} >/dev/null\n")
+    env = {**net.env, "no_proxy": "", "NO_PROXY": "s3.test"}
+    env["KUBERNETES_SERVICE_HOST"] = "internal.test"
+    argv = [program("regent"), "init", tmp_path / "project", "--plugin", f"sh {script}"]
+    subprocess.run(argv, env={**os.environ, **env}, timeout=60)
+    assert "via" in net.plain.wait("/plugin/git.test")
+    for host in ("127.0.0.1", "localhost"):
+        assert "via" not in net.plain.seen[f"/plugin/{host}"]
+    for host in ("internal.test", "s3.test"):
+        assert f"/plugin/{host}" not in net.plain.seen
+
+
 def test_oidc_and_the_exports_of_both_daemons_use_the_proxy(net):
     export = f"{net.private.url('/otlp')} ca={net.private.ca} proxy={net.proxy.url}"
     scrape = {"url": net.plain.url("/scrape")}
@@ -248,6 +340,7 @@ def test_each_redirect_is_checked(net):
     assert "pull-allowlist" in tenant(net, "data", "source", "set", "x", internal).err
     expected = {
         net.plain.url("/r", to=net.company.url("/release", "files.cdn.test")): "ok",
+        net.plain.url("/r", to=net.plain.url("/release 1?name=a b")): "ok",
         net.plain.url("/r", to=internal): "pull-allowlist",
         net.plain.url("/r", to="http://169.254.169.254/"): "metadata",
         net.plain.url("/r", to=net.plain.url("/forbidden", "127.0.0.2")): "this host",
@@ -262,13 +355,15 @@ def test_each_redirect_is_checked(net):
 
 def test_credentials_stay_within_their_prefix(net):
     site, plain = net.private, net.plain
+    plain.moved["/signed/r"] = "/unsigned"
+    plain.moved["/signed/local"] = plain.url("/unproxied", "127.0.0.1")
+    plain.moved["/signed/link"] = "/signed/presigned?X-Amz-Signature=1"
     urls = [
         site.url("/eu/r", to="/eu/moved"),
         site.url("/eu/r", to="/eu-evil/a?to=/eu/back"),
         site.url("/eu/r", to="/eu/..%2fus"),
         site.url("/eu/r", to=site.url("/eu/elsewhere", "files.cdn.test")),
-        plain.url("/signed/r", to="/unsigned"),
-        plain.url("/signed/r", to=plain.url("/unproxied", "127.0.0.1")),
+        *(plain.url(f"/signed/{name}") for name in ("r", "local", "link")),
     ]
     assert poll(net, *urls) == ["ok"] * len(urls)
     assert site.credentials("/eu/moved") == {"authorization", "x-key", "certificate"}
@@ -276,7 +371,7 @@ def test_credentials_stay_within_their_prefix(net):
     for path in ("/eu-evil/a", "/eu/back", encoded, "/eu/elsewhere"):
         assert not site.credentials(path), path
     assert "x-amz-security-token" in plain.seen["/signed/r"]["authorization"]
-    assert not plain.credentials("/unsigned")
+    assert not plain.credentials("/unsigned") and not plain.credentials("/signed/presigned")
     assert SECRET not in "".join(re.findall("Request .*", net.proxy.log_text()))
     assert set(plain.seen["/unproxied"]) == {"host", "accept"}
     for path in ("/eu/../us/a", "/eu/%2e%2e/us/a"):
@@ -343,3 +438,12 @@ def test_s3_key_is_bound_to_its_prefix_and_region(net, upload):
     assert poll(net, ours, region="us") == [denied]
     write_key(net, "rotated.key", S3_SECRET)
     assert poll(net, direct) == ["ok"]
+
+
+def test_s3_key_signs_no_query_but_a_plain_version(net, upload):
+    url = upload("eu/a", b"{}")
+    assert poll(net, f"{url}?versionId=null") == ["ok"]
+    # In a bucket with versioning, SeaweedFS answers the first query with the object us/a.
+    for query in ("versionId=x%2F..%2F..%2F..%2Fus%2Fa", "versionId=1&acl=", "policy="):
+        result = tenant(net, "data", "source", "set", "x", f"{url}?{query}")
+        assert result.code == REFUSED and "versionId" in result.err, result

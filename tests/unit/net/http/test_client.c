@@ -416,6 +416,17 @@ TEST(a_redirect_is_not_followed)
 	fixture_free(f);
 }
 
+TEST(etag_that_could_inject_a_header_is_dropped)
+{
+	struct fixture *f = fixture_new();
+	struct raw_server raw = { .response = "HTTP/1.1 200 OK\r\nETag: 1\rHost: internal\r\n"
+					      "Content-Length: 0\r\n\r\n" };
+
+	request_raw(f, &raw, &(struct http_call_options){ 0 });
+	assert_string_equal(f->results[0].etag, "");
+	fixture_free(f);
+}
+
 TEST(proxy_environment_is_ignored)
 {
 	struct fixture *f;
