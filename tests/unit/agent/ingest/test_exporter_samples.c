@@ -94,14 +94,15 @@ rules_text(const struct sample *sample)
 }
 
 /* The README of the samples has the figures. Traefik has two streams of each of two kinds, and
- * Envoy does not time its four timeouts. */
+ * Envoy does not time its four timeouts. Linkerd and Spring time only the handshakes of their two
+ * WebSockets, which are short enough to count. */
 static void
 check_totals(const struct sample *sample)
 {
 	const struct recorded_totals *t = recorder_get(&sample->recorder, "checkout");
 	double median_ms = hist_quantile(&t->latency, 0.5) / 1000;
 	double longest_ms = hist_quantile(&t->latency, 0.999) / 1000;
-	bool is_timed = t->latency.total >= 96 && t->latency.total <= 100 && median_ms > 180 &&
+	bool is_timed = t->latency.total >= 96 && t->latency.total <= 102 && median_ms > 180 &&
 	    median_ms < 260 && longest_ms < 2000;
 
 	if (t->sums.requests < 100 || t->sums.requests > 104 || t->sums.errors != 20 ||
