@@ -43,11 +43,11 @@ series_query_set_dialect(struct series_query *query, struct arena *arena, struct
 
 /* A health check is no call, but it shows that the pod is idle and not unmeasured. */
 static void
-calls_add(struct call_sums *sums, enum series_class kind, double n)
+calls_add(struct call_sums *sums, enum series_class kind, bool is_failure, double n)
 {
 	sums->is_present = true;
 	sums->calls += kind != SERIES_HEALTH_CHECK ? n : 0;
-	sums->errors += kind == SERIES_FAILURE ? n : 0;
+	sums->errors += is_failure ? n : 0;
 	sums->streams += kind == SERIES_STREAM ? n : 0;
 }
 
@@ -110,7 +110,7 @@ metric_add_sample(struct reader *r, const struct exposition_sample *s, struct va
 	}
 	r->totals.cumulative = distribution || s->type == EXPOSE_COUNTER ||
 	    (s->type == EXPOSE_UNTYPED && str_ends_with(s->sample.name, STR("_total")));
-	calls_add(&r->metric, kind, s->value);
+	calls_add(&r->metric, kind, dialect_is_failure(&r->query->dialect, labels), s->value);
 	return true;
 }
 
@@ -134,7 +134,7 @@ reader_add(struct reader *r, const struct exposition_sample *s)
 		return true;
 	if (!is_counter)
 		return metric_add_sample(r, s, labels, kind);
-	calls_add(&r->counter, kind, s->value);
+	calls_add(&r->counter, kind, dialect_is_failure(&r->query->dialect, labels), s->value);
 	return true;
 }
 

@@ -155,9 +155,12 @@ struct dialect
 dialect_get(struct arena *arena, struct str metric, struct value stated)
 {
 	const struct exporter *exporter = exporter_find(metric);
-	struct dialect dialect = { .exporter = exporter,
+	struct dialect dialect = {
+		.exporter = exporter,
 		.unit_ms = find_unit_ms(exporter, metric, stated),
-		.is_proxy = dialect_is_proxy(metric, stated) };
+		.is_proxy = dialect_is_proxy(metric, stated),
+		.has_stated_streams = value_defined(wire_get(stated, class_fields[SERIES_STREAM]))
+	};
 
 	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++) {
 		struct value conditions = wire_get(stated, class_fields[kind]);
@@ -223,6 +226,14 @@ dialect_classify(const struct dialect *dialect, struct value labels)
 		if (meets_any(labels, dialect->conditions[kind].items, dialect->conditions[kind].n))
 			return kind;
 	return SERIES_SUCCESS;
+}
+
+bool
+dialect_is_failure(const struct dialect *dialect, struct value labels)
+{
+	return dialect_classify(dialect, labels) >= SERIES_STREAM &&
+	    meets_any(labels, dialect->conditions[SERIES_FAILURE].items,
+		dialect->conditions[SERIES_FAILURE].n);
 }
 
 bool

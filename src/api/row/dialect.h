@@ -12,7 +12,7 @@
 #define SERIES_CLASSES(X) \
 	X(OUTGOING, outgoing) /* Not a call to the service. */ \
 	X(HEALTH_CHECK, health_checks) /* Not a call, but a sign that the exporter works. */ \
-	X(STREAM, streams) /* A successful call whose duration is a lifetime, not a latency. */ \
+	X(STREAM, streams) /* A call whose duration is a lifetime, not a latency. */ \
 	X(FAILURE, failures)
 
 enum series_class {
@@ -25,6 +25,13 @@ enum series_class {
 /* Where only a counter shows that a service has streams, longer calls are taken for those. It is a
  * boundary of both Envoy's and Kong's histogram, and twice Envoy's default timeout. */
 enum { UNLABELED_STREAM_MS = 30000 };
+/* If more of the calls than this are that long, and the counter does not explain them, the service
+ * is slow instead. Envoy counts a stream when it begins, but times it when it ends. */
+#define UNLABELED_STREAM_SHARE 0.05
+
+/* Calls that take longer may be mostly waiting. Long polls wait for 20 s or more, but some end
+ * early. Shorter streams, such as a list that gRPC sends in parts, are work like any call. */
+enum { LONG_CALL_MS = 5000 };
 
 /* A series meets the condition if it has the label, with a value that matches the pattern. */
 struct label_condition {
@@ -64,6 +71,7 @@ struct dialect {
 	VEC(struct label_condition) conditions[SERIES_SUCCESS]; /* Meeting one of them suffices. */
 	double unit_ms; /* The milliseconds in one unit of a duration. */
 	bool is_proxy;
+	bool has_stated_streams; /* Their durations are ignored even below LONG_CALL_MS. */
 };
 
 /* Returns the dialect of a metric, in `arena`. `stated` is a valid `dialect`, or undefined. */
@@ -78,12 +86,15 @@ struct str dialect_counter(struct str metric, struct value stated);
 /* Returns the milliseconds in a unit such as "us", or 0 if it is unknown. */
 double dialect_unit_ms(struct str unit);
 
-/* Makes the series count as calls whatever value `label` has. Call it if the user has selected one
- * value of that label, as in {reporter="source"}, which the dialect might exclude entirely. */
+/* Makes the series count as calls whatever value `label` has. Call it if the user has selected
+ * values of that label, as in {reporter="source"}, which the dialect might exclude entirely. */
 void dialect_select(struct dialect *dialect, struct str label);
 
 /* Returns the class of a series. `labels` is an object of strings. */
 enum series_class dialect_classify(const struct dialect *dialect, struct value labels);
+
+/* Returns true if a series has failed calls, which may be streams. */
+bool dialect_is_failure(const struct dialect *dialect, struct value labels);
 
 /* Returns true if the labels of failed calls show that the service answered, as with status 500. */
 bool dialect_is_answer(struct value labels);

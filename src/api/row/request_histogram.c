@@ -154,7 +154,7 @@ request_histogram_dialect(struct arena *arena, const struct request_histogram *h
 	for (struct str rest = h->matchers; rest.len != 0; skip_matcher(&rest)) {
 		struct str label = take_name(&rest);
 
-		if (take_token(&rest, STR("=")) && !take_token(&rest, STR("~")))
+		if (take_token(&rest, STR("=")))
 			dialect_select(&dialect, label);
 	}
 	return dialect;

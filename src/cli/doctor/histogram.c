@@ -73,6 +73,24 @@ check_routes(struct doctor *doctor, struct str key, const struct request_histogr
 	    "Regent counts that time as work, and adds replicas for it.";
 }
 
+/* Without a route label, only the mean shows that a few calls take most of the time. */
+static void
+check_mean(struct doctor *doctor, struct str key, struct value results)
+{
+	struct value mean = wire_get(results, "mean_latency_ms"),
+		     p99 = wire_get(results, "p99_latency_ms");
+
+	/* The p99 is an estimate, so it needs a margin. */
+	if (!value_is_number(mean) || !value_is_number(p99) ||
+	    value_to_double(mean) <= 1.1 * value_to_double(p99))
+		return;
+	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+	    "If streams or long polls cause that, exclude them, or use a histogram whose labels "
+	    "tell them apart. Otherwise add higher buckets.",
+	    STR_FMT ": its mean latency of %.0f ms exceeds its p99 of %.0f ms", STR_ARG(key),
+	    value_to_double(mean), value_to_double(p99));
+}
+
 void
 doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
     struct value results)
@@ -87,8 +105,12 @@ doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_t
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
 		    "Name the label in `dialect.failures`, or a counter that has one in "
 		    "`dialect.counter`; see regent help exporters.",
-		    STR_FMT ": its histogram has no status label, so no call counts as failed",
-		    STR_ARG(key));
+		    STR_FMT ": its histogram has %s, so no call counts as failed", STR_ARG(key),
+		    value_defined(wire_get(spec->dialect, "failures")) ?
+			"none of the labels in `dialect.failures`" :
+			"no status label");
 	check_slo(doctor, key, spec, wire_get(details, "boundaries_ms"));
 	check_routes(doctor, key, &h, wire_get(details, "long_route"));
+	if (wire_get(details, "long_route").tag != VALUE_OBJECT)
+		check_mean(doctor, key, results);
 }

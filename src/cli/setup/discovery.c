@@ -23,15 +23,17 @@ enum {
 	SLO_MAX_MS = 600000,
 };
 enum { USUAL_RANGE_S = 240, USUAL_RANGES = 15 }; /* The usual latency is that of the last hour. */
-enum { KNOWN_EXPORTER_SCORE = 100 }; /* Above what the words of any name add up to. */
+enum { LIKELY_SCORE = 13 }; /* Of a name such as http_request_seconds; see score_histogram(). */
+enum { MINOR_FACTOR = 10 }; /* A histogram with this many times fewer calls is a side entrance. */
 
 #define DURATIONS ".*(request|http|rpc|response|latency|duration).*"
 #define COUNTERS ".*(requests?|responses?|server_handled)(_count)?_total"
 /* Infrastructure, outgoing calls, and anything but the duration of an ended request. */
 #define IGNORED \
 	"(prometheus|promhttp|alertmanager|grafana|regent|apiserver|etcd|kubelet|workqueue|" \
-	"coredns|scheduler|go|jvm|nodejs|process|db|scrape|node|spring_security)[_.].*|" \
-	"(.*[_.])?((http)?client|sizes?|bytes|length|gc|active)([_.].*)?"
+	"coredns|scheduler|go|jvm|nodejs|process|db|scrape|pushgateway|spring_security)[_.].*|" \
+	"(.*[_.])?((http)?client|sizes?|bytes|length|gc|active|" \
+	"okhttp|outgoing|outbound|upstream|external)([_.].*)?"
 
 /* The labels that identify a service. The last one that a series has is its name. */
 static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name", "app",
@@ -317,6 +319,13 @@ add_candidate(struct session *s, const char *name, const char *space)
 
 /* Finding each service's own metrics */
 
+/* A proxy's row matches all of its metrics, and the last row matches any name. */
+static bool
+is_known_library(const struct exporter *exporter)
+{
+	return !exporter->is_proxy && exporter[1].title != NULL;
+}
+
 /* Rates how likely a histogram is to time the service's calls. 0 rules it out. */
 static int
 score_histogram(const char *name, const struct exporter *exporter, bool has_status)
@@ -328,14 +337,13 @@ score_histogram(const char *name, const struct exporter *exporter, bool has_stat
 		{ "response", 1 }, { "api", 1 }, { "handl", 1 }, { "latency", 1 } };
 	int score = 0;
 
-	/* A proxy's row matches all of its metrics, and the last row matches any name. */
-	if (!exporter->is_proxy && exporter[1].title != NULL)
-		return KNOWN_EXPORTER_SCORE;
+	if (is_known_library(exporter))
+		return LIKELY_SCORE;
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)
 		score += strstr(name, words[i].word) != NULL ? words[i].score : 0;
 	if (score == 0 && !has_status)
 		return 0; /* It times something else, such as a backup. */
-	return 1 + score + (strstr(name, "seconds") != NULL ? 4 : 0);
+	return MIN(1 + score + (strstr(name, "seconds") != NULL ? 4 : 0), (int)LIKELY_SCORE);
 }
 
 static struct request_histogram
@@ -370,6 +378,7 @@ add_job_metric(struct arena *arena, struct job *job, const char *name, struct va
 	bool is_classic = str_ends_with(text, STR("_bucket")) || str_ends_with(text, STR("_sum"));
 	struct dialect dialect;
 	bool has_status;
+	int score;
 
 	if (is_classic)
 		name = arena_strndup(arena, name, (size_t)(strrchr(name, '_') - name));
@@ -377,9 +386,12 @@ add_job_metric(struct arena *arena, struct job *job, const char *name, struct va
 	if (dialect.exporter->service_labels != NULL)
 		return; /* It describes the services behind a proxy, not this job. */
 	has_status = dialect_has_status(&dialect, wire_get(series, "metric"));
+	score = score_histogram(name, dialect.exporter, has_status);
+	/* Databases and brokers have many timers without buckets, so those need more evidence. */
+	if (str_ends_with(text, STR("_sum")) && score < LIKELY_SCORE && !(has_status && score > 1))
+		return;
 	if (is_classic || value_defined(wire_get(series, "histogram")))
-		add_job_histogram(arena, job, name,
-		    score_histogram(name, dialect.exporter, has_status));
+		add_job_histogram(arena, job, name, score);
 	else if (has_status && (job->counter == NULL || text.len < strlen(job->counter)))
 		job->counter = name;
 }
@@ -703,12 +715,22 @@ propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 	return e;
 }
 
+/* Returns true if `a` misses most calls of `b`, like the HTTP port of a gRPC service. */
+static bool
+is_minor(const struct histogram *a, const struct histogram *b)
+{
+	return MINOR_FACTOR * a->rates->rate < b->rates->rate;
+}
+
 static bool
 is_better(const struct histogram *a, const struct histogram *b)
 {
-	/* The HTTP server of a gRPC service may get only health checks. */
-	if ((a->rates->rate > 0) != (b->rates->rate > 0))
-		return a->rates->rate > 0;
+	bool is_known = is_known_library(exporter_find(a->selector.name));
+
+	if (is_minor(a, b) || is_minor(b, a))
+		return is_minor(b, a);
+	if (is_known != is_known_library(exporter_find(b->selector.name)))
+		return is_known;
 	if ((a->slo_ms != 0) != (b->slo_ms != 0))
 		return a->slo_ms != 0;
 	if (a->rates->lacks_status != b->rates->lacks_status)
@@ -724,8 +746,16 @@ has_proxy_histogram(const struct candidate *c)
 	return c->proxy != NULL && c->proxy->histogram != NULL;
 }
 
-/* Chooses the proxy's histogram. If only one of the service's own can measure an SLO, chooses
- * that, and removes the proxy from `c`. */
+/* Returns true if only the service's own histogram can measure an SLO, or if most calls bypass the
+ * proxy. Up to one call per second could be health checks that no label marks. */
+static bool
+replaces_proxy(const struct histogram *own, const struct histogram *proxied)
+{
+	return (own->slo_ms != 0 && proxied->slo_ms == 0) ||
+	    (own->rates->rate > 1 && is_minor(proxied, own));
+}
+
+/* Chooses the proxy's histogram, or else the service's own and removes the proxy from `c`. */
 static enum err
 choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, struct diag *diag)
 {
@@ -736,15 +766,14 @@ choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, 
 		proxied.selector = usual_selector(s->arena, c->proxy->histogram, c->proxy_matchers);
 		e = propose_slo(s, &proxied, diag);
 	}
-	for (size_t i = 0;
-	     e == OK && proxied.slo_ms == 0 && c->job != NULL && i < c->job->histograms.n; i++) {
+	for (size_t i = 0; e == OK && c->job != NULL && i < c->job->histograms.n; i++) {
 		struct histogram h = c->job->histograms.items[i];
 
 		e = propose_slo(s, &h, diag);
 		if (i == 0 || is_better(&h, &own))
 			own = h;
 	}
-	if (has_proxy_histogram(c) && own.slo_ms != 0)
+	if (has_proxy_histogram(c) && own.rates != NULL && replaces_proxy(&own, &proxied))
 		c->proxy = NULL;
 	*ret = has_proxy_histogram(c) ? proxied : own;
 	return e;

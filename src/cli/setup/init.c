@@ -153,13 +153,17 @@ report_service(struct buf *out, const struct service *service, const char *name)
 	buf_printf(out, "Found %s\n  %.1f requests/s, measured by %s\n",
 	    service->resource != NULL ? service->resource->summary : name, service->rate,
 	    service->proxy != NULL ? service->proxy : "the service");
+	if (service->rate == 0)
+		buf_add_c(out,
+		    "  It gets no calls now. For other work, set a goal in `metrics`.\n");
 	if (service->lacks_status)
 		buf_add_c(out, "  Its metrics have no status label, so errors are not counted.\n");
 	if (service->lacks_buckets)
 		buf_add_c(out, "  It gets no SLO, because its timer has no buckets.\n");
 	else if (service->slo_ms == 0)
 		buf_add_c(out,
-		    "  It gets no SLO: add two buckets well above its latency to the histogram.\n");
+		    "  It gets no SLO: add two buckets well above its latency to the histogram.\n"
+		    "  If long polls cause that latency, regent doctor names their route.\n");
 	if (service->concurrency != 0)
 		buf_printf(out,
 		    "  Concurrency %u, from %s. Lower it if calls share a smaller pool.\n",

@@ -124,7 +124,8 @@ check_source(struct health_scan *scan, struct value value)
 		    describe_content(scan->arena, &row), STR_ARG(row.region)),
 		.cause = cause,
 		.remedy =
-		    "Fix the server, its content or the URL. The last good version stays active.",
+		    "Fix the server, its content or the URL. For credentials, a private CA or a "
+		    "proxy, see regent help company-networks. The last good version stays active.",
 		.command = row.path.len == 0 ? "regent bundle source list" : "regent data list" });
 }
 

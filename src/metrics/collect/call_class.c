@@ -63,11 +63,11 @@ call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
 	labels = exposition_labels(sample, pairs);
 	dialect = get_dialect(rules->arena, rule, sample->name);
 	calls.kind = dialect_classify(dialect, labels);
-	if (calls.kind == SERIES_FAILURE && has_error_rule(rules, rule->object, to))
-		calls.kind = SERIES_SUCCESS;
+	calls.is_failure = dialect_is_failure(dialect, labels) &&
+	    !has_error_rule(rules, rule->object, to);
+	calls.may_be_work = rule->object == ROW_TARGET && !dialect->has_stated_streams;
 	calls.is_answer = rule->object == ROW_CIRCUIT &&
-	    (calls.kind == SERIES_FAILURE || mapping_rule_counts_errors(rule)) &&
-	    dialect_is_answer(labels);
+	    (calls.is_failure || mapping_rule_counts_errors(rule)) && dialect_is_answer(labels);
 	calls.shows_streams = rule->status_counters != NULL &&
 	    dialect_shows_streams(dialect, labels);
 	return calls;
@@ -77,6 +77,18 @@ bool
 call_class_is_call(struct call_class calls)
 {
 	return calls.kind != SERIES_OUTGOING && calls.kind != SERIES_HEALTH_CHECK;
+}
+
+/* Returns the number of an update's durations from `ms` up. */
+static double
+count_from(const struct metric_update *update, double ms)
+{
+	unsigned first = hist_index(ms * 1000);
+	double n = 0;
+
+	for (size_t i = 0; i < update->n_latency; i++)
+		n += update->latency[i].index >= first ? update->latency[i].count : 0;
+	return n;
 }
 
 void
@@ -91,14 +103,15 @@ call_class_apply(struct call_class calls, struct metric_update *update)
 		update_remove_durations(update);
 		break;
 	case SERIES_STREAM:
-		update_remove_durations(update);
+		if (!calls.may_be_work || count_from(update, LONG_CALL_MS) != 0)
+			update_remove_durations(update);
 		break;
 	case SERIES_FAILURE:
-		update->sums.errors = update->sums.requests;
-		break;
 	case SERIES_SUCCESS:
 		break;
 	}
+	if (calls.is_failure)
+		update->sums.errors = update->sums.requests;
 	if (calls.is_answer)
 		update->sums.answered = update->sums.errors;
 }
@@ -116,6 +129,10 @@ update_remove_unlabeled_streams(struct metric_update *update)
 {
 	unsigned first = hist_index(UNLABELED_STREAM_MS * 1000.0);
 
+	/* One scrape may have few calls, among which two streams can end by chance. */
+	if (count_from(update, UNLABELED_STREAM_MS) >
+	    2 + UNLABELED_STREAM_SHARE * count_from(update, 0))
+		return;
 	while (update->n_latency != 0 && update->latency[update->n_latency - 1].index >= first) {
 		uint64_t n = update->latency[--update->n_latency].count;
 

@@ -7,6 +7,8 @@
 /* What the labels of a series say about its calls. It never changes, so collectors keep it. */
 struct call_class {
 	enum series_class kind;
+	bool is_failure; /* Its calls are errors, and no other rule counts them as such. */
+	bool may_be_work; /* As a stream, it keeps its durations while none reaches LONG_CALL_MS. */
 	bool is_answer; /* Its errors are answers, such as status 500. Set only for a circuit. */
 	bool shows_streams; /* A label would tell a stream. Set only with `status_counters`. */
 };
@@ -24,5 +26,5 @@ void call_class_apply(struct call_class calls, struct metric_update *update);
 /* Removes the durations of an update, and keeps its calls. */
 void update_remove_durations(struct metric_update *update);
 
-/* Removes the durations from UNLABELED_STREAM_MS up. */
+/* Removes the durations from UNLABELED_STREAM_MS up, unless they are too many. */
 void update_remove_unlabeled_streams(struct metric_update *update);

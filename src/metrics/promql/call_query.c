@@ -7,23 +7,16 @@ struct call_source *
 call_source_new(struct arena *arena, const struct request_histogram *histogram, struct value stated)
 {
 	struct call_source *source = arena_zalloc(arena, sizeof(*source));
-	const struct exporter *exporter = exporter_find(histogram->name);
 	struct request_histogram counter = *histogram, named;
 
 	source->histogram = (struct call_metric){ *histogram,
 		request_histogram_dialect(arena, histogram, stated) };
-	source->has_stated_streams = value_defined(wire_get(stated, "streams"));
-	if (request_histogram_parse(wire_str_or(stated, "counter", STR("")), &named, NULL) == OK) {
-		source->needs_counter = true;
-		counter.name = named.whole_name;
-		if (named.matchers.len != 0)
-			counter.matchers = named.matchers;
-	} else if (exporter->counter != NULL && exporter->histogram != NULL &&
-	    str_eq_c(histogram->name, exporter->histogram)) {
-		counter.name = str_from_c(exporter->counter);
-	} else {
+	if (request_histogram_parse(dialect_counter(histogram->name, stated), &named, NULL) != OK)
 		return source;
-	}
+	counter.name = named.whole_name;
+	if (named.matchers.len != 0)
+		counter.matchers = named.matchers;
+	source->needs_counter = value_defined(wire_get(stated, "counter"));
 	source->counter = (struct call_metric){ counter,
 		request_histogram_dialect(arena, &counter, stated), true };
 	return source;

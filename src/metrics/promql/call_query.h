@@ -40,7 +40,6 @@ struct call_source {
 	struct call_metric histogram;
 	struct call_metric counter; /* Has the outcomes; its name is empty if there is none. */
 	bool needs_counter; /* The user has named it, so the histogram does not stand in for it. */
-	bool has_stated_streams;
 };
 
 /* Returns the source for a histogram and a valid or undefined `dialect`. It is allocated in

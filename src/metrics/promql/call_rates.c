@@ -8,7 +8,6 @@
 #include "metrics/promql/promql.h"
 
 enum {
-	LONG_ROUTE_MS = 5000, /* Long polls usually wait for 20 s or more, but some end early. */
 	LONG_ROUTE_FACTOR = 10, /* Times the mean of the other routes. */
 };
 #define LONG_ROUTE_SHARE 0.25 /* Of all time. Such routes add a third to the replicas. */
@@ -71,7 +70,6 @@ part_add(struct part_sum *sum, enum series_class kind, double number)
 	sum->all += number;
 	sum->by_class[kind] += number;
 	sum->is_present = true;
-	sum->has_streams |= kind == SERIES_STREAM;
 }
 
 /* Each bucket is [rule for its ends, lower bound, upper bound, count]. */
@@ -101,8 +99,12 @@ add_series(struct reader *r, const struct part_series *s)
 	    &r->source->histogram.dialect;
 	enum series_class kind = dialect_classify(dialect, s->labels);
 	double le_ms = promql_number(wire_get(s->labels, "le")) * dialect->unit_ms;
+	bool is_stream = kind == SERIES_STREAM;
 
+	if (dialect_is_failure(dialect, s->labels))
+		kind = SERIES_FAILURE;
 	part_add(&r->parts[s->part], kind, s->number);
+	r->parts[s->part].has_streams |= is_stream;
 	r->parts[s->part].has_status |= dialect_has_status(dialect, s->labels);
 	if (s->part == CALL_PART_BUCKETS && le_ms >= 0)
 		avec_push(r->arena, &r->cumulative,
@@ -111,7 +113,7 @@ add_series(struct reader *r, const struct part_series *s)
 		return;
 	r->rates->is_native = true;
 	part_add(&r->parts[CALL_PART_SUM], kind, native_sum(s));
-	if (kind != SERIES_STREAM)
+	if (!is_stream)
 		add_native_buckets(r, wire_get(s->native, "buckets"));
 }
 
@@ -179,11 +181,12 @@ rate_above(const struct call_rates *rates, double limit_ms)
  * WebSockets. The longest buckets are then taken to hold those. The sum cannot be split, so the
  * middles of the other buckets give the mean. */
 static void
-remove_unlabeled_streams(struct call_rates *rates)
+remove_unlabeled_streams(struct call_rates *rates, const struct part_sum *counter)
 {
-	double calls = 0, time_ms = 0;
+	double long_calls = rate_above(rates, UNLABELED_STREAM_MS), calls = 0, time_ms = 0;
 
-	if (rate_above(rates, UNLABELED_STREAM_MS) == 0)
+	if (long_calls == 0 ||
+	    long_calls > counter->by_class[SERIES_STREAM] + UNLABELED_STREAM_SHARE * counter->all)
 		return;
 	for (size_t i = 0; i < rates->buckets.n; i++) {
 		struct latency_bucket *bucket = &rates->buckets.items[i];
@@ -206,6 +209,16 @@ sum_if(const struct reader *r, enum call_part part, enum call_part proof)
 	return r->parts[proof].is_present ? r->parts[part].all : (double)NAN;
 }
 
+static bool
+streams_are_work(const struct reader *r)
+{
+	const struct dialect *dialect = &r->source->histogram.dialect;
+	double time_ms = r->parts[CALL_PART_SUM].by_class[SERIES_STREAM] * dialect->unit_ms;
+
+	return !dialect->has_stated_streams &&
+	    time_ms < LONG_CALL_MS * r->parts[CALL_PART_COUNT].by_class[SERIES_STREAM];
+}
+
 static void
 compute_counts(const struct reader *r, struct call_rates *rates)
 {
@@ -223,8 +236,8 @@ compute_counts(const struct reader *r, struct call_rates *rates)
 	rates->is_other_metric = r->parts[CALL_PART_NOT_NATIVE].is_present &&
 	    !r->parts[CALL_PART_COUNT].is_present;
 	rates->lacks_status = calls->is_present && !calls->has_status;
-	rates->is_mostly_streams = !r->source->has_stated_streams &&
-	    calls->by_class[SERIES_STREAM] > calls->all / 2;
+	rates->is_mostly_streams = !r->source->histogram.dialect.has_stated_streams &&
+	    !streams_are_work(r) && calls->by_class[SERIES_STREAM] > calls->all / 2;
 	rates->answered = sum_if(r, CALL_PART_ANSWERED, CALL_PART_ANSWERED);
 	rates->timed_out = sum_if(r, CALL_PART_TIMED_OUT, CALL_PART_TIMED_OUT);
 	rates->covered = r->parts[CALL_PART_COVERED].all;
@@ -234,16 +247,21 @@ static void
 compute_latencies(struct reader *r, struct call_rates *rates)
 {
 	const struct part_sum *count = &r->parts[CALL_PART_COUNT], *sum = &r->parts[CALL_PART_SUM];
-	double time_ms = sum->by_class[SERIES_SUCCESS] * r->source->histogram.dialect.unit_ms;
+	double calls = count->by_class[SERIES_SUCCESS], time = sum->by_class[SERIES_SUCCESS];
 
-	rates->mean_ms = sum->is_present ? time_ms / count->by_class[SERIES_SUCCESS] : (double)NAN;
+	if (streams_are_work(r)) {
+		calls += count->by_class[SERIES_STREAM];
+		time += sum->by_class[SERIES_STREAM];
+	}
+	rates->mean_ms = sum->is_present ? time * r->source->histogram.dialect.unit_ms / calls :
+					   (double)NAN;
 	/* The bucket +Inf alone is only a count. */
 	if (r->cumulative.n > 1)
 		add_classic_buckets(r);
 	rates->buckets.n = buckets_merge(rates->buckets.items, rates->buckets.n);
-	rates->lacks_buckets = rates->buckets.n == 0 && count->all > count->by_class[SERIES_STREAM];
+	rates->lacks_buckets = rates->buckets.n == 0 && count->by_class[SERIES_SUCCESS] > 0;
 	if (r->parts[CALL_PART_COUNTER].has_streams && !count->has_streams && !count->has_status)
-		remove_unlabeled_streams(rates);
+		remove_unlabeled_streams(rates, &r->parts[CALL_PART_COUNTER]);
 }
 
 struct call_rates *
@@ -338,7 +356,7 @@ find_long_route(struct map *routes, struct long_route *ret)
 
 		all.calls += route->calls;
 		all.time_ms += route->time_ms;
-		if (route->label == NULL || route->time_ms <= LONG_ROUTE_MS * route->calls) {
+		if (route->label == NULL || route->time_ms <= LONG_CALL_MS * route->calls) {
 			ordinary.calls += route->calls;
 			ordinary.time_ms += route->time_ms;
 		} else if (route->calls > 0 && route->time_ms > worst.time_ms) {

@@ -13,7 +13,7 @@ struct latency_bucket {
 struct call_rates {
 	double rate; /* Calls per second. */
 	double error_share;
-	double mean_ms; /* Of the successful calls that are not streams. */
+	double mean_ms; /* Of the successful calls that are not long streams. */
 	double answered, covered, timed_out; /* Numbers of instances, as in enum call_part. */
 	VEC(struct latency_bucket) buckets; /* Sorted by `high_ms`; without the streams. */
 	bool is_native; /* The histogram adds buckets as it needs them. */

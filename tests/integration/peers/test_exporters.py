@@ -52,7 +52,16 @@ OTHERS = {
     "idle": timer(HTTP, 'code="200",path="/healthz"', 30, 0.001, BOUNDS),
     "polled": timer(HTTP, 'code="200",route="/cart"', 100, 0.2, BOUNDS)
     + timer(HTTP, 'code="200",route="/events/{id}"', 1, 30, BOUNDS),
-    "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS) + timer(HTTP, 'code="101"', 99, 2, BOUNDS),
+    "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS)
+    + timer(HTTP, 'code="101"', 99, 20, BOUNDS),
+    "twoports": timer("http_server_requests_seconds", 'uri="/actuator/health"', 30, 0.001)
+    + timer("grpc_server_processing_duration_seconds", 'statusCode="OK"', 80, 0.2)
+    + timer("grpc_server_processing_duration_seconds", 'statusCode="INTERNAL"', 20, 0.2),
+    "bypassed": timer(HTTP, 'code="200"', 10000, 0.2, BOUNDS)
+    + timer("traefik_service_request_duration_seconds", 'service="checkout@file"', 1, 0.2, BOUNDS),
+    "database": timer("redis_latency_percentiles_usec", 'cmd="get"', 500, 12),
+    "watched": timer("watch_seconds", 'n="1"', 600, 0.2, BOUNDS)
+    + timer("watch_seconds", 'n="2"', 1, 600, BOUNDS),
     "unlabeled": timer("envoy_cluster_upstream_rq_time", CLUSTER + ',n="1"', 100, 175, ENVOY_BOUNDS)
     + timer("envoy_cluster_upstream_rq_time", CLUSTER + ',n="2"', 1, 500000, ENVOY_BOUNDS)
     + f'envoy_cluster_upstream_rq_xx{{{CLUSTER},envoy_response_code_class="2"}} 100\n'
@@ -207,7 +216,17 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
 
 def test_init_proposes_no_service_twice(proposed):
     names = {name.removeprefix("beside") for name in proposed}
-    assert names == {*map(service_name, SAMPLES), "native", "idle", "polled", "sockets"}
+    others = "native idle polled sockets twoports bypassed".split()
+    assert names == {*map(service_name, SAMPLES), *others}
+
+
+def test_init_chooses_the_histogram_that_has_the_calls(targets):
+    targets.await_metrics("twoports", request_rate=10, error_rate=0.2)
+    targets.await_metrics("bypassed", request_rate=1000)
+
+
+def test_doctor_notices_long_calls_without_a_route(targets, tmp_path):
+    assert "exceeds its p99" in targets.doctor(tmp_path, histogram="watch_seconds")
 
 
 def test_native_histogram_measures_an_slo(targets, proposed):
@@ -253,7 +272,7 @@ def test_service_of_streams_is_partial_until_they_are_stated(targets, proposed):
 
     wait_until(lambda: has_state("partial"), 60, "a partial rate that covers all replicas")
     targets.put("sockets", **proposed["sockets"], dialect={"streams": {}})
-    targets.await_metrics("sockets", request_rate=10, mean_latency_ms=2000)
+    targets.await_metrics("sockets", request_rate=10, mean_latency_ms=20000)
     wait_until(lambda: has_state("fresh"), 60, "a fresh rate")
 
 

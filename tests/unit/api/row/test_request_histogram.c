@@ -63,14 +63,15 @@ TEST(each_form_of_a_dotted_name_gives_the_same_selector)
 	}
 }
 
-TEST(only_an_equality_overrides_an_exclusion)
+TEST(only_a_positive_matcher_overrides_an_exclusion)
 {
 	const char *labels = "{\"reporter\": \"source\"}";
 
 	assert_int_equal(classify("istio_x", "{}", labels), SERIES_OUTGOING);
 	assert_int_equal(classify("istio_x{a=',', reporter='source'}", "{}", labels),
 	    SERIES_SUCCESS);
-	assert_int_equal(classify("istio_x{reporter=~'.+'}", "{}", labels), SERIES_OUTGOING);
+	assert_int_equal(classify("istio_x{reporter=~'source|x'}", "{}", labels), SERIES_SUCCESS);
+	assert_int_equal(classify("istio_x{reporter!='x'}", "{}", labels), SERIES_OUTGOING);
 	assert_int_equal(classify("istio_x{a='\\',reporter=b'}", "{}", labels), SERIES_OUTGOING);
 }
 

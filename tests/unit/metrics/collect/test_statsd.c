@@ -317,7 +317,10 @@ TEST(tags_classify_a_call)
 	} cases[] = {
 		{ "target: a", "m:9|ms|#status:500", 1, 1, 0, 1 },
 		{ "target: a", "m:9|ms|#status:404", 1, 0, 0, 1 },
-		{ "target: a", "m:9|ms|#status:101", 1, 0, 0, 0 },
+		{ "target: a", "m:9000|ms|#status:101", 1, 0, 0, 0 },
+		{ "target: a", "m:9|ms|#status:101", 1, 0, 0, 1 },
+		{ "target: a, dialect: {streams: {k: s}}", "m:9|ms|#k:s", 1, 0, 0, 0 },
+		{ "target: a", "traefik_m:9000|ms|#protocol:sse,code:503", 1, 1, 0, 0 },
 		{ "target: a", "m:9|ms|#status:503,path:/healthz", 0, 0, 0, 0 },
 		{ "target: a, tags: {path: /healthz}", "m:9|ms|#path:/healthz", 1, 0, 0, 1 },
 		{ "target: a, tags: {path: /*}", "m:9|ms|#path:/healthz", 0, 0, 0, 0 },

@@ -121,6 +121,32 @@ TEST(labels_with_dots_are_requested_only_for_a_name_with_dots)
 	assert_near(read_rates(dotted)->error_share, 0.2);
 }
 
+TEST(stream_that_fails_is_an_error)
+{
+	add(CALL_PART_COUNT, "protocol", "http", 6);
+	add(CALL_PART_COUNT, "code\": \"503\", \"protocol", "sse", 4);
+	assert_near(read_rates("traefik_service_request_duration_seconds")->error_share, 0.4);
+}
+
+TEST(short_streams_are_work)
+{
+	add(CALL_PART_COUNT, "grpc_type", "unary", 40);
+	add(CALL_PART_SUM, "grpc_type", "unary", 1);
+	add(CALL_PART_COUNT, "grpc_type", "server_stream", 60);
+	add(CALL_PART_SUM, "grpc_type", "server_stream", 30);
+	assert_near(read_rates("grpc_server_handling_seconds")->mean_ms, 310);
+	assert_false(read_rates("grpc_server_handling_seconds")->is_mostly_streams);
+}
+
+TEST(past_socket_does_not_hide_many_slow_calls)
+{
+	add(CALL_PART_COUNTER, "code", "101", 0);
+	add(CALL_PART_COUNTER, "code", "200", 10);
+	add(CALL_PART_BUCKETS, "le", "30000", 8);
+	add(CALL_PART_BUCKETS, "le", "+Inf", 10);
+	assert_near(call_rates_slow_share(read_rates("kong_request_latency_ms"), 500), 0.2);
+}
+
 TEST(service_whose_calls_are_all_slow_has_no_long_route)
 {
 	struct long_route route;
