@@ -2,6 +2,7 @@ package regent
 
 import (
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"reflect"
@@ -11,14 +12,22 @@ import (
 // Canceled have none, because they say nothing about a failure of the service.
 var grpcStatuses = [...]int{0, 0, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401}
 
-// errorStatus returns the status of the answer that err or one of its causes carries, or 0.
-func errorStatus(err error) (status int) {
+// errorStatus returns the status of the answer that err or one of its causes carries, or else the
+// status that the errors around it have stated. The innermost status or transport error decides,
+// because a program that wraps an error may make up a status for it. A transport error gives 0.
+func errorStatus(err error, outer int) (status int) {
 	defer func() { _ = recover() }() // The methods of an arbitrary error can panic.
-	for ; err != nil; err = errors.Unwrap(err) {
+	for status = outer; err != nil; err = errors.Unwrap(err) {
 		if own := ownStatus(err); own >= 300 && own <= 599 {
 			status = own
-		} else if _, ok := err.(net.Error); ok {
-			status = 0 // The program has made up a status for a failed connection.
+		} else if _, ok := err.(net.Error); ok || err == io.ErrUnexpectedEOF {
+			status = 0
+		}
+		// In "%w: %w", the cause comes last.
+		if joined, ok := err.(interface{ Unwrap() []error }); ok {
+			for _, each := range joined.Unwrap() {
+				status = errorStatus(each, status)
+			}
 		}
 	}
 	return status

@@ -3,6 +3,7 @@ package regent
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -22,6 +23,11 @@ type responseError struct {
 	Response *http.Response
 }
 
+type joinedError struct{ causes []error }
+
+func (e *joinedError) Error() string   { return fmt.Sprint(e.causes) }
+func (e *joinedError) Unwrap() []error { return e.causes }
+
 func TestOnlyErrorsWithoutAnAnswerTrip(t *testing.T) {
 	for name, test := range map[string]struct {
 		err      error
@@ -34,6 +40,12 @@ func TestOnlyErrorsWithoutAnAnswerTrip(t *testing.T) {
 		"503":         {&statusError{503, nil}, Open, 5},
 		"wrapped 500": {fmt.Errorf("pay: %w", &statusError{500, nil}), Closed, 5},
 		"made-up 500": {&statusError{500, &net.OpError{Err: os.ErrClosed}}, Open, 5},
+		"broken body": {&statusError{500, io.ErrUnexpectedEOF}, Open, 5},
+		"500 for 503": {&statusError{500, &statusError{503, nil}}, Open, 5},
+		"502 for 500": {&statusError{502, &statusError{500, nil}}, Closed, 5},
+		"other cause": {&statusError{500, os.ErrInvalid}, Closed, 5},
+		"joined 500":  {&joinedError{[]error{os.ErrInvalid, &statusError{500, nil}}}, Closed, 5},
+		"joined dial": {&statusError{500, &joinedError{[]error{&net.DNSError{}}}}, Open, 5},
 		"response":    {responseError{os.ErrInvalid, &http.Response{StatusCode: 500}}, Closed, 5},
 		"no response": {responseError{os.ErrInvalid, nil}, Open, 5},
 	} {

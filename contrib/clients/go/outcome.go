@@ -118,7 +118,7 @@ func classifyError(err error, singleRequest bool) verdict {
 	case errors.As(err, &netErr) && netErr.Timeout():
 		return verdict{outcome: Timeout}
 	}
-	status := errorStatus(err)
+	status := errorStatus(err, 0)
 	if status >= 400 && status < 500 && status != http.StatusTooManyRequests {
 		return verdict{outcome: Success}
 	}

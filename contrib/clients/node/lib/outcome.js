@@ -12,6 +12,13 @@ const { RejectedError } = require('./errors');
 // The HTTP status for each gRPC code, as google.rpc.Code maps them. OK and CANCELLED have none,
 // because they say nothing about a failure of the service.
 const GRPC_STATUSES = [0, 0, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401];
+// The codes of failed connections, timeouts and broken responses.
+const TRANSPORT_CODES = [
+  /^E(CONN[A-Z]+|(HOST|NET)(UNREACH|DOWN)|ADDRNOTAVAIL|PIPE|PROTO|(SOCKET)?TIMEDOUT|NOTFOUND|AI_[A-Z]+)$/,
+  /^(ERR_(SSL|TLS|HTTP2|SOCKET|NETWORK|CANCELED|STREAM_PREMATURE)|HPE_)/,
+  /^(CERT_|(DEPTH_ZERO_)?SELF_SIGNED_CERT|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF))/,
+  /^UND_ERR_(SOCKET|[A-Z]+_TIMEOUT|RES_CONTENT_LENGTH_MISMATCH)$/,
+];
 const CAUSES_MAX = 8; // A chain of causes can be a cycle.
 
 const warned = new WeakSet();
@@ -51,26 +58,33 @@ function judgeStatus(result) {
 // Recognizes the errors of grpc-js, axios, ky, got, the AWS SDK and undici.
 function ownStatus(error) {
   if (Number.isInteger(error.code) && typeof error.details === 'string') return GRPC_STATUSES[error.code];
-  const { response, $metadata, cause } = error;
-  if (response) return response.status ?? response.statusCode;
-  // Some libraries make up a status for a failed connection, which is then the cause.
-  return $metadata?.httpStatusCode ?? (cause ? 0 : error.statusCode ?? error.status);
+  const { response, $metadata, statusCode, status } = error;
+  return [response?.status, response?.statusCode, $metadata?.httpStatusCode, statusCode, status].find(Number.isInteger);
 }
 
-/** Returns the verdict on the answer that an error or one of its causes carries, or null. */
+function isTransportError({ code, name, message }) {
+  if (name === 'TypeError' && (message === 'fetch failed' || message === 'terminated')) return true;
+  return name === 'TimeoutError' || name === 'AbortError' || TRANSPORT_CODES.some((pattern) => pattern.test(code));
+}
+
+/**
+ * Returns the verdict on the answer that an error or one of its causes carries, or null. The
+ * innermost status or transport error decides, because a program that wraps an error may make up a
+ * status for it. http-errors even adds that status to the original error.
+ */
 function judgeError(error) {
+  let status = 0;
   try {
     for (let depth = 0; error && depth < CAUSES_MAX; depth++, error = error.cause) {
-      const status = ownStatus(error);
-      if (status >= 400 && status < 500 && status !== 429) return SUCCESS;
-      if (status >= 300 && status <= 599) {
-        return failure('error', { answered: isAnswer(status), overload: status === 429 });
-      }
+      const own = ownStatus(error);
+      if (isTransportError(error)) status = 0;
+      else if (own >= 300 && own <= 599) status = own;
     }
   } catch {
     // The getters of an arbitrary error can throw.
   }
-  return null;
+  if (status >= 400 && status < 500 && status !== 429) return SUCCESS;
+  return status ? failure('error', { answered: isAnswer(status), overload: status === 429 }) : null;
 }
 
 /** Returns the verdict if a deadline or a cancellation ended the attempt. */

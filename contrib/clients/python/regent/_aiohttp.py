@@ -34,7 +34,7 @@ class _Request(HTTPKind):
     limit_error = ConcurrencyLimitError
     timeout_error = CallTimeoutError
 
-    def error(self, error: Exception) -> Outcome:
+    def error(self, error: Exception, earlier: BaseException | None) -> Outcome:
         if isinstance(error, (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError)):
             return NOT_SENT
         return FINAL if isinstance(error, asyncio.TimeoutError) else ERROR

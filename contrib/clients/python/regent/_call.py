@@ -1,6 +1,7 @@
 """The bookkeeping of one call: admission, instance, outcomes and retries. None of it blocks."""
 import asyncio
 import random
+import sys
 from collections.abc import Iterator
 from contextvars import ContextVar
 from math import inf
@@ -85,6 +86,7 @@ class Call:
         "outer",
         "owner",
         "nested",
+        "earlier",
         "check",
         "instance",
         "chosen",
@@ -113,6 +115,7 @@ class Call:
         self.outer: Call | None = None  # The call in whose function this one began.
         self.owner: Call | None = None  # The enclosing call on this circuit, which has the permit.
         self.nested: Outcome | None = None  # Of the last call that this one owns.
+        self.earlier = sys.exc_info()[1]  # What the caller is handling is no result of this call.
         self.check: Check | None = None
         self.flow: Flow | None = None
         self.instance: Instance | None = None
@@ -377,9 +380,13 @@ class Call:
         elif now + TIMER_RESOLUTION_S >= self.outer_deadline:
             self.outcome = FINAL
         elif self.is_late():
-            self.outcome = NOT_SENT if self.kind.error(error) is NOT_SENT else TIMEOUT
+            self.outcome = NOT_SENT if self.kind.error(error, self.earlier) is NOT_SENT else TIMEOUT
         else:
-            default = NEUTRAL if isinstance(error, RejectedError) else self.kind.error(error)
+            default = (
+                NEUTRAL
+                if isinstance(error, RejectedError)
+                else self.kind.error(error, self.earlier)
+            )
             self.outcome = self._classify(None, error, default)
         return self.outcome
 
@@ -473,7 +480,7 @@ class Call:
             elif self.check and self.check.probe:
                 self.subject.end_probe(self.snapshot, False)
             self.counters.in_flight -= self.admitted
-            self.admitted, self.check, self.outer = False, None, None
+            self.admitted, self.check, self.outer, self.earlier = False, None, None, None
         if admission.events:
             admission.notify()
 

@@ -68,7 +68,7 @@ class _Request(HTTPKind):
         finally:
             request.url, request.extensions = url, extensions
 
-    def error(self, error: Exception) -> Outcome:
+    def error(self, error: Exception, earlier: BaseException | None) -> Outcome:
         if isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)):
             return NOT_SENT
         return FINAL if isinstance(error, httpx.TimeoutException) else ERROR

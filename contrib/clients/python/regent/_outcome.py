@@ -33,6 +33,14 @@ STATUS_GETTERS: tuple[Callable[[Any], Any], ...] = (
     lambda error: last_retried_status(error),  # urllib3
     lambda error: last_retried_status(error.args[0]),  # requests with urllib3's retries
 )
+# An error with one of these has received its status, in most libraries, aiohttp and gRPC.
+RESPONSE_ATTRIBUTES = frozenset({"response", "request_info", "_state", "_trailing_metadata"})
+# The classes of failed connections, timeouts and broken responses. Names need no imports.
+TRANSPORT_ERRORS = frozenset(
+    {"OSError", "TimeoutError", "IncompleteRead", "IncompleteReadError", "BadStatusLine"}
+    | {"TransportError"}  # httpx
+    | {"ClientConnectionError", "ClientPayloadError", "HttpProcessingError"}  # aiohttp
+)
 CAUSES_MAX = 8  # A chain of causes can be a cycle.
 
 Classify = Callable[[Any, Exception | None], Literal["success", "failure", "neutral"] | None]
@@ -71,8 +79,9 @@ class Kind:
     def may_repeat(self, declared: bool | None, outcome: Outcome) -> bool:
         return bool(declared)
 
-    def error(self, error: Exception) -> Outcome:
-        status = error_status(error)
+    def error(self, error: Exception, earlier: BaseException | None) -> Outcome:
+        """`earlier` is the error that the caller was handling when the call began."""
+        status = error_status(error, earlier)
         if 400 <= status < 500 and status != 429:
             return SUCCESS
         return ERROR._replace(status=status, overload=status == 429)
@@ -155,17 +164,31 @@ def own_status(error: BaseException) -> int:
     return 0
 
 
-def error_status(error: BaseException | None) -> int:
-    """Returns the status of the answer that an error or one of its causes carries, or 0."""
+def is_transport_error(error: BaseException) -> bool:
+    names = {each.__name__ for each in type(error).__mro__}
+    # In requests, even the error for invalid JSON is an OSError.
+    return bool(names & TRANSPORT_ERRORS) and "JSONDecodeError" not in names
+
+
+def error_status(error: BaseException | None, earlier: BaseException | None) -> int:
+    """Returns the status of the answer that an error or one of its causes carries, or 0.
+
+    The innermost status or transport error decides, because a program that wraps an error may make
+    up a status for it.
+    """
     status = 0
     for _ in range(CAUSES_MAX):
-        if error is None:
+        if error is None or error is earlier:
             break
-        if own := own_status(error):
+        own, is_transport = own_status(error), is_transport_error(error)
+        if own or is_transport:
             status = own
-        elif isinstance(error, OSError):
-            status = 0  # The program may have made up a status for a failed connection.
-        error = error.__cause__
+        # The context of a client library's error is that of another request, as in a fallback.
+        is_original = is_transport or (own and vars(error).keys() & RESPONSE_ATTRIBUTES)
+        if error.__cause__ is not None or is_original:
+            error = error.__cause__
+        else:
+            error = error.__context__
     return status
 
 

@@ -53,7 +53,7 @@ class _Request(HTTPKind):
         if isinstance(read, (int, float)):
             self.timeout = read
 
-    def error(self, error: Exception) -> Outcome:
+    def error(self, error: Exception, earlier: BaseException | None) -> Outcome:
         cause = error.args[0] if error.args else None
         # This is also the base class of refused connections and DNS failures.
         if isinstance(getattr(cause, "reason", None), urllib3.exceptions.ConnectTimeoutError):
@@ -61,7 +61,7 @@ class _Request(HTTPKind):
         timed_out = isinstance(error, requests.Timeout) or isinstance(
             cause, urllib3.exceptions.ReadTimeoutError
         )
-        return FINAL if timed_out else super().error(error)
+        return FINAL if timed_out else super().error(error, earlier)
 
     def deliver(self, result: requests.Response, call: Call) -> None:
         is_loaded = getattr(result, "_content_consumed", False)

@@ -77,3 +77,47 @@ def test_answer_ends_a_run():
 
 def test_status_that_stands_for_a_failed_connection_trips():
     assert raise_each([caused(httpx_error(500), ConnectionError())] * 5) == ("open", 5)
+
+
+class OwnError(Exception):
+    """The error with which an application answers its own caller, as in Starlette."""
+
+    def __init__(self, status_code):
+        self.status_code = status_code
+
+
+def while_handling(error, context):
+    error.__context__ = context
+    return error
+
+
+@pytest.mark.parametrize("link", [caused, while_handling])
+@pytest.mark.parametrize(
+    "status, inner, state",
+    [
+        (500, requests.ConnectionError(), "open"),
+        (424, httpx.ConnectError(""), "open"),
+        (500, httpx.RemoteProtocolError(""), "open"),
+        (500, aiohttp.ServerDisconnectedError(), "open"),
+        (500, requests_error(503), "open"),
+        (502, requests_error(500), "closed"),
+        (None, requests_error(500), "closed"),
+        (500, requests.JSONDecodeError("", "", 0), "closed"),
+    ],
+)
+def test_innermost_status_or_transport_error_decides(link, status, inner, state):
+    assert raise_each([link(OwnError(status), inner)] * 5) == (state, 5)
+
+
+@pytest.mark.parametrize("library", ERRORS)
+def test_fallback_is_judged_by_its_own_error(library):
+    make = ERRORS[library]
+    assert raise_each([while_handling(make(500), ConnectionError())] * 5) == ("closed", 5)
+    assert raise_each([while_handling(ConnectionError(), make(404))] * 5) == ("open", 5)
+
+
+def test_error_from_before_the_call_is_no_cause():
+    try:
+        raise httpx_error(404)
+    except httpx.HTTPStatusError:
+        assert raise_each([RuntimeError()] * 5) == ("open", 5)

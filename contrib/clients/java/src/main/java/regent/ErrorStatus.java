@@ -2,7 +2,6 @@ package regent;
 
 import java.io.IOException;
 import java.lang.reflect.Method;
-import java.util.concurrent.TimeoutException;
 
 /** Finds the status inside an exception. It uses reflection, and so depends on no library. */
 final class ErrorStatus {
@@ -30,11 +29,24 @@ final class ErrorStatus {
       int own = ownStatus(error);
       if (own != 0) {
         status = own;
-      } else if (error instanceof IOException || error instanceof TimeoutException) {
+      } else if (isTransportError(error)) {
         status = 0; // The program may have made up a status for a failed connection.
       }
     }
     return status;
+  }
+
+  // The timeouts of Netty and others have no common base class, and the parse errors of Jackson and
+  // Gson are IOExceptions.
+  private static boolean isTransportError(Throwable error) {
+    for (Class<?> type = error.getClass(); type != null; type = type.getSuperclass()) {
+      if (type.getSimpleName().contains("Json")) {
+        return false;
+      } else if (type == IOException.class || type.getName().endsWith("TimeoutException")) {
+        return true;
+      }
+    }
+    return false;
   }
 
   private static int ownStatus(Throwable error) {

@@ -3,6 +3,7 @@ package regent;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.io.IOException;
 import java.net.ConnectException;
 import org.junit.jupiter.api.Test;
 import regent.Circuit.State;
@@ -23,6 +24,14 @@ class ErrorStatusTest {
     }
   }
 
+  private static final class JsonParseException extends IOException {
+    private static final long serialVersionUID = 1;
+  }
+
+  private static final class ReadTimeoutException extends RuntimeException {
+    private static final long serialVersionUID = 1;
+  }
+
   private static void assertAfterFive(RuntimeException error, State state, long failures) {
     Circuit circuit = RegentClient.local().circuit("payments");
     for (int i = 0; i < 5; i++) {
@@ -39,6 +48,14 @@ class ErrorStatusTest {
     assertAfterFive(new StatusException(404, null), State.CLOSED, 0);
     assertAfterFive(new StatusException(429, null), State.CLOSED, 5);
     assertAfterFive(new IllegalStateException(new StatusException(500, null)), State.CLOSED, 5);
+  }
+
+  @Test
+  void innermostStatusOrTransportErrorDecides() {
+    assertAfterFive(new StatusException(500, new StatusException(503, null)), State.OPEN, 5);
+    assertAfterFive(new StatusException(502, new StatusException(500, null)), State.CLOSED, 5);
+    assertAfterFive(new StatusException(424, new ReadTimeoutException()), State.OPEN, 5);
+    assertAfterFive(new StatusException(500, new JsonParseException()), State.CLOSED, 5);
   }
 
   @Test
