@@ -48,6 +48,7 @@ struct permit_pool {
 	uint32_t settled; /* Permits that are consumed. */
 	int64_t since_ns; /* When the agent first saw this generation. */
 	int64_t inferred_ns; /* Time of the last report whose outcomes were taken for probes. */
+	int64_t failed_s; /* The second in which a call of the tally last failed. */
 	uint64_t sequence; /* Sampling sequence for anonymous callers. */
 	struct probe_tally tally;
 	int64_t deadlines[PERMITS_MAX]; /* Of outstanding permits; 0 marks a free slot. */
@@ -324,10 +325,22 @@ report_probes(struct breakers *breakers, struct str key, struct permit_pool *poo
 
 	if (!probe_tally_take(&pool->tally, max, &ok, &bad))
 		return;
+	/* The report of a second is made during the next one. A failure of that next second must
+	 * stay in it, because only its flows tell the controllers whether it was an answer. */
+	if (pool->failed_s == now_s + 1)
+		now_s++;
 	if (allotment->local)
 		local_breaker_add_probes(breakers, key, pool->generation, ok, bad);
 	else
 		buckets_add_probes(breakers->buckets, key, pool->generation, ok, bad, now_s);
+}
+
+static void
+pool_add_failures(struct permit_pool *pool, uint32_t count, int64_t now_ns)
+{
+	pool->tally.failed += count;
+	if (count != 0)
+		pool->failed_s = now_ns / NS_PER_S;
 }
 
 /* Records ended calls and returns how many outstanding permits they consume. */
@@ -337,7 +350,7 @@ pool_settle(struct permit_pool *pool, uint32_t count, bool failed, int64_t now_n
 	uint32_t settled = 0;
 
 	pool->tally.ended += count;
-	pool->tally.failed += failed ? count : 0;
+	pool_add_failures(pool, failed ? count : 0, now_ns);
 	for (size_t i = 0; i < PERMITS_MAX && settled < count; i++) {
 		if (pool->deadlines[i] <= now_ns)
 			continue; /* The slot is free or has expired. */
@@ -437,7 +450,7 @@ admission_settle_counts(struct breakers *breakers, struct str key, uint64_t ende
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
 	    (generation != 0 || pool->tally.ended != 0))
-		pool->tally.failed += (int64_t)MIN(failed, METRIC_COUNT_MAX);
+		pool_add_failures(pool, (uint32_t)MIN(failed, METRIC_COUNT_MAX), now_ns);
 	return generation;
 }
 

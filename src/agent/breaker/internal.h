@@ -227,7 +227,8 @@ bool local_trip_has_schedule(const struct breakers *breakers, struct str key);
 
 /* -- admission.c ---------------------------------------------------------- */
 
-/* Adds the new probe results of all circuits to the bucket of `now_s`. */
+/* Adds the new probe results of all circuits to the bucket of `now_s`, or of the next second if
+ * one has failed in that. */
 void admission_report_probes(struct breakers *breakers, int64_t now_s);
 
 /* Frees the permit pools of circuits that no longer limit calls, and tells the limiters which

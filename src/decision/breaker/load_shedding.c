@@ -240,16 +240,27 @@ fails_with_answers(struct breaker_ctx *m)
 	return sum_last(m, WINDOW_EXACT_S).answered != 0 && !is_below_threshold(f);
 }
 
+/* Returns how many of the known seconds count as evidence about answers. A closed circuit leaves
+ * out those before it closed, in which the other callers had no chance to succeed. */
+static int
+answers_evidence_s(const struct breaker_ctx *m)
+{
+	const struct breaker *b = m->breaker;
+
+	return b->state == ROW_CLOSED ? seconds_since(m, b->since_ns / NS_PER_S) : WINDOW_EXACT_S;
+}
+
 /* Returns true if other calls may succeed beside those answers. A trial must run its course,
  * because the circuit may have rejected those calls before it. */
 static bool
 others_may_succeed(struct breaker_ctx *m)
 {
 	const struct breaker *b = m->breaker;
+	int n = answers_evidence_s(m);
 
 	if (b->stage == BREAKER_TRIAL && seconds_since(m, b->stage_ns / NS_PER_S) < TRIAL_S)
 		return true;
-	return !answers_only_fail(flows(m)->all, WINDOW_EXACT_S);
+	return !answers_only_fail(flows(m)->all + WINDOW_EXACT_S - n, (size_t)n);
 }
 
 /* Returns true if most failures of `f` may be those of bad requests to a healthy service. */
@@ -409,6 +420,7 @@ load_shedding_choose(struct breaker_ctx *m, enum verdict_source source, bool sud
 {
 	const struct breaker *b = m->breaker;
 	int64_t at = tick_s(m);
+	int window_s = (int)MIN(m->input->settings->window_s, (int64_t)WINDOW_EXACT_S);
 	struct metric_flow now, last, all;
 	bool slow, few, down, outage;
 
@@ -419,10 +431,9 @@ load_shedding_choose(struct breaker_ctx *m, enum verdict_source source, bool sud
 		return LOAD_SHEDDING_WAIT;
 	now = sum_recent(m, sudden ? BREAKER_SUDDEN_S - 1 : 5, 30, 100);
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
-	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s, (int64_t)WINDOW_EXACT_S),
-	    at);
+	all = sum_last(m, window_s);
 	/* Even a trial would be an incident, and would switch off the agents' own breakers. */
-	if (blames_bad_requests(m, all)) {
+	if (blames_bad_requests(m, sum_last(m, MIN(window_s, answers_evidence_s(m))))) {
 		m->ret->limited_by = "no_help";
 		return LOAD_SHEDDING_INEFFECTIVE;
 	}

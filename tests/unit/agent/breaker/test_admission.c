@@ -111,6 +111,31 @@ TEST(failures_after_an_inferred_probe_count)
 	fixture_stop(&fixture);
 }
 
+TEST(failed_probe_is_not_reported_before_its_second)
+{
+	for (int is_collected = 0; is_collected <= 1; is_collected++) {
+		struct fixture fixture;
+		struct value early;
+		bool stale;
+
+		begin(&fixture, half_open);
+		buckets_add_rejected(fixture.buckets, STR(KEY), 1, 19);
+		assert_true(check(&fixture, S(20)).allow);
+		if (is_collected)
+			IGNORE_RESULT(admission_settle_counts(fixture.breakers, STR(KEY), 1, 1,
+			    S(20)));
+		else
+			IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), 3, 1, true,
+			    S(20), &stale));
+		admission_report_probes(fixture.breakers, 19);
+		early = buckets_flush(fixture.buckets, fixture.arena, 20);
+		assert_int_equal(early.len, 1);
+		assert_int_equal(wire_u64_or(early.items[0], "probes_failed", 0), 0);
+		assert_probe_results(&fixture, 0, 1);
+		fixture_stop(&fixture);
+	}
+}
+
 TEST(circuit_is_found_by_key_or_suffix)
 {
 	struct fixture fixture;

@@ -88,6 +88,16 @@ TEST(bad_requests_do_not_prolong_an_outage)
 			assert_in_range(play(fleets[i], outages[k]).last_s, 75, 120);
 }
 
+/* No call succeeds from 35 s to 80 s, but only the last 15 s of them follow the outage. */
+TEST(time_before_closing_is_no_time_without_success)
+{
+	static const char events[] =
+	    "{from: 35s, to: 80s, fails: 1, answered: true}, {from: 40s, to: 65s, refuses: true}";
+
+	for (size_t i = 0; i < 2; i++)
+		assert_in_range(play(fleets[i], events).last_s, 64, 71);
+}
+
 TEST(written_threshold_opens_for_answers)
 {
 	assert_in_range(play("load: 100, agents: 1, circuit: {error_percent: 25}",
