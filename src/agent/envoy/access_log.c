@@ -7,7 +7,7 @@
  *       HTTPRequestProperties request = 3;
  *       HTTPResponseProperties response = 4; }
  *   AccessLogCommon { Address downstream_remote_address = 2; Timestamp start_time = 5;
- *       Duration time_to_first_upstream_tx_byte = 7,
+ *       Duration time_to_first_upstream_tx_byte = 7, time_to_last_upstream_tx_byte = 8,
  *       time_to_first_upstream_rx_byte = 9,
  *       time_to_last_upstream_rx_byte = 10; string upstream_cluster = 15;
  *       ResponseFlags response_flags = 16; Metadata metadata = 17;
@@ -55,7 +55,7 @@ struct response_info {
 	uint64_t grpc_status;
 	uint32_t attempts;
 	uint64_t body_bytes;
-	bool has_retry_after, has_stream_type;
+	bool has_retry_after, has_stream_type, is_request_sent;
 	bool is_retry_refused; /* The script in envoy.yaml.in did not send the last attempt. */
 	double first_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* Each is -1 if absent. */
 };
@@ -163,6 +163,8 @@ read_common(struct str message, struct access_log_entry *ret, struct response_in
 			valid = read_time(f.bytes, &ret->started_ms);
 		else if (f.tag == PROTO_BYTES(7))
 			valid = read_duration(f.bytes, &info->first_tx_ms);
+		else if (f.tag == PROTO_BYTES(8))
+			info->is_request_sent = true;
 		else if (f.tag == PROTO_BYTES(9))
 			valid = read_duration(f.bytes, &info->first_rx_ms);
 		else if (f.tag == PROTO_BYTES(10))
@@ -320,7 +322,7 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	if (info->code == HTTP_SWITCHING_PROTOCOLS)
 		return outcome;
 	/* A stream may fall silent, but another body that does so has stalled. */
-	if ((flags & FLAG(STREAM_IDLE)) != 0 && !entry->is_stream && info->first_rx_ms >= 0)
+	if ((flags & FLAG(STREAM_IDLE)) != 0 && entry->awaits_body)
 		flags |= FLAG(REQUEST_TIMEOUT);
 	/* The overflow flag is also set when a retry is shed after a real failure. */
 	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
@@ -368,6 +370,8 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	entry.denied = (info.flags & FLAG(UNAUTHORIZED)) != 0;
 	entry.is_stream = info.has_stream_type || info.code == HTTP_SWITCHING_PROTOCOLS;
 	entry.body_bytes = info.body_bytes;
+	entry.awaits_body = !entry.is_stream && info.is_request_sent && info.first_rx_ms >= 0 &&
+	    info.last_rx_ms < 0 && info.body_bytes < ENVOY_READ_AHEAD_BYTES;
 	if (info.is_retry_refused && info.attempts > 1)
 		info.attempts--;
 	entry.outcome = classify(&entry, &info);

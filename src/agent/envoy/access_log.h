@@ -21,6 +21,7 @@ struct access_log_entry {
 	uint64_t id; /* The same in all entries of one request. */
 	bool is_stream; /* The response is a WebSocket, or has a stream's content type. */
 	uint64_t body_bytes; /* Of the response so far. */
+	bool awaits_body; /* It is no stream, and only the service can be holding up its body. */
 	double headers_ms; /* The time until the response began; negative if unknown. */
 	double started_ms; /* Since the epoch; 0 if unknown. */
 	struct outcome outcome;

@@ -84,7 +84,10 @@ bool authz_eval_start(struct authz_eval *eval, int64_t deadline_ns);
 struct str ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
     struct str authority, struct str target);
 
-enum { ENVOY_DEFAULT_BACKOFF_MS = 25 };
+enum {
+	ENVOY_DEFAULT_BACKOFF_MS = 25,
+	ENVOY_DEFAULT_TIMEOUT_MS = 15000, /* As in envoy.yaml.in. */
+};
 
 enum proxy_kind {
 	PROXY_ENVOY,

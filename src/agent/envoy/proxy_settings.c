@@ -7,7 +7,6 @@ enum {
 	RETRY_AFTER_MAX_S = 10, /* Longest Retry-After that a retry waits for. */
 	ENVOY_WAIT_MS_PER_S = 1500, /* Envoy adds up to 50% of jitter to Retry-After. */
 	ENVOY_BACKOFF_FACTOR = 10, /* Envoy's longest backoff, as a multiple of the first. */
-	ENVOY_DEFAULT_TIMEOUT_MS = 15000, /* As in envoy.yaml.in. */
 };
 
 /* -- State per circuit ------------------------------------------------------ */

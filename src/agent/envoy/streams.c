@@ -5,7 +5,8 @@
  * stream that keeps running is therefore *confirmed*: it counts as a success at once, and its end
  * counts only if it is a failure. Each proxy offers different evidence:
  *
- * - Envoy logs every running request once per second.
+ * - Envoy logs every running request once per second. That also shows the bodies that stall, for
+ *   which Envoy has no timeout that would spare streams.
  * - HAProxy's health check says how many streams have begun.
  * - nginx says nothing. Its streams count at their end, except that a probe is confirmed once
  *   nginx would have logged its failure. */
@@ -14,6 +15,7 @@
 enum {
 	/* A response is forgotten after this long without an entry, because its Envoy is gone. */
 	ENVOY_SILENCE_S = 10,
+	ENVOY_LOG_INTERVAL_MS = 1000, /* The access_log_flush_interval in envoy.yaml.in. */
 	/* Each is one second more than the timeouts in nginx.conf.in. A request for a stream has no
 	 * short timeout for its response, so it passes once it has a connection. */
 	NGINX_CONNECTED_S = 5 + 1,
@@ -25,7 +27,9 @@ struct running_response {
 	uint64_t id; /* The key in the map. */
 	uint64_t body_bytes;
 	int64_t seen_ns;
+	int64_t silence_ms; /* Since the first entry with these `body_bytes`. */
 	bool is_confirmed;
+	bool is_stalled; /* It has counted as a failure, so its end does not count. */
 };
 
 /* Turns a report into the end of a confirmed stream. Returns false if that is no news. */
@@ -76,40 +80,95 @@ forget_response(struct envoy *envoy, struct str key, struct proxy_streams *strea
 	mem_free(map_delete(&streams->responses, id_key(&response->id)));
 }
 
+/* Returns NULL if there are too many responses. */
+static struct running_response *
+add_response(struct envoy *envoy, struct str key, struct proxy_streams *streams,
+    const struct access_log_entry *entry)
+{
+	struct running_response *response;
+
+	if (namespace_share_acquire(&envoy->responses, scoped_name_namespace(key), 1, NULL) != OK)
+		return NULL;
+	response = mem_zalloc(sizeof(*response));
+	response->id = entry->id;
+	response->body_bytes = entry->body_bytes;
+	response->seen_ns = clock_mono_ns();
+	IGNORE_RESULT(map_put(&streams->responses, id_key(&response->id), response));
+	return response;
+}
+
+/* Returns true if the service has sent nothing of a body for the circuit's timeout. */
+static bool
+has_stalled(struct envoy *envoy, struct str key, const struct running_response *response,
+    const struct access_log_entry *entry)
+{
+	int64_t silence_ms = response->silence_ms;
+	struct call_settings settings = { 0 };
+
+	if (silence_ms == 0)
+		return false;
+	call_settings_read(state_cache_circuit(envoy->cache, key)->settings, &settings);
+	/* An Envoy without RTDS, as in Istio, has its own configuration, and maybe no timeout. */
+	if (settings.timeout_ms == 0 && !rtds_is_unused(envoy))
+		settings.timeout_ms = ENVOY_DEFAULT_TIMEOUT_MS;
+	/* The silence began up to one interval before an entry showed it. If the client has given
+	 * up, no later entry can prove that, so assume it, but for no longer than was observed. */
+	if (entry->complete)
+		silence_ms += MIN(silence_ms, (int64_t)ENVOY_LOG_INTERVAL_MS);
+	return settings.timeout_ms != 0 && silence_ms >= settings.timeout_ms;
+}
+
+/* Applies an entry to a response that has not stalled. Returns true if `report` must be counted. */
+static bool
+update_response(struct envoy *envoy, struct str key, struct running_response *response,
+    const struct access_log_entry *entry, struct reported_outcome *report)
+{
+	bool has_grown = entry->body_bytes != response->body_bytes;
+	/* An intermediate entry has no time, and a delay in its delivery is no silence. */
+	int64_t passed_ms = MIN((clock_mono_ns() - response->seen_ns) / NS_PER_MS,
+	    (int64_t)ENVOY_LOG_INTERVAL_MS);
+
+	response->body_bytes = entry->body_bytes;
+	response->silence_ms = entry->awaits_body && !has_grown ? response->silence_ms + passed_ms :
+								  0;
+	if (has_stalled(envoy, key, response, entry)) {
+		response->is_stalled = report->outcome.error = true;
+		report->outcome.answered = false;
+	}
+	if (entry->complete || response->is_stalled) {
+		if (!response->is_confirmed)
+			return true;
+		report->outcome.duration_ms = entry->headers_ms;
+		return end_confirmed(report);
+	}
+	/* A body of another type is a download if it grows, or if it is already long. */
+	if (response->is_confirmed || entry->outcome.error ||
+	    !(entry->is_stream || has_grown || entry->body_bytes >= ENVOY_READ_AHEAD_BYTES))
+		return false;
+	response->is_confirmed = true;
+	proxy_circuit_get(envoy, key)->streams.n_confirmed++;
+	return true;
+}
+
 bool
 streams_add_envoy_entry(struct envoy *envoy, struct str key, const struct access_log_entry *entry,
     struct reported_outcome *report)
 {
 	struct proxy_streams *streams = &proxy_circuit_get(envoy, key)->streams;
 	struct running_response *response = map_get(&streams->responses, id_key(&entry->id));
-	bool was_confirmed = response != NULL && response->is_confirmed;
+	bool must_count;
 
-	if (entry->complete) {
-		if (response != NULL)
-			forget_response(envoy, key, streams, response);
-		if (!was_confirmed)
-			return true;
-		report->outcome.duration_ms = entry->headers_ms;
-		return end_confirmed(report);
-	}
-	if (entry->outcome.error || entry->outcome.neutral || entry->outcome.rejected)
+	if (!entry->complete && (entry->outcome.neutral || entry->outcome.rejected))
 		return false;
-	if (response == NULL) {
-		if (namespace_share_acquire(&envoy->responses, scoped_name_namespace(key), 1,
-			NULL) != OK)
-			return false;
-		response = mem_zalloc(sizeof(*response));
-		response->id = entry->id;
-		response->body_bytes = entry->body_bytes;
-		IGNORE_RESULT(map_put(&streams->responses, id_key(&response->id), response));
-	}
+	if (response == NULL && !entry->complete)
+		response = add_response(envoy, key, streams, entry);
+	if (response == NULL)
+		return entry->complete;
+	must_count = !response->is_stalled && update_response(envoy, key, response, entry, report);
 	response->seen_ns = clock_mono_ns();
-	/* A body of another type is a download if it grows, and has stalled otherwise. */
-	if (was_confirmed || (!entry->is_stream && entry->body_bytes == response->body_bytes))
-		return false;
-	response->is_confirmed = true;
-	streams->n_confirmed++;
-	return true;
+	if (entry->complete)
+		forget_response(envoy, key, streams, response);
+	return must_count;
 }
 
 uint32_t

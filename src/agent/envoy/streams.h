@@ -10,6 +10,9 @@ enum {
 	SILENT_PROBES_MAX = 64, /* As many as a circuit can have permits. */
 	/* A stream is confirmed only after it has run from one poll to the next. */
 	STREAM_CONFIRM_MS = 1000,
+	/* Envoy reads 1 MiB ahead of its client. A body that stops before half of that has
+	 * stalled in the service, while a longer one may wait for a client that does not read. */
+	ENVOY_READ_AHEAD_BYTES = 512 << 10,
 };
 
 /* A probe that nginx has not logged yet. */

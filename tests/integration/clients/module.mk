@@ -12,7 +12,8 @@ clients_tests = \
 	tests/integration/clients/test_packages.py \
 	tests/integration/clients/test_protocol.py \
 	tests/integration/clients/test_streams.py \
-	tests/integration/clients/test_streams_in_proxies.py
+	tests/integration/clients/test_streams_in_proxies.py \
+	tests/integration/clients/test_streams_that_stall.py
 TESTS += $(clients_tests)
 EXTRA_DIST += $(clients_tests) tests/integration/clients/conftest.py \
 	tests/integration/clients/drivers tests/integration/clients/local_breaker.txt \

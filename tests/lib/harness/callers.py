@@ -139,10 +139,14 @@ class ProxyCaller(Caller):
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", self.proxy.http)) == 0
 
-    def open(self, url, headers=()):
-        """Returns the response as soon as it has its headers. It has its socket in `sock`."""
+    def send(self, url, headers=()):
         connection = http.client.HTTPConnection("127.0.0.1", self.proxy.http, timeout=60 * SLOW)
         connection.request("GET", urllib.parse.urlsplit(url).path, headers=dict(headers))
+        return connection
+
+    def open(self, url, headers=()):
+        """Returns the response as soon as it has its headers. It has its socket in `sock`."""
+        connection = self.send(url, headers)
         sock, response = connection.sock, connection.getresponse()
         response.sock = sock
         return response

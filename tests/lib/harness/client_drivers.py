@@ -284,6 +284,9 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
                 return
             if step == "byte":
                 self.wfile.write(b"1\r\n\n\r\n")
+            elif step == "flood":
+                while not self.server.release.is_set():
+                    self.wfile.write(b"10000\r\n%s\r\n" % bytes(0x10000))
             elif step == "cue":
                 self.server.cue.wait()
             else:
