@@ -16,6 +16,7 @@
 
 #include "agent/envoy/internal.h"
 #include "base/name_validation.h"
+#include "base/str_split.h"
 
 enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499, NGINX_INVALID_RESPONSE = 9 };
 
@@ -175,32 +176,20 @@ proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
 
 /* -- Access logs ------------------------------------------------------------ */
 
-/* Removes and returns the text before the next separator, or all of it. */
-static struct str
-next_field(struct str *rest, const char *separator)
-{
-	ptrdiff_t at = str_find(*rest, str_from_c(separator), 0);
-	struct str field = str_from(rest->p, at < 0 ? rest->len : (size_t)at);
-	size_t used = field.len + (at < 0 ? 0 : strlen(separator));
-
-	*rest = str_from(rest->p + used, rest->len - used);
-	return field;
-}
-
 /* Parses the next field as a number. Returns -1 for other text, such as "-". */
 static double
 next_number(struct str *rest, const char *separator)
 {
 	uint64_t n;
 
-	return str_to_u64(next_field(rest, separator), &n) ? (double)n : -1;
+	return str_to_u64(str_take_until(rest, separator), &n) ? (double)n : -1;
 }
 
 /* Parses the next of nginx's times, such as "1.250". Returns -1 for other text. */
 static double
 next_nginx_ms(struct str *times)
 {
-	struct str time = next_field(times, ", ");
+	struct str time = str_take_until(times, ", ");
 	double seconds = next_number(&time, "."), ms = next_number(&time, " ");
 
 	return seconds >= 0 && ms >= 0 ? seconds * 1000 + ms : -1;
@@ -211,11 +200,11 @@ static void
 parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
 {
 	struct outcome *outcome = &line->report.outcome;
-	struct str statuses = next_field(&rest, "|"), totals = next_field(&rest, "|");
-	struct str headers = next_field(&rest, "|");
+	struct str statuses = str_take_until(&rest, "|"), totals = str_take_until(&rest, "|");
+	struct str headers = str_take_until(&rest, "|");
 
 	line->kind = LINE_NGINX;
-	line->is_stream = str_eq_c(next_field(&rest, "|"), "1") && status < 400;
+	line->is_stream = str_eq_c(str_take_until(&rest, "|"), "1") && status < 400;
 	IGNORE_RESULT(str_to_u64(rest, &line->connection));
 	outcome->neutral = status == NGINX_CLIENT_CLOSED || next_number(&statuses, ", ") < 0;
 	/* nginx passes on a response without a valid status line, and logs it as HTTP/0.9. */
@@ -236,13 +225,13 @@ parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
 static struct nginx_error
 parse_nginx_error(struct str rest)
 {
-	struct str message = next_field(&rest, ", client: ");
+	struct str message = str_take_until(&rest, ", client: ");
 	struct nginx_error error = { 0 };
 
-	next_field(&message, ": *");
+	str_take_until(&message, ": *");
 	if (str_ends_with(message, STR(" while reading upstream")) ||
 	    str_ends_with(message, STR(" while sending to client")))
-		IGNORE_RESULT(str_to_u64(next_field(&message, " "), &error.connection));
+		IGNORE_RESULT(str_to_u64(str_take_until(&message, " "), &error.connection));
 	error.is_timeout = str_starts_with(message, STR("upstream timed out"));
 	return error;
 }
@@ -253,15 +242,15 @@ static void
 parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 {
 	struct outcome *outcome = &line->report.outcome;
-	struct str state = next_field(&rest, "|");
+	struct str state = str_take_until(&rest, "|");
 	double response_ms = next_number(&rest, "|"), total_ms = next_number(&rest, "|");
-	struct str retries = next_field(&rest, "|"), verdict = next_field(&rest, "|");
+	struct str retries = str_take_until(&rest, "|"), verdict = str_take_until(&rest, "|");
 	uint64_t n;
 
 	line->kind = LINE_HAPROXY;
-	line->is_stream = str_eq_c(next_field(&rest, "|"), "1");
+	line->is_stream = str_eq_c(str_take_until(&rest, "|"), "1");
 	if (str_starts_with(retries, STR("+"))) /* The request moved to another server. */
-		next_field(&retries, "+");
+		str_take_until(&retries, "+");
 	if (str_to_u64(retries, &n))
 		outcome->attempts = (uint32_t)MIN(n, (uint64_t)OUTCOME_ATTEMPTS_MAX - 1) + 1;
 	outcome->duration_ms = response_ms >= 0 ? response_ms : total_ms;
@@ -288,7 +277,7 @@ static bool
 parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 {
 	double status = next_number(&rest, "|");
-	struct str time = next_field(&rest, "|");
+	struct str time = str_take_until(&rest, "|");
 	double ms = next_number(&time, ".");
 	bool is_stream = status == HTTP_SWITCHING_PROTOCOLS || proxy_is_stream_type(rest);
 
@@ -329,14 +318,14 @@ proxy_log_parse(struct str packet, struct proxy_log_line *ret)
 		ret->error = parse_nginx_error(packet);
 		return true;
 	}
-	next_field(&packet, "regent: ");
-	proxy = next_field(&packet, "|");
-	report->name = next_field(&packet, "|");
+	str_take_until(&packet, "regent: ");
+	proxy = str_take_until(&packet, "|");
+	report->name = str_take_until(&packet, "|");
 	if (str_eq_c(proxy, "target"))
 		return parse_target(packet, report->name, report);
-	generation = next_field(&packet, "|");
-	IGNORE_RESULT(str_to_u64(next_field(&packet, "|"), &status));
-	has_retry_after = str_eq_c(next_field(&packet, "|"), "1");
+	generation = str_take_until(&packet, "|");
+	IGNORE_RESULT(str_to_u64(str_take_until(&packet, "|"), &status));
+	has_retry_after = str_eq_c(str_take_until(&packet, "|"), "1");
 	if (packet.len == 0 || !name_is_valid(NAME_TEXT, report->name))
 		return false;
 	if (str_eq_c(proxy, "nginx"))

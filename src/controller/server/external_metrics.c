@@ -13,6 +13,7 @@
 
 #include "controller/server/internal.h"
 #include "decision/pipeline/pipeline.h"
+#include "base/str_split.h"
 
 #define GROUP "external.metrics.k8s.io"
 #define METRIC "regent_desired_replicas"
@@ -42,25 +43,14 @@ desired_path(struct arena *arena, const char *suffix)
 	return arena_printf(arena, "%s%s", n < ARRAY_LEN(any) ? any[n] : "", suffix);
 }
 
-static struct str
-split_at(struct str *text, char end)
-{
-	const char *at = text->len == 0 ? NULL : memchr(text->p, end, text->len);
-	size_t len = at == NULL ? text->len : (size_t)(at - text->p);
-	struct str part = str_from(text->p, len);
-
-	*text = at == NULL ? STR("") : str_from(at + 1, text->len - len - 1);
-	return part;
-}
-
 enum err
 desired_selector(struct str selector, struct state_key *ret, struct diag *diag)
 {
 	struct state_key key = { .space = ret->space };
 
 	for (int n = 0; selector.len != 0; n++) {
-		struct str value = split_at(&selector, ',');
-		struct str name = split_at(&value, '=');
+		struct str value = str_take_until(&selector, ",");
+		struct str name = str_take_until(&value, "=");
 
 		if (str_starts_with(value, STR("="))) /* a==b means a=b */
 			value = str_from(value.p + 1, value.len - 1);

@@ -4,7 +4,6 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "base/ascii.h"
 #include "base/str_split.h"
 
 enum { CREDENTIAL_FILE_MAX = 32 << 10 }; /* bytes; servers refuse larger headers */
@@ -28,16 +27,6 @@ const char *const http_service_paths[] = { "ca", "pki", "token", "headers", "s3-
 
 /* -- Descriptions ---------------------------------------------------------- */
 
-static struct str
-trim(struct str text)
-{
-	while (text.len > 0 && ascii_is_space(text.p[0]))
-		text = str_from(text.p + 1, text.len - 1);
-	while (text.len > 0 && ascii_is_space(text.p[text.len - 1]))
-		text.len--;
-	return text;
-}
-
 struct str
 http_service_url(struct str description)
 {
@@ -55,8 +44,8 @@ take_option(struct str *rest, struct str *ret_value)
 	ahead = *rest;
 	while (ahead.len != 0 && str_find(str_take_until(&ahead, " "), STR("="), 0) < 0)
 		*rest = ahead;
-	*ret_value = trim(str_from(value.p, value.len - rest->len));
-	return trim(name);
+	*ret_value = str_trim(str_from(value.p, value.len - rest->len));
+	return str_trim(name);
 }
 
 struct str
@@ -122,7 +111,7 @@ enum err
 http_service_parse(struct str description, unsigned flags, struct arena *arena,
     struct http_service *ret, struct diag *diag)
 {
-	struct str rest = trim(description), url = str_take_until(&rest, " ");
+	struct str rest = str_trim(description), url = str_take_until(&rest, " ");
 	struct http_service service = { .url = arena_strndup(arena, url.p, url.len) };
 
 	if (url.p != description.p || http_url_host(arena, service.url) == NULL)
@@ -180,7 +169,7 @@ parse_token(struct loader *loader, struct str text)
 {
 	const char *scheme = loader->service->token_scheme;
 
-	text = trim(text);
+	text = str_trim(text);
 	if (!is_one_word(text))
 		return "it must contain exactly one token";
 	return add_header(loader,
@@ -194,7 +183,7 @@ parse_headers(struct loader *loader, struct str text)
 	const char *error = NULL;
 
 	while (error == NULL && text.len != 0) {
-		struct str line = trim(str_take_until(&text, "\n"));
+		struct str line = str_trim(str_take_until(&text, "\n"));
 
 		if (line.len == 0)
 			continue;
@@ -218,9 +207,9 @@ parse_s3_key(struct loader *loader, struct str text)
 
 	while (text.len != 0) {
 		struct str value = str_take_until(&text, "\n");
-		struct str name = trim(str_take_until(&value, "="));
+		struct str name = str_trim(str_take_until(&value, "="));
 
-		value = trim(value);
+		value = str_trim(value);
 		for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
 			if (name.len != strlen(fields[i].name) ||
 			    strncasecmp(name.p, fields[i].name, name.len) != 0)

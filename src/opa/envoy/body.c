@@ -7,6 +7,7 @@
 
 #include "opa/envoy/internal.h"
 #include "value/json_count.h"
+#include "base/str_split.h"
 
 enum {
 	BOUNDARY_MAX = 70, /* Bytes, from RFC 2046. */
@@ -87,14 +88,14 @@ static bool
 cut_value(struct str *rest, struct str *ret)
 {
 	if (!str_starts_with(*rest, STR("\""))) {
-		*ret = envoy_trim(opa_cut(rest, ';'));
+		*ret = str_trim(opa_cut(rest, ';'));
 		return !has_any(*ret, "\", \t") && !str_starts_with(*ret, STR("'"));
 	}
 	*rest = skip(*rest, 1);
 	if (!envoy_contains(*rest, "\""))
 		return false;
 	*ret = opa_cut(rest, '"');
-	return !str_ends_with(*ret, STR("\\")) && envoy_trim(opa_cut(rest, ';')).len == 0;
+	return !str_ends_with(*ret, STR("\\")) && str_trim(opa_cut(rest, ';')).len == 0;
 }
 
 /* Parses `type; name=value; ...`. An unquoted comma indicates a repeated header. */
@@ -104,8 +105,8 @@ parse_header(struct arena *arena, struct str text, struct header *header)
 	*header = (struct header){ .type = STR("") };
 	if (text.len == 0 || text.len > HEADER_MAX || envoy_has_control(text))
 		return text.len == 0;
-	header->type = envoy_trim(opa_cut(&text, ';'));
-	while ((text = envoy_trim(text)).len > 0) {
+	header->type = str_trim(opa_cut(&text, ';'));
+	while ((text = str_trim(text)).len > 0) {
 		struct str name = opa_cut(&text, '='), rest = name, value;
 		struct str base = opa_cut(&rest, '*'); /* RFC 2231 adds "name*" and "name*0". */
 		struct str *known = equals_nocase(base, "boundary") ? &header->boundary :
@@ -209,7 +210,7 @@ cut_part_headers(struct arena *arena, struct str *part, struct header *dispositi
 		if (known != NULL && (known->type.p != NULL || !parse_header(arena, line, known)))
 			return false;
 		if (equals_nocase(name, "content-transfer-encoding") &&
-		    !is_listed(envoy_trim(line), encodings))
+		    !is_listed(str_trim(line), encodings))
 			return false;
 	}
 	return false;
@@ -244,7 +245,7 @@ parse_multipart(struct parser *parser, const struct header *type, struct str bod
 	struct str delimiter, part;
 
 	if (type->boundary.len == 0 || type->boundary.len > BOUNDARY_MAX ||
-	    has_any(type->boundary, ",;") || envoy_trim(type->boundary).len != type->boundary.len ||
+	    has_any(type->boundary, ",;") || str_trim(type->boundary).len != type->boundary.len ||
 	    type->has_other_parameters || type->name.p != NULL)
 		return invalid(parser, "Content-Type has no unambiguous boundary");
 	delimiter = str_from_c(arena_printf(parser->arena, "--" STR_FMT, STR_ARG(type->boundary)));
@@ -266,7 +267,7 @@ parse_multipart(struct parser *parser, const struct header *type, struct str bod
 			return e;
 		avec_push(parser->arena, &fields, field);
 	}
-	if (!str_starts_with(body, STR("--")) || envoy_trim(skip(body, 2)).len != 0)
+	if (!str_starts_with(body, STR("--")) || str_trim(skip(body, 2)).len != 0)
 		return invalid(parser, "unexpected text follows a boundary");
 	*ret = envoy_fields_group(parser->arena, &fields);
 	return OK;

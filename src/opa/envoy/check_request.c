@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #include "base/protobuf.h"
+#include "base/str_split.h"
 #include "opa/envoy/internal.h"
 
 enum { METADATA_DEPTH_MAX = 16 };
@@ -303,7 +304,7 @@ read_header(struct decoder *d, struct str message, struct envoy_fields *headers)
 		malformed(d, "a header contains an invalid character");
 	/* Surrounding whitespace is not part of the value (RFC 9110, section 5.5). */
 	pair.key = read_text(d, envoy_lowercase(d->arena, name));
-	pair.val = read_text(d, envoy_trim(value));
+	pair.val = read_text(d, str_trim(value));
 	avec_push(d->arena, headers, pair);
 }
 
@@ -456,7 +457,7 @@ static void
 write_header(void *ctx, const char *name, const char *text)
 {
 	struct transcoder *t = ctx;
-	struct str value = envoy_trim(str_from_c(text));
+	struct str value = str_trim(str_from_c(text));
 
 	write_entry(t->out, 3, name, value);
 	if (strcasecmp(name, "host") == 0)

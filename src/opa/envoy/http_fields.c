@@ -37,16 +37,6 @@ envoy_lowercase(struct arena *arena, struct str text)
 	return str_from(lower, text.len);
 }
 
-struct str
-envoy_trim(struct str text)
-{
-	while (text.len > 0 && ascii_is_space(text.p[0]))
-		text = str_from(text.p + 1, text.len - 1);
-	while (text.len > 0 && ascii_is_space(text.p[text.len - 1]))
-		text.len--;
-	return text;
-}
-
 bool
 envoy_has_control(struct str text)
 {

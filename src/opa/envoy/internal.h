@@ -33,9 +33,6 @@ struct value envoy_fields_group(struct arena *arena, const struct envoy_fields *
 /* Returns a copy of `text` with ASCII letters in lowercase. */
 struct str envoy_lowercase(struct arena *arena, struct str text);
 
-/* Returns `text` without surrounding whitespace. */
-struct str envoy_trim(struct str text);
-
 /* Returns true if `text` contains an ASCII control character other than a tab. */
 bool envoy_has_control(struct str text);
 
