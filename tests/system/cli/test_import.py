@@ -816,7 +816,7 @@ def test_keda_keeps_a_query_whose_identity_regent_cannot_use(objects, metadata, 
         "perReplica": 5,
         "activation": 2,
     }
-    assert "KEDA keeps running" in notes and "headers= in prometheus-url" not in notes
+    assert "KEDA keeps running" in notes and "pki= in prometheus-url" not in notes
 
 
 @pytest.mark.parametrize(
@@ -837,7 +837,7 @@ def test_fixed_credentials_keep_the_query(credentials, modes):
     source = scaled_object(authenticated([credentials], authModes=modes))
     objects = with_generated_hpa(source, ("s0-prometheus", {"averageValue": "5"}))
     (resource,), notes = run_import(*objects, credentials)
-    assert resource["spec"]["metrics"][0]["query"] == "x" and "headers= in prometheus-url" in notes
+    assert resource["spec"]["metrics"][0]["query"] == "x" and "pki= in prometheus-url" in notes
 
 
 @pytest.mark.parametrize("source", [source for source, _ in BROKERS], ids=lambda s: s["type"])

@@ -25,6 +25,7 @@ def test_queries_are_steady_in_a_rolling_update(tmp_path):
         " ".join("".join(groups).split())
         for pattern in FILES
         for path in pathlib.Path(SOURCE).glob(pattern)
+        if path.name != "datadog.md"  # Its queries are not PromQL.
         for groups in QUERY.findall(path.read_text())
     ]
     assert sum("vllm:" in query for query in queries) >= 3, "a notation is not recognized"
