@@ -15,6 +15,7 @@
 
 enum {
 	CLIENT_IDLE_MAX = 32, /* idle connections in the pool */
+	CLIENT_REUSE_S = 60, /* The next connection is verified with the current CA. */
 	CLIENT_TYPE_MAX = 256, /* bytes kept of a header value */
 	CLIENT_REDIRECTS_MAX = 10,
 	CLIENT_PENDING_MAX = 64 << 20, /* streamed bytes read in one loop iteration */
@@ -537,6 +538,7 @@ static void
 call_set_trust(struct http_call *call)
 {
 	SET(call, CURLOPT_CA_CACHE_TIMEOUT, 0L);
+	SET(call, CURLOPT_MAXLIFETIME_CONN, (long)CLIENT_REUSE_S);
 	libcurl_apply_ssl_cert_file(call->easy);
 	if (call->access.ca_file != NULL) {
 		SET(call, CURLOPT_CAINFO, call->access.ca_file);
