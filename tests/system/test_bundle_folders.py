@@ -108,6 +108,12 @@ def test_misplaced_data_is_reported_unless_it_is_intended(fleet, repository, tmp
         repository.wait_version(version)
 
 
+def test_error_for_a_manifest_below_the_top_names_the_flag(repository):
+    repository.commit({"policies/.manifest": "{}"})
+    repository.poll()
+    repository.wait_error("--folder")
+
+
 def test_single_folder_that_a_policy_reads_needs_no_flag(repository):
     repository.commit({"policies/scaling.rego": POLICY.replace("data.", "data.policies.")})
     repository.server.body = repository.git("archive", "--format=tar.gz", "HEAD")

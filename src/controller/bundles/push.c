@@ -25,6 +25,7 @@ struct push {
 	struct request *request;
 	struct push_args args;
 	uint64_t source_revision; /* of the polled source, or 0 */
+	bool lacks_folder; /* the polled source states none */
 	bool layout_confirmed; /* the polled source's folder is "." or ends with "/." */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
@@ -123,6 +124,21 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	state_view_close(view);
 }
 
+/* Reads and verifies the archive. That of a whole repository is often refused, for example for a
+ * link or for a manifest below the top, so the error then names the remedy. */
+static enum err
+read_bundle(struct push *push, struct arena *arena, struct bundle *bundle, struct diag *diag)
+{
+	enum err e = signature_read_bundle(push->request->replica, push->request->routing.region,
+	    push->bytes, arena, bundle, &push->proof, diag);
+	size_t len = strlen(diag->text);
+
+	if (e == ERR_REFUSED && push->lacks_folder)
+		IGNORE_RESULT(snprintf(diag->text + len, sizeof(diag->text) - len,
+		    "; if this is a Git host's archive, state the bundle's folder with --folder"));
+	return e;
+}
+
 /* Reports data that an enclosing folder has moved out of the policies' reach. A polled bundle is
  * refused, because no user would see a note. */
 static enum err
@@ -201,8 +217,7 @@ validate_job(void *data)
 		return;
 	}
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
-	if (signature_read_bundle(push->request->replica, push->request->routing.region,
-		push->bytes, arena, &bundle, &push->proof, &diag) != OK ||
+	if (read_bundle(push, arena, &bundle, &diag) != OK ||
 	    check_enclosing_folder(push, &bundle, &diag) != OK ||
 	    push_external(push, arena, &external, &diag) != OK) {
 		validation_fail_diag(&push->validation, &diag);
@@ -555,6 +570,7 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 	if (run == validate_job)
 		push->args.version = 0; /* The state machine numbers a new version. */
 	push->source_revision = source == NULL ? 0 : source->revision;
+	push->lacks_folder = source != NULL && source->folder.len == 0;
 	push->layout_confirmed = source != NULL &&
 	    (str_eq_c(source->folder, ".") || str_ends_with(source->folder, STR("/.")));
 	push->bytes = request->body;
