@@ -243,6 +243,12 @@ dialect_is_answer(struct value labels)
 	    !meets_any(labels, unanswered_statuses, ARRAY_LEN(unanswered_statuses));
 }
 
+bool
+dialect_is_socket(struct value labels)
+{
+	return meets_any(labels, socket_labels, ARRAY_LEN(socket_labels));
+}
+
 static bool
 has_label_of(const struct dialect *dialect, enum series_class kind, struct value labels)
 {

@@ -99,6 +99,9 @@ bool dialect_is_failure(const struct dialect *dialect, struct value labels);
 /* Returns true if the labels of failed calls show that the service answered, as with status 500. */
 bool dialect_is_answer(struct value labels);
 
+/* Returns true if the labels show WebSockets, whose time is no work however short it is. */
+bool dialect_is_socket(struct value labels);
+
 /* Returns true if one of a series' labels could show a failure. */
 bool dialect_has_status(const struct dialect *dialect, struct value labels);
 

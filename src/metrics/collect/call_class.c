@@ -65,7 +65,8 @@ call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
 	calls.kind = dialect_classify(dialect, labels);
 	calls.is_failure = dialect_is_failure(dialect, labels) &&
 	    !has_error_rule(rules, rule->object, to);
-	calls.may_be_work = rule->object == ROW_TARGET && !dialect->has_stated_streams;
+	calls.may_be_work = rule->object == ROW_TARGET && !dialect->has_stated_streams &&
+	    !dialect_is_socket(labels);
 	calls.is_answer = rule->object == ROW_CIRCUIT &&
 	    (calls.is_failure || mapping_rule_counts_errors(rule)) && dialect_is_answer(labels);
 	calls.shows_streams = rule->status_counters != NULL &&

@@ -172,12 +172,25 @@ calls_by_outcome(struct arena *arena, const struct call_metric *metric)
 	return (struct rate_sum){ metric, SERIES_HEALTH_CHECK, call_outcome_labels(arena, metric) };
 }
 
+/* Where a label gives the type of a method, as in gRPC, one of its streams can be a short list and
+ * another an endless watch. Only the route tells those apart. */
+static struct rate_sum
+calls_by_outcome_and_stream(struct arena *arena, const struct call_metric *metric)
+{
+	const struct exporter *exporter = metric->dialect.exporter;
+	struct rate_sum calls = calls_by_outcome(arena, metric);
+
+	if (exporter->conditions[SERIES_STREAM] != NULL && exporter->route_labels != NULL)
+		calls.by = arena_printf(arena, "%s%s", calls.by, route_labels(arena, metric));
+	return calls;
+}
+
 static void
 add_calls(struct builder *b, const struct call_source *source, bool with_latencies)
 {
 	const struct call_metric *h = &source->histogram, *counter = &source->counter;
 	struct arena *arena = b->arena;
-	struct rate_sum calls = calls_by_outcome(arena, h);
+	struct rate_sum calls = calls_by_outcome_and_stream(arena, h);
 
 	add_counts(b, calls);
 	add_part(b, CALL_PART_LIVE,

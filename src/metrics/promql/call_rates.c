@@ -8,6 +8,7 @@
 #include "metrics/promql/promql.h"
 
 enum {
+	CHANCE_STREAMS = 5, /* That many more streams can end within a range than begin in it. */
 	LONG_ROUTE_FACTOR = 10, /* Times the mean of the other routes. */
 };
 #define LONG_ROUTE_SHARE 0.25 /* Of all time. Such routes add a third to the replicas. */
@@ -56,10 +57,17 @@ struct part_sum {
 	bool is_present, has_status, has_streams;
 };
 
+/* The successful streams that have the same labels. */
+struct stream_sum {
+	double calls, time_ms; /* Per second. */
+	bool is_socket;
+};
+
 struct reader {
 	struct arena *arena;
 	const struct call_source *source;
 	struct part_sum parts[CALL_PART__COUNT];
+	struct map streams; /* From their labels, as text, to struct stream_sum in the arena. */
 	VEC(struct latency_bucket) cumulative; /* The classic buckets, each from 0. */
 	struct call_rates *rates;
 };
@@ -91,6 +99,32 @@ add_native_buckets(struct reader *r, struct value buckets)
 	}
 }
 
+/* Adds the count or the sum of a stream's series to those of its other part. */
+static void
+add_stream(struct reader *r, const struct part_series *s)
+{
+	struct stream_sum *stream;
+	struct buf text = { 0 };
+	struct str key;
+
+	for (uint32_t i = 0; i < s->labels.len; i++) {
+		if (str_eq_c(value_str(s->labels.pairs[i].key), CALL_PART_LABEL))
+			continue;
+		value_to_json(s->labels.pairs[i].key, JSON_COMPACT, &text);
+		value_to_json(s->labels.pairs[i].val, JSON_COMPACT, &text);
+	}
+	key = buf_move(r->arena, &text);
+	stream = map_get(&r->streams, key);
+	if (stream == NULL) {
+		stream = arena_zalloc(r->arena, sizeof(*stream));
+		stream->is_socket = dialect_is_socket(s->labels);
+		IGNORE_RESULT(map_put(&r->streams, key, stream));
+	}
+	stream->calls += s->part == CALL_PART_COUNT ? s->number : 0;
+	stream->time_ms += r->source->histogram.dialect.unit_ms *
+	    (s->part == CALL_PART_SUM ? s->number : native_sum(s));
+}
+
 static void
 add_series(struct reader *r, const struct part_series *s)
 {
@@ -104,6 +138,8 @@ add_series(struct reader *r, const struct part_series *s)
 	if (dialect_is_failure(dialect, s->labels))
 		kind = SERIES_FAILURE;
 	part_add(&r->parts[s->part], kind, s->number);
+	if (kind == SERIES_STREAM && (s->part == CALL_PART_COUNT || s->part == CALL_PART_SUM))
+		add_stream(r, s);
 	r->parts[s->part].has_streams |= is_stream;
 	r->parts[s->part].has_status |= dialect_has_status(dialect, s->labels);
 	if (s->part == CALL_PART_BUCKETS && le_ms >= 0)
@@ -181,13 +217,18 @@ rate_above(const struct call_rates *rates, double limit_ms)
  * WebSockets. The longest buckets are then taken to hold those. The sum cannot be split, so the
  * middles of the other buckets give the mean. */
 static void
-remove_unlabeled_streams(struct call_rates *rates, const struct part_sum *counter)
+remove_unlabeled_streams(const struct reader *r, struct call_rates *rates)
 {
+	const struct part_sum *counter = &r->parts[CALL_PART_COUNTER];
 	double long_calls = rate_above(rates, UNLABELED_STREAM_MS), calls = 0, time_ms = 0;
+	double begun = counter->by_class[SERIES_STREAM];
+	double by_chance = CHANCE_STREAMS / (double)r->source->histogram.selector.range_s;
 
-	if (long_calls == 0 ||
-	    long_calls > counter->by_class[SERIES_STREAM] + UNLABELED_STREAM_SHARE * counter->all)
+	if (long_calls == 0 || long_calls > begun + UNLABELED_STREAM_SHARE * counter->all)
 		return;
+	/* An excess may be old sockets that a deployment has closed, or else slow work. */
+	rates->is_mostly_streams |= !r->source->histogram.dialect.has_stated_streams &&
+	    long_calls > 2 * begun + by_chance;
 	for (size_t i = 0; i < rates->buckets.n; i++) {
 		struct latency_bucket *bucket = &rates->buckets.items[i];
 
@@ -209,14 +250,25 @@ sum_if(const struct reader *r, enum call_part part, enum call_part proof)
 	return r->parts[proof].is_present ? r->parts[part].all : (double)NAN;
 }
 
-static bool
-streams_are_work(const struct reader *r)
+/* Sums the streams that may be work, and that last from `low_ms` to under `high_ms` on average. */
+static struct stream_sum
+sum_streams(const struct reader *r, double low_ms, double high_ms)
 {
-	const struct dialect *dialect = &r->source->histogram.dialect;
-	double time_ms = r->parts[CALL_PART_SUM].by_class[SERIES_STREAM] * dialect->unit_ms;
+	struct stream_sum sum = { 0 };
+	struct map_entry *entry;
 
-	return !dialect->has_stated_streams &&
-	    time_ms < LONG_CALL_MS * r->parts[CALL_PART_COUNT].by_class[SERIES_STREAM];
+	if (r->source->histogram.dialect.has_stated_streams)
+		return sum;
+	for (size_t i = 0; (entry = map_next(&r->streams, &i)) != NULL;) {
+		const struct stream_sum *stream = entry->data;
+
+		if (!stream->is_socket && stream->time_ms >= low_ms * stream->calls &&
+		    stream->time_ms < high_ms * stream->calls) {
+			sum.calls += stream->calls;
+			sum.time_ms += stream->time_ms;
+		}
+	}
+	return sum;
 }
 
 static void
@@ -237,7 +289,7 @@ compute_counts(const struct reader *r, struct call_rates *rates)
 	    !r->parts[CALL_PART_COUNT].is_present;
 	rates->lacks_status = calls->is_present && !calls->has_status;
 	rates->is_mostly_streams = !r->source->histogram.dialect.has_stated_streams &&
-	    !streams_are_work(r) && calls->by_class[SERIES_STREAM] > calls->all / 2;
+	    calls->by_class[SERIES_STREAM] - sum_streams(r, 0, LONG_CALL_MS).calls > calls->all / 2;
 	rates->answered = sum_if(r, CALL_PART_ANSWERED, CALL_PART_ANSWERED);
 	rates->timed_out = sum_if(r, CALL_PART_TIMED_OUT, CALL_PART_TIMED_OUT);
 	rates->covered = r->parts[CALL_PART_COVERED].all;
@@ -247,21 +299,21 @@ static void
 compute_latencies(struct reader *r, struct call_rates *rates)
 {
 	const struct part_sum *count = &r->parts[CALL_PART_COUNT], *sum = &r->parts[CALL_PART_SUM];
-	double calls = count->by_class[SERIES_SUCCESS], time = sum->by_class[SERIES_SUCCESS];
+	struct stream_sum work = sum_streams(r, 0, LONG_CALL_MS);
 
-	if (streams_are_work(r)) {
-		calls += count->by_class[SERIES_STREAM];
-		time += sum->by_class[SERIES_STREAM];
-	}
-	rates->mean_ms = sum->is_present ? time * r->source->histogram.dialect.unit_ms / calls :
-					   (double)NAN;
+	work.calls += count->by_class[SERIES_SUCCESS];
+	work.time_ms += sum->by_class[SERIES_SUCCESS] * r->source->histogram.dialect.unit_ms;
+	rates->mean_ms = sum->is_present ? work.time_ms / work.calls : (double)NAN;
+	/* Streams of medium length may be work that has slowed down, which is no fall in load. */
+	rates->is_mostly_streams |= sum_streams(r, LONG_CALL_MS, UNLABELED_STREAM_MS).time_ms >
+	    work.time_ms;
 	/* The bucket +Inf alone is only a count. */
 	if (r->cumulative.n > 1)
 		add_classic_buckets(r);
 	rates->buckets.n = buckets_merge(rates->buckets.items, rates->buckets.n);
 	rates->lacks_buckets = rates->buckets.n == 0 && count->by_class[SERIES_SUCCESS] > 0;
 	if (r->parts[CALL_PART_COUNTER].has_streams && !count->has_streams && !count->has_status)
-		remove_unlabeled_streams(rates, &r->parts[CALL_PART_COUNTER]);
+		remove_unlabeled_streams(r, rates);
 }
 
 struct call_rates *
@@ -275,6 +327,7 @@ call_rates_read(struct arena *arena, const struct call_source *source, struct va
 			add_series(&r, &s);
 	compute_counts(&r, r.rates);
 	compute_latencies(&r, r.rates);
+	map_fini(&r.streams);
 	return r.rates;
 }
 

@@ -20,7 +20,7 @@ struct call_rates {
 	bool is_other_metric; /* The name is that of a counter or a gauge. */
 	bool lacks_buckets; /* The metric has only a count and a sum. */
 	bool lacks_status; /* There are calls, but no label could show their failure. */
-	bool is_mostly_streams; /* They outnumber the other calls, and no `dialect` names them. */
+	bool is_mostly_streams; /* They may be most of the work, and no `dialect` names them. */
 };
 
 /* Reads `series`, the vector of a response, into a result in `arena`. Ignores invalid series. */

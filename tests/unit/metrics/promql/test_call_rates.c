@@ -138,6 +138,55 @@ TEST(short_streams_are_work)
 	assert_false(read_rates("grpc_server_handling_seconds")->is_mostly_streams);
 }
 
+static void
+add_method(const char *type, const char *method, double calls, double each_s)
+{
+	const char *labels = arena_printf(arena, "grpc_type\": \"%s\", \"grpc_method", type);
+
+	add(CALL_PART_COUNT, labels, method, calls);
+	add(CALL_PART_SUM, labels, method, calls * each_s);
+}
+
+TEST(short_streams_do_not_make_work_of_long_ones)
+{
+	const char *metric = "grpc_server_handling_seconds";
+
+	assert_non_null(strstr(call_query(arena, source(metric), CALL_QUERY_ALL), "grpc_method"));
+	add_method("unary", "Get", 60, 0.2);
+	add_method("server_stream", "List", 20, 0.2);
+	add_method("server_stream", "Watch", 0.1, 600);
+	assert_near(read_rates(metric)->mean_ms, 200);
+	assert_false(read_rates(metric)->is_mostly_streams);
+}
+
+TEST(streams_that_slow_down_are_no_fall_in_load)
+{
+	add_method("unary", "Get", 30, 0.02);
+	add_method("server_stream", "Export", 8, 6);
+	assert_true(read_rates("grpc_server_handling_seconds")->is_mostly_streams);
+}
+
+TEST(short_sockets_are_no_work)
+{
+	add(CALL_PART_COUNT, "code", "200", 60);
+	add(CALL_PART_SUM, "code", "200", 12);
+	add(CALL_PART_COUNT, "code", "101", 10);
+	add(CALL_PART_SUM, "code", "101", 40);
+	assert_near(read_rates("calls")->mean_ms, 200);
+	assert_false(read_rates("calls")->is_mostly_streams);
+}
+
+TEST(long_calls_that_no_sockets_explain_are_no_fall_in_load)
+{
+	add(CALL_PART_COUNTER, "code", "101", 0);
+	add(CALL_PART_COUNTER, "code", "200", 31);
+	add(CALL_PART_BUCKETS, "le", "30000", 30);
+	add(CALL_PART_BUCKETS, "le", "+Inf", 31);
+	assert_true(read_rates("kong_request_latency_ms")->is_mostly_streams);
+	add(CALL_PART_COUNTER, "code", "101", 0.8);
+	assert_false(read_rates("kong_request_latency_ms")->is_mostly_streams);
+}
+
 TEST(past_socket_does_not_hide_many_slow_calls)
 {
 	add(CALL_PART_COUNTER, "code", "101", 0);
