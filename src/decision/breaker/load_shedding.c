@@ -15,7 +15,7 @@
  * calls (hanging calls never complete).
  *
  * Invariants (tests/unit/decision/breaker/test_load_shedding.c):
- * 1. A trial ends after TRIAL_S, and rejects no call.
+ * 1. A trial rejects no call. It ends after TRIAL_S, or ANSWERS_ONLY_S if all answers fail.
  * 2. A policy's share is never too small to observe the dependency. */
 #include <math.h>
 
@@ -250,15 +250,18 @@ answers_evidence_s(const struct breaker_ctx *m)
 	return b->state == ROW_CLOSED ? seconds_since(m, b->since_ns / NS_PER_S) : WINDOW_EXACT_S;
 }
 
-/* Returns true if other calls may succeed beside those answers. A trial must run its course,
- * because the circuit may have rejected those calls before it. */
+/* Returns true if other calls may succeed beside those answers. */
 static bool
 others_may_succeed(struct breaker_ctx *m)
 {
 	const struct breaker *b = m->breaker;
 	int n = answers_evidence_s(m);
 
-	if (b->stage == BREAKER_TRIAL && seconds_since(m, b->stage_ns / NS_PER_S) < TRIAL_S)
+	/* The circuit may have rejected those calls until the trial began. */
+	if (b->stage == BREAKER_TRIAL && seconds_since(m, b->stage_ns / NS_PER_S) < ANSWERS_ONLY_S)
+		return true;
+	/* A trial has found them beside a majority of failures. They may just be far apart. */
+	if (b->state == ROW_CLOSED && b->failure_floor >= 0.5)
 		return true;
 	return !answers_only_fail(flows(m)->all + WINDOW_EXACT_S - n, (size_t)n);
 }
@@ -556,6 +559,8 @@ trial_tick(struct breaker_ctx *m)
 	struct metric_flow result = sum_recent(m, 1, TRIAL_S / 2, 100);
 
 	if (load_shedding_open_if_down(m) || duration_s < TRIAL_S)
+		return;
+	if (all.succeeded == 0 && duration_s < ANSWERS_ONLY_S && fails_with_answers(m))
 		return;
 	if (count(result) < MIN_CALLS)
 		result = all;

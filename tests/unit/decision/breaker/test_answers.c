@@ -69,6 +69,33 @@ TEST(service_that_only_fails_opens_late_and_stays_mostly_open)
 	}
 }
 
+/* Returns events in which all calls get a failed answer from 40 s on, apart from a few in one second
+ * of every `period_s`. The first of those come after the circuit has opened. */
+static const char *
+rare_successes(struct arena *arena, int period_s)
+{
+	const char *events = "{from: 40s, to: 70s, fails: 1, answered: true}";
+
+	for (int s = 70; s < 200; s += period_s)
+		events = arena_printf(arena,
+		    "%s, {from: %ds, to: %ds, fails: 0.95, answered: true}, "
+		    "{from: %ds, to: %ds, fails: 1, answered: true}",
+		    events, s, s + 1, s + 1, MIN(s + period_s, 200));
+	return events;
+}
+
+/* The circuit opens by 65 s and rests for 20 s. Its first trial then includes a success. */
+TEST(rare_successes_end_the_rejections_in_the_first_trial)
+{
+	struct arena *arena = arena_new();
+
+	for (size_t i = 0; i < 2; i++) {
+		assert_in_range(play(fleets[i], rare_successes(arena, 15)).last_s, 60, 100);
+		assert_in_range(play(fleets[i], rare_successes(arena, 30)).last_s, 60, 100);
+	}
+	arena_free(arena);
+}
+
 TEST(answers_below_min_volume_open_nothing)
 {
 	assert_int_equal(play("load: 2, agents: 1, circuit: {}", "{fails: 1, answered: true}")
