@@ -297,7 +297,8 @@ func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	}
 	if !ignored && a.instance != "" && (a.outer == nil || a.outer.instance != a.instance) {
 		b := c.instance(a.instance)
-		feed(b, v.outcome.failed())
+		// Without a list, an ejection rejects calls, which one caller's answers must not cause.
+		feed(b, v.outcome.failed() && (len(a.circuit.list) != 0 || !v.answered()))
 		ignored, hidden = c.isolated(a, b)
 		ignored = ignored && !v.answered()
 	}

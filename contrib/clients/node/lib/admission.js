@@ -308,7 +308,8 @@ class Admission {
     ignored ||= hidden;
     if (!ignored && instance && instance !== outer?.instance) {
       const breaker = this.#instances.use(instance);
-      this.#feed(breaker, failed, retryAfterMs, flow);
+      // Without a list, an ejection rejects calls, which one caller's answers must not cause.
+      this.#feed(breaker, failed && (Boolean(list) || !answered), retryAfterMs, flow);
       ignored = this.#instances.isolated(breaker, list);
       hidden = ignored && !list && permit?.subject === this &&
         this.#instances.isolated(breaker, null, this.#link.clock() - IN_USE_MS);

@@ -424,7 +424,9 @@ class Call:
             # It broke together with those that tripped the breaker, so it says nothing new.
             telling, report = False, "neutral"
         if telling and self.instance:
-            self._feed(self.instance.breaker, failed)
+            # Without a list, an ejection rejects calls, which one caller's answers must not cause.
+            is_harmless = answered and not self.options.instances
+            self._feed(self.instance.breaker, failed and not is_harmless)
             if failed and admission.is_isolated(self.instance, self.options.instances):
                 telling = answered
                 if (

@@ -364,7 +364,9 @@ final class Call {
         kind = Kind.NEUTRAL;
       } else if (instance != null && (outer == null || !instance.equals(outer.instance))) {
         LocalBreaker own = admission.instance(instance);
-        isolated = admission.feed(own, outcome, this)
+        // Without a list, an ejection rejects calls, which one caller's answers must not cause.
+        boolean isHarmless = outcome.isAnswered() && options.instances.isEmpty();
+        isolated = admission.feed(own, isHarmless ? Verdict.SUCCESS : outcome, this)
             && admission.isIsolated(own, options.instances, Long.MIN_VALUE);
         if (isolated && options.instances.isEmpty() && gate == admission
             && admission.isIsolated(own, List.of(), clock() - IN_USE_MS)) {
