@@ -82,7 +82,12 @@ static_resources:
                         local timeout, now = check(handle).retry_within_ms, tonumber(handle:timestampString())
                         if not timeout then return end
                         local deadline = metadata(handle, "regent").deadline or now + 0.9 * timeout
-                        if now >= deadline then handle:respond({[":status"] = "504"}, "upstream request timeout") end
+                        if now >= deadline then
+                          -- The caller gets the status of the previous attempt, because a 500 must not become a timeout.
+                          local status = metadata(handle, "regent").status or 504
+                          handle:respond({[":status"] = tostring(status)}, "no time is left for a retry")
+                        end
+                        handle:streamInfo():dynamicMetadata():set("regent", "status", 504)
                         handle:streamInfo():dynamicMetadata():set("regent", "deadline", deadline)
                         handle:streamInfo():dynamicMetadata():set("regent", "sent", now)
                       end
@@ -96,6 +101,7 @@ static_resources:
                       function envoy_on_response(handle)
                         local headers = handle:headers()
                         local status, after = tonumber(headers:get(":status")), headers:get("retry-after")
+                        if status >= 400 then handle:streamInfo():dynamicMetadata():set("regent", "status", status) end
                         if status == 429 or (status >= 500 and after) then
                           -- An overloaded service is retried only if the policy accepts the wait.
                           local limit, wait = check(handle).retry_after_max_s, tonumber((after or "0"):match("^%d+$") or "")

@@ -137,6 +137,10 @@ void rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n);
  * never. */
 void inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t notice_ms);
 
+/* Keeps the calls that began `age_ns` ago from counting as hung, because the client of one of them
+ * is still sending its request. */
+void inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns);
+
 /* Ends `n` calls that a collector has counted, matching them by `duration_ns`
  * (negative if unknown). If `*generation` is 0, any generation matches and the match
  * is stored. Returns how many of the calls were already counted as hung. */

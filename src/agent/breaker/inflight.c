@@ -168,6 +168,20 @@ inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t notic
 }
 
 void
+inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
+	int64_t age = age_ns / (CIRCUIT_TICK_MS * NS_PER_MS), now_ns = clock_mono_ns();
+
+	for (size_t i = 0; tracker != NULL && i < tracker->cohorts.n; i++) {
+		struct cohort *cohort = &tracker->cohorts.items[i];
+
+		if (llabs((int64_t)circuit_ticks_since(cohort->tick, now_ns) - age) <= 1)
+			cohort->notice_ms = INFLIGHT_NO_NOTICE;
+	}
+}
+
+void
 inflight_mark_probing(struct breakers *breakers, struct str key, uint64_t generation)
 {
 	struct call_tracker *tracker = get_tracker(breakers, key);

@@ -55,9 +55,9 @@ struct response_info {
 	uint64_t grpc_status;
 	uint32_t attempts;
 	uint64_t body_bytes;
-	bool has_retry_after, has_stream_type, is_request_sent;
+	bool has_retry_after, has_stream_type;
 	bool is_retry_refused; /* The script in envoy.yaml.in did not send the last attempt. */
-	double first_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* Each is -1 if absent. */
+	double first_tx_ms, last_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* -1 if absent. */
 };
 
 /* -- Decoding --------------------------------------------------------------- */
@@ -164,7 +164,7 @@ read_common(struct str message, struct access_log_entry *ret, struct response_in
 		else if (f.tag == PROTO_BYTES(7))
 			valid = read_duration(f.bytes, &info->first_tx_ms);
 		else if (f.tag == PROTO_BYTES(8))
-			info->is_request_sent = true;
+			valid = read_duration(f.bytes, &info->last_tx_ms);
 		else if (f.tag == PROTO_BYTES(9))
 			valid = read_duration(f.bytes, &info->first_rx_ms);
 		else if (f.tag == PROTO_BYTES(10))
@@ -275,6 +275,15 @@ read_response(struct str message, struct response_info *info)
 	return valid && !in.malformed;
 }
 
+/* Returns the time from which the service could answer. An upload's pace is the client's. */
+static double
+request_sent_ms(const struct response_info *info)
+{
+	bool answered_early = info->last_tx_ms < 0 || info->last_tx_ms > info->first_rx_ms;
+
+	return MAX(answered_early ? info->first_tx_ms : info->last_tx_ms, 0.0);
+}
+
 /* Returns the upstream's latency, or the total duration if the upstream did not
  * finish or the request was retried. */
 static double
@@ -282,7 +291,7 @@ upstream_duration_ms(const struct response_info *info)
 {
 	if (info->last_rx_ms < 0 || info->attempts > 1)
 		return info->total_ms;
-	return MAX(info->last_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
+	return MAX(info->last_rx_ms - request_sent_ms(info), 0.0);
 }
 
 /* Keeps a stream's lifetime out of its duration. */
@@ -292,9 +301,8 @@ split_duration(const struct response_info *info, struct access_log_entry *entry)
 	entry->headers_ms = entry->outcome.duration_ms;
 	if (info->first_rx_ms < 0)
 		return;
-	entry->headers_ms = info->attempts > 1 ?
-	    info->first_rx_ms :
-	    MAX(info->first_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
+	entry->sent_ms = info->attempts > 1 ? 0 : request_sent_ms(info);
+	entry->headers_ms = MAX(info->first_rx_ms - entry->sent_ms, 0.0);
 	if (entry->is_stream || !entry->complete)
 		entry->outcome.duration_ms = entry->headers_ms;
 }
@@ -351,9 +359,11 @@ bool
 access_log_decode_entry(struct str message, struct access_log_entry *ret)
 {
 	struct access_log_entry entry = { .complete = true };
-	struct response_info info = {
-		.first_tx_ms = -1, .first_rx_ms = -1, .last_rx_ms = -1, .total_ms = -1
-	};
+	struct response_info info = { .first_tx_ms = -1,
+		.last_tx_ms = -1,
+		.first_rx_ms = -1,
+		.last_rx_ms = -1,
+		.total_ms = -1 };
 	struct proto in = proto_from(message);
 	struct proto_field f;
 	bool valid = true;
@@ -369,8 +379,9 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 		return false;
 	entry.denied = (info.flags & FLAG(UNAUTHORIZED)) != 0;
 	entry.is_stream = info.has_stream_type || info.code == HTTP_SWITCHING_PROTOCOLS;
+	entry.is_uploading = info.first_tx_ms >= 0 && info.last_tx_ms < 0;
 	entry.body_bytes = info.body_bytes;
-	entry.awaits_body = !entry.is_stream && info.is_request_sent && info.first_rx_ms >= 0 &&
+	entry.awaits_body = !entry.is_stream && info.last_tx_ms >= 0 && info.first_rx_ms >= 0 &&
 	    info.last_rx_ms < 0 && info.body_bytes < ENVOY_READ_AHEAD_BYTES;
 	if (info.is_retry_refused && info.attempts > 1)
 		info.attempts--;
@@ -413,16 +424,23 @@ account_settings(struct envoy *envoy, struct str key, const struct access_log_en
 	}
 }
 
-/* Returns how long ago a stream's response began, or 0 for another response. The entry's own
- * duration would leave out the time that Envoy has buffered it. */
+/* Returns how long ago the request began. The entry's own duration would leave out the time that
+ * Envoy has buffered it. */
 static double
-stream_age_ms(const struct access_log_entry *entry)
+request_age_ms(const struct access_log_entry *entry)
 {
-	double ms = (double)(clock_wall_ns() / NS_PER_MS) - entry->started_ms - entry->headers_ms;
+	double ms = (double)(clock_wall_ns() / NS_PER_MS) - entry->started_ms;
 
-	if (entry->started_ms == 0 || (entry->complete && !entry->is_stream))
-		return 0;
-	return MIN(MAX(ms, 0.0), OUTCOME_DURATION_MAX_MS);
+	return entry->started_ms == 0 ? 0 : MIN(MAX(ms, 0.0), OUTCOME_DURATION_MAX_MS);
+}
+
+/* Returns the part of the request's age that is no latency: its upload, and a stream's lifetime. */
+static double
+transfer_ms(const struct access_log_entry *entry)
+{
+	if (entry->complete && !entry->is_stream)
+		return entry->sent_ms;
+	return MAX(request_age_ms(entry) - entry->headers_ms, 0.0);
 }
 
 /* Converts an entry to an outcome. Returns false if the entry must not be counted. */
@@ -436,15 +454,17 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	if (name.len == 0 || entry->denied ||
 	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
+	if (entry->is_uploading && !entry->complete)
+		inflight_exempt(envoy->breakers, key, (int64_t)request_age_ms(entry) * NS_PER_MS);
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = name,
 		.outcome = entry->outcome,
-		.body_ms = stream_age_ms(entry),
+		.body_ms = transfer_ms(entry),
 		.has_generation = entry->checked_circuit.len != 0,
 		.generation = entry->generation };
 	if (!streams_add_envoy_entry(envoy, key, entry, ret))
 		return false;
-	if (!ret->is_late_break)
+	if (!ret->trips_no_breaker)
 		account_settings(envoy, key, entry);
 	return true;
 }

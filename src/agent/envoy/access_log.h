@@ -22,7 +22,9 @@ struct access_log_entry {
 	bool is_stream; /* The response is a WebSocket, or has a stream's content type. */
 	uint64_t body_bytes; /* Of the response so far. */
 	bool awaits_body; /* It is no stream, and only the service can be holding up its body. */
-	double headers_ms; /* The time until the response began; negative if unknown. */
+	bool is_uploading; /* The service has only a part of the request. */
+	double sent_ms; /* The time until the service could answer; 0 without a response. */
+	double headers_ms; /* The further time until the response began; negative if unknown. */
 	double started_ms; /* Since the epoch; 0 if unknown. */
 	struct outcome outcome;
 };

@@ -6,7 +6,7 @@
  *   nginx|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|UPSTREAM_STATUSES|UPSTREAM_SECONDS|
  *       HEADER_SECONDS|IS_STREAM|CONNECTION
  *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TERMINATION_STATE|RESPONSE_MS|
- *       TOTAL_MS|RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR
+ *       TOTAL_MS|RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR|RECEIVED_BYTES|REQUEST_BYTES
  *   target|TARGET|STATUS|DURATION[|CONTENT_TYPE]
  *
  * No field contains text from a client, and only CONTENT_TYPE comes from the service. nginx also
@@ -206,7 +206,8 @@ parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
 	line->kind = LINE_NGINX;
 	line->is_stream = str_eq_c(str_take_until(&rest, "|"), "1") && status < 400;
 	IGNORE_RESULT(str_to_u64(rest, &line->connection));
-	outcome->neutral = status == NGINX_CLIENT_CLOSED || next_number(&statuses, ", ") < 0;
+	line->is_abandoned = status == NGINX_CLIENT_CLOSED;
+	outcome->neutral = line->is_abandoned || next_number(&statuses, ", ") < 0;
 	/* nginx passes on a response without a valid status line, and logs it as HTTP/0.9. */
 	outcome->error = status == NGINX_INVALID_RESPONSE && !outcome->neutral;
 	while (totals.len != 0 && outcome->attempts < OUTCOME_ATTEMPTS_MAX) {
@@ -236,6 +237,19 @@ parse_nginx_error(struct str rest)
 	return error;
 }
 
+/* Classifies a timeout before the response. HAProxy logs it in the same way if it was the client
+ * that stopped sending, so only the size of the request can blame the service. */
+static void
+classify_haproxy_timeout(struct str sizes, struct reported_outcome *report)
+{
+	double received_bytes = next_number(&sizes, "|");
+	bool has_unknown_size = str_eq_c(sizes, "chunked");
+
+	report->outcome.neutral = received_bytes < next_number(&sizes, "|");
+	report->outcome.error = !report->outcome.neutral;
+	report->trips_no_breaker = has_unknown_size;
+}
+
 /* The termination state starts with S or s if the server failed or timed out, is PH with
  * 502 for an invalid response, and is "--" for a complete exchange. */
 static void
@@ -245,10 +259,13 @@ parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 	struct str state = str_take_until(&rest, "|");
 	double response_ms = next_number(&rest, "|"), total_ms = next_number(&rest, "|");
 	struct str retries = str_take_until(&rest, "|"), verdict = str_take_until(&rest, "|");
+	bool is_stream = str_eq_c(str_take_until(&rest, "|"), "1");
+	bool blames_client = str_eq_c(str_take_until(&rest, "|"), "1");
+	double client_error = next_number(&rest, "|");
 	uint64_t n;
 
 	line->kind = LINE_HAPROXY;
-	line->is_stream = str_eq_c(str_take_until(&rest, "|"), "1");
+	line->is_stream = is_stream;
 	if (str_starts_with(retries, STR("+"))) /* The request moved to another server. */
 		str_take_until(&retries, "+");
 	if (str_to_u64(retries, &n))
@@ -256,13 +273,15 @@ parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 	outcome->duration_ms = response_ms >= 0 ? response_ms : total_ms;
 	line->report.body_ms = MAX(total_ms - outcome->duration_ms, 0.0);
 	/* HAProxy 3.0 logs a body that stalls, or that breaks at once, as the client's abort. */
-	if (str_eq_c(state, "CD") && str_eq_c(rest, "1|0"))
+	if (str_eq_c(state, "CD") && blames_client && client_error == 0)
 		state = line->report.body_ms < STREAM_CONFIRM_MS ? STR("SD") : STR("sD");
 	/* A WebSocket's call ends with its handshake, and a stream may fall silent. */
 	if (status == HTTP_SWITCHING_PROTOCOLS || (line->is_stream && str_eq_c(state, "sD")))
 		return;
 	if (str_eq_c(verdict, "open") || str_eq_c(verdict, "limit"))
 		*outcome = (struct outcome){ .rejected = true, .count = 1, .duration_ms = -1 };
+	else if (str_eq_c(state, "sH"))
+		classify_haproxy_timeout(rest, &line->report);
 	else if (str_starts_with(state, STR("S")) || str_starts_with(state, STR("s")) ||
 	    (str_eq_c(state, "PH") && status == 502))
 		outcome->error = true;
@@ -358,6 +377,24 @@ apply_nginx_error(struct envoy *envoy, struct proxy_log_line *line)
 	error->connection = 0;
 }
 
+/* nginx waits for minutes if the request asks for a stream, so its client gives up first. That is
+ * a timeout if the response has not begun in the time that an ordinary call would have had. */
+static void
+apply_nginx_timeout(struct envoy *envoy, struct str key, struct proxy_log_line *line)
+{
+	struct outcome *outcome = &line->report.outcome;
+	struct call_settings settings = { 0 };
+
+	if (!line->is_abandoned)
+		return;
+	call_settings_read(state_cache_circuit(envoy->cache, key)->settings, &settings);
+	if (outcome->duration_ms >=
+	    (settings.timeout_ms != 0 ? settings.timeout_ms : PROXY_DEFAULT_TIMEOUT_MS)) {
+		outcome->neutral = false;
+		outcome->error = true;
+	}
+}
+
 /* Adjusts a circuit's line to what is known of its response. Returns true if it must be counted. */
 static bool
 end_request(struct envoy *envoy, struct proxy_log_line *line)
@@ -374,6 +411,7 @@ end_request(struct envoy *envoy, struct proxy_log_line *line)
 	if (line->kind == LINE_HAPROXY)
 		return !line->is_stream || streams_add_haproxy_end(streams, &line->report);
 	apply_nginx_error(envoy, line);
+	apply_nginx_timeout(envoy, key, line);
 	streams_add_nginx_end(streams, line->is_stream, &line->report);
 	return true;
 }

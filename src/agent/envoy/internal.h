@@ -86,7 +86,7 @@ struct str ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
 
 enum {
 	ENVOY_DEFAULT_BACKOFF_MS = 25,
-	ENVOY_DEFAULT_TIMEOUT_MS = 15000, /* As in envoy.yaml.in. */
+	PROXY_DEFAULT_TIMEOUT_MS = 15000, /* As in the generated configurations. */
 };
 
 enum proxy_kind {

@@ -212,7 +212,7 @@ proxy_settings_apply(struct envoy *envoy, struct arena *arena,
 	add_conditions(arena, on, headers);
 	grant.retries = value_int(n);
 	grant.retry_within_ms = value_int(s.timeout_ms != 0 ? s.timeout_ms :
-							      ENVOY_DEFAULT_TIMEOUT_MS);
+							      PROXY_DEFAULT_TIMEOUT_MS);
 	if ((on & RETRY_ON_OVERLOAD) != 0)
 		grant.retry_after_max_s = value_int(s.timeout_ms == 0 ?
 			RETRY_AFTER_MAX_S :

@@ -36,9 +36,9 @@ struct running_response {
 static bool
 end_confirmed(struct reported_outcome *report)
 {
-	report->is_late_break = report->outcome.error;
+	report->trips_no_breaker = report->outcome.error;
 	report->outcome.attempts = 1;
-	return report->is_late_break;
+	return report->trips_no_breaker;
 }
 
 void
@@ -110,7 +110,7 @@ has_stalled(struct envoy *envoy, struct str key, const struct running_response *
 	call_settings_read(state_cache_circuit(envoy->cache, key)->settings, &settings);
 	/* An Envoy without RTDS, as in Istio, has its own configuration, and maybe no timeout. */
 	if (settings.timeout_ms == 0 && !rtds_is_unused(envoy))
-		settings.timeout_ms = ENVOY_DEFAULT_TIMEOUT_MS;
+		settings.timeout_ms = PROXY_DEFAULT_TIMEOUT_MS;
 	/* The silence began up to one interval before an entry showed it. If the client has given
 	 * up, no later entry can prove that, so assume it, but for no longer than was observed. */
 	if (entry->complete)
@@ -252,7 +252,7 @@ void
 streams_add_nginx_end(struct proxy_streams *streams, bool is_stream,
     struct reported_outcome *report)
 {
-	report->is_late_break = is_stream && report->outcome.error &&
+	report->trips_no_breaker = is_stream && report->outcome.error &&
 	    report->body_ms >= STREAM_CONFIRM_MS;
 	/* A line does not say which probe it ends. Without the oldest, none is confirmed early. */
 	for (size_t i = 0; report->has_generation && i < streams->n_probes; i++)

@@ -27,7 +27,7 @@ static const struct option integrate_table[] = {
 
 /* Matches the content types of streams, like proxy_is_stream_type(), and those of gRPC. */
 #define STREAM_TYPES \
-	"^(text/event-stream|application/(x-)?(grpc|ndjson|jsonl|json-seq|stream[+]json))"
+	"(text/event-stream|application/(x-)?(grpc|ndjson|jsonl|json-seq|stream[+]json))"
 
 enum host_rule { HOST_ANY, HOST_IP, HOST_LOOPBACK };
 

@@ -1,9 +1,10 @@
 """What trips a breaker and what is an answer, in every client library and proxy."""
+import time
 
 import pytest
 from harness.callers import STAYS_OPEN, TRIP_FAILURES, callers, each_caller
-from harness.client_drivers import LANGUAGES
-from harness.fleet import wait_until
+from harness.client_drivers import LANGUAGES, Dependency
+from harness.fleet import SLOW, wait_until
 
 AMPLE_BUDGET = {"ratio": 1, "min_per_second": 100}
 
@@ -89,3 +90,34 @@ def test_timeout_bounds_a_call_with_its_retries(caller, fault, most_attempts):
     metrics = caller.wait_metrics(1)
     assert metrics["error_rate"] == 1 and metrics["samples"] <= most_attempts
     assert metrics["p99_latency_ms"] < 15000  # A proxy's default timeout.
+
+
+@callers(*LANGUAGES)
+@pytest.mark.parametrize("answer", [429, 500])
+def test_answers_eject_an_instance_only_if_another_takes_its_calls(caller, answer):
+    caller.start(settings=STAYS_OPEN)
+    n = 2 * TRIP_FAILURES
+    with Dependency() as other:
+        assert caller.call(other.url(200)) == 200
+        assert [caller.get(answer) for _ in range(n)] == [answer] * n
+        assert caller.get(200) == 200
+
+        url = caller.service.url(answer)
+        same_path = other.url(answer).replace("/1/", f"/{len(caller.service.arrivals) - 1}/")
+        other.arrivals[same_path], other.override = [], 200
+        instances = [f"127.0.0.1:{server.server_port}" for server in (caller.service, other)]
+        results = caller.client.call(caller.circuit, url, instances=instances, count=2 * n)
+        assert results.count(answer) == TRIP_FAILURES
+
+
+@callers("envoy")
+def test_answer_stays_one_if_its_retry_would_be_too_late(caller):
+    retries = {"max": 1, "on": ["5xx"], "backoff": "2s"}  # Most waits outlast the timeout.
+    caller.start(0.5 * SLOW, STAYS_OPEN, retries=retries, retry_budget=AMPLE_BUDGET)
+
+    def is_refused_retry():
+        started, url = time.monotonic(), caller.service.url(500)
+        assert caller.call(url) == 500
+        return caller.service.attempts(url) == 1 and time.monotonic() - started > 0.5 * SLOW
+
+    wait_until(is_refused_retry, 60, "a backoff outlasts the timeout")

@@ -35,9 +35,8 @@ def test_download_outlasts_the_timeout_and_is_one_fast_success(caller):
 def test_quiet_websocket_and_subscription_outlast_the_timeout(caller):
     caller.start(TIMEOUT_S, {"slow_call_duration": f"{TIMEOUT_S}s"})
     websocket = caller.open_socket()
-    events = caller.open(
-        caller.service.url("events:byte,hold,byte"), {"Accept": "text/event-stream"}
-    )
+    accept = {"Accept": "application/json, text/event-stream"}  # As MCP clients send it.
+    events = caller.open(caller.service.url("events:byte,hold,byte"), accept)
     with websocket, websocket.sock, events, events.sock:
         assert_echoes(websocket)
         assert events.read(1) == b"\n"  # The proxy does not hold it back.

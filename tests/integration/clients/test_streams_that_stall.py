@@ -1,4 +1,4 @@
-"""Proxies tell a body that stalls from a healthy stream, and from a client that does not read."""
+"""Proxies tell a body that stalls from a healthy stream, and from a slow client."""
 import contextlib
 import select
 
@@ -52,6 +52,59 @@ def test_calls_trip_although_their_clients_leave_before_the_proxys_own_timeout(c
         url = caller.service.url(fault)
         with contextlib.closing(caller.send(url)):
             wait_until(lambda u=url: caller.service.attempts(u), 30, "the call arrives")
+    wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
+
+
+@callers("nginx")
+def test_hung_requests_for_a_stream_trip_once_their_clients_leave(caller):
+    caller.start(TIMEOUT_S, STAYS_OPEN)
+    url, accept = caller.service.url("hang"), {"Accept": "text/event-stream"}
+    hung = [caller.send(url, accept) for _ in range(TRIP_FAILURES)]
+    wait_until(lambda: caller.service.attempts(url) == TRIP_FAILURES, 30, "the calls arrive")
+    select.select([hung[0].sock], [], [], TIMEOUT_S + 0.5)  # The clients' own timeout.
+    for connection in hung:
+        connection.close()
+    wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
+
+
+def begin_upload(caller, response, size, body):
+    """Sends a POST that announces `size` bytes, or chunks if that is None, and has only `body`."""
+    framing = {"Transfer-Encoding": "chunked"} if size is None else {"Content-Length": str(size)}
+    connection = caller.send(caller.service.url(response), framing, "POST")
+    connection.send(body)
+    return connection
+
+
+@callers(*PROXIES)
+@pytest.mark.parametrize("size", [2, 100000])
+def test_clients_that_pause_their_uploads_cause_no_failures(caller, size):
+    caller.start(TIMEOUT_S, STAYS_OPEN | {"slow_call_duration": f"{TIMEOUT_S}s"})
+    n = 60  # The agent detects hung calls only after others have ended.
+    assert [caller.get(200) for _ in range(n)] == [200] * n
+    paused = [begin_upload(caller, 200, size, b"x" * (size - 1)) for _ in range(2 * TRIP_FAILURES)]
+    assert_always(lambda: caller.state()["state"] == "closed", 3 * TIMEOUT_S, "it stays closed")
+    if caller.kind != "haproxy":  # It has ended them at the timeout.
+        for connection in paused:
+            connection.send(b"x")
+            assert connection.getresponse().status == 200
+        n += len(paused)
+    caller.assert_healthy(n)
+
+
+@callers("haproxy")
+def test_paused_uploads_of_unknown_size_do_not_trip(caller):
+    caller.start(TIMEOUT_S, STAYS_OPEN)
+    paused = [begin_upload(caller, "hang", None, b"1\r\nx\r\n") for _ in range(2 * TRIP_FAILURES)]
+    assert caller.wait_metrics(len(paused))["error_rate"] == 1
+    assert caller.get(200) == 200
+
+
+@callers(*PROXIES)
+@pytest.mark.parametrize("size", [2, 100000])
+def test_complete_uploads_that_hang_trip(caller, size):
+    caller.start(TIMEOUT_S, STAYS_OPEN)
+    hung = [begin_upload(caller, "hang", size, b"x" * size) for _ in range(TRIP_FAILURES)]
+    assert [connection.getresponse().status for connection in hung] == [504] * TRIP_FAILURES
     wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
 
 

@@ -139,9 +139,9 @@ class ProxyCaller(Caller):
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", self.proxy.http)) == 0
 
-    def send(self, url, headers=()):
+    def send(self, url, headers=(), method="GET"):
         connection = http.client.HTTPConnection("127.0.0.1", self.proxy.http, timeout=60 * SLOW)
-        connection.request("GET", urllib.parse.urlsplit(url).path, headers=dict(headers))
+        connection.request(method, urllib.parse.urlsplit(url).path, headers=dict(headers))
         return connection
 
     def open(self, url, headers=()):
