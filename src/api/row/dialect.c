@@ -91,6 +91,17 @@ exporter_find(struct str metric)
 	return exporter;
 }
 
+bool
+exporter_uses_label(const struct exporter *exporter, struct str label)
+{
+	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++)
+		for (const struct label_condition *c = exporter->conditions[kind];
+		     c != NULL && c->label != NULL; c++)
+			if (matches(c->label, label, TEXT_NAME))
+				return true;
+	return false;
+}
+
 double
 dialect_unit_ms(struct str unit)
 {

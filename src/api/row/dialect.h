@@ -65,6 +65,9 @@ extern const struct exporter exporter_conventions;
 /* Returns the first row that matches the name of a metric. */
 const struct exporter *exporter_find(struct str metric);
 
+/* Returns true if one of the row's own conditions reads `label`. */
+bool exporter_uses_label(const struct exporter *exporter, struct str label);
+
 /* The facts about one metric: those of its exporter, except for those that the user has stated. */
 struct dialect {
 	const struct exporter *exporter;

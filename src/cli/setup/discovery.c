@@ -163,7 +163,8 @@ service_label_list(struct arena *arena)
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++)
-		buf_printf(&text, "%s%s", i == 0 ? "" : ",", service_labels[i]);
+		buf_printf(&text, "%s%s,exported_%s", i == 0 ? "" : ",", service_labels[i],
+		    service_labels[i]);
 	return buf_move(arena, &text).p;
 }
 
@@ -371,17 +372,52 @@ add_job_histogram(struct arena *arena, struct job *job, const char *name, int sc
 	    ((struct histogram){ .selector = usual_selector(arena, name, job->matchers) }));
 }
 
+static bool
+is_classic_name(struct str name)
+{
+	return str_ends_with(name, STR("_bucket")) || str_ends_with(name, STR("_sum"));
+}
+
+/* Returns a name without the suffix of a classic histogram or timer. */
+static const char *
+family_name(struct arena *arena, const char *name)
+{
+	return is_classic_name(str_from_c(name)) ?
+	    arena_strndup(arena, name, (size_t)(strrchr(name, '_') - name)) :
+	    name;
+}
+
+/* Returns the labels that identify the job of a series. An exporter can use such a label for
+ * something else, as Micrometer does with `service`. If the scrape target has that label too,
+ * Prometheus renames the exporter's. */
+static struct value
+job_labels(struct arena *arena, const char *name, struct value labels)
+{
+	const struct exporter *exporter = exporter_find(str_from_c(family_name(arena, name)));
+	struct value kept = value_object_from(NULL, 0);
+
+	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++) {
+		const char *label = service_labels[i], *value = get_label(arena, labels, label);
+
+		if (value != NULL &&
+		    (!exporter_uses_label(exporter, str_from_c(label)) ||
+			get_label(arena, labels, arena_printf(arena, "exported_%s", label)) !=
+			    NULL))
+			kept = value_object_with(arena, kept, value_string_c(label),
+			    value_string_c(value));
+	}
+	return kept;
+}
+
 static void
 add_job_metric(struct arena *arena, struct job *job, const char *name, struct value series)
 {
 	struct str text = str_from_c(name);
-	bool is_classic = str_ends_with(text, STR("_bucket")) || str_ends_with(text, STR("_sum"));
 	struct dialect dialect;
 	bool has_status;
 	int score;
 
-	if (is_classic)
-		name = arena_strndup(arena, name, (size_t)(strrchr(name, '_') - name));
+	name = family_name(arena, name);
 	dialect = dialect_get(arena, str_from_c(name), VALUE_UNDEF);
 	if (dialect.exporter->service_labels != NULL)
 		return; /* It describes the services behind a proxy, not this job. */
@@ -390,7 +426,7 @@ add_job_metric(struct arena *arena, struct job *job, const char *name, struct va
 	/* Databases and brokers have many timers without buckets, so those need more evidence. */
 	if (str_ends_with(text, STR("_sum")) && score < LIKELY_SCORE && !(has_status && score > 1))
 		return;
-	if (is_classic || value_defined(wire_get(series, "histogram")))
+	if (is_classic_name(text) || value_defined(wire_get(series, "histogram")))
 		add_job_histogram(arena, job, name, score);
 	else if (has_status && (job->counter == NULL || text.len < strlen(job->counter)))
 		job->counter = name;
@@ -429,12 +465,16 @@ find_jobs(struct session *s, struct diag *diag)
 		struct value series = i < classic.len ? classic.items[i] :
 							native.items[i - classic.len];
 		struct value labels = show_value_at(series, "metric");
-		const char *name = get_label(s->arena, labels, "__name__");
-		const char *matchers = service_matchers(s->arena, labels);
-		struct job *job = map_get(&known, str_from_c(matchers));
+		const char *name = get_label(s->arena, labels, "__name__"), *matchers;
+		struct job *job;
 
-		if (name == NULL || matchers[0] == '\0')
+		if (name == NULL)
 			continue;
+		labels = job_labels(s->arena, name, labels);
+		matchers = service_matchers(s->arena, labels);
+		if (matchers[0] == '\0')
+			continue;
+		job = map_get(&known, str_from_c(matchers));
 		if (job == NULL) {
 			job = arena_alloc(s->arena, sizeof(*job));
 			*job = (struct job){ .labels = labels, .matchers = matchers };

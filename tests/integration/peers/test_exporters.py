@@ -48,15 +48,22 @@ def timer(name, labels, calls, duration, bounds=()):
 
 HTTP, BOUNDS = "http_request_duration_seconds", (0.1, 0.25, 0.5, 1)
 ENVOY_BOUNDS, CLUSTER = (100, 250, 500, 30000, 600000), 'envoy_cluster_name="checkout"'
+GRPC = "grpc_server_processing_duration_seconds"
+ACTUATOR = ("http_server_requests_seconds", 'uri="/actuator/health"', 30, 0.001)
 OTHERS = {
     "idle": timer(HTTP, 'code="200",path="/healthz"', 30, 0.001, BOUNDS),
     "polled": timer(HTTP, 'code="200",route="/cart"', 100, 0.2, BOUNDS)
     + timer(HTTP, 'code="200",route="/events/{id}"', 1, 30, BOUNDS),
     "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS)
     + timer(HTTP, 'code="101"', 99, 20, BOUNDS),
-    "twoports": timer("http_server_requests_seconds", 'uri="/actuator/health"', 30, 0.001)
-    + timer("grpc_server_processing_duration_seconds", 'statusCode="OK"', 80, 0.2)
-    + timer("grpc_server_processing_duration_seconds", 'statusCode="INTERNAL"', 20, 0.2),
+    "twoports": timer(*ACTUATOR)
+    + timer(GRPC, 'service="shop.Cart",statusCode="OK"', 80, 0.2)
+    + timer(GRPC, 'service="shop.Orders",statusCode="INTERNAL"', 20, 0.2),
+    # The Prometheus Operator adds a label `service`, and renames the exporter's.
+    "monitored": '# Target labels: service="monitored"\n'
+    + timer(*ACTUATOR)
+    + timer(GRPC, 'exported_service="shop.Cart",statusCode="OK"', 100, 0.2)
+    + timer(GRPC, 'exported_service="grpc.health.v1.Health",statusCode="OK"', 30, 0.001),
     "bypassed": timer(HTTP, 'code="200"', 10000, 0.2, BOUNDS)
     + timer("traefik_service_request_duration_seconds", 'service="checkout@file"', 1, 0.2, BOUNDS),
     "database": timer("redis_latency_percentiles_usec", 'cmd="get"', 500, 12),
@@ -216,12 +223,13 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
 
 def test_init_proposes_no_service_twice(proposed):
     names = {name.removeprefix("beside") for name in proposed}
-    others = "native idle polled sockets twoports bypassed".split()
+    others = "native idle polled sockets twoports monitored bypassed".split()
     assert names == {*map(service_name, SAMPLES), *others}
 
 
 def test_init_chooses_the_histogram_that_has_the_calls(targets):
     targets.await_metrics("twoports", request_rate=10, error_rate=0.2)
+    targets.await_metrics("monitored", request_rate=10)
     targets.await_metrics("bypassed", request_rate=1000)
 
 

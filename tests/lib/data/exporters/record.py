@@ -174,6 +174,14 @@ SAMPLES = {
         "http_",
         "$port/actuator/prometheus",
     ),
+    "micrometer-grpc.prom": Sample(
+        "Micrometer 1.15.4 with grpc-java 1.75.0 (Apache-2.0)",
+        "MetricCollectingServerInterceptor with its defaults. The label service names one of the "
+        "server's gRPC services.",
+        "java -cp classes:jars/* shop.GrpcCheckout $port",
+        GRPC,
+        "grpc_",
+    ),
     "envoy.prom": ENVOY,
     "envoy-gateway.prom": dataclasses.replace(
         ENVOY,
