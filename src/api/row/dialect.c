@@ -176,12 +176,14 @@ dialect_get(struct arena *arena, struct str metric, struct value stated)
 	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++) {
 		struct value conditions = wire_get(stated, class_fields[kind]);
 
-		if (conditions.tag == VALUE_OBJECT) {
+		if (conditions.tag == VALUE_OBJECT)
 			add_stated(arena, &dialect, kind, conditions);
-		} else {
+		else
 			add_listed(arena, &dialect, kind, exporter);
+		if (kind == SERIES_FAILURE)
+			dialect.n_own_failures = dialect.conditions[kind].n;
+		if (conditions.tag != VALUE_OBJECT)
 			add_listed(arena, &dialect, kind, &exporter_conventions);
-		}
 	}
 	return dialect;
 }
@@ -261,10 +263,10 @@ dialect_is_socket(struct value labels)
 }
 
 static bool
-has_label_of(const struct dialect *dialect, enum series_class kind, struct value labels)
+has_label_of(struct value labels, const struct label_condition *conditions, size_t n)
 {
-	for (size_t i = 0; i < dialect->conditions[kind].n; i++)
-		if (dialect_find_label(labels, dialect->conditions[kind].items[i].label) != NULL)
+	for (size_t i = 0; i < n; i++)
+		if (dialect_find_label(labels, conditions[i].label) != NULL)
 			return true;
 	return false;
 }
@@ -272,13 +274,18 @@ has_label_of(const struct dialect *dialect, enum series_class kind, struct value
 bool
 dialect_has_status(const struct dialect *dialect, struct value labels)
 {
-	return has_label_of(dialect, SERIES_FAILURE, labels);
+	size_t n_own = dialect->n_own_failures;
+
+	return has_label_of(labels, dialect->conditions[SERIES_FAILURE].items, n_own) ||
+	    (dialect->conditions[SERIES_FAILURE].n > n_own &&
+		meets_any(labels, conventional_statuses, ARRAY_LEN(conventional_statuses)));
 }
 
 bool
 dialect_shows_streams(const struct dialect *dialect, struct value labels)
 {
-	return has_label_of(dialect, SERIES_STREAM, labels);
+	return has_label_of(labels, dialect->conditions[SERIES_STREAM].items,
+	    dialect->conditions[SERIES_STREAM].n);
 }
 
 /* Validation */

@@ -72,6 +72,7 @@ bool exporter_uses_label(const struct exporter *exporter, struct str label);
 struct dialect {
 	const struct exporter *exporter;
 	VEC(struct label_condition) conditions[SERIES_SUCCESS]; /* Meeting one of them suffices. */
+	size_t n_own_failures; /* These conditions of failures precede the conventional ones. */
 	double unit_ms; /* The milliseconds in one unit of a duration. */
 	bool is_proxy;
 	bool has_stated_streams; /* Their durations are ignored even below LONG_CALL_MS. */
@@ -105,7 +106,8 @@ bool dialect_is_answer(struct value labels);
 /* Returns true if the labels show WebSockets, whose time is no work however short it is. */
 bool dialect_is_socket(struct value labels);
 
-/* Returns true if one of a series' labels could show a failure. */
+/* Returns true if one of a series' labels could show a failure. A label of the conventions, such as
+ * `status`, also needs a value that they know. */
 bool dialect_has_status(const struct dialect *dialect, struct value labels);
 
 /* Returns true if one of a series' labels could show a stream. */

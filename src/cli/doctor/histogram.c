@@ -108,7 +108,7 @@ doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_t
 		    STR_FMT ": its histogram has %s, so no call counts as failed", STR_ARG(key),
 		    value_defined(wire_get(spec->dialect, "failures")) ?
 			"none of the labels in `dialect.failures`" :
-			"no status label");
+			"no status label with known values");
 	check_slo(doctor, key, spec, wire_get(details, "boundaries_ms"));
 	check_routes(doctor, key, &h, wire_get(details, "long_route"));
 	if (wire_get(details, "long_route").tag != VALUE_OBJECT)

@@ -157,7 +157,9 @@ report_service(struct buf *out, const struct service *service, const char *name)
 		buf_add_c(out,
 		    "  It gets no calls now. For other work, set a goal in `metrics`.\n");
 	if (service->lacks_status)
-		buf_add_c(out, "  Its metrics have no status label, so errors are not counted.\n");
+		buf_add_c(out,
+		    "  Its metrics have no status label with known values, so errors are not "
+		    "counted.\n");
 	if (service->lacks_buckets)
 		buf_add_c(out, "  It gets no SLO, because its timer has no buckets.\n");
 	else if (service->slo_ms == 0)

@@ -2,6 +2,7 @@
  * the query itself. */
 #include <math.h>
 
+#include "api/wire/wire.h"
 #include "metrics/promql/call_rates.h"
 #include "unit/harness.h"
 
@@ -119,6 +120,31 @@ TEST(labels_with_dots_are_requested_only_for_a_name_with_dots)
 	add(CALL_PART_COUNT, "http.response.status_code", "200", 8);
 	add(CALL_PART_COUNT, "http.response.status_code", "503", 2);
 	assert_near(read_rates(dotted)->error_share, 0.2);
+}
+
+TEST(words_and_names_of_grpc_codes_are_failures)
+{
+	add(CALL_PART_COUNT, "status", "success", 4);
+	add(CALL_PART_COUNT, "code", "2", 3); /* It can be a class of HTTP. */
+	add(CALL_PART_COUNT, "status", "error", 1);
+	add(CALL_PART_COUNT, "code", "Unavailable", 1);
+	add(CALL_PART_COUNT, "status", "INTERNAL", 1);
+	assert_near(read_rates("calls")->error_share, 0.3);
+}
+
+TEST(label_with_unknown_values_is_no_status)
+{
+	add(CALL_PART_COUNT, "status", "good", 8);
+	add(CALL_PART_COUNT, "code", "5", 2);
+	assert_true(read_rates("calls")->lacks_status);
+	add(CALL_PART_COUNT, "code", "OK", 1);
+	assert_false(read_rates("calls")->lacks_status);
+}
+
+TEST(name_of_a_grpc_code_shows_whether_the_service_answered)
+{
+	assert_true(dialect_is_answer(OBJECT(arena, { "code", value_string_c("Internal") })));
+	assert_false(dialect_is_answer(OBJECT(arena, { "code", value_string_c("Unavailable") })));
 }
 
 TEST(stream_that_fails_is_an_error)
