@@ -338,6 +338,8 @@ score_histogram(const char *name, const struct exporter *exporter, bool has_stat
 		{ "response", 1 }, { "api", 1 }, { "handl", 1 }, { "latency", 1 } };
 	int score = 0;
 
+	if (exporter->histogram != NULL && strcmp(name, exporter->histogram) != 0)
+		return 0;
 	if (is_known_library(exporter))
 		return LIKELY_SCORE;
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)

@@ -49,9 +49,13 @@ def timer(name, labels, calls, duration, bounds=()):
 HTTP, BOUNDS = "http_request_duration_seconds", (0.1, 0.25, 0.5, 1)
 ENVOY_BOUNDS, CLUSTER = (100, 250, 500, 30000, 600000), 'envoy_cluster_name="checkout"'
 GRPC = "grpc_server_processing_duration_seconds"
+DJANGO = "django_http_requests_latency_"
 ACTUATOR = ("http_server_requests_seconds", 'uri="/actuator/health"', 30, 0.001)
 OTHERS = {
     "idle": timer(HTTP, 'code="200",path="/healthz"', 30, 0.001, BOUNDS),
+    "probed": timer(HTTP, 'code="200",exported_endpoint="/healthz"', 30, 0.001, BOUNDS),
+    "unvisited": timer(DJANGO + "seconds_by_view_method", 'view="healthz"', 30, 0.001, BOUNDS)
+    + timer(DJANGO + "including_middlewares_seconds", 'n="1"', 30, 0.001, BOUNDS),
     "polled": timer(HTTP, 'code="200",route="/cart"', 100, 0.2, BOUNDS)
     + timer(HTTP, 'code="200",route="/events/{id}"', 1, 30, BOUNDS),
     "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS)
@@ -223,7 +227,7 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
 
 def test_init_proposes_no_service_twice(proposed):
     names = {name.removeprefix("beside") for name in proposed}
-    others = "native idle polled sockets twoports monitored bypassed".split()
+    others = "native idle probed unvisited polled sockets twoports monitored bypassed".split()
     assert names == {*map(service_name, SAMPLES), *others}
 
 
@@ -260,8 +264,9 @@ def test_timer_without_buckets_lacks_nothing_until_it_has_an_slo(targets, propos
     assert "remove `slo`" in targets.doctor(tmp_path, **spec, slo={"p99_latency": "1s"})
 
 
-def test_service_with_only_health_checks_is_idle(targets):
-    targets.await_metrics("idle", request_rate=0)
+@pytest.mark.parametrize("name", ["idle", "probed", "unvisited"])
+def test_service_with_only_health_checks_is_idle(targets, name):
+    targets.await_metrics(name, request_rate=0)
 
 
 def test_doctor_names_a_long_poll_and_the_selector_without_it(targets, proposed, tmp_path):

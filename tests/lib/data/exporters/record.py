@@ -98,6 +98,14 @@ SAMPLES = {
         SOCKETS + PROBES + DIRECT,
         "http_",
     ),
+    "django.prom": Sample(
+        "django-prometheus 2.5.0 with Django 5.2.20 (Apache-2.0)",
+        "The defaults. Only the counters have a status. The failures raise no exception, because "
+        "the histogram would count those twice.",
+        "venv/bin/python $servers/django_app.py $port",
+        PROBES + DIRECT,
+        "django_http_(requests_(latency|total)|responses_total)",
+    ),
     "otel-http.prom": Sample(
         OTEL_PYTHON,
         "The instrumentations of FastAPI and urllib, with the stable conventions. They record no "
