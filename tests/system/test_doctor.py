@@ -669,3 +669,21 @@ def test_many_objects_give_a_short_output(fleet):
         60,
         "the lines are folded",
     )
+
+
+def test_targets_beyond_the_limit_are_a_warning():
+    def add_targets(count):
+        targets = {f"many/shop/deployment/t{n}": {"min": 1, "max": 2} for n in range(count)}
+        fleet.regent_json("apply", "-f", "-", stdin=json.dumps({"targets": targets}))
+
+    def warnings(*args):
+        rows = json.loads(fleet.regent("doctor", "--json", *args).out)["checks"]
+        return " ".join(row["summary"] for row in rows if row["result"] == "WARN")
+
+    with running_fleet(0) as fleet:
+        fleet.agent("n1", "many")
+        add_targets(12)
+        assert warnings().count("has no actuator") == 12
+        add_targets(103)
+        assert "3 of 103 targets were not checked" in warnings()
+        assert warnings("--verbose").count("has no actuator") == 103

@@ -52,6 +52,7 @@ struct doctor {
 	struct value problems, agents; /* arrays, from the controller */
 	struct map queried; /* keys of the targets whose query results have been added */
 	int64_t rerun_until_ns; /* monotonic; limits the time spent on repeating queries */
+	unsigned n_not_rerun; /* targets that this limit has left out */
 	VEC(struct doctor_check) checks;
 };
 

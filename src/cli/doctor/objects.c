@@ -11,7 +11,7 @@
 #include "storage/state/state.h"
 
 /* Each costs the leader an evaluation. The health model covers the failures of all. */
-enum { TARGETS_INSPECTED_MAX = 10 };
+enum { TARGETS_INSPECTED_MAX = 100 };
 enum { RERUN_S = 10 }; /* for all targets together, in case Prometheus hangs */
 
 #define METRIC_STATUS(FIELD) \
@@ -117,8 +117,12 @@ rerun_queries(struct doctor *doctor, const struct row_target *target, struct val
 
 	for (uint32_t i = 0; i < queries.len; i++)
 		lacking |= !value_is_number(value_get(values, queries.pairs[i].key));
-	if (!lacking || clock_mono_ns() >= doctor->rerun_until_ns)
+	if (!lacking)
 		return VALUE_UNDEF;
+	if (clock_mono_ns() >= doctor->rerun_until_ns) {
+		doctor->n_not_rerun++;
+		return VALUE_UNDEF;
+	}
 	response = send_check(doctor,
 	    &(struct manifest_object){
 		.kind = ROW_TARGET, .key = target->key, .spec = target->spec.raw },
@@ -335,9 +339,10 @@ doctor_check_targets(struct doctor *doctor)
 						MIN(rows.len, (uint32_t)TARGETS_INSPECTED_MAX);
 
 	if (n < rows.len)
-		doctor_ok(doctor, SECTION_OTHER,
-		    "showing the problems of all %u targets, and the values of %u; see --verbose",
-		    rows.len, n);
+		doctor_add(doctor, SECTION_OTHER, CHECK_WARN,
+		    "Add --verbose to check all, or --region to check one region.",
+		    "The metrics and actuators of %u of %u targets were not checked", rows.len - n,
+		    rows.len);
 	doctor->rerun_until_ns = clock_mono_ns() + RERUN_S * NS_PER_S;
 	/* The first pass takes the targets that have lost metrics, and the second the others. */
 	for (uint32_t i = 0; i < 2 * rows.len && n != 0 && doctor->client != NULL; i++) {
@@ -349,6 +354,12 @@ doctor_check_targets(struct doctor *doctor)
 		check_target(doctor, &target);
 		n--;
 	}
+	if (doctor->n_not_rerun != 0)
+		doctor_add(doctor, SECTION_OTHER, CHECK_WARN,
+		    "Check their files with --file, which has no time limit.",
+		    "The queries of %u targets were not run again within %d s, so their "
+		    "histograms were not checked",
+		    doctor->n_not_rerun, RERUN_S);
 }
 
 /* Manifests */
