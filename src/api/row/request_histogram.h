@@ -8,7 +8,8 @@
 enum { REQUEST_HISTOGRAM_MAX = 400 }; /* Bytes of a selector. */
 
 /* Among the results of "target check", an object that describes the histogram: `boundaries_ms`,
- * `lacks_buckets`, `lacks_status` and `long_route`, as in metrics/promql/call_rates.h. */
+ * `lacks_buckets`, `lacks_status`, `long_route` and `long_time_share`, as in
+ * metrics/promql/call_rates.h. */
 #define HISTOGRAM_DETAILS "details of the histogram"
 
 /* The strings borrow from the selector. */

@@ -5,6 +5,8 @@
 #include "api/row/scaling_spec.h"
 #include "cli/doctor/internal.h"
 
+#define LONG_CALLS_CAUSE "Regent counts that time as work, and adds replicas for it."
+
 static void
 check_slo(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
     struct value boundaries)
@@ -69,12 +71,24 @@ check_routes(struct doctor *doctor, struct str key, const struct request_histogr
 	    100 * value_to_double(wire_get(route, "time_share")),
 	    100 * value_to_double(wire_get(route, "call_share")),
 	    value_to_double(wire_get(route, "mean_ms")) / 1000);
-	vec_last(&doctor->checks).cause =
-	    "Regent counts that time as work, and adds replicas for it.";
+	vec_last(&doctor->checks).cause = LONG_CALLS_CAUSE;
 }
 
-/* Without a route label, only the mean shows that a few calls take most of the time. */
 static void
+check_long_calls(struct doctor *doctor, struct str key, struct value time_share)
+{
+	if (!value_is_number(time_share))
+		return;
+	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+	    "If they are long polls or streams that occupy no worker, use a histogram with a label "
+	    "for the route, and exclude theirs; see regent help metric-sources.",
+	    STR_FMT ": calls of over %d s take %.0f%% of the time, and no route stands out",
+	    STR_ARG(key), LONG_CALL_MS / 1000, 100 * value_to_double(time_share));
+	vec_last(&doctor->checks).cause = LONG_CALLS_CAUSE;
+}
+
+/* Returns true if it warns. The mean can show a few long calls that the buckets do not. */
+static bool
 check_mean(struct doctor *doctor, struct str key, struct value results)
 {
 	struct value mean = wire_get(results, "mean_latency_ms"),
@@ -83,12 +97,13 @@ check_mean(struct doctor *doctor, struct str key, struct value results)
 	/* The p99 is an estimate, so it needs a margin. */
 	if (!value_is_number(mean) || !value_is_number(p99) ||
 	    value_to_double(mean) <= 1.1 * value_to_double(p99))
-		return;
+		return false;
 	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
 	    "If streams or long polls cause that, exclude them, or use a histogram whose labels "
 	    "tell them apart. Otherwise add higher buckets.",
 	    STR_FMT ": its mean latency of %.0f ms exceeds its p99 of %.0f ms", STR_ARG(key),
 	    value_to_double(mean), value_to_double(p99));
+	return true;
 }
 
 void
@@ -111,6 +126,7 @@ doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_t
 			"no status label with known values");
 	check_slo(doctor, key, spec, wire_get(details, "boundaries_ms"));
 	check_routes(doctor, key, &h, wire_get(details, "long_route"));
-	if (wire_get(details, "long_route").tag != VALUE_OBJECT)
-		check_mean(doctor, key, results);
+	if (wire_get(details, "long_route").tag != VALUE_OBJECT &&
+	    !check_mean(doctor, key, results))
+		check_long_calls(doctor, key, wire_get(details, "long_time_share"));
 }

@@ -870,6 +870,7 @@ measure(struct session *s, struct candidate *c, struct diag *diag)
 	h.range = str_from_c(arena_printf(arena, "%dm", minutes));
 	service->histogram = request_histogram_format(arena, &h, "");
 	service->slo_ms = chosen.slo_ms;
+	service->has_long_calls = call_rates_long_time_share(chosen.rates) > 0;
 	service->proxy = c->proxy != NULL ? c->proxy->title : NULL;
 	if (e == OK)
 		e = read_calls(s, call_source_new(arena, &h, dialect), 0, &chosen.rates, diag);

@@ -22,6 +22,7 @@ struct service {
 	const char *error; /* Why Prometheus cannot measure the service, or NULL. */
 	const char *proxy; /* The kind of proxy that measures the calls, or NULL. */
 	bool lacks_status, lacks_buckets; /* As in struct call_rates. */
+	bool has_long_calls; /* Calls above LONG_CALL_MS take most of the time. */
 	double instances, rate; /* 0 if unknown. */
 	unsigned slo_ms; /* A bucket boundary, or 0 if none is suitable. */
 	unsigned concurrency; /* The size of the smallest pool, or 0 if no metric shows one. */

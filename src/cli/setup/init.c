@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "api/row/dialect.h"
 #include "base/name_validation.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
@@ -166,6 +167,11 @@ report_service(struct buf *out, const struct service *service, const char *name)
 		buf_add_c(out,
 		    "  It gets no SLO: add two buckets well above its latency to the histogram.\n"
 		    "  If long polls cause that latency, regent doctor names their route.\n");
+	else if (service->has_long_calls)
+		buf_printf(out,
+		    "  Calls of over %d s take most of its time, and its SLO is %u ms. If they are "
+		    "long polls,\n  exclude them as regent doctor suggests, and check the SLO.\n",
+		    LONG_CALL_MS / 1000, service->slo_ms);
 	if (service->concurrency != 0)
 		buf_printf(out,
 		    "  Concurrency %u, from %s. Lower it if calls share a smaller pool.\n",

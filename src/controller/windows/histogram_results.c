@@ -45,7 +45,8 @@ histogram_details(struct arena *arena, const struct call_rates *rates, struct va
 {
 	return OBJECT(arena, { "boundaries_ms", call_rates_boundaries(arena, rates) },
 	    { "lacks_buckets", value_bool(rates->lacks_buckets) },
-	    { "lacks_status", value_bool(rates->lacks_status) }, { "long_route", long_route });
+	    { "lacks_status", value_bool(rates->lacks_status) }, { "long_route", long_route },
+	    { "long_time_share", number_value(arena, call_rates_long_time_share(rates)) });
 }
 
 struct value

@@ -370,6 +370,30 @@ call_rates_boundaries(struct arena *arena, const struct call_rates *rates)
 
 /* Routes */
 
+/* The last bucket has no middle, so the long calls get the time that the others leave. */
+double
+call_rates_long_time_share(const struct call_rates *rates)
+{
+	double calls = rate_above(rates, 0), time_ms = calls * rates->mean_ms;
+	double short_calls = 0, short_ms = 0, long_calls = 0, long_ms;
+
+	for (size_t i = 0; i < rates->buckets.n; i++) {
+		const struct latency_bucket *b = &rates->buckets.items[i];
+
+		if (b->high_ms > LONG_CALL_MS + ROUNDING_MS) {
+			long_calls += b->rate;
+		} else {
+			short_calls += b->rate;
+			short_ms += b->rate * (b->low_ms + b->high_ms) / 2;
+		}
+	}
+	long_ms = time_ms - short_ms;
+	if (long_calls > 0 && short_calls > 0 && long_ms > short_ms &&
+	    long_ms / long_calls > fmax(LONG_CALL_MS, LONG_ROUTE_FACTOR * short_ms / short_calls))
+		return long_ms / time_ms;
+	return NAN;
+}
+
 struct route_sum {
 	const struct value_pair *label; /* NULL for the series without a route. */
 	double calls, time_ms; /* Per second. */

@@ -38,6 +38,10 @@ double call_rates_slow_share(const struct call_rates *rates, double limit_ms);
  * rounded down to milliseconds, so each is an SLO that is checked at its boundary. */
 struct value call_rates_boundaries(struct arena *arena, const struct call_rates *rates);
 
+/* Returns the estimated share of the time that calls above LONG_CALL_MS take, if that is most of it
+ * and the other calls are much shorter. Returns NAN otherwise. It needs no route label. */
+double call_rates_long_time_share(const struct call_rates *rates);
+
 /* A route whose calls look like long polls. The strings borrow from the series. */
 struct long_route {
 	struct str label, name;

@@ -47,6 +47,7 @@ def timer(name, labels, calls, duration, bounds=()):
 
 
 HTTP, BOUNDS = "http_request_duration_seconds", (0.1, 0.25, 0.5, 1)
+WIDE_BOUNDS = (*BOUNDS, 5, 10, 30, 60, 120)
 ENVOY_BOUNDS, CLUSTER = (100, 250, 500, 30000, 600000), 'envoy_cluster_name="checkout"'
 GRPC = "grpc_server_processing_duration_seconds"
 DJANGO = "django_http_requests_latency_"
@@ -58,6 +59,8 @@ OTHERS = {
     + timer(DJANGO + "including_middlewares_seconds", 'n="1"', 30, 0.001, BOUNDS),
     "polled": timer(HTTP, 'code="200",route="/cart"', 100, 0.2, BOUNDS)
     + timer(HTTP, 'code="200",route="/events/{id}"', 1, 30, BOUNDS),
+    "routeless": timer(HTTP, 'code="200",n="1"', 100, 0.1, WIDE_BOUNDS)
+    + timer(HTTP, 'code="200",n="2"', 5, 20, WIDE_BOUNDS),
     "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS)
     + timer(HTTP, 'code="101"', 99, 20, BOUNDS),
     "twoports": timer(*ACTUATOR)
@@ -227,8 +230,8 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
 
 def test_init_proposes_no_service_twice(proposed):
     names = {name.removeprefix("beside") for name in proposed}
-    others = "native idle probed unvisited polled sockets twoports monitored bypassed".split()
-    assert names == {*map(service_name, SAMPLES), *others}
+    others = "native idle probed unvisited polled routeless sockets twoports monitored bypassed"
+    assert names == {*map(service_name, SAMPLES), *others.split()}
 
 
 def test_init_chooses_the_histogram_that_has_the_calls(targets):
@@ -239,6 +242,18 @@ def test_init_chooses_the_histogram_that_has_the_calls(targets):
 
 def test_doctor_notices_long_calls_without_a_route(targets, tmp_path):
     assert "exceeds its p99" in targets.doctor(tmp_path, histogram="watch_seconds")
+
+
+def test_doctor_notices_long_calls_in_the_buckets(targets, proposed, tmp_path):
+    warning = r"calls of over 5 s take \d\d% of the time"
+    assert re.search(warning, targets.doctor(tmp_path, **proposed["routeless"]))
+    assert not re.search(warning, targets.doctor(tmp_path, **proposed["myfastapi"]))
+
+
+def test_init_says_that_long_calls_have_raised_the_slo(prometheus, tmp_path):
+    report = run_regent("init", str(tmp_path / "shop"), "--prometheus", prometheus).out
+    noted = [text.split()[0] for text in report.split("Found ") if "Calls of over 5 s" in text]
+    assert noted == ["routeless"]
 
 
 def test_native_histogram_measures_an_slo(targets, proposed):

@@ -222,6 +222,17 @@ TEST(past_socket_does_not_hide_many_slow_calls)
 	assert_near(call_rates_slow_share(read_rates("kong_request_latency_ms"), 500), 0.2);
 }
 
+TEST(long_calls_stand_out_only_among_short_ones)
+{
+	add(CALL_PART_COUNT, "code", "200", 10);
+	add(CALL_PART_SUM, "code", "200", 20);
+	add(CALL_PART_BUCKETS, "le", "+Inf", 10);
+	add(CALL_PART_BUCKETS, "le", "0.2", 0);
+	assert_true(isnan(call_rates_long_time_share(read_rates("calls"))));
+	add(CALL_PART_BUCKETS, "le", "0.2", 9);
+	assert_near(call_rates_long_time_share(read_rates("calls")), 0.955);
+}
+
 TEST(service_whose_calls_are_all_slow_has_no_long_route)
 {
 	struct long_route route;
