@@ -27,6 +27,7 @@ read_calls(struct arena *arena, struct str selector, struct str body)
 	const struct call_source *source;
 	const struct call_rates *rates;
 	struct long_route route;
+	struct str name;
 
 	if (request_histogram_parse(selector, &histogram, NULL) != OK)
 		return;
@@ -37,6 +38,7 @@ read_calls(struct arena *arena, struct str selector, struct str body)
 	must(!(call_rates_slow_share(rates, 500) > 1));
 	must(call_rates_boundaries(arena, rates).len <= rates->buckets.n);
 	must(!call_rates_find_long_route(source, series, &route) || route.name.len != 0);
+	must(call_rates_find_busy_health_check(source, series, &name) == 0 || name.len != 0);
 }
 
 int

@@ -8,7 +8,7 @@
 enum { REQUEST_HISTOGRAM_MAX = 400 }; /* Bytes of a selector. */
 
 /* Among the results of "target check", an object that describes the histogram: `boundaries_ms`,
- * `lacks_buckets`, `lacks_status`, `long_route` and `long_time_share`, as in
+ * `lacks_buckets`, `lacks_status`, `long_route`, `long_time_share` and `busy_health_check`, as in
  * metrics/promql/call_rates.h. */
 #define HISTOGRAM_DETAILS "details of the histogram"
 

@@ -6,6 +6,8 @@
 #include "cli/doctor/internal.h"
 
 #define LONG_CALLS_CAUSE "Regent counts that time as work, and adds replicas for it."
+/* Calls in progress on one instance. A scrape of 1 s every 15 s stays below it. */
+#define HEALTH_CHECKS_IN_PROGRESS_MAX 0.1
 
 static void
 check_slo(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
@@ -106,6 +108,26 @@ check_mean(struct doctor *doctor, struct str key, struct value results)
 	return true;
 }
 
+static void
+check_health_checks(struct doctor *doctor, struct str key, struct value route, struct value results)
+{
+	struct value busy = wire_get(route, "in_progress");
+	struct value answered = wire_get(results, "scrapes_answered");
+	double instances = value_is_number(answered) ? fmax(value_to_double(answered), 1) : 1;
+
+	if (!value_is_number(busy) ||
+	    value_to_double(busy) < HEALTH_CHECKS_IN_PROGRESS_MAX * instances)
+		return;
+	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+	    "If those are real calls, name the true health checks, as in `dialect: {health_checks: "
+	    "{LABEL: /healthz}}`, or none with `dialect: {health_checks: {}}`.",
+	    STR_FMT ": the route " STR_FMT " counts as a health check, but has %.1f calls in "
+		    "progress on average",
+	    STR_ARG(key), STR_ARG(wire_str_or(route, "name", STR(""))), value_to_double(busy));
+	vec_last(&doctor->checks).cause =
+	    "Regent leaves health checks out of the request rate, and keeps no replicas for them.";
+}
+
 void
 doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
     struct value results)
@@ -125,6 +147,8 @@ doctor_check_histogram(struct doctor *doctor, struct str key, const struct row_t
 			"none of the labels in `dialect.failures`" :
 			"no status label with known values");
 	check_slo(doctor, key, spec, wire_get(details, "boundaries_ms"));
+	if (!value_defined(wire_get(spec->dialect, "health_checks")))
+		check_health_checks(doctor, key, wire_get(details, "busy_health_check"), results);
 	check_routes(doctor, key, &h, wire_get(details, "long_route"));
 	if (wire_get(details, "long_route").tag != VALUE_OBJECT &&
 	    !check_mean(doctor, key, results))

@@ -41,12 +41,14 @@ histogram_result(struct arena *arena, const struct call_rates *rates, struct str
 }
 
 struct value
-histogram_details(struct arena *arena, const struct call_rates *rates, struct value long_route)
+histogram_details(struct arena *arena, const struct call_rates *rates, struct value long_route,
+    struct value health_check)
 {
 	return OBJECT(arena, { "boundaries_ms", call_rates_boundaries(arena, rates) },
 	    { "lacks_buckets", value_bool(rates->lacks_buckets) },
 	    { "lacks_status", value_bool(rates->lacks_status) }, { "long_route", long_route },
-	    { "long_time_share", number_value(arena, call_rates_long_time_share(rates)) });
+	    { "long_time_share", number_value(arena, call_rates_long_time_share(rates)) },
+	    { "busy_health_check", health_check });
 }
 
 struct value
@@ -61,4 +63,16 @@ histogram_long_route(struct arena *arena, const struct call_source *source, stru
 	    { "mean_ms", number_value(arena, route.mean_ms) },
 	    { "call_share", number_value(arena, route.call_share) },
 	    { "time_share", number_value(arena, route.time_share) });
+}
+
+struct value
+histogram_health_check(struct arena *arena, const struct call_source *source, struct value series)
+{
+	struct str name = STR("");
+	double in_progress = call_rates_find_busy_health_check(source, series, &name);
+
+	if (in_progress == 0)
+		return VALUE_UNDEF;
+	return OBJECT(arena, { "name", value_string(str_copy(arena, name)) },
+	    { "in_progress", number_value(arena, in_progress) });
 }

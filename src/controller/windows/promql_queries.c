@@ -153,10 +153,12 @@ read_calls(struct query *query, const struct http_reply *reply, char error[PROMQ
 	struct arena *scratch = arena_new(), *arena = query->round->arena;
 	struct value series = promql_read_vector(scratch, reply->status, reply->body, error);
 
-	if (value_defined(series) && query->kind == CALL_QUERY_ROUTES)
+	if (value_defined(series) && query->kind == CALL_QUERY_ROUTES) {
 		query->long_route = histogram_long_route(arena, query->source, series);
-	else if (value_defined(series))
+		query->health_check = histogram_health_check(arena, query->source, series);
+	} else if (value_defined(series)) {
 		query->rates = call_rates_read(arena, query->source, series);
+	}
 	arena_free(scratch);
 	if (error[0] != '\0')
 		return PROMQL_FAILED;
@@ -736,7 +738,8 @@ trial_end(struct round *round)
 						     routes->long_route;
 	if (round->calls != NULL && round->calls->rates != NULL)
 		results = value_object_with(arena, results, value_string_c(HISTOGRAM_DETAILS),
-		    histogram_details(arena, round->calls->rates, long_route));
+		    histogram_details(arena, round->calls->rates, long_route,
+			routes != NULL ? routes->health_check : VALUE_UNDEF));
 	LIST_REMOVE(round, link);
 	round->on_tried(round->arg, results);
 	round_free(round);

@@ -53,7 +53,7 @@ struct query {
 	enum promql_result outcome;
 	double number;
 	const struct call_rates *rates; /* the result of a histogram's query, or NULL */
-	struct value long_route; /* the result of a CALL_QUERY_ROUTES */
+	struct value long_route, health_check; /* the results of a CALL_QUERY_ROUTES */
 	struct promql_times times; /* the result of a time probe */
 	struct http_call *call; /* NULL unless in flight */
 	struct promql_diagnosis *diagnosis; /* of an empty result in a trial, or NULL */

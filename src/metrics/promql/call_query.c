@@ -99,11 +99,16 @@ call_outcome_labels(struct arena *arena, const struct call_metric *metric)
 	return buf_move(arena, &text).p;
 }
 
+/* Returns the labels of routes, and those of health checks. */
 static const char *
 route_labels(struct arena *arena, const struct call_metric *metric)
 {
+	const struct label_condition *checks =
+	    metric->dialect.conditions[SERIES_HEALTH_CHECK].items;
 	struct buf text = { 0 };
 
+	for (size_t i = 0; i < metric->dialect.conditions[SERIES_HEALTH_CHECK].n; i++)
+		add_label(&text, metric, checks[i].label, "");
 	for (const char *const *l = metric->dialect.exporter->route_labels; *l != NULL; l++)
 		add_label(&text, metric, *l, "");
 	return buf_move(arena, &text).p;
@@ -259,6 +264,7 @@ add_routes(struct builder *b, struct call_metric h)
 	struct rate_sum calls = { &h, SERIES_STREAM, route_labels(b->arena, &h) };
 
 	h.selector.range = STR("15m");
+	h.dialect.conditions[SERIES_HEALTH_CHECK].n = 0;
 	add_counts(b, calls);
 	add_sum(b, CALL_PART_SUM, calls, "_sum");
 }

@@ -61,7 +61,7 @@ enum call_query_kind {
 	CALL_QUERY_COUNTS, /* The parts that give the rate and the errors. */
 	CALL_QUERY_LATENCIES, /* Also the sum and the buckets. */
 	CALL_QUERY_ALL, /* Also the numbers of instances. */
-	CALL_QUERY_ROUTES, /* The count and the sum by route, without the streams. */
+	CALL_QUERY_ROUTES, /* The count and the sum by route, with health checks but no streams. */
 };
 
 /* Returns a query, in `arena`. CALL_QUERY_ROUTES needs an exporter that has `route_labels`. */

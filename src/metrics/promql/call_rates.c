@@ -399,6 +399,12 @@ struct route_sum {
 	double calls, time_ms; /* Per second. */
 };
 
+static double
+series_time_ms(const struct dialect *dialect, const struct part_series *s)
+{
+	return dialect->unit_ms * (s->part == CALL_PART_SUM ? s->number : native_sum(s));
+}
+
 /* Adds a series to its route in `routes`, which is keyed by their names. */
 static void
 route_add(struct arena *arena, struct map *routes, const struct dialect *dialect,
@@ -419,7 +425,7 @@ route_add(struct arena *arena, struct map *routes, const struct dialect *dialect
 		IGNORE_RESULT(map_put(routes, name, route));
 	}
 	route->calls += s->part == CALL_PART_COUNT ? s->number : 0;
-	route->time_ms += dialect->unit_ms * (s->part == CALL_PART_SUM ? s->number : native_sum(s));
+	route->time_ms += series_time_ms(dialect, s);
 }
 
 static bool
@@ -449,20 +455,60 @@ find_long_route(struct map *routes, struct long_route *ret)
 	return true;
 }
 
+/* Adds either the health checks or the other calls to `routes`. Returns the time of both. */
+static double
+routes_read(struct arena *arena, struct map *routes, const struct dialect *dialect,
+    struct value series, bool wants_health_checks)
+{
+	struct part_series s;
+	double time_ms = 0;
+
+	for (uint32_t i = 0; i < series.len; i++) {
+		if (!series_read(series.items[i], &s))
+			continue;
+		time_ms += series_time_ms(dialect, &s);
+		if ((dialect_classify(dialect, s.labels) == SERIES_HEALTH_CHECK) ==
+		    wants_health_checks)
+			route_add(arena, routes, dialect, &s);
+	}
+	return time_ms;
+}
+
 bool
 call_rates_find_long_route(const struct call_source *source, struct value series,
     struct long_route *ret)
 {
 	struct arena *arena = arena_new();
 	struct map routes = { 0 };
-	struct part_series s;
 	bool is_found;
 
-	for (uint32_t i = 0; i < series.len; i++)
-		if (series_read(series.items[i], &s))
-			route_add(arena, &routes, &source->histogram.dialect, &s);
+	routes_read(arena, &routes, &source->histogram.dialect, series, false);
 	is_found = find_long_route(&routes, ret);
 	map_fini(&routes);
 	arena_free(arena);
 	return is_found;
+}
+
+double
+call_rates_find_busy_health_check(const struct call_source *source, struct value series,
+    struct str *ret)
+{
+	struct arena *arena = arena_new();
+	struct map routes = { 0 };
+	double all_ms = routes_read(arena, &routes, &source->histogram.dialect, series, true);
+	double worst_ms = 0;
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&routes, &i)) != NULL;) {
+		const struct route_sum *route = entry->data;
+
+		if (route->label != NULL &&
+		    route->time_ms > fmax(worst_ms, LONG_ROUTE_SHARE * all_ms)) {
+			worst_ms = route->time_ms;
+			*ret = value_str(route->label->val);
+		}
+	}
+	map_fini(&routes);
+	arena_free(arena);
+	return worst_ms / 1000;
 }

@@ -53,3 +53,9 @@ struct long_route {
  * the one that takes the most time. */
 bool call_rates_find_long_route(const struct call_source *source, struct value series,
     struct long_route *ret);
+
+/* Reads the vector of a CALL_QUERY_ROUTES, and finds the route whose health checks take the most
+ * time. Returns the mean number of them in progress, and writes the route's name, which borrows
+ * from the series. Returns 0 if they take little of all time. */
+double call_rates_find_busy_health_check(const struct call_source *source, struct value series,
+    struct str *ret);

@@ -61,6 +61,8 @@ OTHERS = {
     + timer(HTTP, 'code="200",route="/events/{id}"', 1, 30, BOUNDS),
     "routeless": timer(HTTP, 'code="200",n="1"', 100, 0.1, WIDE_BOUNDS)
     + timer(HTTP, 'code="200",n="2"', 5, 20, WIDE_BOUNDS),
+    "ingest": timer(HTTP, 'code="202",route="/metrics"', 6000, 0.2, BOUNDS)
+    + timer(HTTP, 'code="200",route="/"', 10, 0.02, BOUNDS),
     "sockets": timer(HTTP, 'code="200"', 1, 0.2, BOUNDS)
     + timer(HTTP, 'code="101"', 99, 20, BOUNDS),
     "twoports": timer(*ACTUATOR)
@@ -231,7 +233,7 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
 def test_init_proposes_no_service_twice(proposed):
     names = {name.removeprefix("beside") for name in proposed}
     others = "native idle probed unvisited polled routeless sockets twoports monitored bypassed"
-    assert names == {*map(service_name, SAMPLES), *others.split()}
+    assert names == {*map(service_name, SAMPLES), *others.split(), "ingest"}
 
 
 def test_init_chooses_the_histogram_that_has_the_calls(targets):
@@ -282,6 +284,14 @@ def test_timer_without_buckets_lacks_nothing_until_it_has_an_slo(targets, propos
 @pytest.mark.parametrize("name", ["idle", "probed", "unvisited"])
 def test_service_with_only_health_checks_is_idle(targets, name):
     targets.await_metrics(name, request_rate=0)
+
+
+def test_doctor_notices_real_calls_on_the_path_of_a_health_check(targets, proposed, tmp_path):
+    warning, spec = "counts as a health check", proposed["ingest"]
+    report = targets.doctor(tmp_path, **spec)
+    assert f"the route /metrics {warning}" in report and "health_checks" in report
+    assert warning not in targets.doctor(tmp_path, **spec, dialect={"health_checks": {}})
+    assert warning not in targets.doctor(tmp_path, **proposed["idle"])
 
 
 def test_doctor_names_a_long_poll_and_the_selector_without_it(targets, proposed, tmp_path):
