@@ -50,6 +50,12 @@ native_sum(const struct part_series *s)
 	return fmax(promql_number(wire_get(s->native, "sum")), 0);
 }
 
+static double
+series_time_ms(const struct dialect *dialect, const struct part_series *s)
+{
+	return dialect->unit_ms * (s->part == CALL_PART_SUM ? s->number : native_sum(s));
+}
+
 /* Sums */
 
 struct part_sum {
@@ -121,8 +127,7 @@ add_stream(struct reader *r, const struct part_series *s)
 		IGNORE_RESULT(map_put(&r->streams, key, stream));
 	}
 	stream->calls += s->part == CALL_PART_COUNT ? s->number : 0;
-	stream->time_ms += r->source->histogram.dialect.unit_ms *
-	    (s->part == CALL_PART_SUM ? s->number : native_sum(s));
+	stream->time_ms += series_time_ms(&r->source->histogram.dialect, s);
 }
 
 static void
@@ -398,12 +403,6 @@ struct route_sum {
 	const struct value_pair *label; /* NULL for the series without a route. */
 	double calls, time_ms; /* Per second. */
 };
-
-static double
-series_time_ms(const struct dialect *dialect, const struct part_series *s)
-{
-	return dialect->unit_ms * (s->part == CALL_PART_SUM ? s->number : native_sum(s));
-}
 
 /* Adds a series to its route in `routes`, which is keyed by their names. */
 static void
