@@ -202,6 +202,18 @@ TEST(short_sockets_are_no_work)
 	assert_false(read_rates("calls")->is_mostly_streams);
 }
 
+TEST(refused_handshakes_are_short_calls)
+{
+	const char *metric = "traefik_service_request_duration_seconds";
+
+	add(CALL_PART_COUNT, "code\": \"401\", \"protocol", "websocket", 20);
+	add(CALL_PART_SUM, "code\": \"401\", \"protocol", "websocket", 0.04);
+	add(CALL_PART_COUNT, "code\": \"0\", \"protocol", "websocket", 1);
+	add(CALL_PART_SUM, "code\": \"0\", \"protocol", "websocket", 4);
+	assert_near(read_rates(metric)->mean_ms, 2);
+	assert_false(read_rates(metric)->is_mostly_streams);
+}
+
 TEST(long_calls_that_no_sockets_explain_are_no_fall_in_load)
 {
 	add(CALL_PART_COUNTER, "code", "101", 0);
