@@ -464,7 +464,7 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 		.generation = entry->generation };
 	if (!streams_add_envoy_entry(envoy, key, entry, ret))
 		return false;
-	if (!ret->trips_no_breaker)
+	if (!ret->is_late_break)
 		account_settings(envoy, key, entry);
 	return true;
 }

@@ -17,6 +17,7 @@
 #include "agent/envoy/internal.h"
 #include "base/name_validation.h"
 #include "base/str_split.h"
+#include "decision/breaker/answers.h"
 
 enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499, NGINX_INVALID_RESPONSE = 9 };
 
@@ -237,17 +238,13 @@ parse_nginx_error(struct str rest)
 	return error;
 }
 
-/* Classifies a timeout before the response. HAProxy logs it in the same way if it was the client
- * that stopped sending, so only the size of the request can blame the service. */
-static void
-classify_haproxy_timeout(struct str sizes, struct reported_outcome *report)
+/* Returns true if HAProxy is known to have received the whole request. */
+static bool
+is_request_complete(struct str sizes)
 {
 	double received_bytes = next_number(&sizes, "|");
-	bool has_unknown_size = str_eq_c(sizes, "chunked");
 
-	report->outcome.neutral = received_bytes < next_number(&sizes, "|");
-	report->outcome.error = !report->outcome.neutral;
-	report->trips_no_breaker = has_unknown_size;
+	return !str_eq_c(sizes, "chunked") && received_bytes >= next_number(&sizes, "|");
 }
 
 /* The termination state starts with S or s if the server failed or timed out, is PH with
@@ -275,13 +272,13 @@ parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 	/* HAProxy 3.0 logs a body that stalls, or that breaks at once, as the client's abort. */
 	if (str_eq_c(state, "CD") && blames_client && client_error == 0)
 		state = line->report.body_ms < STREAM_CONFIRM_MS ? STR("SD") : STR("sD");
+	/* HAProxy logs the same timeout if it was the client that stopped sending. */
+	line->may_blame_client = str_eq_c(state, "sH") && !is_request_complete(rest);
 	/* A WebSocket's call ends with its handshake, and a stream may fall silent. */
 	if (status == HTTP_SWITCHING_PROTOCOLS || (line->is_stream && str_eq_c(state, "sD")))
 		return;
 	if (str_eq_c(verdict, "open") || str_eq_c(verdict, "limit"))
 		*outcome = (struct outcome){ .rejected = true, .count = 1, .duration_ms = -1 };
-	else if (str_eq_c(state, "sH"))
-		classify_haproxy_timeout(rest, &line->report);
 	else if (str_starts_with(state, STR("S")) || str_starts_with(state, STR("s")) ||
 	    (str_eq_c(state, "PH") && status == 502))
 		outcome->error = true;
@@ -391,7 +388,29 @@ apply_nginx_timeout(struct envoy *envoy, struct str key, struct proxy_log_line *
 	if (outcome->duration_ms >=
 	    (settings.timeout_ms != 0 ? settings.timeout_ms : PROXY_DEFAULT_TIMEOUT_MS)) {
 		outcome->neutral = false;
-		outcome->error = true;
+		outcome->error = line->may_blame_client = true;
+	}
+}
+
+/* One client can cause any number of timeouts that are not the service's fault, just as it can
+ * cause 500s. Such timeouts therefore count only after the same period without an answer. */
+static void
+excuse_client_timeout(struct proxy_circuit *circuit, struct proxy_log_line *line)
+{
+	struct outcome *outcome = &line->report.outcome;
+	int64_t now_ns = clock_mono_ns();
+
+	if (!line->may_blame_client) {
+		if (!outcome->neutral && !outcome->rejected &&
+		    (!outcome->error || outcome->answered))
+			circuit->unanswered_since_ns = 0;
+		return;
+	}
+	if (circuit->unanswered_since_ns == 0)
+		circuit->unanswered_since_ns = now_ns;
+	if (now_ns - circuit->unanswered_since_ns < ANSWERS_ONLY_S * NS_PER_S) {
+		outcome->neutral = true;
+		outcome->error = false;
 	}
 }
 
@@ -399,7 +418,7 @@ apply_nginx_timeout(struct envoy *envoy, struct str key, struct proxy_log_line *
 static bool
 end_request(struct envoy *envoy, struct proxy_log_line *line)
 {
-	struct proxy_streams *streams;
+	struct proxy_circuit *circuit;
 	struct str key;
 
 	/* A request that was never checked, such as a malformed one, holds no permit. */
@@ -407,12 +426,16 @@ end_request(struct envoy *envoy, struct proxy_log_line *line)
 		return false;
 	if (!state_cache_find_circuit(envoy->cache, line->report.name, &key)->known)
 		return true;
-	streams = &proxy_circuit_get(envoy, key)->streams;
+	circuit = proxy_circuit_get(envoy, key);
+	if (line->kind == LINE_NGINX) {
+		apply_nginx_error(envoy, line);
+		apply_nginx_timeout(envoy, key, line);
+	}
+	excuse_client_timeout(circuit, line);
 	if (line->kind == LINE_HAPROXY)
-		return !line->is_stream || streams_add_haproxy_end(streams, &line->report);
-	apply_nginx_error(envoy, line);
-	apply_nginx_timeout(envoy, key, line);
-	streams_add_nginx_end(streams, line->is_stream, &line->report);
+		return !line->is_stream ||
+		    streams_add_haproxy_end(&circuit->streams, &line->report);
+	streams_add_nginx_end(&circuit->streams, line->is_stream, &line->report);
 	return true;
 }
 

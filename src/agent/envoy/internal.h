@@ -102,6 +102,9 @@ enum proxy_kind {
 struct proxy_circuit {
 	struct retry_budget budget;
 	struct proxy_streams streams;
+	/* The monotonic time of the first timeout since the last answer that may be a client's
+	 * fault, or 0. */
+	int64_t unanswered_since_ns;
 	unsigned warned[PROXY__COUNT]; /* Bits of the settings that were logged. */
 	char key[];
 };

@@ -36,9 +36,9 @@ struct running_response {
 static bool
 end_confirmed(struct reported_outcome *report)
 {
-	report->trips_no_breaker = report->outcome.error;
+	report->is_late_break = report->outcome.error;
 	report->outcome.attempts = 1;
-	return report->trips_no_breaker;
+	return report->is_late_break;
 }
 
 void
@@ -252,7 +252,7 @@ void
 streams_add_nginx_end(struct proxy_streams *streams, bool is_stream,
     struct reported_outcome *report)
 {
-	report->trips_no_breaker = is_stream && report->outcome.error &&
+	report->is_late_break = is_stream && report->outcome.error &&
 	    report->body_ms >= STREAM_CONFIRM_MS;
 	/* A line does not say which probe it ends. Without the oldest, none is confirmed early. */
 	for (size_t i = 0; report->has_generation && i < streams->n_probes; i++)

@@ -305,7 +305,7 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key, outcome->count,
 		    fails_probe, now_ns - MAX(duration_ns, 0) - body_ns, now_ns,
 		    &outcome->generation));
-	if (!posted->trips_no_breaker)
+	if (!posted->is_late_break)
 		local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	if (outcome->rejected && !outcome->neutral) {
 		/* The caller rejected the call without a check. */

@@ -32,9 +32,9 @@ struct reported_outcome {
 	bool started; /* The calls have only begun, and the client admitted them itself. */
 	double timeout_ms; /* The time that the calls were allowed; 0 or less if unknown. */
 	double body_ms; /* The time that a proxy spent on bodies, besides the outcome's duration. */
-	/* The failure counts only in the error rate, because a healthy service can have many such in
-	 * a row: a replica that stops breaks its streams, or a client pauses its uploads. */
-	bool trips_no_breaker;
+	/* A proxy's stream broke off after it had run for a while. That trips no breaker, because
+	 * one replica that stops breaks many streams in a row. */
+	bool is_late_break;
 	bool has_generation;
 	uint64_t generation; /* The generation that admitted or denied the calls. */
 };

@@ -55,18 +55,6 @@ def test_calls_trip_although_their_clients_leave_before_the_proxys_own_timeout(c
     wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
 
 
-@callers("nginx")
-def test_hung_requests_for_a_stream_trip_once_their_clients_leave(caller):
-    caller.start(TIMEOUT_S, STAYS_OPEN)
-    url, accept = caller.service.url("hang"), {"Accept": "text/event-stream"}
-    hung = [caller.send(url, accept) for _ in range(TRIP_FAILURES)]
-    wait_until(lambda: caller.service.attempts(url) == TRIP_FAILURES, 30, "the calls arrive")
-    select.select([hung[0].sock], [], [], TIMEOUT_S + 0.5)  # The clients' own timeout.
-    for connection in hung:
-        connection.close()
-    wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
-
-
 def begin_upload(caller, response, size, body):
     """Sends a POST that announces `size` bytes, or chunks if that is None, and has only `body`."""
     framing = {"Transfer-Encoding": "chunked"} if size is None else {"Content-Length": str(size)}
@@ -91,12 +79,28 @@ def test_clients_that_pause_their_uploads_cause_no_failures(caller, size):
     caller.assert_healthy(n)
 
 
-@callers("haproxy")
-def test_paused_uploads_of_unknown_size_do_not_trip(caller):
+def time_out_ambiguously(caller):
+    """Makes a run of calls whose timeouts could be the fault of either side."""
+    if caller.kind == "haproxy":
+        calls = [begin_upload(caller, "hang", None, b"0\r\n\r\n") for _ in range(TRIP_FAILURES)]
+    else:
+        url, accept = caller.service.url("hang"), {"Accept": "text/event-stream"}
+        calls = [caller.send(url, accept) for _ in range(TRIP_FAILURES)]
+    select.select([calls[-1].sock], [], [], TIMEOUT_S + 1)  # The clients' own timeout.
+    for connection in calls:
+        connection.close()
+
+
+@callers("nginx", "haproxy")
+def test_ambiguous_timeouts_trip_only_while_nothing_is_answered(caller):
     caller.start(TIMEOUT_S, STAYS_OPEN)
-    paused = [begin_upload(caller, "hang", None, b"1\r\nx\r\n") for _ in range(2 * TRIP_FAILURES)]
-    assert caller.wait_metrics(len(paused))["error_rate"] == 1
-    assert caller.get(200) == 200
+    time_out_ambiguously(caller)
+    caller.assert_healthy(0)
+    wait_until(
+        lambda: time_out_ambiguously(caller) or caller.state()["state"] != "closed",
+        60,
+        "the breaker trips",
+    )
 
 
 @callers(*PROXIES)
