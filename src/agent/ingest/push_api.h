@@ -31,7 +31,7 @@ struct reported_outcome {
 	struct outcome outcome;
 	bool started; /* The calls have only begun, and the client admitted them itself. */
 	double timeout_ms; /* The time that the calls were allowed; 0 or less if unknown. */
-	double body_ms; /* The time that a proxy spent on bodies, besides the outcome's duration. */
+	double body_ms; /* A proxy's time for bodies, besides the outcome's duration. */
 	/* A proxy's stream broke off after it had run for a while. That trips no breaker, because
 	 * one replica that stops breaks many streams in a row. */
 	bool is_late_break;

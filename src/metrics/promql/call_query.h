@@ -4,9 +4,9 @@
  *
  *   sum by (code) (rate(http_request_duration_seconds_count{path!~"/health",job="web"}[1m]))
  *
- * Prometheus only filters and sums, and call_rates.h computes the rest. Routes are often too
- * many to group by, so matchers remove the health checks and the outgoing calls. The query uses no function
- * for native histograms, which older servers would refuse. Nothing here does I/O. */
+ * Prometheus only filters and sums, and call_rates.h computes the rest. Routes are often too many
+ * to group by, so matchers remove the health checks and the outgoing calls. The query uses no
+ * function for native histograms, which older servers would refuse. Nothing here does I/O. */
 #pragma once
 
 #include "api/row/request_histogram.h"

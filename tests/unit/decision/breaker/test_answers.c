@@ -69,8 +69,8 @@ TEST(service_that_only_fails_opens_late_and_stays_mostly_open)
 	}
 }
 
-/* Returns events in which all calls get a failed answer from 40 s on, apart from a few in one second
- * of every `period_s`. The first of those come after the circuit has opened. */
+/* Returns events in which all calls get a failed answer from 40 s on, apart from a few in one
+ * second of every `period_s`. The first of those come after the circuit has opened. */
 static const char *
 rare_successes(struct arena *arena, int period_s)
 {
