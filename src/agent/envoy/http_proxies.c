@@ -398,11 +398,12 @@ static void
 excuse_client_timeout(struct proxy_circuit *circuit, struct proxy_log_line *line)
 {
 	struct outcome *outcome = &line->report.outcome;
+	bool has_result = !outcome->neutral && !outcome->rejected;
+	bool is_answer = has_result && (!outcome->error || outcome->answered);
 	int64_t now_ns = clock_mono_ns();
 
 	if (!line->may_blame_client) {
-		if (!outcome->neutral && !outcome->rejected &&
-		    (!outcome->error || outcome->answered))
+		if (is_answer)
 			circuit->unanswered_since_ns = 0;
 		return;
 	}

@@ -102,8 +102,8 @@ enum proxy_kind {
 struct proxy_circuit {
 	struct retry_budget budget;
 	struct proxy_streams streams;
-	/* The monotonic time of the first timeout since the last answer that may be a client's
-	 * fault, or 0. */
+	/* The monotonic time at which a run of timeouts began that may be a client's fault. Any
+	 * answer ends the run, and sets this to 0. */
 	int64_t unanswered_since_ns;
 	unsigned warned[PROXY__COUNT]; /* Bits of the settings that were logged. */
 	char key[];
