@@ -48,6 +48,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/promql/selectors.h \
 	src/metrics/window/dominant_agent.c \
 	src/metrics/window/block.c \
+	src/metrics/window/bucket_flush.c \
+	src/metrics/window/bucket_ring.h \
 	src/metrics/window/call_gaps.c \
 	src/metrics/window/call_outcomes.c \
 	src/metrics/window/freshness.c \
