@@ -5,6 +5,9 @@
 #   metrics       the formula of the Kubernetes HPA, for each entry that has a goal
 #   neither       the current size, until an overload has measured a replica's limit
 #
+# Between ticks, calls that arrive faster than the ready replicas can serve them get the
+# same formula at once.
+#
 # A symptom, such as a missed SLO, also gets a step, unless the spec has nothing but goals.
 #
 # The highest proposal wins. Without any evidence the result is undefined, and the size
@@ -37,7 +40,7 @@ desired_replicas := min([max([replicas | some replicas in proposals]), 100000])
 
 proposals := object.union(recommendations, holds) if count(recommendations) > 0
 
-recommendations[concat("/", ["metrics", name])] := replicas if {
+recommendations[concat("/", ["metrics", name])] := without_retries(name, replicas) if {
 	not inactive
 	some name, replicas in tracked
 }
@@ -45,6 +48,8 @@ recommendations[concat("/", ["metrics", name])] := replicas if {
 recommendations["activation"] := 0 if inactive
 
 recommendations["concurrency"] := for_total(with_headroom(calls_in_service) / (utilization * limit)) if self_tuning
+
+recommendations["surge"] := for_total(with_headroom(input.arrivals.rate) / planned_rate) if has_surge
 
 recommendations["unknown_limit"] := without_statement if {
 	lacks_statement
@@ -310,6 +315,46 @@ without_statement := 0 if {
 	input.capacity.resting_replicas
 } else := current if count(input.metrics) > 0
 
+# Surges and retries
+
+# The calls per second that one replica should get, by each statement of the spec.
+planned_rates contains (utilization * limit) / input.capacity.call_time_s if self_tuning
+
+planned_rates contains entries.request_rate.per_replica
+
+planned_rate := min(planned_rates)
+
+# The calls per second that the ready replicas can serve.
+ready_capacity := (ready * planned_rate) / utilization
+
+# More calls have arrived in two seconds than the replicas can serve, beyond chance. A count
+# of n calls has a standard error of sqrt(n), and the excess must be three of those. Small
+# counts stray further than that, so the first four calls of the excess do not count.
+has_surge if {
+	arrived := 2 * input.arrivals.rate
+	servable := 2 * ready_capacity
+	excess := (arrived - servable) - 4
+	excess > 0
+	excess * excess > 9 * servable
+}
+
+# Failed calls come back as retries, and input.capacity.rate leaves them out. A plain goal
+# gets no steps, so its failed calls must count while only more replicas can end them.
+may_have_enough if input.capacity.has_free_workers
+
+may_have_enough if {
+	input.arrivals.source in {"counter", "in_flight"}
+	ready < utilization * current # Many replicas are still starting.
+}
+
+without_retries(name, replicas) := min([replicas, max([current, for_successes])]) if {
+	name == "request_rate"
+	may_have_enough
+	success := (1 - metric("error_rate")) * (1 - rejected)
+	success < 0.99
+	for_successes := track(entries[name], with_headroom(offered(name) * success))
+} else := replicas
+
 # Reasons
 
 rounded(x) := round(x) if x >= 100
@@ -328,7 +373,10 @@ else := sprintf("%s is %v with a target of %v per replica", [name, rounded(metri
 
 else := sprintf("%s is %v with a target of %v", [name, rounded(metric(name)), entry.value])
 
-reasons contains describe(name, entries[name]) if some name, _ in tracked
+reasons contains describe(name, entries[name]) if {
+	not has_surge
+	some name, _ in tracked
+}
 
 reasons contains "no metric is above its activation threshold" if inactive
 
@@ -355,7 +403,13 @@ else := sprintf("%v calls/s", [short(call_rate)])
 
 reasons contains sprintf("%s x %v s / (%v%% of %s) = %v replicas", [rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text, short(needed)]) if {
 	recommendations.concurrency > 0
+	not has_surge
 	needed := calls_in_service / (utilization * limit)
+}
+
+reasons contains sprintf("%v calls/s arrive and the ready replicas can serve %v; at %v calls/s each, that takes %v replicas", [short(input.arrivals.rate), short(ready_capacity), short(planned_rate), short(needed)]) if {
+	has_surge
+	needed := input.arrivals.rate / planned_rate
 }
 
 reasons contains "the target receives no calls" if {
@@ -381,6 +435,11 @@ response := sprintf("the next step is %v replicas", [desired_replicas]) if {
 }
 
 else := "the last scale-in is undone" if recommendations.undo
+
+else := "the size is kept, because no call waits for a replica" if {
+	input.capacity.has_free_workers
+	desired_replicas <= input.current_replicas
+}
 
 else := "the policy proposes no scale-in" if desired_replicas <= input.current_replicas
 

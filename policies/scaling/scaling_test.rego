@@ -236,3 +236,22 @@ test_missing_metric_neither_activates_nor_deactivates if {
 	desired(spec, {"queue_depth": 5, "lag": 2}, {"current_replicas": 0}) == 2
 	desired(spec, {"queue_depth": 5, "cpu_avg": 1.4}, {}) == 20
 }
+
+arriving(rate, more) := object.union(object.union(forecast, {"arrivals": {"rate": rate}}), more)
+
+# Ten replicas can serve 200 calls/s, and chance explains 32 more.
+test_arrivals_beyond_the_capacity_get_the_formula if {
+	every spec in [stated, {"metrics": [{"name": "request_rate", "per_replica": 14}]}] {
+		desired(spec, calls, arriving(230, {})) == 7
+		desired(spec, calls, arriving(280, {})) == 20
+		desired(spec, calls, arriving(280, {"rules": {"headroom": 1.5}})) == 30
+	}
+}
+
+test_arrivals_are_compared_with_the_ready_replicas if {
+	desired(stated, calls, arriving(210, {"ready_replicas": 5})) == 15
+}
+
+test_arrivals_need_a_stated_capacity if {
+	desired({"metrics": [cpu]}, {"cpu_avg": 0.7}, arriving(1000, {})) == 10
+}

@@ -30,6 +30,8 @@ uint32_t current_replicas(const struct scale_input *in);
 uint32_t serving_replicas(const struct scale_input *in);
 /* Returns the count that the platform is trying to run. */
 uint32_t wanted_replicas(const struct scale_input *in);
+/* Keeps the stabilization window from holding more than `most` replicas. */
+void lower_recommendations(struct scale_memory *memory, uint32_t most);
 /* Returns why the target needs a replica, or NULL. */
 const char *why_not_zero(const struct guard_ctx *g);
 /* Returns true if the target has been idle for less than scale_to_zero_delay. */

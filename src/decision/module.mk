@@ -113,6 +113,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/target/scale_in_freeze.c \
 	src/decision/target/shadow.c \
 	src/decision/target/signals.c \
+	src/decision/target/surge.c \
 	src/decision/target/target.c \
 	src/decision/target/target.h \
 	src/decision/target/target_size.c \
@@ -144,6 +145,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/rollout/timeline.c \
 	src/decision/rollout/timeline.h \
 	src/decision/scaling/hourly_baseline.c \
+	src/decision/scaling/burst.c \
+	src/decision/scaling/burst.h \
 	src/decision/scaling/delay_guard.c \
 	src/decision/scaling/evidence_guards.c \
 	src/decision/scaling/guard.def \

@@ -47,6 +47,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/promql/promql.h \
 	src/metrics/promql/selectors.h \
 	src/metrics/window/dominant_agent.c \
+	src/metrics/window/arrival_counts.def \
+	src/metrics/window/arrivals.c \
 	src/metrics/window/block.c \
 	src/metrics/window/bucket_flush.c \
 	src/metrics/window/bucket_ring.h \

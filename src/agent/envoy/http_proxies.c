@@ -7,7 +7,7 @@
  *       HEADER_SECONDS|IS_STREAM|CONNECTION
  *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TERMINATION_STATE|RESPONSE_MS|
  *       TOTAL_MS|RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR|RECEIVED_BYTES|REQUEST_BYTES
- *   target|TARGET|STATUS|DURATION[|CONTENT_TYPE]
+ *   target|TARGET|STATUS|DURATION[/QUEUE_MS][|CONTENT_TYPE]
  *
  * No field contains text from a client, and only CONTENT_TYPE comes from the service. nginx also
  * sends its error log, with the tag "regent_error: ". Of such a line, only the part before the
@@ -293,8 +293,8 @@ static bool
 parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 {
 	double status = next_number(&rest, "|");
-	struct str time = str_take_until(&rest, "|");
-	double ms = next_number(&time, ".");
+	struct str times = str_take_until(&rest, "|"), time = str_take_until(&times, "/");
+	double ms = next_number(&time, "."), queue_ms = next_number(&times, "|");
 	bool is_stream = status == HTTP_SWITCHING_PROTOCOLS || proxy_is_stream_type(rest);
 
 	if (ms < 0 || !name_is_valid(NAME_TEXT, name))
@@ -311,6 +311,11 @@ parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 		.outcome = { .count = 1,
 		    .error = status >= 500 || status == NGINX_CLIENT_CLOSED,
 		    .duration_ms = is_stream ? -1 : MIN(ms, OUTCOME_DURATION_MAX_MS) } };
+	/* HAProxy logs -1 for a call that has not reached the queue. */
+	if (queue_ms >= 0 && queue_ms <= ret->outcome.duration_ms) {
+		ret->outcome.has_queue_time = true;
+		ret->outcome.queue_ms = queue_ms;
+	}
 	return true;
 }
 

@@ -96,8 +96,10 @@ on_sample(void *arg, const struct metric_update *sample)
 	if (sample->n_gauges != 0)
 		accepted &= buckets_set_gauges(ingest->buckets, key, sample->gauges,
 		    sample->n_gauges, now_ns / NS_PER_S);
-	if (sample->object == ROW_TARGET)
+	if (sample->object == ROW_TARGET) {
+		buckets_add_arrivals(ingest->buckets, key, &sample->arrivals, now_ns / NS_PER_S);
 		record_sources(ingest->buckets, key, sample);
+	}
 	arena_free(arena);
 	return accepted;
 }

@@ -528,19 +528,22 @@ count_in_flight(struct agent_ingest *ingest, struct arena *arena, struct str key
 {
 	/* The process reports every request, so silence means a rate of zero. */
 	static const struct outcome no_calls = { .neutral = true, .duration_ms = -1 };
-	struct metric_gauge sum = { STR("in_flight"), 0 };
+	struct metric_gauge sum = { STR(METRIC_IN_FLIGHT), 0 };
 
 	if (!buckets_add_outcome(ingest->buckets, key, &no_calls, now_s))
 		return false;
 	buckets_set_source(ingest->buckets, key, MEASURE_CALLS, METRIC_SOURCE_PUSH);
+	if (!source_sums_set(&ingest->in_flight, key, gauges->source, gauges->in_flight, now_s,
+		&sum.value))
+		return false;
 	/* Middleware always sends the gauge, which must not displace declared ones. */
 	if (row->spec.service.len == 0 &&
-	    !value_defined(wire_get(scaling_spec_gauges(arena, &row->spec), "in_flight")))
+	    !value_defined(wire_get(scaling_spec_gauges(arena, &row->spec), METRIC_IN_FLIGHT))) {
+		buckets_set_in_flight(ingest->buckets, key, sum.value, now_s);
 		return true;
+	}
 	buckets_set_source(ingest->buckets, key, MEASURE_GAUGE, METRIC_SOURCE_PUSH);
-	return source_sums_set(&ingest->in_flight, key, gauges->source, gauges->in_flight, now_s,
-		   &sum.value) &&
-	    buckets_set_gauges(ingest->buckets, key, &sum, 1, now_s);
+	return buckets_set_gauges(ingest->buckets, key, &sum, 1, now_s);
 }
 
 struct ignored_parts { /* The parts of a signal that were ignored. */

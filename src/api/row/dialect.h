@@ -48,6 +48,9 @@ struct exporter {
 	const char *const *route_labels;
 	const char *histogram; /* The metric that `counter` completes, and that `init` proposes. */
 	const char *counter; /* Has the outcomes that the histogram lacks; may be NULL. */
+	/* A counter of the calls that have begun, and a gauge of those that wait at the proxy. Both
+	 * name a service as `counter` does, and may be NULL. */
+	const char *arrivals, *queue;
 
 	/* How `regent init` finds the services behind a proxy. */
 	const char *const *service_labels; /* The first one that a series has names the service. */

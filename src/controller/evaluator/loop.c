@@ -314,6 +314,9 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 		job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
 		job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
 	}
+	/* Rules that read a query must also limit the decision on a surge. */
+	if (job->is_event && job->kind == TICK_TARGETS)
+		IGNORE_RESULT(prometheus_latest(evaluator->prometheus, job->arena, &job->queried));
 	if (step->action == SCHEDULER_WAKE)
 		(evaluator->woken.n != 0 ? job_take_woken : job_take_polled)(job);
 	if ((step->action != SCHEDULER_WAKE || job->woken.n != 0) && job_submit(job))

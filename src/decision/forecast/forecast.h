@@ -38,6 +38,9 @@ struct forecast_sample {
 	/* The instances whose last scrape gave the histogram, and those whose scrape timed out.
 	 * Both are 0 unless Prometheus scrapes the service itself. */
 	uint32_t scrapes_answered, scrapes_timed_out;
+	bool has_arrivals; /* Calls are also counted when they begin. */
+	bool has_queue; /* The proxy reports the length of its queue. */
+	uint64_t queued; /* Its lowest value in the last seconds. */
 
 	/* The spec */
 	double concurrency; /* 0 = not stated. */
@@ -76,6 +79,7 @@ struct capacity_report {
 	double proven, measured_limit;
 	enum symptom symptom;
 	double goodput, severity;
+	bool has_free_workers;
 	unsigned delay_s;
 	uint32_t min_replicas, undo_replicas, step_replicas, resting_replicas;
 };

@@ -169,6 +169,15 @@ learn_load(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 	}
 }
 
+/* Clients that make three tries triple the calls of a failing service. Without arrivals, failed
+ * calls must count anyway, because nothing else shows the size of a surge. They also count once
+ * they are tolerated: the target may then scale in, and failures can take as much work as others. */
+static bool
+discounts_failures(const struct forecaster *f, const struct forecast_sample *s)
+{
+	return s->has_arrivals && s->ready != 0 && f->capacity.tolerated.steps == 0;
+}
+
 void
 forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 {
@@ -181,7 +190,8 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 	f->seen_step = step;
 	/* Ticks may be further apart than steps, and the capacity check counts time in steps. */
 	for (int64_t i = 0; i < (gap > 0 && gap <= GAP_STEPS_MAX ? gap : 1); i++) {
-		observation_add(&f->observation, s, f->capacity.baseline.call_s);
+		observation_add(&f->observation, s, f->capacity.baseline.call_s,
+		    discounts_failures(f, s));
 		capacity_learn(&f->capacity, &f->observation, s, MAX(f->control.startup_s, 0));
 	}
 	if (get_load(f, s) >= 0)

@@ -130,8 +130,10 @@ struct observation {
 	bool is_stalled; /* The timeouts count as a sign of overload. */
 };
 
-/* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. */
-void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s);
+/* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. With
+ * `discounts_failures`, only successful calls can raise the demand. */
+void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s,
+    bool discounts_failures);
 
 /* Returns the steps for which an event stays in `recent`. */
 static inline unsigned
@@ -180,6 +182,7 @@ reading_error(const struct reading *r)
  * stays within 9.5%, which is three standard errors. The threshold can be that low because it
  * starts no incident: it only pauses a descent, or classifies a symptom that already exists. */
 #define WAITING_FACTOR 1.1
+#define SLOWER 1.5 /* Calls then wait half as long as they are served. */
 #define SHORTFALL 0.85 /* Of the usual rate. The rest is three times its usual fluctuation. */
 /* The least growth whose effect stands out from the noise. In front of a saturated dependency,
  * a larger step fails more calls while it lasts. */
@@ -222,6 +225,7 @@ struct incident_record {
 	/* From every symptom */
 	enum symptom worst;
 	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
+	bool has_queued; /* Calls have waited at the proxy, which therefore has a limit. */
 	double peak_rate; /* The most calls per second that `size` has seen. */
 	double throughput; /* The goodput of one replica under the symptom. */
 	uint32_t undo_size; /* The size that corrects `cause`; 0 = none. */

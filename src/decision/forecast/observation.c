@@ -206,15 +206,16 @@ has_load_changed(const struct observation *o, const struct forecast_sample *s)
 /* Calls that become slower end later, and hung calls not at all. Both look like a falling
  * load until the first of them end. So does a replica that has only begun to report. */
 static void
-track_demand(struct observation *o, double call_s)
+track_demand(struct observation *o, double call_s, bool discounts_failures)
 {
 	double durations = o->recent.offered < o->demand / 10 ? HUNG_CALLS : SLOWER_CALLS;
+	double most = discounts_failures ? MAX(o->demand, o->load.good) : INFINITY;
 
 	o->lower_steps = o->load.offered * RATE_NOISE < o->demand ? o->lower_steps + 1 : 0;
 	if (o->load.offered < o->demand && is_rate_partial(o))
 		return;
 	if (o->lower_steps == 0 || o->lower_steps * FORECAST_STEP_S > durations * call_s)
-		o->demand = o->load.offered;
+		o->demand = MIN(o->load.offered, most);
 }
 
 /* The growth is averaged like the completions, so that their sum is the arrival rate. */
@@ -230,7 +231,8 @@ track_backlog(struct observation *o, const struct forecast_sample *s)
 }
 
 void
-observation_add(struct observation *o, const struct forecast_sample *s, double call_s)
+observation_add(struct observation *o, const struct forecast_sample *s, double call_s,
+    bool discounts_failures)
 {
 	double lag_s = s->range_s + s->late_s +
 	    LONGEST_CALL * (call_s > 0 ? call_s : MIN(o->recent.call_s, FIRST_CALL_S_MAX));
@@ -246,6 +248,6 @@ observation_add(struct observation *o, const struct forecast_sample *s, double c
 		return;
 	if (has_load_changed(o, s))
 		o->load = o->recent;
-	track_demand(o, call_s);
+	track_demand(o, call_s, discounts_failures);
 	track_backlog(o, s);
 }

@@ -54,6 +54,25 @@ scale_in_floor(const struct capacity *c, const struct observation *o)
 	return least;
 }
 
+/* Returns true if a proxy's queue shows that more replicas would have nothing to do. The symptom
+ * then has another cause, or has just ended.
+ *
+ * A proxy without a limit also has an empty queue. Calls then wait inside the replicas, and take
+ * longer. Or the replicas refuse their excess at once, which only a step can tell from a faulty
+ * dependency. A lasting symptom therefore gets its step, unless nearly all calls fail fast. */
+static bool
+has_free_workers(const struct capacity *c, const struct forecast_sample *s)
+{
+	enum { PATIENCE_STEPS = 3 * STEPS_PER_MINUTE }; /* Outlasts a surge and most failovers. */
+	bool has_normal_time = s->latency_s > 0 && s->latency_s < SLOWER * c->baseline.normal_s;
+
+	if (!s->has_queue || s->queued != 0)
+		return false;
+	if (c->symptom != SYMPTOM_NONE && c->incident.steps >= PATIENCE_STEPS)
+		return has_normal_time && symptom_is_collapse(c->record.worst);
+	return has_normal_time || c->record.has_queued;
+}
+
 static bool
 is_step_due(const struct capacity *c, const struct observation *o)
 {
@@ -103,6 +122,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		.measured_limit = c->baseline.measured_limit,
 		.symptom = c->symptom,
 		.goodput = o->recent.good,
+		.has_free_workers = has_free_workers(c, s),
 		.severity = 100 * (bad_share + reading_error(&o->recent)),
 		.delay_s = observation_delay(o) * FORECAST_STEP_S,
 		.min_replicas = MIN(scale_in_floor(c, o), s->desired),
@@ -112,7 +132,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		return report;
 	if (incident_is_confirmed(&c->incident) || symptom_is_overload(c->symptom))
 		report.undo_replicas = c->record.undo_size;
-	if (is_step_due(c, o))
+	if (is_step_due(c, o) && !report.has_free_workers)
 		report.step_replicas = next_step(c, o);
 	return report;
 }

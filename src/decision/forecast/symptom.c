@@ -29,7 +29,6 @@
  * whether a symptom has lasted long enough (incident.h). */
 #include "decision/forecast/internal.h"
 
-#define SLOWER 1.5 /* Calls then wait half as long as they are served. */
 #define WORSE 1.5 /* A tolerated share of bad calls is a symptom again at this multiple. */
 /* A proxy sends calls to a removed replica for about two seconds. Replacing all replicas within
  * a range of 30 s loses less than this share. */

@@ -217,6 +217,31 @@ trial_read(struct value list, struct trial *t)
 	t->is_cut_short = number(&list.items[11], 1) != 0;
 }
 
+/* Encodes [phase, since, from, end_rate]. */
+static void
+add_burst(struct builder *builder, const struct burst *b)
+{
+	const struct value items[] = { value_int(b->phase), value_int(b->since_ns),
+		value_int(b->from), value_int(b->end_rate) };
+
+	if (b->phase != BURST_NONE)
+		add(builder, "burst",
+		    value_array(arena_memdup(builder->arena, items, sizeof(items)),
+			ARRAY_LEN(items)));
+}
+
+static void
+burst_read(struct value list, struct burst *b)
+{
+	if (list.tag != VALUE_ARRAY || list.len < 4 ||
+	    number(&list.items[0], BURST_ENDED) == BURST_NONE)
+		return;
+	b->phase = (enum burst_phase)number(&list.items[0], BURST_ENDED);
+	b->since_ns = number(&list.items[1], INT64_MAX);
+	b->from = (uint32_t)number(&list.items[2], SCALE_REPLICAS_MAX);
+	b->end_rate = (uint32_t)number(&list.items[3], UINT32_MAX);
+}
+
 /* Encodes one number per built-in measure, unless all are 0. */
 static void
 add_reported(struct builder *builder, const struct scale_memory *m)
@@ -288,6 +313,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	/* Keys are added in sorted order, which makes the final sort cheap. */
 	add_u64(&builder, "abandoned", m->n_abandoned);
 	add_u64(&builder, "activation", m->activation);
+	add_burst(&builder, &m->burst);
 	add_u64(&builder, "capped", m->is_capped);
 	if (m->cause[0] != '\0')
 		add(&builder, "cause", value_string_c(arena_strdup(arena, m->cause)));
@@ -342,6 +368,7 @@ lists_read(struct value map, struct scale_memory *m)
 			(uint32_t)row[2] };
 	m->n_ups = events_read(get_list(map, "ups"), m->ups);
 	m->n_downs = events_read(get_list(map, "downs"), m->downs);
+	burst_read(get_list(map, "burst"), &m->burst);
 }
 
 /* Rejects the state of a newer version. */

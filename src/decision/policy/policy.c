@@ -394,16 +394,21 @@ void
 object_scale_settings(struct object *object, struct scale_settings *ret)
 {
 	const struct setting_layer *layers[SETTING_LAYERS];
+	int64_t default_s;
 	size_t i;
 
 	scale_settings_init(ret);
 	/* The forecast has its own headroom, and each scale-in is checked. */
-	if (object_is_self_tuning(object))
-		ret->scale_down_stabilization_s = FORECAST_STABILIZATION_S;
+	default_s = object_is_self_tuning(object) ? FORECAST_STABILIZATION_S :
+						    ret->scale_down_stabilization_s;
+	ret->scale_down_stabilization_s = -1;
 	layers_get(object, ROW_TARGET, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
 		scale_settings_apply(ret, layers[i]);
 	scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
+	ret->has_stated_stabilization = ret->scale_down_stabilization_s >= 0;
+	if (!ret->has_stated_stabilization)
+		ret->scale_down_stabilization_s = default_s;
 }
 
 /* Returns the circuit's strategy, and records the reason for it. */

@@ -27,6 +27,7 @@ static const struct metric_field {
 	{ { "window", "short", "metrics" }, true },
 	{ { "window" }, false },
 	{ { "forecast" }, false },
+	{ { "arrivals" }, false },
 	{ { "capacity" }, false },
 };
 

@@ -168,17 +168,6 @@ collect_facts(const struct guard_ctx *g, struct trial_input *ret)
 
 /* The guards */
 
-/* Keeps the stabilization window from delaying an undo. */
-static void
-lower_recommendations(struct scale_memory *m, uint32_t most)
-{
-	m->last = MIN(m->last, most);
-	for (unsigned i = 0; i < m->n_slots; i++) {
-		m->slots[i].low = MIN(m->slots[i].low, most);
-		m->slots[i].high = MIN(m->slots[i].high, most);
-	}
-}
-
 /* A step that a new ceiling interrupts cannot show whether it would have helped. One that has
  * failed under a ceiling says nothing about the larger step that is possible without it. */
 static bool
@@ -234,6 +223,8 @@ guard_untried_load(struct guard_ctx *g)
 	const struct scale_input *in = g->input;
 	uint32_t least = MIN(in->capacity.min_replicas, in->desired);
 
+	/* The size before a burst has served the present load. */
+	least = MIN(least, burst_kept_replicas(&g->memory->burst));
 	if (g->n >= least || in->settings->scale_in_check == 0 || in->observe ||
 	    g->memory->trial.phase == TRIAL_UNDOING)
 		return;

@@ -24,6 +24,7 @@
 #pragma once
 
 #include "decision/evidence.h"
+#include "decision/scaling/burst.h"
 #include "decision/scaling/trial.h"
 #include "decision/settings/settings.h"
 #include "metrics/window/window.h"
@@ -97,6 +98,7 @@ struct scale_input {
 	uint32_t requested, existing; /* As the actuator reported them. */
 	bool woken; /* A request has arrived that the metrics do not show yet. */
 	bool is_surge; /* The metrics are those of two seconds between ticks. */
+	struct burst_rates arrivals;
 	bool has_metric_source; /* The spec names a source of metrics. */
 	bool lacks_inverse_metric; /* Not even cpu_avg is inverse to the size. */
 	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
@@ -216,6 +218,7 @@ struct scale_memory {
 	struct scale_event readied[SCALE_SLOTS_MAX];
 	unsigned n_readied;
 	struct trial trial;
+	struct burst burst;
 	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
 	int64_t idle_ns; /* With scale_to_zero_delay, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */

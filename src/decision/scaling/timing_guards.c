@@ -36,13 +36,39 @@ slots_drop(struct scale_memory *m, int64_t until_ns)
 	m->n_slots = n;
 }
 
+void
+lower_recommendations(struct scale_memory *m, uint32_t most)
+{
+	m->last = MIN(m->last, most);
+	for (unsigned i = 0; i < m->n_slots; i++) {
+		m->slots[i].low = MIN(m->slots[i].low, most);
+		m->slots[i].high = MIN(m->slots[i].high, most);
+	}
+}
+
+/* Follows a surge of calls, and returns the length of the window for a scale-in. */
+static int64_t
+track_burst(const struct scale_input *in, struct scale_memory *m)
+{
+	const struct scale_settings *s = in->settings;
+
+	/* A window that the user has stated also applies to the replicas of a burst. */
+	burst_advance(&m->burst, &in->arrivals, s->has_stated_stabilization ? 0 : in->desired,
+	    in->tick_ns);
+	lower_recommendations(m, burst_kept_replicas(&m->burst));
+	/* The metrics of a tick do not show all of a surge yet, and would undo its order. */
+	if (m->burst.phase == BURST_HIGH)
+		return S_TO_NS(MAX(s->scale_down_stabilization_s, s->window_s));
+	return S_TO_NS(s->scale_down_stabilization_s);
+}
+
 /* A floor counts as a recommendation, so its end is an ordinary scale-in. */
 void
 guard_stabilization(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t up_ns = S_TO_NS(in->settings->scale_up_stabilization_s);
-	int64_t down_ns = S_TO_NS(in->settings->scale_down_stabilization_s);
+	int64_t down_ns = track_burst(in, g->memory);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t floor = limits_stated_floor(in), recommended = MAX(g->n, floor);
 	uint32_t low = g->n, high = g->n, before = g->n;

@@ -34,6 +34,7 @@ struct scale_settings {
 #define TARGET(field, name, level, initial, type, help) int64_t field;
 #define TARGET_LIST(field, name, level, help) struct setting_##field field;
 #include "decision/settings/settings.def"
+	bool has_stated_stabilization; /* A bundle or the spec sets scale_down.stabilization. */
 };
 struct breaker_settings {
 	enum row_strategy strategy; /* The one in effect, also if the spec names none. */

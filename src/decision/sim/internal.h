@@ -92,6 +92,8 @@ struct worker_second {
 	double load, capacity; /* Calls per second. */
 	double cpu; /* Mean utilization of the ready replicas; negative if it is not reported. */
 	double wait_s; /* For a call that joins the queue now. */
+	double queued; /* The calls in that queue. */
+	double service_s; /* The mean time of a call without its wait. */
 	double no_metrics, scrape_delay_s; /* As in the scenario's events. */
 	unsigned replicas, ready;
 	const struct measured_calls *measured; /* Valid until the next step. */

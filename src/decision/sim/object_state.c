@@ -1,4 +1,5 @@
 /* A simulated target or circuit: its driver, its agents and the schedule of its ticks. */
+#include "decision/policy/internal.h"
 #include "decision/sim/internal.h"
 
 static struct value
@@ -101,6 +102,9 @@ sim_object_event(struct sim_object *sim_object, int64_t at_ms,
 	tick.is_event = true;
 	tick.learn = false;
 	tick.queried = VALUE_UNDEF;
+	if (observed != NULL && value_defined(sim_object->sim->queried))
+		tick.queried = OBJECT(sim_object->tick_arena,
+		    { sim_object->key, sim_object->sim->queried });
 	if (observed != NULL && value_defined(sim_object->sim->circuit))
 		pipeline_tick_circuits(&tick, sim_object->tick_arena,
 		    value_array(&sim_object->sim->circuit, 1));

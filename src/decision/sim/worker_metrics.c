@@ -82,6 +82,28 @@ report_calls(struct reporter *reporter, const struct measured_calls *calls, uint
 	    to.now_s));
 }
 
+/* Reports a scrape of the proxy, and the time of `n_served` calls from its log. */
+static void
+report_arrivals(struct reporter *reporter, const struct sim_scenario *s,
+    const struct worker_second *second, uint64_t n_served)
+{
+	struct report_series to = reporter_series(reporter, 0, 0);
+	struct arrival_counts counts = { 0 };
+
+	counts.v[ARRIVAL_COUNTERS] = counts.v[ARRIVAL_FAILURE_COUNTERS] = 1;
+	counts.v[ARRIVAL_INTERVAL_S] = 1;
+	counts.v[ARRIVAL_ARRIVED] = (uint64_t)round(second->calls + second->retries);
+	counts.v[ARRIVAL_FAILED] = (uint64_t)round(second->failed);
+	if (s->cancels != 0 && s->round_robin == 0) {
+		counts.v[ARRIVAL_QUEUES] = 1;
+		counts.v[ARRIVAL_QUEUED] = (uint64_t)round(second->queued);
+		counts.v[ARRIVAL_SERVED] = n_served;
+		counts.v[ARRIVAL_SERVICE_MS] = (uint64_t)((double)n_served * second->service_s *
+		    1000);
+	}
+	buckets_add_arrivals(to.buckets, to.key, &counts, to.now_s);
+}
+
 /* Prometheus */
 
 static void
@@ -225,6 +247,7 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 {
 	bool is_lost = second->no_metrics == 1;
 	bool has_agent = reporter != NULL && m->sim->scenario->scrape_s == 0 && !is_lost;
+	uint64_t n_served = 0;
 
 	replica_set_resize(&m->discovered, second->ready, at_s,
 	    (int64_t)m->sim->scenario->discovery_s);
@@ -234,7 +257,11 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 
 		if (has_agent && n != 0)
 			report_calls(reporter, &second->measured[i], n);
+		if (has_agent && !second->measured[i].failed)
+			n_served += n;
 	}
+	if (reporter != NULL && m->sim->scenario->arrivals != 0 && !is_lost)
+		report_arrivals(reporter, m->sim->scenario, second, n_served);
 	if (has_agent) {
 		struct report_series to = reporter_series(reporter, 0, 0);
 

@@ -427,6 +427,8 @@ worker_model_step(struct worker_model *m, unsigned desired)
 	trim_queue(m);
 	m->second.cpu = cpu_utilization(m);
 	m->second.wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
+	m->second.queued = m->waiting;
+	m->second.service_s = m->conditions.hold_s + m->conditions.latency_s;
 	m->second.no_metrics = m->conditions.no_metrics;
 	m->second.scrape_delay_s = m->conditions.scrape_delay_s;
 	m->second.measured = m->measured.items;

@@ -156,6 +156,9 @@ sample_calls(const struct target_ctx *d, struct value recent, double last_rate,
 	s->latency_s = get_metric(metrics, "mean_latency_ms") / 1000;
 	if (s->latency_s <= 0 && window->latency.total != 0)
 		s->latency_s = hist_mean(&window->latency) / 1e6;
+	/* A call holds no worker while it waits at the proxy. */
+	if (d->arrivals.service_s > 0 && window->capped == NULL)
+		s->latency_s = d->arrivals.service_s;
 	/* Without any source for the time of a call, a goal is still checked, by the call rate. */
 	if (s->latency_s <= 0 && s->concurrency == 0 && s->range_s != 0 &&
 	    !value_defined(wire_get(d->object.queries, "mean_latency_ms")))
@@ -184,6 +187,9 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.existing = existing,
 		.changed_s = in->observed_since_ns / NS_PER_S,
 		.is_rolling = d->rolling,
+		.has_arrivals = d->arrivals.source != ARRIVALS_FROM_ENDED_CALLS,
+		.has_queue = d->arrivals.has_queue,
+		.queued = d->arrivals.queued,
 		.desired = in->desired,
 		.is_capped = is_capped && !in->observe,
 		.constrained = is_capped || in->observe || in->freeze_out != NULL,
@@ -223,6 +229,7 @@ capacity_value(struct arena *arena, const struct capacity_report *c)
 	return OBJECT(arena, { "severity", optional_number(arena, c->severity) },
 	    { "call_time_s", optional_number(arena, c->call_s) },
 	    { "delay_s", value_int(c->delay_s) }, { "goodput", metric_round(arena, c->goodput) },
+	    { "has_free_workers", c->has_free_workers ? value_bool(true) : VALUE_UNDEF },
 	    { "measured_limit", optional_number(arena, c->measured_limit) },
 	    { "min_replicas", optional_number(arena, c->min_replicas) },
 	    { "proven", optional_number(arena, c->proven) },

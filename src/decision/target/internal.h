@@ -64,6 +64,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	bool has_query_error;
 	bool is_idle; /* No call has completed recently. */
 	bool has_sparse_latencies; /* Agents report them only every few seconds, as from scrapes. */
+	struct window_arrivals arrivals;
+	bool has_gauge_surge; /* The windows have a gauge at its level of the last two seconds. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
 	VEC(struct target_sample) samples;
@@ -104,6 +106,19 @@ struct observe_sample target_observe_sample(struct target_ctx *target,
 bool target_signal(void *ctx, size_t i, struct str *ret_name);
 /* Returns `input` with the target's first `n` signals at zero in both windows. */
 struct value target_zero_signals(struct target_ctx *target, struct value input, size_t n);
+
+/* Surges (surge.c) */
+
+/* Prepares the windows and the guards' input for an event. Returns false if there is no surge, or
+ * if the target must wait for its tick. */
+bool target_apply_surge(struct target_ctx *target);
+/* Returns `input` with input.arrivals, where that applies. A `rate` of 0 is left out. */
+struct value target_with_arrivals(const struct target_ctx *target, struct value input, double rate);
+/* Forgets a rise of the arrivals unless it raises the need. Call it after target_find_need(). */
+void target_confirm_surge(struct target_ctx *target);
+/* Returns true if a surge has added replicas to a size that Regent controls. */
+bool target_surge_scales_out(const struct target_ctx *target,
+    const struct scale_decision *decision);
 
 /* Rules as limits (rule_limits.c) */
 

@@ -496,6 +496,7 @@ target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *o
 	    tick_metric_key(arena, object->key, object->service), object_tick_s(object),
 	    &s.freshness);
 	d->has_sparse_latencies = d->windows->long_window.latency.total != 0 &&
+	    !d->arrivals.are_scrapes_prompt &&
 	    (s.freshness.measures[MEASURE_LATENCY].sources & periodic_sources) != 0;
 	/* The metrics of a backtest describe the recorded size, not the simulated one. */
 	if (observed->measured != 0)

@@ -120,76 +120,8 @@ windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 	add_query_evidence(d);
 	evidence->p99_overflows = long_window->p99_overflows;
 	rates_read(d, key);
-}
-
-/* Surges. Between two ticks, the policy and the guards see the metrics that surged at their
- * level of the last two seconds. */
-
-/* A burst looks like a surge, and is undone after the default stabilization of five minutes. With
- * this pause after each scale-in, repeated bursts hold extra replicas a seventh of the time. */
-enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
-
-/* Returns true unless the target's owner has asked for slower or exact steps. The following
- * ticks do not see all of the surge yet, so stabilization must keep the count for a window. */
-static bool
-allows_surge(const struct target_ctx *d)
-{
-	const struct row_target *target = d->object.target;
-	const struct scale_settings *s = &d->settings;
-
-	return target->spec.mode != ROW_OBSERVE && !target->spec.group.known &&
-	    d->object.queries.len == 0 && !target->override.known && !target->stop.known &&
-	    row_size_is_usable(row_target_size(target)) && s->emulate == SCALE_EMULATE_OFF &&
-	    (s->windows == SCALE_WINDOWS_BOTH || s->windows == SCALE_WINDOWS_PANIC) &&
-	    s->scale_up_stabilization_s == 0 && s->scale_down_stabilization_s >= s->window_s &&
-	    (d->memory->direction >= 0 ||
-		d->object.tick->tick_ns - d->memory->scaled_ns >=
-		    PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
-}
-
-/* Returns true if the window has one of the surge's metrics. */
-static bool
-raise_to_surge(struct window_stats *stats, const struct window_surge *surge)
-{
-	double rate = window_request_rate(stats, false);
-	bool raised = rate >= 0 && surge->request_rate > rate;
-
-	if (raised)
-		stats->gap_calls += (surge->request_rate - rate) * window_rate_seconds(stats);
-	for (size_t i = 0; i < stats->n_gauges; i++)
-		for (const struct metric_gauge *gauge = surge->gauges;
-		     gauge < surge->gauges + surge->n_gauges; gauge++)
-			if (str_eq_c(gauge->name, stats->gauges[i].name)) {
-				stats->gauges[i].value = stats->gauges[i].filled = gauge->value;
-				raised = true;
-			}
-	return raised;
-}
-
-/* Raises the metrics in both windows to the level of a surge. Returns false if there is none, or
- * if the target must wait for its tick. */
-static bool
-apply_surge(struct target_ctx *d)
-{
-	const struct object *object = &d->object;
-	struct window_surge surge;
-
-	if (!allows_surge(d) ||
-	    !window_store_surge(object->tick->windows,
-		tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
-		&surge))
-		return false;
-	IGNORE_RESULT(raise_to_surge(&d->windows->short_window, &surge));
-	d->in.is_surge = raise_to_surge(&d->windows->long_window, &surge);
-	return d->in.is_surge;
-}
-
-/* Returns true if the decision on a surge adds replicas to a size that Regent controls. */
-static bool
-surge_scales_out(const struct target_ctx *d, const struct scale_decision *decision)
-{
-	return !d->adopted && !d->in.observe && d->takeover == d->before.takeover &&
-	    decision->raw > d->in.desired && decision->desired > d->in.desired;
+	d->arrivals = window_store_arrivals(tick->windows, key, object_tick_s(object));
+	d->in.arrivals.peak = d->arrivals.peak_rate;
 }
 
 /* Callbacks of the guards */
@@ -446,6 +378,8 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	in->signal = target_signal;
 	d->rules = object_evaluate_rules(object, ~0u, d->input);
 	in->proposal = target_find_need(d);
+	if (in->proposal.outcome == POLICY_DEFINED)
+		target_confirm_surge(d);
 	/* The default stabilization depends on the source of the need. */
 	if (object->has_own_need)
 		object_scale_settings(object, &d->settings);
@@ -533,6 +467,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_read_samples(d, observed);
 	d->input = input_target(object, d->windows, d->queried, d->memory, in);
 	d->input = target_with_hpa_replicas(d, d->input, false);
+	d->input = target_with_arrivals(d, d->input, d->in.arrivals.surge);
 	target_add_metric_status(d, observed);
 	rescale_input(d, observed->measured);
 	target_add_forecast(d, observed->forecaster);
@@ -638,7 +573,7 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 	bool same = value_eq(status, d->object.status) && !value_defined(d->baseline);
 
 	*ret_memory_only = awaits_first_report(d) || (d->in.woken && decision->desired == 0) ||
-	    (d->in.is_surge && !surge_scales_out(d, decision));
+	    (d->in.is_surge && !target_surge_scales_out(d, decision));
 	if (*ret_memory_only)
 		return VALUE_UNDEF;
 	*ret_memory_only = !size_changed(d, decision) && object->override_ended == NULL &&
@@ -753,7 +688,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	}
 	memcpy(&previous, &memory, sizeof(previous));
 	windows_read(&d, observed);
-	if (tick->is_event && !apply_surge(&d)) {
+	if (tick->is_event && !target_apply_surge(&d)) {
 		object_fini(&d.object);
 		return;
 	}

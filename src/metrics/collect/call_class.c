@@ -64,7 +64,7 @@ call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
 	dialect = get_dialect(rules->arena, rule, sample->name);
 	calls.kind = dialect_classify(dialect, labels);
 	calls.is_failure = dialect_is_failure(dialect, labels) &&
-	    !has_error_rule(rules, rule->object, to);
+	    (rule->signal == MAPPING_SIGNAL_ARRIVALS || !has_error_rule(rules, rule->object, to));
 	calls.may_be_work = rule->object == ROW_TARGET && !dialect->has_stated_streams &&
 	    !dialect_is_socket(labels);
 	calls.is_answer = rule->object == ROW_CIRCUIT &&
@@ -101,6 +101,7 @@ call_class_apply(struct call_class calls, struct metric_update *update)
 		/* A health check shows that the exporter would count a call if there were one. */
 		update->counts_calls &= calls.kind == SERIES_HEALTH_CHECK;
 		update->sums = (struct metric_sums){ 0 };
+		update->arrivals = (struct arrival_counts){ 0 };
 		update_remove_durations(update);
 		break;
 	case SERIES_STREAM:
@@ -113,6 +114,8 @@ call_class_apply(struct call_class calls, struct metric_update *update)
 	}
 	if (calls.is_failure)
 		update->sums.errors = update->sums.requests;
+	else
+		update->arrivals.v[ARRIVAL_FAILED] = 0;
 	if (calls.is_answer)
 		update->sums.answered = update->sums.errors;
 }

@@ -33,6 +33,7 @@ struct metric_update {
 	enum row_object object;
 	struct str name; /* The key, or a suffix of it. */
 	struct metric_sums sums; /* Counter increments and gauges. */
+	struct arrival_counts arrivals;
 	bool counts_calls; /* `sums` counts the completed calls, even if it is 0. */
 	bool is_sampled; /* The counts come from counters, and arrive every second. */
 	unsigned lost_s, overflow_index; /* As in struct metric_bucket. */

@@ -141,6 +141,8 @@ open_statsd(struct collector_set *sources, struct value v, bool insecure, struct
 		e = err_set(diag, ERR_INVAL, "statsd: \"address\" or \"socket\" is required");
 	if (e == OK)
 		e = mapping_rules_parse(sources->arena, parsed.rules, 1e3, &sources->rules, diag);
+	if (e == OK)
+		e = mapping_rules_refuse_arrivals(&sources->rules, diag);
 	for (size_t i = 0; e == OK && i < sources->rules.n; i++)
 		if (value_defined(wire_get(sources->rules.items[i].dialect, "counter")))
 			e = err_set(diag, ERR_INVAL,

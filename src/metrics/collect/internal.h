@@ -47,6 +47,9 @@ void counts_scale(struct metric_sums *sums, double factor);
 void counts_move(struct metric_sums *to, struct metric_sums *from);
 /* Queues the next second of the match's playout buffer, if it has one. */
 void smoother_play(struct smoother *smoother, struct mapping_match *match);
+/* Emits the arrivals that were queued since the last call, without waiting for the next second.
+ * They are then repeated like a gauge. */
+void smoother_end_scrape(struct smoother *smoother);
 /* Emits this second's share of the queued updates. Call it every second. */
 void smoother_poll(struct smoother *smoother);
 struct scrape_endpoint {

@@ -43,6 +43,9 @@ struct mapping_rule {
 	bool has_scale; /* `unit` or `scale` is set, and overrides declared units. */
 	double slow_us; /* Slow-call threshold; 0 if none. */
 	bool counter; /* The gauge is a counter's rate. */
+	/* What the signal `arrivals` reads: ARRIVAL_ARRIVED, or in an added rule, ARRIVAL_FAILED or
+	 * ARRIVAL_QUEUED. */
+	enum arrival_count arrival_count;
 	double remainder; /* Fractional count carried over. */
 	struct value dialect; /* As stated; may be undefined. */
 	VEC(struct dialect) dialects; /* A cache, with one for each exporter that has matched. */
@@ -64,6 +67,14 @@ MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list, 
 
 /* Appends a `requests` rule for each `calls` rule whose histogram has its statuses in a counter. */
 void mapping_rules_add_counters(struct mapping_rules *rules);
+
+/* Appends the rules for the arrivals, failures and queue of each proxy in dialects.def whose calls
+ * or arrivals a target's rule reads. Only scrapes are timely enough for those. */
+void mapping_rules_add_arrivals(struct mapping_rules *rules);
+
+/* Returns ERR_INVAL if a rule has the signal `arrivals`. Call it for every source but a scrape. */
+MUST_CHECK enum err mapping_rules_refuse_arrivals(const struct mapping_rules *rules,
+    struct diag *diag);
 
 /* Returns true if the dialect of a series affects what the rule counts. */
 bool mapping_rule_has_dialect(const struct mapping_rule *rule);

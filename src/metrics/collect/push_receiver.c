@@ -674,6 +674,8 @@ push_open(struct arena *arena, struct value config, const struct collector_sink 
 	push_config_read(config, &parsed);
 	if (e == OK)
 		e = mapping_rules_parse(arena, parsed.rules, 1e6, &rules, diag);
+	if (e == OK)
+		e = mapping_rules_refuse_arrivals(&rules, diag);
 	if (e != OK)
 		return e;
 	mapping_rules_add_counters(&rules);

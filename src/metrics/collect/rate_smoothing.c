@@ -9,6 +9,8 @@
 
 /* Targets and circuits per collector. One namespace's share is about 1,000. */
 enum { STREAMS_MAX = 1400 };
+/* The default short window of 10 s holds at least two scrapes of this interval. */
+enum { PROMPT_INTERVAL_MAX_S = 5 };
 
 static const size_t counters[] = {
 	offsetof(struct metric_sums, requests),
@@ -36,6 +38,10 @@ struct stream { /* Pending data for one target or circuit. */
 	size_t n_gauges;
 	unsigned gauges_left; /* Seconds until the gauges expire. */
 	bool emitted;
+	bool is_prompt; /* The calls come from a scrape of at most PROMPT_INTERVAL_MAX_S. */
+	/* The arrivals of the scrape that is being read, and those of the last complete one. */
+	struct arrival_counts next_arrivals, arrivals;
+	unsigned arrivals_left; /* Seconds until the latter expire. */
 };
 
 struct smoother {
@@ -127,6 +133,16 @@ gauges_add(struct stream *stream, const struct metric_update *update, unsigned s
 	}
 }
 
+/* Sums the series of one scrape. */
+static void
+arrivals_add(struct arrival_counts *to, const struct arrival_counts *counts, unsigned seconds)
+{
+	for (size_t i = 0; i < ARRIVAL__SCRAPED; i++)
+		to->v[i] += counts->v[i];
+	if (counts->v[ARRIVAL_COUNTERS] != 0)
+		to->v[ARRIVAL_INTERVAL_S] = seconds;
+}
+
 bool
 smoother_put(struct smoother *smoother, const struct metric_update *update, unsigned seconds)
 {
@@ -137,8 +153,10 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 	if (stream == NULL)
 		return false;
 	stream->left = MAX(stream->left, seconds);
-	if (update->counts_calls)
+	if (update->counts_calls) {
 		stream->calls_left = stream->left;
+		stream->is_prompt = smoother->endpoint != NULL && seconds <= PROMPT_INTERVAL_MAX_S;
+	}
 	if (update->lost_s != 0 && (stream->lost_s == 0 || update->lost_s < stream->lost_s))
 		stream->lost_s = update->lost_s;
 	counts_move(&stream->sums, &sums);
@@ -151,6 +169,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 	stream->has_ready |= update->has_ready;
 	stream->ready += update->ready;
 	gauges_add(stream, update, seconds);
+	arrivals_add(&stream->next_arrivals, &update->arrivals, seconds);
 	if (update->n_latency + update->neutral != 0) {
 		struct metric_update now = *update;
 
@@ -266,6 +285,12 @@ stream_share(struct stream *stream, struct metric_update *update)
 		*counter_at(&update->sums, i) = n;
 		*rest -= n;
 	}
+	if (stream->arrivals_left != 0) {
+		update->arrivals = stream->arrivals;
+		stream->arrivals_left--;
+	}
+	if (stream->is_prompt)
+		update->arrivals.v[ARRIVAL_PROMPT] = update->sums.requests;
 	stream->sums.cpu_n = stream->sums.memory_n = 0;
 	stream->sums.cpu_sum = stream->sums.memory_sum = 0;
 	stream->has_replicas = stream->has_ready = false;
@@ -281,6 +306,37 @@ stream_free(struct stream *stream)
 	mem_free(stream);
 }
 
+static struct metric_update
+empty_update(const struct smoother *smoother, struct stream *stream)
+{
+	return (struct metric_update){
+		.object = stream_object(stream),
+		.name = str_from(stream->id + 2, stream->id_len - 2),
+		.endpoint = stream_endpoint(smoother, stream),
+		.source = smoother->owner->source,
+	};
+}
+
+void
+smoother_end_scrape(struct smoother *smoother)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&smoother->streams, &i)) != NULL;) {
+		struct stream *stream = e->data;
+		struct metric_update update;
+
+		stream->arrivals = stream->next_arrivals;
+		stream->arrivals_left = (unsigned)stream->arrivals.v[ARRIVAL_INTERVAL_S];
+		stream->next_arrivals = (struct arrival_counts){ 0 };
+		if (stream->arrivals_left == 0)
+			continue;
+		update = empty_update(smoother, stream);
+		update.arrivals = stream->arrivals;
+		IGNORE_RESULT(!smoother->owner->update(smoother->owner->arg, &update));
+	}
+}
+
 void
 smoother_poll(struct smoother *smoother)
 {
@@ -289,12 +345,7 @@ smoother_poll(struct smoother *smoother)
 
 	while ((e = map_next(&smoother->streams, &i)) != NULL) {
 		struct stream *stream = e->data;
-		struct metric_update update = {
-			.object = stream_object(stream),
-			.name = str_from(stream->id + 2, stream->id_len - 2),
-			.endpoint = stream_endpoint(smoother, stream),
-			.source = smoother->owner->source,
-		};
+		struct metric_update update = empty_update(smoother, stream);
 
 		if (stream->left != 0) {
 			stream_share(stream, &update);

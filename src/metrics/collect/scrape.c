@@ -302,8 +302,12 @@ get_counter(struct scrape *scrape, const struct exposition_sample *s)
 	counter = counter_new(scrape, s);
 	counter->round = scrape->round - 1;
 	counter->has_baseline = starts_at_zero(scrape, s->series, s->value, s->time_ms);
-	for (size_t i = 0; i < counter->n_matches; i++)
-		counter->has_baseline &= counter->matches[i].rule->kind == METRIC_KIND_COUNT;
+	for (size_t i = 0; i < counter->n_matches; i++) {
+		const struct mapping_rule *rule = counter->matches[i].rule;
+
+		counter->has_baseline &= rule->kind == METRIC_KIND_COUNT ||
+		    rule->signal == MAPPING_SIGNAL_ARRIVALS;
+	}
 	IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key, s->series.len), counter));
 	return counter;
 }
@@ -608,6 +612,7 @@ ingest_text(struct scrape *scrape, struct str text)
 	if (scrape->endpoint.started != scrape->id_started)
 		scrape_update_id(scrape);
 	histograms_end(scrape);
+	smoother_end_scrape(scrape->smoother);
 	if (scrape->round > SCRAPE_EXPIRE_ROUNDS)
 		scrape_expire(scrape, scrape->round - SCRAPE_EXPIRE_ROUNDS,
 		    scrape_has_room(scrape));
@@ -753,6 +758,7 @@ scrape_parse(struct arena *arena, struct value v, bool insecure, struct scrape *
 	if (e != OK)
 		return e;
 	mapping_rules_add_counters(&scrape->endpoint.rules);
+	mapping_rules_add_arrivals(&scrape->endpoint.rules);
 	scrape->endpoint.list = parsed.rules;
 	scrape->endpoint.url = arena_strndup(arena, parsed.url.p, parsed.url.len);
 	scrape->name = arena_strdup(arena, scrape->endpoint.url);

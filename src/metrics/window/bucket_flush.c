@@ -141,6 +141,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 		.endpoint = endpoint,
 		.start_s = slot->start_s,
 		.sums = slot->sums,
+		.arrivals = slot->arrivals,
 		.processes = slot->processes,
 		.probe_generation = slot->generation,
 		.probes_ok = slot->probes_ok,

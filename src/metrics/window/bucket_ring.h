@@ -10,6 +10,7 @@ struct bucket {
 	bool used;
 	int64_t start_s;
 	struct metric_sums sums;
+	struct arrival_counts arrivals;
 	struct hist *latency; /* It is large, so it is allocated on first use. */
 	uint64_t generation, probes_ok, probes_failed;
 	struct metric_processes processes;
@@ -43,6 +44,8 @@ struct series {
 	double usual_calls; /* Per second, as a moving average outside of stalls. */
 	struct metric_sums backlog; /* Counts of the last stall that are not reported yet. */
 	int64_t filled_s; /* The end of the last stall whose seconds got their backlog. */
+	uint64_t in_flight; /* The calls in flight, as reported in the second `in_flight_s`. */
+	int64_t in_flight_s;
 	struct bucket slots[2];
 };
 

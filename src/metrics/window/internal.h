@@ -174,12 +174,20 @@ struct watched_gauge { /* A watched custom gauge. */
 	enum metric_merge merge;
 };
 
+/* An agent's calls in its newest seconds with calls, indexed by second % LATEST_SECONDS. */
+enum { LATEST_SECONDS = 4 };
+struct latest_calls {
+	int64_t last_s; /* 0 means never. */
+	uint32_t n[LATEST_SECONDS];
+};
+
 /* One agent's partition of a series. */
 struct part {
 	struct agent *agent;
 	struct presence presence;
 	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
 	struct prefix seconds; /* Of struct shares; circuits only. */
+	struct latest_calls latest; /* Targets only. */
 	struct prefix intervals;
 	int64_t flows_from_s, flows_to_s; /* Range with flows; 0 if none. */
 	struct probe_slot *probes; /* RING_SECONDS entries, or NULL. */
@@ -231,6 +239,7 @@ struct series {
 	int64_t last_s;
 	struct agent *creator; /* The creator, while the key is unwatched. */
 	struct prefix seconds, intervals; /* Of struct sums. */
+	struct prefix arrivals; /* Of struct arrival_counts, per second. */
 	struct interval_latency *latency; /* One entry per interval. */
 	struct flow_slot *flows; /* RING_SECONDS entries, or NULL. */
 	struct sample_log *samples; /* Indexed like window_freshness, or NULL. */
@@ -547,6 +556,26 @@ unsigned window_store_covered_s(const struct window_store *store, unsigned windo
 bool window_is_covered(const struct window_store *store, unsigned window_s, int64_t at_s);
 /* Marks the first `n` seconds of an interval as covered. */
 void window_store_cover_interval(struct window_store *store, int64_t step, unsigned n);
+
+/* -- Arriving calls (arrivals.c) -- */
+
+/* These last seconds are not part of a surge's baseline: the two that are tested, the one in
+ * which the rise began, and one for a late report. */
+enum { SURGE_RECENT_S = 4 };
+
+/* Stores the arrivals of a target's bucket at the second `at`. `part` may be NULL. */
+void arrivals_put(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at);
+
+/* Returns true if arrivals_find_surge() might find one. It takes constant time. */
+bool arrivals_may_surge(const struct series *series, int64_t at_s);
+
+/* Sets the two rates of `ret` if the arrivals have risen in the two seconds before `at_s`. */
+void arrivals_find_surge(const struct series *series, int64_t at_s, struct window_surge *ret);
+
+/* Computes the result of window_store_arrivals(). */
+struct window_arrivals window_arrivals(const struct window_store *store, struct str key,
+    int64_t at_s);
 
 /* -- Events (surge.c) -- */
 

@@ -16,6 +16,8 @@
 enum {
 	PAUSE_INITIAL_S = 5,
 	PAUSE_MAX_S = 40,
+	/* Middleware reports every second. The growth over a longer pause is not that of a second. */
+	IN_FLIGHT_PAUSE_MAX_S = 2,
 };
 
 struct buckets *
@@ -356,6 +358,11 @@ buckets_add_outcome(struct buckets *set, struct str key, const struct outcome *o
 	if (outcome->duration_ms >= 0)
 		hist_add(bucket_latency(slot), hist_index(outcome->duration_ms * 1000),
 		    outcome->count);
+	if (outcome->has_queue_time && !outcome->error) {
+		slot->arrivals.v[ARRIVAL_SERVED] += outcome->count;
+		slot->arrivals.v[ARRIVAL_SERVICE_MS] += outcome->count *
+		    (uint64_t)(outcome->duration_ms - outcome->queue_ms);
+	}
 	return true;
 }
 
@@ -415,8 +422,11 @@ buckets_set_gauges(struct buckets *set, struct str key, const struct metric_gaug
 	struct bucket *slot = get_bucket(set, key, now_s);
 	bool stored = slot != NULL;
 
-	for (size_t i = 0; slot != NULL && i < n; i++)
+	for (size_t i = 0; slot != NULL && i < n; i++) {
 		stored &= gauge_put(slot, &gauges[i]);
+		if (str_eq_c(gauges[i].name, METRIC_IN_FLIGHT) && gauges[i].value >= 0)
+			buckets_set_in_flight(set, key, gauges[i].value, now_s);
+	}
 	return stored;
 }
 
@@ -466,6 +476,41 @@ buckets_add_sums(struct buckets *set, struct str key, const struct metric_sums *
 	for (i = 0; i < n_latency; i++)
 		hist_add(bucket_latency(slot), latency[i].index, latency[i].count);
 	return true;
+}
+
+/* -- Arrivals --------------------------------------------------------------- */
+
+void
+buckets_add_arrivals(struct buckets *set, struct str key, const struct arrival_counts *counts,
+    int64_t now_s)
+{
+	struct bucket *slot = get_bucket(set, key, now_s);
+
+	for (size_t i = 0; slot != NULL && i < ARRIVAL__COUNT; i++)
+		if (i >= ARRIVAL__SCRAPED)
+			slot->arrivals.v[i] += counts->v[i];
+		else if (counts->v[ARRIVAL_COUNTERS] != 0)
+			slot->arrivals.v[i] = counts->v[i];
+}
+
+void
+buckets_set_in_flight(struct buckets *set, struct str key, double calls, int64_t now_s)
+{
+	struct series *series = get_series(set, key, now_s);
+	struct bucket *slot = measured_bucket(series, now_s);
+	uint64_t n = (uint64_t)round(MIN(calls, METRIC_GAUGE_MAX));
+
+	if (slot == NULL)
+		return;
+	if (now_s - series->in_flight_s <= IN_FLIGHT_PAUSE_MAX_S) {
+		slot->arrivals.v[ARRIVAL_GAUGES] = 1;
+		if (n > series->in_flight)
+			slot->arrivals.v[ARRIVAL_GAINED] += n - series->in_flight;
+		else
+			slot->arrivals.v[ARRIVAL_LOST] += series->in_flight - n;
+	}
+	series->in_flight = n;
+	series->in_flight_s = now_s;
 }
 
 /* -- Quality of the counts -------------------------------------------------- */

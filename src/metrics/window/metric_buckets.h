@@ -37,6 +37,8 @@ struct outcome {
 	bool error, slow, rejected, health;
 	bool neutral; /* The call was abandoned or never made, and is not counted. */
 	double duration_ms; /* Negative if unknown. */
+	bool has_queue_time; /* A target's proxy has reported `queue_ms`. */
+	double queue_ms; /* The part of the duration for which the call waited at that proxy. */
 	uint32_t count; /* Number of calls. */
 	bool retry; /* The attempt was not the first of its request. */
 	bool overload; /* The service asked for less load, as with 429. Implies `error`. */
@@ -106,6 +108,12 @@ void buckets_set_collector_generation(struct buckets *set, struct str key, uint6
  * buckets_add_outcome(). */
 bool buckets_add_sums(struct buckets *set, struct str key, const struct metric_sums *sums,
     const struct hist_pair *latency, size_t n_latency, int64_t now_s);
+/* Adds a collector's counts of a target's arrivals. Of a proxy's scrapes, the last one in a second
+ * wins. */
+void buckets_add_arrivals(struct buckets *set, struct str key, const struct arrival_counts *counts,
+    int64_t now_s);
+/* Records the calls of a target that have begun and not ended. Their growth counts as arrivals. */
+void buckets_set_in_flight(struct buckets *set, struct str key, double calls, int64_t now_s);
 /* Records that a collector counted a target's calls in this second, even if there
  * were none. A sampling collector does so every second; for others, the usual pause
  * is learned. Once the counts are overdue, the buckets report a lost source. */

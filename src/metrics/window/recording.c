@@ -26,6 +26,7 @@ enum query_type {
 	QUERY_FRESHNESS,
 	QUERY_SURGE,
 	QUERY_PROCESSES,
+	QUERY_ARRIVALS,
 	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
 };
 
@@ -401,7 +402,8 @@ window_store_surge(const struct window_store *store, struct str key, int64_t now
 	if (store->recording != NULL) {
 		struct codec t = entry_begin(store, QUERY_SURGE, key, 0, now_s);
 
-		codec_double(&t, &ret->request_rate);
+		codec_double(&t, &ret->arrival_rate);
+		codec_double(&t, &ret->usual_rate);
 		ret->n_gauges = codec_length(&t, ret->n_gauges, METRIC_GAUGES_MAX);
 		for (size_t i = 0; i < ret->n_gauges; i++) {
 			codec_name(&t, &ret->gauges[i].name);
@@ -409,7 +411,29 @@ window_store_surge(const struct window_store *store, struct str key, int64_t now
 		}
 		entry_end(&t);
 	}
-	return ret->request_rate > 0 || ret->n_gauges != 0;
+	return ret->arrival_rate > 0 || ret->n_gauges != 0;
+}
+
+struct window_arrivals
+window_store_arrivals(const struct window_store *store, struct str key, int64_t at_s)
+{
+	struct window_arrivals arrivals = { 0 };
+	struct codec t;
+
+	if (!is_replaying(store))
+		arrivals = window_arrivals(store, key, at_s);
+	if (store->recording == NULL)
+		return arrivals;
+	/* Only the forecaster reads the other fields, and its results are recorded instead. */
+	t = entry_begin(store, QUERY_ARRIVALS, key, 0, at_s);
+	arrivals.source = (enum arrival_source)codec_length(&t, arrivals.source,
+	    ARRIVALS_FROM_COUNTER);
+	codec_bounded(&t, &arrivals.interval_s, WINDOW_MAX_S);
+	codec_double(&t, &arrivals.peak_rate);
+	arrivals.has_queue = codec_length(&t, arrivals.has_queue, 1) != 0;
+	codec_count(&t, &arrivals.queued);
+	entry_end(&t);
+	return arrivals;
 }
 
 /* -- Per-agent queries -- */

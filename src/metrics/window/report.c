@@ -170,6 +170,36 @@ parse_circuit_fields(struct value map, struct metric_bucket *bucket, struct diag
 	return e;
 }
 
+static const struct {
+	const char *name;
+	uint64_t max;
+} arrival_fields[ARRIVAL__COUNT] = {
+#define COUNT(id, field, max) { field, max },
+#include "metrics/window/arrival_counts.def"
+};
+
+/* Parses the map "arrivals". Absent counts are 0. */
+static enum err
+parse_arrivals(struct value map, struct arrival_counts *counts, struct diag *diag)
+{
+	const struct value *fields = value_object_find(map, "arrivals");
+
+	if (fields == NULL)
+		return OK;
+	if (fields->tag != VALUE_OBJECT)
+		return bad_field(diag, "arrivals", "expected a map");
+	for (size_t i = 0; i < ARRIVAL__COUNT; i++) {
+		const struct value *v = value_object_find(*fields, arrival_fields[i].name);
+
+		if (v != NULL &&
+		    (!value_to_u64(*v, &counts->v[i]) || counts->v[i] > arrival_fields[i].max))
+			return err_set(diag, ERR_INVAL,
+			    "arrivals: %s: expected a count from 0 to %llu", arrival_fields[i].name,
+			    (unsigned long long)arrival_fields[i].max);
+	}
+	return OK;
+}
+
 /* Parses the fields that qualify the measurements. Absent ones are 0. */
 static enum err
 parse_quality(struct value map, struct metric_bucket *bucket, struct diag *diag)
@@ -302,6 +332,8 @@ parse_bucket(struct arena *arena, struct value map, struct metric_bucket *bucket
 	if (e == OK)
 		e = parse_quality(map, bucket, diag);
 	if (e == OK)
+		e = parse_arrivals(map, &bucket->arrivals, diag);
+	if (e == OK)
 		e = parse_flows(arena, map, bucket, diag);
 	return e;
 }
@@ -425,6 +457,24 @@ put_sources(struct arena *arena, const struct metric_bucket *bucket, struct valu
 	return 1;
 }
 
+/* Writes the field "arrivals" and returns 1, or 0 if all counts are 0. */
+static size_t
+put_arrivals(struct arena *arena, const struct arrival_counts *counts, struct value_pair *ret)
+{
+	struct value_pair pairs[ARRIVAL__COUNT];
+	size_t n = 0;
+
+	for (size_t i = 0; i < ARRIVAL__COUNT; i++)
+		if (counts->v[i] != 0)
+			pairs[n++] = (struct value_pair){ value_string_c(arrival_fields[i].name),
+				value_int((int64_t)MIN(counts->v[i], arrival_fields[i].max)) };
+	if (n == 0)
+		return 0;
+	*ret = (struct value_pair){ value_string_c("arrivals"),
+		value_object_from(arena_memdup(arena, pairs, n * sizeof(*pairs)), n) };
+	return 1;
+}
+
 /* Writes the fields of parse_quality() that are not 0, and returns their number. */
 static size_t
 put_quality(const struct metric_bucket *bucket, struct value_pair pairs[4])
@@ -451,7 +501,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
 	struct value_pair *pairs = arena_array(arena,
-	    ARRAY_LEN(counters) + ARRAY_LEN(circuit_fields) + 14, sizeof(*pairs));
+	    ARRAY_LEN(counters) + ARRAY_LEN(circuit_fields) + 15, sizeof(*pairs));
 	size_t i, n = 0;
 
 	pairs[n++] = (struct value_pair){ value_string_c("key"), value_string(bucket->key) };
@@ -470,6 +520,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 				value_int((int64_t)count) };
 	}
 	n += put_quality(bucket, &pairs[n]);
+	n += put_arrivals(arena, &bucket->arrivals, &pairs[n]);
 	if (bucket->n_latency != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("hist"),
 			latency_value(arena, bucket) };

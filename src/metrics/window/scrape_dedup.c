@@ -55,7 +55,7 @@ has_data(const struct metric_bucket *bucket)
 	const struct metric_sums *sums = &bucket->sums;
 
 	return sums->requests + sums->rejected + sums->health + sums->cpu_n + sums->memory_n +
-	    bucket->n_latency + bucket->n_gauges !=
+	    bucket->n_latency + bucket->n_gauges + bucket->arrivals.v[ARRIVAL_COUNTERS] !=
 	    0;
 }
 

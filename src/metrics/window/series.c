@@ -191,6 +191,7 @@ series_new(struct str key)
 	prefix_init(&series->seconds, RING_SECONDS, n_sums(series));
 	prefix_init(&series->intervals, RING_INTERVALS_MIN, n_sums(series));
 	prefix_init(&series->unattributed, RING_SECONDS, 1);
+	prefix_init(&series->arrivals, RING_SECONDS, ARRIVAL__COUNT);
 	series->latency = mem_calloc(RING_INTERVALS_MIN, sizeof(*series->latency));
 	return series;
 }
@@ -245,7 +246,9 @@ series_clear_data(struct series *series)
 	prefix_init(&series->seconds, RING_SECONDS, n_sums(series));
 	prefix_init(&series->intervals, cap, n_sums(series));
 	prefix_fini(&series->unattributed);
+	prefix_fini(&series->arrivals);
 	prefix_init(&series->unattributed, RING_SECONDS, 1);
+	prefix_init(&series->arrivals, RING_SECONDS, ARRIVAL__COUNT);
 	mem_free(series->flows);
 	series->flows = NULL;
 	mem_free(series->samples);
@@ -280,6 +283,7 @@ series_free(struct series *series)
 	prefix_fini(&series->seconds);
 	prefix_fini(&series->intervals);
 	prefix_fini(&series->unattributed);
+	prefix_fini(&series->arrivals);
 	mem_free(series->gauges);
 	mem_free(series->requested_gauges);
 	mem_free(series->key);
@@ -380,6 +384,8 @@ add_counts(struct series *series, struct part *part, const struct metric_bucket 
 			    bucket->n_latency);
 	if (part != NULL)
 		gauges_put(series, part, bucket, at);
+	if (!series->is_circuit)
+		arrivals_put(series, part, bucket, at);
 	freshness_put(series, bucket, at);
 }
 

@@ -429,7 +429,7 @@ without_instance(const struct metric_bucket *bucket, struct generation_flow word
 }
 
 /* Removes the calls that do not come from the series' one source of them. Rejections
- * remain, because only callers know those. */
+ * remain, because only callers know those, and so do the arrivals at a proxy. */
 static void
 remove_foreign_calls(const struct series *series, struct str agent, struct metric_bucket *bucket)
 {
@@ -441,7 +441,10 @@ remove_foreign_calls(const struct series *series, struct str agent, struct metri
 	sums->requests = sums->errors = sums->slow = sums->retries = sums->overloads = 0;
 	bucket->n_latency = bucket->n_flows = bucket->lost_s = bucket->overflow_index = 0;
 	bucket->calls = METRIC_CALLS_UNKNOWN;
-	bucket->is_passive |= sums->cpu_n + sums->memory_n + bucket->n_gauges == 0;
+	for (size_t i = ARRIVAL__SCRAPED; i < ARRIVAL__COUNT; i++)
+		bucket->arrivals.v[i] = 0;
+	if (bucket->arrivals.v[ARRIVAL_COUNTERS] == 0)
+		bucket->is_passive |= sums->cpu_n + sums->memory_n + bucket->n_gauges == 0;
 }
 
 static enum window_add_result

@@ -1,21 +1,12 @@
-/* Change detection for a target's request rate and gauges: the last two seconds against the
- * mean and the peak of the minute before them. The peak accounts for whatever noise and bursts
- * the metric usually has. CPU is left out, because garbage collection looks like a surge.
+/* Change detection for a target's gauges: the last two seconds against the mean and the peak of
+ * the minute before them. The peak accounts for whatever noise and bursts the gauge usually has.
+ * CPU is left out, because garbage collection looks like a surge. arrivals.c examines the calls.
  *
  * Ingestion applies only a loose test in constant time, which selects the keys to examine. */
-#include <math.h>
-
 #include "metrics/window/internal.h"
 
-enum {
-	/* These last seconds are not part of the baseline: the two that are tested, the one in
-	 * which the rise began, and one for a late report. */
-	RECENT_S = 4,
-	BASELINE_MIN = 5, /* Samples, of which the highest is the peak. */
-	SPAN_S = 10, /* Calls are summed over this time to tell a deficit from noise. */
-};
+enum { BASELINE_MIN = 5 }; /* Samples, of which the highest is the peak. */
 #define SURGE_FACTOR 1.5 /* Of the mean: halfway to a doubling, and five times the tolerance. */
-#define DIP_SHARE 0.1 /* Of the calls: the tolerance, within which the load counts as steady. */
 #define HINT_FACTOR 1.25 /* Of one earlier sample, which may be above the mean. */
 
 struct baseline {
@@ -41,28 +32,6 @@ is_surge(const struct baseline *b, double level)
 	    level - b->peak > b->peak - b->mean;
 }
 
-static double
-calls_between(const struct series *series, int64_t from_s, int64_t to_s)
-{
-	return (double)series_sums(&series->seconds, from_s, to_s).v[SUM_REQUESTS];
-}
-
-static double
-successes_at(const struct series *series, int64_t s)
-{
-	struct sums sums = series_sums(&series->seconds, s, s + 1);
-
-	return MAX((double)sums.v[SUM_REQUESTS] - (double)sums.v[SUM_ERRORS], 0.0);
-}
-
-/* Returns the lower call count of the two seconds before `at_s`. Failed calls are left out,
- * because they return quickly and are retried. */
-static double
-calls_level(const struct series *series, int64_t at_s)
-{
-	return MIN(successes_at(series, at_s - 2), successes_at(series, at_s - 1));
-}
-
 /* -- Ingestion -- */
 
 void
@@ -73,20 +42,17 @@ window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg
 }
 
 static bool
-may_surge(const struct series *series, const struct part *part, const struct metric_bucket *bucket,
-    int64_t at)
+may_surge(const struct series *series, const struct part *part, int64_t at)
 {
 	for (size_t i = 0; i < series->n_gauges; i++) {
-		double before = gauge_sample(part, i, at - RECENT_S);
+		double before = gauge_sample(part, i, at - SURGE_RECENT_S);
 
 		if (before < 0)
-			before = gauge_sample(part, i, at - RECENT_S + 1);
+			before = gauge_sample(part, i, at - SURGE_RECENT_S + 1);
 		if (before > 0 && gauge_sample(part, i, at) >= HINT_FACTOR * before)
 			return true;
 	}
-	return bucket->sums.requests != 0 &&
-	    calls_level(series, at + 1) * SPAN_S >
-	    HINT_FACTOR * calls_between(series, at - RECENT_S - SPAN_S, at - RECENT_S);
+	return arrivals_may_surge(series, at + 1);
 }
 
 void
@@ -94,56 +60,11 @@ events_notify(const struct window_store *store, const struct series *series,
     const struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	if (store->on_event != NULL &&
-	    (series->is_circuit ? part->processes_changed : may_surge(series, part, bucket, at)))
+	    (series->is_circuit ? part->processes_changed : may_surge(series, part, at)))
 		store->on_event(store->on_event_arg, bucket->key, series->is_circuit);
 }
 
 /* -- Queries -- */
-
-/* Returns true if the calls stopped or fell within the minute, so that a rise may be their
- * backlog. Poisson counts rarely fall by five standard deviations. */
-static bool
-calls_dipped(const struct series *series, int64_t at_s)
-{
-	double top = 0;
-
-	for (int64_t s = at_s - WINDOW_EXACT_S; s + SPAN_S <= at_s - 2; s++) {
-		double calls = calls_between(series, s, s + SPAN_S);
-
-		top = MAX(top, calls);
-		if (calls == 0 || top - calls > MAX(DIP_SHARE * top, 5 * sqrt(top)))
-			return true;
-	}
-	return false;
-}
-
-/* Returns the request rate of a surge, or 0. */
-static double
-calls_surge(const struct series *series, int64_t at_s, size_t n_agents)
-{
-	double level = calls_level(series, at_s), deficit;
-	struct baseline b = { .n = 0 };
-
-	for (int64_t s = at_s - WINDOW_EXACT_S; s < at_s; s++) {
-		struct sums sums = series_sums(&series->seconds, s, s + 1);
-
-		/* Around an open circuit or a gap, calls do not follow the demand. */
-		if (sums.v[SUM_REJECTED] != 0 || sums.v[SUM_BUCKETS] == 0)
-			return 0;
-		if (s < at_s - RECENT_S)
-			baseline_add(&b, (double)sums.v[SUM_REQUESTS]);
-	}
-	/* A stall that is too short for a dip. */
-	deficit = SPAN_S * b.mean - calls_between(series, at_s - 2 - SPAN_S, at_s - 2);
-	/* A minute may understate the variation, which is at least that of Poisson counts. */
-	b.peak = MAX(b.peak, b.mean + 2 * sqrt(MAX(b.mean, 1.0)));
-	if (!is_surge(&b, level) || at_s - 2 <= series->repeated_s || calls_dipped(series, at_s) ||
-	    level - MAX(deficit, 0.0) / 2 < SURGE_FACTOR * b.mean)
-		return 0;
-	/* A target's calls have no per-agent seconds. Under the cap of query.c, one agent can
-	 * double them at most. */
-	return n_agents >= WINDOW_CAP_AGENTS ? MIN(level, 2 * b.mean) : level;
-}
 
 /* Returns true if the gauge has a source that repeats each sample until the next one
  * (collect/rate_smoothing.c). */
@@ -173,7 +94,7 @@ gauge_level(const struct part *part, size_t gauge, bool repeats, int64_t at_s, s
 
 		if (value >= 0 && last.n < 2 && !(repeats && last.n == 1 && value == last.low))
 			baseline_add(&last, value);
-		if (value >= 0 && s < at_s - RECENT_S)
+		if (value >= 0 && s < at_s - SURGE_RECENT_S)
 			baseline_add(ret, value);
 	}
 	return last.low;
@@ -229,7 +150,7 @@ window_surge(const struct window_store *store, struct str key, int64_t now_s,
 		if (presence_at(presence, now_s - 2) && !presence_at(presence, now_s - 1))
 			at_s = now_s - 1;
 	}
-	ret->request_rate = calls_surge(series, at_s, series->parts.n);
+	arrivals_find_surge(series, at_s, ret);
 	for (size_t i = 0; i < series->n_gauges; i++) {
 		double value = gauge_surge(series, i, at_s);
 

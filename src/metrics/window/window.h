@@ -74,6 +74,18 @@ struct metric_sums {
 	uint64_t answered; /* Subset of a collector's errors. Reports have it in their flows. */
 };
 
+enum arrival_count {
+#define COUNT(id, field, max) ARRIVAL_##id,
+#include "metrics/window/arrival_counts.def"
+	ARRIVAL__COUNT,
+	ARRIVAL__SCRAPED = ARRIVAL_GAUGES, /* The counts before this one describe one scrape. */
+};
+struct arrival_counts {
+	uint64_t v[ARRIVAL__COUNT];
+};
+
+#define METRIC_IN_FLIGHT "in_flight" /* The gauge of the calls that have begun, but not ended. */
+
 /* A custom gauge, such as a queue depth. A negative value means unknown, which
  * is how most exporters use -1. */
 struct metric_gauge {
@@ -154,6 +166,7 @@ struct metric_bucket {
 	struct str instance; /* The called instance; "" if unknown. */
 	int64_t start_s;
 	struct metric_sums sums;
+	struct arrival_counts arrivals; /* Targets only. */
 	const struct hist_pair *latency; /* Microseconds, by ascending index. */
 	size_t n_latency;
 	/* Results of half-open probes of this generation (0 if there were
@@ -197,7 +210,7 @@ struct metric_report {
  *
  *   {agent, region, zone, epoch, seq, skew_s, bye,
  *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
- *      passive, calls, lost_s, overflow,
+ *      passive, calls, lost_s, overflow, arrivals: {the fields of arrival_counts.def},
  *      rejected, health, retries, overloads, hist: [index, count, ...], cpu, memory,
  *      sources: [calls, latency, cpu, memory, gauges],
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
@@ -411,6 +424,26 @@ bool window_store_rates(const struct window_store *store, struct str key, int64_
 /* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
 bool window_is_complete(const struct window_stats *stats);
 
+enum arrival_source {
+	ARRIVALS_FROM_ENDED_CALLS, /* They only stand in for the arrivals. */
+	ARRIVALS_FROM_IN_FLIGHT, /* The ended calls plus the growth of the calls in flight. */
+	ARRIVALS_FROM_COUNTER, /* A proxy counts each call when it begins. */
+};
+struct window_arrivals {
+	enum arrival_source source;
+	unsigned interval_s; /* Between the source's samples. */
+	double peak_rate; /* The highest rate that lasted two of the last ten seconds. */
+	bool has_queue; /* A proxy reports the length of its queue. */
+	uint64_t queued; /* Its lowest value in the last three seconds. */
+	/* The mean time of a successful call of the last ten seconds, without its time in a proxy's
+	 * queue; 0 if that is not reported. */
+	double service_s;
+	bool are_scrapes_prompt; /* The calls come from scrapes that are only seconds apart. */
+};
+/* Describes how the calls of a target arrived and waited just before `at_s`. */
+struct window_arrivals window_store_arrivals(const struct window_store *store, struct str key,
+    int64_t at_s);
+
 /* One agent's counts in a circuit's window. */
 struct window_share {
 	struct str agent;
@@ -496,10 +529,13 @@ typedef void window_event_fn(void *arg, struct str key, bool is_circuit);
 /* Registers the one callback that window_store_add() runs for events; NULL removes it. */
 void window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg);
 
-/* The metrics of a target that were far above the preceding minute in each of the last two
+/* The metrics of a target that were well above the preceding minute in each of the last two
  * reported seconds, with the lower of those two values. */
 struct window_surge {
-	double request_rate; /* 0 unless it is among them. */
+	/* Arriving calls per second, less those that fail; 0 unless they are among these metrics.
+	 * Only the policy knows whether the replicas can serve them. */
+	double arrival_rate;
+	double usual_rate; /* Their mean in the preceding minute. */
 	struct metric_gauge gauges[METRIC_GAUGES_MAX]; /* The names are borrowed from the store. */
 	size_t n_gauges;
 };

@@ -68,6 +68,13 @@ harm_services() {
 		failed.hpa %
 		excluded.from_cost %
 	END
+	# These are the same services, so counting arrivals must keep the same floors.
+	harm_population arrivals "$size" <<-END
+		loss % <= 1.9 1.4 1.5
+		recovery.holds % >= 97.3 -1.3 99
+		cost.median x <= 1.06 0.03 1.15
+		failed.regent %
+	END
 	harm_population overstated "$size" <<-END
 		loss % <= 11.6 3 5
 		recovery.holds %

@@ -27,6 +27,7 @@ static const struct population populations[] = {
 	{ "unstated", .statement = 0 },
 	{ "containers", .statement = 1, .runs_in_containers = true },
 	{ "faulty_scrapes", .statement = 1, .has_faulty_scrapes = true },
+	{ "arrivals", .statement = 1, .has_arrivals = true },
 };
 
 struct run {

@@ -250,6 +250,8 @@ generate_service(struct arena *arena, struct population population, uint64_t see
 	add_key(&s, "cancels", chance(&s, 0.5));
 	add_key(&s, "tries", chance(&s, 0.6) ? 1 : chance(&s, 0.5) ? 2 : 3);
 	add_duration(&s, "startup", round(log_uniform(&s, 5, 420)));
+	if (population.has_arrivals)
+		add_key(&s, "arrivals", 1);
 	if (population.runs_in_containers)
 		add_container_faults(&s, index);
 	histogram = add_monitoring(&s, arena);

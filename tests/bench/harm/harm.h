@@ -36,6 +36,7 @@ struct population {
 	bool runs_in_containers;
 	/* The size is right, the load is constant, and each event loses or delays scrapes. */
 	bool has_faulty_scrapes;
+	bool has_arrivals; /* An agent also counts the calls when they reach the proxy. */
 	const char *required_key; /* Services without this key are skipped; may be NULL. */
 };
 

@@ -146,6 +146,7 @@ tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 # These run simulations, and fixed samples of the benchmarks `harm` and `rollouts`.
 sample_tests = \
 	tests/unit/decision/test_forced_sizes.py \
+	tests/unit/decision/test_surges.py \
 	tests/unit/decision/test_harm_sample.py \
 	tests/unit/decision/test_rollout_sample.py
 if DAEMONS

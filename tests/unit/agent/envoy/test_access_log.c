@@ -262,6 +262,22 @@ TEST(nginx_and_haproxy_lines_are_classified)
 	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &line));
 }
 
+TEST(call_to_a_target_may_have_a_time_in_the_queue)
+{
+	static const char *const without[] = { "regent: target|a|200|300",
+		"regent: target|a|200|300/-1", "regent: target|a|200|300/301",
+		"regent: target|a|200|300/0|text/event-stream" };
+	struct proxy_log_line line;
+	const struct outcome *o = &line.report.outcome;
+
+	assert_true(proxy_log_parse(STR("regent: target|a|200|300/120|text/html"), &line));
+	assert_true(o->duration_ms == 300 && o->has_queue_time && o->queue_ms == 120);
+	for (size_t i = 0; i < ARRAY_LEN(without); i++) {
+		assert_true(proxy_log_parse(str_from_c(without[i]), &line));
+		assert_false(o->has_queue_time);
+	}
+}
+
 TEST(stream_to_a_target_has_no_latency)
 {
 	static const struct {

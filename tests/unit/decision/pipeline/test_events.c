@@ -191,6 +191,108 @@ TEST(stalls_and_batches_are_no_surge)
 	}
 }
 
+enum source { ENDED_CALLS, IN_FLIGHT, COUNTER };
+
+struct traffic { /* The calls of one second. */
+	uint64_t arrived, ended, failed;
+};
+
+/* Runs seconds without ticks, in which each agent reports `t`. Returns the desired count. */
+static int64_t
+serve(struct fixture *w, enum source source, size_t n_agents, int seconds, struct traffic t)
+{
+	struct metric_bucket bucket = { .key = STR(WEB),
+		.sums = { .requests = t.ended, .errors = t.failed } };
+	uint64_t *counts = bucket.arrivals.v;
+
+	if (source == COUNTER) {
+		counts[ARRIVAL_COUNTERS] = counts[ARRIVAL_FAILURE_COUNTERS] = 1;
+		counts[ARRIVAL_ARRIVED] = t.arrived;
+		counts[ARRIVAL_FAILED] = t.failed;
+	} else if (source == IN_FLIGHT) {
+		counts[ARRIVAL_GAUGES] = 1;
+		counts[ARRIVAL_GAINED] = t.arrived;
+		counts[ARRIVAL_LOST] = t.ended;
+	}
+	for (int s = 0; s < seconds; s++) {
+		bucket.start_s = fixture_now(w);
+		w->tick.tick_ns += NS_PER_S;
+		w->observed = (struct pipeline_observed){
+			.known = true, .replicas = 4, .at_ns = w->tick.tick_ns
+		};
+		for (size_t i = 0; i < n_agents; i++) {
+			fixture_report(w, agents[i], &bucket);
+			decide_event(w, fixture_target);
+		}
+	}
+	return fixture_int(w->row, "desired");
+}
+
+/* The four replicas can serve 571 calls/s. */
+TEST(arrivals_show_a_surge_that_full_replicas_hide)
+{
+	for (enum source source = ENDED_CALLS; source <= COUNTER; source++)
+		for (uint64_t n = 1; n <= 5; n += 4) {
+			struct fixture w;
+
+			target_init(&w, TARGET("request_rate", "", ""));
+			serve(&w, source, n, 70, (struct traffic){ 400 / n, 400 / n });
+			assert_int_equal(serve(&w, source, n, 2,
+					     (struct traffic){ 1200 / n, 570 / n }),
+			    source == ENDED_CALLS ? 4 : 12);
+			fixture_fini(&w);
+		}
+}
+
+TEST(rise_becomes_a_surge_when_it_exceeds_the_capacity)
+{
+	struct fixture w;
+
+	target_init(&w, TARGET("request_rate", "", ""));
+	serve(&w, COUNTER, 1, 70, (struct traffic){ 200, 200 });
+	assert_int_equal(serve(&w, COUNTER, 1, 9, (struct traffic){ 570, 570 }), 4);
+	assert_int_equal(serve(&w, COUNTER, 1, 2, (struct traffic){ 700, 570 }), 7);
+	fixture_fini(&w);
+}
+
+TEST(backlog_of_a_pause_is_no_surge)
+{
+	for (enum source source = ENDED_CALLS; source <= COUNTER; source++)
+		for (int pause_s = 1; pause_s <= 13; pause_s++) {
+			uint64_t n = 400 + 200 * (uint64_t)pause_s;
+			struct fixture w;
+
+			target_init(&w, TARGET("request_rate", "", ""));
+			serve(&w, source, 1, 70, (struct traffic){ 400, 400 });
+			serve(&w, source, 1, pause_s, (struct traffic){ 0, 0 });
+			assert_int_equal(serve(&w, source, 1, 2, (struct traffic){ n, n }), 4);
+			fixture_fini(&w);
+		}
+}
+
+TEST(retries_are_no_surge_even_when_they_succeed)
+{
+	for (enum source source = ENDED_CALLS; source <= COUNTER; source++) {
+		struct fixture w;
+
+		target_init(&w, TARGET("request_rate", "", ""));
+		serve(&w, source, 1, 70, (struct traffic){ 400, 400 });
+		serve(&w, source, 1, 10, (struct traffic){ 1200, 1200, 1200 });
+		assert_int_equal(serve(&w, source, 1, 3, (struct traffic){ 1200, 1200 }), 4);
+		fixture_fini(&w);
+	}
+}
+
+TEST(one_of_many_agents_cannot_report_a_surge_of_calls)
+{
+	struct fixture w;
+
+	target_init(&w, TARGET("request_rate", "", ""));
+	load(&w, 70, 4, 100, 100);
+	assert_int_equal(load(&w, 9, 4, 40000, 100), 4);
+	fixture_fini(&w);
+}
+
 /* The calls after a backward step are added to seconds that were already reported. */
 TEST(clock_step_is_no_surge)
 {
@@ -256,7 +358,8 @@ TEST(repeated_gauge_sample_is_no_surge)
 	}
 }
 
-TEST(poisson_noise_is_no_surge)
+/* The policy judges the noise of calls, which ../test_surges.py checks. */
+TEST(poisson_noise_of_a_gauge_is_no_surge)
 {
 	static const double means[] = { 0.05, 0.5, 3, 20, 100 };
 	struct window_surge surge;
@@ -275,14 +378,15 @@ TEST(poisson_noise_is_no_surge)
 				p *= rng_double(&rng);
 			load(&w, 1, 1, n, 0);
 			if (s > 60 &&
-			    window_store_surge(w.fleet, STR(WEB), fixture_now(&w), &surge))
+			    window_store_surge(w.fleet, STR(WEB), fixture_now(&w), &surge) &&
+			    surge.n_gauges != 0)
 				fail_msg("mean %g, second %d", means[i], s);
 		}
 		fixture_fini(&w);
 	}
 }
 
-TEST(surge_waits_for_the_tick_after_a_scale_in)
+TEST(gauge_surge_waits_for_the_tick_after_a_scale_in)
 {
 	struct fixture w;
 

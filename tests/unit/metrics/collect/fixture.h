@@ -13,6 +13,7 @@ struct recorded_totals {
 	bool circuit;
 	struct metric_sums sums; /* Totals over all updates. */
 	struct hist latency;
+	struct arrival_counts arrivals; /* Of the last update. */
 	uint64_t replicas, ready;
 	double gauge; /* The last custom gauge value. */
 	size_t n_gauges;

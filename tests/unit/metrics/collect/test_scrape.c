@@ -715,3 +715,47 @@ TEST(counter_of_statuses_affects_only_the_targets_that_have_it)
 	assert_int_equal(recorder_get(&f->recorder, "b")->latency.total, 9);
 	fixture_free(f);
 }
+
+/* The timestamps make the rates exact. */
+static const char *
+haproxy_page(struct fixture *f, int64_t time_ms, int n)
+{
+	long long at = time_ms + 2000 * n;
+
+	return arena_printf(f->arena,
+	    "haproxy_backend_sessions_total{proxy=\"web\"} %d %lld\n"
+	    "haproxy_backend_sessions_total{proxy=\"other\"} %d %lld\n"
+	    "haproxy_backend_http_responses_total{proxy=\"web\",code=\"2xx\"} %d %lld\n"
+	    "haproxy_backend_http_responses_total{proxy=\"web\",code=\"5xx\"} %d %lld\n"
+	    "haproxy_backend_current_queue{proxy=\"web\"} 7\n",
+	    132 * n, at, 1000 * n, at, 60 * n, at, 10 * n, at);
+}
+
+TEST(one_rule_for_a_proxy_reads_its_arrivals_failures_and_queue)
+{
+#define RULE(metric, signal) \
+	"  - {match: haproxy_backend_" metric ", tags: {proxy: web}, target: a, signal: " signal \
+	"}\n"
+	static const char *const rules[] = {
+		RULE("sessions_total", "arrivals"),
+		RULE("http_responses_total", "requests"),
+		RULE("http_responses_total", "requests") RULE("sessions_total", "arrivals"),
+	};
+#undef RULE
+
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+		struct fixture *f = fixture_new(rules[i]);
+		int64_t time_ms = clock_wall_ns() / NS_PER_MS;
+		const uint64_t *counts;
+
+		scrape(f, haproxy_page(f, time_ms, 1));
+		scrape(f, haproxy_page(f, time_ms, 2));
+		counts = recorder_get(&f->recorder, "a")->arrivals.v;
+		assert_int_equal(counts[ARRIVAL_ARRIVED], 66);
+		assert_int_equal(counts[ARRIVAL_FAILED], 5);
+		assert_int_equal(counts[ARRIVAL_QUEUED], 7);
+		assert_int_equal(sums(f, "a")->requests == 0, i == 0);
+		assert_int_equal(counts[ARRIVAL_PROMPT], sums(f, "a")->requests);
+		fixture_free(f);
+	}
+}

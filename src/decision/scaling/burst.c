@@ -1,0 +1,59 @@
+/* The transitions of a burst. burst.h has the diagram. */
+#include "decision/scaling/burst.h"
+
+#include <assert.h>
+#include <math.h>
+
+#include "base/clock.h"
+
+#define TO(phase) (1u << BURST_##phase)
+static const struct {
+	unsigned next; /* The phases that may follow. */
+	int64_t deadline_s;
+} phases[] = {
+	[BURST_NONE] = { TO(HIGH), 0 },
+	/* A rise that has filled the default window is ordinary load. */
+	[BURST_HIGH] = { TO(ENDED) | TO(NONE), 60 },
+	/* The burst stays in that window for a minute, and Prometheus may be another one late. */
+	[BURST_ENDED] = { TO(HIGH) | TO(NONE), 120 },
+};
+#undef TO
+
+static void
+enter(struct burst *b, enum burst_phase phase, int64_t now_ns)
+{
+	assert((phases[b->phase].next & 1u << phase) != 0);
+	b->phase = phase;
+	b->since_ns = now_ns;
+	if (phase == BURST_NONE)
+		memset(b, 0, sizeof(*b));
+}
+
+void
+burst_advance(struct burst *b, const struct burst_rates *rates, uint32_t from, int64_t now_ns)
+{
+	bool is_high = rates->surge > 0 || rates->peak >= b->end_rate;
+
+	if (b->phase != BURST_NONE &&
+	    now_ns - b->since_ns >= phases[b->phase].deadline_s * NS_PER_S)
+		enter(b, BURST_NONE, now_ns);
+	if (b->phase == BURST_NONE && rates->surge > 0) {
+		b->from = from;
+		/* Noise is least likely to cross the middle between the two rates. */
+		b->end_rate = (uint32_t)fmin(ceil(fabs(rates->usual + rates->surge) / 2),
+		    UINT32_MAX);
+		enter(b, BURST_HIGH, now_ns);
+	} else if (b->phase == BURST_HIGH && !is_high) {
+		enter(b, BURST_ENDED, now_ns);
+	} else if (b->phase == BURST_ENDED && is_high) {
+		/* Bursts that keep coming would each have to wait for new replicas. */
+		b->from = 0;
+		enter(b, BURST_HIGH, now_ns);
+	}
+}
+
+uint32_t
+burst_kept_replicas(const struct burst *b)
+{
+	return b->phase == BURST_ENDED && b->from != 0 ? b->from : UINT32_MAX;
+}

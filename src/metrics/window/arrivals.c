@@ -1,0 +1,319 @@
+/* Measures the rate at which a target's calls arrive, second by second.
+ *
+ * The problem. Other metrics count a call when it ends. Replicas that run at 70% can end only 1.43
+ * times as many calls, however many arrive, so those metrics cannot show the size of a surge.
+ *
+ * An example. A service gets 22 calls/s, and can serve 32. The load triples. In the next second, a
+ * proxy's counter grows by 66. Middleware reports 32 ended calls and 34 more calls in flight, which
+ * also gives 66. With neither source, the 32 ended calls stand in.
+ *
+ * The default policy compares that rate with the capacity. This file only withholds a rate that is
+ * not new demand:
+ *
+ * 1. A rate near the mean of the last minute is no news, because the ticks have sized for it.
+ * 2. One second may be a batch or a late scrape, so the lower of two seconds counts.
+ * 3. A failed call comes back as a retry, so failures are subtracted.
+ * 4. Calls that follow a dip may be the backlog of a stall. */
+#include <math.h>
+
+#include "metrics/window/internal.h"
+
+enum {
+	TESTED_S = 2,
+	SPAN_S = 10, /* Calls are summed over this time to tell a deficit from noise. */
+	RETRY_S = 10, /* Most clients have made their last try within this time. */
+	QUEUE_S = 3, /* A queue that forms by chance is gone within this time. */
+};
+/* A target at the upper end of its tolerance uses 77% of its capacity, so a rise needs a factor of
+ * 1.3 to exceed that capacity. */
+#define RISE_FACTOR 1.25
+#define DIP_SHARE 0.1 /* Of the calls: the tolerance, within which the load counts as steady. */
+
+_Static_assert((int)ARRIVAL__COUNT <= (int)PREFIX_COLUMNS_MAX, "columns of a ring");
+
+/* -- Ingestion -- */
+
+static void
+latest_add(struct latest_calls *latest, uint64_t n, int64_t at)
+{
+	uint32_t *slot = &latest->n[at % LATEST_SECONDS];
+
+	if (n == 0 || at <= latest->last_s - LATEST_SECONDS)
+		return;
+	for (int64_t s = at; s > MAX(latest->last_s, at - LATEST_SECONDS); s--)
+		latest->n[s % LATEST_SECONDS] = 0;
+	latest->last_s = MAX(latest->last_s, at);
+	*slot = (uint32_t)MIN(*slot + n, (uint64_t)UINT32_MAX);
+}
+
+void
+arrivals_put(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at)
+{
+	struct arrival_counts counts = bucket->arrivals;
+	uint64_t begun = bucket->sums.requests + counts.v[ARRIVAL_GAINED];
+
+	/* The cap on one agent's share sees only its requests, so it cannot have served more. */
+	if (counts.v[ARRIVAL_SERVED] > bucket->sums.requests)
+		counts.v[ARRIVAL_SERVED] = counts.v[ARRIVAL_SERVICE_MS] = 0;
+	prefix_add(&series->arrivals, at, counts.v);
+	if (part != NULL)
+		latest_add(&part->latest, MAX(begun, counts.v[ARRIVAL_ARRIVED]), at);
+}
+
+/* -- The calls of a second -- */
+
+struct arrival_view { /* The seconds before `at_s`, as the best source shows them. */
+	const struct series *series;
+	int64_t at_s;
+	enum arrival_source source;
+	struct arrival_counts recent; /* The sums of the last SPAN_S. */
+};
+
+static struct arrival_counts
+counts_between(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	struct arrival_counts counts = { 0 };
+
+	prefix_sums(&series->arrivals, from_s, to_s, counts.v);
+	return counts;
+}
+
+static struct arrival_view
+get_view(const struct series *series, int64_t at_s)
+{
+	struct arrival_view view = { series, at_s, ARRIVALS_FROM_ENDED_CALLS,
+		counts_between(series, at_s - SPAN_S, at_s) };
+
+	if (view.recent.v[ARRIVAL_COUNTERS] != 0)
+		view.source = ARRIVALS_FROM_COUNTER;
+	else if (view.recent.v[ARRIVAL_GAUGES] != 0)
+		view.source = ARRIVALS_FROM_IN_FLIGHT;
+	return view;
+}
+
+/* Returns the calls that the source has counted. The calls in flight are left out: they would hide
+ * a stall, and they fall a second after its backlog has ended, which looks like a surge. */
+static double
+counted_between(const struct arrival_view *view, int64_t from_s, int64_t to_s)
+{
+	if (view->source == ARRIVALS_FROM_COUNTER)
+		return (double)counts_between(view->series, from_s, to_s).v[ARRIVAL_ARRIVED];
+	return (double)series_sums(&view->series->seconds, from_s, to_s).v[SUM_REQUESTS];
+}
+
+static double
+arrived_at(const struct arrival_view *view, int64_t s)
+{
+	double calls = counted_between(view, s, s + 1);
+
+	if (view->source == ARRIVALS_FROM_IN_FLIGHT) {
+		struct arrival_counts counts = counts_between(view->series, s, s + 1);
+
+		calls += (double)counts.v[ARRIVAL_GAINED] - (double)counts.v[ARRIVAL_LOST];
+	}
+	return calls;
+}
+
+/* The proxy's own count is preferred, because it covers exactly the time of the arrivals. A call
+ * that a circuit has rejected is retried too. */
+static double
+failed_at(const struct arrival_view *view, int64_t s)
+{
+	struct arrival_counts counts = counts_between(view->series, s, s + 1);
+	struct sums sums = series_sums(&view->series->seconds, s, s + 1);
+	uint64_t failed = counts.v[ARRIVAL_FAILURE_COUNTERS] != 0 ? counts.v[ARRIVAL_FAILED] :
+								    sums.v[SUM_ERRORS];
+
+	return (double)(failed + sums.v[SUM_REJECTED]);
+}
+
+/* Returns the arrivals that cannot be retries. Those go on for a while after the last failure. */
+static double
+demand_at(const struct arrival_view *view, int64_t s)
+{
+	double retries = 0;
+
+	for (int64_t earlier = s - RETRY_S; earlier <= s; earlier++)
+		retries = fmax(retries, failed_at(view, earlier));
+	return arrived_at(view, s) - retries;
+}
+
+/* -- Surges -- */
+
+static double
+usual_rate(const struct arrival_view *view)
+{
+	return counted_between(view, view->at_s - WINDOW_EXACT_S, view->at_s - SURGE_RECENT_S) /
+	    (WINDOW_EXACT_S - SURGE_RECENT_S);
+}
+
+/* Two standard errors of a Poisson count keep a quiet target from causing events. */
+static bool
+is_rise(double rate, double usual)
+{
+	return rate > RISE_FACTOR * usual + 2 * sqrt(MAX(usual, 1.0));
+}
+
+bool
+arrivals_may_surge(const struct series *series, int64_t at_s)
+{
+	struct arrival_view view = get_view(series, at_s);
+	double usual = usual_rate(&view);
+
+	return is_rise(arrived_at(&view, at_s - 1), usual) &&
+	    is_rise(arrived_at(&view, at_s - 2), usual);
+}
+
+/* Returns true if the calls stopped or fell within the minute, so that a rise may be their
+ * backlog. Poisson counts rarely fall by five standard deviations. */
+static bool
+has_dipped(const struct arrival_view *view)
+{
+	double top = 0;
+
+	for (int64_t s = view->at_s - WINDOW_EXACT_S; s + SPAN_S <= view->at_s - TESTED_S; s++) {
+		double calls = counted_between(view, s, s + SPAN_S);
+
+		top = MAX(top, calls);
+		if (calls == 0 || top - calls > MAX(DIP_SHARE * top, 5 * sqrt(top)))
+			return true;
+	}
+	return false;
+}
+
+/* Returns the calls per second that may be the backlog of a stall that is too short for a dip. */
+static double
+backlog_rate(const struct arrival_view *view, double usual)
+{
+	int64_t to_s = view->at_s - TESTED_S;
+
+	return fmax(SPAN_S * usual - counted_between(view, to_s - SPAN_S, to_s), 0) / TESTED_S;
+}
+
+/* Returns true if the minute has had such a second before. Applications may report ended calls in
+ * batches, which a proxy's counter does not have. */
+static bool
+may_be_batch(const struct arrival_view *view, double rate)
+{
+	if (view->source == ARRIVALS_FROM_COUNTER)
+		return false;
+	for (int64_t s = view->at_s - WINDOW_EXACT_S; s < view->at_s - SURGE_RECENT_S; s++)
+		if (rate < RISE_FACTOR * counted_between(view, s, s + 1))
+			return true;
+	return false;
+}
+
+/* Returns the highest rate that leaves no agent with more calls than all others together, as in
+ * query.c. */
+static double
+highest_credible_rate(const struct series *series, int64_t at_s)
+{
+	double total = 0, top = 0;
+	size_t n_agents = 0;
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
+		const struct latest_calls *latest = &((const struct part *)e->data)->latest;
+		double rate = 0;
+
+		for (int64_t s = at_s - TESTED_S; s < at_s; s++)
+			if (s <= latest->last_s && s > latest->last_s - LATEST_SECONDS)
+				rate += (double)latest->n[s % LATEST_SECONDS] / TESTED_S;
+		n_agents += latest->last_s >= at_s - WINDOW_EXACT_S;
+		total += rate;
+		top = MAX(top, rate);
+	}
+	return n_agents >= WINDOW_CAP_AGENTS ? 2 * (total - top) : INFINITY;
+}
+
+void
+arrivals_find_surge(const struct series *series, int64_t at_s, struct window_surge *ret)
+{
+	struct arrival_view view = get_view(series, at_s);
+	double rate = fmin(demand_at(&view, at_s - 2), demand_at(&view, at_s - 1));
+	double usual = usual_rate(&view);
+
+	if (at_s - TESTED_S <= series->repeated_s ||
+	    !is_rise(rate - backlog_rate(&view, usual), usual) || has_dipped(&view) ||
+	    may_be_batch(&view, rate))
+		return;
+	ret->arrival_rate = fmin(rate, highest_credible_rate(series, at_s));
+	ret->usual_rate = usual;
+}
+
+/* -- The state at a tick -- */
+
+static void
+read_queue(const struct series *series, int64_t at_s, struct window_arrivals *ret)
+{
+	for (int64_t s = at_s - QUEUE_S; s < at_s; s++) {
+		struct arrival_counts counts = counts_between(series, s, s + 1);
+
+		if (counts.v[ARRIVAL_QUEUES] == 0)
+			continue;
+		if (!ret->has_queue || counts.v[ARRIVAL_QUEUED] < ret->queued)
+			ret->queued = counts.v[ARRIVAL_QUEUED];
+		ret->has_queue = true;
+	}
+}
+
+static double
+peak_rate(const struct arrival_view *view)
+{
+	double peak = 0, previous = 0;
+
+	for (int64_t s = view->at_s - SPAN_S; s < view->at_s; s++) {
+		double calls = arrived_at(view, s);
+
+		peak = MAX(peak, MIN(previous, calls));
+		previous = calls;
+	}
+	return peak;
+}
+
+/* A few calls from one proxy must not speak for the calls that bypass it. */
+static double
+service_time_s(const struct arrival_view *view)
+{
+	struct sums sums = series_sums(&view->series->seconds, view->at_s - SPAN_S, view->at_s);
+	uint64_t served = view->recent.v[ARRIVAL_SERVED];
+
+	if (2 * served <= sums.v[SUM_REQUESTS] - sums.v[SUM_ERRORS])
+		return 0;
+	return (double)view->recent.v[ARRIVAL_SERVICE_MS] / 1000 / (double)served;
+}
+
+static bool
+are_scrapes_prompt(const struct series *series, int64_t at_s)
+{
+	int64_t from_s = at_s - WINDOW_EXACT_S;
+	uint64_t prompt = counts_between(series, from_s, at_s).v[ARRIVAL_PROMPT];
+	uint64_t all = series_sums(&series->seconds, from_s, at_s).v[SUM_REQUESTS];
+
+	return 100 * prompt > WINDOW_COMPLETE_PERCENT * all;
+}
+
+struct window_arrivals
+window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
+{
+	const struct series *series = map_get(&store->keys, key);
+	struct window_arrivals arrivals = { .interval_s = 1 };
+	struct arrival_view view;
+
+	if (series == NULL)
+		return arrivals;
+	view = get_view(series, at_s);
+	arrivals.source = view.source;
+	if (view.source == ARRIVALS_FROM_COUNTER) {
+		uint64_t mean_s = view.recent.v[ARRIVAL_INTERVAL_S] /
+		    view.recent.v[ARRIVAL_COUNTERS];
+
+		arrivals.interval_s = (unsigned)MIN(mean_s, (uint64_t)WINDOW_MAX_S);
+		read_queue(series, at_s, &arrivals);
+	}
+	arrivals.peak_rate = peak_rate(&view);
+	arrivals.service_s = service_time_s(&view);
+	arrivals.are_scrapes_prompt = are_scrapes_prompt(series, at_s);
+	return arrivals;
+}

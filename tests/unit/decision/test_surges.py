@@ -1,0 +1,141 @@
+"""Simulates surges, bursts and retries behind a proxy that counts arrivals and has a queue.
+
+The service needs 4 replicas, and 12 at three times its load. The bounds are the promises of
+"Sudden load" in the autoscaling guide. The simulation is deterministic."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+BUILD = os.path.abspath(os.environ.get("builddir", "."))
+SIZE, NEED = 4, 12
+SERVICE = {
+    "workers": 4,
+    "instances": SIZE,
+    "call_duration": "250ms",
+    "load": 42,
+    "noise": 0,
+    "startup": "5s",
+    "timeout": "2s",
+    "max_queue_time": "60s",
+    "cancels": 1,
+    "round_robin": 0,
+    "arrivals": 1,
+    "duration": "20m",
+}
+CONCURRENCY = {"concurrency": 4, "slo": {"p99_latency": "1s"}}
+PER_REPLICA = {"metrics": [{"name": "request_rate", "per_replica": 11.2}]}
+HISTOGRAM = {**CONCURRENCY, "histogram": 'traefik_service_request_duration_seconds{service="a"}'}
+TARGETS = {"concurrency": CONCURRENCY, "per_replica": PER_REPLICA, "histogram": HISTOGRAM}
+BEGIN_S = 603  # This is just after a tick.
+
+
+def event(length_s=None, after_s=0, **keys):
+    end = {"to": f"{BEGIN_S + after_s + length_s}s"} if length_s else {}
+    return {"from": f"{BEGIN_S + after_s}s", **end, **keys}
+
+
+class Run:
+    """One simulation. Its methods take the seconds since BEGIN_S."""
+
+    def __init__(self, folder, target, *events, rule="", **keys):
+        scenario = {**SERVICE, **keys, "events": events, "target": {"min": 1, "max": 99, **target}}
+        if "histogram" in target:
+            scenario["scrape_interval"] = "15s"
+        (folder / "bundle").mkdir(exist_ok=True)
+        (folder / "bundle" / "rule.rego").write_text("package rules.one\n\n" + rule)
+        (folder / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
+        command = [f"{BUILD}/regent", "policy", "simulate", "s.yaml", "--json"]
+        output = subprocess.check_output(command + (["bundle"] if rule else []), cwd=folder)
+        self.initial = scenario["instances"]
+        self.decisions = json.loads(output)["policies"][0]["decisions"]
+        for decision in self.decisions:
+            print(decision["at_s"] - BEGIN_S, decision["after"], decision["reason"])
+
+    def size_at(self, seconds):
+        earlier = [d["after"] for d in self.decisions if d["at_s"] <= BEGIN_S + seconds]
+        return earlier[-1] if earlier else self.initial
+
+    def sizes(self, first_s, last_s):
+        return {self.size_at(seconds) for seconds in range(first_s, last_s)}
+
+
+@pytest.mark.parametrize("startup", ["5s", "30s"])
+@pytest.mark.parametrize("tries", [1, 3])
+@pytest.mark.parametrize("target", TARGETS)
+def test_threefold_step_gets_its_replicas_at_once(tmp_path, target, tries, startup):
+    run = Run(tmp_path, TARGETS[target], event(load=3), tries=tries, startup=startup)
+    sizes = run.sizes(5, 590)
+    assert 0.8 * NEED <= min(sizes) and max(sizes) <= 1.5 * NEED
+
+
+def test_step_soon_after_a_scale_in_gets_its_replicas_at_once(tmp_path):
+    peak = {"from": "0s", "to": "400s", "load": 3}
+    run = Run(tmp_path, CONCURRENCY, peak, event(load=3), instances=NEED)
+    assert run.size_at(0) <= SIZE + 1 and run.size_at(5) >= 0.8 * NEED
+
+
+def test_short_stabilization_does_not_undo_a_surge(tmp_path):
+    target = {**PER_REPLICA, "settings": {"scale_down": {"stabilization": 0}}}
+    assert min(Run(tmp_path, target, event(load=3)).sizes(5, 300)) >= 0.8 * NEED
+
+
+def test_rule_on_a_query_limits_a_surge(tmp_path):
+    rule = 'at_most["the database"] := 7 if input.metrics.request_rate > 0'
+    assert Run(tmp_path, HISTOGRAM, event(load=3), rule=rule).sizes(5, 300) == {7}
+
+
+@pytest.mark.parametrize("length_s", [3, 10, 25])
+@pytest.mark.parametrize("target", ["concurrency", "per_replica"])
+def test_replicas_of_a_burst_go_back_soon(tmp_path, target, length_s):
+    run = Run(tmp_path, TARGETS[target], event(length_s, load=3))
+    # A goal follows the mean of a minute, which still has the burst.
+    in_mean = 0 if target == "concurrency" else (NEED - SIZE) * length_s / 60
+    assert run.size_at(5) >= 0.8 * NEED
+    assert max(run.sizes(length_s + 30, 500)) <= SIZE + 1 + in_mean
+    assert run.size_at(length_s + 75) <= SIZE + 1
+
+
+def test_stated_stabilization_keeps_the_replicas_of_a_burst(tmp_path):
+    target = {**CONCURRENCY, "settings": {"scale_down": {"stabilization": "2m"}}}
+    assert min(Run(tmp_path, target, event(3, load=3)).sizes(5, 110)) >= 0.8 * NEED
+
+
+def test_burst_that_returns_keeps_its_replicas(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(5, load=3), event(5, after_s=80, load=3))
+    assert min(run.sizes(85, 190)) >= 0.8 * NEED
+
+
+@pytest.mark.parametrize("share", [0.5, 1])
+@pytest.mark.parametrize("target", ["concurrency", "per_replica"])
+def test_retries_of_a_failing_dependency_add_no_replicas(tmp_path, target, share):
+    # The failures are fast, so the replicas have room for all three tries.
+    run = Run(tmp_path, TARGETS[target], event(60, fails=share, capacity=4), tries=3)
+    assert run.sizes(0, 500) <= {SIZE, SIZE + 1}
+
+
+def test_lasting_failures_beside_an_empty_queue_get_a_step(tmp_path):
+    """Replicas that refuse their excess look like this."""
+    run = Run(tmp_path, CONCURRENCY, event(fails=0.2))
+    assert run.sizes(0, 170) == {SIZE} and max(run.sizes(170, 240)) > SIZE
+
+
+def test_slower_release_is_served_although_its_calls_fail(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(capacity=1 / 3), tries=3)
+    assert min(run.sizes(120, 590)) >= 0.8 * NEED
+
+
+def test_time_in_the_queue_is_no_work(tmp_path):
+    keys = {"workers": 1, "instances": 3, "load": 5.5}
+    # 5.5 calls/s x 0.25 s / 70% = 1.96 replicas. The wait would add half of that.
+    assert Run(tmp_path, {"concurrency": 1}, **keys).sizes(0, 590) == {2}
+
+
+@pytest.mark.parametrize("rate", [0.5, 3, 22, 500])
+def test_steady_poisson_load_is_no_surge(tmp_path, rate):
+    call_ms = round(1000 * 0.75 * 4 * SIZE / rate)  # The replicas are 75% busy.
+    keys = {"load": rate, "call_duration": f"{call_ms}ms", "timeout": "60s", "duration": "6h"}
+    run = Run(tmp_path, {"concurrency": 4}, **keys)
+    assert not [d for d in run.decisions if "surge" in d["reason"]]
