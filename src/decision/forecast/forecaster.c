@@ -169,13 +169,20 @@ learn_load(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 	}
 }
 
-/* Clients that make three tries triple the calls of a failing service. Without arrivals, failed
- * calls must count anyway, because nothing else shows the size of a surge. They also count once
- * they are tolerated: the target may then scale in, and failures can take as much work as others. */
+/* Clients that make three tries triple the calls of a failing service, so failed calls are no load.
+ * They must still count in three cases:
+ *
+ * - Without arrivals, nothing else shows the size of a surge.
+ * - If calls wait inside the replicas, those also serve the abandoned ones. They then recover only
+ *   at a size that can serve every try.
+ * - A target that tolerates its failures may scale in, and they can take as much work as others. */
 static bool
-discounts_failures(const struct forecaster *f, const struct forecast_sample *s)
+discounts_failures(const struct capacity *c, const struct forecast_sample *s)
 {
-	return s->has_arrivals && s->ready != 0 && f->capacity.tolerated.steps == 0;
+	bool waits_at_proxy = s->queued != 0 || c->record.has_queued;
+
+	return s->has_arrivals && s->ready != 0 && c->tolerated.steps == 0 &&
+	    (waits_at_proxy || capacity_has_normal_time(c, s));
 }
 
 void
@@ -191,7 +198,7 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 	/* Ticks may be further apart than steps, and the capacity check counts time in steps. */
 	for (int64_t i = 0; i < (gap > 0 && gap <= GAP_STEPS_MAX ? gap : 1); i++) {
 		observation_add(&f->observation, s, f->capacity.baseline.call_s,
-		    discounts_failures(f, s));
+		    discounts_failures(&f->capacity, s));
 		capacity_learn(&f->capacity, &f->observation, s, MAX(f->control.startup_s, 0));
 	}
 	if (get_load(f, s) >= 0)

@@ -272,6 +272,16 @@ capacity_proven(const struct capacity *c)
 	return MAX(c->baseline.proven, FORECAST_UTILIZATION);
 }
 
+/* Returns true if the calls of the last step show no wait inside the replicas. */
+static inline bool
+capacity_has_normal_time(const struct capacity *c, const struct forecast_sample *s)
+{
+	/* A histogram gives only the time of successful calls. If there are none, the SLO tells. */
+	if (s->latency_s <= 0)
+		return s->budget > 0 && s->slow_share >= 0 && s->slow_share < BAD_FEW;
+	return s->latency_s < SLOWER * c->baseline.normal_s;
+}
+
 /* Returns true for a mild symptom that has outlasted the readings. */
 static inline bool
 capacity_has_lasting_symptom(const struct capacity *c, const struct observation *o)

@@ -64,7 +64,7 @@ static bool
 has_free_workers(const struct capacity *c, const struct forecast_sample *s)
 {
 	enum { PATIENCE_STEPS = 3 * STEPS_PER_MINUTE }; /* Outlasts a surge and most failovers. */
-	bool has_normal_time = s->latency_s > 0 && s->latency_s < SLOWER * c->baseline.normal_s;
+	bool has_normal_time = capacity_has_normal_time(c, s);
 
 	if (!s->has_queue || s->queued != 0)
 		return false;

@@ -109,7 +109,7 @@ def test_burst_that_returns_keeps_its_replicas(tmp_path):
 
 
 @pytest.mark.parametrize("share", [0.5, 1])
-@pytest.mark.parametrize("target", ["concurrency", "per_replica"])
+@pytest.mark.parametrize("target", TARGETS)
 def test_retries_of_a_failing_dependency_add_no_replicas(tmp_path, target, share):
     # The failures are fast, so the replicas have room for all three tries.
     run = Run(tmp_path, TARGETS[target], event(60, fails=share, capacity=4), tries=3)
@@ -125,6 +125,13 @@ def test_lasting_failures_beside_an_empty_queue_get_a_step(tmp_path):
 def test_slower_release_is_served_although_its_calls_fail(tmp_path):
     run = Run(tmp_path, CONCURRENCY, event(capacity=1 / 3), tries=3)
     assert min(run.sizes(120, 590)) >= 0.8 * NEED
+
+
+def test_retries_count_where_replicas_serve_abandoned_calls(tmp_path):
+    keys = {"cancels": 0, "tries": 3, "startup": "90s", "max_queue_time": "20s"}
+    run = Run(tmp_path, CONCURRENCY, event(load=3), **keys)
+    # Three tries of every call fill 3 x 70% of the needed replicas.
+    assert run.size_at(40) >= 3 * 0.7 * NEED
 
 
 def test_time_in_the_queue_is_no_work(tmp_path):
