@@ -16,10 +16,10 @@
  * 1. The baseline is learned between incidents, and stands still during an overload. The time of
  *    a call then includes its wait in a queue, which would count as work, and would multiply the
  *    size.
- * 2. A limit is measured only after more replicas have ended a symptom, and only if a scale-in or
- *    a higher load explains that symptom. Either fact alone may be a coincidence: a fault can end
- *    by itself during a step, or begin just after a scale-in. Together they show that the symptom
- *    has followed the load of a replica in both directions.
+ * 2. A limit is measured only after more replicas have ended a symptom, and only if a scale-in into
+ *    untried load or a higher load explains that symptom. Either fact alone may be a coincidence:
+ *    a fault can end by itself during a step, or begin just after a scale-in. Together they show
+ *    that the symptom has followed the load of a replica in both directions.
  * 3. A load above the plan measures nothing. The policy adds replicas for that load anyway, so the
  *    symptom shows only that they came late. Otherwise each burst would lower the limit.
  * 4. A measured limit never exceeds the statement, and rises again while it works. A coincidence
@@ -126,6 +126,14 @@ learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
 		raise_limit(b, r->good * b->call_s, o->size);
 }
 
+/* Returns the size that undoes a scale-in to `size`, or 0 if the load there is proven. Replicas
+ * that a falling load has freed stay removed, except for room to work off a queue. */
+static uint32_t
+undo_size(uint32_t from, uint32_t size, double proven_size)
+{
+	return size < proven_size ? (uint32_t)MIN(from, ceil(SMALL_STEP * proven_size)) : 0;
+}
+
 static void
 track_scale_in(struct capacity *c, const struct observation *o)
 {
@@ -137,13 +145,15 @@ track_scale_in(struct capacity *c, const struct observation *o)
 		bool is_forced = c->ceiling.cut_from != 0;
 		/* A deep cut lowers the completed calls at once, which is no fall of the load. */
 		double rate = is_forced ? MAX(o->demand, c->demand) : o->demand;
+		double proven_size = rate * b->normal_s / capacity_proven(c);
+		uint32_t from = continues ? MAX(c->scale_in.from, c->size) : c->size;
 
 		c->scale_in = (struct scale_in){
-			.from = continues ? MAX(c->scale_in.from, c->size) : c->size,
+			.from = from,
+			.undo_size = is_forced ? from : undo_size(from, o->size, proven_size),
 			.rate = rate,
 			.call_s = b->call_s,
-			.is_untried = rate * b->normal_s > o->size * capacity_proven(c) &&
-			    rate > SHORTFALL * b->rate,
+			.is_untried = o->size < proven_size && rate > SHORTFALL * b->rate,
 			.is_forced = is_forced,
 		};
 	} else if (o->size >= c->scale_in.from ||
@@ -154,8 +164,13 @@ track_scale_in(struct capacity *c, const struct observation *o)
 
 /* Measuring the limit */
 
-/* Returns the limit that the incident shows now that it has ended, or 0. */
-static double
+struct measurement { /* 0 means that the incident does not show it. */
+	double failed_load; /* A load that was too much for a replica. */
+	double limit;
+};
+
+/* Returns what the incident shows now that it has ended. */
+static struct measurement
 measure_limit(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *s, const struct incident_summary *summary)
 {
@@ -176,19 +191,20 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	    record->throughput * call_s > SATURATED * b->proven;
 	/* Without a healthy time to compare with, a statement is the better knowledge. */
 	bool is_premature = b->proven == 0 && (plan > 0 || s->goal_replicas > 0);
+	double limit = 0;
 
 	if (is_single_stall || !was_cured || was_above_plan || !looks_saturated || is_premature)
-		return 0;
+		return (struct measurement){ 0 };
 	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
 	 * limit lies below the load after it. */
 	if (record->undo_size != 0 && !record->cause.is_forced &&
 	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s)
-		return MAX(rate * call_s / record->undo_size / FORECAST_UTILIZATION,
+		limit = MAX(rate * call_s / record->undo_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
-	if (failed_load <= PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
-		return 0;
-	return bounded(record->throughput * call_s, MAX(b->proven, rate * call_s / o->size),
-	    failed_load);
+	else if (failed_load > PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
+		limit = bounded(record->throughput * call_s,
+		    MAX(b->proven, rate * call_s / o->size), failed_load);
+	return (struct measurement){ .failed_load = failed_load, .limit = limit };
 }
 
 static void
@@ -196,13 +212,16 @@ learn_from_incident(struct capacity *c, const struct observation *o,
     const struct forecast_sample *s, const struct incident_summary *summary)
 {
 	struct baseline *b = &c->baseline;
-	double limit = measure_limit(c, o, s, summary);
+	struct measurement m = measure_limit(c, o, s, summary);
 
-	if (limit > 0 && (capacity_limit(c) == 0 || limit < capacity_limit(c))) {
+	/* A return to the load that has failed must count as untried, so that it is undone. */
+	if (m.failed_load > 0)
+		b->proven = MIN(b->proven, m.failed_load / SMALL_STEP);
+	if (m.limit > 0 && (capacity_limit(c) == 0 || m.limit < capacity_limit(c))) {
 		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
-		b->measured_limit = limit;
+		b->measured_limit = m.limit;
 		b->limit_steps = 0;
-		b->proven = MIN(b->proven, FORECAST_UTILIZATION * limit);
+		b->proven = MIN(b->proven, FORECAST_UTILIZATION * m.limit);
 	}
 	if (c->mitigation.trial_size == s->desired) {
 		c->resting = MIN(c->record.desired, s->desired);
@@ -223,7 +242,7 @@ begin_incident(struct capacity *c, const struct observation *o, const struct for
 		.desired = c->resting != 0 ? c->resting : MAX(s->desired, c->ceiling.cut_from),
 		.cause = c->scale_in,
 		.peak_rate = o->recent.offered,
-		.undo_size = c->scale_in.from };
+		.undo_size = c->scale_in.undo_size };
 	mitigation_init(&c->mitigation, o->recent.smallest_size);
 }
 
@@ -258,7 +277,7 @@ record_symptom(struct capacity *c, const struct observation *o, const struct for
 	    r->failed_share > BAD_FEW) {
 		/* If one small step fails many calls, the size before it has no room for their
 		 * queue. */
-		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.from);
+		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.undo_size);
 	}
 }
 

@@ -202,8 +202,9 @@ struct baseline { /* What the service shows while it is healthy. 0 means unknown
 
 struct scale_in { /* The latest one, while it could be the cause of a symptom. */
 	uint32_t from; /* 0 = none. */
+	uint32_t undo_size; /* The size to return to at a symptom; 0 = it has risked nothing. */
 	double rate, call_s; /* Before it. */
-	bool is_untried; /* It led beyond the proven load. */
+	bool is_untried; /* It led beyond the proven load, while the calls did not fall. */
 	bool is_forced; /* A ceiling has caused it. */
 };
 

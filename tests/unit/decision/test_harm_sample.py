@@ -263,6 +263,34 @@ def test_calls_lost_at_a_removal_cause_no_scale_out(tmp_path):
     assert sizes == sorted(sizes, reverse=True) and sizes[-1] <= 3, sizes
 
 
+SLO = {"slo": {"p99_latency": "1s"}}
+SOURCES = {
+    "proxy": ({}, AT_PROXY),
+    "server": (SCRAPED, AT_SERVER),
+    "agent": ({"scrape_interval": 0}, {"min": 2, "max": 100}),
+}
+
+
+def web_service(source, statement, **keys):
+    source_keys, target = SOURCES[source]
+    return {**WEB, **source_keys, "startup": "5s", **keys, "target": {**target, **SLO, **statement}}
+
+
+def rate_goal(per_replica):
+    return {"metrics": [{"name": "request_rate", "per_replica": per_replica}]}
+
+
+@pytest.mark.parametrize("second, seconds", [(800, 10), (870, 4), (940, 30)])
+@pytest.mark.parametrize("statement", [{}, rate_goal(14)], ids=["concurrency", "goal"])
+@pytest.mark.parametrize("source", SOURCES)
+def test_burst_does_not_restore_the_last_peak(source, statement, second, seconds, tmp_path):
+    """The burst needs 11 replicas, and may get 1.5 times that."""
+    service = web_service(source, statement, instances=40, load=500, duration="20m", to="20m")
+    burst = {"from": f"{second}s", "to": f"{second + seconds}s", "load": 3}
+    sizes = simulate_sizes(tmp_path, 1, service, {"from": "10m", "load": 0.1}, burst)
+    assert max(sizes[13:]) <= 16, sizes
+
+
 def test_size_is_kept_without_a_statement(tmp_path):
     service = {**WEB, "instances": 30, "target": {**AT_PROXY, "concurrency": None}}
     assert set(simulate_sizes(tmp_path, 1, service, {"from": "20m", "load": 2})) == {30}

@@ -110,6 +110,57 @@ TEST(load_before_a_failed_scale_in_becomes_the_plan_and_rises_slowly)
 	assert_true(t.report.measured_limit == 0);
 }
 
+/* Returns the undo for a burst, after the load has fallen to `rate` and the size to 4. */
+static uint32_t
+undo_after_fall(double rate)
+{
+	struct target t = healthy(4);
+
+	t.sample.completed = rate;
+	run(&t, 2 * MINUTE);
+	resize(&t, 4);
+	run(&t, 2 * MINUTE);
+	t.sample.completed = 3 * rate;
+	run(&t, 1);
+	assert_int_equal(t.report.symptom, SYMPTOM_AT_LIMIT);
+	return t.report.undo_replicas;
+}
+
+TEST(only_the_untried_part_of_a_scale_in_is_undone)
+{
+	assert_int_equal(undo_after_fall(39), 0);
+	assert_int_equal(undo_after_fall(44), 6); /* 4.4 replicas have the proven load. */
+}
+
+TEST(proven_load_that_fails_is_untried_again)
+{
+	struct target t = healthy(16);
+
+	t.sample.slow_share = 0.2;
+	run(&t, 2 * MINUTE);
+	resize(&t, 25);
+	t.sample.slow_share = 0;
+	run(&t, 3 * MINUTE);
+	assert_true(t.report.measured_limit == 0);
+	resize(&t, 21);
+	t.sample.slow_share = 0.2;
+	run(&t, 2 * MINUTE);
+	assert_int_equal(t.report.undo_replicas, 25);
+}
+
+TEST(cut_by_a_ceiling_to_a_proven_load_is_undone)
+{
+	struct target t = healthy(0);
+
+	t.sample.completed = 90;
+	run(&t, 2 * MINUTE);
+	t.sample.is_capped = true;
+	resize(&t, 10);
+	t.sample.slow_share = 0.2;
+	run(&t, 2 * MINUTE);
+	assert_int_equal(t.report.undo_replicas, 20);
+}
+
 TEST(cut_by_a_ceiling_measures_no_limit)
 {
 	struct target t = healthy(16);
