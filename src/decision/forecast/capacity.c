@@ -181,7 +181,14 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	double call_s = MAX(o->recent.call_s, b->normal_s);
 	double size = MAX(record->size, 1), failed_load = rate * call_s / size;
 	double plan = FORECAST_UTILIZATION * capacity_limit(c);
-	bool is_single_stall = summary->symptom_steps <= observation_span(o);
+	bool follows_scale_in = record->undo_size != 0 && !record->cause.is_forced &&
+	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s;
+	/* A queue that the time of a call omits is noticed late. Its symptom is therefore short,
+	 * and the size before the last scale-in may have been too small as well. */
+	bool was_hidden = follows_scale_in &&
+	    (record->worst == SYMPTOM_STALLED_SCRAPES || !record->has_waited);
+	uint32_t healthy_size = was_hidden ? o->size : record->undo_size;
+	bool is_single_stall = !was_hidden && summary->symptom_steps <= observation_span(o);
 	bool was_cured = o->size > record->size && c->symptom < record->worst;
 	/* The policy asks for more replicas at that load anyway, and they only came late. */
 	bool was_above_plan = (plan > 0 && failed_load > POLICY_TOLERANCE * plan) ||
@@ -197,9 +204,8 @@ measure_limit(const struct capacity *c, const struct observation *o,
 		return (struct measurement){ 0 };
 	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
 	 * limit lies below the load after it. */
-	if (record->undo_size != 0 && !record->cause.is_forced &&
-	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s)
-		limit = MAX(rate * call_s / record->undo_size / FORECAST_UTILIZATION,
+	if (follows_scale_in)
+		limit = MAX(rate * call_s / healthy_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
 	else if (failed_load > PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
 		limit = bounded(record->throughput * call_s,

@@ -291,6 +291,26 @@ def test_burst_does_not_restore_the_last_peak(source, statement, second, seconds
     assert max(sizes[13:]) <= 16, sizes
 
 
+@pytest.mark.parametrize("instances, load, startup", [(4, 45, "5s"), (10, 130, "45s")])
+@pytest.mark.parametrize(
+    "statement", [{"concurrency": 8}, {"concurrency": 40}, rate_goal(30)], ids=["2x", "10x", "goal"]
+)
+def test_overstated_limit_causes_only_one_outage(statement, instances, load, startup, tmp_path):
+    """The first descent has failed and recovered after 13 minutes."""
+    service = web_service("server", statement, instances=instances, load=load, startup=startup)
+    result = simulate_hours(tmp_path, 1, {**service, "max_queue_time": "10s", "from": "15m"})
+    assert result["good"] > 0.999, result["decisions"]
+
+
+@pytest.mark.parametrize("event", [{"load": 4}, {"hangs": 1}], ids=str)
+@pytest.mark.parametrize("source", SOURCES)
+def test_short_overload_during_a_descent_measures_no_limit(source, event, tmp_path):
+    """The load needs 10 replicas, and the tolerance and the rounding allow 12."""
+    service = web_service(source, {}, instances=30)
+    sizes = simulate_sizes(tmp_path, 1, service, {"from": "300s", "to": "305s", **event})
+    assert sizes[-1] <= 12, sizes
+
+
 def test_size_is_kept_without_a_statement(tmp_path):
     service = {**WEB, "instances": 30, "target": {**AT_PROXY, "concurrency": None}}
     assert set(simulate_sizes(tmp_path, 1, service, {"from": "20m", "load": 2})) == {30}
