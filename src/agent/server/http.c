@@ -379,19 +379,22 @@ listen_at(struct agent_listeners *listeners, const char *address, struct http_se
 }
 
 /* Receives the access logs of nginx and HAProxy on the UDP port of http-address. A
- * datagram carries no credentials, so the address must be loopback. */
+ * datagram carries no credentials, so the address must be loopback, unless every client may
+ * already report over HTTP. */
 static void
 listen_for_proxy_logs(struct agent_listeners *listeners)
 {
-	const char *text = listeners->runtime->config->http_address;
+	const struct agent_config *config = listeners->runtime->config;
+	bool is_open = config->insecure && config->http_tokens[0] == '\0' &&
+	    listeners->reviewer == NULL;
 	struct net_address address;
 	struct diag diag = { 0 };
 
-	if (net_address_parse(text, &address, NULL) != OK || net_address_is_unix(&address) ||
-	    !net_address_is_local(&address))
+	if (net_address_parse(config->http_address, &address, NULL) != OK ||
+	    net_address_is_unix(&address) || (!net_address_is_local(&address) && !is_open))
 		return;
-	if (datagram_open(listeners->runtime->loop, text, false, proxy_log_handle, listeners->envoy,
-		&listeners->proxy_log, &diag) != OK)
+	if (datagram_open(listeners->runtime->loop, config->http_address, is_open, proxy_log_handle,
+		listeners->envoy, &listeners->proxy_log, &diag) != OK)
 		log_warn("cannot receive outcomes from nginx and HAProxy: error=%s", diag.text);
 }
 
