@@ -1,5 +1,5 @@
 # Envoy 1.33 or newer with the Regent circuit payments, from `regent integrate envoy`.
-# Add this line to the agent's configuration:
+# Add this to the agent's configuration:
 #
 #   grpc-address: "127.0.0.1:7421"
 #
@@ -137,6 +137,9 @@ static_resources:
   - name: "payments"
     type: STATIC
     dns_lookup_family: V4_PREFERRED
+    # A new replica gets the calls that would otherwise wait in the full ones.
+    lb_policy: LEAST_REQUEST
+    least_request_lb_config: {choice_count: 10}
     # Each stream holds a connection, and Envoy's default is 1,024.
     circuit_breakers: {thresholds: [{max_connections: 65536, max_requests: 65536}]}
     load_assignment:

@@ -1,22 +1,56 @@
 /* regent integrate: prints a proxy configuration from a compiled-in template. Values are
- * restricted to characters that need no escaping in any of the proxies' languages. */
+ * restricted to characters that need no escaping in any of the proxies' languages. A line that
+ * starts with @IF_NAME@ is printed only under that condition. */
+#include <ctype.h>
+
+#include "api/row/scaling_spec.h"
+#include "base/clock.h"
 #include "base/name_validation.h"
+#include "base/str_split.h"
 #include "cli/core/command.h"
 #include "cli/manual/topics.h"
 #include "net/net.h"
 
+enum {
+	CLIENT_TIMEOUT_MS = 5000, /* Default. */
+	CLIENT_TIMEOUT_MIN_MS = 10,
+	CLIENT_TIMEOUT_MAX_MS = 3600 * 1000,
+	/* The share of that timeout for which a call may wait. In an overload every call waits this
+	 * long, and must still be served before its client leaves. */
+	QUEUE_PERCENT = 40,
+	SERVER_TIMEOUT_MIN_MS = 15000, /* As for a circuit without a timeout. */
+	SOCKET_PATH_MAX = 97, /* HAProxy's limit. */
+};
+
 struct integrate_options {
-	const char *circuit, *listen, *upstream, *agent;
+	const char *circuit, *target, *replicas, *listen, *upstream, *agent, *metrics;
+	uint64_t concurrency;
+	int64_t client_timeout_ns; /* Negative if it is not given. */
 };
 
 #define AT(field) offsetof(struct integrate_options, field)
 static const struct option integrate_table[] = {
 	{ "circuit", 0, OPTION_TEXT, AT(circuit), "NAME",
-	    "Guard requests with this circuit, given by name or key (required)", NULL },
+	    "Guard requests with this circuit, given by name or key", NULL },
+	{ "target", 0, OPTION_TEXT, AT(target), "NAME",
+	    "Count arriving calls for this target, given by name or key (HAProxy and Envoy)",
+	    NULL },
+	{ "replicas", 0, OPTION_TEXT, AT(replicas), "NAME:PORT|PATH",
+	    "Let HAProxy find the target's replicas under this DNS name, which has an address for "
+	    "each, or get them from a pool through this socket",
+	    NULL },
+	{ "concurrency", 0, OPTION_ORDINAL, AT(concurrency), "N",
+	    "Give each replica under that DNS name at most this many calls at once", NULL },
+	{ "client-timeout", 0, OPTION_DURATION, AT(client_timeout_ns), "DURATION",
+	    "Let a call wait in HAProxy for two fifths of this time (default 5s)", NULL },
 	{ "listen", 0, OPTION_TEXT, AT(listen), "IP:PORT",
 	    "Accept requests on this address (default 127.0.0.1:10000)", NULL },
 	{ "upstream", 0, OPTION_TEXT, AT(upstream), "HOST:PORT",
-	    "Forward requests to this service (default 127.0.0.1:8080)", NULL },
+	    "Forward requests to this service (default 127.0.0.1:8080), or to this first replica of a pool (default 127.0.0.1:8001)",
+	    NULL },
+	{ "metrics", 0, OPTION_TEXT, AT(metrics), "IP:PORT",
+	    "Serve the target's counters to the agent on this address (default 127.0.0.1:8405)",
+	    NULL },
 	{ "agent", 0, OPTION_TEXT, AT(agent), "HOST:PORT",
 	    "Use this grpc-address of the agent for Envoy (default 127.0.0.1:7421), or this "
 	    "http-address for the others (default 127.0.0.1:7420)",
@@ -29,15 +63,19 @@ static const struct option integrate_table[] = {
 #define STREAM_TYPES \
 	"(text/event-stream|application/(x-)?(grpc|ndjson|jsonl|json-seq|stream[+]json))"
 
-enum host_rule { HOST_ANY, HOST_IP, HOST_LOOPBACK };
+enum host_rule { HOST_ANY, HOST_IP, HOST_LOOPBACK, HOST_REPLICAS };
 
 static const struct proxy {
 	const char *name, *template, *agent;
-	enum host_rule agent_rule;
+	enum host_rule agent_rule, metrics_rule;
+	bool counts_arrivals;
+	const char *queue_template; /* NULL if calls cannot wait in this proxy. */
 } proxies[] = {
-	{ "envoy", "envoy.yaml.in", "127.0.0.1:7421", HOST_ANY },
-	{ "nginx", "nginx.conf.in", "127.0.0.1:7420", HOST_LOOPBACK },
-	{ "haproxy", "haproxy.cfg.in", "127.0.0.1:7420", HOST_LOOPBACK },
+	/* Envoy's counters are on its admin interface, which can also stop it. */
+	{ "envoy", "envoy.yaml.in", "127.0.0.1:7421", HOST_ANY, HOST_LOOPBACK, true, NULL },
+	{ "nginx", "nginx.conf.in", "127.0.0.1:7420", HOST_LOOPBACK, HOST_IP, false, NULL },
+	{ "haproxy", "haproxy.cfg.in", "127.0.0.1:7420", HOST_ANY, HOST_IP, true,
+	    "haproxy_target.cfg.in" },
 };
 
 static enum err
@@ -59,8 +97,12 @@ substitute_address(struct buf *text, const char *name, const char *flag, const c
 		return err_set(diag, ERR_INVAL, "%s needs an IP address, not a name", flag);
 	if (rule == HOST_LOOPBACK && (address.is_name || !net_address_is_local(&address)))
 		return err_set(diag, ERR_INVAL,
-		    "%s must be a loopback address, because this proxy reports without "
-		    "authentication: run an agent on its host",
+		    "%s must be a loopback address, because it is used without "
+		    "authentication: run an agent on the proxy's host",
+		    flag);
+	if (rule == HOST_REPLICAS && (!address.is_name || net_address_is_local(&address)))
+		return err_set(diag, ERR_INVAL,
+		    "%s needs a DNS name with an address for each replica, because a limit on one address would apply to the whole service",
 		    flag);
 	if (!address.is_name)
 		net_address_format((const struct sockaddr *)&address.sockaddr, address.text);
@@ -75,30 +117,202 @@ substitute_address(struct buf *text, const char *name, const char *flag, const c
 	return OK;
 }
 
-/* Validates a circuit's key, or a suffix of it. */
+/* Validates an object's key, or a suffix of it. */
 static enum err
-check_circuit(const char *name, struct diag *diag)
+check_key(const char *flag, const char *name, struct diag *diag)
 {
 	enum { KEY_SEGMENTS = 4 };
 
 	for (unsigned i = 0; i < KEY_SEGMENTS; i++) {
 		size_t len = strcspn(name, "/");
-		enum err e = name_check(NAME_ID, str_from(name, len), "--circuit", diag);
+		enum err e = name_check(NAME_ID, str_from(name, len), flag, diag);
 
 		if (e != OK || name[len] == '\0')
 			return e;
 		name += len + 1;
 	}
-	return err_set(diag, ERR_INVAL, "--circuit must be NAME or REGION/NAMESPACE/circuit/NAME");
+	return err_set(diag, ERR_INVAL, "%s must be NAME or REGION/NAMESPACE/KIND/NAME", flag);
+}
+
+static bool
+has_pool(const struct integrate_options *o)
+{
+	return o->replicas != NULL && o->replicas[0] == '/';
+}
+
+static bool
+is_socket_path(const char *path)
+{
+	for (const char *c = path; *c != '\0'; c++)
+		if (!isalnum((unsigned char)*c) && strchr("/._-", *c) == NULL)
+			return false;
+	return strlen(path) <= SOCKET_PATH_MAX;
+}
+
+static bool
+is_remote(const char *text)
+{
+	struct net_address address;
+
+	return net_address_parse_remote(text, &address, NULL) == OK &&
+	    !net_address_is_local(&address);
+}
+
+/* Returns what is wrong with the flags of a target's queue, or NULL. */
+static const char *
+queue_error(const struct integrate_options *o)
+{
+	int64_t timeout_ms = o->client_timeout_ns / NS_PER_MS;
+
+	if (o->replicas == NULL)
+		return "--target requires --replicas: a DNS name and a port, or a pool's socket";
+	if (o->client_timeout_ns >= 0 &&
+	    (timeout_ms < CLIENT_TIMEOUT_MIN_MS || timeout_ms > CLIENT_TIMEOUT_MAX_MS))
+		return "--client-timeout must be between 10ms and 1h";
+	if (has_pool(o) && !is_socket_path(o->replicas))
+		return "the path in --replicas may have 97 letters, digits and characters of /._-";
+	if (has_pool(o))
+		return o->concurrency == 0 ?
+		    NULL :
+		    "omit --concurrency, because a pool takes it from its target";
+	if (o->upstream != NULL)
+		return "omit --upstream, because --replicas names the servers";
+	if (o->concurrency == 0 || o->concurrency > SPEC_CONCURRENCY_MAX)
+		return "a DNS name in --replicas requires the target's --concurrency, from 1 to 1000000";
+	return NULL;
+}
+
+/* Returns what is wrong with the combination of flags, or NULL. */
+static const char *
+flags_error(const struct proxy *proxy, const struct integrate_options *o)
+{
+	if (o->target != NULL && proxy->queue_template != NULL)
+		return queue_error(o);
+	if (o->replicas != NULL || o->concurrency != 0 || o->client_timeout_ns >= 0)
+		return "--replicas, --concurrency and --client-timeout require haproxy and --target";
+	if (o->target != NULL && !proxy->counts_arrivals)
+		return "--target requires haproxy or envoy, which count calls when they arrive";
+	if (o->target == NULL && o->metrics != NULL)
+		return "--metrics requires --target";
+	if (o->circuit == NULL)
+		return proxy->queue_template != NULL ? "--circuit or --target is required" :
+						       "--circuit is required";
+	return NULL;
+}
+
+static struct integrate_options
+with_defaults(const struct proxy *proxy, struct integrate_options o)
+{
+	if (o.upstream == NULL && has_pool(&o))
+		o.upstream = "127.0.0.1:8001";
+	if (o.upstream == NULL)
+		o.upstream = o.replicas != NULL ? o.replicas : "127.0.0.1:8080";
+	if (o.agent == NULL)
+		o.agent = proxy->agent;
+	if (o.metrics == NULL)
+		o.metrics = "127.0.0.1:8405";
+	if (o.client_timeout_ns < 0)
+		o.client_timeout_ns = CLIENT_TIMEOUT_MS * NS_PER_MS;
+	return o;
+}
+
+/* Removes `marker` from the lines that start with it, or else removes those lines. */
+static void
+select_lines(struct buf *text, struct str marker, bool keep)
+{
+	struct buf out = { 0 };
+
+	for (struct str rest = buf_str(text); rest.len != 0;) {
+		struct str line = str_take_until(&rest, "\n");
+		size_t skip = str_starts_with(line, marker) ? marker.len : 0;
+
+		if (skip == 0 || keep) {
+			buf_add(&out, line.p + skip, line.len - skip);
+			buf_add_byte(&out, '\n');
+		}
+	}
+	buf_fini(text);
+	*text = out;
+}
+
+static void
+substitute(struct buf *text, const char *name, const char *value)
+{
+	template_substitute(text, name, "", str_from_c(value));
+}
+
+/* Appends the target's part. A circuit's part calls it through an abstract socket, because a front
+ * end has only one log line. The target thus never counts a call that the circuit rejects. */
+static enum err
+add_queue(struct arena *arena, const struct proxy *proxy, const struct integrate_options *o,
+    struct buf *text, struct diag *diag)
+{
+	const char *slash = strrchr(o->target, '/'), *ingress = "@LISTEN@";
+	int timeout_ms = (int)(o->client_timeout_ns / NS_PER_MS);
+
+	if (o->circuit != NULL) {
+		ingress = "abns@regent-@LISTEN@";
+		substitute(text, "UPSTREAM", ingress);
+		buf_add_byte(text, '\n');
+	}
+	buf_add_str(text, topic_file_text(proxy->queue_template));
+	select_lines(text, STR("@IF_POOL@"), has_pool(o));
+	select_lines(text, STR("@IF_DNS@"), !has_pool(o));
+	substitute(text, "INGRESS", ingress);
+	substitute(text, "BACKEND", slash != NULL ? slash + 1 : o->target);
+	substitute(text, "CONCURRENCY", arena_printf(arena, "%u", (unsigned)o->concurrency));
+	substitute(text, "QUEUE_TIMEOUT",
+	    arena_printf(arena, "%dms", timeout_ms * QUEUE_PERCENT / 100));
+	substitute(text, "SERVER_TIMEOUT",
+	    arena_printf(arena, "%dms", MAX(timeout_ms, (int)SERVER_TIMEOUT_MIN_MS)));
+	if (!has_pool(o))
+		return substitute_address(text, "REPLICAS", "--replicas", o->replicas,
+		    HOST_REPLICAS, diag);
+	substitute(text, "REPLICAS", o->replicas);
+	return OK;
+}
+
+static enum err
+generate(struct arena *arena, const struct proxy *proxy, const struct integrate_options *o,
+    struct buf *text, struct diag *diag)
+{
+	enum err e = OK;
+
+	if (o->circuit != NULL) {
+		e = check_key("--circuit", o->circuit, diag);
+		buf_add_str(text, topic_file_text(proxy->template));
+		substitute(text, "CIRCUIT", o->circuit);
+	}
+	if (e == OK && o->replicas != NULL)
+		e = add_queue(arena, proxy, o, text, diag);
+	if (e == OK && o->target != NULL) {
+		e = check_key("--target", o->target, diag);
+		substitute(text, "TARGET", o->target);
+	}
+	select_lines(text, STR("@IF_TARGET@"), o->target != NULL);
+	select_lines(text, STR("@IF_REMOTE@"), is_remote(o->agent));
+	substitute(text, "STREAM_TYPES", STREAM_TYPES);
+	if (e == OK)
+		e = substitute_address(text, "LISTEN", "--listen", o->listen, HOST_IP, diag);
+	if (e == OK)
+		e = substitute_address(text, "UPSTREAM", "--upstream", o->upstream, HOST_ANY, diag);
+	if (e == OK)
+		e = substitute_address(text, "AGENT", "--agent", o->agent, proxy->agent_rule, diag);
+	if (e == OK)
+		e = substitute_address(text, "METRICS", "--metrics", o->metrics,
+		    proxy->metrics_rule, diag);
+	return e;
 }
 
 static enum exit_code
 integrate_run(const struct call *call)
 {
-	const struct integrate_options *o = call->options;
+	const struct integrate_options *given = call->options;
 	const struct proxy *proxy = NULL;
+	struct integrate_options o;
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
+	const char *error;
 	enum err e;
 
 	for (size_t i = 0; i < ARRAY_LEN(proxies); i++)
@@ -107,27 +321,17 @@ integrate_run(const struct call *call)
 	if (proxy == NULL)
 		return command_usage(call->command, "unknown proxy \"%s\": expected %s",
 		    call->args[0], call->command->arguments);
-	if (o->circuit == NULL)
-		return command_usage(call->command, "--circuit is required");
-	if (strcmp(o->listen, o->upstream) == 0)
+	error = flags_error(proxy, given);
+	if (error != NULL)
+		return command_usage(call->command, "%s", error);
+	o = with_defaults(proxy, *given);
+	if (strcmp(o.listen, o.upstream) == 0)
 		return command_usage(call->command,
 		    "--listen and --upstream are both %s, so the proxy would forward to itself",
-		    o->listen);
-	buf_add_str(&text, topic_file_text(proxy->template));
-	e = check_circuit(o->circuit, &diag);
+		    o.listen);
+	e = generate(call->arena, proxy, &o, &text, &diag);
 	if (e == OK)
-		e = substitute_address(&text, "LISTEN", "--listen", o->listen, HOST_IP, &diag);
-	if (e == OK)
-		e = substitute_address(&text, "UPSTREAM", "--upstream", o->upstream, HOST_ANY,
-		    &diag);
-	if (e == OK)
-		e = substitute_address(&text, "AGENT", "--agent",
-		    o->agent != NULL ? o->agent : proxy->agent, proxy->agent_rule, &diag);
-	if (e == OK) {
-		template_substitute(&text, "CIRCUIT", "", str_from_c(o->circuit));
-		template_substitute(&text, "STREAM_TYPES", "", STR(STREAM_TYPES));
 		command_print(&text);
-	}
 	buf_fini(&text);
 	return e == OK ? EXIT_OK : command_usage(call->command, "%s", diag.text);
 }
@@ -137,14 +341,12 @@ const struct command command_integrate = {
 	.arguments = "envoy|nginx|haproxy",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "Print a proxy configuration for a circuit",
+	.summary = "Print a proxy configuration for a circuit or a target",
 	.about =
-	    "The proxy returns 503 with Retry-After while the circuit is open, reports outcomes to "
-	    "the agent, and allows all requests if the agent is down. The command needs no "
-	    "controller. See regent help proxies.",
+	    "With --circuit, the proxy returns 503 with Retry-After while the circuit is open, reports outcomes to the agent, and allows all requests if the agent is down. With --target, it counts calls when they arrive, and HAProxy lets them wait until a replica has room. The command needs no controller. See regent help proxies.",
 	.options = integrate_table,
 	.defaults = &(const struct integrate_options){ .listen = "127.0.0.1:10000",
-	    .upstream = "127.0.0.1:8080" },
+	    .client_timeout_ns = -1 },
 	.options_size = sizeof(struct integrate_options),
 	.run = integrate_run,
 };
