@@ -76,6 +76,7 @@ bool backend_refresh(struct managed_target *target, const struct row_target *row
 struct hook_command {
 	const char *const *argv;
 	uint64_t desired; /* The count in its input. */
+	uint64_t concurrency; /* Also in its input, unless it is 0. */
 	bool discard_output;
 	const char *hint; /* Follows the error if it cannot start. May be NULL. */
 	hook_fn *done; /* Takes the target as its owner. It may free the target. */

@@ -8,11 +8,15 @@ hook_backend_run(struct managed_target *target, const struct hook_command *comma
     const struct scale_run *run, struct hook **ret, struct diag *diag)
 {
 	struct arena *arena = arena_new();
+	struct value request = scale_input(target, command->desired, arena);
 	struct buf input = { 0 };
 	struct diag cause = { 0 };
 	enum err e;
 
-	value_to_json(scale_input(target, command->desired, arena), JSON_COMPACT, &input);
+	if (command->concurrency != 0)
+		request = value_object_with(arena, request, value_string_c("concurrency"),
+		    wire_u64(arena, command->concurrency));
+	value_to_json(request, JSON_COMPACT, &input);
 	buf_add_byte(&input, '\n');
 	e = hook_run(target->actuator->runtime->loop,
 	    &(struct hook_config){ .argv = (char *const *)(uintptr_t)command->argv,

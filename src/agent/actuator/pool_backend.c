@@ -95,6 +95,7 @@ pool_command(const struct managed_target *target, enum backend_action action, ho
 	return (struct hook_command){ .argv = argv,
 		.hint = start_hint(argv[0]),
 		.done = done,
+		.concurrency = target_row(target)->spec.concurrency,
 		.desired = action == BACKEND_RESTART ? restart_count(target) :
 						       target->latest.desired };
 }

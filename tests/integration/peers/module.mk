@@ -9,6 +9,7 @@ peers_tests = \
 	tests/integration/peers/test_proxies.py \
 	tests/integration/peers/test_exporters.py \
 	tests/integration/peers/test_partial_metrics.py \
+	tests/integration/peers/test_haproxy_queue.py \
 	tests/integration/peers/test_haproxy_tutorial.py \
 	tests/integration/peers/test_plugin_conformance.py \
 	tests/integration/peers/test_aws.py \

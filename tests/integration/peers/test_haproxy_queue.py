@@ -1,0 +1,109 @@
+"""Tests the output of `regent integrate haproxy --target` with the real HAProxy and a pool.
+
+test_compose_example.py covers replicas that are found through DNS.
+"""
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import re
+
+import pytest
+from harness.callers import HANDSHAKE
+from harness.client_drivers import policy_metrics
+from harness.fleet import OK, free_port, http_get, run_regent, wait_until, write
+from harness.pool_helpers import Site
+
+
+class QueuedSite(Site):
+    def __init__(self, fleet, *flags):
+        self.fleet, self.agent_port, self.exporter = fleet, free_port(), free_port()
+        super().__init__("haproxy", "command", self.agent_port)
+        result = run_regent(
+            *("integrate", "haproxy", "--target", self.key, "--replicas", self.pool["haproxy"]),
+            *("--listen", f"127.0.0.1:{self.http}", "--upstream", f"127.0.0.1:{self.ports[0]}"),
+            *("--agent", f"127.0.0.1:{self.agent_port}", "--metrics", f"127.0.0.1:{self.exporter}"),
+            *flags,
+        )
+        assert result.code == OK, result
+        self.config, self.streams = result.out, f"{self.name}-regent-streams"
+
+    @contextlib.contextmanager
+    def running(self):
+        write(self.folder, "haproxy.cfg", self.config)
+        with concurrent.futures.ThreadPoolExecutor(16) as self.threads, self:
+            self.agent = self.fleet.agent(
+                *("node-1", "eu", "--http-address", f"127.0.0.1:{self.agent_port}"),
+                *("--pools", json.dumps([self.pool]), "--observe-interval", "1s"),
+                hook=(),
+            )
+            self.agent.http = self.agent_port
+            try:
+                yield self
+            finally:
+                self.agent.kill()
+
+    def put(self, count, **fields):
+        spec = self.spec | {"mode": "enforce", "min": count, "max": count} | fields
+        self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(spec))
+
+    def scale(self, count, **fields):
+        self.put(count, **fields)
+        self.wait_serving(*range(count))
+
+    def wait_metric(self, name, backend, expected, labels=""):
+        """Waits for the values of a backend or its servers. An unset limit counts as 0."""
+
+        def values():
+            pattern = rf'^haproxy_{name}{{proxy="{backend}".*{labels}}} (\S+)'
+            found = re.findall(pattern, http_get(self.exporter, "/metrics")[1], re.M)
+            return [0 if value == "NaN" else int(value) for value in found]
+
+        wait_until(lambda: values() == expected, 60, lambda: f"{name} is {values()}")
+
+    def call(self, path="/", headers=()):
+        connection = http.client.HTTPConnection("127.0.0.1", self.http, timeout=300)
+        with contextlib.closing(connection):
+            connection.request("GET", path, headers=dict(headers))
+            return connection.getresponse().status
+
+    def hold(self, count):
+        """Starts calls that stay in any replica until the file `held` is removed."""
+        write(self.folder, "held", "")
+        return [self.threads.submit(self.call, "/hold") for _ in range(count)]
+
+
+@pytest.fixture
+def fleet(make_fleet):
+    return make_fleet(0, "--scaling-interval", "1s")
+
+
+def test_calls_above_the_concurrency_wait_and_streams_do_not(fleet):
+    with QueuedSite(fleet, "--client-timeout", "1h").running() as site:
+        site.scale(2, concurrency=3)
+        calls = site.hold(9)
+        site.wait_metric("backend_current_queue", site.name, [3])
+        site.wait_metric("server_current_sessions", site.name, [3, 3])
+        assert site.call(headers={"Accept": "text/event-stream"}) == 200
+        assert site.call(headers=HANDSHAKE) == 200
+        site.wait_metric("server_sessions_total", site.streams, [1, 1])
+
+        site.put(3, concurrency=3)
+        site.wait_metric("server_current_sessions", site.name, [3, 3, 3])
+        site.put(3, concurrency=5)
+        site.wait_metric("server_limit_sessions", site.name, [5, 5, 5])
+        (site.folder / "held").unlink()
+        assert [call.result() for call in calls] == [200] * 9
+
+        site.scale(1)
+        site.wait_metric("server_limit_sessions", site.name, [0, 0, 0])
+        site.wait_metric("server_status", site.streams, [0, 1, 1], 'state="MAINT"')
+
+
+def test_pool_sets_no_limit_without_a_backend_for_streams(fleet):
+    site = QueuedSite(fleet)
+    site.config = site.config.replace(site.streams, "other").replace(" check", " check maxconn 7")
+    with site.running():
+        site.scale(2, concurrency=3)
+        site.wait_metric("server_limit_sessions", site.name, [7, 0])
+        site.wait_metric("server_limit_sessions", "other", [7])
