@@ -178,7 +178,9 @@ commit(struct breakers *breakers, struct concurrency *c)
 	int64_t now_ns = clock_mono_ns();
 	uint32_t limit;
 
-	if (c->limiter.batch.started != 0 && now_ns >= c->reported_until_ns) {
+	/* HAProxy reports a call only at its end. */
+	if ((c->limiter.batch.started != 0 || c->limiter.batch.ok != 0) &&
+	    now_ns >= c->reported_until_ns) {
 		struct call_settings settings = { 0 };
 
 		call_settings_read(row->settings, &settings);

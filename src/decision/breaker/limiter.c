@@ -10,7 +10,8 @@
  * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due.
  * 4. While no call fails, only answers that take over a third of a stated timeout start one.
  * 5. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls,
- *    and even if the calls are so slow that most of them time out. */
+ *    and even if the calls are so slow that most of them time out.
+ * 6. Calls that a queue drops within half of the stated timeout start no limit. */
 #include "decision/breaker/limiter.h"
 
 #include <math.h>
@@ -48,6 +49,7 @@ enum {
 	IDLE_S = 10, /* Twice the default `open_ms`, so that a pause between probes is shorter. */
 	HANG_MEMORY_S = 10, /* Twice the longest pause between the probes of a hanging process. */
 	ANSWER_WAIT_S = 10, /* Bounds the effect of calls whose outcomes were lost. */
+	DROP_MEMORY_S = 1, /* Several of the clients' reports. */
 	POLICY_MS = 500, /* Below the agent's flush interval, so that each flush asks. */
 	LIMIT_MAX = 1000000, /* More calls than one host can have in flight. */
 };
@@ -110,6 +112,24 @@ is_near_timeout(const struct limiter *l, double duration_ms)
 	return l->timeout_ms != 0 && duration_ms > l->timeout_ms / 2;
 }
 
+/* Returns the duration of the longest recent success, or 0. Each counts for as long as it took. */
+static double
+slowest_ms(const struct limiter *l, int64_t now_ns)
+{
+	return 1000 * seconds(l->slowest_ns, now_ns) < l->slowest_ms ? l->slowest_ms : 0;
+}
+
+/* Returns true if the dependency seems to have dropped a failed call from its queue, as HAProxy's
+ * `timeout queue` does: the call waited like the successes, but no timeout ended it, because they
+ * take longer. Such a queue wastes no work. A limit would only keep calls from new replicas. */
+static bool
+was_dropped(const struct limiter *l, double duration_ms, int64_t now_ns)
+{
+	return l->phase == LIMITER_QUEUED && is_delayed(l, duration_ms) &&
+	    duration_ms > l->latency_ms / 2 && duration_ms < slowest_ms(l, now_ns) &&
+	    duration_ms < l->deadline_ms / 2;
+}
+
 /* Input */
 
 void
@@ -144,9 +164,25 @@ add_ended(const struct limiter *l, struct limiter_calls *to, double n, bool ok, 
 	to->timeouts += !ok && is_timeout(l, ms) ? n : 0;
 }
 
+static void
+forget_started(struct limiter *l, uint64_t n)
+{
+	l->batch.started -= (double)n;
+	l->calls.started -= (double)n;
+}
+
 void
 limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, int64_t now_ns)
 {
+	if (!ok && was_dropped(l, duration_ms, now_ns)) {
+		l->dropped_ns = now_ns;
+		forget_started(l, n);
+		return;
+	}
+	if (ok && duration_ms >= slowest_ms(l, now_ns)) {
+		l->slowest_ms = duration_ms;
+		l->slowest_ns = now_ns;
+	}
 	add_ended(l, &l->batch, (double)n, ok, duration_ms);
 	add_ended(l, &l->calls, (double)n, ok, duration_ms);
 	if (!ok && is_timeout(l, duration_ms))
@@ -167,12 +203,10 @@ void
 limiter_add_answered(struct limiter *l, uint64_t n, double duration_ms, int64_t now_ns)
 {
 	/* Under a limit they take up places. Before one, they count as if they had never begun. */
-	if (l->limit != 0) {
+	if (l->limit != 0)
 		limiter_add_ended(l, n, false, duration_ms, now_ns);
-		return;
-	}
-	l->batch.started -= (double)n;
-	l->calls.started -= (double)n;
+	else
+		forget_started(l, n);
 }
 
 /* Without a limit */
@@ -279,6 +313,9 @@ will_time_out(const struct limiter *l)
 {
 	double growth = l->calls.started - l->calls.ok - l->calls.failed;
 
+	/* A queue that drops calls is shorter than their number suggests. */
+	if (l->dropped_ns != 0 && age_s(l, l->dropped_ns) < DROP_MEMORY_S)
+		return false;
 	return l->deadline_ms != 0 && l->latency_ms > l->deadline_ms / 3 &&
 	    l->onset.ok_ms / l->onset.ok + 1000 * growth / queued_goodput(l) > l->deadline_ms;
 }
@@ -730,7 +767,7 @@ limiter_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
 	/* A full queue also refuses calls at once. */
 	if (l->limit != 0)
 		duration_ms = MAX(duration_ms, l->timeout_ms);
-	return queue_explains(l, duration_ms, now_ns) ||
+	return queue_explains(l, duration_ms, now_ns) || was_dropped(l, duration_ms, now_ns) ||
 	    (l->base_ms > 0 && duration_ms >= 0 && !is_delayed(l, duration_ms) &&
 		awaits_answers(l, now_ns));
 }

@@ -65,6 +65,9 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	int64_t learned_ns; /* The successes until then are part of the base, or never will be. */
 	struct limiter_calls onset; /* The batch that began the phase QUEUED. */
 	int64_t hung_ns; /* The last timeout of a call that a success had overtaken, or 0. */
+	double slowest_ms; /* The longest of the recent successes. */
+	int64_t slowest_ns; /* When it ended. */
+	int64_t dropped_ns; /* When the dependency last dropped a call from its queue, or 0. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
 	bool was_slow; /* It began in the phase SLOW, and does not return there. */

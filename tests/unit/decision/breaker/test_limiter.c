@@ -206,6 +206,38 @@ TEST(surge_is_limited_at_a_third_of_the_longest_timeout)
 	}
 }
 
+/* At three times the capacity, two thirds of the calls fail after 2 s. A proxy's queue drops them
+ * unserved, so successes take longer. A gateway's timeout leaves them in the dependency's queue. */
+TEST(queue_that_drops_calls_in_time_starts_no_limit)
+{
+	static const struct {
+		int success_ms, timeout_ms;
+		bool is_limited;
+	} cases[] = { { 2040, 5000, false }, { 2700, 5000, false }, { 1990, 5000, true },
+		{ 2040, 3000, true } };
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct limiter limiter = { 0 };
+		int64_t now_ns = NS_PER_S;
+
+		for (int j = 0; j < 50; j++) {
+			now_ns += 100 * NS_PER_MS;
+			report(&limiter, &now_ns, true, 50);
+		}
+		for (int j = 1; j <= 200 && limiter_get(&limiter) == 0; j++) {
+			limiter_add_timeout(&limiter, cases[i].timeout_ms, now_ns);
+			/* In the end, a burst makes the queue look longer than the timeout. */
+			limiter_add_started(&limiter, j == 200 ? 200 : 20);
+			if (j > 20)
+				limiter_add_ended(&limiter, 20, false, 2000, now_ns);
+			report(&limiter, &now_ns, true, cases[i].success_ms * MIN(j, 20) / 20.0);
+		}
+		assert_int_equal(limiter_get(&limiter) != 0, cases[i].is_limited);
+		assert_true(limiter_explains(&limiter, 2000, now_ns));
+		assert_false(limiter_explains(&limiter, 2000, now_ns + 30 * NS_PER_S));
+	}
+}
+
 TEST(forbidden_limit_counts_the_calls_above_the_capacity)
 {
 	struct limiter limiter = { .is_forbidden = true };
