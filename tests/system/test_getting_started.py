@@ -915,3 +915,18 @@ def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
         assert result.code != OK and error in result.err, result
     assert os.listdir(project.parent) == ["shop"]
     assert (project / "authority/ca-key.pem").read_text() == before
+
+
+@pytest.mark.parametrize("is_compose", [False, True])
+def test_init_shows_a_haproxy_and_the_scrape_that_fits_it(project, is_compose):
+    found = json.dumps({"id": 2, "results": [{"resource": "compose/shop/web", "name": "web"}]})
+    flags = ["--plugin", plugin(project.parent, "docker", found + "\n")] if is_compose else []
+    regent("init", project, *flags)
+    text = (project / "regent-agent.yaml").read_text().replace("\\\n#", "")
+    command, lines = re.search(r"regent (integrate .*?)\n(.*)", text, re.S).groups()
+    config = regent(*command.replace("PORT", "80").replace("NUMBER", "4").split()).out
+    assert ("web:80 maxconn 4" if is_compose else "socket /run/haproxy/admin.sock") in config
+    agent = yaml.safe_load(re.sub("(?m)^#", "", lines))
+    assert f"log {agent.get('http-address', '127.0.0.1:7420')} " in config
+    needed = "\n".join(re.findall("(?m)^#   (.*)", config)).replace("0.0.0.0", "127.0.0.1")
+    assert agent["sources"] == yaml.safe_load(needed)["sources"]

@@ -18,6 +18,7 @@ enum {
 };
 
 #define DEFAULT_REGION "local"
+#define DOCKER_AGENT "172.17.0.1:7420" /* the host, on Docker's default bridge */
 
 struct init_options {
 	const char *region, *space, *agent;
@@ -46,6 +47,7 @@ struct project {
 	struct init_options options;
 	const char *dir;
 	const char *first; /* the name of the first target */
+	const char *compose_name; /* its name in Docker's DNS, if it is a Compose service */
 	struct map keys;
 	struct plugin_proposals *proposals;
 	struct buf targets, circuits, config, report;
@@ -216,6 +218,8 @@ add_service(struct project *p, const struct service *service)
 		add_comment(&p->targets, target);
 		return;
 	}
+	if (p->first == NULL && service->resource != NULL && service->resource->is_compose)
+		p->compose_name = to_name(arena, service->resource->name);
 	if (p->first == NULL)
 		p->first = name;
 	p->lacks_concurrency |= service->concurrency == 0 && !has_goal(service);
@@ -331,6 +335,36 @@ server_pool(const struct project *p)
 	    p->first, p->first);
 }
 
+/* Returns commented instructions that put HAProxy's queue in front of the first target. They
+ * cannot be active, because a scrape without that proxy would fail. */
+static const char *
+haproxy_setup(const struct project *p)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out,
+	    "\n# For sudden load, let calls wait in HAProxy, and count them when they arrive. Generate\n"
+	    "# its configuration, and uncomment the lines below: regent help %s\n"
+	    "#   regent integrate haproxy --target %s --replicas ",
+	    p->compose_name != NULL ? "docker" : "proxies", p->first);
+	if (p->compose_name != NULL)
+		buf_printf(&out,
+		    "%s:PORT --concurrency NUMBER \\\n"
+		    "#     --listen 0.0.0.0:8000 --metrics 0.0.0.0:8405 --agent " DOCKER_AGENT "\n"
+		    "#http-address: " DOCKER_AGENT "\n"
+		    "#insecure: true # Every container of this host can then report metrics.\n",
+		    p->compose_name);
+	else
+		buf_add_c(&out, "/run/haproxy/admin.sock\n");
+	buf_printf(&out,
+	    "#sources:\n#  scrape:\n#  - url: http://127.0.0.1:8405/metrics?scope=backend\n"
+	    "#    interval: 1s\n#    rules:\n"
+	    "#    - {match: haproxy_backend_sessions_total, tags: {proxy: \"%s\"}, target: \"%s\", "
+	    "signal: arrivals}\n",
+	    p->first, p->first);
+	return buf_move(p->arena, &out).p;
+}
+
 /* Returns the --name under which the project is applied. It has the directory's name, and the
  * namespace and the region unless they are the defaults, so that projects rarely share it. */
 static const char *
@@ -370,6 +404,7 @@ write_project(struct project *p)
 		(struct scaffold_value[]){ { "POOLS", buf_cstr(&p->pools) },
 		    { "REGION", p->options.region }, { "AGENT", p->options.agent },
 		    { "SERVER_POOL", only_queues ? "" : server_pool(p) },
+		    { "HAPROXY", only_queues ? "" : haproxy_setup(p) },
 		    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
 		    { "PLUGINS", p->proposals->config == NULL ? "" : p->proposals->config },
 		    { "TARGETS", buf_cstr(&p->targets) }, { "NAME", owner }, { NULL, NULL } },
@@ -389,6 +424,10 @@ write_project(struct project *p)
 	    "help %s.\n",
 	    dir, dir, dir, owner, dir, p->first, dir,
 	    only_queues ? "queue-workers" : "first-service");
+	if (!only_queues)
+		buf_printf(&p->report,
+		    "To react to sudden load within seconds, set up HAProxy as %s/regent-agent.yaml shows.\n",
+		    dir);
 	command_print(&p->report);
 	return EXIT_OK;
 }

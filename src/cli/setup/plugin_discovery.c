@@ -91,6 +91,7 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 		.kind = printable(arena, wire_str_or(result, "kind", STR("deployment"))),
 		.name = printable(arena, wire_str_or(result, "name", value_str(resource))),
 		.scope = resource_scope(found, printable(arena, value_str(resource))),
+		.is_compose = str_starts_with(value_str(resource), STR("compose/")),
 		.summary = arena_printf(arena, "%s: %u replica%s%s%s",
 		    printable(arena, value_str(resource)), requested, requested == 1 ? "" : "s",
 		    autoscaler[0] == '\0' ?

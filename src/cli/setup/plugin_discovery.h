@@ -13,6 +13,7 @@ struct plugin_proposal {
 	const char *spec; /* YAML lines, indented for an entry of `targets`. */
 	const char *summary; /* The resource, its size and its autoscaler, safe to print. */
 	bool has_metrics;
+	bool is_compose; /* Docker's DNS lists its replicas under `name`. */
 	bool is_used; /* The caller has written its target. */
 };
 
