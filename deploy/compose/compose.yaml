@@ -25,25 +25,18 @@ services:
     user: "0"  # The agent runs as root, because the group of Docker's socket differs between hosts.
     volumes: [./regent:/etc/regent:ro, /var/run/docker.sock:/var/run/docker.sock]
     init: true
+    network_mode: service:proxy  # The proxy and the agent reach each other at 127.0.0.1.
     # Compose stops the agent before these services, so it never replaces what Compose removes.
     depends_on: [controller, shop]
 
-  # Prometheus collects the rate and the duration of the calls from the proxy.
-  prometheus:
-    image: prom/prometheus:v3.5.0
-    volumes: [./prometheus.yml:/etc/prometheus/prometheus.yml:ro]
-    tmpfs: ["/prometheus:uid=65534"]  # The image would otherwise leave a volume behind.
-    attach: false
-
-  # Traefik distributes the calls over the healthy containers of the shop.
+  # HAProxy holds each call until a container of the shop has room, and reports it to the agent.
   proxy:
-    image: traefik:v3.7
-    command:
-    - --providers.docker.constraints=Label(`com.docker.compose.project`, `${COMPOSE_PROJECT_NAME}`)
-    - --providers.docker.exposedByDefault=false
-    - --metrics.prometheus.buckets=0.1,0.25,0.5,1,2,5  # The target's SLO must be one of these.
-    volumes: [/var/run/docker.sock:/var/run/docker.sock:ro]
-    ports: ["127.0.0.1:8000:80"]
+    image: haproxy:3.2
+    command: [haproxy, -n, "4000", -f, /etc/haproxy.cfg]
+    volumes: [./haproxy.cfg:/etc/haproxy.cfg:ro]
+    ports: ["127.0.0.1:8000:8000"]
+    networks: {default: {aliases: [agent]}}
+    init: true
 
   # This is the service that Regent scales.
   shop:
@@ -53,10 +46,7 @@ services:
     scale: 2
     init: true
     labels:
-      traefik.enable: "true"
-      traefik.http.routers.shop.rule: PathPrefix(`/`)
-      traefik.http.services.shop.loadbalancer.server.port: "8000"
-      # Regent runs this command before it removes a container. The health check then fails, the
+      # Regent runs this command before it removes a container. The shop's /health then fails, the
       # proxy stops using the container, and no call is lost.
       regent.example/pre-stop: touch /dev/shm/draining
     healthcheck:
@@ -78,7 +68,7 @@ services:
     command: [python3, -u, /app/load.py]
     volumes: [./sample:/app:ro]
     init: true
-    depends_on: [agent, payments, prometheus, proxy]
+    depends_on: [agent, payments, proxy]
 
 volumes:
   state:  # It keeps the policy's versions, the history and your overrides.

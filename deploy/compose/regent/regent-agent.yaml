@@ -7,6 +7,14 @@ plugins:
   command: [/opt/regent-plugins/bin/regent-plugin-docker]
   namespaces: [example]
 
+# The proxy's counter shows calls when they arrive. Its log lines add their results and durations.
+sources:
+  scrape:
+  - url: http://127.0.0.1:8405/metrics?scope=backend
+    interval: 1s
+    rules:
+    - {match: haproxy_backend_sessions_total, tags: {proxy: shop}, target: shop, signal: arrivals}
+
 # The other containers check circuits at http://agent:7420, without TLS or a token.
 insecure: true
 http-address: 0.0.0.0:7420

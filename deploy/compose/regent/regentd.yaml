@@ -2,7 +2,6 @@
 id: 1
 peers: [1=127.0.0.1:7414]
 db-max-size: 64MiB  # The default would reserve 1 GiB of disk space.
-prometheus-url: http://prometheus:9090
 
 # The agent and the published port reach the controller from outside of its container, without TLS.
 insecure: true

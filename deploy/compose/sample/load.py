@@ -19,7 +19,7 @@ PHASES = [
 def call(path):
     """Returns the shop's answer, or "lost" if there was none."""
     try:
-        with urllib.request.urlopen(f"http://proxy{path}", timeout=30) as response:
+        with urllib.request.urlopen(f"http://proxy:8000{path}", timeout=30) as response:
             return response.read().decode().strip()
     except OSError:
         return "lost"

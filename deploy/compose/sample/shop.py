@@ -2,6 +2,7 @@
 import contextlib
 import http.server
 import json
+import os
 import threading
 import time
 import urllib.request
@@ -37,14 +38,20 @@ def pay():
 
 class Shop(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
+        if self.path == "/health":  # The pre-stop hook in compose.yaml creates this file.
+            self.respond(503 if os.path.exists("/dev/shm/draining") else 200, "")
+            return
         with WORKERS:
             done = time.monotonic() + CALL_TIME_S
             result = pay() if self.path == "/order" else "viewed"
             time.sleep(max(0, done - time.monotonic()))  # This stands for the rest of the work.
+        self.respond(200, result)
+
+    def respond(self, status, text):
         with contextlib.suppress(ConnectionError):  # The caller may have left.
-            self.send_response(200)
+            self.send_response(status)
             self.end_headers()
-            self.wfile.write(f"{result}\n".encode())
+            self.wfile.write(f"{text}\n".encode())
 
     def log_request(self, *_):
         pass

@@ -49,24 +49,14 @@ def build_regent_image(folder):
 
 @pytest.fixture(scope="module", autouse=True)
 def engine(tmp_path_factory):
-    prometheus, traefik = peers.installed("prometheus"), f"{peers.peer('traefik')}/bin/traefik"
+    haproxy = shutil.which("haproxy", path="/usr/sbin") or peers.installed("haproxy")
     python = {sysconfig.get_path("stdlib"): sysconfig.get_path("stdlib")}
     with isolated_engine(CPU_WEIGHT) as env, pytest.MonkeyPatch.context() as patch:
         for name, value in env.items():
             patch.setenv(name, value)
         add = DockerEngine.import_image
         add(SERVICES["shop"]["image"], ["/usr/bin/python3", "sh", "touch"], folders=python)
-        add(SERVICES["proxy"]["image"], [traefik], changes=['ENTRYPOINT ["traefik"]'])
-        flags = "--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"
-        add(
-            SERVICES["prometheus"]["image"],
-            [prometheus],
-            changes=[
-                f"CMD {json.dumps(['prometheus', *flags])}",
-                "USER 65534",
-                "VOLUME /prometheus",
-            ],
-        )
+        add(SERVICES["proxy"]["image"], [haproxy], changes=["USER 99", "STOPSIGNAL SIGUSR1"])
         add(
             "programs",
             [*map(program, ("regent", "regentd", "regent-agent")), "/usr/bin/python3"]
@@ -151,6 +141,8 @@ def visitor(tmp_path):
 
 
 def test_tour_of_the_readme(visitor):
+    visitor.follow("Use it for your own service")
+    assert (visitor.folder / "haproxy.cfg").read_text() == (EXAMPLE / "haproxy.cfg").read_text()
     url, token = visitor.start("first.log")
     visitor.wait(lambda: "calls/s for" in visitor.up.log_text(), 60)
     published = re.findall(r"([^\s,]+):\d+->", run("docker", "ps", "--format={{.Ports}}"))
@@ -166,6 +158,8 @@ def test_tour_of_the_readme(visitor):
     assert any(deferred for _, deferred in visitor.phases()), "the open circuit defers payments"
     assert "Healthy" in visitor.shell("regent status")
     visitor.shell("regent doctor")
+    explained = json.loads(visitor.shell("regent explain target shop --json"))
+    assert "queued" in explained["now"]["input"]["arrivals"]
 
     policy = visitor.folder / "regent/policy/sale.rego"
     original = policy.read_text()
