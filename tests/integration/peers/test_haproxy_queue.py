@@ -1,4 +1,4 @@
-"""Tests the output of `regent integrate haproxy --target` with the real HAProxy and a pool.
+"""Tests the output of `regent integrate --target` with the real HAProxy and a pool, and Envoy.
 
 test_compose_example.py covers replicas that are found through DNS.
 """
@@ -7,12 +7,32 @@ import contextlib
 import http.client
 import json
 import re
+import socket
 
 import pytest
+import yaml
 from harness.callers import HANDSHAKE
 from harness.client_drivers import policy_metrics
 from harness.fleet import OK, free_port, http_get, run_regent, wait_until, write
 from harness.pool_helpers import Site
+from harness.proxy_helpers import Proxy
+
+
+def sources(config):
+    """Returns the agent's `sources` from the comment of a generated configuration."""
+    return json.dumps(yaml.safe_load("\n".join(re.findall("^#   (.*)", config, re.M)))["sources"])
+
+
+def wait_for_arrivals(fleet, key, call):
+    """Calls until the policy sees both the arrivals and the ended calls."""
+    seen = {}
+
+    def is_counted():
+        call()
+        seen.update(fleet.regent_json("explain", "target", key).get("now", {}).get("input", {}))
+        return "arrivals" in seen and "p99_latency_ms" in seen["metrics"]
+
+    wait_until(is_counted, 90, lambda: seen)
 
 
 class QueuedSite(Site):
@@ -35,9 +55,9 @@ class QueuedSite(Site):
             self.agent = self.fleet.agent(
                 *("node-1", "eu", "--http-address", f"127.0.0.1:{self.agent_port}"),
                 *("--pools", json.dumps([self.pool]), "--observe-interval", "1s"),
+                *("--sources", sources(self.config)),
                 hook=(),
             )
-            self.agent.http = self.agent_port
             try:
                 yield self
             finally:
@@ -107,3 +127,44 @@ def test_pool_sets_no_limit_without_a_backend_for_streams(fleet):
         site.scale(2, concurrency=3)
         site.wait_metric("server_limit_sessions", site.name, [7, 0])
         site.wait_metric("server_limit_sessions", "other", [7])
+
+
+def test_circuit_and_target_both_count_a_timeout_in_the_queue(fleet):
+    circuit = "eu/shop/circuit/front"
+    fleet.regent_json("circuit", "put", circuit, "-", stdin="{service: front, mode: observe}")
+    with QueuedSite(fleet, "--circuit", "front", "--client-timeout", "1s").running() as site:
+        site.scale(1, concurrency=1)
+        wait_for_arrivals(fleet, site.key, site.call)
+        (held,) = site.hold(1)
+        site.wait_metric("server_current_sessions", site.name, [1])
+        assert site.call() == 503
+        (site.folder / "held").unlink()
+        assert held.result() == 200
+        for kind, key in ("circuit", circuit), ("target", site.key):
+            wait_until(lambda: policy_metrics(fleet, kind, key).get("error_rate"), 60, kind)
+
+        fleet.regent_json("circuit", "override", circuit, "open")
+        wait_until(lambda: "front is open" in http_get(site.http, "/")[1], 60, "a rejection")
+
+
+def test_envoy_counts_arrivals(fleet, tmp_path):
+    key = "eu/shop/pool/web"
+    spec = "{min: 1, max: 2, concurrency: 4, slo: {p99_latency: 1s}, actuator: {agent: node-1}}"
+    fleet.regent_json("target", "put", key, "-", stdin=spec)
+    with contextlib.closing(Proxy("envoy", tmp_path, "a.b", free_port(), target=key)) as proxy:
+        proxy.start()
+        config = (tmp_path / "envoy.yaml").read_text()
+        fleet.agent("node-1", "eu", "--sources", sources(config)).observe(1)
+        wait_for_arrivals(fleet, key, proxy.request)
+
+
+@pytest.mark.parametrize("has_tokens", [False, True])
+def test_log_lines_from_other_hosts_never_bypass_tokens(fleet, tmp_path, has_tokens):
+    port, tokens = free_port(), write(tmp_path, "tokens", f"caller {'x' * 32}\n")
+    (tmp_path / "tokens").chmod(0o600)
+    flags = ["--http-tokens", tokens] if has_tokens else []
+    fleet.agent("node-1", "eu", "--insecure", "--http-address", f"0.0.0.0:{port}", *flags, hook=())
+    wait_until(lambda: http_get(port, "/health")[0], 60, "the agent listens")
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        with contextlib.nullcontext() if has_tokens else pytest.raises(OSError):
+            probe.bind(("127.0.0.1", port))

@@ -40,7 +40,11 @@ regent-agent() {
     exec regent-agent "$@" --controllers 127.0.0.1:7410 --http-address 127.0.0.1:7420
 }
 regent() {
-    [ "$1" != integrate ] || set -- "$@" --listen 127.0.0.1:10000 --agent 127.0.0.1:7420
+    case "$*" in
+    integrate*--target*) set -- "$@" --upstream 127.0.0.1:8001 --metrics 127.0.0.1:8405 ;;&
+    integrate*--circuit*) set -- "$@" --listen 127.0.0.1:10000 ;;&
+    integrate*) set -- "$@" --agent 127.0.0.1:7420 ;;
+    esac
     command regent "$@"
 }
 haproxy() { exec haproxy "$@" -n 200; }
@@ -56,7 +60,7 @@ class Terminal:
 
     def __init__(self, folder, search_path):
         self.folder, self.pool = folder, free_ports(16)  # `max` is 10, and some may drain.
-        self.ports = {port: free_port() for port in (7410, 7413, 7420, 8000, 9000, 10000)}
+        self.ports = {port: free_port() for port in (7410, 7413, 7420, 8000, 8405, 9000, 10000)}
         self.ports[8001] = self.pool[0]
         (folder / "replicas").mkdir()  # They exit when it is removed.
         self.changes = {
@@ -125,16 +129,17 @@ class Terminal:
 def terminal(tmp_path_factory):
     """Follows "Autoscale a service" until the project is applied."""
     haproxy = shutil.which("haproxy", path="/usr/sbin") or peers.installed("haproxy")
-    (create, start), (pools,), (proxy,) = (
-        code_blocks(PAGE, language, "Autoscale a service") for language in ("sh", "yaml", "haproxy")
+    (create, proxy, start), (pools, scrape) = (
+        code_blocks(PAGE, language, "Autoscale a service") for language in ("sh", "yaml")
     )
     search_path = f"{BUILD}:{os.environ['PATH']}:{os.path.dirname(haproxy)}"
     with contextlib.closing(Terminal(tmp_path_factory.mktemp("tutorial"), search_path)) as shell:
         shell.run(PRELUDE)
         shell.run(create)
-        shell.run(f"cat >>shop/regent-agent.yaml <<'END'\n{pools}END")
+        shell.run("sed -i 's/#concurrency: NUMBER/concurrency: 8/' shop/targets.yaml")
+        shell.run(f"cat >>shop/regent-agent.yaml <<'END'\n{pools}{scrape}END")
         shell.start_service(8001)
-        shell.run(f"cat >haproxy.cfg <<'END'\n{proxy}END")
+        shell.run(proxy)
         shell.run(start)
         yield shell
 
@@ -153,6 +158,7 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
         return (
             metrics.get("request_rate")
             and "p99_latency_ms" in metrics
+            and "queued" in found["now"]["input"].get("arrivals", {})
             and found["object"].get("desired", 0) >= 2
         )  # The project's `min`.
 
@@ -164,6 +170,9 @@ def test_service_is_observed_then_scaled_out_and_ended(terminal):
         "sed -i 's/mode: observe/mode: enforce/' shop/targets.yaml; regent apply -f shop --name shop"
     )
     wait_until(lambda: served_by() - first, 120, "a new replica gets requests")
+    assert 'server="first"} 8\n' in "".join(
+        re.findall("haproxy_server_limit_sessions.*\n", http_get(terminal.ports[8405], "/")[1])
+    )
 
     text = pathlib.Path(SOURCE, PAGE).read_text(encoding="utf-8")
     terminal.run(re.search(r"`(regent target override checkout .*?)`", text)[1])

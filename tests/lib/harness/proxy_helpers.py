@@ -63,7 +63,9 @@ class Proxy(Process):
     `example` names a file in contrib/integrations/envoy that replaces the generated configuration.
     """
 
-    def __init__(self, kind, folder, circuit, agent_port, changes=(), service=None, example=None):
+    def __init__(
+        self, kind, folder, circuit, agent_port, changes=(), service=None, example=None, target=None
+    ):
         program = (
             peers.peer(kind)
             if kind == "envoy"
@@ -82,6 +84,7 @@ class Proxy(Process):
             f"localhost:{self.service.server_port}",
             "--agent",
             f"127.0.0.1:{agent_port}",
+            *(["--target", target, "--metrics", f"127.0.0.1:{self.admin}"] if target else []),
         )
         assert result.code == OK, result
         text = result.out
