@@ -324,8 +324,15 @@ planned_rates contains entries.request_rate.per_replica
 
 planned_rate := min(planned_rates)
 
+# An actuator need not report the size.
+serving := ready if ready
+
+else := current if current
+
+else := input.spec.min
+
 # The calls per second that the ready replicas can serve.
-ready_capacity := (ready * planned_rate) / utilization
+ready_capacity := (serving * planned_rate) / utilization
 
 # More calls have arrived in two seconds than the replicas can serve, beyond chance. A count
 # of n calls has a standard error of sqrt(n), and the excess must be three of those. Small

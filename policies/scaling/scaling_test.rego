@@ -255,3 +255,7 @@ test_arrivals_are_compared_with_the_ready_replicas if {
 test_arrivals_need_a_stated_capacity if {
 	desired({"metrics": [cpu]}, {"cpu_avg": 0.7}, arriving(1000, {})) == 10
 }
+
+test_arrivals_need_no_observed_size if {
+	scaling.desired_replicas == 20 with input as arriving(280, {"spec": {"concurrency": 4, "min": 10}})
+}

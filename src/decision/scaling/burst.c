@@ -6,6 +6,11 @@
 
 #include "base/clock.h"
 
+enum { RECENT_S = 10 }; /* Before this time, the recent rate does not show all of a surge. */
+/* Of the usual rate. Clients that wait for their answers, or a circuit, can hold the arrivals at
+ * the capacity of the old replicas, which is at least 1.3 times that rate. */
+#define END_FACTOR 1.25
+
 #define TO(phase) (1u << BURST_##phase)
 static const struct {
 	unsigned next; /* The phases that may follow. */
@@ -32,18 +37,17 @@ enter(struct burst *b, enum burst_phase phase, int64_t now_ns)
 void
 burst_advance(struct burst *b, const struct burst_rates *rates, uint32_t from, int64_t now_ns)
 {
-	bool is_high = rates->surge > 0 || rates->peak >= b->end_rate;
+	bool is_high = rates->surge > 0 || rates->recent >= b->end_rate;
 
 	if (b->phase != BURST_NONE &&
 	    now_ns - b->since_ns >= phases[b->phase].deadline_s * NS_PER_S)
 		enter(b, BURST_NONE, now_ns);
 	if (b->phase == BURST_NONE && rates->surge > 0) {
 		b->from = from;
-		/* Noise is least likely to cross the middle between the two rates. */
-		b->end_rate = (uint32_t)fmin(ceil(fabs(rates->usual + rates->surge) / 2),
-		    UINT32_MAX);
+		b->end_rate = (uint32_t)fmin(fmax(ceil(END_FACTOR * rates->usual), 0), UINT32_MAX);
 		enter(b, BURST_HIGH, now_ns);
-	} else if (b->phase == BURST_HIGH && !is_high) {
+	} else if (b->phase == BURST_HIGH && !is_high &&
+	    now_ns - b->since_ns >= RECENT_S * NS_PER_S) {
 		enter(b, BURST_ENDED, now_ns);
 	} else if (b->phase == BURST_ENDED && is_high) {
 		/* Bursts that keep coming would each have to wait for new replicas. */

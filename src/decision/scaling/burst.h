@@ -31,7 +31,7 @@ struct burst {
 /* The arrivals of one evaluation, in calls per second. */
 struct burst_rates {
 	double surge, usual; /* As in struct window_surge; 0 at a tick. */
-	double peak; /* As in struct window_arrivals. */
+	double recent; /* As in struct window_arrivals. */
 };
 
 /* Advances the machine by one evaluation. If a surge begins, it may later return to `from`. */

@@ -121,7 +121,7 @@ windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 	evidence->p99_overflows = long_window->p99_overflows;
 	rates_read(d, key);
 	d->arrivals = window_store_arrivals(tick->windows, key, object_tick_s(object));
-	d->in.arrivals.peak = d->arrivals.peak_rate;
+	d->in.arrivals.recent = d->arrivals.recent_rate;
 }
 
 /* Callbacks of the guards */

@@ -11,7 +11,8 @@
  * not new demand:
  *
  * 1. A rate near the mean of the last minute is no news, because the ticks have sized for it.
- * 2. One second may be a batch or a late scrape, so the lower of two seconds counts.
+ * 2. One second may be a batch or a late scrape, so both of two seconds must be high, and their
+ *    mean counts only up to a little above the lower one.
  * 3. A failed call comes back as a retry, so failures are subtracted.
  * 4. Calls that follow a dip may be the backlog of a stall. */
 #include <math.h>
@@ -103,12 +104,12 @@ counted_between(const struct arrival_view *view, int64_t from_s, int64_t to_s)
 }
 
 static double
-arrived_at(const struct arrival_view *view, int64_t s)
+arrived_between(const struct arrival_view *view, int64_t from_s, int64_t to_s)
 {
-	double calls = counted_between(view, s, s + 1);
+	double calls = counted_between(view, from_s, to_s);
 
 	if (view->source == ARRIVALS_FROM_IN_FLIGHT) {
-		struct arrival_counts counts = counts_between(view->series, s, s + 1);
+		struct arrival_counts counts = counts_between(view->series, from_s, to_s);
 
 		calls += (double)counts.v[ARRIVAL_GAINED] - (double)counts.v[ARRIVAL_LOST];
 	}
@@ -136,7 +137,7 @@ demand_at(const struct arrival_view *view, int64_t s)
 
 	for (int64_t earlier = s - RETRY_S; earlier <= s; earlier++)
 		retries = fmax(retries, failed_at(view, earlier));
-	return arrived_at(view, s) - retries;
+	return arrived_between(view, s, s + 1) - retries;
 }
 
 /* -- Surges -- */
@@ -161,8 +162,8 @@ arrivals_may_surge(const struct series *series, int64_t at_s)
 	struct arrival_view view = get_view(series, at_s);
 	double usual = usual_rate(&view);
 
-	return is_rise(arrived_at(&view, at_s - 1), usual) &&
-	    is_rise(arrived_at(&view, at_s - 2), usual);
+	return is_rise(arrived_between(&view, at_s - 1, at_s), usual) &&
+	    is_rise(arrived_between(&view, at_s - 2, at_s - 1), usual);
 }
 
 /* Returns true if the calls stopped or fell within the minute, so that a rise may be their
@@ -231,12 +232,13 @@ void
 arrivals_find_surge(const struct series *series, int64_t at_s, struct window_surge *ret)
 {
 	struct arrival_view view = get_view(series, at_s);
-	double rate = fmin(demand_at(&view, at_s - 2), demand_at(&view, at_s - 1));
+	double first = demand_at(&view, at_s - 2), second = demand_at(&view, at_s - 1);
+	double lower = MIN(first, second), rate = MIN((first + second) / 2, RISE_FACTOR * lower);
 	double usual = usual_rate(&view);
 
 	if (at_s - TESTED_S <= series->repeated_s ||
-	    !is_rise(rate - backlog_rate(&view, usual), usual) || has_dipped(&view) ||
-	    may_be_batch(&view, rate))
+	    !is_rise(lower - backlog_rate(&view, usual), usual) || has_dipped(&view) ||
+	    may_be_batch(&view, lower))
 		return;
 	ret->arrival_rate = fmin(rate, highest_credible_rate(series, at_s));
 	ret->usual_rate = usual;
@@ -258,18 +260,14 @@ read_queue(const struct series *series, int64_t at_s, struct window_arrivals *re
 	}
 }
 
+/* A circuit in front keeps its rejected calls from the source. */
 static double
-peak_rate(const struct arrival_view *view)
+recent_rate(const struct arrival_view *view)
 {
-	double peak = 0, previous = 0;
+	int64_t from_s = view->at_s - SPAN_S;
+	uint64_t rejected = series_sums(&view->series->seconds, from_s, view->at_s).v[SUM_REJECTED];
 
-	for (int64_t s = view->at_s - SPAN_S; s < view->at_s; s++) {
-		double calls = arrived_at(view, s);
-
-		peak = MAX(peak, MIN(previous, calls));
-		previous = calls;
-	}
-	return peak;
+	return (arrived_between(view, from_s, view->at_s) + (double)rejected) / SPAN_S;
 }
 
 /* A few calls from one proxy must not speak for the calls that bypass it. */
@@ -312,7 +310,7 @@ window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
 		arrivals.interval_s = (unsigned)MIN(mean_s, (uint64_t)WINDOW_MAX_S);
 		read_queue(series, at_s, &arrivals);
 	}
-	arrivals.peak_rate = peak_rate(&view);
+	arrivals.recent_rate = recent_rate(&view);
 	arrivals.service_s = service_time_s(&view);
 	arrivals.are_scrapes_prompt = are_scrapes_prompt(series, at_s);
 	return arrivals;

@@ -429,7 +429,7 @@ window_store_arrivals(const struct window_store *store, struct str key, int64_t 
 	arrivals.source = (enum arrival_source)codec_length(&t, arrivals.source,
 	    ARRIVALS_FROM_COUNTER);
 	codec_bounded(&t, &arrivals.interval_s, WINDOW_MAX_S);
-	codec_double(&t, &arrivals.peak_rate);
+	codec_double(&t, &arrivals.recent_rate);
 	arrivals.has_queue = codec_length(&t, arrivals.has_queue, 1) != 0;
 	codec_count(&t, &arrivals.queued);
 	entry_end(&t);

@@ -432,7 +432,7 @@ enum arrival_source {
 struct window_arrivals {
 	enum arrival_source source;
 	unsigned interval_s; /* Between the source's samples. */
-	double peak_rate; /* The highest rate that lasted two of the last ten seconds. */
+	double recent_rate; /* The mean of the last ten seconds, with failed and rejected calls. */
 	bool has_queue; /* A proxy reports the length of its queue. */
 	uint64_t queued; /* Its lowest value in the last three seconds. */
 	/* The mean time of a successful call of the last ten seconds, without its time in a proxy's
@@ -530,7 +530,7 @@ typedef void window_event_fn(void *arg, struct str key, bool is_circuit);
 void window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg);
 
 /* The metrics of a target that were well above the preceding minute in each of the last two
- * reported seconds, with the lower of those two values. */
+ * reported seconds. A gauge has the lower of its two values. */
 struct window_surge {
 	/* Arriving calls per second, less those that fail; 0 unless they are among these metrics.
 	 * Only the policy knows whether the replicas can serve them. */

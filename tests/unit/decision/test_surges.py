@@ -98,6 +98,12 @@ def test_replicas_of_a_burst_go_back_soon(tmp_path, target, length_s):
     assert run.size_at(length_s + 75) <= SIZE + 1
 
 
+def test_surge_that_a_circuit_throttles_has_not_ended(tmp_path):
+    """The proxy then sees only the calls that the old replicas can serve."""
+    run = Run(tmp_path, CONCURRENCY, event(load=3), event(after_s=6, load=0.5))
+    assert min(run.sizes(5, 110)) >= 0.8 * NEED
+
+
 def test_stated_stabilization_keeps_the_replicas_of_a_burst(tmp_path):
     target = {**CONCURRENCY, "settings": {"scale_down": {"stabilization": "2m"}}}
     assert min(Run(tmp_path, target, event(3, load=3)).sizes(5, 110)) >= 0.8 * NEED
