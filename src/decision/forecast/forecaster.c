@@ -222,8 +222,6 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	    !is_recent(f->control.step, s))
 		return false;
 	load_model_provision(&f->model, get_load(f, s), price, &out);
-	/* The plan leaves room up to the limit, and the rare peaks of the budget may use it. */
-	out.provide = MAX(MAX(out.load, out.expected), FORECAST_UTILIZATION * out.provide);
 	/* Retries and a draining queue are no trend. */
 	if (f->capacity.record.worst >= SYMPTOM_FAILED_CALLS)
 		out.provide = out.load;

@@ -43,7 +43,7 @@ group_traces() {
 	traces_run 0.1% >traces.01
 	while read -r name over_hpa _ violating _; do
 		row traces "1%.$name.cost_over_hpa" "$over_hpa" x '<=' 1.12 1.06
-		row traces "1%.$name.violating" "$violating" % '<=' 1.4 1
+		row traces "1%.$name.violating" "$violating" % '<=' 1
 	done <traces.1
 	row traces 1%.cost_over_hpa "$(geometric_mean traces.1 2)" x '<=' 0.94
 	row traces 1%.cost_over_optimal "$(geometric_mean traces.1 3)" x '<=' 1.24

@@ -4,6 +4,7 @@ simulation is deterministic."""
 
 import json
 import os
+import random
 import subprocess
 
 import circuit_summary
@@ -309,6 +310,16 @@ def test_short_overload_during_a_descent_measures_no_limit(source, event, tmp_pa
     service = web_service(source, {}, instances=30)
     sizes = simulate_sizes(tmp_path, 1, service, {"from": "300s", "to": "305s", **event})
     assert sizes[-1] <= 12, sizes
+
+
+def test_random_spikes_stay_within_the_budget(tmp_path):
+    """The load triples in one minute of 30. The last two of four days are scored."""
+    rng = random.Random(1)
+    rows = [f"{minute},{300 if rng.random() < 1 / 30 else 100}\n" for minute in range(4 * 1440)]
+    (tmp_path / "load.csv").write_text("minute,load\n" + "".join(rows))
+    options = ["--trace", tmp_path / "load.csv", "--startup", "120s", "--slo-budget", "1%"]
+    output = subprocess.check_output([f"{BUILD}/regent", "policy", "simulate", *options, "--json"])
+    assert json.loads(output)["scalers"]["regent"]["violating_percent"] <= 1
 
 
 def test_size_is_kept_without_a_statement(tmp_path):
