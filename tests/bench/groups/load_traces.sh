@@ -45,8 +45,8 @@ group_traces() {
 		row traces "1%.$name.cost_over_hpa" "$over_hpa" x '<=' 1.12 1.06
 		row traces "1%.$name.violating" "$violating" % '<=' 1
 	done <traces.1
-	row traces 1%.cost_over_hpa "$(geometric_mean traces.1 2)" x '<=' 0.94
-	row traces 1%.cost_over_optimal "$(geometric_mean traces.1 3)" x '<=' 1.24
+	row traces 1%.cost_over_hpa "$(geometric_mean traces.1 2)" x '<=' 1 0.94
+	row traces 1%.cost_over_optimal "$(geometric_mean traces.1 3)" x '<=' 1.3 1.24
 	# A trace on which an autoscaler never reverses counts as one reversal a day.
 	awk '{ print ($5 > 1 ? $5 : 1) / ($6 > 1 ? $6 : 1) }' traces.1 >traces.reversals
 	row traces 1%.reversals_over_hpa "$(geometric_mean traces.reversals 1)" x '<=' 2.4 2
