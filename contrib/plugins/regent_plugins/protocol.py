@@ -11,7 +11,7 @@ import threading
 import time
 
 VERSION = 1
-METHODS = ("observe", "scale", "metrics", "discover")
+METHODS = ("observe", "scale", "metrics", "cpu", "discover")
 TEXT_MAX = 1000  # The agent keeps no more characters of a reason or an error.
 # The agent waits 30 s for an answer, and an observation may have two rounds of reads. A call's own
 # timeout should be shorter than a round, so that a call that hangs is reported as such.
@@ -41,13 +41,13 @@ def attempt(function, *args):
         return error
 
 
-def attempt_all(calls):
+def attempt_all(calls, threads=ROUND_THREADS):
     """Runs attempt(*call) for each value of a dictionary, and returns the results by its keys.
 
     The calls run concurrently, so a slow one spoils no other. After ROUND_S, the rest are Busy.
     """
     keys = random.sample(list(calls), len(calls))  # The same ones must not always be left out.
-    pool = concurrent.futures.ThreadPoolExecutor(ROUND_THREADS)
+    pool = concurrent.futures.ThreadPoolExecutor(threads)
     futures = {key: pool.submit(attempt, *calls[key]) for key in keys}
     done = concurrent.futures.wait(futures.values(), ROUND_S).done
     pool.shutdown(wait=False, cancel_futures=True)
@@ -94,8 +94,8 @@ def check_token(request, stored, remedy):
 def serve(plugin):
     """Answers requests with the methods of `plugin`, and ends the process with its input.
 
-    observe(resources), metrics(queries) and discover() return a list of results, and
-    scale(request) returns nothing. Each request has its own thread, so that a slow one delays
+    observe(resources), metrics(queries), cpu(resources) and discover() return a list of results,
+    and scale(request) returns nothing. Each request has its own thread, so that a slow one delays
     no other, and the methods must be thread-safe. The agent never sends two scale requests for
     one resource at once. `plugin.interval_s`, if it exists, is the shortest polling interval.
     """
@@ -105,6 +105,7 @@ def serve(plugin):
         "observe": lambda request: {"results": plugin.observe(request["resources"])},
         "scale": lambda request: plugin.scale(request) or {},
         "metrics": lambda request: {"results": plugin.metrics(request["queries"])},
+        "cpu": lambda request: {"results": plugin.cpu(request["resources"])},
         "discover": lambda request: {"results": plugin.discover()},
     }
 

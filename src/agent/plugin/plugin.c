@@ -532,7 +532,7 @@ dispatch(void *data)
 			start(plugin);
 		else if (plugin->process == NULL)
 			fail_call(call, ERR_IO, plugin->error);
-		else if (!plugin_hello_has_method(&plugin->offered, call->request.method))
+		else if (!plugin_offers(plugin, call->request.method))
 			fail_call(call, ERR_REFUSED,
 			    arena_printf(call->arena, "the plugin has no method %s",
 				call->request.method));
@@ -672,6 +672,12 @@ uint64_t
 plugin_interval_ms(const struct plugin *plugin)
 {
 	return plugin->offered.interval_ms;
+}
+
+bool
+plugin_offers(const struct plugin *plugin, const char *method)
+{
+	return plugin_hello_has_method(&plugin->offered, method);
 }
 
 static enum err

@@ -52,6 +52,9 @@ MUST_CHECK enum err plugins_find(const struct plugins *plugins, struct str name,
 /* Returns the shortest interval at which to poll the plugin, or 0 if it has named none. */
 uint64_t plugin_interval_ms(const struct plugin *plugin);
 
+/* Returns true if the plugin has named `method` in its last answer to hello. */
+bool plugin_offers(const struct plugin *plugin, const char *method);
+
 /* Returns true if the running program was seen to handle several requests at once. */
 bool plugin_is_concurrent(const struct plugin *plugin);
 

@@ -35,6 +35,7 @@ struct source {
 	bool in_spec;
 	bool only_counts_calls; /* It is a scrape of request_rate without a goal. */
 	bool counts_jobs; /* It is a scrape with `running`. */
+	bool is_plugin_cpu; /* It is the `resource` cpu, which the actuator's plugin measures. */
 	bool needs_pods; /* It is per pod, or is multiplied by the ready pods. */
 	char *container, *metric, *selector, *api_version, *kind, *path;
 	char *object; /* The name of the Kubernetes object, or of the plugin. */
@@ -83,7 +84,7 @@ struct polled_metrics {
 	struct agent_state *state;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	struct plugins *plugins;
-	struct plugin_batcher *plugin_batcher;
+	struct plugin_batcher *plugin_batcher, *cpu_batcher; /* For `metrics` and `cpu`. */
 	struct http_client *http; /* For scrapes; it has no credentials. */
 	struct net_timer *timer;
 	struct map targets, namespaces;
@@ -119,7 +120,10 @@ void adapter_poll_start(struct poll *poll);
 /* Adds a source to the next request to its plugin, and leads to one poll_finish(). */
 void plugin_poll_start(struct poll *poll);
 
-/* Stores the result of that request for the source `owner`. */
+/* Returns the batcher of a source's requests to its plugin. */
+struct plugin_batcher *plugin_poll_batcher(const struct source *source);
+
+/* Stores the result of a request for the source `owner`. */
 void plugin_poll_on_result(void *owner, const struct plugin_response *result);
 
 /* Scraping (pod_scraper.c) */

@@ -116,17 +116,20 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 	struct str name = metric_entry_name(arena, entry);
 	struct source *source = &target->sources[target->n_sources];
 	bool per_pod = metric_traits[entry->from].shape == METRIC_SHAPE_PER_POD;
+	bool is_plugin_cpu = entry->from == METRIC_FROM_RESOURCE && !target->has_workload;
+	enum metric_from from = is_plugin_cpu ? METRIC_FROM_PLUGIN : entry->from;
 
 	for (size_t i = 0; i < target->n_sources; i++)
 		if (str_eq_c(name, target->sources[i].name))
 			return;
 	target->n_sources++;
-	if (target->namespace->n_sources[entry->from]++ == 0)
-		target->namespace->poll.metrics->queues[entry->from].n_namespaces++;
-	*source = (struct source){ .poll = { target->namespace->poll.metrics, entry->from },
+	if (target->namespace->n_sources[from]++ == 0)
+		target->namespace->poll.metrics->queues[from].n_namespaces++;
+	*source = (struct source){ .poll = { target->namespace->poll.metrics, from },
 		.target = target,
 		.name = text_copy(name),
 		.in_spec = in_spec,
+		.is_plugin_cpu = is_plugin_cpu,
 		.added_ns = clock_mono_ns(),
 		.only_counts_calls = metric_entry_only_counts_calls(entry),
 		.counts_jobs = entry->from == METRIC_FROM_SCRAPE && entry->running,
@@ -154,7 +157,7 @@ source_fini(struct source *source)
 	if (--source->target->namespace->n_sources[source->poll.from] == 0)
 		source->poll.metrics->queues[source->poll.from].n_namespaces--;
 	pod_scraper_free(source->scraper);
-	plugin_read_cancel(source->poll.metrics->plugin_batcher, &source->plugin_read);
+	plugin_read_cancel(plugin_poll_batcher(source), &source->plugin_read);
 	poll_reset(&source->poll);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		mem_free(texts[i]);
@@ -219,15 +222,17 @@ spec_metrics(const struct polled_metrics *metrics, struct str key)
 	return list.tag == VALUE_ARRAY ? list : value_array(NULL, 0);
 }
 
-/* Another dialect gives other totals, so a scrape then needs new baselines. */
+/* Another dialect gives other totals, so a scrape then needs new baselines. Another plugin or
+ * resource has another CPU. */
 static uint64_t
 sources_hash(const struct polled_metrics *metrics, struct str key)
 {
-	struct value dialect =
-	    state_cache_target(agent_state_cache(metrics->state), key)->spec.dialect;
+	const struct row_target_spec *spec =
+	    &state_cache_target(agent_state_cache(metrics->state), key)->spec;
 
 	return value_hash(spec_metrics(metrics, key)) ^
-	    (value_defined(dialect) ? value_hash(dialect) : 0);
+	    (value_defined(spec->dialect) ? value_hash(spec->dialect) : 0) ^
+	    (spec->actuator.plugin.len != 0 ? value_hash(spec->actuator.raw) : 0);
 }
 
 static struct polled_namespace *
@@ -244,9 +249,18 @@ namespace_get(struct polled_metrics *metrics, struct str name)
 	return namespace;
 }
 
+/* Returns true if the actuator polls this entry of a target that Kubernetes does not run. */
+static bool
+is_polled_from_plugin(const struct row_target *row, const struct metric_entry *entry)
+{
+	return metric_traits[entry->from].reader == METRIC_READER_ACTUATOR ||
+	    (row->spec.actuator.plugin.len != 0 && str_eq_c(entry->resource, "cpu") &&
+		entry->container.len == 0);
+}
+
 /* Every workload gets cpu_avg and memory_avg, since any policy may read them. */
 static void
-target_add(struct polled_metrics *metrics, struct str key)
+target_add(struct polled_metrics *metrics, struct str key, const struct row_target *row)
 {
 	struct value list = spec_metrics(metrics, key);
 	struct polled_target *target = mem_zalloc(sizeof(*target) +
@@ -262,9 +276,8 @@ target_add(struct polled_metrics *metrics, struct str key)
 	map_put(&metrics->targets, str_from_c(target->key), target);
 	for (uint32_t i = 0; i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
-		if (target->has_workload ?
-			metric_is_sampled(entry.from) :
-			metric_traits[entry.from].reader == METRIC_READER_ACTUATOR)
+		if (target->has_workload ? metric_is_sampled(entry.from) :
+					   is_polled_from_plugin(row, &entry))
 			source_add(target, arena, &entry, true);
 	}
 	for (unsigned i = 0; target->has_workload && i < POD_RESOURCES; i++)
@@ -300,10 +313,15 @@ static bool
 has_polled_sources(const struct polled_metrics *metrics, struct str key,
     const struct row_target *row)
 {
-	return str_eq_c(row_target_lease(row).agent, metrics->runtime->config->id) &&
-	    !row_is_summary(row->raw) &&
-	    (workload_get(metrics, key) != NULL ||
-		scaling_spec_has_reader(&row->spec, METRIC_READER_ACTUATOR));
+	struct metric_entry entry;
+
+	if (!str_eq_c(row_target_lease(row).agent, metrics->runtime->config->id) ||
+	    row_is_summary(row->raw))
+		return false;
+	for (uint32_t i = 0; metric_entry_at(row->spec.metrics, i, &entry); i++)
+		if (is_polled_from_plugin(row, &entry))
+			return true;
+	return workload_get(metrics, key) != NULL;
 }
 
 static void
@@ -327,7 +345,7 @@ targets_sync(struct polled_metrics *metrics)
 		return; /* This agent scales nothing. */
 	for (size_t i = 0; state_cache_next_target(cache, &i, &key, &row);)
 		if (has_polled_sources(metrics, key, row) && !map_has(&metrics->targets, key))
-			target_add(metrics, key);
+			target_add(metrics, key, row);
 	metrics->synced = true;
 }
 
@@ -390,6 +408,8 @@ polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *stat
 	*metrics = (struct polled_metrics){ runtime, state, kubernetes, plugins,
 		.plugin_batcher = plugin_batcher_new(runtime, "metrics", "queries",
 		    plugin_poll_on_result),
+		.cpu_batcher = plugin_batcher_new(runtime, "cpu", "resources",
+		    plugin_poll_on_result),
 		.http = kubernetes == NULL ? NULL : http_client_new(runtime->loop),
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
 	TAILQ_INIT(&metrics->unsent);
@@ -412,6 +432,7 @@ polled_metrics_free(struct polled_metrics *metrics)
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;)
 		target_remove(metrics, entry->data);
 	plugin_batcher_free(metrics->plugin_batcher);
+	plugin_batcher_free(metrics->cpu_batcher);
 	map_fini(&metrics->targets);
 	map_fini(&metrics->namespaces);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
@@ -446,9 +467,11 @@ polled_metrics_error(const struct polled_metrics *metrics, struct str key, const
 static struct value
 sample_encode(const struct source *source, struct arena *arena)
 {
+	enum metric_from from = source->is_plugin_cpu ? METRIC_FROM_RESOURCE : source->poll.from;
+
 #define AMOUNT(name, ...) \
 	{ #name, source->sample.name == 0 ? VALUE_UNDEF : wire_u64(arena, source->sample.name) },
-	return OBJECT(arena, SAMPLE_AMOUNTS(AMOUNT){ "source", value_int(source->poll.from) },
+	return OBJECT(arena, SAMPLE_AMOUNTS(AMOUNT){ "source", value_int(from) },
 	    { "age_s",
 		value_int((int64_t)source->sample.age_s +
 		    (clock_mono_ns() - source->read_ns) / NS_PER_S) },

@@ -415,6 +415,8 @@ add_queries(struct survey *s)
 static void
 add_samples(struct survey *s)
 {
+	bool has_plugin = s->d->object.target->spec.actuator.plugin.len != 0;
+
 	for (size_t i = 0; i < s->d->samples.n; i++) {
 		const struct target_sample *sample = &s->d->samples.items[i];
 		const struct builtin *builtin = find_builtin(sample->name);
@@ -429,8 +431,10 @@ add_samples(struct survey *s)
 			.api = metric_traits[sample->source].label,
 			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
 
+		if (has_plugin && sample->source == METRIC_FROM_RESOURCE)
+			status.api = metric_traits[METRIC_FROM_PLUGIN].label;
 		/* The HPA has its own rule for pods without a value. */
-		if (s->d->in.emulate == SCALE_EMULATE_OFF)
+		if (s->d->in.emulate == SCALE_EMULATE_OFF || has_plugin)
 			status.coverage = sample->coverage;
 		if (!present && sample->error == NULL && !s->d->in.observed_known &&
 		    metric_traits[sample->source].reader == METRIC_READER_ACTUATOR)

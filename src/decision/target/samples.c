@@ -3,8 +3,9 @@
  * them already.
  *
  * Each metric has one source. It is the one that the spec names; `resource` means
- * Kubernetes if that runs the workload. CPU and memory that the spec does not name come
- * from Kubernetes if it has a value, and otherwise from reports. */
+ * Kubernetes if that runs the workload, or the actuator's plugin if that measures it. CPU and
+ * memory that the spec does not name come from Kubernetes if it has a value, and otherwise from
+ * reports. */
 #include "decision/target/internal.h"
 #include "decision/scaling/hpa_formula.h"
 
@@ -12,6 +13,12 @@
 
 /* The time within which metrics-server reports a new pod, at its default resolution. */
 enum { SETTLE_S = 120 };
+
+static bool
+has_plugin(const struct target_ctx *d)
+{
+	return d->object.target->spec.actuator.plugin.len != 0;
+}
 
 /* Returns true if Kubernetes runs the workload. Its samples exist, though empty, before it
  * has delivered any. Other workloads only have samples from their actuator's own sources. */
@@ -35,6 +42,13 @@ is_on_kubernetes(const struct target_ctx *d)
 	return value_defined(all) && (all.tag != VALUE_OBJECT || all.len == 0);
 }
 
+/* Returns true if the workload's platform measures the metric of a `resource`. */
+static bool
+platform_measures(const struct target_ctx *d, const char *name)
+{
+	return has_plugin(d) ? value_defined(wire_get(d->raw_samples, name)) : is_on_kubernetes(d);
+}
+
 /* Returns true if the spec takes the metric from anywhere but the agents' reports. */
 static bool
 spec_names_source(const struct target_ctx *d, const char *name)
@@ -46,7 +60,7 @@ spec_names_source(const struct target_ctx *d, const char *name)
 		return true;
 	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
 		if (entry.from != METRIC_FROM_AGENTS && !metric_entry_only_counts_calls(&entry) &&
-		    (entry.from != METRIC_FROM_RESOURCE || is_on_kubernetes(d)) &&
+		    (entry.from != METRIC_FROM_RESOURCE || platform_measures(d, name)) &&
 		    str_eq_c(metric_entry_name(d->object.arena, &entry), name))
 			return true;
 	return false;
@@ -70,7 +84,7 @@ utilization_is_measured(const struct target_ctx *d, const char *name)
 
 	wire_sample_read(raw, &sample);
 	return spec_names_source(d, name) ||
-	    ((value_is_number(raw) || sample.requests != 0) &&
+	    (!has_plugin(d) && (value_is_number(raw) || sample.requests != 0) &&
 		!spec_names_reports(d, str_from_c(name)));
 }
 
@@ -178,8 +192,10 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 	if (str_eq_c(ret->name, "cpu_avg") && metric_entry_is_mean(entry))
 		convert_cpu(d, &sample, &value);
 	ret->value = metric_round(d->object.arena, value);
-	/* A sample without pods is treated like a query result. */
-	ret->has_pods = metric_traits[entry->from].reader == METRIC_READER_KUBERNETES;
+	/* A sample without pods is treated like a query result. A plugin may never reach some
+	 * replicas, which the HPA's formula would take for idle, and so never scale out. */
+	ret->has_pods = metric_traits[entry->from].reader == METRIC_READER_KUBERNETES &&
+	    !has_plugin(d);
 	ret->entry = *entry;
 	ret->pods = sample;
 }
@@ -271,7 +287,8 @@ target_read_samples(struct target_ctx *d, const struct pipeline_observed *observ
 	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
 		if (metric_is_sampled(entry.from))
 			sample_add(d, observed, all, &entry, true);
-	for (int i = 0; value_defined(all) && i < 2; i++) {
+	/* A plugin measures only what the spec names, so any other sample is left over. */
+	for (int i = 0; value_defined(all) && !has_plugin(d) && i < 2; i++) {
 		entry = (struct metric_entry){ .from = METRIC_FROM_RESOURCE,
 			.resource = i == 0 ? STR("cpu") : STR("memory") };
 		sample_add(d, observed, all, &entry, false);

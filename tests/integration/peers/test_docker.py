@@ -14,7 +14,7 @@ import pytest
 from docker_proxy import Proxy
 from harness import SOURCE
 from harness.docker_engine import SHELL_IMAGE, isolated_engine, skip_unless_supported
-from harness.fleet import wait_until, write
+from harness.fleet import assert_always, wait_until, write
 from harness.peers import installed, python_packages
 from harness.plugin_process import TIMEOUT_S, PluginProcess
 
@@ -449,6 +449,83 @@ def test_hung_engine_call_delays_no_other_resource(shop, plugin, proxy):
     assert set(plugin.observe(WEB)) == {"busy"}
 
 
+# A container is busy while the file exists. Its limit is so low that a busy machine allows it.
+BURN = "trap exit TERM; while :; do while test -e /out/busy; do :; done; sleep 2; done"
+
+
+def wait_cpu(plugin, resource, **expected):
+    """Returns the first result of `cpu` that has these members."""
+    seen = {}
+
+    def matches():
+        seen["last"] = plugin.call("cpu", resources=[resource])["results"][0]
+        return expected.items() <= seen["last"].items()
+
+    wait_until(matches, 60, lambda: str(seen))
+    return seen["last"]
+
+
+def test_cpu_covers_the_ready_containers_and_counts_those_without_a_value(shop, plugin, proxy):
+    check = {"test": "test ! -e /sick", "interval": "1s", "retries": 1}
+    (shop.out / "busy").touch()
+    shop.up({"healthcheck": check, "scale": 3}, other={"command": shell(BURN), "cpu_quota": 3000})
+    assert "busy" in plugin.call("cpu", resources=[OTHER])["results"][0]
+    assert 0.02 < wait_cpu(plugin, OTHER, limit=0.03)["usage"] < 0.04
+    wait_cpu(plugin, WEB, measured=3, missing=0, limit=3)
+    shop.docker("exec", "shop-web-3", *shell(": >/sick"))
+    shop.docker("update", "--cpus=0.5", "shop-web-1")
+    wait_cpu(plugin, WEB, measured=2, missing=0, limit=1.5)
+    stats = shop.inspect("shop-web-2")["Id"] + "/stats"
+    proxy.before = lambda request: 500 if stats in request else None
+    wait_cpu(plugin, WEB, measured=1, missing=1, limit=0.5)
+    proxy.before = lambda request: 403 if "/stats" in request else None
+    wait_cpu(plugin, WEB, error="Docker answered: refused")
+    wait_cpu(plugin, "compose/shop/gone", error="no container is ready")
+
+
+def test_goal_for_cpu_scales_out_and_scales_in_only_on_complete_data(
+    shop, plugin, proxy, make_fleet
+):
+    key = "eu/shop/service/web"
+    spec = {
+        "min": 1,
+        "max": 3,
+        "metrics": [{"resource": "cpu", "utilization": 70}],
+        "settings": {"scale_down": {"stabilization": "5s"}},
+        "actuator": {"agent": "node-1", "plugin": "docker", "resource": WEB},
+    }
+    (shop.out / "busy").touch()
+    shop.up({"command": shell(BURN), "cpus": 0.05})
+    fleet = make_fleet(0, "--scaling-interval", "1s")
+    config = {"plugins": [{"name": "docker", "command": plugin.command}]}
+    path = write(shop.folder, "agent.yaml", json.dumps(config))
+    fleet.agent("node-1", "eu", "--config", path, hook=(), env=plugin.env)
+    fleet.regent_json("target", "put", key, "-", stdin=json.dumps(spec))
+
+    def explain():
+        return fleet.regent("explain", "target", key).out
+
+    def now():
+        return fleet.regent_json("explain", "target", key)["now"]
+
+    def doctor():
+        return fleet.regent("doctor").out
+
+    wait_until(lambda: len(shop.states()) == 3, 120, explain)
+    wait_until(lambda: now().get("ready") == 3 and "(plugin)" in doctor(), 60, doctor)
+    stats = shop.inspect("shop-web-2")["Id"] + "/stats"
+    proxy.before = lambda request: 500 if stats in request else None
+    wait_until(lambda: "cpu_avg is partial" in doctor(), 60, doctor)
+    (shop.out / "busy").unlink()
+    wait_until(lambda: now().get("proposed", 3) <= 1, 60, explain)
+    assert_always(lambda: now()["desired"] == 3, 15, "partial data removes nothing")
+    proxy.before = lambda request: 403 if "/stats" in request else None
+    wait_until(lambda: "is missing: Docker answered: refused" in doctor(), 60, doctor)
+    assert_always(lambda: now()["desired"] == 3, 10, "missing data removes nothing")
+    proxy.before = lambda request: None
+    wait_until(lambda: shop.states() == running("web-1"), 120, explain)
+
+
 def test_first_example_of_the_guide_scales_to_the_size_that_it_states():
     skip_unless_supported()
     installed("nginx")
@@ -497,6 +574,18 @@ class TestSwarm:
         service("create", "web")
         with contextlib.closing(PluginProcess("docker", **engine)) as plugin:
             assert "older token changes nothing" in plugin.check_conformance("swarm/web")
+
+    def test_cpu_of_tasks_on_other_nodes_is_missing(self, service, plugin, in_process, monkeypatch):
+        service("create", "web", "--replicas=2", "--limit-cpu=0.25")
+        service("create", "web2")
+        wait_cpu(plugin, "swarm/web", measured=2, missing=0, limit=0.5)
+        # The Swarm has one node, so the test hides containers from the plugin.
+        client = sys.modules["docker"].APIClient
+        containers = client.containers
+        monkeypatch.setattr(client, "containers", lambda *a, **k: containers(*a, **k)[:1])
+        wait_until(lambda: in_process.cpu(["swarm/web"])[0].get("missing") == 1, 60, "partial")
+        monkeypatch.setattr(client, "containers", lambda *a, **k: [])
+        assert "other nodes" in in_process.cpu(["swarm/web"])[0]["error"]
 
     def test_only_the_count_changes_and_only_in_the_version_that_was_read(
         self, shop, service, plugin, proxy

@@ -101,11 +101,12 @@ def deployment(containers):
     return None
 
 
-def list_services(api):
+def list_services(api, *required_labels):
     """Returns the containers of each service, by project and service."""
     services = {}
     # Containers also inherit project and service labels from images that Compose built.
-    for container in api.containers(all=True, filters={"label": LABEL + "oneoff=False"}):
+    filters = {"label": [LABEL + "oneoff=False", *required_labels]}
+    for container in api.containers(all=True, filters=filters):
         labels = container["Labels"]
         if {LABEL + "project", LABEL + "service", LABEL + "container-number"} <= set(labels):
             key = labels[LABEL + "project"], labels[LABEL + "service"]
@@ -154,6 +155,12 @@ class Compose:
         if problem := self.problem(api, key, original):
             result["problem"] = problem
         return result
+
+    @staticmethod
+    def ready_containers(api, key):
+        """Returns the IDs of the ready replicas on this engine, and the number on others."""
+        containers = list_services(api, f"{LABEL}service={key[1]}").get(key, ())
+        return [each["Id"] for each in replicas_of(containers) if is_ready(each)], 0
 
     def problem(self, api, key, original):
         """Returns why scaling would fail, or else what has recently failed in the background."""

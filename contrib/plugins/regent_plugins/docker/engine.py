@@ -32,14 +32,19 @@ def connect(version=None):
     )
 
 
+def with_client(function, *arguments):
+    """Returns function(api, *arguments) for a new client."""
+    with connect() as api:
+        return function(api, *arguments)
+
+
 def in_background(function, *arguments):
     """Calls function(api, *arguments) in a new thread with its own client. Returns a future."""
     future = concurrent.futures.Future()
 
     def run():
         try:
-            with connect() as api:
-                future.set_result(function(api, *arguments))
+            future.set_result(with_client(function, *arguments))
         except Exception as error:
             future.set_exception(error)
 

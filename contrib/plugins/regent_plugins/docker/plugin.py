@@ -1,12 +1,14 @@
 """Routes the agent's requests to Compose or Swarm, and keeps resources from delaying each other."""
 import concurrent.futures
 
-from ..protocol import Busy, Failure, describe
+from ..protocol import Busy, Failure, attempt_all, describe
 from .compose import Compose
-from .engine import connect, explain, find, in_background
+from .cpu import CpuMeter, read_container
+from .engine import connect, explain, find, in_background, with_client
 from .swarm import Swarm
 
 OBSERVE_WAIT_S = 5  # One response has all resources, so it waits only this long for a slow one.
+STATS_THREADS = 32  # Older engines answer all waiting requests for statistics once per second.
 
 
 class Plugin:
@@ -15,6 +17,7 @@ class Plugin:
     def __init__(self):
         self.platforms = {"compose": Compose(), "swarm": Swarm()}
         self.slow = set()  # The resources whose last observation came too late.
+        self.meter = CpuMeter()
 
     def parse(self, resource):
         """Returns a resource's platform, and the key of its service."""
@@ -54,6 +57,19 @@ class Plugin:
         prompt = [future for resource, future in futures.items() if resource not in self.slow]
         concurrent.futures.wait(prompt or futures.values(), OBSERVE_WAIT_S)
         return [self.result(resource, futures[resource]) for resource in resources]
+
+    def measure_cpu(self, api, resource):
+        platform, key = self.parse(resource)
+        local, n_remote = platform.ready_containers(api, key)
+        calls = {each: (with_client, read_container, each) for each in local}
+        return self.meter.measure(resource, attempt_all(calls, STATS_THREADS), n_remote)
+
+    def cpu(self, resources):
+        futures = {each: in_background(self.measure_cpu, each) for each in set(resources)}
+        return [
+            describe(explain(future.exception())) if future.exception() else future.result()
+            for future in map(futures.get, resources)
+        ]
 
     def scale(self, request):
         platform, key = self.parse(request["resource"])

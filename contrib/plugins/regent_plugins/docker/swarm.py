@@ -63,6 +63,18 @@ class Swarm:
                     result["problem"] = f"Swarm cannot place all tasks: {status['Err']}"
         return {**result, **self.notes(service)}
 
+    @staticmethod
+    def ready_containers(api, key):
+        """Returns the IDs of the ready replicas on this engine, and the number on others."""
+        ready = {
+            task["Status"]["ContainerStatus"]["ContainerID"]
+            for task in api.tasks(filters={"service": key[0], "desired-state": "running"})
+            if task["Status"]["State"] == "running"
+        }
+        label = f"com.docker.swarm.service.name={key[0]}"
+        local = {each["Id"] for each in api.containers(filters={"label": label})}
+        return ready & local, len(ready - local)
+
     def scale(self, api, key, request):
         service = find(self.list(api), key, request["resource"])
         count, notes, spec = self.count(service), self.notes(service), service["Spec"]
