@@ -107,6 +107,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/target/metric_status.c \
 	src/decision/target/need.c \
 	src/decision/target/observe_sample.c \
+	src/decision/target/reaction.c \
 	src/decision/target/reason.c \
 	src/decision/target/rule_limits.c \
 	src/decision/target/samples.c \

@@ -59,6 +59,7 @@ system_tests = \
 	tests/system/test_program_basics.py \
 	tests/system/test_promql_queries.py \
 	tests/system/test_rbac.py \
+	tests/system/test_reaction.py \
 	tests/system/test_readme.py \
 	tests/system/test_reference.py \
 	tests/system/test_report.py \

@@ -337,15 +337,20 @@ find_changes(struct apply_ctx *a)
 	return code;
 }
 
+/* Each kind of notice has its own limit, so that one cannot hide the other. */
 static void
-print_capacity_notices(const struct apply_ctx *a)
+print_capacity_notices(const struct apply_ctx *a, bool unstated)
 {
 	size_t n_requests = 0;
 
 	for (size_t i = 0; i < a->objects.list.n && n_requests < NOTICES_MAX; i++) {
 		const struct manifest_object *object = &a->objects.list.items[i];
+		struct row_target_spec spec;
 
-		if (object->kind == ROW_TARGET &&
+		if (object->kind != ROW_TARGET)
+			continue;
+		row_target_spec_read(object->spec, &spec);
+		if (capacity_is_unstated(&spec) == unstated &&
 		    capacity_notice_print(&a->options->client, a->call->arena, object->key,
 			object->spec))
 			n_requests++;
@@ -370,8 +375,10 @@ apply_in_cluster(const struct call *call, const struct manifest_set *objects,
 	code = find_changes(&a);
 	if (code == EXIT_OK)
 		code = apply_changes(&a);
-	if (code == EXIT_OK && !a.options->dry_run)
-		print_capacity_notices(&a);
+	if (code == EXIT_OK && !a.options->dry_run) {
+		print_capacity_notices(&a, false);
+		print_capacity_notices(&a, true);
+	}
 	if ((code == EXIT_OK || a.options->dry_run) && a.changes.leftovers.n != 0)
 		print_leftovers(&a);
 	*changed = a.n_done != 0;

@@ -1,10 +1,12 @@
-/* Words the notice of a missing `concurrency` for apply, target put and doctor. */
+/* Words the notices about `concurrency` for apply, target put and doctor. */
 #include "cli/admin/capacity_notice.h"
 
+#include "api/row/dialect.h"
+#include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 
-static bool
-lacks_capacity(const struct row_target_spec *spec)
+bool
+capacity_is_unstated(const struct row_target_spec *spec)
 {
 	return spec->min != spec->max && !scaling_spec_states_capacity(spec);
 }
@@ -15,7 +17,7 @@ capacity_notice(struct arena *arena, struct str key, const struct row_target_spe
 {
 	struct value proven = show_value_at(explained, "now.input.capacity.proven");
 
-	if (!lacks_capacity(spec) || show_value_at(explained, "own_policy").tag == VALUE_TRUE)
+	if (!capacity_is_unstated(spec) || show_value_at(explained, "own_policy").tag == VALUE_TRUE)
 		return NULL;
 	/* The size then follows the load, and the problem capacity_measured says so. */
 	if (value_defined(show_value_at(explained, "now.input.capacity.measured_limit")))
@@ -29,6 +31,45 @@ capacity_notice(struct arena *arena, struct str key, const struct row_target_spe
 		"");
 }
 
+/* Returns the exporter's metric from which the spec takes the calls, or "" if it names none. */
+static struct str
+call_metric(const struct row_target_spec *spec)
+{
+	struct request_histogram h;
+
+	if (scaling_spec_scrapes_calls(spec))
+		return wire_str_or(scaling_spec_entry(spec, STR("request_rate")).source, "metric",
+		    STR(""));
+	if (scaling_spec_is_derived(spec, STR("request_rate")) &&
+	    request_histogram_parse(spec->histogram, &h, NULL) == OK)
+		return h.name;
+	return STR("");
+}
+
+static bool
+may_need_trust(const struct row_target_spec *spec)
+{
+	return spec->min != spec->max && spec->concurrency != 0 &&
+	    !dialect_is_proxy(call_metric(spec), spec->dialect);
+}
+
+const char *
+capacity_trust_notice(struct arena *arena, struct str key, const struct row_target_spec *spec,
+    struct value explained)
+{
+	struct value arrivals = show_value_at(explained, "now.input.arrivals");
+	bool has_middleware = str_eq_c(wire_str_or(arrivals, "source", STR("")), "in_flight");
+
+	if (!may_need_trust(spec) || (call_metric(spec).len == 0 && !has_middleware) ||
+	    show_value_at(explained, "own_policy").tag == VALUE_TRUE)
+		return NULL;
+	return arena_printf(arena,
+	    STR_FMT
+	    " is measured inside the service, which hides the calls that wait for a worker, "
+	    "so Regent must trust its concurrency of %u",
+	    STR_ARG(key), (unsigned)spec->concurrency);
+}
+
 bool
 capacity_notice_print(const struct client_options *options, struct arena *arena, struct str key,
     struct value spec)
@@ -36,18 +77,22 @@ capacity_notice_print(const struct client_options *options, struct arena *arena,
 	struct row_target_spec fields;
 	struct buf errors = { 0 };
 	struct value explained;
-	const char *notice = NULL;
+	const char *notice = NULL, *trust = NULL;
 
 	row_target_spec_read(spec, &fields);
-	if (!lacks_capacity(&fields))
+	if (!capacity_is_unstated(&fields) && !may_need_trust(&fields))
 		return false;
 	client_capture_errors(&errors);
 	if (client_call(options, arena, "explain", OBJECT(arena, { "key", value_string(key) }),
-		STR(""), &explained) == EXIT_OK)
+		STR(""), &explained) == EXIT_OK) {
 		notice = capacity_notice(arena, key, &fields, explained);
+		trust = capacity_trust_notice(arena, key, &fields, explained);
+	}
 	client_capture_errors(NULL);
 	buf_fini(&errors);
 	if (notice != NULL)
 		IGNORE_RESULT(client_error(EXIT_OK, "note: %s. " CAPACITY_REMEDY, notice));
+	if (trust != NULL)
+		IGNORE_RESULT(client_error(EXIT_OK, "note: %s. " TRUST_REMEDY, trust));
 	return true;
 }

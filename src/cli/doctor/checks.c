@@ -169,7 +169,7 @@ write_group(const struct doctor *doctor, enum doctor_section section, enum check
 		}
 		write_line(result_names[result], sections[section].name, check->summary, out);
 		write_line("", "  cause:", check->cause, out);
-		write_line("", "  remedy:", check->remedy, out);
+		write_line("", result == CHECK_OK ? "  advice:" : "  remedy:", check->remedy, out);
 		write_line("", "  run:", check->command, out);
 	}
 	if (n_hidden != 0)

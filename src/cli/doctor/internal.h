@@ -18,6 +18,7 @@
 	X(SOURCE, "source", 10) \
 	X(METRIC, "metric", 30) \
 	X(ACTUATOR, "actuator", 10) \
+	X(SCALING, "scaling", 20) \
 	X(OTHER, "status", 10)
 
 enum doctor_section {

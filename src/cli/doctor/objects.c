@@ -289,9 +289,27 @@ check_capacity(struct doctor *doctor, struct str key, const struct row_target_sp
     struct value explained)
 {
 	const char *notice = capacity_notice(doctor->arena, key, spec, explained);
+	const char *trust = capacity_trust_notice(doctor->arena, key, spec, explained);
 
+	if (trust != NULL)
+		doctor_add(doctor, SECTION_SCALING, CHECK_OK, TRUST_REMEDY, "%s", trust);
 	if (notice != NULL && !has_problem(doctor, key, is_capacity_unknown))
 		doctor_add(doctor, SECTION_OTHER, CHECK_WARN, CAPACITY_REMEDY, "%s", notice);
+}
+
+static void
+add_reaction(struct doctor *doctor, struct str key, struct value explained)
+{
+	struct value reaction = show_value_at(explained, "now.reaction");
+	struct str summary = wire_str_or(reaction, "summary", STR(""));
+	struct str advice = wire_str_or(reaction, "advice", STR(""));
+
+	if (summary.len == 0)
+		return;
+	doctor_ok(doctor, SECTION_SCALING, STR_FMT " " STR_FMT, STR_ARG(key), STR_ARG(summary));
+	if (advice.len != 0)
+		vec_last(&doctor->checks).remedy = arena_printf(doctor->arena,
+		    STR_FMT "; see regent help autoscaling.", STR_ARG(advice));
 }
 
 /* Stored targets */
@@ -321,6 +339,7 @@ check_target(struct doctor *doctor, const struct row_target *target)
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
 		    "Give it a source; see regent help metric-sources.", STR_FMT " has no metrics",
 		    STR_ARG(target->key));
+	add_reaction(doctor, target->key, response.result);
 	check_capacity(doctor, target->key, &target->spec, response.result);
 	check_actuator(doctor, target->key, &target->spec, response.result);
 }
@@ -369,6 +388,7 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
     struct value results)
 {
 	struct value explained = explain(doctor, object->key).result, queries;
+	struct value stored = show_value_at(explained, "object.spec");
 	struct value actuator = show_value_at(explained, "object.spec.actuator");
 	struct row_target_spec spec;
 
@@ -378,6 +398,9 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 		add_query(doctor, object->key, queries.pairs[i], results, STR(""));
 	add_metrics(doctor, object->key, show_value_at(explained, "now.input"));
 	doctor_check_histogram(doctor, object->key, &spec, results);
+	/* The controller has evaluated the stored spec. */
+	if (value_defined(stored) && value_eq(stored, object->spec))
+		add_reaction(doctor, object->key, explained);
 	check_capacity(doctor, object->key, &spec, explained);
 	check_actuator(doctor, object->key, &spec,
 	    value_defined(actuator) && spec.actuator.known &&

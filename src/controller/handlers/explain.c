@@ -436,7 +436,7 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 	    { "desired", value_int(result->desired) },
 	    { "failure", ok ? VALUE_UNDEF : value_string_c(tick_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) }, { "reason", reason },
-	    { "headline", headline },
+	    { "headline", headline }, { "reaction", wire_get(result->explanation, "reaction") },
 	    { "rule_results", explain_rule_results(arena, &result->rules, true) },
 	    { "scheduled_min", value_get(result->explanation, value_string_c("scheduled_min")) },
 	    { "scheduled_max", value_get(result->explanation, value_string_c("scheduled_max")) },

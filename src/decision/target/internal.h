@@ -35,6 +35,10 @@ struct target_need { /* The sources of the need (need.c). */
 	struct scale_proposal of_load; /* The policy's size without that headroom. */
 	struct rule_match *rule; /* The `needs` or `headroom` that sets the need, or NULL. */
 };
+/* The sources whose samples usually come several seconds apart, as a bit mask. */
+#define PERIODIC_SOURCES \
+	(1u << METRIC_SOURCE_SCRAPE | 1u << METRIC_SOURCE_REMOTE_WRITE | 1u << METRIC_SOURCE_OTLP)
+
 struct target_ctx { /* The context of one target at one tick. */
 	struct object object;
 	struct scale_settings settings;
@@ -109,6 +113,9 @@ struct value target_zero_signals(struct target_ctx *target, struct value input, 
 
 /* Surges (surge.c) */
 
+/* Returns the change of the spec or the settings without which a surge of the calls, or of a gauge,
+ * must wait for the tick. Returns NULL if none is needed. */
+const char *target_surge_obstacle(const struct target_ctx *target, bool is_gauge);
 /* Prepares the windows and the guards' input for an event. Returns false if there is no surge, or
  * if the target must wait for its tick. */
 bool target_apply_surge(struct target_ctx *target);
@@ -233,6 +240,11 @@ struct query_timing {
 };
 /* Estimates the timing of a PromQL query from its text. */
 struct query_timing query_timing(struct value query);
+/* From this length on, an offset compares the present with an earlier hour or day. */
+enum { QUERY_COMPARISON_S = 3600 };
+
+/* Returns {summary, advice} on how fast the target reacts to a surge. Call it after deciding. */
+struct value target_reaction(const struct target_ctx *d);
 
 /* Circuits that affect a target (scale_in_freeze.c) */
 

@@ -16,7 +16,6 @@ enum {
 	/* Prometheus shows a series for five minutes after its last sample, and a removed replica
 	 * may take one more to stop. */
 	ENDED_SERIES_S = 360,
-	HOUR_S = 3600,
 	STATUS_MAX = 10 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
 _Static_assert((int)STATUS_MAX < (int)SCALE_WATCHED_MAX, "rules can watch all metrics");
@@ -91,8 +90,7 @@ target_query_age(const struct target_ctx *d, struct value_pair query)
 	if (!value_is_number(lag))
 		return (struct metric_age){ .age_s = -1 };
 	timing = query_timing(query.val);
-	/* Such an offset compares the present with an earlier hour or day. */
-	if (timing.offset_s >= HOUR_S)
+	if (timing.offset_s >= QUERY_COMPARISON_S)
 		timing.offset_s = 0;
 	return (struct metric_age){
 		.age_s = (int64_t)MIN(MAX(value_to_double(lag), 0), INT32_MAX) + timing.offset_s,
@@ -484,8 +482,6 @@ is_idle(const struct survey *s)
 void
 target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *observed)
 {
-	const unsigned periodic_sources = 1u << METRIC_SOURCE_SCRAPE |
-	    1u << METRIC_SOURCE_REMOTE_WRITE | 1u << METRIC_SOURCE_OTLP;
 	struct object *object = &d->object;
 	struct arena *arena = object->arena;
 	struct survey s = { .d = d,
@@ -501,7 +497,7 @@ target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *o
 	    &s.freshness);
 	d->has_sparse_latencies = d->windows->long_window.latency.total != 0 &&
 	    !d->arrivals.are_scrapes_prompt &&
-	    (s.freshness.measures[MEASURE_LATENCY].sources & periodic_sources) != 0;
+	    (s.freshness.measures[MEASURE_LATENCY].sources & PERIODIC_SOURCES) != 0;
 	/* The metrics of a backtest describe the recorded size, not the simulated one. */
 	if (observed->measured != 0)
 		s.n_exporters = observed->measured;

@@ -10,29 +10,43 @@
  * the time. */
 enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
 
-/* Returns true unless the target's owner has asked for slower or exact steps. */
+const char *
+target_surge_obstacle(const struct target_ctx *d, bool is_gauge)
+{
+	const struct scale_settings *s = &d->settings;
+
+	if (s->scale_up_stabilization_s != 0)
+		return "Remove the setting scale_up.stabilization";
+	if (s->emulate != SCALE_EMULATE_OFF)
+		return "Remove the setting emulate";
+	if (s->windows != SCALE_WINDOWS_BOTH && s->windows != SCALE_WINDOWS_PANIC)
+		return "Remove the setting short_window_mode";
+	if (d->object.target->spec.group.known)
+		return "Replace its `group` with a `max` of its own";
+	/* The following ticks do not see all of a gauge's surge yet, so stabilization must keep the
+	 * count for a window. */
+	if (is_gauge && s->scale_down_stabilization_s < s->window_s)
+		return "Make the setting scale_down.stabilization at least as long as window";
+	if (is_gauge && d->object.queries.len != 0)
+		return "Let agents report all of its metrics, in place of the Prometheus queries";
+	return NULL;
+}
+
 static bool
 allows_surge(const struct target_ctx *d)
 {
 	const struct row_target *target = d->object.target;
-	const struct scale_settings *s = &d->settings;
 
-	return target->spec.mode != ROW_OBSERVE && !target->spec.group.known &&
-	    !target->override.known && !target->stop.known &&
-	    row_size_is_usable(row_target_size(target)) && s->emulate == SCALE_EMULATE_OFF &&
-	    (s->windows == SCALE_WINDOWS_BOTH || s->windows == SCALE_WINDOWS_PANIC) &&
-	    s->scale_up_stabilization_s == 0;
+	return target->spec.mode != ROW_OBSERVE && !target->override.known && !target->stop.known &&
+	    row_size_is_usable(row_target_size(target)) && target_surge_obstacle(d, false) == NULL;
 }
 
-/* The following ticks do not see all of the surge yet, so stabilization must keep the count for a
- * window. */
 static bool
 allows_gauge_surge(const struct target_ctx *d)
 {
 	int64_t unchanged_ns = d->object.tick->tick_ns - d->memory->scaled_ns;
 
-	return d->object.queries.len == 0 &&
-	    d->settings.scale_down_stabilization_s >= d->settings.window_s &&
+	return target_surge_obstacle(d, true) == NULL &&
 	    (d->memory->direction >= 0 || unchanged_ns >= PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
 }
 

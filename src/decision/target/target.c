@@ -721,6 +721,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
 	if (tick->explain)
-		ret->explanation = target_explanation(&d, &decision);
+		ret->explanation = value_object_with(arena, target_explanation(&d, &decision),
+		    value_string_c("reaction"), target_reaction(&d));
 	object_fini(&d.object);
 }
