@@ -165,6 +165,7 @@ regent_SOURCES = \
 	src/cli/setup/init.c \
 	src/cli/setup/plugin_discovery.c \
 	src/cli/setup/plugin_discovery.h \
+	src/cli/setup/pool_metrics.def \
 	src/cli/setup/queue_exporters.c \
 	src/cli/setup/queue_exporters.h \
 	src/cli/setup/scaffold.c \

@@ -185,6 +185,7 @@ class PlatformExporter(Exporter):
             'tomcat_threads_config_max_threads{job="java",application="Orders"} 200\n',
             'hikaricp_connections_max{job="java",application="Orders"} 10\n',
             'tomcat_threads_config_max_threads{job="slow"} -1\n',
+            'puma_max_threads{job="pod",namespace="team"} 1\n',
             'phpfpm_pm_max_children_config{job="php-exporter"} 6\n',
             *(f'puma_max_threads{{job="blog_rails",index="{i}"}} 5\n' for i in range(3)),
         ]
@@ -626,6 +627,40 @@ def test_init_joins_jobs_and_upstreams_without_a_plugin(project, platform):
     )
     assert "team-pod-80@kubernetes" in targets["pod"]["histogram"]
     assert "java@docker" in targets["Orders"]["histogram"]
+
+
+@needs_prometheus
+def test_init_proposes_a_goal_for_one_worker_from_the_time_without_the_queue(project, platform):
+    assert "One call at a time" in regent("init", project, "--prometheus", platform).out
+    spec = targets_by_name(project)["pod"]  # A call takes 150 ms in it, and 225 ms at the proxy.
+    assert spec["metrics"] == [{"name": "request_rate", "per_replica": 4.67}]
+    assert "concurrency" not in spec
+    path = project / "targets.yaml"  # Where no metric shows the workers, the goal is a comment.
+    path.write_text(path.read_text().replace("#metrics:", "metrics:"))
+    assert targets_by_name(project)["alone"]["metrics"][0]["per_replica"] == 3.11
+    with controller(project, free_port()) as client:
+        client("apply", "-f", project)
+
+
+@needs_prometheus
+def test_concurrency_is_trusted_only_with_metrics_from_inside(project, platform):
+    regent("init", project, "--prometheus", platform)
+    own = {"histogram": "http_request_duration_seconds", "concurrency": 4}
+    scrape = {"name": "request_rate", "scrape": {"metric": own["histogram"], "port": 80}}
+    specs = {
+        "own": own,
+        "pods": {"metrics": [scrape], "concurrency": 4},
+        "proxy": own | {"histogram": "traefik_service_request_duration_seconds"},
+        "stated-proxy": own | {"dialect": {"proxy": True}},
+        "fixed": own | {"min": 9},
+        "unstated": {"histogram": own["histogram"]},
+    }
+    targets = {f"local/shop/deployment/{n}": {"min": 1, "max": 9} | s for n, s in specs.items()}
+    (project / "targets.yaml").write_text(json.dumps({"targets": targets}))
+    with controller(project, free_port()) as client:
+        applied = client("apply", "-f", project).err
+        for text in applied, run_regent("doctor", "-s", str(project / "admin.sock")).out:
+            assert set(re.findall(r"deployment/(\S+) .*must trust", text)) == {"own", "pods"}
 
 
 @needs_prometheus

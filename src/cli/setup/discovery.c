@@ -44,20 +44,14 @@ static const struct pool {
 	const char *metric;
 	const char *aggregation; /* Over the series of one replica. */
 } pools[] = {
-	{ "tomcat_threads_config_max_threads", "max" }, /* Micrometer; per connector */
-	{ "tomcat_threadpool_maxthreads", "max" }, /* the JMX exporter */
-	{ "jetty_threads_config_max", "max" },
-	{ "puma_max_threads", "sum" }, /* per worker process */
-	{ "phpfpm_pm_max_children_config", "max" },
-	{ "hikaricp_connections_max", "min" }, /* per database */
-	{ "jdbc_connections_max", "min" },
-	{ "go_sql_max_open_connections", "min" },
+#include "cli/setup/pool_metrics.def"
 };
 
 struct histogram {
 	struct request_histogram selector;
 	const struct call_rates *rates; /* This and the following are set by propose_slo(). */
 	unsigned slo_ms;
+	double mean_ms; /* The usual one, or 0 without calls. */
 };
 
 /* The metrics that a service exports itself. */
@@ -745,6 +739,7 @@ propose_slo(struct session *s, struct histogram *h, struct diag *diag)
 	double wanted_ms = usual.p99_ms > 0 ? fmax(SLO_MARGIN * usual.p99_ms, SLO_MIN_MS) :
 					      DISCOVERY_IDLE_SLO_MS;
 
+	h->mean_ms = usual.mean_ms > 0 ? usual.mean_ms : fmax(h->rates->mean_ms, 0);
 	if (h->rates->is_native && wanted_ms <= SLO_MAX_MS)
 		h->slo_ms = SLO_MIN_MS * (unsigned)ceil(wanted_ms / SLO_MIN_MS);
 	for (uint32_t i = 0; i + 1 < boundaries.len && h->slo_ms < wanted_ms; i++) {
@@ -818,6 +813,10 @@ choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, 
 	if (has_proxy_histogram(c) && own.rates != NULL && replaces_proxy(&own, &proxied))
 		c->proxy = NULL;
 	*ret = has_proxy_histogram(c) ? proxied : own;
+	c->service.call_ms = ret->mean_ms;
+	/* Its own time lacks the wait for a worker, but must be of about the same calls. */
+	if (own.mean_ms > 0 && fabs(own.rates->rate - ret->rates->rate) <= ret->rates->rate / 5)
+		c->service.call_ms = fmin(own.mean_ms, ret->mean_ms);
 	return e;
 }
 

@@ -24,6 +24,7 @@ struct service {
 	bool lacks_status, lacks_buckets; /* As in struct call_rates. */
 	bool has_long_calls; /* Calls above LONG_CALL_MS take most of the time. */
 	double instances, rate; /* 0 if unknown. */
+	double call_ms; /* The usual time of a call, if possible without queues; 0 if unknown. */
 	unsigned slo_ms; /* A bucket boundary, or 0 if none is suitable. */
 	unsigned concurrency; /* The size of the smallest pool, or 0 if no metric shows one. */
 	const char *pool_metric; /* The source of `concurrency`. */

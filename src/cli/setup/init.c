@@ -1,6 +1,7 @@
 /* regent init: writes a project, with a target for each service that Prometheus knows. */
 #include <ctype.h>
 #include <limits.h>
+#include <math.h>
 #include <stdlib.h>
 
 #include "api/row/dialect.h"
@@ -19,6 +20,7 @@ enum {
 
 #define DEFAULT_REGION "local"
 #define DOCKER_AGENT "172.17.0.1:7420" /* the host, on Docker's default bridge */
+#define WORKER_UTILIZATION 0.7 /* as the default policy plans for `concurrency` */
 
 struct init_options {
 	const char *region, *space, *agent;
@@ -56,6 +58,7 @@ struct project {
 	bool lacks_concurrency; /* a target needs the user to state it */
 };
 
+#define RATE_GOAL "metrics: [{name: request_rate, per_replica: %g}]"
 #define CONCURRENCY_HELP \
 	"`concurrency` is the number of calls that one replica serves at once. Without it, a\n" \
 	"target keeps its size unless it is overloaded. Take the smallest limit that applies:\n" \
@@ -64,7 +67,10 @@ struct project {
 	"  Tomcat, Spring Boot     maxThreads, server.tomcat.threads.max (default 200)\n" \
 	"  FastAPI without async   workers times AnyIO's threads (default 40)\n" \
 	"  a database pool         its size, such as HikariCP's maximumPoolSize (default 10)\n" \
-	"If only CPU limits a replica, as in Go or Node.js, set a goal for CPU in `metrics`.\n"
+	"If only CPU limits a replica, as in Go or Node.js, set a goal for CPU instead:\n" \
+	"  metrics: [{resource: cpu, utilization: 70}]\n" \
+	"With one worker, waiting would count as work. Set a goal for request_rate instead,\n" \
+	"whose per_replica is 0.7 divided by the seconds of a call.\n"
 
 static void
 add_comment(struct buf *out, const char *lines)
@@ -107,6 +113,40 @@ has_goal(const struct service *service)
 	return service->resource != NULL && service->resource->has_metrics;
 }
 
+/* Returns the calls per second to plan for one worker, or 0 if they are unknown. */
+static double
+rate_per_worker(const struct service *service)
+{
+	if (service->call_ms <= 0 || service->has_long_calls)
+		return 0;
+	return round(100 * WORKER_UTILIZATION * 1000 / service->call_ms) / 100;
+}
+
+/* Calls often wait for a single worker, and the formula of `concurrency` counts that as work. */
+static bool
+prefers_goal(const struct service *service)
+{
+	return service->concurrency == 1 && !has_goal(service) && rate_per_worker(service) > 0;
+}
+
+/* Appends the lines that state what one replica can serve. */
+static void
+format_capacity(const struct service *service, struct buf *out)
+{
+	double rate = rate_per_worker(service);
+
+	if (prefers_goal(service)) {
+		buf_printf(out, "    " RATE_GOAL " # for one worker\n", rate);
+	} else if (service->concurrency != 0) {
+		buf_printf(out, "    concurrency: %u # from %s\n", service->concurrency,
+		    service->pool_metric);
+	} else if (!has_goal(service)) {
+		buf_add_c(out, "    #concurrency: NUMBER # Set this; see the end of the file.\n");
+		if (rate > 0)
+			buf_printf(out, "    #" RATE_GOAL " # Or this, for one worker.\n", rate);
+	}
+}
+
 /* Returns the service's entry of targets.yaml. */
 static const char *
 format_target(struct project *p, const struct service *service, const char *prefix,
@@ -125,11 +165,7 @@ format_target(struct project *p, const struct service *service, const char *pref
 		    "    max: %u\n    actuator: {agent: %s}\n",
 		    prefix, name, MIN(instances, 2u), MAX(4 * instances, 10u),
 		    scaffold_quote(arena, p->options.agent));
-	if (service->concurrency != 0)
-		buf_printf(&out, "    concurrency: %u # from %s\n", service->concurrency,
-		    service->pool_metric);
-	else if (!has_goal(service))
-		buf_add_c(&out, "    #concurrency: NUMBER # Set this; see the end of the file.\n");
+	format_capacity(service, &out);
 	if (service->slo_ms != 0)
 		buf_printf(&out, "    slo: {p99_latency: %ums}\n", service->slo_ms);
 	if (service->histogram != NULL)
@@ -174,7 +210,14 @@ report_service(struct buf *out, const struct service *service, const char *name)
 		    "  Calls of over %d s take most of its time, and its SLO is %u ms. If they are "
 		    "long polls,\n  exclude them as regent doctor suggests, and check the SLO.\n",
 		    LONG_CALL_MS / 1000, service->slo_ms);
-	if (service->concurrency != 0)
+	if (prefers_goal(service))
+		buf_printf(out,
+		    "  One call at a time, from %s. Waiting would count as work, so it "
+		    "gets a goal\n"
+		    "  of %g requests/s per replica, for calls of %.0f ms. Adjust it if "
+		    "that time changes.\n",
+		    service->pool_metric, rate_per_worker(service), service->call_ms);
+	else if (service->concurrency != 0)
 		buf_printf(out,
 		    "  Concurrency %u, from %s. Lower it if calls share a smaller pool.\n",
 		    service->concurrency, service->pool_metric);
