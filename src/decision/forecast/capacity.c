@@ -259,7 +259,6 @@ record_symptom(struct capacity *c, const struct observation *o, const struct for
 	const struct reading *r = &o->recent;
 
 	record->worst = MAX(record->worst, c->symptom);
-	record->has_queued |= s->queued != 0;
 	if (r->call_s >= WAITING_FACTOR * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
 	    o->is_stalled)
 		record->has_waited = true;

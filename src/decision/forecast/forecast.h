@@ -39,8 +39,9 @@ struct forecast_sample {
 	 * Both are 0 unless Prometheus scrapes the service itself. */
 	uint32_t scrapes_answered, scrapes_timed_out;
 	bool has_arrivals; /* Calls are also counted when they begin. */
-	bool has_queue; /* The proxy reports the length of its queue. */
-	uint64_t queued; /* Its lowest value in the last seconds. */
+	bool is_queue_empty; /* The proxy reports a queue, which was empty in the last seconds. */
+	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */
+	bool is_service_time; /* `latency_s` omits that wait, and all failed calls. */
 
 	/* The spec */
 	double concurrency; /* 0 = not stated. */

@@ -175,14 +175,16 @@ learn_load(struct forecaster *f, const struct forecast_sample *s, int64_t step)
  * - Without arrivals, nothing else shows the size of a surge.
  * - If calls wait inside the replicas, those also serve the abandoned ones. They then recover only
  *   at a size that can serve every try.
- * - A target that tolerates its failures may scale in, and they can take as much work as others. */
+ * - A target that tolerates its failures may scale in, and those can take as much work as other
+ *   calls, unless they fail in the queue. */
 static bool
 discounts_failures(const struct capacity *c, const struct forecast_sample *s)
 {
-	bool waits_at_proxy = s->queued != 0 || c->record.has_queued;
-
-	return s->has_arrivals && s->ready != 0 && c->tolerated.steps == 0 &&
-	    (waits_at_proxy || capacity_has_normal_time(c, s));
+	if (!s->has_arrivals || s->ready == 0)
+		return false;
+	if (c->tolerated.steps != 0)
+		return s->has_queued && !s->is_queue_empty;
+	return s->has_queued || capacity_has_normal_time(c, s);
 }
 
 void

@@ -226,7 +226,6 @@ struct incident_record {
 	/* From every symptom */
 	enum symptom worst;
 	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
-	bool has_queued; /* Calls have waited at the proxy, which therefore has a limit. */
 	double peak_rate; /* The most calls per second that `size` has seen. */
 	double throughput; /* The goodput of one replica under the symptom. */
 	uint32_t undo_size; /* The size that corrects `cause`; 0 = none. */

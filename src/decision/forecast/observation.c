@@ -124,7 +124,7 @@ record_step(struct observation *o, const struct forecast_sample *s)
 {
 	double completed = MAX(s->completed, 0), good;
 	/* The mean of an agent's reports includes the calls that timed out at a removal. */
-	bool has_lost_calls = s->range_s == 0 && s->error_share > 0 &&
+	bool has_lost_calls = s->range_s == 0 && !s->is_service_time && s->error_share > 0 &&
 	    observation_has_removal(o, s);
 
 	if (o->answered != 0 && o->answered < o->exporters && !is_rate_partial(o))

@@ -66,11 +66,11 @@ has_free_workers(const struct capacity *c, const struct forecast_sample *s)
 	enum { PATIENCE_STEPS = 3 * STEPS_PER_MINUTE }; /* Outlasts a surge and most failovers. */
 	bool has_normal_time = capacity_has_normal_time(c, s);
 
-	if (!s->has_queue || s->queued != 0)
+	if (!s->is_queue_empty)
 		return false;
 	if (c->symptom != SYMPTOM_NONE && c->incident.steps >= PATIENCE_STEPS)
 		return has_normal_time && symptom_is_collapse(c->record.worst);
-	return has_normal_time || c->record.has_queued;
+	return has_normal_time || s->has_queued;
 }
 
 static bool

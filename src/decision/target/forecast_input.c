@@ -157,7 +157,8 @@ sample_calls(const struct target_ctx *d, struct value recent, double last_rate,
 	if (s->latency_s <= 0 && window->latency.total != 0)
 		s->latency_s = hist_mean(&window->latency) / 1e6;
 	/* A call holds no worker while it waits at the proxy. */
-	if (d->arrivals.service_s > 0 && window->capped == NULL)
+	s->is_service_time = d->arrivals.service_s > 0 && window->capped == NULL;
+	if (s->is_service_time)
 		s->latency_s = d->arrivals.service_s;
 	/* Without any source for the time of a call, a goal is still checked, by the call rate. */
 	if (s->latency_s <= 0 && s->concurrency == 0 && s->range_s != 0 &&
@@ -188,8 +189,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.changed_s = in->observed_since_ns / NS_PER_S,
 		.is_rolling = d->rolling,
 		.has_arrivals = d->arrivals.source != ARRIVALS_FROM_ENDED_CALLS,
-		.has_queue = d->arrivals.has_queue,
-		.queued = d->arrivals.queued,
+		.is_queue_empty = d->arrivals.has_queue && d->arrivals.queued == 0,
+		.has_queued = d->arrivals.has_queued,
 		.desired = in->desired,
 		.is_capped = is_capped && !in->observe,
 		.constrained = is_capped || in->observe || in->freeze_out != NULL,

@@ -24,6 +24,8 @@ enum {
 	SPAN_S = 10, /* Calls are summed over this time to tell a deficit from noise. */
 	RETRY_S = 10, /* Most clients have made their last try within this time. */
 	QUEUE_S = 3, /* A queue that forms by chance is gone within this time. */
+	QUEUED_S = 90, /* A wait stays in the rates from Prometheus for up to this time. */
+	HICCUP_S = 2, /* Garbage collection or a late scrape moves calls by up to this time. */
 };
 /* A target at the upper end of its tolerance uses 77% of its capacity, so a rise needs a factor of
  * 1.3 to exceed that capacity. */
@@ -167,17 +169,21 @@ arrivals_may_surge(const struct series *series, int64_t at_s)
 }
 
 /* Returns true if the calls stopped or fell within the minute, so that a rise may be their
- * backlog. Poisson counts rarely fall by five standard deviations. */
+ * backlog. Poisson counts rarely fall by five standard deviations. A hiccup that has been made up
+ * changes only the spans that begin or end within it, so each span is read at two offsets. */
 static bool
 has_dipped(const struct arrival_view *view)
 {
+	int64_t last_s = view->at_s - TESTED_S - SPAN_S;
 	double top = 0;
 
-	for (int64_t s = view->at_s - WINDOW_EXACT_S; s + SPAN_S <= view->at_s - TESTED_S; s++) {
+	for (int64_t s = view->at_s - WINDOW_EXACT_S; s <= last_s; s++) {
+		int64_t later_s = MIN(s + HICCUP_S, last_s);
 		double calls = counted_between(view, s, s + SPAN_S);
+		double later = counted_between(view, later_s, later_s + SPAN_S);
 
-		top = MAX(top, calls);
-		if (calls == 0 || top - calls > MAX(DIP_SHARE * top, 5 * sqrt(top)))
+		top = MAX(top, MIN(calls, later));
+		if (calls == 0 || top - MAX(calls, later) > MAX(DIP_SHARE * top, 5 * sqrt(top)))
 			return true;
 	}
 	return false;
@@ -249,6 +255,7 @@ arrivals_find_surge(const struct series *series, int64_t at_s, struct window_sur
 static void
 read_queue(const struct series *series, int64_t at_s, struct window_arrivals *ret)
 {
+	ret->has_queued = counts_between(series, at_s - QUEUED_S, at_s).v[ARRIVAL_QUEUED] != 0;
 	for (int64_t s = at_s - QUEUE_S; s < at_s; s++) {
 		struct arrival_counts counts = counts_between(series, s, s + 1);
 

@@ -16,7 +16,7 @@
 enum {
 	PAUSE_INITIAL_S = 5,
 	PAUSE_MAX_S = 40,
-	/* Middleware reports every second. The growth over a longer pause is not that of a second. */
+	/* Middleware reports every second. After a longer pause, the growth is no rate. */
 	IN_FLIGHT_PAUSE_MAX_S = 2,
 };
 

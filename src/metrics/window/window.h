@@ -435,6 +435,7 @@ struct window_arrivals {
 	double recent_rate; /* The mean of the last ten seconds, with failed and rejected calls. */
 	bool has_queue; /* A proxy reports the length of its queue. */
 	uint64_t queued; /* Its lowest value in the last three seconds. */
+	bool has_queued; /* It was above 0 within about 90 s, so the proxy has a limit. */
 	/* The mean time of a successful call of the last ten seconds, without its time in a proxy's
 	 * queue; 0 if that is not reported. */
 	double service_s;

@@ -270,6 +270,19 @@ TEST(backlog_of_a_pause_is_no_surge)
 		}
 }
 
+TEST(earlier_hiccup_does_not_hide_a_surge)
+{
+	struct fixture w;
+
+	target_init(&w, TARGET("request_rate", "", ""));
+	serve(&w, COUNTER, 1, 70, (struct traffic){ 400, 400 });
+	serve(&w, COUNTER, 1, 2, (struct traffic){ 0, 0 });
+	serve(&w, COUNTER, 1, 1, (struct traffic){ 1200, 1200 });
+	serve(&w, COUNTER, 1, 20, (struct traffic){ 400, 400 });
+	assert_int_equal(serve(&w, COUNTER, 1, 2, (struct traffic){ 1200, 570 }), 12);
+	fixture_fini(&w);
+}
+
 TEST(retries_are_no_surge_even_when_they_succeed)
 {
 	for (enum source source = ENDED_CALLS; source <= COUNTER; source++) {
