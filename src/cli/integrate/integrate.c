@@ -46,7 +46,8 @@ static const struct option integrate_table[] = {
 	{ "listen", 0, OPTION_TEXT, AT(listen), "IP:PORT",
 	    "Accept requests on this address (default 127.0.0.1:10000)", NULL },
 	{ "upstream", 0, OPTION_TEXT, AT(upstream), "HOST:PORT",
-	    "Forward requests to this service (default 127.0.0.1:8080), or to this first replica of a pool (default 127.0.0.1:8001)",
+	    "Forward requests to this service (default 127.0.0.1:8080), or to this first "
+	    "replica of a pool (default 127.0.0.1:8001)",
 	    NULL },
 	{ "metrics", 0, OPTION_TEXT, AT(metrics), "IP:PORT",
 	    "Serve the target's counters to the agent on this address (default 127.0.0.1:8405)",
@@ -102,7 +103,8 @@ substitute_address(struct buf *text, const char *name, const char *flag, const c
 		    flag);
 	if (rule == HOST_REPLICAS && (!address.is_name || net_address_is_local(&address)))
 		return err_set(diag, ERR_INVAL,
-		    "%s needs a DNS name with an address for each replica, because a limit on one address would apply to the whole service",
+		    "%s needs a DNS name with an address for each replica, because a limit on "
+		    "one address would apply to the whole service",
 		    flag);
 	if (!address.is_name)
 		net_address_format((const struct sockaddr *)&address.sockaddr, address.text);
@@ -178,7 +180,8 @@ queue_error(const struct integrate_options *o)
 	if (o->upstream != NULL)
 		return "omit --upstream, because --replicas names the servers";
 	if (o->concurrency == 0 || o->concurrency > SPEC_CONCURRENCY_MAX)
-		return "a DNS name in --replicas requires the target's --concurrency, from 1 to 1000000";
+		return "a DNS name in --replicas requires the target's --concurrency, from 1 to "
+		       "1000000";
 	return NULL;
 }
 
@@ -189,7 +192,8 @@ flags_error(const struct proxy *proxy, const struct integrate_options *o)
 	if (o->target != NULL && proxy->queue_template != NULL)
 		return queue_error(o);
 	if (o->replicas != NULL || o->concurrency != 0 || o->client_timeout_ns >= 0)
-		return "--replicas, --concurrency and --client-timeout require haproxy and --target";
+		return "--replicas, --concurrency and --client-timeout require haproxy and "
+		       "--target";
 	if (o->target != NULL && !proxy->counts_arrivals)
 		return "--target requires haproxy or envoy, which count calls when they arrive";
 	if (o->target == NULL && o->metrics != NULL)
@@ -343,7 +347,10 @@ const struct command command_integrate = {
 	.args_max = 1,
 	.summary = "Print a proxy configuration for a circuit or a target",
 	.about =
-	    "With --circuit, the proxy returns 503 with Retry-After while the circuit is open, reports outcomes to the agent, and allows all requests if the agent is down. With --target, it counts calls when they arrive, and HAProxy lets them wait until a replica has room. The command needs no controller. See regent help proxies.",
+	    "With --circuit, the proxy returns 503 with Retry-After while the circuit is open, "
+	    "reports outcomes to the agent, and allows all requests if the agent is down. With "
+	    "--target, it counts calls when they arrive, and HAProxy lets them wait until a "
+	    "replica has room. The command needs no controller. See regent help proxies.",
 	.options = integrate_table,
 	.defaults = &(const struct integrate_options){ .listen = "127.0.0.1:10000",
 	    .client_timeout_ns = -1 },

@@ -386,7 +386,8 @@ haproxy_setup(const struct project *p)
 	struct buf out = { 0 };
 
 	buf_printf(&out,
-	    "\n# For sudden load, let calls wait in HAProxy, and count them when they arrive. Generate\n"
+	    "\n# For sudden load, let calls wait in HAProxy, and count them when they arrive. "
+	    "Generate\n"
 	    "# its configuration, and uncomment the lines below: regent help %s\n"
 	    "#   regent integrate haproxy --target %s --replicas ",
 	    p->compose_name != NULL ? "docker" : "proxies", p->first);
@@ -469,7 +470,8 @@ write_project(struct project *p)
 	    only_queues ? "queue-workers" : "first-service");
 	if (!only_queues)
 		buf_printf(&p->report,
-		    "To react to sudden load within seconds, set up HAProxy as %s/regent-agent.yaml shows.\n",
+		    "To react to sudden load within seconds, set up HAProxy as "
+		    "%s/regent-agent.yaml shows.\n",
 		    dir);
 	command_print(&p->report);
 	return EXIT_OK;

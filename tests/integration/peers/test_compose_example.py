@@ -56,7 +56,7 @@ def engine(tmp_path_factory):
             patch.setenv(name, value)
         add = DockerEngine.import_image
         add(SERVICES["shop"]["image"], ["/usr/bin/python3", "sh", "touch"], folders=python)
-        add(SERVICES["proxy"]["image"], [haproxy], changes=["USER 99", "STOPSIGNAL SIGUSR1"])
+        add(SERVICES["proxy"]["image"], [haproxy], changes=["USER 99"])
         add(
             "programs",
             [*map(program, ("regent", "regentd", "regent-agent")), "/usr/bin/python3"]
