@@ -8,7 +8,9 @@ another offset from the ticks and the seconds. Prints `KEY VALUE` lines, in seco
     circuit  from a dependency refusing connections, at 100 calls/s per agent, until every
              agent has the controllers' open state
     gauge    from a pushed gauge doubling until the scale command gets the full count
-    rate     the same for the rate of reported calls
+    rate     the same for the calls of a service with a limited number of workers, which reports
+             its ended calls and those in flight, as the libraries' middleware does; 7 of the
+             8 replicas suffice, which ended calls alone cannot show
 """
 import argparse
 import concurrent.futures
@@ -24,6 +26,8 @@ import time
 AGENTS, CALLS_PER_S = 3, 100
 REPLICAS, PER_REPLICA = 4, 120  # The load needs 4 replicas, and twice the load 8.
 LOAD = 0.95 * REPLICAS * PER_REPLICA
+WORKERS, CALL_S = 12, 0.07  # PER_REPLICA keeps 70% of a replica's workers busy.
+REPORTS_PER_S = 5
 TICK_S, WINDOW_S, TIMEOUT_S = 10, 60, 25
 
 
@@ -95,28 +99,46 @@ def measure_target(agent, name, offset_s, factors):
         ]
 
     sleep_until(offset_s, TICK_S)
-    if calls_from(2 * REPLICAS):
+    # A first second that straddles the step can give one replica less, which the tolerance keeps.
+    enough = 2 * REPLICAS - name.startswith("rate")
+    if calls_from(enough):
         sys.exit(f"bench_reaction: the load was not steady: {calls_from(REPLICAS + 1)}")
     factors[name] = 2
-    return time_until(lambda: calls_from(2 * REPLICAS))
+    return time_until(lambda: calls_from(enough))
 
 
-def push_load(connection, factors):
-    """Reports a fifth of a second of every target's load."""
-    exchange(
-        connection,
-        "POST",
-        "/v1/outcomes",
-        {
-            "outcomes": [
-                {"target": name, "ok": True, "duration_ms": 5, "count": round(LOAD * factor / 5)}
-                for name, factor in factors.items()
-                if name.startswith("rate")
-            ]
-        },
-    )
+class Service:
+    """A fluid model of REPLICAS replicas. Calls that find no free worker wait inside of them."""
+
+    CAPACITY = REPLICAS * WORKERS / CALL_S
+
+    def __init__(self, name):
+        self.name, self.waiting, self.in_flight = name, 0, []
+
+    def report(self, connection, rate):
+        """Reports the calls that end in one interval, and each second the mean in flight."""
+        before, arrived = self.waiting, round(rate / REPORTS_PER_S)
+        ended = min(before + arrived, round(self.CAPACITY / REPORTS_PER_S))
+        self.waiting += arrived - ended
+        waiting = (before + self.waiting) / 2
+        # The calls that wait now have arrived while those that end now were waiting.
+        outcome = {"ok": True, "duration_ms": 1000 * (CALL_S + waiting / rate), "count": ended}
+        exchange(
+            connection, "POST", "/v1/outcomes", {"outcomes": [{"target": self.name, **outcome}]}
+        )
+        self.in_flight.append(waiting + ended * REPORTS_PER_S * CALL_S)
+        if len(self.in_flight) == REPORTS_PER_S:
+            signal = {"source": "replicas", "in_flight": statistics.mean(self.in_flight)}
+            exchange(connection, "POST", "/v1/signals", {"target": self.name, **signal})
+            self.in_flight.clear()
+
+
+def push_load(connection, factors, services):
+    """Reports one interval of every target's load."""
     for name, factor in factors.items():
-        if name.startswith("gauge"):
+        if name in services:
+            services[name].report(connection, LOAD * factor)
+        else:
             exchange(
                 connection,
                 "POST",
@@ -173,7 +195,10 @@ def measure(fleet, phases):
         for i in range(AGENTS)
     ]
     time_until(lambda: all(agent.peek(f"pay-{phases - 1}").get("state") for agent in agents))
-    repeat(agents[0], 5, done, lambda connection: push_load(connection, factors))
+    services = {name: Service(name) for name in factors if name.startswith("rate")}
+    repeat(
+        agents[0], REPORTS_PER_S, done, lambda connection: push_load(connection, factors, services)
+    )
     warm = time.monotonic() + WINDOW_S
     results = {"circuit": [measure_circuit(agents, f"pay-{i}", i / phases) for i in range(phases)]}
     time.sleep(max(warm - time.monotonic(), 0))
