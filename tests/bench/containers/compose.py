@@ -73,8 +73,8 @@ class Database:
 
     SLOTS = round(0.75 * BASE_NEED * UTILIZATION * WORKERS)
 
-    def __init__(self):
-        self.is_saturated, self.slots, self.server = False, asyncio.Semaphore(self.SLOTS), None
+    def __init__(self, slots=SLOTS):
+        self.is_saturated, self.slots, self.server = False, asyncio.Semaphore(slots), None
 
     async def start(self):
         """Starts to listen, and returns the environment of a client."""

@@ -2,6 +2,7 @@
 import asyncio
 import bisect
 import collections
+import functools
 import math
 import socket
 import time
@@ -19,6 +20,10 @@ def between(records, begin, end):
     return records[bisect.bisect(records, (begin,)) : bisect.bisect(records, (end,))]
 
 
+def is_ok(response):
+    return response[9:12] == b"200"
+
+
 class Connection:
     """A persistent HTTP/1.1 connection. asyncio's streams would cost much more CPU time.
 
@@ -28,16 +33,18 @@ class Connection:
 
     def __init__(self, workload):
         self.workload, self.loop = workload, asyncio.get_running_loop()
-        self.begin, self.timer = None, None  # of the call in flight
+        self.on_response, self.timer = None, None  # of the call in flight
         self.sock = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self.sock.connect_ex(workload.address())
         self.loop.add_reader(self.sock.fileno(), self.receive)
 
-    def call(self, work_ms):
-        self.begin, self.timer = time.time(), self.loop.call_later(TIMEOUT_S, self.finish, b"")
+    def call(self, work_ms, on_response):
+        self.on_response, self.timer = on_response, self.loop.call_later(
+            TIMEOUT_S, self.finish, b""
+        )
         self.send(
             f"GET /?ms={work_ms} HTTP/1.1\r\nHost: {self.workload.name}\r\n"
-            f"X-Request-Start: {self.begin}\r\n\r\n".encode()
+            f"X-Request-Start: {time.time()}\r\n\r\n".encode()
         )
 
     def send(self, request):
@@ -54,18 +61,17 @@ class Connection:
             response = self.sock.recv(4096)
         except OSError:
             response = b""
-        if self.begin is None:  # The server has closed an idle connection.
+        if self.on_response is None:  # The server has closed an idle connection.
             self.workload.idle.remove(self)
             self.close()
         else:
             self.finish(response)
 
     def finish(self, response):
-        call = Call(self.begin, response[9:12] == b"200", time.time() - self.begin)
-        bisect.insort(self.workload.calls, call)
+        self.on_response(response)
         self.timer.cancel()
-        self.begin = None
-        if response.startswith(b"HTTP/1.1 200") and b"Content-Length: 0" in response:
+        self.on_response = None
+        if response.startswith(b"HTTP/1.1 200") and b"content-length: 0" in response.lower():
             self.workload.idle.append(self)
         else:
             self.close()
@@ -84,9 +90,16 @@ class Workload:
         self.startups_s = []  # The time from the creation of each new replica until it was ready.
         self.idle = []  # connections
 
+    def send(self, work_ms, on_response):
+        """Sends one request. `on_response` gets the response, which is empty if there is none."""
+        (self.idle.pop() if self.idle else Connection(self)).call(work_ms, on_response)
+
+    def record(self, begin, response):
+        bisect.insort(self.calls, Call(begin, is_ok(response), time.time() - begin))
+
     def call(self, work_ms):
         """Starts a call, which is added to `calls` when it ends."""
-        (self.idle.pop() if self.idle else Connection(self)).call(work_ms)
+        self.send(work_ms, functools.partial(self.record, time.time()))
 
     def summary(self, begin, end):
         """Summarizes the calls that started in an interval. The p99 includes the failed ones."""

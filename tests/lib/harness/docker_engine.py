@@ -99,13 +99,16 @@ class DockerEngine:
             tar.close()
             run("docker", "import", *(f"--change={each}" for each in changes), path, name)
 
-    def get(self, path):
+    def request(self, method, path):
         """Returns a response of the Engine API. It is much cheaper than running `docker`."""
         connection = http.client.HTTPConnection("localhost")
         with socket.socket(socket.AF_UNIX) as connection.sock:
             connection.sock.connect(SOCKET)
-            connection.request("GET", path)
-            return json.load(connection.getresponse())
+            connection.request(method, path)
+            return connection.getresponse().read()
+
+    def get(self, path):
+        return json.loads(self.request("GET", path))
 
     def plugin_program(self):
         """Returns the path of a program that runs the Docker plugin of this source tree."""

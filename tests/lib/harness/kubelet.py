@@ -38,6 +38,7 @@ KUBELET_CONFIG = {
     "cgroupDriver": "cgroupfs",
     "cgroupRoot": "/pods",
     "protectKernelDefaults": True,
+    "makeIPTablesUtilChains": False,  # They are for kube-proxy, and turn on connection tracking.
     "oomScoreAdj": 0,
     "failSwapOn": False,
     "imageGCHighThresholdPercent": 100,

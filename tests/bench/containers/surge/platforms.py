@@ -1,0 +1,211 @@
+"""Runs the replicas of a trial, as containers of a Compose service or as pods of a Deployment."""
+import ctypes
+import json
+import select
+import socket
+import tempfile
+import threading
+import time
+
+from compose import APP_PORT, APPS, PROJECT
+from harness import fake_node
+from harness.docker_engine import IMAGE
+from harness.fleet import write
+from harness.kubelet import NODE_ADDRESS, KubeletCluster
+from harness.namespaces import run
+from harness.plugin_process import PluginProcess
+from pods import is_ready
+from schedule import WORKERS
+
+STATS_PORT = 1717
+DRAIN = "touch /dev/shm/draining"
+# Without a health check, Regent takes a container for ready while it loads. Repeating one would
+# cost more CPU time than the calls, so the first run waits for the start, and the second for the
+# pre-stop hook, which fails it.
+HEALTH_CHECK = {
+    "test": "[ -e /tmp/check ] || exec flock /tmp/loading touch /tmp/check; "
+    "echo $$$$ >/tmp/check; exec sleep infinity",
+    "interval": "1s",
+    "timeout": "24h",
+    "retries": 1,
+}
+FAIL_HEALTH_CHECK = "read pid </tmp/check && kill $$pid || true"
+
+
+def command(created):
+    """Returns a replica's command. The platform makes the path `created` with the replica."""
+    return ["sh", "/apps/start_uwsgi.sh", created, *map(str, (APP_PORT, STATS_PORT, WORKERS))]
+
+
+def mounts(trial):
+    # Debian's uWSGI finds its Python plugin through a link in /etc/alternatives.
+    same = {path: path for path in ("/usr", "/etc/alternatives")}
+    return {APPS: "/apps", trial.folder: "/trial", **same}
+
+
+def relay_dns(pid, address):
+    """Serves the name server of a container under the same address outside of it."""
+    outer = socket.socket(type=socket.SOCK_DGRAM)
+    outer.bind(address)
+    with open(f"/proc/{pid}/ns/net", "rb") as namespace:  # Only this thread enters it.
+        assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+    inner, clients = socket.socket(type=socket.SOCK_DGRAM), {}  # by the ID of the query
+    while True:
+        for ready in select.select([outer, inner], [], [])[0]:
+            message, sender = ready.recvfrom(65536)
+            if ready is outer:
+                clients[message[:2]] = sender
+                inner.sendto(message, address)
+            elif client := clients.pop(message[:2], None):
+                outer.sendto(message, client)
+
+
+class Docker:
+    """One Compose project for each trial. The proxies run outside, and ask Docker's DNS."""
+
+    KIND, NAME_SERVER, DOMAIN = "service", "127.0.0.11", ""
+    OVERHEAD_MS = 1000  # The part of a start-up before the creation and after the delay.
+
+    def __init__(self, engine):
+        self.engine, self.idle_plugins = engine, []
+        run("docker", "network", "create", PROJECT)
+        run("docker", "run", "--detach", "--name=dns", f"--network={PROJECT}", IMAGE)
+        arguments = engine.get("/containers/dns/json")["State"]["Pid"], (self.NAME_SERVER, 53)
+        threading.Thread(target=relay_dns, args=arguments, daemon=True).start()
+
+    def agent_flags(self):
+        return []
+
+    def actuator(self, name):
+        return {"plugin": "docker", "resource": f"compose/{name}/{name}"}
+
+    def create(self, trial, replicas):
+        service = {
+            "image": IMAGE,
+            "command": command("/.dockerenv"),
+            "scale": replicas,
+            "environment": trial.environment,
+            "volumes": [f"{source}:{target}:ro" for source, target in mounts(trial).items()],
+            "pre_stop": [{"command": ["sh", "-c", f"{DRAIN}; {FAIL_HEALTH_CHECK}"]}],
+        }
+        if trial.twin.scaler == "regent":
+            service["healthcheck"] = HEALTH_CHECK
+        project = {
+            "name": trial.name,
+            "services": {trial.name: service},
+            "networks": {"default": {"name": PROJECT, "external": True}},
+        }
+        file = write(trial.folder, "compose.yaml", json.dumps(project))
+        run("docker", "compose", "--file", file, "up", "--detach")
+        if trial.twin.scaler != "regent" and len(self.idle_plugins) < 2:
+            self.idle_plugins.append(PluginProcess("docker"))  # Its start must not delay an order.
+
+    def containers(self, name):
+        label = f"com.docker.compose.service={name}"
+        return self.engine.get(f'/containers/json?filters={{"label":["{label}"]}}')
+
+    def addresses(self, name):
+        return {
+            each["Id"]: each["NetworkSettings"]["Networks"][PROJECT]["IPAddress"]
+            for each in self.containers(name)
+            if not each["Names"][0].endswith("_removing")
+        }
+
+    def scale(self, name, replicas):
+        """Scales a service with Regent's plugin, so that all twins start replicas equally fast."""
+        plugin = self.idle_plugins.pop() if self.idle_plugins else PluginProcess("docker")
+        response = plugin.scale(self.actuator(name)["resource"], replicas)
+        self.idle_plugins.append(plugin)
+        assert response == {}, response
+
+    def delete(self, name):
+        for replica in self.addresses(name):  # One at a time, so as not to delay other trials.
+            self.engine.request("DELETE", f"/containers/{replica}?force=1")
+            time.sleep(1)
+
+
+class Kubelet:
+    """A Deployment and a headless Service for each trial, and the custom metrics API."""
+
+    KIND, NAME_SERVER, DOMAIN = "deployment", NODE_ADDRESS, f".{PROJECT}.svc.cluster.local"
+    OVERHEAD_MS = 2000
+    CONTROLLERS = "deployment,replicaset,horizontalpodautoscaling,endpointslice"
+    DEPLOYMENTS = f"/apis/apps/v1/namespaces/{PROJECT}/deployments"
+
+    def __init__(self, engine):
+        self.cluster = cluster = KubeletCluster(tempfile.mkdtemp(), engine.log_folder)
+        cluster.start(controllers=self.CONTROLLERS).start_dns()
+        cluster.namespace(PROJECT)
+        fake_node.serve_metrics(cluster.folder, cluster.metrics_server.port)
+        cluster.register_metrics_apis({"custom.metrics.k8s.io": "v1beta2"})
+        self.sizes = {}  # The requested replicas of each Deployment.
+        threading.Thread(target=self.watch_sizes, daemon=True).start()
+
+    def watch_sizes(self):
+        while True:
+            for event, deployment in self.cluster.watch(self.DEPLOYMENTS):
+                if event != "ERROR":
+                    self.sizes[deployment["metadata"]["name"]] = deployment["spec"]["replicas"]
+
+    def agent_flags(self):
+        return self.cluster.agent_flags()
+
+    def actuator(self, _):
+        return {}
+
+    def create(self, trial, replicas):
+        name, volumes = trial.name, list(enumerate(mounts(trial).items()))
+        probe = {"tcpSocket": {"port": APP_PORT}, "periodSeconds": 1, "failureThreshold": 120}
+        container = {
+            "name": "app",
+            "image": IMAGE,
+            "command": command("/created"),
+            "resources": {"requests": {"cpu": "10m"}},
+            "startupProbe": probe,
+            "lifecycle": {"preStop": {"exec": {"command": ["sh", "-c", f"{DRAIN}; sleep 10"]}}},
+            "volumeMounts": [
+                {"name": f"v{i}", "mountPath": path, "readOnly": True} for i, (_, path) in volumes
+            ],
+        }
+        spec = {
+            "automountServiceAccountToken": False,
+            "volumes": [{"name": f"v{i}", "hostPath": {"path": path}} for i, (path, _) in volumes],
+            "containers": [container],
+        }
+        spec["volumes"].append({"name": "created", "emptyDir": {}})
+        container["volumeMounts"].append({"name": "created", "mountPath": "/created"})
+        self.cluster.create(
+            {
+                "apiVersion": "v1",
+                "kind": "Service",
+                "metadata": {"namespace": PROJECT, "name": name},
+                "spec": {"clusterIP": "None", "selector": {"app": name}},
+            }
+        )
+        template = {"metadata": {"labels": {"app": name}}, "spec": spec}
+        path = self.cluster.deployment(PROJECT, name, replicas, template=template)
+        self.cluster.wait_ready_replicas(path, replicas)
+
+    def addresses(self, name):
+        path = f"/api/v1/namespaces/{PROJECT}/pods?resourceVersion=0&labelSelector=app%3D{name}"
+        return {
+            pod["metadata"]["name"]: pod["status"]["podIP"]
+            for pod in self.cluster.get(path)["items"]
+            if is_ready(pod) and "deletionTimestamp" not in pod["metadata"]
+        }
+
+    def publish(self, name, metric, values):
+        """Makes the custom metrics API return a value for each of these pods of a Deployment."""
+        custom = fake_node.metrics[PROJECT].setdefault("custom", {})
+        for pod in fake_node.select_pods(PROJECT, f"app={name}"):
+            if pod["metadata"]["name"] not in values:
+                del fake_node.pods[PROJECT][pod["metadata"]["name"]]
+        for pod, value in values.items():
+            custom[f"pods/{pod}/{metric}"] = f"{value:.3f}"
+            fake_node.pods[PROJECT][pod] = {"metadata": {"name": pod, "labels": {"app": name}}}
+
+    def delete(self, name):
+        self.cluster.patch(f"{self.DEPLOYMENTS}/{name}", {"spec": {"replicas": 0}})
+
+
+PLATFORMS = {"docker": Docker, "kubelet": Kubelet}
