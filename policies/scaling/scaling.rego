@@ -49,7 +49,7 @@ recommendations["activation"] := 0 if inactive
 
 recommendations["concurrency"] := for_total(with_headroom(calls_in_service) / (utilization * limit)) if self_tuning
 
-recommendations["surge"] := for_total(with_headroom(input.arrivals.rate) / planned_rate) if has_surge
+recommendations["surge"] := round_up(with_headroom(input.arrivals.rate) / planned_rate) if has_surge
 
 recommendations["unknown_limit"] := without_statement if {
 	lacks_statement

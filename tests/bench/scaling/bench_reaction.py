@@ -9,8 +9,7 @@ another offset from the ticks and the seconds. Prints `KEY VALUE` lines, in seco
              agent has the controllers' open state
     gauge    from a pushed gauge doubling until the scale command gets the full count
     rate     the same for the calls of a service with a limited number of workers, which reports
-             its ended calls and those in flight, as the libraries' middleware does; 7 of the
-             8 replicas suffice, which ended calls alone cannot show
+             its ended calls and those in flight, as the libraries' middleware does
 """
 import argparse
 import concurrent.futures
@@ -99,12 +98,10 @@ def measure_target(agent, name, offset_s, factors):
         ]
 
     sleep_until(offset_s, TICK_S)
-    # A first second that straddles the step can give one replica less, which the tolerance keeps.
-    enough = 2 * REPLICAS - name.startswith("rate")
-    if calls_from(enough):
+    if calls_from(2 * REPLICAS):
         sys.exit(f"bench_reaction: the load was not steady: {calls_from(REPLICAS + 1)}")
     factors[name] = 2
-    return time_until(lambda: calls_from(enough))
+    return time_until(lambda: calls_from(2 * REPLICAS))
 
 
 class Service:

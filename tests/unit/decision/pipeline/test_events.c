@@ -296,6 +296,33 @@ TEST(retries_are_no_surge_even_when_they_succeed)
 	}
 }
 
+TEST(frequent_scrapes_are_not_averaged_over_a_minute)
+{
+	for (uint64_t is_prompt = 0; is_prompt <= 1; is_prompt++) {
+		struct fixture w;
+		struct value capacity;
+
+		target_init(&w, TARGET("request_rate", ", \"concurrency\": 4", ""));
+		for (int s = 0; s < 80; s++) {
+			uint32_t n = s < 70 ? 100 : 700;
+
+			surges_after(&w,
+			    (struct metric_bucket){ .sums.requests = n,
+				.arrivals.v[ARRIVAL_PROMPT] = is_prompt * n,
+				.latency = &(struct hist_pair){ (uint16_t)hist_index(1000), n },
+				.n_latency = 1,
+				.sources[MEASURE_LATENCY] = METRIC_SOURCE_SCRAPE });
+		}
+		w.tick.learn = true;
+		w.observed.forecaster = forecaster_new();
+		fixture_target(&w);
+		capacity = fixture_get(w.result.input, "capacity");
+		assert_int_equal(fixture_int(capacity, "rate"), is_prompt ? 700 : 200);
+		mem_free(w.observed.forecaster);
+		fixture_fini(&w);
+	}
+}
+
 TEST(one_of_many_agents_cannot_report_a_surge_of_calls)
 {
 	struct fixture w;

@@ -642,3 +642,31 @@ TEST(circuits_ignore_the_backlog_of_a_single_long_stall)
 	arena_free(arena);
 	buckets_free(set);
 }
+
+TEST(target_reports_the_growth_of_its_calls_in_flight_and_their_service_time)
+{
+	const struct str key = STR("eu/shop/deployment/web");
+	struct outcome call = {
+		.count = 2, .duration_ms = 300, .has_queue_time = true, .queue_ms = 100
+	};
+	struct buckets *set = buckets_new();
+	struct arena *arena = arena_new();
+	struct value arrivals;
+
+	buckets_set_in_flight(set, key, 500, 100); /* The first value is only a baseline. */
+	buckets_set_in_flight(set, key, 540, 100);
+	assert_true(buckets_set_gauges(set, key, &(struct metric_gauge){ STR("in_flight"), 534 }, 1,
+	    100));
+	assert_true(buckets_add_outcome(set, key, &call, 100));
+	call.error = true;
+	assert_true(buckets_add_outcome(set, key, &call, 100));
+	arrivals = *value_object_get_c(buckets_flush(set, arena, 101).items[0], "arrivals");
+	assert_int_equal(number(arrivals, "gained") - number(arrivals, "lost"), 34);
+	assert_int_equal(number(arrivals, "served"), 2);
+	assert_int_equal(number(arrivals, "service_ms"), 400);
+
+	buckets_set_in_flight(set, key, 900, 113); /* So is the first one after a pause. */
+	assert_null(value_object_get_c(buckets_flush(set, arena, 114).items[0], "arrivals"));
+	arena_free(arena);
+	buckets_free(set);
+}
