@@ -31,7 +31,7 @@ services:
 
   # HAProxy holds each call until a container of the shop has room, and reports it to the agent.
   proxy:
-    image: haproxy:3.2
+    image: haproxy:3.0
     command: [haproxy, -n, "4000", -f, /etc/haproxy.cfg]
     volumes: [./haproxy.cfg:/etc/haproxy.cfg:ro]
     ports: ["127.0.0.1:8000:8000"]
