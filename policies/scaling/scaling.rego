@@ -327,9 +327,9 @@ planned_rate := min(planned_rates)
 # An actuator need not report the size.
 serving := ready if ready
 
-else := current if current
+else := current if current > 0
 
-else := input.spec.min
+else := max([input.spec.min, 1])
 
 # The calls per second that the ready replicas can serve.
 ready_capacity := (serving * planned_rate) / utilization
@@ -343,6 +343,7 @@ has_surge if {
 	excess := (arrived - servable) - 4
 	excess > 0
 	excess * excess > 9 * servable
+	not within_tolerance(input.arrivals.rate / (serving * planned_rate))
 }
 
 # Failed calls come back as retries, and input.capacity.rate leaves them out. A plain goal
@@ -354,12 +355,13 @@ may_have_enough if {
 	ready < utilization * current # Many replicas are still starting.
 }
 
-without_retries(name, replicas) := min([replicas, max([current, for_successes])]) if {
+without_retries(name, replicas) := min([replicas, max([current, for_demand])]) if {
 	name == "request_rate"
 	may_have_enough
 	success := (1 - metric("error_rate")) * (1 - rejected)
 	success < 0.99
-	for_successes := track(entries[name], with_headroom(offered(name) * success))
+	demand := max([offered(name) * success, object.get(input, ["arrivals", "least_demand"], 0)])
+	for_demand := track(entries[name], with_headroom(demand))
 } else := replicas
 
 # Reasons

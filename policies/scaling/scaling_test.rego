@@ -259,3 +259,8 @@ test_arrivals_need_a_stated_capacity if {
 test_arrivals_need_no_observed_size if {
 	scaling.desired_replicas == 20 with input as arriving(280, {"spec": {"concurrency": 4, "min": 10}})
 }
+
+test_stated_tolerance_applies_to_arrivals if {
+	settings := {"scale_up": {"tolerance": 150}, "scale_down": {"tolerance": 10}}
+	desired({"concurrency": 4, "settings": settings}, calls, arriving(280, {})) == 7
+}

@@ -41,6 +41,7 @@ struct forecast_sample {
 	bool has_arrivals; /* Calls are also counted when they begin. */
 	bool is_queue_empty; /* The proxy reports a queue, which was empty in the last seconds. */
 	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */
+	double least_demand; /* Calls per second that are no retries, although they may fail. */
 	bool is_service_time; /* `latency_s` omits that wait, and all failed calls. */
 
 	/* The spec */
@@ -61,6 +62,7 @@ struct forecast_sample {
 	/* The size is not the policy's choice, or a dependency is down.
 	 * Violations are then no evidence of too little headroom. */
 	bool constrained;
+	uint32_t size_before_burst; /* As `from` in struct burst. */
 	struct trial trial; /* As the last tick left it. */
 };
 

@@ -131,7 +131,7 @@ struct observation {
 };
 
 /* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. With
- * `discounts_failures`, only successful calls can raise the demand. */
+ * `discounts_failures`, failed calls raise the demand only up to `least_demand`. */
 void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s,
     bool discounts_failures);
 

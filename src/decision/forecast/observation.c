@@ -206,10 +206,9 @@ has_load_changed(const struct observation *o, const struct forecast_sample *s)
 /* Calls that become slower end later, and hung calls not at all. Both look like a falling
  * load until the first of them end. So does a replica that has only begun to report. */
 static void
-track_demand(struct observation *o, double call_s, bool discounts_failures)
+track_demand(struct observation *o, double call_s, double most)
 {
 	double durations = o->recent.offered < o->demand / 10 ? HUNG_CALLS : SLOWER_CALLS;
-	double most = discounts_failures ? MAX(o->demand, o->load.good) : INFINITY;
 
 	o->lower_steps = o->load.offered * RATE_NOISE < o->demand ? o->lower_steps + 1 : 0;
 	if (o->load.offered < o->demand && is_rate_partial(o))
@@ -248,6 +247,7 @@ observation_add(struct observation *o, const struct forecast_sample *s, double c
 		return;
 	if (has_load_changed(o, s))
 		o->load = o->recent;
-	track_demand(o, call_s, discounts_failures);
+	track_demand(o, call_s,
+	    discounts_failures ? fmax(MAX(o->demand, o->load.good), s->least_demand) : INFINITY);
 	track_backlog(o, s);
 }

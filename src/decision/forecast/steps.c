@@ -36,7 +36,8 @@ may_try_more_load(const struct capacity *c, const struct observation *o)
 
 /* Returns the fewest replicas that the next scale-in may leave. */
 static uint32_t
-scale_in_floor(const struct capacity *c, const struct observation *o)
+scale_in_floor(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
 {
 	double in_service = o->demand * c->baseline.call_s;
 	double plan = FORECAST_UTILIZATION * capacity_limit(c);
@@ -44,6 +45,11 @@ scale_in_floor(const struct capacity *c, const struct observation *o)
 	double upper_bound = 1 + 2 * reading_error(&o->load);
 	uint32_t least = to_replicas(in_service / capacity_proven(c));
 
+	/* The size before a burst has served the present load, unless calls have become slower. */
+	if (s->size_before_burst != 0 && !capacity_has_normal_time(c, s))
+		return SCALE_REPLICAS_MAX;
+	if (s->size_before_burst != 0 && s->size_before_burst < s->desired)
+		return s->size_before_burst;
 	if (incident_is_open(&c->incident))
 		return SCALE_REPLICAS_MAX;
 	if (may_try_more_load(c, o))
@@ -125,7 +131,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		.has_free_workers = has_free_workers(c, s),
 		.severity = 100 * (bad_share + reading_error(&o->recent)),
 		.delay_s = observation_delay(o) * FORECAST_STEP_S,
-		.min_replicas = MIN(scale_in_floor(c, o), s->desired),
+		.min_replicas = MIN(scale_in_floor(c, o, s), s->desired),
 		.resting_replicas = c->resting };
 
 	if (c->symptom == SYMPTOM_NONE)

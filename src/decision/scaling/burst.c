@@ -38,6 +38,7 @@ void
 burst_advance(struct burst *b, const struct burst_rates *rates, uint32_t from, int64_t now_ns)
 {
 	bool is_high = rates->surge > 0 || rates->recent >= b->end_rate;
+	bool is_low = !is_high && rates->recent >= 0;
 
 	if (b->phase != BURST_NONE &&
 	    now_ns - b->since_ns >= phases[b->phase].deadline_s * NS_PER_S)
@@ -46,7 +47,7 @@ burst_advance(struct burst *b, const struct burst_rates *rates, uint32_t from, i
 		b->from = from;
 		b->end_rate = (uint32_t)fmin(fmax(ceil(END_FACTOR * rates->usual), 0), UINT32_MAX);
 		enter(b, BURST_HIGH, now_ns);
-	} else if (b->phase == BURST_HIGH && !is_high &&
+	} else if (b->phase == BURST_HIGH && is_low &&
 	    now_ns - b->since_ns >= RECENT_S * NS_PER_S) {
 		enter(b, BURST_ENDED, now_ns);
 	} else if (b->phase == BURST_ENDED && is_high) {
@@ -54,6 +55,13 @@ burst_advance(struct burst *b, const struct burst_rates *rates, uint32_t from, i
 		b->from = 0;
 		enter(b, BURST_HIGH, now_ns);
 	}
+}
+
+void
+burst_note_scale_out(struct burst *b)
+{
+	if (b->phase == BURST_ENDED)
+		b->from = 0;
 }
 
 uint32_t

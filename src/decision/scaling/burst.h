@@ -12,7 +12,7 @@
  *      +-----------------------------------------------------------------+
  *            after two minutes
  *
- * In ENDED, the guards stabilization and untried_load keep only the size from before the burst.
+ * In ENDED, the stabilization window keeps only the size from before the burst.
  * The policy still decides how many replicas go. The functions are pure. */
 #pragma once
 
@@ -38,5 +38,8 @@ struct burst_rates {
 void burst_advance(struct burst *burst, const struct burst_rates *rates, uint32_t from,
     int64_t now_ns);
 
-/* Returns the most replicas that a guard may keep without a present need, or UINT32_MAX. */
+/* Ends the early return, if one has begun: the need for more replicas has another cause. */
+void burst_note_scale_out(struct burst *burst);
+
+/* Returns the most replicas that the stabilization window may keep, or UINT32_MAX. */
 uint32_t burst_kept_replicas(const struct burst *burst);

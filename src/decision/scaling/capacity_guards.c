@@ -223,8 +223,6 @@ guard_untried_load(struct guard_ctx *g)
 	const struct scale_input *in = g->input;
 	uint32_t least = MIN(in->capacity.min_replicas, in->desired);
 
-	/* The size before a burst has served the present load. */
-	least = MIN(least, burst_kept_replicas(&g->memory->burst));
 	if (g->n >= least || in->settings->scale_in_check == 0 || in->observe ||
 	    g->memory->trial.phase == TRIAL_UNDOING)
 		return;

@@ -68,6 +68,8 @@ memory_end(struct scale_memory *m, const struct scale_input *in, const struct sc
 		events_add(m->ups, &m->n_ups, d->desired - in->desired, in->tick_ns, period);
 	else
 		events_add(m->downs, &m->n_downs, in->desired - d->desired, in->tick_ns, period);
+	if (direction > 0)
+		burst_note_scale_out(&m->burst);
 	m->direction = direction;
 	m->scaled_ns = in->tick_ns;
 	m->progress_ns = 0;

@@ -191,6 +191,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.has_arrivals = d->arrivals.source != ARRIVALS_FROM_ENDED_CALLS,
 		.is_queue_empty = d->arrivals.has_queue && d->arrivals.queued == 0,
 		.has_queued = d->arrivals.has_queued,
+		.least_demand = d->arrivals.least_demand,
+		.size_before_burst = d->memory->burst.from,
 		.desired = in->desired,
 		.is_capped = is_capped && !in->observe,
 		.constrained = is_capped || in->observe || in->freeze_out != NULL,

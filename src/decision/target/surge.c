@@ -81,6 +81,10 @@ target_apply_surge(struct target_ctx *d)
 		IGNORE_RESULT(raise_gauges(&d->windows->short_window, &surge));
 		d->has_gauge_surge = raise_gauges(&d->windows->long_window, &surge);
 	}
+	/* The end of a burst is a dip too. The replicas that it has released must come back at once,
+	 * and a mistake costs no more than if stabilization had kept them. */
+	if (surge.may_be_backlog && d->memory->burst.phase != BURST_ENDED)
+		surge.arrival_rate = 0;
 	d->in.arrivals.surge = surge.arrival_rate;
 	d->in.arrivals.usual = surge.usual_rate;
 	d->in.is_surge = d->has_gauge_surge || surge.arrival_rate > 0;
@@ -102,6 +106,8 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 		return input;
 	return value_object_with(arena, input, value_string_c("arrivals"),
 	    OBJECT(arena, { "interval_s", value_int(a->interval_s) },
+		{ "least_demand",
+		    a->least_demand > 0 ? metric_round(arena, a->least_demand) : VALUE_UNDEF },
 		{ "queued", a->has_queue ? value_int((int64_t)a->queued) : VALUE_UNDEF },
 		{ "rate", rate > 0 ? metric_round(arena, rate) : VALUE_UNDEF },
 		{ "source", value_string_c(sources[a->source]) }));

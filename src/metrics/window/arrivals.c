@@ -7,7 +7,7 @@
  * proxy's counter grows by 66. Middleware reports 32 ended calls and 34 more calls in flight, which
  * also gives 66. With neither source, the 32 ended calls stand in.
  *
- * The default policy compares that rate with the capacity. This file only withholds a rate that is
+ * The default policy compares that rate with the capacity. This file only recognizes a rate that is
  * not new demand:
  *
  * 1. A rate near the mean of the last minute is no news, because the ticks have sized for it.
@@ -23,6 +23,7 @@ enum {
 	TESTED_S = 2,
 	SPAN_S = 10, /* Calls are summed over this time to tell a deficit from noise. */
 	RETRY_S = 10, /* Most clients have made their last try within this time. */
+	USUAL_TRIES = 3, /* The default of most libraries that retry. */
 	QUEUE_S = 3, /* A queue that forms by chance is gone within this time. */
 	QUEUED_S = 90, /* A wait stays in the rates from Prometheus for up to this time. */
 	HICCUP_S = 2, /* Garbage collection or a late scrape moves calls by up to this time. */
@@ -151,6 +152,15 @@ usual_rate(const struct arrival_view *view)
 	    (WINDOW_EXACT_S - SURGE_RECENT_S);
 }
 
+/* A burst raises the usual rate for a minute, and must not hide the next one. */
+static double
+base_rate(const struct arrival_view *view)
+{
+	int64_t to_s = view->at_s - SURGE_RECENT_S;
+
+	return fmin(usual_rate(view), counted_between(view, to_s - SPAN_S, to_s) / SPAN_S);
+}
+
 /* Two standard errors of a Poisson count keep a quiet target from causing events. */
 static bool
 is_rise(double rate, double usual)
@@ -162,10 +172,10 @@ bool
 arrivals_may_surge(const struct series *series, int64_t at_s)
 {
 	struct arrival_view view = get_view(series, at_s);
-	double usual = usual_rate(&view);
+	double base = base_rate(&view);
 
-	return is_rise(arrived_between(&view, at_s - 1, at_s), usual) &&
-	    is_rise(arrived_between(&view, at_s - 2, at_s - 1), usual);
+	return is_rise(arrived_between(&view, at_s - 1, at_s), base) &&
+	    is_rise(arrived_between(&view, at_s - 2, at_s - 1), base);
 }
 
 /* Returns true if the calls stopped or fell within the minute, so that a rise may be their
@@ -242,10 +252,10 @@ arrivals_find_surge(const struct series *series, int64_t at_s, struct window_sur
 	double lower = MIN(first, second), rate = MIN((first + second) / 2, RISE_FACTOR * lower);
 	double usual = usual_rate(&view);
 
-	if (at_s - TESTED_S <= series->repeated_s ||
-	    !is_rise(lower - backlog_rate(&view, usual), usual) || has_dipped(&view) ||
-	    may_be_batch(&view, lower))
+	if (at_s - TESTED_S <= series->repeated_s || !is_rise(lower, base_rate(&view)))
 		return;
+	ret->may_be_backlog = !is_rise(lower - backlog_rate(&view, usual), usual) ||
+	    has_dipped(&view) || may_be_batch(&view, lower);
 	ret->arrival_rate = fmin(rate, highest_credible_rate(series, at_s));
 	ret->usual_rate = usual;
 }
@@ -267,6 +277,37 @@ read_queue(const struct series *series, int64_t at_s, struct window_arrivals *re
 	}
 }
 
+/* Returns the demand on replicas whose excess fails in a queue. One of every USUAL_TRIES failed
+ * calls is a first try, and so were all calls of a rise that preceded the failures. */
+static double
+least_demand(const struct arrival_view *view)
+{
+	double failed = (double)view->recent.v[ARRIVAL_FAILED], previous = 0;
+	double retries = failed - failed / USUAL_TRIES;
+	double demand = ((double)view->recent.v[ARRIVAL_ARRIVED] - retries) / SPAN_S;
+	int64_t from_s = view->at_s - WINDOW_EXACT_S;
+	double before = counted_between(view, from_s - SPAN_S, from_s) / SPAN_S;
+
+	if (view->recent.v[ARRIVAL_FAILURE_COUNTERS] == 0)
+		return 0;
+	for (int64_t s = from_s; s < view->at_s; s++) {
+		double calls = demand_at(view, s);
+
+		if (is_rise(MIN(previous, calls), before))
+			demand = MAX(demand, MIN(previous, calls));
+		previous = calls;
+	}
+	return demand;
+}
+
+static bool
+is_reported(const struct arrival_view *view, int64_t s)
+{
+	if (view->source == ARRIVALS_FROM_COUNTER)
+		return counts_between(view->series, s, s + 1).v[ARRIVAL_COUNTERS] != 0;
+	return series_sums(&view->series->seconds, s, s + 1).v[SUM_BUCKETS] != 0;
+}
+
 /* A circuit in front keeps its rejected calls from the source. */
 static double
 recent_rate(const struct arrival_view *view)
@@ -274,6 +315,9 @@ recent_rate(const struct arrival_view *view)
 	int64_t from_s = view->at_s - SPAN_S;
 	uint64_t rejected = series_sums(&view->series->seconds, from_s, view->at_s).v[SUM_REJECTED];
 
+	for (int64_t s = from_s; s < view->at_s; s++)
+		if (!is_reported(view, s))
+			return -1;
 	return (arrived_between(view, from_s, view->at_s) + (double)rejected) / SPAN_S;
 }
 
@@ -303,7 +347,7 @@ struct window_arrivals
 window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
 {
 	const struct series *series = map_get(&store->keys, key);
-	struct window_arrivals arrivals = { .interval_s = 1 };
+	struct window_arrivals arrivals = { .interval_s = 1, .recent_rate = -1 };
 	struct arrival_view view;
 
 	if (series == NULL)
@@ -317,6 +361,8 @@ window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
 		arrivals.interval_s = (unsigned)MIN(mean_s, (uint64_t)WINDOW_MAX_S);
 		read_queue(series, at_s, &arrivals);
 	}
+	if (arrivals.queued != 0)
+		arrivals.least_demand = least_demand(&view);
 	arrivals.recent_rate = recent_rate(&view);
 	arrivals.service_s = service_time_s(&view);
 	arrivals.are_scrapes_prompt = are_scrapes_prompt(series, at_s);

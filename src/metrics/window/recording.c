@@ -404,6 +404,7 @@ window_store_surge(const struct window_store *store, struct str key, int64_t now
 
 		codec_double(&t, &ret->arrival_rate);
 		codec_double(&t, &ret->usual_rate);
+		ret->may_be_backlog = codec_length(&t, ret->may_be_backlog, 1) != 0;
 		ret->n_gauges = codec_length(&t, ret->n_gauges, METRIC_GAUGES_MAX);
 		for (size_t i = 0; i < ret->n_gauges; i++) {
 			codec_name(&t, &ret->gauges[i].name);
@@ -432,6 +433,7 @@ window_store_arrivals(const struct window_store *store, struct str key, int64_t 
 	codec_double(&t, &arrivals.recent_rate);
 	arrivals.has_queue = codec_length(&t, arrivals.has_queue, 1) != 0;
 	codec_count(&t, &arrivals.queued);
+	codec_double(&t, &arrivals.least_demand);
 	entry_end(&t);
 	return arrivals;
 }

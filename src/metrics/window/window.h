@@ -432,10 +432,12 @@ enum arrival_source {
 struct window_arrivals {
 	enum arrival_source source;
 	unsigned interval_s; /* Between the source's samples. */
-	double recent_rate; /* The mean of the last ten seconds, with failed and rejected calls. */
+	/* The mean of the last ten seconds, with failed and rejected calls; -1 if they have a gap. */
+	double recent_rate;
 	bool has_queue; /* A proxy reports the length of its queue. */
 	uint64_t queued; /* Its lowest value in the last three seconds. */
 	bool has_queued; /* It was above 0 within about 90 s, so the proxy has a limit. */
+	double least_demand; /* While calls wait there, the rate that retries cannot explain. */
 	/* The mean time of a successful call of the last ten seconds, without its time in a proxy's
 	 * queue; 0 if that is not reported. */
 	double service_s;
@@ -537,6 +539,7 @@ struct window_surge {
 	 * Only the policy knows whether the replicas can serve them. */
 	double arrival_rate;
 	double usual_rate; /* Their mean in the preceding minute. */
+	bool may_be_backlog; /* The calls have dipped, or have come in such batches before. */
 	struct metric_gauge gauges[METRIC_GAUGES_MAX]; /* The names are borrowed from the store. */
 	size_t n_gauges;
 };

@@ -104,6 +104,27 @@ def test_surge_that_a_circuit_throttles_has_not_ended(tmp_path):
     assert min(run.sizes(5, 110)) >= 0.8 * NEED
 
 
+@pytest.mark.parametrize("target", ["concurrency", "per_replica"])
+def test_tick_orders_the_rest_of_a_tenfold_step(tmp_path, target):
+    run = Run(tmp_path, TARGETS[target], event(load=10), startup="60s")
+    assert run.size_at(5) == 3 * SIZE and run.size_at(20) >= 0.8 * 37.5
+
+
+def test_step_just_after_a_burst_gets_its_replicas_at_once(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(6, load=3), event(after_s=33, load=3))
+    assert run.size_at(33) <= SIZE + 1 and min(run.sizes(38, 300)) >= 0.8 * NEED
+
+
+def test_burst_that_leaves_slower_calls_keeps_their_replicas(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(5, load=3), event(after_s=5, capacity=0.4))
+    assert min(run.sizes(5, 300)) >= 0.9 * 2.5 * 3.75
+
+
+def test_gap_in_the_metrics_does_not_end_a_surge(tmp_path):
+    run = Run(tmp_path, PER_REPLICA, event(load=3), event(15, after_s=8, no_metrics=1))
+    assert min(run.sizes(5, 300)) >= 0.8 * NEED
+
+
 def test_stated_stabilization_keeps_the_replicas_of_a_burst(tmp_path):
     target = {**CONCURRENCY, "settings": {"scale_down": {"stabilization": "2m"}}}
     assert min(Run(tmp_path, target, event(3, load=3)).sizes(5, 110)) >= 0.8 * NEED

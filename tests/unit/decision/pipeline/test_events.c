@@ -145,7 +145,8 @@ surges_after(struct fixture *w, struct metric_bucket bucket)
 	bucket.key = STR(WEB);
 	bucket.start_s = fixture_now(w) - 1;
 	fixture_report(w, agents[0], &bucket);
-	return window_store_surge(w->fleet, STR(WEB), fixture_now(w), &surge);
+	return window_store_surge(w->fleet, STR(WEB), fixture_now(w), &surge) &&
+	    !surge.may_be_backlog;
 }
 
 static uint64_t
