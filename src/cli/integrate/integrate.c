@@ -33,7 +33,8 @@ static const struct option integrate_table[] = {
 	{ "circuit", 0, OPTION_TEXT, AT(circuit), "NAME",
 	    "Guard requests with this circuit, given by name or key", NULL },
 	{ "target", 0, OPTION_TEXT, AT(target), "NAME",
-	    "Count arriving calls for this target, given by name or key (HAProxy and Envoy)",
+	    "Count arriving calls for this target, given by name or key (HAProxy, or Envoy "
+	    "with --circuit)",
 	    NULL },
 	{ "replicas", 0, OPTION_TEXT, AT(replicas), "NAME:PORT|PATH",
 	    "Let HAProxy find the target's replicas under this DNS name, which has an address for "

@@ -60,19 +60,26 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 	return least;
 }
 
-/* Returns true if a proxy's queue shows that more replicas would have nothing to do. The symptom
- * then has another cause, or has just ended.
+/* Returns true if more replicas would have nothing to do: the proxy's queue is empty, or the
+ * replicas serve fewer calls than usual although none is slower. The symptom then has another
+ * cause, or has just ended.
  *
  * A proxy without a limit also has an empty queue. Calls then wait inside the replicas, and take
  * longer. Or the replicas refuse their excess at once, which only a step can tell from a faulty
  * dependency. A lasting symptom therefore gets its step, unless nearly all calls fail fast. */
 static bool
-has_free_workers(const struct capacity *c, const struct forecast_sample *s)
+has_free_workers(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
 {
 	enum { PATIENCE_STEPS = 3 * STEPS_PER_MINUTE }; /* Outlasts a surge and most failovers. */
 	bool has_normal_time = capacity_has_normal_time(c, s);
+	bool fails_fast = s->has_arrivals && !s->has_queued && has_normal_time &&
+	    o->recent.failed_share > BAD_FEW && o->recent.good < SHORTFALL * c->baseline.rate;
 
-	if (!s->is_queue_empty)
+	/* An overload can take replicas out of service, and a proxy then fails calls at once. */
+	if (s->ready < FORECAST_UTILIZATION * o->size)
+		return false;
+	if (!s->is_queue_empty && !fails_fast)
 		return false;
 	if (c->symptom != SYMPTOM_NONE && c->incident.steps >= PATIENCE_STEPS)
 		return has_normal_time && symptom_is_collapse(c->record.worst);
@@ -128,7 +135,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		.measured_limit = c->baseline.measured_limit,
 		.symptom = c->symptom,
 		.goodput = o->recent.good,
-		.has_free_workers = has_free_workers(c, s),
+		.has_free_workers = has_free_workers(c, o, s),
 		.severity = 100 * (bad_share + reading_error(&o->recent)),
 		.delay_s = observation_delay(o) * FORECAST_STEP_S,
 		.min_replicas = MIN(scale_in_floor(c, o, s), s->desired),

@@ -110,8 +110,8 @@ for_calls(const struct target_ctx *d, const struct window_freshness *freshness)
 			r.advice = arena_printf(d->object.arena,
 			    "Scrape its arrivals every second instead of every %u s", interval_s);
 		if (d->arrivals.source == ARRIVALS_FROM_IN_FLIGHT) {
-			r.cause =
-			    "its middleware counts arrivals, except those that wait for a worker";
+			r.cause = "its middleware counts arrivals, but it takes 20 to 40 s "
+				  "if calls wait for a worker first, as under WSGI";
 			r.advice = "If calls can wait for a worker, count them at HAProxy or Envoy";
 		}
 		return r;

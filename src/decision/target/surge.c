@@ -81,7 +81,7 @@ target_apply_surge(struct target_ctx *d)
 		IGNORE_RESULT(raise_gauges(&d->windows->short_window, &surge));
 		d->has_gauge_surge = raise_gauges(&d->windows->long_window, &surge);
 	}
-	/* The end of a burst is a dip too. The replicas that it has released must come back at once,
+	/* The end of a burst is a dip too. The released replicas must come back at once,
 	 * and a mistake costs no more than if stabilization had kept them. */
 	if (surge.may_be_backlog && d->memory->burst.phase != BURST_ENDED)
 		surge.arrival_rate = 0;

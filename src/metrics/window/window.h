@@ -432,7 +432,7 @@ enum arrival_source {
 struct window_arrivals {
 	enum arrival_source source;
 	unsigned interval_s; /* Between the source's samples. */
-	/* The mean of the last ten seconds, with failed and rejected calls; -1 if they have a gap. */
+	/* The mean of the last ten seconds, with failed and rejected calls; -1 after a gap. */
 	double recent_rate;
 	bool has_queue; /* A proxy reports the length of its queue. */
 	uint64_t queued; /* Its lowest value in the last three seconds. */

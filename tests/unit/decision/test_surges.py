@@ -143,9 +143,14 @@ def test_retries_of_a_failing_dependency_add_no_replicas(tmp_path, target, share
     assert run.sizes(0, 500) <= {SIZE, SIZE + 1}
 
 
+def test_fast_failures_add_no_replicas_without_a_queue(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(60, fails=1, capacity=4), tries=3, cancels=0)
+    assert run.sizes(0, 500) <= {SIZE, SIZE + 1}
+
+
 def test_saturated_database_gets_only_a_small_step(tmp_path):
     run = Run(tmp_path, CONCURRENCY, event(bottleneck=25), tries=3)
-    assert max(run.sizes(0, 590)) <= 2 * SIZE and run.size_at(300) == SIZE
+    assert max(run.sizes(0, 590)) <= 2 * SIZE and run.size_at(300) <= SIZE + 1
 
 
 def test_lasting_failures_beside_an_empty_queue_get_a_step(tmp_path):

@@ -68,6 +68,15 @@ static struct {
 	int64_t released_ns;
 } queries;
 
+bool
+prometheus_latest(struct prometheus *prometheus, struct arena *arena, struct value *ret)
+{
+	UNUSED(prometheus);
+	UNUSED(arena);
+	*ret = VALUE_UNDEF;
+	return false;
+}
+
 int64_t
 prometheus_latest_ns(const struct prometheus *prometheus)
 {
