@@ -11,7 +11,7 @@
  * 4. While no call fails, only answers that take over a third of a stated timeout start one.
  * 5. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls,
  *    and even if the calls are so slow that most of them time out.
- * 6. Calls that a queue drops within half of the stated timeout start no limit. */
+ * 6. Calls that a queue drops keep no limit, unless they took half of a stated timeout. */
 #include "decision/breaker/limiter.h"
 
 #include <math.h>
@@ -49,7 +49,6 @@ enum {
 	IDLE_S = 10, /* Twice the default `open_ms`, so that a pause between probes is shorter. */
 	HANG_MEMORY_S = 10, /* Twice the longest pause between the probes of a hanging process. */
 	ANSWER_WAIT_S = 10, /* Bounds the effect of calls whose outcomes were lost. */
-	DROP_MEMORY_S = 1, /* Several of the clients' reports. */
 	POLICY_MS = 500, /* Below the agent's flush interval, so that each flush asks. */
 	LIMIT_MAX = 1000000, /* More calls than one host can have in flight. */
 };
@@ -61,6 +60,7 @@ enum {
 #define TARGET_FACTOR 1.2
 #define MOST 0.75 /* The share of the successes that a queue delays, at least. */
 #define NEARLY 0.8 /* The last answers from a growing queue take this share of the timeout. */
+#define LATE_TIMER 1.01 /* A success can take this multiple of the timeout. */
 /* This share of the calls may bypass a queue, as cached answers do. It is as much as the
  * controllers give up when they open a circuit. */
 #define FEW_FAST 0.05
@@ -125,9 +125,18 @@ slowest_ms(const struct limiter *l, int64_t now_ns)
 static bool
 was_dropped(const struct limiter *l, double duration_ms, int64_t now_ns)
 {
-	return l->phase == LIMITER_QUEUED && is_delayed(l, duration_ms) &&
-	    duration_ms > l->latency_ms / 2 && duration_ms < slowest_ms(l, now_ns) &&
-	    duration_ms < l->deadline_ms / 2;
+	if ((l->phase != LIMITER_QUEUED && l->phase != LIMITER_DRAINING) ||
+	    !is_delayed(l, duration_ms) || duration_ms <= l->latency_ms / 3)
+		return false;
+	if (l->deadline_ms == 0)
+		return LATE_TIMER * duration_ms < slowest_ms(l, now_ns);
+	return duration_ms < MIN(slowest_ms(l, now_ns), l->deadline_ms / 2);
+}
+
+static bool
+is_queue_bounded(const struct limiter *l)
+{
+	return l->latency_ms < 2 * l->dropped_ms;
 }
 
 /* Input */
@@ -175,11 +184,14 @@ void
 limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, int64_t now_ns)
 {
 	if (!ok && was_dropped(l, duration_ms, now_ns)) {
-		l->dropped_ns = now_ns;
+		l->dropped_ms = duration_ms;
 		forget_started(l, n);
 		return;
 	}
-	if (ok && duration_ms >= slowest_ms(l, now_ns)) {
+	/* It is replaced before it expires, because a report may list its failures first. */
+	if (ok &&
+	    (duration_ms >= l->slowest_ms ||
+		1000 * seconds(l->slowest_ns, now_ns) >= l->slowest_ms / 2)) {
 		l->slowest_ms = duration_ms;
 		l->slowest_ns = now_ns;
 	}
@@ -314,7 +326,7 @@ will_time_out(const struct limiter *l)
 	double growth = l->calls.started - l->calls.ok - l->calls.failed;
 
 	/* A queue that drops calls is shorter than their number suggests. */
-	if (l->dropped_ns != 0 && age_s(l, l->dropped_ns) < DROP_MEMORY_S)
+	if (is_queue_bounded(l))
 		return false;
 	return l->deadline_ms != 0 && l->latency_ms > l->deadline_ms / 3 &&
 	    l->onset.ok_ms / l->onset.ok + 1000 * growth / queued_goodput(l) > l->deadline_ms;
@@ -379,6 +391,7 @@ static void
 begin_queue(struct limiter *l)
 {
 	l->onset = l->batch;
+	l->dropped_ms = 0;
 }
 
 /* A few delayed successes were ordinary variation, which is part of the base. */
@@ -439,7 +452,7 @@ restart_limit(struct limiter *l)
 	l->capacity = MAX(l->queued_goodput, normal_goodput(l));
 	l->since_ns = l->rejected_ns = l->ended_ns = l->now_ns;
 	l->round = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
-	l->steady_ms = l->delayed_s = 0;
+	l->steady_ms = l->delayed_s = l->dropped_ms = 0;
 	l->increases = 0;
 	l->slow = (struct limiter_calls){ 0 };
 }
@@ -566,6 +579,14 @@ was_false_alarm(const struct limiter *l)
 	return l->calls.ok > 1.5 * possible + 3 * sqrt(possible);
 }
 
+/* Returns true if the queue turns out to drop calls. The first drops look like timeouts, until
+ * the calls that waited with them have been served. */
+static bool
+were_only_drops(const struct limiter *l)
+{
+	return is_queue_bounded(l) && l->timeout_ms < slowest_ms(l, l->now_ns);
+}
+
 /* Returns true if the limit rejects nothing, or gets no outcomes to follow. At LIMIT_MAX, the
  * rejections have another cause, such as an ejected instance or `max_concurrency`. */
 static bool
@@ -675,6 +696,7 @@ static const struct transition {
 	{ IN(OBSERVING), LIMITER_NORMAL, is_fast_again, end_limit },
 	{ IN(OBSERVING), LIMITER_DRAINING, is_allowed, restart_limit },
 	{ IN(DRAINING), LIMITER_NORMAL, was_false_alarm, end_limit },
+	{ IN(DRAINING), LIMITER_QUEUED, were_only_drops, end_limit },
 	{ IN(DRAINING), LIMITER_REGULATING, has_drained, NULL },
 	{ IN(REGULATING), LIMITER_SLOW, is_only_slow, end_limit },
 	{ IN(REGULATING), LIMITER_NORMAL, do_calls_fit, end_limit },

@@ -20,6 +20,8 @@
  *          successes are fast again         |          the limit does not remove the delay
  *                                           '--> DRAINING, if calls stop succeeding
  *
+ * DRAINING returns to QUEUED if the dependency turns out to drop waiting calls itself.
+ *
  * Agents need no coordination: they wait in the same queue, so each converges to its share. */
 #pragma once
 
@@ -67,7 +69,7 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	int64_t hung_ns; /* The last timeout of a call that a success had overtaken, or 0. */
 	double slowest_ms; /* The longest of the recent successes. */
 	int64_t slowest_ns; /* When it ended. */
-	int64_t dropped_ns; /* When the dependency last dropped a call from its queue, or 0. */
+	double dropped_ms; /* The wait of the last call that this queue dropped, or 0. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
 	bool was_slow; /* It began in the phase SLOW, and does not return there. */

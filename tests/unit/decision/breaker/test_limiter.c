@@ -214,7 +214,7 @@ TEST(queue_that_drops_calls_in_time_starts_no_limit)
 		int success_ms, timeout_ms;
 		bool is_limited;
 	} cases[] = { { 2040, 5000, false }, { 2700, 5000, false }, { 1990, 5000, true },
-		{ 2040, 3000, true } };
+		{ 2040, 3000, true }, { 2040, 0, false }, { 4100, 0, false }, { 2010, 0, true } };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct limiter limiter = { 0 };
@@ -234,6 +234,32 @@ TEST(queue_that_drops_calls_in_time_starts_no_limit)
 		}
 		assert_int_equal(limiter_get(&limiter) != 0, cases[i].is_limited);
 		assert_true(limiter_explains(&limiter, 2000, now_ns));
+		assert_false(limiter_explains(&limiter, 2000, now_ns + 30 * NS_PER_S));
+	}
+}
+
+TEST(limit_ends_when_its_timeouts_turn_out_to_be_drops)
+{
+	for (int timeout_ms = 0; timeout_ms <= 5000; timeout_ms += 5000) {
+		struct limiter limiter = { 0 };
+		int64_t now_ns = NS_PER_S;
+
+		for (int i = 0; i < 50; i++) {
+			now_ns += 100 * NS_PER_MS;
+			report(&limiter, &now_ns, true, 50);
+		}
+		limiter_add_timeout(&limiter, timeout_ms, now_ns);
+		for (int i = 1; i <= 200; i++) {
+			bool is_lull = i > 100 && i <= 130;
+
+			limiter_add_started(&limiter, i == 130 ? 600 : is_lull ? 0 : 20);
+			if (i > 20 && !is_lull)
+				limiter_add_ended(&limiter, 20, false, 2000, now_ns);
+			report(&limiter, &now_ns, true, i <= 23 ? MIN(100 * i, 1990) : 2400 - i);
+			if (i == 23 || i > 24)
+				assert_int_equal(limiter_get(&limiter) != 0, i == 23);
+		}
+		/* The service then hangs. */
 		assert_false(limiter_explains(&limiter, 2000, now_ns + 30 * NS_PER_S));
 	}
 }
