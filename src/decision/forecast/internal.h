@@ -276,9 +276,6 @@ capacity_proven(const struct capacity *c)
 static inline bool
 capacity_has_normal_time(const struct capacity *c, const struct forecast_sample *s)
 {
-	/* A histogram gives only the time of successful calls. If those are few, the SLO tells. */
-	if (s->error_share > 0.5 && s->budget > 0 && s->slow_share >= 0 && s->slow_share < BAD_FEW)
-		return true;
 	return s->latency_s > 0 && s->latency_s < SLOWER * c->baseline.normal_s;
 }
 

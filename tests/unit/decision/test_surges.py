@@ -173,6 +173,12 @@ def test_retries_count_where_replicas_serve_abandoned_calls(tmp_path):
     assert run.size_at(40) >= 3 * 0.7 * NEED
 
 
+def test_timeouts_below_the_slo_are_no_fast_failures(tmp_path):
+    target = {**HISTOGRAM, "slo": {"p99_latency": "3s"}}
+    run = Run(tmp_path, target, event(capacity=0.5), cancels=0, max_queue_time="3s", tries=3)
+    assert run.size_at(200) >= 2 * SIZE
+
+
 def test_time_in_the_queue_is_no_work(tmp_path):
     keys = {"workers": 1, "instances": 3, "load": 5.5}
     # 5.5 calls/s x 0.25 s / 70% = 1.96 replicas. The wait would add half of that.
