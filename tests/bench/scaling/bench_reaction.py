@@ -126,6 +126,8 @@ class Service:
         self.in_flight.append(waiting + ended * REPORTS_PER_S * CALL_S)
         if len(self.in_flight) == REPORTS_PER_S:
             signal = {"source": "replicas", "in_flight": statistics.mean(self.in_flight)}
+            # No new replica starts in this model, so the rule must not count on any.
+            signal |= {"replicas": REPLICAS, "ready": REPLICAS}
             exchange(connection, "POST", "/v1/signals", {"target": self.name, **signal})
             self.in_flight.clear()
 
