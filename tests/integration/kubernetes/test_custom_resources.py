@@ -250,7 +250,13 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
 def test_scaling_targets_of_the_guide_are_accepted(k8s, plane, namespace, guide):
     """kubectl refuses unknown fields, and a target gets a key only if Regent accepts its spec."""
     blocks = code_blocks(f"src/docs/guides/{guide}.md", "yaml")
-    manifests = [yaml.safe_load(block) for block in blocks if "kind: ScalingTarget" in block]
+    manifests = [
+        document
+        for block in blocks
+        if "kind: ScalingTarget" in block
+        for document in yaml.safe_load_all(block)
+        if document["kind"] == "ScalingTarget"
+    ]
     assert manifests
     for manifest in manifests:
         name, manifest["metadata"]["namespace"] = manifest["metadata"]["name"], namespace
