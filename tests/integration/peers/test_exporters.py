@@ -200,7 +200,8 @@ class Targets:
 
 @pytest.fixture(scope="module")
 def targets(prometheus, proposed):
-    with running_fleet(0, "--scaling-interval", "1s", "--prometheus-url", prometheus) as fleet:
+    # A tick makes over 100 queries. On a busy machine, Prometheus cannot answer them every second.
+    with running_fleet(0, "--scaling-interval", "3s", "--prometheus-url", prometheus) as fleet:
         targets = Targets(fleet)
         for name, spec in proposed.items():
             if not name.startswith("beside"):
