@@ -34,10 +34,6 @@ controller:
   initialReplicas: 0
   # With OnDelete, an upgrade restarts no controller until you delete its pod.
   updateStrategy: RollingUpdate
-  # An upgrade restarts the members one after another, and then the agents. Each pod waits
-  # at most this long for its turn, and 30s more for each pod before it. Keep it above
-  # Helm's --timeout, so that --rollback-on-failure acts before a second member stops.
-  restartWait: 6m
   persistence:
     size: 10Gi
     storageClass: "" # The default is the cluster's default class.
@@ -61,7 +57,10 @@ controller:
   # agent, nodeAgents and certificates accept the remaining keys too.
   nodeSelector: {}
   tolerations: []
-  affinity: {} # By default, controllers and agents prefer separate nodes and zones.
+  affinity: {}
+  # By default, two controllers share a node only if every node has one, and they prefer
+  # separate zones. The same holds for the agents. An entry here changes the constraint
+  # with its topologyKey, or adds one.
   topologySpreadConstraints: []
   priorityClassName: ""
   podLabels: {}
@@ -100,6 +99,9 @@ nodeAgents:
   config: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
+  # A pod reaches only the agent of its own node, so a tainted node needs one too.
+  tolerations: [{operator: Exists}]
+  nodeSelector: {kubernetes.io/os: linux}
 
 rbac:
   create: true

@@ -4,8 +4,8 @@ engine or root. To try the manual, run this in the build directory and follow it
     python3 ../../tests/integration/kubernetes/pod_runner.py NEW_FOLDER
 
 Each pod gets its own IP address, user ID and read-only root, with the host's /usr in place of
-the image. Its command, environment, volumes, service account token, readiness probe and preStop
-hook come from the Pod object. A shared /etc/hosts, built from the EndpointSlices, stands in for
+the image. Its command, environment, volumes, service account token and readiness probe
+come from the Pod object. A shared /etc/hosts, built from the EndpointSlices, stands in for
 DNS. Pods reach each other and the API server, and the host reaches a Service at its cluster IP.
 
 Network policies, resource limits, seccomp and fsGroup are not enforced, and a failing liveness
@@ -38,7 +38,7 @@ SELECTOR = "?labelSelector=app.kubernetes.io/name=regent"
 NODE = "/api/v1/nodes/node-1"
 # The image's programs: Regent's own, and those of Debian's essential packages that pods may use.
 PROGRAMS = ["regent", "regentd", "regent-agent"]
-TOOLS = ["cat", "date", "find", "getent", "id", "ls", "sh", "sleep"]
+TOOLS = ["cat", "find", "id", "ls", "sh"]
 POLL_S = 0.5
 
 
@@ -60,7 +60,7 @@ class Pod:
 
     def __init__(self, runner, manifest):
         metadata, self.spec = manifest["metadata"], manifest["spec"]
-        self.runner, self.api = runner, runner.plane
+        self.metadata, self.runner, self.api = metadata, runner, runner.plane
         self.namespace, self.name, self.uid = (metadata[k] for k in ("namespace", "name", "uid"))
         self.path = f"/api/v1/namespaces/{self.namespace}/pods/{self.name}"
         (self.container,) = self.spec["containers"]
@@ -125,27 +125,43 @@ class Pod:
             for key, text in body.get("data", {}).items()
         }
 
+    def read_field(self, path):
+        """Returns a field of the downward API."""
+        if match := re.fullmatch(r"metadata\.(labels|annotations)\['(.*)'\]", path):
+            return self.metadata[match[1]][match[2]]
+        return {
+            "metadata.name": self.name,
+            "metadata.namespace": self.namespace,
+            "spec.nodeName": self.spec["nodeName"],
+            "status.podIP": self.ip,
+        }[path]
+
     def resolve_variable(self, variable):
         if "valueFrom" not in variable:
             return variable.get("value", "")
         ((kind, source),) = variable["valueFrom"].items()
         if kind == "fieldRef":
-            return {
-                "metadata.name": self.name,
-                "metadata.namespace": self.namespace,
-                "status.podIP": self.ip,
-            }[source["fieldPath"]]
+            return self.read_field(source["fieldPath"])
         resource = {"secretKeyRef": "secrets", "configMapKeyRef": "configmaps"}[kind]
         return self.read_data(resource, source["name"])[source["key"]]
 
+    def read_files(self, kind, source):
+        """Returns {path: text} of a volume, or of one source of a projected volume."""
+        if kind == "downwardAPI":
+            return {i["path"]: self.read_field(i["fieldRef"]["fieldPath"]) for i in source["items"]}
+        # No controller publishes the API server's CA here, so create_volume() copies it.
+        if kind not in ("secret", "configMap") or source.get("name") == "kube-root-ca.crt":
+            return {}
+        data = self.read_data(f"{kind.lower()}s", source.get("secretName") or source["name"])
+        return {i["path"]: data[i["key"]] for i in source["items"]} if "items" in source else data
+
     def update_volumes(self):
         for volume in self.spec["volumes"]:
-            for kind, name in ("secret", "secretName"), ("configMap", "name"):
-                if source := volume.get(kind):
-                    for key, text in self.read_data(f"{kind.lower()}s", source[name]).items():
-                        replace_file(
-                            f"{self.folder}/{volume['name']}/{key}", text, source["defaultMode"]
-                        )
+            ((kind, source),) = (item for item in volume.items() if item[0] != "name")
+            for part in source["sources"] if kind == "projected" else [{kind: source}]:
+                for path, text in self.read_files(*next(iter(part.items()))).items():
+                    path = f"{self.folder}/{volume['name']}/{path}"
+                    replace_file(path, text, source["defaultMode"])
 
     def create_volume(self, volume):
         """Returns the volume's folder on the host."""
@@ -158,8 +174,7 @@ class Pod:
                 )["spec"]["volumeName"]
             )
         os.makedirs(folder, exist_ok=True)
-        if "projected" in volume:
-            write(folder, "namespace", self.namespace)
+        if volume["name"].startswith("kube-api-access"):
             write(
                 folder,
                 "token",
@@ -365,10 +380,6 @@ class Pod:
 
     def stop(self, process):
         grace_s = self.spec["terminationGracePeriodSeconds"]
-        if hook := self.container.get("lifecycle", {}).get("preStop"):
-            with self.popen(hook["exec"]["command"]) as pre_stop:
-                self.wait(pre_stop, grace_s, lambda: self.runner.closing)
-                pre_stop.kill()
         self.stopped_at = time.monotonic()
         process.terminate()
         self.wait(process, grace_s, lambda: self.runner.closing)

@@ -79,6 +79,11 @@ def specs(manifests, kind):
     return {m["metadata"]["name"]: m["spec"] for m in manifests if m["kind"] == kind}
 
 
+def config_of(workload, file):
+    """Returns a configuration file in the spec of a StatefulSet or a DaemonSet."""
+    return parse(workload["template"]["metadata"]["annotations"][f"regent.example/{file}"])[0]
+
+
 @pytest.mark.main_path
 @pytest.mark.parametrize("args", [[], ALL_OPTIONS, ALL_OPTIONS + CERT_MANAGER, AGENT_ONLY])
 def test_chart_passes_lint_and_renders_deterministically(args):
@@ -96,8 +101,6 @@ def test_chart_passes_lint_and_renders_deterministically(args):
         ("certificates.provider=none", "provider"),
         ("controller.config.peers=x", "peers"),
         ("prometheus.servers.a.pkiSecret=x", "url"),
-        ("controller.restartWait=180", "such as 180s"),
-        ("controller.restartWait=61m", "at most 1h"),
         ("controller.enabled=false", "agent.controllers"),
         ("controller.enabled=false,agent.controllers={a}", "agent.existingSecret"),
         ("controller.remoteRegions={default}", "remoteRegions"),
@@ -113,28 +116,34 @@ def test_values_of_the_guide_to_company_networks_reach_the_controllers(tmp_path)
     values.write_text(
         read("src/docs/guides/company-networks.md").split("```yaml")[-1].split("```")[0]
     )
-    manifests = parse(template("-f", str(values)))
-    (config,) = [
-        parse(m["data"]["regentd.yaml"])[0]
-        for m in manifests
-        if "regentd.yaml" in m.get("data", {})
-    ]
+    controllers = specs(parse(template("-f", str(values))), "StatefulSet")["regent-controller"]
+    config = config_of(controllers, "regentd.yaml")
     assert config["prometheus-url"] == "https://mimir.example/prometheus proxy=environment"
     assert "s3-key=/egress/" in config["pull-servers"][0]
-    (container,) = specs(manifests, "StatefulSet")[MEMBERS[0]]["template"]["spec"]["containers"]
+    (container,) = controllers["template"]["spec"]["containers"]
     assert {"https_proxy", "SSL_CERT_FILE"} <= {variable["name"] for variable in container["env"]}
     assert "/egress" in [mount["mountPath"] for mount in container["volumeMounts"]]
 
 
-def test_pods_whose_turn_never_comes_stop_one_after_another():
-    """A member that is down for another reason must neither block an upgrade nor undo its order."""
-    manifests = parse(template())
-    workloads = specs(manifests, "StatefulSet") | specs(manifests, "Deployment")
-    waits = []
-    for pod in (workloads[name]["template"]["spec"] for name in MEMBERS + AGENTS):
-        waits.append(int(pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][4]))
-        assert waits[-1] < pod["terminationGracePeriodSeconds"]
-    assert waits == [360, 390, 420, 450, 480]
+def test_changed_configuration_reaches_pods_only_through_their_template():
+    """Otherwise a wrong value would stop the pods that a halted update has spared."""
+    values = "controller.config.a=b,agent.config.a=b,nodeAgents.config.a=b"
+    before, after = parse(template(*ALL_OPTIONS)), parse(template(*ALL_OPTIONS, "--set", values))
+    changed = sorted(manifest["kind"] for manifest in after if manifest not in before)
+    assert changed == ["DaemonSet", "StatefulSet", "StatefulSet"]
+
+
+def spread_of(text, name):
+    pod = specs(parse(text), "StatefulSet")[name]["template"]["spec"]
+    return {each["topologyKey"].split("/")[1]: each for each in pod["topologySpreadConstraints"]}
+
+
+def test_own_constraint_for_zones_keeps_the_spread_over_nodes():
+    zone = {"topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule"}
+    text = template("--set-json", f"controller.topologySpreadConstraints=[{json.dumps(zone)}]")
+    spread = spread_of(text, "regent-controller")
+    assert spread["hostname"]["whenUnsatisfiable"] == "DoNotSchedule"
+    assert spread["zone"]["whenUnsatisfiable"] == "DoNotSchedule"
 
 
 def test_pods_can_be_patched_only_on_request():
@@ -151,15 +160,9 @@ def test_agents_have_no_path_without_a_token():
     """tests/system/attack/test_agent_tenancy.py shows that such an agent has no other socket."""
     text = template("--set", "nodeAgents.enabled=true", *CERT_MANAGER)
     assert not re.search("hostNetwork|hostPath|hostPort|hostIPC|hostPID", text)
-    configs = [
-        config
-        for m in parse(text)
-        if m["kind"] == "ConfigMap" and "agent" in m["metadata"]["name"]
-        for file in m["data"].values()
-        for config in parse(file)
-    ]
-    assert len(configs) >= 2
-    for config in configs:
+    workloads = specs(parse(text), "StatefulSet") | specs(parse(text), "DaemonSet")
+    for name in "regent-agent", "regent-node-agent":
+        config = config_of(workloads[name], "regent-agent.yaml")
         assert config["http-address"] == "0.0.0.0:7420"
         assert config.keys().isdisjoint(("socket", "sources", "grpc-address", "insecure"))
 
@@ -389,21 +392,30 @@ def installed(plane, reader):
         assert pod.restarts == 0 and not CRASHED.search(pod.log_text()), pod.log_text()
 
 
-def test_each_pod_has_only_its_own_key(installed):
-    for name, identity in zip(
-        MEMBERS + AGENTS,
-        [
-            "member/1",
-            "member/2",
-            "member/3",
-            "agent/default/kubernetes-1",
-            "agent/default/kubernetes-2",
-        ],
-    ):
-        pod = installed.pod(name)
-        assert identity in pod.output("regent", "auth", "cert", "show", "/secrets/pki")
-        assert pod.output("find", "/secrets", "-name", "*.key") == "/secrets/pki/tls.key\n"
-        assert any("projected" in v for v in pod.spec["volumes"]) == (name in AGENTS)
+@pytest.mark.parametrize("names", [MEMBERS, AGENTS])
+def test_pods_have_only_the_keys_of_their_role(installed, names):
+    keys = {installed.secret(name, "tls.key") for name in names}
+    for pod in map(installed.pod, names):
+        files = pod.output("find", "/secrets", "-name", "*.key").split()
+        assert {pod.output("cat", file) for file in files} == keys
+        assert ("serviceAccountToken" in json.dumps(pod.spec["volumes"])) == (names is AGENTS)
+
+
+@pytest.mark.parametrize(
+    "taint, policy",
+    [
+        ("node-role.kubernetes.io/control-plane", "Honor"),
+        ("node.kubernetes.io/unschedulable", "Ignore"),
+    ],
+)
+def test_pods_wait_for_a_drained_node_but_not_for_a_reserved_one(installed, plane, taint, policy):
+    spec = {"taints": [{"key": taint, "effect": "NoSchedule"}]}
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "tainted"}, "spec": spec}
+    path = plane.create(node)
+    text = plane.helm("template", "regent", CHART, "-n", "regent", "--dry-run=server")
+    plane.delete(path)
+    for name in "regent-controller", "regent-agent":
+        assert spread_of(text, name)["hostname"]["nodeTaintsPolicy"] == policy
 
 
 def is_allowed(plane, account, verb, group, resource, namespace, name=""):
@@ -561,9 +573,10 @@ def test_agent_that_is_cut_off_stops_writing(enforcing):
 
 @pytest.fixture(scope="module")
 def drained(enforcing, plane):
-    """Moves both agents from the only node to a new one."""
+    """Moves both agents from the only node to two new ones."""
     enforcing.old_agents = list(map(enforcing.pod, AGENTS))
-    enforcing.runner.serve_node(plane.node("node-2"))
+    for name in "node-2", "node-3":
+        enforcing.runner.serve_node(plane.node(name))
     plane.kubectl(
         "drain",
         "node-1",
@@ -608,35 +621,15 @@ def test_upgrade_restarts_one_member_at_a_time_and_keeps_sizes(upgraded, plane):
     )
     assert all(first[1] < second[0] for first, second in itertools.pairwise(outages))
     assert upgraded.resizes() == upgraded.old_resizes
-    assert {upgraded.pod(name).spec["nodeName"] for name in AGENTS} == {"node-1", "node-2"}
+    for names in MEMBERS, AGENTS:
+        assert len({upgraded.pod(name).spec["nodeName"] for name in names}) == len(names)
     assert not is_allowed(plane, "agent", "list", "", "pods", "default")
     upgraded.scale_with_load(12)
     assert "forbidden" not in upgraded.agent_logs().lower()
 
 
-def assert_stopped_after(cluster, old_pod, names):
-    for name in names:
-        assert cluster.pod(name).ready_at < old_pod.stopped_at, f"{old_pod.name} and {name}"
-
-
-def test_upgrade_restarts_one_agent_at_a_time_after_the_members(upgraded):
-    for count, old in enumerate(upgraded.agents_before_upgrade):
-        assert_stopped_after(upgraded, old, MEMBERS + AGENTS[:count])
-
-
-def test_upgrade_restarts_node_agents_after_the_members(upgraded, plane):
-    def node_agents():
-        pods = list(upgraded.runner.pods.values())
-        return {pod for pod in pods if "node-agent" in pod.name and pod.is_ready()}
-
-    upgraded.wait(lambda: len(node_agents()) == 2, "an agent on each node")
-    old_members, old_agents = list(map(upgraded.pod, MEMBERS)), node_agents()
-    values = "controller.podAnnotations.a=b,nodeAgents.podAnnotations.a=b"
-    plane.helm("upgrade", "regent", CHART, "-n", "regent", *ALL_OPTIONS, "--set", values)
-    upgraded.wait_ready(replaced=old_members)
-    upgraded.wait(lambda: len(node_agents() - old_agents) == 2, "new node agents")
-    for old in old_agents:
-        assert_stopped_after(upgraded, old, MEMBERS)
+def test_upgrade_restarts_one_agent_at_a_time(upgraded):
+    assert upgraded.pod(AGENTS[1]).ready_at < upgraded.agents_before_upgrade[0].stopped_at
 
 
 def test_service_monitors_can_scrape(upgraded, plane):
@@ -720,7 +713,7 @@ def test_hpa_follows_through_the_api_service(upgraded, plane):
         "regent",
         "exec",
         "-i",
-        "regent-controller-1-0",
+        "regent-controller-1",
         "--",
         "regent",
         "target",

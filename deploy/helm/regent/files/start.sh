@@ -5,7 +5,7 @@
 # form a new cluster; after `regentd rejoin`, they do so only if all members are empty. Members
 # beyond the first $INITIAL_REPLICAS wait until they are added.
 set -eu
-set -- --config /etc/regent/regentd.yaml --id "$MEMBER_ID" "$@"
+set -- --config /etc/regent/regentd.yaml --id "$MEMBER_ID" --pki-dir "/secrets/pki/$MEMBER_ID" "$@"
 if [ "$MEMBER_ID" -gt "$INITIAL_REPLICAS" ]; then
 	setup=join last=$MEMBER_ID
 elif [ "$REPLICAS" -eq 1 ]; then
@@ -15,7 +15,7 @@ else
 fi
 id=1
 while [ "$id" -le "$last" ]; do
-	set -- "$@" --peers "$id=${SERVICE%%.*}-$id-0.$SERVICE:7414"
+	set -- "$@" --peers "$id=${SERVICE%%.*}-$id.$SERVICE:7414"
 	id=$((id + 1))
 done
 if [ ! -e /var/lib/regentd/state/member ]; then

@@ -41,7 +41,7 @@ argocd.argoproj.io/sync-options: Delete=false,Prune=false
 {{- define "regent.memberHosts" -}}
 {{- $service := print (include "regent.name" .) "-controller" -}}
 {{- range $i := until (int .Values.controller.replicas) -}}
-{{ if $i }} {{ end }}{{ $service }}-{{ add1 $i }}-0.{{ $service }}.{{ $.Release.Namespace }}.svc
+{{ if $i }} {{ end }}{{ $service }}-{{ add1 $i }}.{{ $service }}.{{ $.Release.Namespace }}.svc
 {{- end -}}
 {{- end }}
 
@@ -50,27 +50,99 @@ argocd.argoproj.io/sync-options: Delete=false,Prune=false
 {{ seq (int .Values.agent.replicas) }}
 {{- end }}
 
-{{/* Spreads a component's pods, but lets them share a node if there is no other. Takes (list ROOT COMPONENT). */}}
-{{- define "regent.antiAffinity" -}}
-podAntiAffinity:
-  preferredDuringSchedulingIgnoredDuringExecution:
-  {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-  - weight: 100
-    podAffinityTerm:
-      topologyKey: {{ . }}
-      labelSelector:
-        matchLabels: {{- include "regent.selector" $ | nindent 10 }}
-  {{- end }}
+{{/*
+Whether the scheduler counts a tainted node as a place for a pod ("Ignore") or not ("Honor"). Takes (list ROOT VALUES).
+
+A node that is drained or down has a taint. It must count, or its pod would move beside another and stay there.
+But a node that is tainted for good, as in a control plane, then counts too. With fewer other nodes than pods, some pods
+would wait for it forever. Only Helm itself can look at the nodes: for `helm template`, the list is empty.
+*/}}
+{{- define "regent.nodeTaintsPolicy" -}}
+{{- $values := last . -}}
+{{- $nodes := list -}}
+{{- /* An installer that cannot create roles may be unable to list nodes, which would fail the installation. */ -}}
+{{- if and (first .).Values.rbac.create (not $values.tolerations) -}}
+  {{- $nodes = (lookup "v1" "Node" "" "").items | default list -}}
+{{- end -}}
+{{- $reserved := dict -}}
+{{- range $node := $nodes -}}
+  {{- range $node.spec.taints -}}
+    {{- if and (ne .effect "PreferNoSchedule") (not (hasPrefix "node.kubernetes.io/" .key)) -}}
+      {{- $_ := set $reserved $node.metadata.name true -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $usable := sub (len $nodes) (len $reserved) -}}
+{{- if and $reserved (lt $usable (int $values.replicas)) }}Honor{{ else }}Ignore{{ end -}}
 {{- end }}
 
-{{/* Lets a drain evict one of a component's pods at a time. Takes (list ROOT COMPONENT NAME REPLICAS). */}}
+{{/*
+Lets a component's pods share a node only if every node has one, and prefers separate zones. An entry of the value
+topologySpreadConstraints changes the constraint with its topologyKey, or adds one. Takes (list ROOT COMPONENT VALUES).
+*/}}
+{{- define "regent.spread" -}}
+{{- $taints := include "regent.nodeTaintsPolicy" (list (first .) (last .)) -}}
+{{- $constraints := dict "kubernetes.io/hostname" (dict "whenUnsatisfiable" "DoNotSchedule" "nodeTaintsPolicy" $taints)
+    "topology.kubernetes.io/zone" (dict "whenUnsatisfiable" "ScheduleAnyway") -}}
+{{- range (last .).topologySpreadConstraints -}}
+  {{- $_ := mergeOverwrite $constraints (dict .topologyKey (deepCopy .)) -}}
+{{- end -}}
+{{- $selector := dict "matchLabels" (include "regent.selector" . | fromYaml) -}}
+{{- range $key, $constraint := $constraints }}
+- {{ merge $constraint (dict "topologyKey" $key "maxSkew" 1 "labelSelector" $selector) | toJson }}
+{{- end }}
+{{- end }}
+
+{{/* The start of a StatefulSet, up to its pod template. Takes (list ROOT COMPONENT NAME REPLICAS). */}}
+{{- define "regent.statefulSet" -}}
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "regent.metadata" . }}
+spec:
+  serviceName: {{ index . 2 }}
+  replicas: {{ last . }}
+  # The number in a pod's name is then that of its member or agent.
+  ordinals: {start: 1}
+  # With OrderedReady, the first controller would wait for a quorum forever, and a rollback would not
+  # replace a pod that never became ready. An update still replaces one pod at a time.
+  podManagementPolicy: Parallel
+  # Three failed readiness probes take this long, so a pod that fails right after its start halts an update.
+  minReadySeconds: 15
+  selector:
+    matchLabels: {{- include "regent.selector" . | nindent 6 }}
+{{- end }}
+
+{{/* The value of a variable that holds the number of a StatefulSet's pod. */}}
+{{- define "regent.podNumber" -}}
+{fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+{{- end }}
+
+{{/*
+A volume that has the Secret PREFIX-N in its folder N, for each pod of a StatefulSet, since they share one template.
+Takes (list PREFIX REPLICAS).
+*/}}
+{{- define "regent.pkiVolume" -}}
+- name: pki
+  projected:
+    defaultMode: 0440
+    sources:
+    {{- range $number := seq (last . | int) | splitList " " }}
+    - secret:
+        name: {{ first $ }}-{{ $number }}
+        items:
+        {{- range list "ca.crt" "tls.crt" "tls.key" }}
+        - {key: {{ . }}, path: {{ $number }}/{{ . }}}
+        {{- end }}
+    {{- end }}
+{{- end }}
+
+{{/* Lets a drain evict one of a component's pods at a time. Takes (list ROOT COMPONENT NAME). */}}
 {{- define "regent.disruptionBudget" -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 {{ include "regent.metadata" . }}
 spec:
-  # Each pod has its own workload. maxUnavailable would miscount while one of them has no pod.
-  minAvailable: {{ sub (last .) 1 }}
+  maxUnavailable: 1
   selector:
     matchLabels: {{- include "regent.selector" . | nindent 6 }}
 {{- end }}
@@ -79,56 +151,8 @@ spec:
 {{- define "regent.agentConfig" -}}
 region: {{ .Values.region | quote }}
 controllers: {{ .Values.agent.controllers | default (include "regent.memberHosts" . | splitList " ") | toJson }}
-pki-dir: /secrets/pki
 http-address: "{{ .Values.listenAddress }}:7420"
 log-format: json
-{{- end }}
-
-{{/*
-How long a terminating pod waits for its turn. Takes (list ROOT NUMBER_OF_EARLIER_PODS). Each earlier pod adds 30 s,
-so that pods whose turn never comes still restart one after another.
-*/}}
-{{- define "regent.restartWaitSeconds" -}}
-{{- $text := toString (first .).Values.controller.restartWait -}}
-{{- /* Templates can parse a duration only by adding it to a date. */ -}}
-{{- $start := toDate "2006-01-02" "2000-01-01" -}}
-{{- $seconds := sub (dateModify $text $start | unixEpoch) (unixEpoch $start) -}}
-{{- if or (not (regexMatch "^(0|([0-9]{1,6}[smh])+)$" $text)) (gt $seconds 3600) -}}
-  {{- fail "controller.restartWait must be a duration of at most 1h, such as 180s or 3m" -}}
-{{- end -}}
-{{- add $seconds (mul 30 (last .)) -}}
-{{- end }}
-
-{{/* The controllers' StatefulSets and the Deployments of the first COUNT agents, in the order of an upgrade. Takes (list ROOT COUNT). */}}
-{{- define "regent.workloads" -}}
-{{- $root := first . -}}
-{{- $name := include "regent.name" $root -}}
-{{- if $root.Values.controller.enabled }}
-{{- range $i := until (int $root.Values.controller.replicas) }}
-- statefulsets/{{ $name }}-controller-{{ add1 $i }}
-{{- end }}
-{{- end }}
-{{- range $i := until (last . | int) }}
-- deployments/{{ $name }}-agent-{{ add1 $i }}
-{{- end }}
-{{- end }}
-
-{{/* The grace period and the hook with which an agent waits for its turn. Takes (list ROOT WORKLOAD NUMBER_OF_EARLIER_AGENTS). */}}
-{{- define "regent.agentTurn" -}}
-{{- $root := first . -}}
-{{- $earlier := include "regent.workloads" (list $root (last .)) | fromYamlArray -}}
-{{- $wait := include "regent.restartWaitSeconds" (list $root (len $earlier)) -}}
-{{- $command := list "sh" "-c" ($root.Files.Get "files/agent-pre-stop.sh") "pre-stop" $wait $root.Release.Namespace (index . 1) -}}
-gracePeriod: {{ add $wait 30 }}
-lifecycle:
-  preStop: {exec: {command: {{ concat $command $earlier | toJson }}}}
-{{- end }}
-
-{{/* The rule that lets agent-pre-stop.sh read some workloads. Takes a list of RESOURCE/NAME. */}}
-{{- define "regent.agentTurnRules" -}}
-{{- $resources := list }}{{ $names := list }}
-{{- range . }}{{ $resources = append $resources (dir .) }}{{ $names = append $names (base .) }}{{ end -}}
-[{apiGroups: [apps], resources: {{ uniq $resources | toJson }}, resourceNames: {{ toJson $names }}, verbs: [get]}]
 {{- end }}
 
 {{/* The probes of a daemon. Without a leader, or with stalled decisions, it is live but not ready: a restart would not help. */}}
@@ -151,7 +175,11 @@ livenessProbe:
 
 {{/*
 Completes a pod template with the settings that all pods share. Takes (list ROOT COMPONENT VALUES TEXT).
-TEXT is YAML with `metadata`, `spec`, `container`, and `secrets`, which maps folders under /secrets to Secrets.
+TEXT is YAML with `metadata`, `spec`, `container`, `secrets`, which maps folders under /secrets to Secrets, and
+`files`, which maps the names of the files in /etc/regent to their text.
+
+The files are annotations of the pod. In a ConfigMap, a wrong value would also reach the pods that an update has spared,
+and stop each of them at its next restart.
 */}}
 {{- define "regent.pod" -}}
 {{- $root := first . -}}
@@ -165,6 +193,16 @@ TEXT is YAML with `metadata`, `spec`, `container`, and `secrets`, which maps fol
   {{- $volumes = append $volumes (dict "name" $folder "secret" (dict "secretName" $secret "defaultMode" 0440)) -}}
   {{- $mounts = append $mounts (dict "name" $folder "mountPath" (print "/secrets/" $folder) "readOnly" true) -}}
 {{- end -}}
+{{- $annotations := dict }}{{ $items := list -}}
+{{- range $file, $text := $pod.files -}}
+  {{- $key := print "regent.example/" $file -}}
+  {{- $_ := set $annotations $key $text -}}
+  {{- $items = append $items (dict "path" $file "fieldRef" (dict "fieldPath" (printf "metadata.annotations['%s']" $key))) -}}
+{{- end -}}
+{{- with $items -}}
+  {{- $volumes = append $volumes (dict "name" "config" "downwardAPI" (dict "items" .)) -}}
+  {{- $mounts = append $mounts (dict "name" "config" "mountPath" "/etc/regent" "readOnly" true) -}}
+{{- end -}}
 {{- $image := printf "%s:%v" $all.image.repository ($all.image.tag | default $root.Chart.AppVersion) -}}
 {{- with $all.image.digest }}{{ $image = print $image "@" . }}{{ end -}}
 {{- $container := merge (dict "name" (index . 1) "image" $image "imagePullPolicy" $all.image.pullPolicy
@@ -173,12 +211,12 @@ TEXT is YAML with `metadata`, `spec`, `container`, and `secrets`, which maps fol
 {{- with $values.extraEnv }}{{ $_ := set $container "env" (concat ($container.env | default list) .) }}{{ end -}}
 {{- $spec := dict "containers" (list $container) "volumes" $volumes "securityContext" $all.podSecurityContext
     "imagePullSecrets" $all.imagePullSecrets -}}
-{{- range $key, $value := merge $spec (pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName") -}}
+{{- range $key, $value := merge $spec (pick $pod.spec "topologySpreadConstraints") (pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName") -}}
   {{- if $value }}{{ $_ := set $pod.spec $key $value }}{{ end -}}
 {{- end -}}
 {{- $metadata := merge (dict "labels" (include "regent.labels" . | fromYaml)) ($pod.metadata | default dict) -}}
 {{- with $values.podLabels }}{{ $_ := merge $metadata (dict "labels" .) }}{{ end -}}
-{{- with $values.podAnnotations }}{{ $_ := merge $metadata (dict "annotations" .) }}{{ end -}}
+{{- with merge $annotations ($values.podAnnotations | default dict) }}{{ $_ := merge $metadata (dict "annotations" .) }}{{ end -}}
 {{ dict "metadata" $metadata "spec" (set $pod.spec "enableServiceLinks" false) | toYaml }}
 {{- end }}
 

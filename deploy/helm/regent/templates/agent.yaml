@@ -6,39 +6,33 @@
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.agent.config $labels | toYaml }}
 {{- end }}
 
-{{- /* Takes (list ROOT NUMBER). */}}
 {{- define "regent.agentPod" -}}
-{{- $number := last . }}
-{{- with first . }}
 {{- $name := print (include "regent.name" .) "-agent" }}
-{{- $turn := include "regent.agentTurn" (list . (print "deployments/" $name "-" $number) (sub $number 1)) | fromYaml }}
-metadata:
-  labels: {regent.example/agent: "{{ $number }}"}
-  annotations: {checksum/config: {{ include "regent.agentFile" . | sha256sum | quote }}}
+files:
+  regent-agent.yaml: {{ include "regent.agentFile" . | toJson }}
+{{- if .Values.serviceMonitor.enabled }}
 secrets:
-  pki: {{ print (.Values.agent.existingSecret | default $name) "-" $number | quote }}
-  {{- if .Values.serviceMonitor.enabled }}
   tokens: {{ include "regent.name" . }}-tokens-agent
-  {{- end }}
+{{- end }}
 spec:
   serviceAccountName: {{ $name }}
-  terminationGracePeriodSeconds: {{ int $turn.gracePeriod }}
-  affinity: {{- include "regent.antiAffinity" (list . "agent") | nindent 4 }}
+  topologySpreadConstraints: {{- include "regent.spread" (list . "agent" .Values.agent) | nindent 2 }}
   volumes:
   - {name: state, emptyDir: {}}
-  - {name: config, configMap: {name: {{ $name }}}}
   - {name: tmp, emptyDir: {}}
+  {{- include "regent.pkiVolume" (list (.Values.agent.existingSecret | default $name) .Values.agent.replicas) | nindent 2 }}
 container:
-  command: [regent-agent, --config, /etc/regent/regent-agent.yaml, --id, kubernetes-{{ $number }}]
+  command: [regent-agent, --config, /etc/regent/regent-agent.yaml]
+  args: [--id, kubernetes-$(NUMBER), --pki-dir, /secrets/pki/$(NUMBER)]
+  env:
+  - {name: NUMBER, valueFrom: {{ include "regent.podNumber" . }}}
   ports:
   - {name: http, containerPort: 7420}
   {{- include "regent.probes" . | nindent 2 }}
-  lifecycle: {{ toJson $turn.lifecycle }}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regent-agent}
-  - {name: config, mountPath: /etc/regent, readOnly: true}
   - {name: tmp, mountPath: /tmp}
-{{- end }}
+  - {name: pki, mountPath: /secrets/pki, readOnly: true}
 {{- end }}
 
 {{- if .Values.agent.enabled }}
@@ -48,29 +42,11 @@ apiVersion: v1
 kind: ServiceAccount
 {{ $metadata }}
 ---
-apiVersion: v1
-kind: ConfigMap
-{{ $metadata }}
-data:
-  regent-agent.yaml: | {{- include "regent.agentFile" . | nindent 4 }}
-{{- range $number := include "regent.agentNumbers" . | splitList " " }}
----
-# Each agent has its own Deployment, because it has its own ID and key.
-apiVersion: apps/v1
-kind: Deployment
-{{ include "regent.metadata" (list $ "agent" (print $name "-" $number)) }}
-spec:
-  replicas: 1
-  # In a rolling update, the new pod would wait for the old one with the same ID.
-  strategy: {type: Recreate}
-  selector:
-    matchLabels: {{- include "regent.selector" (list $ "agent") | nindent 6 }}
-      regent.example/agent: "{{ $number }}"
-  template: {{- include "regent.pod" (list $ "agent" $.Values.agent (include "regent.agentPod" (list $ $number))) | nindent 4 }}
-{{- end }}
+{{ include "regent.statefulSet" (list $ "agent" $name .Values.agent.replicas) }}
+  template: {{- include "regent.pod" (list $ "agent" .Values.agent (include "regent.agentPod" .)) | nindent 4 }}
 {{- if .Values.agent.podDisruptionBudget.enabled }}
 ---
-{{ include "regent.disruptionBudget" (list $ "agent" $name .Values.agent.replicas) }}
+{{ include "regent.disruptionBudget" (list $ "agent" $name) }}
   # An agent that is not ready scales nothing, so it must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
 {{- end }}

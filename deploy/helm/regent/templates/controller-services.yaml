@@ -43,7 +43,7 @@ spec:
   {{- end }}
   publishNotReadyAddresses: true
   selector: {{- include "regent.selector" (list $ "controller") | nindent 4 }}
-    regent.example/member: "{{ $id }}"
+    apps.kubernetes.io/pod-index: "{{ $id }}"
   ports:
   - {name: agents, port: 7410}
 {{- end }}

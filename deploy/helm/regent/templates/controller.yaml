@@ -13,7 +13,6 @@
 {{- define "regent.controllerConfig" -}}
 cluster: {{ .Values.clusterName | quote }}
 data-dir: /var/lib/regentd/state
-pki-dir: /secrets/pki
 agent-address: "{{ .Values.listenAddress }}:7410"
 http-address: "{{ .Values.listenAddress }}:7413"
 peer-address: "{{ .Values.listenAddress }}:7414"
@@ -41,23 +40,12 @@ prometheus-servers:
 {{- end }}
 {{- end }}
 
-{{- define "regent.controllerFiles" -}}
-regentd.yaml: |
-  {{- mergeOverwrite (include "regent.controllerConfig" . | fromYaml) .Values.controller.config | toYaml | nindent 2 }}
-{{ (.Files.Glob "files/start.sh").AsConfig }}
-{{- end }}
-
-{{- /* Takes (list ROOT MEMBER_ID). */}}
 {{- define "regent.controllerPod" -}}
-{{- $id := last . }}
-{{- with $root := first . }}
 {{- $name := include "regent.name" . }}
-{{- $wait := include "regent.restartWaitSeconds" (list . (sub $id 1)) | int }}
-metadata:
-  labels: {regent.example/member: "{{ $id }}"}
-  annotations: {checksum/config: {{ include "regent.controllerFiles" . | sha256sum | quote }}}
+files:
+  regentd.yaml: {{ mergeOverwrite (include "regent.controllerConfig" . | fromYaml) .Values.controller.config | toYaml | toJson }}
+  start.sh: {{ .Files.Get "files/start.sh" | toJson }}
 secrets:
-  pki: {{ $name }}-controller-{{ $id }}
   tokens: {{ $name }}-tokens
   {{- if .Values.externalMetrics.enabled }}
   front-proxy: {{ $name }}-front-proxy
@@ -73,19 +61,17 @@ secrets:
 spec:
   serviceAccountName: {{ $name }}-controller
   automountServiceAccountToken: false
-  terminationGracePeriodSeconds: {{ add $wait 30 }}
-  affinity: {{- include "regent.antiAffinity" (list $root "controller") | nindent 4 }}
+  topologySpreadConstraints: {{- include "regent.spread" (list . "controller" .Values.controller) | nindent 2 }}
   volumes:
-  - {name: config, configMap: {name: {{ $name }}-controller}}
+  {{- include "regent.pkiVolume" (list (print $name "-controller") .Values.controller.replicas) | nindent 2 }}
   - {name: run, emptyDir: {}}
   - {name: tmp, emptyDir: {}}
 container:
   command: [sh, /etc/regent/start.sh]
   env:
-  - {name: MEMBER_ID, value: "{{ $id }}"}
+  - {name: MEMBER_ID, valueFrom: {{ include "regent.podNumber" . }}}
   - {name: SERVICE, value: {{ $name }}-controller.{{ .Release.Namespace }}.svc}
-  - name: REPLICAS
-    valueFrom: {configMapKeyRef: {name: {{ $name }}-controller, key: replicas}}
+  - {name: REPLICAS, value: {{ quote .Values.controller.replicas }}}
   - name: INITIAL_REPLICAS
     valueFrom: {configMapKeyRef: {name: {{ $name }}-bootstrap, key: initialReplicas}}
   {{- if .Values.externalMetrics.enabled }}
@@ -102,16 +88,11 @@ container:
   - {name: grpc, containerPort: 7416}
   {{- end }}
   {{- include "regent.probes" . | nindent 2 }}
-  lifecycle:
-    preStop:
-      # The script is inline, because an upgrade replaces the ConfigMap before the pod.
-      exec: {command: [sh, -c, {{ .Files.Get "files/controller-pre-stop.sh" | toJson }}, pre-stop, "{{ $wait }}"]}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regentd}
-  - {name: config, mountPath: /etc/regent, readOnly: true}
+  - {name: pki, mountPath: /secrets/pki, readOnly: true}
   - {name: run, mountPath: /run/regentd}
   - {name: tmp, mountPath: /tmp}
-{{- end }}
 {{- end }}
 
 {{- if .Values.controller.enabled }}
@@ -122,13 +103,6 @@ kind: ServiceAccount
 {{ include "regent.metadata" (list $ "controller" $name) }}
 automountServiceAccountToken: false
 ---
-apiVersion: v1
-kind: ConfigMap
-{{ include "regent.metadata" (list $ "controller" $name) }}
-data: {{- include "regent.controllerFiles" . | nindent 2 }}
-  # This is outside the pods' checksum, so that a change restarts no member.
-  replicas: {{ quote $values.replicas }}
----
 # These values identify the Raft cluster, so they last as long as its volumes.
 apiVersion: v1
 kind: ConfigMap
@@ -138,22 +112,10 @@ immutable: true
 data:
   clusterName: {{ .Values.clusterName | quote }}
   initialReplicas: {{ $values.initialReplicas | default $values.replicas | quote }}
-{{- range $id := untilStep 1 (add1 $values.replicas | int) 1 }}
 ---
-# Each member has its own StatefulSet, because the pods of one would share their Secrets.
-apiVersion: apps/v1
-kind: StatefulSet
-{{ include "regent.metadata" (list $ "controller" (print $name "-" $id)) }}
-spec:
-  serviceName: {{ $name }}
-  replicas: 1
-  # With OrderedReady, a rollback would not replace a pod that never became ready.
-  podManagementPolicy: Parallel
+{{ include "regent.statefulSet" (list $ "controller" $name $values.replicas) }}
   updateStrategy: {type: {{ $values.updateStrategy }}}
-  selector:
-    matchLabels: {{- include "regent.selector" (list $ "controller") | nindent 6 }}
-      regent.example/member: "{{ $id }}"
-  template: {{- include "regent.pod" (list $ "controller" $values (include "regent.controllerPod" (list $ $id))) | nindent 4 }}
+  template: {{- include "regent.pod" (list $ "controller" $values (include "regent.controllerPod" .)) | nindent 4 }}
   volumeClaimTemplates:
   - apiVersion: v1
     kind: PersistentVolumeClaim
@@ -165,9 +127,8 @@ spec:
       {{- end }}
       resources:
         requests: {storage: {{ $values.persistence.size }}}
-{{- end }}
 {{- if $values.podDisruptionBudget.enabled }}
 ---
-{{ include "regent.disruptionBudget" (list $ "controller" $name $values.replicas) }}
+{{ include "regent.disruptionBudget" (list $ "controller" $name) }}
 {{- end }}
 {{- end }}

@@ -1,22 +1,19 @@
 {{- define "regent.nodeAgentFile" -}}
-{{- $config := dict "http-tokens" "/secrets/tokens/tokens" "kubernetes-audience" "regent" -}}
+{{- $config := dict "pki-dir" "/secrets/pki" "http-tokens" "/secrets/tokens/tokens" "kubernetes-audience" "regent" -}}
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.nodeAgents.config | toYaml }}
 {{- end }}
 
 {{- define "regent.nodeAgentPod" -}}
 {{- $name := print (include "regent.name" .) "-node-agent" }}
 {{- $host := print $name "." .Release.Namespace }}
-{{- $turn := include "regent.agentTurn" (list . (print "daemonsets/" $name) 0) | fromYaml }}
-metadata:
-  annotations: {checksum/config: {{ include "regent.nodeAgentFile" . | sha256sum | quote }}}
+files:
+  regent-agent.yaml: {{ include "regent.nodeAgentFile" . | toJson }}
 secrets:
   tokens: {{ include "regent.name" . }}-tokens-node-agent
 spec:
   serviceAccountName: {{ $name }}
-  terminationGracePeriodSeconds: {{ int $turn.gracePeriod }}
   volumes:
   - {name: state, emptyDir: {}}
-  - {name: config, configMap: {name: {{ $name }}}}
   - {name: tmp, emptyDir: {}}
   - name: pki
     csi:
@@ -41,10 +38,8 @@ container:
   ports:
   - {name: http, containerPort: 7420}
   {{- include "regent.probes" . | nindent 2 }}
-  lifecycle: {{ toJson $turn.lifecycle }}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regent-agent}
-  - {name: config, mountPath: /etc/regent, readOnly: true}
   - {name: tmp, mountPath: /tmp}
   - {name: pki, mountPath: /secrets/pki, readOnly: true}
 {{- end }}
@@ -58,15 +53,7 @@ kind: ServiceAccount
 {{- if .Values.rbac.create }}
 {{- include "regent.grant" (list $ "node-agent" "" "token-reviews"
     `[{apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}]`) }}
-{{- $workloads := append (include "regent.workloads" (list $ 0) | fromYamlArray) (print "daemonsets/" $name "-node-agent") }}
-{{- include "regent.grant" (list $ "node-agent" .Release.Namespace "node-agent-upgrade" (include "regent.agentTurnRules" $workloads)) }}
 {{- end }}
----
-apiVersion: v1
-kind: ConfigMap
-{{ $metadata }}
-data:
-  regent-agent.yaml: | {{- include "regent.nodeAgentFile" . | nindent 4 }}
 ---
 # Regent trusts this intermediate CA only for the agents of one region.
 apiVersion: cert-manager.io/v1
@@ -81,7 +68,7 @@ kind: Service
 {{ $metadata }}
 spec:
   internalTrafficPolicy: Local
-  # A terminating agent serves until it is its turn in an upgrade, and its node has no other.
+  # A node has no other agent, so its clients need not wait for the next readiness probe.
   publishNotReadyAddresses: true
   selector: {{- include "regent.selector" (list $ "node-agent") | nindent 4 }}
   ports:

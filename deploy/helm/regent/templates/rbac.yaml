@@ -61,8 +61,6 @@ subjects:
 {{- include "regent.grant" (list $ "agent" . "agent" (include "regent.workloadRules" $)) }}
 {{- end }}
 {{- include "regent.grant" (list $ "agent" "" "bundles" (include "regent.bundleRules" $)) }}
-{{- $workloads := include "regent.workloads" (list $ .Values.agent.replicas) | fromYamlArray }}
-{{- include "regent.grant" (list $ "agent" .Release.Namespace "agent-upgrade" (include "regent.agentTurnRules" $workloads)) }}
 {{- range prepend .Values.rbac.bundleNamespaces .Release.Namespace | uniq }}
 {{- include "regent.grant" (list $ "agent" . "bundle-sources" `[{apiGroups: [""], resources: [configmaps], verbs: [list, watch]}]`) }}
 {{- end }}
