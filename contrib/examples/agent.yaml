@@ -145,6 +145,9 @@
 # Accept service account tokens for this audience as callers in their own namespace. The agent needs create on tokenreviews. Empty accepts none.
 #kubernetes-audience:
 
+# Also serve the application API on this address, without TLS and only to service account tokens. It is for the pods of this node, which then need no CA certificate. Requires kubernetes-audience.
+#pod-http-address:
+
 # Sync at most this many resources of each kind from one namespace.
 #kubernetes-resource-limit: 2000
 
@@ -177,6 +180,9 @@
 
 # Export metrics at this interval. Reloadable.
 #otlp-interval: 1m
+
+# Enroll as the agent of this pod's Kubernetes node, which determines the id. The value is the controllers' https URL, followed by ca=FILE and by token=FILE with a service account token for the audience regent-enrollment.
+#join-url:
 
 # Allow unencrypted traffic on non-loopback addresses.
 #insecure: false

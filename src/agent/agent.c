@@ -157,7 +157,7 @@ open_otlp_exporter(struct agent *agent, const struct agent_config *config,
 	struct buf instance = { 0 };
 	enum err e;
 
-	buf_printf(&instance, "%s/%s", config->region, config->id);
+	buf_printf(&instance, "%s/%s", config->region, agent->runtime->config->id);
 	e = otlp_exporter_new(&agent->loop, &config->otlp,
 	    &(struct otlp_resource){ .service = "regent-agent", .instance = buf_cstr(&instance) },
 	    agent->runtime->metrics, ret, diag);
@@ -205,7 +205,8 @@ plan_descriptors(const struct agent_config *config)
 {
 	fd_budget_init(OPEN_FILES,
 	    (const unsigned[FD_CONSUMER__COUNT]){
-		[FD_STREAMING_SERVER] = config->socket[0] != '\0' ? 2 : 1,
+		[FD_STREAMING_SERVER] = (config->socket[0] != '\0' ? 2U : 1U) +
+		    agent_serves_pods(config),
 		[FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
 		/* Scrapes, the API server, pods, and token reviews. */
 		[FD_HTTP_CLIENT] = (config->kubernetes ? 3U : 1U) + agent_reviews_tokens(config),

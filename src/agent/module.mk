@@ -151,8 +151,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/server/internal.h \
 	src/agent/server/listeners.c \
 	src/agent/server/listeners.h \
-	src/agent/server/token_review.c \
-	src/agent/server/token_review.h \
 	src/agent/server/watch.c \
 	src/agent/server/watch.h \
 	src/agent/state/agent_state.c \

@@ -14,7 +14,8 @@ check_connections(const struct agent_config *config, struct arena *arena, struct
     struct diag *diag)
 {
 	const struct preflight_listener all[] = { { "http-address", config->http_address },
-		{ "grpc-address", config->grpc_address } };
+		{ "grpc-address", config->grpc_address },
+		{ "pod-http-address", agent_serves_pods(config) ? config->pod_http_address : "" } };
 	struct agent_runtime *runtime;
 	struct net_address socket;
 	enum err e = agent_runtime_open(NULL, config, &runtime, diag);
@@ -29,6 +30,9 @@ check_connections(const struct agent_config *config, struct arena *arena, struct
 			       .insecure = config->insecure,
 			       .tokens = config->http_tokens },
 	    config->grpc_address, diag);
+	if (e == OK && agent_serves_pods(config))
+		e = preflight_for_key("pod-http-address",
+		    net_address_parse(config->pod_http_address, &socket, diag), diag);
 	if (e == OK && config->socket[0] != '\0')
 		e = preflight_for_key("socket",
 		    net_address_parse(arena_printf(arena, "unix:%s", config->socket), &socket,

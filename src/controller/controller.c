@@ -341,12 +341,16 @@ static enum err
 start_agent_services(struct controller *c, struct diag *diag)
 {
 	const struct runtime *rt = &c->rt;
+	struct node_enrollment *nodes = NULL;
 
+	if (rt->config->node_account.region[0] != '\0' &&
+	    node_enrollment_new(rt, c->replica, &nodes, diag) != OK)
+		return ERR_INVAL;
 	c->windows = windows_new(rt, c->replica);
 	rpc_register_peer_message(c->rpc, WIRE_GET_BLOCKS, windows_serve_backfill, c->windows);
 	c->registry = agent_registry_new(rt);
 	c->leases = lease_service_start(rt, c->replica, c->rpc, c->registry);
-	c->enrollment = enrollment_new(rt, c->rpc);
+	c->enrollment = enrollment_new(rt, c->rpc, nodes);
 	agent_gc_start(rt, c->replica, c->registry);
 	return agent_server_open(rt, c->replica, c->rpc, c->windows, c->registry, c->leases,
 	    &c->agents, diag);
@@ -534,7 +538,8 @@ plan_descriptors(const struct controller_config *config)
 		[FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
 		[FD_ADMIN_LISTENER] = config->admin_address[0] != '\0' ? 2 : 1,
 		[FD_PEER_LISTENER] = 1,
-		[FD_HTTP_CLIENT] = 2 }); /* The runtime's and the notifier's. */
+		/* The runtime's, the notifier's, and one for token reviews. */
+		[FD_HTTP_CLIENT] = config->node_account.region[0] != '\0' ? 3 : 2 });
 }
 
 static int

@@ -10,6 +10,8 @@ src_kubernetes_libkubernetes_la_SOURCES = \
 	src/kubernetes/client/informer.h \
 	src/kubernetes/client/protocol.c \
 	src/kubernetes/client/protocol.h \
+	src/kubernetes/client/token_review.c \
+	src/kubernetes/client/token_review.h \
 	src/kubernetes/resources/convert.c \
 	src/kubernetes/resources/convert.h \
 	src/kubernetes/resources/keda.h \

@@ -72,6 +72,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/pki/identity.c \
 	src/net/pki/internal.h \
 	src/net/pki/certificate_authority.c \
+	src/net/pki/node_identity.c \
+	src/net/pki/node_identity.h \
 	src/net/pki/pem.c \
 	src/net/pki/pki.h \
 	src/net/pki/tls_session.c \

@@ -30,7 +30,7 @@ DEPENDENCIES = {
     "storage": ["api", "net"],
     "daemon": ["net"],
     "libregent": ["rego", "opa/bundle"],
-    "controller": LIBRARIES + ["storage", "daemon"],
+    "controller": LIBRARIES + ["storage", "daemon", "kubernetes"],
     "agent": LIBRARIES + ["daemon", "kubernetes"],
     # The CLI validates specs with the code of the state machine.
     "cli": LIBRARIES + ["storage/state", "kubernetes"],
@@ -74,6 +74,7 @@ PUBLIC_HEADERS = {
         "net/net.h",
         "net/pki/deny_list.h",
         "net/pki/host_names.h",
+        "net/pki/node_identity.h",
         "net/pki/pki.h",
         "net/grpc/grpc.h",
         "net/http/http.h",

@@ -5,9 +5,9 @@
 #include "agent/config/pools.h"
 #include "api/row/row.h"
 #include "base/name_validation.h"
+#include "kubernetes/client/client.h"
 #include "metrics/collect/collect.h"
-
-#define KUBE_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
+#include "net/pki/node_identity.h"
 
 /* Each takes up to 130 bytes of a registration, and labels need the rest of its 4 KiB. */
 enum { SCALE_NAMESPACES_MAX = 24 };
@@ -126,14 +126,18 @@ static const struct config_key agent_keys[] = {
 	KEY("kubernetes-url", TEXT, kubernetes_url, "", 0, 0, "",
 	    "Use this Kubernetes API server. Leave it empty in a pod." HTTP_SERVICE_HELP,
 	    .paths = http_service_paths),
-	KEY("kubernetes-token-file", PATH, kubernetes_token, KUBE_FILES "token", 0, 0, "",
+	KEY("kubernetes-token-file", PATH, kubernetes_token, K8S_POD_FILES "token", 0, 0, "",
 	    "Read the bearer token from this file for every request, so that it can be rotated. "
 	    "Empty sends none."),
-	KEY("kubernetes-ca-file", PATH, kubernetes_ca, KUBE_FILES "ca.crt", 0, 0, "",
+	KEY("kubernetes-ca-file", PATH, kubernetes_ca, K8S_POD_FILES "ca.crt", 0, 0, "",
 	    "Verify the API server against this CA. Empty uses the system's CAs."),
 	KEY("kubernetes-audience", TEXT, kubernetes_audience, "", 0, 0, "",
 	    "Accept service account tokens for this audience as callers in their own namespace. "
 	    "The agent needs create on tokenreviews. Empty accepts none."),
+	KEY("pod-http-address", TEXT, pod_http_address, "", 0, 0, "",
+	    "Also serve the application API on this address, without TLS and only to service "
+	    "account tokens. It is for the pods of this node, which then need no CA certificate. "
+	    "Requires kubernetes-audience."),
 	KEY("kubernetes-resources", BOOL, kubernetes_resources, "false", 0, 0, "",
 	    "Sync ScalingTarget, Circuit and PolicyBundle resources into this region. Requires "
 	    "kubernetes, and this agent in the controllers' resource-agents.",
@@ -177,6 +181,11 @@ static const struct config_key agent_keys[] = {
 	KEY("join-token-file", PATH, join_token_file, "", 0, 0, "",
 	    "Read join-token from this file, which keeps it out of the command line.",
 	    CONFIG_COMMON),
+	KEY("join-url", TEXT, join_url, "", 0, 0, "",
+	    "Enroll as the agent of this pod's Kubernetes node, which determines the id. The "
+	    "value is the controllers' https URL, followed by ca=FILE and by token=FILE with a "
+	    "service account token for the audience " NODE_AGENT_AUDIENCE ".",
+	    .paths = http_service_paths),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
 	    "Allow unencrypted traffic on non-loopback addresses."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
@@ -406,11 +415,42 @@ check_resources(const struct agent_config *config, struct diag *diag)
 	return OK;
 }
 
+static enum err
+check_id(const struct agent_config *config, struct diag *diag)
+{
+	if (!agent_has_join_url(config))
+		return check_name("id", config->id, diag);
+	if (config->id != NULL || config->join_token[0] != '\0' ||
+	    config->join_token_file[0] != '\0')
+		return err_set(diag, ERR_INVAL,
+		    "join-url: the node determines the agent's identity: remove id and the join "
+		    "token");
+	if (config->kubernetes || config->scale_command.n != 0 || value_defined(config->pools) ||
+	    value_defined(config->plugins) || agent_failover_group(config) != NULL)
+		return err_set(diag, ERR_INVAL,
+		    "join-url: a node agent cannot scale targets: remove kubernetes, "
+		    "scale-command, pools, plugins and the label " ROW_LABEL_FAILOVER);
+	return OK;
+}
+
+static enum err
+check_audience(const struct agent_config *config, struct diag *diag)
+{
+	if (agent_serves_pods(config) && !agent_reviews_tokens(config))
+		return err_set(diag, ERR_INVAL, "pod-http-address: requires kubernetes-audience");
+	if (agent_reviews_tokens(config) &&
+	    strcmp(config->kubernetes_audience, NODE_AGENT_AUDIENCE) == 0)
+		return err_set(diag, ERR_INVAL,
+		    "kubernetes-audience: " NODE_AGENT_AUDIENCE
+		    " is reserved for the enrollment of node agents");
+	return OK;
+}
+
 enum err
 agent_config_check(const struct agent_config *config, struct diag *diag)
 {
 	enum log_format format;
-	enum err e = check_name("id", config->id, diag);
+	enum err e = check_id(config, diag);
 
 	if (e == OK)
 		e = check_name("region", config->region, diag);
@@ -420,6 +460,8 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		e = check_namespaces(config, diag);
 	if (e == OK)
 		e = check_resources(config, diag);
+	if (e == OK)
+		e = check_audience(config, diag);
 	if (e == OK)
 		e = check_scale_namespaces(config, diag);
 	if (e != OK)
@@ -481,6 +523,18 @@ bool
 agent_reviews_tokens(const struct agent_config *config)
 {
 	return config->kubernetes_audience != NULL && config->kubernetes_audience[0] != '\0';
+}
+
+bool
+agent_has_join_url(const struct agent_config *config)
+{
+	return config->join_url != NULL && config->join_url[0] != '\0';
+}
+
+bool
+agent_serves_pods(const struct agent_config *config)
+{
+	return config->pod_http_address != NULL && config->pod_http_address[0] != '\0';
 }
 
 /* Returns the value of a label, or NULL. `name` includes the equals sign. */

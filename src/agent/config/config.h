@@ -26,6 +26,7 @@ struct agent_config {
 	const char *default_namespace;
 	struct config_list labels; /* NAME=VALUE */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
+	const char *pod_http_address;
 	const char *kubernetes_audience; /* "" or NULL accepts no service account tokens. */
 	struct config_list kubernetes_namespaces; /* See agent_config_namespaces(). */
 	const char *on_disconnect; /* "hold", "closed" or "local" */
@@ -33,6 +34,7 @@ struct agent_config {
 	const char *pki_dir; /* "" or NULL if there is no certificate. */
 	const char *join_token; /* "" if there is no token. */
 	const char *join_token_file;
+	const char *join_url; /* With options (net/http/service.h). */
 	struct value sources; /* Parsed by metrics/collect/collect.h. */
 	struct decision_log_config log;
 	struct otlp_exporter_config otlp;
@@ -70,6 +72,12 @@ bool agent_reviews_tokens(const struct agent_config *config);
 
 /* Returns the value of the agent's `zone` label, or NULL if it has none. */
 const char *agent_zone(const struct agent_config *config);
+
+/* Returns true if the agent enrolls with a service account token, which also determines its ID. */
+bool agent_has_join_url(const struct agent_config *config);
+
+/* Returns true if the agent listens on pod-http-address. */
+bool agent_serves_pods(const struct agent_config *config);
 
 /* Returns the name of the agent's failover group, or NULL if it has none. */
 const char *agent_failover_group(const struct agent_config *config);

@@ -364,11 +364,11 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 }
 
 static enum err
-listen_at(struct agent_listeners *listeners, const char *address, struct http_server **ret,
-    struct diag *diag)
+listen_at(struct agent_listeners *listeners, struct http_listener_config listener,
+    struct http_server **ret, struct diag *diag)
 {
 	const struct http_config config = {
-		.listener = agent_auth_config(listeners, address),
+		.listener = listener,
 		.metrics = listeners->runtime->metrics,
 		.streams_max = WATCH_STREAMS_MAX,
 		.routes = serve_routes,
@@ -376,6 +376,19 @@ listen_at(struct agent_listeners *listeners, const char *address, struct http_se
 	};
 
 	return http_server_new(listeners->runtime->loop, &config, ret, diag);
+}
+
+/* Serves the pods of this node in clear text. The tokens of http-tokens never expire, and may cover
+ * all namespaces, so this listener refuses them. */
+static enum err
+listen_for_pods(struct agent_listeners *listeners, struct diag *diag)
+{
+	struct http_listener_config listener = agent_auth_config(listeners,
+	    listeners->runtime->config->pod_http_address);
+
+	listener.insecure = true;
+	listener.tokens = NULL;
+	return listen_at(listeners, listener, &listeners->http_pods, diag);
 }
 
 /* Receives the access logs of nginx and HAProxy on the UDP port of http-address. A
@@ -404,14 +417,18 @@ agent_http_listen(struct agent_listeners *listeners, struct diag *diag)
 	enum err e = OK;
 
 	if (listeners->runtime->config->http_address[0] != '\0')
-		e = listen_at(listeners, listeners->runtime->config->http_address, &listeners->http,
-		    diag);
+		e = listen_at(listeners,
+		    agent_auth_config(listeners, listeners->runtime->config->http_address),
+		    &listeners->http, diag);
 	if (e == OK)
 		listen_for_proxy_logs(listeners);
+	if (e == OK && agent_serves_pods(listeners->runtime->config))
+		e = listen_for_pods(listeners, diag);
 	if (e == OK && listeners->runtime->config->socket[0] != '\0') {
 		buf_printf(&listeners->unix_address, "unix:%s", listeners->runtime->config->socket);
-		e = listen_at(listeners, buf_cstr(&listeners->unix_address), &listeners->http_unix,
-		    diag);
+		e = listen_at(listeners,
+		    agent_auth_config(listeners, buf_cstr(&listeners->unix_address)),
+		    &listeners->http_unix, diag);
 	}
 	return e;
 }

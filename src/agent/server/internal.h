@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/server/listeners.h"
-#include "agent/server/token_review.h"
+#include "kubernetes/client/token_review.h"
 #include "agent/server/watch.h"
 #include "net/grpc/grpc.h"
 #include "net/io/datagram.h"
@@ -21,7 +21,7 @@ struct agent_listeners {
 	struct token_reviewer *reviewer; /* NULL without kubernetes-audience. */
 
 	/* Each server is NULL if its address is not configured. */
-	struct http_server *http, *http_unix;
+	struct http_server *http, *http_unix, *http_pods;
 	struct grpc_server *grpc;
 	struct datagram_listener *proxy_log;
 	struct buf unix_address; /* Borrowed by `http_unix`. */

@@ -9,6 +9,7 @@ on_token_reviewed(void *owner)
 
 	http_server_resume(listeners->http);
 	http_server_resume(listeners->http_unix);
+	http_server_resume(listeners->http_pods);
 	grpc_server_resume(listeners->grpc);
 }
 
@@ -35,8 +36,12 @@ agent_listeners_open(const struct agent_runtime *runtime, const struct agent_sta
 	    input_status_share_observer(agent_state_inputs(state)));
 	/* It has its own client, so that applications cannot delay scaling. */
 	if (agent_reviews_tokens(runtime->config))
-		e = token_reviewer_new(runtime->loop, &kubernetes,
-		    runtime->config->kubernetes_audience, on_token_reviewed, listeners,
+		e = token_reviewer_new(runtime->loop,
+		    &(struct token_reviewer_config){ .client = kubernetes,
+			.audience = runtime->config->kubernetes_audience,
+			.log_warning = daemon_log_warning,
+			.on_result = on_token_reviewed,
+			.owner = listeners },
 		    &listeners->reviewer, diag);
 	if (e == OK)
 		e = agent_http_listen(listeners, diag);
@@ -57,6 +62,7 @@ agent_listeners_close(struct agent_listeners *listeners)
 	circuit_watches_free(listeners->watches);
 	http_server_free(listeners->http);
 	http_server_free(listeners->http_unix);
+	http_server_free(listeners->http_pods);
 	grpc_server_free(listeners->grpc);
 	token_reviewer_free(listeners->reviewer);
 	datagram_close(listeners->proxy_log);

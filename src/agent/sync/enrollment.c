@@ -1,4 +1,4 @@
-/* Certificate bootstrap with a join token, and automatic certificate renewal.
+/* Certificate bootstrap with a token, and automatic certificate renewal.
  *
  * With a one-time token from `regent cluster agent token`, the agent generates a key
  * and sends a certificate signing request (CSR) before it does anything else.
@@ -7,6 +7,9 @@
  * stays on disk. A token that the agent has not used replaces an existing certificate,
  * because the agent cannot tell whether that was revoked.
  *
+ * A node agent instead sends its pod's service account token to join-url, and takes its ID from
+ * the certificate. It does so at every start, and keeps an existing certificate if that fails.
+ *
  * An enrolled certificate is renewed in the last third of its lifetime, over
  * the session that it authenticates. */
 #include <unistd.h>
@@ -14,10 +17,12 @@
 #include "agent/sync/internal.h"
 #include "base/backoff.h"
 #include "net/io/background_task.h"
+#include "net/pki/node_identity.h"
 
 enum {
 	RETRY_MIN_S = 2, /* Initial backoff, doubled after each attempt. */
 	RETRY_MAX_S = 30,
+	NODE_RETRY_MAX_S = 8, /* Node agents start with the controllers, and pods wait for them. */
 	/* Renewal is checked after an eighth of the remaining lifetime, within
 	 * these bounds. */
 	RENEWAL_CHECK_MIN_S = 5,
@@ -29,6 +34,7 @@ enum {
 #define USED_TOKEN "token.sha256" /* In the PKI directory. */
 
 #define ENROLL_RESPONSE(FIELD) \
+	FIELD(agent, STR, OPTIONAL, "ID that a node agent has received") \
 	FIELD(certificate, STR, OPTIONAL, "certificate chain in PEM") \
 	FIELD(authorities, STR, OPTIONAL, "CA certificates of the cluster in PEM") \
 	FIELD(error, STR, OPTIONAL, "reason for a denial")
@@ -37,7 +43,7 @@ WIRE_STRUCT(enroll_response, ENROLL_RESPONSE)
 /* -- Bootstrap -------------------------------------------------------------- */
 
 /* Stores the certificate from a response. Returns ERR_BUSY if the request
- * should be retried. */
+ * should be retried. `token` is NULL for a node agent. */
 static enum err
 handle_response(const struct agent_config *config, struct arena *arena,
     const struct pki_token *token, const struct http_reply *reply, struct diag *diag)
@@ -54,49 +60,83 @@ handle_response(const struct agent_config *config, struct arena *arena,
 		value = VALUE_UNDEF;
 	enroll_response_read(value, &response);
 	if (reply->status == 200)
-		return pki_install_certificate(config->pki_dir, config->region, config->id, token,
-		    response.certificate, response.authorities, diag);
+		return pki_install_certificate(config->pki_dir, config->region,
+		    token != NULL ? config->id :
+				    arena_printf(arena, STR_FMT, STR_ARG(response.agent)),
+		    token, response.certificate, response.authorities, diag);
 	err_set(diag, ERR_DENIED, STR_FMT " (status %u)", STR_ARG(response.error), reply->status);
-	return reply->status >= 500 && reply->status != 501 ? ERR_BUSY : ERR_DENIED;
+	/* An upgrade that adds node agents starts them before the controllers support them. */
+	return reply->status >= 500 && (reply->status != 501 || token == NULL) ? ERR_BUSY :
+										 ERR_DENIED;
+}
+
+/* The exchange needs no trusted channel, because the token is not sent and pins the CA. */
+static struct http_reply
+post_with_join_token(const struct agent_config *config, struct arena *arena,
+    const struct enrollment_plan *plan, struct str request)
+{
+	char proof[PKI_TOKEN_SIGNATURE_HEX];
+	struct buf body = { 0 };
+	struct http_reply reply;
+
+	pki_token_sign(&plan->token, config->region, config->id, request, proof);
+	value_to_json(OBJECT(arena, { "agent", value_string_c(config->id) },
+			  { "region", value_string_c(config->region) },
+			  { "request", value_string(request) }, { "proof", value_string_c(proof) }),
+	    JSON_COMPACT, &body);
+	reply = http_call_blocking(&(struct http_call_options){ .url = plan->url,
+				       .body = buf_str(&body),
+				       .access = &(struct http_access){ .skip_verify = true } },
+	    arena);
+	buf_fini(&body);
+	return reply;
+}
+
+/* The token is read for each attempt, because the kubelet rotates it. */
+static struct http_reply
+post_with_service_account(struct arena *arena, const struct enrollment_plan *plan,
+    struct str request)
+{
+	static const char *const headers[] = { "Content-Type: " NODE_AGENT_REQUEST_TYPE, NULL };
+	struct http_access access;
+	const struct http_call_options call = {
+		.url = plan->url, .headers = headers, .body = request, .access = &access
+	};
+	struct diag diag = { 0 };
+
+	if (http_service_load(&plan->controllers, arena, &access, &diag) != OK)
+		return (struct http_reply){ .e = ERR_INVAL,
+			.text = arena_strdup(arena, diag.text) };
+	return http_call_blocking(&call, arena);
 }
 
 static enum err
-enroll_with_retries(const struct agent_config *config, struct arena *arena,
-    const struct enrollment_plan *plan, struct diag *diag)
+enroll_with_retries(const struct agent_config *config, const struct enrollment_plan *plan,
+    struct diag *diag)
 {
-	const struct pki_token *token = &plan->token;
-	const char *url = plan->url;
-	char proof[PKI_TOKEN_SIGNATURE_HEX];
-	struct buf request = { 0 }, body = { 0 };
+	const struct pki_token *token = agent_has_join_url(config) ? NULL : &plan->token;
+	struct buf request = { 0 };
 	enum err e = pki_request(config->pki_dir, &request, diag);
 
 	if (e != OK)
 		return e;
-	pki_token_sign(token, config->region, config->id, buf_str(&request), proof);
-	value_to_json(OBJECT(arena, { "agent", value_string_c(config->id) },
-			  { "region", value_string_c(config->region) },
-			  { "request", value_string(buf_str(&request)) },
-			  { "proof", value_string_c(proof) }),
-	    JSON_COMPACT, &body);
 	for (unsigned retries = 0;; retries++) {
-		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S, RETRY_MAX_S, retries);
+		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S,
+		    token != NULL ? RETRY_MAX_S : NODE_RETRY_MAX_S, retries);
 		struct arena *scratch = arena_new();
-		const struct http_reply reply =
-		    http_call_blocking(&(struct http_call_options){ .url = url,
-					   .body = buf_str(&body),
-					   .access = &(struct http_access){ .skip_verify = true } },
-			scratch);
+		const struct http_reply reply = token != NULL ?
+		    post_with_join_token(config, scratch, plan, buf_str(&request)) :
+		    post_with_service_account(scratch, plan, buf_str(&request));
 
 		e = handle_response(config, scratch, token, &reply, diag);
 		arena_free(scratch);
 		if (e != ERR_BUSY || plan->has_certificate)
 			break;
-		log_warn("cannot enroll yet, retrying: delay=%us url=%s error=%s", delay_s, url,
-		    diag->text);
+		log_warn("cannot enroll yet, retrying: delay=%us url=%s error=%s", delay_s,
+		    plan->url, diag->text);
 		sleep(delay_s);
 	}
 	buf_fini(&request);
-	buf_fini(&body);
 	return e;
 }
 
@@ -129,7 +169,7 @@ replace_certificate(struct agent_config config, struct arena *arena,
 	enum err e;
 
 	config.pki_dir = arena_printf(arena, "%s/new", folder);
-	e = enroll_with_retries(&config, arena, plan, diag);
+	e = enroll_with_retries(&config, plan, diag);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++) {
 		struct buf text = { 0 };
 
@@ -196,12 +236,47 @@ plan_token(struct arena *arena, struct agent_config *config, struct enrollment_p
 	return OK;
 }
 
+static enum err
+read_id_from_certificate(struct arena *arena, struct agent_config *config, struct diag *diag)
+{
+	struct pki *pki = NULL;
+	enum err e = pki_open(config->pki_dir, &pki, diag);
+
+	if (e == OK)
+		config->id = arena_strdup(arena, pki_self(pki)->name);
+	pki_close(pki);
+	return e;
+}
+
+/* Sets the plan's URL from join-url. Until the agent has a certificate, its ID is a placeholder. */
+static enum err
+plan_service_account(struct arena *arena, struct agent_config *config, struct enrollment_plan *plan,
+    struct diag *diag)
+{
+	struct http_service *service = &plan->controllers;
+	struct diag cause = { 0 };
+
+	plan->has_certificate = false; /* An invalid join-url is always fatal. */
+	if (http_service_parse(str_from_c(config->join_url), HTTP_SERVICE_DIRECT, arena, service,
+		&cause) != OK)
+		return err_set(diag, ERR_INVAL, "join-url: %s", cause.text);
+	if (!str_starts_with(str_from_c(service->url), STR("https://")) ||
+	    service->access.ca_file == NULL || service->token_file == NULL)
+		return err_set(diag, ERR_INVAL,
+		    "join-url: expected https://HOST:PORT ca=FILE token=FILE");
+	plan->url = arena_printf(arena, "%s%sv1/enroll", service->url,
+	    str_ends_with(str_from_c(service->url), STR("/")) ? "" : "/");
+	config->id = NODE_AGENT_PREFIX "NODE";
+	plan->has_certificate = read_id_from_certificate(arena, config, NULL) == OK;
+	return OK;
+}
+
 enum err
 agent_plan_enrollment(struct arena *arena, struct agent_config *config,
     struct enrollment_plan *plan, struct diag *diag)
 {
 	bool from_file = config->join_token_file[0] != '\0';
-	bool has_token = from_file || config->join_token[0] != '\0';
+	bool has_token = from_file || config->join_token[0] != '\0' || agent_has_join_url(config);
 	const char *default_dir = config->data_dir[0] == '\0' ?
 	    "" :
 	    arena_printf(arena, "%s/pki", config->data_dir);
@@ -216,7 +291,10 @@ agent_plan_enrollment(struct arena *arena, struct agent_config *config,
 		return OK;
 	if (config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL,
-		    "join-token: no directory for the certificate: set --pki-dir or --data-dir");
+		    "%s: no directory for the certificate: set --pki-dir or --data-dir",
+		    agent_has_join_url(config) ? "join-url" : "join-token");
+	if (agent_has_join_url(config))
+		return plan_service_account(arena, config, plan, diag);
 	if (!plan->has_certificate)
 		return plan_token(arena, config, plan, diag);
 	plan->token_error.code = plan_token(arena, config, plan, &plan->token_error);
@@ -238,8 +316,10 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 		return OK;
 	if (e == OK)
 		e = plan.has_certificate ? replace_certificate(*config, arena, &plan, &error) :
-					   enroll_with_retries(config, arena, &plan, &error);
-	if (e == OK)
+					   enroll_with_retries(config, &plan, &error);
+	if (e == OK && agent_has_join_url(config))
+		e = read_id_from_certificate(arena, config, &error);
+	else if (e == OK)
 		e = mark_token_used(used_token(arena, config->pki_dir, &plan.token), &error);
 	if (e == OK)
 		log_info("enrolled and stored the certificate: path=%s", config->pki_dir);

@@ -72,6 +72,7 @@ struct enrollment_plan {
 	bool has_certificate;
 	const char *url; /* NULL if the agent need not enroll. */
 	struct pki_token token;
+	struct http_service controllers; /* From join-url, which replaces the token. */
 	struct diag token_error; /* With a certificate, an invalid token is not fatal. */
 };
 
@@ -85,6 +86,7 @@ struct value agent_sync_node_status(const struct agent_sync *sync, struct arena 
 /* Obtains a certificate if there is a join token that the agent has not used. Runs before
  * the agent starts. Without a certificate, it blocks until a controller grants or denies the
  * request. With one, it tries once, and a failure is only logged.
+ * With join-url, it enrolls at every start, and sets `config->id`.
  * May point `config->pki` to the default directory, allocated in `arena`. */
 MUST_CHECK enum err agent_enroll(struct arena *arena, struct agent_config *config,
     struct diag *diag);

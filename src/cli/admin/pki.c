@@ -312,4 +312,5 @@ RESOURCE_COMMAND_ABOUT(auth_revocation_delete, "auth revocation delete", "SUBJEC
     "Make the PKI forget a revoked certificate", forget_table,
     "SUBJECT is shown by regent auth revocation list. Use this command to make room once the "
     "certificates have expired: controllers accept unexpired ones again. Agents keep the entry, so "
-    "issue a new certificate to undo a revocation.");
+    "issue a new certificate to undo a revocation. For the identity of a node agent, the first "
+    "deletion only lets the node enroll again, and its earlier certificates stay revoked.");

@@ -14,6 +14,7 @@
 
 #include "base/region_key.h"
 #include "controller/agents/cert_issuer.h"
+#include "net/pki/node_identity.h"
 
 enum {
 	PENDING_MAX = 32, /* unauthenticated requests that wait for the leader */
@@ -24,6 +25,7 @@ enum {
 struct enrollment {
 	const struct runtime *rt;
 	struct rpc *rpc;
+	struct node_enrollment *nodes; /* NULL without the key node-agents */
 	unsigned n_pending; /* requests that wait for the leader */
 };
 
@@ -177,22 +179,6 @@ struct pending_enrollment {
 	struct str request; /* these three are in the request's arena */
 };
 
-static unsigned
-http_status(enum err code)
-{
-	switch (code) {
-	case ERR_DENIED:
-		return 403;
-	case ERR_INVAL:
-	case ERR_SYNTAX:
-		return 400;
-	case ERR_UNSUPPORTED:
-		return 501;
-	default:
-		return 503; /* retry later or on another member */
-	}
-}
-
 /* Issues the certificate if the leader accepted the token, and sends the HTTP
  * response. */
 static void
@@ -211,8 +197,12 @@ on_token_checked(struct request *request, enum err code, const char *text, struc
 	pending->enrollment->n_pending--;
 	net_timer_free(pending->timer);
 	if (code == OK) {
-		code = cert_issuer_sign(pending->enrollment->rt, request->arena, pending->region,
-		    pending->agent, pending->request, NULL, &certificate, &authorities, &diag);
+		const struct cert_order order = { .region = pending->region,
+			.agent = pending->agent,
+			.request = pending->request };
+
+		code = cert_issuer_sign(pending->enrollment->rt, request->arena, &order,
+		    &certificate, &authorities, &diag);
 		text = diag.text;
 	}
 	if (code == OK)
@@ -220,7 +210,8 @@ on_token_checked(struct request *request, enum err code, const char *text, struc
 				  { "authorities", authorities }),
 		    JSON_COMPACT, &response.body);
 	else
-		http_fail(&response, http_status(code), "%s", text == NULL ? err_text(code) : text);
+		http_fail(&response, cert_issuer_http_status(code), "%s",
+		    text == NULL ? err_text(code) : text);
 	if (code != OK)
 		log_warn("enrollment failed: agent=%s region=%s error=%s", pending->agent,
 		    pending->region, text == NULL ? err_text(code) : text);
@@ -272,6 +263,10 @@ enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
 		http_fail(response, 501, "this controller has no certificate issuer");
 		return;
 	}
+	if (strcmp(http_header(http, "Content-Type"), NODE_AGENT_REQUEST_TYPE) == 0) {
+		node_enrollment_serve(enrollment->nodes, http, response);
+		return;
+	}
 	if (enrollment->n_pending >= PENDING_MAX) {
 		http_fail(response, 503, "too many concurrent enrollments");
 		response->retry_after_s = 1;
@@ -303,12 +298,13 @@ static const struct rpc_command commands[] = {
 };
 
 struct enrollment *
-enrollment_new(const struct runtime *rt, struct rpc *rpc)
+enrollment_new(const struct runtime *rt, struct rpc *rpc, struct node_enrollment *nodes)
 {
 	struct enrollment *enrollment = mem_zalloc(sizeof(*enrollment));
 
 	enrollment->rt = rt;
 	enrollment->rpc = rpc;
+	enrollment->nodes = nodes;
 	rpc_register(rpc, commands, enrollment);
 	return enrollment;
 }

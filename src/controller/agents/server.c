@@ -14,6 +14,7 @@
 #include "controller/agents/server_internal.h"
 #include "controller/rpc/http_bridge.h"
 #include "net/http/gzip.h"
+#include "net/pki/node_identity.h"
 
 enum {
 	HEARTBEAT_INTERVAL_MS = 1000,
@@ -213,6 +214,9 @@ handle_register(struct agent_request *call)
 	struct wire_enroll msg;
 
 	wire_enroll_read(call->message.fields, &msg);
+	/* A node agent is no candidate for a lease, whatever it claims. */
+	if (node_identity_is_reserved(msg.agent))
+		msg.actuates = VALUE_UNDEF;
 	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
 	message.fields = wire_object(call->arena,
 	    WIRE_FIELDS(request, .cmd = value_string_c("agent register"),
@@ -370,6 +374,11 @@ handle_lease(struct agent_request *call)
 		.timeout_ms = value_int(LEASE_WAIT_MS)));
 	request->owner = call;
 	request->respond = on_lease_response;
+	if (node_identity_is_reserved(region_key_name(call->agent))) {
+		on_lease_response(request, ERR_DENIED, "a node agent cannot scale targets",
+		    VALUE_UNDEF, 0, false);
+		return;
+	}
 	request->principal = str_from_c(arena_printf(request->arena, "agent@%llu",
 	    (unsigned long long)call->server->rt->config->id));
 	request_start(request, &message);
@@ -475,15 +484,19 @@ static void
 handle_renew_certificate(struct agent_request *call)
 {
 	struct value certificate = VALUE_UNDEF, authorities = VALUE_UNDEF;
+	struct cert_order order = {
+		.region = call->peer.region, .agent = call->peer.agent, .renewed = call->identity
+	};
 	struct wire_certify msg;
 	struct diag diag = { 0 };
 	enum err e;
 
 	wire_certify_read(call->message.fields, &msg);
+	order.request = msg.request;
 	e = !call->peer.authenticated ?
 	    err_set(&diag, ERR_DENIED, "certificate renewal requires a client certificate") :
-	    cert_issuer_sign(call->server->rt, call->arena, call->peer.region, call->peer.agent,
-		msg.request, call->identity, &certificate, &authorities, &diag);
+	    cert_issuer_sign(call->server->rt, call->arena, &order, &certificate, &authorities,
+		&diag);
 	respond(call, WIRE_CERTIFIED,
 	    WIRE_FIELDS(certified, .code = value_string_c(err_name(e)),
 		.text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),

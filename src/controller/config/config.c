@@ -12,6 +12,8 @@
 
 #include "base/str_split.h"
 #include "controller/config/user_url.h"
+#include "kubernetes/client/client.h"
+#include "net/pki/node_identity.h"
 
 /* clang-format off */
 #define KEY(name, type, field, fallback, min, max, unit, ...) \
@@ -131,6 +133,11 @@ static const struct config_key controller_keys[] = {
 	    "Let these agents, as REGION/ID, write the targets, circuits and bundle of their "
 	    "region from Kubernetes custom resources. An entry may be a comma-separated list.",
 	    CONFIG_RELOADABLE, CONFIG_COMMON),
+	KEY("node-agents", TEXT, node_agents, "", 0, 0, "",
+	    "Let the pods of this Kubernetes service account, as REGION/NAMESPACE/ACCOUNT, enroll "
+	    "as the agents of their nodes. Requires an issuer in pki-dir, and create on "
+	    "tokenreviews. Outside a pod, add a space and the API server's URL." HTTP_SERVICE_HELP,
+	    .paths = http_service_paths),
 	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
 	    "Read this member's certificate from this directory (see regent auth cert issue). "
 	    "Without one, all members must run on this host, and agents are not authenticated.",
@@ -245,7 +252,47 @@ check_resource_agents(const char *list, struct diag *diag)
 			    "resource-agents: " STR_FMT
 			    " is not REGION/ID, such as default/kubernetes",
 			    STR_ARG(item));
+		if (node_identity_is_reserved(str_from(item.p + slash + 1, item.len - slash - 1)))
+			return err_set(diag, ERR_INVAL,
+			    "resource-agents: " STR_FMT
+			    " is a node agent, which may not write resources",
+			    STR_ARG(item));
 	}
+	return OK;
+}
+
+static bool
+copy_name(struct str name, char out[NAME_ID_BYTES + 1])
+{
+	if (!name_is_valid(NAME_ID, name))
+		return false;
+	memcpy(out, name.p, name.len);
+	out[name.len] = '\0';
+	return true;
+}
+
+static enum err
+parse_node_agents(struct controller_config *config, struct diag *diag)
+{
+	struct node_account *account = &config->node_account;
+	const char *text = config->node_agents;
+	struct diag cause = { 0 };
+	struct str names;
+
+	if (text == NULL || text[0] == '\0')
+		return OK;
+	names = next_item(&text);
+	account->api_server = text;
+	if (!copy_name(str_take_until(&names, "/"), account->region) ||
+	    !copy_name(str_take_until(&names, "/"), account->namespace) ||
+	    !copy_name(names, account->name))
+		return err_set(diag, ERR_INVAL,
+		    "node-agents: expected REGION/NAMESPACE/ACCOUNT, such as "
+		    "default/regent/regent-node-agent");
+	if (config->pki_dir[0] == '\0')
+		return err_set(diag, ERR_INVAL, "node-agents: requires pki-dir");
+	if (k8s_client_check_url(account->api_server, &cause) != OK)
+		return err_set(diag, ERR_INVAL, "node-agents: %s", cause.text);
 	return OK;
 }
 
@@ -376,7 +423,7 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	if (!log_format_parse(config->log_format, &format))
 		return err_set(diag, ERR_INVAL, "log-format: %s is neither text nor json",
 		    config->log_format);
-	if (check_prometheus(config, diag) != OK)
+	if (check_prometheus(config, diag) != OK || parse_node_agents(config, diag) != OK)
 		return ERR_INVAL;
 	if (config->admin_address[0] != '\0' && config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL,

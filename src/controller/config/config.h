@@ -15,6 +15,12 @@ struct oidc_config {
 	const char *username_claim, *groups_claim, *scopes;
 };
 
+/* The service account with which node agents enroll. The region is "" if there is none. */
+struct node_account {
+	char region[NAME_ID_BYTES + 1], namespace[NAME_ID_BYTES + 1], name[NAME_ID_BYTES + 1];
+	const char *api_server; /* With options (net/http/service.h), or "" in a pod. */
+};
+
 struct controller_config {
 	/* Set by config_load(). */
 	uint64_t id;
@@ -40,6 +46,7 @@ struct controller_config {
 	struct config_list notify_allowlist;
 	struct config_list pull_servers, notify_servers; /* "URL [OPTION=VALUE]..." */
 	struct config_list resource_agents; /* "REGION/ID,..." */
+	const char *node_agents; /* "REGION/NAMESPACE/ACCOUNT [URL [OPTION=VALUE]...]" */
 	struct config_list dashboard_links; /* "NAME=URL" */
 	struct decision_log_config log;
 	struct decision_log_config audit_log;
@@ -63,6 +70,7 @@ struct controller_config {
 	/* From pull_allowlist and notify_allowlist. The index is a row's `regional`. */
 	struct egress_allowlist pull_egress[2], notify_egress[2];
 	struct prometheus_servers prometheus;
+	struct node_account node_account;
 	bool temporary; /* --dev created the data directory. */
 	char **argv; /* The process's arguments, for a restart by exec. */
 };

@@ -169,7 +169,7 @@ static const struct http_route routes[] = {
 	{ "GET", "/bundles/*", HTTP_READ, serve_bundle,
 	    "Download a region's active bundle as REGION.tar.gz." },
 	{ "POST", "/v1/enroll", HTTP_PUBLIC, serve_enrollment,
-	    "Enroll an agent with a join token." },
+	    "Enroll an agent with a join token or a service account token." },
 	{ "GET", "/health", HTTP_PUBLIC, serve_health,
 	    "Return 200 if there is a leader; always with ?live." },
 };

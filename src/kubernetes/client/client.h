@@ -15,6 +15,9 @@
 #include "base/telemetry.h"
 #include "value/value.h"
 
+/* The folder with the token and the CA that Kubernetes mounts into a pod. */
+#define K8S_POD_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
+
 enum {
 	K8S_IN_FLIGHT_MAX = 8, /* requests per priority, watches apart */
 	K8S_WATCHES_MAX = 1024,

@@ -380,7 +380,7 @@ is_server_name(const struct http_listener *listener, struct str host)
 
 	/* A browser that was rebound to this server rejects its certificate. */
 	if (origin_is_rebinding_safe(host) || config->external != NULL ||
-	    (listener->secure && pki_has_host(config->pki, name)))
+	    (config->pki != NULL && pki_has_host(config->pki, name)))
 		return true;
 	for (size_t i = 0; i < config->n_hosts; i++)
 		if (origin_is_name(name, config->hosts[i]))

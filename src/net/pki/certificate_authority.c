@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "net/pki/internal.h"
+#include "net/pki/node_identity.h"
 
 #define CA_CERT "ca.pem"
 #define CA_KEY "ca-key.pem"
@@ -31,6 +32,7 @@ struct cert_spec {
 	size_t n_hosts;
 	int64_t valid_ns;
 	const struct pki_identity *renewed; /* NULL unless an agent renews */
+	const struct node_certificate *node; /* NULL unless it is for a node agent */
 	bool is_ca;
 	X509 *issuer; /* NULL for a self-signed certificate */
 	EVP_PKEY *issuer_key;
@@ -82,15 +84,23 @@ add_names(X509 *cert, const struct cert_spec *spec, struct diag *diag)
 }
 
 /* A serial number is SERIAL_MAGIC, the time of issue and 64 random bits. Revoking an
- * identity needs that time, and notBefore is backdated and has only seconds. */
+ * identity needs that time, and notBefore is backdated and has only seconds. For a node
+ * agent, its tag replaces half of the random bits. */
 static void
-set_serial(X509 *cert, int64_t issued_ns)
+set_serial(X509 *cert, const struct cert_spec *spec)
 {
+	const struct node_certificate *node = spec->node;
+	int64_t issued_ns = node != NULL ? node->issued_ns : clock_wall_ns();
 	struct buf serial = { 0 };
 
+	if (spec->renewed != NULL)
+		issued_ns = spec->renewed->issued_ns;
 	buf_add_u32(&serial, SERIAL_MAGIC);
 	buf_add_u64(&serial, (uint64_t)issued_ns);
-	buf_add_u64(&serial, rng_os_u64());
+	buf_add_u32(&serial, (uint32_t)rng_os_u64());
+	buf_add_u32(&serial,
+	    node != NULL ? node_identity_serial_tag(node->region, node->agent) :
+			   (uint32_t)rng_os_u64());
 	MUST(ASN1_STRING_set(X509_get_serialNumber(cert), serial.data, SERIAL_BYTES) == 1);
 	buf_fini(&serial);
 }
@@ -139,7 +149,7 @@ create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert, struct
 
 	MUST(cert != NULL && X509_set_version(cert, X509_VERSION_3) == 1 &&
 	    X509_set_pubkey(cert, key) == 1);
-	set_serial(cert, spec->renewed != NULL ? spec->renewed->issued_ns : clock_wall_ns());
+	set_serial(cert, spec);
 	set_times(cert, spec);
 	subject = X509_get_subject_name(cert);
 	MUST(X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_ASC, (const unsigned char *)"regent",
@@ -402,6 +412,8 @@ pki_issue(const char *authority_folder, const char *name, const char *const host
 			    "operator/NAME",
 			    name);
 	}
+	if (e == OK && identity.kind == PKI_AGENT)
+		e = node_identity_refuse(str_from_c(identity.name), diag);
 	if (e == OK)
 		e = check_owner(folder, uri, diag);
 	if (e == OK)
@@ -471,17 +483,13 @@ add_chain(X509 *cert, const struct authority *issuer, struct buf *out)
 }
 
 /* The issuer is loaded on every call, so a replacement takes effect immediately. */
-enum err
-pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
-    struct str request_text, int64_t valid_ns, const struct pki_identity *renewed,
-    struct buf *certificate, struct diag *diag)
+static enum err
+issue_agent(const struct pki *pki, const char *region, const char *agent, struct str request_text,
+    struct cert_spec spec, struct buf *certificate, struct diag *diag)
 {
 	struct authority issuer = { 0 };
 	struct pki_identity identity = { .kind = PKI_AGENT };
 	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct cert_spec spec = {
-		.uri = uri, .label = label, .valid_ns = valid_ns, .renewed = renewed
-	};
 	X509_REQ *request = NULL;
 	X509 *cert = NULL;
 	enum err e = pki_read_request(request_text, &request, diag);
@@ -494,6 +502,8 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 		snprintf(identity.name, sizeof(identity.name), "%s", agent);
 		pki_identity_write(&identity, uri);
 		snprintf(label, sizeof(label), "%s", agent);
+		spec.uri = uri;
+		spec.label = label;
 		spec.issuer = sk_X509_value(issuer.certs, 0);
 		spec.issuer_key = issuer.key;
 		if (!pki_is_below(uri, issuer.uri))
@@ -508,7 +518,7 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert, diag);
 	if (e == OK)
 		pki_cert_key(cert, identity.key);
-	if (e == OK && renewed != NULL && strcmp(identity.key, renewed->key) != 0)
+	if (e == OK && spec.renewed != NULL && strcmp(identity.key, spec.renewed->key) != 0)
 		e = err_set(diag, ERR_DENIED,
 		    "a renewal must keep the key of the current certificate: enroll again to "
 		    "change the key");
@@ -518,4 +528,28 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 	X509_REQ_free(request);
 	authority_fini(&issuer);
 	return e;
+}
+
+enum err
+pki_issue_agent(const struct pki *pki, const char *region, const char *agent, struct str request,
+    int64_t valid_ns, const struct pki_identity *renewed, struct buf *certificate,
+    struct diag *diag)
+{
+	const struct cert_spec spec = { .valid_ns = valid_ns, .renewed = renewed };
+
+	return issue_agent(pki, region, agent, request, spec, certificate, diag);
+}
+
+enum err
+pki_issue_node_agent(const struct pki *pki, const struct node_certificate *node, struct str request,
+    int64_t valid_ns, const struct pki_identity *renewed, struct buf *certificate,
+    struct diag *diag)
+{
+	const struct cert_spec spec = { .hosts = node->hosts,
+		.n_hosts = node->n_hosts,
+		.valid_ns = valid_ns,
+		.renewed = renewed,
+		.node = node };
+
+	return issue_agent(pki, node->region, node->agent, request, spec, certificate, diag);
 }

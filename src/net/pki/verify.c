@@ -107,7 +107,8 @@ pki_file_period(const char *path, bool is_bundle)
 		if (i != 0 && (until_ns > period.until_ns) != is_bundle)
 			continue;
 		/* Backdating is no part of the lifetime that the operator chose. */
-		period.from_ns = pki_cert_issued_ns(cert, pki_time_ns(X509_get0_notBefore(cert)));
+		period.from_ns = MAX(pki_cert_issued_ns(cert, 0),
+		    pki_time_ns(X509_get0_notBefore(cert)));
 		period.until_ns = until_ns;
 	}
 	sk_X509_pop_free(certs, X509_free);

@@ -5,6 +5,7 @@
  * (net/pki/enrollment.c), so reading the state does not allow using it. The
  * first use binds the token to the agent's key. That key may retry until the
  * token expires, in case the response was lost; other keys are denied. */
+#include "net/pki/node_identity.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -51,6 +52,9 @@ apply_create_join_token(struct apply *a, const struct state_command *c, struct v
 	enum err e;
 
 	args_create_join_token_read(c->args, &args);
+	e = node_identity_refuse(args.agent, a->diag);
+	if (e != OK)
+		return e;
 	key = key_from_pair(args.agent, args.region);
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)

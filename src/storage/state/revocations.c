@@ -3,6 +3,7 @@
  * Each region has its own limit for agent identities, so that no region can prevent
  * a revocation elsewhere. The database quota does not apply for the same reason. */
 #include "net/pki/deny_list.h"
+#include "net/pki/node_identity.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -145,6 +146,20 @@ apply_revoke_certificate(struct apply *a, const struct state_command *c, struct 
 	return add(a, &args, ret);
 }
 
+/* Returns true if the entry keeps a node agent from enrolling. */
+static bool
+blocks_node_agent(struct apply *a, struct value value)
+{
+	struct row_revocation row;
+
+	row_revocation_read(value, &row);
+	return !str_eq_c(row.text, NODE_AGENT_READMITTED) &&
+	    str_starts_with(row.subject,
+		str_from_c(agent_subject(a, row.region, STR(NODE_AGENT_PREFIX))));
+}
+
+/* Re-admitting a node must not make its stolen certificates valid again. The first deletion of a
+ * node agent's entry therefore only permits enrollment, and a second one removes the entry. */
 enum err
 apply_delete_revocation(struct apply *a, const struct state_command *c, struct value *ret)
 {
@@ -162,5 +177,10 @@ apply_delete_revocation(struct apply *a, const struct state_command *c, struct v
 	if (e != OK)
 		return e;
 	a->changed = a->deny_list_changed = true;
-	return store_delete(a->txn, STORE_REVOCATION, &key, a->diag);
+	if (!blocks_node_agent(a, *ret))
+		return store_delete(a->txn, STORE_REVOCATION, &key, a->diag);
+	*ret = ROW_REWRITE(a->arena, *ret, revocation,
+	    .text = value_string_c(NODE_AGENT_READMITTED),
+	    .revision = wire_u64(a->arena, a->revision));
+	return row_put(a->txn, STORE_REVOCATION, &key, *ret, a->diag);
 }

@@ -2,7 +2,7 @@
  * server. */
 #include <stdio.h>
 
-#include "agent/server/token_review.h"
+#include "kubernetes/client/token_review.h"
 #include "unit/harness.h"
 
 /* The claims are {"aud":["regent"],"exp":9000000000}, and the same with "exp":1. */
@@ -54,8 +54,10 @@ setup(void **state)
 	assert_int_equal(http_server_new(&f.loop, &config, &f.server, NULL), OK);
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u",
 	    http_server_port(f.server)));
-	return token_reviewer_new(&f.loop, &(struct k8s_client_config){ .url = url }, "regent",
-		   on_result, NULL, &f.reviewer, NULL) != OK;
+	return token_reviewer_new(&f.loop,
+		   &(struct token_reviewer_config){
+		       .client.url = url, .audience = "regent", .on_result = on_result },
+		   &f.reviewer, NULL) != OK;
 }
 
 static int
@@ -117,6 +119,30 @@ TEST(only_service_accounts_of_the_audience_are_accepted)
 	assert_int_equal(review(VALID "b", ERR_BUSY), ERR_DENIED);
 	f.answer = ACCEPT("regent", "system:serviceaccount::web");
 	assert_int_equal(review(VALID "c", ERR_BUSY), ERR_DENIED);
+}
+
+/* Expects a new review, and returns its result. */
+static enum err
+review_for_enrollment(const char *token)
+{
+	int64_t now_ns = f.now_s * NS_PER_S;
+	unsigned before = f.n_results;
+	const char *node;
+
+	assert_int_equal(token_reviewer_find_node(f.reviewer, str_from_c(token), "", now_ns, &node,
+			     NULL),
+	    ERR_BUSY);
+	while (f.n_results == before)
+		uv_run(&f.loop, UV_RUN_ONCE);
+	return token_reviewer_find_node(f.reviewer, str_from_c(token), "", now_ns, &node, NULL);
+}
+
+TEST(enrollment_uses_no_old_review_during_an_outage)
+{
+	assert_int_equal(review_for_enrollment(VALID), OK);
+	f.answer = NULL;
+	f.now_s += REVIEW_FAILED_S;
+	assert_int_equal(review_for_enrollment(VALID), ERR_IO);
 }
 
 TEST(forged_tokens_hold_up_only_their_host)

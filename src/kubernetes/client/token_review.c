@@ -1,10 +1,10 @@
 /* A cache of TokenReview results, by the SHA-256 of the token, with least-recently-reviewed
  * eviction. It keeps no tokens, so a request with the token starts each further review. */
-#include "agent/server/token_review.h"
+#include "kubernetes/client/token_review.h"
 
 #include "base/fair_share.h"
 #include "base/jws.h"
-#include "daemon/daemon.h"
+#include "base/str_split.h"
 #include "net/net.h"
 
 #define ACCOUNT_PREFIX "system:serviceaccount:"
@@ -18,6 +18,7 @@ struct review {
 	double expires_s; /* Unix time. */
 	enum err result; /* OK, ERR_DENIED or ERR_IO; ERR_BUSY before the first one. */
 	char namespace[NAME_ID_BYTES + 1];
+	char *node; /* That of the token's pod, or "". It is set if `result` is OK. */
 	int64_t started_ns; /* Monotonic start of the last review. */
 	int64_t result_ns; /* The same for the review that `result` is from. */
 	struct k8s_call *call; /* NULL unless a review is in progress. */
@@ -26,11 +27,9 @@ struct review {
 
 struct token_reviewer {
 	struct k8s_client *client;
-	const char *audience;
+	struct token_reviewer_config config;
 	struct map reviews; /* Digest to struct review. */
 	struct ratelimited_warning failure_warning, limit_warning;
-	void (*on_result)(void *owner);
-	void *owner;
 };
 
 static struct str
@@ -45,6 +44,7 @@ review_free(struct review *review)
 	IGNORE_RESULT(map_delete(&review->reviewer->reviews, digest_key(review->digest)));
 	k8s_call_cancel(review->call);
 	net_timer_free(review->deadline);
+	mem_free(review->node);
 	mem_free(review);
 }
 
@@ -59,22 +59,43 @@ has_audience(struct value list, const char *audience)
 
 /* -- Reviews ---------------------------------------------------------------- */
 
+/* Returns a single-valued attribute of the reviewed user, or "". */
+static struct str
+user_attribute(struct value object, const char *name)
+{
+	struct value list = value_get(k8s_field(object, "status.user.extra"), value_string_c(name));
+
+	return list.tag == VALUE_ARRAY && list.len == 1 && list.items[0].tag == VALUE_STRING ?
+	    value_str(list.items[0]) :
+	    STR("");
+}
+
 /* An API server accepts other kinds of tokens too, so the audience and the kind of user
  * are checked. */
 static enum err
 read_status(struct review *review, struct value object)
 {
-	struct str user = k8s_string(object, "status.user.username"), namespace;
-	ptrdiff_t end = str_starts_with(user, STR(ACCOUNT_PREFIX)) ?
-	    str_find(user, STR(":"), strlen(ACCOUNT_PREFIX)) :
-	    -1;
+	const struct token_reviewer_config *config = &review->reviewer->config;
+	struct str user = k8s_string(object, "status.user.username"), account, namespace;
+	struct str node = user_attribute(object, "authentication.kubernetes.io/node-name");
 
-	if (k8s_field(object, "status.authenticated").tag != VALUE_TRUE || end < 0 ||
-	    !has_audience(k8s_field(object, "status.audiences"), review->reviewer->audience))
+	if (k8s_field(object, "status.authenticated").tag != VALUE_TRUE ||
+	    !str_starts_with(user, STR(ACCOUNT_PREFIX)) ||
+	    !has_audience(k8s_field(object, "status.audiences"), config->audience))
 		return ERR_DENIED;
-	namespace = str_from(user.p + strlen(ACCOUNT_PREFIX), (size_t)end - strlen(ACCOUNT_PREFIX));
-	if (!name_is_valid(NAME_ID, namespace))
+	account = str_from(user.p + strlen(ACCOUNT_PREFIX), user.len - strlen(ACCOUNT_PREFIX));
+	namespace = str_take_until(&account, ":");
+	if (!name_is_valid(NAME_ID, namespace) || account.len == 0)
 		return ERR_DENIED;
+	if (config->account != NULL &&
+	    (!str_eq_c(namespace, config->namespace) || !str_eq_c(account, config->account)))
+		return ERR_DENIED;
+	/* A token can also be bound to a node directly, without a pod. */
+	if (!name_is_valid(NAME_TEXT, node) ||
+	    user_attribute(object, "authentication.kubernetes.io/pod-name").len == 0)
+		node = STR("");
+	mem_free(review->node);
+	review->node = mem_memdup0(node.p, node.len);
 	memcpy(review->namespace, namespace.p, namespace.len);
 	review->namespace[namespace.len] = '\0';
 	return OK;
@@ -134,7 +155,7 @@ on_response(void *owner, const struct k8s_response *response)
 		review_fail(review, response->error);
 	if (is_first && review->result == OK)
 		trim_namespace(review);
-	review->reviewer->on_result(review->reviewer->owner);
+	review->reviewer->config.on_result(review->reviewer->config.owner);
 }
 
 static void
@@ -144,7 +165,7 @@ on_deadline(void *data)
 
 	k8s_call_cancel(review->call);
 	review_fail(review, "the API server did not answer in time");
-	review->reviewer->on_result(review->reviewer->owner);
+	review->reviewer->config.on_result(review->reviewer->config.owner);
 }
 
 static void
@@ -162,7 +183,7 @@ review_start(struct review *review, struct str token, int64_t now_ns)
 	buf_add_c(&body,
 	    "{\"apiVersion\":\"authentication.k8s.io/v1\",\"kind\":\"TokenReview\","
 	    "\"spec\":{\"audiences\":[");
-	value_to_json(value_string_c(reviewer->audience), JSON_COMPACT, &body);
+	value_to_json(value_string_c(reviewer->config.audience), JSON_COMPACT, &body);
 	buf_add_c(&body, "],\"token\":");
 	value_to_json(value_string(token), JSON_COMPACT, &body);
 	buf_add_c(&body, "}}");
@@ -251,9 +272,11 @@ review_get(struct token_reviewer *reviewer, struct str token, const char *host, 
 {
 	struct review fresh = { .reviewer = reviewer, .result = ERR_BUSY }, *review;
 
+	if (token.len > REVIEW_TOKEN_MAX)
+		return ERR_NOTFOUND;
 	sha256_bytes(token.p, token.len, fresh.digest);
 	review = map_get(&reviewer->reviews, digest_key(fresh.digest));
-	if (review == NULL && !read_expiry(token, reviewer->audience, &fresh.expires_s))
+	if (review == NULL && !read_expiry(token, reviewer->config.audience, &fresh.expires_s))
 		return ERR_NOTFOUND;
 	if (has_expired(review != NULL ? review->expires_s : fresh.expires_s))
 		return err_set(diag, ERR_DENIED,
@@ -281,9 +304,7 @@ token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token, i
     struct http_principal *principal, struct diag *diag)
 {
 	struct review *review = NULL;
-	enum err e = token.len > REVIEW_TOKEN_MAX ?
-	    ERR_NOTFOUND :
-	    review_get(reviewer, token, principal->remote_host, now_ns, &review, diag);
+	enum err e = review_get(reviewer, token, principal->remote_host, now_ns, &review, diag);
 
 	if (e != OK)
 		return e;
@@ -302,22 +323,50 @@ token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token, i
 		return err_set(diag, ERR_DENIED,
 		    "Kubernetes does not accept the token as a service account's for the audience "
 		    "%s",
-		    reviewer->audience);
+		    reviewer->config.audience);
 	principal->role = HTTP_CALLER;
 	memcpy(principal->namespace, review->namespace, sizeof(review->namespace));
 	return OK;
 }
 
 enum err
-token_reviewer_new(uv_loop_t *loop, const struct k8s_client_config *config, const char *audience,
-    void (*on_result)(void *owner), void *owner, struct token_reviewer **ret, struct diag *diag)
+token_reviewer_find_node(struct token_reviewer *reviewer, struct str token, const char *host,
+    int64_t now_ns, const char **ret_node, struct diag *diag)
 {
-	struct token_reviewer reviewer = { .audience = audience,
-		.on_result = on_result,
-		.owner = owner,
-		.failure_warning.log = daemon_log_warning,
-		.limit_warning.log = daemon_log_warning };
-	enum err e = k8s_client_new(loop, config, &reviewer.client, diag);
+	const struct token_reviewer_config *config = &reviewer->config;
+	struct review *review = NULL;
+	enum err e = review_get(reviewer, token, host, now_ns, &review, diag);
+
+	if (e == ERR_NOTFOUND)
+		return err_set(diag, ERR_DENIED,
+		    "expected a service account token for the audience %s", config->audience);
+	if (e != OK)
+		return e;
+	if (review->call == NULL &&
+	    (review->result == ERR_BUSY || is_older(review, now_ns, REVIEW_FAILED_S))) {
+		review->result = ERR_BUSY; /* A failed review must not keep the earlier result. */
+		review_start(review, token, now_ns);
+	}
+	if (review->result == ERR_IO)
+		return err_set(diag, ERR_IO,
+		    "the controller cannot review the token: retry, or see the controller's log");
+	if (review->result == ERR_DENIED)
+		return err_set(diag, ERR_DENIED,
+		    "Kubernetes does not accept the token as that of the service account %s/%s",
+		    config->namespace, config->account);
+	if (review->result == OK)
+		*ret_node = review->node;
+	return review->result;
+}
+
+enum err
+token_reviewer_new(uv_loop_t *loop, const struct token_reviewer_config *config,
+    struct token_reviewer **ret, struct diag *diag)
+{
+	struct token_reviewer reviewer = { .config = *config,
+		.failure_warning.log = config->log_warning,
+		.limit_warning.log = config->log_warning };
+	enum err e = k8s_client_new(loop, &config->client, &reviewer.client, diag);
 
 	if (e == OK)
 		*ret = memcpy(mem_alloc(sizeof(reviewer)), &reviewer, sizeof(reviewer));

@@ -1,5 +1,6 @@
 /* Authenticates Kubernetes service account tokens with the TokenReview API, and caches the
- * results. A service account is a caller in its own namespace. Call on the event loop thread. */
+ * results. Agents use it for applications, and controllers for node agents that enroll. Call it on
+ * the event loop thread. */
 #pragma once
 
 #include "kubernetes/client/client.h"
@@ -20,11 +21,20 @@ enum {
 
 struct token_reviewer;
 
-/* Creates a reviewer of tokens for `audience`, which it borrows. Calls `on_result` whenever a
- * review has ended. Fails like k8s_client_new(). */
-MUST_CHECK enum err token_reviewer_new(uv_loop_t *loop, const struct k8s_client_config *config,
-    const char *audience, void (*on_result)(void *owner), void *owner, struct token_reviewer **ret,
-    struct diag *diag);
+struct token_reviewer_config { /* The reviewer borrows the strings. */
+	struct k8s_client_config client;
+	const char *audience;
+	/* The only service account to accept, or NULL for all. Any pod can get a token for any
+	 * audience, so the tokens of other accounts count as unproven. */
+	const char *namespace, *account;
+	void (*log_warning)(const char *text); /* May be NULL. */
+	void (*on_result)(void *owner); /* Runs whenever a review has ended. */
+	void *owner;
+};
+
+/* Creates a reviewer. Fails like k8s_client_new(). */
+MUST_CHECK enum err token_reviewer_new(uv_loop_t *loop, const struct token_reviewer_config *config,
+    struct token_reviewer **ret, struct diag *diag);
 
 /* Cancels all reviews and frees the reviewer. Accepts NULL. */
 void token_reviewer_free(struct token_reviewer *reviewer);
@@ -34,3 +44,10 @@ void token_reviewer_free(struct token_reviewer *reviewer);
  * server does not answer, a token that it has accepted stays valid until it expires. */
 MUST_CHECK enum err token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token,
     int64_t now_ns, struct http_principal *principal, struct diag *diag);
+
+/* Finds the node of the pod that owns a token from the address `host`, for a reviewer with an
+ * `account`. The result is "" if the token has no pod or node, and is valid until the next call.
+ * It comes from a review within REVIEW_FAILED_S, also during an outage. Returns ERR_BUSY while the
+ * review is in progress, ERR_DENIED, or ERR_IO if the caller should try again later. */
+MUST_CHECK enum err token_reviewer_find_node(struct token_reviewer *reviewer, struct str token,
+    const char *host, int64_t now_ns, const char **ret_node, struct diag *diag);
