@@ -7,7 +7,7 @@ nodeAgents:
     # An Istio route cannot name its circuit. Replace these with your routes.
     authz-routes: [shop.example/pay=payments, shop.example/cart=cart]
   podLabels: {sidecar.istio.io/inject: "true"}
-  # HTTP bypasses the sidecar and still uses the agent's certificate and tokens.
+  # HTTP bypasses the sidecar and still uses the agent's own authentication.
   podAnnotations:
     traffic.sidecar.istio.io/includeInboundPorts: "7421"
-    traffic.sidecar.istio.io/excludeOutboundPorts: "7410"
+    traffic.sidecar.istio.io/excludeOutboundPorts: "7410,7413"

@@ -90,12 +90,13 @@ agent:
     requests: {cpu: 100m, memory: 128Mi}
 
 # An agent on every node, which serves circuit checks to applications and proxies.
-# It needs cert-manager and its csi-driver, which gives each pod its own certificate.
+# Each enrolls with this release's controllers, which needs Kubernetes 1.30 or later.
 # An application sends a service account token for the audience "regent", and can use
 # only the circuits and targets of its own namespace.
 nodeAgents:
   enabled: false
   # If config has grpc-address, the Service also gets that port.
+  # With pod-http-address: "", applications must use TLS.
   config: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}

@@ -14,13 +14,12 @@
 
 #define DAY (86400 * NS_PER_S)
 #define CA_VALID_NS (3650 * DAY)
-#define SERVICE_ACCOUNT "/var/run/secrets/kubernetes.io/serviceaccount"
 /* This annotation is a digest of everything that determines a Secret's contents. */
 #define INPUTS "regent.example/inputs"
 enum { ITEMS_MAX = 1 + PKI_HOSTS_MAX };
 
 struct sync_options {
-	const char *ca, *cluster, *front_proxy, *api_service;
+	const char *ca, *ca_certificate, *cluster, *front_proxy, *api_service;
 	struct option_list certificates, issuers, tokens;
 	int64_t valid_ns;
 };
@@ -254,6 +253,17 @@ sync_certificate(struct sync *sync, struct secret *secret)
 	return e != OK ? e : upload_key_pair(sync, secret, dir, "cert.pem", "key.pem", inputs);
 }
 
+/* Copies the CA's certificate to a Secret without any key, which every node may then read. */
+static enum err
+sync_ca_certificate(struct sync *sync)
+{
+	struct secret secret = { .name = sync->options->ca_certificate };
+	struct value data = OBJECT(sync->arena, { "ca.crt", value_string_c(sync->ca_pem) });
+	enum err e = read_secret(sync, &secret);
+
+	return e != OK ? e : write_secret(sync, &secret, data, NULL);
+}
+
 /* -- Tokens and the aggregation layer --------------------------------------- */
 
 /* Leaves an existing Secret alone, so that its owner can add and rotate tokens. */
@@ -343,6 +353,8 @@ sync_all(struct sync *sync)
 		e = sync->secrets[i].kind == SECRET_TOKENS ?
 		    sync_tokens(sync, &sync->secrets[i]) :
 		    sync_certificate(sync, &sync->secrets[i]);
+	if (e == OK && options->ca_certificate != NULL)
+		e = sync_ca_certificate(sync);
 	if (e == OK && options->front_proxy != NULL)
 		e = sync_front_proxy(sync);
 	if (e == OK && options->api_service != NULL)
@@ -376,9 +388,10 @@ parse_secrets(const struct call *call, struct sync *sync)
 		options->tokens };
 	size_t n_signed = options->certificates.n + options->issuers.n;
 
-	if (options->ca == NULL && (n_signed != 0 || options->api_service != NULL))
+	if (options->ca == NULL &&
+	    (n_signed != 0 || options->ca_certificate != NULL || options->api_service != NULL))
 		return command_usage(call->command,
-		    "--certificate, --issuer and --api-service require --ca");
+		    "--certificate, --issuer, --ca-certificate and --api-service require --ca");
 	sync->secrets = arena_alloc(call->arena,
 	    (n_signed + options->tokens.n) * sizeof(*sync->secrets));
 	for (enum secret_kind kind = 0; kind < SECRET_KINDS; kind++) {
@@ -402,8 +415,8 @@ static enum exit_code
 run_pki_sync(const struct call *call)
 {
 	static const struct k8s_client_config config = { .program = "regent",
-		.token_file = SERVICE_ACCOUNT "/token",
-		.ca_file = SERVICE_ACCOUNT "/ca.crt" };
+		.token_file = K8S_POD_FILES "token",
+		.ca_file = K8S_POD_FILES "ca.crt" };
 	struct sync sync = { .options = call->options,
 		.namespace = call->args[0],
 		.arena = call->arena,
@@ -436,6 +449,8 @@ run_pki_sync(const struct call *call)
 
 static const struct option sync_table[] = {
 	SYNC_OPTION("ca", TEXT, ca, "SECRET", "Use the CA in this Secret, or create it"),
+	SYNC_OPTION("ca-certificate", TEXT, ca_certificate, "SECRET",
+	    "Copy the CA's certificate, without its key, to this Secret"),
 	SYNC_OPTION("cluster", TEXT, cluster, "NAME",
 	    "Set the cluster name of a new CA (default regent)"),
 	SYNC_OPTION("certificate", LIST, certificates, "SECRET=NAME",

@@ -71,6 +71,7 @@ class Pod:
         self.sandbox = self.ready = self.exit_status = self.started_at = self.stopped_at = None
         self.env, self.restarts, self.terminating = {}, 0, False
         self.process, self.ready_at, self.is_lost = None, None, False
+        self.tokens = {}
         self.thread = spawn(self.run)
 
     def log_text(self):
@@ -149,6 +150,8 @@ class Pod:
         """Returns {path: text} of a volume, or of one source of a projected volume."""
         if kind == "downwardAPI":
             return {i["path"]: self.read_field(i["fieldRef"]["fieldPath"]) for i in source["items"]}
+        if kind == "serviceAccountToken" and "audience" in source:
+            return {source["path"]: self.request_token(source["audience"])}
         # No controller publishes the API server's CA here, so create_volume() copies it.
         if kind not in ("secret", "configMap") or source.get("name") == "kube-root-ca.crt":
             return {}
@@ -181,49 +184,19 @@ class Pod:
                 self.api.service_account_token(self.namespace, self.spec["serviceAccountName"]),
             )
             shutil.copy(self.api.ca_file, f"{folder}/ca.crt")
-        elif "csi" in volume:
-            self.issue_certificate(
-                folder,
-                {
-                    key.removeprefix("csi.cert-manager.io/"): text.replace("${POD_NAME}", self.name)
-                    for key, text in volume["csi"]["volumeAttributes"].items()
-                },
-            )
         return folder
 
-    def issue_certificate(self, folder, attributes):
-        """Stands in for cert-manager's csi-driver and a CA issuer."""
-        status, issuer = self.api.request(
-            "GET",
-            "/apis/cert-manager.io/v1/namespaces/"
-            f"{self.namespace}/issuers/{attributes['issuer-name']}",
-        )
-        if status != 200:
-            raise MissingObject(attributes["issuer-name"])
-        ca = self.read_data("secrets", issuer["spec"]["ca"]["secretName"])
-        certificate = self.api.run(
-            "openssl",
-            "req",
-            "-x509",
-            "-nodes",
-            "-subj",
-            f"/CN={attributes['common-name']}",
-            "-CA",
-            write(self.folder, "issuer.pem", ca["tls.crt"] + ca["tls.key"]),
-            "-keyout",
-            f"{folder}/tls.key",
-            "-addext",
-            "basicConstraints=CA:FALSE",
-            "-addext",
-            ",DNS:".join(
-                [
-                    f"subjectAltName=URI:{attributes['uri-sans']}",
-                    *attributes["dns-names"].split(","),
-                ]
-            ),
-        ).stdout
-        write(folder, "tls.crt", certificate + ca["tls.crt"])
-        write(folder, "ca.crt", ca["ca.crt"])
+    def request_token(self, audience):
+        """Returns a token that is bound to this pod. It outlasts a test, so it is not rotated."""
+        if audience not in self.tokens:
+            account = f"{self.namespace}/serviceaccounts/{self.spec['serviceAccountName']}"
+            owner = {"apiVersion": "v1", "kind": "Pod", "name": self.name}
+            body = {"spec": {"audiences": [audience], "boundObjectRef": owner}}
+            status, answer = self.api.request("POST", f"/api/v1/namespaces/{account}/token", body)
+            if status != 201:
+                raise MissingObject(account)
+            self.tokens[audience] = answer["status"]["token"]
+        return self.tokens[audience]
 
     def prepare(self):
         """Waits for the pod's Secrets, and returns its volumes' folders. Returns None if the pod

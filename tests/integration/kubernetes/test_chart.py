@@ -103,6 +103,11 @@ def test_chart_passes_lint_and_renders_deterministically(args):
         ("prometheus.servers.a.pkiSecret=x", "url"),
         ("controller.enabled=false", "agent.controllers"),
         ("controller.enabled=false,agent.controllers={a}", "agent.existingSecret"),
+        (
+            "controller.enabled=false,agent.controllers={a},agent.enabled=false,"
+            "nodeAgents.enabled=true",
+            "controller.enabled=true",
+        ),
         ("controller.remoteRegions={default}", "remoteRegions"),
     ],
 )
@@ -167,6 +172,17 @@ def test_agents_have_no_path_without_a_token():
         assert config.keys().isdisjoint(("socket", "sources", "grpc-address", "insecure"))
 
 
+def test_node_agents_need_one_value_and_mount_no_key():
+    text = template("--set", "nodeAgents.enabled=true")
+    assert "cert-manager" not in text
+    pod = str(specs(parse(text), "DaemonSet")["regent-node-agent"]["template"]["spec"]["volumes"])
+    secrets = set(re.findall(r"[nN]ame': '(regent-[\w-]+)", pod))
+    assert secrets == {"regent-ca-certificate", "regent-tokens-node-agent"}
+    assert "tokenreviews" in text and "tokenreviews" not in template()
+    closed = template("--set", "nodeAgents.enabled=true,nodeAgents.config.pod-http-address=")
+    assert "7422" in text and "7422" not in closed
+
+
 def test_default_image_is_the_dockerfiles():
     version = parse(read(f"{CHART}/Chart.yaml"))[0]["appVersion"]
     assert f"[{version}]" in read("configure.ac")
@@ -193,7 +209,7 @@ def test_cert_manager_issues_what_the_job_does():
             ]
         )
         for spec in specs(manifests, "Certificate").values()
-        if "isCA" not in spec
+        if "isCA" not in spec and "uris" in spec
     }
 
 
@@ -333,7 +349,6 @@ def create_restricted_namespace(plane, name):
 def create_foreign_crds(plane):
     """Creates schemaless CRDs for the operators that are not installed."""
     for group, kind in [
-        ("cert-manager.io", "Issuer"),
         ("monitoring.coreos.com", "ServiceMonitor"),
         ("monitoring.coreos.com", "PrometheusRule"),
     ]:
@@ -665,7 +680,7 @@ def test_applications_reach_only_their_namespace_through_a_node_agent(upgraded, 
             7420, path, context, "regent-node-agent.regent", {"Authorization": f"Bearer {token}"}
         )
 
-    context = ssl.create_default_context(cadata=upgraded.secret("regent-node-issuer", "ca.crt"))
+    context = ssl.create_default_context(cadata=upgraded.secret("regent-ca-certificate", "ca.crt"))
     account = plane.create(
         {
             "apiVersion": "v1",

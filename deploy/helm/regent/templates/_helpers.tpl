@@ -244,8 +244,3 @@ and stop each of them at its next restart.
 {{- end }}
 {{- end }}
 {{- end }}
-
-{{/* The port of the node agents' grpc-address, or nothing. */}}
-{{- define "regent.nodeGrpcPort" -}}
-{{ get .Values.nodeAgents.config "grpc-address" | splitList ":" | last }}
-{{- end }}

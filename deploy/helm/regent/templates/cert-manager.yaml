@@ -31,6 +31,17 @@ spec:
 {{- $nodeIssuer := print $name "-node-issuer" }}
 {{- if .Values.nodeAgents.enabled }}
 {{- $_ := set $certificates $nodeIssuer (list (print "agent/" .Values.region)) }}
+---
+# Node agents need only the ca.crt of this Secret. The certificate has no identity and no host
+# name, so its key is of no use to the nodes that can read it.
+apiVersion: cert-manager.io/v1
+kind: Certificate
+{{ include "regent.metadata" (list $ "pki" (print $name "-ca-certificate")) }}
+spec:
+  secretName: {{ $name }}-ca-certificate
+  commonName: No identity
+  privateKey: {algorithm: ECDSA, size: 256}
+  issuerRef: {{ toJson $issuer }}
 {{- end }}
 {{- range $secret, $names := $certificates }}
 ---

@@ -23,6 +23,9 @@ resource-agents:
 {{- range prepend .Values.controller.remoteRegions .Values.region }}
 - {{ . }}/kubernetes-1,{{ . }}/kubernetes-2
 {{- end }}
+{{- if .Values.nodeAgents.enabled }}
+node-agents: {{ .Values.region }}/{{ .Release.Namespace }}/{{ include "regent.name" . }}-node-agent
+{{- end }}
 {{- if .Values.keda.enabled }}
 grpc-address: "{{ .Values.listenAddress }}:7416"
 {{- end }}
@@ -60,10 +63,21 @@ secrets:
   {{- end }}
 spec:
   serviceAccountName: {{ $name }}-controller
-  automountServiceAccountToken: false
+  # Controllers call the API server only to review the tokens of node agents.
+  automountServiceAccountToken: {{ .Values.nodeAgents.enabled }}
   topologySpreadConstraints: {{- include "regent.spread" (list . "controller" .Values.controller) | nindent 2 }}
   volumes:
   {{- include "regent.pkiVolume" (list (print $name "-controller") .Values.controller.replicas) | nindent 2 }}
+      {{- if .Values.nodeAgents.enabled }}
+      # This further source of the volume gives each member the issuer for node agents.
+      - secret:
+          name: {{ $name }}-node-issuer
+          items:
+          {{- range seq (int .Values.controller.replicas) | splitList " " }}
+          - {key: tls.crt, path: {{ . }}/issuer.pem}
+          - {key: tls.key, path: {{ . }}/issuer-key.pem}
+          {{- end }}
+      {{- end }}
   - {name: run, emptyDir: {}}
   - {name: tmp, emptyDir: {}}
 container:

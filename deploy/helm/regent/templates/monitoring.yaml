@@ -6,7 +6,7 @@
     "agent" (dict "enabled" .Values.agent.enabled "port" "metrics" "tokens" "tokens-agent"
         "ca" (print (.Values.agent.existingSecret | default (print $name "-agent")) "-1") "host" "regent-agent")
     "node-agent" (dict "enabled" .Values.nodeAgents.enabled "port" "https" "tokens" "tokens-node-agent"
-        "ca" (print $name "-node-issuer") "host" "regent-agent") }}
+        "ca" (print $name "-ca-certificate") "host" (print $name "-node-agent." .Release.Namespace ".svc")) }}
 {{- range $component, $_ := $monitors }}
 {{- if .enabled }}
 ---

@@ -23,11 +23,21 @@ spec:
         matchLabels: {{- include "regent.selector" (list $ .) | nindent 10 }}
     {{- end }}
     {{- end }}
+  {{- if $.Values.nodeAgents.enabled }}
+  # Node agents enroll here, even if networkPolicy.clients does not list them.
+  - ports: [{port: 7413}]
+    from:
+    - podSelector:
+        matchLabels: {{- include "regent.selector" (list $ "node-agent") | nindent 10 }}
+  {{- end }}
   - ports: [{port: 7413}, {port: 7415}{{ if $.Values.keda.enabled }}, {port: 7416}{{ end }}]
   {{- else if eq $component "agent" }}
   - ports: [{port: 7420}]
   {{- else }}
-  - ports: [{port: 7420}{{ with include "regent.nodeGrpcPort" $ }}, {port: {{ . }}}{{ end }}]
+  - ports:
+    {{- range include "regent.nodeAgentPorts" $ | fromYaml }}
+    - {port: {{ . }}}
+    {{- end }}
   {{- end }}
     {{- with $.Values.networkPolicy.clients }}
     from: {{- toYaml . | nindent 4 }}

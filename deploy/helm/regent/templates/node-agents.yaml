@@ -1,11 +1,22 @@
 {{- define "regent.nodeAgentFile" -}}
-{{- $config := dict "pki-dir" "/secrets/pki" "http-tokens" "/secrets/tokens/tokens" "kubernetes-audience" "regent" -}}
+{{- $config := dict "http-tokens" "/secrets/tokens/tokens" "kubernetes-audience" "regent"
+    "pod-http-address" (print .Values.listenAddress ":7422")
+    "join-url" (printf "https://%s.%s.svc:7413 ca=/secrets/join/ca.crt token=/secrets/join/token" (include "regent.name" .) .Release.Namespace) -}}
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.nodeAgents.config | toYaml }}
+{{- end }}
+
+{{- /* The ports on which node agents listen, as {NAME: PORT}. */}}
+{{- define "regent.nodeAgentPorts" -}}
+{{- $config := include "regent.nodeAgentFile" . | fromYaml }}
+{{- range $name, $key := dict "https" "http-address" "http" "pod-http-address" "grpc" "grpc-address" }}
+{{- with get $config $key }}
+{{ $name }}: {{ splitList ":" . | last }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "regent.nodeAgentPod" -}}
 {{- $name := print (include "regent.name" .) "-node-agent" }}
-{{- $host := print $name "." .Release.Namespace }}
 files:
   regent-agent.yaml: {{ include "regent.nodeAgentFile" . | toJson }}
 secrets:
@@ -15,33 +26,23 @@ spec:
   volumes:
   - {name: state, emptyDir: {}}
   - {name: tmp, emptyDir: {}}
-  - name: pki
-    csi:
-      driver: csi.cert-manager.io
-      readOnly: true
-      volumeAttributes:
-        csi.cert-manager.io/issuer-name: {{ $name }}
-        csi.cert-manager.io/common-name: ${POD_NAME}
-        csi.cert-manager.io/uri-sans: spiffe://{{ .Values.clusterName }}/agent/{{ .Values.region }}/${POD_NAME}
-        csi.cert-manager.io/dns-names: regent-agent,{{ $host }},{{ $host }}.svc,{{ $host }}.svc.cluster.local
-        csi.cert-manager.io/key-usages: digital signature,server auth,client auth
-        {{- /* A quarter of the issuer's lifetime, because the issuer always has a third left. */}}
-        csi.cert-manager.io/duration: {{ mul .Values.certificates.validityDays 6 }}h
-        {{- with .Values.podSecurityContext.fsGroup }}
-        csi.cert-manager.io/fs-group: {{ int . | quote }}
-        {{- end }}
+  # A kubelet may read all of a Secret that one of its pods mounts. The CA's certificate
+  # therefore comes from a Secret that has no key of any value.
+  - name: join
+    projected:
+      defaultMode: 0440
+      sources:
+      - serviceAccountToken: {audience: regent-enrollment, expirationSeconds: 600, path: token}
+      - secret: {name: {{ include "regent.name" . }}-ca-certificate, items: [{key: ca.crt, path: ca.crt}]}
 container:
-  command: [regent-agent, --config, /etc/regent/regent-agent.yaml, --id, $(POD_NAME)]
-  env:
-  - name: POD_NAME
-    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  command: [regent-agent, --config, /etc/regent/regent-agent.yaml]
   ports:
   - {name: http, containerPort: 7420}
   {{- include "regent.probes" . | nindent 2 }}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regent-agent}
   - {name: tmp, mountPath: /tmp}
-  - {name: pki, mountPath: /secrets/pki, readOnly: true}
+  - {name: join, mountPath: /secrets/join, readOnly: true}
 {{- end }}
 
 {{- if .Values.nodeAgents.enabled }}
@@ -51,16 +52,11 @@ apiVersion: v1
 kind: ServiceAccount
 {{ $metadata }}
 {{- if .Values.rbac.create }}
-{{- include "regent.grant" (list $ "node-agent" "" "token-reviews"
+{{- range list "node-agent" "controller" }}
+{{- include "regent.grant" (list $ . "" (print . "-token-reviews")
     `[{apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}]`) }}
 {{- end }}
----
-# Regent trusts this intermediate CA only for the agents of one region.
-apiVersion: cert-manager.io/v1
-kind: Issuer
-{{ $metadata }}
-spec:
-  ca: {secretName: {{ $name }}-node-issuer}
+{{- end }}
 ---
 # Routes each client to the agent on its own node.
 apiVersion: v1
@@ -72,9 +68,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "regent.selector" (list $ "node-agent") | nindent 4 }}
   ports:
-  - {name: https, port: 7420}
-  {{- with include "regent.nodeGrpcPort" . }}
-  - {name: grpc, port: {{ . }}}
+  {{- range $portName, $port := include "regent.nodeAgentPorts" . | fromYaml }}
+  - {name: {{ $portName }}, port: {{ $port }}}
   {{- end }}
 ---
 apiVersion: apps/v1

@@ -10,6 +10,7 @@
 {{- end }}
 {{- if .Values.nodeAgents.enabled }}
 - --issuer={{ $name }}-node-issuer={{ .Values.region }}
+- --ca-certificate={{ $name }}-ca-certificate
 {{- end }}
 {{- end }}
 {{- end }}

@@ -20,8 +20,8 @@
   {{- if and $v.agent.enabled (not $v.agent.existingSecret) (not $v.certificates.issuerRef) -}}
     {{- fail "an agent-only installation needs a certificate from the controllers' CA: set agent.existingSecret or certificates.issuerRef" -}}
   {{- end -}}
-  {{- if and $v.nodeAgents.enabled (not $v.certificates.issuerRef) -}}
-    {{- fail "nodeAgents in an agent-only installation need certificates.issuerRef" -}}
+  {{- if $v.nodeAgents.enabled -}}
+    {{- fail "nodeAgents enroll with controllers in their own Kubernetes cluster: for circuits here, install this release with controller.enabled=true and without agent.controllers" -}}
   {{- end -}}
   {{- if or $v.externalMetrics.enabled $v.keda.enabled $v.prometheus.url $v.prometheus.servers -}}
     {{- fail "externalMetrics, keda and prometheus configure the controllers: set them where controller.enabled is true" -}}
