@@ -22,8 +22,13 @@
 #include "net/io/fd_budget.h"
 
 enum {
-	STOP_TIMEOUT_MS = 2000, /* Longest wait for the controllers at shutdown. */
-	LINGER_MS = 100, /* Time for the last report to leave the socket. */
+	/* How long after a stop signal the agent waits for scale runs, for the delivery of its last
+	 * reports, and for the release of its leases. The release follows the runs, and may have to
+	 * outlast a change of the leader. A daemon is forced to exit after 4 s. */
+	STOP_RUNS_MS = 1000,
+	STOP_REPORTS_MS = 2000,
+	STOP_RELEASE_MS = 3000,
+	STOP_POLL_MS = 100, /* Also the time for the last report to leave the socket. */
 	CLOSE_ITERATIONS = 4, /* Loop iterations that free closed handles. */
 	REFRESH_PAUSE_FACTOR = 10, /* Multiple of the CPU time of the last refresh. */
 	REFRESH_PAUSE_MAX_MS = 200,
@@ -52,7 +57,7 @@ struct agent {
 	struct otlp_exporter *otlp_exporter; /* NULL if no collector is configured. */
 	struct net_timer *poll_timer, *stop_timer, *refresh_timer;
 	int64_t next_refresh_ns; /* Monotonic. */
-	int64_t stop_deadline_ns; /* Until then, the last reports may be delivered. */
+	int64_t stopping_ns; /* When the shutdown began (monotonic). */
 	agent_progress_fn *on_progress;
 	void *progress_arg;
 };
@@ -291,23 +296,37 @@ agent_close(struct agent *agent)
 	agent_runtime_close(agent->runtime);
 }
 
+/* Returns true once the leases are released, or the time for that has passed. */
+static bool
+release_leases(struct agent *agent, int64_t elapsed_ms)
+{
+	if (actuator_is_writing(agent->actuator) && elapsed_ms < STOP_RUNS_MS)
+		return false;
+	if (agent_sync_release(agent->sync))
+		return true;
+	if (elapsed_ms < STOP_RELEASE_MS)
+		return false;
+	log_warn("no leader has accepted the release of the leases, so they must expire");
+	return true;
+}
+
+static bool
+is_delivering(const struct agent *agent)
+{
+	return agent_sync_is_reporting(agent->sync) ||
+	    (agent_sync_goodbye_is_pending(agent->sync) &&
+		connectivity_has_leader(agent_state_connectivity(agent->state)));
+}
+
 static void
 on_stop_timer(void *data)
 {
 	struct agent *agent = data;
+	int64_t elapsed_ms = (clock_mono_ns() - agent->stopping_ns) / NS_PER_MS;
 
-	if (agent_sync_is_reporting(agent->sync) && clock_mono_ns() < agent->stop_deadline_ns)
-		net_timer_start(agent->stop_timer, LINGER_MS, 0);
-	else
+	if (release_leases(agent, elapsed_ms) &&
+	    (!is_delivering(agent) || elapsed_ms >= STOP_REPORTS_MS))
 		uv_stop(&agent->loop);
-}
-
-static void
-on_goodbye_acknowledged(void *data)
-{
-	struct agent *agent = data;
-
-	net_timer_start(agent->stop_timer, LINGER_MS, 0);
 }
 
 /* Stops accepting requests, sends the last report and saves the state. The goodbye
@@ -316,23 +335,25 @@ static void
 on_stop_signal(void *data)
 {
 	struct agent *agent = data;
-	bool connected = connectivity_has_leader(agent_state_connectivity(agent->state));
 
+	agent->stopping_ns = clock_mono_ns();
 	daemon_set_shutdown_step("stop serving requests");
 	config_reloader_stop(agent->reloader);
 	net_timer_stop(agent->poll_timer);
 	agent_listeners_close(agent->listeners);
 	agent->listeners = NULL;
+	actuator_stop(agent->actuator);
+	operator_free(agent->operator); /* It must not write beside its successor. */
+	agent->operator= NULL;
 	envoy_stop(agent->envoy);
 	agent_ingest_stop(agent->ingest);
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, true);
 	agent_state_save(agent->state);
 	daemon_set_shutdown_step("deliver the last reports");
-	agent->stop_deadline_ns = clock_mono_ns() + STOP_TIMEOUT_MS * NS_PER_MS;
+	agent_sync_goodbye(agent->sync);
 	agent->stop_timer = net_timer_new(&agent->loop, on_stop_timer, agent);
-	net_timer_start(agent->stop_timer, connected ? STOP_TIMEOUT_MS : LINGER_MS, 0);
-	agent_sync_goodbye(agent->sync, on_goodbye_acknowledged, agent);
+	net_timer_start(agent->stop_timer, STOP_POLL_MS, STOP_POLL_MS);
 }
 
 enum err

@@ -352,8 +352,7 @@ start_agent_services(struct controller *c, struct diag *diag)
 	c->leases = lease_service_start(rt, c->replica, c->rpc, c->registry);
 	c->enrollment = enrollment_new(rt, c->rpc, nodes);
 	agent_gc_start(rt, c->replica, c->registry);
-	return agent_server_open(rt, c->replica, c->rpc, c->windows, c->registry, c->leases,
-	    &c->agents, diag);
+	return agent_server_open(rt, c->replica, c->rpc, c->windows, c->registry, &c->agents, diag);
 }
 
 /* Starts the components that admit and evaluate policies. */

@@ -15,7 +15,7 @@ from harness.fleet import FAST_ELECTION, OK, assert_always, skewed_clock, wait_u
 # The hook timeout is short, so that a successor does not wait long for a hung hook, but
 # long enough that a busy machine does not kill and restart a hook.
 FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
-HOOK = ("--hook-timeout", "3s")
+HOOK_TIMEOUT = "3s"
 KEY = "{}/shop/deployment/web"
 
 
@@ -25,14 +25,15 @@ def fleet():
         yield instance
 
 
-def scaler(fleet, region, agent_id, log, duration_s=0.1, **kwargs):
+def scaler(fleet, region, agent_id, log, duration_s=0.1, timeout=HOOK_TIMEOUT, **kwargs):
     script = 'read line; echo "begin $0 $line" >>"$1"; sleep "$2"; ' 'echo "end $0 $line" >>"$1"'
     return fleet.agent(
         agent_id,
         region,
         "--labels",
         "role=scaler",
-        *HOOK,
+        "--hook-timeout",
+        timeout,
         hook=("/bin/sh", "-c", script, agent_id, log, str(duration_s)),
         **kwargs,
     )
@@ -45,9 +46,9 @@ def pool(fleet, region, count, duration_s=0.1):
     return agents, log
 
 
-def put(fleet, region, size):
+def put(fleet, region, size, **fields):
     spec = {"min": 0, "max": 10000, "replicas": size, "actuator": {"labels": {"role": "scaler"}}}
-    fleet.regent_json("target", "put", KEY.format(region), "-", stdin=json.dumps(spec))
+    fleet.regent_json("target", "put", KEY.format(region), "-", stdin=json.dumps(spec | fields))
 
 
 def resize(fleet, region, size):
@@ -156,6 +157,49 @@ def test_lease_fails_over_when_holder_is_killed(fleet):
     wait_until(lambda: is_actuated(fleet, "l2", 32), 40, "the holder actuates")
     assert len([a for a, _, _ in hook_runs(log, "begin") if a == victim.id]) == runs_before
     assert_once_and_in_order(log)
+
+
+@pytest.mark.parametrize("with_controller", ["none", "leader", "followed"])
+def test_stopping_holder_releases_its_lease(fleet, with_controller):
+    """A drain may stop a controller too. The lease would expire only after ten minutes."""
+    log = os.path.join(fleet.home, "runs")
+    agents = [scaler(fleet, "eu", name, log, 0.4, timeout="10m") for name in ("a", "b")]
+    put(fleet, "eu", 1, hook_timeout="10m")
+    wait_until(lambda: is_actuated(fleet, "eu", 1), 40, "the size is actuated")
+    old, new = agents if holder(fleet, "eu") == "a" else reversed(agents)
+    if with_controller == "none":
+        resize(fleet, "eu", 2)
+        wait_until(lambda: hook_runs(log, "begin")[-1][2] == 2, 40, "the hook starts")
+        old.stop()
+    else:
+        by_address = {c.agent_address: c for c in fleet.controllers.values()}
+        followed = by_address[old.feed()["controller"]]
+        controller = fleet.leader() if with_controller == "leader" else followed
+        controller.send(signal.SIGTERM)
+        old.stop()
+        assert controller.process.wait(30) == 0
+        controller.start()
+    resize_each(fleet, "eu", [3])
+    wait_until(lambda: is_actuated(fleet, "eu", 3), 40, "the other agent actuates")
+    assert hook_runs(log, "end")[-1][0] == new.id
+    sizes = [size for _, _, size in hook_runs(log, "begin")]
+    assert sizes == sorted(set(sizes))
+
+
+def test_stopping_holder_keeps_the_lease_of_a_running_hook(make_fleet):
+    fleet = make_fleet(1, *FAST_OPTIONS)
+    (old,), log = pool(fleet, "eu", 1, duration_s=2.8)
+    put(fleet, "eu", 1)
+    wait_until(lambda: is_actuated(fleet, "eu", 1), 40, "the size is actuated")
+    new = scaler(fleet, "eu", "new", log)
+    resize(fleet, "eu", 2)
+    wait_until(lambda: hook_runs(log, "begin")[-1][2] == 2, 40, "the hook starts")
+    resize(fleet, "eu", 3)
+    old.stop()
+    wait_until(lambda: is_actuated(fleet, "eu", 3), 60, "the other agent actuates")
+    with open(log, encoding="utf-8") as file:
+        assert [line.split()[0] for line in file] == ["begin", "end"] * 3
+    assert hook_runs(log, "end")[-1][0] == new.id
 
 
 def test_quickly_restarted_holder_keeps_lease(fleet):
@@ -275,7 +319,8 @@ def shared_pool_scaler(fleet, region, agent_id, log, size):
         region,
         "--labels",
         "role=scaler",
-        *HOOK,
+        "--hook-timeout",
+        HOOK_TIMEOUT,
         hook=("/bin/sh", "-c", script, agent_id, log, size),
     )
 

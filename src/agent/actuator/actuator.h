@@ -126,6 +126,13 @@ struct value actuator_collect_results(struct actuator *actuator, struct arena *a
  * `arena` and `actuator`. */
 struct value actuator_lease_claims(struct actuator *actuator, bool only_new, struct arena *arena);
 
+/* Gives up all leases for good, so that no further run or observation starts. From now on,
+ * actuator_lease_claims() returns only the leases under which no write can still happen. */
+void actuator_stop(struct actuator *actuator);
+
+/* Returns true while a command or a request that can change a size is in progress. */
+bool actuator_is_writing(const struct actuator *actuator);
+
 /* Returns true if a lease has not been claimed yet. */
 bool actuator_has_new_claims(const struct actuator *actuator);
 

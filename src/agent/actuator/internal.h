@@ -184,6 +184,7 @@ struct actuator {
 	size_t results_cursor; /* Where in `targets` the next run results begin. */
 	size_t claims_cursor; /* Where in `targets` the next renewals begin. */
 	bool has_new_claims;
+	bool stopping; /* actuator_stop() was called. */
 	uint64_t revision; /* Of the state cache at the last refresh. */
 };
 

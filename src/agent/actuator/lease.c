@@ -1,6 +1,6 @@
 /* The holder's side of the leases that entitle this agent to scale its targets. It claims
  * them from the leader, which confirms each for a few seconds (controller/agents/lessor.h). */
-#include "agent/actuator/internal.h"
+#include "agent/actuator/backend.h"
 
 void
 lease_refresh(struct managed_target *target, const struct row_target *row)
@@ -42,6 +42,43 @@ claim_value(const struct managed_target *target, struct arena *arena)
 		    VALUE_UNDEF));
 }
 
+/* The observation of a pool can also scale it (invariant 10). */
+static bool
+is_writing(const struct managed_target *target)
+{
+	return target_is_scaling(target) ||
+	    (target->backend == &pool_backend && target->observer != NULL);
+}
+
+/* A failed run may have been a request that timed out, and that the platform still carries out. */
+static bool
+may_release(const struct managed_target *target)
+{
+	return !is_writing(target) && target->failures == 0;
+}
+
+bool
+actuator_is_writing(const struct actuator *actuator)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&actuator->targets, &i)) != NULL;)
+		if (is_writing(e->data))
+			return true;
+	return false;
+}
+
+void
+actuator_stop(struct actuator *actuator)
+{
+	struct map_entry *e;
+
+	actuator->stopping = true;
+	actuator->claims_cursor = 0;
+	for (size_t i = 0; (e = map_next(&actuator->targets, &i)) != NULL;)
+		((struct managed_target *)e->data)->lease_until_ns = 0;
+}
+
 struct value
 actuator_lease_claims(struct actuator *actuator, bool only_new, struct arena *arena)
 {
@@ -53,7 +90,8 @@ actuator_lease_claims(struct actuator *actuator, bool only_new, struct arena *ar
 	for (size_t i = first; (e = map_next(targets, &i)) != NULL; next = i) {
 		struct managed_target *target = e->data;
 
-		if (!target->assigned || (only_new && target->claimed))
+		if (!target->assigned || (only_new && target->claimed) ||
+		    (actuator->stopping && !may_release(target)))
 			continue;
 		bytes += e->key.len;
 		if (n == WIRE_LEASES_MAX || bytes > WIRE_LEASE_KEY_BYTES_MAX)
@@ -127,7 +165,7 @@ actuator_confirm_leases(struct actuator *actuator, struct value leases, int64_t 
 {
 	int64_t until_ns = requested_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 
-	if (leases.tag != VALUE_ARRAY || clock_boot_ns() >= until_ns)
+	if (actuator->stopping || leases.tag != VALUE_ARRAY || clock_boot_ns() >= until_ns)
 		return;
 	for (uint32_t i = 0; i < leases.len; i++) {
 		struct wire_granted_lease granted;

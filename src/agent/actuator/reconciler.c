@@ -455,6 +455,6 @@ reconciler_observe(struct managed_target *target)
 {
 	if (!target_has_observer(target))
 		observer_clear_error(target); /* A reload may have removed the failing command. */
-	else if (target->assigned && !target->awaits_backend)
+	else if (target->assigned && !target->awaits_backend && !target->actuator->stopping)
 		target->backend->observe(target);
 }

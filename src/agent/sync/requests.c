@@ -160,8 +160,8 @@ on_acked(struct subscription *sub, struct str bytes)
 static void
 on_goodbye_response(struct subscription *sub, struct str bytes)
 {
+	UNUSED(sub);
 	UNUSED(bytes);
-	sub->on_goodbye(sub->goodbye_arg);
 }
 
 static void
@@ -186,17 +186,23 @@ send_ack(struct subscription *sub)
 }
 
 void
-agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg)
+agent_sync_goodbye(struct agent_sync *sync)
 {
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(bye,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .epoch = wire_u64(arena, sync->runtime->epoch));
 
-	sync->subscription->on_goodbye = on_ack;
-	sync->subscription->goodbye_arg = arg;
+	sync->subscription->stopping = true;
+	sync->subscription->must_release = connectivity_owns_id(sync->connectivity);
 	requests_send(sync->subscription, REQUEST_GOODBYE, WIRE_BYE, fields, on_goodbye_response);
 	arena_free(arena);
+}
+
+bool
+agent_sync_goodbye_is_pending(const struct agent_sync *sync)
+{
+	return sync->subscription->requests[REQUEST_GOODBYE].pending;
 }
 
 /* -- Leases ----------------------------------------------------------------- */
@@ -266,6 +272,28 @@ settle_confirmation(struct subscription *sub)
 	return true;
 }
 
+static void
+send_lease_request(struct subscription *sub, bool only_new,
+    void (*on_response)(struct subscription *sub, struct str bytes))
+{
+	struct agent_sync *sync = sub->sync;
+	struct arena *arena = arena_new();
+
+	requests_send(sub, REQUEST_LEASE, WIRE_LEASE,
+	    WIRE_FIELDS(lease, .agent = value_string_c(sync->runtime->config->id),
+		.timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
+		.hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
+		.leases = actuator_lease_claims(sync->actuator, only_new, arena),
+		.settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
+		.epoch = wire_u64(arena, sync->runtime->epoch),
+		.active = connectivity_is_active(sync->connectivity) ? value_bool(true) :
+								       VALUE_UNDEF,
+		.exclusive = value_bool(connectivity_owns_id(sync->connectivity)),
+		.stopping = sub->stopping ? value_bool(true) : VALUE_UNDEF),
+	    on_response);
+	arena_free(arena);
+}
+
 /* Also renews the leases on the agent ID and on targets, if that is due. An agent that can
  * scale does so every second, which makes it a candidate for unassigned targets too. With a
  * stale state it claims nothing, because it may have missed a decision or an emergency stop. */
@@ -273,27 +301,42 @@ void
 agent_sync_claim_leases(struct agent_sync *sync)
 {
 	struct subscription *sub = sync->subscription;
-	struct arena *arena;
 
-	if (!settle_confirmation(sub) || !sub->registered || sub->requests[REQUEST_LEASE].pending ||
-	    !actuator_can_scale(sync->actuator) || subscription_is_stale(sync) ||
+	if (sub->stopping || !settle_confirmation(sub) || !sub->registered ||
+	    sub->requests[REQUEST_LEASE].pending || !actuator_can_scale(sync->actuator) ||
+	    subscription_is_stale(sync) ||
 	    (!sub->renewal_is_due && !actuator_has_new_claims(sync->actuator)))
 		return;
-	arena = arena_new();
 	sub->lease_requested_ns = clock_boot_ns();
-	requests_send(sub, REQUEST_LEASE, WIRE_LEASE,
-	    WIRE_FIELDS(lease, .agent = value_string_c(sync->runtime->config->id),
-		.timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
-		.hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
-		.leases = actuator_lease_claims(sync->actuator, !sub->renewal_is_due, arena),
-		.settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
-		.epoch = wire_u64(arena, sync->runtime->epoch),
-		.active = connectivity_is_active(sync->connectivity) ? value_bool(true) :
-								       VALUE_UNDEF,
-		.exclusive = value_bool(connectivity_owns_id(sync->connectivity))),
-	    on_leased);
+	send_lease_request(sub, !sub->renewal_is_due, on_leased);
 	sub->renewal_is_due = false;
+}
+
+static void
+on_released(struct subscription *sub, struct str bytes)
+{
+	struct arena *arena = arena_new();
+	struct wire_message message;
+	struct wire_leased decoded;
+
+	if (requests_decode(sub, arena, bytes, WIRE_LEASED, &message)) {
+		wire_leased_read(message.fields, &decoded);
+		sub->must_release = !str_eq_c(decoded.code, "OK");
+	}
 	arena_free(arena);
+}
+
+bool
+agent_sync_release(struct agent_sync *sync)
+{
+	struct subscription *sub = sync->subscription;
+
+	if (!sub->must_release)
+		return true;
+	subscription_leave_closed_controller(sub);
+	if (!sub->requests[REQUEST_LEASE].pending)
+		send_lease_request(sub, false, on_released);
+	return false;
 }
 
 /* -- Certificate renewal ---------------------------------------------------- */

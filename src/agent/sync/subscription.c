@@ -601,6 +601,19 @@ fail_over(struct subscription *sub, size_t controller)
 	dial_controller(sub);
 }
 
+void
+subscription_leave_closed_controller(struct subscription *sub)
+{
+	if (reporter_status(sub->sync, sub->controller)->connected)
+		return;
+	for (size_t i = 0; i < sub->sync->runtime->n_controllers; i++) {
+		if (reporter_status(sub->sync, i)->connected) {
+			fail_over(sub, i);
+			return;
+		}
+	}
+}
+
 /* Returns true if the heartbeat of a controller that had a leader is overdue. */
 static bool
 has_fallen_silent(const struct subscription *sub)

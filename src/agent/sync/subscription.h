@@ -51,8 +51,8 @@ struct subscription {
 	bool duplicate_id; /* A controller sees two agents with this ID. */
 	bool awaits_old_lease; /* The previous process's lease on the ID has not expired yet. */
 	int64_t duplicate_logged_ns; /* Monotonic; 0 if never logged. */
-	agent_sync_fn *on_goodbye;
-	void *goodbye_arg;
+	bool stopping; /* The goodbye was sent, so no lease is renewed. */
+	bool must_release; /* The leader has yet to accept the release of the leases. */
 	int64_t acked_ns;
 	uint64_t acked; /* The last acknowledged revision. */
 	/* The pages of a catch-up response, collected until the last one arrives. */
@@ -80,6 +80,10 @@ reason_or_default(struct str text)
 
 /* Records that the leader has this revision of the region, so the feed should deliver it soon. */
 void subscription_expect(struct subscription *sub, uint64_t revision);
+
+/* Fails over at once if the followed controller has closed its connection, and another one is
+ * connected. A stopping agent cannot wait for the usual timeout. */
+void subscription_leave_closed_controller(struct subscription *sub);
 
 /* Sends a request, unless one of its kind is pending. */
 void requests_send(struct subscription *sub, enum request_kind kind, enum wire_type type,

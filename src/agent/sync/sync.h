@@ -46,8 +46,15 @@ void agent_sync_report_samples(struct agent_sync *sync, struct value samples);
 /* Returns true while a connected controller has yet to acknowledge a report. */
 bool agent_sync_is_reporting(const struct agent_sync *sync);
 
-/* Announces the shutdown to the controller. `on_ack` runs if it responds. */
-void agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg);
+/* Announces the shutdown to the controller, and stops renewing the leases. */
+void agent_sync_goodbye(struct agent_sync *sync);
+
+/* Returns true until the controller has responded to the goodbye. */
+bool agent_sync_goodbye_is_pending(const struct agent_sync *sync);
+
+/* Releases the agent's ID, its role in a failover group and its leases. Call it repeatedly after
+ * actuator_stop() and agent_sync_goodbye(). Returns true once nothing remains to be released. */
+bool agent_sync_release(struct agent_sync *sync);
 
 /* Returns true if the state cache has caught up with the current controller. */
 bool agent_sync_is_current(const struct agent_sync *sync);

@@ -5,7 +5,8 @@
  * second, and may start an actuation only shortly after a confirmation; wire.h
  * has the timing and the clock assumptions. The leader can therefore replace an
  * unreachable holder: it stops confirming, waits until the holder must have
- * stopped, and grants the lease to another agent.
+ * stopped, and grants the lease to another agent. A holder that stops cleanly
+ * releases its leases, which saves that wait.
  *
  * lessor.h has the rules and invariants. This file connects them to the clocks,
  * the state and the Raft log. */
@@ -168,12 +169,6 @@ load_lessee(struct lease_service *leases, struct str region, struct str id, stru
 	return lessee;
 }
 
-void
-lease_service_release_id(struct lease_service *leases, struct str agent, uint64_t epoch)
-{
-	lessor_release_id(&leases->lessor, agent, epoch);
-}
-
 static void
 respond_id_in_use(struct request *request, bool waits)
 {
@@ -263,6 +258,42 @@ respond_with_leases(struct request *request, const struct lessee *lessee, struct
 	    0);
 }
 
+static void grant_leases(struct lease_service *leases);
+
+/* Passes on the leases of a stopping agent. A release is soft state, and a drain may stop the
+ * leader too. The request therefore succeeds only once the new grants are committed, and the
+ * agent repeats it until then. */
+static void
+release_all(struct request *request, struct lessee *lessee, struct value list)
+{
+	struct lease_service *leases = request->service;
+	VEC(struct lease_target *) released = { 0 };
+	size_t n_records = 0;
+
+	lessor_release_id(&leases->lessor, lessee, clock_mono_ns());
+	for (uint32_t i = 0; i < list.len; i++) {
+		struct wire_lease_renewal claim;
+		struct lease_target *leased;
+
+		wire_lease_renewal_read(list.items[i], &claim);
+		leased = lessor_release(&leases->lessor, lessee, &claim);
+		if (leased == NULL || !leased->elected)
+			continue;
+		if (n_records < RECORDS_MAX)
+			n_records += record_actuation(leases, leased, &claim);
+		avec_push(request->arena, &released, leased);
+	}
+	if (released.n != 0)
+		grant_leases(leases);
+	for (size_t i = 0; i < released.n; i++) {
+		if (released.items[i]->busy) {
+			request_fail(request, ERR_BUSY, "the leases are moving to another agent");
+			return;
+		}
+	}
+	request_done(request, value_object_from(NULL, 0), 0);
+}
+
 static void
 on_leadership_checked(enum err e, void *data)
 {
@@ -312,7 +343,12 @@ on_leadership_checked(enum err e, void *data)
 	/* Any agent can give itself the label, and would then displace the real ones. */
 	if (controller_config_has_resource_agent(leases->rt->config, str_from_c(lessee->key)))
 		lessor_claim_group(&leases->lessor, lessee, msg.active, clock_mono_ns());
-	respond_with_leases(request, lessee, current ? msg.leases : value_array(NULL, 0));
+	if (!current)
+		msg.leases = value_array(NULL, 0);
+	if (msg.stopping)
+		release_all(request, lessee, msg.leases);
+	else
+		respond_with_leases(request, lessee, msg.leases);
 }
 
 /* A confirmation is a linearizable read: its revision must include every emergency stop that

@@ -17,10 +17,6 @@ struct lease_service *lease_service_start(const struct runtime *rt, struct repli
 /* Stops polling. */
 void lease_service_stop(struct lease_service *leases);
 
-/* Releases the agent's ID after process `epoch` has shut down cleanly, so that
- * its successor need not wait. */
-void lease_service_release_id(struct lease_service *leases, struct str agent, uint64_t epoch);
-
 /* Returns the number of leases that the agent held at the last scan of the
  * state. */
 uint64_t lease_service_count(const struct lease_service *leases, struct str agent);

@@ -211,9 +211,9 @@ enum lessor_id
 lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch, bool sole,
     int64_t now_ns)
 {
-	bool is_free = now_ns -
-		(lessee->epoch == 0 ? lessor->leader_since_ns : lessee->last_seen_ns) >
-	    LESSOR_ID_MS * NS_PER_MS;
+	bool is_free = lessee->stopped ||
+	    now_ns - (lessee->epoch == 0 ? lessor->leader_since_ns : lessee->last_seen_ns) >
+		LESSOR_ID_MS * NS_PER_MS;
 
 	if (epoch != 0 && epoch != lessee->epoch && !is_free) {
 		if (lessee->epoch != 0)
@@ -223,7 +223,7 @@ lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch, bo
 	}
 	if (epoch != lessee->epoch) {
 		lessee->next = 0;
-		lessee->active = false;
+		lessee->in_group = lessee->active = lessee->stopped = false;
 	}
 	lessee->epoch = epoch;
 	lessee->last_seen_ns = now_ns;
@@ -236,35 +236,53 @@ failover_group(const struct lessee *lessee)
 	return wire_str_or(lessee->row.labels, ROW_LABEL_FAILOVER, STR(""));
 }
 
+static bool
+is_same_group(const struct lessee *a, const struct lessee *b)
+{
+	return str_eq(a->row.region, b->row.region) && str_eq(failover_group(a), failover_group(b));
+}
+
+static bool
+is_live(const struct lessee *lessee, int64_t now_ns)
+{
+	return !lessee->stopped && now_ns - lessee->last_seen_ns < LESSOR_LIVE_MS * NS_PER_MS;
+}
+
 void
 lessor_claim_group(struct lessor *lessor, struct lessee *lessee, bool was_active, int64_t now_ns)
 {
-	struct str group = failover_group(lessee);
+	/* A new leader may not have heard from the active agent yet. */
+	bool is_free = was_active || now_ns - lessor->leader_since_ns > LESSOR_ID_MS * NS_PER_MS;
 	struct map_entry *e;
 
-	if (lessee->active || !row_agent_fits_group(str_from_c(lessee->agent), group) ||
-	    (!was_active && now_ns - lessor->leader_since_ns <= LESSOR_ID_MS * NS_PER_MS))
+	lessee->in_group = row_agent_fits_group(str_from_c(lessee->agent), failover_group(lessee));
+	if (lessee->active || lessee->stopped || !lessee->in_group)
 		return;
 	for (size_t i = 0; (e = map_next(&lessor->lessees, &i)) != NULL;) {
 		struct lessee *other = e->data;
 
-		if (!other->active || !str_eq(other->row.region, lessee->row.region) ||
-		    !str_eq(failover_group(other), group))
+		if (!other->active || !is_same_group(other, lessee))
 			continue;
-		if (now_ns - other->last_seen_ns <= LESSOR_ID_MS * NS_PER_MS)
+		if (!other->stopped && now_ns - other->last_seen_ns <= LESSOR_ID_MS * NS_PER_MS)
 			return;
 		other->active = false;
+		is_free = true;
 	}
-	lessee->active = true;
+	lessee->active = is_free;
 }
 
 void
-lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch)
+lessor_release_id(struct lessor *lessor, struct lessee *lessee, int64_t now_ns)
 {
-	struct lessee *lessee = map_get(&lessor->lessees, agent);
+	struct map_entry *e;
 
-	if (lessee != NULL && epoch != 0 && lessee->epoch == epoch)
-		lessee->last_seen_ns = 0;
+	lessee->stopped = true;
+	for (size_t i = 0; lessee->active && (e = map_next(&lessor->lessees, &i)) != NULL;) {
+		struct lessee *other = e->data;
+
+		if (other->in_group && is_same_group(other, lessee) && is_live(other, now_ns))
+			lessor_claim_group(lessor, other, false, now_ns);
+	}
 }
 
 bool
@@ -277,11 +295,25 @@ lessor_knows(const struct lessor *lessor, const struct lessee *lessee,
 	    strcmp(target->agent, lessee->agent) == 0 && target->token == claim->token;
 }
 
+struct lease_target *
+lessor_release(struct lessor *lessor, const struct lessee *lessee,
+    const struct wire_lease_renewal *claim)
+{
+	struct lease_target *target = map_get(&lessor->targets, claim->key);
+
+	if (!lessor_knows(lessor, lessee, claim))
+		return NULL;
+	target->expires_ns = INT64_MIN;
+	return target;
+}
+
 static bool
 is_eligible(const struct lessee *lessee, const struct lease_target *target)
 {
 	struct str key = str_from_c(target->key);
 
+	if (lessee->stopped) /* A delayed renewal must not undo the release. */
+		return false;
 	if (!target->elected)
 		return lessee->row.known && str_is_below(key, lessee->row.region);
 	return (lessee->active || failover_group(lessee).len == 0) &&
@@ -391,8 +423,7 @@ best_lessee(const struct lessor *lessor, struct lease_target *target, int64_t no
 	for (size_t i = 0; (e = map_next(&lessor->lessees, &i)) != NULL;) {
 		struct lessee *lessee = e->data;
 
-		if (now_ns - lessee->last_seen_ns >= LESSOR_LIVE_MS * NS_PER_MS ||
-		    !is_eligible(lessee, target))
+		if (!is_live(lessee, now_ns) || !is_eligible(lessee, target))
 			continue;
 		has_candidate = true;
 		if (has_room(lessee, target) &&

@@ -29,7 +29,9 @@
  *    tokens, so a token is also at least any that was claimed.
  * 8. Of the agents in a failover group (ROW_LABEL_FAILOVER), only the active one wins
  *    or renews elected leases. It stays active until it has been silent for
- *    LESSOR_ID_MS. Its leases then expire like any others. */
+ *    LESSOR_ID_MS. Its leases then expire like any others.
+ * 9. A lease ends early only on the word of the process that owns the holder's ID, and only
+ *    if that process names its token. */
 #pragma once
 
 #include "api/row/row.h"
@@ -53,7 +55,9 @@ struct lessee { /* an agent that can hold leases */
 	uint64_t epoch; /* the process that owns the ID, or 0 */
 	uint64_t next; /* the process that waits for the ID, or 0 */
 	int64_t next_ns; /* time of that process's first request */
+	bool in_group; /* it may be the active agent of its failover group */
 	bool active; /* in its failover group */
+	bool stopped; /* process `epoch` has released the ID */
 	bool is_late; /* its previous confirmation expired before it could ask again */
 	uint64_t hook_ms; /* the agent's actuation timeout */
 	uint64_t timeline; /* of its claims */
@@ -147,8 +151,13 @@ enum lessor_id lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uin
  * agent without a group. */
 void lessor_claim_group(struct lessor *lessor, struct lessee *lessee, bool was_active,
     int64_t now_ns);
-/* Frees the ID at once, after process `epoch` has shut down cleanly. */
-void lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch);
+/* Frees the ID of a stopping process that owns it. If that was the active agent of a failover
+ * group, a live standby becomes active, or else the next one that asks. */
+void lessor_release_id(struct lessor *lessor, struct lessee *lessee, int64_t now_ns);
+/* Ends a lease under which a stopping agent no longer acts. Returns the target, or NULL if the
+ * agent does not hold that lease. */
+struct lease_target *lessor_release(struct lessor *lessor, const struct lessee *lessee,
+    const struct wire_lease_renewal *claim);
 
 /* Renews the lease and returns the target, with the fencing token to use, if the
  * agent holds it and no former holder can still act. Returns NULL otherwise. */

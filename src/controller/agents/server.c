@@ -549,7 +549,6 @@ handle_goodbye(struct agent_request *call)
 		windows_unlock(call->server->windows);
 	}
 	liveness_touch(call->server->registry, call->agent, clock_mono_ns())->left = true;
-	lease_service_release_id(call->server->leases, call->agent, msg.epoch);
 	respond_ack(call, OK, false);
 }
 
@@ -672,19 +671,16 @@ on_rejected(void *owner, unsigned count, const char *host, const char *error)
 
 enum err
 agent_server_open(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
-    struct windows *windows, struct agent_registry *registry, struct lease_service *leases,
-    struct agent_server **ret, struct diag *diag)
+    struct windows *windows, struct agent_registry *registry, struct agent_server **ret,
+    struct diag *diag)
 {
 	struct agent_server *server = mem_zalloc(sizeof(*server));
 	struct diag cause = { 0 };
 	enum err e;
 
-	*server = (struct agent_server){ .rt = rt,
-		.replica = replica,
-		.rpc = rpc,
-		.windows = windows,
-		.registry = registry,
-		.leases = leases };
+	*server = (struct agent_server){
+		.rt = rt, .replica = replica, .rpc = rpc, .windows = windows, .registry = registry
+	};
 	server->rejected_warning.log = daemon_log_warning;
 	server->dropped_warning.log = daemon_log_warning;
 	e = sp_server_open(rt->loop,

@@ -7,7 +7,6 @@
  * certificate. Call all functions on the event loop thread. */
 #pragma once
 
-#include "controller/agents/lease_service.h"
 #include "controller/agents/registry.h"
 #include "controller/rpc/rpc.h"
 #include "controller/windows/windows.h"
@@ -18,7 +17,7 @@ struct agent_server;
  * server lives until the process exits. */
 MUST_CHECK enum err agent_server_open(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct windows *windows, struct agent_registry *registry,
-    struct lease_service *leases, struct agent_server **ret, struct diag *diag);
+    struct agent_server **ret, struct diag *diag);
 
 /* Closes the sockets, and drops queued reports and publications. */
 void agent_server_close(struct agent_server *server);

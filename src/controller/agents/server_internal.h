@@ -25,7 +25,6 @@ struct agent_server {
 	struct rpc *rpc;
 	struct windows *windows;
 	struct agent_registry *registry;
-	struct lease_service *leases;
 	char cluster_id[2 * CLUSTER_ID_SIZE + 1]; /* empty until it is known */
 	struct sp_server *sockets; /* NULL after agent_server_close() */
 	struct ratelimited_warning rejected_warning;

@@ -521,18 +521,10 @@ TEST(status_diagnoses_unreachable_controller)
 	fixture_stop(&fixture);
 }
 
-static bool acknowledged;
-
-static void
-on_goodbye_acknowledged(void *arg)
-{
-	*(bool *)arg = true;
-}
-
 static bool
 goodbye_is_complete(struct fixture *fixture)
 {
-	return fixture->bye && acknowledged;
+	return fixture->bye && !agent_sync_goodbye_is_pending(fixture->sync);
 }
 
 TEST(an_agent_starts_without_any_controller)
@@ -593,7 +585,7 @@ TEST(goodbye_is_sent_and_acknowledged)
 
 	begin(&fixture, 1);
 	fixture_run_until(&fixture, fixture_acked);
-	agent_sync_goodbye(fixture.sync, on_goodbye_acknowledged, &acknowledged);
+	agent_sync_goodbye(fixture.sync);
 	fixture_run_until(&fixture, goodbye_is_complete);
 	fixture_stop(&fixture);
 }

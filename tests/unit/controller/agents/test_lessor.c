@@ -725,18 +725,47 @@ TEST(fencing_token_increases_when_revisions_are_lost)
 
 /* Agent IDs */
 
-TEST(goodbye_releases_the_id)
+TEST(stopping_agent_releases_its_id)
 {
 	struct env *w = *state;
 
 	claim_id(w, "a", 1);
-	lessor_release_id(&w->lessor, STR("eu/a"), 2); /* from another process */
-	lessor_release_id(&w->lessor, STR("eu/a"), 0);
-	lessor_release_id(&w->lessor, STR("eu/nobody"), 1);
 	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
-	lessor_release_id(&w->lessor, STR("eu/a"), 1);
+	lessor_release_id(&w->lessor, agent(w, "a"), w->now_ns);
 	assert_int_equal(grants(w), 0); /* the stopped process gets no lease */
 	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_GRANTED);
+	assert_int_equal(grants(w), 1);
+}
+
+TEST(only_a_released_lease_moves_before_it_expires)
+{
+	struct env *w = *state;
+	uint64_t token = acquire(w, "a");
+
+	claim_id(w, "b", 1);
+	lessor_release_id(&w->lessor, agent(w, "a"), w->now_ns);
+	lessor_release(&w->lessor, agent(w, "b"), CLAIM(.key = STR(PAY), .token = token));
+	lessor_release(&w->lessor, agent(w, "a"), CLAIM(.key = STR(PAY), .token = token - 1));
+	assert_int_equal(grants(w), 0);
+	lessor_release(&w->lessor, agent(w, "a"), CLAIM(.key = STR(PAY), .token = token));
+	claim_id(w, "a", 1); /* a renewal that the release has overtaken */
+	assert_false(confirm(w, "a", token));
+	assert_int_equal(grants(w), 1);
+	assert_string_equal(w->grants[0].lessee->agent, "b");
+}
+
+TEST(standby_replaces_a_stopping_agent_at_once)
+{
+	struct env *w = *state;
+	struct lessee *first = ask_in_group(w, "k-1", false);
+	struct lessee *second = ask_in_group(w, "k-2", false);
+
+	lessor_release_id(&w->lessor, first, w->now_ns);
+	assert_true(second->active);
+	assert_false(ask_in_group(w, "k-1", true)->active);
+	lead(w, true); /* A new leader has not heard from the standby yet. */
+	lessor_release_id(&w->lessor, ask_in_group(w, "k-2", true), w->now_ns);
+	assert_true(ask_in_group(w, "k-3", false)->active);
 }
 
 TEST(only_the_active_agent_of_a_group_holds_leases)
