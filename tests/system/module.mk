@@ -16,6 +16,7 @@ system_tests = \
 	tests/system/test_c_example.py \
 	tests/system/test_call_settings.py \
 	tests/system/test_circuit_rules.py \
+	tests/system/test_cli_failover.py \
 	tests/system/test_cluster.py \
 	tests/system/test_daemon_lifecycle.py \
 	tests/system/test_dashboard_api.py \

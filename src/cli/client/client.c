@@ -15,6 +15,13 @@ enum {
 	FRAME_HEADER = 4,
 	CLIENT_TIMEOUT_S = 10,
 	CLIENT_ROWS_MAX = 1 << 20, /* per list */
+	/* How long a pod may be silent before the next one is tried too. kubectl usually connects
+	 * sooner, so that a command starts only one. */
+	NEXT_POD_MS = 1000,
+	/* An election takes up to two election timeouts, of 1 s by default, and as much again
+	 * after a split vote. */
+	ELECTION_WAIT_MS = 4000,
+	ELECTION_POLL_MS = 250,
 };
 
 struct client {
@@ -32,6 +39,10 @@ struct client {
 	 * instead of printed, because the next server may respond. */
 	bool open;
 	struct buf pending_error;
+	/* The first controller that responded but had no leader. It is used if no other has one. */
+	struct admin_conn fallback;
+	struct wire_welcome fallback_welcome;
+	unsigned n_leaderless; /* such controllers in the current round of attempts */
 };
 
 static const char *error_prefix; /* context name, or NULL */
@@ -193,7 +204,7 @@ client_receive(struct client *client, int64_t deadline, struct wire_message *ret
 /* -- Requests and responses ----------------------------------------------- */
 
 static enum exit_code
-client_handshake(struct client *client, int64_t deadline)
+send_hello(struct client *client)
 {
 	const struct wire_field *hello_fields = WIRE_FIELDS(hello,
 	    .protocol = value_int(WIRE_PROTOCOL),
@@ -201,10 +212,8 @@ client_handshake(struct client *client, int64_t deadline)
 	    .token = client->token.len == 0 || client->link.session == NULL ?
 		VALUE_UNDEF :
 		value_string(client->token));
-	struct wire_message message;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
-	enum exit_code code;
 
 	if (wire_encode_fields(WIRE_HELLO, hello_fields, str_from("", 0), &bytes, &diag) != OK)
 		return client_fail(client, EXIT_USAGE, "%s", diag.text);
@@ -213,6 +222,17 @@ client_handshake(struct client *client, int64_t deadline)
 	IGNORE_RESULT(client_send(client, buf_str(&bytes)));
 	buf_clear(&client->pending_error);
 	buf_fini(&bytes);
+	return EXIT_OK;
+}
+
+static enum exit_code
+receive_welcome(struct client *client, int64_t deadline)
+{
+	struct wire_message message;
+	enum exit_code code;
+
+	buf_clear(&client->pending_error);
+	buf_clear(&client->in);
 	code = client_receive(client, deadline, &message);
 	if (code == EXIT_REFUSED && client->token.len != 0)
 		buf_add_c(&client->pending_error,
@@ -229,6 +249,14 @@ client_handshake(struct client *client, int64_t deadline)
 	if (code == EXIT_OK)
 		wire_welcome_read(message.fields, &client->welcome);
 	return code;
+}
+
+static enum exit_code
+client_handshake(struct client *client, int64_t deadline)
+{
+	enum exit_code code = send_hello(client);
+
+	return code == EXIT_OK ? receive_welcome(client, deadline) : code;
 }
 
 static enum exit_code
@@ -282,6 +310,108 @@ load_credentials(struct client *client, const struct context *endpoint)
 	return client_error(EXIT_REFUSED, "%s: the certificate expired at %s", dir, until);
 }
 
+static struct admin_conn
+take_conn(struct admin_conn *conn)
+{
+	struct admin_conn taken = *conn;
+
+	*conn = (struct admin_conn){ .fd = -1 };
+	return taken;
+}
+
+/* Keeps the connection open if its handshake, which ended with `code`, has found a controller
+ * with a leader. One without a leader may be cut off from a cluster that works. */
+static enum exit_code
+require_leader(struct client *client, enum exit_code code)
+{
+	if (code == EXIT_OK && !client->welcome.no_leader)
+		return EXIT_OK;
+	client->n_leaderless += code == EXIT_OK;
+	if (code == EXIT_OK && client->fallback.fd < 0) {
+		client->fallback = take_conn(&client->link);
+		client->fallback_welcome = client->welcome;
+	}
+	admin_conn_close(&client->link);
+	return code == EXIT_OK ? EXIT_NOLEADER : code;
+}
+
+/* Returns the index of a connection that has input, or `n` if none has any by `deadline`. */
+static size_t
+wait_for_any(const struct admin_conn conns[], size_t n, int64_t deadline)
+{
+	int64_t left_ms = MAX((deadline - clock_mono_ns()) / NS_PER_MS + 1, 0);
+	struct pollfd fds[KUBECTL_PODS_MAX] = { 0 };
+	size_t i;
+
+	for (i = 0; i < n; i++)
+		fds[i] = (struct pollfd){ .fd = conns[i].fd, .events = POLLIN };
+	IGNORE_RESULT(poll(fds, n, (int)MIN(left_ms, (int64_t)INT32_MAX)));
+	for (i = 0; i < n && fds[i].revents == 0; i++)
+		;
+	return i;
+}
+
+/* The pod of a dead node stays ready for most of a minute, and kubectl hangs on it. A slow
+ * kubectl looks the same, so the attempts overlap, as in Happy Eyeballs (RFC 8305). They carry
+ * only the handshake, so no request is sent twice. */
+static enum exit_code
+try_pods(struct client *client, const struct kubectl_pods *pods, int64_t deadline)
+{
+	struct admin_conn conns[KUBECTL_PODS_MAX] = { 0 };
+	int64_t start = clock_mono_ns(), next = start;
+	enum exit_code code = EXIT_UNREACHABLE;
+	size_t n_started = 0, n_ended = 0, i;
+	struct diag diag = { 0 };
+
+	while (code != EXIT_OK && n_ended < pods->n && clock_mono_ns() < deadline) {
+		if (n_started < pods->n && clock_mono_ns() >= next) {
+			if (kubectl_connect(pods, n_started, &client->link, &diag) != OK)
+				break;
+			MUST(send_hello(client) == EXIT_OK); /* Only a token can be invalid. */
+			conns[n_started++] = take_conn(&client->link);
+			next = clock_mono_ns() + NEXT_POD_MS * NS_PER_MS;
+		}
+		i = wait_for_any(conns, n_started,
+		    n_started < pods->n ? MIN(next, deadline) : deadline);
+		if (i == n_started)
+			continue;
+		client->link = take_conn(&conns[i]);
+		code = require_leader(client, receive_welcome(client, deadline));
+		n_ended++;
+		next = clock_mono_ns();
+		/* If there is no quorum, a dead pod must not use up the timeout. Each of the others
+		 * still gets its turn, and as much time as this response took. */
+		if (code == EXIT_NOLEADER)
+			deadline = MIN(deadline,
+			    next + (next - start) +
+				(int64_t)(pods->n - n_started + 1) * NEXT_POD_MS * NS_PER_MS);
+	}
+	for (i = 0; i < n_started; i++)
+		admin_conn_close(&conns[i]);
+	if (code == EXIT_OK || n_ended == pods->n)
+		return code;
+	if (diag.code == OK)
+		diag.code = ERR_TIMEOUT;
+	buf_clear(&client->pending_error);
+	return client_transport_error(client, &diag);
+}
+
+static enum exit_code
+try_server(struct client *client, const char *server, int64_t deadline)
+{
+	struct kubectl_pods pods;
+	struct diag diag = { 0 };
+
+	buf_clear(&client->pending_error);
+	if (kubectl_is_address(server))
+		return kubectl_list_pods(client->arena, server, deadline, &pods, &diag) == OK ?
+		    try_pods(client, &pods, deadline) :
+		    client_transport_error(client, &diag);
+	if (admin_conn_open_remote(server, client->pki, deadline, &client->link, &diag) != OK)
+		return client_transport_error(client, &diag);
+	return require_leader(client, client_handshake(client, deadline));
+}
+
 /* Tries the servers in order, and divides the time until `end` equally among them. Describes the
  * failures in `errors`, and sets `*timed_out` if more time might help. */
 static enum exit_code
@@ -291,29 +421,44 @@ try_servers(struct client *client, const struct context *endpoint, int64_t end, 
 	enum exit_code last, code = EXIT_UNREACHABLE;
 
 	buf_clear(errors);
+	client->n_leaderless = 0;
 	for (size_t i = 0; i < endpoint->n_servers; i++) {
 		int64_t now = clock_mono_ns(),
 			deadline = now + MAX(end - now, 0) / (int64_t)(endpoint->n_servers - i);
 		const char *server = endpoint->servers[i];
-		struct diag diag = { 0 };
-		enum err e = kubectl_is_address(server) ?
-		    kubectl_connect(client->arena, server, deadline, &client->link, &diag) :
-		    admin_conn_open_remote(server, client->pki, deadline, &client->link, &diag);
 
-		buf_clear(&client->pending_error);
-		buf_clear(&client->in);
-		last = e == OK ? client_handshake(client, deadline) :
-				 client_transport_error(client, &diag);
+		last = try_server(client, server, deadline);
 		if (last == EXIT_OK)
 			return EXIT_OK;
 		*timed_out |= last == EXIT_UNKNOWN || clock_mono_ns() >= deadline - NS_PER_MS;
-		admin_conn_close(&client->link);
 		if (last == EXIT_REFUSED)
 			code = last;
 		buf_printf(errors, "%s%s: %s", i == 0 ? "" : "; ", server,
 		    buf_cstr(&client->pending_error));
 	}
 	return code;
+}
+
+/* If several controllers have no leader, some may be electing one, while the fallback is the one
+ * that is cut off. This waits for that election, and only then settles for the fallback. */
+static void
+await_leader(struct client *client, const struct context *endpoint)
+{
+	int64_t end = clock_mono_ns() + MIN(ELECTION_WAIT_MS * NS_PER_MS, client->timeout_ns / 2);
+	enum exit_code code = EXIT_NOLEADER;
+	struct buf errors = { 0 };
+	bool timed_out = false;
+
+	while (code != EXIT_OK && client->n_leaderless > 1 && clock_mono_ns() < end) {
+		IGNORE_RESULT(poll(NULL, 0, ELECTION_POLL_MS));
+		code = try_servers(client, endpoint, end, &errors, &timed_out);
+	}
+	buf_fini(&errors);
+	if (code == EXIT_OK)
+		return;
+	client->link = take_conn(&client->fallback);
+	client->welcome = client->fallback_welcome;
+	buf_clear(&client->in);
 }
 
 /* A frozen controller accepts connections and never responds. A first round therefore gives each
@@ -333,9 +478,14 @@ open_remote(struct client *client, const struct context *endpoint)
 		return code;
 	if (uses_tls)
 		code = try_servers(client, endpoint, start + first_round_ns, &errors, &timed_out);
-	if (!uses_tls || (code != EXIT_OK && timed_out))
+	if (!uses_tls || (code != EXIT_OK && timed_out && client->fallback.fd < 0))
 		code = try_servers(client, endpoint, start + client->timeout_ns, &errors,
 		    &timed_out);
+	if (code != EXIT_OK && client->fallback.fd >= 0) {
+		await_leader(client, endpoint);
+		code = EXIT_OK;
+	}
+	admin_conn_close(&client->fallback);
 	if (code != EXIT_OK)
 		code = client_error(code, "%s", buf_cstr(&errors));
 	buf_fini(&errors);
@@ -395,7 +545,7 @@ client_open(const struct client_options *options, struct arena *arena, struct cl
 	if (contexts_resolve(arena, &flags, &endpoint, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	client = mem_zalloc(sizeof(*client));
-	client->link.fd = -1;
+	client->link.fd = client->fallback.fd = -1;
 	client->arena = arena;
 	client->json = options->json;
 	client->stale = options->stale;

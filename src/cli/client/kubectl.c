@@ -49,6 +49,8 @@ read_output(const struct search *s, const char *const argv[], bool quiet, char *
 	return e;
 }
 
+enum { RANK_MAX = 3 };
+
 /* A pod that is not ready is better than none: without a quorum no pod is ready, and
  * that is when an operator needs one. */
 static int
@@ -57,8 +59,21 @@ rank(const struct pod *pod)
 	return 2 * (strcmp(pod->deleted, ABSENT) == 0) + (strcmp(pod->ready, "True") == 0);
 }
 
+static struct kubectl_pods
+sort_pods(const struct search *s, const struct pod pods[], size_t n)
+{
+	struct kubectl_pods sorted = { .context = s->context, .namespace = pods[0].namespace };
+
+	for (int wanted = RANK_MAX; wanted >= 0; wanted--)
+		for (size_t i = 0; i < n && sorted.n < KUBECTL_PODS_MAX; i++)
+			if (rank(&pods[i]) == wanted)
+				sorted.names[sorted.n++] = arena_printf(s->arena, "pod/%s",
+				    pods[i].name);
+	return sorted;
+}
+
 static enum err
-find_pod(const struct search *s, struct pod *ret, struct diag *diag)
+find_pods(const struct search *s, struct kubectl_pods *ret, struct diag *diag)
 {
 	static const char
 	    labels[] = LABELS,
@@ -70,7 +85,8 @@ find_pod(const struct search *s, struct pod *ret, struct diag *diag)
 		"--selector", labels, "--field-selector", "status.phase=Running", "--no-headers",
 		"--output", columns, s->namespace == NULL ? "--all-namespaces" : "--namespace",
 		s->namespace, NULL };
-	struct pod pod, best = { .name = "" };
+	VEC(struct pod) pods = { 0 };
+	struct pod pod;
 	char *text = NULL;
 	int used = 0;
 	enum err e = read_output(s, argv, s->namespace == NULL, &text, diag);
@@ -80,37 +96,32 @@ find_pod(const struct search *s, struct pod *ret, struct diag *diag)
 	for (; sscanf(text, "%63s %63s %253s %15s %31s%n", pod.namespace, pod.release, pod.name,
 		   pod.ready, pod.deleted, &used) == 5;
 	     text += used) {
-		if (best.name[0] == '\0')
-			best = pod;
-		if (strcmp(pod.namespace, best.namespace) != 0)
+		avec_push(s->arena, &pods, pod);
+		if (strcmp(pod.namespace, pods.items[0].namespace) != 0)
 			return err_set(diag, ERR_INVAL,
 			    "there are several installations; select one, such as "
 			    "--server " KUBECTL_SCHEME "%s or --server " KUBECTL_SCHEME "%s",
-			    best.namespace, pod.namespace);
-		if (strcmp(pod.release, best.release) != 0)
+			    pods.items[0].namespace, pod.namespace);
+		if (strcmp(pod.release, pods.items[0].release) != 0)
 			return err_set(diag, ERR_INVAL,
 			    "namespace %s has the releases %s and %s; run regent in a pod of one "
 			    "with kubectl exec",
-			    pod.namespace, best.release, pod.release);
-		if (rank(&pod) > rank(&best))
-			best = pod;
+			    pod.namespace, pods.items[0].release, pod.release);
 	}
-	if (best.name[0] == '\0')
+	if (pods.n == 0)
 		return err_set(diag, ERR_NOTFOUND,
 		    "no controller pod is running; check kubectl get pods -A -l " LABELS);
-	*ret = best;
+	*ret = sort_pods(s, pods.items, pods.n);
 	return OK;
 }
 
 enum err
-kubectl_connect(struct arena *arena, const char *server, int64_t deadline, struct admin_conn *ret,
-    struct diag *diag)
+kubectl_list_pods(struct arena *arena, const char *server, int64_t deadline,
+    struct kubectl_pods *ret, struct diag *diag)
 {
 	const char *name = server + strlen(KUBECTL_SCHEME);
 	size_t len = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-");
 	struct search s = { arena, "", arena_strndup(arena, name, len), deadline };
-	struct pod pod;
-	enum err e;
 
 	if (str_starts_with(str_from_c(name + len), STR(CONTEXT_PARAMETER)))
 		s.context = name + len + strlen(CONTEXT_PARAMETER);
@@ -118,14 +129,18 @@ kubectl_connect(struct arena *arena, const char *server, int64_t deadline, struc
 		return err_set(diag, ERR_INVAL,
 		    "invalid address: expected " KUBECTL_SCHEME "NAMESPACE or " KUBECTL_SCHEME
 		    "NAMESPACE" CONTEXT_PARAMETER "NAME");
-	e = find_pod(&s, &pod, diag);
-	if (e != OK)
-		return e;
-	return admin_conn_open_command((const char *const[]){ "kubectl", "exec", "--context",
-					   s.context, "--namespace", s.namespace, "--stdin",
-					   "--quiet", arena_printf(arena, "pod/%s", pod.name), "--",
-					   "regent", "dial-stdio", NULL },
-	    false, ret, diag);
+	return find_pods(&s, ret, diag);
+}
+
+enum err
+kubectl_connect(const struct kubectl_pods *pods, size_t i, struct admin_conn *ret,
+    struct diag *diag)
+{
+	const char *const argv[] = { "kubectl", "exec", "--context", pods->context, "--namespace",
+		pods->namespace, "--stdin", "--quiet", pods->names[i], "--", "regent", "dial-stdio",
+		NULL };
+
+	return admin_conn_open_command(argv, false, ret, diag);
 }
 
 enum err
@@ -134,7 +149,7 @@ kubectl_discover(struct arena *arena, int64_t deadline, const char **ret, struct
 	static const char *const argv[] = { "kubectl", "config", "current-context", NULL };
 	struct search s = { .arena = arena, .deadline = deadline };
 	char *context = NULL;
-	struct pod pod;
+	struct kubectl_pods pods;
 	enum err e;
 
 	if (read_output(&s, argv, true, &context, NULL) != OK) {
@@ -143,14 +158,14 @@ kubectl_discover(struct arena *arena, int64_t deadline, const char **ret, struct
 	}
 	context[strcspn(context, "\n")] = '\0';
 	s.context = context;
-	e = find_pod(&s, &pod, diag);
+	e = find_pods(&s, &pods, diag);
 	if (e == ERR_CLOSED) { /* The user may not be allowed to list all pods. */
 		*diag = (struct diag){ 0 };
 		s.namespace = USUAL_NAMESPACE;
-		e = find_pod(&s, &pod, diag);
+		e = find_pods(&s, &pods, diag);
 	}
 	if (e == OK)
 		*ret = arena_printf(arena, KUBECTL_SCHEME "%s" CONTEXT_PARAMETER "%s",
-		    pod.namespace, context);
+		    pods.namespace, context);
 	return e;
 }

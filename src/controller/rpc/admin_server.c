@@ -310,6 +310,16 @@ session_authenticate(struct session *session, struct str frame)
 	return e == OK;
 }
 
+/* A member that cannot vote starts no election, and so remembers a leader that it has lost. */
+static bool
+has_leader(const struct session *session)
+{
+	const struct cluster *cluster = replica_cluster(session->admin->replica);
+
+	return cluster_leader(cluster) != 0 &&
+	    cluster_leader_contact_ms(cluster) <= (int64_t)session->admin->rt->config->election_ms;
+}
+
 static void
 session_hello(struct session *session, struct arena *arena, const struct wire_message *message)
 {
@@ -335,7 +345,8 @@ session_hello(struct session *session, struct arena *arena, const struct wire_me
 		.program = value_string_c("regentd " REGENT_VERSION),
 		.member = wire_u64(arena, session->admin->rt->config->id),
 		.cluster = value_string_c(id), .principal = value_string_c(session->principal.name),
-		.role = value_string_c(role == NULL ? "none" : role)),
+		.role = value_string_c(role == NULL ? "none" : role),
+		.no_leader = has_leader(session) ? VALUE_UNDEF : value_bool(true)),
 	    STR(""));
 }
 

@@ -15,7 +15,7 @@ MANAGER_FLAGS = ("--horizontal-pod-autoscaler-sync-period=2s",)
 LABELS = {"app.kubernetes.io/name": "regent", "app.kubernetes.io/component": "controller"}
 WRAPPER = """#!/bin/sh
 [ "$1" = exec ] || exec "{kubectl}" "$@"
-echo "$@" >"$0.args"
+echo "$@" >>"$0.args"
 while [ "$1" != regent ]; do shift; done
 shift
 REGENT_SOCKET="{socket}" exec "{regent}" "$@"
@@ -84,7 +84,7 @@ def test_cli_reaches_a_controller_with_only_a_kubeconfig(plane, namespace, fleet
     controller_pod(plane, namespace, "regent-1")
     found = regent("report", "--json")
     assert "totals" in found.json() and f"using {address}?context=" in found.err
-    assert "pod/regent-1" in (tmp_path / "kubectl.args").read_text()
+    assert "pod/regent-1" in (tmp_path / "kubectl.args").read_text().splitlines()[0]
 
     assert "kubernetes://NAMESPACE" in error("target", "list")
     assert "invalid address" in error("status", "--server", address + "/x")
