@@ -1,4 +1,5 @@
 """Tests bundle polling from an HTTP server, and controllers that serve bundles."""
+import contextlib
 import hashlib
 import http.client
 import io
@@ -125,6 +126,43 @@ def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
     assert source_status(fleet, "p2") == {}
     assert fleet.regent("bundle", "source", "delete", "--region", "p2").code == NOTFOUND
     assert active(fleet, "p2")["version"] == 3
+
+
+@pytest.mark.parametrize("kind", ["bundle", "data"])
+def test_rollback_outlasts_setting_the_source_again_and_a_restore(make_fleet, tmp_path, kind):
+    fleet = make_fleet(1, *FAST_ELECTION, "--pull-allowlist", "127.0.0.1")
+    name = ["--region", "eu"] + (["limits"] if kind == "data" else [])
+    server, backup = HttpServer(), str(tmp_path / "backup")
+
+    def version():
+        if kind == "bundle":
+            return active(fleet, "eu").get("version")
+        return fleet.regent_json("data", "list")[0].get("version")
+
+    def set_source():
+        fleet.regent_json(kind, "source", "set", *name, server.url, "--interval", "5s")
+
+    def deliver(number):
+        write(str(tmp_path), "source/a.rego", POLICY % number)
+        run_regent("build", "-b", str(tmp_path / "source"), "-o", str(tmp_path / "b.tar.gz"))
+        server.body = (tmp_path / "b.tar.gz").read_bytes() if kind == "bundle" else b"%d" % number
+        set_source()
+        wait_until(lambda: version() == number, 30, f"version {number} is active")
+
+    with contextlib.closing(server):
+        deliver(1)
+        deliver(2)
+        fleet.regent_json(kind, "rollback", *name)
+        fleet.regent_json("cluster", "backup", backup)
+        fleet.regent_json("cluster", "restore", backup, "--yes")
+        fleet.any().kill()
+        fleet.start()
+        set_source()
+        # A poll starts only after the one before it has been committed.
+        polls = server.n_requests + 2
+        wait_until(lambda: server.n_requests >= polls, 30, "the source is polled twice")
+        assert version() == 1
+        deliver(3)
 
 
 def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):

@@ -1,8 +1,9 @@
 /* Reconciles the region's bundle with a PolicyBundle. The agent packs and pushes a
  * ConfigMap; the controllers poll a URL themselves.
  *
- * Each content is pushed once, so a rollback lasts until the source changes. Deleting
- * the resource leaves the bundle active, because it may authorize requests. */
+ * The controllers record what the source has delivered last (storage/state/bundle_source.c), so a
+ * rollback lasts until the source changes, whichever agent is active. Deleting the resource leaves
+ * the bundle active, because it may authorize requests. */
 #include "agent/operator/policy_bundle.h"
 
 #include <stdio.h>
@@ -151,7 +152,6 @@ struct bundle_ctx {
 	struct arena *arena;
 	struct row_active active;
 	struct row_document source;
-	struct row_version pushed;
 	struct value spec;
 	const char *note; /* Marks what this generation of the owner has written. */
 };
@@ -255,11 +255,10 @@ reconcile_config_map(const struct bundle_ctx *c)
 		cause_set(&b->state, b->unreadable.reason, "%s", b->unreadable.message);
 	else if (b->archive.len == 0)
 		cause_set(&b->state, "ConfigMapNotFound", "%s does not exist", from);
-	else if (c->source.known)
+	else if (c->source.source.known)
 		send_command(c, "bundle source delete", value_object_from(NULL, 0), STR(""));
-	else if (str_eq_c(c->pushed.sha256, b->sha256) &&
-	    (str_eq_c(c->pushed.note, c->note) || str_eq_c(c->active.sha256, b->sha256)))
-		describe_progress(c, c->pushed.sha256);
+	else if (str_eq_c(c->source.sha256, b->sha256) && str_eq_c(c->source.from, from))
+		describe_progress(c, c->source.sha256);
 	else
 		send_command(c, "bundle push",
 		    OBJECT(c->arena, { "from", value_string_c(from) },
@@ -319,7 +318,6 @@ policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_sta
 	c.arena = arena_new();
 	row_active_read(state->active, &c.active);
 	row_document_read(state->source, &c.source);
-	row_version_read(state->pushed, &c.pushed);
 	cause_clear(&b->state);
 	b->ready = "False";
 	b->step = b->verdict = NULL;

@@ -531,6 +531,10 @@ get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
 		source->n_failed = 0;
 		verdict_clear(&source->verdict);
 	}
+	/* Only the row says what was delivered. Another leader or a restore may have changed it. */
+	if (!source->busy && source->verdict.error.len == 0 &&
+	    !str_eq_c(row->sha256, source->verdict.sha256))
+		verdict_clear(&source->verdict);
 	source->present = true;
 	return source;
 }

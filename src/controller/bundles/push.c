@@ -49,6 +49,14 @@ push_free(void *data)
 	validation_fini(&push->validation);
 }
 
+/* Returns true if the leader has polled the bundle, or an agent has read it from a ConfigMap. */
+static bool
+is_from_source(const struct push *push)
+{
+	return push->source_revision != 0 ||
+	    str_starts_with(push->request->principal, STR("agent:"));
+}
+
 /* Validation, on a worker */
 
 static void
@@ -171,7 +179,7 @@ push_plan(struct push *push, const struct bundle *bundle)
 		.bundle = bundle,
 		.sha256 = push->sha256,
 		.in_steps = push->in_steps,
-		.polled = push->source_revision != 0 };
+		.automated = is_from_source(push) };
 	struct state_view *view;
 	struct diag diag = { 0 };
 	enum err e = replica_open_view(push->request->replica, &view, &diag);
@@ -462,9 +470,8 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 		    VALUE_UNDEF :
 		    OBJECT(arena, { "held", value_string(push->dry_run.reason) }),
 		.rules = must_hold(push) ? VALUE_UNDEF : push->plan.rules,
-		.source_revision = push->source_revision == 0 ?
-		    VALUE_UNDEF :
-		    wire_u64(arena, push->source_revision)));
+		.source_revision = !is_from_source(push) ? VALUE_UNDEF :
+							   wire_u64(arena, push->source_revision)));
 	propose(push, &command);
 }
 
@@ -626,8 +633,9 @@ bundle_note_source(struct request *request)
 
 	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	if (state_get(view, STATE_TABLE_PULL, region, request->arena, &row, NULL) == OK) {
-		row_document_read(row, &pull);
+	IGNORE_RESULT(state_get(view, STATE_TABLE_PULL, region, request->arena, &row, NULL));
+	row_document_read(row, &pull);
+	if (pull.source.known) {
 		request->note = arena_printf(request->arena,
 		    "region " STR_FMT
 		    " polls a bundle source: this version stays active until a new one appears "

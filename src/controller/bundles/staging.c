@@ -275,7 +275,6 @@ static enum err
 plan_replacement(const struct row_rollout *old, const struct staging_request *r,
     struct staging_plan *plan, struct diag *diag)
 {
-	bool automated = r->polled || str_starts_with(r->request->principal, STR("agent:"));
 	struct row_rollout_outcome worst;
 
 	/* The harmful version would stay active, and become the baseline. */
@@ -287,7 +286,7 @@ plan_replacement(const struct row_rollout *old, const struct staging_request *r,
 		    "version %llu may soon be rolled back for the " STR_FMT " of " STR_FMT
 		    ": try again in a minute, roll it back, or use --approve REASON",
 		    (unsigned long long)old->version, STR_ARG(worst.metric), STR_ARG(worst.key));
-	if (automated && old->rolled_back && str_eq_c(old->sha256, r->sha256))
+	if (r->automated && old->rolled_back && str_eq_c(old->sha256, r->sha256))
 		return err_set(diag, ERR_REFUSED,
 		    "this bundle was rolled back as version %llu: change it, or use `regent "
 		    "rollout start`",

@@ -15,7 +15,7 @@ struct staging_request {
 	const struct bundle *bundle;
 	const char *sha256;
 	bool in_steps; /* stage it even if no rules are in force */
-	bool polled;
+	bool automated; /* the bundle comes from a URL or a ConfigMap, not from a user */
 };
 
 struct staging_plan {

@@ -98,10 +98,21 @@ run_source_set(struct request *request)
 	propose_source(request, STATE_SET_BUNDLE_SOURCE);
 }
 
+/* Omits a row that only records the last delivery. */
+static struct value
+view_polled_source(struct request *request, struct value value)
+{
+	struct row_document row;
+
+	UNUSED(request);
+	row_document_read(value, &row);
+	return row.source.known ? value : VALUE_UNDEF;
+}
+
 static void
 run_source_list(struct request *request)
 {
-	list_table(request, STATE_TABLE_PULL, NULL);
+	list_table(request, STATE_TABLE_PULL, view_polled_source);
 }
 
 static void

@@ -47,6 +47,7 @@ list_table(struct request *request, enum state_table table, row_view_fn *convert
 {
 	struct state_view *view = request_view(request);
 	struct value rows, *items;
+	size_t n = 0;
 	bool ok;
 
 	if (view == NULL)
@@ -56,9 +57,11 @@ list_table(struct request *request, enum state_table table, row_view_fn *convert
 	if (!ok)
 		return;
 	items = arena_array(request->arena, rows.len, sizeof(*items));
-	for (uint32_t i = 0; i < rows.len; i++)
-		items[i] = convert == NULL ? rows.items[i] : convert(request, rows.items[i]);
-	request_done(request, value_array(items, rows.len), 0);
+	for (uint32_t i = 0; i < rows.len; i++) {
+		items[n] = convert == NULL ? rows.items[i] : convert(request, rows.items[i]);
+		n += value_defined(items[n]);
+	}
+	request_done(request, value_array(items, n), 0);
 }
 
 void

@@ -61,7 +61,8 @@ RPC_ARGS(list_args, LIST_ARGS)
 	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region")
 RPC_ARGS(create_args, CREATE_ARGS)
 
-/* Converts a stored row to the form that clients see, in the request's arena. */
+/* Converts a stored row to the form that clients see, in the request's arena. A list omits the
+ * rows for which the result is undefined. */
 typedef struct value row_view_fn(struct request *request, struct value row);
 
 /* Responds with `result` if `e` is OK, and with `diag` otherwise. */

@@ -65,29 +65,10 @@ get_region_row(struct request *request, struct state_view *view, enum state_tabl
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Finds the newest bundle version that the caller has pushed, if any. */
-static enum err
-find_pushed(struct request *request, struct state_view *view, struct value *ret, struct diag *diag)
-{
-	const struct state_list_query query = { .region = request->routing.region };
-	struct value rows;
-	enum err e = state_list(view, STATE_TABLE_VERSION, &query, request->arena, &rows, diag);
-
-	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
-		struct row_version version;
-
-		row_version_read(rows.items[i], &version);
-		if (str_eq(version.user, request->principal))
-			*ret = ROW_REWRITE(request->arena, version.raw, version,
-			    .files = VALUE_NIL);
-	}
-	return e;
-}
-
 static void
 run_resource_status(struct request *request)
 {
-	struct value active = VALUE_UNDEF, source = VALUE_UNDEF, pushed = VALUE_UNDEF, targets;
+	struct value active = VALUE_UNDEF, source = VALUE_UNDEF, targets;
 	struct state_view *view = request_view(request);
 	struct diag diag = { 0 };
 	struct str next;
@@ -100,14 +81,12 @@ run_resource_status(struct request *request)
 		e = get_region_row(request, view, STATE_TABLE_ACTIVE, &active, &diag);
 	if (e == OK)
 		e = get_region_row(request, view, STATE_TABLE_PULL, &source, &diag);
-	if (e == OK)
-		e = find_pushed(request, view, &pushed, &diag);
 	state_view_close(view);
 	targets = list_health(request, &next);
 	respond_with(request, e,
 	    wire_object(request->arena,
 		WIRE_FIELDS(resource_status, .targets = targets, .next = row_text(next),
-		    .active = active, .source = source, .pushed = pushed)),
+		    .active = active, .source = source)),
 	    &diag);
 }
 

@@ -431,12 +431,12 @@ apply_push_bundle(struct apply *a, const struct state_command *c, struct value *
 	if (e == OK)
 		e = active_get_own(a, args.region, &old);
 	if (e == OK && args.source_revision != UINT64_MAX)
-		e = bundle_source_get(a, args.region, args.source_revision, &pull);
+		e = bundle_source_check_delivery(a, &args, &pull);
 	if (e == OK)
 		e = stream_ensure(a, args.region);
 	if (e == OK && args.source_revision != UINT64_MAX)
-		e = bundle_source_mark_fetched(a, &pull, args.sha256,
-		    MAX(version.version, removed) + 1, args.review);
+		e = bundle_source_record_delivery(a, &pull, &args,
+		    MAX(version.version, removed) + 1);
 	if (e != OK)
 		return e;
 	row = version_row(a, &args, MAX(version.version, removed) + 1);

@@ -179,6 +179,10 @@ apply_set_data_source(struct apply *a, const struct state_command *c, struct val
 	    .regional = args.regional ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note));
+	/* Setting the same URL again must not end a rollback. */
+	if (str_eq(d.current.source.url, args.url) && data_fetched_sha256(&d.current).len != 0)
+		pull = value_object_with(a->arena, pull, value_string_c("fetched"),
+		    value_string(data_fetched_sha256(&d.current)));
 	return document_put(a, &d,
 	    ROW_REWRITE(a->arena, d.row, document, .source = pull, .error = VALUE_NIL), ret);
 }

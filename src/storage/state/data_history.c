@@ -508,7 +508,8 @@ state_held_changes(struct state_view *view, struct arena *arena, struct value *r
 
 			row_document_read(rows.items[i], &row);
 			if (value_defined(row.held) &&
-			    (tables[k] == STATE_TABLE_DATA || bundle_is_held(view, &row, arena)))
+			    (tables[k] == STATE_TABLE_DATA ||
+				(row.source.known && bundle_is_held(view, &row, arena))))
 				avec_push(arena, &held, rows.items[i]);
 		}
 	}

@@ -155,7 +155,6 @@ check_region_empty(struct apply *a, struct str region)
 		{ STORE_KEY, "keys", "auth signing-key delete" },
 		{ STORE_RECEIVER, "notification receivers", "notify delete --region" },
 		{ STORE_STOP, "emergency stops", "target release` or `regent circuit release" },
-		{ STORE_SOURCE, "a bundle source", "bundle source delete --region" },
 	};
 	struct store_key prefix = key_from_text(region);
 
@@ -176,7 +175,7 @@ check_region_empty(struct apply *a, struct str region)
 		if (e != ERR_NOTFOUND)
 			return e;
 	}
-	return OK;
+	return bundle_source_check_absent(a, region);
 }
 
 /* Any agents left in the region follow the stream of "*". */
@@ -197,6 +196,8 @@ apply_delete_region(struct apply *a, const struct state_command *c, struct value
 		    STR_ARG(args.region));
 	if (e == OK)
 		e = data_history_trim(a, args.region, 0);
+	if (e == OK)
+		e = bundle_source_delete(a, args.region);
 	if (e != OK)
 		return e;
 	a->changed = true;

@@ -215,15 +215,18 @@ MUST_CHECK enum err capacity_restore(struct apply *a, const struct undone_change
 /* Aborts the rollout, or rolls a watched version back. */
 MUST_CHECK enum err stop_rollout(struct apply *a, const struct row_active *active,
     struct str reason, struct value *ret);
-/* Gets the region's bundle source. Returns ERR_CONFLICT unless it was set at
- * `revision`. */
-MUST_CHECK enum err bundle_source_get(struct apply *a, struct str region, uint64_t revision,
-    struct row_document *ret);
-/* Records the digest of the bundle fetched from the source, and clears its error.
- * If `review` is defined, it marks `version` as held. */
-MUST_CHECK enum err bundle_source_mark_fetched(struct apply *a, const struct row_document *pull,
-    struct str sha256, uint64_t version, struct value review);
-/* Deletes the region's bundle source, if any. */
+struct args_push_bundle;
+/* Gets the row that records the region's deliveries, which may not exist yet. Returns
+ * ERR_CONFLICT if the push comes from a replaced source, or repeats an agent's delivery. */
+MUST_CHECK enum err bundle_source_check_delivery(struct apply *a,
+    const struct args_push_bundle *push, struct row_document *ret);
+/* Records a delivery in that row, and clears its error. If the push has a `review`, it marks
+ * `version` as held. */
+MUST_CHECK enum err bundle_source_record_delivery(struct apply *a, const struct row_document *row,
+    const struct args_push_bundle *push, uint64_t version);
+/* Returns ERR_REFUSED if the region polls a source, and so cannot be deleted. */
+MUST_CHECK enum err bundle_source_check_absent(struct apply *a, struct str region);
+/* Deletes the region's bundle source and the record of its last delivery, if any. */
 MUST_CHECK enum err bundle_source_delete(struct apply *a, struct str region);
 /* Gets {sha256, size} of the document that a region sees at `path`, or null. */
 MUST_CHECK enum err data_public(struct store_txn *txn, struct str region, struct str path,

@@ -86,6 +86,13 @@ command_subject(struct apply *a, const struct state_command *c, const struct arg
 	}
 }
 
+/* The record of a delivery is not a source that a user can see (bundle_source.c). */
+static bool
+is_only_delivery(enum store_table table, struct value row)
+{
+	return table == STORE_SOURCE && !value_defined(wire_get(row, "source"));
+}
+
 enum err
 revision_check(struct apply *a, const struct state_command *c)
 {
@@ -109,7 +116,8 @@ revision_check(struct apply *a, const struct state_command *c)
 		row_object_ref_read(found.row, &row);
 	} else {
 		e = row_get(a->txn, subject.table, &subject.key, a->arena, &value, a->diag);
-		row_object_ref_read(value, &row);
+		row_object_ref_read(is_only_delivery(subject.table, value) ? VALUE_UNDEF : value,
+		    &row);
 	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;

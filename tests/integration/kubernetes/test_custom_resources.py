@@ -187,7 +187,7 @@ def k8s(plane):
         "--pull-allowlist",
         "127.0.0.1",
         "--resource-agents",
-        "eu/other,k8s/kubernetes,k8s/g-1",
+        "eu/other,k8s/kubernetes,k8s/g-1,pair/p-1,pair/p-2",
         validity="1d",
     ) as fleet:
         yield Cluster(plane, fleet)
@@ -509,6 +509,43 @@ def test_bundles_from_url_and_config_map_need_the_signature(k8s, plane, namespac
     controller = k8s.fleet.any()
     wait_until(lambda: not controller.regent_json("bundle", "source", "list"), 60, "polling stops")
     assert controller.regent_json("bundle", "show", "--region", "k8s")["version"] == version + 1
+
+
+def test_rollback_outlasts_a_change_of_the_active_agent(k8s, plane, namespace):
+    flags = (*plane.agent_flags(), "--kubernetes-resources", "--labels", "failover=p")
+    source = {"namespace": namespace, "name": "policy"}
+    files = plane.create(
+        {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": source,
+            "data": {"a.rego": POLICY % 0},
+        }
+    )
+    k8s.agent.kill()  # It would write the same status.
+    first, second = (
+        k8s.fleet.agent(name, "pair", *flags, hook=(), start=False) for name in ("p-1", "p-2")
+    )
+    try:
+        first.start()
+        path = k8s.create("PolicyBundle", None, "pair", configMap=source)
+        k8s.wait(path, version=1)
+        second.start()
+        plane.patch(files, {"data": {"a.rego": POLICY % 1}})
+        k8s.wait(path, version=2)
+        k8s.fleet.regent_json("bundle", "rollback", "--region", "pair")
+        first.stop()
+        # Only the second agent can write the status of a new resource.
+        plane.delete(path)
+        k8s.create("PolicyBundle", None, "pair", configMap=source)
+        k8s.wait(path, "Superseded", version=1)
+        plane.patch(files, {"data": {"a.rego": POLICY % 2}})
+        k8s.wait(path, version=3)
+        plane.delete(path)
+    finally:
+        first.kill()
+        second.kill()
+        k8s.agent.start()
 
 
 def test_agent_outside_resource_agents_cannot_become_active(k8s, plane, namespace):

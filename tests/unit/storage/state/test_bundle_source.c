@@ -57,6 +57,36 @@ TEST(source_records_last_fetched_digest)
 	assert_text(row_of(f, STATE_TABLE_ACTIVE, "eu"), "sha256", a);
 }
 
+TEST(only_another_url_forgets_the_last_delivery)
+{
+	struct fixture *f = *state;
+	const char *a = upload(f, 'a', 1000), *b = upload(f, 'b', 1000);
+
+	assert_int_equal(push_fetched(f, 'a', pull(f, "http://x/")), OK);
+	push(f, "eu", 'b', true);
+	pull(f, "http://x/");
+	assert_text(row(f), "sha256", a);
+	does(f, STATE_DELETE_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\"}"));
+	pull(f, "http://x/");
+	assert_text(row(f), "sha256", a);
+	pull(f, "http://y/");
+	assert_text(row(f), "sha256", b);
+}
+
+TEST(delivery_of_an_agent_outlives_its_version)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(push_fetched(f, 'a', 0), OK);
+	for (int i = 0; i <= STATE_VERSIONS_MAX; i++)
+		push(f, "eu", 'h', true);
+	assert_false(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/1")));
+	assert_int_equal(push_fetched(f, 'a', 0), ERR_CONFLICT);
+	/* A source that changes back has changed twice. */
+	assert_int_equal(push_fetched(f, 'b', 0), OK);
+	assert_int_equal(push_fetched(f, 'a', 0), OK);
+}
+
 TEST(fetch_from_replaced_source_is_refused)
 {
 	struct fixture *f = *state;
