@@ -14,9 +14,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (plugin_proposals_add(&found, "p", str_from((const char *)data, size), &diag) != OK)
 		MUST(diag.text[0] != '\0');
 	for (size_t i = 0; i < found.n; i++) {
-		struct value spec;
+		const char *command = arena_printf(found.arena, "command: [p%s]\n",
+		    found.items[i].arguments);
+		struct value spec, plugin;
 
 		MUST(strchr(found.items[i].summary, '\n') == NULL);
+		if (yaml_to_value(found.arena, str_from_c(command), NULL, &plugin, NULL) == OK)
+			MUST(plugin.len == 1);
 		/* YAML excludes a few characters and numbers of JSON, which apply reports. */
 		if (yaml_to_value(found.arena, str_from_c(found.items[i].spec), NULL, &spec,
 			NULL) != OK)

@@ -952,6 +952,18 @@ def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
     assert (project / "authority/ca-key.pem").read_text() == before
 
 
+def test_init_adds_the_arguments_of_the_resources_to_their_plugin_once(project):
+    shop, blog = ["--project", "shop=/a b/c.yaml"], ["--project", 'blog=/"]\nid: x']
+    results = [
+        {"resource": name, "arguments": words} for name, words in zip("abc", (shop, blog, shop))
+    ]
+    first = plugin(project.parent, "docker", json.dumps({"id": 2, "results": results}) + "\n")
+    second = plugin(project.parent, "other", '{"id": 2, "results": [{"resource": "d"}]}\n')
+    regent("init", project, "--plugin", first, "--plugin", second)
+    plugins = yaml.safe_load((project / "regent-agent.yaml").read_text())["plugins"]
+    assert [each["command"] for each in plugins] == [first.split() + shop + blog, second.split()]
+
+
 @pytest.mark.parametrize("is_compose", [False, True])
 def test_init_shows_a_haproxy_and_the_scrape_that_fits_it(project, is_compose):
     found = json.dumps({"id": 2, "results": [{"resource": "compose/shop/web", "name": "web"}]})

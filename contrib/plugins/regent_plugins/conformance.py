@@ -357,7 +357,14 @@ def discovered_resources_can_be_observed(session):
             "a list of objects",
             "metrics",
         )
-    for result in session.observe(*[entry["resource"] for entry in found[:BATCH_MAX]]):
+        require_members(
+            entry,
+            lambda value: isinstance(value, list) and all(map(is_text, value)),
+            "a list of texts",
+            "arguments",
+        )
+    usable = [entry["resource"] for entry in found if not entry.get("arguments")]
+    for result in session.observe(*usable[:BATCH_MAX]):
         require_counts(result)
 
 

@@ -77,6 +77,19 @@ resource_scope(const struct plugin_proposals *found, const char *resource)
 			       arena_strndup(found->arena, first + 1, (size_t)(last - first - 1));
 }
 
+/* Returns the texts of a list as further items of a YAML flow sequence, on a new line. */
+static const char *
+format_arguments(struct arena *arena, struct value list)
+{
+	struct buf items = { 0 };
+
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
+		if (list.items[i].tag == VALUE_STRING)
+			buf_printf(&items, "%s%s", items.len == 0 ? ",\n    " : ", ",
+			    to_yaml(arena, list.items[i]));
+	return items.len == 0 ? "" : buf_move(arena, &items).p;
+}
+
 static struct plugin_proposal
 propose(const struct plugin_proposals *found, const char *plugin, struct value result)
 {
@@ -98,6 +111,7 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 			"" :
 			"; Regent does not scale it while it has another autoscaler: ",
 		    autoscaler),
+		.arguments = format_arguments(arena, wire_get(result, "arguments")),
 		.has_metrics = metrics.tag == VALUE_ARRAY && metrics.len != 0,
 	};
 	struct value aliases = wire_get(result, "aliases");
@@ -299,12 +313,31 @@ plugin_name(struct arena *arena, const char *const argv[])
 	return "plugin";
 }
 
+/* Returns the items of `command`: `argv`, and the distinct arguments of the proposals from the
+ * index `first` on. */
+static const char *
+format_command(struct plugin_proposals *found, const char *const argv[], size_t first)
+{
+	struct buf items = { 0 };
+	struct map seen = { 0 };
+
+	for (size_t i = 0; argv[i] != NULL; i++)
+		buf_printf(&items, "%s%s", i == 0 ? "" : ", ",
+		    to_yaml(found->arena, value_string_c(argv[i])));
+	for (size_t i = first; i < found->n; i++)
+		if (map_put(&seen, str_from_c(found->items[i].arguments), found) == NULL)
+			buf_add_c(&items, found->items[i].arguments);
+	map_fini(&seen);
+	return buf_move(found->arena, &items).p;
+}
+
 static enum err
 add_plugin(struct plugin_proposals *found, const char *command, struct map *names,
     struct diag *diag)
 {
 	struct arena *arena = found->arena;
-	const char *argv[COMMAND_WORDS_MAX + 1], *base, *name, *words = "";
+	const char *argv[COMMAND_WORDS_MAX + 1], *base, *name;
+	size_t first = found->n;
 	enum err e = split_command(arena, command, argv, diag);
 
 	if (e != OK)
@@ -312,14 +345,15 @@ add_plugin(struct plugin_proposals *found, const char *command, struct map *name
 	name = base = plugin_name(arena, argv);
 	for (unsigned n = 2; map_put(names, str_from_c(name), found) != NULL; n++)
 		name = arena_printf(arena, "%s-%u", base, n);
-	for (size_t i = 0; argv[i] != NULL; i++)
-		words = arena_printf(arena, "%s%s%s", words, i == 0 ? "" : ", ",
-		    to_yaml(arena, value_string_c(argv[i])));
+	e = run_plugin(found, name, argv, diag);
+	if (e != OK)
+		return e;
 	found->config = arena_printf(arena,
 	    "%s- name: \"%s\"\n  command: [%s]\n"
 	    "  namespaces: [\"%s\"]\n",
-	    found->config == NULL ? "plugins:\n" : found->config, name, words, found->space);
-	return run_plugin(found, name, argv, diag);
+	    found->config == NULL ? "plugins:\n" : found->config, name,
+	    format_command(found, argv, first), found->space);
+	return OK;
 }
 
 enum err

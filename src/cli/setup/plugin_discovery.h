@@ -12,6 +12,7 @@ struct plugin_proposal {
 	VEC(const char *) aliases; /* Its other names in proxies and in Prometheus. */
 	const char *spec; /* YAML lines, indented for an entry of `targets`. */
 	const char *summary; /* The resource, its size and its autoscaler, safe to print. */
+	const char *arguments; /* The YAML items that its plugin's command lacks, or "". */
 	bool has_metrics;
 	bool is_compose; /* Docker's DNS lists its replicas under `name`. */
 	bool is_used; /* The caller has written its target. */
