@@ -12,7 +12,6 @@ services:
     build: {context: ../.., dockerfile: deploy/Dockerfile, target: plugins}
     entrypoint: [sh, start.sh]
     working_dir: /etc/regent
-    environment: {PROJECT: "${COMPOSE_PROJECT_NAME}"}
     volumes: [./regent:/etc/regent:ro, state:/var/lib/regentd]
     ports: ["127.0.0.1:7413:7413"]
     init: true
@@ -21,9 +20,11 @@ services:
   agent:
     image: regent:0.1.0-plugins
     pull_policy: never
-    entrypoint: [regent-agent, --config, /etc/regent/regent-agent.yaml]
+    entrypoint: [regent-agent, --config, /project/regent/regent-agent.yaml]
+    environment: {PROJECT: "${COMPOSE_PROJECT_NAME}"}
     user: "0"  # The agent runs as root, because the group of Docker's socket differs between hosts.
-    volumes: [./regent:/etc/regent:ro, /var/run/docker.sock:/var/run/docker.sock]
+    # The agent reads the shop's hooks, secrets and configs from this file.
+    volumes: [.:/project:ro, /var/run/docker.sock:/var/run/docker.sock]
     init: true
     network_mode: service:proxy  # The proxy and the agent reach each other at 127.0.0.1.
     # Compose stops the agent before these services, so it never replaces what Compose removes.

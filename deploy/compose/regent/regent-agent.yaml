@@ -4,7 +4,11 @@ controllers: [controller]
 
 plugins:
 - name: docker
-  command: [/opt/regent-plugins/bin/regent-plugin-docker]
+  # The plugin scales no other Compose project. compose.yaml passes this one's name as PROJECT.
+  command:
+  - sh
+  - -c
+  - exec /opt/regent-plugins/bin/regent-plugin-docker --project "$PROJECT=/project/compose.yaml"
   namespaces: [example]
 
 # The proxy's counter shows calls when they arrive. Its log lines add their results and durations.

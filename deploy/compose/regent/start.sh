@@ -2,12 +2,6 @@
 # shellcheck shell=sh
 set -eu
 
-# The agent can reach all containers of the engine, so a target must not name another project's.
-if grep -H '^[^#]*resource: compose/' ./*.yaml | grep -v "resource: compose/$PROJECT/"; then
-	echo "This project is called $PROJECT. Change that resource to compose/$PROJECT/SERVICE." >&2
-	exit 1
-fi
-
 # At the first start, create a token that signs a browser in as the user `visitor`, and the state.
 state=/var/lib/regentd
 if [ ! -e $state/initialized ]; then

@@ -41,10 +41,11 @@ def target_key(service):
 class Autoscaler:
     """One controller, an agent with the Docker plugin, and one for a cluster if there is one."""
 
-    def __init__(self, output, engine, cluster):
+    def __init__(self, output, engine, compose_file, cluster):
         self.output, self.plugin = output, engine.plugin_program()
         self.fleet = fleet = Fleet(1, "--prometheus-url", PROMETHEUS_URL, "--db-max-size", "1GiB")
-        plugins = [{"name": "docker", "command": [self.plugin], "namespaces": [PROJECT]}]
+        command = [self.plugin, f"--project={PROJECT}={compose_file}"]
+        plugins = [{"name": "docker", "command": command, "namespaces": [PROJECT]}]
         config = write(fleet.home, "agent.yaml", json.dumps({"plugins": plugins}))
         agents = {AGENT: ["--config", config]}
         if cluster:

@@ -74,7 +74,7 @@ class Testbed:
         for case in self.cases:
             await case.start(namespace if case.service.server == "pod" else project)
             self.log(f"started {case.name}")
-        self.autoscaler = Autoscaler(self.output, engine, cluster)
+        self.autoscaler = Autoscaler(self.output, engine, project.file, cluster)
         self.observe()
 
     def observe(self):

@@ -145,8 +145,9 @@ def measure(engine, platform, removals, drains):
     if not drains:
         text = re.sub(platform.drain, "", text)
     figures, durations_s = collections.Counter(), []
-    project = platform(write(tempfile.mkdtemp(), "compose.yaml", text))
-    with contextlib.closing(project), contextlib.closing(PluginProcess("docker")) as plugin:
+    file = write(tempfile.mkdtemp(), "compose.yaml", text)
+    project, plugin = platform(file), PluginProcess("docker", f"--project=shop={file}")
+    with contextlib.closing(project), contextlib.closing(plugin):
         resize(engine, plugin, platform.resource, BASE)
         wait_until(lambda: call(connect(), "/"), 120, "Traefik has the route")
         with load() as results:

@@ -40,7 +40,7 @@ from harness.fleet import OK, Fleet, run_regent, wait_until, write
 from harness.kubelet import PODS_CPU_WEIGHT
 from schedule import WORKERS
 from surge import proxy, results, scenarios
-from surge.platforms import PLATFORMS
+from surge.platforms import PLATFORMS, project_arguments
 from surge.scalers import read_decisions, sleep_until
 from surge.trial import Trial
 
@@ -102,8 +102,9 @@ class Testbed:
         trials = [
             each for each in self.trials if (each.agent, each.twin.scaler) == (name, "regent")
         ]
+        command = [plugin, *project_arguments(trials)]
         config = {
-            "plugins": [{"name": "docker", "command": [plugin], "namespaces": [PROJECT]}],
+            "plugins": [{"name": "docker", "command": command, "namespaces": [PROJECT]}],
             "sources": {"scrape": [each for trial in trials for each in proxy.scrapes(trial)]},
         }
         write(self.output, f"{name}.yaml", json.dumps(config, indent=2))

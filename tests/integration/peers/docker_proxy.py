@@ -7,6 +7,8 @@ import socket
 import socketserver
 import threading
 
+STAT_HEADER = "X-Docker-Container-Path-Stat"
+
 
 class Proxy(socketserver.ThreadingUnixStreamServer):
     daemon_threads = True
@@ -20,7 +22,7 @@ class Proxy(socketserver.ThreadingUnixStreamServer):
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def writes(self):
-        return [request for request in self.requests if not request.startswith("GET")]
+        return [request for request in self.requests if not request.startswith(("GET", "HEAD"))]
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -30,21 +32,23 @@ class Handler(http.server.BaseHTTPRequestHandler):
             connection.sock.connect(self.server.engine_path)
             connection.request(self.command, self.path, body, dict(self.headers))
             response = connection.getresponse()
-            return response.status, response.read()
+            return response.status, response.read(), response.getheader(STAT_HEADER, "")
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
         request = self.command + " " + re.sub(r"^/v[\d.]+|\?.*", "", self.path)
         self.server.requests.append(request)
         status = self.server.before(request)
-        status, text = (status, b'{"message": "refused"}') if status else self.forward(body or None)
-        with contextlib.suppress(BrokenPipeError):  # The test may have ended the plugin.
+        refusal = status, b'{"message": "refused"}', ""
+        status, text, stat = refusal if status else self.forward(body or None)
+        with contextlib.suppress(ConnectionError):  # The test may have ended the plugin.
             self.send_response(status)
             self.send_header("Content-Length", len(text))
+            self.send_header(STAT_HEADER, stat)
             self.end_headers()
             self.wfile.write(text)
 
-    do_POST = do_PUT = do_DELETE = do_GET
+    do_HEAD = do_POST = do_PUT = do_DELETE = do_GET
 
     def log_message(self, *args):
         pass

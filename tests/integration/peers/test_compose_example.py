@@ -61,7 +61,12 @@ def engine(tmp_path_factory):
             "programs",
             [*map(program, ("regent", "regentd", "regent-agent")), "/usr/bin/python3"]
             + ["sh", "curl", "grep", "install", "od", "touch", "tr"],
-            folders={**python, "/plugins": PACKAGE, "/packages": peers.peer("python-docker")},
+            folders={
+                **python,
+                "/plugins": PACKAGE,
+                "/packages": peers.peer("python-docker"),
+                "/packages/yaml": os.path.dirname(yaml.__file__),
+            },
         )
         build_regent_image(tmp_path_factory.mktemp("image"))
         yield
@@ -193,17 +198,25 @@ def test_tour_of_the_readme(visitor):
 
 
 def test_controller_refuses_a_mistake_and_starts_once_it_is_corrected(visitor):
-    def refusal(options=""):
-        return visitor.shell(f"! docker compose {options} run --rm controller 2>&1")
-
-    assert "Change that resource to compose/mine/SERVICE" in refusal("--project-name mine")
-    visitor.shell("docker compose --project-name mine down --volumes")
     config = visitor.folder / "regent/regentd.yaml"
     original = config.read_text()
     config.write_text(original + "log-levle: debug\n")
-    assert "log-levle" in refusal()
+    assert "log-levle" in visitor.shell("! docker compose run --rm controller 2>&1")
     config.write_text(original)
     visitor.start("up.log")
+
+
+def test_renamed_copy_does_not_scale_the_original_project(visitor, monkeypatch):
+    visitor.shell("docker compose up --detach --scale shop=1 shop")
+    with monkeypatch.context() as patch:
+        patch.setenv("COMPOSE_PROJECT_NAME", "mine")
+        try:
+            visitor.start("up.log")
+            refusal = "may not scale the project regent-example"
+            visitor.wait(lambda: refusal in visitor.shell("regent status || :"), 120)
+        finally:
+            visitor.shell("docker compose down --volumes --timeout 0")
+    assert visitor.shops()[0] == 1
 
 
 def test_demo_serves_its_dashboard_on_a_published_port():

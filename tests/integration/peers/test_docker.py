@@ -17,6 +17,7 @@ from harness.docker_engine import SHELL_IMAGE, isolated_engine, skip_unless_supp
 from harness.fleet import assert_always, wait_until, write
 from harness.peers import installed, python_packages
 from harness.plugin_process import TIMEOUT_S, PluginProcess
+from regent_plugins.docker import projects
 
 WEB, OTHER = "compose/shop/web", "compose/shop/other"
 REQUEST = {"token": 5, "target": "eu/shop/service/web", "deadline": time.time() + 86400}
@@ -43,6 +44,7 @@ class Project:
     def __init__(self, env, folder):
         self.env, self.folder, self.out = {**os.environ, **env}, folder, folder / "out"
         self.command = ["docker", "compose"]
+        self.argument = f"--project=shop={folder}/compose.yaml"  # It is for the plugin.
         self.out.mkdir(parents=True)
 
     def run(self, *argv, **env):
@@ -109,29 +111,39 @@ def proxy(engine):
         server.shutdown()
 
 
-def start_plugin(proxy):
+def start_plugin(proxy, *arguments):
     """Starts the plugin without a PATH, so that it cannot run Compose."""
     host = f"unix://{proxy.server_address}"
-    return contextlib.closing(PluginProcess("docker", DOCKER_HOST=host, PATH=""))
+    return contextlib.closing(PluginProcess("docker", *arguments, DOCKER_HOST=host, PATH=""))
 
 
 @pytest.fixture
 def plugin(proxy, shop):
-    with start_plugin(proxy) as process:
+    with start_plugin(proxy, shop.argument) as process:
         yield process
 
 
 @pytest.fixture
-def in_process(engine, monkeypatch):
+def in_process(engine, shop, monkeypatch):
     """Returns the plugin as an object, so that a test can shorten its time limits."""
     monkeypatch.setenv("DOCKER_HOST", engine["DOCKER_HOST"])
+    stated = projects.Project("shop", [f"{shop.folder}/compose.yaml"])
     with python_packages("python-docker"):
-        return importlib.import_module("regent_plugins.docker.plugin").Plugin()
+        return importlib.import_module("regent_plugins.docker.plugin").Plugin([stated])
+
+
+def assert_refuses(shop, plugin, reason):
+    """Asserts that the plugin reports a problem, and neither adds nor removes a container."""
+    states, observed = shop.states(), plugin.observe(WEB)
+    assert reason in observed.get("problem", ""), observed
+    for change in 1, -1:
+        assert reason in plugin.scale(WEB, observed["replicas"] + change).get("error", "")
+    assert shop.states() == states
 
 
 def test_compose_conformance(shop, engine):
     shop.up()
-    with contextlib.closing(PluginProcess("docker", **engine)) as plugin:
+    with contextlib.closing(PluginProcess("docker", shop.argument, **engine)) as plugin:
         plugin.check_conformance(WEB)
 
 
@@ -192,8 +204,8 @@ def test_clone_has_the_deployed_settings_and_its_own_identity(shop, plugin):
     shop.write(web, top)
     shop.compose("up", "--detach", TAG="v7", TOKEN="secret")
     shop.docker("tag", SHELL_IMAGE, "app:v7")
-    shop.write(web | {"mem_limit": "1g"}, top)
     assert plugin.observe(WEB) == {"requested": 1, "replicas": 1, "ready": 1, "max": 2}
+    shop.write(web | {"mem_limit": "1g"}, top)
     assert plugin.scale(WEB, 2) == {} and "8000-8001" in plugin.scale(WEB, 3)["error"]
 
     old, new = shop.inspect("shop-web-1"), shop.inspect("shop-web-2")
@@ -221,6 +233,180 @@ def test_clone_has_the_deployed_settings_and_its_own_identity(shop, plugin):
     assert before["/shared"] == after["/shared"] and before["/data"] != after["/data"]
     assert plugin.scale(WEB, 1) == {}
     wait_until(lambda: after["/data"] not in shop.docker("volume", "ls"), 60, "its volume is gone")
+
+
+def test_only_stated_projects_are_touched_and_discovery_proposes_their_arguments(shop, proxy):
+    shop.write()
+    extra = write(shop.folder, "extra.yaml", "services: {web: {pre_stop: [{command: $HOOK}]}}")
+    env = write(shop.folder, "live.env", "HOOK=cat")
+    shop.compose("--file=compose.yaml", f"--file={extra}", f"--env-file={env}", "up", "--detach")
+    with start_plugin(proxy, "--project=blog=/compose.yaml") as plugin:
+        assert plugin.call("discover")["results"] == []
+    with start_plugin(proxy) as plugin:
+        cpu = plugin.call("cpu", resources=[WEB])["results"][0]
+        for answer in plugin.observe(WEB), plugin.scale(WEB, 2), cpu:
+            assert "--project shop=" in answer["error"]
+        (found,) = plugin.call("discover")["results"]
+    with start_plugin(proxy, shop.argument) as plugin:
+        assert_refuses(shop, plugin, "extra.yaml")
+    assert not proxy.writes()
+    with start_plugin(proxy, *found["arguments"]) as plugin:
+        assert plugin.scale(WEB, 2) == {}
+
+
+def test_labels_of_an_image_make_no_replica_and_name_no_hook_or_file(shop, plugin, proxy):
+    lines = [
+        f"FROM {SHELL_IMAGE}",
+        "LABEL com.docker.compose.project=shop com.docker.compose.service=web"  # As BuildKit does.
+        " com.docker.compose.project.environment_file=/etc/passwd regent.example/pre-stop=cat",
+    ]
+    write(shop.folder, "Dockerfile", "\n".join(lines))
+    shop.up({"image": "built", "build": ".", "pull_policy": "build"})
+    assert plugin.scale(WEB, 2) == {}
+    shop.docker("commit", "shop-web-2", "copy")
+    shop.docker("run", "--detach", "--name=debug", "copy")
+    assert plugin.observe(WEB) == {"requested": 2, "replicas": 2, "ready": 2}
+    assert plugin.scale(WEB, 1) == {}
+    shop.wait_states(running("web-1", "debug"))
+    assert not any("/exec" in request for request in proxy.requests)
+    with start_plugin(proxy) as unconfigured:
+        (found,) = unconfigured.call("discover")["results"]
+    assert "=".join(found["arguments"]) == shop.argument
+    shop.docker("rm", "--force", "debug")
+    shop.up({"image": "copy"})  # A copy that Compose deploys is a replica.
+    assert plugin.scale(WEB, 2) == {} and plugin.observe(WEB)["ready"] == 2
+
+
+def write_service_with_files(shop, text, hook=True, **changes):
+    """Writes a service that has `text` in its environment, a config and its post_start hook."""
+    web = {"environment": {"TEXT": text}, "configs": ["settings"], "secrets": ["token"]}
+    if hook:
+        web["post_start"] = [{"command": shell(f"echo {text} >/started")}]
+    top = {"configs": {"settings": {"content": text}}, "secrets": {"token": {"environment": "T"}}}
+    shop.write(web | changes, top)
+
+
+def assert_adds(shop, plugin, count, expected):
+    """Scales out, and compares the last container's variable, config, secret and hook."""
+
+    def read():
+        script = "echo $TEXT $(cat /settings) $(cat /run/secrets/token) $(cat /started)"
+        return shop.docker("exec", f"shop-web-{count}", *shell(script))
+
+    assert plugin.scale(WEB, count) == {}
+    wait_until(lambda: read() == expected, 30, read)
+
+
+def test_scale_out_deploys_no_edit_of_the_files(shop, plugin, proxy, engine):
+    write_service_with_files(shop, "old")
+    shop.compose("up", "--detach", T="secret")
+    assert "problem" not in plugin.observe(WEB)
+    write_service_with_files(shop, "new", secrets=[])
+    os.utime(shop.folder / "compose.yaml", (0, 0))  # A copy can keep an old time.
+    with contextlib.closing(PluginProcess("docker", shop.argument, **engine)) as with_compose:
+        assert_refuses(shop, with_compose, "changed after the deployment")
+        write_service_with_files(shop, "old")
+        assert "problem" not in with_compose.observe(WEB)
+    write_service_with_files(shop, "new", hook=False)
+    assert_adds(shop, plugin, 2, "old old secret old")
+    shop.docker("rm", "--force", "shop-web-1")
+    with start_plugin(proxy, shop.argument) as restarted:  # It has only the clone's fingerprint.
+        assert_refuses(shop, restarted, "changed after the deployment")
+        write_service_with_files(shop, "old", environment={"TEXT": "new"})
+        assert_adds(shop, restarted, 3, "old old secret old")
+    write_service_with_files(shop, "new")
+    shop.compose("up", "--detach", "--force-recreate", T="rotated")
+    assert_adds(shop, plugin, 3, "new new rotated new")
+
+
+def test_edit_before_the_plugin_starts_is_compared_with_the_replicas(shop, plugin):
+    write_service_with_files(shop, "old", hook=False)
+    shop.compose("up", "--detach", T="secret")
+    shop.docker("exec", "shop-web-1", *shell(": >/log"))
+    for kind, path in ("secrets", "/run/secrets/token"), ("configs", "/settings"):
+        write_service_with_files(shop, "old", hook=False, **{kind: []})
+        assert_refuses(shop, plugin, f"no longer lists {path}")
+    write_service_with_files(shop, "new", hook=False)
+    assert_adds(shop, plugin, 2, "old old secret")
+
+
+def test_hook_with_a_variable_of_the_deploying_shell_is_not_guessed(shop, plugin):
+    shop.write({"post_start": [{"command": shell("echo ${MODE:-test}")}]})
+    shop.compose("up", "--detach", MODE="live")
+    assert_refuses(shop, plugin, "MODE")
+    write(shop.folder, ".env", "MODE=test")
+    shop.write({"post_start": [{"command": shell("echo $MODE")}], "environment": ["MODE"]})
+    shop.compose("up", "--detach", MODE="live")
+    assert_refuses(shop, plugin, "MODE")
+    shop.compose("up", "--detach")
+    assert plugin.scale(WEB, 2) == {}
+
+
+def test_changes_of_a_replica_reach_no_other_container(shop, plugin):
+    def change(number, script):
+        shop.docker("exec", f"shop-web-{number}", *shell(f"cd /run/secrets && {script}"))
+
+    write_service_with_files(shop, "on")
+    shop.compose("up", "--detach", T="secret")
+    change(1, "touch -r /settings /time && echo off >/settings && touch -r /time /settings")
+    assert_adds(shop, plugin, 2, "on on secret on")
+    change(2, "truncate -s 400M /settings && rm token")
+    assert_adds(shop, plugin, 3, "on on secret on")
+    change(3, "echo off >/settings && rm token")
+    shop.docker("stop", "shop-web-3")
+    assert_adds(shop, plugin, 3, "on on secret on")
+    change(1, "rm token")
+    assert "token is missing" in plugin.scale(WEB, 2)["error"]  # The last copy must stay.
+    shop.docker("rm", "--force", "shop-web-1", "shop-web-2")
+    for script, reason in (
+        ("echo other >token", "was changed"),
+        ("truncate -s 400M token && touch -r /settings token", "is larger than 1 MiB"),
+        ("ln -sf /settings token && touch -hr /settings token", "was changed"),
+        ("rm token", "is missing"),
+    ):
+        change(3, script)
+        assert_refuses(shop, plugin, f"/run/secrets/token {reason}")
+
+
+def test_secret_survives_zero_replicas_and_a_restart_of_the_plugin(shop, plugin, proxy):
+    write_service_with_files(shop, "on")
+    shop.compose("up", "--detach", T="secret")
+    assert plugin.scale(WEB, 0) == {}
+    shop.wait_states({"web-1": "created"})
+    with start_plugin(proxy, shop.argument) as restarted:
+        assert_adds(shop, restarted, 2, "on on secret on")
+
+
+def test_container_whose_post_start_fails_is_removed_and_the_others_stay(shop, plugin):
+    shop.up({"post_start": [{"command": shell("test ! -e /out/fail")}]})
+    (shop.out / "fail").touch()
+    assert plugin.scale(WEB, 2) == {}
+    shop.wait_states(running("web-1"))
+    assert "status 1" in plugin.observe(WEB)["problem"]
+    assert "post_start" in plugin.scale(WEB, 0)["error"]
+    (shop.out / "fail").unlink()
+    assert plugin.scale(WEB, 2) == {}
+    wait_until(lambda: plugin.scale(WEB, 1) == {}, 30, "a scale-in is accepted again")
+
+
+@pytest.mark.parametrize("mode", ["observe", "enforce"])
+def test_doctor_and_status_report_an_incomplete_clone_in_advance(shop, plugin, make_fleet, mode):
+    write_service_with_files(shop, "on")
+    shop.compose("up", "--detach", T="secret")
+    shop.docker("exec", "shop-web-1", "rm", "/run/secrets/token")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
+    config = {"plugins": [{"name": "docker", "command": plugin.command}]}
+    path = write(shop.folder, "agent.yaml", json.dumps(config))
+    fleet.agent("node-1", "eu", "--config", path, hook=(), env=plugin.env)
+    actuator = {"agent": "node-1", "plugin": "docker", "resource": WEB}
+    spec = {"mode": mode, "min": 1, "max": 3, "actuator": actuator}
+    fleet.regent_json("target", "put", REQUEST["target"], "-", stdin=json.dumps(spec))
+    for command in "doctor", "status":
+
+        def output():
+            return " ".join(fleet.regent(command).out.split())
+
+        wait_until(lambda: "/run/secrets/token is missing" in output(), 60, output)
 
 
 def test_services_with_one_container_report_that_and_can_scale_to_zero_and_back(shop, plugin):
@@ -270,10 +456,10 @@ def test_drain_survives_a_restart_and_delays_nothing(shop, proxy):
         "scale": 2,
     }
     shop.up(web, other={"scale": 2})
-    with start_plugin(proxy) as plugin:
+    with start_plugin(proxy, shop.argument) as plugin:
         assert plugin.scale(WEB, 1) == {}
         wait_until((shop.out / "began").exists, 60, "the hook runs")
-    with start_plugin(proxy) as plugin:
+    with start_plugin(proxy, shop.argument) as plugin:
         assert plugin.observe(WEB) == {"requested": 1, "replicas": 1, "ready": 1}
         assert plugin.scale(WEB, 2) == plugin.scale(OTHER, 1) == {}
         shop.wait_states(running("web-1", "web-2_removing", "web-3", "other-1"))
@@ -301,7 +487,7 @@ def test_unhealthy_container_goes_first_and_is_out_of_rotation_before_it_stops(s
     assert health == ["unhealthy"] * 2
 
 
-def test_failed_hook_is_reported_and_unreadable_hook_prevents_scale_in(shop, plugin):
+def test_failed_hook_is_reported_and_unreadable_file_prevents_scaling(shop, plugin):
     check = {"test": ":", "interval": "1s"}  # The drain must not wait for it to fail.
     shop.up({"pre_stop": [{"command": shell("exit 3")}], "healthcheck": check, "scale": 2})
     wait_until(lambda: plugin.observe(WEB)["ready"] == 2, 60, "both are healthy")
@@ -309,9 +495,7 @@ def test_failed_hook_is_reported_and_unreadable_hook_prevents_scale_in(shop, plu
     shop.wait_states(running("web-1"))
     assert "status 3" in plugin.observe(WEB)["problem"]
     (shop.folder / "compose.yaml").unlink()
-    assert "compose.yaml" in plugin.observe(WEB)["problem"]
-    assert plugin.scale(WEB, 2) == {} and "compose.yaml" in plugin.scale(WEB, 1)["error"]
-    assert shop.states() == running("web-1", "web-2")
+    assert_refuses(shop, plugin, "compose.yaml")
 
 
 def test_hung_hook_times_out(shop, in_process, monkeypatch):
@@ -326,10 +510,10 @@ def test_scale_from_zero_keeps_the_volumes_but_not_the_drained_container(shop, p
     shop.up({"volumes": ["/data"], "pre_stop": [{"command": shell(": >/drained")}]})
     shop.docker("exec", "shop-web-1", *shell("echo kept >/data/file"))
     for _ in range(2):  # The second time, a clone is removed.
-        with start_plugin(proxy) as plugin:
+        with start_plugin(proxy, shop.argument) as plugin:
             assert plugin.scale(WEB, 0) == {}
             shop.wait_states({"web-1": "created"})
-        with start_plugin(proxy) as plugin:
+        with start_plugin(proxy, shop.argument) as plugin:
             assert plugin.observe(WEB)["replicas"] == 0 and plugin.scale(WEB, 1) == {}
         script = "test ! -e /drained && cat /data/file"
         assert shop.docker("exec", "shop-web-1", *shell(script)) == "kept"
@@ -355,8 +539,7 @@ def test_incomplete_clone_is_removed_and_never_started(shop, plugin, proxy):
 def test_deleted_image_is_reported_before_a_scale_out(shop, plugin, proxy):
     shop.up()
     proxy.before = lambda request: "/images/" in request and 404
-    assert "deleted" in plugin.observe(WEB)["problem"]
-    assert "deleted" in plugin.scale(WEB, 2)["error"]
+    assert_refuses(shop, plugin, "deleted")
 
 
 def test_signals_and_crashes_do_not_prevent_a_scale_out(shop, plugin):
@@ -390,7 +573,7 @@ def test_compose_stop_is_left_alone_in_each_of_its_phases(shop, plugin, proxy):
             (shop.out / proceed).touch()
         stop.result()
     assert all("stopping" in each.get("busy", "") for each in answers), answers
-    with start_plugin(proxy) as restarted:
+    with start_plugin(proxy, shop.argument) as restarted:
         # A stopped service has no load, so the agent's previous count may be 0.
         for resource in WEB, OTHER:
             assert "compose start" in restarted.scale(resource, 2, previous=0).get("busy", "")
@@ -645,6 +828,18 @@ class TestSwarm:
         proxy.requests.clear()
         assert "autoscaler" in plugin.observe("swarm/blog_api")
         assert proxy.requests == ["GET /services"]  # That is all for a service in a steady state.
+
+    def test_labels_of_an_image_join_no_service_of_either_kind(self, shop, service, plugin):
+        service("create", "web")
+        self.wait_observed(plugin, "ready", "1")
+        shop.docker("commit", *shop.ids(), "task")
+        shop.docker("run", "--detach", "task")
+        wait_cpu(plugin, "swarm/web", measured=1, missing=0)
+        shop.up()
+        shop.docker("commit", "shop-web-1", "replica")
+        shop.docker("service", "create", "--detach", "--no-resolve-image", "--name=b", "replica")
+        wait_until(lambda: plugin.observe("swarm/b").get("ready") == 1, 60, shop.states)
+        assert plugin.observe(WEB)["replicas"] == plugin.observe("swarm/web")["replicas"] == 1
 
     def test_address_on_an_overlay_network_is_not_static(self, shop, service, plugin):
         service("create", "idle", "--replicas=0")

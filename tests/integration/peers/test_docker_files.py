@@ -1,11 +1,14 @@
 """Tests how the Docker plugin reads hooks from Compose files. Compose itself is the reference."""
+import argparse
 import json
 import subprocess
 
 import pytest
 from harness.fleet import write
 from harness.peers import peer
-from regent_plugins.docker.compose_file import LABEL, PRE_STOP_LABEL, read_definition
+from regent_plugins.docker.compose_file import PRE_STOP_LABEL, read_definition
+from regent_plugins.docker.projects import Project, add_options, from_options
+from regent_plugins.protocol import Failure
 
 pytestmark = pytest.mark.main_path
 
@@ -42,14 +45,9 @@ services:
 }
 
 
-def read(folder, service, files=("compose.yaml",), labels=(), env=()):
-    labels = {
-        LABEL + "service": service,
-        LABEL + "project.working_dir": str(folder),
-        LABEL + "project.config_files": ",".join(f"{folder}/{each}" for each in files),
-        **dict(labels),
-    }
-    return read_definition({"Config": {"Labels": labels, "Env": env}})
+def read(folder, service, files=("compose.yaml",), **variables):
+    project = Project("shop", [f"{folder}/{each}" for each in files])
+    return read_definition(project, service, variables)
 
 
 def test_hooks_are_those_that_compose_reads(tmp_path):
@@ -63,7 +61,6 @@ def test_hooks_are_those_that_compose_reads(tmp_path):
     assert len(services) == 7
     for name, service in services.items():
         definition = read(tmp_path, name, files)
-        assert definition.problem is None
         for kind in "pre_stop", "post_start":
             expected = [hook["command"] for hook in service.get(kind, ())]
             assert [hook["Cmd"] for hook in getattr(definition, kind)] == expected, name
@@ -80,16 +77,53 @@ def test_hooks_are_those_that_compose_reads(tmp_path):
         ("services: {web: {pre_stop: [sleep]}}", "compose.yaml"),
     ],
 )
-def test_unreadable_hook_is_a_problem_unless_a_label_states_it(tmp_path, text, reason):
+def test_unreadable_service_is_a_failure_that_quotes_no_value(tmp_path, text, reason):
     if text:
         write(tmp_path, "compose.yaml", text)
-    problem = read(tmp_path, "web").problem
-    assert reason in problem and "secret" not in problem
-    for label, hooks in ("", []), ("sh -c 'a b'", [{"Cmd": ["sh", "-c", "a b"]}]):
-        definition = read(tmp_path, "web", labels={PRE_STOP_LABEL: label})
-        assert (definition.problem, definition.pre_stop) == (None, hooks)
+    with pytest.raises(Failure, match=reason) as failure:
+        read(tmp_path, "web")
+    assert "secret" not in str(failure.value)
+
+
+@pytest.mark.parametrize(
+    "labels, commands",
+    [({PRE_STOP_LABEL: ""}, []), ([f"{PRE_STOP_LABEL}=sh -c 'a=b c'"], [["sh", "-c", "a=b c"]])],
+)
+def test_label_in_the_file_replaces_pre_stop(tmp_path, labels, commands):
+    web = {"labels": labels, "pre_stop": [{"command": "other"}]}
+    write(tmp_path, "compose.yaml", json.dumps({"services": {"web": web}}))
+    assert [hook["Cmd"] for hook in read(tmp_path, "web").pre_stop] == commands
+
+
+def test_content_is_known_only_if_no_shell_had_a_part_in_it(tmp_path):
+    text = """
+services: {web: {configs: [{source: a, uid: "7", mode: 0440}, b, c], secrets: [d]}}
+configs: {a: {content: $$5}, b: {content: "${B:-1}"}, c: {file: c}}
+secrets: {d: {environment: D}}
+"""
+    write(tmp_path, "compose.yaml", text)
+    expected = {"/a": (b"$5", 7, 0, 0o440), "/b": None, "/run/secrets/d": None}
+    assert read(tmp_path, "web").files == expected
+
+
+def parse_arguments(words):
+    add_options(parser := argparse.ArgumentParser())
+    return from_options(parser, parser.parse_args(words))
+
+
+def test_proposed_arguments_state_the_same_projects():
+    shop, blog = Project("shop", ["/a/x", "/b/y"], ["/e", "/f"], "/d"), Project("blog", ["/z"])
+    assert parse_arguments(shop.arguments() + blog.arguments()) == [shop, blog]
+
+
+@pytest.mark.parametrize(
+    "line", ["--project=a", "--project=a=x", "--project=a=/x --project=a=/y", "--env-file=a=/x"]
+)
+def test_invalid_arguments_are_refused(line):
+    with pytest.raises(SystemExit, match="2"):
+        parse_arguments(line.split())
 
 
 def test_variable_of_the_shell_is_taken_from_the_container(tmp_path):
     write(tmp_path, "compose.yaml", "services: {web: {pre_stop: [{command: sleep $WAIT}]}}")
-    assert read(tmp_path, "web", env=["WAIT=3"]).pre_stop[0]["Cmd"] == ["sleep", "3"]
+    assert read(tmp_path, "web", WAIT="3").pre_stop[0]["Cmd"] == ["sleep", "3"]

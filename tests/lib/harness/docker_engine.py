@@ -159,7 +159,7 @@ def serve(folder, cpu_weight):
     engine = DockerEngine(folder).start(
         f"--host=unix://{SOCKET}", f"--host=unix://{folder}/docker.sock"
     )
-    engine.import_image(SHELL_IMAGE, ["sh", "cat"])
+    engine.import_image(SHELL_IMAGE, ["sh", "cat", "ln", "rm", "touch", "truncate"])
     print("ready", flush=True)
     sys.stdin.read()
 

@@ -12,8 +12,8 @@ TIMEOUT_S = 300  # Long enough that no request expires on an overloaded machine.
 
 
 class PluginProcess:
-    def __init__(self, name, **env):
-        self.command = [sys.executable, "-m", f"regent_plugins.{name}"]
+    def __init__(self, name, *arguments, **env):
+        self.command = [sys.executable, "-m", f"regent_plugins.{name}", *arguments]
         self.env = {
             **os.environ,
             **env,

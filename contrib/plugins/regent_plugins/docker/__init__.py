@@ -2,6 +2,7 @@
 import argparse
 
 from ..protocol import serve
+from . import projects
 
 
 def main():
@@ -11,9 +12,10 @@ def main():
         "See `regent help docker`.",
         epilog="It reads DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.",
     )
-    parser.parse_args()
+    projects.add_options(parser)
+    stated = projects.from_options(parser, parser.parse_args())
     try:
         from .plugin import Plugin
     except ImportError as error:
         parser.error(f"{error}; install the extra: regent-plugins[docker]")
-    serve(Plugin())
+    serve(Plugin(stated))

@@ -6,21 +6,19 @@ The functions take containers as `docker inspect` shows them.
 """
 import contextlib
 import copy
-import io
 import math
 import re
-import tarfile
 
 import docker
 
 from ..protocol import Failure
-from .compose_file import LABEL
+from . import injected_files
 from .engine import send
+from .injected_files import ANONYMOUS_VOLUME
+from .labels import CLONE_LABEL, DEFINITION_LABEL, LABEL
 
-CLONE_LABEL = "regent.example/clone"
-ADDITION, SUCCESSOR = "addition", "successor"  # Its values.
+ADDITION, SUCCESSOR = "addition", "successor"  # The values of CLONE_LABEL.
 REMOVING = "_removing"  # Docker cannot change a label, so the end of the name marks a container.
-ANONYMOUS_VOLUME = re.compile("[0-9a-f]{64}")
 ENDPOINT_SETTINGS = ("Links", "DriverOpts", "GwPriority")
 
 
@@ -70,10 +68,7 @@ def image(api, container):
         with contextlib.suppress(docker.errors.NotFound):
             if api.inspect_image(reference)["Id"] == container["Image"]:
                 return reference
-    raise Failure(
-        f"the image of {name_of(container)} was deleted, so no container can be added: "
-        "deploy the service again"
-    )
+    raise Failure(f"the image of {name_of(container)} was deleted: deploy the service again")
 
 
 def networks(container):
@@ -131,24 +126,6 @@ def configuration(original, number, is_successor):
     return {**config, "HostConfig": host}
 
 
-def copy_files(api, original, clone_id, paths):
-    """Copies the configs and secrets that Compose has written into a container, and not mounted."""
-    for path in set(paths) - {each["Destination"] for each in original["Mounts"]}:
-        try:
-            data = send(api, "GET", f"containers/{original['Id']}/archive", params={"path": path})
-        except docker.errors.NotFound:  # It was added to the Compose file after the deployment.
-            continue
-        archive = io.BytesIO()
-        with tarfile.open(fileobj=io.BytesIO(data.content)) as source:
-            member = source.next()
-            content = source.extractfile(member) if member.isfile() else None
-            member.name = path.lstrip("/")  # Docker then creates missing folders.
-            member.pax_headers.pop("path", None)
-            with tarfile.open(fileobj=archive, mode="w") as target:
-                target.addfile(member, content)
-        api.put_archive(clone_id, "/", archive.getvalue())
-
-
 def create(api, original, definition, number=None):
     """Creates a clone, and returns its ID and the name that the caller must then give it.
 
@@ -162,6 +139,7 @@ def create(api, original, definition, number=None):
         name = f"{name_prefix(original)}{number}"
     settings = list(endpoints(api, original, name).items())
     body = configuration(original, number, is_successor)
+    body["Labels"][DEFINITION_LABEL] = definition.fingerprint
     # Before API version 1.44, a container is created with at most one network.
     body.update(
         Image=image(api, original), NetworkingConfig={"EndpointsConfig": dict(settings[:1])}
@@ -170,5 +148,5 @@ def create(api, original, definition, number=None):
     for network, endpoint in settings[1:]:
         body = {"Container": clone_id, "EndpointConfig": endpoint}
         send(api, "POST", f"networks/{network}/connect", json=body)
-    copy_files(api, original, clone_id, definition.paths)
+    injected_files.write(api, clone_id, definition.files)
     return clone_id, name

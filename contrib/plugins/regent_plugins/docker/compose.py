@@ -23,10 +23,11 @@ import time
 import docker
 
 from ..protocol import Busy, Failure, check_deadline, check_unchanged
-from . import clone, lifecycle
-from .clone import CLONE_LABEL, REMOVING
-from .compose_file import LABEL, read_definition
+from . import clone, injected_files, lifecycle
+from .clone import REMOVING
+from .definitions import Definitions
 from .engine import aliases, connect, explain, find, in_background
+from .labels import LABEL, clone_kind, deployed_project, is_clone, is_from_compose
 from .stops import StopDetector
 
 ROLLOUT_STEP_S = 300  # Without a new container for this long, mixed versions are meant to stay.
@@ -86,7 +87,8 @@ def template(containers):
 def is_rolling_out(replicas):
     """Returns true while a deployment starts containers of a new version beside the old ones."""
     return len(set(map(version, replicas))) > 1 and any(
-        time.time() - each["Created"] < ROLLOUT_STEP_S and CLONE_LABEL not in each["Labels"]
+        time.time() - each["Created"] < ROLLOUT_STEP_S
+        and not is_clone(each["Labels"], each["ImageID"])
         for each in replicas
     )
 
@@ -101,14 +103,15 @@ def deployment(containers):
     return None
 
 
-def list_services(api, *required_labels):
-    """Returns the containers of each service, by project and service."""
+def list_services(api, projects, *required_labels):
+    """Returns the containers of each service, by project and service. None means all projects."""
     services = {}
-    # Containers also inherit project and service labels from images that Compose built.
-    filters = {"label": [LABEL + "oneoff=False", *required_labels]}
+    names = "oneoff=False", "project", "service", "container-number"
+    filters = {"label": [*(LABEL + name for name in names), *required_labels]}
     for container in api.containers(all=True, filters=filters):
         labels = container["Labels"]
-        if {LABEL + "project", LABEL + "service", LABEL + "container-number"} <= set(labels):
+        is_stated = projects is None or labels[LABEL + "project"] in projects
+        if is_stated and is_from_compose(labels, container["ImageID"]):
             key = labels[LABEL + "project"], labels[LABEL + "service"]
             services.setdefault(key, []).append(container)
     return services
@@ -121,18 +124,31 @@ def inspect(api, container):
         raise Busy(f"someone has just removed {name_of(container)}") from None
 
 
+def inspect_peers(api, containers):
+    """Inspects the template, and then the other containers of its version that are not leaving."""
+    model = template(containers)
+    peers = [inspect(api, model)]
+    for each in staying(containers):
+        if each is not model and version(each) == version(model):
+            with contextlib.suppress(Busy):
+                peers.append(inspect(api, each))
+    return peers
+
+
 class Compose:
     parts = 2
 
-    def __init__(self):
+    def __init__(self, projects):
+        self.projects, self.definitions = projects, Definitions(projects)
         self.stops = StopDetector()
         self.locks = collections.defaultdict(threading.Lock)  # By service, for its writes.
         self.removals, self.removals_lock = set(), threading.Lock()  # IDs that have a thread.
         self.failures = {}  # By service, the monotonic time and the text of the last one.
+        self.failed_starts = {}  # By service, the monotonic time, if its last post_start failed.
 
     def list(self, api):
         self.stops.read_events(api)
-        return list_services(api)
+        return list_services(api, self.projects)
 
     def observe(self, api, key, containers):
         for container in containers:
@@ -149,28 +165,46 @@ class Compose:
                 # The count includes the deployment's surplus, which nobody has asked to keep.
                 del result["requested"]
             return {**result, "deploying": deploying}
-        original = inspect(api, template(containers))
-        if (most := clone.limit(api, original)[0]) < math.inf:
+        self.definitions.retain(key, set(map(version, containers)))
+        peers = inspect_peers(api, containers)
+        if (most := clone.limit(api, peers[0])[0]) < math.inf:
             result["max"] = max(most, len(replicas))  # Workers can share the host's network.
-        if problem := self.problem(api, key, original):
+        if problem := self.problem(api, key, peers):
             result["problem"] = problem
         return result
 
     @staticmethod
     def ready_containers(api, key):
         """Returns the IDs of the ready replicas on this engine, and the number on others."""
-        containers = list_services(api, f"{LABEL}service={key[1]}").get(key, ())
+        containers = list_services(api, [key[0]], f"{LABEL}service={key[1]}").get(key, ())
         return [each["Id"] for each in replicas_of(containers) if is_ready(each)], 0
 
-    def problem(self, api, key, original):
+    def check_clonable(self, api, key, peers):
+        """Returns the deployed Definition. Raises Failure if a clone would be incomplete."""
+        try:
+            clone.image(api, peers[0])
+            definition = self.definitions.deployed(api, key, peers)
+            injected_files.check(api, peers, definition.files)
+        except (Failure, docker.errors.APIError) as error:
+            if isinstance(reason := explain(error), Busy):
+                raise
+            raise Failure(f"no container is added or removed: {reason}") from None
+        return definition
+
+    def complete_definition(self, api, key, peers):
+        """Returns the deployed Definition with the content of all its files, or raises Failure."""
+        definition = self.check_clonable(api, key, peers)
+        definition.files = injected_files.collect(api, peers, definition.files)
+        return definition
+
+    def problem(self, api, key, peers):
         """Returns why scaling would fail, or else what has recently failed in the background."""
         try:
-            clone.image(api, original)
+            self.check_clonable(api, key, peers)
         except Failure as error:
             return str(error)
         at, failure = self.failures.get(key, (-math.inf, None))
-        is_recent = time.monotonic() < at + FAILURE_REPORT_S
-        return read_definition(original).problem or (failure if is_recent else None)
+        return failure if time.monotonic() < at + FAILURE_REPORT_S else None
 
     @contextlib.contextmanager
     def reporting(self, key):
@@ -205,8 +239,8 @@ class Compose:
 
     def scale_out(self, api, key, containers, request):
         model, desired = template(containers), request["desired"]
-        original, replicas = inspect(api, model), replicas_of(containers)
-        definition = read_definition(original)
+        peers, replicas = inspect_peers(api, containers), replicas_of(containers)
+        original, definition = peers[0], self.complete_definition(api, key, peers)
         leaving = [each for each in containers if is_leaving(each) and is_up(each)]
         most, reason = clone.limit(api, original)
         if desired > most:
@@ -229,6 +263,9 @@ class Compose:
             and version(each) == version(model)
             and number(each) not in map(number, leaving)
         ][: desired - len(replicas)]
+        for each in ids:  # It may have changed its files, or Compose may never have written them.
+            check_deadline(request)
+            injected_files.write(api, each, definition.files)
         free = (n for n in itertools.count(1) if n not in map(number, containers))
         while len(replicas) + len(ids) < desired:
             check_deadline(request)
@@ -243,37 +280,50 @@ class Compose:
             start.result()
 
     def start(self, key, container_id, definition, request):
-        def run_post_start(api):
-            with self.reporting(key):
-                container = api.inspect_container(container_id)
-                lifecycle.run_hooks(api, container, "post_start", definition.post_start)
-
         check_deadline(request)
         with connect() as api:
             api.start(container_id)
         if definition.post_start:
-            in_background(run_post_start)
+            in_background(self.run_post_start, key, container_id, definition.post_start)
+
+    def run_post_start(self, api, key, container_id, hooks):
+        """Runs the hooks. If one fails, the container is incomplete, and is removed."""
+        with self.reporting(key):
+            container = api.inspect_container(container_id)
+            try:
+                lifecycle.run_hooks(api, container, "post_start", hooks)
+            except Failure as error:
+                self.failed_starts[key] = time.monotonic()
+                self.report(key, f"{error}, so the container is removed")
+                with self.locks[key]:
+                    api.rename(container_id, clone.name_of(container) + REMOVING)
+                self.start_removal(key, container_id)
+            else:
+                self.failed_starts.pop(key, None)
 
     def scale_in(self, api, key, containers, request):
         replicas = sorted(
             replicas_of(containers), key=lambda each: (not is_ready(each), number(each))
         )
         surplus = replicas[request["desired"] :]
-        for container in surplus:
-            if problem := read_definition(inspect(api, container)).problem:
-                raise Failure(problem)
+        if time.monotonic() < self.failed_starts.get(key, -math.inf) + FAILURE_REPORT_S:
+            raise Failure("no container is removed, because the last new one failed its post_start")
+        self.check_clonable(api, key, inspect_peers(api, containers))
+        # The containers that remain must suffice to bring the others back.
+        remaining = inspect_peers(api, replicas[: max(request["desired"], 1)])
+        self.check_clonable(api, key, remaining)
         for container in reversed(surplus):
             check_deadline(request)
             if container is replicas[0]:
-                self.replace(api, inspect(api, container))
+                self.replace(api, key, inspect(api, container))
             else:
                 api.rename(container["Id"], name_of(container) + REMOVING)
             self.start_removal(key, container["Id"])
 
-    @staticmethod
-    def replace(api, original):
+    def replace(self, api, key, original):
         """Marks an inspected container for removal, and leaves a successor that is not started."""
-        successor, name = clone.create(api, original, read_definition(original))
+        definition = self.complete_definition(api, key, [original])
+        successor, name = clone.create(api, original, definition)
         if not original["Name"].endswith(REMOVING):
             api.rename(original["Id"], name + REMOVING)
         api.rename(successor, name)
@@ -297,26 +347,33 @@ class Compose:
                 self.drain(api, key, container)
             if container["State"]["Running"] and lifecycle.current_state(api, container)["Running"]:
                 with self.locks[key]:  # `docker compose up` may have removed all others.
-                    if not staying(list_services(api).get(key, ())):
-                        self.replace(api, container)
+                    if not staying(list_services(api, [key[0]]).get(key, ())):
+                        self.replace(api, key, container)
                 # With an explicit timeout, the SDK waits that much longer for the response.
                 api.stop(container_id, timeout=lifecycle.grace_period_s(container))
             # Only the anonymous volumes that Regent has created are deleted.
-            api.remove_container(container_id, v=CLONE_LABEL in container["Config"]["Labels"])
+            api.remove_container(container_id, v=bool(clone_kind(container)))
 
     def drain(self, api, key, container):
-        definition = read_definition(container)
-        if definition.problem:
-            raise Failure(definition.problem)
-        if definition.pre_stop:
+        if hooks := self.definitions.pre_stop(key, container):
             # A hook that has failed may have drained the container, which therefore cannot stay.
             try:
-                lifecycle.run_hooks(api, container, "pre_stop", definition.pre_stop)
+                lifecycle.run_hooks(api, container, "pre_stop", hooks)
             except Failure as error:
                 self.report(key, error)
             lifecycle.wait_for_proxy(api, container)
 
     def discover(self, api):
+        """Lists the stated projects. If there is none, it proposes the arguments for each one."""
+        services, proposals = list_services(api, self.projects or None), {}
+        if not self.projects:
+            # The newest container that Compose has created shows the project's last deployment.
+            for each in sorted(
+                itertools.chain(*services.values()),
+                key=lambda each: (not is_clone(each["Labels"], each["ImageID"]), each["Created"]),
+            ):
+                found = deployed_project(each["Labels"], each["ImageID"])
+                proposals[found.name] = {"arguments": found.arguments()}
         return [
             {
                 "resource": f"compose/{project}/{service}",
@@ -325,8 +382,9 @@ class Compose:
                 "aliases": aliases(service, replicas[0]["Labels"]),
                 "requested": len(replicas),
                 **({"max": most} if most < math.inf else {}),
+                **proposals.get(project, {}),
             }
-            for (project, service), containers in list_services(api).items()
+            for (project, service), containers in services.items()
             if (replicas := replicas_of(containers))
             and (most := clone.limit(api, inspect(api, template(replicas)))[0]) > 1
         ]

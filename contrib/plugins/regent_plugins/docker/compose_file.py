@@ -1,8 +1,9 @@
 """Reads the parts of a Compose service that Docker does not store in its containers.
 
-These are the lifecycle hooks, and the paths of configs and secrets. The files are merged as in
-the Compose Specification (https://compose-spec.io), but only for those four attributes.
+These are the lifecycle hooks, and the configs and secrets that are not mounted. The files are
+merged as in the Compose Specification (https://compose-spec.io), but only for those attributes.
 """
+import collections
 import dataclasses
 import functools
 import json
@@ -11,9 +12,12 @@ import posixpath
 import re
 import shlex
 
-LABEL = "com.docker.compose."
-PRE_STOP_LABEL = "regent.example/pre-stop"  # A command, which replaces the file's hooks.
-ATTRIBUTES = ("post_start", "pre_stop", "configs", "secrets")
+from ..protocol import Failure
+
+PRE_STOP_LABEL = "regent.example/pre-stop"  # A command, for a Compose that has no pre_stop.
+ATTRIBUTES = ("post_start", "pre_stop", "configs", "secrets", "labels")
+FOLDERS = {"configs": "/", "secrets": "/run/secrets"}  # Where a relative target starts.
+DEFAULT_MODE = 0o444
 NESTING_MAX = 16  # Of `include` and `extends`, which can form a cycle.
 PARSED_FILES_MAX = 256
 VARIABLE = re.compile(r"\$(?:\$|(\w+)|\{(\w+)(?:(:?)([-+?])((?:[^{}]|\{[^{}]*\})*))?\})")
@@ -21,15 +25,19 @@ ENV_FILE_LINE = re.compile(
     r"""^[ \t]*(?:export +)?(\w+) *= *(?:"([^"]*)"|'([^']*)'|(.*?))[ \t]*(?: #.*)?$""", re.MULTILINE
 )
 
+InjectedFile = collections.namedtuple("InjectedFile", "content uid gid mode")
+
 
 @dataclasses.dataclass
 class Definition:
     """Each hook is the body of a request that creates an exec instance."""
 
-    post_start: list = ()
-    pre_stop: list = ()
-    paths: list = ()  # Where configs and secrets appear in a container.
-    problem: str = None  # Why the files could not be read.
+    post_start: list
+    pre_stop: list
+    files: dict  # By its path in a container, an InjectedFile, or None if only replicas have it.
+    uncertain_variables: list  # Those of post_start that the deploying shell may have overridden.
+    modified_at: float  # The time of the last change of a file that was read.
+    fingerprint: str = None  # Definitions.deployed() sets it.
 
 
 class Replacement(list):
@@ -66,30 +74,32 @@ def parse(text):
         return parse_yaml(text)
 
 
-def read_text(path):
-    with open(path, encoding="utf-8") as file:
-        return file.read()
-
-
 def as_list(value):
     return value if isinstance(value, list) else [value]
 
 
-class Project:
-    """The files and variables of the project that created a container."""
+class Reader:
+    """Reads one service from the files of a Project."""
 
-    def __init__(self, config):
-        self.config, labels = config, config["Labels"]
-        self.folder = labels.get(LABEL + "project.working_dir", "")
-        self.files = labels.get(LABEL + "project.config_files", "").split(",")
-        self.env_files = labels.get(LABEL + "project.environment_file") or f"{self.folder}/.env"
+    def __init__(self, project, container_variables):
+        self.project, self.container_variables = project, container_variables
+        self.sources = {kind: {} for kind in FOLDERS}  # The top-level configs and secrets.
+        self.uncertain_variables, self.modified_at = [], 0
+
+    def read_text(self, path):
+        with open(path, encoding="utf-8") as file:
+            text = file.read()
+            # Unlike the modification time, this one is not preserved by mv or rsync.
+            self.modified_at = max(self.modified_at, os.fstat(file.fileno()).st_ctime)
+        return text
 
     @functools.cached_property
     def variables(self):
         """The shell that ran Compose is gone, but may have passed variables to the container."""
-        variables = dict(each.partition("=")[::2] for each in self.config.get("Env") or ())
-        for path in filter(os.path.exists, self.env_files.split(",")):
-            for name, *values in ENV_FILE_LINE.findall(read_text(path)):
+        variables = {**self.container_variables, "COMPOSE_PROJECT_NAME": self.project.name}
+        default = filter(os.path.exists, [f"{self.project.directory}/.env"])
+        for path in self.project.env_files or default:
+            for name, *values in ENV_FILE_LINE.findall(self.read_text(path)):
                 variables[name] = "".join(values)
         return variables
 
@@ -99,6 +109,8 @@ class Project:
                 return "$"
             name, colon, operator, operand = match[1] or match[2], *match.groups()[2:]
             value = self.variables.get(name)
+            if value is None or value != self.container_variables.get(name, value):
+                self.uncertain_variables.append(name)
             is_set = bool(value) if colon else value is not None
             if operator == "+":
                 return self.interpolate(operand) if is_set else ""
@@ -119,7 +131,7 @@ class Project:
             other = os.path.join(folder, self.interpolate(other))
             return self.layers(other, service, os.path.dirname(other), depth + 1)
 
-        for document in filter(None, parse(read_text(path))):
+        for document in filter(None, parse(self.read_text(path))):
             for entry in document.get("include") or ():
                 for other in as_list(entry["path"] if isinstance(entry, dict) else entry):
                     yield from nested(other, name)
@@ -131,16 +143,21 @@ class Project:
                 elif base:
                     yield from self.layers(path, base["service"], folder, depth + 1)
                 yield service
+            for kind, sources in self.sources.items():
+                sources.update(document.get(kind) or {})
 
     def attributes(self, name):
         """Returns the merged list of each of ATTRIBUTES."""
-        layers = [each for path in self.files for each in self.layers(path, name, self.folder)]
+        files, folder = self.project.files, self.project.directory
+        layers = [each for path in files for each in self.layers(path, name, folder)]
         if not layers:
             raise ValueError(f"there is no service {name}")
         merged = dict.fromkeys(ATTRIBUTES, [])
         for layer in layers:
             for key in ATTRIBUTES:
                 items = layer.get(key)
+                if key == "labels" and isinstance(items, dict):
+                    items = [f"{label}={value or ''}" for label, value in items.items()]
                 if isinstance(items, Replacement):
                     merged[key] = items
                 elif items:
@@ -167,38 +184,45 @@ class Project:
             "Env": environment,
         }
 
-    def target(self, entry, folder):
-        path = entry.get("target") or entry["source"] if isinstance(entry, dict) else entry
-        return posixpath.join(folder, self.interpolate(path))
+    def stated_file(self, source, entry):
+        """Returns an InjectedFile, or None if the deploying shell may have had a part in it."""
+        content, mode = source.get("content"), entry.get("mode", DEFAULT_MODE)
+        uid, gid = entry.get("uid", 0), entry.get("gid", 0)
+        if content is None or "$" in f"{content} {uid} {gid} {mode}".replace("$$", ""):
+            return None
+        mode = int(mode, 8) if isinstance(mode, str) else mode
+        return InjectedFile(self.interpolate(content).encode(), int(uid), int(gid), mode)
 
-    def definition(self):
-        merged = self.attributes(self.config["Labels"][LABEL + "service"])
-        return Definition(
-            post_start=list(map(self.hook, merged["post_start"])),
-            pre_stop=list(map(self.hook, merged["pre_stop"])),
-            paths=[self.target(each, "/") for each in merged["configs"]]
-            + [self.target(each, "/run/secrets") for each in merged["secrets"]],
-        )
+    def injected_files(self, merged):
+        files = {}
+        for kind, folder in FOLDERS.items():
+            for entry in merged[kind]:
+                entry = entry if isinstance(entry, dict) else {"source": entry}
+                name = self.interpolate(entry["source"])
+                path = posixpath.join(folder, self.interpolate(entry.get("target") or name))
+                if (source := self.sources[kind].get(name)) is None:
+                    raise ValueError(f"the top-level {kind} lack {name}")
+                if source.get("content") or source.get("environment"):
+                    files[posixpath.normpath(path)] = self.stated_file(source, entry)
+        return files
+
+    def definition(self, service):
+        merged = self.attributes(service)
+        labels = dict(each.partition("=")[::2] for each in merged["labels"])
+        if (command := labels.get(PRE_STOP_LABEL)) is not None:
+            merged["pre_stop"] = [{"command": command}] if command else []
+        pre_stop, files = list(map(self.hook, merged["pre_stop"])), self.injected_files(merged)
+        self.uncertain_variables.clear()
+        post_start = list(map(self.hook, merged["post_start"]))
+        return Definition(post_start, pre_stop, files, self.uncertain_variables, self.modified_at)
 
 
-def read_definition(container):
-    """Returns the Definition of an inspected container's service."""
-    labels, definition = container["Config"]["Labels"], Definition()
-    # Compose 1 has no hooks, and mounts all configs and secrets.
-    if not labels.get(LABEL + "version", "").startswith("1."):
-        project = Project(container["Config"])
-        try:
-            definition = project.definition()
-        except (OSError, ImportError, ValueError, LookupError, TypeError, AttributeError) as error:
-            definition.problem = (
-                f"cannot read the service's hooks from {', '.join(project.files)} ({error}), so "
-                f"no container is removed: correct that, or set the label {PRE_STOP_LABEL}"
-            )
-    if PRE_STOP_LABEL in labels:
-        try:
-            command = shlex.split(labels[PRE_STOP_LABEL])
-        except ValueError as error:
-            definition.problem = f"the label {PRE_STOP_LABEL} is not a command: {error}"
-        else:
-            definition.pre_stop, definition.problem = [{"Cmd": command}] if command else [], None
-    return definition
+def read_definition(project, service, container_variables):
+    """Returns the Definition that a Project's files now have. Raises Failure if there is none."""
+    try:
+        return Reader(project, container_variables).definition(service)
+    except (OSError, ImportError, ValueError, LookupError, TypeError, AttributeError) as error:
+        raise Failure(
+            f"cannot read the service from {', '.join(project.files)} ({error}): correct the file, "
+            "the agent's access to it, or the plugin's --project"
+        ) from None

@@ -3,13 +3,11 @@
 It reads only `total_usage`, which Docker reports in nanoseconds under both cgroup v1 and v2.
 """
 import collections
-import datetime
-import re
 import threading
 import time
 
 from ..protocol import Busy, Failure
-from .engine import explain, send
+from .engine import explain, send, unix_time
 
 WINDOW_S = 30  # It evens out garbage collection and short bursts.
 SPAN_MIN_S = 2  # A shorter time has too few periods of the scheduler.
@@ -29,13 +27,6 @@ def limit_cores(config):
     return 1
 
 
-def sample_time(text):
-    """Converts the time of a sample, which may be in the engine's own time zone."""
-    seconds, fraction, zone = re.fullmatch(r"(.{19})(\.\d+|)(.+)", text).groups()
-    whole = datetime.datetime.strptime(seconds + zone, "%Y-%m-%dT%H:%M:%S%z")
-    return whole.timestamp() + float(f"0{fraction}")
-
-
 def read_container(api, container_id):
     # Without one-shot, Docker waits for a second sample.
     options = {"stream": "false", "one-shot": "true"}
@@ -46,7 +37,7 @@ def read_container(api, container_id):
         raise Failure(f"Docker has no CPU statistics of {container['Name'].lstrip('/')}")
     return Reading(
         container["State"]["StartedAt"],
-        sample_time(stats["read"]),
+        unix_time(stats["read"]),
         used_ns / 1e9,
         limit_cores(container["HostConfig"]),
     )

@@ -1,9 +1,9 @@
 """Access to the Docker Engine API, and what Compose and Swarm have in common."""
-import calendar
 import concurrent.futures
+import datetime
 import functools
+import re
 import threading
-import time
 
 import docker
 import requests
@@ -55,7 +55,7 @@ def in_background(function, *arguments):
 def explain(error):
     """Returns a Busy or Failure for an exception of the Docker SDK, and others unchanged."""
     if isinstance(error, docker.errors.APIError):
-        text = f"Docker answered: {error.explanation}"
+        text = f"Docker answered: {error.explanation or error}"
         is_transient = error.status_code == TOO_MANY_REQUESTS or "out of sequence" in text
         return Busy(text) if is_transient else Failure(text)
     if isinstance(error, (docker.errors.DockerException, requests.RequestException)):
@@ -76,9 +76,10 @@ def send(api, method, path, **arguments):
 
 
 def unix_time(text):
-    """Converts a time of the Engine API, which is in UTC. The year 1 stands for never."""
-    seconds, _, fraction = text.removesuffix("Z").partition(".")
-    return calendar.timegm(time.strptime(seconds, "%Y-%m-%dT%H:%M:%S")) + float(f"0.{fraction}")
+    """Converts a time of the Engine API, in any time zone. The year 1 stands for never."""
+    seconds, fraction, zone = re.fullmatch(r"(.{19})(\.\d+|)(.+)", text).groups()
+    whole = datetime.datetime.strptime(seconds + zone, "%Y-%m-%dT%H:%M:%S%z")
+    return whole.timestamp() + float(f"0{fraction}")
 
 
 def find(services, key, resource):

@@ -14,8 +14,9 @@ STATS_THREADS = 32  # Older engines answer all waiting requests for statistics o
 class Plugin:
     interval_s = 5
 
-    def __init__(self):
-        self.platforms = {"compose": Compose(), "swarm": Swarm()}
+    def __init__(self, projects):
+        self.projects = {each.name: each for each in projects}
+        self.platforms = {"compose": Compose(self.projects), "swarm": Swarm()}
         self.slow = set()  # The resources whose last observation came too late.
         self.meter = CpuMeter()
 
@@ -26,6 +27,11 @@ class Plugin:
         if platform is None or len(key) != platform.parts:
             raise Failure(
                 f"the resource {resource!r} must be compose/PROJECT/SERVICE or swarm/SERVICE"
+            )
+        if kind == "compose" and key[0] not in self.projects:
+            raise Failure(
+                f"the plugin may not scale the project {key[0]}: correct the resource, or add "
+                f"--project {key[0]}=/PATH/compose.yaml to its command in the agent's configuration"
             )
         return platform, tuple(key)
 

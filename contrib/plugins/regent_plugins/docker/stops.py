@@ -10,8 +10,9 @@ import threading
 import time
 
 from ..protocol import Busy
-from .clone import ADDITION, CLONE_LABEL, SUCCESSOR
+from .clone import ADDITION, SUCCESSOR
 from .engine import send, unix_time
+from .labels import clone_kind
 from .lifecycle import grace_period_s, runs_hook
 
 MEMORY_S = 3600  # Longer than usual grace periods.
@@ -27,7 +28,7 @@ def stop_signal(container):
 
 def last_change(container):
     """Returns when a container exited or was created. An unfinished scale-out does not count."""
-    is_addition = container["Config"]["Labels"].get(CLONE_LABEL) == ADDITION
+    is_addition = clone_kind(container) == ADDITION
     if is_addition and container["State"]["Status"] == "created":
         return 0
     return max(unix_time(container["Created"]), unix_time(container["State"]["FinishedAt"]))
@@ -78,7 +79,7 @@ class StopDetector:
         last = max(containers, key=last_change)
         state, stop = last["State"], (last["Id"], last_change(last))
         if state["Status"] == "created":
-            is_stopped = last["Config"]["Labels"].get(CLONE_LABEL) != SUCCESSOR
+            is_stopped = clone_kind(last) != SUCCESSOR
         else:
             looks_stopped = state["ExitCode"] in STOP_EXIT_CODES and not state["OOMKilled"]
             is_stopped = looks_stopped or self.signaled_at(last) or self.stopped.get(key) == stop

@@ -1,6 +1,7 @@
 """Runs the replicas of a trial, as containers of a Compose service or as pods of a Deployment."""
 import ctypes
 import json
+import os
 import select
 import socket
 import tempfile
@@ -60,6 +61,11 @@ def relay_dns(pid, address):
                 outer.sendto(message, client)
 
 
+def project_arguments(trials):
+    """Returns the arguments with which the Docker plugin may scale these trials."""
+    return [f"--project={each.name}={os.path.abspath(each.folder)}/compose.yaml" for each in trials]
+
+
 class Docker:
     """One Compose project for each trial. The proxies run outside, and ask Docker's DNS."""
 
@@ -67,7 +73,7 @@ class Docker:
     OVERHEAD_MS = 1000  # The part of a start-up before the creation and after the delay.
 
     def __init__(self, engine):
-        self.engine, self.idle_plugins = engine, []
+        self.engine, self.idle_plugins, self.trials = engine, [], []
         run("docker", "network", "create", PROJECT)
         run("docker", "run", "--detach", "--name=dns", f"--network={PROJECT}", IMAGE)
         arguments = engine.get("/containers/dns/json")["State"]["Pid"], (self.NAME_SERVER, 53)
@@ -97,8 +103,12 @@ class Docker:
         }
         file = write(trial.folder, "compose.yaml", json.dumps(project))
         run("docker", "compose", "--file", file, "up", "--detach")
+        self.trials = trial.testbed.trials
         if trial.twin.scaler != "regent" and len(self.idle_plugins) < 2:
-            self.idle_plugins.append(PluginProcess("docker"))  # Its start must not delay an order.
+            self.idle_plugins.append(self.start_plugin())  # Its start must not delay an order.
+
+    def start_plugin(self):
+        return PluginProcess("docker", *project_arguments(self.trials))
 
     def containers(self, name):
         label = f"com.docker.compose.service={name}"
@@ -113,7 +123,7 @@ class Docker:
 
     def scale(self, name, replicas):
         """Scales a service with Regent's plugin, so that all twins start replicas equally fast."""
-        plugin = self.idle_plugins.pop() if self.idle_plugins else PluginProcess("docker")
+        plugin = self.idle_plugins.pop() if self.idle_plugins else self.start_plugin()
         response = plugin.scale(self.actuator(name)["resource"], replicas)
         self.idle_plugins.append(plugin)
         assert response == {}, response
