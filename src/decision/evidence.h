@@ -31,6 +31,9 @@ struct decision_evidence {
 	/* Each describes one metric, or is NULL: one that is partial, one that is late, and one
 	 * whose value comes from `if_empty`. */
 	const char *partial_metric, *late_metric, *empty_metric;
+	/* Describes a metric that some ready replicas do not report, however few; or NULL. */
+	const char *unheard_replicas;
+	double heard_share; /* The share of the others. It is set with `unheard_replicas`. */
 	int64_t late_s; /* The greatest age of a queried rate, if it exceeds METRIC_LATE_S. */
 	bool has_unmeasured_replicas; /* The metrics do not cover new replicas yet. */
 	bool cpu_corrected; /* cpu_avg was converted to the current size. */

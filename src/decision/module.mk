@@ -109,6 +109,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/target/observe_sample.c \
 	src/decision/target/reaction.c \
 	src/decision/target/reason.c \
+	src/decision/target/replica_coverage.c \
 	src/decision/target/rule_limits.c \
 	src/decision/target/samples.c \
 	src/decision/target/scale_in_freeze.c \

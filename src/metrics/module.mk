@@ -66,6 +66,7 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/prefix_sum.h \
 	src/metrics/window/query.c \
 	src/metrics/window/recording.c \
+	src/metrics/window/replicas.c \
 	src/metrics/window/report.c \
 	src/metrics/window/reporters.c \
 	src/metrics/window/scrape_dedup.c \

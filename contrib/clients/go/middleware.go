@@ -5,6 +5,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"strings"
 	"sync"
 	"time"
 )
@@ -52,12 +54,24 @@ type target struct {
 	inFlight gauge
 }
 
+// replicaName returns a name that the processes of one pod, container or systemd unit share. A part
+// that cannot be read is empty.
+func replicaName() string {
+	if name := os.Getenv("REGENT_REPLICA"); name != "" {
+		return name
+	}
+	host, _ := os.Hostname()
+	namespace, _ := os.Readlink("/proc/self/ns/uts") // Containers can have the same host name.
+	return strings.Join([]string{host, os.Getenv("HOSTNAME"), namespace, os.Getenv("INVOCATION_ID")}, "/")
+}
+
 func (c *Client) signalLoop() {
+	replica := replicaName()
 	for sleep(c.ctx, signalInterval) {
 		c.forgetIdle(monotonic())
 		for _, t := range snapshot(c, c.targets) {
 			average := t.inFlight.takeAverage(monotonic())
-			body := map[string]any{"target": t.name, "source": c.source, "in_flight": average}
+			body := map[string]any{"target": t.name, "source": c.source, "replica": replica, "in_flight": average}
 			err := c.request(c.ctx, reportTimeout, "/v1/signals", body, nil)
 			if err != nil && c.ctx.Err() == nil {
 				c.warn("cannot report in-flight requests: target=%q error=%v", t.name, err)

@@ -41,6 +41,32 @@ record_quality(struct buckets *buckets, struct str key, const struct metric_upda
 		buckets_mark_overflow(buckets, key, sample->overflow_index, now_s);
 }
 
+static struct str
+with_endpoint(struct arena *arena, struct str key, struct str endpoint)
+{
+	if (endpoint.len == 0)
+		return key;
+	return str_from_c(arena_printf(arena, STR_FMT "\n" STR_FMT, STR_ARG(key),
+	    STR_ARG(endpoint)));
+}
+
+static void
+on_replica(void *arg, struct str name, struct str endpoint, uint64_t hash, unsigned valid_s)
+{
+	struct agent_ingest *ingest = arg;
+	struct str key;
+	const struct row_target *target = state_cache_find_target(ingest->cache, name, &key);
+	struct arena *arena;
+
+	if (!target->known)
+		return;
+	arena = arena_new();
+	IGNORE_RESULT(buckets_add_replica(ingest->buckets,
+	    with_endpoint(arena, tick_metric_key(arena, key, target->spec.service), endpoint),
+	    metric_replica_id(key, hash), valid_s, clock_wall_ns() / NS_PER_S));
+	arena_free(arena);
+}
+
 static bool
 on_sample(void *arg, const struct metric_update *sample)
 {
@@ -69,8 +95,7 @@ on_sample(void *arg, const struct metric_update *sample)
 	if (sample->object == ROW_TARGET)
 		key = tick_metric_key(arena, key, target->spec.service);
 	if (sample->object == ROW_TARGET && sample->endpoint.len != 0)
-		key = str_from_c(arena_printf(arena, STR_FMT "\n" STR_FMT, STR_ARG(key),
-		    STR_ARG(sample->endpoint)));
+		key = with_endpoint(arena, key, sample->endpoint);
 	else if (sums.requests + sums.errors != 0)
 		generation = admission_settle_counts(ingest->breakers, key, sums.requests,
 		    sums.errors, now_ns);
@@ -145,7 +170,8 @@ enum err
 collectors_open(struct agent_ingest *ingest, struct diag *diag)
 {
 	const struct collector_sink owner = { on_sample, on_sample_count, on_collector_gauge,
-		ingest, on_source_polled, input_status_share_observer(ingest->inputs), get_slo_ms };
+		ingest, on_source_polled, input_status_share_observer(ingest->inputs), get_slo_ms,
+		on_replica };
 	struct diag inner = { 0 };
 	enum err e = collector_set_open(ingest->runtime->loop, ingest->runtime->config->sources,
 	    ingest->runtime->config->insecure, &owner, &ingest->collectors, &inner);

@@ -43,6 +43,7 @@ const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
 	FIELD(requested, U64, NO_DEFAULT, "replicas that the platform was asked for") \
 	FIELD(ready, U64, NO_DEFAULT, "ready replicas") \
 	FIELD(source, STR, OPTIONAL, "ID of the reporting process") \
+	FIELD(replica, STR, OPTIONAL, "name that all processes of its replica share") \
 	FIELD(in_flight, ANY, OPTIONAL, "requests in progress in that process") \
 	FIELD(gauges, MAP, OPTIONAL, "map of gauge names to numbers")
 WIRE_STRUCT(signal_body, SIGNAL_FIELDS)
@@ -420,7 +421,7 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena, struc
 /* -- Signals ---------------------------------------------------------------- */
 
 struct gauges {
-	struct str target, source;
+	struct str target, source, replica;
 	double cpu, memory, in_flight; /* Negative if absent. */
 	bool has_replicas;
 	uint64_t requested, replicas, ready;
@@ -482,6 +483,10 @@ parse_signals(struct agent_ingest *ingest, struct arena *arena, struct str body,
 		return err_set(diag, ERR_INVAL,
 		    "fields \"in_flight\" and \"source\" (1 to %d bytes) require each other",
 		    SOURCE_SUMS_NAME_MAX);
+	g.replica = decoded.replica;
+	if (g.replica.len != 0 && g.source.len == 0)
+		return err_set(diag, ERR_INVAL,
+		    "field \"replica\" requires \"source\" and \"in_flight\"");
 	g.has_replicas = decoded.replicas != UINT64_MAX;
 	g.replicas = g.has_replicas ? decoded.replicas : 0;
 	g.requested = decoded.requested;
@@ -558,8 +563,9 @@ count_signals(struct agent_ingest *ingest, struct arena *arena, const struct gau
     int64_t now_ns, struct ignored_parts *ret)
 {
 	bool has_utilization = gauges->cpu >= 0 || gauges->memory >= 0, counted = true;
-	struct str key;
-	const struct row_target *row = state_cache_find_target(ingest->cache, gauges->target, &key);
+	struct str target, key;
+	const struct row_target *row = state_cache_find_target(ingest->cache, gauges->target,
+	    &target);
 
 	*ret = (struct ignored_parts){ .unknown = VALUE_UNDEF };
 	if (!row->known) {
@@ -569,7 +575,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena, const struct gau
 	}
 	ret->unknown = unknown_names(arena, row, gauges);
 	if (gauges->has_replicas &&
-	    !actuator_record_replicas(ingest->actuator, key, gauges->requested, gauges->replicas,
+	    !actuator_record_replicas(ingest->actuator, target, gauges->requested, gauges->replicas,
 		gauges->ready)) {
 		ret->reason =
 		    "only the target's actuator accepts a replica count, and only if it does not "
@@ -577,7 +583,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena, const struct gau
 		if (!has_utilization && gauges->n_named == 0 && gauges->in_flight < 0)
 			return false;
 	}
-	key = tick_metric_key(arena, key, row->spec.service);
+	key = tick_metric_key(arena, target, row->spec.service);
 	if (gauges->n_named != 0)
 		counted = buckets_set_gauges(ingest->buckets, key, gauges->named, gauges->n_named,
 		    now_ns / NS_PER_S);
@@ -586,6 +592,10 @@ count_signals(struct agent_ingest *ingest, struct arena *arena, const struct gau
 		    now_ns / NS_PER_S);
 	if (counted && gauges->in_flight >= 0)
 		counted = count_in_flight(ingest, arena, key, row, gauges, now_ns / NS_PER_S);
+	if (counted && gauges->replica.len != 0)
+		counted = buckets_add_replica(ingest->buckets, key,
+		    metric_replica_id(target, metric_replica_hash(gauges->replica, false)),
+		    SOURCE_SUMS_TTL_S, now_ns / NS_PER_S);
 	for (unsigned i = MEASURE_CPU; i <= MEASURE_GAUGE; i++)
 		if (i == MEASURE_GAUGE ? gauges->n_named != 0 :
 					 (i == MEASURE_CPU ? gauges->cpu : gauges->memory) >= 0)

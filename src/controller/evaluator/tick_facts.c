@@ -85,6 +85,7 @@ set_metrics(struct tick_facts *facts, const struct tick_result *result)
 	set_text(facts, FACT_MISSING_METRICS,
 	    evidence->n_missing_metrics > evidence->n_query_errors ? evidence->missing_metrics :
 								     NULL);
+	set_text(facts, FACT_UNHEARD_REPLICAS, evidence->unheard_replicas);
 	set_text(facts, FACT_PARTIAL_METRIC, evidence->partial_metric);
 	set_text(facts, FACT_LATE_METRIC, evidence->late_metric);
 	set_text(facts, FACT_EMPTY_METRIC, evidence->empty_metric);
@@ -92,6 +93,7 @@ set_metrics(struct tick_facts *facts, const struct tick_result *result)
 	/* New or unready replicas are no fault of the metrics, and imputed samples suffice. */
 	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_replicas ||
 	    str_ends_with(freshness, STR("are ready")) || evidence->partial_metric != NULL ||
+	    evidence->unheard_replicas != NULL ||
 	    (evidence->missing_agents != NULL && str_eq_c(freshness, evidence->missing_agents)))
 		freshness = STR("");
 	set_str(facts, FACT_LOW_COVERAGE, freshness);

@@ -9,6 +9,7 @@ enum tick_fact {
 	FACT_QUERY_ERROR,
 	FACT_MISSING_METRICS, /* unless failed queries explain them all */
 	FACT_LOW_COVERAGE, /* of the agents */
+	FACT_UNHEARD_REPLICAS, /* a metric that some ready replicas do not report */
 	FACT_PARTIAL_METRIC,
 	FACT_LATE_METRIC,
 	FACT_EMPTY_METRIC, /* the name of a query whose `if_empty` applies */

@@ -103,6 +103,17 @@ check_metric_quality(const struct object_check *s)
 		problem.remedy =
 		    "Check whether the metric was renamed, or its exporter is down. "
 		    "Remove `if_empty` unless an empty result always means that value.";
+	} else if (texts[FACT_UNHEARD_REPLICAS] != NULL) {
+		problem.delay_s = METRIC_GAP_S;
+		problem.summary = arena_printf(s->arena, "Some replicas of %s do not report",
+		    s->name);
+		problem.cause = arena_printf(s->arena,
+		    "%s, which holds back a scale-in and hides a part of the load.",
+		    texts[FACT_UNHEARD_REPLICAS]);
+		problem.remedy =
+		    "Check that every replica reaches an agent; client libraries log failures. "
+		    "If several replicas share a host, give each its own REGENT_REPLICA. "
+		    "If a gateway reports for them, add `dialect: {proxy: true}` to the target.";
 	} else if (texts[FACT_PARTIAL_METRIC] != NULL) {
 		problem.delay_s = METRIC_GAP_S;
 		problem.summary = arena_printf(s->arena, "Metrics of %s are incomplete", s->name);

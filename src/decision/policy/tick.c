@@ -87,6 +87,7 @@ tick_result_copy(struct tick_result *result, bool whole_input, struct arena *are
 	result->evidence.missing_metrics = copy_text(result->evidence.missing_metrics, arena);
 	result->evidence.missing_agents = copy_text(result->evidence.missing_agents, arena);
 	result->evidence.query_error = copy_text(result->evidence.query_error, arena);
+	result->evidence.unheard_replicas = copy_text(result->evidence.unheard_replicas, arena);
 	result->evidence.partial_metric = copy_text(result->evidence.partial_metric, arena);
 	result->evidence.late_metric = copy_text(result->evidence.late_metric, arena);
 	result->evidence.empty_metric = copy_text(result->evidence.empty_metric, arena);

@@ -6,6 +6,8 @@
 #include "api/wire/sample.h"
 #include "decision/internal.h"
 
+#include <math.h>
+
 void
 guard_keep(struct guard_ctx *g, const char *reason)
 {
@@ -88,6 +90,21 @@ impute_missing_agents(struct guard_ctx *g)
 	g->always_trace = true;
 }
 
+/* Limits a scale-in while a few replicas are unheard, as if they were as busy as the others. If
+ * the calls of 19 of 20 replicas need 10, then those of all need 10 * 20 / 19, or 11. */
+static void
+allow_for_unheard_replicas(struct guard_ctx *g, uint32_t proposed)
+{
+	const struct scale_input *in = g->input;
+	/* The subtraction removes the excess of binary fractions. */
+	double needed = ceil(proposed / in->evidence.heard_share - 1e-6);
+
+	if (needed <= g->n)
+		return;
+	g->n = (uint32_t)MIN(needed, (double)in->desired);
+	g->reason = in->evidence.unheard_replicas;
+}
+
 uint32_t
 wanted_replicas(const struct scale_input *in)
 {
@@ -134,6 +151,7 @@ void
 guard_freshness(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
+	uint32_t proposed = g->n;
 	bool no_data;
 	const char *missing = find_missing_evidence(g, &no_data);
 	const char *partial = find_partial_evidence(g);
@@ -151,6 +169,8 @@ guard_freshness(struct guard_ctx *g)
 		guard_keep(g, partial);
 	else if (in->evidence.missing_agents != NULL && in->propose != NULL)
 		impute_missing_agents(g);
+	if (g->n < in->desired && in->evidence.unheard_replicas != NULL)
+		allow_for_unheard_replicas(g, proposed);
 }
 
 /* Returns true if there are so few calls that a handful of bad ones determines

@@ -74,6 +74,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
 	VEC(struct target_sample) samples;
 	struct metric_coverage scraped_calls; /* Of the pods that the actuator scrapes. */
+	struct metric_coverage heard; /* Of the replicas that report their own calls. */
+	bool were_unheard; /* Too few of them have reported throughout the window. */
 	struct value sampled; /* Their values by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */
 	struct value inverse; /* The result of scaling_spec_inverse(). */
@@ -93,6 +95,11 @@ void target_read_bounds(struct target_ctx *d);
 void target_decide(struct target_ctx *target, struct scale_decision *ret);
 /* Returns the parsed input. It is parsed on first use, since few ticks need it. */
 const struct row_input *target_parsed_input(struct target_ctx *target);
+/* Returns true if the coverage is enough for a scale-in (metric_status.c). */
+bool metric_coverage_is_complete(struct metric_coverage coverage);
+/* Sets `heard` and `were_unheard`. If the replicas are heard, it removes the lost agents from the
+ * windows and the evidence (replica_coverage.c). */
+void target_count_replicas(struct target_ctx *target);
 /* Describes the input's missing agents in the guards' evidence. */
 void target_note_missing_agents(struct target_ctx *target);
 /* Evaluates the shadow version on the same input. `previous` is the guard state

@@ -46,6 +46,7 @@ struct status {
 	enum metric_state state;
 	struct metric_age age;
 	struct metric_coverage coverage;
+	bool is_self_reported; /* The coverage counts the replicas that agents hear. */
 	const char *gap; /* Why it is partial, other than by its coverage; or NULL. */
 	bool is_settling; /* A change of the replicas explains that it is partial. */
 	unsigned sources; /* Bit mask of metric_source values. */
@@ -116,10 +117,28 @@ coverage_share(struct metric_coverage c)
 	return c.measured >= c.expected ? 1 : (double)c.measured / (double)c.expected;
 }
 
-static bool
-is_complete(struct metric_coverage c)
+bool
+metric_coverage_is_complete(struct metric_coverage c)
 {
 	return 100 * coverage_share(c) >= SCALE_IN_COVERAGE_PERCENT;
+}
+
+/* Sets the coverage of a metric that the replicas may report for themselves. */
+static void
+set_heard_replicas(const struct target_ctx *d, struct status *status)
+{
+	status->coverage = d->heard;
+	status->is_self_reported = d->heard.expected != 0;
+	status->is_settling = d->were_unheard && metric_coverage_is_complete(d->heard);
+	if (status->is_settling)
+		status->gap = "lacks the earlier calls of some replicas";
+}
+
+static const char *
+describe_coverage(struct arena *arena, struct str name, struct metric_coverage coverage)
+{
+	return arena_printf(arena, STR_FMT " covers %llu of %llu replicas", STR_ARG(name),
+	    (unsigned long long)coverage.measured, (unsigned long long)coverage.expected);
 }
 
 /* Adds a metric that the policy needs and gets to the evidence, if it is late or partial. */
@@ -136,14 +155,16 @@ note_used_metric(struct survey *s, struct str name, const struct status *status)
 	if (is_polled && overdue_s(s->d, status->age) > METRIC_LATE_S)
 		e->late_metric = arena_printf(arena, STR_FMT " is %lld s old", STR_ARG(name),
 		    (long long)status->age.age_s);
+	if (status->is_self_reported && coverage_share(status->coverage) < 1) {
+		e->unheard_replicas = describe_coverage(arena, name, status->coverage);
+		e->heard_share = coverage_share(status->coverage);
+	}
 	if (status->state != STATE_PARTIAL)
 		return;
 	if (status->is_settling || s->d->rolling)
 		e->has_unmeasured_replicas = true;
-	else if (!is_complete(status->coverage))
-		e->partial_metric = arena_printf(arena, STR_FMT " covers %llu of %llu replicas",
-		    STR_ARG(name), (unsigned long long)status->coverage.measured,
-		    (unsigned long long)status->coverage.expected);
+	else if (!metric_coverage_is_complete(status->coverage))
+		e->partial_metric = describe_coverage(arena, name, status->coverage);
 	else if (e->partial_metric == NULL)
 		e->partial_metric = arena_printf(arena, STR_FMT " %s", STR_ARG(name), status->gap);
 }
@@ -172,7 +193,7 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 	double coverage = coverage_share(status.coverage);
 	bool is_used = status.state == STATE_FRESH;
 
-	if (is_used && (status.gap != NULL || !is_complete(status.coverage)))
+	if (is_used && (status.gap != NULL || !metric_coverage_is_complete(status.coverage)))
 		status.state = STATE_PARTIAL;
 	if ((status.state == STATE_MISSING && !expected && status.api == NULL) ||
 	    s->n == STATUS_MAX)
@@ -292,8 +313,10 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 	/* Latencies are as sparse as the calls, so their age proves nothing. */
 	if (builtin->measure == MEASURE_LATENCY && status.state == STATE_STALE)
 		status.state = STATE_FRESH;
-	if (builtin->measure == MEASURE_CALLS)
+	if (builtin->measure == MEASURE_CALLS && s->d->scraped_calls.expected != 0)
 		status.coverage = s->d->scraped_calls;
+	else if (builtin->measure == MEASURE_CALLS)
+		set_heard_replicas(s->d, &status);
 	if (builtin->primary && (queried || s->at_zero))
 		*last_s = 0;
 	if (queried || has_member(s->d->sampled, name))
@@ -301,7 +324,7 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 	if (!is_excused(s, builtin) && !is_unproven)
 		expected = builtin->primary && s->d->in.emulate == SCALE_EMULATE_OFF &&
 		    was_reported(s, builtin->measure, &status);
-	if (status.state != STATE_FRESH && !is_excused(s, builtin))
+	if ((status.state != STATE_FRESH || status.is_self_reported) && !is_excused(s, builtin))
 		expected |= is_in_spec(s, builtin);
 	add_status(s, name, status, expected);
 }
@@ -350,7 +373,7 @@ check_result(struct survey *s, struct str name, struct status *status)
 	} else if (value_defined(wire_get(quality, "omits_series")) ||
 	    target_is_stale(s->d, gauge)) {
 		status->gap = "has series that are stale";
-		status->is_settling = is_complete(status->coverage) &&
+		status->is_settling = metric_coverage_is_complete(status->coverage) &&
 		    in->tick_ns - in->observed_since_ns < ENDED_SERIES_S * NS_PER_S;
 	} else if (value_defined(wire_get(quality, "mostly_streams")) &&
 	    s->d->object.target->spec.concurrency != 0) {
@@ -358,7 +381,7 @@ check_result(struct survey *s, struct str name, struct status *status)
 	} else {
 		/* Once all replicas answer, their series only have to fill the range. */
 		status->is_settling = status->coverage.measured != 0 &&
-		    is_complete(instance_coverage(s, "scrapes_answered"));
+		    metric_coverage_is_complete(instance_coverage(s, "scrapes_answered"));
 	}
 }
 
@@ -454,13 +477,17 @@ add_gauges(struct survey *s)
 	for (uint32_t i = 0; gauges.tag == VALUE_OBJECT && i < gauges.len; i++) {
 		struct str name = value_str(gauges.pairs[i].key);
 		struct metric_freshness sample = { .sample_s = 0 };
+		struct status status;
 
 		if (has_member(s->d->queried, name))
 			continue;
 		for (size_t k = 0; k < s->freshness.n_gauges; k++)
 			if (str_eq(name, s->freshness.gauge_names[k]))
 				sample = s->freshness.measures[MEASURE_GAUGE + k];
-		add_status(s, name, reported_status(s, name, &sample, LEVEL_VALID_S), true);
+		status = reported_status(s, name, &sample, LEVEL_VALID_S);
+		if (str_eq_c(name, METRIC_IN_FLIGHT))
+			set_heard_replicas(s->d, &status);
+		add_status(s, name, status, true);
 	}
 }
 

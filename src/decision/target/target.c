@@ -457,6 +457,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_begin(d, clamp_replicas(object->target->desired));
 	target_read_observation(d, observed);
 	target_size_begin(d, observed->at_ns);
+	target_count_replicas(d);
 	if (object->override != NULL)
 		read_override(d);
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);

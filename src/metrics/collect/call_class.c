@@ -49,6 +49,34 @@ has_error_rule(const struct mapping_rules *rules, enum row_object object, struct
 	return false;
 }
 
+/* Returns the hash of the replica that a sample's labels name, or 0. */
+static uint64_t
+find_replica(const struct mapping_rule *rule, const struct metric_sample *sample)
+{
+	/* The first one applies. OpenTelemetry recommends an instance ID for each worker. */
+	static const struct {
+		const char *label;
+		bool may_be_worker;
+	} names[] = {
+		{ "k8s.pod.uid", false },
+		{ "k8s.pod.name", false },
+		{ "pod", false },
+		{ "pod_name", false },
+		{ "dd.internal.entity_id", false },
+		{ "container.id", false },
+		{ "instance", true },
+		{ "service.instance.id", true },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		for (size_t k = 0; k < sample->n_labels; k++)
+			if (str_eq_c(sample->labels[k].name, names[i].label) &&
+			    sample->labels[k].value.len != 0)
+				return metric_replica_hash(sample->labels[k].value,
+				    names[i].may_be_worker && !mapping_rule_states_replicas(rule));
+	return 0;
+}
+
 struct call_class
 call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
     const struct metric_sample *sample, struct str to)
@@ -71,6 +99,9 @@ call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
 	    (calls.is_failure || mapping_rule_counts_errors(rule)) && dialect_is_answer(labels);
 	calls.shows_streams = rule->status_counters != NULL &&
 	    dialect_shows_streams(dialect, labels);
+	if (rule->object == ROW_TARGET && mapping_rule_counts_calls(rule) && !dialect->is_proxy &&
+	    calls.kind != SERIES_OUTGOING)
+		calls.replica = find_replica(rule, sample);
 	return calls;
 }
 

@@ -73,6 +73,10 @@ struct collector_sink {
 	struct share_observer shares; /* Receives the refusals of series. */
 	/* Returns a target's latency SLO, or 0 if it has none. The callback may be NULL. */
 	double (*slo_ms)(void *arg, struct str target);
+	/* Receives the metric_replica_hash() of a replica whose calls are counted for the next
+	 * `valid_s` seconds. `endpoint` is as in an update. The callback may be NULL. */
+	void (*replica)(void *arg, struct str target, struct str endpoint, uint64_t hash,
+	    unsigned valid_s);
 	enum metric_source source; /* Set in each collector's copy of the sink. */
 };
 

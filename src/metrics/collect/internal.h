@@ -41,6 +41,9 @@ bool smoother_put(struct smoother *smoother, const struct metric_update *update,
  * given its `n` matches. Returns false if there are none. */
 bool smoother_put_lost(struct smoother *smoother, const struct mapping_match *matches, size_t n,
     unsigned lost_s);
+/* Reports the replica of a series, if that is known, as heard for a little over `seconds`. */
+void smoother_put_replica(struct smoother *smoother, const struct mapping_match *match,
+    unsigned seconds);
 /* Multiplies the counts by `factor`, which is from 0 to 1. */
 void counts_scale(struct metric_sums *sums, double factor);
 /* Adds the counts of `from` to `to`, and clears them in `from`. */

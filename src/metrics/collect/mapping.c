@@ -182,6 +182,12 @@ mapping_rule_counts_calls(const struct mapping_rule *rule)
 }
 
 bool
+mapping_rule_states_replicas(const struct mapping_rule *rule)
+{
+	return !wire_bool_or(rule->dialect, "proxy", true);
+}
+
+bool
 mapping_rule_counts_errors(const struct mapping_rule *rule)
 {
 	return rule->signal == MAPPING_SIGNAL_ERRORS || rule->signal == MAPPING_SIGNAL_FAILURES;
@@ -486,8 +492,9 @@ dialect_problem(const struct rule_config *parsed, const struct mapping_rule *rul
 
 	if (!mapping_rule_has_dialect(rule))
 		return "has no effect on this signal; remove it";
-	if (value_defined(wire_get(parsed->dialect, "proxy")))
-		return "proxy: has no effect in a rule; remove it";
+	if (value_defined(wire_get(parsed->dialect, "proxy")) &&
+	    (parsed->circuit.len != 0 || !mapping_rule_counts_calls(rule)))
+		return "proxy: affects only a rule that counts the calls of a target; remove it";
 	if (value_defined(wire_get(parsed->dialect, "outgoing")) && parsed->circuit.len != 0)
 		return "outgoing: a circuit counts outgoing calls; select its calls with \"tags\"";
 	if (value_defined(wire_get(parsed->dialect, "failures")) &&

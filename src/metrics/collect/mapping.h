@@ -79,6 +79,9 @@ MUST_CHECK enum err mapping_rules_refuse_arrivals(const struct mapping_rules *ru
 /* Returns true if the dialect of a series affects what the rule counts. */
 bool mapping_rule_has_dialect(const struct mapping_rule *rule);
 
+/* Returns true if the rule has `proxy: false`, so that each instance or endpoint is one replica. */
+bool mapping_rule_states_replicas(const struct mapping_rule *rule);
+
 /* Returns true if the rule's signal is `errors` or `failures`. */
 bool mapping_rule_counts_errors(const struct mapping_rule *rule);
 

@@ -236,6 +236,7 @@ emit(struct push *push, struct series *series, struct mapping_match *match, int6
 		counts_scale(&playout->sums, (double)playout->ms / (double)all_ms);
 	series->counted_until_ms = push->now_ms + playout->ms;
 	smoother_add(push->smoother, update, 1);
+	smoother_put_replica(push->smoother, match, (unsigned)(playout->ms / 1000));
 }
 
 /* -- Counters and gauges -- */

@@ -210,6 +210,28 @@ smoother_put_lost(struct smoother *smoother, const struct mapping_match *matches
 }
 
 void
+smoother_put_replica(struct smoother *smoother, const struct mapping_match *match, unsigned seconds)
+{
+	enum { SLACK_S = 3 }; /* The default timeout of a scrape, and a second for the next poll. */
+	const struct collector_sink *owner = smoother->owner;
+	uint64_t hash = match->calls.replica;
+	struct stream *stream;
+	struct str endpoint;
+
+	if (owner->replica == NULL ||
+	    (hash == 0 &&
+		(smoother->endpoint == NULL || !mapping_rule_states_replicas(match->rule))))
+		return;
+	stream = get_stream(smoother,
+	    &(struct metric_update){ .object = ROW_TARGET, .name = match->to });
+	if (stream == NULL)
+		return;
+	endpoint = stream_endpoint(smoother, stream);
+	owner->replica(owner->arg, match->to, endpoint,
+	    hash != 0 ? hash : metric_replica_hash(endpoint, false), seconds + SLACK_S);
+}
+
+void
 counts_scale(struct metric_sums *sums, double factor)
 {
 	for (size_t i = 0; i < ARRAY_LEN(counters); i++) {

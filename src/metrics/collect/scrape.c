@@ -284,6 +284,7 @@ scrape_emit(struct scrape *scrape, const struct mapping_match *match, struct per
 		period.spread_s = scrape->interval_s;
 	}
 	smoother_add(scrape->smoother, update, period.spread_s);
+	smoother_put_replica(scrape->smoother, match, period.spread_s);
 }
 
 /* Finds or creates a sample's counter. Returns NULL for an unusable value, or at the limit. */

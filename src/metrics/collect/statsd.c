@@ -238,6 +238,10 @@ rule_apply(struct statsd *statsd, struct mapping_rule *rule, const struct metric
 	const struct statsd_line *line = &statsd->line;
 	size_t i;
 
+	/* A line has no interval. A quiet replica must send one in every default window. */
+	if (calls.replica != 0 && statsd->owner->replica != NULL)
+		statsd->owner->replica(statsd->owner->arg, buf_str(&statsd->to), STR(""),
+		    calls.replica, WINDOW_EXACT_S);
 	for (i = 0; i < line->n_values; i++) {
 		/* Only the final value of a gauge is emitted. */
 		if (gauge != NULL && i + 1 < line->n_values)

@@ -61,6 +61,21 @@ encode_gauges(struct arena *arena, const struct bucket *slot, struct metric_buck
 	bucket->n_gauges = slot->n_gauges;
 }
 
+static void
+encode_replicas(struct arena *arena, const struct series *series, struct metric_bucket *bucket)
+{
+	uint64_t *ids;
+	struct map_entry *e;
+
+	if (!series->lists_replicas)
+		return;
+	ids = arena_array(arena, series->replicas.n, sizeof(*ids));
+	for (size_t i = 0; (e = map_next(&series->replicas, &i)) != NULL;)
+		ids[bucket->n_replicas++] = ((const struct listed_replica *)e->data)->id;
+	bucket->replicas = ids;
+	bucket->lists_replicas = true;
+}
+
 /* Clamps the counts, because larger ones would invalidate the whole report. */
 static struct metric_flow
 flow_clamp(struct metric_flow flow)
@@ -166,6 +181,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	bucket.latency = pairs;
 	memcpy(bucket.sources, series->sources, sizeof(bucket.sources));
 	encode_gauges(arena, slot, &bucket);
+	encode_replicas(arena, series, &bucket);
 	encode_flows(arena, slot, &bucket);
 	encode_quality(series, slot, &bucket);
 	return metric_bucket_to_value(arena, &bucket);
@@ -386,11 +402,12 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 			list_add(&list, series, &empty);
 		}
 		spread_backlog(set, series, &list);
+		bucket_series_expire_replicas(set, series, now_s);
 		series->closed_s = MAX(series->closed_s, now_s);
 		if (series->used_s + idle_timeout_s(set, series) < now_s) {
 			namespace_share_release(&set->keys, scoped_name_namespace(e->key), 1);
 			IGNORE_RESULT(map_delete(&set->series, e->key));
-			bucket_series_free(series);
+			bucket_series_free(set, series);
 		}
 	}
 	return value_array(list.values.items, list.values.n);

@@ -28,6 +28,12 @@ struct bucket {
 	unsigned lost_s, overflow_index; /* As in struct metric_bucket. */
 };
 
+struct listed_replica {
+	uint64_t id;
+	int64_t seen_s;
+	unsigned valid_s; /* It is listed for this long after `seen_s`. */
+};
+
 struct series {
 	char *key;
 	bool is_circuit;
@@ -46,6 +52,8 @@ struct series {
 	int64_t filled_s; /* The end of the last stall whose seconds got their backlog. */
 	uint64_t in_flight; /* The calls in flight, as reported in the second `in_flight_s`. */
 	int64_t in_flight_s;
+	bool lists_replicas; /* It has had a replica. */
+	struct map replicas; /* The bytes of an ID to struct listed_replica. */
 	struct bucket slots[2];
 };
 
@@ -55,7 +63,7 @@ struct stall { /* The agent did not run in [from_s, to_s). */
 
 struct buckets {
 	struct map series;
-	struct namespace_share keys;
+	struct namespace_share keys, replicas;
 	bool overflowed;
 	int64_t polled_s; /* The last buckets_poll(); 0 if none. */
 	struct stall stall, previous_stall; /* The last two; all zeros if none. */
@@ -74,4 +82,7 @@ lowest_set(unsigned a, unsigned b)
 void bucket_add_flow(struct bucket *slot, uint64_t generation, const struct metric_flow *add);
 
 /* Frees a series, which the caller removes from its set. */
-void bucket_series_free(struct series *series);
+void bucket_series_free(struct buckets *set, struct series *series);
+
+/* Removes the replicas that are not valid in the second `at_s`. */
+void bucket_series_expire_replicas(struct buckets *set, struct series *series, int64_t at_s);

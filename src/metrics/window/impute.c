@@ -3,17 +3,7 @@
  * rate. */
 #include "metrics/window/internal.h"
 
-enum {
-	BITS = 64, /* Seconds in a presence bitmap. */
-	INTERVALS_PER_MINUTE = 6,
-};
-
-/* Returns a mask of the lowest `n` bits. */
-static uint64_t
-low_bits(int64_t n)
-{
-	return n >= BITS ? UINT64_MAX : (UINT64_C(1) << MAX(n, 0)) - 1;
-}
+enum { INTERVALS_PER_MINUTE = 6 };
 
 static unsigned
 count_bits(uint64_t bits)
@@ -23,17 +13,6 @@ count_bits(uint64_t bits)
 	for (; bits != 0; bits &= bits - 1)
 		n++;
 	return n;
-}
-
-/* Returns a bitmap in which bit i is set if `at_s` - 1 - i was reported. */
-static uint64_t
-reported_before(const struct presence *p, int64_t at_s)
-{
-	int64_t later = p->last_s - (at_s - 1);
-
-	if (later >= BITS || later <= -BITS)
-		return 0;
-	return later >= 0 ? p->bits >> later : p->bits << -later;
 }
 
 /* Returns true if the agent reported every second so far. This is the fast
@@ -50,9 +29,9 @@ static int64_t
 missing_s(const struct presence *p, unsigned window_s, int64_t at_s, uint64_t covered)
 {
 	int64_t from = MAX(at_s - (int64_t)window_s, p->first_s);
-	int64_t old = at_s - BITS - MAX(from, p->last_s + 1);
+	int64_t old = at_s - PRESENCE_BITS - MAX(from, p->last_s + 1);
 
-	return count_bits(~reported_before(p, at_s) & covered & low_bits(at_s - from)) +
+	return count_bits(~presence_before(p, at_s) & covered & low_bits(at_s - from)) +
 	    MAX(old, 0);
 }
 
@@ -72,8 +51,8 @@ own_rate(const struct part *part)
 		end_s = p->last_s + 1;
 	}
 	/* Seconds older than the bitmap are assumed to have been reported. */
-	reported_s = count_bits(reported_before(p, end_s) & low_bits(end_s - begin_s)) +
-	    MAX(p->last_s - BITS + 1 - begin_s, 0);
+	reported_s = count_bits(presence_before(p, end_s) & low_bits(end_s - begin_s)) +
+	    MAX(p->last_s - PRESENCE_BITS + 1 - begin_s, 0);
 	return (double)part_shares(&part->intervals, from, end).v[SHARE_REQUESTS] /
 	    (double)MAX(reported_s, 1);
 }
@@ -83,7 +62,7 @@ covered_before(const struct window_store *store, int64_t at_s)
 {
 	uint64_t bits = 0;
 
-	for (int64_t i = 0; i < BITS && i < at_s - 1; i++)
+	for (int64_t i = 0; i < PRESENCE_BITS && i < at_s - 1; i++)
 		if (store->last_tick_s == 0 || window_store_is_covered(store, at_s - 1 - i))
 			bits |= UINT64_C(1) << i;
 	return bits;
@@ -110,12 +89,20 @@ double
 impute_calls(const struct window_store *store, const struct series *series,
     const struct window_stats *stats, int64_t at_s)
 {
+	const struct part *scraper = series_active_scraper(series, at_s);
 	double all = 0, top = 0, others;
 	bool has_duplicate = has_active_duplicate(series, at_s);
 	uint64_t covered = 0;
 	struct map_entry *e;
 	size_t i = 0;
 
+	/* Only the scraper's calls count. Before its last report, call_gaps.c has filled the
+	 * seconds in which neither it nor an earlier scraper reported. */
+	if (scraper != NULL)
+		return own_rate(scraper) *
+		    count_bits(covered_before(store, at_s) &
+			low_bits(MIN(at_s - 1 - scraper->presence.last_s,
+			    (int64_t)stats->window_s)));
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 		double calls;

@@ -77,7 +77,16 @@ enum { SHARE_GAUGE_STEPS = 64 };
 
 /* -- Presence -- */
 
-/* The seconds for which an agent reported, by bucket time. */
+enum { PRESENCE_BITS = 64 };
+
+/* Returns a mask of the lowest `n` bits. */
+static inline uint64_t
+low_bits(int64_t n)
+{
+	return n >= PRESENCE_BITS ? UINT64_MAX : (UINT64_C(1) << MAX(n, 0)) - 1;
+}
+
+/* The seconds for which an agent or a replica reported, by bucket time. */
 struct presence {
 	int64_t first_s; /* Start of reporting, after any long outage. */
 	int64_t last_s; /* 0 means never. */
@@ -93,6 +102,8 @@ bool presence_is_expected(const struct presence *presence, int64_t at_s);
 bool presence_is_active(const struct presence *presence, int64_t at_s);
 /* Returns true if `at_s` was reported. Only the last 64 seconds are tracked. */
 bool presence_at(const struct presence *presence, int64_t at_s);
+/* Returns a bitmap in which bit i is set if `at_s` - 1 - i was reported. */
+uint64_t presence_before(const struct presence *presence, int64_t at_s);
 
 /* -- Agents -- */
 
@@ -188,6 +199,7 @@ struct part {
 	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
 	struct prefix seconds; /* Of struct shares; circuits only. */
 	struct latest_calls latest; /* Targets only. */
+	struct replica_set *replicas; /* NULL until a bucket lists replicas. */
 	struct prefix intervals;
 	int64_t flows_from_s, flows_to_s; /* Range with flows; 0 if none. */
 	struct probe_slot *probes; /* RING_SECONDS entries, or NULL. */
@@ -226,6 +238,9 @@ struct rolling {
 struct call_coverage {
 	int64_t measured_s, unmeasured_s; /* The newest bucket with and without counts. */
 	int64_t latency_s; /* The newest bucket with latencies. */
+	int64_t listed_from_s; /* The oldest bucket with a list of replicas. */
+	int64_t replica_s; /* The newest bucket with a replica. */
+	int64_t anonymous_s; /* The newest bucket with calls, but without a replica. */
 	int64_t sampled_from_s; /* When the first sampled counts became steady. */
 	struct call_gap *gaps; /* NULL until a source is lost. */
 };
@@ -420,6 +435,27 @@ void call_gaps_read(const struct series *series, int64_t at_s, struct window_sta
 /* Forgets all measurements and gaps. */
 void call_gaps_clear(struct series *series);
 
+/* -- Coverage by replicas (replicas.c) -- */
+
+/* Records the replicas of a target's bucket. Returns false if a memory limit leaves some out. */
+bool replicas_put(struct window_store *store, struct series *series, struct part *part,
+    const struct metric_bucket *bucket, int64_t at);
+/* Returns the approximate size of a partition's replicas. */
+size_t replicas_bytes(const struct part *part);
+/* Removes the replicas that were last heard before `before`. */
+void replicas_expire(struct part *part, int64_t before);
+/* Frees a partition's replicas. */
+void replicas_free(struct part *part);
+/* Computes `lists_replicas` of a window. */
+bool replicas_are_listed(const struct series *series, int64_t at_s);
+/* Computes the result of window_store_replicas(). */
+struct window_replicas window_replicas(const struct window_store *store, struct str key,
+    struct str target, int64_t from_s, int64_t at_s);
+/* Returns the partition of the agent that scrapes the target's pods, or NULL if it is silent. */
+const struct part *series_active_scraper(const struct series *series, int64_t at_s);
+/* Returns true if the series is incomplete without the reports of this partition's agent. */
+bool part_is_expected(const struct series *series, const struct part *part, int64_t at_s);
+
 /* -- Scrape deduplication (scrape_dedup.c) -- */
 
 /* Returns false if the bucket duplicates another agent's scrape. */
@@ -548,6 +584,9 @@ struct series *window_store_get_series(struct window_store *store, struct str ke
 /* Finds or creates the agent's partition. Returns NULL at a memory limit. */
 struct part *window_store_get_part(struct window_store *store, struct series *series,
     struct agent *agent);
+/* Charges `bytes` more to the agent's partition of `series`. Returns false at a memory limit. */
+bool window_store_reserve(struct window_store *store, const struct series *series,
+    struct agent *agent, size_t bytes);
 /* Returns true if the second is covered. */
 bool window_store_is_covered(const struct window_store *store, int64_t second);
 /* Returns the number of covered seconds in the window. */

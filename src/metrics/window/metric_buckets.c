@@ -9,6 +9,7 @@
 #include "metrics/window/metric_buckets.h"
 
 #include <math.h>
+#include <stdlib.h>
 
 #include "base/scoped_name.h"
 #include "metrics/window/bucket_ring.h"
@@ -27,18 +28,40 @@ buckets_new(void)
 
 	set->keys = (struct namespace_share){ "objects and instances with metrics",
 		BUCKETS_KEYS_MAX };
+	set->replicas = (struct namespace_share){ "reporting replicas", METRIC_REPLICAS_MAX };
 	return set;
 }
 
 void
 buckets_observe_share(struct buckets *set, struct share_observer observer)
 {
-	set->keys.observer = observer;
+	set->keys.observer = set->replicas.observer = observer;
 }
 
 void
-bucket_series_free(struct series *series)
+bucket_series_expire_replicas(struct buckets *set, struct series *series, int64_t at_s)
 {
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&series->replicas, &i)) != NULL;) {
+		struct listed_replica *replica = e->data;
+
+		/* The difference is negative after the clock has moved back. */
+		if (llabs(at_s - replica->seen_s) <= replica->valid_s)
+			continue;
+		IGNORE_RESULT(map_delete(&series->replicas, e->key));
+		mem_free(replica);
+		namespace_share_release(&set->replicas,
+		    scoped_name_namespace(str_from_c(series->key)), 1);
+	}
+	if (series->replicas.n == 0)
+		map_fini(&series->replicas);
+}
+
+void
+bucket_series_free(struct buckets *set, struct series *series)
+{
+	bucket_series_expire_replicas(set, series, INT64_MAX);
 	for (size_t i = 0; i < ARRAY_LEN(series->slots); i++)
 		mem_free(series->slots[i].latency);
 	mem_free(series->key);
@@ -54,7 +77,7 @@ buckets_free(struct buckets *set)
 	if (set == NULL)
 		return;
 	while ((e = map_next(&set->series, &i)) != NULL)
-		bucket_series_free(e->data);
+		bucket_series_free(set, e->data);
 	map_fini(&set->series);
 	namespace_share_clear(&set->keys);
 	mem_free(set);
@@ -514,6 +537,32 @@ buckets_set_in_flight(struct buckets *set, struct str key, double calls, int64_t
 }
 
 /* -- Quality of the counts -------------------------------------------------- */
+
+bool
+buckets_add_replica(struct buckets *set, struct str key, uint64_t id, unsigned valid_s,
+    int64_t now_s)
+{
+	struct series *series = get_series(set, key, now_s);
+	struct listed_replica *replica;
+
+	if (series == NULL)
+		return false;
+	series->lists_replicas = true;
+	replica = map_get(&series->replicas, str_from((const char *)&id, sizeof(id)));
+	if (replica == NULL) {
+		if (namespace_share_acquire(&set->replicas, scoped_name_namespace(key), 1, NULL) !=
+		    OK)
+			return false;
+		replica = mem_zalloc(sizeof(*replica));
+		replica->id = id;
+		IGNORE_RESULT(map_put(&series->replicas,
+		    str_from((const char *)&replica->id, sizeof(id)), replica));
+	}
+	/* The replica's series can have different intervals, of which the longest counts. */
+	if (now_s + valid_s > replica->seen_s + replica->valid_s)
+		*replica = (struct listed_replica){ id, now_s, valid_s };
+	return true;
+}
 
 void
 buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled, int64_t now_s)

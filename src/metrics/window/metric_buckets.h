@@ -72,7 +72,7 @@ typedef void buckets_request_fn(void *arg, struct str key);
 /* Registers the one callback for counted requests; NULL removes it. */
 void buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg);
 
-/* Sets the observer of the keys that are refused. */
+/* Sets the observer of the keys and replicas that are refused. */
 void buckets_observe_share(struct buckets *set, struct share_observer observer);
 
 /* Counts an outcome. Returns false if the key's namespace has used its share of keys, or if
@@ -114,6 +114,10 @@ void buckets_add_arrivals(struct buckets *set, struct str key, const struct arri
     int64_t now_s);
 /* Records the calls of a target that have begun and not ended. Their growth counts as arrivals. */
 void buckets_set_in_flight(struct buckets *set, struct str key, double calls, int64_t now_s);
+/* Lists the replica with a metric_replica_id() in the key's buckets for the next `valid_s` seconds.
+ * Returns false if the key's namespace has used its share of keys or replicas. */
+bool buckets_add_replica(struct buckets *set, struct str key, uint64_t id, unsigned valid_s,
+    int64_t now_s);
 /* Records that a collector counted a target's calls in this second, even if there
  * were none. A sampling collector does so every second; for others, the usual pause
  * is learned. Once the counts are overdue, the buckets report a lost source. */

@@ -116,8 +116,7 @@ read_coverage(const struct series *series, int64_t at_s, struct window_stats *re
 	while ((e = map_next(&series->parts, &i)) != NULL) {
 		const struct part *part = e->data;
 
-		if (!presence_is_expected(&part->presence, at_s) ||
-		    reporter_has_left(part->agent, at_s))
+		if (!part_is_expected(series, part, at_s))
 			continue;
 		ret->agents_expected++;
 		if (presence_is_active(&part->presence, at_s))
@@ -475,6 +474,7 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 	ret->latency = (struct hist){ 0 };
 	read_latency(series, window_s, at_s, &ret->latency);
 	read_coverage(series, at_s, ret);
+	ret->lists_replicas = replicas_are_listed(series, at_s);
 	sums = read_sums(series, window_s, at_s);
 	if (ret->agents_active >= WINDOW_CAP_AGENTS)
 		ret->capped = cap(series, window_s, at_s, &sums, &ret->latency);

@@ -27,6 +27,7 @@ enum query_type {
 	QUERY_SURGE,
 	QUERY_PROCESSES,
 	QUERY_ARRIVALS,
+	QUERY_REPLICAS,
 	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
 };
 
@@ -239,6 +240,7 @@ codec_call_state(struct codec *t, struct window_stats *stats)
 	codec_bounded(t, &calls, WINDOW_CALLS_STOPPED);
 	codec_bounded(t, &overflows, 1);
 	codec_double(t, &stats->gap_calls);
+	stats->lists_replicas = codec_length(t, stats->lists_replicas, 1) != 0;
 	stats->calls = (enum window_calls)calls;
 	stats->p99_overflows = overflows != 0;
 }
@@ -344,6 +346,26 @@ window_store_sums(const struct window_store *store, struct str key, unsigned win
 		codec_sums(&t, ret);
 	entry_end(&t);
 	return known;
+}
+
+struct window_replicas
+window_store_replicas(const struct window_store *store, struct str key, struct str target,
+    int64_t from_s, int64_t at_s)
+{
+	struct window_replicas count = { .known = false };
+	struct codec t;
+
+	if (!is_replaying(store))
+		count = window_replicas(store, key, target, from_s, at_s);
+	if (store->recording == NULL)
+		return count;
+	t = entry_begin(store, QUERY_REPLICAS, target, from_s, at_s);
+	count.known = codec_length(&t, count.known, 1) != 0;
+	codec_bounded(&t, &count.heard, INT32_MAX);
+	codec_double(&t, &count.mean);
+	codec_bounded(&t, &count.agents_lost_s, WINDOW_EXPECTED_S);
+	entry_end(&t);
+	return count;
 }
 
 bool

@@ -219,6 +219,33 @@ parse_quality(struct value map, struct metric_bucket *bucket, struct diag *diag)
 }
 
 static enum err
+parse_replicas(struct arena *arena, struct value map, struct metric_bucket *bucket,
+    struct diag *diag)
+{
+	const struct value *list = value_object_find(map, "replicas");
+	uint64_t *ids;
+
+	if (list == NULL)
+		return OK;
+	if (list->tag != VALUE_ARRAY || list->len > METRIC_REPLICAS_MAX)
+		return err_set(diag, ERR_INVAL, "replicas: expected a list of at most %d IDs",
+		    METRIC_REPLICAS_MAX);
+	ids = arena_array(arena, list->len, sizeof(*ids));
+	for (uint32_t i = 0; i < list->len; i++) {
+		int64_t id;
+
+		if (!value_is_number(list->items[i]) || !value_to_int64(list->items[i], &id) ||
+		    id <= 0)
+			return bad_field(diag, "replicas", "expected positive integers");
+		ids[i] = (uint64_t)id;
+	}
+	bucket->lists_replicas = true;
+	bucket->replicas = ids;
+	bucket->n_replicas = list->len;
+	return OK;
+}
+
+static enum err
 parse_gauges(struct arena *arena, struct value map, struct metric_bucket *bucket, struct diag *diag)
 {
 	const struct value *v = value_object_find(map, "gauges");
@@ -331,6 +358,8 @@ parse_bucket(struct arena *arena, struct value map, struct metric_bucket *bucket
 		e = parse_circuit_fields(map, bucket, diag);
 	if (e == OK)
 		e = parse_quality(map, bucket, diag);
+	if (e == OK)
+		e = parse_replicas(arena, map, bucket, diag);
 	if (e == OK)
 		e = parse_arrivals(map, &bucket->arrivals, diag);
 	if (e == OK)
@@ -495,13 +524,23 @@ put_quality(const struct metric_bucket *bucket, struct value_pair pairs[4])
 	return n;
 }
 
+static struct value
+replicas_value(struct arena *arena, const struct metric_bucket *bucket)
+{
+	struct value *ids = arena_array(arena, bucket->n_replicas, sizeof(*ids));
+
+	for (size_t i = 0; i < bucket->n_replicas; i++)
+		ids[i] = value_int((int64_t)bucket->replicas[i]);
+	return value_array(ids, bucket->n_replicas);
+}
+
 struct value
 metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
 	struct value_pair *pairs = arena_array(arena,
-	    ARRAY_LEN(counters) + ARRAY_LEN(circuit_fields) + 15, sizeof(*pairs));
+	    ARRAY_LEN(counters) + ARRAY_LEN(circuit_fields) + 16, sizeof(*pairs));
 	size_t i, n = 0;
 
 	pairs[n++] = (struct value_pair){ value_string_c("key"), value_string(bucket->key) };
@@ -520,6 +559,9 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 				value_int((int64_t)count) };
 	}
 	n += put_quality(bucket, &pairs[n]);
+	if (bucket->lists_replicas)
+		pairs[n++] = (struct value_pair){ value_string_c("replicas"),
+			replicas_value(arena, bucket) };
 	n += put_arrivals(arena, &bucket->arrivals, &pairs[n]);
 	if (bucket->n_latency != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("hist"),

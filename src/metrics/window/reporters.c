@@ -4,8 +4,6 @@
 
 /* -- Presence -- */
 
-enum { BITS = 64 };
-
 void
 presence_add(struct presence *p, int64_t at_s)
 {
@@ -14,9 +12,9 @@ presence_add(struct presence *p, int64_t at_s)
 	if (p->last_s == 0 || shift > WINDOW_EXPECTED_S)
 		*p = (struct presence){ at_s, at_s, 1 };
 	else if (shift > 0) {
-		p->bits = (shift < BITS ? p->bits << shift : 0) | 1;
+		p->bits = (shift < PRESENCE_BITS ? p->bits << shift : 0) | 1;
 		p->last_s = at_s;
-	} else if (-shift < BITS) {
+	} else if (-shift < PRESENCE_BITS) {
 		p->bits |= UINT64_C(1) << -shift;
 	}
 	p->first_s = MIN(p->first_s, at_s);
@@ -34,7 +32,7 @@ presence_is_active(const struct presence *p, int64_t at_s)
 	/* Skip the bits of at_s and later seconds. */
 	int64_t later = p->last_s - at_s + 1;
 
-	if (p->last_s == 0 || later >= BITS)
+	if (p->last_s == 0 || later >= PRESENCE_BITS)
 		return false;
 	if (later <= 0)
 		return p->last_s >= at_s - WINDOW_ACTIVE_S;
@@ -46,7 +44,18 @@ presence_at(const struct presence *p, int64_t at_s)
 {
 	int64_t before = p->last_s - at_s;
 
-	return p->last_s != 0 && before >= 0 && before < BITS && (p->bits >> before & 1) != 0;
+	return p->last_s != 0 && before >= 0 && before < PRESENCE_BITS &&
+	    (p->bits >> before & 1) != 0;
+}
+
+uint64_t
+presence_before(const struct presence *p, int64_t at_s)
+{
+	int64_t later = p->last_s - (at_s - 1);
+
+	if (later >= PRESENCE_BITS || later <= -PRESENCE_BITS)
+		return 0;
+	return later >= 0 ? p->bits >> later : p->bits << -later;
 }
 
 /* -- Report deduplication -- */

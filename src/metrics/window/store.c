@@ -235,6 +235,7 @@ part_bytes(const struct series *series, const struct part *part)
 		prefix_bytes(&part->intervals) + (part->probes != NULL ? probes : 0);
 
 	return sizeof(struct part) + MAX(typical, actual) +
+	    (part == NULL ? 0 : replicas_bytes(part)) +
 	    series->n_gauges * RING_SECONDS * sizeof(struct gauge_slot);
 }
 
@@ -247,11 +248,10 @@ region_bytes_max(const struct window_store *store, const struct agent *agent)
 }
 
 static void
-count_part(struct window_store *store, const struct series *series, const struct part *part)
+count_bytes(struct window_store *store, const struct series *series, struct agent *agent,
+    size_t bytes)
 {
 	struct str scope = region_key_scope(str_from_c(series->key));
-	struct agent *agent = part->agent;
-	size_t bytes = part_bytes(series, part);
 
 	store->bytes += bytes;
 	store->unwatched_bytes += series->watched == 0 ? bytes : 0;
@@ -261,29 +261,47 @@ count_part(struct window_store *store, const struct series *series, const struct
 	namespace_share_add(&agent->namespace_bytes, scope, bytes);
 }
 
+static void
+count_part(struct window_store *store, const struct series *series, const struct part *part)
+{
+	count_bytes(store, series, part->agent, part_bytes(series, part));
+}
+
+static bool
+bytes_fit(struct window_store *store, const struct series *series, struct agent *agent,
+    size_t bytes)
+{
+	struct str scope = region_key_scope(str_from_c(series->key));
+	uint64_t region_max = region_bytes_max(store, agent);
+
+	if (series->parts.n >= WINDOW_SAMPLE_AGENTS)
+		region_max -= region_max / SAMPLE_RESERVE_DIVISOR;
+	/* A share is less than what is free, so these enforce the quotas themselves too. */
+	return namespace_fits(store, &agent->namespace_bytes, scope, bytes, agent->bytes,
+		   LIMIT_WINDOW_BYTES_AGENT) &&
+	    namespace_fits(store, &store->namespace_bytes, scope, bytes, agent->region->bytes,
+		region_max) &&
+	    store->bytes + bytes <= LIMIT_WINDOW_BYTES &&
+	    (series->watched != 0 || store->unwatched_bytes + bytes <= LIMIT_WINDOW_BYTES_UNKNOWN);
+}
+
+bool
+window_store_reserve(struct window_store *store, const struct series *series, struct agent *agent,
+    size_t bytes)
+{
+	if (!bytes_fit(store, series, agent, bytes))
+		return false;
+	count_bytes(store, series, agent, bytes);
+	return true;
+}
+
 struct part *
 window_store_get_part(struct window_store *store, struct series *series, struct agent *agent)
 {
 	struct part *part = map_get(&series->parts, str_from_c(agent->name));
-	uint64_t region_max;
-	struct str scope;
-	size_t bytes;
 
-	if (part != NULL)
+	if (part != NULL || !bytes_fit(store, series, agent, part_bytes(series, NULL)))
 		return part;
-	bytes = part_bytes(series, NULL);
-	scope = region_key_scope(str_from_c(series->key));
-	region_max = region_bytes_max(store, agent);
-	if (series->parts.n >= WINDOW_SAMPLE_AGENTS)
-		region_max -= region_max / SAMPLE_RESERVE_DIVISOR;
-	/* A share is less than what is free, so these enforce the quotas themselves too. */
-	if (!namespace_fits(store, &agent->namespace_bytes, scope, bytes, agent->bytes,
-		LIMIT_WINDOW_BYTES_AGENT) ||
-	    !namespace_fits(store, &store->namespace_bytes, scope, bytes, agent->region->bytes,
-		region_max) ||
-	    store->bytes + bytes > LIMIT_WINDOW_BYTES ||
-	    (series->watched == 0 && store->unwatched_bytes + bytes > LIMIT_WINDOW_BYTES_UNKNOWN))
-		return NULL;
 	part = series_part(series, agent);
 	if (part != NULL)
 		count_part(store, series, part);
@@ -487,6 +505,10 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 	if (!fits && (series == NULL || series->watched == 0))
 		return WINDOW_FULL;
 	store->counts.accepted += fits;
+	if (part != NULL && !series->is_circuit) {
+		fits = replicas_put(store, series, part, &service_bucket, at);
+		store->counts.full += !fits;
+	}
 	fits &= add_to_zone(store, series, agent, report->zone, bucket, at);
 	if (part != NULL)
 		events_notify(store, series, part, bucket, at);
@@ -816,8 +838,9 @@ series_expire(struct series *series, int64_t before)
 		struct part *part = e->data;
 
 		if (part->presence.last_s >= before)
-			continue;
-		series_drop_part(series, part);
+			replicas_expire(part, before);
+		else
+			series_drop_part(series, part);
 	}
 	dedup_expire(series, before);
 }

@@ -52,6 +52,7 @@ enum {
 	METRIC_ZONES_MAX = 100, /* Zones or instances per key. */
 	METRIC_ZONE_MAX = 64, /* Bytes of a zone or instance name. */
 	METRIC_FLOWS_MAX = 4, /* Circuit generations per bucket. */
+	METRIC_REPLICAS_MAX = 16384, /* Replicas that one agent hears, of all targets. */
 };
 /* The largest accepted count and gauge values. */
 #define METRIC_COUNT_MAX UINT64_C(1000000000)
@@ -160,6 +161,13 @@ enum metric_calls {
 	METRIC_CALLS_UNKNOWN, /* No source counts calls, so zero means nothing. */
 };
 
+/* Returns a hash of a replica's name, which is never 0 and the same on all agents. `may_be_worker`
+ * says that each process of one replica may have a name of its own. */
+uint64_t metric_replica_hash(struct str name, bool may_be_worker);
+/* Returns the ID under which reports list the replica with that hash. It includes the key of the
+ * replica's target, because the targets of one `service` share their buckets. */
+uint64_t metric_replica_id(struct str target, uint64_t hash);
+
 /* One agent's measurements of one key in one second. */
 struct metric_bucket {
 	struct str key;
@@ -193,6 +201,11 @@ struct metric_bucket {
 	/* The index of a histogram's highest finite bound, if calls exceeded it and
 	 * their latencies are only estimates; otherwise 0. */
 	unsigned overflow_index;
+	/* The IDs of the replicas that the agent hears. `lists_replicas` stays set when it hears
+	 * none anymore, so that their silence does not look like idleness. */
+	bool lists_replicas;
+	const uint64_t *replicas;
+	size_t n_replicas;
 };
 
 struct metric_report {
@@ -214,7 +227,7 @@ struct metric_report {
  *      rejected, health, retries, overloads, hist: [index, count, ...], cpu, memory,
  *      sources: [calls, latency, cpu, memory, gauges],
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
- *      processes, succeeding, tripped,
+ *      processes, succeeding, tripped, replicas: [ID, ...],
  *      flows: [[generation, admitted, rejected, good, failed, late,
  *        succeeded, ended, answered (absent if 0)], ...]}]}
  *
@@ -348,6 +361,7 @@ struct window_stats {
 	struct metric_sums sums;
 	double coverage; /* 0 to 1; 1 if no agent is expected. */
 	unsigned agents_active, agents_expected;
+	bool lists_replicas; /* The calls come from replicas that window_store_replicas() counts. */
 	unsigned window_s;
 	unsigned known_s; /* Covered seconds of the window. */
 	/* The agent that outweighed all others together and was capped to their
@@ -392,6 +406,19 @@ bool window_store_sums(const struct window_store *store, struct str key, unsigne
 /* Returns true if calls were completed or rejected since `from_s`, which is at most
  * WINDOW_EXACT_S before a readable window's end. The query is not recorded. */
 bool window_store_has_calls(const struct window_store *store, struct str key, int64_t from_s);
+
+struct window_replicas {
+	bool known; /* Some replica of the target was heard within WINDOW_EXPECTED_S. */
+	unsigned heard; /* Those that were heard within WINDOW_ACTIVE_S. */
+	double mean; /* The mean number that was heard in a second of the range. */
+	/* The time since the last report of any missing agent. It is 0 if none is missing, or if
+	 * one of them may have counted more calls than those of the target's replicas. */
+	unsigned agents_lost_s;
+};
+/* Counts the replicas of `target` that report for `key`, through any agent. The range
+ * [from_s, at_s) has 1 to WINDOW_EXACT_S seconds. */
+struct window_replicas window_store_replicas(const struct window_store *store, struct str key,
+    struct str target, int64_t from_s, int64_t at_s);
 
 /* The newest sample of one metric. */
 struct metric_freshness {

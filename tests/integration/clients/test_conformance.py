@@ -24,6 +24,7 @@ from harness.client_drivers import (
     build_driver,
     in_background,
     policy_metrics,
+    replica_coverage,
 )
 from harness.fleet import SLOW, assert_always, free_port, http_get, wait_until, write
 
@@ -907,6 +908,26 @@ def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
         os.rename(write(tmp_path, "next", token + "\n"), token_file)
         wait_until(lambda: rotating.call(name, service.url(200)) == ["open"], 60, rotating.log_text)
     agent.stop()
+
+
+def test_middleware_counts_replicas_and_not_processes(node):
+    name = f"{node.language}-replicas"
+    key = f"eu/shop/deployment/{name}"
+    node.fleet.regent_json("target", "put", key, "-", stdin="{min: 10, max: 10, replicas: 10}")
+    workers = [{"HOSTNAME": "pod"}] * 2
+    on_one_host = [
+        {"HOSTNAME": "pod", "INVOCATION_ID": "1"},
+        {"HOSTNAME": "pod", "REGENT_REPLICA": "2"},
+    ]
+    with contextlib.ExitStack() as stack:
+        for env in workers + on_one_host:
+            stack.enter_context(node.start_client(**env)).request("serve", target=name)
+        all_report = time.monotonic() + 4  # A signal, a report and a tick take a second each.
+        wait_until(
+            lambda: time.monotonic() > all_report and replica_coverage(node.fleet, key) == 0.3,
+            60,
+            lambda: node.fleet.regent("explain", "target", key).out,
+        )
 
 
 @pytest.mark.main_path

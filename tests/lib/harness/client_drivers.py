@@ -375,10 +375,20 @@ class ScriptedAgentHandler(http.server.BaseHTTPRequestHandler):
             self.wfile.write((head + text).encode())
 
 
+def replica_coverage(fleet, key):
+    """Returns the share of a target's replicas that its request rate covers, or None without one."""
+    status = policy_input(fleet, "target", key).get("metric_status", {}).get("request_rate", {})
+    return status.get("coverage", 1) if status.get("state") in ("fresh", "partial") else None
+
+
 def policy_metrics(fleet, kind, key):
     """Returns input.metrics and input.window of a target's or a circuit's policy."""
+    document = policy_input(fleet, kind, key)
+    return {**document.get("metrics", {}), **document.get("window", {})}
+
+
+def policy_input(fleet, kind, key):
     time.sleep(0.1)  # Callers poll, and each read starts a process.
     result = fleet.regent("explain", kind, key, "--json")
     explained = result.json() if result.code == 0 else {}
-    document = (explained.get("now") or {}).get("input") or {}
-    return {**document.get("metrics", {}), **document.get("window", {})}
+    return (explained.get("now") or {}).get("input") or {}

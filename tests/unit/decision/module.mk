@@ -27,6 +27,7 @@ decision_tests = \
 	tests/unit/decision/policy/test_check \
 	tests/unit/decision/policy/test_schema \
 	tests/unit/decision/target/test_metric_status \
+	tests/unit/decision/target/test_replica_coverage \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
 	tests/unit/decision/target/test_target \
 	tests/unit/decision/target/test_target_size \
@@ -96,6 +97,7 @@ tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST
 tests_unit_decision_target_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_events_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_replica_coverage_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_bad_inputs_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_leader_changes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

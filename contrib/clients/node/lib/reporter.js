@@ -2,6 +2,8 @@
 // Aggregation of outcomes, and the timer that sends them in batches.
 
 const { randomBytes } = require('node:crypto');
+const { readlinkSync } = require('node:fs');
+const { hostname } = require('node:os');
 const { performance } = require('node:perf_hooks');
 const { warn } = require('./agent');
 
@@ -124,12 +126,25 @@ class Target extends Counters {
   }
 }
 
+/** Returns a name that the processes of one pod, container or systemd unit share. */
+function replicaName() {
+  const { REGENT_REPLICA, HOSTNAME, INVOCATION_ID } = process.env;
+  let namespace = '';
+  try {
+    namespace = readlinkSync('/proc/self/ns/uts'); // Containers can have the same host name.
+  } catch {
+    // Only Linux has namespaces.
+  }
+  return REGENT_REPLICA || [hostname(), HOSTNAME, namespace, INVOCATION_ID].join('/');
+}
+
 /** Sends each count at most once, so that the agent never counts a call twice. */
 class Reporter {
   sources = new Set();
   dropped = 0;
   #agent;
   #id = randomBytes(8).toString('hex');
+  #replica = replicaName();
   #flushed = Promise.resolve();
   #timer = null; // It is null during a tick.
   #urgent = false;
@@ -196,7 +211,8 @@ class Reporter {
     this.#nextSignal = performance.now() + SIGNAL_INTERVAL_MS;
     try {
       for (const target of [...this.sources].filter((source) => source instanceof Target)) {
-        const body = { ...target.subject, source: this.#id, in_flight: target.average() };
+        const sender = { source: this.#id, replica: this.#replica };
+        const body = { ...target.subject, ...sender, in_flight: target.average() };
         await this.#agent.request('/v1/signals', body, REPORT_TIMEOUT_MS);
       }
     } catch (error) {

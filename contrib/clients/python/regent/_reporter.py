@@ -1,6 +1,7 @@
 """Aggregation of outcomes, and the thread that sends them in batches."""
 import math
 import os
+import socket
 import threading
 import time
 from collections.abc import Callable
@@ -136,6 +137,17 @@ class Target(Counters):
         return now
 
 
+def replica_name() -> str:
+    """Returns a name that the processes of one pod, container or systemd unit share."""
+    try:
+        namespace = os.readlink("/proc/self/ns/uts")  # Containers can have the same host name.
+    except OSError:
+        namespace = ""
+    host = os.environ.get("HOSTNAME", "")
+    parts = socket.gethostname(), host, namespace, os.environ.get("INVOCATION_ID", "")
+    return os.environ.get("REGENT_REPLICA") or "/".join(parts)
+
+
 class Reporter:
     """Sends each count at most once, so that the agent never counts a call twice."""
 
@@ -145,6 +157,7 @@ class Reporter:
         self.dropped = 0
         self._agent = agent
         self._id = os.urandom(8).hex()
+        self._replica = replica_name()
         self._flush_lock = threading.RLock()
         self._closed = False
         self._next_warning = 0.0
@@ -188,7 +201,12 @@ class Reporter:
         try:
             for target in self.sources:
                 if isinstance(target, Target):
-                    body = {**target.subject, "source": self._id, "in_flight": target.average()}
+                    body = {
+                        **target.subject,
+                        "source": self._id,
+                        "replica": self._replica,
+                        "in_flight": target.average(),
+                    }
                     self._agent.request("/v1/signals", body, REPORT_TIMEOUT_S)
         except Exception as error:
             self._warn("cannot report in-flight requests to the Regent agent:", error)

@@ -66,6 +66,43 @@ TEST(outcomes_are_counted_by_key)
 	fixture_stop(&fixture);
 }
 
+TEST(workers_are_listed_as_one_replica_until_they_fall_silent)
+{
+	struct fixture fixture;
+	struct value response;
+
+	begin(&fixture);
+	for (int worker = 0; worker < 6; worker++) {
+		const char *body = arena_printf(fixture.arena,
+		    "{\"target\":\"mailer\",\"source\":\"%d\",\"replica\":\"%d\",\"in_flight\":0}",
+		    worker, worker % 2);
+
+		assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
+				     str_from_c(body), 100 * NS_PER_S, &response, NULL),
+		    OK);
+	}
+	for (int64_t s = 100; s < 110; s++) {
+		struct value list =
+		    wire_get(buckets_flush(fixture.buckets, fixture.arena, s + 1).items[0],
+			"replicas");
+
+		assert_int_equal(list.tag, VALUE_ARRAY);
+		assert_int_equal(list.len, s <= 100 + SOURCE_SUMS_TTL_S ? 2 : 0);
+	}
+	fixture_stop(&fixture);
+}
+
+TEST(replicas_of_one_namespace_leave_room_for_another)
+{
+	struct buckets *set = buckets_new();
+	uint64_t id = 1;
+
+	while (buckets_add_replica(set, STR("eu/blog/deployment/web"), id, 3, 100))
+		assert_true(id++ < METRIC_REPLICAS_MAX);
+	assert_true(buckets_add_replica(set, STR(TARGET), 1, 3, 100));
+	buckets_free(set);
+}
+
 TEST(a_target_reports_under_its_service)
 {
 	struct fixture fixture;

@@ -219,7 +219,7 @@ TEST(invalid_rule_error_names_the_field)
 		{ "[{match: m, target: t, signal: slow, counter: true}]", "\"counter\"" },
 		{ "[{match: m, target: t, signal: slow, tags: {a: [1]}}]", "\"tags\"" },
 		{ "[{match: m, target: t, signal: cpu, dialect: {}}]", "no effect" },
-		{ "[{match: m, target: t, signal: calls, dialect: {proxy: true}}]", "proxy" },
+		{ "[{match: m, circuit: t, signal: calls, dialect: {proxy: true}}]", "proxy" },
 		{ "[{match: m, target: t, signal: calls, dialect: {failures: {a: 5..}}}]",
 		    "regular expression" },
 		{ "[{match: m, target: t, signal: calls, dialect: {counter: 'c{a=\"b\"}'}}]",

@@ -54,6 +54,51 @@ TEST(missing_agent_is_imputed_at_its_mean)
 	window_store_free(store);
 }
 
+/* Gives the lease to `agent`, which then scrapes 100 calls in each second of [from_s, to_s). */
+static void
+scrape(struct window_store *store, const char *agent, int64_t from_s, int64_t to_s)
+{
+	struct metric_bucket bucket = { .key = TARGET,
+		.endpoint = STR(METRIC_ENDPOINT_PODS),
+		.calls = METRIC_CALLS_SAMPLED,
+		.sums.requests = 100 };
+	struct metric_report report = {
+		.agent = str_from_c(agent), .buckets = &bucket, .n_buckets = 1
+	};
+
+	window_store_watch_begin(store);
+	window_store_watch(store,
+	    &(struct window_watch){ .key = TARGET,
+		.windows_s = { 60 },
+		.n_windows = 1,
+		.is_scraped = true,
+		.scraper = report.agent });
+	window_store_watch_end(store);
+	for (bucket.start_s = from_s; bucket.start_s < to_s; bucket.start_s++) {
+		report.seq = (uint64_t)bucket.start_s;
+		assert_int_equal(window_store_add(store, &report, bucket.start_s + 1),
+		    WINDOW_ACCEPTED);
+	}
+}
+
+TEST(standby_that_scrapes_the_pods_replaces_the_lost_agent)
+{
+	struct window_store *store = window_store_new();
+
+	scrape(store, "a", BEGIN, OUTAGE);
+	assert_int_equal(rate(store, 60, OUTAGE + 5, true), 100);
+	scrape(store, "b", OUTAGE + 20, OUTAGE + 20);
+	assert_true(read_window(store, TARGET, 60, OUTAGE + 20)->coverage == 0);
+	for (int64_t s = OUTAGE + 20; s < OUTAGE + 200; s += 20) {
+		scrape(store, s < OUTAGE + 100 ? "b" : "a", s + (s == OUTAGE + 100 ? 5 : 0),
+		    s + 20);
+		assert_true(read_window(store, TARGET, 60, s + 20)->coverage == 1);
+		assert_int_equal(rate(store, 60, s + 20, false), 100);
+		assert_int_equal(rate(store, 60, s + 20, true), 100);
+	}
+	window_store_free(store);
+}
+
 TEST(past_outage_is_imputed)
 {
 	struct window_store *store = watched();

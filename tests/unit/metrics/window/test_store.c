@@ -377,7 +377,8 @@ TEST(implausible_reports_are_refused)
 	static const char *const wrong[] = { "\"requests\":-1", "\"requests\":1e300",
 		"\"requests\":1.5", "\"requests\":9223372036854775808", "\"requests\":\"1\"",
 		"\"requests\":1,\"errors\":2", "\"requests\":1,\"slow\":2", "\"cpu\":-0.1",
-		"\"cpu\":1e7", "\"cpu\":true", "\"requests\":9,\"hist\":[1,0]",
+		"\"cpu\":1e7", "\"cpu\":true", "\"replicas\":3", "\"replicas\":[0]",
+		"\"replicas\":[\"a\"]", "\"requests\":9,\"hist\":[1,0]",
 		"\"requests\":9,\"hist\":[2,1,2,1]", "\"requests\":9,\"hist\":[1024,1]",
 		"\"hist\":{}", "\"requests\":9,\"hist\":[1]", "\"start\":-1", "\"key\":\"\"" };
 	struct arena *arena = arena_new();

@@ -4,6 +4,9 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -26,6 +29,7 @@ final class Reporter {
   private final List<Counters> sources = new CopyOnWriteArrayList<>();
   private final Agent agent;
   private final String id = UUID.randomUUID().toString();
+  private final String replica = replicaName();
   private final Semaphore urgent = new Semaphore(0);
   private final Thread thread = Threads.daemon("regent-reporter", this::run);
   private long nextWarning = System.nanoTime();
@@ -33,6 +37,26 @@ final class Reporter {
   Reporter(Agent agent) {
     this.agent = agent;
     Threads.start(thread);
+  }
+
+  /** Returns a name that the processes of one pod, container or systemd unit share. */
+  private static String replicaName() {
+    Map<String, String> env = System.getenv();
+    if (!env.getOrDefault("REGENT_REPLICA", "").isEmpty()) {
+      return env.get("REGENT_REPLICA");
+    }
+    String host = env.getOrDefault("COMPUTERNAME", "");
+    String namespace = "";
+    try {
+      // InetAddress.getLocalHost() would wait for DNS.
+      host = Files.readAllLines(Path.of("/proc/sys/kernel/hostname")).get(0);
+      // Containers can have the same host name.
+      namespace = Files.readSymbolicLink(Path.of("/proc/self/ns/uts")).toString();
+    } catch (IOException | RuntimeException error) {
+      // Only Linux has these files.
+    }
+    return String.join("/", host, env.getOrDefault("HOSTNAME", ""), namespace,
+        env.getOrDefault("INVOCATION_ID", ""));
   }
 
   void add(Counters source) {
@@ -80,7 +104,8 @@ final class Reporter {
       for (Counters source : sources) {
         if (source instanceof Target) {
           double average = ((Target) source).average();
-          post("/v1/signals", Map.of("target", source.name, "source", id, "in_flight", average));
+          post("/v1/signals",
+              Map.of("target", source.name, "source", id, "replica", replica, "in_flight", average));
         }
       }
     } catch (RuntimeException error) {
