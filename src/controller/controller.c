@@ -343,12 +343,12 @@ start_agent_services(struct controller *c, struct diag *diag)
 	const struct runtime *rt = &c->rt;
 	struct node_enrollment *nodes = NULL;
 
+	c->registry = agent_registry_new(rt);
 	if (rt->config->node_account.region[0] != '\0' &&
-	    node_enrollment_new(rt, c->replica, &nodes, diag) != OK)
+	    node_enrollment_new(rt, c->replica, c->registry, &nodes, diag) != OK)
 		return ERR_INVAL;
 	c->windows = windows_new(rt, c->replica);
 	rpc_register_peer_message(c->rpc, WIRE_GET_BLOCKS, windows_serve_backfill, c->windows);
-	c->registry = agent_registry_new(rt);
 	c->leases = lease_service_start(rt, c->replica, c->rpc, c->registry);
 	c->enrollment = enrollment_new(rt, c->rpc, nodes);
 	agent_gc_start(rt, c->replica, c->registry);

@@ -1,6 +1,7 @@
 """Tests certificate revocation on every listener, in agents, and across a restore."""
 import json
 import pathlib
+import re
 import shutil
 import socket
 import ssl
@@ -214,6 +215,31 @@ def test_deleted_agent_needs_new_certificate(fleet):
         "the agent registers with its new certificate",
     )
     agent.stop()
+
+
+def test_status_shows_a_deleted_agent_that_returns_and_the_way_back(make_fleet):
+    fleet = make_fleet(1, validity="1d")
+    agent = fleet.agent("n1", "eu")
+    wait_in_sync(agent)
+
+    def status_with(text):
+        def check():
+            result = fleet.regent("status")
+            return text in result.out and result
+
+        return wait_until(check, 60, lambda: f"{text}: {fleet.regent('status')}")
+
+    agent.kill()
+    assert "delete" not in status_with("is not reporting").out
+    fleet.regent_json("cluster", "agent", "delete", "n1")
+    assert "0/1 agents" not in status_with("Healthy").out
+    agent.start()
+    refused = status_with("Agent eu/n1 is refused")
+    assert refused.code != OK
+    remedy = re.search(r"run\s+regent\s+([^.]+)\.", refused.out)
+    fleet.regent_json(*remedy[1].split())
+    wait_in_sync(agent)
+    assert "1/1 agents" in status_with("Healthy").out
 
 
 def test_restore_keeps_revocations(fleet, make_fleet, tmp_path):

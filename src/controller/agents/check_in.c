@@ -138,7 +138,23 @@ check_in_handle(struct agent_server *server, struct sp_request *request,
 	return valid;
 }
 
-/* The peer is not authenticated, so it is listed by address, outside of any region. */
+/* Finds the agent that an error of pki_peer_check_revoked() names. That error arises only for a
+ * certificate of this cluster's CA, so a client cannot make up the name. */
+static bool
+find_revoked_agent(const char *error, struct pki_identity *ret)
+{
+	const struct str prefix = STR(PKI_VERIFY_FAILED "the certificate of ");
+	const char *uri;
+
+	if (!str_starts_with(str_from_c(error), prefix) ||
+	    !str_ends_with(str_from_c(error), STR(" was revoked")))
+		return false;
+	uri = error + prefix.len;
+	return pki_identity_parse(str_from(uri, strcspn(uri, " ")), ret, NULL) == OK &&
+	    ret->kind == PKI_AGENT;
+}
+
+/* Any peer but a revoked agent is unknown, so it is listed by address, outside of any region. */
 void
 check_in_note_failure(struct agent_server *server, const char *host, const char *error)
 {
@@ -154,7 +170,11 @@ check_in_note_failure(struct agent_server *server, const char *host, const char 
 		{ PKI_VERIFY_FAILED "certificate has expired",
 		    "Its certificate has expired. Issue a new one into its pki-dir." },
 	};
+	struct pki_identity agent;
 
+	if (find_revoked_agent(error, &agent))
+		agent_conflict_set(server->registry, str_from_c(agent.region),
+		    str_from_c(agent.name), AGENT_CONFLICT_REVOKED);
 	for (size_t i = 0; i < ARRAY_LEN(alerts); i++)
 		if (strcmp(error, alerts[i].error) == 0)
 			agent_conflict_set(server->registry, STR("*"), str_from_c(host),

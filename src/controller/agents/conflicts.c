@@ -1,8 +1,11 @@
 /* Tracks the agents that refuse a controller or follow another cluster. */
 #include "controller/agents/registry_internal.h"
 
+#include "base/region_key.h"
+
 enum {
 	CONFLICT_TTL_S = 30,
+	POD_RESTART_MAX_S = 300, /* the longest backoff of a container that keeps exiting */
 	CONFLICTS_LISTED_MAX = 20, /* per region */
 };
 
@@ -11,7 +14,7 @@ struct conflict {
 	size_t region_len;
 	char *text;
 	bool confirmed; /* two check-ins in a row had the same text */
-	int64_t last_ns;
+	int64_t expires_ns;
 };
 
 static void
@@ -46,9 +49,23 @@ agent_conflict_set(struct agent_registry *registry, struct str region, struct st
 		return;
 	}
 	conflict->confirmed |= conflict->text != NULL && strcmp(conflict->text, text) == 0;
-	conflict->last_ns = clock_mono_ns();
+	conflict->expires_ns = clock_mono_ns() + CONFLICT_TTL_S * NS_PER_S;
 	mem_free(conflict->text);
 	conflict->text = mem_strdup(text);
+}
+
+void
+agent_conflict_set_refused_node(struct agent_registry *registry, struct str region,
+    struct str agent)
+{
+	struct conflict *conflict;
+
+	agent_conflict_set(registry, region, agent, AGENT_CONFLICT_REVOKED);
+	conflict = map_get(&registry->conflicts, AGENT_KEY(region, agent));
+	if (conflict == NULL)
+		return;
+	conflict->confirmed = true;
+	conflict->expires_ns += POD_RESTART_MAX_S * NS_PER_S;
 }
 
 void
@@ -59,7 +76,7 @@ agent_conflicts_expire(struct agent_registry *registry, int64_t now_ns)
 	for (size_t i = 0; (entry = map_next(&registry->conflicts, &i)) != NULL;) {
 		struct conflict *conflict = entry->data;
 
-		if (now_ns - conflict->last_ns > CONFLICT_TTL_S * NS_PER_S)
+		if (now_ns > conflict->expires_ns)
 			conflict_delete(registry, conflict);
 	}
 }

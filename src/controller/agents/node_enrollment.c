@@ -27,6 +27,7 @@ struct attempt {
 struct node_enrollment {
 	const struct runtime *rt;
 	struct replica *replica;
+	struct agent_registry *registry;
 	struct token_reviewer *reviewer;
 	/* Token to struct attempt. Each review has at most one, so the reviewer's limits apply. */
 	struct map waiting;
@@ -117,6 +118,9 @@ issue(const struct node_enrollment *nodes, const struct attempt *attempt, const 
 		    "the API server names no node for this token: it must belong to a pod on a "
 		    "node, in Kubernetes 1.30 or later");
 	e = check_admission(nodes, attempt->arena, agent, &order.node_issued_ns, diag);
+	if (e == ERR_DENIED)
+		agent_conflict_set_refused_node(nodes->registry, str_from_c(order.region),
+		    str_from_c(agent));
 	if (e == OK)
 		e = cert_issuer_sign(nodes->rt, attempt->arena, &order, &certificate, &authorities,
 		    diag);
@@ -211,8 +215,8 @@ node_enrollment_serve(struct node_enrollment *nodes, const struct http_request *
 }
 
 enum err
-node_enrollment_new(const struct runtime *rt, struct replica *replica, struct node_enrollment **ret,
-    struct diag *diag)
+node_enrollment_new(const struct runtime *rt, struct replica *replica,
+    struct agent_registry *registry, struct node_enrollment **ret, struct diag *diag)
 {
 	const struct node_account *account = &rt->config->node_account;
 	struct token_reviewer_config config = {
@@ -230,9 +234,10 @@ node_enrollment_new(const struct runtime *rt, struct replica *replica, struct no
 	enum err e;
 
 	nodes = mem_alloc(sizeof(*nodes));
-	*nodes = (struct node_enrollment){
-		.rt = rt, .replica = replica, .warning.log = daemon_log_warning
-	};
+	*nodes = (struct node_enrollment){ .rt = rt,
+		.replica = replica,
+		.registry = registry,
+		.warning.log = daemon_log_warning };
 	config.owner = nodes;
 	e = token_reviewer_new(rt->loop, &config, &nodes->reviewer, diag);
 	if (e == OK)

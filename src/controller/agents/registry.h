@@ -144,9 +144,16 @@ void local_breakers_update(struct agent_registry *registry, const struct wire_re
 struct value local_breakers_get(const struct agent_registry *registry, struct arena *arena,
     struct str key);
 
+/* The text of the conflict of an agent that this controller refuses. */
+#define AGENT_CONFLICT_REVOKED "It was revoked or deleted, but keeps connecting."
+
 /* Records why an agent does not follow this cluster. A NULL `text` clears that. */
 void agent_conflict_set(struct agent_registry *registry, struct str region, struct str agent,
     const char *text);
+
+/* Records that a revoked node agent has tried to enroll, after which its process exits. */
+void agent_conflict_set_refused_node(struct agent_registry *registry, struct str region,
+    struct str agent);
 
 /* Returns the lasting conflicts as an array of {region, agent, text} in `arena`. */
 struct value agent_conflicts_list(const struct agent_registry *registry, struct arena *arena);

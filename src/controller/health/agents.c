@@ -66,8 +66,8 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 		    scan->cluster.id, scan->sources->rt->config->agent_address),
 		.remedy =
 		    "Start it, or open the port in the firewall. On its host, regent doctor shows "
-		    "the connection error. If it is gone for good, run regent cluster agent "
-		    "delete." });
+		    "the connection error. If it is gone for good, or Kubernetes will "
+		    "replace it, do nothing: this warning ends after ten minutes." });
 }
 
 /* Late reports arrive in bursts, one round trip apart, so the agent may also count as down. */
@@ -213,6 +213,31 @@ check_regions(struct health_scan *scan, const struct map *served)
 	FIELD(text, STR, REQUIRED, "reason")
 WIRE_STRUCT(conflict, CONFLICT)
 
+/* A revoked certificate is no problem while the agent reports with another one. */
+static void
+add_refused(struct health_scan *scan, const struct conflict *row)
+{
+	const char *key = arena_printf(scan->arena, STR_FMT "/" STR_FMT, STR_ARG(row->region),
+	    STR_ARG(row->agent));
+	const struct agent_liveness *agent = liveness_find(scan->sources->registry,
+	    str_from_c(key));
+
+	if (agent != NULL && liveness_is_reporting(agent, HEALTH_AGENT_TIMEOUT_MS))
+		return;
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_AGENT_IGNORED,
+		.region = row->region,
+		.agent = row->agent,
+		.summary = arena_printf(scan->arena, "Agent %s is refused", key),
+		.cause = AGENT_CONFLICT_REVOKED,
+		.remedy = arena_printf(scan->arena,
+		    "Stop it, or give it a new certificate. If it was deleted by mistake and its "
+		    "key is safe, run regent auth revocation delete agent/%s. A node agent "
+		    "on Kubernetes then also needs a new pod.",
+		    key),
+		.command = "regent auth revocation list" });
+}
+
 /* Anyone can fail a handshake. Such failures therefore have no severity, and one problem
  * covers all addresses with the same error, of which there are few kinds. */
 static void
@@ -229,6 +254,10 @@ check_conflicts(struct health_scan *scan)
 		struct conflict row;
 
 		conflict_read(rows.items[i], &row);
+		if (str_eq_c(row.text, AGENT_CONFLICT_REVOKED)) {
+			add_refused(scan, &row);
+			continue;
+		}
 		problem.region = row.region;
 		problem.cause = arena_strndup(scan->arena, row.text.p, row.text.len);
 		if (str_eq_c(row.region, "*")) {

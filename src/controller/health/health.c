@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "api/row/stop.h"
+#include "controller/agents/gc.h"
 #include "controller/health/internal.h"
 
 enum {
@@ -520,6 +521,23 @@ health_report(struct health *health, const struct state_access *access, size_t l
 	return report;
 }
 
+/* Counts the silent agents that an operator has deleted, and whose records have yet to expire. */
+static size_t
+count_deleted_agents(const struct health *health, const struct state_access *access)
+{
+	const struct agent_liveness *agent;
+	size_t n = 0;
+
+	for (size_t i = 0; (agent = liveness_next(health->sources.registry, &i)) != NULL;) {
+		struct str key = str_from_c(agent->agent);
+
+		n += !agent->left && !liveness_is_reporting(agent, HEALTH_AGENT_TIMEOUT_MS) &&
+		    state_access_can_read(access, region_key_region(key)) &&
+		    agent_is_unregistered(health->sources.replica, key);
+	}
+	return n;
+}
+
 struct value
 health_summary(const struct health *health, const struct health_report *report,
     const struct state_access *access, struct arena *arena)
@@ -530,6 +548,7 @@ health_summary(const struct health *health, const struct health_report *report,
 
 	liveness_count(health->sources.registry, HEALTH_AGENT_TIMEOUT_MS, access, &known,
 	    &reporting);
+	known -= count_deleted_agents(health, access);
 	cluster_status(cluster, &status);
 	return OBJECT(arena, { "health", value_string_c(report->status) },
 	    { "healthy_since",

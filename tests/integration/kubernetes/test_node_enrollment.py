@@ -239,6 +239,9 @@ def test_revoked_node_stays_out_until_a_person_readmits_it(rig, form):
     rig.plane.delete(f"/api/v1/nodes/{form}")
     agent = rig.agent(form)
     assert agent.process.wait(60) != 0 and "was revoked" in agent.log_text()
+    if form == "delete":
+        refusal = f"Agent eu/{stolen['agent']} is refused"
+        wait_until(lambda: refusal in rig.fleet.regent("status").out, 60, refusal)
     assert rig.accepts(rig.enroll(rig.token("innocent")))
 
     if form in ("file", "serial"):
