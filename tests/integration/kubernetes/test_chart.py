@@ -192,7 +192,7 @@ def test_default_image_is_the_dockerfiles():
 
 def test_cert_manager_issues_what_the_job_does():
     def job_arguments(manifests):
-        (job,) = specs(manifests, "Job").values()
+        (job,) = (spec for name, spec in specs(manifests, "Job").items() if "-pki-" in name)
         return {
             argument.split("=", 1)[1]
             for argument in job["template"]["spec"]["containers"][0]["args"]
@@ -875,12 +875,26 @@ def test_guide_recovers_from_the_loss_of_two_volumes(upgraded, plane):
 def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     before = upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")
     upgraded.regent("auth", "role", "grant", "ann", "viewer")
+
+    def readiness():
+        listed = plane.kubectl("get", "scalingtargets,circuits,policybundles", "-A", "-o", "json")
+        return {
+            (item["kind"], condition["status"])
+            for item in json.loads(listed)["items"]
+            for condition in item["status"]["conditions"]
+            if condition["type"] == "Ready"
+        }
+
+    upgraded.wait(lambda: ("ScalingTarget", "True") in readiness(), "the target is ready")
+    kinds = {kind for kind, _ in readiness()}
     plane.helm("uninstall", "regent", "-n", "regent")
     upgraded.wait(
         lambda: not any(pod.thread.is_alive() for pod in list(upgraded.runner.pods.values())),
         "no pods",
     )
     assert "finalizers" not in plane.get(TARGET)["metadata"]
+    assert readiness() == {(kind, "False") for kind in kinds}
+    assert "uninstall" not in plane.kubectl("get", "clusterroles,roles,jobs", "-A", "-o", "name")
     assert (
         plane.request(
             "GET", "/apis/apiregistration.k8s.io/v1/apiservices/" "v1beta1.external.metrics.k8s.io"
@@ -891,3 +905,4 @@ def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     assert "ann" in upgraded.regent("auth", "role", "list")
     assert (upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")) == before
     upgraded.scale_with_load(20)
+    upgraded.wait(lambda: ("ScalingTarget", "True") in readiness(), "the target is ready again")

@@ -1,0 +1,67 @@
+{{- /* The Job that marks the custom resources as not ready. It and its permissions exist only during an uninstallation. */}}
+{{- define "regent.uninstallPod" -}}
+metadata:
+  # A sidecar would keep the Job from completing.
+  labels: {sidecar.istio.io/inject: "false"}
+spec:
+  serviceAccountName: {{ include "regent.name" . }}-uninstall
+  restartPolicy: Never
+  volumes:
+  - {name: tmp, emptyDir: {medium: Memory}}
+files:
+  uninstall.sh: {{ .Files.Get "files/uninstall.sh" | toJson }}
+container:
+  command: [sh, /etc/regent/uninstall.sh, {{ include "regent.name" . }}-agent]
+  args:
+  - policybundles
+  {{- range .Values.rbac.namespaces }}
+  - namespaces/{{ . }}/scalingtargets
+  - namespaces/{{ . }}/circuits
+  {{- else }}
+  - scalingtargets
+  - circuits
+  {{- end }}
+  volumeMounts:
+  - {name: tmp, mountPath: /tmp}
+{{- end }}
+
+{{- /* Takes a list of resources. */}}
+{{- define "regent.statusRules" }}
+- {apiGroups: [regent.example], resources: [{{ join ", " . }}], verbs: [list]}
+- {apiGroups: [regent.example], resources: [{{ join "/status, " . }}/status], verbs: [patch]}
+{{- end }}
+
+{{- define "regent.uninstallObjects" }}
+{{- $name := include "regent.name" . }}
+apiVersion: v1
+kind: ServiceAccount
+{{ include "regent.metadata" (list $ "uninstall" (print $name "-uninstall")) }}
+{{- range .Values.rbac.namespaces | default (list "") }}
+{{- include "regent.grant" (list $ "uninstall" . "uninstall" (include "regent.statusRules" (list "scalingtargets" "circuits"))) }}
+{{- end }}
+{{- include "regent.grant" (list $ "uninstall" "" "uninstall-bundles" (include "regent.statusRules" (list "policybundles"))) }}
+{{- include "regent.grant" (list $ "uninstall" .Release.Namespace "uninstall-check"
+    (printf `[{apiGroups: [""], resources: [serviceaccounts], resourceNames: [%s-agent], verbs: [get]}]` $name)) }}
+---
+apiVersion: batch/v1
+kind: Job
+{{ include "regent.metadata" (list $ "uninstall" (print $name "-uninstall")) }}
+spec:
+  backoffLimit: 2
+  # The Job fails before Helm's default timeout of five minutes, so that Helm removes it.
+  activeDeadlineSeconds: 240
+  # A Job's template is immutable, so one that kubectl apply has created must not stay.
+  ttlSecondsAfterFinished: 10
+  template: {{- include "regent.pod" (list $ "uninstall" .Values.certificates (include "regent.uninstallPod" .)) | nindent 4 }}
+{{- end }}
+
+{{- if and .Values.rbac.create .Values.agent.enabled }}
+{{- range include "regent.uninstallObjects" . | splitList "\n---\n" }}
+{{- $object := fromYaml . }}
+{{- $_ := set $object.metadata "annotations" (dict "helm.sh/hook" "post-delete"
+    "helm.sh/hook-weight" (eq $object.kind "Job" | ternary "1" "0")
+    "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed") }}
+---
+{{ toYaml $object }}
+{{- end }}
+{{- end }}
