@@ -19,6 +19,20 @@ static struct {
 	bool busy; /* reject new requests */
 } calls;
 
+/* The Kubernetes client refers to these two, which would otherwise link the real client too. */
+struct http_client *
+http_client_new(uv_loop_t *loop)
+{
+	UNUSED(loop);
+	return NULL;
+}
+
+void
+http_client_free(struct http_client *client)
+{
+	assert_null(client);
+}
+
 enum err
 http_call(struct http_client *client, const struct http_call_options *ask, struct http_call **ret,
     struct diag *diag)
