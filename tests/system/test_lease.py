@@ -163,7 +163,7 @@ def test_lease_fails_over_when_holder_is_killed(fleet):
 def test_stopping_holder_releases_its_lease(fleet, with_controller):
     """A drain may stop a controller too. The lease would expire only after ten minutes."""
     log = os.path.join(fleet.home, "runs")
-    agents = [scaler(fleet, "eu", name, log, 0.4, timeout="10m") for name in ("a", "b")]
+    agents = [scaler(fleet, "eu", name, log, 0.3, timeout="10m") for name in ("a", "b")]
     put(fleet, "eu", 1, hook_timeout="10m")
     wait_until(lambda: is_actuated(fleet, "eu", 1), 40, "the size is actuated")
     old, new = agents if holder(fleet, "eu") == "a" else reversed(agents)
@@ -182,8 +182,9 @@ def test_stopping_holder_releases_its_lease(fleet, with_controller):
     resize_each(fleet, "eu", [3])
     wait_until(lambda: is_actuated(fleet, "eu", 3), 40, "the other agent actuates")
     assert hook_runs(log, "end")[-1][0] == new.id
-    sizes = [size for _, _, size in hook_runs(log, "begin")]
-    assert sizes == sorted(set(sizes))
+    assert_once_and_in_order(log)
+    for member in fleet.controllers.values():
+        assert "/2 agents" not in member.regent("status").out, "the stopped agent is still expected"
 
 
 def test_stopping_holder_keeps_the_lease_of_a_running_hook(make_fleet):

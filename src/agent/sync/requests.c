@@ -46,6 +46,9 @@ requests_send(struct subscription *sub, enum request_kind kind, enum wire_type t
 
 	if (slot->pending)
 		return;
+	/* After the goodbye, any other request would make the controller expect reports again. */
+	if (sub->stopping && kind != REQUEST_GOODBYE && kind != REQUEST_LEASE)
+		return;
 	slot->subscription = sub;
 	slot->on_response = on_response;
 	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) != OK)

@@ -364,9 +364,12 @@ handle_lease(struct agent_request *call)
 	struct request *request = request_new(call->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
 	struct value region = value_string(region_key_region(call->agent));
+	struct wire_lease msg;
 
-	if (region.len != 0)
-		IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
+	wire_lease_read(call->message.fields, &msg);
+	if (region.len != 0) /* A release follows the goodbye, and must not undo it. */
+		liveness_touch(call->server->registry, call->agent, clock_mono_ns())->left =
+		    msg.stopping;
 	message.fields = wire_object(call->arena,
 	    WIRE_FIELDS(request, .cmd = value_string_c("agent lease"),
 		.args = value_object_with(call->arena, call->message.fields,
