@@ -182,3 +182,21 @@ def test_stalled_controller_is_live_but_not_ready(make_fleet):
         60,
         c.status,
     )
+
+
+def test_quorum_that_one_node_can_end_is_reported_until_a_member_moves(make_fleet):
+    def causes_of_risk():
+        problems = fleet.any().status().get("problems", [])
+        return " ".join(p["cause"] for p in problems if p["type"] == "quorum_at_risk")
+
+    def move(member, node):
+        member.stop()
+        member.argv[member.argv.index("--node-name") + 1] = node
+        member.start()
+
+    fleet = make_fleet(3, "--node-name", "a")
+    wait_until(lambda: "3 of the 3" in causes_of_risk(), 30, causes_of_risk)
+    move(fleet.controllers[1], "b")
+    wait_until(lambda: "2 of the 3" in causes_of_risk(), 30, causes_of_risk)
+    move(fleet.controllers[2], "c")
+    wait_until(lambda: fleet.any().status().get("health") == "healthy", 30, causes_of_risk)

@@ -33,6 +33,9 @@ static const struct config_key controller_keys[] = {
 	    "Store the state and the Raft log in this directory.", CONFIG_COMMON),
 	KEY("cluster", TEXT, cluster_name, "regent", 0, 0, "",
 	    "Set the cluster name, which must be the same on all members.", CONFIG_COMMON),
+	KEY("node-name", TEXT, node_name, NULL, 0, 0, "",
+	    "Name the machine that runs this member, so that the status can report a quorum that "
+	    "depends on one machine."),
 	KEY_WITH_EXAMPLE("peers", TEXTS, peers, 0, 0,
 	    "1=127.0.0.1:7414, 2=127.0.0.1:7424, 3=127.0.0.1:7434",
 	    "List the initial members, including this one, as ID=HOST:PORT. HOST is an IP address "

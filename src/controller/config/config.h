@@ -26,6 +26,7 @@ struct controller_config {
 	uint64_t id;
 	const char *data_dir;
 	const char *cluster_name;
+	const char *node_name; /* NULL if it is unknown */
 	struct config_list peers; /* "ID=HOST:PORT" */
 	const char *peer_address; /* NULL means this member's entry in `peers`. */
 	const char *admin_socket;

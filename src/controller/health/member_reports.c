@@ -17,6 +17,7 @@ enum {
 #define REPORT(FIELD) \
 	FIELD(node, MAP, REQUIRED, "its NODE_STATUS") \
 	FIELD(version, STR, OPTIONAL, "its program version") \
+	FIELD(node_name, STR, OPTIONAL, "its key node-name") \
 	FIELD(reads, MAP, OPTIONAL, "target key -> Unix time at which an HPA or KEDA read it") \
 	FIELD(agents, MAP, OPTIONAL, "region -> number of agents whose reports arrive") \
 	FIELD(transferred_s, ANY, OPTIONAL, "time since it gave up leadership; -1 = never") \
@@ -93,6 +94,7 @@ run_member_health(struct request *request)
 	request_done(request,
 	    OBJECT(arena, { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
 		{ "version", value_string_c(program_version()) },
+		{ "node_name", wire_text_c(rt->config->node_name) },
 		{ "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
 		{ "agents", count_agents(reports, arena) },
 		{ "transferred_s",
@@ -359,6 +361,14 @@ member_reports_version(const struct member_reports *reports, uint64_t id)
 	int i = find_slot(reports, id);
 
 	return i < 0 ? STR("") : reports->slots[i].report.version;
+}
+
+struct str
+member_reports_node_name(const struct member_reports *reports, uint64_t id)
+{
+	int i = find_slot(reports, id);
+
+	return i < 0 ? STR("") : reports->slots[i].report.node_name;
 }
 
 uint64_t

@@ -28,5 +28,8 @@ struct value member_reports_status(const struct member_reports *reports, uint64_
 /* Likewise returns the version that another member last reported, which is empty if it has not. */
 struct str member_reports_version(const struct member_reports *reports, uint64_t id);
 
+/* Likewise returns another member's key node-name, which is empty if it is unknown. */
+struct str member_reports_node_name(const struct member_reports *reports, uint64_t id);
+
 /* Returns an index that this member had applied long enough ago for all to have it. */
 uint64_t member_reports_due_index(const struct member_reports *reports);

@@ -200,6 +200,63 @@ check_peer(struct health_scan *scan, const struct cluster_member *m)
 				  "network." });
 }
 
+/* Returns the node of a running voter, or "". A member that is down may return on another. */
+static struct str
+voter_node_name(const struct health_scan *scan, const struct cluster_member *m)
+{
+	const char *own = scan->sources->rt->config->node_name;
+
+	if (m->suffrage != CLUSTER_VOTER || is_unreachable(m))
+		return STR("");
+	if (m->id != scan->cluster.id)
+		return member_reports_node_name(scan->reports, m->id);
+	return own == NULL ? STR("") : str_from_c(own);
+}
+
+static size_t
+count_voters_on(const struct health_scan *scan, struct str node_name)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < scan->cluster.n_members; i++)
+		n += str_eq(voter_node_name(scan, &scan->cluster.members[i]), node_name);
+	return n;
+}
+
+/* A single voter on a node is not reported: a cluster of one never promised to survive it. */
+static void
+check_placement(struct health_scan *scan)
+{
+	size_t n_voters = 0, n_sharing = 0, quorum;
+	struct str fullest = STR("");
+
+	for (size_t i = 0; i < scan->cluster.n_members; i++) {
+		const struct cluster_member *m = &scan->cluster.members[i];
+		struct str name = voter_node_name(scan, m);
+		size_t n = name.len == 0 ? 0 : count_voters_on(scan, name);
+
+		n_voters += m->suffrage == CLUSTER_VOTER;
+		if (n > n_sharing) {
+			n_sharing = n;
+			fullest = name;
+		}
+	}
+	quorum = n_voters / 2 + 1;
+	if (n_sharing < 2 || n_voters - n_sharing >= quorum)
+		return;
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_QUORUM_AT_RISK,
+		.summary = arena_printf(scan->arena,
+		    "A failure of the node %.*s would end the quorum", (int)fullest.len, fullest.p),
+		.cause = arena_printf(scan->arena,
+		    "It runs %zu of the %zu voting controllers, and decisions and changes need %zu.",
+		    n_sharing, n_voters, quorum),
+		.remedy =
+		    "Move one of them to a node without a controller. On Kubernetes, add such "
+		    "a node if there is none, and then delete the controller's pod.",
+		.command = "regent help quorum_at_risk" });
+}
+
 /* Compares each clock with the median, so that a skewed leader does not blame the others. */
 static void
 check_clocks(struct health_scan *scan)
@@ -270,6 +327,7 @@ health_check_members(struct health_scan *scan)
 		check_leader(scan);
 	for (size_t i = 1; i < scan->cluster.n_members; i++)
 		check_peer(scan, &scan->cluster.members[i]);
+	check_placement(scan);
 	check_clocks(scan);
 	check_database(scan);
 	health_check_self(scan);

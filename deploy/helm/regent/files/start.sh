@@ -6,6 +6,9 @@
 # beyond the first $INITIAL_REPLICAS wait until they are added.
 set -eu
 set -- --config /etc/regent/regentd.yaml --id "$MEMBER_ID" --pki-dir "/secrets/pki/$MEMBER_ID" "$@"
+if [ -n "${NODE_NAME:-}" ]; then
+	set -- "$@" --node-name "$NODE_NAME"
+fi
 if [ "$MEMBER_ID" -gt "$INITIAL_REPLICAS" ]; then
 	setup=join last=$MEMBER_ID
 elif [ "$REPLICAS" -eq 1 ]; then

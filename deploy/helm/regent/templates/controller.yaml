@@ -86,6 +86,9 @@ container:
   - {name: MEMBER_ID, valueFrom: {{ include "regent.podNumber" . }}}
   - {name: SERVICE, value: {{ $name }}-controller.{{ .Release.Namespace }}.svc}
   - {name: REPLICAS, value: {{ quote .Values.controller.replicas }}}
+  {{- if not (hasKey .Values.controller.config "node-name") }}
+  - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+  {{- end }}
   - name: INITIAL_REPLICAS
     valueFrom: {configMapKeyRef: {name: {{ $name }}-bootstrap, key: initialReplicas}}
   {{- if .Values.externalMetrics.enabled }}
