@@ -275,6 +275,13 @@ def soak(_tier):
     yield from run_once("soak", tests)
 
 
+def nodes(_tier):
+    """Drain, kill and upgrade a Kubernetes cluster of three real nodes under load."""
+    driver = f"timeout 3600 {TOP}/tests/lib/py"  # Three times what it takes on two cores.
+    tests = automake_tests("gcc", ["tests/integration/kubernetes/test_three_nodes.py"], 1, driver)
+    yield from run_once("nodes", tests)
+
+
 def previous_release():
     """Returns the tag of the newest release, preferably of an earlier commit, or None."""
     for commit in "HEAD^", "HEAD":
@@ -437,6 +444,7 @@ STAGES = [
     Stage("simulator", simulator, "build", lane=BACKGROUND),
     # The remaining stages have the normal priority, so they would slow down running tests.
     Stage("soak", soak, "build", after=SANITIZERS, uses_peers=True),
+    Stage("nodes", nodes, "build", after=SANITIZERS, uses_peers=True),
     Stage("upgrade", upgrade, "build", after=SANITIZERS),
     Stage("build-coverage", build_coverage, "autoreconf", after=SANITIZERS),
     Stage("coverage", coverage, "build-coverage", uses_peers=True),
@@ -456,6 +464,7 @@ TIER_STAGES = {
         *FULL_STAGES,
         "simulator",
         "soak",
+        "nodes",
         "upgrade",
         "coverage",
         "no-daemons",

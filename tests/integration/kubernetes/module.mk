@@ -4,7 +4,6 @@ kubernetes_tests = \
 	tests/integration/kubernetes/test_client.py \
 	tests/integration/kubernetes/test_custom_resources.py \
 	tests/integration/kubernetes/test_end_to_end.py \
-	tests/integration/kubernetes/test_helm_upgrade.py \
 	tests/integration/kubernetes/test_idle_pods.py \
 	tests/integration/kubernetes/test_import.py \
 	tests/integration/kubernetes/test_keda_operator.py \
@@ -18,8 +17,12 @@ TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/integration/kubernetes/chart_values.yaml \
 	tests/integration/kubernetes/conftest.py \
-	tests/integration/kubernetes/helm_upgrade.py \
 	tests/integration/kubernetes/hpa_states.py \
 	tests/integration/kubernetes/kubelet_api.py \
 	tests/integration/kubernetes/linux_namespace.py \
 	tests/integration/kubernetes/pod_runner.py
+
+# Only the stage `nodes` of contrib/check runs this test.
+EXTRA_DIST += tests/integration/kubernetes/test_three_nodes.py \
+	tests/integration/kubernetes/three_nodes.py \
+	tests/integration/kubernetes/three_nodes_shop.yaml

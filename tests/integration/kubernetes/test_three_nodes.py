@@ -1,6 +1,8 @@
-"""Runs helm_upgrade.py, which needs its own namespaces and takes about seven minutes."""
+"""Runs three_nodes.py, which needs its own namespaces and takes about 20 minutes."""
+from harness import peers
 from test_kubelet import run_script
 
 
-def test_helm_upgrades_and_rolls_back_in_order_while_scaling_continues(tmp_path):
-    print(run_script("integration/kubernetes/helm_upgrade.py", tmp_path))
+def test_scaling_and_calls_continue_through_drains_a_dead_node_and_upgrades(tmp_path):
+    peers.peer("coredns")
+    print(run_script("integration/kubernetes/three_nodes.py", tmp_path))

@@ -1,33 +1,47 @@
-"""Installs the chart on a real kubelet, upgrades it, rolls it back and upgrades it again.
+"""Installs the chart on three real nodes, drains each, kills one, and upgrades the release.
 
-Usage: helm_upgrade.py LOG_FOLDER
+Usage: three_nodes.py LOG_FOLDER [EVENT...]
 
-Meanwhile a client writes to the cluster, and a target's backlog grows, so that it is always due to
-be scaled out. One further upgrade is to an image that does not exist, and Helm rolls it back.
+Each EVENT is the name of a function in EVENTS; the default is all. Throughout, these must hold:
 
-The script needs root, and builds two images from the programs in $builddir. All pods share one
-node. The target's workload has no pods, and stand-ins serve DNS and its metric.
+- A target whose backlog keeps growing is scaled out at least every 30 s.
+- No write that the cluster has acknowledged is lost.
+- A circuit, which real pods ask through the node agents, rejects none of their healthy calls.
+- A policy from a PolicyBundle that was rolled back does not return.
+
+The script needs root, and builds two images from the programs in $builddir. The backlog's workload
+has no pods, and a stand-in serves its metric.
 """
 import collections
+import contextlib
+import glob
+import http.client
 import itertools
 import json
 import os
+import pathlib
 import shutil
 import sys
 import tempfile
 import threading
 import time
 
-from harness import control_plane, fake_node, namespaces
+from harness import fake_node, namespaces
 from harness.docker_engine import DockerEngine
-from harness.fleet import CRASHED, SOURCE, program, run_regent, wait_until, write
-from harness.kubelet import NODE_ADDRESS, KubeletCluster
+from harness.fleet import (
+    BUILD,
+    CRASHED,
+    SOURCE,
+    code_blocks,
+    program,
+    run_regent,
+    wait_until,
+    write,
+)
+from harness.kubernetes_nodes import MultiNodeCluster, is_ready
 
 CPU_WEIGHT = 8
 CHART = f"{SOURCE}/deploy/helm/regent"
-CONTROLLERS = (
-    f"{control_plane.CONTROLLERS},endpointslice,persistentvolume-binder,root-ca-cert-publisher"
-)
 REPOSITORY = "localhost/regent"
 # The daemons in the image of each tag.
 IMAGES = {
@@ -37,66 +51,33 @@ IMAGES = {
         "regent-agent": "tests/system/regent-agent-next",
     },
 }
-MEMBERS = [f"controller-{n}" for n in (1, 2, 3)]
-AGENTS = [f"agent-{n}" for n in (1, 2)]
+VALUES = f"image.repository={REPOSITORY},image.tag=this,nodeAgents.enabled=true"
+MEMBERS = [f"regent-controller-{n}" for n in (1, 2, 3)]
+POD_COUNTS = {"controller": 3, "agent": 2, "node-agent": 3}
 PODS = "/api/v1/namespaces/regent/pods?labelSelector=app.kubernetes.io/component!=pki"
 WORKLOAD = "/api/v1/namespaces/shop/replicationcontrollers/web"
-PAUSE_MAX_S = 30  # The guide "Upgrades" promises this.
-UPGRADE = f"upgrade regent {CHART} --reset-then-reuse-values --set image.tag="
-# The arguments of helm, the tag that runs afterward, and whether helm succeeds.
-STEPS = [
-    (UPGRADE + "next", "next", True),
-    ("rollback regent", "this", True),
-    (UPGRADE + "missing --rollback-on-failure --timeout 30s", "this", False),
-    (UPGRADE + "next", "next", True),
-]
+BUNDLE = "/apis/regent.example/v1alpha1/policybundles/policies"
+PAUSE_MAX_S = 30  # The Kubernetes guide promises this.
 
 
 def start_cluster(logs):
-    """Returns a cluster that has both images, DNS, external metrics and three volumes."""
+    """Returns a cluster that has both images, external metrics and three volumes."""
     engine = DockerEngine(logs).start()
-    cluster = KubeletCluster(tempfile.mkdtemp(prefix="cluster-"), logs)
-    cluster.start(f"--root-ca-file={cluster.ca_file}", controllers=CONTROLLERS)
-    cluster.start_dns()
+    for tag, daemons in IMAGES.items():
+        folder, programs = tempfile.mkdtemp(), daemons | {"regent": "regent"}
+        for name, path in programs.items():
+            namespaces.run("strip", "-o", f"{folder}/{name}", program(path))
+        engine.import_image(f"{REPOSITORY}:{tag}", ["sh", *(f"{folder}/{n}" for n in programs)])
+    images = [f"{REPOSITORY}:{tag}" for tag in IMAGES]
+    cluster = MultiNodeCluster(tempfile.mkdtemp(prefix="cluster-"), logs, images).start()
     fake_node.serve_metrics(cluster.folder, cluster.metrics_server.port)
     cluster.register_metrics_apis({"external.metrics.k8s.io": "v1beta1"})
-    for tag, daemons in IMAGES.items():
-        folder = tempfile.mkdtemp()
-        for name, path in daemons.items():
-            os.symlink(program(path), f"{folder}/{name}")
-        programs = ["sh", "date", "getent", program("regent"), *(f"{folder}/{n}" for n in daemons)]
-        engine.import_image(f"{REPOSITORY}:{tag}", programs)
-        cluster.load_image(f"{REPOSITORY}:{tag}")
     for name in MEMBERS:
-        os.mkdir(path := f"/var/lib/{name}")
-        os.chmod(path, 0o777)
-        spec = {
-            "capacity": {"storage": "10Gi"},
-            "accessModes": ["ReadWriteOnce"],
-            "hostPath": {"path": path},
-        }
-        cluster.create(
-            {
-                "apiVersion": "v1",
-                "kind": "PersistentVolume",
-                "metadata": {"name": name},
-                "spec": spec,
-            }
-        )
+        cluster.add_volume(name)
     return cluster
 
 
-def install(cluster):
-    """Installs the chart with its defaults, but for the API server's address and small requests."""
-    env = [
-        {"name": "KUBERNETES_SERVICE_HOST", "value": NODE_ADDRESS},
-        {"name": "KUBERNETES_SERVICE_PORT", "value": str(cluster.port)},
-    ]
-    pod = {"extraEnv": env, "resources": {"requests": {"cpu": "100m"}}}
-    values = {"image": {"repository": REPOSITORY, "tag": "this"}}
-    values.update(controller=pod, agent=pod, certificates=pod)
-    file = write(cluster.folder, "values.json", json.dumps(values))
-    cluster.helm(*f"install regent {CHART} -n regent --create-namespace -f {file} --wait".split())
+# -- Load and observers -------------------------------------------------------
 
 
 class Background:
@@ -122,47 +103,39 @@ class Background:
 
 
 class Pods(Background):
-    """Records when each pod of the release was first seen started, ready and stopped."""
+    """Follows the pods of the release, and keeps their logs."""
 
     def __init__(self, cluster, logs):
         self.cluster, self.logs = cluster, logs
-        self.current = {}  # {name in MEMBERS or AGENTS: pod}
-        self.times = collections.defaultdict(dict)  # {UID: {event: time}}
+        self.current = {}  # {name: pod}
         self.log_files = {}  # The kubelet deletes them together with the pod.
-        super().__init__(0.5)
+        super().__init__(1)
 
     def step(self):
-        pods, now = self.cluster.get(PODS)["items"], time.monotonic()
-        for uid in self.times.keys() - {pod["metadata"]["uid"] for pod in pods}:
-            self.times[uid].setdefault("stopped", now)
-        for pod in sorted(pods, key=lambda pod: pod["metadata"]["creationTimestamp"]):
-            name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
-            for status in pod["status"].get("containerStatuses", ()):
-                state = status["state"]
-                events = {"started": "running" in state, "stopped": "terminated" in state}
-                for event, happened in (events | {"ready": status["ready"]}).items():
-                    if happened:
-                        self.times[uid].setdefault(event, now)
-                if status["restartCount"]:
-                    self.times[uid].setdefault("restarted", now)
-                log = f"/var/log/pods/regent_{name}_{uid}/{status['name']}/0.log"
-                if log not in self.log_files and os.path.exists(log):
-                    self.log_files[log] = f"{name}-{uid[:4]}.log", open(log, "rb")
-            self.current["-".join(name.split("-")[1:3])] = pod
+        self.current = {pod["metadata"]["name"]: pod for pod in self.cluster.get(PODS)["items"]}
+        for log in glob.glob(f"{self.cluster.folder}/node-*/log/pods/regent_*/*/*.log"):
+            if log not in self.log_files:
+                name = log.split("/")[-3].split("_")[1]
+                with contextlib.suppress(FileNotFoundError):
+                    self.log_files[log] = f"{name}.log", open(log, "rb")
 
-    def uids(self):
-        return {name: self.current[name]["metadata"]["uid"] for name in MEMBERS + AGENTS}
+    def node_of(self, pod):
+        return self.cluster.nodes[pod["spec"]["nodeName"]]
 
-    def have_replaced(self, old):
-        """Returns true if each of the pods `old` has stopped, and has a successor that is ready."""
-        return all(
-            "stopped" in self.times[old[name]] and uid != old[name] and "ready" in self.times[uid]
-            for name, uid in self.uids().items()
-        )
+    def ready(self, component):
+        """Returns the pods that are ready. On a dead node, they only look so."""
+        return [
+            pod
+            for pod in self.current.values()
+            if pod["metadata"]["labels"]["app.kubernetes.io/component"] == component
+            and is_ready(pod)
+            and self.node_of(pod).is_up
+        ]
 
-    def regent(self, member, *args, stdin=None):
+    def regent(self, pod, *args, stdin=None):
         """Runs `regent` against a member's admin socket, whose real path would be too long."""
-        volumes = f"/var/lib/kubelet/pods/{self.uids()[member]}/volumes/kubernetes.io~empty-dir"
+        folder = f"{self.node_of(pod).folder}/lib/kubelet/pods/{pod['metadata']['uid']}"
+        volumes = f"{folder}/volumes/kubernetes.io~empty-dir"
         with tempfile.TemporaryDirectory(dir="/run") as folder:
             os.symlink(f"{volumes}/run/admin.sock", f"{folder}/socket")
             return run_regent(*args, "--socket", f"{folder}/socket", stdin=stdin)
@@ -223,97 +196,261 @@ class Writer(Background):
 
     def __init__(self, pods):
         self.pods, self.numbers, self.acknowledged = pods, itertools.count(), set()
-        super().__init__(1)
+        super().__init__(2)
 
     def step(self):
-        number = next(self.numbers)
-        member, path = MEMBERS[number % len(MEMBERS)], f"writes/n{number}"
+        number, members = next(self.numbers), self.pods.ready("controller")
+        if not members:
+            return
+        member, path = members[number % len(members)], f"writes/n{number}"
         if self.pods.regent(member, "data", "put", path, "-", stdin=str(number)).code == 0:
             self.acknowledged.add(path)
 
     def assert_none_lost(self):
         acknowledged = set(self.acknowledged)
-        for member in MEMBERS:
+        for member in self.pods.ready("controller"):
             stored = {row["path"] for row in self.pods.regent(member, "data", "list", "-j").json()}
-            assert acknowledged <= stored, f"{member} lost {acknowledged - stored}"
+            assert acknowledged <= stored, f"lost {acknowledged - stored}"
 
 
-def assert_members_in_turn(pods, old, new):
-    """Asserts that no member stopped before the one that stopped last had started again."""
-    outages = sorted(
-        (pods.times[old[name]]["stopped"], pods.times[new[name]]["started"], name)
-        for name in MEMBERS
-    )
-    for first, second in itertools.pairwise(outages):
-        assert first[1] < second[0], f"{second[2]} stopped while {first[2]} was down"
+class Calls(Background):
+    """Calls each ready pod of the service `cart`, and counts the answers by node."""
+
+    def __init__(self, cluster):
+        self.cluster, self.answers = cluster, []  # [(node, "paid" or "rejected")]
+        manifests = pathlib.Path(__file__).with_name("three_nodes_shop.yaml").read_text()
+        cluster.kubectl("apply", "-f", "-", stdin=manifests.replace("$SOURCE", SOURCE))
+        super().__init__(0.5)
+
+    def step(self):
+        for pod in filter(is_ready, self.cluster.get("/api/v1/namespaces/shop/pods")["items"]):
+            connection = http.client.HTTPConnection(pod["status"]["podIP"], 8080, timeout=1)
+            # The pod may have ended with its node.
+            with contextlib.closing(connection), contextlib.suppress(OSError):
+                connection.request("GET", "/")
+                answer = connection.getresponse().read().decode()
+                self.answers.append((pod["spec"]["nodeName"], answer))
+
+    def wait_for(self, answer):
+        """Waits until a pod on each node has given this answer anew."""
+        first, expected = len(self.answers), {(node, answer) for node in self.cluster.nodes}
+        wait_until(
+            lambda: expected <= set(self.answers[first:]),
+            180,
+            lambda: f"{answer} on each node: {collections.Counter(self.answers[first:])}",
+        )
 
 
-def assert_agents_in_turn(pods, old, new):
-    """Asserts that no agent stopped before all members and the earlier agent were ready."""
-    for count, agent in enumerate(AGENTS):
-        for earlier in MEMBERS + AGENTS[:count]:
-            early_s = pods.times[new[earlier]]["ready"] - pods.times[old[agent]]["stopped"]
-            assert early_s < 0, f"{agent} stopped {early_s:.0f} s before {earlier} was ready"
+class Release:
+    """The installed chart, under load."""
 
+    def __init__(self, cluster, pods):
+        self.cluster, self.pods, self.tag = cluster, pods, "this"
+        self.helm(f"install regent {CHART} --create-namespace --set {VALUES} --wait")
+        self.load, self.writer, self.calls = Load(cluster), Writer(pods), Calls(cluster)
+        self.good_digest = self.deliver_policy("good")
+        self.deliver_policy("bad")
+        self.cli("bundle rollback --region default")
+        self.wait(lambda: self.active_digest() == self.good_digest)
 
-def assert_versions(pods, tag):
-    """Asserts that the pods run the image `tag`, and that `regent status` names its versions."""
-    for name in MEMBERS + AGENTS:
-        assert pods.current[name]["spec"]["containers"][0]["image"] == f"{REPOSITORY}:{tag}"
-    expected = {
-        "members": dict.fromkeys("123", version_of(IMAGES[tag]["regentd"])),
-        "agents": {version_of(IMAGES[tag]["regent-agent"]): len(AGENTS)},
-        "cluster_format": 1,  # The chart does not raise it.
-    }
-    versions = pods.regent(MEMBERS[0], "status", "--json").json()["versions"]
-    assert expected.items() <= versions.items(), versions
+    def helm(self, arguments):
+        return self.cluster.helm(*arguments.split(), "-n", "regent")
 
+    def cli(self, arguments, check=True):
+        """Runs `regent` as an operator does, through kubectl."""
+        server = "--server=kubernetes://regent"
+        return self.cluster.run(program("regent"), *arguments.split(), server, check=check)
 
-def version_of(path):
-    return namespaces.run(program(path), "--version").split()[1]
+    def follow(self, guide, section):
+        """Runs the first commands of a section of the manual."""
+        commands = code_blocks(f"src/docs/guides/{guide}.md", "sh", section)[0]
+        self.cluster.run("sh", "-ec", f"cd $TMPDIR; PATH={BUILD}:$PATH; {commands}")
 
+    def query(self, arguments):
+        """Returns the JSON output of `regent`. This is much cheaper than cli()."""
+        member = self.wait(lambda: self.pods.ready("controller"))[0]
+        return json.loads(self.pods.regent(member, *arguments.split(), "--json").out or "{}")
 
-def play(cluster, pods):
-    def describe():
-        return str(pods.regent(MEMBERS[0], "status")) + cluster.kubectl("get", "pods", "-A")
+    def describe(self):
+        pods = self.cluster.kubectl("get", "pods", "-A", "-o", "wide")
+        return f"\n{pods}{self.cli('status', check=False).stdout}"
 
-    install(cluster)
-    load, writer = Load(cluster), Writer(pods)
-    load.wait_scaled(3, describe)
-    print(f"install: scaling every {load.longest_pause_s(1):.0f} s", flush=True)
-    for command, tag, succeeds in STEPS:
-        old, first, writes = pods.uids(), len(load.scaled) - 1, len(writer.acknowledged)
-        start = time.monotonic()
-        result = cluster.run("helm", *command.split(), "-n", "regent", "--wait", check=succeeds)
-        wait_until(lambda: pods.have_replaced(old), 120, describe)
-        duration_s = time.monotonic() - start
-        load.wait_scaled(2, describe)
-        pause_s, writes = load.longest_pause_s(first), len(writer.acknowledged) - writes
+    def wait(self, condition):
+        # The pause keeps polling from loading the cluster.
+        return wait_until(lambda: condition() or time.sleep(1), 300, self.describe)
+
+    def active_digest(self):
+        return self.cluster.get(BUNDLE).get("status", {}).get("digest")
+
+    def deliver_policy(self, name):
+        """Changes the PolicyBundle's source, and returns the new digest once it is active."""
+        before = self.active_digest()
+        source = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"namespace": "regent", "name": "policies"},
+            "data": {"edition.rego": f'package edition\n\nname := "{name}"\n'},
+        }
+        self.cluster.kubectl("apply", "-f", "-", stdin=json.dumps(source))
+        return self.wait(lambda: self.active_digest() != before and self.active_digest())
+
+    def has_spread_pods(self):
+        """Returns true if all pods are ready with the expected image, each on its own node."""
+        for component, count in POD_COUNTS.items():
+            specs = [pod["spec"] for pod in self.pods.ready(component)]
+            current = [s for s in specs if s["containers"][0]["image"].endswith(self.tag)]
+            if len({spec["nodeName"] for spec in current}) != count:
+                return False
+        return True
+
+    def wait_settled(self):
+        self.load.wait_scaled(1, self.describe)
+        self.wait(self.has_spread_pods)
+        self.calls.wait_for("paid")
+        self.wait(lambda: self.query("status").get("health") == "healthy")
+        self.load.wait_scaled(2, self.describe)
+
+    def assert_versions(self):
+        def version_of(daemon):
+            return namespaces.run(program(IMAGES[self.tag][daemon]), "--version").split()[1]
+
+        expected = {
+            "members": dict.fromkeys("123", version_of("regentd")),
+            "agents": {version_of("regent-agent"): POD_COUNTS["agent"] + POD_COUNTS["node-agent"]},
+            "cluster_format": 1,  # The chart does not raise it.
+        }
+        versions = self.query("status")["versions"]
+        assert expected.items() <= versions.items(), versions
+
+    def assert_circuit_reaches_all_pods(self):
+        """Without this, a pod that cannot reach its agent would pass: it rejects nothing."""
+        self.cli("circuit override default/shop/circuit/payments open")
+        self.calls.wait_for("rejected")
+        self.cli("circuit release default/shop/circuit/payments")
+
+    def play(self, event):
+        """Runs an event until the release has recovered, and checks what happened meanwhile."""
+        start, first_change = time.monotonic(), len(self.load.scaled) - 1
+        first_call, writes = len(self.calls.answers), len(self.writer.acknowledged)
+        event(self)
+        self.wait_settled()
+        pause_s = self.load.longest_pause_s(first_change)
+        writes = len(self.writer.acknowledged) - writes
+        calls = collections.Counter(answer for _, answer in self.calls.answers[first_call:])
         print(
-            f"{command.split()[0]}: {duration_s:.0f} s, {writes} writes, "
-            f"longest pause {pause_s:.1f} s",
+            f"{event.__name__}: {time.monotonic() - start:.0f} s, longest pause {pause_s:.1f} s, "
+            f"{writes} writes, {calls['rejected']} of {calls.total()} calls rejected",
             flush=True,
         )
-        assert (result.returncode == 0) == succeeds, result
-        assert_members_in_turn(pods, old, pods.uids())
-        if succeeds:
-            assert_agents_in_turn(pods, old, pods.uids())
-        assert pause_s <= PAUSE_MAX_S and writes > 0
-        writer.assert_none_lost()
-        assert_versions(pods, tag)
-    for each in load, writer, pods:
-        each.stop()
-    assert not any("restarted" in times for times in pods.times.values())
+        assert pause_s <= PAUSE_MAX_S and writes > 0 and calls["rejected"] == 0
+        assert self.active_digest() == self.good_digest
+        self.writer.assert_none_lost()
+        self.assert_versions()
 
 
-def main(logs):
+# -- Events -------------------------------------------------------------------
+
+
+def drain_each_node(release):
+    for name in release.cluster.nodes:
+        release.cluster.kubectl("drain", name, "--ignore-daemonsets", "--delete-emptydir-data")
+        release.load.wait_scaled(2, release.describe)
+        release.cluster.kubectl("uncordon", name)
+        release.wait_settled()
+
+
+def kill_a_node(release):
+    """Kills the worst node: that of both the leader and the agent that scales."""
+    pods = release.pods
+    agent = release.query("target show default/shop/replicationcontroller/web")["lease"]["agent"]
+    node = pods.node_of(pods.current[agent.replace("kubernetes", "regent-agent")])
+    (member,) = (name for name in MEMBERS if pods.node_of(pods.current[name]) is node)
+    release.cli(f"cluster transfer-leader {member[-1]}")
+    release.load.wait_scaled(1, release.describe)
+    node.kill()
+    start = time.monotonic()
+    release.cli("circuit override --all closed")
+    print(f"the emergency stop took {time.monotonic() - start:.1f} s", flush=True)
+    release.cli("circuit release --all")
+    release.wait(lambda: not node.takes_pods())
+    assert f"Controller {member[-1]} is down" in release.cli("status", check=False).stdout
+    node.boot()
+    release.wait(node.takes_pods)
+
+
+def upgrade(release):
+    release.helm(f"upgrade regent {CHART} --reset-then-reuse-values --set image.tag=next --wait")
+    release.tag = "next"
+
+
+def roll_back(release):
+    release.helm("rollback regent --wait")
+    release.tag = "this"
+
+
+def assert_update_halts(release, start_update, reason):
+    """Asserts that an update replaces only the last controller, which then waits for `reason`."""
+
+    def spared():
+        return [release.pods.current[name]["metadata"]["uid"] for name in MEMBERS[:-1]]
+
+    before = spared()
+    start_update()
+    release.wait(lambda: reason in str(release.pods.current.get(MEMBERS[-1])))
+    release.load.wait_scaled(6, release.describe)  # This takes twice minReadySeconds.
+    assert spared() == before and len(release.pods.ready("controller")) == 2
+
+
+def upgrade_to_a_missing_image(release):
+    command = f"upgrade regent {CHART} --reset-then-reuse-values --set image.tag=missing"
+    assert_update_halts(release, lambda: release.helm(command), "ImagePull")
+    release.follow("kubernetes", "If an upgrade fails")
+
+
+def replace_keys(release):
+    release.follow("tls", "Replace the keys of all controllers with Helm")
+
+
+def sync_a_wrong_value(release):
+    """Applies the chart as Argo CD does, which rolls nothing back."""
+
+    def sync(values):
+        text = release.helm(f"template regent {CHART} --set {VALUES},{values}")
+        release.cluster.kubectl(*"apply --server-side --force-conflicts -f -".split(), stdin=text)
+
+    good = f"image.tag={release.tag}"
+    wrong = f"{good},controller.config.logformat=text,agent.config.logformat=text"
+    assert_update_halts(release, lambda: sync(wrong), "CrashLoopBackOff")
+    sync(good)
+
+
+EVENTS = [
+    drain_each_node,
+    kill_a_node,
+    upgrade,
+    roll_back,
+    upgrade_to_a_missing_image,
+    replace_keys,
+    sync_a_wrong_value,
+]
+
+
+def main(logs, names):
+    by_name = {event.__name__: event for event in EVENTS}
+    events = [by_name[name] for name in names] or EVENTS
     namespaces.enter(CPU_WEIGHT)
     os.environ.update(GOMAXPROCS="1", GOGC="400")  # The Go programs then use less CPU time.
     os.makedirs(logs, exist_ok=True)
     cluster = start_cluster(logs)
     pods = Pods(cluster, logs)
     try:
-        play(cluster, pods)
+        release = Release(cluster, pods)
+        release.wait_settled()
+        for event in events:
+            release.play(event)
+        release.assert_circuit_reaches_all_pods()
+        for each in release.load, release.writer, release.calls, pods:
+            each.stop()
     finally:
         paths = pods.save_logs()
         write(logs, "events.txt", cluster.kubectl("get", "events", "-A"))
@@ -323,4 +460,4 @@ def main(logs):
 
 
 if __name__ == "__main__":
-    main(os.path.abspath(sys.argv[1]))
+    main(os.path.abspath(sys.argv[1]), sys.argv[2:])

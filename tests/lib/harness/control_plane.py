@@ -47,6 +47,14 @@ class ControlPlane(ApiClient):
 
     # Where the API server listens, and where pods reach it.
     BIND_ADDRESS = ADDRESS_FOR_PODS = "127.0.0.1"
+    # These flags depend on what serves as the nodes.
+    API_SERVER_FLAGS = [
+        "--advertise-address=127.0.0.1",
+        "--service-cluster-ip-range=127.1.0.0/16",
+        "--endpoint-reconciler-type=none",
+        # Passes kubectl exec on as a WebSocket, which pod_runner.py can serve.
+        "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
+    ]
 
     def __init__(self, folder, log_folder=None):
         self.folder, self.processes = os.path.abspath(folder), {}
@@ -186,8 +194,8 @@ class ControlPlane(ApiClient):
             "kube-apiserver",
             f"--etcd-servers={client}",
             f"--bind-address={self.BIND_ADDRESS}",
-            "--advertise-address=127.0.0.1",
             f"--secure-port={self.port}",
+            *self.API_SERVER_FLAGS,
             f"--tls-cert-file={self.ca_file}",
             f"--tls-private-key-file={key}",
             f"--token-auth-file={self.file('tokens.csv')}",
@@ -195,11 +203,7 @@ class ControlPlane(ApiClient):
             f"--service-account-key-file={self.ca_file}",
             f"--service-account-signing-key-file={key}",
             "--authorization-mode=RBAC",
-            "--service-cluster-ip-range=127.1.0.0/16",
-            "--endpoint-reconciler-type=none",
             f"--requestheader-client-ca-file={self.front_proxy_ca}",
-            # Passes kubectl exec on as a WebSocket, which pod_runner.py can serve.
-            "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
             f"--kubelet-client-certificate={self.ca_file}",
             f"--kubelet-client-key={key}",
             "--requestheader-allowed-names=front-proxy-client",
