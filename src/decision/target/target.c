@@ -448,6 +448,16 @@ read_override(struct target_ctx *d)
 		    in->override, wanted);
 }
 
+/* Returns true while a new target without a size waits for its actuator's first
+ * report. That usually comes soon, and keeps the placeholder out of the history. */
+static bool
+awaits_first_report(const struct target_ctx *d)
+{
+	return d->size == ROW_SIZE_UNKNOWN && !d->object.decided->known &&
+	    !d->object.target->override.known &&
+	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
+}
+
 static void
 build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 {
@@ -471,7 +481,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	d->input = target_with_arrivals(d, d->input, d->in.arrivals.surge);
 	target_add_metric_status(d, observed);
 	rescale_input(d, observed->measured);
-	target_add_forecast(d, observed->forecaster);
+	/* All calls on the placeholder's replicas would look like an overload. */
+	target_add_forecast(d, awaits_first_report(d) ? NULL : observed->forecaster);
 	if (has_imputed(&d->windows->long_window))
 		target_note_missing_agents(d);
 }
@@ -534,16 +545,6 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .anomaly = optional_text(d->anomaly),
 	    .candidate_divergence = optional_text(d->candidate_divergence),
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
-}
-
-/* Returns true while a new target without a size waits for its actuator's first
- * report. That usually comes soon, and keeps the placeholder out of the history. */
-static bool
-awaits_first_report(const struct target_ctx *d)
-{
-	return d->size == ROW_SIZE_UNKNOWN && !d->object.decided->known &&
-	    !d->object.target->override.known &&
-	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
 }
 
 /* Returns true if agents must learn of a new count, or of a new basis for it. */

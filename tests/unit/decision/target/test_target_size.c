@@ -108,6 +108,38 @@ TEST(late_observation_is_adopted)
 	fixture_fini(&w);
 }
 
+/* Eight calls of a second would overload the one replica of the placeholder, but six run. */
+TEST(calls_before_the_first_observation_are_no_overload)
+{
+	const struct hist_pair latency = { hist_index(1000000), 8 };
+	struct value capacity;
+	struct fixture w;
+
+	fixture_init(&w, NULL, "{}", ROW("1", "\"min\": 1, \"concurrency\": 2", ""));
+	set_field(&w, "changed", "{\"revision\": 2, \"time\": 1700000000000000000}"); /* T0 */
+	w.tick.learn = true;
+	w.observed.forecaster = forecaster_new();
+	for (int tick = 0; tick < 3; tick++) {
+		struct forecaster *forecaster = w.observed.forecaster;
+
+		for (int64_t s = fixture_now(&w) - (tick == 0 ? 60 : 10); s < fixture_now(&w); s++)
+			fixture_report(&w, "a",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = s,
+				.sums.requests = 8,
+				.latency = &latency,
+				.n_latency = 1 });
+		fixture_target(&w);
+		observe(&w, 6, 6, 6);
+		w.observed.forecaster = forecaster;
+	}
+	capacity = fixture_get(w.result.input, "capacity");
+	assert_true(value_to_double(fixture_get(capacity, "call_time_s")) > 0.9);
+	assert_int_equal(w.result.desired, 6);
+	mem_free(w.observed.forecaster);
+	fixture_fini(&w);
+}
+
 TEST(adoption_does_not_wake_an_idle_workload)
 {
 	struct fixture w;
