@@ -289,7 +289,7 @@ class Release:
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": {"namespace": "regent", "name": "policies"},
-            "data": {"edition.rego": f'package edition\n\nname := "{name}"\n'},
+            "data": {"floor.rego": f'package rules.floor\n\nat_least["{name}"] := 1\n'},
         }
         self.cluster.kubectl("apply", "-f", "-", stdin=json.dumps(source))
         return self.wait(lambda: self.active_digest() != before and self.active_digest())
