@@ -8,6 +8,7 @@
 
 #include <microhttpd.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -24,7 +25,7 @@ struct field_scan {
 	const char *error;
 	unsigned n_lengths, n_encodings, n_hosts;
 	uintptr_t next_line; /* the address at which the next line should start */
-	bool has_gap; /* a line started elsewhere */
+	bool has_gap; /* a line or the version started elsewhere */
 };
 
 static bool
@@ -54,6 +55,8 @@ scan_field(void *data, enum MHD_ValueKind kind, const char *name, const char *va
 		scan->n_lengths++;
 		if (!consists_of(value, DIGITS))
 			scan->error = "Content-Length must be one decimal number";
+		else if (strtoull(value, NULL, 10) == MHD_SIZE_UNKNOWN)
+			scan->error = "Content-Length is too large"; /* The body would never end. */
 	} else if (strcasecmp(name, MHD_HTTP_HEADER_TRANSFER_ENCODING) == 0) {
 		scan->n_encodings++;
 		if (strcasecmp(value, "chunked") != 0)
@@ -84,9 +87,12 @@ const char *
 framing_check_head(struct MHD_Connection *connection, const char *method, const char *target,
     const char *version)
 {
-	struct field_scan scan = { .next_line = line_after(version) };
+	/* One space follows the method, and one the target. */
+	uintptr_t version_start = (uintptr_t)method + strlen(method) + 1 + strlen(target) + 1;
+	struct field_scan scan = { .next_line = line_after(version),
+		.has_gap = (uintptr_t)version != version_start };
 
-	if (!consists_of(method, TOKEN_CHARACTERS) || strchr(target, '\r') != NULL)
+	if (!consists_of(method, TOKEN_CHARACTERS) || strpbrk(target, " \t\v\f\r") != NULL)
 		return "the request line has an invalid character";
 	IGNORE_RESULT(MHD_get_connection_values(connection, MHD_HEADER_KIND, scan_field, &scan));
 	if (scan.error != NULL)
@@ -98,7 +104,8 @@ framing_check_head(struct MHD_Connection *connection, const char *method, const 
 	if (scan.n_hosts > 1)
 		return "send only one Host";
 	if (has_hidden_bytes(connection, method, &scan))
-		return "each header must be one line with a name, no NUL, and CRLF at its end";
+		return "the head has a NUL, a stray space, a header without a name, or a line "
+		       "without CRLF";
 	return NULL;
 }
 

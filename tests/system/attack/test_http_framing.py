@@ -36,6 +36,26 @@ AMBIGUOUS = {
     "NUL in a length": f"{HEAD}Content-Length: 0\0{len(NEXT)}\r\n\r\n",
     "folded length": f"{HEAD}Content-Length: 0\r\n {len(NEXT)}\r\n\r\n",
     "folded coding": f"{HEAD}{CHUNKED} identity\r\n\r\n",
+    "two equal lengths": HEAD + "Content-Length: 0\r\n" * 2 + "\r\n",
+    "negative length": f"{HEAD}Content-Length: -0\r\n\r\n",
+    "hexadecimal length": f"{HEAD}Content-Length: 0x0\r\n\r\n",
+    "space in a length": f"{HEAD}Content-Length: 0 {len(NEXT)}\r\n\r\n",
+    "chunks and length": HEAD + CHUNKED + LENGTH + NO_CHUNKS,
+    "chunked twice": HEAD + CHUNKED * 2 + NO_CHUNKS,
+    "identity coding": f"{HEAD}Transfer-Encoding: identity\r\n\r\n",
+    "empty coding": f"{HEAD}Transfer-Encoding:\r\n\r\n",
+    "quoted coding": f'{HEAD}Transfer-Encoding: "chunked"\r\n{NO_CHUNKS}',
+    "vertical tab before a coding": f"{HEAD}Transfer-Encoding:\vchunked\r\n{NO_CHUNKS}",
+    "NUL in a name": HEAD + LENGTH.replace(":", "\0:") + "\r\n",
+    "non-ASCII name": HEAD + LENGTH.replace(":", "\xa0:") + "\r\n",
+    "header without a colon": HEAD + LENGTH.replace(":", "") + "\r\n",
+    "line of spaces": f"{HEAD} \r\n{LENGTH}\r\n",
+    "line that starts with NUL": f"{HEAD}\0\r\n",
+    "space in the target": HEAD.replace("/health", "/health?a b") + "\r\n",
+    "NUL in the target": HEAD.replace("/health", "/health\0a") + "\r\n",
+    "tab in the target": HEAD.replace("/health", "/health?a\tb") + "\r\n",
+    "empty chunk size": f"{HEAD}{CHUNKED}\r\n\r\n\r\n",
+    "indented chunk size": f"{HEAD}{CHUNKED}\r\n 0\r\n\r\n",
 }
 VALID = {
     "no body": HEAD + "\r\n",
@@ -83,6 +103,15 @@ def test_ambiguous_request_is_refused_and_ends_the_connection(ports, form):
     for server, port in ports.items():
         # libmicrohttpd 0.9 sends some of its own errors twice.
         assert set(statuses(port, AMBIGUOUS[form])) == {400}, server
+
+
+@pytest.mark.parametrize(
+    "framing",
+    [f"Content-Length: {2**64 - 1}", f"Content-Length: {2**64}", f"{CHUNKED}\r\n{2**64:x}"],
+)
+def test_length_that_overflows_is_refused_and_ends_the_connection(ports, framing):
+    for server, port in ports.items():
+        assert set(statuses(port, f"{HEAD}{framing}\r\n\r\n")) in ({400}, {413}), server
 
 
 @pytest.mark.parametrize("form", VALID)
