@@ -11,6 +11,10 @@ enum {
 	CHECKS_MAX = 128, /* per list; more do not fit an honest status */
 };
 
+#define RENEWAL_REMEDY \
+	"The agent keeps trying. It must be able to write to its pki-dir, and each controller " \
+	"needs a lasting issuer: see \"Write a controller's certificates\" in regent help tls."
+
 static struct value
 bounded_list(struct value list)
 {
@@ -130,24 +134,58 @@ add_expiry(const struct node *node, int64_t now_ns, const struct expiry *expiry,
 		.command = expiry->command });
 }
 
+/* Returns true if a new certificate from the same CA would not help one that ends at `until_ns`. */
+static bool
+is_limited_by_ca(const struct node *node, int64_t until_ns, int64_t now_ns)
+{
+	return node->status.ca_until > 0 && node->status.ca_until <= MAX(until_ns, now_ns);
+}
+
+static struct expiry
+ca_expiry(const struct node *node, int64_t now_ns)
+{
+	return (struct expiry){ .instance = STR("ca"),
+		.until_ns = node->status.ca_until,
+		.subject = "CA",
+		.effect = "Every certificate that it has signed is refused",
+		.note = "",
+		.remedy = now_ns >= node->status.ca_until ?
+		    "Follow \"Replace an expired CA\" in the manual." :
+		    "Follow \"Rotate the certificate authority\" in the manual.",
+		.command = "regent help tls" };
+}
+
 static struct expiry
 own_expiry(const struct node *node, int64_t now_ns, struct arena *arena)
 {
-	return (struct expiry){ .until_ns = node->status.certificate_until,
+	struct expiry expiry = { .until_ns = node->status.certificate_until,
 		.subject = "certificate",
 		.effect = "New connections are refused",
-		.note = arena_printf(arena,
-		    ", when the certificate or its CA %s. Only those opened with an earlier "
-		    "certificate can stay",
-		    now_ns >= node->status.certificate_until ? "expired" : "expires"),
-		.remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
-		.command = node->member != 0 ?
-		    arena_printf(arena,
-			"regent auth cert issue CA_DIR member/%" PRIu64 " PKI_DIR --host HOST",
-			node->member) :
-		    arena_printf(arena,
-			"regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT " PKI_DIR",
-			STR_ARG(node->region), STR_ARG(node->agent)) };
+		.note = ". Only those opened with an earlier certificate can stay" };
+
+	if (node->member != 0) {
+		expiry.remedy = NODE_BOOTSTRAP_REMEDY NODE_HELM_REMEDY;
+		expiry.command = NODE_BOOTSTRAP_COMMAND;
+	} else if (!node->status.renews) {
+		expiry.remedy =
+		    "Issue a new certificate where the CA is kept, and install it as \"Issue a "
+		    "certificate for an agent or a user\" in regent help tls "
+		    "says." NODE_HELM_REMEDY;
+		expiry.command = arena_printf(arena,
+		    "regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT " NEW_DIR",
+		    STR_ARG(node->region), STR_ARG(node->agent));
+	} else if (now_ns >= expiry.until_ns) {
+		expiry.remedy =
+		    "Restart it with a new join token. For a node agent of the Helm chart, "
+		    "delete its pod instead.";
+		expiry.command = arena_printf(arena,
+		    "regent cluster agent token " STR_FMT "/" STR_FMT, STR_ARG(node->region),
+		    STR_ARG(node->agent));
+	} else {
+		expiry.remedy = RENEWAL_REMEDY;
+		expiry.command = "regent doctor";
+	}
+	return expiry;
 }
 
 static struct expiry
@@ -159,12 +197,11 @@ file_expiry(const struct node_certificate *file, int64_t now_ns, struct arena *a
 			.subject = "issuer",
 			.note = "",
 			.effect = "Every agent that it has enrolled or renewed is refused",
-			.remedy = now_ns >= file->until ?
-			    "Create a new issuer in its pki-dir. Then restart each refused agent "
-			    "with a new join token." :
-			    "Create a new issuer in its pki-dir. It needs no restart, and agents "
-			    "renew their certificates within two days.",
-			.command = "regent auth issuer init CA_DIR PKI_DIR" };
+			.remedy = now_ns >= file->until ? NODE_BOOTSTRAP_REMEDY
+			    " Then restart each refused agent with a new join "
+			    "token." NODE_HELM_REMEDY :
+							  NODE_BOOTSTRAP_REMEDY NODE_HELM_REMEDY,
+			.command = NODE_BOOTSTRAP_COMMAND };
 	return (struct expiry){ .instance = file->path,
 		.until_ns = file->until,
 		.subject = arena_printf(arena, STR_FMT " certificate", STR_ARG(file->name)),
@@ -180,19 +217,47 @@ file_expiry(const struct node_certificate *file, int64_t now_ns, struct arena *a
 void
 node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out)
 {
+	const struct node_status *status = &node->status;
+	bool ca_is_due = false;
 	struct expiry expiry;
 
-	for (uint32_t i = 0; i < node->status.expiring.len; i++) {
+	for (uint32_t i = 0; i < status->expiring.len; i++) {
 		struct node_certificate file;
 
-		node_certificate_read(node->status.expiring.items[i], &file);
+		node_certificate_read(status->expiring.items[i], &file);
 		expiry = file_expiry(&file, now_ns, out->arena);
+		if (str_eq_c(file.name, "issuer") && is_limited_by_ca(node, file.until, now_ns))
+			ca_is_due = true;
+		else
+			add_expiry(node, now_ns, &expiry, out);
+	}
+	if (now_ns >= status->certificate_until || status->certificate_expiring) {
+		expiry = own_expiry(node, now_ns, out->arena);
+		if (is_limited_by_ca(node, expiry.until_ns, now_ns))
+			ca_is_due = true;
+		else
+			add_expiry(node, now_ns, &expiry, out);
+	}
+	if (ca_is_due) {
+		expiry = ca_expiry(node, now_ns);
 		add_expiry(node, now_ns, &expiry, out);
 	}
-	if (now_ns < node->status.certificate_until && !node->status.certificate_expiring)
+}
+
+static void
+check_renewal(const struct node *node, int64_t now_ns, struct node_problems *out)
+{
+	if (node->status.renewal_error.len == 0 || now_ns >= node->status.certificate_until)
 		return;
-	expiry = own_expiry(node, now_ns, out->arena);
-	add_expiry(node, now_ns, &expiry, out);
+	add(out,
+	    &(struct node_problem){ .type = PROBLEM_AGENT_CERTIFICATE_EXPIRING,
+		.instance = STR("renewal"),
+		.summary = arena_printf(out->arena, "The certificate of %s cannot be renewed",
+		    node_name(node, out->arena)),
+		.cause = arena_printf(out->arena, "The last attempt failed: " STR_FMT ".",
+		    STR_ARG(node->status.renewal_error)),
+		.remedy = RENEWAL_REMEDY,
+		.command = "regent doctor" });
 }
 
 static void
@@ -343,6 +408,7 @@ void
 node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out)
 {
 	node_check_certificate(node, now_ns, out);
+	check_renewal(node, now_ns, out);
 	check_disk(node, out);
 	check_disk_wait(node, out);
 	check_reload(node, out);
@@ -408,10 +474,10 @@ connection_remedy(const char *error)
 		const char *part, *remedy;
 	} remedies[] = {
 		{ "expired",
-		    "Replace the expired certificate with regent auth cert issue. If its dates are "
-		    "right, correct the clock." },
+		    "Replace the expired certificate or CA as regent help tls says. If its dates "
+		    "are right, correct the clock." },
 		{ "not yet valid", "Synchronize the clocks of both hosts with NTP." },
-		{ "revoked", "Replace the revoked certificate with regent auth cert issue." },
+		{ "revoked", "Replace the revoked certificate as regent help tls says." },
 		{ "certificate",
 		    "Give both sides certificates from the same CA, and compare them with regent "
 		    "auth cert show." },

@@ -11,6 +11,15 @@ enum {
 	NODE_UNREACHED_S = 10, /* without an acknowledgment, a controller is unreachable */
 };
 
+/* A daemon cannot tell what has installed it, so a remedy for certificates covers Helm too. */
+#define NODE_HELM_REMEDY " With Helm, follow \"Certificates with Helm\" in regent help tls instead."
+
+/* The one way to give a controller a new certificate or issuer. */
+#define NODE_BOOTSTRAP_COMMAND "regent cluster bootstrap HOST... --ca CA_DIR --out NEW_DIR"
+#define NODE_BOOTSTRAP_REMEDY \
+	"Where the CA is kept, run regent cluster bootstrap with all controllers, and install " \
+	"the result as it says. That needs no restart."
+
 /* Unknown fields are ignored. `expiring` holds node_certificate items, and `limits` names. The
  * other lists hold node_check items, and only agents have them. */
 #define NODE_STATUS(FIELD) \
@@ -19,6 +28,9 @@ enum {
 	FIELD(disk_wait_s, U64, OPTIONAL, "age of an agent's unfinished disk operation") \
 	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
+	FIELD(ca_until, I64, OPTIONAL, "expiry of the CA that has signed the certificate") \
+	FIELD(renews, BOOL, OPTIONAL, "an agent renews its certificate at the controllers") \
+	FIELD(renewal_error, STR, OPTIONAL, "why its last renewal failed") \
 	FIELD(unverifiable, BOOL, OPTIONAL, "an agent serves TLS without a host name") \
 	FIELD(expiring, LIST, OPTIONAL, "other certificate files that are due for renewal") \
 	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \

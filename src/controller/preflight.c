@@ -106,6 +106,9 @@ controller_preflight(const struct controller_config *config, struct buf *summary
 		e = check_client_credentials(config, diag);
 	if (e == OK)
 		e = preflight_expiry(pki, summary, diag);
+	/* Only --check fails for this, because a controller can run without its issuer. */
+	if (e == OK && summary != NULL && pki != NULL && pki_has_issuer(pki))
+		e = preflight_for_key("pki-dir", pki_check_issuer(pki, 0, diag), diag);
 	if (summary != NULL && !config->dev && !cluster_is_initialized(config->data_dir))
 		buf_printf(summary,
 		    "\nRun `regentd init` or `regentd join` before the first "

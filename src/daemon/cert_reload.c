@@ -33,11 +33,11 @@ warn_if_expiring(struct daemon_credentials *credentials)
 	pki_identity_write(pki_self(pki), uri);
 	clock_format_rfc3339(pki_until_ns(pki), until);
 	if (now < pki_until_ns(pki))
-		log_warn("certificate expires soon; issue a new one into --pki-dir: identity=%s "
+		log_warn("certificate expires soon; see regent help tls: identity=%s "
 			 "expires=%s",
 		    uri, until);
 	else
-		log_warn("certificate has expired; issue a new one into --pki-dir: identity=%s "
+		log_warn("certificate has expired; see regent help tls: identity=%s "
 			 "expires=%s",
 		    uri, until);
 }

@@ -41,7 +41,7 @@ describe_limits(struct arena *arena)
 struct value
 host_status_describe(struct host_disk disk, const struct pki *pki, struct arena *arena)
 {
-	struct value_pair *pairs = arena_array(arena, 8, sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, 9, sizeof(*pairs));
 	struct value expiring = cert_files_describe(clock_wall_ns(), arena);
 	struct value limits = describe_limits(arena);
 	size_t n = 0;
@@ -60,6 +60,8 @@ host_status_describe(struct host_disk disk, const struct pki *pki, struct arena 
 			value_int(pki_until_ns(pki)) };
 		pairs[n++] = (struct value_pair){ value_string_c("certificate_expiring"),
 			value_bool(pki_needs_renewal(pki, clock_wall_ns())) };
+		pairs[n++] = (struct value_pair){ value_string_c("ca_until"),
+			value_int(pki_authority_until_ns(pki)) };
 	}
 	if (expiring.len != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("expiring"), expiring };

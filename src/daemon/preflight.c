@@ -95,8 +95,7 @@ preflight_expiry(const struct pki *pki, struct buf *summary, struct diag *diag)
 	clock_format_rfc3339(pki_until_ns(pki), until);
 	if (now_ns >= pki_until_ns(pki))
 		return err_set(diag, ERR_INVAL,
-		    "pki-dir: the certificate expired at %s: replace it with `regent auth cert "
-		    "issue`",
+		    "pki-dir: the certificate expired at %s: replace it as `regent help tls` says",
 		    until);
 	if (now_ns < pki_from_ns(pki))
 		return err_set(diag, ERR_INVAL,

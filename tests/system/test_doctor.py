@@ -473,7 +473,7 @@ def member_certificate_expired(fleet, c):
     member.kill()
     fleet.issue("member/3", "1s", host="localhost")
     member.start()
-    with reported(c, "member_down", "expired", "auth cert issue", member="3"):
+    with reported(c, "member_down", "expired", "regent help tls", member="3"):
         wait_check(member, result="FAIL", summary="certificate of controller 3 has expired")
         fleet.issue("member/3", host="localhost")
 
@@ -656,7 +656,7 @@ def test_own_expired_certificate_is_named(fleet):
         result="FAIL",
         section="connection",
         summary="expired",
-        remedy="auth cert issue",
+        remedy="regent help tls",
     )
 
 

@@ -67,7 +67,7 @@ def assert_refused(agent, message):
 
 def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
     result = fleet.regent("cluster", "agent", "token", "eu/n1")
-    assert result.code != OK and "regent auth issuer init" in result.err
+    assert result.code != OK and "no certificate issuer" in result.err
     install_issuer(fleet, "1d")
     secret = token(fleet, "eu/n1", "--valid", "10m", "--note", "new node")
     assert secret.startswith("http://127.0.0.1:")
@@ -199,6 +199,34 @@ def test_new_token_replaces_a_revoked_certificate(fleet, tmp_path):
     assert (tmp_path / "pki/key.pem").read_text() != key
 
 
+def test_cluster_whose_agents_cannot_renew_is_not_healthy(make_fleet, tmp_path):
+    def wait_reported(text):
+        wait_until(lambda: text in str(fleet.regent("status", "--json").out), 60, text)
+        assert not fleet.regent("status").out.startswith("Healthy")
+
+    fleet = make_fleet(1, validity="1d")
+    pki = pathlib.Path(fleet.home, "authority-member-1")
+    install_issuer(fleet, "1d")
+    agent = start(fleet, "n1", "--join-token", token(fleet, "eu/n1"))
+    agent.wait_log("loaded new credentials")
+
+    # The agent has just renewed, so only the controller can notice these faults.
+    (pki / "issuer.pem").unlink()
+    wait_reported("has no certificate issuer")
+    assert run_regent("auth", "ca", "init", str(tmp_path)).code == OK
+    assert run_regent("auth", "issuer", "init", str(tmp_path), str(pki)).code == OK
+    wait_reported("issuer is invalid")
+    assert "issuer is invalid" in fleet.regent("cluster", "agent", "token", "eu/n2").err
+    (pki / "issuer-key.pem").unlink()
+    wait_reported("cannot load its issuer")
+
+    # This issuer works, so only the agent can notice.
+    install_issuer(fleet, "1d", "--region", "us")
+    agent.stop()
+    agent.start()
+    wait_reported("The certificate of agent eu/n1 cannot be renewed")
+
+
 def test_expiry_of_the_issuer_is_reported(fleet):
     def is_reported():
         return "The issuer of controller 1" in fleet.regent("status").out
@@ -267,3 +295,22 @@ def test_issued_chains_pass_strict_verification(fleet, tmp_path):
         home / "authority-member-1/issuer.pem",
         *(tmp_path / name / "cert.pem" for name in [*names, "enrolled/pki"]),
     )
+
+
+def test_no_command_writes_an_expired_certificate(tmp_path):
+    valid, expired, out = (str(tmp_path / name) for name in ("valid", "expired", "out"))
+    assert run_regent("auth", "ca", "init", valid).code == OK
+    assert run_regent("auth", "ca", "init", expired, "--valid", "1s").code == OK
+    check = ["openssl", "x509", "-checkend", "0", "-in", f"{expired}/ca.pem"]
+    wait_until(lambda: subprocess.run(check).returncode, 30, "the CA expires")
+    for command, error in [
+        (f"cluster bootstrap a --ca {expired} --out {out}", "Replace an expired CA"),
+        (f"auth cert issue {expired} operator/ann {out}", "Replace an expired CA"),
+        (f"auth issuer init {expired} {out}", "Replace an expired CA"),
+        (f"auth ca init {out} --valid 1ms", "--valid"),
+        (f"auth cert issue {valid} operator/ann {out} --valid 1ms", "--valid"),
+        (f"auth issuer init {valid} {out} --valid 1ms", "--valid"),
+    ]:
+        result = run_regent(*command.split())
+        assert result.code != OK and error in result.err, result
+        assert sorted(os.listdir(tmp_path)) == ["expired", "valid"]

@@ -879,7 +879,7 @@ def test_bootstrapped_cluster_starts_and_enrolls_an_agent(project):
     with contextlib.ExitStack() as stack:
         for host in hosts:
             config = ["--config", project / host / "regentd.yaml"]
-            subprocess.run([program("regentd"), "init", *config], check=True)
+            subprocess.run([program("regentd"), "rejoin", *config], check=True)
             stack.enter_context(running(project / host, program("regentd"), *config))
         wait_until(lambda: run_regent("cluster", "status", "-s", socket).code == OK, 90, "a quorum")
         token = write(
@@ -945,6 +945,10 @@ def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
         (["a", "--prometheus", "b:9090"], "expected a URL"),
         (["0.0.0.0"], "invalid host"),
         ([".."], "invalid host"),
+        (["2=a", "1=b", "c"], "both have the ID 2"),
+        (["0=a"], "expected ID=HOST"),
+        (["a", "--ca", str(project)], "ca-key.pem"),
+        (["a", "--ca", str(project / "authority"), "--cluster", "other"], "belongs to"),
     ]:
         result = run_regent("cluster", "bootstrap", *args, "--out", str(project))
         assert result.code != OK and error in result.err, result
@@ -962,6 +966,22 @@ def test_init_adds_the_arguments_of_the_resources_to_their_plugin_once(project):
     regent("init", project, "--plugin", first, "--plugin", second)
     plugins = yaml.safe_load((project / "regent-agent.yaml").read_text())["plugins"]
     assert [each["command"] for each in plugins] == [first.split() + shop + blog, second.split()]
+
+
+def test_bootstrap_writes_members_from_an_existing_ca(project, tmp_path):
+    ca = tmp_path / "ca"
+    regent("auth", "ca", "init", ca, "--cluster", "prod", "--valid", "30d")
+    members = ["a", "4=b", "c", "--host", "lb.example"]
+    result = regent("cluster", "bootstrap", *members, "--ca", ca, "--out", project)
+    assert "expire with their CA" in result.out
+    assert sorted(os.listdir(project)) == ["a", "b", "c"]
+    config = yaml.safe_load((project / "c/regentd.yaml").read_text())
+    assert (config["id"], config["cluster"]) == (5, "prod")
+    assert config["peers"] == ["1=a:7414", "4=b:7414", "5=c:7414"]
+    assert "spiffe://prod/member/5" in regent("auth", "cert", "show", project / "c/pki").out
+    for args in ["issuer.pem"], ["-verify_hostname", "lb.example", "cert.pem"]:
+        verify = ["openssl", "verify", "-CAfile", ca / "ca.pem", *args]
+        subprocess.run(verify, cwd=project / "c/pki", check=True)
 
 
 @pytest.mark.parametrize("is_compose", [False, True])

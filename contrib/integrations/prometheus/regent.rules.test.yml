@@ -32,7 +32,7 @@ tests:
           - exp_labels: {severity: warning, type: certificate_expiring, instance: a}
             exp_annotations:
               summary: "The certificate of a expires in 2m 0s."
-              description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent auth cert issue."
+              description: "Its connections are refused once it expires. regent status says how to replace it."
               runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/certificate_expiring"
   - interval: 1m
     input_series:

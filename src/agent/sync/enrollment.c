@@ -12,6 +12,7 @@
  *
  * An enrolled certificate is renewed in the last third of its lifetime, over
  * the session that it authenticates. */
+#include <stdio.h>
 #include <unistd.h>
 
 #include "agent/sync/internal.h"
@@ -27,6 +28,8 @@ enum {
 	 * these bounds. */
 	RENEWAL_CHECK_MIN_S = 5,
 	RENEWAL_CHECK_MAX_S = 6 * 3600,
+	/* A failed renewal is a problem in the status, which should end soon after its repair. */
+	RENEWAL_RETRY_S = 30,
 	/* Renew after this age too, because renewal also delivers new CAs. */
 	RENEWAL_AGE_S = 24 * 3600,
 };
@@ -334,7 +337,9 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 /* -- Renewal ---------------------------------------------------------------- */
 
 struct renewal {
-	struct net_task *task; /* Owns the other fields while it runs. */
+	struct agent_sync *sync;
+	char error[DIAG_TEXT_MAX]; /* of the last attempt; empty after a success */
+	struct net_task *task; /* Owns the following fields while it runs. */
 	const struct agent_config *config; /* Only keys that no reload changes are used. */
 	struct buf certificate, authorities;
 	enum err e;
@@ -354,12 +359,32 @@ install_certificate(void *data)
 }
 
 static void
+fail_renewal(struct agent_sync *sync, struct str error)
+{
+	struct renewal *renewal = sync->renewal;
+
+	if (!str_eq_c(error, renewal->error))
+		log_warn("cannot renew the certificate: error=" STR_FMT, STR_ARG(error));
+	snprintf(renewal->error, sizeof(renewal->error), STR_FMT, STR_ARG(error));
+	sync->next_renewal_check_ns = MIN(sync->next_renewal_check_ns,
+	    clock_mono_ns() + RENEWAL_RETRY_S * NS_PER_S);
+}
+
+const char *
+certificate_renewal_error(const struct agent_sync *sync)
+{
+	return sync->renewal == NULL ? "" : sync->renewal->error;
+}
+
+static void
 on_certificate_installed(void *data)
 {
-	const struct renewal *renewal = data;
+	struct renewal *renewal = data;
 
-	if (renewal->e != OK)
-		log_warn("cannot renew the certificate: error=%s", renewal->diag.text);
+	if (renewal->e == OK)
+		renewal->error[0] = '\0';
+	else
+		fail_renewal(renewal->sync, str_from_c(renewal->diag.text));
 }
 
 void
@@ -368,6 +393,7 @@ certificate_renewal_open(struct agent_sync *sync)
 	if (sync->runtime->pki == NULL)
 		return;
 	sync->renewal = mem_zalloc(sizeof(*sync->renewal));
+	sync->renewal->sync = sync;
 	sync->renewal->config = sync->runtime->config;
 	sync->renewal->task = net_task_new(sync->runtime->loop, install_certificate,
 	    on_certificate_installed, sync->renewal);
@@ -407,7 +433,7 @@ certificate_renewal_finish(struct agent_sync *sync, const struct wire_certified 
 	struct renewal *renewal = sync->renewal;
 
 	if (!str_eq_c(response->code, "OK")) {
-		log_warn("cannot renew the certificate: error=" STR_FMT, STR_ARG(response->text));
+		fail_renewal(sync, response->text);
 	} else if (!net_task_is_running(renewal->task)) {
 		buf_clear(&renewal->certificate);
 		buf_add_str(&renewal->certificate, response->certificate);

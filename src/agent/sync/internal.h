@@ -93,8 +93,11 @@ void certificate_renewal_close(struct agent_sync *sync);
  * one, which limits the rate of attempts. */
 bool certificate_renewal_is_due(struct agent_sync *sync);
 
-/* Starts storing the certificate from a controller's response. A failure is logged. */
+/* Starts storing the certificate from a controller's response. A failure is retried. */
 void certificate_renewal_finish(struct agent_sync *sync, const struct wire_certified *response);
+
+/* Returns why the last renewal failed, or "" if it did not. */
+const char *certificate_renewal_error(const struct agent_sync *sync);
 
 /* -- feed_choice.c -------------------------------------------------------- */
 

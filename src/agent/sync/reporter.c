@@ -301,6 +301,14 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 	if (is_unverifiable(sync))
 		status = value_object_with(arena, status, value_string_c("unverifiable"),
 		    value_bool(true));
+	if (runtime->pki != NULL && pki_is_enrolled(runtime->pki)) {
+		struct str error = str_from_c(certificate_renewal_error(sync));
+
+		status = value_merge(arena, status,
+		    OBJECT(arena, { "renews", value_bool(true) },
+			{ "renewal_error",
+			    error.len == 0 ? VALUE_UNDEF : input_status_text(arena, error) }));
+	}
 	for (size_t i = 0; i < runtime->n_controllers; i++) {
 		unsigned silent_s = sync->reporter->queues[i].silent_s;
 		struct str error = str_from_c(reporter_status(sync, i)->error);

@@ -105,10 +105,11 @@ run_raise_format(const struct call *call)
 
 MEMBERS(cluster_member_add, "cluster member add", "ID HOST:PORT", 2, 2, run_add, change_table,
     "Add a member to the cluster",
-    "On the new host, run regentd join once to initialize the data directory, then start regentd "
-    "as usual. Run this command before or after that. The member joins as a learner and becomes a "
-    "voter automatically when it has caught up; regent cluster status shows its progress. The ID "
-    "of a removed member can be reused with a new certificate.");
+    "On the new host, run the install.sh of regent cluster bootstrap with the argument join, or "
+    "run regentd join once and start regentd. Run this command before or after that. The member "
+    "joins as a learner and becomes a voter automatically when it has caught up; regent cluster "
+    "status shows its progress. The ID of a removed member can be reused with a new "
+    "certificate.");
 MEMBERS(cluster_member_remove, "cluster member remove", "ID", 1, 1, run_remove, change_table,
     "Remove a member from the cluster",
     "The request is rejected if the remaining members would not form a quorum. A leader transfers "

@@ -84,12 +84,12 @@ const struct command command_cluster_agent_token = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create a single-use join token for agent enrollment",
-	.about =
-	    "Prints a token for regent-agent --join-token-file. The agent generates a private key, "
-	    "exchanges the token for a certificate, and renews the certificate automatically. The "
-	    "token starts with the URL of the controller that created it; you can substitute "
-	    "another controller's URL. The controllers need an issuer (regent auth issuer init) in "
-	    "their PKI directory, and agents must be able to reach their http-address.",
+	.about = "Prints a token for regent-agent --join-token-file. The agent generates a private "
+		 "key, exchanges the token for a certificate, and renews the certificate "
+		 "automatically. The token starts with the URL of the controller that created it; "
+		 "you can substitute another controller's URL. The controllers need an issuer "
+		 "(regent cluster bootstrap) in their PKI directory, and agents must be able to "
+		 "reach their http-address.",
 	.options = token_table,
 	.defaults = &token_defaults,
 	.options_size = sizeof(struct token_options),

@@ -4,6 +4,8 @@
 #include "net/pki/deny_list.h"
 
 #define DAY (86400 * NS_PER_S)
+/* A certificate counts whole seconds, so a shorter one would have expired when it is written. */
+#define VALID_ERROR "--valid must be at least 1s"
 
 static enum exit_code
 print_error(const struct call *call, const struct diag *diag)
@@ -45,6 +47,8 @@ init_run(const struct call *call)
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 
+	if (options->valid_ns < NS_PER_S)
+		return command_usage(call->command, VALID_ERROR);
 	if (pki_authority_new(call->args[0], options->cluster, options->valid_ns, &diag) != OK)
 		return print_error(call, &diag);
 	buf_printf(&out,
@@ -119,6 +123,8 @@ issue_run(const struct call *call)
 	const struct issue_options *options = call->options;
 	struct diag diag = { 0 };
 
+	if (options->valid_ns < NS_PER_S)
+		return command_usage(call->command, VALID_ERROR);
 	if (pki_issue(call->args[0], call->args[1], options->hosts.items, options->hosts.n,
 		options->valid_ns, call->args[2], &diag) != OK)
 		return print_error(call, &diag);
@@ -135,7 +141,8 @@ const struct command command_auth_cert_issue = {
 	    "CA_DIR is the CA directory. NAME is member/NUMBER, agent/REGION/ID or operator/NAME. "
 	    "Writes ca.pem, cert.pem and key.pem to PKI_DIR, for use with --pki-dir. If PKI_DIR "
 	    "already has a certificate, it is renewed, and running programs reload it within "
-	    "seconds.",
+	    "seconds. For a controller, use regent cluster bootstrap, which also writes its "
+	    "issuer and installs both.",
 	.options = issue_table,
 	.defaults = &issue_defaults,
 	.options_size = sizeof(struct issue_options),
@@ -170,6 +177,8 @@ issuer_run(const struct call *call)
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 
+	if (options->valid_ns < NS_PER_S)
+		return command_usage(call->command, VALID_ERROR);
 	if (pki_issuer_new(call->args[0], options->region, options->valid_ns, call->args[1],
 		&diag) != OK)
 		return print_error(call, &diag);
@@ -190,10 +199,11 @@ const struct command command_auth_issuer_init = {
 	.args_max = 2,
 	.summary = "Add an intermediate CA for agents to a PKI directory",
 	.about =
-	    "CA_DIR is the CA directory. Writes issuer.pem and issuer-key.pem to PKI_DIR, which "
-	    "should be a controller's PKI directory; each controller can have its own issuer. "
-	    "Agents can then enroll with a join token (regent cluster agent token) and renew their "
-	    "certificates automatically. Only agent certificates from an issuer are trusted.",
+	    "regent cluster bootstrap gives each controller an issuer, with which agents enroll "
+	    "and renew their certificates. Use this command only for an issuer with another "
+	    "region or validity period. It writes issuer.pem and issuer-key.pem to PKI_DIR, which "
+	    "is a member's directory pki before you install it. Only agent certificates from an "
+	    "issuer are trusted.",
 	.options = issuer_table,
 	.defaults = &issuer_defaults,
 	.options_size = sizeof(struct issuer_options),

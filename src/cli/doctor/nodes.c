@@ -102,7 +102,7 @@ check_host_names(struct doctor *doctor, const struct node *node)
 		doctor_add(doctor, SECTION_CERTIFICATE, CHECK_WARN,
 		    arena_printf(doctor->arena,
 			"Run regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT
-			" DIR --host HOST, and copy the files over the agent's own; see regent "
+			" DIR --host HOST, and install the files as described in regent "
 			"help tls.",
 			STR_ARG(node->region), STR_ARG(node->agent)),
 		    "Applications cannot verify %s, because its certificate has no host name",

@@ -168,7 +168,7 @@ check_in_note_failure(struct agent_server *server, const char *host, const char 
 		{ "the peer rejected our certificate: unknown CA",
 		    "It does not trust this controller's CA. Check its ca.pem." },
 		{ PKI_VERIFY_FAILED "certificate has expired",
-		    "Its certificate has expired. Issue a new one into its pki-dir." },
+		    "Its certificate has expired. Replace it as regent help tls says." },
 	};
 	struct pki_identity agent;
 

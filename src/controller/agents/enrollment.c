@@ -86,10 +86,13 @@ enrollment_create_token(const struct enrollment *enrollment, struct request *req
 	struct diag diag = { 0 };
 
 	*proposal = (struct token_proposal){ rt, request };
-	if (rt->pki == NULL || !pki_has_issuer(rt->pki))
+	if (rt->pki == NULL)
 		request_fail(request, ERR_UNSUPPORTED,
-		    "this controller has no certificate issuer: create one with `regent auth "
-		    "issuer init` and put it in each controller's --pki-dir");
+		    "agents need no join token, because this controller has no pki-dir");
+	else if (pki_check_issuer(rt->pki, 0, &diag) != OK)
+		request_fail(request, ERR_UNSUPPORTED,
+		    "%s: follow \"Write a controller's certificates\" in regent help tls",
+		    diag.text);
 	else if (rt->url == NULL)
 		request_fail(request, ERR_UNSUPPORTED,
 		    "agents cannot enroll, because this controller has no http-address");

@@ -210,6 +210,7 @@ liveness_set_status(struct agent_liveness *liveness, const struct wire_report *r
 	liveness->status_has_problem = problems.list.n != 0;
 	arena_free(problems.arena);
 	liveness->is_stale = node.status.stale;
+	liveness->renews = node.status.renews;
 	liveness->n_reached = node_count_reached(&node.status, NODE_UNREACHED_S);
 }
 

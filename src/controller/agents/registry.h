@@ -38,6 +38,7 @@ struct agent_liveness {
 	struct buf status; /* its last NODE_STATUS as MessagePack, or empty */
 	bool status_has_problem; /* saves decoding the status of a healthy agent */
 	bool is_stale; /* it does not follow the state, according to that status */
+	bool renews; /* it needs an issuer, according to that status */
 	size_t n_reached; /* controllers that it reaches, according to that status */
 
 	int64_t skew_s; /* its clock minus ours; 0 if that is too small to report */

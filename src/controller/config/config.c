@@ -142,7 +142,7 @@ static const struct config_key controller_keys[] = {
 	    "tokenreviews. Outside a pod, add a space and the API server's URL." HTTP_SERVICE_HELP,
 	    .paths = http_service_paths),
 	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
-	    "Read this member's certificate from this directory (see regent auth cert issue). "
+	    "Read this member's certificate from this directory (see regent cluster bootstrap). "
 	    "Without one, all members must run on this host, and agents are not authenticated.",
 	    CONFIG_COMMON),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",

@@ -13,6 +13,8 @@ enum {
 	BEHIND_DELAY_S = 10, /* for a member that has just returned to catch up */
 	STARTUP_S = 15, /* for members that are started together to connect */
 	NODE_HOLD_S = 5, /* A disk or a source can alternate around its limit. */
+	ISSUER_CHECK_S = 10, /* between two checks of an issuer that works */
+	ISSUER_DELAY_S = 6, /* A new issuer's CA is loaded after two polls, which are 2 s apart. */
 };
 
 #define STATUS_COMMAND "regent cluster status"
@@ -305,6 +307,40 @@ check_database(struct health_scan *scan)
 		.command = "regent help sizing" });
 }
 
+static bool
+has_renewing_agent(const struct health_scan *scan)
+{
+	const struct agent_liveness *agent;
+
+	for (size_t i = 0; (agent = liveness_next(scan->sources->registry, &i)) != NULL;)
+		if (agent->renews && !agent->left)
+			return true;
+	return false;
+}
+
+/* An agent would notice only hours later, and only if it renewed at this member. A cluster without
+ * enrolled agents needs no issuer. */
+static void
+check_issuer(struct health_scan *scan)
+{
+	struct pki *pki = scan->sources->rt->pki;
+	struct diag diag = { 0 };
+
+	if (pki == NULL || clock_wall_ns() >= pki_until_ns(pki) || !has_renewing_agent(scan) ||
+	    pki_check_issuer(pki, ISSUER_CHECK_S * NS_PER_S, &diag) == OK)
+		return;
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_ISSUER_UNUSABLE,
+		.member = scan->cluster.id,
+		.delay_s = ISSUER_DELAY_S,
+		.summary = arena_printf(scan->arena,
+		    "Controller %" PRIu64 " cannot renew the certificates of agents",
+		    scan->cluster.id),
+		.cause = arena_printf(scan->arena, "Agents have enrolled, but %s.", diag.text),
+		.remedy = NODE_BOOTSTRAP_REMEDY NODE_HELM_REMEDY,
+		.command = NODE_BOOTSTRAP_COMMAND });
+}
+
 void
 health_check_self(struct health_scan *scan)
 {
@@ -316,6 +352,7 @@ health_check_self(struct health_scan *scan)
 
 	node_check_all(&node, scan->now_s * NS_PER_S, &found);
 	problem_add_node(scan, &node, &found, 0);
+	check_issuer(scan);
 	health_check_history(scan);
 }
 

@@ -318,6 +318,25 @@ pki_until_ns(const struct pki *pki)
 	return pki->current->until_ns;
 }
 
+int64_t
+pki_authority_until_ns(const struct pki *pki)
+{
+	STACK_OF(X509) *authorities = X509_STORE_get1_all_certs(pki->current->store), *chain = NULL;
+	X509 *last = SSL_CTX_get0_certificate(pki->current->tls);
+	int64_t until_ns = 0;
+
+	if (SSL_CTX_get0_chain_certs(pki->current->tls, &chain) == 1 && sk_X509_num(chain) > 0)
+		last = sk_X509_value(chain, sk_X509_num(chain) - 1);
+	for (int i = 0; i < sk_X509_num(authorities); i++) {
+		X509 *authority = sk_X509_value(authorities, i);
+
+		if (X509_check_issued(authority, last) == X509_V_OK)
+			until_ns = MAX(until_ns, pki_time_ns(X509_get0_notAfter(authority)));
+	}
+	sk_X509_pop_free(authorities, X509_free);
+	return until_ns;
+}
+
 bool
 pki_period_is_ending(int64_t from_ns, int64_t until_ns, int64_t wall_ns)
 {

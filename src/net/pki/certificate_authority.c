@@ -329,16 +329,25 @@ authority_read(const char *folder, const char *cert_name, const char *key_name,
 	return OK;
 }
 
-/* Loads the cluster's root CA. */
+/* Loads the cluster's root CA, unless all that it signs would be invalid. */
 static MUST_CHECK enum err
 root_read(const char *folder, struct authority *root, struct diag *diag)
 {
 	enum err e = authority_read(folder, CA_CERT, CA_KEY, root, diag);
+	char until[RFC3339_MAX];
+	int64_t until_ns;
 
-	return e != OK || pki_is_domain_name(str_from_c(root->cluster)) ?
-	    e :
-	    err_at(diag, ERR_INVAL, folder, 0, 0,
-		"not a cluster CA: create one with regent auth ca init");
+	if (e != OK)
+		return e;
+	if (!pki_is_domain_name(str_from_c(root->cluster)))
+		return err_at(diag, ERR_INVAL, folder, 0, 0,
+		    "not a cluster CA: create one with regent auth ca init");
+	until_ns = pki_time_ns(X509_get0_notAfter(sk_X509_value(root->certs, 0)));
+	if (clock_wall_ns() < until_ns)
+		return OK;
+	clock_format_rfc3339(until_ns, until);
+	return err_at(diag, ERR_INVAL, folder, 0, 0,
+	    "the CA expired at %s: follow \"Replace an expired CA\" in regent help tls", until);
 }
 
 /* Refuses to overwrite the certificate of a different identity. */
@@ -467,6 +476,44 @@ pki_has_issuer(const struct pki *pki)
 	return pki_exists_in(pki->folder, PKI_ISSUER_CERT);
 }
 
+/* Loads the program's issuer, unless all that it signs would be refused. */
+static MUST_CHECK enum err
+issuer_read(const struct pki *pki, struct authority *issuer, struct diag *diag)
+{
+	struct diag cause = { 0 };
+	int64_t from_ns, until_ns;
+	X509 *cert;
+	enum err e;
+
+	if (!pki_has_issuer(pki))
+		return err_set(diag, ERR_NOTFOUND, "this controller has no certificate issuer");
+	e = authority_read(pki->folder, PKI_ISSUER_CERT, ISSUER_KEY, issuer, &cause);
+	if (e != OK)
+		return err_set(diag, e, "this controller cannot load its issuer: %s", cause.text);
+	cert = sk_X509_value(issuer->certs, 0);
+	if (deny_list_has_cert(pki->deny_list, cert))
+		return err_set(diag, ERR_DENIED, "this controller's issuer was revoked");
+	e = pki_cert_verify(pki->current->store, cert, issuer->certs, 0, &from_ns, &until_ns,
+	    &cause);
+	return e == OK ? OK :
+			 err_set(diag, e, "this controller's issuer is invalid: %s", cause.text);
+}
+
+enum err
+pki_check_issuer(struct pki *pki, int64_t max_age_ns, struct diag *diag)
+{
+	struct authority issuer = { 0 };
+	enum err e;
+
+	if (pki->issuer_checked_ns != 0 && clock_mono_ns() - pki->issuer_checked_ns < max_age_ns)
+		return OK;
+	e = issuer_read(pki, &issuer, diag);
+	pki->issuer_checked_ns = e == OK ? clock_mono_ns() : 0;
+	authority_fini(&issuer);
+	ERR_clear_error();
+	return e;
+}
+
 /* Appends the agent's certificate and then the issuer's, as PEM. */
 static void
 add_chain(X509 *cert, const struct authority *issuer, struct buf *out)
@@ -495,7 +542,7 @@ issue_agent(const struct pki *pki, const char *region, const char *agent, struct
 	enum err e = pki_read_request(request_text, &request, diag);
 
 	if (e == OK)
-		e = authority_read(pki->folder, PKI_ISSUER_CERT, ISSUER_KEY, &issuer, diag);
+		e = issuer_read(pki, &issuer, diag);
 	if (e == OK) {
 		snprintf(identity.cluster, sizeof(identity.cluster), "%s", pki->self.cluster);
 		snprintf(identity.region, sizeof(identity.region), "%s", region);
@@ -509,10 +556,6 @@ issue_agent(const struct pki *pki, const char *region, const char *agent, struct
 		if (!pki_is_below(uri, issuer.uri))
 			e = err_set(diag, ERR_DENIED,
 			    "this member's issuer covers %s and cannot issue %s", issuer.uri, uri);
-		else if (deny_list_has_cert(pki->deny_list, spec.issuer))
-			e = err_set(diag, ERR_DENIED,
-			    "this member's issuer was revoked: replace it with regent auth issuer "
-			    "init");
 	}
 	if (e == OK)
 		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert, diag);

@@ -331,14 +331,13 @@ own_certs(const struct pki *pki)
 bool
 pki_is_enrolled(const struct pki *pki)
 {
-	STACK_OF(X509) *certs = own_certs(pki);
+	STACK_OF(X509) *chain = NULL;
 	char issuer[PKI_URI_MAX];
-	bool enrolled = pki->self.kind == PKI_AGENT && sk_X509_num(certs) > 1 &&
-	    pki_cert_uri(sk_X509_value(certs, 1), issuer, NULL) == OK &&
-	    strstr(issuer, "/agent") != NULL;
 
-	sk_X509_pop_free(certs, X509_free);
-	return enrolled;
+	return pki->self.kind == PKI_AGENT &&
+	    SSL_CTX_get0_chain_certs(pki->current->tls, &chain) == 1 && sk_X509_num(chain) > 0 &&
+	    pki_cert_uri(sk_X509_value(chain, 0), issuer, NULL) == OK &&
+	    strstr(issuer, "/agent") != NULL;
 }
 
 STACK_OF(X509) *

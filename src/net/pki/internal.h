@@ -15,6 +15,7 @@ struct pki {
 	struct credentials *current;
 	struct deny_list *deny_list;
 	uint64_t loads; /* incremented on each successful load */
+	int64_t issuer_checked_ns; /* monotonic time of the last success of pki_check_issuer() */
 	/* Only the reload functions use these, and pki_prepare_reload() writes no others. */
 	struct file_watch watch; /* watches the three files */
 	struct credentials *next; /* may be NULL */

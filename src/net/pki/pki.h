@@ -92,6 +92,8 @@ int64_t pki_from_ns(const struct pki *pki);
 
 /* Returns the end of the chain's validity period, in Unix nanoseconds. */
 int64_t pki_until_ns(const struct pki *pki);
+/* Returns the expiry of the trusted CA that has signed the chain, or 0 if it is unknown. */
+int64_t pki_authority_until_ns(const struct pki *pki);
 /* Returns the expiry of the first certificate in a PEM text, or 0 if it has none. */
 int64_t pki_pem_until_ns(const char *pem);
 /* Returns true if less than a fifth of the validity period remains. */
@@ -223,7 +225,7 @@ MUST_CHECK enum err pki_authority_new(const char *folder, const char *cluster, i
 /* Issues or renews a certificate and key for `name` ("member/2", "agent/eu/n1",
  * "operator/ann") in `folder`. `hosts` are DNS names and IP addresses for
  * clients that check them. Returns ERR_EXISTS if `folder` holds another
- * identity. */
+ * identity, or ERR_INVAL if the CA has expired. */
 MUST_CHECK enum err pki_issue(const char *authority, const char *name, const char *const hosts[],
     size_t n_hosts, int64_t valid_ns, const char *folder, struct diag *diag);
 
@@ -238,6 +240,9 @@ MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region, in
     const char *folder, struct diag *diag);
 /* Returns true if the program's directory has an agent issuer. */
 bool pki_has_issuer(const struct pki *pki);
+/* Returns an error unless the program's issuer can sign certificates that the program itself would
+ * accept. The check takes milliseconds, so a success is reused for `max_age_ns`. */
+MUST_CHECK enum err pki_check_issuer(struct pki *pki, int64_t max_age_ns, struct diag *diag);
 /* Computes the truncated SHA-256 fingerprint of the program's trust anchor. */
 void pki_authority_fingerprint(const struct pki *pki, unsigned char out[PKI_FINGERPRINT_SIZE]);
 /* Signs the CSR of an agent that the caller has authenticated, and appends the

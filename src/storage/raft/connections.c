@@ -74,7 +74,7 @@ peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
 		e = err_set(diag, ERR_DENIED,
 		    "member %" PRIu64
 		    " is at %s, another machine: allowed only with credentials (--pki-dir FOLDER, "
-		    "see regent auth cert issue)",
+		    "see regent cluster bootstrap)",
 		    id, address);
 	if (e == OK)
 		*ret_where = where;

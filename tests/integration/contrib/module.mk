@@ -1,6 +1,7 @@
 # tests/integration/contrib: tests of the scripts in contrib.
 contrib_tests = \
 	tests/integration/contrib/test_bench.py \
+	tests/integration/contrib/test_certificate_remedies.py \
 	tests/integration/contrib/test_check.py \
 	tests/integration/contrib/test_install.py \
 	tests/integration/contrib/test_linters.py \

@@ -32,7 +32,7 @@ groups:
         labels: {severity: warning, type: certificate_expiring}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent auth cert issue."
+          description: "Its connections are refused once it expires. regent status says how to replace it."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/certificate_expiring"
       # With one of three members down, the next failure loses the quorum. The
       # alert fires if no controller can reach the member.
