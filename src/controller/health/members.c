@@ -251,8 +251,8 @@ check_placement(struct health_scan *scan)
 		.summary = arena_printf(scan->arena,
 		    "A failure of the node %.*s would end the quorum", (int)fullest.len, fullest.p),
 		.cause = arena_printf(scan->arena,
-		    "It runs %zu of the %zu voting controllers, and decisions and changes need %zu.",
-		    n_sharing, n_voters, quorum),
+		    "It runs %zu of the %zu voting controllers, and a quorum needs %zu.", n_sharing,
+		    n_voters, quorum),
 		.remedy =
 		    "Move one of them to a node without a controller. On Kubernetes, add such "
 		    "a node if there is none, and then delete the controller's pod.",
