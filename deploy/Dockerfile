@@ -7,7 +7,7 @@
 # The target `plugins` adds the plugins for AWS, Nomad, Docker and Datadog.
 # `regent help install` shows how to run the daemons.
 #
-# The chart's scripts need curl, and otherwise only programs that every Debian system has.
+# The chart's scripts need only sh.
 
 # Debian 12 or 13. The packages depend on the libraries of the release that built them.
 ARG BASE=debian:trixie-slim

@@ -38,7 +38,7 @@ SELECTOR = "?labelSelector=app.kubernetes.io/name=regent"
 NODE = "/api/v1/nodes/node-1"
 # The image's programs: Regent's own, and those of Debian's essential packages that pods may use.
 PROGRAMS = ["regent", "regentd", "regent-agent"]
-TOOLS = ["cat", "curl", "date", "find", "grep", "id", "ls", "sed", "sh"]
+TOOLS = ["cat", "find", "id", "ls", "sh"]
 POLL_S = 0.5
 
 
@@ -184,7 +184,6 @@ class Pod:
                 self.api.service_account_token(self.namespace, self.spec["serviceAccountName"]),
             )
             shutil.copy(self.api.ca_file, f"{folder}/ca.crt")
-            write(folder, "namespace", self.namespace)
         return folder
 
     def request_token(self, audience):

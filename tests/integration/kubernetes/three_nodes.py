@@ -328,6 +328,11 @@ class Release:
         self.calls.wait_for("rejected")
         self.cli("circuit release default/shop/circuit/payments")
 
+    def uninstall(self):
+        self.helm("uninstall regent")
+        query = "get scalingtargets,circuits,policybundles -A -o jsonpath={..conditions[*].reason}"
+        assert self.cluster.kubectl(*query.split()).split() == ["Uninstalled"] * 4
+
     def play(self, event):
         """Runs an event until the release has recovered, and checks what happened meanwhile."""
         start, first_change = time.monotonic(), len(self.load.scaled) - 1
@@ -451,6 +456,7 @@ def main(logs, names):
         release.assert_circuit_reaches_all_pods()
         for each in release.load, release.writer, release.calls, pods:
             each.stop()
+        release.uninstall()
     finally:
         paths = pods.save_logs()
         write(logs, "events.txt", cluster.kubectl("get", "events", "-A"))

@@ -6,13 +6,14 @@ metadata:
 spec:
   serviceAccountName: {{ include "regent.name" . }}-uninstall
   restartPolicy: Never
-  volumes:
-  - {name: tmp, emptyDir: {medium: Memory}}
+  volumes: []
 files:
   uninstall.sh: {{ .Files.Get "files/uninstall.sh" | toJson }}
+  uninstall.rego: {{ .Files.Get "files/uninstall.rego" | toJson }}
 container:
-  command: [sh, /etc/regent/uninstall.sh, {{ include "regent.name" . }}-agent]
+  command: [sh, /etc/regent/uninstall.sh]
   args:
+  - /api/v1/namespaces/{{ .Release.Namespace }}/serviceaccounts/{{ include "regent.name" . }}-agent
   - policybundles
   {{- range .Values.rbac.namespaces }}
   - namespaces/{{ . }}/scalingtargets
@@ -21,8 +22,7 @@ container:
   - scalingtargets
   - circuits
   {{- end }}
-  volumeMounts:
-  - {name: tmp, mountPath: /tmp}
+  volumeMounts: []
 {{- end }}
 
 {{- /* Takes a list of resources. */}}
