@@ -311,7 +311,7 @@ def test_scale_out_deploys_no_edit_of_the_files(shop, plugin, proxy, engine):
     assert_adds(shop, plugin, 2, "old old secret old")
     shop.docker("rm", "--force", "shop-web-1")
     with start_plugin(proxy, shop.argument) as restarted:  # It has only the clone's fingerprint.
-        assert_refuses(shop, restarted, "changed after the deployment")
+        assert_refuses(shop, restarted, "are unknown: undo the edit")
         write_service_with_files(shop, "old", environment={"TEXT": "new"})
         assert_adds(shop, restarted, 3, "old old secret old")
     write_service_with_files(shop, "new")

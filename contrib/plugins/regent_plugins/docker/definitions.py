@@ -106,10 +106,11 @@ def confirm(api, project, peers, record):
     if problem:
         raise Failure(problem)
     edited = f"{', '.join(project.files)} or its variables changed after the deployment"
+    remedy = f"undo the edit, or {REDEPLOY}"
     if known or definition.post_start:
-        raise Failure(f"{edited}, so the deployed hooks and secrets are unknown: {REDEPLOY}")
+        raise Failure(f"{edited}, so the deployed hooks and secrets are unknown: {remedy}")
     if path := injected_files.find_unlisted(api, original, definition.files):
-        raise Failure(f"{edited}, and the service no longer lists {path}: {REDEPLOY}")
+        raise Failure(f"{edited}, and the service no longer lists {path}: {remedy}")
     return False
 
 
