@@ -42,7 +42,7 @@ refuse_revoked(const char *agent, const struct row_revocation *row, struct diag 
 	    agent, STR_ARG(row->subject));
 }
 
-/* Returns ERR_DENIED if one of the agent's certificates was revoked by its file or serial number.
+/* Returns ERR_DENIED if one of the agent's certificates was revoked by its serial number.
  * The agent could otherwise escape that revocation with a new key. */
 static enum err
 check_revoked_certificates(struct state_view *view, struct arena *arena, const char *region,
@@ -61,8 +61,7 @@ check_revoked_certificates(struct state_view *view, struct arena *arena, const c
 			struct row_revocation row;
 
 			row_revocation_read(page.rows.items[i], &row);
-			if (node_identity_owns_serial(region, agent, row.subject) ||
-			    node_identity_owns_serial(region, agent, row.text))
+			if (node_identity_owns_serial(region, agent, row.subject))
 				return refuse_revoked(agent, &row, diag);
 		}
 		query.cursor = page.next;

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "net/pki/internal.h"
+#include "net/pki/node_identity.h"
 
 #define KEY "key/"
 #define SERIAL "serial/"
@@ -107,12 +108,19 @@ get_subjects(const X509 *cert)
 	return subjects;
 }
 
+static bool
+is_node_agent(const struct pki_identity *identity)
+{
+	return identity->kind == PKI_AGENT && node_identity_is_reserved(str_from_c(identity->name));
+}
+
 enum err
 pki_subject_from_file(const char *path, struct arena *arena, const char **ret_subject,
     const char **ret_description, struct diag *diag)
 {
 	char uri[PKI_URI_MAX] = "no identity";
 	struct cert_subjects subjects;
+	struct pki_identity identity;
 	STACK_OF(X509) *certs = NULL;
 	struct buf text = { 0 };
 	enum err e = file_read(path, PKI_FILE_MAX, &text, diag);
@@ -125,7 +133,11 @@ pki_subject_from_file(const char *path, struct arena *arena, const char **ret_su
 		return e;
 	subjects = get_subjects(sk_X509_value(certs, 0));
 	IGNORE_RESULT(pki_cert_uri(sk_X509_value(certs, 0), uri, NULL));
-	*ret_subject = arena_strdup(arena, subjects.key);
+	/* A node agent can enroll any number of keys, so revoking one would not shut it out. */
+	if (pki_identity_parse(str_from_c(uri), &identity, NULL) == OK && is_node_agent(&identity))
+		*ret_subject = arena_printf(arena, "agent/%s/%s", identity.region, identity.name);
+	else
+		*ret_subject = arena_strdup(arena, subjects.key);
 	*ret_description = arena_printf(arena, "%s, %s", uri, subjects.serial);
 	sk_X509_pop_free(certs, X509_free);
 	return OK;
@@ -243,6 +255,17 @@ deny_list_has_cert(const struct deny_list *list, const X509 *cert)
 	    is_listed(list, subjects.serial, INT64_MIN);
 }
 
+/* Returns true if the list has the serial number of any certificate of a node agent. */
+static bool
+has_serial_of_node(const struct deny_list *list, const struct pki_identity *node)
+{
+	for (uint32_t i = 0; i < list->entries.len; i++)
+		if (node_identity_owns_serial(node->region, node->name,
+			value_str(list->entries.pairs[i].key)))
+			return true;
+	return false;
+}
+
 static bool
 is_revoked(const struct deny_list *list, const struct pki_peer *peer)
 {
@@ -253,6 +276,8 @@ is_revoked(const struct deny_list *list, const struct pki_peer *peer)
 	for (int i = 0; i < sk_X509_num(peer->chain); i++)
 		if (deny_list_has_cert(list, sk_X509_value(peer->chain, i)))
 			return true;
+	if (is_node_agent(&peer->identity) && has_serial_of_node(list, &peer->identity))
+		return true;
 	pki_identity_write(&peer->identity, uri);
 	return is_listed(list, uri + strlen("spiffe:///") + strlen(peer->identity.cluster),
 	    peer->identity.issued_ns);

@@ -25,7 +25,8 @@ MUST_CHECK enum err pki_subject_from_serial(const char *text, char out[PKI_SUBJE
     struct diag *diag);
 
 /* Returns the key subject of the first certificate in a PEM file, and its URI and
- * serial number as a description. Both are in `arena`. Errors name the file. */
+ * serial number as a description. Both are in `arena`. For a node agent, the subject is its
+ * identity instead. Errors name the file. */
 MUST_CHECK enum err pki_subject_from_file(const char *path, struct arena *arena,
     const char **ret_subject, const char **ret_description, struct diag *diag);
 

@@ -64,7 +64,7 @@ node_identity_owns_serial(const char *region, const char *agent, struct str text
 {
 	char tag[2 * sizeof(uint32_t) + 1];
 
-	if (str_find(text, STR("serial/"), 0) < 0)
+	if (!str_starts_with(text, STR("serial/")))
 		return false;
 	snprintf(tag, sizeof(tag), "%08" PRIx32, node_identity_serial_tag(region, agent));
 	return str_ends_with(text, str_from_c(tag));

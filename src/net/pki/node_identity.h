@@ -32,7 +32,7 @@ bool node_identity_from_node(struct str node, char out[NAME_ID_BYTES + 1]);
  * which agent a revoked certificate belonged to, without a record of issued certificates. */
 uint32_t node_identity_serial_tag(const char *region, const char *agent);
 
-/* Returns true if `text` ends with the subject serial/HEX of one of this agent's certificates. */
+/* Returns true if `text` is the subject serial/HEX of one of this agent's certificates. */
 bool node_identity_owns_serial(const char *region, const char *agent, struct str text);
 
 struct node_certificate {

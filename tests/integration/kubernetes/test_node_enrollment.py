@@ -234,7 +234,9 @@ def test_revoked_node_stays_out_until_a_person_readmits_it(rig, form):
         "file": ("auth", "cert", "revoke", file),
         "serial": ("auth", "cert", "revoke", "--serial", serial),
     }
+    spare = rig.enroll(token)  # An intruder can enroll more keys than the operator knows of.
     regent(*commands[form])
+    assert not rig.accepts(spare)
     assert not rig.accepts(stolen) and rig.enroll(token)["status"] == 403
     rig.plane.delete(f"/api/v1/nodes/{form}")
     agent = rig.agent(form)
@@ -244,7 +246,7 @@ def test_revoked_node_stays_out_until_a_person_readmits_it(rig, form):
         wait_until(lambda: refusal in rig.fleet.regent("status").out, 60, refusal)
     assert rig.accepts(rig.enroll(rig.token("innocent")))
 
-    if form in ("file", "serial"):
+    if form == "serial":
         regent(*commands["identity"])
         (entry,) = (row for row in regent("auth", "revocation", "list") if row["region"] == "*")
         regent("auth", "revocation", "delete", entry["subject"])
