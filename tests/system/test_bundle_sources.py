@@ -165,6 +165,32 @@ def test_rollback_outlasts_setting_the_source_again_and_a_restore(make_fleet, tm
         deliver(3)
 
 
+def test_rollback_outlasts_a_rebuild_of_the_same_files(fleet, tmp_path):
+    def publish(replicas, *names):
+        write(str(tmp_path), "a.rego", POLICY % replicas)
+        write(str(tmp_path), "b.rego", "package b\n")
+        write(str(tmp_path), "build.log", "done\n")
+        server.body = subprocess.check_output(["tar", "cz", *names], cwd=tmp_path)
+
+    def version():
+        return active(fleet, "rebuilt").get("version")
+
+    with contextlib.closing(HttpServer()) as server:
+        push(fleet, tmp_path / "first", "rebuilt", 1)
+        publish(2, "a.rego", "b.rego")
+        fleet.regent_json(
+            "bundle", "source", "set", server.url, "--region", "rebuilt", "--interval", "5s"
+        )
+        wait_until(lambda: version() == 2, 30, "the bundle is delivered")
+        publish(2, "./b.rego", "./a.rego", "build.log")
+        fleet.regent_json("bundle", "rollback", "--region", "rebuilt")
+        polls = poll_count(fleet, "rebuilt", "ok") + 2
+        wait_until(lambda: poll_count(fleet, "rebuilt", "ok") >= polls, 30, "two polls succeed")
+        assert version() == 1
+        publish(2, "a.rego")
+        wait_until(lambda: version() == 3, 30, "the removal of a file is delivered")
+
+
 def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
     server = HttpServer("application/gzip")
     try:

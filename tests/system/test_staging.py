@@ -131,15 +131,9 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
     Region(fleet, tmp_path, "origin").push(targets={"*": {"cooldown": "19s"}})
     region = Region(fleet, tmp_path, "polled")
     region.push(rollout=RULES)
-    poll = (
-        "bundle",
-        "source",
-        "set",
-        f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz",
-        "--interval",
-        "5s",
-    )
-    region.run(*poll)
+    url = f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz"
+    poll = ("bundle", "source", "set", "--interval", "5s")
+    region.run(*poll, url)
     wait_until(
         lambda: fleet.regent_json("rollout", "status", "--region", "polled"),
         60,
@@ -147,7 +141,7 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
     )
     region.promote()
     region.run("bundle", "rollback")
-    region.run(*poll)  # This makes the source forget what it has fetched.
+    region.run(*poll, url + "?mirror")  # Another source has not delivered this bundle yet.
     wait_until(
         lambda: "rolled back as version 2" in region.run("bundle", "source", "list", "--json").out,
         60,

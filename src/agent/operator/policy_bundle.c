@@ -160,8 +160,11 @@ static void
 on_result(void *arg, enum err e, const char *text, struct value result)
 {
 	struct bundle_sync *b = &((struct kube_operator *)arg)->bundle;
+	struct str delivered = wire_str_or(result, "sha256", STR(""));
 
-	UNUSED(result);
+	/* If the same files were delivered in another archive, the status follows that one. */
+	if (e == OK && b->is_current && delivered.len == SHA256_HEX_SIZE - 1)
+		memcpy(b->sha256, delivered.p, delivered.len);
 	b->busy = false;
 	b->poll_is_stale = true;
 	if (b->is_current)

@@ -283,8 +283,12 @@ on_bundle_pushed(struct request *request, enum err code, const char *text, struc
     uint64_t revision, bool more)
 {
 	struct source *source = request->owner;
+	struct str delivered = wire_str_or(result, "sha256", STR(""));
 
 	assert(!more);
+	/* The same files were delivered in another archive, for which the new ETag now stands. */
+	if (code == OK && delivered.len == SHA256_HEX_SIZE - 1)
+		memcpy(source->verdict.sha256, delivered.p, delivered.len);
 	if (text == NULL)
 		text = err_text(code);
 	if (!is_verdict(code))

@@ -29,6 +29,7 @@ struct push {
 	bool layout_confirmed; /* the polled source's folder is "." or ends with "/." */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
+	struct str repeated; /* the digest of the last delivery, if that had the same files */
 	struct signature_proof proof;
 	struct validation validation;
 	struct format_addition need; /* the newest cluster format that the bundle uses */
@@ -208,6 +209,32 @@ run_dry_run(struct push *push, const struct bundle *bundle)
 	push->dry_run = dry_run(&options, request->arena);
 }
 
+/* Returns the digest of the source's last delivery if that had the same files, or an empty string.
+ * A pipeline that packs them again must not end a rollback. */
+static struct str
+find_repeated_delivery(const struct push *push)
+{
+	struct request *request = push->request;
+	struct value row = VALUE_UNDEF;
+	struct buf archive = { 0 };
+	struct row_document last;
+	struct state_view *view;
+	uint64_t size;
+	bool repeats;
+
+	if (!is_from_source(push) || replica_open_view(request->replica, &view, NULL) != OK)
+		return STR("");
+	IGNORE_RESULT(state_get(view, STATE_TABLE_PULL, request->routing.region, request->arena,
+	    &row, NULL));
+	row_document_read(row, &last);
+	repeats = last.sha256.len != 0 && str_eq(last.from, push->args.from) &&
+	    state_bundle_read(view, last.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, NULL) == OK;
+	state_view_close(view);
+	repeats = repeats && bundle_archives_match(buf_str(&archive), push->bytes);
+	buf_fini(&archive);
+	return repeats ? last.sha256 : STR("");
+}
+
 static void
 validate_job(void *data)
 {
@@ -225,11 +252,12 @@ validate_job(void *data)
 		return;
 	}
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
+	push->repeated = find_repeated_delivery(push);
 	if (read_bundle(push, arena, &bundle, &diag) != OK ||
 	    check_enclosing_folder(push, &bundle, &diag) != OK ||
 	    push_external(push, arena, &external, &diag) != OK) {
 		validation_fail_diag(&push->validation, &diag);
-	} else {
+	} else if (push->repeated.len == 0) {
 		push_list_files(push, &bundle);
 		push_scan_format(push, &bundle);
 		validate_bundle(&push->validation, push->bytes, external);
@@ -533,6 +561,11 @@ on_validated(void *data)
 	struct push *push = data;
 	struct request *request = push->request;
 
+	if (push->validation.code == OK && push->repeated.len != 0) {
+		request_done(request,
+		    OBJECT(request->arena, { "sha256", value_string(push->repeated) }), 0);
+		return;
+	}
 	if (finish_early(push))
 		return;
 	blob_upload_start(request->replica, request->arena, request->principal,

@@ -45,6 +45,26 @@ bundle_extract_folder(struct str archive, const char *folder, struct buf *out, s
 	return e;
 }
 
+bool
+bundle_archives_match(struct str a, struct str b)
+{
+	struct arena *arena = arena_new();
+	struct bundle_files x = { .arena = arena }, y = { .arena = arena };
+	struct diag diag = { 0 };
+	bool match = bundle_unpack(&x, a, &diag) == OK && bundle_unpack(&y, b, &diag) == OK &&
+	    x.list.n == y.list.n;
+
+	bundle_files_sort(&x);
+	bundle_files_sort(&y);
+	for (size_t i = 0; match && i < x.list.n; i++)
+		match = strcmp(x.list.items[i].path, y.list.items[i].path) == 0 &&
+		    str_eq(x.list.items[i].content, y.list.items[i].content);
+	bundle_files_fini(&x);
+	bundle_files_fini(&y);
+	arena_free(arena);
+	return match;
+}
+
 /* Returns true if the text has data.NAME or data["NAME"]. A false match only loses the detection,
  * so the policy is not parsed. */
 static bool

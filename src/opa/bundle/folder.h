@@ -1,4 +1,4 @@
-/* Bundles that are one folder of a larger archive, such as that of a Git repository. */
+/* Separates a bundle from its packaging, such as the archive of a whole Git repository. */
 #pragma once
 
 #include "opa/bundle/bundle.h"
@@ -9,6 +9,10 @@
  * otherwise fails like bundle_read_archive(). */
 MUST_CHECK enum err bundle_extract_folder(struct str archive, const char *folder, struct buf *out,
     struct diag *diag);
+
+/* Returns true if both archives are readable and have the same policies, data, manifest and
+ * signature. Other files, timestamps, the order and the compression do not count. */
+bool bundle_archives_match(struct str a, struct str b);
 
 /* Detects a bundle that was packed together with its folder: all files are in one top folder, which
  * thereby becomes part of the path of all data, and no policy names that path. Returns the top

@@ -511,7 +511,7 @@ def test_bundles_from_url_and_config_map_need_the_signature(k8s, plane, namespac
     assert controller.regent_json("bundle", "show", "--region", "k8s")["version"] == version + 1
 
 
-def test_rollback_outlasts_a_change_of_the_active_agent(k8s, plane, namespace):
+def test_rollback_outlasts_a_change_of_the_active_agent(k8s, plane, namespace, tmp_path):
     flags = (*plane.agent_flags(), "--kubernetes-resources", "--labels", "failover=p")
     source = {"namespace": namespace, "name": "policy"}
     files = plane.create(
@@ -535,11 +535,15 @@ def test_rollback_outlasts_a_change_of_the_active_agent(k8s, plane, namespace):
         k8s.wait(path, version=2)
         k8s.fleet.regent_json("bundle", "rollback", "--region", "pair")
         first.stop()
+        # The same file in another archive is no change either.
+        (tmp_path / "a.rego").write_text(POLICY % 1)
+        archive = base64.b64encode(subprocess.check_output(["tar", "cz", "."], cwd=tmp_path))
+        plane.patch(files, {"data": None, "binaryData": {"b.tar.gz": archive.decode()}})
         # Only the second agent can write the status of a new resource.
         plane.delete(path)
         k8s.create("PolicyBundle", None, "pair", configMap=source)
         k8s.wait(path, "Superseded", version=1)
-        plane.patch(files, {"data": {"a.rego": POLICY % 2}})
+        plane.patch(files, {"data": {"a.rego": POLICY % 2}, "binaryData": None})
         k8s.wait(path, version=3)
         plane.delete(path)
     finally:
