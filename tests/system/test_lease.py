@@ -203,6 +203,23 @@ def test_stopping_holder_keeps_the_lease_of_a_running_hook(make_fleet):
     assert hook_runs(log, "end")[-1][0] == new.id
 
 
+def test_stopping_holder_keeps_the_lease_while_a_failed_write_may_continue(make_fleet, tmp_path):
+    """The request for 2 replicas fails, and the platform is then too busy for another one."""
+    fleet, log = make_fleet(1, *FAST_OPTIONS), str(tmp_path / "runs")
+    script = f"read line; exit $(cat {tmp_path}/status)"
+    options = ("--labels", "role=scaler", "--hook-timeout", "10m")
+    (tmp_path / "status").write_text("1")
+    old = fleet.agent("old", "eu", *options, hook=("/bin/sh", "-c", script))
+    put(fleet, "eu", 2, hook_timeout="10m")
+    old.wait_log("cannot scale target")
+    scaler(fleet, "eu", "new", log, timeout="10m")
+    (tmp_path / "status").write_text(str(os.EX_TEMPFAIL))
+    resize(fleet, "eu", 3)
+    old.wait_log("platform is busy")
+    old.stop()
+    assert_always(lambda: holder(fleet, "eu") == "old", 3, "the lease stays")
+
+
 def test_quickly_restarted_holder_keeps_lease(fleet):
     agents, log = pool(fleet, "l5", 2)
     put(fleet, "l5", 1)

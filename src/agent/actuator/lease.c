@@ -50,11 +50,12 @@ is_writing(const struct managed_target *target)
 	    (target->backend == &pool_backend && target->observer != NULL);
 }
 
-/* A failed run may have been a request that timed out, and that the platform still carries out. */
+/* A failed run may have been a request that timed out, and that the platform still carries out.
+ * A newer decision resets `failures` and an emergency stop resets `failing_ns`, so both count. */
 static bool
 may_release(const struct managed_target *target)
 {
-	return !is_writing(target) && target->failures == 0;
+	return !is_writing(target) && target->failures == 0 && target->failing_ns == 0;
 }
 
 bool
