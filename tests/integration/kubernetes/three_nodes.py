@@ -206,11 +206,14 @@ class Writer(Background):
         if self.pods.regent(member, "data", "put", path, "-", stdin=str(number)).code == 0:
             self.acknowledged.add(path)
 
-    def assert_none_lost(self):
+    def verify_and_delete(self):
         acknowledged = set(self.acknowledged)
         for member in self.pods.ready("controller"):
             stored = {row["path"] for row in self.pods.regent(member, "data", "list", "-j").json()}
             assert acknowledged <= stored, f"lost {acknowledged - stored}"
+        for path in acknowledged:  # A region's quota is less than the writes of all events.
+            self.pods.regent(member, "data", "delete", path)
+        self.acknowledged -= acknowledged
 
 
 class Calls(Background):
@@ -349,7 +352,7 @@ class Release:
         )
         assert pause_s <= PAUSE_MAX_S and writes > 0 and calls["rejected"] == 0
         assert self.active_digest() == self.good_digest
-        self.writer.assert_none_lost()
+        self.writer.verify_and_delete()
         self.assert_versions()
 
 
