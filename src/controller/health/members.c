@@ -124,6 +124,18 @@ check_leader(struct health_scan *scan)
 	problem_add(scan, &problem);
 }
 
+static const char *
+unreachable_remedy(const struct cluster_member *m, const struct node *node)
+{
+	if (node_disk_is_low(&node->status))
+		return "Free space on its disk, and start it.";
+	/* Kubernetes starts a pod and publishes its name, so a host's remedies would mislead. */
+	if (strstr(m->address, ".svc:") != NULL)
+		return "Wait if a drain or an upgrade is in progress. Otherwise check its pod with "
+		       "kubectl describe and kubectl logs, and roll back a failed release.";
+	return connection_remedy(connection_error(m));
+}
+
 /* The member's last status may explain why it is gone. */
 static void
 add_unreachable(struct health_scan *scan, const struct cluster_member *m)
@@ -147,8 +159,7 @@ add_unreachable(struct health_scan *scan, const struct cluster_member *m)
 		    node_disk_is_low(&node.status) ? " Its disk was full or nearly full." : "",
 		    scan->cluster.n_members - count_unreachable_members(&scan->cluster),
 		    scan->cluster.n_members),
-		.remedy = node_disk_is_low(&node.status) ? "Free space on its disk, and start it." :
-							   connection_remedy(connection_error(m)),
+		.remedy = unreachable_remedy(m, &node),
 		.command = STATUS_COMMAND });
 	node_check_certificate(&node, scan->now_s * NS_PER_S, &found);
 	problem_add_node(scan, &node, &found, 0);

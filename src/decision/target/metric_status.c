@@ -46,7 +46,7 @@ struct status {
 	enum metric_state state;
 	struct metric_age age;
 	struct metric_coverage coverage;
-	bool is_self_reported; /* The coverage counts the replicas that agents hear. */
+	bool is_self_reported; /* The coverage counts the replicas that report to agents. */
 	const char *gap; /* Why it is partial, other than by its coverage; or NULL. */
 	bool is_settling; /* A change of the replicas explains that it is partial. */
 	unsigned sources; /* Bit mask of metric_source values. */

@@ -1,4 +1,4 @@
-"""Runs three_nodes.py, which needs its own namespaces and takes about 20 minutes."""
+"""Runs three_nodes.py, which needs its own namespaces and takes about 15 minutes."""
 from harness import peers
 from test_kubelet import run_script
 

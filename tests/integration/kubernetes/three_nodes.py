@@ -381,7 +381,8 @@ def kill_a_node(release):
     print(f"the emergency stop took {time.monotonic() - start:.1f} s", flush=True)
     release.cli("circuit release --all")
     release.wait(lambda: not node.takes_pods())
-    assert f"Controller {member[-1]} is down" in release.cli("status", check=False).stdout
+    status = release.cli("status", check=False).stdout
+    assert f"Controller {member[-1]} is down" in status and "kubectl" in status, status
     node.boot()
     release.wait(node.takes_pods)
 
