@@ -314,3 +314,15 @@ def test_no_command_writes_an_expired_certificate(tmp_path):
         result = run_regent(*command.split())
         assert result.code != OK and error in result.err, result
         assert sorted(os.listdir(tmp_path)) == ["expired", "valid"]
+
+
+def test_bootstrap_hands_out_no_key_of_the_ca_and_warns_of_a_missing_member(tmp_path):
+    ca, out = tmp_path / "ca", tmp_path / "out"
+    bootstrap = ["cluster", "bootstrap", "2=b", "c", "--ca", str(ca), "--out"]
+    assert run_regent("auth", "ca", "init", str(ca)).code == OK
+    assert "list the surviving members" in run_regent(*bootstrap, str(tmp_path / "two")).out
+    (ca / "ca.pem").write_text((ca / "ca.pem").read_text() + (ca / "ca-key.pem").read_text())
+    for args in bootstrap, ["auth", "cert", "issue", str(ca), "operator/ann"]:
+        result = run_regent(*args, str(out))
+        assert result.code != OK and "remove the private key" in result.err, result
+        assert not out.exists()

@@ -221,6 +221,10 @@ add_warnings(const struct plan *plan, struct buf *text)
 		    "Warning: this cluster survives the loss of %zu of its %zu members. Use three "
 		    "or five.\n",
 		    (plan->n - 1) / 2, plan->n);
+	if (plan->options->ca != NULL && plan->n % 2 == 0)
+		buf_add_c(text,
+		    "Warning: list the surviving members too. If all listed members are empty, "
+		    "they form a new cluster.\n");
 	clock_format_rfc3339(plan->ca_until_ns, until);
 	if (plan->ca_until_ns < clock_wall_ns() + YEAR_NS)
 		buf_printf(text,

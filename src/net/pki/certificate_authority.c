@@ -318,6 +318,9 @@ authority_read(const char *folder, const char *cert_name, const char *key_name,
 		e = pki_read_certs(path, &authority->cert_text, &authority->certs, diag);
 	if (e != OK)
 		return e;
+	if (str_find(buf_str(&authority->cert_text), STR("PRIVATE KEY-----"), 0) >= 0)
+		return err_at(diag, ERR_INVAL, path, 0, 0,
+		    "every certificate comes with this file: remove the private key from it");
 	if (X509_check_private_key(sk_X509_value(authority->certs, 0), authority->key) != 1)
 		return err_at(diag, ERR_INVAL, path, 0, 0,
 		    "the first certificate does not match the key in %s", key_name);
