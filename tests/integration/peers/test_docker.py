@@ -330,6 +330,42 @@ def test_edit_before_the_plugin_starts_is_compared_with_the_replicas(shop, plugi
     assert_adds(shop, plugin, 2, "old old secret")
 
 
+@pytest.mark.parametrize("case", ["override", "copy", "link"])
+def test_older_file_that_was_not_deployed_reaches_no_container(shop, proxy, case):
+    main, other = shop.folder / "compose.yaml", shop.out / "compose.yaml"
+    write_service_with_files(shop, "other", hook=False)
+    main.rename(other)
+    write_service_with_files(shop, "on", hook=False)
+    shop.compose("up", "--detach", T="secret")
+    if case == "link":
+        main.unlink()
+        main.symlink_to(other)
+    files = {"override": f"{main},{other}", "copy": other, "link": main}[case]
+    with start_plugin(proxy, f"--project=shop={files}") as plugin:
+        assert_adds(shop, plugin, 2, "on on secret")
+
+
+def test_interrupted_post_start_is_completed_by_the_next_plugin(shop, proxy):
+    scripts = (
+        f"echo begin >>/out/log; {wait_for('go')}; echo end >>/out/log",
+        "echo last >>/out/log",
+    )
+    go, log = shop.out / "go", shop.out / "log"
+    go.touch()
+    shop.up({"post_start": [{"command": shell(each)} for each in scripts], "read_only": True})
+    go.unlink()
+    log.unlink()
+    with start_plugin(proxy, shop.argument) as plugin:
+        assert plugin.scale(WEB, 2) == {}
+        wait_until(log.exists, 60, "the first hook runs")
+    with start_plugin(proxy, shop.argument) as plugin:
+        assert plugin.observe(WEB) == {"requested": 2, "replicas": 2, "ready": 1}
+        go.touch()
+        wait_until(lambda: plugin.observe(WEB)["ready"] == 2, 60, log.read_text)
+        wait_until(lambda: "regent" not in shop.docker("volume", "ls"), 60, "no record remains")
+    assert log.read_text().split() == ["begin", "end", "begin", "end", "last"]
+
+
 def test_hook_with_a_variable_of_the_deploying_shell_is_not_guessed(shop, plugin):
     shop.write({"post_start": [{"command": shell("echo ${MODE:-test}")}]})
     shop.compose("up", "--detach", MODE="live")

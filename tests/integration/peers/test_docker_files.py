@@ -13,15 +13,35 @@ from regent_plugins.protocol import Failure
 pytestmark = pytest.mark.main_path
 
 FILES = {
-    ".env": "# A comment\nexport WAIT=7 # seconds\nEMPTY=\nQUOTED='a #b'\n",
+    ".env": r"""# A comment
+export WAIT=7 # seconds
+EMPTY=
+QUOTED='a #b'
+DERIVED=${WAIT}s
+ESCAPED="a\"b\n$WAIT \$WAIT"# A comment
+LITERAL='$WAIT\'s'
+COLON: a$$b
+UNUSED=$UNKNOWN
+""",
+    "team/.env": "WAIT=1\nOWN=own$WAIT",
+    "team/a.yaml": """
+include: [../included.yaml]
+services: {team: {image: a, post_start: [{command: "echo $WAIT ${OWN:-none}"}]}}
+""",
+    "team/b.yaml": "services: {stated: {image: a, post_start: [{command: echo $OWN}]}}",
+    "stated.env": "OWN=stated",
     "base/common.yaml": """
 services:
   root: {image: a, pre_stop: [{command: root}]}
   base: {extends: root, post_start: [{command: base}]}
+  tagged: {image: a, pre_stop: !override [{command: tagged}]}
+configs: {settings: {content: ignored}}
 """,
     "included.yaml": "services: {included: {image: a, pre_stop: [{command: [included]}]}}",
-    "compose.yaml": """
-include: [included.yaml]
+    "compose.yaml": r"""
+include: [included.yaml, team/a.yaml, {path: team/b.yaml, env_file: stated.env}]
+configs: {settings: {content: main}}
+x-earlier: &hooks {}
 x-hooks: &hooks
   pre_stop: [{command: first}]
 services:
@@ -30,17 +50,32 @@ services:
   appended: {image: a, <<: *hooks}
   overridden: {image: a, <<: *hooks}
   reset: {image: a, <<: *hooks}
+  repeated: {image: a, pre_stop: [{command: a}, {command: a}, {command: b}]}
+  replaced: {image: a, <<: *hooks}
+  late: {image: a, <<: *hooks, configs: [settings]}
+  words:
+    image: a
+    post_start:
+    - command: rm -r /cache && ls /data
+    - command: echo "" 'a;b'c 2>/log
+    - command: sh -c "a\b \n" c\td>/log
+    - command: [echo, on, no, 12:30, $1, http://web/health?full=1]
   variables:
     image: a
     pre_stop:
     - command: sh -c 'sleep $WAIT; echo "$$HOME"'
     - command: [echo, "${EMPTY:-a}", "${EMPTY-b}", "${NONE:-${WAIT}}", "${WAIT:+c}", "${QUOTED:?}"]
+    - command: [echo, $DERIVED, $ESCAPED, $LITERAL, $COLON, "${OWN:-none}"]
 """,
     "override.yaml": """
 services:
   appended: {pre_stop: [{command: second}]}
   overridden: {pre_stop: !override [{command: second}]}
   reset: {pre_stop: !reset null, ports: !reset []}
+  repeated: {pre_stop: [{command: c}, {command: a}]}
+  replaced: !override {image: a}\t# A tab precedes this comment.
+  late: {extends: {file: base/common.yaml, service: tagged}}
+configs: {settings: {name: other}}
 """,
 }
 
@@ -58,7 +93,9 @@ def test_hooks_are_those_that_compose_reads(tmp_path):
     command += [*(f"--file={each}" for each in files), "config", "--format=json"]
     output = subprocess.check_output(command, cwd=tmp_path, text=True).replace("$$", "$")
     services = json.loads(output)["services"]
-    assert len(services) == 7
+    assert len(services) == 13
+    content = json.loads(output)["configs"]["settings"]["content"]
+    assert read(tmp_path, "late", files).files["/settings"].content.decode() == content
     for name, service in services.items():
         definition = read(tmp_path, name, files)
         for kind in "pre_stop", "post_start":
@@ -124,6 +161,17 @@ def test_invalid_arguments_are_refused(line):
         parse_arguments(line.split())
 
 
-def test_variable_of_the_shell_is_taken_from_the_container(tmp_path):
-    write(tmp_path, "compose.yaml", "services: {web: {pre_stop: [{command: sleep $WAIT}]}}")
-    assert read(tmp_path, "web", WAIT="3").pre_stop[0]["Cmd"] == ["sleep", "3"]
+@pytest.mark.parametrize(
+    "environment, expected",
+    [
+        (["WAIT"], "3"),
+        ({"WAIT": "${WAIT:-1}"}, "3"),
+        ({"WAIT": 3}, "1"),
+        (["WAIT=$X"], "1"),
+        ([], "1"),
+    ],
+)
+def test_variable_of_the_container_counts_only_if_it_was_passed_on(tmp_path, environment, expected):
+    web = {"pre_stop": [{"command": "sleep ${WAIT:-1}"}], "environment": environment}
+    write(tmp_path, "compose.yaml", json.dumps({"services": {"web": web}}))
+    assert read(tmp_path, "web", WAIT="3").pre_stop[0]["Cmd"] == ["sleep", expected]

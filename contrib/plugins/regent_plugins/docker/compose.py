@@ -1,12 +1,13 @@
 """Scales the services of Compose projects, by cloning, draining and removing their containers.
 
-Compose stores no count, so the containers are counted. They also hold all state that must survive
-a restart of the plugin:
+Compose stores no count, so the containers are counted. Docker also holds all state that must
+survive a restart of the plugin:
 
 1. A container whose name ends with REMOVING is not a replica. Whoever observes it drains and
    removes it.
 2. At zero replicas, a successor of the last container remains as the record of the service. It has
    never been started, which tells it from a container that a person has stopped.
+3. A container in pending_hooks is not ready. Whoever observes it runs its post_start hooks.
 
 Containers are entries of Docker's list, unless a function has inspected them.
 """
@@ -23,7 +24,7 @@ import time
 import docker
 
 from ..protocol import Busy, Failure, check_deadline, check_unchanged
-from . import clone, injected_files, lifecycle
+from . import clone, injected_files, lifecycle, pending_hooks
 from .clone import REMOVING
 from .definitions import Definitions
 from .engine import aliases, connect, explain, find, in_background
@@ -142,7 +143,7 @@ class Compose:
         self.projects, self.definitions = projects, Definitions(projects)
         self.stops = StopDetector()
         self.locks = collections.defaultdict(threading.Lock)  # By service, for its writes.
-        self.removals, self.removals_lock = set(), threading.Lock()  # IDs that have a thread.
+        self.tasks, self.tasks_lock = set(), threading.Lock()  # See start_task().
         self.failures = {}  # By service, the monotonic time and the text of the last one.
         self.failed_starts = {}  # By service, the monotonic time, if its last post_start failed.
 
@@ -169,9 +170,25 @@ class Compose:
         peers = inspect_peers(api, containers)
         if (most := clone.limit(api, peers[0])[0]) < math.inf:
             result["max"] = max(most, len(replicas))  # Workers can share the host's network.
-        if problem := self.problem(api, key, peers):
-            result["problem"] = problem
+        at, failure = self.failures.get(key, (-math.inf, None))
+        if time.monotonic() < at + FAILURE_REPORT_S:
+            result["problem"] = failure
+        try:
+            hooks = self.check_clonable(api, key, peers).post_start
+        except Failure as error:
+            return {**result, "problem": str(error)}
+        if hooks:
+            pending = self.resume_post_start(api, key, containers, hooks)
+            result["ready"] -= sum(is_ready(each) for each in replicas if each["Id"] in pending)
         return result
+
+    def resume_post_start(self, api, key, containers, hooks):
+        """Runs the template's hooks where they were interrupted. Returns the IDs that lack them."""
+        pending, current = pending_hooks.container_ids(api, key), version(template(containers))
+        others = {each["Id"] for each in containers if version(each) != current}
+        for container_id in pending - others:
+            self.start_task(self.run_post_start, key, container_id, hooks)
+        return pending
 
     @staticmethod
     def ready_containers(api, key):
@@ -196,15 +213,6 @@ class Compose:
         definition = self.check_clonable(api, key, peers)
         definition.files = injected_files.collect(api, peers, definition.files)
         return definition
-
-    def problem(self, api, key, peers):
-        """Returns why scaling would fail, or else what has recently failed in the background."""
-        try:
-            self.check_clonable(api, key, peers)
-        except Failure as error:
-            return str(error)
-        at, failure = self.failures.get(key, (-math.inf, None))
-        return failure if time.monotonic() < at + FAILURE_REPORT_S else None
 
     @contextlib.contextmanager
     def reporting(self, key):
@@ -282,15 +290,28 @@ class Compose:
     def start(self, key, container_id, definition, request):
         check_deadline(request)
         with connect() as api:
+            if definition.post_start:
+                pending_hooks.add(api, key, container_id)
             api.start(container_id)
         if definition.post_start:
-            in_background(self.run_post_start, key, container_id, definition.post_start)
+            self.start_task(self.run_post_start, key, container_id, definition.post_start)
 
     def run_post_start(self, api, key, container_id, hooks):
-        """Runs the hooks. If one fails, the container is incomplete, and is removed."""
+        """Runs pending hooks. If one fails, the container is incomplete, and is removed."""
         with self.reporting(key):
-            container = api.inspect_container(container_id)
             try:
+                container = api.inspect_container(container_id)
+            except docker.errors.NotFound:
+                pending_hooks.discard(api, container_id)
+                return
+            if (
+                container["State"]["Status"] != "running"
+                or container["Name"].endswith(REMOVING)
+                or container_id not in pending_hooks.container_ids(api, key)
+            ):
+                return
+            try:
+                lifecycle.wait_for_hooks(api, container, hooks)
                 lifecycle.run_hooks(api, container, "post_start", hooks)
             except Failure as error:
                 self.failed_starts[key] = time.monotonic()
@@ -299,16 +320,21 @@ class Compose:
                     api.rename(container_id, clone.name_of(container) + REMOVING)
                 self.start_removal(key, container_id)
             else:
+                if lifecycle.current_state(api, container)["Status"] != "running":
+                    return  # The hooks are repeated if Docker restarts it.
                 self.failed_starts.pop(key, None)
+            pending_hooks.discard(api, container_id)
 
     def scale_in(self, api, key, containers, request):
-        replicas = sorted(
-            replicas_of(containers), key=lambda each: (not is_ready(each), number(each))
-        )
-        surplus = replicas[request["desired"] :]
         if time.monotonic() < self.failed_starts.get(key, -math.inf) + FAILURE_REPORT_S:
             raise Failure("no container is removed, because the last new one failed its post_start")
-        self.check_clonable(api, key, inspect_peers(api, containers))
+        definition = self.check_clonable(api, key, inspect_peers(api, containers))
+        pending = pending_hooks.container_ids(api, key) if definition.post_start else ()
+        replicas = sorted(
+            replicas_of(containers),
+            key=lambda each: (not is_ready(each), each["Id"] in pending, number(each)),
+        )
+        surplus = replicas[request["desired"] :]
         # The containers that remain must suffice to bring the others back.
         remaining = inspect_peers(api, replicas[: max(request["desired"], 1)])
         self.check_clonable(api, key, remaining)
@@ -328,14 +354,19 @@ class Compose:
             api.rename(original["Id"], name + REMOVING)
         api.rename(successor, name)
 
-    def start_removal(self, key, container_id):
-        """Drains and removes a marked container in the background, unless that is in progress."""
-        with self.removals_lock:
-            if container_id in self.removals:
+    def start_task(self, method, key, container_id, *arguments):
+        """Calls a method for a container in the background, unless such a call is in progress."""
+        task = method, container_id
+        with self.tasks_lock:
+            if task in self.tasks:
                 return
-            self.removals.add(container_id)
-        removal = in_background(self.remove, key, container_id)
-        removal.add_done_callback(lambda _: self.removals.discard(container_id))
+            self.tasks.add(task)
+        future = in_background(method, key, container_id, *arguments)
+        future.add_done_callback(lambda _: self.tasks.discard(task))
+
+    def start_removal(self, key, container_id):
+        """Drains and removes a marked container in the background."""
+        self.start_task(self.remove, key, container_id)
 
     def remove(self, api, key, container_id):
         with self.reporting(key):  # After a failure, the next observation tries again.

@@ -3,7 +3,7 @@
 Docker stores no hooks, so they must come from the files. Each of these facts confirms that the
 files describe a version of the service, and the plugin then remembers their Definition:
 
-1. The files are older than a container that Compose has created.
+1. Compose has created a container from the same files, after their last change.
 2. A clone has the fingerprint of the same Definition.
 3. Compose is installed, and computes from the files the hash that the containers have.
 
@@ -37,6 +37,7 @@ class Record:
     definition: Definition
     deployed_at: float  # When Compose last created a container of this version, or 0.
     checked_at: float  # A monotonic time.
+    is_unedited: bool  # The result of is_unedited().
     is_confirmed: bool = False
     problem: str = None
 
@@ -77,6 +78,25 @@ def compose_confirms(project, container):
     return labels.get(LABEL + "config-hash") in output.split()
 
 
+def is_same_file(stated, deployed):
+    """An agent that cannot see the deployed path may have the file in another folder."""
+    try:
+        return os.path.samefile(stated, deployed)
+    except OSError:
+        return os.path.basename(stated) == os.path.basename(deployed)
+
+
+def is_unedited(project, container, definition, deployed_at):
+    """Returns true if Compose has read exactly the stated files, in their present state."""
+    deployed = deployed_project(container["Config"]["Labels"], container["Image"])
+    stated, used = list(project.files), list(deployed.files)
+    if project.env_files or deployed.env_files:
+        stated += project.env_files or [f"{project.directory}/.env"]
+        used += deployed.env_files or [f"{deployed.directory}/.env"]
+    are_same = len(stated) == len(used) and all(map(is_same_file, stated, used))
+    return are_same and definition.modified_at < deployed_at
+
+
 def missing_input(project, container, definition):
     """Returns a problem if Compose may have had a file or a variable that the plugin lacks."""
     deployed = deployed_project(container["Config"]["Labels"], container["Image"])
@@ -98,7 +118,7 @@ def confirm(api, project, peers, record):
     known = {each["Config"]["Labels"].get(DEFINITION_LABEL) for each in peers if clone_kind(each)}
     known -= {None, fingerprint(original, None)}
     if (
-        (definition.modified_at < record.deployed_at and not problem)
+        (record.is_unedited and not problem)
         or fingerprint(original, definition) in known
         or compose_confirms(project, original)
     ):
@@ -107,6 +127,9 @@ def confirm(api, project, peers, record):
         raise Failure(problem)
     edited = f"{', '.join(project.files)} or its variables changed after the deployment"
     remedy = f"undo the edit, or {REDEPLOY}"
+    if definition.modified_at < record.deployed_at:
+        edited = "the service was deployed from other files than the plugin's command states"
+        remedy = f"correct the command, or {REDEPLOY}"
     if known or definition.post_start:
         raise Failure(f"{edited}, so the deployed hooks and secrets are unknown: {remedy}")
     if path := injected_files.find_unlisted(api, original, definition.files):
@@ -149,7 +172,8 @@ class Definitions:
         with self.locks[key]:
             record = self.records[key].get(version(original))
             if not record or not is_current(record, current, deployed_at):
-                record = Record(current, deployed_at, time.monotonic())
+                unedited = is_unedited(self.projects[key[0]], original, current, deployed_at)
+                record = Record(current, deployed_at, time.monotonic(), unedited)
                 try:
                     record.is_confirmed = confirm(api, self.projects[key[0]], peers, record)
                 except Failure as error:
@@ -160,9 +184,8 @@ class Definitions:
         definition = record.definition
         # Compose's hash does not cover a config's content, and `docker compose start` may have
         # written an edited one. The content is therefore known only if it was never edited.
-        is_unedited = definition.modified_at < record.deployed_at
         files = {
-            path: file if is_unedited and file == current.files.get(path) else None
+            path: file if record.is_unedited and file == current.files.get(path) else None
             for path, file in definition.files.items()
             if not injected_files.is_mounted(original, path)
         }

@@ -63,6 +63,15 @@ def runs_hook(api, container, hooks):
     return False
 
 
+def wait_for_hooks(api, container, hooks):
+    """Waits for a hook that an earlier plugin has started. Raises Failure if it does not end."""
+    deadline = time.monotonic() + HOOK_TIMEOUT_S + grace_period_s(container)
+    while runs_hook(api, container, hooks):
+        if time.monotonic() > deadline:
+            raise Failure(f"an earlier hook of {name_of(container)} does not end")
+        time.sleep(POLL_S)
+
+
 def wait_for_proxy(api, container):
     """Waits until the health check has failed or evidently still passes, and then for the proxy."""
     deadline, probes = time.monotonic() + UNHEALTHY_TIMEOUT_S, None
