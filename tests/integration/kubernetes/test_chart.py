@@ -877,7 +877,8 @@ def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     upgraded.regent("auth", "role", "grant", "ann", "viewer")
 
     def readiness():
-        listed = plane.kubectl("get", "scalingtargets,circuits,policybundles", "-A", "-o", "json")
+        # The namespace billing belongs to the agent-only release, so this one leaves it alone.
+        listed = plane.kubectl(*"get scalingtargets,circuits,policybundles -n shop -o json".split())
         return {
             (item["kind"], condition["status"])
             for item in json.loads(listed)["items"]

@@ -25,10 +25,10 @@ container:
   volumeMounts: []
 {{- end }}
 
-{{- /* Takes a list of resources. */}}
+{{- /* These apply to all namespaces, because a Role in one that has been deleted would fail the uninstallation. */}}
 {{- define "regent.statusRules" }}
-- {apiGroups: [regent.example], resources: [{{ join ", " . }}], verbs: [list]}
-- {apiGroups: [regent.example], resources: [{{ join "/status, " . }}/status], verbs: [patch]}
+- {apiGroups: [regent.example], resources: [scalingtargets, circuits, policybundles], verbs: [list]}
+- {apiGroups: [regent.example], resources: [scalingtargets/status, circuits/status, policybundles/status], verbs: [patch]}
 {{- end }}
 
 {{- define "regent.uninstallObjects" }}
@@ -36,10 +36,7 @@ container:
 apiVersion: v1
 kind: ServiceAccount
 {{ include "regent.metadata" (list $ "uninstall" (print $name "-uninstall")) }}
-{{- range .Values.rbac.namespaces | default (list "") }}
-{{- include "regent.grant" (list $ "uninstall" . "uninstall" (include "regent.statusRules" (list "scalingtargets" "circuits"))) }}
-{{- end }}
-{{- include "regent.grant" (list $ "uninstall" "" "uninstall-bundles" (include "regent.statusRules" (list "policybundles"))) }}
+{{- include "regent.grant" (list $ "uninstall" "" "uninstall" (include "regent.statusRules" .)) }}
 {{- include "regent.grant" (list $ "uninstall" .Release.Namespace "uninstall-check"
     (printf `[{apiGroups: [""], resources: [serviceaccounts], resourceNames: [%s-agent], verbs: [get]}]` $name)) }}
 ---
