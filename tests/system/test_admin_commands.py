@@ -508,14 +508,14 @@ def test_status_shows_health_and_next_steps(make_fleet, tmp_path):
     assert output().startswith("Degraded")
 
 
-def test_status_shows_killed_member_as_critical(make_fleet):
+def test_status_shows_killed_member_as_degraded(make_fleet):
     fleet = make_fleet(3)
     killed, queried = fleet.followers()
     wait_until(lambda: "3/3 members up" in queried.regent("status").out, 30, "all members are up")
     killed.kill()
     wait_until(
         lambda: "2/3 members up" in (out := queried.regent("status").out)
-        and out.startswith("Critical"),
+        and out.startswith("Degraded"),
         30,
         lambda: queried.regent("status"),
     )

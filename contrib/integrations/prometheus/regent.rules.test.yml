@@ -44,7 +44,7 @@ tests:
       - eval_time: 9m
         alertname: RegentMemberDown
         exp_alerts:
-          - exp_labels: {severity: critical, type: member_down, member: "3"}
+          - exp_labels: {severity: warning, type: member_down, member: "3"}
             exp_annotations:
               summary: "Member 3 is down, or its connections are rejected."
               description: "With one of three down, the next failure loses the quorum. Run regent cluster status and check the member's log."

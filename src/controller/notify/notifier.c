@@ -48,6 +48,7 @@ struct notifier {
 	struct http_client *http; /* its own, which slow queries and downloads cannot fill */
 	struct net_timer *timer;
 	bool poll_is_near;
+	bool has_seen_leader; /* since this process started */
 	struct map receivers; /* by key */
 };
 
@@ -394,6 +395,8 @@ on_poll(void *data)
 	notifier->poll_is_near = false;
 	if (notifier->rt->stopping)
 		return;
+	notifier->has_seen_leader |= cluster_leader(replica_cluster(notifier->replica)) != 0;
+	input.has_seen_leader = notifier->has_seen_leader;
 	sync_receivers(notifier);
 	if (notifier->receivers.n == 0)
 		return;

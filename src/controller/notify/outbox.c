@@ -112,16 +112,34 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 	return type->severity != SEVERITY_INFO && has_category(receiver, type->category);
 }
 
+/* Returns true if such a problem usually ends without a person: a process restarts, a request is
+ * retried, or Regent adds replicas. Failing calls are never among these. */
+static bool
+is_often_transient(enum problem_type type)
+{
+	static const enum problem_type types[] = { PROBLEM_MEMBER_DOWN, PROBLEM_MEMBER_BEHIND,
+		PROBLEM_SOURCE_FAILING, PROBLEM_AGENT_DOWN, PROBLEM_AGENT_REPORTS_LATE,
+		PROBLEM_AGENT_DISCONNECTED, PROBLEM_AGENT_DUPLICATE_ID,
+		PROBLEM_AGENT_SOURCE_FAILING, PROBLEM_ACTUATOR_MISSING, PROBLEM_WORKLOAD_PROBLEM,
+		PROBLEM_TARGET_OVERLOADED, PROBLEM_QUERY_FAILING, PROBLEM_METRICS_LOST };
+
+	for (size_t i = 0; i < ARRAY_LEN(types); i++)
+		if (type == types[i])
+			return true;
+	return false;
+}
+
 /* Returns true if it is this member's job to report the problem now. */
 static bool
 is_responsible(const struct outbox_input *input, const struct problem *problem)
 {
 	int64_t age_s = input->wall_ns / NS_PER_S - problem->since_s;
 
+	/* The others may need a while to reach a member that has restarted at a new address. */
 	if (problem->type == PROBLEM_NO_LEADER)
-		return age_s >= OUTBOX_NO_LEADER_S;
+		return age_s >= (input->has_seen_leader ? OUTBOX_NO_LEADER_S : OUTBOX_TRANSIENT_S);
 	return input->is_leader &&
-	    (problem->type != PROBLEM_MEMBER_DOWN || age_s >= OUTBOX_MEMBER_DOWN_S);
+	    (!is_often_transient(problem->type) || age_s >= OUTBOX_TRANSIENT_S);
 }
 
 /* Starts and ends */

@@ -16,8 +16,8 @@ enum {
 	OUTBOX_BATCH_MAX = 50, /* incidents per message and per command */
 	OUTBOX_RESOLVE_S = 2, /* absence of a problem until its incident ends */
 	OUTBOX_INHERITED_S = 30, /* the same, for a measurement of an earlier leader */
-	OUTBOX_NO_LEADER_S = 5, /* a shorter lack of a leader is just an election */
-	OUTBOX_MEMBER_DOWN_S = 8, /* a shorter absence of a member is just a restart */
+	OUTBOX_NO_LEADER_S = 15, /* a shorter lack of a leader is just an election */
+	OUTBOX_TRANSIENT_S = 120, /* for a restart, a retry or a scale-out to end a problem */
 	OUTBOX_REFRESH_S = 30,
 };
 
@@ -44,6 +44,7 @@ struct outbox_input {
 	const struct health *health; /* for problems that are not listed yet; may be NULL */
 	bool is_leader;
 	int64_t mono_ns, wall_ns;
+	bool has_seen_leader; /* since this process started */
 };
 
 enum batch_kind { BATCH_RESOLVED, BATCH_FIRING, BATCH_REFRESH };

@@ -39,7 +39,7 @@ groups:
       - alert: RegentMemberDown
         expr: max by (member) (regent_member_up) == 0
         for: 2m
-        labels: {severity: critical, type: member_down}
+        labels: {severity: warning, type: member_down}
         annotations:
           summary: "Member {{ $labels.member }} is down, or its connections are rejected."
           description: "With one of three down, the next failure loses the quorum. Run regent cluster status and check the member's log."

@@ -163,12 +163,12 @@ TEST(alerts_are_ordered_by_severity)
 	now = run_command("dashboard overview", "{}");
 	assert_int_equal(at(now, "alerts").len, 4);
 	expect_text(now, "health", "critical");
-	expect_text(now, "alerts/0/summary", "Controller 2 is down");
-	expect_json(now, "alerts/1/status", "\"open\"");
-	expect_text(now, "alerts/1/summary", "Calls to pay are blocked in eu");
-	expect_text(now, "alerts/1/command", "regent explain circuit " PAY);
-	expect_json(now, "alerts/2/status", "\"stuck\"");
-	expect_text(now, "alerts/2/summary", "web has 2 of 4 replicas");
+	expect_json(now, "alerts/0/status", "\"open\"");
+	expect_text(now, "alerts/0/summary", "Calls to pay are blocked in eu");
+	expect_text(now, "alerts/0/command", "regent explain circuit " PAY);
+	expect_json(now, "alerts/1/status", "\"stuck\"");
+	expect_text(now, "alerts/1/summary", "web has 2 of 4 replicas");
+	expect_text(now, "alerts/2/summary", "Controller 2 is down");
 	expect_json(now, "alerts/3/status", "\"no metrics\"");
 	expect_json(now, "alerts/3/severity", "1");
 	expect_text(now, "alerts/3/summary", "Too few metrics for far");

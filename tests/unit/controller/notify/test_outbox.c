@@ -18,7 +18,8 @@ setup(void **state)
 	UNUSED(state);
 	w = (struct world){ .arena = arena_new(),
 		.receiver = { .region = STR("*"), .name = STR("chat") },
-		.input = { .is_leader = true, .problems.complete = true } };
+		.input = {
+		    .is_leader = true, .has_seen_leader = true, .problems.complete = true } };
 	return 0;
 }
 
@@ -113,7 +114,7 @@ TEST(new_leader_ends_an_incident_only_with_evidence)
 {
 	struct value rows;
 
-	add(PROBLEM_METRICS_LOST);
+	add(PROBLEM_HIGH_ERROR_RATE);
 	EXPECT_AFTER(1, "+1");
 	rows = w.stored;
 	outbox_load(&w.outbox, rows, w.input.mono_ns);
@@ -140,20 +141,28 @@ TEST(follower_reports_only_a_lasting_lack_of_a_leader)
 	assert_false(value_defined(w.stored));
 }
 
-TEST(restart_of_a_member_is_not_sent)
+TEST(restarted_member_has_time_to_find_the_leader)
+{
+	w.input.is_leader = w.input.has_seen_leader = false;
+	add(PROBLEM_NO_LEADER);
+	EXPECT_AFTER(OUTBOX_TRANSIENT_S - 1, "");
+	EXPECT_AFTER(1, "+1");
+}
+
+TEST(transient_problems_are_sent_only_if_they_last)
 {
 	add(PROBLEM_MEMBER_DOWN);
-	EXPECT_AFTER(7, "");
-	w.problems.n = 0;
-	EXPECT_AFTER(13, "");
-	add(PROBLEM_MEMBER_DOWN)->since_s = 20;
-	EXPECT_AFTER(8, "+1");
+	add(PROBLEM_METRICS_LOST);
+	add(PROBLEM_TARGET_OVERLOADED);
+	EXPECT_AFTER(OUTBOX_TRANSIENT_S - 1, "");
+	w.problems.n = 1;
+	EXPECT_AFTER(1, "+1");
 }
 
 TEST(storm_is_batched_and_leaves_room_for_critical_problems)
 {
 	for (int i = 0; i < 1000; i++)
-		add(PROBLEM_METRICS_LOST);
+		add(PROBLEM_HIGH_ERROR_RATE);
 	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+50");
 	assert_true(w.outbox.overflow);
 	for (int i = 0; i < 1000; i++)
@@ -171,13 +180,13 @@ TEST(storm_of_one_namespace_leaves_room_for_another)
 		add(PROBLEM_CIRCUIT_OPEN)->key = STR("eu/blog/circuit/c");
 	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+25");
 	assert_true(w.outbox.overflow);
-	add(PROBLEM_METRICS_LOST)->key = STR("eu/shop/deployment/web");
+	add(PROBLEM_HIGH_ERROR_RATE)->key = STR("eu/shop/deployment/web");
 	EXPECT_AFTER(1, "+1");
 }
 
 TEST(long_texts_fit_a_row)
 {
-	struct problem *p = add(PROBLEM_QUERY_FAILING);
+	struct problem *p = add(PROBLEM_POLICY_FAILING);
 	struct buf bytes = { 0 };
 
 	p->summary = p->cause = p->remedy = p->command = arena_printf(w.arena, "%2000d", 0);
@@ -197,7 +206,7 @@ TEST(regional_receiver_learns_nothing_about_other_regions)
 	w.receiver.region = p->region = STR("eu");
 	p->cause_region = STR("us");
 	p->public_cause = "public";
-	EXPECT_AFTER(1, "+1");
+	EXPECT_AFTER(OUTBOX_TRANSIENT_S, "+1");
 	assert_true(str_eq_c(w.outbox.incidents.items[0]->problem.cause, "public"));
 }
 
