@@ -208,8 +208,13 @@ def test_empty_members_form_a_cluster_only_if_all_are_empty(make_fleet):
 
     fleet = make_fleet(3)
     one, *others = fleet.controllers.values()
-    restart_empty([one, *others])
+    one.kill()
+    restart_empty(others)
+    for c in others:
+        c.wait_log("waits for the other members")
+    restart_empty([one])
     wait_until(lambda: is_cluster_healthy(fleet), 60, "a new cluster")
+    assert not any("cluster recover" in c.log_text() for c in (one, *others))
     fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
     wait_until(lambda: has_target(one), 10, "the member has the target")
     agent = fleet.agent("n1", "eu")
@@ -217,7 +222,7 @@ def test_empty_members_form_a_cluster_only_if_all_are_empty(make_fleet):
     one.kill()
     restart_empty(others)
     for c in others:
-        c.wait_log("too many members are resynchronizing")
+        wait_until(lambda: c.log_text().count("waits for the other members") > 1, 60, c.log_text)
     agent.wait_log("failing over")
     assert agent.feed()["revision"] >= revision
     one.start()

@@ -127,13 +127,27 @@ is_stuck(const struct cluster_status *status, size_t n_voters)
 	return n_voters - n < n_voters / 2 + 1;
 }
 
+/* Returns true if a reachable member has more than the initial configuration, at index 1. Without
+ * one there is nothing to recover, as in a new cluster whose members start one by one. */
+static bool
+has_survivor(const struct cluster_status *status)
+{
+	for (size_t i = 0; i < status->n_members; i++) {
+		const struct cluster_member *m = &status->members[i];
+
+		if (m->connected && !m->rejoining && m->last_index > 1)
+			return true;
+	}
+	return false;
+}
+
 /* Logs when the leader is lost or back, and repeats the warning periodically. */
 static void
 check_leader(struct peer_health *health, const struct cluster_status *status, size_t n_voters,
     size_t n_reachable)
 {
 	int64_t now = clock_mono_ns();
-	bool stuck = is_stuck(status, n_voters);
+	bool needs_recovery = is_stuck(status, n_voters) && has_survivor(status);
 
 	if (status->leader_id != 0) {
 		if (health->warned_ns != 0)
@@ -146,20 +160,22 @@ check_leader(struct peer_health *health, const struct cluster_status *status, si
 	}
 	if (now - health->leader_seen_ns <
 		NO_LEADER_MS * NS_PER_MS + (int64_t)health->rt->config->election_ms * NS_PER_MS ||
-	    (health->warned_ns != 0 && (!stuck || health->warned_stuck) &&
+	    (health->warned_ns != 0 && (!needs_recovery || health->warned_stuck) &&
 		now - health->warned_ns < NO_LEADER_REPEAT_S * NS_PER_S))
 		return;
 	health->warned_ns = now;
-	health->warned_stuck = stuck;
+	health->warned_stuck = needs_recovery;
 	log_warn(
 	    "no leader, writes and decisions are suspended: outage_s=%lld reachable=%zu voters=%zu "
 	    "quorum=%zu",
 	    (long long)((now - health->leader_seen_ns) / NS_PER_S), n_reachable, n_voters,
 	    n_voters / 2 + 1);
-	if (stuck)
+	if (needs_recovery)
 		log_warn(
 		    "too many members are resynchronizing to elect a leader; run `regent cluster "
 		    "recover` on a member that has its data");
+	else if (status->members[0].rejoining && n_reachable < n_voters)
+		log_info("this member has no data yet, and waits for the other members to start");
 }
 
 static void

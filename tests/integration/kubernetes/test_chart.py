@@ -851,7 +851,7 @@ def test_guide_recovers_from_the_loss_of_two_volumes(upgraded, plane):
             pod.lose_volume()
         upgraded.wait(
             lambda: all(
-                pod not in lost and "too many members are resync" in pod.log_text()
+                pod not in lost and "waits for the other members" in pod.log_text()
                 for pod in map(upgraded.pod, MEMBERS[1:])
             ),
             "the empty members",
