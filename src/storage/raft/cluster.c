@@ -488,6 +488,7 @@ on_message(struct raft_message *message, void *data)
 			on_leader_contact(cluster, append->leader_commit);
 		/* Apply backpressure, so that a slow disk does not exhaust memory. */
 		if (append->n_entries != 0 && has_full_backlog(cluster)) {
+			limit_reached(LIMIT_ID_RAFT_BACKLOG);
 			codec_free(message);
 			return;
 		}

@@ -380,6 +380,8 @@ on_load(void *data)
 			write_line(node.notes_fd, "queue is full");
 			node_load.extra_outstanding = 0;
 		}
+		if (limit_was_reached(LIMIT_ID_RAFT_BACKLOG))
+			write_line(node.notes_fd, "backlog is full");
 		if (cluster_is_leader(node.cluster))
 			IGNORE_RESULT(cluster_read(node.cluster, on_read, NULL));
 	}

@@ -462,6 +462,22 @@ TEST(stalled_leader_is_replaced)
 	check_all();
 }
 
+TEST(full_backlog_of_a_follower_is_reported)
+{
+	char hang[256];
+	unsigned follower_id;
+
+	node_load.padding = 128 << 10;
+	node_load.snapshot_entries = node_load.snapshot_trailing = 8192;
+	for (unsigned i = 0; i < node_count; i++)
+		start_node(i);
+	WAIT_FOR(leader() >= 0);
+	follower_id = leader() == 0 ? 2 : 1;
+	node_path(follower_id, "hang", hang);
+	close(open(hang, O_CREAT | O_WRONLY, 0600));
+	WAIT_FOR(has_log_line(follower_id, "backlog is full"));
+}
+
 /* Waits for the member to exit for a resync, and restarts it. */
 static void
 expect_resync(unsigned i, const char *why)
