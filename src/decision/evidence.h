@@ -34,6 +34,7 @@ struct decision_evidence {
 	/* Describes a metric that some ready replicas do not report, however few; or NULL. */
 	const char *unheard_replicas;
 	double heard_share; /* The share of the others. It is set with `unheard_replicas`. */
+	uint32_t heard_replicas; /* Those that report for themselves, ready or not; 0 if unknown. */
 	int64_t late_s; /* The greatest age of a queried rate, if it exceeds METRIC_LATE_S. */
 	bool has_unmeasured_replicas; /* The metrics do not cover new replicas yet. */
 	bool cpu_corrected; /* cpu_avg was converted to the current size. */

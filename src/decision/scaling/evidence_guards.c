@@ -105,6 +105,27 @@ allow_for_unheard_replicas(struct guard_ctx *g, uint32_t proposed)
 	g->reason = in->evidence.unheard_replicas;
 }
 
+/* An unready replica may still report, and take the place of an unheard one in the count. If 10 of
+ * 12 replicas are ready and 10 report, only 8 of the ready ones are certainly heard. A scale-in
+ * assumes that worst case. It may always remove the unready replicas, which ends the doubt. */
+static void
+allow_for_hidden_replicas(struct guard_ctx *g, uint32_t proposed)
+{
+	const struct scale_input *in = g->input;
+	uint32_t size = MIN(current_replicas(in), in->desired), ready = serving_replicas(in);
+	uint32_t heard = in->evidence.heard_replicas, certain, needed;
+
+	if (heard == 0 || heard >= size || ready >= size)
+		return;
+	certain = heard - MIN(heard, size - ready);
+	needed = proposed >= certain ? ready : (uint32_t)ceil((double)proposed * ready / certain);
+	if (needed <= g->n)
+		return;
+	g->n = needed;
+	g->reason = arena_printf(g->arena,
+	    "%u of %u replicas report, but maybe not the %u that are ready", heard, size, ready);
+}
+
 uint32_t
 wanted_replicas(const struct scale_input *in)
 {
@@ -171,6 +192,7 @@ guard_freshness(struct guard_ctx *g)
 		impute_missing_agents(g);
 	if (g->n < in->desired && in->evidence.unheard_replicas != NULL)
 		allow_for_unheard_replicas(g, proposed);
+	allow_for_hidden_replicas(g, proposed);
 }
 
 /* Returns true if there are so few calls that a handful of bad ones determines

@@ -155,6 +155,8 @@ note_used_metric(struct survey *s, struct str name, const struct status *status)
 	if (is_polled && overdue_s(s->d, status->age) > METRIC_LATE_S)
 		e->late_metric = arena_printf(arena, STR_FMT " is %lld s old", STR_ARG(name),
 		    (long long)status->age.age_s);
+	if (status->is_self_reported)
+		e->heard_replicas = (uint32_t)status->coverage.measured;
 	if (status->is_self_reported && coverage_share(status->coverage) < 1) {
 		e->unheard_replicas = describe_coverage(arena, name, status->coverage);
 		e->heard_share = coverage_share(status->coverage);

@@ -8,6 +8,7 @@ import time
 
 from harness.client_drivers import policy_input, replica_coverage
 from harness.fleet import SOURCE, HttpServer, free_port, http_get, wait_until, write
+from harness.scripted_site import started_site
 
 OTLP_METRIC = "http.server.requests"
 POOL_REPLICA = """
@@ -138,3 +139,27 @@ def test_status_reports_unheard_replicas_until_they_report(make_fleet):
     wait_until(lambda: "covers 3 of 4 replicas" in status("abc"), 180, lambda: status("abc"))
     assert "every replica reaches an agent" in status("abc")
     wait_until(lambda: "do not report" not in status("abcd"), 90, lambda: status("abcd"))
+
+
+def test_unready_replicas_that_report_do_not_hide_unheard_ones(tmp_path):
+    """Ten of twelve replicas are ready and busy. Eight of them report, and so do the unready."""
+    with started_site(tmp_path) as site:
+
+        def report():
+            for name, calls in zip("abcdefghij", [5] * 8 + [0] * 2):
+                signal = {"target": "web", "source": name, "replica": name, "in_flight": calls}
+                site.agent.post("/v1/signals", signal)
+
+        web = site.add("web")
+        web.resize(12, ready=10)
+        metrics = [{"name": "in_flight", "per_replica": 5}]
+        web.put(min=12, max=12, metrics=metrics)
+        site.reports.append(report)
+        wait_until(
+            lambda: policy_input(site.fleet, "target", web.key).get("metrics", {}).get("in_flight")
+            == 40,
+            90,
+            web.explain,
+        )
+        web.put(max=12, metrics=metrics)
+        assert wait_until(web.writes, 120, web.explain)[0] == 10

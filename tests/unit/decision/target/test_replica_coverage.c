@@ -148,14 +148,32 @@ TEST(terminating_replicas_of_an_update_do_not_end_a_hold)
 	fixture_fini(&w);
 }
 
-TEST(unready_replicas_need_not_report)
+/* Returns the decision while 10 of 12 replicas are ready. */
+static uint32_t
+with_two_unready(const char *row, const char *heard, uint64_t calls)
 {
 	struct fixture w;
+	uint32_t desired;
 
-	begin(&w, ROW("6", ""), 5, NODES({ "n1", "abcde", 30 }));
-	w.observed.replicas = 6;
-	assert_int_equal(decide(&w), 3);
+	begin(&w, row, 10, NODES({ "n1", heard, calls }));
+	w.observed.replicas = 12;
+	desired = decide(&w);
+	assert_null(w.result.evidence.unheard_replicas);
 	fixture_fini(&w);
+	return desired;
+}
+
+TEST(unready_replicas_do_not_hide_unheard_ones)
+{
+	assert_int_equal(with_two_unready(ROW("12", ""), "abcdefghij", 80), 10);
+	assert_int_equal(with_two_unready(ROW("12", ""), "abcdefghijk", 80), 9);
+	assert_int_equal(with_two_unready(ROW("12", ""), "abcdefghijkl", 80), 8);
+}
+
+TEST(silent_unready_replicas_do_not_block_a_scale_in)
+{
+	assert_int_equal(with_two_unready(ROW("12", ""), "abcdefghij", 90), 10);
+	assert_int_equal(with_two_unready(ROW("12", ""), "abcdefghij", 60), 8);
 }
 
 TEST(unobserved_target_expects_its_desired_replicas)
