@@ -177,6 +177,16 @@ def test_busy_is_no_failure_and_only_a_lasting_failure_is_critical(cloud):
     wait_until(lambda: "actuator_failing" not in cloud.problems("web"), 60, "the problem ends")
 
 
+def test_refusal_that_repeats_the_problem_is_listed_once(cloud):
+    reason = "the service cannot be cloned"
+    cloud.resize("web", 3, problem=reason)
+    cloud.script(scale={"error": reason})
+    cloud.start()
+    cloud.put("web", min=5)
+    cloud.wait_problem("web", "actuator_failing", reason)
+    assert "workload_problem" not in cloud.problems("web")
+
+
 def test_increase_by_someone_else_is_kept(cloud):
     cloud.resize("web", 3)
     cloud.start()

@@ -275,6 +275,9 @@ health_check_actuator(struct object_check *s)
 	    &hook);
 	/* The reason of a pool or of Kubernetes describes a failure too. A plugin's does not. */
 	explained = (hook.reason.len == 0 || hook.plugin.len != 0) && check_hooks(s, &hook);
+	/* A plugin may give one text both as the workload's problem and as its refusal to scale. */
+	if (explained && !str_eq_c(hook.result, "busy") && str_eq(hook.message, hook.errors))
+		return;
 	if (hook.reason.len != 0)
 		workload = arena_printf(s->arena, STR_FMT ": " STR_FMT, STR_ARG(hook.reason),
 		    STR_ARG(hook.message));

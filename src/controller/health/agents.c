@@ -10,6 +10,8 @@ enum {
 	RECONNECT_S = 15, /* for the agents to find a controller that has returned, and say so */
 	SILENT_DELAY_S = 2, /* for a controller that has stalled to read the waiting reports */
 	LATE_DELAY_S = 2 * NODE_UNREACHED_S, /* twice the time for which one late report counts */
+	/* The old and the new pod of a rollout overlap, and the mark outlasts that by 30 s. */
+	DUPLICATE_DELAY_S = 60,
 	WRONG_REGION_DELAY_S = 10, /* Agents and objects can be created in either order. */
 };
 
@@ -108,6 +110,7 @@ check_reports(struct health_scan *scan, const struct agent_liveness *agent)
 	if (agent->duplicate_ns != 0)
 		add(scan, agent,
 		    (struct problem){ .type = PROBLEM_AGENT_DUPLICATE_ID,
+			.delay_s = DUPLICATE_DELAY_S,
 			.summary = arena_printf(arena, "Two processes run as agent %s",
 			    agent->agent),
 			.cause = "They have a duplicate ID, as on a cloned host. They count as one "

@@ -15,6 +15,7 @@ enum {
 	/* By default, Prometheus discovers and scrapes once a minute. A metric that is late or
 	 * partial for that time and one tick is therefore normal. */
 	METRIC_GAP_S = 70,
+	WAKE_S = 120, /* for the first replica after zero to start and to be measured */
 	CIRCUIT_HOLD_S = 10,
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 	OSCILLATION_S = 1800, /* in which SIZING_CYCLES cycles are an oscillation */
@@ -85,6 +86,20 @@ lacks_all_metrics(const struct object_check *s)
 
 	return !facts->has_metrics && facts->texts[FACT_QUERY_ERROR] == NULL &&
 	    is_autoscaled(facts) && s->step->observed != 0 && facts->spec.needs_metrics;
+}
+
+/* Returns true if the target has replicas, but had none less than WAKE_S ago. */
+static bool
+is_waking(const struct object_check *s)
+{
+	const struct status_step *step = s->step, *oldest = s->object->steps.items;
+
+	if (step->observed == 0)
+		return false;
+	for (; step > oldest && s->object->tick_s - step->tick_s < WAKE_S; step--)
+		if (step[-1].observed == 0)
+			return true;
+	return false;
 }
 
 /* Reports a metric that has a value, but not a complete and current measurement. */
@@ -203,6 +218,8 @@ check_metrics(const struct object_check *s)
 	if (!facts->had_all_metrics && !facts->has_source_error)
 		lost.delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S),
 		    facts->warm && uptime_s >= REFILL_S ? 0u : NEW_TARGET_GRACE_S);
+	if (is_waking(s))
+		lost.delay_s = PROBLEM_UNDECIDED;
 	object_problem_add(s, lost);
 	return true;
 }

@@ -12,6 +12,7 @@ static int64_t now_s;
 static uint64_t queued_index, applied_index;
 static struct tick_result target, circuit; /* the results of every tick */
 static struct metric_sums circuit_sums[STATUS_INTERVALS];
+static uint32_t observed_replicas;
 static bool ticking;
 
 int64_t __wrap_clock_mono_ns(void);
@@ -47,6 +48,7 @@ open_all(void **state)
 	member_open_with_commands(state);
 	m.get_status = get_status;
 	queued_index = applied_index = 0;
+	observed_replicas = 4;
 	ticking = true;
 	target = (struct tick_result){ .proposed = 4,
 		.desired = 4,
@@ -65,7 +67,7 @@ static void
 tick_target(const char *key)
 {
 	status_cache_update_target(m.seen, str_from_c(key), now_s, &target,
-	    &(struct pipeline_observed){ .known = true, .replicas = 4 });
+	    &(struct pipeline_observed){ .known = true, .replicas = observed_replicas });
 }
 
 /* Ticks and scans once per second, and returns the types of the problems at the end. */
@@ -315,6 +317,34 @@ TEST(new_target_has_time_for_its_first_metrics)
 	assert_string_equal(after(60), "");
 	set_metrics("\"request_rate\":5");
 	assert_string_equal(after(20), "policy_failing");
+}
+
+TEST(first_replica_after_zero_has_time_for_its_metrics)
+{
+	observed_replicas = 0;
+	assert_string_equal(after(200), "");
+	observed_replicas = 1;
+	target.evidence.n_missing_metrics = 1;
+	target.evidence.missing_metrics = "cpu_avg is missing";
+	assert_string_equal(after(110), "");
+	assert_string_equal(after(20), "metrics_lost");
+}
+
+TEST(only_a_lasting_overlap_of_two_agents_is_listed)
+{
+	enum { OVERLAP_S = 20, CLONE_AT_S = 100, END_S = 170 };
+
+	for (uint64_t i = 0; i < END_S; i++) {
+		assert_true(liveness_admit_report(m.registry, STR("eu/n1"), 1, i, clock_mono_ns()));
+		if (i < OVERLAP_S || i >= CLONE_AT_S)
+			assert_true(liveness_admit_report(m.registry, STR("eu/n1"), 2, i,
+			    clock_mono_ns()));
+		liveness_expire(m.registry, clock_mono_ns());
+		after(1);
+		if (i < CLONE_AT_S)
+			assert_int_equal(health_problems(m.health).n, 0);
+	}
+	assert_true(report_has("agent_duplicate_id"));
 }
 
 TEST(restarted_leader_waits_for_reports)
