@@ -299,7 +299,8 @@ class EndToEndRun(Run):
             )
             assert result.code == OK, result
         self.fleet.start()
-        self.command("notify", "add", "oncall", "--webhook", self.receiver.url)
+        everything = "circuit,rollout,metrics-lost,scaling,slo,policy,quota,agent,cluster,override"
+        self.command("notify", "add", "oncall", "--webhook", self.receiver.url, "--on", everything)
         for name, agent in zip(BOUNDS, (AGENTS[0], None, AGENTS[1])):
             self.put_target(name, agent)
         self.put_steady_target()

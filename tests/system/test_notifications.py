@@ -162,7 +162,8 @@ def test_outage_is_one_incident_across_probes_leaders_and_lost_quorum(make_fleet
 
 
 def test_failed_messages_survive_a_restart_and_delay_nobody(fleet, webhook):
-    broken, working = webhook(fleet, "broken"), webhook(fleet, "working").add()
+    broken, working = webhook(fleet, "broken"), webhook(fleet, "working")
+    working.add("--on", "override,cluster")
     broken.status, broken.body = 503, SECRET.encode()
     broken.add("--on", "circuit")
     with socket.create_server(("127.0.0.1", 0)) as hanging:
@@ -257,6 +258,8 @@ def test_alertmanager_fires_and_resolves(fleet, webhook, tmp_path):
             f"http://127.0.0.1:{port}",
             "--format",
             "alertmanager",
+            "--on",
+            "override",
         )
         wait_until(
             lambda: fleet.regent("notify", "test", "am").out == "Delivered (200).\n",

@@ -27,7 +27,7 @@ static const struct option add_table[] = { CLIENT_OPTIONS,
 	{ "webhook", 0, OPTION_TEXT, offsetof(struct add_options, webhook), "URL",
 	    "Post to this URL; - reads it from standard input", NULL },
 	{ "on", 0, OPTION_COMMA_LIST, offsetof(struct add_options, on), "CATEGORY",
-	    "Send only these categories (default all):" CATEGORY_WORDS, NULL },
+	    "Send only these categories (default all but override):" CATEGORY_WORDS, NULL },
 	{ "format", 0, OPTION_CHOICE, offsetof(struct add_options, format), "FORMAT",
 	    "Use this message format; auto infers it from the URL", formats },
 	OPTION_REGION_OR_ALL, OPTION_NEW_REGION(AT(new_region)), OPTION_NOTE, { 0 } };

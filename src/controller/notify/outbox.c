@@ -104,6 +104,9 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 		return about_itself;
 	if (problem->type == PROBLEM_RECEIVER_FAILING && about_itself)
 		return false;
+	/* A person has chosen an override, so it goes only to receivers that ask for it. */
+	if (problem->type == PROBLEM_OVERRIDE && receiver->on.tag != VALUE_ARRAY)
+		return false;
 	/* A forced circuit affects its callers just as a tripped one does. */
 	if (problem->type == PROBLEM_OVERRIDE)
 		return has_category(receiver, type->category) ||

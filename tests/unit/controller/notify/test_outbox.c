@@ -159,6 +159,17 @@ TEST(transient_problems_are_sent_only_if_they_last)
 	EXPECT_AFTER(1, "+1");
 }
 
+TEST(anomalies_and_overrides_are_not_sent_by_default)
+{
+	struct value category = value_string_c("override");
+
+	add(PROBLEM_TARGET_ANOMALY);
+	add(PROBLEM_OVERRIDE);
+	EXPECT_AFTER(OUTBOX_TRANSIENT_S, "");
+	w.receiver.on = value_array(&category, 1);
+	EXPECT_AFTER(1, "+1");
+}
+
 TEST(storm_is_batched_and_leaves_room_for_critical_problems)
 {
 	for (int i = 0; i < 1000; i++)
