@@ -417,16 +417,9 @@ def test_init_proposes_the_resources_of_plugins(project, prometheus):
     }
     # Two resources have this name, so neither gets the service's histogram.
     assert "cart-2 has no metric" in out and "histogram" not in targets["local/shop/asg/cart-2"]
-    regent(
-        "init",
-        project / "one",
-        "--namespace",
-        "shop",
-        "--prometheus",
-        prometheus,
-        "--plugin",
-        command,
-    )
+    options = "--namespace", "shop", "--prometheus", prometheus, "--plugin", command
+    assert "choose" not in regent("init", project / "one", *options).out
+    assert "choose" in regent("init", project / "without-plugin").out
     targets = yaml.safe_load((project / "one/targets.yaml").read_text())["targets"]
     cart = targets["local/shop/asg/cart"]
     assert (cart["min"], cart["max"], cart["actuator"]["resource"]) == (2, 8, "asg/cart")

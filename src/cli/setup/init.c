@@ -55,6 +55,7 @@ struct project {
 	struct buf targets, circuits, config, report;
 	struct buf pools; /* commented entries for the workers of queues */
 	bool has_joined; /* a plugin's resource has a histogram */
+	bool lacks_actuator; /* no plugin scales one of the targets */
 	bool lacks_concurrency; /* a target needs the user to state it */
 };
 
@@ -265,6 +266,7 @@ add_service(struct project *p, const struct service *service)
 		p->compose_name = to_name(arena, service->resource->name);
 	if (p->first == NULL)
 		p->first = name;
+	p->lacks_actuator |= service->resource == NULL;
 	p->lacks_concurrency |= service->concurrency == 0 && !has_goal(service);
 	buf_add_c(&p->targets, target);
 	if (service->histogram != NULL || service->resource == NULL)
@@ -319,6 +321,7 @@ add_queue(struct project *p, const struct job_queue *queue)
 
 	if (p->first == NULL)
 		p->first = name;
+	p->lacks_actuator = true;
 	queue_write_target(p->arena, queue, key, p->options.agent, &p->targets);
 	queue_write_pool(p->arena, queue, key, name, &p->pools);
 	buf_printf(&p->report, "Found %s: a queue of %s. %s\n", name, queue->exporter->title,
@@ -456,10 +459,12 @@ write_project(struct project *p)
 		return client_error_diag(EXIT_FAILED, &diag);
 	buf_printf(&p->report,
 	    "Created %s with targets, circuits, a policy with tests and a CI workflow.\n\nCheck %s "
-	    "in %s/targets.yaml, and choose how to scale in "
-	    "%s/regent-agent.yaml. Then run:\n\n",
-	    dir, only_queues ? "min and max" : "min, max and slo", dir, dir);
+	    "in %s/targets.yaml",
+	    dir, only_queues ? "min and max" : "min, max and slo", dir);
+	if (p->lacks_actuator)
+		buf_printf(&p->report, ", and choose how to scale in %s/regent-agent.yaml", dir);
 	buf_printf(&p->report,
+	    ". Then run:\n\n"
 	    "  regentd --config %s/regentd.yaml &\n"
 	    "  regent-agent --config %s/regent-agent.yaml &\n"
 	    "  regent apply -f %s --name %s -s %s/admin.sock\n"
