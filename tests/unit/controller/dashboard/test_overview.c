@@ -216,7 +216,7 @@ TEST(unknown_size_has_no_desired_count)
 	expect_json(v.items[v.len - 1], "2", "null");
 }
 
-TEST(anomaly_is_a_warning)
+TEST(anomaly_is_only_a_note)
 {
 	struct value now;
 
@@ -226,11 +226,10 @@ TEST(anomaly_is_a_warning)
 	    &(struct pipeline_observed){ .known = false });
 	now = run_command("dashboard overview", "{}");
 	expect_json(now, "alerts/0/status", "\"anomaly\"");
-	expect_json(now, "alerts/0/severity", "1");
+	expect_json(now, "alerts/0/severity", "2");
 	expect_text(now, "alerts/0/summary", "web has an unusual desired count of 40 replicas");
 	expect_json(now, "alerts/0/cause",
 	    "\"The baseline is about 4 to 6 at this hour of the last 7 days.\"");
-	expect_text(now, "health", "degraded");
 }
 
 TEST(overrides_are_listed_as_intentional)

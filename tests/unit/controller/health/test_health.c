@@ -321,6 +321,7 @@ TEST(new_target_has_time_for_its_first_metrics)
 
 TEST(first_replica_after_zero_has_time_for_its_metrics)
 {
+	target.before = target.desired;
 	observed_replicas = 0;
 	assert_string_equal(after(200), "");
 	observed_replicas = 1;

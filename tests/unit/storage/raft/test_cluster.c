@@ -475,6 +475,9 @@ TEST(full_backlog_of_a_follower_is_reported)
 	follower_id = leader() == 0 ? 2 : 1;
 	node_path(follower_id, "hang", hang);
 	close(open(hang, O_CREAT | O_WRONLY, 0600));
+	/* The backlog is full after at most 512 entries, which can take longer than one wait. */
+	for (unsigned n = 0; n < 512 && !has_log_line(follower_id, "backlog is full"); n += 8)
+		wait_for_progress(8);
 	WAIT_FOR(has_log_line(follower_id, "backlog is full"));
 }
 
