@@ -184,7 +184,8 @@ discounts_failures(const struct capacity *c, const struct forecast_sample *s)
 		return false;
 	if (c->tolerated.steps != 0)
 		return s->has_queued && !s->is_queue_empty;
-	return s->has_queued || capacity_has_normal_time(c, s);
+	/* The probes of an open circuit may be slow, but they are too few to wait for a worker. */
+	return s->has_queued || capacity_has_normal_time(c, s) || capacity_fails_fast(c, s);
 }
 
 void

@@ -153,6 +153,9 @@ observation_has_removal(const struct observation *o, const struct forecast_sampl
 /* Returns the steps from the last change of the replicas until `recent` describes only them. */
 unsigned observation_delay(const struct observation *o);
 
+/* Returns true if the last step has a clearly higher goodput than the step before `recent`. */
+bool observation_is_recovering(const struct observation *o);
+
 /* Returns true if `recent` describes the current replicas, and all of them. */
 static inline bool
 observation_is_settled(const struct observation *o)
@@ -277,6 +280,17 @@ static inline bool
 capacity_has_normal_time(const struct capacity *c, const struct forecast_sample *s)
 {
 	return s->latency_s > 0 && s->latency_s < SLOWER * c->baseline.normal_s;
+}
+
+/* Returns true if calls fail so fast that the replicas hold fewer of them than usual. Only the
+ * agents' reports show that, because a histogram gives the time of the successful calls alone. */
+static inline bool
+capacity_fails_fast(const struct capacity *c, const struct forecast_sample *s)
+{
+	const struct baseline *b = &c->baseline;
+
+	return s->has_arrivals && s->range_s == 0 && s->error_share > BAD_FEW && s->latency_s > 0 &&
+	    s->completed * s->latency_s < SHORTFALL * b->rate * b->normal_s;
 }
 
 /* Returns true for a mild symptom that has outlasted the readings. */

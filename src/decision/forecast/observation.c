@@ -118,6 +118,12 @@ record_at(const struct observation *o, unsigned age)
 	return &o->history[(o->n_steps - 1 - age) % HISTORY_STEPS];
 }
 
+bool
+observation_is_recovering(const struct observation *o)
+{
+	return record_at(o, 0)->good > SMALL_STEP * record_at(o, o->recent.steps)->good;
+}
+
 /* A replica that does not report counts as the mean of the others. */
 static void
 record_step(struct observation *o, const struct forecast_sample *s)

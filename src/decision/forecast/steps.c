@@ -60,23 +60,13 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 	return least;
 }
 
-/* Returns true if calls fail so fast that the replicas hold fewer of them than usual. Only the
- * agents' reports show that, because a histogram gives the time of the successful calls alone. */
-static bool
-fails_fast(const struct capacity *c, const struct forecast_sample *s)
-{
-	const struct baseline *b = &c->baseline;
-
-	return s->has_arrivals && s->range_s == 0 && s->error_share > BAD_FEW && s->latency_s > 0 &&
-	    s->completed * s->latency_s < SHORTFALL * b->rate * b->normal_s;
-}
-
 /* Returns true if more replicas would have nothing to do. The symptom then has another cause, or
  * has just ended.
  *
  * A proxy without a limit also has an empty queue. Calls then wait inside the replicas, and take
  * longer. Or the replicas refuse their excess at once, which only a step can tell from a faulty
- * dependency. An empty queue therefore withholds the step only for a while. */
+ * dependency. An empty queue therefore withholds the step only for a while, and again when the
+ * symptom is ending by itself. */
 static bool
 has_free_workers(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *s)
@@ -86,9 +76,10 @@ has_free_workers(const struct capacity *c, const struct observation *o,
 	/* An overload can take replicas out of service, and a proxy then fails calls at once. */
 	if (s->ready < FORECAST_UTILIZATION * o->size)
 		return false;
-	if (fails_fast(c, s))
+	if (capacity_fails_fast(c, s))
 		return true;
-	if (c->symptom != SYMPTOM_NONE && c->incident.steps >= PATIENCE_STEPS)
+	if (c->symptom != SYMPTOM_NONE && c->incident.steps >= PATIENCE_STEPS &&
+	    !observation_is_recovering(o))
 		return false;
 	return s->is_queue_empty && (s->has_queued || capacity_has_normal_time(c, s));
 }

@@ -271,7 +271,7 @@ target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 		add_to_input(d, "forecast", forecast_value(arena, &forecast, metric));
 	if (!forecaster_capacity(forecaster, &sample, &capacity))
 		return;
-	/* The open circuit of a dependency already explains the symptom. */
+	/* The outage of a dependency already explains the symptom. */
 	if (d->in.freeze_out != NULL)
 		capacity.step_replicas = 0;
 	add_to_input(d, "capacity", capacity_value(arena, &capacity));

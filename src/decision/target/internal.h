@@ -255,7 +255,7 @@ struct value target_reaction(const struct target_ctx *d);
 
 /* Circuits that affect a target (scale_in_freeze.c) */
 
-/* Describes the circuit that blocks scale-in of the target, and the open circuit
+/* Describes the circuit that blocks scale-in of the target, and such a circuit
  * of a dependency. Each result is NULL if there is none. */
 void freeze_find(const struct object *object, const struct scale_settings *settings,
     const char **ret_in, const char **ret_out);

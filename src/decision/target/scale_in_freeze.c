@@ -2,7 +2,8 @@
  *
  * An open circuit hides load, which returns all at once, with retries, when it
  * closes. Neither the protected target nor its callers scale in until some time
- * after the circuit has closed. */
+ * after the circuit has closed. For as long, the metrics of the callers still
+ * show the failed calls, which are no reason to try more replicas. */
 #include <stdlib.h>
 
 #include "decision/target/internal.h"
@@ -148,7 +149,7 @@ check_circuit(struct freeze *f, const struct value *value, bool is_dependency)
 	    until == INT64_MAX ? "is open" : "has just closed");
 	if (f->in == NULL)
 		f->in = reason;
-	if (is_dependency && until == INT64_MAX && f->out == NULL)
+	if (is_dependency && f->out == NULL)
 		f->out = reason;
 }
 

@@ -132,6 +132,31 @@ TEST(only_the_untried_part_of_a_scale_in_is_undone)
 	assert_int_equal(undo_after_fall(44), 6); /* 4.4 replicas have the proven load. */
 }
 
+/* The readings of a quiet service span several steps, so they still show the failures afterward. */
+TEST(end_of_a_long_outage_gets_no_step)
+{
+	static const double rates[] = { 200, 12, 3 };
+
+	for (size_t i = 0; i < ARRAY_LEN(rates); i++) {
+		struct target t = healthy(4);
+
+		t.sample.range_s = 0;
+		t.sample.has_arrivals = t.sample.is_queue_empty = true;
+		t.sample.completed = rates[i];
+		run(&t, 30 * MINUTE);
+		t.sample.error_share = 1;
+		t.sample.latency_s = 0.001;
+		run(&t, 4 * MINUTE);
+		assert_int_equal(t.largest_step, 0);
+		t.sample.error_share = 0.5;
+		t.sample.latency_s = 0.2;
+		run(&t, 1);
+		t.sample.error_share = 0;
+		run(&t, 3 * MINUTE);
+		assert_int_equal(t.largest_step, 0);
+	}
+}
+
 TEST(proven_load_that_fails_is_untried_again)
 {
 	struct target t = healthy(16);

@@ -269,3 +269,33 @@ TEST(violations_at_the_maximum_are_reported_and_not_chased)
 	assert_in_range(s.desired, 20, 28);
 	mem_free(s.forecaster);
 }
+
+TEST(retries_that_a_circuit_rejects_are_no_load_although_its_probes_hang)
+{
+	struct forecaster *f = forecaster_new();
+	struct forecast_sample s = { .time_s = 1700000000,
+		.completed = 20,
+		.latency_s = 0.4,
+		.has_arrivals = true,
+		.is_queue_empty = true,
+		.concurrency = 4,
+		.backlog = -1,
+		.ready = 3,
+		.existing = 3,
+		.desired = 3 };
+	struct capacity_report report;
+
+	for (int second = 0; second < 600; second += FORECAST_STEP_S) {
+		if (second == 300) {
+			s.completed = 0.2;
+			s.rejected = 60;
+			s.error_share = 1;
+			s.latency_s = 1;
+		}
+		s.time_s += FORECAST_STEP_S;
+		forecaster_observe(f, &s);
+	}
+	assert_true(forecaster_capacity(f, &s, &report));
+	assert_float_equal(report.rate, 20, 0.1);
+	mem_free(f);
+}

@@ -334,6 +334,36 @@ TEST(open_circuit_of_a_dependency_allows_scale_out)
 	fixture_fini(&w);
 }
 
+/* Returns true if a caller whose calls fail gets a step, some time after its circuit has closed. */
+static bool
+gets_step_after_outage(int64_t closed_s)
+{
+	struct fixture w;
+	bool has_step;
+
+	fixture_init(&w, SCALING "desired_replicas := 6", NOW(""),
+	    ROW("6", ", \"concurrency\": 4, \"depends_on\": [\"" CIRCUIT "\"]"));
+	circuit_set(&w,
+	    arena_printf(w.arena, "\"state\": \"closed\", \"opens\": 1, \"since\": %lld",
+		(long long)(w.tick.tick_ns - closed_s * NS_PER_S)));
+	report(&w, 60, 0, 10, 0);
+	w.tick.learn = true;
+	w.observed = (struct pipeline_observed){ true, 6, w.tick.tick_ns };
+	w.observed.forecaster = forecaster_new();
+	fixture_target(&w);
+	has_step = value_defined(fixture_get(fixture_get(w.result.input, "capacity"),
+	    "step_replicas"));
+	mem_free(w.observed.forecaster);
+	fixture_fini(&w);
+	return has_step;
+}
+
+TEST(failures_get_no_step_until_the_outage_of_a_dependency_has_left_the_metrics)
+{
+	assert_false(gets_step_after_outage(59));
+	assert_true(gets_step_after_outage(61));
+}
+
 /* Observe mode and state formats */
 
 TEST(an_observed_scaler_is_compared_and_written_once)
