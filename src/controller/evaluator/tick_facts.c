@@ -103,9 +103,11 @@ void
 tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result)
 {
 	struct value capacity = wire_get(result->input, "capacity");
+	/* Calls that fail beside idle workers are errors, but no overload. */
+	bool is_overloaded = symptom_is_overload(result->symptom) &&
+	    !value_defined(wire_get(capacity, "has_free_workers"));
 	/* A mild symptom counts once it has lasted long enough to get a step. */
-	bool is_serious = symptom_is_overload(result->symptom) ||
-	    value_defined(wire_get(capacity, "step_replicas"));
+	bool is_serious = is_overloaded || value_defined(wire_get(capacity, "step_replicas"));
 	struct buf labels = { 0 };
 
 	set_failure(facts, result);

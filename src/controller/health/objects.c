@@ -9,6 +9,7 @@ enum {
 	/* An error rate is high from both of these values on, and stays so down to half. */
 	ERRORS_PERCENT = 5,
 	ERRORS_MIN = 4,
+	SYMPTOM_ERRORS_PERCENT = 1, /* above this, failed calls are a symptom */
 	ERRORS_S = 3, /* a shorter burst or gap in a circuit's errors does not count */
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
@@ -463,6 +464,26 @@ check_oversized(const struct object_check *s)
 	object_problem_add(s, problem);
 }
 
+/* The problem begins with a step that has not helped, and lasts while calls suffer. The trial does
+ * not show that, because the policy tolerates such a symptom until its next attempt. */
+static void
+check_failed_step(const struct object_check *s)
+{
+	const struct tick_facts *facts = s->facts;
+	bool has_bad_calls = facts->misses_slo || 100 * facts->error_rate > SYMPTOM_ERRORS_PERCENT;
+
+	if (!facts->has_failed_trial && !has_bad_calls)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
+		.delay_s = facts->has_failed_trial ? 0 : PROBLEM_UNDECIDED,
+		.hold_s = s->tick_s,
+		.summary = arena_printf(s->arena, "Scaling out does not help %s", s->name),
+		.cause = "More replicas neither ended the symptom nor raised the goodput. The "
+			 "step was undone, and is tried again after ten minutes.",
+		.remedy = "Check its dependencies and its last release." });
+}
+
 static void
 check_size(const struct object_check *s)
 {
@@ -481,15 +502,7 @@ check_size(const struct object_check *s)
 			    "The policy recommends %u replicas, because %s.", s->step->proposed,
 			    symptoms[s->facts->symptom]),
 			.remedy = "If more replicas do not end this, check its dependencies." });
-	if (s->facts->has_failed_trial)
-		object_problem_add(s,
-		    (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
-			.hold_s = s->tick_s,
-			.summary = arena_printf(s->arena, "Scaling out does not help %s", s->name),
-			.cause =
-			    "More replicas neither ended the symptom nor raised the goodput. The "
-			    "step was undone, and is tried again after ten minutes.",
-			.remedy = "Check its dependencies and its last release." });
+	check_failed_step(s);
 	if (s->facts->budget_unmet)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_SLO_BUDGET_UNMET,

@@ -181,7 +181,7 @@ struct tick_result {
 	enum row_size size; /* The basis of `desired`. */
 	bool stuck;
 	enum symptom symptom; /* Of input.capacity. */
-	bool has_failed_trial; /* A step against a symptom has not helped. */
+	bool has_failed_trial; /* A symptom goes on, and a step has not helped. */
 	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
 	bool capped; /* One agent's report outweighed all others and was capped. */
 	const char *guard; /* The guard or limit that changed the count, or "". */

@@ -712,7 +712,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->budget_unmet = value_defined(value_get(value_get(d.input, value_string_c("forecast")),
 	    value_string_c("budget_unmet")));
 	ret->symptom = d.in.capacity.symptom;
-	ret->has_failed_trial = trial_has_failed(&memory.trial);
+	ret->has_failed_trial = trial_has_failed(&memory.trial) && memory.trial.healthy_ns == 0;
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;
 	ret->claim = target_group_claim(&d, decision.desired);

@@ -462,6 +462,28 @@ TEST(causes_are_all_listed_but_not_their_effects)
 	    "scale_out_ineffective");
 }
 
+TEST(failed_step_is_listed_for_as_long_as_the_slo_is_missed)
+{
+	target.spec.slo_ms = 300;
+	set_metrics("\"p99_latency_ms\":900");
+	assert_string_equal(after(20), "");
+	target.has_failed_trial = true;
+	assert_string_equal(after(1), "scale_out_ineffective");
+	target.has_failed_trial = false;
+	assert_string_equal(after(600), "scale_out_ineffective");
+	set_metrics("\"p99_latency_ms\":200");
+	assert_string_equal(after(20), "");
+}
+
+TEST(failures_beside_idle_workers_are_no_overload)
+{
+	target.spec.self_tuning = target.spec.states_capacity = true;
+	target.symptom = SYMPTOM_COLLAPSE;
+	target.input = json(m.f,
+	    "{\"metrics\":{\"error_rate\":1},\"capacity\":{\"has_free_workers\":true}}");
+	assert_string_equal(after(100), "high_error_rate");
+}
+
 TEST(hidden_overload_is_a_problem_and_explains_lost_metrics)
 {
 	target.spec.self_tuning = target.spec.states_capacity = true;
