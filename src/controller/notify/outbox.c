@@ -115,22 +115,24 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 	return type->severity != SEVERITY_INFO && has_category(receiver, type->category);
 }
 
-/* Returns true if such a problem usually ends without a person: a process restarts, a request is
- * retried, or Regent adds replicas. Failing calls are never among these. */
-static bool
-is_often_transient(enum problem_type type)
-{
-	static const enum problem_type types[] = { PROBLEM_MEMBER_DOWN, PROBLEM_MEMBER_BEHIND,
-		PROBLEM_SOURCE_FAILING, PROBLEM_AGENT_DOWN, PROBLEM_AGENT_REPORTS_LATE,
-		PROBLEM_AGENT_DISCONNECTED, PROBLEM_AGENT_DUPLICATE_ID,
-		PROBLEM_AGENT_SOURCE_FAILING, PROBLEM_ACTUATOR_MISSING, PROBLEM_WORKLOAD_PROBLEM,
-		PROBLEM_TARGET_OVERLOADED, PROBLEM_QUERY_FAILING, PROBLEM_METRICS_LOST };
-
-	for (size_t i = 0; i < ARRAY_LEN(types); i++)
-		if (type == types[i])
-			return true;
-	return false;
-}
+/* The time for which a problem must last until it needs a person. All others are sent at once. */
+static const unsigned pending_s[PROBLEM_TYPE_COUNT] = {
+	[PROBLEM_MEMBER_DOWN] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_MEMBER_BEHIND] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_SOURCE_FAILING] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_AGENT_DOWN] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_AGENT_REPORTS_LATE] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_AGENT_DISCONNECTED] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_AGENT_DUPLICATE_ID] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_AGENT_SOURCE_FAILING] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_ACTUATOR_MISSING] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_WORKLOAD_PROBLEM] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_QUERY_FAILING] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_METRICS_LOST] = OUTBOX_TRANSIENT_S,
+	[PROBLEM_HIGH_ERROR_RATE] = OUTBOX_SCALE_OUT_S,
+	[PROBLEM_TARGET_OVERLOADED] = OUTBOX_SCALE_OUT_S,
+	[PROBLEM_SCALE_OUT_INEFFECTIVE] = OUTBOX_SCALE_OUT_S,
+};
 
 /* Returns true if it is this member's job to report the problem now. */
 static bool
@@ -141,8 +143,7 @@ is_responsible(const struct outbox_input *input, const struct problem *problem)
 	/* The others may need a while to reach a member that has restarted at a new address. */
 	if (problem->type == PROBLEM_NO_LEADER)
 		return age_s >= (input->has_seen_leader ? OUTBOX_NO_LEADER_S : OUTBOX_TRANSIENT_S);
-	return input->is_leader &&
-	    (!is_often_transient(problem->type) || age_s >= OUTBOX_TRANSIENT_S);
+	return input->is_leader && MAX(age_s, 0) >= pending_s[problem->type];
 }
 
 /* Starts and ends */

@@ -14,10 +14,14 @@ enum {
 	OUTBOX_INCIDENTS_MAX = 500,
 	OUTBOX_CRITICAL_RESERVE = 100, /* the part of them that warnings cannot take */
 	OUTBOX_BATCH_MAX = 50, /* incidents per message and per command */
-	OUTBOX_RESOLVE_S = 2, /* absence of a problem until its incident ends */
+	/* The absence of a problem until its incident ends. One late answer can close a circuit
+	 * in an outage, and it opens again six seconds later. */
+	OUTBOX_RESOLVE_S = 10,
 	OUTBOX_INHERITED_S = 30, /* the same, for a measurement of an earlier leader */
 	OUTBOX_NO_LEADER_S = 15, /* a shorter lack of a leader is just an election */
-	OUTBOX_TRANSIENT_S = 120, /* for a restart, a retry or a scale-out to end a problem */
+	OUTBOX_TRANSIENT_S = 120, /* for a restart or a retry to end a problem */
+	/* The same for a scale-out, after which the metrics show the bad calls for a minute. */
+	OUTBOX_SCALE_OUT_S = OUTBOX_TRANSIENT_S + 60,
 	OUTBOX_REFRESH_S = 30,
 };
 

@@ -114,7 +114,7 @@ TEST(new_leader_ends_an_incident_only_with_evidence)
 {
 	struct value rows;
 
-	add(PROBLEM_HIGH_ERROR_RATE);
+	add(PROBLEM_POLICY_FAILING);
 	EXPECT_AFTER(1, "+1");
 	rows = w.stored;
 	outbox_load(&w.outbox, rows, w.input.mono_ns);
@@ -159,6 +159,15 @@ TEST(transient_problems_are_sent_only_if_they_last)
 	EXPECT_AFTER(1, "+1");
 }
 
+TEST(scale_out_has_time_to_end_the_bad_calls)
+{
+	add(PROBLEM_HIGH_ERROR_RATE);
+	add(PROBLEM_TARGET_OVERLOADED);
+	add(PROBLEM_SCALE_OUT_INEFFECTIVE);
+	EXPECT_AFTER(OUTBOX_SCALE_OUT_S - 1, "");
+	EXPECT_AFTER(1, "+3");
+}
+
 TEST(anomalies_and_overrides_are_not_sent_by_default)
 {
 	struct value category = value_string_c("override");
@@ -173,7 +182,7 @@ TEST(anomalies_and_overrides_are_not_sent_by_default)
 TEST(storm_is_batched_and_leaves_room_for_critical_problems)
 {
 	for (int i = 0; i < 1000; i++)
-		add(PROBLEM_HIGH_ERROR_RATE);
+		add(PROBLEM_POLICY_FAILING);
 	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+50");
 	assert_true(w.outbox.overflow);
 	for (int i = 0; i < 1000; i++)
@@ -191,7 +200,7 @@ TEST(storm_of_one_namespace_leaves_room_for_another)
 		add(PROBLEM_CIRCUIT_OPEN)->key = STR("eu/blog/circuit/c");
 	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+25");
 	assert_true(w.outbox.overflow);
-	add(PROBLEM_HIGH_ERROR_RATE)->key = STR("eu/shop/deployment/web");
+	add(PROBLEM_POLICY_FAILING)->key = STR("eu/shop/deployment/web");
 	EXPECT_AFTER(1, "+1");
 }
 
