@@ -591,7 +591,7 @@ check_identity(struct cluster *cluster, struct diag *diag)
 	} else if (member->phase != MEMBER_HEALTHY) {
 		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;
 		cluster->rejoin.is_new = !cluster_has_previous_data(options->dir);
-		cluster_log(cluster, LOG_WARN,
+		cluster_log(cluster, LOG_INFO,
 		    "this member is resynchronizing and will not vote until it has caught up");
 	}
 	return member_start(member, diag);
