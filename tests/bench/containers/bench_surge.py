@@ -9,6 +9,7 @@ programs in $builddir. It prints the arguments of `row` in contrib/bench, after 
 finished trials. These files in the output directory are kept up to date:
 
     rows.txt, rounds.txt     the medians, and the values of each round
+    surge.svg                the README's chart of the part `kubelet`
     progress.log             the timetable, the use of the CPU, and the clients' longest delay
     TRIAL/series.tsv         the calls and the size in each second since the event
     TRIAL/orders.tsv         each change of the size, with its reason
@@ -171,6 +172,8 @@ class Testbed:
             self.results.add(trial)
             write(self.output, "rows.txt", self.rows())
             write(self.output, "rounds.txt", self.results.rounds())
+            if trial in self.results.charted_trials:
+                write(self.output, "surge.svg", results.step_chart(self.results.charted_trials))
             self.log(f"{trial.name} has finished")
         except Exception:
             self.failed.append(trial.name)

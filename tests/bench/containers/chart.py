@@ -9,7 +9,7 @@ from workload import between
 
 WIDTH, LEFT, RIGHT, TOP = 900, 50, 880, 80  # pixels
 PANEL_HEIGHT, PANEL_GAP = 95, 38
-COLORS = "#0969da", "#d1600a"  # of the service and of its twin
+COLORS = "#0969da", "#d1600a", "#8250df"  # of the service and of its twins
 REFERENCE = "#57606a"  # The color of the need and the SLO, which are dashed.
 TWIN_LABELS = {"hpa": "HPA", "fixed": "fixed size"}
 TITLES = {"cpu": "A CPU-bound service under Regent, and a copy of it under the Kubernetes HPA"}
@@ -67,10 +67,13 @@ def draw_panel(title, lines, top, x_of):
         )
 
 
-def draw(case):
-    """Returns the chart of the finished phases of a case, which must have one."""
-    begin, end = math.ceil(case.periods[0].begin), int(case.periods[-1].end)
-    contents = panels(case, begin, end)
+def draw_chart(heading, contents, phases, ticks):
+    """Returns a chart with the panels in `contents`.
+
+    `phases` lists the (name, begin, end) of each part of the time axis, and `ticks` maps times to
+    their labels.
+    """
+    begin, end = phases[0][1], phases[-1][2]
     bottom = TOP + len(contents) * (PANEL_HEIGHT + PANEL_GAP) - PANEL_GAP
 
     def x_of(at):
@@ -80,17 +83,24 @@ def draw(case):
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{bottom + 30}" '
         'font-family="sans-serif" font-size="12">',
         '<rect width="100%" height="100%" fill="white"/>',
-        text(LEFT, 20, TITLES.get(case.name, case.name), 'font-size="15" font-weight="bold"'),
+        text(LEFT, 20, heading, 'font-size="15" font-weight="bold"'),
     ]
-    for index, period in enumerate(case.periods):
-        left, right = x_of(period.begin), x_of(period.end)
+    for index, (name, *times) in enumerate(phases):
+        left, right = map(x_of, times)
         if index % 2:
             parts.insert(2, f'<path d="M{left} 26H{right}V{bottom}H{left}" fill="#f1f3f6"/>')
         y = 52 - 13 * (index % 2)  # Two rows keep the names of short phases apart.
-        parts.append(text((left + right) / 2, y, period.phase.name, 'text-anchor="middle"'))
+        parts.append(text((left + right) / 2, y, name, 'text-anchor="middle"'))
     for index, (title, lines) in enumerate(contents.items()):
         parts += draw_panel(title, lines, TOP + index * (PANEL_HEIGHT + PANEL_GAP), x_of)
-    for at in range(begin, end, 300):
-        label = f"{(at - begin) // 60} min"
+    for at, label in ticks.items():
         parts.append(text(x_of(at), bottom + 18, label, 'text-anchor="middle"'))
     return "\n".join([*parts, "</svg>\n"])
+
+
+def draw(case):
+    """Returns the chart of the finished phases of a case, which must have one."""
+    begin, end = math.ceil(case.periods[0].begin), int(case.periods[-1].end)
+    phases = [(period.phase.name, period.begin, period.end) for period in case.periods]
+    ticks = {at: f"{(at - begin) // 60} min" for at in range(begin, end, 300)}
+    return draw_chart(TITLES.get(case.name, case.name), panels(case, begin, end), phases, ticks)

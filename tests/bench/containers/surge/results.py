@@ -1,11 +1,12 @@
-"""Computes the figures and the series of a trial, and the rows of a run."""
+"""Computes the figures and the series of a trial, and the rows and the chart of a run."""
 import collections
 import itertools
 import math
 import statistics
 
+import chart
 from figures import row
-from surge.scenarios import SLO_S, need
+from surge.scenarios import RATE, SLO_S, need
 from workload import between
 
 SLO_WINDOW_S = 10
@@ -35,6 +36,10 @@ BOUNDS = {
 }
 # The twins with which a twin's failed calls and cost are compared, if its part has them.
 PEERS = {"regent": ("hpa", "hpa_queue", "oracle", "fixed"), "circuit": ("regent",)}
+
+# The chart shows these twins of the part `kubelet`, in these seconds since the step.
+CHART_LABELS = {"regent": "Regent", "hpa_queue": "HPA, same queue", "hpa": "HPA, no queue"}
+CHART_SECONDS = range(-20, 140, 2)
 
 
 def size_at(trial, at):
@@ -126,13 +131,42 @@ def orders(trial):
     )
 
 
+def step_chart(trials):
+    """Returns the README's chart. For each twin, it shows the round with the median of failures."""
+
+    def failed(trial):
+        return trial.summary(trial.begin, trial.end).failed
+
+    sizes, failures, seconds = [], [], CHART_SECONDS
+    for (name, label), color in zip(CHART_LABELS.items(), chart.COLORS):
+        rounds = sorted((each for each in trials if each.twin.name == name), key=failed)
+        if not rounds:
+            continue
+        trial = rounds[len(rounds) // 2]
+        times = [(second, trial.begin + second) for second in seconds]
+        shares = [(s, trial.summary(at, at + seconds.step).failed_percent) for s, at in times]
+        sizes.append(chart.Line(label, color, [(s, size_at(trial, at)) for s, at in times]))
+        failures.append(chart.Line(f"{label}: {failed(trial):,} calls", color, shares))
+    load = trials[0].twin.load
+    sizes.append(chart.Line("need", chart.REFERENCE, [(seconds.start, need(1)), (0, need(load))]))
+    return chart.draw_chart(
+        "The load triples on real pods: Regent and the Kubernetes HPA",
+        {"Ordered replicas": sizes, "Failed calls (%)": failures},
+        [(f"{RATE} calls/s", seconds.start, 0), (f"{load * RATE} calls/s", 0, seconds.stop)],
+        {second: f"{second} s" for second in range(0, seconds.stop, 30)},
+    )
+
+
 class Results:
     """The figures of the finished trials."""
 
     def __init__(self):
         self.values, self.units = collections.defaultdict(list), {}
+        self.charted_trials = []
 
     def add(self, trial):
+        if trial.twin.part == "kubelet":
+            self.charted_trials.append(trial)
         for name, value, unit in figures(trial):
             self.values[trial.twin.part, trial.twin.name, name].append(value)
             self.units[name] = unit
