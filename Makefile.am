@@ -86,6 +86,7 @@ include tests/integration/clients/module.mk
 include tests/integration/peers/module.mk
 include tests/integration/kubernetes/module.mk
 include tests/chaos/module.mk
+include tests/endurance/module.mk
 include tests/unit/storage/module.mk
 include tests/unit/daemon/module.mk
 include tests/unit/controller/module.mk

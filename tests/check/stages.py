@@ -282,6 +282,20 @@ def nodes(_tier):
     yield from run_once("nodes", tests)
 
 
+def endurance(_tier):
+    """Run the release's archive for two hours with real services, and review what it did."""
+    command = [f"{TOP}/contrib/release", "archive"]
+    yield step("contrib/release", command, f"{BUILD}/release.log", env={"BUILD": BUILD})
+    (archive,) = glob.glob(f"{BUILD}/dist/regent-*-linux-*.tar.gz")
+    folder = f"{BUILD}/endurance"
+    shutil.rmtree(folder, ignore_errors=True)
+    driver = f"timeout 3h {TOP}/tests/lib/py"
+    (review,) = automake_tests("gcc", ["tests/endurance/test_review.py"], 1, driver)
+    review.env.update(ARCHIVE=archive, RECORD=folder)
+    yield from run_once("endurance", [review])
+    print(f"Read {folder}/timeline.txt as the person on call would.")
+
+
 def previous_release():
     """Returns the tag of the newest release, preferably of an earlier commit, or None."""
     for commit in "HEAD^", "HEAD":
@@ -445,6 +459,7 @@ STAGES = [
     # The remaining stages have the normal priority, so they would slow down running tests.
     Stage("soak", soak, "build", after=SANITIZERS, uses_peers=True),
     Stage("nodes", nodes, "build", after=SANITIZERS, uses_peers=True),
+    Stage("endurance", endurance, "build", after=SANITIZERS, uses_peers=True),
     Stage("upgrade", upgrade, "build", after=SANITIZERS),
     Stage("build-coverage", build_coverage, "autoreconf", after=SANITIZERS),
     Stage("coverage", coverage, "build-coverage", uses_peers=True),

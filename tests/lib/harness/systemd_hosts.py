@@ -39,9 +39,13 @@ def succeeds(*argv):
 
 
 class Hosts(contextlib.ExitStack):
-    """A network with the named machines, and an operator's workstation."""
+    """A network with the named machines, and an operator's workstation.
 
-    def __init__(self, *names):
+    The machines have the programs of the build. With `archive`, the path of a release's tar.gz,
+    they run its install.sh instead. All of them see the folder `opt` as /opt.
+    """
+
+    def __init__(self, *names, archive=None):
         super().__init__()
         peers.installed("systemctl")
         try:
@@ -54,19 +58,30 @@ class Hosts(contextlib.ExitStack):
         self.callback(self.remove_cgroup)
         self.numbers = {name: n for n, name in enumerate(names, 1)}
         self.machines = {}
-        for name in "bin", "pids", "root", "workstation":
+        self.archive, self.opt = archive, self.folder / "opt"
+        for name in "opt", "pids", "root", "workstation":
             (self.folder / name).mkdir()
-        for name in "regent", "regentd", "regent-agent":
-            shutil.copy(program(name), self.folder / "bin")
+        programs = self.unpack_archive() if archive else self.copy_programs()
         lines = [f"192.0.2.{n} {name}\n" for name, n in self.numbers.items()]
         write(self.folder, "hosts", "127.0.0.1 localhost\n" + "".join(lines))
         self.env = os.environ | {
-            "PATH": f"{self.folder}/bin:{os.environ['PATH']}:/usr/sbin",
+            "PATH": f"{programs}:{os.environ['PATH']}:/usr/sbin",
             "PIDS": f"{self.folder}/pids",
         }
         script = "ip link add br0 up type bridge && echo && exec sleep infinity"
         self.switch = self.spawn("unshare", "--net", "sh", "-c", script, stdout=subprocess.PIPE)
         assert self.switch.stdout.readline()
+
+    def copy_programs(self):
+        (folder := self.folder / "bin").mkdir()
+        for name in "regent", "regentd", "regent-agent":
+            shutil.copy(program(name), folder)
+        return folder
+
+    def unpack_archive(self):
+        (folder := self.opt / "regent").mkdir()
+        subprocess.run(["tar", "-C", folder, "--strip=1", "-xf", self.archive], check=True)
+        return folder / "bin"
 
     def remove_cgroup(self):
         wait_until(lambda: succeeds("find", self.cgroup, "-type", "d", "-delete"), 60, "units exit")
@@ -78,12 +93,16 @@ class Hosts(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
+    def power_off(self, name):
+        """Ends a machine so that its peers hear nothing more, not even a TCP reset."""
+        self.run(f"nsenter --net -t {self.switch.pid} ip link delete port{self.numbers[name]}")
+        self.machines.pop(name).kill()
+
     def boot(self, name):
         """Starts a machine on which Regent has just been installed. An earlier one is lost."""
         n, switch = self.numbers[name], f"nsenter --net -t {self.switch.pid}"
         if name in self.machines:
-            self.run(f"{switch} ip link delete port{n}")
-            self.machines[name].kill()
+            self.power_off(name)
         self.machines[name] = machine = self.spawn(
             *["sh", "-ec", 'echo $$ >"$0"/cgroup.procs; exec "$@"'],
             tempfile.mkdtemp(dir=self.cgroup),
@@ -104,6 +123,8 @@ class Hosts(contextlib.ExitStack):
             60,
             lambda: self.ssh(name, "systemctl --failed", check=False),
         )
+        if self.archive:
+            self.ssh(name, "/opt/regent/install.sh")
 
     def run(self, script, check=True):
         """Runs shell code on the workstation, and returns all its output."""
