@@ -110,6 +110,15 @@ target_has_own_override(const struct object *object)
 	return object->target->override.known && object->override_ended == NULL;
 }
 
+/* Returns true if a command has added replicas since the last decision. That is the only trace of
+ * an override that began and ended between two ticks. */
+static bool
+was_enlarged_by_command(const struct target_ctx *d)
+{
+	return target_was_resized_by_command(&d->object) &&
+	    d->in.desired > MAX(d->before.requested, d->before.observed);
+}
+
 /* Continues from the observed size. A new target is held instead if its `max` is far below that
  * size, because such a `max` is more likely a mistake than an instruction. */
 static void
@@ -158,6 +167,8 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 		}
 		return;
 	}
+	if (was_enlarged_by_command(d))
+		d->memory->has_own_max = false;
 	/* During an emergency stop, people set the size. */
 	if ((object->override_ended != NULL || object->stop->known) &&
 	    !row_size_is_placeholder(d->size))

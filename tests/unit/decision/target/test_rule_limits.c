@@ -405,6 +405,40 @@ TEST(override_beats_a_ceiling_until_it_ends)
 	fixture_fini(&w.f);
 }
 
+/* Leaves the row as the state machine does after a command that has changed the count. */
+static void
+resize_by_command(struct world *w, uint32_t size)
+{
+	set_field(w, "desired", arena_printf(w->f.arena, "%u", size));
+	set_field(w, "reason", "\"\"");
+	set_field(w, "changed", "{\"revision\": 8}");
+	w->size = size;
+}
+
+TEST(ceiling_removes_the_replicas_of_an_override_that_no_tick_has_seen)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC, 8, 200);
+	run(&w, 2);
+	resize_by_command(&w, 20);
+	assert_int_equal(run(&w, 1), 8);
+	fixture_fini(&w.f);
+}
+
+TEST(edit_that_removes_some_replicas_of_a_person_spares_the_rest)
+{
+	struct world w;
+
+	start(&w, REGION "at_most.x := 8", SPEC, 8, 200);
+	run(&w, 2);
+	take_over(&w, 20);
+	assert_stays(&w, 20, 2);
+	resize_by_command(&w, 15);
+	assert_stays(&w, 15, 2);
+	fixture_fini(&w.f);
+}
+
 TEST(emergency_stop_beats_every_rule)
 {
 	struct world w;
