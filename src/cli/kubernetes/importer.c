@@ -24,8 +24,8 @@ enum {
 /* The differences that no field causes. They are printed once. */
 static const char common_differences[] =
     "All targets differ from the HPA in these ways:\n"
-    "  Regent evaluates every 10 s and the HPA every 15 s, so steps fall at other times; for\n"
-    "    the same pace, set the controllers' --scaling-interval to 15s\n"
+    "  Regent evaluates every 5 s with the Helm chart and otherwise every 10 s, and the HPA\n"
+    "    every 15 s, so steps fall at other times\n"
     "  the controller manager's flags are assumed to be the defaults, such as a 10% tolerance\n"
     "  Regent keeps the size for a negative metric, and for a Value target without a ready pod\n"
     "  Regent undoes a manual scale-in, except to 0; use `regent target override`\n"

@@ -286,8 +286,8 @@ add_notes(const struct page *p, struct value targets)
 		add_block(p, "p",
 		    "Targets with the goal \"metrics\", such as imported ones, use the HPA's own "
 		    "formula by default, so expect little difference from an HPA. To try "
-		    "self-tuning, keep observe mode and remove a target's metrics or replace them "
-		    "with an slo. See regent help report.");
+		    "forecasting, keep observe mode and add `forecast: true` to a goal, or replace "
+		    "the metrics with `concurrency` and an `slo`. See regent help report.");
 }
 
 void

@@ -672,7 +672,7 @@ def test_unreadable_input_prints_nothing():
 @pytest.mark.parametrize(
     "source, note",
     [
-        (hpa(), "--scaling-interval"),
+        (hpa(), "steps fall at other times"),
         (hpa(behavior={"scaleDown": {"stabilizationWindowSeconds": 900}}), "to 30 s"),
         (scaled_object(trigger("redis", listName="a")), "spec.cooldownPeriod"),
         (scaled_object(CPU, cron("0 8 * * *", "0 9 * * *")), "cron trigger becomes a minimum"),
