@@ -487,12 +487,12 @@ authority_information(struct extension *e)
 	status = open_sequence(e, &body, "authority info access");
 	while (status == BUILTIN_OK && body.len > 0) {
 		if (!der_read(&body, DER_SEQUENCE, &access) ||
-		    !der_read(&access, DER_OID, &method) || !der_oid(e->ctx, method, &arcs) ||
-		    (der_next_is(access, TAGGED(NAME_URI)) &&
-			!der_read(&access, TAGGED(NAME_URI), &uri)))
+		    !der_read(&access, DER_OID, &method) || !der_oid(e->ctx, method, &arcs))
 			return builtin_fail(e->ctx, "x509: invalid authority info access");
-		if (access.len > 0)
-			continue; /* the location is not a URI */
+		if (!der_next_is(access, TAGGED(NAME_URI)))
+			continue;
+		if (!der_read(&access, TAGGED(NAME_URI), &uri))
+			return builtin_fail(e->ctx, "x509: invalid authority info access");
 		if (der_equals(method, "\x2b\x06\x01\x05\x05\x07\x30\x01", 8))
 			list_add(e->ctx, &ocsp, der_string(e->ctx, uri));
 		if (der_equals(method, "\x2b\x06\x01\x05\x05\x07\x30\x02", 8))

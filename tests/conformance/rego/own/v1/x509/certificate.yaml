@@ -159,3 +159,38 @@ cases:
     strict_error: true
     want_error_code: eval_builtin_error
     want_error: "crypto.x509.parse_certificates: x509: malformed serial number"
+
+  - note: x509/an access description without a location is ignored
+    query: data.t.p = x
+    modules:
+      - |
+        package t
+
+        p := crypto.x509.parse_certificates(data.cert)[0].OCSPServer
+    data:
+      cert: |
+        -----BEGIN CERTIFICATE-----
+        MIGMMH+gAwIBAgIBATAFBgMrZXAwADAeFw0yNTAxMDEwMDAwMDBaFw0yNTAxMDEw
+        MDAwMDBaMAAwKjAFBgMrZXADIQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
+        AAAAAKMeMBwwGgYIKwYBBQUHAQEEDjAMMAoGCCsGAQUFBzABMAUGAytlcAMCAAA=
+        -----END CERTIFICATE-----
+    want_result:
+      - x: null
+
+  - note: x509/each access description contributes only its own URI
+    query: data.t.p = x
+    modules:
+      - |
+        package t
+
+        p := crypto.x509.parse_certificates(data.cert)[0].OCSPServer
+    data:
+      cert: |
+        -----BEGIN CERTIFICATE-----
+        MIG7MIGtoAMCAQICAQEwBQYDK2VwMAAwHhcNMjUwMTAxMDAwMDAwWhcNMjUwMTAx
+        MDAwMDAwWjAAMCowBQYDK2VwAyEAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
+        AAAAAACjTDBKMEgGCCsGAQUFBwEBBDwwOjAUBggrBgEFBQcwAYYIaHR0cDovL2Ew
+        CgYIKwYBBQUHMAEwFgYIKwYBBQUHMAGGCGh0dHA6Ly9iBQAwBQYDK2VwAwIAAA==
+        -----END CERTIFICATE-----
+    want_result:
+      - x: ["http://a", "http://b"]
