@@ -180,7 +180,7 @@ help_group(const char *const *words, size_t depth, struct buf *out)
 {
 	const struct command *const *list = commands;
 	struct first_word first;
-	size_t n = 0, skip;
+	size_t n = 1, skip;
 
 	while ((skip = group_prefix_len(*list, words, depth)) == 0)
 		list++;

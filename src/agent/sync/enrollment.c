@@ -117,7 +117,7 @@ static enum err
 enroll_with_retries(const struct agent_config *config, const struct enrollment_plan *plan,
     struct diag *diag)
 {
-	const struct pki_token *token = agent_has_join_url(config) ? NULL : &plan->token;
+	bool has_token = !agent_has_join_url(config);
 	struct buf request = { 0 };
 	enum err e = pki_request(config->pki_dir, &request, diag);
 
@@ -125,13 +125,13 @@ enroll_with_retries(const struct agent_config *config, const struct enrollment_p
 		return e;
 	for (unsigned retries = 0;; retries++) {
 		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S,
-		    token != NULL ? RETRY_MAX_S : NODE_RETRY_MAX_S, retries);
+		    has_token ? RETRY_MAX_S : NODE_RETRY_MAX_S, retries);
 		struct arena *scratch = arena_new();
-		const struct http_reply reply = token != NULL ?
+		const struct http_reply reply = has_token ?
 		    post_with_join_token(config, scratch, plan, buf_str(&request)) :
 		    post_with_service_account(scratch, plan, buf_str(&request));
 
-		e = handle_response(config, scratch, token, &reply, diag);
+		e = handle_response(config, scratch, has_token ? &plan->token : NULL, &reply, diag);
 		arena_free(scratch);
 		if (e != ERR_BUSY || plan->has_certificate)
 			break;

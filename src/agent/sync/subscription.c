@@ -19,6 +19,9 @@
  * count as contact. A cache that has left the cluster's history is reloaded
  * (divergence.c). */
 #include "agent/sync/subscription.h"
+
+#include <assert.h>
+
 #include "net/http/gzip.h"
 
 enum {
@@ -661,6 +664,7 @@ agent_sync_poll(struct agent_sync *sync)
 	struct subscription *sub = sync->subscription;
 	int64_t now = clock_mono_ns();
 
+	assert(sync->runtime->n_controllers > 0);
 	/* The reporter dials every controller, so it knows about the others. */
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		connectivity_set_status(sync->connectivity, i,

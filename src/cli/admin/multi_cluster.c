@@ -190,12 +190,13 @@ find_region(const struct call *call)
 {
 	const char *usage = call->command->arguments, *text = flag_text(call, "region");
 	const char *key = resource_has_key(call) ? call->args[0] : flag_text(call, "target");
+	bool starts_with_region = strncmp(usage, "REGION", 6) == 0 ||
+	    (strcmp(usage, "AGENT") == 0 && strchr(call->args[0], '/') != NULL);
 	struct str region;
 
 	if (key != NULL && key_is_complete(key))
 		text = key;
-	else if (strncmp(usage, "REGION", 6) == 0 ||
-	    (strcmp(usage, "AGENT") == 0 && strchr(call->args[0], '/') != NULL))
+	else if (starts_with_region)
 		text = call->args[0];
 	if (text == NULL)
 		return NULL;
@@ -686,7 +687,7 @@ run_in_several(const struct call *call, enum kind kind)
 		return command_usage(call->command,
 		    "--version and --if-revision apply to one cluster; select it with --context "
 		    "NAME");
-	if (kind == GRADUAL)
+	if (write != NULL && kind == GRADUAL)
 		code = clusters_choose(fanout, write->region);
 	return code == EXIT_OK ? run_each(fanout) : code;
 }

@@ -1,6 +1,7 @@
 /* Renders time series as SVG step charts. */
 #include "cli/core/chart.h"
 
+#include <assert.h>
 #include <math.h>
 
 /* Value range of one or more lines. It is empty if `low` exceeds `high`. */
@@ -158,6 +159,7 @@ svg_chart(const struct chart *chart, int top, struct buf *out)
 {
 	const struct range scale = chart_scale(chart);
 
+	assert(chart->n_lines <= CHART_LINES_MAX);
 	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_AXIS, top + SVG_LINE - 6);
 	for (size_t i = 0; i < chart->n_lines; i++) {
 		buf_printf(out, "<tspan fill=\"%s\">", svg_colors[i]);

@@ -43,10 +43,12 @@ supervisor_spawn(const char *const argv[], const char *log, pid_t *ret, struct d
 	sigemptyset(&none);
 	pid = fork_dependent();
 	if (pid == 0) {
+		int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
 		/* A session of its own keeps the terminal's signals away. */
-		if (setsid() >= 0 && sigprocmask(SIG_SETMASK, &none, NULL) == 0 &&
-		    dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 &&
-		    dup2(fd, STDOUT_FILENO) >= 0 && dup2(fd, STDERR_FILENO) >= 0)
+		if (null_fd >= 0 && setsid() >= 0 && sigprocmask(SIG_SETMASK, &none, NULL) == 0 &&
+		    dup2(null_fd, STDIN_FILENO) >= 0 && dup2(fd, STDOUT_FILENO) >= 0 &&
+		    dup2(fd, STDERR_FILENO) >= 0)
 			execv(argv[0], (char *const *)(uintptr_t)argv);
 		_exit(EXEC_FAILED);
 	}

@@ -268,7 +268,7 @@ keda_cron_translate(struct translation *t, struct source_field metadata,
 		return;
 	for (size_t i = 0; i < periods.n; i++)
 		avec_push(t->arena, &t->schedule, row_build(t->arena, &periods.rows[i], zone, min));
-	if (from != NULL)
+	if (from != NULL && to != NULL)
 		avec_push(t->arena, &t->schedule,
 		    OBJECT(t->arena, { "time_zone", value_string_c(zone) },
 			{ "min", value_int(min) }, { "from", value_string_c(from) },

@@ -227,7 +227,8 @@ start_server(const struct bench *b, const char *socket)
 		return pid;
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGTERM));
 	null_fd = open("/dev/null", O_WRONLY);
-	IGNORE_RESULT(dup2(null_fd, STDERR_FILENO));
+	if (null_fd >= 0)
+		IGNORE_RESULT(dup2(null_fd, STDERR_FILENO));
 	_exit((int)serve_run(b->call, &opts, &b->options->policy, read_served, &watch));
 }
 

@@ -814,6 +814,8 @@ choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, 
 		c->proxy = NULL;
 	*ret = has_proxy_histogram(c) ? proxied : own;
 	c->service.call_ms = ret->mean_ms;
+	if (own.rates == NULL || ret->rates == NULL)
+		return e;
 	/* Its own time lacks the wait for a worker, but must be of about the same calls. */
 	if (own.mean_ms > 0 && fabs(own.rates->rate - ret->rates->rate) <= ret->rates->rate / 5)
 		c->service.call_ms = fmin(own.mean_ms, ret->mean_ms);

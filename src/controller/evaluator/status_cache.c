@@ -2,6 +2,7 @@
  * series, with search and cursor pagination. */
 #include "controller/evaluator/status_cache.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -555,6 +556,7 @@ status_cache_list_page(struct status_cache *cache, const struct status_query *qu
 	VEC(const struct status_object *) list = { 0 };
 	struct terms terms;
 
+	assert(query->limit > 0);
 	objects_sort(cache);
 	parse_terms(query->filter, &terms);
 	*ret_next = STR("");

@@ -681,7 +681,7 @@ enum err
 replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *data,
     struct replica **ret, struct diag *diag)
 {
-	struct replica *replica = mem_zalloc(sizeof(*replica));
+	struct replica *replica;
 	const struct controller_config *config = rt->config;
 	char dir[PATH_MAX];
 	struct cluster_options options = {
@@ -698,13 +698,15 @@ replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *dat
 	};
 	enum err e = OK;
 
-	replica->rt = rt;
 	if (cluster_must_rejoin(config->data_dir))
 		e = replica_rejoin(config, diag);
+	if (e != OK)
+		return record_version(config->data_dir, e, diag);
+	replica = mem_zalloc(sizeof(*replica));
+	replica->rt = rt;
 	/* The state has its own directory, because it and Raft each lock theirs. */
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->data_dir));
-	if (e == OK)
-		e = open_state(replica, dir, &options.applied_index, diag);
+	e = open_state(replica, dir, &options.applied_index, diag);
 	if (e == OK)
 		load_deny_list(replica);
 	if (e == OK)

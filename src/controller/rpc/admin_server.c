@@ -241,10 +241,11 @@ static bool
 session_admit(struct session *session)
 {
 	struct session *oldest = NULL, *own = NULL, *s;
-	unsigned n = 0, n_user_sessions = 0;
+	unsigned n = 0, n_user_sessions = 0, max;
 
 	if (session->admitted)
 		return true;
+	max = sessions_max();
 	for (s = session->admin->sessions; s != NULL; s = s->next) {
 		bool is_own = strcmp(s->principal.name, session->principal.name) == 0;
 
@@ -259,20 +260,20 @@ session_admit(struct session *session)
 		if (is_own && (own == NULL || evicts_before(s, own)))
 			own = s;
 	}
-	if (n_user_sessions >= sessions_max() * LIMIT_CLIENT_SHARE / 100)
+	if (n_user_sessions >= max * LIMIT_CLIENT_SHARE / 100)
 		oldest = own;
-	else if (n >= sessions_max() && (s = find_excess_session(session)) != NULL)
+	else if (n >= max && (s = find_excess_session(session)) != NULL)
 		oldest = s;
-	if (n >= sessions_max())
+	if (n >= max)
 		log_warn_ratelimited(&session->admin->limit_warning,
 		    "admin session limit reached: total=%u user_sessions=%u user=%s", n,
 		    n_user_sessions, session->principal.name);
-	if (n >= sessions_max() && oldest == NULL) {
+	if (n >= max && oldest == NULL) {
 		session_reject(session,
 		    "too many admin sessions have pending requests: try again later");
 		return false;
 	}
-	if (n >= sessions_max())
+	if (n >= max)
 		net_stream_close(oldest->stream);
 	net_stream_mark_authenticated(session->stream);
 	session->admitted = true;

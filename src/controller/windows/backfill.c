@@ -200,7 +200,7 @@ on_fetch_response(enum err e, const unsigned char *bytes, size_t len, void *data
 		    &message, &diag);
 	if (e == OK && message.type == WIRE_BLOCKS)
 		wire_blocks_read(message.fields, &msg);
-	if (!str_eq_c(msg.code, "OK")) {
+	if (e != OK || !str_eq_c(msg.code, "OK")) {
 		try_next_peer(blocks);
 		arena_free(arena);
 		return;

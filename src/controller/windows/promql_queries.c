@@ -504,11 +504,12 @@ prometheus_waiting(const struct prometheus *prometheus, struct arena *arena)
 static struct value
 result_value(const struct binding *binding, const struct query *query, struct arena *arena)
 {
-	const char *error = query == NULL ? binding->error : query->error;
 	struct value result = VALUE_UNDEF;
 
-	if (error != NULL)
-		return value_string_c(error);
+	if (query == NULL)
+		return value_string_c(binding->error);
+	if (query->error != NULL)
+		return value_string_c(query->error);
 	if (query->rates != NULL)
 		result = histogram_result(arena, query->rates, binding->name, binding->slo_ms);
 	else if (query->outcome == PROMQL_NUMBER)

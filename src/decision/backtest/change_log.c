@@ -20,12 +20,9 @@ change_log_fini(struct change_log *log)
 static struct buf *
 last_block(struct change_log *log)
 {
-	struct buf *last = log->blocks.n == 0 ? NULL : &log->blocks.items[log->blocks.n - 1];
-
-	if (last != NULL && last->len < BLOCK_BYTES)
-		return last;
-	vec_push(&log->blocks, ((struct buf){ 0 }));
-	return &log->blocks.items[log->blocks.n - 1];
+	if (log->blocks.n == 0 || vec_last(&log->blocks).len >= BLOCK_BYTES)
+		vec_push(&log->blocks, ((struct buf){ 0 }));
+	return &vec_last(&log->blocks);
 }
 
 enum err

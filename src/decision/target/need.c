@@ -7,6 +7,8 @@
  *
  * The guards ask for the need again with other inputs. Only the sources that apply to the real
  * input answer them, so a policy or a package that does not match cannot change a decision. */
+#include <assert.h>
+
 #include "decision/target/internal.h"
 
 /* Returns `input` with input.rules, for the scaling policy. Both matches may be NULL. */
@@ -43,6 +45,7 @@ is_need_of_rule(const struct target_ctx *d, struct scale_proposal size,
 static struct scale_proposal
 rule_proposal(const struct rule_match *needs)
 {
+	assert(needs != NULL);
 	return (struct scale_proposal){ POLICY_DEFINED, (uint32_t)needs->value };
 }
 

@@ -364,7 +364,7 @@ target_record_effects(struct target_ctx *d, const struct scale_decision *decisio
 		if (is_violated(match, d->in.desired, decision->desired)) {
 			match->effect = RULE_OVERRULED;
 			match->overruled_by = find_overruler(d, match, decision);
-		} else if (match == winner) {
+		} else if (winner != NULL && match == winner) {
 			match->effect = RULE_DECIDED;
 		}
 	}

@@ -411,6 +411,7 @@ k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
 	struct str singular = dot < 0 ? kind : str_from(kind.p, (size_t)dot);
 	struct str group = dot < 0 ? STR("") :
 				     str_from(kind.p + dot + 1, kind.len - singular.len - 1);
+	bool can_scale;
 
 	for (const struct catalog_entry *entry = map_get(&catalog->kinds, singular); entry != NULL;
 	     entry = entry->homonym) {
@@ -427,12 +428,13 @@ k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
 		return lookup_miss(discovery,
 		    dot < 0 ? catalog->failed : map_get(&catalog->groups, group), "kind", kind,
 		    diag);
-	if (resource_rank(best) > 0 && rival == NULL) {
+	can_scale = resource_rank(best) > 0;
+	if (can_scale && rival == NULL) {
 		*ret = best;
 		return OK;
 	}
 	k8s_discovery_refresh(discovery);
-	if (resource_rank(best) == 0)
+	if (!can_scale)
 		return err_set(diag, ERR_INVAL, "cannot scale the kind " STR_FMT ": it %s",
 		    STR_ARG(kind),
 		    best->scalable ? "is not namespaced" : "has no scale subresource");

@@ -49,8 +49,13 @@ k8s_filter_init(struct k8s_filter *f, const struct k8s_request *request)
 
 	*f = (struct k8s_filter){ .watch = watch,
 		.bytes_max = request->fields_max != 0 ? request->fields_max : K8S_FIELDS_MAX };
-	for (size_t i = 0; i < envelope_count(f); i++)
-		add_path(f, "", watch ? event_paths[i] : page_paths[i]);
+	if (watch) {
+		for (size_t i = 0; i < ARRAY_LEN(event_paths); i++)
+			add_path(f, "", event_paths[i]);
+	} else {
+		for (size_t i = 0; i < ARRAY_LEN(page_paths); i++)
+			add_path(f, "", page_paths[i]);
+	}
 	for (size_t i = 0; i < ARRAY_LEN(identity); i++)
 		add_path(f, parent, identity[i]);
 	for (const char *const *field = request->fields; field != NULL && *field != NULL; field++)

@@ -435,6 +435,12 @@ get_positive(struct value field, const char *name, double fallback, double *ret,
 	return OK;
 }
 
+static const char signal_names[] = {
+#define X(ident, text, kind, description) text " "
+#include "metrics/collect/signal_types.def"
+#undef X
+};
+
 static enum err
 parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 {
@@ -444,12 +450,8 @@ parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 		if (str_eq_c(name, signals[i].name))
 			break;
 	if (i == MAPPING_SIGNAL__COUNT)
-		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is not one of "
-#define X(ident, text, kind, description) text " "
-#include "metrics/collect/signal_types.def"
-#undef X
-		    ,
-		    STR_ARG(name));
+		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is not one of %s",
+		    STR_ARG(name), signal_names);
 	rule->signal = (enum mapping_signal)i;
 	rule->kind = signals[i].kind;
 	return OK;

@@ -734,8 +734,10 @@ http_client_free(struct http_client *client)
 		return;
 	assert(!client->closing);
 	client->closing = true;
-	while (client->calls != NULL)
-		http_call_cancel(client->calls);
+	for (struct http_call *call = client->calls, *next; call != NULL; call = next) {
+		next = call->next;
+		http_call_cancel(call);
+	}
 	/* This closes idle connections and their poll handles. */
 	IGNORE_RESULT(curl_multi_cleanup(client->multi));
 	uv_close((uv_handle_t *)&client->timer, timer_closed);

@@ -317,6 +317,7 @@ admit_request(struct sp_request *request, const struct pki_identity *peer)
 	request->region = region;
 	if ((region == NULL || STAILQ_EMPTY(&region->waiting)) && acquire_slot(responder, region))
 		return REQUEST_HANDLING;
+	assert(region != NULL); /* A request without a region always gets a slot. */
 	limit_reached_in(LIMIT_ID_PORT_REQUESTS, str_from_c(region->name));
 	if (region->waiting_bytes + waiting_size(request) > LIMIT_WAITING_BYTES) {
 		limit_reached_in(LIMIT_ID_WAITING_BYTES, str_from_c(region->name));

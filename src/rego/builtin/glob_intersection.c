@@ -211,13 +211,14 @@ elements_equal(const struct element *a, const struct element *b)
 static void
 add_element(struct glob *g, struct element element)
 {
-	struct element *last = g->list.n == 0 ? NULL : &vec_last(&g->list);
+	if (g->list.n > 0) {
+		struct element *last = &vec_last(&g->list);
 
-	if (last != NULL && last->flag != 0 && element.flag != 0 &&
-	    elements_equal(last, &element)) {
-		if (element.flag == '+')
-			last->flag = '+';
-		return;
+		if (last->flag != 0 && element.flag != 0 && elements_equal(last, &element)) {
+			if (element.flag == '+')
+				last->flag = '+';
+			return;
+		}
 	}
 	avec_push(g->ctx->arena, &g->list, element);
 }

@@ -520,7 +520,7 @@ check_pem(struct builtin_ctx *ctx, bool is_certificate, struct der in, EVP_PKEY 
 	struct certificate cert;
 	enum builtin_status status;
 	struct value ignored;
-	int64_t kind;
+	int64_t kind = X509_KEY_UNKNOWN;
 
 	if (is_certificate) {
 		status = certificate_read(ctx, &in, &cert);

@@ -236,17 +236,17 @@ verify_with_keys(struct builtin_ctx *ctx, const struct token *token, const struc
     const struct jws_alg *alg, bool lax, struct str signature, bool *ret)
 {
 	struct str input = signed_part(token);
-	const struct token_key *named = NULL;
+	size_t named = SIZE_MAX; /* index of the key that the token names */
 
 	*ret = false;
-	for (size_t i = 0; i < keys->n && named == NULL; i++)
+	for (size_t i = 0; i < keys->n && named == SIZE_MAX; i++)
 		if (token->kid.len > 0 && str_eq(buf_str(&keys->items[i].kid), token->kid))
-			named = &keys->items[i];
+			named = i;
 	for (size_t i = 0; i < keys->n && !*ret; i++) {
 		const struct token_key *key = &keys->items[i];
 
-		if (named != NULL ? key != named :
-				    key->alg.len > 0 && !str_eq(buf_str(&key->alg), token->alg))
+		if (named != SIZE_MAX ? i != named :
+					key->alg.len > 0 && !str_eq(buf_str(&key->alg), token->alg))
 			continue;
 		if (!charge_signature(ctx, &key->key, false, input))
 			return BUILTIN_HALT;

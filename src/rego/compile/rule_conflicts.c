@@ -1,5 +1,7 @@
 /* Detects conflicts between rule definitions, and between rules and packages or
  * base documents. */
+#include <assert.h>
+
 #include "rego/compile/internal.h"
 
 enum { MIXED_RULES_MAX = 5000 }; /* Bounds the pairwise check at one node. */
@@ -125,6 +127,7 @@ report_defaults(struct compiler *c, const struct rule_node *node, const char *na
 		if (first == NULL)
 			first = rule;
 	}
+	assert(first != NULL);
 	compile_error(c, REGO_TYPE, &first->module->package_loc,
 	    "multiple default rules %s found at %s", name, buf_cstr(&text));
 	buf_fini(&text);

@@ -286,17 +286,18 @@ static void
 walk_inline(struct gql_check *c, const struct gql_type *parent, struct value node)
 {
 	struct value name = gql_get(node, "TypeCondition");
-	const struct gql_type *type = gql_is(name, "") ? parent : gql_type_find(c->schema, name);
+	bool has_condition = !gql_is(name, "");
+	const struct gql_type *type = has_condition ? gql_type_find(c->schema, name) : parent;
 
 	walk_directives(c, gql_get(node, "Directives"), "INLINE_FRAGMENT");
 	walk_selections(c, type, gql_get(node, "SelectionSet"));
-	if (!gql_is(name, "") && type != NULL && !is_composite(type))
+	if (has_condition && type != NULL && !is_composite(type))
 		gql_error(c, node,
 		    "Fragment cannot condition on non composite type \"" STR_FMT "\".", NAME(name));
-	if (!gql_is(name, "") && type == NULL)
+	if (has_condition && type == NULL)
 		gql_error(c, node, "Unknown type \"" STR_FMT "\".", NAME(name));
 	gql_check_overlap(c, type, gql_get(node, "SelectionSet"));
-	if (!gql_is(name, "") && !types_overlap(c, parent, type))
+	if (has_condition && !types_overlap(c, parent, type))
 		gql_error(c, node,
 		    "Fragment cannot be spread here as objects of type \"" STR_FMT
 		    "\" can never be of type \"" STR_FMT "\".",

@@ -124,7 +124,7 @@ finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 	struct residual *r = visitor->ctx;
 	const struct ast_term *head = term->kind == TERM_REF ? term->list.items[0] : NULL;
 
-	if (head != NULL &&
+	if (term->kind == TERM_REF &&
 	    (head->kind == TERM_SCALAR || (head->kind == TERM_VAR && var_is_root(head->var))) &&
 	    !fold_ref(r->p, term)) {
 		if (ast_is_var(head, "data"))

@@ -71,7 +71,7 @@ plan_operator(struct planner *p, const struct operator* operator, struct ast_ter
 	}
 	for (size_t i = 0; i < n; i++)
 		operands[i] = plan_term(p, args[i]);
-	if (operator->builtin != NULL && strcmp(operator->builtin->name, "trace") == 0)
+	if (n == 1 && operator->builtin != NULL && strcmp(operator->builtin->name, "trace") == 0)
 		trace_note(p, operands[0]);
 	target = new_local(p);
 	if (operator->func != NULL) {

@@ -106,7 +106,9 @@ add_error(struct checker *c, struct result *result, const struct doc_path *path,
 	IGNORE_RESULT(record_status(c, sink_end(&text, &parts[1])));
 	IGNORE_RESULT(record_status(c, sink_end(&whole, &parts[2])));
 	pairs = builtin_pairs(c->ctx, 4);
-	if (record_status(c, pairs == NULL ? BUILTIN_HALT : BUILTIN_OK))
+	if (pairs == NULL)
+		IGNORE_RESULT(record_status(c, BUILTIN_HALT));
+	if (pairs == NULL || c->status != BUILTIN_OK)
 		return;
 	pairs[0] = (struct value_pair){ value_string_c("field"), parts[0] };
 	pairs[1] = (struct value_pair){ value_string_c("desc"), parts[1] };

@@ -442,7 +442,7 @@ read_schema(struct reader *r, const struct yaml_node *pair, struct ast_schema *r
 
 	ret->path = read_path(r, path, &error);
 	r->error = "invalid document reference";
-	if (ret->path == NULL)
+	if (v == NULL || ret->path == NULL)
 		return ERR_SYNTAX;
 	if (v->kind == YAML_KIND_SCALAR && v->value.tag == VALUE_STRING) {
 		term = read_term(r, v->text, &error);

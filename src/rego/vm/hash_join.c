@@ -218,7 +218,7 @@ sort_into_buckets(struct join_index *index, struct join_build *notes)
 		mask = 2 * mask + 1;
 	lists = arena_zalloc(notes->arena, (mask + 1) * sizeof(*lists));
 	ends = mem_calloc(mask + 1, sizeof(*ends));
-	unsorted = memcpy(mem_alloc(n * sizeof(*unsorted)), entries, n * sizeof(*unsorted));
+	unsorted = (void *)mem_memdup0(entries, n * sizeof(*unsorted));
 	for (uint32_t i = 1; i < n; i++)
 		ends[unsorted[i].hash & mask]++;
 	for (uint32_t i = 0, end = 1; i <= mask; i++)

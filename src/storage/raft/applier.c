@@ -255,6 +255,7 @@ entries_run(struct applier *applier, struct job *job, struct idle_state *idle)
 	struct diag diag = { 0 };
 	struct job *last = job;
 
+	assert(job != NULL);
 	for (int n = 1; job != NULL; n++) {
 		job_run(applier, job);
 		if (last != job)

@@ -17,6 +17,8 @@
  *
  * Changes from custom resources have one account per namespace, which replaces its
  * oldest records too. They are refused only when their whole region is full. */
+#include <assert.h>
+
 #include "api/row/stop.h"
 #include "base/region_key.h"
 #include "storage/state/args.h"
@@ -500,6 +502,7 @@ delete_oldest(struct apply *a, const struct account *account, bool replace)
 	int max = account == NULL ? (int)STATE_DROP_ROWS : (int)REPLACED_MAX;
 	enum err e = OK;
 
+	assert(account != NULL || !replace);
 	for (int i = 0; e == OK && i < max; i++) {
 		struct record oldest;
 		struct store_key key;
