@@ -12,6 +12,7 @@ import os
 import shutil
 import subprocess
 
+import analyzer
 import gcov
 import selection
 from builds import configure, environment, make, make_variable, step
@@ -259,6 +260,15 @@ def fuzz(tier):
         yield from pool.map(run_fuzzer, fuzzers())
 
 
+def analyze(_tier):
+    """Run clang's static analyzer on all of src."""
+    # With optimization, configure enables FORTIFY, which hides calls from the analyzer.
+    yield configure("analyze", ["CFLAGS=-O0"])
+    generated = [name for name in make_variable("analyze", "CLEANFILES") if name.endswith(".inc")]
+    yield make("analyze", "make", generated)
+    yield from analyzer.analyze_sources("analyze")
+
+
 def simulator(_tier):
     """Run SIM_SEEDS histories in the deterministic Raft simulator."""
     name = "tests/chaos/raft_sim/sim"
@@ -455,6 +465,7 @@ STAGES = [
     Stage("tsan", tsan, "build-tsan", lane="tsan"),
     Stage("build-fuzz", build_fuzz, "autoreconf", lane=BACKGROUND),
     Stage("fuzz", fuzz, "build-fuzz", lane=BACKGROUND),
+    Stage("analyze", analyze, "autoreconf", lane=BACKGROUND),
     Stage("simulator", simulator, "build", lane=BACKGROUND),
     # The remaining stages have the normal priority, so they would slow down running tests.
     Stage("soak", soak, "build", after=SANITIZERS, uses_peers=True),
@@ -470,7 +481,7 @@ STAGES = [
     Stage("arm64", arm64, "build-arm64"),
 ]
 
-FULL_STAGES = ["test", "rego", "asan", "tsan", "fuzz"]
+FULL_STAGES = ["test", "rego", "asan", "tsan", "fuzz", "analyze"]
 TIER_STAGES = {
     "": ["quick"],
     "ci": ["test", "asan"],

@@ -1,5 +1,6 @@
 # tests/integration/contrib: tests of the scripts in contrib.
 contrib_tests = \
+	tests/integration/contrib/test_analyzer.py \
 	tests/integration/contrib/test_bench.py \
 	tests/integration/contrib/test_certificate_remedies.py \
 	tests/integration/contrib/test_check.py \
