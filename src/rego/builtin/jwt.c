@@ -514,6 +514,18 @@ builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args, 
 
 /* -- signing -- */
 
+/* OPA's parser of headers takes any sequence of these characters for a number. */
+static bool
+resembles_number(struct str text)
+{
+	static const char characters[] = "0123456789+-.eE";
+
+	for (size_t i = 0; i < text.len; i++)
+		if (memchr(characters, text.p[i], sizeof(characters) - 1) == NULL)
+			return false;
+	return text.len > 0;
+}
+
 /* Returns the header's algorithm. Fails if the type is JWT but the payload is
  * not JSON. */
 static enum builtin_status
@@ -522,9 +534,12 @@ read_alg(struct builtin_ctx *ctx, struct str header, struct str payload, const s
 	const struct value *alg = NULL, *typ = NULL;
 	struct diag ignored = { 0 };
 	struct value fields;
+	bool is_json = value_from_json(ctx->arena, header, NULL, &fields, &ignored) == OK;
 
-	if (value_from_json(ctx->arena, header, NULL, &fields, &ignored) == OK &&
-	    fields.tag == VALUE_OBJECT) {
+	if (!is_json && !resembles_number(header))
+		return builtin_fail(ctx, "missing or invalid 'alg' header: cannot parse JSON%s",
+		    header.len == 0 ? ": cannot parse empty string" : "");
+	if (is_json && fields.tag == VALUE_OBJECT) {
 		alg = value_object_get_c(fields, "alg");
 		typ = value_object_get_c(fields, "typ");
 	}

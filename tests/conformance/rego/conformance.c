@@ -29,6 +29,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <time.h>
 
 #include "rego/host/host.h"
 #include "rego/format/format.h"
@@ -116,10 +117,31 @@ text(const struct case_run *t, const char *name)
 	return v.tag == VALUE_STRING ? value_str(v) : STR("");
 }
 
+/* Implements test.sleep(), which OPA's runner provides. The cases only need the clock to advance,
+ * so the duration is ignored. */
+static enum err
+sleep_briefly(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag *diag)
+{
+	const struct timespec pause = { .tv_nsec = NS_PER_MS };
+
+	UNUSED(ctx);
+	UNUSED(call);
+	UNUSED(diag);
+	nanosleep(&pause, NULL);
+	*ret = value_bool(true);
+	return OK;
+}
+
 static struct rego_options
 compile_options(const struct case_run *t)
 {
+	static const struct rego_builtin test_sleep = {
+		.name = "test.sleep", .arity = 1, .call = sleep_briefly
+	};
+
 	return (struct rego_options){ .trace = t->variant == VARIANT_TRACED,
+		.builtins = &test_sleep,
+		.n_builtins = 1,
 		.not_keyword = t->run->options.not_keyword || t->variant == VARIANT_NOT_KEYWORD };
 }
 

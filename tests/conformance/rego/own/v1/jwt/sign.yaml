@@ -109,3 +109,14 @@ cases:
     strict_error: true
     want_error_code: eval_builtin_error
     want_error: "type is JWT but payload is not JSON"
+
+  - note: jwt/a header with a syntax error is not said to lack the algorithm
+    query: data.t.p = x
+    modules:
+      - |
+        package t
+
+        p := io.jwt.encode_sign_raw(`{"alg": "HS256"`, "{}", `{"kty": "oct", "k": "eA"}`)
+    strict_error: true
+    want_error_code: eval_builtin_error
+    want_error: "missing or invalid 'alg' header: cannot parse JSON"
