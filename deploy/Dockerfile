@@ -20,10 +20,12 @@ COPY . .
 ARG CFLAGS
 RUN contrib/deb
 
-# Packages, unlike copied files, let a scanner find the versions of the libraries.
+# Packages, unlike copied files, let a scanner find the versions of the libraries. The base image has
+# some of them already, without the updates since its publication.
 FROM ${BASE} AS runtime
 COPY --from=build /src/build/deb/regent*.deb /tmp/
 RUN apt-get update && \
+    apt-get upgrade -y && \
     apt-get install -y --no-install-recommends systemd-standalone-sysusers \
         ca-certificates curl tzdata /tmp/regent*.deb && \
     rm -rf /tmp/*.deb /var/lib/apt/lists/* && \

@@ -15,11 +15,12 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
         debian: ["12", "13"]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: debian:${{ matrix.debian }}
-      # The tests create namespaces, and need a process 1 that reaps orphans.
-      options: --privileged --init
+      # The fresh roots and the tests need mounts and namespaces, and a process 1 that reaps
+      # orphans. systemd-nspawn, which tests the packages, expects /run to be in memory.
+      options: --privileged --init --tmpfs /run
     steps:
       # Without git, the checkout would not be a repository.
       - run: apt-get -q update && apt-get -q -y install ca-certificates git
@@ -27,6 +28,8 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
+      # systemd-nspawn also needs a machine ID, which the image lacks.
+      - run: tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
       - run: contrib/release --test --verify
       - uses: actions/upload-artifact@v4
         with:

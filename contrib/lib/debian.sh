@@ -1,5 +1,5 @@
-# Sourced by the scripts that create Debian roots: the supported releases, and the
-# host's settings for reaching the archive.
+# Sourced by the scripts that create Debian roots and packages: the supported releases, the host's
+# settings for reaching the archive, and a way to log their long output.
 # shellcheck shell=bash
 
 # Prints the codename of the host's distribution.
@@ -23,15 +23,33 @@ release_codename() {
 	esac
 }
 
-# Prints MIRROR, or else the mirror from which the host installs its own release. If
-# there is none, it prints nothing, and the bootstrap tools use their default.
+# mirror_of SUITE DEFAULT: prints the mirror from which the host installs that suite, or DEFAULT.
+mirror_of() {
+	local mirror
+	mirror=$(apt-get update --print-uris |
+		sed -n "s|^'\(http[^']*\)/dists/$1/InRelease'.*|\1|p" | sed -n 1p)
+	echo "${mirror:-$2}"
+}
+
 host_mirror() {
-	[ -z "${MIRROR:-}" ] || { echo "$MIRROR" && return; }
-	apt-get update --print-uris |
-		sed -n "s|^'\(http[^']*\)/dists/$(host_release)/InRelease'.*|\1|p" | sed -n 1p
+	echo "${MIRROR:-$(mirror_of "$(host_release)" http://deb.debian.org/debian)}"
+}
+
+host_security_mirror() {
+	local default=http://deb.debian.org/debian-security
+	echo "${SECURITY_MIRROR:-$(mirror_of "$(host_release)-security" "$default")}"
 }
 
 # Prints the host's proxy and validity settings, in the format of apt.conf.
 host_apt_settings() {
 	apt-config dump | grep -E '^Acquire::(https?::|Check-)' || :
+}
+
+# quietly LOG COMMAND...: runs the command, showing its output only on failure.
+quietly() {
+	"${@:2}" >>"$1" 2>&1 || {
+		echo "FAILED: ${*:2}"
+		tail -n 30 "$1"
+		return 1
+	}
 }

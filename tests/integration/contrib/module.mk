@@ -7,6 +7,7 @@ contrib_tests = \
 	tests/integration/contrib/test_install.py \
 	tests/integration/contrib/test_linters.py \
 	tests/integration/contrib/test_release.py \
+	tests/integration/contrib/test_release_script.py \
 	tests/integration/contrib/test_repository.py
 TESTS += $(contrib_tests)
 EXTRA_DIST += $(contrib_tests) tests/integration/conftest.py tests/integration/contrib/empty_host.py

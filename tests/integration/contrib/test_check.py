@@ -44,9 +44,8 @@ def write_script(path, body):
 def _toy(tmp_path_factory):
     top = tmp_path_factory.mktemp("check") / "toy"
     shutil.copytree(TOP / "tests/check", top / "tests/check")
-    (top / "contrib/lib").mkdir(parents=True)
-    for script in ("contrib/check", "contrib/lib/debian.sh"):
-        shutil.copy(TOP / script, top / script)
+    shutil.copytree(TOP / "contrib/lib", top / "contrib/lib")
+    shutil.copy(TOP / "contrib/check", top / "contrib")
     (top / "configure.ac").write_text(CONFIGURE_AC)
     (top / "Makefile.am").write_text(MAKEFILE_AM)
     subprocess.run(["autoreconf", "-fi"], cwd=top, check=True)
@@ -397,14 +396,18 @@ def test_setup_names_the_alternatives_on_another_system(tmp_path, release):
 
 
 def fresh(toy, *arguments):
-    """Runs --fresh up to debootstrap, whose stand-in prints its arguments and fails."""
+    """Runs --fresh up to mmdebstrap, whose stand-in prints its arguments and fails."""
     write_script(toy / "bin/id", "echo 0")
     write_script(toy / "bin/unshare", 'echo "$@"; exit 1')
     return subprocess.run(
         [toy / "contrib/check", "--fresh", *arguments],
         capture_output=True,
         text=True,
-        env={"PATH": f"{toy}/bin:{os.environ['PATH']}", "MIRROR": "http://mirror"},
+        env={
+            "PATH": f"{toy}/bin:{os.environ['PATH']}",
+            "MIRROR": "http://mirror",
+            "SECURITY_MIRROR": "http://security",
+        },
         check=False,
     )
 
@@ -422,10 +425,13 @@ def fresh(toy, *arguments):
         ),
     ],
 )
-def test_fresh_bootstraps_one_root_per_release(toy, arguments, codename):
+def test_fresh_bootstraps_one_updated_root_per_release(toy, arguments, codename):
     if codename not in ("bookworm", "trixie"):
         pytest.skip("the host is not a supported Debian release")
-    assert f"{codename} {toy}/build/fresh-{codename} http://mirror" in fresh(toy, *arguments).stderr
+    errors = fresh(toy, *arguments).stderr
+    assert f"{codename} {toy}/build/fresh-{codename} deb http://mirror {codename} main" in errors
+    assert f"deb http://mirror {codename}-updates main" in errors
+    assert f"deb http://security {codename}-security main" in errors
 
 
 @pytest.mark.parametrize("release", ["11", "sid", "debian"])

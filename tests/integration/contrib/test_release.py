@@ -300,29 +300,6 @@ def test_running_daemon_keeps_its_own_files_through_upgrades(unpacked, tmp_path)
 
 
 @pytest.mark.main_path
-def test_release_script_can_start_these_tests(tmp_path):
-    """Only a release runs `contrib/release --test`, so nothing else would notice that it broke."""
-    for path in "tests/lib", "tests/integration/contrib":
-        shutil.copytree(TOP / path, tmp_path / path)
-    write(tmp_path / "contrib/setup", "#!/bin/sh\n")
-    (tmp_path / "contrib/setup").chmod(0o755)
-    files = "contrib/release", "configure.ac", "tests/pytest.ini", "tests/integration/conftest.py"
-    for path in files:
-        shutil.copy(TOP / path, tmp_path / path)
-    git = ["git", "-C", tmp_path, "-c", "user.name=Test", "-c", "user.email=test@example.org"]
-    run(*git, "init")
-    run(*git, "add", ".")
-    run(*git, "commit", "--message", "test")
-
-    # These files tell the script that an earlier run has built the archive.
-    write(tmp_path / "build/dist/.commit", run(*git, "rev-parse", "HEAD").strip() + " \n")
-    write(tmp_path / "build/dist/.archive", "")
-    write(tmp_path / "build/dist/archive.tar.gz", "")
-    environment = ["env", "-i", "PATH=/usr/bin:/bin", "PYTEST_ADDOPTS=--collect-only"]
-    assert "test_demo_runs" in run(*environment, tmp_path / "contrib/release", "--test", "archive")
-
-
-@pytest.mark.main_path
 def test_workflows_use_documented_commands():
     text = "".join(path.read_text() for path in (TOP / ".github/workflows").iterdir())
     commands = re.findall(r"run: (contrib/\S+) (.*)", text)

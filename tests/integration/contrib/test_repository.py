@@ -9,7 +9,9 @@ import pytest
 from harness import SOURCE
 
 PLACEHOLDER = r"regent\\?\.example"
+REPORT_PLACEHOLDER = "<https://regent.example/report-a-vulnerability>\n"
 SCRIPTS = "contrib/release", "contrib/lib/release/set-repository"
+OTHER_INPUTS = "contrib/lib/debian.sh", "contrib/clients/java/pom.xml", ".clang-format"
 
 
 def git(folder, *args):
@@ -17,21 +19,25 @@ def git(folder, *args):
     return done.stdout.splitlines()
 
 
+def copy_sources(folder, *paths):
+    for path in paths:
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(f"{SOURCE}/{path}", folder / path)
+
+
 @pytest.fixture
 def checkout(tmp_path):
     if not os.path.exists(f"{SOURCE}/.git"):
         pytest.skip("this is not a Git checkout")
     paths = git(SOURCE, "grep", "-IlE", PLACEHOLDER)
-    for path in *paths, *SCRIPTS, "contrib/clients/java/pom.xml", ".clang-format":
-        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(f"{SOURCE}/{path}", tmp_path / path)
+    copy_sources(tmp_path, *paths, *SCRIPTS, *OTHER_INPUTS)
     git(tmp_path, "init")
     git(tmp_path, "add", ".")
     return tmp_path
 
 
-def set_repository(checkout):
-    command = [checkout / "contrib/release", "--set-repository", "github.com/Acme/regent"]
+def set_repository(checkout, repository="github.com/Acme/regent", *arguments):
+    command = [checkout / "contrib/release", "--set-repository", repository, *arguments]
     return subprocess.run(command, capture_output=True, text=True)
 
 
@@ -53,6 +59,40 @@ def test_every_placeholder_is_replaced_once(checkout):
         assert f'GROUP "{group}"' in read("src/kubernetes/resources/convert.h")
         assert f"name: circuits.{group}" in read("deploy/helm/regent/files/crds.yaml")
         assert re.escape(group) + "/fencing-token" in read("contrib/integrations/hooks/kubectl")
+        assert "<https://github.com/Acme/regent/security/advisories/new>" in read("SECURITY.md")
     left = git(checkout, "grep", "-IlE", PLACEHOLDER)
     assert set(left) <= {*SCRIPTS, os.path.relpath(__file__, SOURCE)}
     assert "already set" in set_repository(checkout).stderr
+
+
+@pytest.fixture
+def small_checkout(tmp_path):
+    """Has one file of each kind, with placeholders even after the real ones have been replaced."""
+    copy_sources(tmp_path, *SCRIPTS, *OTHER_INPUTS)
+    (tmp_path / "SECURITY.md").write_text(REPORT_PLACEHOLDER)
+    (tmp_path / "a.c").write_text("/* regent.example */\n")
+    (tmp_path / "a.py").write_text("# regent.example\n")
+    git(tmp_path, "init")
+    git(tmp_path, "add", ".")
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    "arguments, expected",
+    [
+        (["github.com/a/b.git"], "https://github.com/a/b/security/advisories/new"),
+        (["gitlab.com/a/b"], "https://gitlab.com/a/b/-/issues/new?issue%5Bconfidential%5D=true"),
+        (["github.com/a/b", "mailto:security@example.org"], "mailto:security@example.org"),
+        (["example.org/a/b", "https://example.org/?a=1&b=2"], "https://example.org/?a=1&b=2"),
+    ],
+)
+def test_security_policy_gets_the_address_for_reports(small_checkout, arguments, expected):
+    result = set_repository(small_checkout, *arguments)
+    assert result.returncode == 0, result.stderr
+    assert (small_checkout / "SECURITY.md").read_text() == f"<{expected}>\n"
+
+
+@pytest.mark.parametrize("arguments", [[], ["security@example.org"], ["https://a|b"]])
+def test_unknown_host_without_a_valid_address_changes_nothing(small_checkout, arguments):
+    assert set_repository(small_checkout, "example.org/a/b", *arguments).returncode == 2
+    assert not git(small_checkout, "diff")
