@@ -6,6 +6,7 @@ contrib_tests = \
 	tests/integration/contrib/test_check.py \
 	tests/integration/contrib/test_install.py \
 	tests/integration/contrib/test_linters.py \
+	tests/integration/contrib/test_other_systems.py \
 	tests/integration/contrib/test_release.py \
 	tests/integration/contrib/test_release_script.py \
 	tests/integration/contrib/test_repository.py
