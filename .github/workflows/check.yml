@@ -1,12 +1,17 @@
+# Runs contrib/check --ci for each change, and --full once a day and on request.
 name: check
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "23 3 * * *"
+  workflow_dispatch:
 permissions:
   contents: read
 concurrency:
-  group: check-${{ github.ref }}
+  # With the event in the name, a push cancels only the run of an earlier push.
+  group: check-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -36,7 +41,18 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - if: github.event_name == 'pull_request'
+      # OPA's test cases are not in this repository, and skipping them would fail the run.
+      - name: Fetch OPA's test cases
+        run: |
+          module=github.com/open-policy-agent/opa@v$(sed -n 's/^OPA=\([0-9.]*\).*/\1/p' contrib/peers)
+          go mod download "$module"
+          opa=$(go env GOMODCACHE)/$module/v1
+          mkdir "$RUNNER_TEMP/opa"
+          cp -R "$opa/test/cases/testdata" "$RUNNER_TEMP/opa/cases"
+          cp -R "$opa/test/compilecases/testdata" "$RUNNER_TEMP/opa/compile"
+          cp -R "$opa/format/testfiles" "$RUNNER_TEMP/opa/format"
+          echo "REGO_CASES=$RUNNER_TEMP/opa/cases" >>"$GITHUB_ENV"
+      - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: contrib/check --ci
-      - if: github.event_name == 'push'
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: contrib/check --full
