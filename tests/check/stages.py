@@ -41,7 +41,7 @@ QEMU_SKIPS = {
 EXAMPLES = ("contrib/",)
 ALL_HELPERS = ("contrib/", "tests/")
 
-FAST_LINK = f"LIBTOOL={HERE}/fast-link"
+FAST_LIBTOOL = f"LIBTOOL={HERE}/fast-libtool"
 
 QUICK_FLAGS = ["CFLAGS=-O0"]
 # Unoptimized programs need longer timeouts.
@@ -55,7 +55,7 @@ def configure_and_make(build, flags):
     libraries concurrently with `check`.
     """
     yield configure(build, flags)
-    yield make(build, "make", ["all"])
+    yield make(build, "make", ["all", FAST_LIBTOOL])
 
 
 def make_tests(build, tests, helper_folders, *arguments):
@@ -67,7 +67,7 @@ def make_tests(build, tests, helper_folders, *arguments):
         if program in tests or (program not in known and program.startswith(helper_folders))
     ]
     only_these = "check_PROGRAMS=" + " ".join(programs)
-    return make(build, "make-tests", ["check", "TESTS=", only_these, FAST_LINK, *arguments])
+    return make(build, "make-tests", ["check", "TESTS=", only_these, FAST_LIBTOOL, *arguments])
 
 
 def run_in(build, names, per_cpu, env=None, driver=None, others=(), marker=""):
@@ -136,9 +136,9 @@ def changed(_tier):
     tests, slow = selection.changed_tests(files)
     # A warning would fail --ci later. make rebuilds nothing for a change of flags.
     strict = "CFLAGS=-O0 -Werror"
-    yield make("quick", "make", ["all", strict])
+    yield make("quick", "make", ["all", FAST_LIBTOOL, strict])
     if programs := [name for name in make_variable("quick", "check_PROGRAMS") if name in tests]:
-        yield make("quick", "make-tests", [*programs, FAST_LINK, strict])
+        yield make("quick", "make-tests", [*programs, FAST_LIBTOOL, strict])
     yield from run_in("quick", tests, 3, {**QUICK_ENV, "LINT_FILES": "\n".join(files)})
     print(f"Changed files: {len(files)}. Test files: {len(tests)}.")
     if slow:
@@ -192,7 +192,7 @@ def build_asan(tier):
     yield configure("asan", flags)
     # Optimization doubles the compile time. It pays only where the tests spend their time.
     hot_objects = " ".join(f"src/{name}/%.lo" for name in ("base", "value", "rego", "decision"))
-    yield make("asan", "make", ["all", f"--eval={hot_objects}: CFLAGS += -O1"])
+    yield make("asan", "make", ["all", FAST_LIBTOOL, f"--eval={hot_objects}: CFLAGS += -O1"])
     helpers = (*EXAMPLES, *selection.SANITIZED_FOLDERS) if tier == "ci" else ALL_HELPERS
     yield make_tests("asan", selection.asan_tests(tier), helpers)
 
