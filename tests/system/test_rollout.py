@@ -2,6 +2,8 @@
 automatic stop of a divergent candidate.
 """
 import json
+import os
+import pwd
 import re
 
 import pytest
@@ -108,7 +110,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     wait_until(lambda: rollout(fleet)["phase"] == "stopped", 60, "the rollout stops again")
     result = fleet.any().regent("rollout", "status")
     assert re.search(r"Shadow   FAILED   t\d: \d -> 20 replicas", result.out), result
-    assert "by root@1: a sale" in result.out, result
+    assert f"by {pwd.getpwuid(os.geteuid()).pw_name}@1: a sale" in result.out, result
     assert desired(fleet) == [initial] * 6
     assert rollout(fleet)["active"] == before
     assert "a sale" in fleet.any().regent("cluster", "audit", "list").out

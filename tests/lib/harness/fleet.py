@@ -141,10 +141,10 @@ PORT_RANGES, PORTS_PER_RANGE = 22, 1000
 def _claim_range():
     """Locks a port range for the life of this process, so that parallel runs do not collide."""
     for n in range(PORT_RANGES):
-        try:
-            lock = open(os.path.join(tempfile.gettempdir(), f"regent-system-ports.{n}"), "a")
-        except PermissionError:  # The lock file belongs to another user.
-            continue
+        path = os.path.join(tempfile.gettempdir(), f"regent-system-ports.{n}")
+        with contextlib.suppress(FileExistsError), open(path, "xb") as created:
+            os.fchmod(created.fileno(), 0o644)
+        lock = open(path, "rb")  # The file may belong to another user.
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
