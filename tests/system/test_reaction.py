@@ -81,7 +81,6 @@ def test_doctor_names_the_time_and_the_change_for_each_kind_of_target(
     proxy, prometheus, stopped = Proxy("text/plain"), HttpServer(), threading.Event()
     for finalizer in proxy.close, prometheus.close, stopped.set:
         request.addfinalizer(finalizer)
-    prometheus.server.socket.listen(128)  # All queries of a tick come at once.
     fleet = make_fleet(0, "--scaling-interval", "1s", "--prometheus-url", prometheus.url[:-1])
     write(tmp_path, "q", json.dumps({"value": 5, "age_s": 300, "delay_s": 300}))
     gauge = {"match": "jobs", "target": "scraped-gauge", "signal": "gauge", "name": "jobs"}

@@ -113,10 +113,12 @@ def wait_until(condition, seconds, description):
     start = time.monotonic()
     end = start + seconds * SLOW
     while True:
+        # Only a poll that began after the deadline shows that the condition was not met in time.
+        is_last = time.monotonic() > end
         value = condition()
         if value:
             return value
-        if time.monotonic() > end:
+        if is_last:
             raise AssertionError(
                 f"timed out after {seconds * SLOW:.0f} s waiting for: "
                 f"{description() if callable(description) else description}"
@@ -391,6 +393,7 @@ class HttpServer:
                 pass
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.server.socket.listen(128)  # A burst would overflow Python's default backlog of 5.
         self.port = self.server.server_port
         self.url = f"http://127.0.0.1:{self.port}/"
         self.thread = threading.Thread(target=self.server.serve_forever)
@@ -520,6 +523,8 @@ class Controller(Process):
         if not self.is_running():
             return {}
         result = self.regent("status", "--json", timeout=f"{2 * SLOW:.0f}s")
+        if result.code == UNKNOWN and not result.out:  # The machine may have stalled.
+            result = self.regent("status", "--json")
         return result.json() if result.out else {}  # Any problem makes the command fail.
 
     def raft_status(self):
@@ -587,18 +592,17 @@ class Agent(Process):
             "--observe-command",
             "/bin/sh",
             "-c",
-            'cat "$0" 2>/dev/null || sed -n '
+            'test -e "$0" && exec cat "$0"; exec sed -n '
             '\'$s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/p\' "$1"',
             self.observed_file,
             self.hook_log,
         ]
 
     def observe(self, replicas):
-        write(
-            os.path.dirname(self.observed_file),
-            os.path.basename(self.observed_file),
-            json.dumps({"replicas": replicas}),
-        )
+        """Sets the count atomically, because the observe command may be reading it."""
+        staged = pathlib.Path(self.observed_file + ".staged")
+        staged.write_text(json.dumps({"replicas": replicas}), encoding="utf-8")
+        staged.replace(os.path.realpath(self.observed_file))
 
     def hook_calls(self):
         """Returns the requests that the scale hook received, oldest first."""
