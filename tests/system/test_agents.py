@@ -8,7 +8,15 @@ import signal
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import FAST_ELECTION, NOLEADER, OK, SLOW, make_bundle, wait_until
+from harness.fleet import (
+    FAST_ELECTION,
+    NOLEADER,
+    OK,
+    SLOW,
+    STABLE_ELECTION,
+    make_bundle,
+    wait_until,
+)
 
 pytestmark = pytest.mark.usefixtures("private_agents")
 
@@ -18,7 +26,7 @@ FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
 @pytest.fixture(scope="module")
 def fleet():
     """Starts three controllers for the module. Each test uses its own region."""
-    with running_fleet(3, *FAST_OPTIONS) as instance:
+    with running_fleet(3, *STABLE_ELECTION, "--scaling-interval", "1s") as instance:
         yield instance
 
 

@@ -8,7 +8,16 @@ import ssl
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import FAILED, OK, SLOW, HttpServer, run_regent, wait_until, write
+from harness.fleet import (
+    FAILED,
+    OK,
+    SLOW,
+    STABLE_ELECTION,
+    HttpServer,
+    run_regent,
+    wait_until,
+    write,
+)
 
 KEY = "eu/shop/deployment/web"
 
@@ -19,7 +28,7 @@ def fleet():
     url = f"http://127.0.0.1:{collector.server.server_port}"
     try:
         with running_fleet(
-            3, "--audit-log", url, "--write-rate-limit", "2", validity="1d"
+            3, *STABLE_ELECTION, "--audit-log", url, "--write-rate-limit", "2", validity="1d"
         ) as fleet:
             fleet.collector = collector
             fleet.regent_json(

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import SLOW, http_get, make_bundle, wait_until
+from harness.fleet import SLOW, STABLE_ELECTION, http_get, make_bundle, wait_until
 
 BASE = "/v1/regent/"
 WEB, PAY, FAR = ("eu/shop/deployment/web", "eu/shop/circuit/pay", "us/mail/deployment/far")
@@ -52,7 +52,9 @@ class Events:
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
-    with running_fleet(3, "--anonymous-data-api", "--scaling-interval", "1s") as started:
+    with running_fleet(
+        3, *STABLE_ELECTION, "--anonymous-data-api", "--scaling-interval", "1s"
+    ) as started:
         bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")))
         for region in ("eu", "us"):
             started.regent_json("bundle", "push", bundle, "--region", region, "--note", "first")

@@ -10,6 +10,7 @@ from harness.fleet import (
     NOTFOUND,
     OK,
     REFUSED,
+    STABLE_ELECTION,
     USAGE,
     HttpServer,
     free_port,
@@ -39,7 +40,13 @@ test_sizes_are_numbers if count(no_number) == 0
 def fleet():
     """Starts three controllers that evaluate every second and allow anonymous data API reads."""
     with running_fleet(
-        3, "--scaling-interval", "1s", "--pull-allowlist", "127.0.0.1", "--anonymous-data-api"
+        3,
+        *STABLE_ELECTION,
+        "--scaling-interval",
+        "1s",
+        "--pull-allowlist",
+        "127.0.0.1",
+        "--anonymous-data-api",
     ) as fleet:
         yield fleet
 

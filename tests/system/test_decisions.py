@@ -13,7 +13,7 @@ import time
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import FAST_ELECTION, OK, POLICIES, HttpServer, make_bundle, wait_until, write
+from harness.fleet import OK, POLICIES, STABLE_ELECTION, HttpServer, make_bundle, wait_until, write
 
 pytestmark = pytest.mark.usefixtures("private_agents")
 
@@ -29,7 +29,7 @@ AGENTS = 4
 @pytest.fixture(scope="module")
 def fleet():
     """Starts three controllers for the module. Each test uses its own region."""
-    with running_fleet(3, *FAST_ELECTION, "--scaling-interval", "1s", "--verbose") as instance:
+    with running_fleet(3, *STABLE_ELECTION, "--scaling-interval", "1s", "--verbose") as instance:
         yield instance
 
 

@@ -111,7 +111,7 @@ def test_live_copy_of_data_dir_causes_no_divergence(make_fleet):
     """
     fleet = make_fleet(3)
     one, two, third = fleet.controllers.values()
-    fleet.regent_json("cluster", "transfer-leader", str(two.id))
+    fleet.make_leader(two)
     # After a linearizable read, the copy has every entry that member 2 saw acknowledged.
     third.regent_json("target", "list")
     old = copy_data_dir(third)

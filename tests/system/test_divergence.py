@@ -22,23 +22,12 @@ def restart(c, path):
     c.start()
 
 
-def lead(fleet, c):
-    """Repeats the transfer, which is refused until the leader has heard from the member."""
-
-    def leads():
-        if fleet.leader() is not c:
-            fleet.any().regent("cluster", "transfer-leader", str(c.id), timeout=f"{2 * SLOW:.0f}s")
-        return fleet.leader() is c
-
-    wait_until(leads, 30, f"{c.name} leads")
-
-
 def start_fleet(make_fleet, size, *options):
     """Returns a cluster that member 1 leads, and its last member, which will diverge."""
     fleet = make_fleet(size, *FAST_ELECTION, *options)
     odd = fleet.controllers[size]
     restart(odd, DIVERGING)
-    lead(fleet, fleet.controllers[1])
+    fleet.make_leader(fleet.controllers[1])
     return fleet, odd
 
 
@@ -64,11 +53,11 @@ def test_diverged_member_gets_the_state_of_the_majority(make_fleet, case):
     while options and not list(pathlib.Path(fleet.any().folder).glob("raft/snapshot-*[0-9]")):
         put(fleet, f"filler-{time.monotonic_ns()}")
     if case == "leader":
-        lead(fleet, odd)
+        fleet.make_leader(odd)
     put(fleet, "diverge")
     wait_recovered(fleet, odd, 1)
     restart(odd, DIVERGING)  # Its own log does not bring the entry back.
-    lead(fleet, odd)
+    fleet.make_leader(odd)
     put(fleet, "later")
     fleet.wait_converged()
     assert odd.regent("target", "show", "eu/shop/deployment/diverge").code == OK

@@ -10,14 +10,14 @@ import time
 import pytest
 from harness import wire
 from harness.fixtures import running_fleet
-from harness.fleet import OK, SLOW, program, wait_until
+from harness.fleet import OK, SLOW, STABLE_ELECTION, program, wait_until
 
 SPEC = "min: 1\nmax: 9\n"
 
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(3, validity="1d") as fleet:
+    with running_fleet(3, *STABLE_ELECTION, validity="1d") as fleet:
         yield fleet
 
 

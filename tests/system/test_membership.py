@@ -1,7 +1,7 @@
 """Tests Raft membership changes on one cluster: leadership transfer, add, remove, recover."""
 import subprocess
 
-from harness.fleet import OK, Agent, Controller, wait_until
+from harness.fleet import OK, STABLE_ELECTION, Agent, Controller, wait_until
 
 KEY = "eu/a/deployment/precious"
 SPEC = "min: 7\nmax: 9\n"
@@ -28,7 +28,7 @@ def has_target(c):
 
 def new_member(fleet, member_id):
     """Initializes a joining member that knows only its own address."""
-    c = Controller(fleet.home, member_id, [], ())
+    c = Controller(fleet.home, member_id, [], STABLE_ELECTION)
     c.join([c])
     subprocess.run([c.argv[0], "join", *c.argv[1:]], check=True, capture_output=True, timeout=60)
     return c
@@ -46,7 +46,7 @@ def assert_agent_syncs(fleet, *controllers):
 
 
 def test_membership_changes_keep_cluster_available(make_fleet):
-    fleet = make_fleet(3)
+    fleet = make_fleet(3, *STABLE_ELECTION)
     one, two, three = fleet.controllers.values()
     fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
 

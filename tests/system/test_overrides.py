@@ -7,6 +7,7 @@ from harness.fleet import (
     OK,
     REFUSED,
     SLOW,
+    STABLE_ELECTION,
     USAGE,
     assert_always,
     scaled_count,
@@ -20,7 +21,7 @@ def fleet(request):
     """Starts three controllers that evaluate targets every second."""
     from harness.fixtures import running_fleet
 
-    with running_fleet(3, "--scaling-interval", "1s") as fleet:
+    with running_fleet(3, *STABLE_ELECTION, "--scaling-interval", "1s") as fleet:
         yield fleet
 
 

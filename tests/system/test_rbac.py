@@ -21,6 +21,7 @@ from harness.fleet import (
     OK,
     REFUSED,
     SLOW,
+    STABLE_ELECTION,
     UNREACHABLE,
     USAGE,
     CommandResult,
@@ -39,7 +40,7 @@ LOCAL_USER = pwd.getpwuid(os.geteuid()).pw_name
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(3, validity="1d") as fleet:
+    with running_fleet(3, *STABLE_ELECTION, validity="1d") as fleet:
         grant(fleet, "ann", "admin")
         yield fleet
 

@@ -8,7 +8,7 @@ import re
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import OK, REFUSED, http_get, make_bundle, wait_until
+from harness.fleet import OK, REFUSED, STABLE_ELECTION, http_get, make_bundle, wait_until
 
 KEYS = [f"eu/shop/deployment/t{i}" for i in range(6)]
 RULES = {"shadow": "4s", "canary": "6s", "canary_objects": ["shop/deployment/t0"]}
@@ -17,7 +17,7 @@ RULES = {"shadow": "4s", "canary": "6s", "canary_objects": ["shop/deployment/t0"
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
     folder = str(tmp_path_factory.mktemp("bundles"))
-    with running_fleet(3, "--scaling-interval", "1s") as started:
+    with running_fleet(3, *STABLE_ELECTION, "--scaling-interval", "1s") as started:
         started.folder = folder
         for key in KEYS:
             started.regent_json("target", "put", key, "-", stdin="min: 1\nmax: 20\nreplicas: 4\n")

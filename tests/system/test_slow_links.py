@@ -139,8 +139,7 @@ def test_stop_does_not_wait_for_a_frozen_leader(make_fleet):
     wait_until(lambda: all(map(agent.feed().get, ("in_sync", "enrolled", "fresh"))), 30, "a feed")
     followed = agent.feed()["controller"]
     old, *others = sorted(fleet.controllers.values(), key=lambda c: c.agent_address != followed)
-    if fleet.leader() is not old:
-        fleet.regent_json("cluster", "transfer-leader", str(old.id))
+    fleet.make_leader(old)
     wait_until(lambda: others[0].raft_status().get("leader") == old.id, 30, "the transfer")
 
     with wire.Admin(others[0].socket, seconds=30 * SLOW) as admin:

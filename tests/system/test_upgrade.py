@@ -70,11 +70,6 @@ def make_next_fleet(make_fleet, size):
     return fleet.start()
 
 
-def lead(fleet, c):
-    fleet.regent("cluster", "transfer-leader", str(c.id))
-    wait_until(lambda: fleet.leader() is c, 20, f"{c.name} leads")
-
-
 def request(member, cmd, body=b"", **args):
     """Sends a request without `regent`, which is of this version and checks its input first."""
     with wire.Admin(member.socket, seconds=30 * SLOW) as session:
@@ -120,7 +115,7 @@ def test_additions_wait_for_the_format_and_a_rollback_works_until_then(fleet, tm
     old_format = cluster_format(fleet)
     install(fleet, NEXT, one)
     old_members = "member 2 runs an older version, member 3 runs an older version"
-    lead(fleet, one)
+    fleet.make_leader(one)
     work(fleet, 2)
     for name, response in use_additions(two, tmp_path):
         assert response["code"] == "REFUSED", (name, response)
@@ -129,7 +124,7 @@ def test_additions_wait_for_the_format_and_a_rollback_works_until_then(fleet, tm
         assert result.code == REFUSED and old_members in result.err
 
     # An old leader does not know the names, but it knows that it is old.
-    lead(fleet, two)
+    fleet.make_leader(two)
     for name, response in use_additions(one, tmp_path):
         if name != "rego.uuid.parse":  # That only poses as new.
             assert response["code"] != "OK" and old_members in response["text"], response
@@ -147,7 +142,7 @@ def test_raised_format_enables_the_additions_and_ends_the_rollback(fleet, tmp_pa
     one, two, three = members = fleet.controllers.values()
     old_format = cluster_format(fleet)
     install(fleet, NEXT, *members)
-    lead(fleet, one)
+    fleet.make_leader(one)
     three.stop()
     wait_until(lambda: "unreachable" in one.regent("cluster", "status").out, 20, "3 is missed")
     result = one.regent(*RAISE)
@@ -189,7 +184,7 @@ def test_backup_needs_its_format_and_changes_no_member_without_it(fleet, make_fl
     one, two, _ = fleet.controllers.values()
     install(fleet, NEXT, one)
     for leader in one, two:
-        lead(fleet, leader)
+        fleet.make_leader(leader)
         result = fleet.regent("cluster", "restore", new)
         assert result.code == REFUSED and "member 2 runs an older version" in result.err
         assert "or restore a backup that was taken before" in result.err
@@ -294,7 +289,7 @@ def test_call_settings_of_a_policy_wait_for_the_format(make_fleet, tmp_path):
 def test_raise_does_not_trust_the_format_of_a_previous_run(fleet):
     one, _, three = members = fleet.controllers.values()
     install(fleet, NEXT, *members)
-    lead(fleet, one)
+    fleet.make_leader(one)
     three.stop()
     wait_until(lambda: "unreachable" in one.regent("cluster", "status").out, 20, "3 is missed")
     three.argv[0] = program("regentd")
@@ -309,7 +304,7 @@ def test_raise_does_not_trust_the_format_of_a_previous_run(fleet):
 def install_with_bug(fleet, member, bug):
     member.env = {"NEXT_VERSION_BUG": bug}
     install(fleet, NEXT, member)
-    lead(fleet, member)
+    fleet.make_leader(member)
 
 
 def test_refused_decisions_are_a_problem(fleet):
@@ -322,7 +317,7 @@ def test_refused_decisions_are_a_problem(fleet):
         "the refusal is reported",
     )
     assert "command.decide.confidence" in problem["cause"]
-    lead(fleet, two)  # That is the remedy.
+    fleet.make_leader(two)  # That is the remedy.
     wait_until(is_decided, 30, "the old leader decides")
 
 
@@ -344,7 +339,7 @@ def send_snapshot(fleet, leader, follower):
     def snapshots():
         return set(glob.glob(leader.folder + "/raft/snapshot-*[0-9]"))
 
-    lead(fleet, leader)
+    fleet.make_leader(leader)
     installed, before = follower.log_text().count("installed snapshot"), snapshots()
     follower.stop(10)
     with wire.Admin(leader.socket, seconds=30 * SLOW) as session:
@@ -368,7 +363,7 @@ def test_members_change_libraft_one_after_the_other(make_fleet):
         [(OTHER, two), (OTHER, three), ("regentd", one), ("regentd", two), ("regentd", three)]
     ):
         install(fleet, name, c)
-        lead(fleet, c)
+        fleet.make_leader(c)
         fleet.regent_json("data", "put", "step", "-", stdin=str(step))
         fleet.wait_converged()
 

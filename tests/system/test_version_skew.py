@@ -45,8 +45,7 @@ def test_both_versions_of_controllers_and_agents_work_together(make_fleet):
         agent.observe(2)
         agent.start()
     for replicas, leader in (5, old), (6, new):
-        fleet.regent("cluster", "transfer-leader", str(leader.id))
-        wait_until(lambda c=leader: fleet.leader() is c, 20, f"{leader.name} leads")
+        fleet.make_leader(leader)
         for name, agent in agents.items():
             fleet.regent_json("target", "override", f"{TARGET}-{name}", "--replicas", str(replicas))
         for name, agent in agents.items():

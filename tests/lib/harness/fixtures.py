@@ -66,7 +66,7 @@ def secure():
 @pytest.fixture(scope="module")
 def cluster():
     """Starts three controllers for the whole module. Tests must leave them running."""
-    with running_fleet(3) as fleet:
+    with running_fleet(3, *fleet_module.STABLE_ELECTION) as fleet:
         yield fleet
 
 

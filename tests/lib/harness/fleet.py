@@ -93,6 +93,9 @@ def scaled_count(count):
 
 # An election timeout that keeps tests short and still tolerates a busy machine.
 FAST_ELECTION = ("--election-timeout", f"{400 * SLOW:.0f}ms")
+# For clusters whose tests rely on one leader. On a busy machine, a single sync of the disk can
+# outlast the default timeout of 1 s.
+STABLE_ELECTION = ("--election-timeout", "3s")
 
 
 def poll_interval_s(waited_s):
@@ -800,6 +803,16 @@ class Fleet:
     def leader(self):
         # An election starts after up to twice the timeout, which one test sets to 15 s.
         return wait_until(self.find_leader, 90, "a leader is elected")
+
+    def make_leader(self, c):
+        """Transfers the leadership. That is refused until the leader has heard from `c`."""
+
+        def leads():
+            if self.leader() is not c:
+                self.regent("cluster", "transfer-leader", str(c.id))
+            return self.leader() is c
+
+        wait_until(leads, 60, f"{c.name} leads")
 
     def followers(self):
         leader = self.leader()

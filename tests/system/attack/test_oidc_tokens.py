@@ -21,6 +21,7 @@ from harness.fleet import (
     OK,
     REFUSED,
     SLOW,
+    STABLE_ELECTION,
     USAGE,
     HttpServer,
     free_port,
@@ -130,7 +131,9 @@ def trust_only(fleet):
 
 @pytest.fixture(scope="module")
 def fleet(provider):
-    with running_fleet(2, *provider.flags(), "--verbose", validity="1d") as instance:
+    with running_fleet(
+        2, *STABLE_ELECTION, *provider.flags(), "--verbose", validity="1d"
+    ) as instance:
         (instance.entry,) = instance.followers()
         for region in ("eu", "us"):
             instance.regent_json(
