@@ -99,7 +99,7 @@ KEY = ("--verification-key", "secret", "--signing-alg", "HS256")
 
 
 def test_push_sends_the_bytes_that_it_verified(dev, tmp_path):
-    """The path is a FIFO, so a second open() would read a different bundle."""
+    """The path is a FIFO at first, and a different bundle from the first open() on."""
     texts = []
     for name, args in (
         ("signed", ("--signing-key", "secret", "--signing-alg", "HS256")),
@@ -114,10 +114,9 @@ def test_push_sends_the_bytes_that_it_verified(dev, tmp_path):
     os.mkfifo(pipe)
 
     def feed_pipe():
-        for text in (texts[0], texts[1]):
-            with open(pipe, "wb") as file:
-                file.write(text)
-            time.sleep(0.3)  # Let the reader reach EOF and close the FIFO.
+        with open(pipe, "wb") as file:  # This waits for the reader.
+            os.replace(tmp_path / "other.tar.gz", pipe)
+            file.write(texts[0])
 
     thread = threading.Thread(target=feed_pipe, daemon=True)
     thread.start()
@@ -275,7 +274,7 @@ def put_many(c, count):
 
 
 def test_list_is_paginated_and_watch_starts_at_revision(make_fleet):
-    fleet = make_fleet(0)
+    fleet = make_fleet(0, "--scaling-interval", "10m")
     count = 1200  # More than one page of results.
     put_many(fleet.any(), count)
     rows = fleet.regent_json("target", "list")
@@ -289,18 +288,26 @@ def test_list_is_paginated_and_watch_starts_at_revision(make_fleet):
         "target", "override", key, "--replicas", "2", "--if-revision", str(revision - 1)
     )
     assert result.code == REFUSED, result
-    assert f"is at revision {revision}, not" in result.err, result
+    # Ticks follow the clock, so one can change every row at any point of this test.
+    assert int(re.search(r"is at revision (\d+), not", result.err)[1]) >= revision, result
     since = fleet.regent("status", "--json").json()["revision"]
-    assert (
-        fleet.regent(
-            "target", "override", key, "--replicas", "2", "--if-revision", str(revision)
-        ).code
-        == OK
-    )
-    watch = fleet.regent("cluster", "watch", "--after", str(since), "--once", "--json")
-    assert [(row["key"], row["value"]["desired"]) for row in watch.lines()] == [(key, 2)], watch
-    watch = fleet.regent("cluster", "watch", "--after", "0", "--once")
-    assert len(watch.out.splitlines()) == count, watch.err
+
+    def override_current_revision():
+        current = str(fleet.regent_json("target", "show", key)["revision"])
+        result = fleet.regent(
+            "target", "override", key, "--replicas", "2", "--if-revision", current
+        )
+        return result.code == OK
+
+    def changes_after(start):
+        watch = fleet.regent("cluster", "watch", "--after", str(start), "--once", "--json")
+        return {row["key"]: row["value"] for row in watch.lines()}
+
+    wait_until(override_current_revision, 30, "the conditional write succeeds")
+    changes = changes_after(since)
+    assert changes[key]["desired"] == 2
+    assert all(row["revision"] > since for row in changes.values())
+    assert len(changes_after(0)) == count
 
 
 # -- Targets and circuits -----------------------------------------------------

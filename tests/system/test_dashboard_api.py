@@ -1,5 +1,6 @@
 """Tests the dashboard API and its server-sent events on real controllers."""
 import http.client
+import itertools
 import json
 
 import pytest
@@ -66,6 +67,12 @@ def fleet(tmp_path_factory):
             30,
             "all objects are evaluated",
         )
+        for c, key in itertools.product(started.controllers.values(), (WEB, PAY)):
+            wait_until(
+                lambda: c.regent("decisions", "--all", "--target", key, "--json").out,
+                30,
+                f"{c.name} has recorded a decision for {key}",
+            )
         yield started
 
 
@@ -177,18 +184,20 @@ def test_event_stream_resumes_from_last_event_id(fleet):
 
 def test_event_streams_are_limited(fleet):
     c = fleet.any()
-    events = [Events(c) for _ in range(16)]
-    assert all(stream.status == 200 for stream in events)
+
+    def try_open():
+        stream = Events(c)
+        if stream.status == 200:
+            return stream
+        stream.close()
+        return None
+
+    # The controller may not have noticed yet that the streams of earlier tests are closed.
+    events = [wait_until(try_open, 40, "a slot is free") for _ in range(16)]
     extra = Events(c)
     assert extra.status == 503 and extra.response.headers["Retry-After"]
     extra.close()
     for stream in events:
         assert stream.next("overview")[1]["groups"]
         stream.close()
-
-    def has_room():
-        again = Events(c)
-        again.close()
-        return again.status == 200
-
-    wait_until(has_room, 40, "closed streams free their slots")
+    wait_until(try_open, 40, "closed streams free their slots").close()

@@ -191,8 +191,9 @@ def test_own_override_returns_unless_it_has_expired(fleet):
     fleet.regent_json("target", "release", *scope)
     wait_until(lambda: size(agent) == 7, 30, "the override applies")
 
-    wait_delivered(agent, fleet.regent_json("target", "override", *scope, "--for", "3s"))
+    wait_delivered(agent, fleet.regent_json("target", "override", *scope))
     agent.observe(12)
+    fleet.regent_json("target", "override", *scope, "--for", "3s", "--force")
     wait_until(lambda: size(agent) == 7, 60, "the override returns when the stop expires")
     assert "stop" not in show(fleet, key)
 
@@ -214,10 +215,11 @@ def test_pause_or_expired_count_leaves_a_manual_size(make_fleet, override):
     agent, key = start_workload(fleet, "e7")
     fleet.wait_ticks("scale", 1)
     fleet.regent_json("target", "override", key, *override)
-    wait_delivered(agent, fleet.regent_json("target", "override", "--all", "--for", "3s"))
+    wait_delivered(agent, fleet.regent_json("target", "override", "--all"))
     fleet.wait_ticks("circuit", 1)  # A run that the override started has ended.
     calls = len(agent.hook_calls())
     agent.observe(12)
+    fleet.regent_json("target", "override", "--all", "--for", "2s", "--force")
     wait_until(lambda: "stop" not in show(fleet, key), 30, "the stop expires")
     fleet.wait_ticks("scale", 1)
     assert {call["desired"] for call in agent.hook_calls()[calls:]} <= {12}

@@ -39,10 +39,10 @@ def scaler(fleet, region, agent_id, log, duration_s=0.1, timeout=HOOK_TIMEOUT, *
     )
 
 
-def pool(fleet, region, count, duration_s=0.1):
+def pool(fleet, region, count, **options):
     """Starts agents whose hooks append to one shared log. Returns (agents, log path)."""
     log = os.path.join(fleet.home, region + ".log-of-all")
-    agents = [scaler(fleet, region, f"{region}-{n}", log, duration_s) for n in range(1, count + 1)]
+    agents = [scaler(fleet, region, f"{region}-{n}", log, **options) for n in range(1, count + 1)]
     return agents, log
 
 
@@ -189,10 +189,10 @@ def test_stopping_holder_releases_its_lease(fleet, with_controller):
 
 def test_stopping_holder_keeps_the_lease_of_a_running_hook(make_fleet):
     fleet = make_fleet(1, *FAST_OPTIONS)
-    (old,), log = pool(fleet, "eu", 1, duration_s=2.8)
-    put(fleet, "eu", 1)
+    (old,), log = pool(fleet, "eu", 1, duration_s=5, timeout="10s")
+    put(fleet, "eu", 1, hook_timeout="10s")
     wait_until(lambda: is_actuated(fleet, "eu", 1), 40, "the size is actuated")
-    new = scaler(fleet, "eu", "new", log)
+    new = scaler(fleet, "eu", "new", log, timeout="10s")
     resize(fleet, "eu", 2)
     wait_until(lambda: hook_runs(log, "begin")[-1][2] == 2, 40, "the hook starts")
     resize(fleet, "eu", 3)

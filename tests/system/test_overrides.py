@@ -59,8 +59,13 @@ def test_pause_is_displayed_and_expires(fleet):
         lambda: "override" not in fleet.regent_json("target", "show", key), 30, "the pause expires"
     )
     assert find_override(fleet, key) is None
-    rows = fleet.regent("decisions", "--target", key, "--json").lines()
-    assert any("override expired: paused by" in row["reason"] for row in rows), rows
+
+    def reasons():
+        return [
+            row["reason"] for row in fleet.regent("decisions", "--target", key, "--json").lines()
+        ]
+
+    wait_until(lambda: "override expired: paused by" in str(reasons()), 30, reasons)
 
 
 def test_set_fixes_size_and_refuses_less_than_min(fleet):

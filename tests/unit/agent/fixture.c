@@ -303,6 +303,19 @@ fixture_run_for(struct fixture *fixture, unsigned ms)
 	uv_run(&fixture->loop, UV_RUN_DEFAULT);
 }
 
+static bool
+is_disconnected(struct fixture *fixture)
+{
+	return connectivity_is_disconnected(fixture->connectivity);
+}
+
+void
+fixture_disconnect(struct fixture *fixture)
+{
+	fixture->config.controller_timeout_ms = 1;
+	fixture_run_until(fixture, is_disconnected);
+}
+
 bool
 fixture_caught_up(struct fixture *fixture)
 {
@@ -400,7 +413,8 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 		.log_format = "text",
 		.observe_ms = 100,
 		.hook_ms = 5000,
-		.controller_timeout_ms = 1000,
+		/* Without controllers, a slow test must not count as an outage. */
+		.controller_timeout_ms = n_fakes == 0 ? 600000 : 1000,
 		.disconnect_grace_ms = 300 };
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As the daemons do. */

@@ -94,6 +94,9 @@ void fixture_run_until(struct fixture *fixture, bool (*until)(struct fixture *fi
 /* Runs the loop for `ms` milliseconds. */
 void fixture_run_for(struct fixture *fixture, unsigned ms);
 
+/* Runs until an agent without controllers counts as disconnected. */
+void fixture_disconnect(struct fixture *fixture);
+
 /* Makes all controllers publish the JSON `changes` as `revision`. */
 void fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
     const char *changes);

@@ -2,6 +2,7 @@
 #include "fixture.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -155,6 +156,7 @@ hook_ran(struct fixture *fixture)
 TEST(agent_enforces_state_and_shuts_down_gracefully)
 {
 	struct program p;
+	size_t n_buckets = 0;
 	struct value json;
 
 	begin(&p);
@@ -175,10 +177,10 @@ TEST(agent_enforces_state_and_shuts_down_gracefully)
 	fixture_run_until(&p.fixture, has_ended);
 	assert_true(WIFEXITED(p.status) && WEXITSTATUS(p.status) == 0);
 	assert_true(p.fixture.bye);
-	/* The final report contains the outcome. */
-	assert_true(p.fixture.n_reports >= 1);
-	json = wire_get(p.fixture.reports[p.fixture.n_reports - 1], "buckets");
-	assert_true(json.len >= 1);
+	/* The final report contains the outcome, unless a periodic one came in between. */
+	for (size_t i = 0; i < p.fixture.n_reports; i++)
+		n_buckets += wire_get(p.fixture.reports[i], "buckets").len;
+	assert_true(n_buckets >= 1);
 	end(&p);
 }
 
@@ -190,6 +192,34 @@ is_responding(struct fixture *fixture)
 	return value_defined(http_request_json(p, GET("/health")));
 }
 
+/* Returns true if a file of the data directory matches `pattern` and contains `text`. */
+static bool
+has_stored(struct program *p, const char *pattern, struct str text)
+{
+	struct buf content = { 0 };
+	glob_t paths;
+	bool found;
+
+	if (glob(arena_printf(p->fixture.arena, "%s/state/%s", p->dir, pattern), 0, NULL, &paths) !=
+	    0)
+		return false;
+	found = file_read(paths.gl_pathv[0], 1 << 16, &content, NULL) == OK &&
+	    str_find(buf_str(&content), text, 0) >= 0;
+	globfree(&paths);
+	buf_fini(&content);
+	return found;
+}
+
+/* The journal must have format 1, timeline 1, revision 5, 4 replicas, and no dirty flag. */
+static bool
+is_saved(struct fixture *fixture)
+{
+	struct program *p = CONTAINER_OF(fixture, struct program, fixture);
+
+	return has_stored(p, "state-eu", STR(CIRCUIT)) &&
+	    has_stored(p, "done-*", STR("1 1 5 4 0 "));
+}
+
 TEST(killed_agent_restarts_without_controllers)
 {
 	struct program p;
@@ -198,7 +228,7 @@ TEST(killed_agent_restarts_without_controllers)
 	begin(&p);
 	fixture_run_until(&p.fixture, is_in_sync);
 	fixture_run_until(&p.fixture, hook_ran);
-	fixture_run_for(&p.fixture, 1200); /* The state is saved within a second. */
+	fixture_run_until(&p.fixture, is_saved);
 	assert_int_equal(kill(p.pid, SIGKILL), 0);
 	fixture_run_until(&p.fixture, has_ended);
 	fake_controller_stop(&p.fixture.fakes[0]);

@@ -411,13 +411,12 @@ TEST(open_state_expires_after_disconnect_grace)
 	struct fixture fixture;
 
 	fixture_start(&fixture, 0);
-	fixture.config.controller_timeout_ms = 100;
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 2,
 	    row(&fixture, "\"state\":\"open\",\"open_until\":5000000000"));
 	/* The state holds until the agent counts as disconnected. */
 	assert_false(check(&fixture, S(100)).allow);
-	fixture_run_for(&fixture, 300);
+	fixture_disconnect(&fixture);
 	assert_false(check(&fixture, S(5)).allow);
 	assert_false(check(&fixture, S(5) + 300 * NS_PER_MS).allow);
 	assert_true(check(&fixture, S(5) + 301 * NS_PER_MS).allow);
@@ -439,13 +438,12 @@ TEST(on_disconnect_closed_fails_open)
 	struct fixture fixture;
 
 	fixture_start(&fixture, 0);
-	fixture.config.controller_timeout_ms = 100;
 	fixture.config.on_disconnect = "closed";
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 2,
 	    row(&fixture, "\"state\":\"open\",\"open_until\":5000000000"));
 	assert_false(check(&fixture, S(1)).allow);
-	fixture_run_for(&fixture, 300);
+	fixture_disconnect(&fixture);
 	assert_true(check(&fixture, S(1)).allow);
 	fixture_stop(&fixture);
 }

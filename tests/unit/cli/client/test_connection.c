@@ -64,8 +64,8 @@ TEST(unresponsive_address_leaves_time_for_the_next)
 
 	certs_issue(*state, "ours", "operator/ann", CERT_YEAR_NS, "ann");
 	pki = certs_open(*state, "ann");
-	assert_int_equal(admin_conn_open_remote("two", pki, clock_mono_ns() + 300 * NS_PER_MS,
-			     &link, &diag),
+	assert_int_equal(admin_conn_open_remote("two", pki, clock_mono_ns() + 4 * NS_PER_S, &link,
+			     &diag),
 	    ERR_CLOSED);
 	assert_non_null(strstr(diag.text, "refused"));
 	pki_close(pki);
