@@ -101,12 +101,18 @@ has_wanted_runs(struct fixture *fixture)
 	return runs(fixture, items) >= wanted;
 }
 
+static inline bool
+have_wanted_runs_ended(struct fixture *fixture)
+{
+	return has_wanted_runs(fixture) && !actuator_is_writing(fixture->actuator);
+}
+
 static inline void
 wait_runs(struct fixture *fixture, size_t n, struct value items[16])
 {
 	wanted = n;
-	fixture_run_until(fixture, has_wanted_runs);
-	fixture_run_for(fixture, 200); /* Let the run end, and catch unexpected further runs. */
+	fixture_run_until(fixture, have_wanted_runs_ended);
+	fixture_run_for(fixture, 200); /* Catch unexpected further runs. */
 	assert_int_equal(runs(fixture, items), n);
 }
 

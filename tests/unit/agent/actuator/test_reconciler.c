@@ -195,14 +195,10 @@ TEST(run_result_is_reported)
 {
 	struct fixture fixture;
 	struct value items[16], hooks;
-	double failed;
 
 	begin(&fixture, "echo 'no such \xff pool' >&2; exit 3");
 	decide(&fixture, 4, 7, "");
 	wait_runs(&fixture, 1, items);
-	fixture_run_for(&fixture, 200);
-	while ((failed = metric_value(fixture.runtime->metrics, METRIC_HOOK_RUNS, KEY, "exit")) < 1)
-		fixture_run_for(&fixture, 50);
 	hooks = actuator_collect_results(fixture.actuator, fixture.arena);
 	assert_int_equal(hooks.len, 1);
 	assert_true(str_eq_c(wire_str_or(hooks.items[0], "result", STR("")), "exit"));
@@ -449,9 +445,9 @@ TEST(unrenewed_lease_stops_runs)
 	struct fixture fixture;
 	struct value items[16];
 
-	begin(&fixture, "exit 1");
+	begin(&fixture, "sleep 3; exit 1"); /* The lease ends during this run. */
 	lease(&fixture, 4, 7, "a1", 20, "");
-	confirm(&fixture, 20, WIRE_LEASE_GIVE_UP_MS - 500);
+	confirm(&fixture, 20, WIRE_LEASE_GIVE_UP_MS - 3000);
 	wait_runs(&fixture, 1, items);
 	fixture_run_for(&fixture, 1500); /* The retry would come after one second. */
 	assert_int_equal(runs(&fixture, items), 1);
