@@ -7,7 +7,10 @@ TESTS += $(chaos_tests)
 # marker main_path. A plain `make check` omits them.
 ci_tests = tests/chaos/test_end_to_end.py tests/chaos/test_quiet_restarts.py \
 	tests/chaos/test_rolling_upgrade.py \
-	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_storage_faults.py
+	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_storage_faults.py \
+	tests/chaos/test_storage_faults_append.py \
+	tests/chaos/test_storage_faults_election.py \
+	tests/chaos/test_storage_faults_snapshot.py
 EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/agent_faults.py \
 	tests/chaos/chaos.py \
@@ -32,6 +35,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/soak.py \
 	tests/chaos/storage_cluster.py \
 	tests/chaos/storage_operations.py \
+	tests/chaos/storage_sweeps.py \
 	tests/chaos/workloads.py
 
 check_LTLIBRARIES = tests/chaos/disk_faults.la

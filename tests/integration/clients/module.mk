@@ -3,6 +3,8 @@
 clients_tests = \
 	tests/integration/clients/test_conformance.py \
 	tests/integration/clients/test_failure_rule.py \
+	tests/integration/clients/test_failure_rule_answers.py \
+	tests/integration/clients/test_failure_rule_timeouts.py \
 	tests/integration/clients/test_frameworks_go.py \
 	tests/integration/clients/test_frameworks_java.py \
 	tests/integration/clients/test_frameworks_node.py \

@@ -1,31 +1,14 @@
-"""What trips a breaker and what is an answer, in every client library and proxy."""
-import time
-
+"""What trips a breaker, in every client library and proxy."""
 import pytest
-from harness.callers import STAYS_OPEN, TRIP_FAILURES, callers, each_caller
-from harness.client_drivers import LANGUAGES, Dependency
-from harness.fleet import SLOW, wait_until
-
-AMPLE_BUDGET = {"ratio": 1, "min_per_second": 100}
+from harness.callers import STAYS_OPEN, TRIP_FAILURES, each_caller
 
 
 @each_caller
 @pytest.mark.parametrize(
-    "fault",
-    [
-        502,
-        503,
-        504,
-        "reset",
-        "hang",
-        "stall",
-        "cut",
-        "download:byte,cut",
-        "events:byte,cut",
-    ],
+    "fault", [502, 503, 504, "reset", "cut", "download:byte,cut", "events:byte,cut"]
 )
 def test_failures_without_an_answer_trip(caller, fault):
-    caller.start(0.3 if fault in ("hang", "stall") else 60, STAYS_OPEN)
+    caller.start(settings=STAYS_OPEN)
     caller.trip(fault)
     assert caller.wait_metrics(TRIP_FAILURES)["error_rate"] > 0.5
 
@@ -35,89 +18,3 @@ def test_refused_connections_trip(caller):
     caller.start(settings=STAYS_OPEN)
     caller.service.server_close()
     caller.trip(200)
-
-
-@each_caller
-def test_answers_do_not_trip_but_count_in_the_error_rate(caller):
-    caller.start(settings=STAYS_OPEN)
-    statuses = [status for status in (200, 500, 429, 501, 404) for _ in range(2 * TRIP_FAILURES)]
-    assert [caller.get(status) for status in statuses] == statuses
-    assert caller.wait_metrics(len(statuses))["error_rate"] == pytest.approx(3 / 5)
-    assert caller.get(200) == 200
-
-
-@each_caller
-@pytest.mark.parametrize("answer", [429, 500])
-def test_answer_ends_the_streak(caller, answer):
-    caller.start(settings=STAYS_OPEN)
-    statuses = ([502] * (TRIP_FAILURES - 1) + [answer]) * 4
-    assert [caller.get(status) for status in statuses] == statuses
-    caller.wait_metrics(len(statuses))
-    assert caller.get(200) == 200
-
-
-@each_caller
-@pytest.mark.parametrize("answer", [200, 429, pytest.param(500, marks=pytest.mark.main_path)])
-def test_answer_passes_the_probe(caller, answer):
-    caller.start()
-    caller.trip(502)
-    url = caller.service.url(answer)
-    wait_until(
-        lambda: all(caller.call(url) == answer for _ in range(20))
-        and caller.state()["state"] == "closed",
-        60,
-        caller.state,
-    )
-
-
-@callers(*LANGUAGES, "envoy")
-def test_retried_answers_do_not_trip(caller):
-    caller.start(settings=STAYS_OPEN, retries={"max": 1, "on": ["5xx"]}, retry_budget=AMPLE_BUDGET)
-    url, n = caller.service.url(500), 2 * TRIP_FAILURES
-    assert [caller.call(url) for _ in range(n)] == [500] * n
-    assert caller.service.attempts(url) == 2 * n
-    caller.wait_metrics(n)
-    assert caller.get(200) == 200
-
-
-@each_caller
-@pytest.mark.parametrize("fault,most_attempts", [("hang", 1), ("stall", 1), ("slow", 2)])
-def test_timeout_bounds_a_call_with_its_retries(caller, fault, most_attempts):
-    caller.start(2, retries=5, retry_budget=AMPLE_BUDGET)
-    url = caller.service.url(fault)
-    assert caller.call(url) in ("failed", 503, 504)
-    assert caller.service.attempts(url) <= most_attempts
-    metrics = caller.wait_metrics(1)
-    assert metrics["error_rate"] == 1 and metrics["samples"] <= most_attempts
-    assert metrics["p99_latency_ms"] < 15000  # A proxy's default timeout.
-
-
-@callers(*LANGUAGES)
-@pytest.mark.parametrize("answer", [429, 500])
-def test_answers_eject_an_instance_only_if_another_takes_its_calls(caller, answer):
-    caller.start(settings=STAYS_OPEN)
-    n = 2 * TRIP_FAILURES
-    with Dependency() as other:
-        assert caller.call(other.url(200)) == 200
-        assert [caller.get(answer) for _ in range(n)] == [answer] * n
-        assert caller.get(200) == 200
-
-        url = caller.service.url(answer)
-        same_path = other.url(answer).replace("/1/", f"/{len(caller.service.arrivals) - 1}/")
-        other.arrivals[same_path], other.override = [], 200
-        instances = [f"127.0.0.1:{server.server_port}" for server in (caller.service, other)]
-        results = caller.client.call(caller.circuit, url, instances=instances, count=2 * n)
-        assert results.count(answer) == TRIP_FAILURES
-
-
-@callers("envoy")
-def test_answer_stays_one_if_its_retry_would_be_too_late(caller):
-    retries = {"max": 1, "on": ["5xx"], "backoff": "2s"}  # Most waits outlast the timeout.
-    caller.start(0.5 * SLOW, STAYS_OPEN, retries=retries, retry_budget=AMPLE_BUDGET)
-
-    def is_refused_retry():
-        started, url = time.monotonic(), caller.service.url(500)
-        assert caller.call(url) == 500
-        return caller.service.attempts(url) == 1 and time.monotonic() - started > 0.5 * SLOW
-
-    wait_until(is_refused_retry, 60, "a backoff outlasts the timeout")

@@ -1,4 +1,4 @@
-"""Follows "Get started" of the Docker guide on a real engine. test_docker.py runs this script.
+"""Follows "Get started" of the Docker guide on a real engine, for test_docker_guide.py.
 
 The example uses the ports 80 and 8080, so it runs in the engine's network namespace.
 """

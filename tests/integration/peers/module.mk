@@ -18,6 +18,7 @@ peers_tests = \
 	tests/integration/peers/test_datadog.py \
 	tests/integration/peers/test_docker.py \
 	tests/integration/peers/test_docker_files.py \
+	tests/integration/peers/test_docker_guide.py \
 	tests/integration/peers/test_hpa.py \
 	tests/integration/peers/test_opa_java_client.py \
 	tests/integration/peers/test_opa_javascript_sdk.py \

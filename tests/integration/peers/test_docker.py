@@ -12,8 +12,7 @@ import time
 
 import pytest
 from docker_proxy import Proxy
-from harness import SOURCE
-from harness.docker_engine import SHELL_IMAGE, isolated_engine, skip_unless_supported
+from harness.docker_engine import SHELL_IMAGE, isolated_engine
 from harness.fleet import assert_always, wait_until, write
 from harness.peers import installed, python_packages
 from harness.plugin_process import TIMEOUT_S, PluginProcess
@@ -743,22 +742,6 @@ def test_goal_for_cpu_scales_out_and_scales_in_only_on_complete_data(
     assert_always(lambda: now()["desired"] == 3, 10, "missing data removes nothing")
     proxy.before = lambda request: None
     wait_until(lambda: shop.states() == running("web-1"), 120, explain)
-
-
-def test_first_example_of_the_guide_scales_to_the_size_that_it_states():
-    skip_unless_supported()
-    installed("nginx")
-    subprocess.run([sys.executable, f"{os.path.dirname(__file__)}/docker_guide.py"], check=True)
-
-
-def test_examples_of_the_guide_lose_no_call():
-    skip_unless_supported()
-    installed("nginx")
-    script = f"{SOURCE}/tests/bench/containers/bench_drain.py"
-    output = subprocess.check_output([sys.executable, script, "--removals=5"], text=True)
-    rows = {name: float(value) for name, value, *_ in map(str.split, output.splitlines())}
-    for platform in "compose", "swarm":
-        assert rows[f"drain.{platform}.lost"] == 0 < rows[f"drain.{platform}.control.lost"], output
 
 
 class TestSwarm:

@@ -19,6 +19,7 @@ PROXIES = ("envoy", "nginx", "haproxy")
 ENVOY_EXAMPLES = ("envoy-authz", "envoy-runtime")
 TRIP_FAILURES = 5  # The default.
 STAYS_OPEN = {"open_duration": "5m"}  # A trip cannot end unnoticed.
+AMPLE_BUDGET = {"ratio": 1, "min_per_second": 100}
 TIMEOUT_S = 2 * SLOW  # No healthy response takes this long to begin, even on a busy machine.
 LONG_BODY = ",".join(["byte,pause"] * int(10 * SLOW))  # It takes twice as long.
 HANDSHAKE = {

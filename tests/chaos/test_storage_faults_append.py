@@ -1,0 +1,10 @@
+"""Injects each fault at each disk call of an append to the log."""
+import pytest
+from storage_operations import FollowerAppend, LeaderAppend
+from storage_sweeps import needs_preload, sweep_all_faults
+
+
+@needs_preload
+@pytest.mark.parametrize("kind", [FollowerAppend, LeaderAppend])
+def test_fault_at_each_call_loses_nothing(kind):
+    sweep_all_faults(kind)
