@@ -82,7 +82,7 @@ def test_cli_reaches_a_controller_with_only_a_kubeconfig(plane, namespace, fleet
     assert "no controller pod" in error("report")
     controller_pod(plane, namespace, "regent-0", ready="False")
     controller_pod(plane, namespace, "regent-1")
-    found = regent("report", "--json")
+    found = regent("report", "--json", "--timeout", "2m")
     assert "totals" in found.json() and f"using {address}?context=" in found.err
     assert "pod/regent-1" in (tmp_path / "kubectl.args").read_text().splitlines()[0]
 

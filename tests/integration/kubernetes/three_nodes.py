@@ -261,8 +261,9 @@ class Release:
 
     def cli(self, arguments, check=True):
         """Runs `regent` as an operator does, through kubectl."""
-        server = "--server=kubernetes://regent"
-        return self.cluster.run(program("regent"), *arguments.split(), server, check=check)
+        # The timeout covers two runs of kubectl, on a machine that also carries the three nodes.
+        flags = "--server=kubernetes://regent", "--timeout=30s"
+        return self.cluster.run(program("regent"), *arguments.split(), *flags, check=check)
 
     def follow(self, guide, section):
         """Runs the first commands of a section of the manual."""

@@ -105,8 +105,10 @@ class ClientCaller(Caller):
         env = {"REGENT_AGENT_URL": f"http://127.0.0.1:{self.agent.http}"}
         self.client = self.stack.enter_context(Driver(build_driver(self.kind), log, env))
         self.client.wait_state(self.circuit, "closed")
-        # On a busy machine, a JVM's first call can take longer than the circuit's timeout.
-        assert self.client.call("warm-up", self.service.url(200)) == [200]
+        # A JVM and Node.js load their code for calls and for bodies on first use. On a busy
+        # machine, that can take longer than the circuit's timeout.
+        for response in 200, "events:byte":
+            assert self.client.call("warm-up", self.service.url(response)) == [200]
 
     def call(self, url):
         (result,) = self.client.call(self.circuit, url)

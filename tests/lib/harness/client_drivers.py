@@ -38,6 +38,7 @@ new states that a listener has received since the driver first used the circuit.
 import concurrent.futures
 import contextlib
 import fcntl
+import functools
 import hashlib
 import http.server
 import json
@@ -92,6 +93,7 @@ def run_script(language, name, out):
     assert done.returncode == 0, done.stdout
 
 
+@functools.cache
 def build_driver(language):
     """Returns the path of a driver, which is kept among the peers until its sources change."""
     digest = hashlib.sha256(PEERS.encode())
