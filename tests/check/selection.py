@@ -44,6 +44,11 @@ def is_quick(test):
     return listed_as("quick-tests", test) == "run"
 
 
+def weight(test):
+    """Returns the number of ordinary tests that load the machine as much as this one."""
+    return int(listed_as("heavy-tests", test) or 1)
+
+
 def all_tests(build):
     """Returns the tests of `make check`, and those that it omits because they take long."""
     return make_variable(build, "ci_tests") + make_variable(build, "TESTS")
@@ -62,13 +67,13 @@ def unoptimized_tests(build):
 def longest_first(tests):
     """Sorts tests by their expected duration, so that no long one starts last.
 
-    Tests that start daemons take longest. After that, the quick tests are known to be short, and
-    the size of a Python file is a fair measure of its duration.
+    The heavy tests take longest, and then the others that start daemons. After that, the quick
+    tests are known to be short, and the size of a Python file is a fair measure of its duration.
     """
 
     def expected_length(test):
         size = os.path.getsize(f"{TOP}/{test}") if test.endswith(".py") else 0
-        return not test.startswith(SANITIZED_FOLDERS), not is_quick(test), size
+        return weight(test), not test.startswith(SANITIZED_FOLDERS), not is_quick(test), size
 
     return sorted(tests, key=expected_length, reverse=True)
 

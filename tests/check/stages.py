@@ -80,6 +80,8 @@ def run_in(build, names, per_cpu, env=None, driver=None, others=(), marker=""):
         each.env.update(env or {})
         if marker and each.name.startswith(selection.MAIN_PATH_FOLDERS):
             each.env["PYTEST_ADDOPTS"] = f"-m {marker}"
+        else:
+            each.slots = min(each.slots * selection.weight(each.name), SLOTS_PER_CPU)
     if not tests:
         yield failure("TESTS", "no tests")
     yield from run_tests(f"{build} tests", [*others, *tests])

@@ -260,13 +260,13 @@ def test_configure_runs_again_only_if_its_flags_change(toy):
     assert configured_at() == configured_at() != configured_at("--ci")
 
 
-@pytest.mark.parametrize("name", ["quick-tests", "asan-tests", "tsan-tests"])
+@pytest.mark.parametrize("name", ["quick-tests", "asan-tests", "tsan-tests", "heavy-tests"])
 def test_each_line_of_a_test_list_matches_a_file(name):
     lines = (TOP / "tests/check" / name).read_text().splitlines()
     assert [
         line
         for line in lines
-        if line.startswith(("run ", "omit ", "full ")) and not any(TOP.glob(line.split()[1]))
+        if line and not line.startswith("#") and not any(TOP.glob(line.split()[1]))
     ] == []
 
 
