@@ -34,7 +34,7 @@ class Run:
         self.results = {stage.name: [] for stage in selected}
         self.finished = {stage.name: threading.Event() for stage in selected}
         self.start, self.seconds = time.monotonic(), {}
-        self.skip_list = SkipList() if tier else None
+        self.skip_list = SkipList(tier) if tier else None
 
     def run_stage(self, stage):
         results = self.results[stage.name]

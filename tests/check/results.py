@@ -117,9 +117,10 @@ def count_cases(result):
 
 
 class SkipList:
-    """The skips that --ci accepts. The file allowed-skips describes the format."""
+    """The skips that a tier accepts. The file allowed-skips describes the format."""
 
-    def __init__(self):
+    def __init__(self, tier):
+        self.option = f"--{tier}"
         with open(
             os.path.join(os.path.dirname(__file__), "allowed-skips"), encoding="utf-8"
         ) as file:
@@ -131,7 +132,7 @@ class SkipList:
 
     def allows(self, stage, test, reason):
         return any(
-            re.fullmatch(stages, stage)
+            (stages == self.option or re.fullmatch(stages, stage))
             and fnmatch.fnmatch(test, tests)
             and re.search(reasons, reason)
             for stages, tests, reasons in self.rules

@@ -159,6 +159,12 @@ def test_ci_rejects_a_skip_that_is_not_listed(toy):
     assert "FAILED test unlisted: skip is not in allowed-skips: no opa" in output
 
 
+def test_skip_that_is_listed_for_ci_fails_the_full_run(toy):
+    scripts = {"live": "echo 'skipped: opa is not installed'; exit 77"}
+    assert check(toy, scripts, "--ci", "test")[1] == "0 passed, 0 failed, 1 skipped"
+    assert check(toy, scripts, "--full", "test")[1] == "0 passed, 1 failed, 0 skipped"
+
+
 def test_only_ci_runs_the_additional_tests(toy):
     write_script(toy / "additional.test", "exit 0")
     for arguments, count in (["test"], 1), (["--ci", "test"], 2):

@@ -2,7 +2,6 @@
 import json
 import os
 
-import pytest
 from harness.fleet import OK, Process, free_port, http_get, run_regent, wait_until, write
 from harness.peers import peer
 
@@ -30,7 +29,6 @@ def push(fleet, folder, replicas):
     assert result.code == OK, result
 
 
-@pytest.mark.main_path
 def test_opa_downloads_active_signed_bundle(make_fleet, tmp_path):
     opa, port, folder = peer("opa"), free_port(), str(tmp_path)
     fleet = make_fleet(0)
