@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -119,33 +120,6 @@ hook_kill(struct hook *hook)
 }
 
 static void
-hook_timed_out(uv_timer_t *timer)
-{
-	struct hook *hook = timer->data;
-
-	if (hook->exited) {
-		hook_finish(hook); /* The process has exited, and only a pipe is still open. */
-		return;
-	}
-	hook->timed_out = true;
-	hook_kill(hook);
-}
-
-static void
-hook_exited(uv_process_t *process, int64_t status, int signal)
-{
-	struct hook *hook = process->data;
-
-	hook->exited = true;
-	hook->status = (int)status;
-	hook->signal = signal;
-	if (hook->open_pipes == 0)
-		hook_finish(hook);
-	else
-		IGNORE_RESULT(uv_timer_start(&hook->timer, hook_timed_out, HOOK_LINGER_MS, 0));
-}
-
-static void
 hook_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
 	struct hook *hook = handle->data;
@@ -189,6 +163,50 @@ hook_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 		hook->output_exceeded = true;
 		hook_kill(hook);
 	}
+}
+
+/* Reads the bytes that are in a pipe now. If the event loop has stalled, a timer can fire before
+ * the loop has polled for the last output of a process. */
+static void
+hook_drain(struct hook *hook, uv_pipe_t *pipe)
+{
+	const uv_buf_t buf = uv_buf_init(hook->chunk, HOOK_CHUNK);
+	int fd, left;
+	ssize_t n;
+
+	if (uv_fileno((uv_handle_t *)pipe, &fd) != 0 || ioctl(fd, FIONREAD, &left) != 0)
+		return;
+	for (; left > 0 && (n = read(fd, buf.base, buf.len)) > 0; left -= (int)n)
+		hook_read((uv_stream_t *)pipe, n, &buf);
+}
+
+static void
+hook_timed_out(uv_timer_t *timer)
+{
+	struct hook *hook = timer->data;
+
+	if (hook->exited) { /* Only a pipe is still open. */
+		hook_drain(hook, &hook->out);
+		hook_drain(hook, &hook->errors);
+		hook_finish(hook);
+		return;
+	}
+	hook->timed_out = true;
+	hook_kill(hook);
+}
+
+static void
+hook_exited(uv_process_t *process, int64_t status, int signal)
+{
+	struct hook *hook = process->data;
+
+	hook->exited = true;
+	hook->status = (int)status;
+	hook->signal = signal;
+	if (hook->open_pipes == 0)
+		hook_finish(hook);
+	else
+		IGNORE_RESULT(uv_timer_start(&hook->timer, hook_timed_out, HOOK_LINGER_MS, 0));
 }
 
 static void

@@ -171,6 +171,40 @@ TEST(input_is_complete_before_start)
 	captured_fini(&captured);
 }
 
+static void
+block_until_exit(uv_async_t *async)
+{
+	siginfo_t info;
+
+	assert_int_equal(waitid(P_ALL, 0, &info, WEXITED | WNOWAIT), 0);
+	uv_close((uv_handle_t *)async, NULL);
+}
+
+/* The command prints and exits after the loop has polled. The signal of another process makes the
+ * loop notice that exit in the same iteration, whose cached time is long past by then. */
+TEST(output_survives_a_stall_of_the_event_loop)
+{
+	char sh[] = "/bin/sh", c[] = "-c", script[] = "sleep 0.5; echo out; echo error >&2";
+	char *argv[] = { sh, c, script, NULL };
+	struct captured captured = { 0 };
+	struct hook_config config = { .argv = argv, .fn = capture, .owner = &captured };
+	struct hook *hook;
+	uv_async_t async;
+	uv_loop_t loop;
+
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(uv_async_init(&loop, &async, block_until_exit), 0);
+	assert_int_equal(hook_run(&loop, &config, &hook, NULL), OK);
+	assert_int_equal(uv_async_send(&async), 0);
+	assert_int_equal(raise(SIGCHLD), 0);
+	uv_run(&loop, UV_RUN_NOWAIT);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	assert_string_equal(buf_cstr(&captured.output), "out\n");
+	assert_string_equal(buf_cstr(&captured.errors), "error\n");
+	captured_fini(&captured);
+}
+
 TEST(input_is_read_only)
 {
 	struct captured captured = run("echo no >&0 || cat", STR("whole\n"), 0);
