@@ -4,7 +4,7 @@ import os
 import stat
 import threading
 
-from harness.fleet import OK, REFUSED, SLOW, make_bundle, wait_until, write
+from harness.fleet import OK, REFUSED, SLOW, STABLE_ELECTION, make_bundle, wait_until, write
 from harness.wire import Admin
 
 CIRCUIT, TARGET = "eu/shop/circuit/pay", "eu/shop/deployment/web"
@@ -79,7 +79,9 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
 
 def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
     """The backup shares no data with the state, so both must be stored beside the upload."""
-    fleet, file, mib = make_fleet(3, "--db-max-size", "16MiB"), str(tmp_path / "backup"), 1 << 20
+    # A leader exits if one entry, such as the restore, takes five election timeouts to apply.
+    fleet = make_fleet(3, *STABLE_ELECTION, "--db-max-size", "16MiB")
+    file, mib = str(tmp_path / "backup"), 1 << 20
     quota, paths = 6 * mib, [f"d{i}" for i in range(8)]
 
     def request(cmd, body=b"", **args):

@@ -137,7 +137,7 @@ def test_many_targets_take_turns_and_a_backlog_is_an_alert(make_fleet):
             "echo",
             '{"replicas": 1}',
             "--observe-interval",
-            "3s",
+            "10s",  # A busy machine cannot start 70 commands much more often.
             hook=(),
         )
         wait_until(

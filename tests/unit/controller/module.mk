@@ -47,7 +47,8 @@ EXTRA_DIST += \
 
 tests_unit_controller_agents_test_gc_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_ingest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
-tests_unit_controller_agents_test_ingest_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=sp_respond
+tests_unit_controller_agents_test_ingest_LDFLAGS = $(AM_LDFLAGS) \
+	-Wl,--wrap=clock_wall_ns,--wrap=sp_respond
 tests_unit_controller_agents_test_lease_service_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_lease_service_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_mono_ns
 tests_unit_controller_agents_test_lease_simulation_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

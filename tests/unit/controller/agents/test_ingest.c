@@ -20,7 +20,15 @@ struct env {
 
 static unsigned n_busy; /* responses that ask the agent to send again */
 
+int64_t __wrap_clock_wall_ns(void);
 void __wrap_sp_respond(struct sp_request *request, struct str bytes);
+
+/* The clock stands still, so that no report becomes too old while a slow test fills the backlog. */
+int64_t
+__wrap_clock_wall_ns(void)
+{
+	return INT64_C(1900000000) * NS_PER_S;
+}
 
 void
 __wrap_sp_respond(struct sp_request *request, struct str bytes)
