@@ -278,8 +278,7 @@ TEST(estimate_is_close_to_an_enforcing_run)
 		/* The estimate may understate the saving, but must not overstate it. */
 		assert_true(number_at(real, SAVING) < 0.5 && number_at(real, SAVING) > -12);
 		assert_true(ratio < (i == 0 ? 1.15 : 1.25));
-		/* An observing forecaster keeps more headroom, but omits the cost of its trials. */
-		assert_true(ratio > (i == 0 ? 0.99 : 0.9));
+		assert_true(ratio > 0.99);
 		if (i != 0)
 			continue;
 		/* Identical autoscalers do not differ. */
