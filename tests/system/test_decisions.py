@@ -245,12 +245,13 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
         activations.append((result.json()["activation"], 2))
         if attempt % 5 == 0:
             wait_until(lambda: 7 in sizes(), 60, "version 2 scales a target")
-        time.sleep(rng.random())
+        # Ticks begin on whole seconds, so the rollback is likely to arrive during the next one.
+        time.sleep(-time.time() % 1 + rng.random() / 20)
         result = fleet.regent_json("bundle", "rollback", "--region", "r1")
         assert result["version"] == 1
         activations.append((result["activation"], 1))
         time.sleep(rng.random() / 2)
-        if attempt >= 5 and dropped() > 0:
+        if attempt >= 1 and dropped() > 0:
             break
     assert dropped() > 0, "no in-flight decision was dropped"
     rows = decisions(fleet, "r1")
