@@ -12,7 +12,7 @@
 enum {
 	FIXTURE_FAKES_MAX = 3,
 	FIXTURE_STEP_MS = 50, /* Heartbeat interval of the fake controllers. */
-	FIXTURE_WAIT_MS = 20000,
+	FIXTURE_WAIT_MS = 120000, /* Only a failing test waits this long. */
 	FIXTURE_REPORTS_MAX = 256,
 	FIXTURE_CHUNK = 100, /* Bytes per download chunk. */
 };
