@@ -10,6 +10,7 @@ ci_tests = tests/chaos/test_end_to_end.py tests/chaos/test_quiet_restarts.py \
 	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_storage_faults.py \
 	tests/chaos/test_storage_faults_append.py \
 	tests/chaos/test_storage_faults_election.py \
+	tests/chaos/test_storage_faults_install.py \
 	tests/chaos/test_storage_faults_snapshot.py
 EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/agent_faults.py \

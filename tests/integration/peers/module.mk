@@ -17,6 +17,8 @@ peers_tests = \
 	tests/integration/peers/test_compose_example.py \
 	tests/integration/peers/test_datadog.py \
 	tests/integration/peers/test_docker.py \
+	tests/integration/peers/test_docker_cpu_and_swarm.py \
+	tests/integration/peers/test_docker_drain.py \
 	tests/integration/peers/test_docker_files.py \
 	tests/integration/peers/test_docker_guide.py \
 	tests/integration/peers/test_hpa.py \

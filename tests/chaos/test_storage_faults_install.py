@@ -1,0 +1,8 @@
+"""Injects each fault at each disk call of installing a snapshot."""
+from storage_operations import Install
+from storage_sweeps import needs_preload, sweep_all_faults
+
+
+@needs_preload
+def test_fault_at_each_call_loses_nothing():
+    sweep_all_faults(Install)
