@@ -32,7 +32,8 @@ UTILIZATION, TOLERANCE, STABILIZATION_S = 0.7, 1.1, 120
 CIRCUIT_LINES = "circuit changed|local breaker opened"
 COMPLAINTS = {
     "refusing_dependency": CIRCUIT_LINES,
-    "hanging_dependency": CIRCUIT_LINES,
+    # A probe that hung until the repair looks like a call that waited in a queue.
+    "hanging_dependency": CIRCUIT_LINES + "|concurrency limit started",
 }
 
 

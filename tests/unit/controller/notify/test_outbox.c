@@ -153,7 +153,8 @@ TEST(transient_problems_are_sent_only_if_they_last)
 {
 	add(PROBLEM_MEMBER_DOWN);
 	add(PROBLEM_METRICS_LOST);
-	add(PROBLEM_TARGET_OVERLOADED);
+	add(PROBLEM_AGENT_UNKNOWN_OBJECTS);
+	add(PROBLEM_TARGET_AT_MAX);
 	EXPECT_AFTER(OUTBOX_TRANSIENT_S - 1, "");
 	w.problems.n = 1;
 	EXPECT_AFTER(1, "+1");
