@@ -2,8 +2,10 @@
 
     tests/lib/py tests/endurance/history.py FOLDER
 """
+import bisect
 import collections
 import json
+import operator
 import pathlib
 import re
 import sys
@@ -13,10 +15,13 @@ from shop import NODES, SLO_S
 
 Period = collections.namedtuple("Period", "event begin end")
 LogLine = collections.namedtuple("LogLine", "time host text")
+TIME = operator.attrgetter("time")
 
 
 def between(rows, begin, end):
-    return [row for row in rows if begin <= row.time < end]
+    """Returns the rows of an interval, from a list that is sorted by time."""
+    first, last = (bisect.bisect_left(rows, time, key=TIME) for time in (begin, end))
+    return rows[first:last]
 
 
 def short_name(key):
@@ -51,7 +56,7 @@ class History:
 
     def read(self, name):
         lines = (self.folder / f"{name}.jsonl").read_text().split("\n")[:-1]
-        return [types.SimpleNamespace(**json.loads(line)) for line in lines]
+        return sorted((types.SimpleNamespace(**json.loads(line)) for line in lines), key=TIME)
 
     def clock(self, time):
         return "%d:%02d" % divmod(max(time - self.begin, 0), 60)
