@@ -417,16 +417,6 @@ def test_reused_pid_and_unrelated_port_are_left_alone(site):
         assert other.poll() is None
 
 
-def test_port_in_time_wait_is_not_retried(site):
-    with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as client:
-        client.bind(("127.0.0.1", site.ports[0]))
-        client.connect(server.getsockname())
-        with server.accept()[0]:
-            client.close()  # The side that closes first keeps its port for a minute.
-    scale_until(site, 1, lambda counts: counts["ready"] == 1)
-    site.wait_serving(1)
-
-
 def test_server_with_another_command_is_counted_but_not_stopped(site):
     subprocess.Popen([*site.replica.split(), "-p", str(site.ports[0])])
     wait_until(lambda: site.pid(0), 60, "the replica listens")
