@@ -219,7 +219,7 @@ check_metrics(const struct object_check *s)
 	if (!facts->had_all_metrics && !facts->has_source_error)
 		lost.delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S),
 		    facts->warm && uptime_s >= REFILL_S ? 0u : NEW_TARGET_GRACE_S);
-	if (is_waking(s))
+	if (is_waking(s) && !facts->has_source_error)
 		lost.delay_s = PROBLEM_UNDECIDED;
 	object_problem_add(s, lost);
 	return true;
