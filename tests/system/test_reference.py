@@ -249,12 +249,12 @@ def test_repository_paths_in_code_spans_exist():
         name
         for path in MARKDOWN_FILES
         for name in re.findall(
-            r"`((?:src|tests|contrib|deploy|include)/[\w./-]+)", without_code(read(path))
+            r"`((?:src|tests|contrib|deploy|include)/[\w./*-]+)", without_code(read(path))
         )
     }
     build_products = {"tests/chaos/raft_sim/sim", "tests/fuzz/fuzz_NAME"}
     assert [
-        name for name in paths - build_products if not os.path.exists(os.path.join(SOURCE, name))
+        name for name in paths - build_products if not glob.glob(os.path.join(SOURCE, name))
     ] == []
 
 

@@ -200,8 +200,9 @@ class Targets:
 
 @pytest.fixture(scope="module")
 def targets(prometheus, proposed):
-    # A tick makes over 100 queries. On a busy machine, Prometheus cannot answer them every second.
-    with running_fleet(0, "--scaling-interval", "3s", "--prometheus-url", prometheus) as fleet:
+    # A tick makes over 100 queries. They, and those of `doctor`, must end within the interval, so
+    # a busy machine needs the default one.
+    with running_fleet(0, "--prometheus-url", prometheus) as fleet:
         targets = Targets(fleet)
         for name, spec in proposed.items():
             if not name.startswith("beside"):
