@@ -2,8 +2,8 @@
  *
  * An open circuit hides load, which returns all at once, with retries, when it
  * closes. Neither the protected target nor its callers scale in until some time
- * after the circuit has closed. For as long, the metrics of the callers still
- * show the failed calls, which are no reason to try more replicas. */
+ * after the circuit has closed. For a shorter time, the failed calls in the callers'
+ * metrics are no reason to try more replicas. */
 #include <stdlib.h>
 
 #include "decision/target/internal.h"
@@ -125,6 +125,10 @@ pipeline_tick_circuits(struct tick *tick, struct arena *arena, struct value rows
 
 /* Checking one target */
 
+/* The time in which an outage leaves the readings of a caller with ten calls per second. A longer
+ * one would let a circuit that opens every minute deny an overloaded caller all its steps. */
+enum { OUTAGE_READINGS_S = 30 };
+
 struct freeze {
 	const struct object *object;
 	int64_t freeze_ns;
@@ -149,7 +153,8 @@ check_circuit(struct freeze *f, const struct value *value, bool is_dependency)
 	    until == INT64_MAX ? "is open" : "has just closed");
 	if (f->in == NULL)
 		f->in = reason;
-	if (is_dependency && f->out == NULL)
+	if (is_dependency && f->out == NULL &&
+	    frozen_until(&row, OUTAGE_READINGS_S * NS_PER_S) > f->object->tick->tick_ns)
 		f->out = reason;
 }
 

@@ -360,8 +360,8 @@ gets_step_after_outage(int64_t closed_s)
 
 TEST(failures_get_no_step_until_the_outage_of_a_dependency_has_left_the_metrics)
 {
-	assert_false(gets_step_after_outage(59));
-	assert_true(gets_step_after_outage(61));
+	assert_false(gets_step_after_outage(29));
+	assert_true(gets_step_after_outage(31));
 }
 
 /* Observe mode and state formats */
