@@ -187,6 +187,14 @@ def test_refusal_that_repeats_the_problem_is_listed_once(cloud):
     assert "workload_problem" not in cloud.problems("web")
 
 
+def test_replicas_that_never_become_ready_are_a_problem(cloud):
+    cloud.resize("web", 3, ready=0)
+    cloud.start()
+    cloud.put("web", min=3, settings={"ready_timeout": "1s"})
+    wait_until(lambda: "workload_problem" in cloud.problems("web"), 90, "the problem is listed")
+    cloud.wait_problem("web", "workload_problem", "fail their health check")
+
+
 def test_increase_by_someone_else_is_kept(cloud):
     cloud.resize("web", 3)
     cloud.start()

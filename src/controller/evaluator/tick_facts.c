@@ -115,6 +115,9 @@ tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result
 	set_metrics(facts, result);
 	facts->spec = result->spec;
 	facts->is_held = result->size == ROW_SIZE_HELD;
+	facts->is_unavailable = result->has_unready_replica && !result->has_ready_replica;
+	if (!facts->is_unavailable)
+		facts->was_available = result->has_ready_replica;
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
 	facts->proven = get_metric(capacity, "proven", 0);

@@ -38,6 +38,8 @@ struct tick_facts { /* all zeros is empty */
 	bool lacks_query_result; /* a missing metric comes from a query */
 	bool had_all_metrics; /* at some tick of this leader */
 	bool is_held; /* its size is ROW_SIZE_HELD */
+	bool is_unavailable; /* it has replicas, and none is ready */
+	bool was_available; /* at the latest tick at which `is_unavailable` was false */
 	bool stuck, budget_unmet, has_failed_trial;
 
 	/* Circuits */

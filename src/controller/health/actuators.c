@@ -9,6 +9,7 @@ enum {
 	RETRY_S = 3, /* for the first retry of a failed hook */
 	FAILING_TICKS = 3, /* with RESTART_S, about a minute by default */
 	BUSY_TICKS = 18, /* about five minutes by default, as long as a usual deployment */
+	REPLICA_RESTART_S = 30, /* for the platform to restart a target's only replica */
 	STDERR_TAIL_MAX = 600, /* bytes */
 };
 
@@ -256,6 +257,23 @@ check_hooks(const struct object_check *s, const struct wire_hook *hook)
 	return unapplied || hook->observe_error.len != 0;
 }
 
+/* Replicas that measure their own calls fall silent when they crash, which looks like no load. */
+static void
+check_availability(const struct object_check *s)
+{
+	unsigned start_s = s->facts->was_available ? 0 : s->facts->spec.ready_timeout_s;
+
+	if (!s->facts->is_unavailable || s->step->desired == 0)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+		.instance = STR("unready"),
+		.delay_s = MAX(start_s, (unsigned)REPLICA_RESTART_S),
+		.summary = arena_printf(s->arena, "No replica of %s is ready", s->name),
+		.cause = "Its replicas crash, fail their health check, or have not started.",
+		.remedy = "Read their logs and events, and check the last release." });
+}
+
 void
 health_check_actuator(struct object_check *s)
 {
@@ -315,4 +333,6 @@ health_check_actuator(struct object_check *s)
 			.summary = arena_printf(s->arena, "The size of %s is unknown", s->name),
 			.cause = "Its actuator reports no replica count, so nothing is scaled.",
 			.remedy = "Set the agent's observe-command, or `replicas` in the spec." });
+	else
+		check_availability(s);
 }

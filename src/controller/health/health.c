@@ -17,6 +17,7 @@ enum {
 	REPORT_PROBLEMS_MAX = 500, /* listed in one response; the rest are counted */
 	PROBLEM_TEXT_MAX = 1024, /* bytes */
 	INSTANCE_MAX = 256, /* bytes in an ID, so that an incident fits its row */
+	RECURRENCE_S = 120, /* A problem that returns sooner has not been solved. */
 };
 
 struct tracked {
@@ -25,9 +26,15 @@ struct tracked {
 	bool listed;
 };
 
+struct recurrence { /* of a problem that was listed within the last RECURRENCE_S */
+	int64_t listed_ns; /* the sum of the times for which it was listed */
+	int64_t last_ns; /* the last scan that listed it; monotonic */
+};
+
 struct snapshot { /* the result of one scan */
 	struct arena *arena;
 	struct map by_id; /* of struct tracked */
+	struct map recurrences; /* of struct recurrence, by ID */
 	VEC(struct problem) listed;
 	int64_t scanned_ns; /* monotonic */
 };
@@ -194,6 +201,36 @@ track_held(const struct health *health, int64_t now_ns, struct snapshot *next)
 	}
 }
 
+/* Sets `listed_s` of each listed problem. */
+static void
+track_recurrences(const struct snapshot *previous, struct snapshot *next)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&previous->recurrences, &i)) != NULL;) {
+		const struct recurrence *old = entry->data;
+
+		if (next->scanned_ns - old->last_ns < RECURRENCE_S * NS_PER_S)
+			IGNORE_RESULT(map_put(&next->recurrences, str_copy(next->arena, entry->key),
+			    arena_memdup(next->arena, old, sizeof(*old))));
+	}
+	for (size_t i = 0; i < next->listed.n; i++) {
+		struct problem *problem = &next->listed.items[i];
+		struct str id = str_from_c(problem->id);
+		struct recurrence *recurrence = map_get(&next->recurrences, id);
+
+		if (recurrence == NULL) {
+			recurrence = arena_alloc(next->arena, sizeof(*recurrence));
+			recurrence->listed_ns = 0;
+			IGNORE_RESULT(map_put(&next->recurrences, id, recurrence));
+		} else if (recurrence->last_ns == previous->scanned_ns) {
+			recurrence->listed_ns += next->scanned_ns - previous->scanned_ns;
+		}
+		recurrence->last_ns = next->scanned_ns;
+		problem->listed_s = recurrence->listed_ns / NS_PER_S;
+	}
+}
+
 static int
 by_severity(const void *a, const void *b)
 {
@@ -300,9 +337,11 @@ scan_if_due(void *data)
 	run_checks(health, &scan);
 	track_found(health, &scan, now_ns, &next);
 	track_held(health, now_ns, &next);
+	track_recurrences(&health->current, &next);
 	if (next.listed.n > 1)
 		qsort(next.listed.items, next.listed.n, sizeof(*next.listed.items), by_severity);
 	map_fini(&health->current.by_id);
+	map_fini(&health->current.recurrences);
 	arena_free(health->current.arena);
 	health->current = next;
 	publish(health, &scan);

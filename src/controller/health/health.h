@@ -30,6 +30,7 @@ struct problem {
 	struct str instance; /* tells apart problems of one type and subject */
 
 	int64_t since_s; /* Unix time; defaults to the first scan that found it */
+	int64_t listed_s; /* how long it has been listed in all, if it keeps returning */
 	int64_t until_s; /* when an override ends, or 0 */
 	const char *label; /* static; defaults to that of the type */
 	const char *summary, *cause, *remedy, *command; /* never NULL */

@@ -149,6 +149,7 @@ struct target_summary { /* The parts of a spec that the health model needs. */
 	bool switched_off; /* Its own or its platform's maximum keeps it at zero replicas. */
 	double slo_ms; /* 0 without an SLO. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
+	unsigned ready_timeout_s;
 	uint64_t activation; /* Of the bundle that decides for it. */
 	bool enforcing;
 	bool namespace_assigned; /* As in the row. */
@@ -180,6 +181,7 @@ struct tick_result {
 	uint32_t before; /* The desired count before the tick. */
 	enum row_size size; /* The basis of `desired`. */
 	bool stuck;
+	bool has_ready_replica, has_unready_replica; /* Both are false if that is unknown. */
 	enum symptom symptom; /* Of input.capacity. */
 	bool has_failed_trial; /* A symptom goes on, and a step has not helped. */
 	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */

@@ -644,6 +644,8 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 	ret->calls = d->windows->long_window.sums.requests;
 	ret->errors = d->windows->long_window.sums.errors;
 	ret->has_source_error = d->has_query_error;
+	ret->has_ready_replica = d->in.ready_known && d->in.ready != 0;
+	ret->has_unready_replica = d->in.ready_known && d->in.ready < d->in.existing;
 	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
 	ret->spec = (struct target_summary){ .min = d->min,
 		.max = d->max,
@@ -652,6 +654,7 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 		.switched_off = platform_is_switched_off(&d->platform) ||
 		    (d->in.max == 0 && row_size_is_usable(d->size)),
 		.changed_s = target->changed.time / NS_PER_S,
+		.ready_timeout_s = (unsigned)d->settings.ready_s,
 		.activation = d->object.tick->active.activation,
 		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,

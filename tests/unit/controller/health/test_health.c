@@ -331,6 +331,38 @@ TEST(first_replica_after_zero_has_time_for_its_metrics)
 	assert_string_equal(after(20), "metrics_lost");
 }
 
+TEST(target_without_a_ready_replica_is_not_healthy)
+{
+	target.spec.ready_timeout_s = 300;
+	target.has_unready_replica = true;
+	assert_string_equal(after(290), "");
+	assert_string_equal(after(20), "workload_problem");
+	target.has_ready_replica = true;
+	assert_string_equal(after(60), "");
+	target.has_ready_replica = false;
+	assert_string_equal(after(25), "");
+	assert_string_equal(after(10), "workload_problem");
+	assert_true(report_has("No replica of web is ready"));
+}
+
+/* Lists a problem for a minute after a pause, and returns its `listed_s`. */
+static int64_t
+listed_time_after(int pause_s)
+{
+	target.stuck = false;
+	assert_string_equal(after(pause_s), "");
+	target.stuck = true;
+	assert_string_equal(after(61), "target_stuck");
+	return health_problems(m.health).items[0].listed_s;
+}
+
+TEST(times_of_a_problem_add_up_if_it_returns_soon)
+{
+	assert_int_equal(listed_time_after(1), 60);
+	assert_int_equal(listed_time_after(110), 120);
+	assert_int_equal(listed_time_after(130), 60);
+}
+
 TEST(only_a_lasting_overlap_of_two_agents_is_listed)
 {
 	enum { OVERLAP_S = 20, CLONE_AT_S = 100, END_S = 170 };

@@ -169,6 +169,12 @@ TEST(scale_out_has_time_to_end_the_bad_calls)
 	EXPECT_AFTER(1, "+3");
 }
 
+TEST(problem_that_keeps_returning_is_sent)
+{
+	add(PROBLEM_HIGH_ERROR_RATE)->listed_s = OUTBOX_SCALE_OUT_S;
+	EXPECT_AFTER(1, "+1");
+}
+
 TEST(anomalies_and_overrides_are_not_sent_by_default)
 {
 	struct value category = value_string_c("override");
