@@ -133,6 +133,10 @@ def test_request_is_served_during_handshake_flood(fleet, listeners, port):
         assert listeners[0].status("/metrics", VIEWER) == 200
 
 
+def is_established(client):
+    return client.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_ESTABLISHED
+
+
 @pytest.mark.parametrize("name", ["port", "grpc_port"])
 def test_answered_handshake_is_evicted_after_unanswered_ones(fleet, listeners, name):
     """Otherwise no handshake finishes when thousands of agents enroll at once."""
@@ -145,9 +149,9 @@ def test_answered_handshake_is_evicted_after_unanswered_ones(fleet, listeners, n
         for i in range(256):  # as many as the port has slots
             others.append(stack.enter_context(Client(port, source=source_address(i))))
             others[-1].send_raw(hello[:20])
-        others[0].wait_closed()
-        state = answered.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)
-        assert state == bytes([TCP_ESTABLISHED])
+        # The order of the server's reads decides which one it evicts.
+        wait_until(lambda: not all(map(is_established, others)), 20, "a connection is evicted")
+        assert is_established(answered)
 
 
 def test_stalled_handshake_lets_the_event_loop_sleep(fleet, listeners):
