@@ -50,6 +50,7 @@ def analyze(top, bodies):
     shutil.copytree(TOP / "tests/check", top / "tests/check")
     (top / "contrib").mkdir()
     shutil.copy(TOP / "contrib/check", top / "contrib")
+    (top / "contrib/lib").symlink_to(TOP / "contrib/lib")
     (top / "contrib/setup").symlink_to(shutil.which("true"))
     (top / "configure.ac").write_text(CONFIGURE_AC)
     sources = " ".join(f"src/toy/{name}" for name in bodies)
