@@ -75,7 +75,7 @@ class Run:
         self.save_output(f"{name}.log", host, command)
 
     def save_history(self):
-        """Copies the machines' records, so that a run can be reviewed while it goes on."""
+        """Copies the machines' records, so that a run can be reviewed while it continues."""
         for region, node in NODES.items():
             self.save_output(f"calls-{region}.jsonl", node, "cat /var/log/calls.jsonl")
         self.save_output("events", NODES["eu"], "cat /tmp/events 2>/dev/null")

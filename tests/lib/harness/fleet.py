@@ -805,7 +805,7 @@ class Fleet:
         return wait_until(self.find_leader, 90, "a leader is elected")
 
     def make_leader(self, c):
-        """Transfers the leadership. That is refused until the leader has heard from `c`."""
+        """Transfers the leadership. That is refused until `c` has responded to the leader."""
 
         def leads():
             if self.leader() is not c:
