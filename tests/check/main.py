@@ -71,7 +71,8 @@ class Run:
                 self.results[stage.name].append(rejection)
 
     def run_lane(self, lane):
-        if lane == stages.BACKGROUND:
+        # Without a tier, the user has named the stage and waits for it.
+        if lane == stages.BACKGROUND and self.tier:
             # On Linux the priority is per thread, and child processes inherit it.
             os.nice(19)
         for stage in self.selected:
