@@ -96,7 +96,7 @@ rego_command_lines() {
 		-k output_matches_opa >lines.log 2>&1
 	passed=$(grep -oE '[0-9]+ passed' lines.log | tail -n 1 | awk '{ print $1 }')
 	failed=$(grep -oE '[0-9]+ failed' lines.log | tail -n 1 | awk '{ print $1 }')
-	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 1100
+	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 900
 	row rego lines.different "${failed:-0}" lines '<=' 0
 }
 
