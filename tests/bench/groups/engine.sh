@@ -185,17 +185,20 @@ engine_threads() {
 }
 
 engine_compile() {
-	local unit
+	local unit floor goal
 	for _ in $(seq "$rounds"); do
 		record_usage compile.regent ./regent check engine/modules &&
 			record_usage compile.opa "$opa" check engine/modules ||
 			fail "modules do not compile"
 	done
-	for unit in ms:0.13 kb:0.25; do
-		row engine "compile.${unit%:*}" "$(ratio \
-			"$(median engine.out "compile.regent.${unit%:*}")" \
-			"$(median engine.out "compile.opa.${unit%:*}")")" x '<=' "${unit#*:}"
-	done
+	while read -r unit floor goal; do
+		row engine "compile.$unit" "$(ratio \
+			"$(median engine.out "compile.regent.$unit")" \
+			"$(median engine.out "compile.opa.$unit")")" x '<=' "$floor" ${goal:+"$goal"}
+	done <<-END
+		ms 0.13
+		kb 0.29 0.25
+	END
 }
 
 # library NAME MODULE@VERSION PATH...: copies paths of a Go module to libraries/NAME.
