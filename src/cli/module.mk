@@ -210,7 +210,7 @@ reference_topics = api circuit client-protocol commands configuration custom-res
 	exporters sources target
 reference_topics += circuit-details measurements scaling-details
 manual_images = architecture autoscaling circuit-states decision hpa-comparison memory rollout \
-	slo-steps
+	slo-steps surge
 topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md src/docs/tutorial/haproxy.md \
 	src/docs/concepts.md src/docs/glossary.md src/docs/limitations.md \
