@@ -60,14 +60,18 @@ def install(fleet, name, *members):
 
 
 def make_next_fleet(make_fleet, size):
-    """Returns a new cluster of the next version."""
+    """Returns a new cluster of the next version, once it has that version's format."""
     fleet = make_fleet(size, *OPTIONS)
+    old_format = cluster_format(fleet)
     for member in fleet.controllers.values():
         member.stop()
         shutil.rmtree(member.folder)
         member.argv[0] = program(NEXT)
         member.init()
-    return fleet.start()
+    fleet.start()
+    # The format comes with the first entry, which the leader commits after its election.
+    wait_until(lambda: cluster_format(fleet) > old_format, 20, "a new cluster needs no raise")
+    return fleet
 
 
 def request(member, cmd, body=b"", **args):
@@ -177,7 +181,6 @@ def test_raised_format_enables_the_additions_and_ends_the_rollback(fleet, tmp_pa
 def test_backup_needs_its_format_and_changes_no_member_without_it(fleet, make_fleet, tmp_path):
     old, new = str(tmp_path / "old.backup"), str(tmp_path / "new.backup")
     newer = make_next_fleet(make_fleet, 1)
-    wait_until(lambda: cluster_format(newer) > cluster_format(fleet), 20, "it needs no raise")
     assert request(newer.any(), "target put", key=KEY, spec=SPEC | {"owner": "ann"})["code"] == "OK"
     newer.regent_json("cluster", "backup", new)
 
@@ -246,7 +249,8 @@ def test_old_agent_does_not_enforce_a_new_mode(make_fleet):
 
     def put(key, **fields):
         spec = {"min": 4, "max": 9, "actuator": {"agent": agent.id}} | fields
-        assert request(member, "target put", key=key, spec=spec, approve="test")["code"] == "OK"
+        response = request(member, "target put", key=key, spec=spec, approve="test")
+        assert response["code"] == "OK", response["text"]
 
     def conflicts():
         return [p["summary"] for p in member.status()["problems"] if p["type"] == "agent_conflict"]
