@@ -673,7 +673,9 @@ def test_many_objects_give_a_short_output(fleet):
 
 def test_targets_beyond_the_limit_are_a_warning():
     def add_targets(count):
-        targets = {f"many/shop/deployment/t{n}": {"min": 1, "max": 2} for n in range(count)}
+        # In enforce mode, the warning about the actuator would soon turn into a problem.
+        spec = {"min": 1, "max": 2, "mode": "observe"}
+        targets = {f"many/shop/deployment/t{n}": spec for n in range(count)}
         fleet.regent_json("apply", "-f", "-", stdin=json.dumps({"targets": targets}))
 
     def warnings(*args):
