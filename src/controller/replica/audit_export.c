@@ -24,16 +24,18 @@ enum {
 
 struct audit_export {
 	struct replica *replica;
+	struct net_pool *pool; /* writes the cursor file, because the disk may be stalled */
 	struct decision_logger *sink; /* NULL if there is none */
 	struct net_timer *timer, *batch_timer;
 	char path[PATH_MAX]; /* of the cursor file */
 	uint64_t next; /* number of the next record */
 	uint64_t flushed; /* an earlier `next`, which the sink had time to write */
 	uint64_t flushed_position; /* of the log, when `flushed` was set */
-	uint64_t stored; /* value in the cursor file */
+	uint64_t stored; /* value in the cursor file; constant while `storing` */
 	uint64_t revision; /* up to which all records were written */
 	unsigned n_polls;
 	bool behind; /* the timer is working through a backlog */
+	bool storing; /* the pool is writing the cursor file */
 	bool batching; /* `batch_timer` is running */
 };
 
@@ -116,19 +118,35 @@ catch_up(struct audit_export *exporter)
 	state_view_close(view);
 }
 
-/* The file is not synced, because its loss only repeats records. */
+/* Runs on any thread. The file is not synced, because its loss only repeats records. */
 static void
-store_cursor(struct audit_export *exporter, uint64_t next)
+write_cursor(void *data)
 {
+	const struct audit_export *exporter = data;
 	char text[NUMBER_BYTES];
 	struct diag diag = { 0 };
 
-	if (next == exporter->stored)
-		return;
-	exporter->stored = next;
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%llu", (unsigned long long)next));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%llu", (unsigned long long)exporter->stored));
 	if (file_write(exporter->path, text, strlen(text), &diag) != OK)
 		log_warn("cannot store the audit cursor: error=%s", diag.text);
+}
+
+static void
+on_cursor_written(void *data)
+{
+	struct audit_export *exporter = data;
+
+	exporter->storing = false;
+}
+
+/* Sets the value for the cursor file. Returns false if it must not be written now. */
+static bool
+advance_cursor(struct audit_export *exporter, uint64_t next)
+{
+	if (exporter->storing || next == exporter->stored)
+		return false;
+	exporter->stored = next;
+	return true;
 }
 
 /* Returns true if the only copy of a record before `position` may still be in memory. */
@@ -147,7 +165,9 @@ on_timer(void *data)
 	if (++exporter->n_polls % CURSOR_POLLS != 0 ||
 	    awaits_log(exporter, exporter->flushed_position))
 		return;
-	store_cursor(exporter, MIN(exporter->flushed, exporter->next));
+	if (advance_cursor(exporter, MIN(exporter->flushed, exporter->next)))
+		exporter->storing = net_pool_submit(exporter->pool, write_cursor, on_cursor_written,
+					exporter) == OK;
 	exporter->flushed = exporter->next;
 	exporter->flushed_position = log_output_position();
 }
@@ -194,6 +214,7 @@ audit_export_start(const struct runtime *rt, struct replica *replica, struct aud
 		return e;
 	exporter = mem_zalloc(sizeof(*exporter));
 	exporter->replica = replica;
+	exporter->pool = rt->background_pool;
 	exporter->sink = sink;
 	/* With its own cursor, a sink that is added later gets all stored records. */
 	IGNORE_RESULT(snprintf(exporter->path, sizeof(exporter->path), "%s/audit.%s",
@@ -224,6 +245,6 @@ audit_export_stop(struct audit_export *exporter)
 	net_timer_stop(exporter->timer);
 	decision_log_stop(exporter->sink);
 	log_output_flush();
-	if (!awaits_log(exporter, position))
-		store_cursor(exporter, exporter->next);
+	if (!awaits_log(exporter, position) && advance_cursor(exporter, exporter->next))
+		write_cursor(exporter);
 }
