@@ -146,6 +146,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
 	src/controller/health/rules.c \
+	src/controller/health/slow_writes.c \
 	src/controller/health/versions.c \
 	src/controller/health/watchdogs.c \
 	src/controller/notify/commands.c \

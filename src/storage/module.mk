@@ -51,13 +51,14 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/internal.h \
 	src/storage/raft/io_shim.c \
 	src/storage/raft/io_shim.h \
-	src/storage/raft/io_shim_heap.c \
 	src/storage/raft/io_shim_internal.h \
 	src/storage/raft/io_shim_log.c \
 	src/storage/raft/io_shim_rules.c \
 	src/storage/raft/io_shim_rules.def \
+	src/storage/raft/io_shim_vote.c \
+	src/storage/raft/lag.c \
 	src/storage/raft/libraft.h \
-	src/storage/raft/libraft_version.c \
+	src/storage/raft/libraft_setup.c \
 	src/storage/raft/log_db.c \
 	src/storage/raft/log_db.h \
 	src/storage/raft/log_row.c \

@@ -8,13 +8,13 @@ import threading
 import time
 
 from faults import RECOVERY_TIMEOUT_S
-from harness.fleet import OK, SLOW, Fleet, is_sanitized, program, wait_until
+from harness import disk_faults
+from harness.fleet import OK, SLOW, Fleet, is_sanitized, wait_until
 
 REQUEST_TIMEOUT_S = 2  # Per request; the client then tries another member.
 FAULT_DURATION_S = 0.3, 4  # The minimum and the maximum.
 EXIT_START_FAILED = 1  # Expected only after a disk fault.
 EXIT_RESTART = 75  # A storage error: the process exits and expects a restart.
-LIBRARY = program("tests/chaos/.libs/disk_faults.so")
 
 
 class Violation(Exception):
@@ -48,20 +48,18 @@ class Run:
 
     def prepare(self, member):
         if self.preload:
-            member.env = {"LD_PRELOAD": LIBRARY, "CHAOS_DISK": member.folder + ".disk"}
+            disk_faults.attach(member)
         self.set_disk(member, "")
 
     def set_disk(self, member, mode):
-        """Sets the member's disk fault mode with an atomic rename."""
+        """Sets the member's disk fault mode."""
         if mode:
             self.broken.add(member.id)
             self.impaired.add(member.id)
         else:
             self.impaired.discard(member.id)
-        path = member.folder + ".disk"
-        with open(path + ".new", "w", encoding="ascii") as file:
-            file.write(mode)
-        os.rename(path + ".new", path)
+        if self.preload:
+            disk_faults.set_disk(member, mode)
 
     def pick_member(self):
         free = [c for c in self.controllers() if c.id not in self.affected]

@@ -1,15 +1,24 @@
 /* Disk fault injection: an LD_PRELOAD library that intercepts the calls with which LMDB and
  * base/file.c write, sync, allocate and rename files.
  *
- * The file named by CHAOS_DISK holds the current mode and may change at any time: "slow MS",
- * "hang", "fail", "full", "trap", or nothing. In the mode "trap", the test decides on each call
- * (disk_trap.py). With CHAOS_VOLUME, the library also prepares for a power loss (disk_journal.h).
+ * The file named by CHAOS_DISK holds the current mode and may change at any time:
+ *
+ *   (nothing)    The disk is healthy.
+ *   slow MS      Each call takes MS milliseconds.
+ *   sync MS      Each sync takes MS milliseconds. A write with O_DSYNC counts as a sync.
+ *   rate KB      A sync takes as long as its file's new bytes need at KB kilobytes per second.
+ *   hang [TEXT]  Each call, or each on a path that contains TEXT, waits until the mode changes.
+ *   fail, full   Each call fails with EIO, or with ENOSPC.
+ *   trap         The test decides on each call (disk_trap.py).
+ *
+ * With CHAOS_VOLUME, the library also prepares for a power loss (disk_journal.h).
  *
  * Sockets, pipes and the standard streams are not affected. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +32,10 @@
 
 #include "disk_journal.h"
 
-enum { POLL_US = 10000, US_PER_MS = 1000, MODE_MAX = 32 };
+enum { POLL_US = 10000, US_PER_MS = 1000, MODE_MAX = 32, DESCRIPTORS = 1024 };
+
+/* The bytes that were written since the last sync, by descriptor. */
+static _Atomic size_t unsynced_bytes[DESCRIPTORS];
 
 /* Returns the function of the C library that this library hides. */
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
@@ -73,6 +85,27 @@ trap_fails_call(const char *kind, const char *path)
 	return fails;
 }
 
+/* Sleeps for the time of a sync of `fd`, in the modes that delay only syncs. */
+static void
+delay_sync(int fd)
+{
+	size_t n_bytes = atomic_exchange(&unsynced_bytes[fd % DESCRIPTORS], 0);
+	char mode[MODE_MAX];
+
+	read_mode(mode);
+	if (has_prefix(mode, "sync "))
+		usleep((useconds_t)atoi(mode + strlen("sync ")) * US_PER_MS);
+	else if (has_prefix(mode, "rate "))
+		usleep((useconds_t)(n_bytes / (size_t)atoi(mode + strlen("rate ")) * US_PER_MS));
+}
+
+static bool
+hangs(const char *mode, const char *path)
+{
+	return has_prefix(mode, "hang ") ? strstr(path, mode + strlen("hang ")) != NULL :
+					   has_prefix(mode, "hang");
+}
+
 /* Sleeps as long as the mode requires, and decides on the call. */
 static enum verdict
 admit_path(const char *kind, const char *path)
@@ -84,7 +117,7 @@ admit_path(const char *kind, const char *path)
 	read_mode(mode);
 	if (has_prefix(mode, "slow "))
 		usleep((useconds_t)atoi(mode + strlen("slow ")) * US_PER_MS);
-	while (has_prefix(mode, "hang")) {
+	while (hangs(mode, path)) {
 		usleep(POLL_US);
 		read_mode(mode);
 	}
@@ -97,9 +130,9 @@ admit_path(const char *kind, const char *path)
 	return VERDICT_FAIL;
 }
 
-/* Calls admit_path() if `fd` is a regular file or a directory. */
+/* Calls admit_path() if `fd` is a regular file or a directory. The call writes `len` bytes. */
 static enum verdict
-admit(const char *kind, int fd)
+admit(const char *kind, int fd, size_t len)
 {
 	char link[32], path[PATH_MAX];
 	struct stat st;
@@ -111,6 +144,9 @@ admit(const char *kind, int fd)
 	snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
 	n = readlink(link, path, sizeof(path) - 1);
 	path[n < 0 ? 0 : n] = '\0';
+	unsynced_bytes[fd % DESCRIPTORS] += len;
+	if (strstr(kind, "sync") != NULL)
+		delay_sync(fd);
 	return admit_path(kind, path);
 }
 
@@ -120,16 +156,17 @@ static ssize_t
 write_parts(int fd, const struct iovec *parts, int n, off_t offset)
 {
 	int flags = fcntl(fd, F_GETFL);
-	enum verdict verdict = admit((flags & O_DSYNC) != 0 ? "dsync-write" : "write", fd);
+	enum verdict verdict;
 	off_t start = offset;
 	ssize_t written;
 	size_t len = 0;
 
+	for (int i = 0; i < n; i++)
+		len += parts[i].iov_len;
+	verdict = admit((flags & O_DSYNC) != 0 ? "dsync-write" : "write", fd, len);
 	if (verdict == VERDICT_FAIL)
 		return -1;
 	if (verdict == VERDICT_JOURNAL) {
-		for (int i = 0; i < n; i++)
-			len += parts[i].iov_len;
 		if (offset < 0)
 			start = lseek(fd, 0, (flags & O_APPEND) != 0 ? SEEK_END : SEEK_CUR);
 		journal_begin_change(fd, start, len);
@@ -161,7 +198,7 @@ pwrite(int fd, const void *bytes, size_t len, off_t offset)
 static int
 sync_file(int fd, int (*real_sync)(int fd))
 {
-	enum verdict verdict = admit("sync", fd);
+	enum verdict verdict = admit("sync", fd, 0);
 
 	if (verdict != VERDICT_JOURNAL)
 		return verdict == VERDICT_PASS ? real_sync(fd) : -1;
@@ -184,7 +221,7 @@ fdatasync(int fd)
 int
 posix_fallocate(int fd, off_t offset, off_t len)
 {
-	enum verdict verdict = admit("allocate", fd);
+	enum verdict verdict = admit("allocate", fd, 0);
 	int error;
 
 	if (verdict != VERDICT_JOURNAL)

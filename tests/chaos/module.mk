@@ -7,7 +7,8 @@ TESTS += $(chaos_tests)
 # marker main_path. A plain `make check` omits them.
 ci_tests = tests/chaos/test_end_to_end.py tests/chaos/test_quiet_restarts.py \
 	tests/chaos/test_rolling_upgrade.py \
-	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_storage_faults.py \
+	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_slow_disks.py \
+	tests/chaos/test_storage_faults.py \
 	tests/chaos/test_storage_faults_append.py \
 	tests/chaos/test_storage_faults_election.py \
 	tests/chaos/test_storage_faults_install.py \

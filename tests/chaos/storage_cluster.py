@@ -7,9 +7,10 @@ import subprocess
 from typing import NamedTuple
 
 import raft_log
-from cluster_run import EXIT_RESTART, LIBRARY
+from cluster_run import EXIT_RESTART
 from disk_trap import Trap
 from harness import wire
+from harness.disk_faults import LIBRARY, set_disk
 from harness.fleet import FAST_ELECTION, SLOW, Fleet, wait_until
 from power_loss import Volume
 
@@ -106,20 +107,14 @@ class StorageCluster:
 
     # -- Faults ---------------------------------------------------------------
 
-    def set_disk(self, member, mode):
-        path = member.env["CHAOS_DISK"]
-        with open(path + ".new", "w", encoding="ascii") as file:
-            file.write(mode)
-        os.rename(path + ".new", path)
-
     @contextlib.contextmanager
     def trap(self, member, target=None, first=""):
         trap = Trap(member.env["CHAOS_DISK"], member.folder, target, first)
-        self.set_disk(member, "trap")
+        set_disk(member, "trap")
         try:
             yield trap
         finally:
-            self.set_disk(member, "")
+            set_disk(member, "")
             trap.close()
 
     def stop(self, member, power_loss=False):

@@ -11,14 +11,11 @@ import multiprocessing
 import re
 import threading
 
-import pytest
 import raft_log
-from harness.fleet import is_sanitized, wait_until
+from harness.fleet import wait_until
 from storage_cluster import TIMEOUT_S, StorageCluster
 
 ATTEMPTS = 2  # The number of page writes and commits varies, so a call may not occur again.
-
-needs_preload = pytest.mark.skipif(is_sanitized(), reason="a sanitizer does not allow LD_PRELOAD")
 
 
 # -- Faults at one call. Each ends with the member stopped. -------------------
@@ -63,15 +60,14 @@ def delay(cluster, operation, trap):
     """Holds the call while the other members elect a new leader and commit writes."""
     member, others = operation.member, cluster.others(operation.member)
     operation.record_promises()
-    with cluster.may_exit(member):  # Its watchdog ends a long stall.
-        cluster.heal()
-        cluster.fleet.isolate(member, "blackhole")
-        cluster.make_leader(operation.third, among=others)
-        cluster.write(operation.third)
-        cluster.heal()
-        cluster.write(operation.third)
-        trap.close()
-        cluster.wait(lambda: not member.is_running() or cluster.read_all(member), "it catches up")
+    cluster.heal()
+    cluster.fleet.isolate(member, "blackhole")
+    cluster.make_leader(operation.third, among=others)
+    cluster.write(operation.third)
+    cluster.heal()
+    cluster.write(operation.third)
+    trap.close()
+    cluster.wait(lambda: cluster.read_all(member), "it catches up")
     cluster.stop(member)
 
 

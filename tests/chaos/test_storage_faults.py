@@ -3,15 +3,26 @@ inject each fault at each disk call.
 """
 import concurrent.futures
 import contextlib
+import pathlib
 import threading
 
 import pytest
 import raft_log
 from disk_trap import Call
+from harness.disk_faults import needs_preload, set_disk
 from harness.fleet import SLOW, assert_always, release_ports, wait_until
 from storage_cluster import TIMEOUT_S, StorageCluster, request
-from storage_operations import LOG, SNAPSHOT_SYNC, FollowerAppend, Install, Truncation, Vote, depose
-from storage_sweeps import error, inject, needs_preload, power_loss, sweep
+from storage_operations import (
+    LOG,
+    SNAPSHOT_SYNC,
+    STATE,
+    FollowerAppend,
+    Install,
+    Truncation,
+    Vote,
+    depose,
+)
+from storage_sweeps import error, inject, power_loss, sweep
 
 pytestmark = needs_preload
 
@@ -79,19 +90,17 @@ def test_follower_with_a_slow_disk_adopts_a_membership_change(new_cluster):
     def was_candidate():
         return "role=candidate" in cluster.recent_log(slow)
 
-    with cluster.may_exit(slow), cluster.trap(slow, Call("sync", LOG)) as trap:
+    with cluster.trap(slow, Call("sync", LOG)) as trap:
         cluster.wait(try_remove, "the member is removed")
         cluster.wait(lambda: trap.is_hit, "the follower writes the change")
         cluster.fleet.isolate(slow, "blackhole")
         # A correct follower shows no reaction while three election timeouts pass.
         assert_always(is_not_leader, 1.2 * SLOW, "a member that is cut off does not lead")
         trap.close()
-        cluster.wait(lambda: not slow.is_running() or was_candidate(), "it starts an election")
+        cluster.wait(was_candidate, "it starts an election")
         # The end of its write has no visible effect either, and must precede the leader's return.
         assert_always(is_not_leader, 0.5 * SLOW, "a member that is cut off does not lead")
     cluster.heal()
-    if not slow.is_running():
-        cluster.stop(slow)
     cluster.verify(leader=slow)
     result = cluster.wait(lambda: request(slow, "cluster status").get("result"), "a status")
     assert removed.id not in [member["id"] for member in result["members"]]
@@ -108,7 +117,7 @@ def test_power_loss_of_all_members_under_load_loses_nothing(cluster, n_rounds):
         has_stopped, goal = threading.Event(), len(cluster.acknowledged) + 20 + 5 * number
         with concurrent.futures.ThreadPoolExecutor(len(cluster.members)) as pool:
             for member in cluster.members:
-                cluster.set_disk(member, "slow 1")  # Most of the time, a commit is in progress.
+                set_disk(member, "slow 1")  # Most of the time, a commit is in progress.
                 pool.submit(write_until_stopped, member)
             try:
                 cluster.wait(lambda: len(cluster.acknowledged) >= goal, "writes are acknowledged")
@@ -119,7 +128,7 @@ def test_power_loss_of_all_members_under_load_loses_nothing(cluster, n_rounds):
         for member in cluster.members:
             member.kill()
             cluster.stop(member, power_loss=True)
-            cluster.set_disk(member, "")
+            set_disk(member, "")
         cluster.verify(leader=cluster.members[number % len(cluster.members)])
 
 
@@ -131,6 +140,23 @@ def test_power_loss_after_init_keeps_the_data_directory(new_cluster):
     for _ in range(2):  # The first start creates the state database.
         cluster.stop(member, power_loss=True)
         cluster.verify(leader=member)
+
+
+@pytest.mark.main_path
+def test_first_start_survives_a_database_file_without_its_first_pages(new_cluster):
+    """A real power loss can keep the name and the size of a new file, but not its content."""
+    cluster = new_cluster(1)
+    (member,) = cluster.members
+    assert cluster.start_init(member).wait(TIMEOUT_S) == 0
+    first_sync = Call("sync", "state/db.new/data.mdb")
+    with cluster.trap(member, first_sync) as trap:
+        cluster.start_member(member)
+        cluster.wait(lambda: trap.is_hit, "it creates the database")
+        cluster.stop(member)
+    assert not [call for call in trap.calls if call.path == STATE]
+    path = pathlib.Path(member.folder, first_sync.path)
+    path.write_bytes(bytes(path.stat().st_size))
+    cluster.verify(leader=member)
 
 
 def test_power_loss_at_each_call_of_init_and_the_first_start_is_harmless(new_cluster):

@@ -1,7 +1,8 @@
 """Injects each fault at each disk call of an append to the log."""
 import pytest
+from harness.disk_faults import needs_preload
 from storage_operations import FollowerAppend, LeaderAppend
-from storage_sweeps import needs_preload, sweep_all_faults
+from storage_sweeps import sweep_all_faults
 
 
 @needs_preload

@@ -1,6 +1,7 @@
 """Injects each fault at each disk call of installing a snapshot."""
+from harness.disk_faults import needs_preload
 from storage_operations import Install
-from storage_sweeps import needs_preload, sweep_all_faults
+from storage_sweeps import sweep_all_faults
 
 
 @needs_preload

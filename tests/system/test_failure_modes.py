@@ -7,7 +7,8 @@ import re
 import time
 
 import pytest
-from harness.fleet import OK, SLOW, SOURCE, is_sanitized, program, wait_until, write
+from harness import disk_faults
+from harness.fleet import OK, SLOW, SOURCE, is_sanitized, wait_until, write
 
 WEB, PAY = "eu/shop/deployment/web", "eu/shop/circuit/pay"
 
@@ -109,12 +110,9 @@ def test_storage_error_exits_with_a_status_that_systemd_restarts(make_fleet):
     c = fleet.any()
     put_target(c)
     c.stop()
-    c.env = {
-        "LD_PRELOAD": program("tests/chaos/.libs/disk_faults.so"),
-        "CHAOS_DISK": write(fleet.home, "disk", ""),
-    }
+    disk_faults.attach(c)
     fleet.start()
-    write(fleet.home, "disk", "fail")
+    disk_faults.set_disk(c, "fail")
     assert c.regent("target", "delete", WEB).code != OK
     status = c.process.wait(60 * SLOW)
     unit = pathlib.Path(SOURCE, "deploy/regentd.service").read_text(encoding="utf-8")

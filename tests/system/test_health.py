@@ -162,14 +162,13 @@ def is_serving(port):
 
 def test_stalled_controller_is_live_but_not_ready(make_fleet):
     grpc = free_port()
-    # A leader whose disk stalls exits after five election timeouts.
-    c = make_fleet(1, "--election-timeout", "60s", "--grpc-address", f"127.0.0.1:{grpc}").any()
+    c = make_fleet(1, "--grpc-address", f"127.0.0.1:{grpc}").any()
     with database_locked(c):
 
         def is_unready():
             c.regent("circuit", "put", "eu/a/circuit/b", "-", stdin="service: b\n", timeout="2s")
             status, body = http_get(c.http, "/health")
-            return status == 503 and "not being applied" in body
+            return status == 503 and "writes do not finish" in body
 
         wait_until(is_unready, 90, "/health fails")
         wait_until(lambda: http_get(c.http, "/health?live")[0] == 200, 30, "it is live")

@@ -295,7 +295,13 @@ release_all(struct request *request, struct lessee *lessee, struct value list)
 }
 
 static void
-on_leadership_checked(enum err e, void *data)
+fail_unconfirmed(struct request *request)
+{
+	request_fail(request, ERR_NOTLEADER, "this controller's leadership is not established yet");
+}
+
+static void
+on_read_index_applied(void *data)
 {
 	struct request *request = data;
 	struct lease_service *leases = request->service;
@@ -305,10 +311,9 @@ on_leadership_checked(enum err e, void *data)
 
 	wire_lease_read(request->args, &msg);
 	current = msg.timeline == replica_timeline(request->replica);
-	if (e != OK ||
+	if (!replica_position_reached(replica_applied(request->replica), request->read_index) ||
 	    !lessor_is_ready(&leases->lessor, cluster_term(replica_cluster(leases->replica)))) {
-		request_fail(request, ERR_NOTLEADER,
-		    "this controller's leadership is not established yet");
+		fail_unconfirmed(request);
 		return;
 	}
 	lessee = msg.leases.tag != VALUE_ARRAY || msg.leases.len > WIRE_LEASES_MAX ||
@@ -351,6 +356,19 @@ on_leadership_checked(enum err e, void *data)
 		respond_with_leases(request, lessee, msg.leases);
 }
 
+static void
+on_leadership_checked(enum err e, uint64_t index, void *data)
+{
+	struct request *request = data;
+
+	request->read_index = (struct replica_position){ .index = index };
+	if (e == OK)
+		replica_wait(request->replica, request->read_index, request_remaining_ms(request),
+		    on_read_index_applied, request);
+	else
+		fail_unconfirmed(request);
+}
+
 /* A confirmation is a linearizable read: its revision must include every emergency stop that
  * was committed before the request, also by a leader of which this member does not know. */
 static void
@@ -360,7 +378,7 @@ run_lease_request(struct request *request)
 	    request);
 
 	if (e != OK)
-		on_leadership_checked(e, request);
+		fail_unconfirmed(request);
 }
 
 bool

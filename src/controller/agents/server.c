@@ -46,13 +46,12 @@ agent_server_has_cluster_id(struct agent_server *server)
 /* Returns the age of the last contact with a leader, or that of the state if this member has
  * fallen behind. A follower whose disk hangs stays in contact, and would keep its agents. */
 static int64_t
-leader_age_ms(struct cluster *cluster)
+leader_age_ms(const struct replica *replica)
 {
-	enum { LAG_MAX_MS = 5000 }; /* A slow disk causes less, and would make agents flap. */
-	int64_t contact_ms = cluster_leader_contact_ms(cluster);
-	int64_t stale_ms = cluster_staleness_ms(cluster);
+	struct cluster *cluster = replica_cluster(replica);
 
-	return contact_ms >= 0 && stale_ms > LAG_MAX_MS ? MAX(contact_ms, stale_ms) : contact_ms;
+	return replica_is_behind(replica) ? cluster_staleness_ms(cluster) :
+					    cluster_leader_contact_ms(cluster);
 }
 
 /* Publishes the revision of `stream` to `feed`. */
@@ -71,7 +70,7 @@ publish_heartbeat(struct agent_server *server, struct arena *arena, struct state
 		.timeline = wire_u64(arena, replica_timeline(server->replica)),
 		.region = value_string(stream), .revision = wire_u64(arena, revision),
 		.member = wire_u64(arena, server->rt->config->id),
-		.leader_ms = value_int(leader_age_ms(replica_cluster(server->replica))),
+		.leader_ms = value_int(leader_age_ms(server->replica)),
 		.time = value_int(clock_wall_ns()),
 		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors,
 		.digest = digest == NULL ? VALUE_UNDEF : wire_u64(arena, digest->digest),

@@ -1,5 +1,8 @@
-/* Compares the agents that report to the leader with those of each follower, region by region. */
+/* Compares the leader with each follower: the agents that report to them, region by region, and how
+ * far they have got with the log. */
 #include "controller/health/handover.h"
+
+#include "storage/raft/membership_rules.h"
 
 struct tally {
 	int64_t n_regions, n_for, n_against;
@@ -63,6 +66,20 @@ find_last_transfer(const struct handover_member members[], size_t n_members)
 	return last;
 }
 
+/* Returns true if rule 3 keeps the leadership from returning to `member`. */
+static bool
+is_held(const struct handover_member *member, const struct handover_member *last)
+{
+	return member == last && last->transferred_s < HANDOVER_HOLD_S;
+}
+
+/* Returns true if rule 4 forbids another transfer. */
+static bool
+is_rate_limited(const struct handover *handover, int64_t now_ns)
+{
+	return handover->due_ns - now_ns > (HANDOVER_BURST - 1) * HANDOVER_HOLD_S * NS_PER_S;
+}
+
 static uint64_t
 find_successor(const struct handover_member members[], size_t n_members)
 {
@@ -73,8 +90,7 @@ find_successor(const struct handover_member members[], size_t n_members)
 	for (size_t i = 1; members[0].agents.tag == VALUE_OBJECT && i < n_members; i++) {
 		struct tally tally;
 
-		if (members[i].agents.tag != VALUE_OBJECT ||
-		    (&members[i] == last && last->transferred_s < HANDOVER_HOLD_S))
+		if (members[i].agents.tag != VALUE_OBJECT || is_held(&members[i], last))
 			continue;
 		tally = count_votes(members[0].agents, members[i].agents);
 		if (tally.n_for <= tally.n_against ||
@@ -94,11 +110,64 @@ handover_poll(struct handover *handover, const struct handover_member members[],
 	uint64_t successor = find_successor(members, n_members);
 
 	handover->n_polls = successor == 0 ? 0 : handover->n_polls + 1;
-	if (handover->n_polls < HANDOVER_CONFIRM_POLLS ||
-	    handover->due_ns - now_ns > (HANDOVER_BURST - 1) * HANDOVER_HOLD_S * NS_PER_S)
+	if (handover->n_polls < HANDOVER_CONFIRM_POLLS || is_rate_limited(handover, now_ns))
 		return 0;
 	handover->n_polls = 0;
 	return successor;
+}
+
+/* Returns true if `member` could lead, and has been ahead of the leader for `ms`. */
+static bool
+is_ahead(const struct cluster_member *member, int64_t ms)
+{
+	return member->suffrage == CLUSTER_VOTER && membership_is_available(member) &&
+	    MAX(member->stored_ahead_ms, member->applied_ahead_ms) >= ms;
+}
+
+static bool
+is_majority_ahead(const struct cluster_status *status, int64_t ms)
+{
+	size_t n_voters, n_available, n_ahead = 0;
+
+	membership_count_voters(status, 0, &n_voters, &n_available);
+	for (size_t i = 1; i < status->n_members; i++)
+		n_ahead += is_ahead(&status->members[i], ms);
+	return n_ahead > n_voters / 2;
+}
+
+static bool
+is_stuck(const struct cluster_status *status, int64_t stuck_ms)
+{
+	if (is_majority_ahead(status, stuck_ms))
+		return true;
+	/* If only its applier is stuck, the leader can still vote and store entries. One successor
+	 * is then enough, which matters while another member is down. */
+	for (size_t i = 1; status->log_wait_ms == 0 && i < status->n_members; i++)
+		if (status->members[i].applied_ahead_ms >= stuck_ms)
+			return true;
+	return false;
+}
+
+uint64_t
+handover_check_lag(const struct handover *handover, const struct cluster_status *status,
+    const struct handover_member members[], int64_t election_ms, int64_t now_ns)
+{
+	const struct handover_member *last = NULL;
+	const struct cluster_member *best = NULL;
+
+	if (!is_stuck(status, HANDOVER_STUCK_TIMEOUTS * election_ms)) {
+		if (!is_majority_ahead(status, election_ms) || is_rate_limited(handover, now_ns))
+			return 0;
+		last = find_last_transfer(members, status->n_members);
+	}
+	for (size_t i = 1; i < status->n_members; i++) {
+		const struct cluster_member *member = &status->members[i];
+
+		if (is_ahead(member, election_ms) && !is_held(&members[i], last) &&
+		    (best == NULL || member->applied_index > best->applied_index))
+			best = member;
+	}
+	return best == NULL ? 0 : best->id;
 }
 
 void

@@ -1,5 +1,5 @@
-/* Decides when a leader that misses the agents' reports transfers its leadership. It does no
- * I/O, and times are monotonic.
+/* Decides when a leader transfers its leadership by itself: if it misses the agents' reports, or if
+ * it has fallen behind the other members. It does no I/O, and times are monotonic.
  *
  * Each region has one vote, however many agents it has. It votes for a follower if the leader
  * receives reports from at least a third fewer of its agents than that follower does, and
@@ -12,9 +12,15 @@
  * 3. Leadership does not return to the last member that gave it up, by an operator's command
  *    or not, within HANDOVER_HOLD_S.
  * 4. A member hands over at most HANDOVER_BURST times in a row, and then once per
- *    HANDOVER_HOLD_S (GCRA), in case whichever member leads loses reports. */
+ *    HANDOVER_HOLD_S (GCRA), in case whichever member leads loses reports.
+ *
+ * A leader has fallen behind if a majority of the voters has had an entry for an election timeout
+ * that the leader has yet to store or to apply. Rules 3 and 4 apply then too, because a job or a
+ * disk may be slow on whichever member leads. They do not apply to a leader that is stuck: it has
+ * been behind for HANDOVER_STUCK_TIMEOUTS election timeouts. */
 #pragma once
 
+#include "storage/raft/cluster.h"
 #include "value/value.h"
 
 enum {
@@ -22,6 +28,8 @@ enum {
 	HANDOVER_HOLD_S = 600,
 	HANDOVER_MINORITY_HOLD_S = 3600,
 	HANDOVER_BURST = 2,
+	/* By default, this is the 5 s after which agents stop scaling (invariant 18). */
+	HANDOVER_STUCK_TIMEOUTS = 5,
 };
 
 struct handover_member {
@@ -41,6 +49,11 @@ struct handover { /* all zeros at first */
  * `agents` is undefined unless it leads. Call it once per poll of the members. */
 uint64_t handover_poll(struct handover *handover, const struct handover_member members[],
     size_t n_members, int64_t now_ns);
+
+/* Returns the member that should take over from a leader that has fallen behind, or 0. `members`
+ * has the order of `status->members`, and its field `agents` is not used. */
+uint64_t handover_check_lag(const struct handover *handover, const struct cluster_status *status,
+    const struct handover_member members[], int64_t election_ms, int64_t now_ns);
 
 /* Records that this member has handed over. */
 void handover_record(struct handover *handover, int64_t now_ns);

@@ -366,9 +366,11 @@ health_problems(struct health *health)
 const char *
 health_unready_reason(const struct health *health)
 {
-	return replica_is_healthy(health->sources.replica) ?
-	    health->watchdogs.own_stall :
-	    "no leader: writes and decisions are suspended";
+	if (!replica_is_healthy(health->sources.replica))
+		return "no leader: writes and decisions are suspended";
+	if (replica_is_behind(health->sources.replica))
+		return "this controller's state is behind the leader's";
+	return health->watchdogs.own_stall;
 }
 
 bool
@@ -389,6 +391,7 @@ health_is_masked(const struct health *health, const struct wire_problem *problem
 		{ PROBLEM_AGENT_CERTIFICATE_EXPIRING, PROBLEM_AGENT_CERTIFICATE_EXPIRED },
 		{ PROBLEM_DISK_LOW, PROBLEM_DISK_FULL },
 		{ PROBLEM_MEMBER_BEHIND, PROBLEM_MEMBER_DIVERGED },
+		{ PROBLEM_MEMBER_BEHIND, PROBLEM_DECISIONS_STALLED },
 		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_CIRCUIT_OPEN },
 		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_METRICS_LOST },
 		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_QUERY_FAILING },

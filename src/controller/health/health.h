@@ -74,8 +74,8 @@ void health_stop(struct health *health);
  * call of a health function, or until the caller returns to the event loop. */
 struct problem_list health_problems(struct health *health);
 
-/* Returns why this member should get no traffic, as static text: it has no leader, or its
- * decisions have stalled. Returns NULL if it is ready. Does not scan. */
+/* Returns why this member should get no traffic, as static text: it has no leader, it is
+ * behind, or its decisions have stalled. Returns NULL if it is ready. Does not scan. */
 const char *health_unready_reason(const struct health *health);
 
 /* Returns true if the problem with this ID has been found, even if its delay has

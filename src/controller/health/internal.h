@@ -6,6 +6,8 @@
 
 enum { HEALTH_AGENT_TIMEOUT_MS = NODE_UNREACHED_S * 1000 }; /* until a silent agent is down */
 
+enum { HEALTH_STALL_S = 15 }; /* without progress that is due, until decisions count as stalled */
+
 #define HEALTH_CLOCK_REMEDY "Synchronize its host with NTP; timedatectl shows the state."
 
 /* As `delay_s`: the evidence is enough to keep a problem listed, but not to list it. */
@@ -18,7 +20,6 @@ struct watchdog {
 
 struct watchdogs { /* all zeros at first */
 	struct watchdog ticks[2]; /* by object kind */
-	struct watchdog applier;
 	const char *own_stall; /* static; NULL while this member makes progress */
 };
 
@@ -54,6 +55,12 @@ problem_add_private_cause(struct health_scan *scan, struct problem *problem, str
 
 /* Updates the watchdogs, and adds a problem if this member makes no progress. */
 void health_check_stalls(struct health_scan *scan, struct watchdogs *dogs);
+
+/* Adds the problem of this member's own writes, if one has been waiting for long. */
+void health_check_writes(struct health_scan *scan);
+
+/* Returns true if this member leads, and a write has kept it waiting for HEALTH_STALL_S. */
+bool health_writes_stop_decisions(const struct cluster_status *cluster);
 
 /* Calls `check` for every row of a table. The rows live until the scan ends. */
 void health_check_table(struct health_scan *scan, enum state_table table,

@@ -1,4 +1,5 @@
-/* Polls the other members with the command "member health". */
+/* Polls the other members with the command "member health", and transfers the leadership when
+ * handover.h finds a better leader among them. */
 #include "controller/health/member_reports.h"
 
 #include "controller/health/handover.h"
@@ -8,6 +9,7 @@
 enum {
 	POLL_MS = 2000,
 	POLL_TIMEOUT_MS = 5000,
+	LAG_CHECK_MS = 100, /* Writes wait while the leader is behind, so this is checked often. */
 	REPORT_TTL_POLLS = 8, /* The problems in an older report no longer count. */
 	FRESH_POLLS = 2, /* A member with an older report is no successor. */
 	DUE_POLLS = 10, /* A member must apply an entry within one to two times this. */
@@ -40,12 +42,13 @@ struct slot { /* one other member */
 
 struct member_reports {
 	const struct health_sources *sources;
-	struct net_timer *timer;
+	struct net_timer *timer, *lag_timer;
 	struct slot slots[CLUSTER_MEMBERS_MAX];
 	unsigned n_polls;
 	uint64_t due_index, next_due_index;
-	struct ratelimited_warning limit_warning;
+	struct ratelimited_warning limit_warning, transfer_warning;
 	struct handover handover;
+	bool is_handing_over;
 };
 
 /* Responding */
@@ -182,11 +185,33 @@ static void
 on_handed_over(enum err e, void *data)
 {
 	struct member_reports *reports = data;
+	struct cluster_status status;
 
-	if (e == OK)
+	reports->is_handing_over = false;
+	cluster_status(replica_cluster(reports->sources->replica), &status);
+	/* On slow disks, the successor's election can outlast the transfer's timeout. */
+	if (e == OK || !status.is_elected)
 		handover_record(&reports->handover, clock_mono_ns());
 	else
 		log_warn("cannot transfer leadership: error=%s", err_text(e));
+}
+
+static void
+hand_over(struct member_reports *reports, uint64_t successor, const char *reason)
+{
+	struct cluster *cluster = replica_cluster(reports->sources->replica);
+	struct diag diag = { 0 };
+
+	if (successor == 0 || reports->is_handing_over)
+		return;
+	if (cluster_transfer(cluster, successor, on_handed_over, reports, &diag) != OK) {
+		log_warn_ratelimited(&reports->transfer_warning,
+		    "cannot transfer leadership: error=%s", diag.text);
+		return;
+	}
+	reports->is_handing_over = true;
+	log_warn("transferring leadership to a member that %s: member=%llu", reason,
+	    (unsigned long long)successor);
 }
 
 static struct handover_member
@@ -209,29 +234,48 @@ describe_follower(const struct member_reports *reports, const struct cluster_mem
 	return follower;
 }
 
+/* Describes the members of `status`, in its order. This member's agents are left undefined. */
 static void
-poll_handover(struct member_reports *reports, struct cluster *cluster,
-    const struct cluster_status *status)
+describe_members(const struct member_reports *reports, const struct cluster_status *status,
+    struct handover_member members[CLUSTER_MEMBERS_MAX])
+{
+	members[0] = (struct handover_member){ status->id, VALUE_UNDEF,
+		cluster_transferred_s(replica_cluster(reports->sources->replica)) };
+	for (size_t i = 1; i < status->n_members; i++)
+		members[i] = describe_follower(reports, &status->members[i]);
+}
+
+static void
+poll_handover(struct member_reports *reports, const struct cluster_status *status)
 {
 	struct handover_member members[CLUSTER_MEMBERS_MAX];
 	struct arena *arena = arena_new();
-	struct diag diag = { 0 };
-	uint64_t successor;
 
-	members[0] = (struct handover_member){ status->id,
-		status->role == CLUSTER_LEADER ? count_agents(reports, arena) : VALUE_UNDEF,
-		cluster_transferred_s(cluster) };
-	for (size_t i = 1; i < status->n_members; i++)
-		members[i] = describe_follower(reports, &status->members[i]);
-	successor = handover_poll(&reports->handover, members, status->n_members, clock_mono_ns());
+	describe_members(reports, status, members);
+	if (status->role == CLUSTER_LEADER)
+		members[0].agents = count_agents(reports, arena);
+	hand_over(reports,
+	    handover_poll(&reports->handover, members, status->n_members, clock_mono_ns()),
+	    "receives the reports of more agents");
 	arena_free(arena);
-	if (successor == 0)
+}
+
+static void
+on_lag_timer(void *data)
+{
+	struct member_reports *reports = data;
+	const struct runtime *rt = reports->sources->rt;
+	struct handover_member members[CLUSTER_MEMBERS_MAX];
+	struct cluster_status status;
+
+	cluster_status(replica_cluster(reports->sources->replica), &status);
+	if (rt->stopping || !status.is_elected)
 		return;
-	log_warn("transferring leadership to a member that receives the reports of more agents: "
-		 "member=%llu",
-	    (unsigned long long)successor);
-	if (cluster_transfer(cluster, successor, on_handed_over, reports, &diag) != OK)
-		log_warn("cannot transfer leadership: error=%s", diag.text);
+	describe_members(reports, &status, members);
+	hand_over(reports,
+	    handover_check_lag(&reports->handover, &status, members,
+		(int64_t)rt->config->election_ms, clock_mono_ns()),
+	    "is ahead of this one");
 }
 
 static void
@@ -250,7 +294,7 @@ on_timer(void *data)
 		reports->due_index = reports->next_due_index;
 		reports->next_due_index = status.applied_index;
 	}
-	poll_handover(reports, cluster, &status);
+	poll_handover(reports, &status);
 	MUST(wire_encode_fields(WIRE_FORWARD,
 		 WIRE_FIELDS(forward, .cmd = value_string_c("member health"),
 		     .principal = value_string_c("health"), .role = value_string_c("admin")),
@@ -273,9 +317,11 @@ member_reports_start(const struct health_sources *sources, struct rpc *rpc)
 	struct member_reports *reports = mem_zalloc(sizeof(*reports));
 
 	reports->sources = sources;
-	reports->limit_warning.log = daemon_log_warning;
+	reports->limit_warning.log = reports->transfer_warning.log = daemon_log_warning;
 	reports->timer = net_timer_new(sources->rt->loop, on_timer, reports);
 	net_timer_start(reports->timer, POLL_MS / 4, POLL_MS);
+	reports->lag_timer = net_timer_new(sources->rt->loop, on_lag_timer, reports);
+	net_timer_start(reports->lag_timer, LAG_CHECK_MS, LAG_CHECK_MS);
 	rpc_register(rpc, member_report_commands, reports);
 	return reports;
 }
@@ -284,7 +330,8 @@ void
 member_reports_stop(struct member_reports *reports)
 {
 	net_timer_free(reports->timer);
-	reports->timer = NULL;
+	net_timer_free(reports->lag_timer);
+	reports->timer = reports->lag_timer = NULL;
 }
 
 /* Reading */

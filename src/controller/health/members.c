@@ -111,6 +111,11 @@ check_leader(struct health_scan *scan)
 		problem.remedy =
 		    "Start the other controllers, or restore the connections to them. If they are "
 		    "lost for good, run regent cluster recover.";
+	} else if (cluster->is_elected) {
+		problem.remedy = arena_printf(scan->arena,
+		    "Wait. Controller %" PRIu64
+		    " is elected, and leads once it has applied its log.",
+		    cluster->id);
 	} else if (cluster->leader_id != 0 && cluster->leader_id != cluster->id) {
 		problem.summary = arena_printf(scan->arena,
 		    "The leader, controller %" PRIu64 ", is unreachable from this member",
@@ -363,6 +368,7 @@ health_check_self(struct health_scan *scan)
 
 	node_check_all(&node, scan->now_s * NS_PER_S, &found);
 	problem_add_node(scan, &node, &found, 0);
+	health_check_writes(scan);
 	check_issuer(scan);
 	health_check_history(scan);
 }
@@ -373,11 +379,12 @@ health_check_members(struct health_scan *scan)
 	if (!scan->is_leader &&
 	    (scan->cluster.leader_id == 0 || !replica_is_healthy(scan->sources->replica)))
 		check_leader(scan);
+	/* A member that is behind knows why, so its own report takes precedence. */
+	member_reports_add_problems(scan);
 	for (size_t i = 1; i < scan->cluster.n_members; i++)
 		check_peer(scan, &scan->cluster.members[i]);
 	check_placement(scan);
 	check_clocks(scan);
 	check_database(scan);
 	health_check_self(scan);
-	member_reports_add_problems(scan);
 }

@@ -1,9 +1,7 @@
-/* Watchdogs for the two activities that every decision needs: the leader's ticks, and each
- * member's applier. */
+/* Watchdogs for the leader's ticks, and for the commit of their decisions. */
 #include "controller/health/internal.h"
 
 enum {
-	STALL_S = 15, /* without progress that is due */
 	/* Of a longer gap between two scans, only this much counts. The whole process was
 	 * suspended, and the other threads have had no time to run. */
 	GAP_MAX_S = 5,
@@ -59,7 +57,7 @@ check_refusal(struct health_scan *scan)
 		.command = "regent cluster status" };
 
 	if (!scan->is_leader || refusal->at_ns == 0 ||
-	    clock_mono_ns() - refusal->at_ns > period_ns + STALL_S * NS_PER_S)
+	    clock_mono_ns() - refusal->at_ns > period_ns + HEALTH_STALL_S * NS_PER_S)
 		return;
 	problem_add_private_cause(scan, &problem, STR("*"),
 	    arena_printf(scan->arena, "The error is: %s.", refusal->error));
@@ -70,13 +68,13 @@ void
 health_check_stalls(struct health_scan *scan, struct watchdogs *dogs)
 {
 	const struct controller_config *config = scan->sources->rt->config;
-	const struct cluster_status *cluster = &scan->cluster;
 
 	dogs->own_stall = NULL;
-	if (is_stalled(&dogs->applier, cluster->applied_index < cluster->queued_index,
-		cluster->applied_index, STALL_S * NS_PER_S))
-		add_stall(scan, dogs, "Committed entries are not being applied.",
-		    "Check the controller's disk. If that works, restart the controller.");
+	/* The ticks wait for that write too, and health_check_writes() reports it. */
+	if (health_writes_stop_decisions(&scan->cluster)) {
+		dogs->own_stall = "The leader's writes do not finish.";
+		return;
+	}
 	for (int kind = 0; kind < (int)ARRAY_LEN(dogs->ticks); kind++) {
 		int64_t period_ms = (int64_t)(kind == ROW_TARGET ? config->scale_ms :
 								   config->circuit_ms);
@@ -84,7 +82,7 @@ health_check_stalls(struct health_scan *scan, struct watchdogs *dogs)
 		if (is_stalled(&dogs->ticks[kind], scan->is_leader,
 			(uint64_t)status_cache_last_tick(scan->sources->status_cache,
 			    (enum row_object)kind),
-			STALL_S * NS_PER_S + period_ms * NS_PER_MS))
+			HEALTH_STALL_S * NS_PER_S + period_ms * NS_PER_MS))
 			add_stall(scan, dogs,
 			    kind == ROW_TARGET ? "Scaling ticks do not finish." :
 						 "Circuit ticks do not finish.",

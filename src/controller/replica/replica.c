@@ -829,6 +829,21 @@ replica_is_healthy(const struct replica *replica)
 	    contact < (int64_t)(3 * replica->rt->config->election_ms);
 }
 
+bool
+replica_is_behind(const struct replica *replica)
+{
+	enum { LAG_MAX_MS = 5000 }; /* A slow disk causes less, and would make agents flap. */
+	int64_t stale_ms = cluster_staleness_ms(replica->cluster);
+
+	return stale_ms < 0 || stale_ms > LAG_MAX_MS;
+}
+
+struct store_progress
+replica_progress(const struct replica *replica)
+{
+	return state_progress(replica->state);
+}
+
 void
 replica_subscribe(struct replica *replica, const struct replica_subscriber *subscriber)
 {

@@ -122,3 +122,10 @@ struct history_writer *replica_history(const struct replica *replica);
 /* Returns true if this member is the leader or had contact with the leader
  * within three election timeouts. */
 bool replica_is_healthy(const struct replica *replica);
+
+/* Returns true unless this member's state was current a few seconds ago. A member whose disk is
+ * stalled stays in contact with the leader, but its agents and clients should use another one. */
+bool replica_is_behind(const struct replica *replica);
+
+/* Returns the progress of a restore or a rebuild of this member's state. */
+struct store_progress replica_progress(const struct replica *replica);

@@ -311,13 +311,14 @@ session_authenticate(struct session *session, struct str frame)
 	return e == OK;
 }
 
-/* A member that cannot vote starts no election, and so remembers a leader that it has lost. */
+/* Returns false if a client should prefer another member. A member that cannot vote starts no
+ * election, and so remembers a leader that it has lost. One that is behind cannot serve reads. */
 static bool
 has_leader(const struct session *session)
 {
 	const struct cluster *cluster = replica_cluster(session->admin->replica);
 
-	return cluster_leader(cluster) != 0 &&
+	return cluster_leader(cluster) != 0 && !replica_is_behind(session->admin->replica) &&
 	    cluster_leader_contact_ms(cluster) <= (int64_t)session->admin->rt->config->election_ms;
 }
 

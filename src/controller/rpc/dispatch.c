@@ -226,11 +226,7 @@ on_forwarded_applied(void *data)
 {
 	struct forwarded_result *f = data;
 
-	if (replica_revision(f->request->replica) < f->revision)
-		request_fail(f->request, ERR_TIMEOUT,
-		    "the command succeeded, but this member has not applied it yet");
-	else
-		request_done(f->request, f->result, f->revision);
+	request_done(f->request, f->result, f->revision);
 }
 
 unsigned
@@ -283,9 +279,11 @@ on_forward_response(enum err e, const unsigned char *bytes, size_t len, void *da
 	f->revision = msg.revision;
 	if (msg.text.len != 0)
 		request->note = arena_strndup(request->arena, msg.text.p, msg.text.len);
-	/* Wait for the revision, so that the client can read its own write here. */
+	/* Wait for the revision, so that even a stale read here shows the client's own write. The
+	 * command has succeeded in any case, so a stalled disk delays the response only briefly. */
 	replica_wait(request->replica, (struct replica_position){ .revision = f->revision },
-	    request_remaining_ms(request), on_forwarded_applied, f);
+	    MIN(request_remaining_ms(request), (unsigned)request->rpc->rt->config->election_ms),
+	    on_forwarded_applied, f);
 }
 
 enum err

@@ -101,11 +101,23 @@ on_revision_applied(void *data)
 		    "data anyway");
 }
 
+/* Runs the read once this member has applied `position`. */
 static void
-on_leadership_confirmed(enum err e, void *data)
+read_at(struct request *request, struct replica_position position)
+{
+	request->read_index = position;
+	if (request->command->route == ROUTE_LEADER_CHECK) /* A status reports the lag instead. */
+		request_run_read(request);
+	else
+		replica_wait(request->replica, position, request_remaining_ms(request),
+		    on_revision_applied, request);
+}
+
+static void
+on_leadership_confirmed(enum err e, uint64_t index, void *data)
 {
 	if (e == OK)
-		request_run_read(data);
+		read_at(data, (struct replica_position){ .index = index });
 	else
 		read_retry(data);
 }
@@ -123,13 +135,8 @@ batch_complete(struct rpc *rpc, enum err e, struct replica_position position)
 	rpc->reads.in_flight = NULL;
 	for (; request != NULL; request = next) {
 		next = request->next;
-		request->read_index = position;
-		if (e == OK && request->command->route == ROUTE_LEADER_CHECK)
-			/* a status reports the lag and does not wait */
-			request_run_read(request);
-		else if (e == OK)
-			replica_wait(rpc->replica, position, request_remaining_ms(request),
-			    on_revision_applied, request);
+		if (e == OK)
+			read_at(request, position);
 		else
 			read_retry(request);
 	}
@@ -202,13 +209,14 @@ linearizable_read_start(struct request *request)
 /* On the leader */
 
 static void
-on_peer_read_confirmed(enum err e, void *data)
+on_peer_read_confirmed(enum err e, uint64_t index, void *data)
 {
 	struct request *request = data;
 	struct replica_position applied = replica_applied(request->replica);
 
 	if (e == OK)
-		request_done(request, wire_u64(request->arena, applied.index), applied.revision);
+		request_done(request, wire_u64(request->arena, MAX(index, applied.index)),
+		    applied.revision);
 	else
 		request_fail(request, e, "%s", err_text(e));
 }

@@ -184,7 +184,9 @@ stream_poll(void *data)
 	struct diag diag = { 0 }, error = { 0 };
 	uint64_t desired = 0;
 	unsigned status;
-	enum err e = replica_is_healthy(keda->server->replica) ? OK : ERR_NOLEADER;
+	bool is_current = replica_is_healthy(keda->server->replica) &&
+	    !replica_is_behind(keda->server->replica);
+	enum err e = is_current ? OK : ERR_NOLEADER;
 
 	if (e == OK && keda->checked_revision == revision)
 		return; /* neither the target nor a role has changed */

@@ -130,6 +130,8 @@ store_dump_stamp(struct str dump, struct store_stamp *ret_stamp, struct diag *di
 struct loader {
 	struct str rest; /* unread bytes, excluding the digest */
 	uint32_t n_tables; /* in the dump */
+	size_t total_bytes; /* `rest` at the start */
+	struct store *store; /* NULL, like the next two, if the dump is only verified */
 	MDB_txn *txn;
 	const struct store_env *env;
 	struct store_stamp stamp; /* of the rows loaded so far */
@@ -144,6 +146,16 @@ loader_init(struct loader *loader, struct str dump)
 		.rest = str_from(dump.p + DUMP_HEADER, dump.len - DUMP_HEADER - SHA256_SIZE),
 		.n_tables = bytes_get_u32((const unsigned char *)dump.p + DUMP_HEADER - 4),
 	};
+	loader->total_bytes = loader->rest.len;
+}
+
+static void
+report_progress(const struct loader *loader)
+{
+	progress_set(loader->store,
+	    (struct store_progress){ .job = STORE_JOB_SNAPSHOT,
+		.done_bytes = loader->total_bytes - loader->rest.len,
+		.total_bytes = loader->total_bytes });
 }
 
 static enum err
@@ -182,6 +194,7 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 	stamp_add(&loader->stamp, table, key, value, &loader->scratch);
 	if (loader->txn == NULL)
 		return OK; /* verify only */
+	report_progress(loader);
 	k = (MDB_val){ key.len, (void *)(uintptr_t)key.p };
 	v = (MDB_val){ value.len, (void *)(uintptr_t)value.p };
 	rc = stored_row_put(loader->txn, loader->env, table, k, v, MDB_APPEND);
@@ -237,6 +250,7 @@ load_rows(struct loader *loader, const struct store_stamp *stamp, struct diag *d
 		    "the rows of the state dump do not match its stamp");
 	if (loader->txn == NULL)
 		return OK;
+	report_progress(loader);
 	loader->stamp.index = stamp->index;
 	loader->stamp.term = stamp->term;
 	return stamp_write(loader->txn, loader->env, &loader->stamp, diag);
@@ -268,10 +282,7 @@ build_new_env(struct store *store, struct loader *loader, const struct store_sta
 		goto out;
 	}
 	rc = mdb_txn_commit(loader->txn);
-	if (rc == 0 && !store->options.no_sync)
-		rc = mdb_env_sync(env.env, 1);
-	if (rc != 0)
-		e = store_failed(diag, "commit a restore", rc);
+	e = rc == 0 ? env_sync(&env, &options, diag) : store_failed(diag, "commit a restore", rc);
 out:
 	buf_fini(&loader->scratch);
 	env_close(&env);
@@ -282,20 +293,10 @@ out:
 static enum err
 swap_files(struct store *store, struct diag *diag)
 {
-	struct buf from = { 0 }, to = { 0 };
-	enum err e = OK;
+	enum err e;
 
 	env_close(&store->env);
-	buf_printf(&from, "%s/data.mdb", store->next);
-	buf_printf(&to, "%s/data.mdb", store->db);
-	if (rename(buf_cstr(&from), buf_cstr(&to)) != 0)
-		e = err_errno(diag, "rename a restored state");
-	buf_fini(&from);
-	buf_fini(&to);
-	if (e == OK)
-		e = file_sync_dir(store->db, diag);
-	if (e == OK)
-		e = file_remove_tree(store->next, diag);
+	e = env_adopt_next(store, diag);
 	if (e == OK)
 		e = env_open(store->db, &store->options, &store->env, diag);
 	if (e == OK)
@@ -333,16 +334,18 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 	if (memcmp(digest, dump.p + dump.len - SHA256_SIZE, SHA256_SIZE) != 0)
 		return err_set(diag, ERR_CORRUPT, "the state dump does not match its digest");
 	loader_init(&loader, dump);
+	loader.store = store;
+	report_progress(&loader);
 	e = file_remove_tree(store->next, diag);
 	if (e == OK)
 		e = build_new_env(store, &loader, &stamp, diag);
-	if (e != OK) {
+	if (e == OK) {
+		views_pause(store);
+		e = swap_files(store, diag);
+		views_resume(store);
+	} else {
 		IGNORE_RESULT(file_remove_tree(store->next, NULL));
-		return e;
 	}
-
-	views_pause(store);
-	e = swap_files(store, diag);
-	views_resume(store);
+	progress_set(store, (struct store_progress){ STORE_JOB_NONE });
 	return e;
 }

@@ -47,6 +47,7 @@ struct store {
 	pthread_cond_t changed;
 	unsigned n_views;
 	bool stopped; /* new views must wait */
+	struct store_progress progress;
 };
 
 struct store_txn {
@@ -70,8 +71,18 @@ enum err store_read_failed(const struct store *store, enum store_table table, in
 MUST_CHECK enum err env_open(const char *path, const struct store_options *options,
     struct store_env *ret_env, struct diag *diag);
 
+/* Records the progress for store_progress(). */
+void progress_set(struct store *store, struct store_progress progress);
+
 /* Extends the file of a map that has grown. */
 void store_extend_file(struct store *store);
+
+/* Makes the last commit durable, unless `options` has `no_sync`. */
+MUST_CHECK enum err env_sync(const struct store_env *env, const struct store_options *options,
+    struct diag *diag);
+
+/* Makes the closed and synced environment in `store->next` the database, atomically and durably. */
+MUST_CHECK enum err env_adopt_next(const struct store *store, struct diag *diag);
 
 /* Closes the environment if it is open. */
 void env_close(struct store_env *env);

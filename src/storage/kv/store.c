@@ -1,7 +1,7 @@
 /* LMDB environment, transactions and row operations.
  *
  * DIR/lock excludes other processes, DIR/db is the environment, and DIR/db.new
- * exists only during a restore.
+ * exists only while the first start or a restore builds one.
  *
  * DUPSORT and WRITEMAP are avoided, because the bugs of LMDB 0.9 are in its
  * less used features. A commit syncs its data pages but not its meta page
@@ -186,6 +186,14 @@ env_open(const char *path, const struct store_options *options, struct store_env
 	return OK;
 }
 
+enum err
+env_sync(const struct store_env *env, const struct store_options *options, struct diag *diag)
+{
+	int rc = options->no_sync ? 0 : mdb_env_sync(env->env, 1);
+
+	return rc == 0 ? OK : store_failed(diag, "sync", rc);
+}
+
 void
 env_close(struct store_env *env)
 {
@@ -222,6 +230,43 @@ acquire_lock(struct store *store, struct diag *diag)
 	return e;
 }
 
+/* Creates an empty environment, unless there is one. LMDB does not sync the first pages of a new
+ * file, so after a power loss it could be too damaged to open. It therefore gets its name last. */
+static enum err
+create_env(struct store *store, struct diag *diag)
+{
+	struct store_options options = store->options;
+	char *path = path_join(store->db, "data.mdb");
+	bool exists = access(path, F_OK) == 0 || errno != ENOENT;
+	struct store_env env = { 0 };
+	enum err e;
+
+	mem_free(path);
+	if (exists)
+		return OK;
+	options.sparse = true; /* It is allocated when it is opened. */
+	e = env_open(store->next, &options, &env, diag);
+	if (e == OK)
+		e = env_sync(&env, &options, diag);
+	env_close(&env);
+	if (e == OK)
+		e = file_make_dirs(store->db, diag);
+	return e == OK ? env_adopt_next(store, diag) : e;
+}
+
+enum err
+env_adopt_next(const struct store *store, struct diag *diag)
+{
+	char *from = path_join(store->next, "data.mdb"), *to = path_join(store->db, "data.mdb");
+	enum err e = rename(from, to) == 0 ? OK : err_errno(diag, from);
+
+	mem_free(from);
+	mem_free(to);
+	if (e == OK)
+		e = file_sync_dir(store->db, diag);
+	return e == OK ? file_remove_tree(store->next, diag) : e;
+}
+
 enum err
 store_open(const char *dir, const struct store_options *options, struct store **ret_store,
     struct diag *diag)
@@ -244,9 +289,11 @@ store_open(const char *dir, const struct store_options *options, struct store **
 	e = file_make_dirs(dir, diag);
 	if (e == OK)
 		e = acquire_lock(store, diag);
-	/* A leftover restore was never renamed and may be incomplete. */
+	/* A leftover environment was never renamed and may be incomplete. */
 	if (e == OK)
 		e = file_remove_tree(store->next, diag);
+	if (e == OK)
+		e = create_env(store, diag);
 	if (e == OK)
 		e = env_open(store->db, &store->options, &store->env, diag);
 	if (e == OK)
@@ -417,9 +464,37 @@ store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag)
 	return e == OK ? txn_begin(store, true, ret_txn, diag) : e;
 }
 
+void
+progress_set(struct store *store, struct store_progress progress)
+{
+	pthread_mutex_lock(&store->mutex);
+	store->progress = progress;
+	pthread_mutex_unlock(&store->mutex);
+}
+
+void
+store_set_progress(struct store_txn *txn, struct store_progress progress)
+{
+	assert(txn->write);
+	progress_set(txn->store, progress);
+}
+
+struct store_progress
+store_progress(struct store *store)
+{
+	struct store_progress progress;
+
+	pthread_mutex_lock(&store->mutex);
+	progress = store->progress;
+	pthread_mutex_unlock(&store->mutex);
+	return progress;
+}
+
 static void
 txn_free(struct store_txn *txn)
 {
+	if (txn->write)
+		progress_set(txn->store, (struct store_progress){ STORE_JOB_NONE });
 	buf_fini(&txn->scratch);
 	mem_free(txn);
 }
@@ -448,12 +523,7 @@ store_commit(struct store_txn *txn, uint64_t index, uint64_t term, struct diag *
 enum err
 store_sync(struct store *store, struct diag *diag)
 {
-	int rc;
-
-	if (store->options.no_sync)
-		return OK;
-	rc = mdb_env_sync(store->env.env, 1);
-	return rc == 0 ? OK : store_failed(diag, "sync", rc);
+	return env_sync(&store->env, &store->options, diag);
 }
 
 static void

@@ -117,6 +117,19 @@ struct store_stamp {
  * restore. */
 uint64_t store_map_bytes(const struct store *store);
 
+/* A job of the writer whose duration grows with the state. */
+struct store_progress {
+	enum store_job { STORE_JOB_NONE, STORE_JOB_BACKUP, STORE_JOB_SNAPSHOT } job;
+	/* Of the backup or the snapshot. Once all is loaded, the job waits for the disk. */
+	uint64_t done_bytes, total_bytes;
+};
+
+/* Returns the progress of the current job. Any thread may call it. */
+struct store_progress store_progress(struct store *store);
+
+/* Records the progress of a job that ends with the write transaction. */
+void store_set_progress(struct store_txn *txn, struct store_progress progress);
+
 /* Returns the size of the database file. Only the writer may call it. */
 uint64_t store_file_bytes(const struct store *store);
 

@@ -29,8 +29,6 @@ enum {
 	INSTALL_TIMEOUT_MS = 30000,
 	BACKLOG_MAX = 64 << 20, /* bytes of entries that wait for the log, or for the store */
 	BATCH_COMMANDS_MAX = 1024, /* commands per entry */
-	WATCHDOG_MS = 100,
-	STALL_MS = 5000, /* or five election timeouts, if that is longer */
 };
 
 void
@@ -173,7 +171,7 @@ proposal_end(struct cluster *cluster, enum err e, struct cluster_results *result
 	cluster->expected = proposal.n_commands + cluster->n_queued;
 	commands_end(proposal.commands, e, results);
 	/* A read has no side effects, so it is always safe to retry. */
-	reads_end(proposal.reads, e == OK ? OK : ERR_NOTLEADER);
+	reads_end(proposal.reads, e == OK ? OK : ERR_NOTLEADER, 0);
 }
 
 static void
@@ -333,8 +331,8 @@ fail_waiting(struct cluster *cluster)
 	cluster->reads = cluster->read_index.reads = NULL;
 	cluster->read_index.n = 0;
 	commands_end(commands, ERR_NOTLEADER, NULL);
-	reads_end(reads, ERR_NOTLEADER);
-	reads_end(index_reads, ERR_NOTLEADER);
+	reads_end(reads, ERR_NOTLEADER, 0);
+	reads_end(index_reads, ERR_NOTLEADER, 0);
 }
 
 /* Returns true if the next batch should be proposed. Clients often send again
@@ -494,10 +492,13 @@ on_message(struct raft_message *message, void *data)
 		}
 	}
 	if (message->type == RAFT_APPEND_ENTRIES_RESULT && result->rejected == 0 &&
-	    raft_state(&cluster->raft) == RAFT_LEADER && result->term == cluster->raft.current_term)
+	    raft_state(&cluster->raft) == RAFT_LEADER &&
+	    result->term == cluster->raft.current_term) {
 		/* A member may legitimately lose uncommitted entries. */
 		cluster->acked.dirty |= member_record_acked(&cluster->member, message->server_id,
 		    MIN(result->last_log_index, cluster->raft.commit_index));
+		lag_record_stored(cluster, message->server_id, result->last_log_index);
+	}
 	commit_notify_on_receive(&cluster->commit_notifier, &cluster->raft, message);
 	shim_receive(cluster->shim, message);
 }
@@ -520,29 +521,20 @@ on_log(enum log_level level, const char *text, void *data)
 	cluster->ops->on_log(level, text, cluster->data);
 }
 
-/* Watchdog that stops a leader whose disk or store has stalled, since its
- * heartbeats would prevent an election. It counts ticks rather than time, so
- * that a suspended process is not mistaken for a stall. */
 static void
 on_watchdog(void *data)
 {
 	struct cluster *cluster = data;
-	uint64_t done = applier_done(cluster->applier);
-	uint64_t stored = cluster->raft.last_stored;
-	unsigned limit_ms = MAX(STALL_MS, 5 * cluster->options.election_timeout_ms);
-	bool waits = shim_pending_appends(cluster->shim) != 0 ||
-	    applier_queued(cluster->applier) != done;
 
 	peer_monitor_save_acked(cluster);
 	peer_monitor_update_staleness(cluster);
 	membership_poll(cluster);
-	if (raft_state(&cluster->raft) != RAFT_LEADER || !waits || done != cluster->stall_done ||
-	    stored != cluster->stall_stored)
-		cluster->stalled_ticks = 0;
-	cluster->stall_done = done;
-	cluster->stall_stored = stored;
-	if (++cluster->stalled_ticks * WATCHDOG_MS > limit_ms)
-		cluster_die("the disk has stalled while this member is the leader", cluster);
+	lag_tick(cluster);
+	/* The last proposal of a former leader would wait for the applier. Its clients are better
+	 * served by the new leader, which also knows the result if the entry was committed. */
+	if (cluster->inflight.active && raft_state(&cluster->raft) != RAFT_LEADER &&
+	    lag_is_stalled(cluster))
+		proposal_end(cluster, ERR_TIMEOUT, NULL);
 }
 
 /* Startup */
@@ -606,16 +598,6 @@ applied(void *data)
 	return MAX(cluster->fsm.applied, cluster->fsm.queued);
 }
 
-/* Starts a term that no member which was lost before a forced recovery has led. */
-static void
-start_recovery_term(struct cluster *cluster)
-{
-	struct raft_io *io = &cluster->backend.io;
-
-	MUST(io->set_term(io, log_store_state(cluster->backend.store).term + 1) == 0);
-	MUST(io->set_vote(io, cluster->member.id) == 0);
-}
-
 /* Loads the log and starts libraft. */
 static enum err
 start_raft(struct cluster *cluster, struct diag *diag)
@@ -626,14 +608,14 @@ start_raft(struct cluster *cluster, struct diag *diag)
 		.applied = applied,
 		.on_noop = on_noop,
 		.async_work = backend_async_work,
+		.store_vote = log_store_vote,
 		.rejoin = &cluster->rejoin,
+		.is_recovering = cluster->member.recovery_pending,
 		.data = cluster,
 	};
 	struct raft *raft = &cluster->raft;
 	int status;
 
-	if (cluster->member.recovery_pending)
-		start_recovery_term(cluster);
 	cluster->backend.io.send = on_send;
 	cluster->shim = shim_new(&cluster->backend.io, &shim_options);
 	cluster->fsm.shim = cluster->shim;
@@ -911,6 +893,7 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 
 	memset(status, 0, sizeof(*status));
 	status->role = current_role(cluster);
+	status->is_elected = cluster->raft.state == RAFT_LEADER;
 	status->id = cluster->raft.id;
 	status->leader_id = cluster_leader(cluster);
 	status->term = cluster_term(cluster);
@@ -931,6 +914,7 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 	peers_status(cluster->peers, status->members + 1, &status->n_members);
 	status->n_members++;
 	membership_status(cluster, status);
+	lag_status(cluster, status);
 	for (size_t i = 1; i < status->n_members; i++) {
 		struct cluster_member *member = &status->members[i];
 		const struct hash_check_peer *other = hash_check_get(&cluster->hash_check,

@@ -87,9 +87,9 @@ struct cluster_command {
  * the call, and `i` is its position. ERR_NOTLEADER means that it was never
  * proposed, and ERR_TIMEOUT that the outcome is unknown. */
 typedef void cluster_done_fn(enum err e, struct cluster_results *results, size_t i, void *data);
-/* Completes a read. With OK, the local state includes every write acknowledged
- * before the read began. */
-typedef void cluster_read_fn(enum err e, void *data);
+/* Completes a read. With OK, the state includes every write that was committed before the read
+ * began, once the command entry `index` is applied. `index` is 0 if that is already so. */
+typedef void cluster_read_fn(enum err e, uint64_t index, void *data);
 /* Completes a request to another member. */
 typedef void cluster_response_fn(enum err e, const unsigned char *bytes, size_t len, void *data);
 
@@ -193,8 +193,8 @@ void cluster_quiesce(struct cluster *cluster, net_fn *on_quiesced, void *data);
  * is full. `done` is called exactly once after OK, and otherwise not at all. */
 MUST_CHECK enum err cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
     cluster_done_fn *done, void *data);
-/* Calls `done` when a linearizable read is safe (ReadIndex). Fails like
- * cluster_propose(). */
+/* Confirms the leadership for a linearizable read (ReadIndex), and calls `done`. It does not wait
+ * for the apply thread. Fails like cluster_propose(). */
 MUST_CHECK enum err cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data);
 
 /* Returns true if this member is the leader and has applied its term's no-op. */
@@ -231,7 +231,7 @@ MUST_CHECK enum err cluster_remove(struct cluster *cluster, uint64_t id, cluster
 /* Returns the seconds since this process last transferred leadership, or -1 if never. */
 int64_t cluster_transferred_s(const struct cluster *cluster);
 /* Transfers leadership to `id`, or to the best candidate if it is 0. `done`
- * gets ERR_TIMEOUT if no other member takes over. */
+ * gets ERR_TIMEOUT if no other member takes over. It works while this member's disk is stalled. */
 MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
     void *data, struct diag *diag);
 /* Like cluster_force_recovery(), for a running member, which must then be restarted. */
@@ -260,6 +260,9 @@ struct cluster_member {
 	unsigned format;
 	uint64_t differs_at; /* index at which its state diverged, or 0 */
 	int64_t clock_ms; /* its clock minus ours */
+	/* On the leader: for how long this member has had an entry in its log, or in its state,
+	 * that the leader has yet to store, or to apply. Otherwise 0. */
+	int64_t stored_ahead_ms, applied_ahead_ms;
 	char refused[DIAG_TEXT_MAX]; /* reason why the connection is refused */
 	char error[CLUSTER_ERROR_MAX]; /* of the connection to it; empty if open or refused */
 };
@@ -267,9 +270,15 @@ struct cluster_member {
 /* Gets the status of this member and its peers. */
 struct cluster_status {
 	enum cluster_role role;
+	/* This member has won the election. Its role is CLUSTER_CANDIDATE until it has also applied
+	 * its log. */
+	bool is_elected;
 	uint64_t id, leader_id, term;
 	uint64_t last_index, commit_index, applied_index;
 	uint64_t queued_index; /* of the last entry that was handed to the applier */
+	/* For how long the oldest unfinished write of the log, and the oldest unfinished job of
+	 * the applier, have been waiting. Otherwise 0. */
+	int64_t log_wait_ms, apply_wait_ms;
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
 	size_t n_queued; /* queued commands */
 	size_t n_members; /* this one first */

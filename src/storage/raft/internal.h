@@ -1,5 +1,5 @@
-/* Internal state of a Raft node, shared by cluster.c, backend.c, membership.c,
- * read_index.c, rejoin_snapshot.c and peer_monitor.c. Loop thread only. */
+/* Internal state of a Raft node, shared by cluster.c, backend.c, lag.c,
+ * membership.c, read_index.c, rejoin_snapshot.c and peer_monitor.c. Loop thread only. */
 #pragma once
 
 #include "storage/raft/hash_check.h"
@@ -10,6 +10,8 @@
 #include "storage/raft/log_store.h"
 #include "storage/raft/member_file.h"
 #include "storage/raft/connections.h"
+
+enum { WATCHDOG_MS = 100 }; /* period of the timer for all polling */
 
 struct command {
 	struct command *next;
@@ -53,6 +55,22 @@ struct transfer {
 	int64_t succeeded_ns; /* of the last one (monotonic), or 0 */
 	cluster_changed_fn *done; /* NULL if none is in progress */
 	void *data;
+};
+
+/* The wait for a counter or an index to reach `goal`. */
+struct lag_wait {
+	uint64_t goal;
+	int64_t ms; /* 0 if it has reached the goal */
+};
+
+/* State of lag.c. */
+struct lag {
+	struct lag_wait log, applier; /* for this member's oldest unfinished work */
+	struct lag_peer { /* the leader's comparison with one member */
+		uint64_t id, term;
+		uint64_t stored_index; /* the highest that the member has acknowledged */
+		struct lag_wait stored, applied; /* for the leader to get as far as the member */
+	} peers[CLUSTER_MEMBERS_MAX];
 };
 
 /* The raft_io behind the I/O shim. */
@@ -131,8 +149,7 @@ struct cluster {
 		net_fn *done;
 		void *data;
 	} hand_over;
-	unsigned stalled_ticks;
-	uint64_t stall_done, stall_stored;
+	struct lag lag;
 	bool started, quiescing;
 	net_fn *on_quiesced; /* called when the apply thread has stopped */
 	void *quiesced_data;
@@ -161,6 +178,20 @@ MUST_CHECK enum err backend_open(struct cluster *cluster, struct diag *diag);
 /* Runs a job in libuv's pool. `io` is the backend's. */
 libraft_async_fn backend_async_work;
 
+/* lag.c */
+
+/* Records that member `id` has acknowledged entry `index` to this leader. */
+void lag_record_stored(struct cluster *cluster, uint64_t id, uint64_t index);
+/* Advances the measurements by WATCHDOG_MS. */
+void lag_tick(struct cluster *cluster);
+/* Returns true if the log or the applier has kept this member waiting for an election timeout. */
+bool lag_is_stalled(const struct cluster *cluster);
+/* Returns the last index that member `id` has acknowledged to this leader, or 0. Unlike libraft's
+ * own record, it may be beyond the leader's durable log. */
+uint64_t lag_stored_index(const struct cluster *cluster, uint64_t id);
+/* Fills in the waits of this member, and how long each other member has been ahead. */
+void lag_status(const struct cluster *cluster, struct cluster_status *status);
+
 /* membership.c */
 
 /* Advances a membership change and updates the peers. Must not be called from
@@ -178,8 +209,8 @@ void membership_on_removed(const char *reason, void *data);
 
 /* read_index.c */
 
-/* Completes and frees a list of reads. */
-void reads_end(struct read *read, enum err e);
+/* Completes and frees a list of reads, with the index that cluster_read_fn describes. */
+void reads_end(struct read *read, enum err e, uint64_t index);
 /* Starts a ReadIndex round for the waiting reads. Leader only. */
 void read_index_start(struct cluster *cluster);
 /* Responds to a ReadIndex request. Returns false if the request is for the owner. */

@@ -6,7 +6,7 @@
  * outgoing one or ending the process. Invariants:
  *
  * 1. A leader commits only at or after its own term's no-op (Raft paper,
- *    section 5.4.2). Acknowledgments are dropped until the no-op is durable.
+ *    section 5.4.2). Acknowledgments are voided until the no-op is durable.
  * 2. A follower acknowledges only entries that are durable and proven to match
  *    that term's leader (Log Matching, section 5.3).
  * 3. The whole log of a candidate is durable. Only followers and leaders write,
@@ -179,7 +179,27 @@ end_unsent(struct raft_shim *shim)
 	}
 }
 
-/* Reports completions, and appends the no-op if the core has become leader of a
+static bool
+is_rejoining(const struct raft_shim *shim)
+{
+	return shim->options.rejoin != NULL && shim->options.rejoin->phase != REJOIN_DONE &&
+	    is_enabled(shim, GUARD_REJOIN);
+}
+
+/* Makes a rejoining member vote for its leader, if it has one. It may have voted in that term
+ * before it lost its disk, and must not be able to vote a second time once it has caught up. */
+static void
+vote_for_leader(struct raft_shim *shim)
+{
+	struct raft *raft = shim_core(shim);
+
+	if (!is_rejoining(shim) || raft->voted_for != 0)
+		return;
+	raft->voted_for = rejoin_leader(raft);
+	MUST(shim_set_vote(&shim->io, raft->voted_for) == 0);
+}
+
+/* Stores the vote, reports completions, and appends the no-op if the core has become leader of a
  * new term. Called whenever the core returns. */
 static void
 after_core(struct raft_shim *shim)
@@ -189,6 +209,8 @@ after_core(struct raft_shim *shim)
 	end_unsent(shim);
 	if (shim->dead)
 		return;
+	vote_for_leader(shim);
+	shim_vote_submit(shim);
 	end_requests(shim);
 	if (raft->state != RAFT_LEADER || shim->noop_term == raft->current_term)
 		return;
@@ -371,6 +393,20 @@ forget_lost_entries(struct raft_shim *shim, const struct raft_message *message)
 	}
 }
 
+/* Lets a result acknowledge nothing until this leader's no-op is durable. The core must still see
+ * the result: without any, it would step down before a slow disk has stored the no-op. */
+static void
+void_early_result(struct raft_shim *shim, struct raft_append_entries_result *result)
+{
+	const struct raft *raft = shim_core(shim);
+	bool has_stored_noop = shim->noop_term == raft->current_term &&
+	    raft->last_stored >= shim->noop_index;
+
+	if (raft->state == RAFT_LEADER && result->rejected == 0 && !has_stored_noop &&
+	    shim_rule_fires(shim, GUARD_NOOP))
+		result->last_log_index = 0;
+}
+
 /* Applies the rules for incoming messages. Returns true if the message must not
  * reach the core. */
 static bool
@@ -395,11 +431,8 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 		return filter_install_snapshot(shim, message);
 	case RAFT_APPEND_ENTRIES_RESULT:
 		forget_lost_entries(shim, message);
-		return raft->state == RAFT_LEADER && message->append_entries_result.rejected == 0 &&
-		    message->append_entries_result.term <= raft->current_term &&
-		    (shim->noop_term != raft->current_term ||
-			raft->last_stored < shim->noop_index) &&
-		    shim_rule_fires(shim, GUARD_NOOP);
+		void_early_result(shim, &message->append_entries_result);
+		return false;
 	case RAFT_REQUEST_VOTE:
 		return libraft_is_installing(raft) && shim_rule_fires(shim, GUARD_INSTALLING);
 	case RAFT_REQUEST_VOTE_RESULT:
@@ -410,13 +443,6 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	default:
 		return true;
 	}
-}
-
-static bool
-is_rejoining(const struct raft_shim *shim)
-{
-	return shim->options.rejoin != NULL && shim->options.rejoin->phase != REJOIN_DONE &&
-	    is_enabled(shim, GUARD_REJOIN);
 }
 
 /* Returns true for a follower that never campaigns, but whose vote a candidate may need. A
@@ -481,18 +507,24 @@ must_hold_election(const struct raft_shim *shim)
 	return is_rejoining(shim);
 }
 
-/* Stores the next term with a vote for this member, which is about to elect itself. The core
- * would lead in the old term again. After a crash, it would then write other entries with the
- * index and term of those that only a learner has stored. */
+/* Advances the core's `term`, with a vote for this member. */
 static void
 begin_own_term(struct raft_shim *shim, raft_term *term, raft_id *voted_for)
 {
-	if (!shim_rule_fires(shim, GUARD_SELF_ELECTION))
-		return;
 	*term += 1;
 	*voted_for = shim_core(shim)->id;
-	MUST(shim->io.set_term(&shim->io, *term) == 0);
-	MUST(shim->io.set_vote(&shim->io, *voted_for) == 0);
+	MUST(shim_set_term(&shim->io, *term) == 0);
+	MUST(shim_set_vote(&shim->io, *voted_for) == 0);
+}
+
+/* Begins a term for a member that is about to elect itself. The core would lead in the old term
+ * again. After a crash, it would then write other entries with the index and term of those that
+ * only a learner has stored. */
+static void
+prepare_self_election(struct raft_shim *shim, raft_term *term, raft_id *voted_for)
+{
+	if (shim_rule_fires(shim, GUARD_SELF_ELECTION))
+		begin_own_term(shim, term, voted_for);
 }
 
 /* Returns true if the next tick makes this member the leader without an election. */
@@ -511,13 +543,15 @@ on_tick(struct raft_io *backend)
 {
 	struct raft_shim *shim = backend->data;
 	struct raft *raft = shim_core(shim);
+	raft_time now = shim->io.time(&shim->io);
 
 	if (shim->dead)
 		return;
-	if (must_hold_election(shim))
-		raft->election_timer_start = shim->io.time(&shim->io);
+	if (must_hold_election(shim) || shim_vote_holds_timer(shim, now))
+		raft->election_timer_start = now;
 	else if (is_self_election_due(shim))
-		begin_own_term(shim, &raft->current_term, &raft->voted_for);
+		prepare_self_election(shim, &raft->current_term, &raft->voted_for);
+	shim_vote_before_tick(shim, now);
 	shim_version_event(shim, SHIM_BEFORE_TICK);
 	shim->tick(&shim->io);
 	after_core(shim);
@@ -573,6 +607,9 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	if (status != 0)
 		return status;
 	conf_save_snapshot(&shim->conf, *snapshot);
+	shim_vote_load(shim, *term, *voted_for);
+	if (shim->options.is_recovering)
+		begin_own_term(shim, term, voted_for);
 	if (!starts_as_sole_voter(shim, *snapshot, *entries, *n_entries))
 		return 0;
 	/* A partial log can end in a past configuration. The core does not elect itself under
@@ -580,7 +617,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	if (is_rejoining(shim))
 		shim_core(shim)->id = ~shim_core(shim)->id;
 	else
-		begin_own_term(shim, term, voted_for);
+		prepare_self_election(shim, term, voted_for);
 	return 0;
 }
 
@@ -594,20 +631,30 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_
 	return shim->backend->start(shim->backend, msecs, on_tick, on_recv);
 }
 
+/* Passes a message to the backend, unless it must wait for the disk. */
 static int
-io_set_term(struct raft_io *io, raft_term term)
+send_message(struct raft_shim *shim, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
-	struct raft_shim *shim = io->impl;
-
-	return shim->backend->set_term(shim->backend, term);
+	if (shim->dead || shim_vote_withholds(shim, message))
+		return RAFT_NOCONNECTION;
+	return shim->backend->send(shim->backend, req, message, cb);
 }
 
-static int
-io_set_vote(struct raft_io *io, raft_id server_id)
+static void
+on_sent(struct raft_io_send *req, int status)
 {
-	struct raft_shim *shim = io->impl;
+	UNUSED(status);
+	raft_free(req);
+}
 
-	return shim->backend->set_vote(shim->backend, server_id);
+void
+shim_send(struct raft_shim *shim, const struct raft_message *message)
+{
+	struct raft_io_send *req = raft_calloc(1, sizeof(*req));
+
+	if (send_message(shim, req, message, on_sent) != 0)
+		raft_free(req);
 }
 
 /* Limits a successful AppendEntries result to the durable entries that match its receiver's log. A
@@ -631,7 +678,7 @@ send_result(struct raft_shim *shim, struct raft_io_send *req, struct raft_messag
 
 	if (message->append_entries_result.rejected == 0)
 		clamp_result(shim, message->server_id, &message->append_entries_result);
-	if (!shim->dead && shim->backend->send(shim->backend, req, message, cb) == 0)
+	if (send_message(shim, req, message, cb) == 0)
 		return 0;
 	unsent = raft_malloc(sizeof(*unsent));
 	*unsent = (struct shim_unsent){ shim->unsent, req, cb };
@@ -649,15 +696,13 @@ io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message 
 
 	if (copy.type == RAFT_APPEND_ENTRIES_RESULT)
 		return send_result(shim, req, &copy, cb);
-	if (shim->dead)
-		return RAFT_NOCONNECTION;
 	/* Report our own term. Otherwise two survivors, one with the newer log
 	 * and one with the newer term, could never elect a leader. */
 	if (copy.type == RAFT_REQUEST_VOTE_RESULT && !copy.request_vote_result.vote_granted &&
 	    copy.request_vote_result.term < raft->current_term &&
 	    shim_rule_fires(shim, GUARD_OWN_TERM))
 		copy.request_vote_result.term = raft->current_term;
-	return shim->backend->send(shim->backend, req, &copy, cb);
+	return send_message(shim, req, &copy, cb);
 }
 
 static void
@@ -690,6 +735,7 @@ io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entr
 
 	*append = (struct shim_append){ .core_req = req, .cb = cb, .shim = shim };
 	shim->pending++;
+	shim_vote_submit(shim);
 	return shim->backend->append(shim->backend, &append->req, entries, n, on_append);
 }
 
@@ -700,6 +746,7 @@ io_truncate(struct raft_io *io, raft_index index)
 
 	if (was_applied(shim, index))
 		return RAFT_CORRUPT;
+	shim_vote_submit(shim);
 	return shim->backend->truncate(shim->backend, index);
 }
 
@@ -728,6 +775,7 @@ io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_p
 
 	*put = (struct shim_put){ .core_req = req, .cb = cb, .shim = shim };
 	conf_save_snapshot(&shim->conf, snapshot);
+	shim_vote_submit(shim);
 	return shim->backend->snapshot_put(shim->backend, trailing, &put->req, snapshot, on_put);
 }
 
@@ -777,6 +825,7 @@ shim_new(struct raft_io *backend, const struct shim_options *options)
 	struct raft_shim *shim = mem_zalloc(sizeof(*shim));
 
 	assert(options->lost != NULL);
+	assert(options->store_vote != NULL);
 	shim->backend = backend;
 	shim->options = *options;
 	backend->data = shim;
@@ -787,8 +836,8 @@ shim_new(struct raft_io *backend, const struct shim_options *options)
 		.close = io_close,
 		.load = io_load,
 		.start = io_start,
-		.set_term = io_set_term,
-		.set_vote = io_set_vote,
+		.set_term = shim_set_term,
+		.set_vote = shim_set_vote,
 		.send = io_send,
 		.append = io_append,
 		.truncate = io_truncate,
@@ -812,6 +861,7 @@ shim_free(struct raft_shim *shim)
 	end_requests(shim);
 	shim_version_fini(shim);
 	conf_fini(&shim->conf);
+	vec_fini(&shim->vote.held);
 	mem_free(shim);
 }
 
@@ -829,6 +879,8 @@ shim_start(struct raft_shim *shim)
 	int status = raft_start(raft);
 
 	raft->id = id;
+	if (status == 0)
+		shim_vote_submit(shim);
 	return status;
 }
 
@@ -897,15 +949,6 @@ shim_can_snapshot(struct raft_shim *shim)
 
 	return raft->configuration_uncommitted_index == 0 ||
 	    !shim_rule_fires(shim, GUARD_SNAPSHOT_CONF);
-}
-
-void
-shim_vote_for_leader(struct raft_shim *shim)
-{
-	struct raft *raft = shim_core(shim);
-
-	raft->voted_for = rejoin_leader(raft);
-	MUST(shim->io.set_vote(&shim->io, raft->voted_for) == 0);
 }
 
 void

@@ -37,7 +37,10 @@ struct shim_options {
 	/* Returns the store's applied index. May be NULL. */
 	raft_index (*applied)(void *data);
 	libraft_async_fn *async_work; /* gets the backend; needed for snapshots */
+	libraft_vote_fn *store_vote; /* gets the backend; required */
 	struct rejoin *rejoin; /* borrowed; NULL if not rejoining */
+	/* After a forced recovery, the member starts in a term that no lost member has led. */
+	bool is_recovering;
 	/* Called when the core has applied this leader's no-op and all earlier
 	 * entries. It must not call libraft. May be NULL. */
 	void (*on_noop)(raft_term term, raft_index index, void *data);
@@ -52,8 +55,8 @@ typedef void shim_proposed_fn(enum err e, raft_index index, void *data);
  * function. */
 void shim_heap_install(void);
 
-/* Creates a shim. Borrows `backend` and copies `options`. The backend needs no init,
- * close, bootstrap or recover, and its storage methods must never fail (log_store.h). */
+/* Creates a shim. Borrows `backend` and copies `options`. The backend needs no init, close,
+ * bootstrap, recover, set_term or set_vote. Its storage methods must never fail (log_store.h). */
 struct raft_shim *shim_new(struct raft_io *backend, const struct shim_options *options);
 /* Frees the shim after the core has closed. Accepts NULL. */
 void shim_free(struct raft_shim *shim);
@@ -79,8 +82,16 @@ raft_index shim_acknowledged(const struct raft_shim *shim, raft_id id);
 /* Returns false if fsm->snapshot must return RAFT_BUSY. */
 bool shim_can_snapshot(struct raft_shim *shim);
 
-/* Persists a rejoined member's vote for its current leader. */
-void shim_vote_for_leader(struct raft_shim *shim);
+/* Makes member `id` start an election at once, with a TimeoutNow message. Leader only. Unlike
+ * raft_transfer(), this does not wait for the leader's own log. The member ignores the message
+ * unless it has the leader's last entry. */
+void shim_send_timeout_now(struct raft_shim *shim, raft_id id);
+
+/* Returns true if the core's term and vote are on the disk. */
+bool shim_vote_is_durable(const struct raft_shim *shim);
+/* Returns the term on the disk. A crash can undo a later term of the core, so no other member may
+ * learn of that one. */
+raft_term shim_durable_term(const struct raft_shim *shim);
 
 /* Delivers a message to the core, for a backend that has no network of its own. */
 void shim_receive(struct raft_shim *shim, struct raft_message *message);

@@ -18,6 +18,13 @@
 typedef int libraft_async_fn(struct raft_io *io, struct raft_io_async_work *req,
     raft_io_async_work_cb cb);
 
+/* Reports that a term and a vote are durable. */
+typedef void libraft_vote_cb(raft_term term, raft_id voted_for, void *data);
+/* Queues a write of the term and the vote, in order with the log's other writes, and later runs
+ * `cb` on the loop. It replaces set_term and set_vote of struct raft_io, which would block. */
+typedef void libraft_vote_fn(struct raft_io *io, raft_term term, raft_id voted_for,
+    libraft_vote_cb *cb, void *data);
+
 /* Returns the in-memory log. */
 const struct raft_log *libraft_log(const struct raft *raft);
 /* Returns the index of the latest committed configuration. */

@@ -22,15 +22,14 @@
  * the start, and then make LMDB crash or overwrite entries. Each start therefore copies the
  * verified rows to a new file, which also returns the space that a burst of writes has taken.
  *
- * The environment has no lock file (MDB_NOLOCK). It has no readers after the start, and a mutex
- * orders the writers. */
+ * The environment has no lock file (MDB_NOLOCK). It has no readers after the start, and only one
+ * thread writes. */
 #include "storage/raft/log_db.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <lmdb.h>
-#include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -60,7 +59,6 @@ struct meta {
 struct log_db {
 	char path[PATH_MAX];
 	size_t spare_bytes;
-	pthread_mutex_t lock; /* protects all of the following */
 	MDB_env *env;
 	MDB_dbi table;
 	int fd; /* belongs to LMDB */
@@ -342,7 +340,7 @@ allocate_spare(struct log_db *db)
 }
 
 static enum err
-commit_locked(struct log_db *db, const struct log_write *writes, struct diag *diag)
+commit_and_allocate(struct log_db *db, const struct log_write *writes, struct diag *diag)
 {
 	int rc;
 
@@ -366,24 +364,16 @@ commit_locked(struct log_db *db, const struct log_write *writes, struct diag *di
 enum err
 log_db_commit(struct log_db *db, const struct log_write *writes, struct diag *diag)
 {
-	enum err e;
+	enum err e = commit_and_allocate(db, writes, diag);
 
-	pthread_mutex_lock(&db->lock);
-	e = commit_locked(db, writes, diag);
 	db->failed = e != OK;
-	pthread_mutex_unlock(&db->lock);
 	return e;
 }
 
 struct log_state
-log_db_state(struct log_db *db)
+log_db_state(const struct log_db *db)
 {
-	struct log_state state;
-
-	pthread_mutex_lock(&db->lock);
-	state = db->committed.state;
-	pthread_mutex_unlock(&db->lock);
-	return state;
+	return db->committed.state;
 }
 
 /* The environment */
@@ -394,7 +384,6 @@ db_new(const char *dir, const char *name)
 	struct log_db *db = mem_zalloc(sizeof(*db));
 
 	snprintf(db->path, sizeof(db->path), "%s/%s", dir, name);
-	pthread_mutex_init(&db->lock, NULL);
 	return db;
 }
 
@@ -432,7 +421,6 @@ log_db_close(struct log_db *db)
 		return;
 	if (db->env != NULL)
 		mdb_env_close(db->env);
-	pthread_mutex_destroy(&db->lock);
 	buf_fini(&db->scratch);
 	mem_free(db);
 }

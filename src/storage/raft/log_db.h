@@ -9,7 +9,8 @@
  * 3. A database that is damaged, or may lack a commit that has returned, does not open.
  * 4. After an error, no later commit succeeds.
  *
- * These functions block. log_store.h keeps them off the event loop. */
+ * These functions block, and only one thread at a time may use a database. log_store.h
+ * keeps them off the event loop. */
 #pragma once
 
 #include "base/base.h"
@@ -65,9 +66,9 @@ void log_db_close(struct log_db *db);
 /* Frees `n` entries from log_db_open(). */
 void log_entries_free(struct raft_entry entries[], size_t n);
 
-/* Applies the list of writes in one transaction. Any thread may call it, and waits for the
- * commit of another. After an error, the transaction may or may not be on the disk. */
+/* Applies the list of writes in one transaction. After an error, the transaction may or may not
+ * be on the disk. */
 MUST_CHECK enum err log_db_commit(struct log_db *db, const struct log_write *writes,
     struct diag *diag);
-/* Returns the state of the last commit. Any thread may call it, and waits like log_db_commit(). */
-struct log_state log_db_state(struct log_db *db);
+/* Returns the state of the last commit. */
+struct log_state log_db_state(const struct log_db *db);

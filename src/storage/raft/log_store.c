@@ -23,6 +23,8 @@ enum request_kind {
 struct request {
 	struct log_write write; /* links the queue; a file request uses only its index */
 	enum request_kind kind;
+	libraft_vote_cb *vote_cb;
+	void *vote_data;
 	size_t entry_bytes;
 	struct raft_io_append *append;
 	raft_io_append_cb append_cb;
@@ -51,10 +53,10 @@ struct log_store {
 	struct log_db *db;
 	struct worker workers[LOG_WORKER__COUNT];
 	struct queue finished; /* requests whose callbacks are due */
-	raft_term term;
 	raft_index next; /* index of the next append, after all queued writes */
 	raft_index snapshot_index; /* of the last snapshot whose callback has run */
 	size_t backlog_bytes;
+	uint64_t n_commits_queued, n_commits_done;
 	struct { /* read at the start, and kept until libraft loads it */
 		struct raft_snapshot *snapshot;
 		struct raft_entry *entries;
@@ -139,6 +141,7 @@ submit(struct log_store *store, struct request *request)
 	enum log_worker id = request->kind == REQUEST_COMMIT ? LOG_WORKER_WRITER :
 							       LOG_WORKER_SNAPSHOTS;
 
+	store->n_commits_queued += request->kind == REQUEST_COMMIT;
 	queue_push(&store->workers[id].waiting, request);
 	start_next_job(store, id);
 }
@@ -196,9 +199,12 @@ static void
 finish_commit(struct log_store *store, const struct request *request)
 {
 	store->backlog_bytes -= request->entry_bytes;
+	store->n_commits_done++;
 	if (store->options.on_durable != NULL)
 		store->options.on_durable(&request->write, store->options.data);
-	if (request->write.kind == LOG_WRITE_APPEND) {
+	if (request->write.kind == LOG_WRITE_VOTE) {
+		request->vote_cb(request->write.term, request->write.voted_for, request->vote_data);
+	} else if (request->write.kind == LOG_WRITE_APPEND) {
 		request->append_cb(request->append, 0);
 	} else if (request->write.kind == LOG_WRITE_SNAPSHOT) {
 		replace_snapshot(store, request->write.index);
@@ -258,33 +264,16 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 	return 0;
 }
 
-/* Blocks the event loop, because libraft sends its next message as soon as this returns. */
-static int
-commit_vote(struct log_store *store, raft_term term, raft_id voted_for)
+void
+log_store_vote(struct raft_io *io, raft_term term, raft_id voted_for, libraft_vote_cb *cb,
+    void *data)
 {
-	struct log_write write = { .kind = LOG_WRITE_VOTE, .term = term, .voted_for = voted_for };
-	struct diag diag = { 0 };
+	struct request *request = request_new(REQUEST_COMMIT,
+	    (struct log_write){ .kind = LOG_WRITE_VOTE, .term = term, .voted_for = voted_for });
 
-	if (log_db_commit(store->db, &write, &diag) != OK)
-		die(store, "writing the term and the vote", &diag);
-	store->term = term;
-	if (store->options.on_durable != NULL)
-		store->options.on_durable(&write, store->options.data);
-	return 0;
-}
-
-static int
-io_set_term(struct raft_io *io, raft_term term)
-{
-	return commit_vote(io->impl, term, 0);
-}
-
-static int
-io_set_vote(struct raft_io *io, raft_id voted_for)
-{
-	struct log_store *store = io->impl;
-
-	return commit_vote(store, store->term, voted_for);
+	request->vote_cb = cb;
+	request->vote_data = data;
+	submit(io->impl, request);
 }
 
 /* libraft keeps the entries until the callback, so the writer needs no copy. */
@@ -370,7 +359,6 @@ read_contents(struct log_store *store, struct diag *diag)
 		return e;
 	state = log_db_state(store->db);
 	store->loaded.n_entries = state.next - state.first;
-	store->term = state.term;
 	store->next = state.next;
 	store->snapshot_index = state.snapshot_index;
 	if (state.snapshot_index != 0)
@@ -394,8 +382,6 @@ log_store_open(const struct log_store_options *options, struct raft_io *io,
 	}
 	io->impl = store;
 	io->load = io_load;
-	io->set_term = io_set_term;
-	io->set_vote = io_set_vote;
 	io->append = io_append;
 	io->truncate = io_truncate;
 	io->snapshot_put = io_snapshot_put;
@@ -420,10 +406,16 @@ log_store_close(struct log_store *store)
 	mem_free(store);
 }
 
-struct log_state
-log_store_state(struct log_store *store)
+uint64_t
+log_store_commits_queued(const struct log_store *store)
 {
-	return log_db_state(store->db);
+	return store->n_commits_queued;
+}
+
+uint64_t
+log_store_commits_done(const struct log_store *store)
+{
+	return store->n_commits_done;
 }
 
 size_t

@@ -2,15 +2,14 @@
  *
  * Two workers keep the disk off the event loop:
  *
- *   append, truncate ------------------------+
+ *   vote, append, truncate ------------------+
  *                                            v
  *   snapshot_put --> snapshot worker --> log writer --> callbacks, in order
  *                    writes the file     commits all waiting writes in one transaction
  *
  * Invariants:
  * 1. Writes reach the database in the order in which they were queued. None is skipped.
- * 2. A callback runs only when its write is durable. The term and the vote are durable when their
- *    setters return.
+ * 2. A callback runs only when its write is durable.
  * 3. Any error ends the process. libraft never sees one, because it would continue with a log that
  *    differs from the disk.
  *
@@ -41,8 +40,8 @@ struct log_store_options {
 
 struct log_store;
 
-/* Opens the store and verifies all of its content. Sets `io->impl` and the methods load, set_term,
- * set_vote, append, truncate, snapshot_put and snapshot_get. Fails like log_db_open(). */
+/* Opens the store and verifies all of its content. Sets `io->impl` and the methods load, append,
+ * truncate, snapshot_put and snapshot_get. Fails like log_db_open(). */
 MUST_CHECK enum err log_store_open(const struct log_store_options *options, struct raft_io *io,
     struct log_store **ret_store, struct diag *diag);
 /* Closes the store as a crash would: it drops the waiting requests without their callbacks. No
@@ -54,7 +53,12 @@ void log_store_work(struct log_store *store, enum log_worker worker);
 /* Runs the callbacks of that job, and starts the next one. */
 void log_store_complete(struct log_store *store, enum log_worker worker);
 
-/* Returns the durable state. It waits while the writer commits. */
-struct log_state log_store_state(struct log_store *store);
+/* Queues a write of the term and the vote. `io` is that of log_store_open(). */
+libraft_vote_fn log_store_vote;
+
+/* Returns the total number of writes that were queued for the writer. */
+uint64_t log_store_commits_queued(const struct log_store *store);
+/* Returns how many of the writer's writes have had their callbacks. */
+uint64_t log_store_commits_done(const struct log_store *store);
 /* Returns the bytes of the entries that are not yet durable. */
 size_t log_store_backlog(const struct log_store *store);

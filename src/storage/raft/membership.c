@@ -23,6 +23,8 @@ enum {
 	RECENT_CONTACT_MS = 5000, /* a peer seen this recently may be alive */
 };
 
+#define CHANGE_IN_PROGRESS "another membership change is in progress: try again in a moment"
+
 static enum cluster_suffrage
 role_to_suffrage(int role)
 {
@@ -201,6 +203,17 @@ is_changed(const struct cluster *cluster)
 	    server != NULL && (change->kind == CHANGE_ADD || server->role == change->role);
 }
 
+/* Gets the leader's status, in which the log of each member ends at its last acknowledgment. A long
+ * log proves nothing: it may end in a stale configuration, or still wait for a stalled disk. */
+static void
+get_acknowledged_status(const struct cluster *cluster, struct cluster_status *status)
+{
+	cluster_status(cluster, status);
+	for (size_t i = 0; i < status->n_members; i++)
+		status->members[i].last_index = MIN(status->members[i].last_index,
+		    shim_acknowledged(cluster->shim, status->members[i].id));
+}
+
 static bool
 can_begin(const struct cluster *cluster)
 {
@@ -210,11 +223,7 @@ can_begin(const struct cluster *cluster)
 	if (cluster->inflight.active || !cluster_is_leader(cluster) ||
 	    !shim_can_propose(cluster->shim))
 		return false;
-	cluster_status(cluster, &status);
-	/* A long log proves nothing: it may end in a stale configuration. */
-	for (size_t i = 0; i < status.n_members; i++)
-		status.members[i].last_index = MIN(status.members[i].last_index,
-		    shim_acknowledged(cluster->shim, status.members[i].id));
+	get_acknowledged_status(cluster, &status);
 	return membership_config_replicated(&status,
 	    change->kind == CHANGE_REMOVE ? change->peer.id : 0,
 	    libraft_conf_index(&cluster->raft));
@@ -308,8 +317,7 @@ change_start(struct cluster *cluster, const struct change *change, struct diag *
 
 	if (cluster->change.done != NULL || slot->kind != CHANGE_NONE ||
 	    cluster->transfer.done != NULL)
-		return err_set(diag, ERR_BUSY,
-		    "another membership change is in progress: try again in a moment");
+		return err_set(diag, ERR_BUSY, CHANGE_IN_PROGRESS);
 	*slot = *change;
 	return OK;
 }
@@ -380,6 +388,23 @@ cluster_transferred_s(const struct cluster *cluster)
 	return succeeded_ns == 0 ? -1 : (clock_mono_ns() - succeeded_ns) / NS_PER_S;
 }
 
+/* Makes member `id` start an election, once it has the leader's whole log. */
+static enum err
+transfer_begin(struct cluster *cluster, uint64_t id, struct diag *diag)
+{
+	/* libraft would wait for the stalled disk, and so would a membership change. */
+	if (lag_is_stalled(cluster) &&
+	    lag_stored_index(cluster, id) == raft_last_index(&cluster->raft)) {
+		shim_send_timeout_now(cluster->shim, id);
+		return OK;
+	}
+	if (cluster->raft.transfer != NULL || cluster->change.started)
+		return err_set(diag, ERR_BUSY, CHANGE_IN_PROGRESS);
+	if (raft_transfer(&cluster->raft, &cluster->transfer.req, id, NULL) != 0)
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is unreachable", id);
+	return OK;
+}
+
 enum err
 cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done, void *data,
     struct diag *diag)
@@ -390,19 +415,18 @@ cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 
 	if (raft_state(&cluster->raft) != RAFT_LEADER)
 		return err_set(diag, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
-	if (transfer->done != NULL || cluster->raft.transfer != NULL || cluster->change.started)
-		return err_set(diag, ERR_BUSY,
-		    "another membership change is in progress: try again in a moment");
-	cluster_status(cluster, &status);
+	if (transfer->done != NULL)
+		return err_set(diag, ERR_BUSY, CHANGE_IN_PROGRESS);
+	get_acknowledged_status(cluster, &status);
 	if (id == 0)
 		id = membership_best_successor(&status);
 	if (id == 0)
 		return err_set(diag, ERR_REFUSED, "no other voter is available to become leader");
 	e = membership_check_leader(&status, id, diag);
+	if (e == OK)
+		e = transfer_begin(cluster, id, diag);
 	if (e != OK)
 		return e;
-	if (raft_transfer(&cluster->raft, &transfer->req, id, NULL) != 0)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is unreachable", id);
 	if (transfer->timer == NULL)
 		transfer->timer = net_timer_new(cluster->loop, transfer_check, cluster);
 	transfer->ticks = 0;

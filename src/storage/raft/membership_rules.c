@@ -15,9 +15,8 @@ find_member(const struct cluster_status *status, uint64_t id)
 	return NULL;
 }
 
-/* Returns true if the member is connected and healthy. */
-static bool
-is_available(const struct cluster_member *member)
+bool
+membership_is_available(const struct cluster_member *member)
 {
 	return member->connected && !member->rejoining && member->refused[0] == 0 &&
 	    member->differs_at == 0;
@@ -34,7 +33,7 @@ membership_count_voters(const struct cluster_status *status, uint64_t except, si
 		if (member->suffrage != CLUSTER_VOTER || member->id == except)
 			continue;
 		*ret_voters += 1;
-		*ret_available += is_available(member);
+		*ret_available += membership_is_available(member);
 	}
 }
 
@@ -82,7 +81,7 @@ format_unavailable(const struct cluster_status *status, uint64_t except, char *o
 		const struct cluster_member *member = &status->members[i];
 
 		if (member->suffrage == CLUSTER_VOTER && member->id != except &&
-		    !is_available(member) && len + 24 < size)
+		    !membership_is_available(member) && len + 24 < size)
 			len += (size_t)snprintf(out + len, size - len, "%s%" PRIu64,
 			    len == 0 ? "" : " and ", member->id);
 	}
@@ -123,10 +122,18 @@ membership_check_leader(const struct cluster_status *status, uint64_t id, struct
 	if (member->suffrage != CLUSTER_VOTER)
 		return err_set(diag, ERR_REFUSED,
 		    "member %" PRIu64 " is not a voter yet, so it cannot be the leader", id);
-	if (!is_available(member))
+	if (!membership_is_available(member))
 		return err_set(diag, ERR_REFUSED,
 		    "member %" PRIu64 " is unavailable and cannot lead", id);
 	return OK;
+}
+
+/* Returns true if `a` has a longer log than `b`, or has applied more of the same log. */
+static bool
+is_further(const struct cluster_member *a, const struct cluster_member *b)
+{
+	return a->last_index != b->last_index ? a->last_index > b->last_index :
+						a->applied_index > b->applied_index;
 }
 
 uint64_t
@@ -138,7 +145,7 @@ membership_best_successor(const struct cluster_status *status)
 		const struct cluster_member *member = &status->members[i];
 
 		if (member->id != status->id && member->suffrage == CLUSTER_VOTER &&
-		    is_available(member) && (best == NULL || member->last_index > best->last_index))
+		    membership_is_available(member) && (best == NULL || is_further(member, best)))
 			best = member;
 	}
 	return best == NULL ? 0 : best->id;
@@ -162,7 +169,7 @@ membership_next_promotion(const struct cluster_status *status, uint64_t *ret_id,
 		if (member->suffrage == CLUSTER_SPARE)
 			return true;
 		*ret_suffrage = CLUSTER_VOTER;
-		if (is_available(member) && member->last_index != 0 &&
+		if (membership_is_available(member) && member->last_index != 0 &&
 		    member->last_index + PROMOTION_LAG_MAX >= status->commit_index &&
 		    available + 1 > (voters + 1) / 2)
 			return true;

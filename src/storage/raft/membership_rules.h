@@ -21,7 +21,8 @@ MUST_CHECK enum err membership_check_remove(const struct cluster_status *status,
 /* Checks that a member can become leader. Returns ERR_NOTFOUND or ERR_REFUSED. */
 MUST_CHECK enum err membership_check_leader(const struct cluster_status *status, uint64_t id,
     struct diag *diag);
-/* Returns the available voter with the longest log, other than this member, or 0. */
+/* Returns the available voter with the longest log, other than this member, or 0. Of several, it
+ * prefers the one that has applied the most. */
 uint64_t membership_best_successor(const struct cluster_status *status);
 /* Selects a member to promote. Returns false if there is none. */
 bool membership_next_promotion(const struct cluster_status *status, uint64_t *ret_id,
@@ -31,6 +32,8 @@ bool membership_next_promotion(const struct cluster_status *status, uint64_t *re
  * change could make elections impossible. */
 bool membership_config_replicated(const struct cluster_status *status, uint64_t except,
     uint64_t conf_index);
+/* Returns true if the member is connected and healthy. */
+bool membership_is_available(const struct cluster_member *member);
 /* Counts all voters and the available ones, excluding member `except`. */
 void membership_count_voters(const struct cluster_status *status, uint64_t except,
     size_t *ret_voters, size_t *ret_available);

@@ -53,9 +53,10 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 	bool was_joining = cluster->member.phase == MEMBER_JOINING;
 	struct diag diag = { 0 };
 
-	if (!rejoin_step(&cluster->rejoin, &cluster->raft, others, n))
+	/* The member may vote again only once its vote for the leader is durable. */
+	if (!shim_vote_is_durable(cluster->shim) ||
+	    !rejoin_step(&cluster->rejoin, &cluster->raft, others, n))
 		return;
-	shim_vote_for_leader(cluster->shim);
 	cluster->membership.commit_notifier = 0; /* The next step saves the member list. */
 	cluster->member.phase = MEMBER_HEALTHY;
 	if (member_save(&cluster->member, &diag) != OK)
@@ -128,7 +129,7 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 	check_complete(cluster);
 	*ret_status = (struct peer_status){
 		.role = cluster->reported.role,
-		.term = cluster_term(cluster),
+		.term = shim_durable_term(cluster->shim),
 		.applied_index = cluster->applied,
 		.digest = hash_check_digest(&cluster->hash_check, cluster->hash_check.complete),
 		.digest_index = cluster->hash_check.complete,

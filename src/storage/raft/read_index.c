@@ -3,7 +3,7 @@
  *
  * The leader sends its term to the voters. If a majority knows no newer term,
  * no other leader can have acknowledged a write before the round began, and the
- * read only waits for committed entries to be applied. One round runs at a time
+ * reader only waits for committed entries to be applied. One round runs at a time
  * and serves all reads queued before it.
  *
  * A rejoining member has lost its votes and does not count. If no majority
@@ -24,31 +24,22 @@ struct round {
 };
 
 void
-reads_end(struct read *read, enum err e)
+reads_end(struct read *read, enum err e, uint64_t index)
 {
 	while (read != NULL) {
 		struct read *next = read->next;
 
-		read->done(e, read->data);
+		read->done(e, index, read->data);
 		mem_free(read);
 		read = next;
 	}
 }
 
-static void
-on_caught_up(void *data)
+/* Returns the last committed command entry, or 0 if it is applied. */
+static uint64_t
+unapplied_index(const struct cluster *cluster)
 {
-	reads_end(data, OK);
-}
-
-/* Completes the reads once all committed entries are applied. */
-static void
-reads_after_apply(struct cluster *cluster, struct read *reads)
-{
-	if (applier_queued(cluster->applier) == applier_done(cluster->applier))
-		reads_end(reads, OK);
-	else
-		applier_after_queued(cluster->applier, on_caught_up, reads);
+	return cluster->fsm.queued > cluster->applied ? cluster->fsm.queued : 0;
 }
 
 /* Decides the round if possible, and frees it after its last response. */
@@ -64,9 +55,9 @@ round_step(struct round *round)
 		round->reads = NULL;
 		cluster->read_index.busy = false;
 		if (!leads) {
-			reads_end(reads, ERR_NOTLEADER);
+			reads_end(reads, ERR_NOTLEADER, 0);
 		} else if (round->n_needed == 0) {
-			reads_after_apply(cluster, reads);
+			reads_end(reads, OK, unapplied_index(cluster));
 		} else {
 			while (*last != NULL)
 				last = &(*last)->next;

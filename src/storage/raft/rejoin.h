@@ -10,8 +10,8 @@
  * 2. It follows the leader, but neither votes nor campaigns.
  * 3. It votes again once it has stored the leader's log as of their first
  *    contact, committed in the leader's term, and has a status from every peer.
- *    It records a vote for that leader, so no other candidate can rely on a
- *    lost vote.
+ *    The I/O shim has recorded a vote for that leader, so no other candidate
+ *    can rely on a lost vote.
  *
  * A new member begins in phase 2. It has no votes to forget, but its id may have
  * been a voter before, and the log takes it through those configurations.
@@ -46,8 +46,8 @@ struct rejoin {
 	bool is_new; /* the rejoin began in an empty directory */
 };
 
-/* Advances the rejoin, given all other members. Returns true on completion; the
- * caller must then persist a vote for rejoin_leader(), if any, and the new phase. */
+/* Advances the rejoin, given all other members. Call it only while the member's vote is
+ * durable. Returns true on completion; the caller must then persist the new phase. */
 bool rejoin_step(struct rejoin *rejoin, const struct raft *raft, const struct rejoin_peer others[],
     size_t n);
 /* Returns true while the member's configuration may be a past one that lacks the leader, or has

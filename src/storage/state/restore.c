@@ -465,6 +465,16 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 	}
 }
 
+/* Records that `n_left` bytes of the backup's rows remain to be restored. */
+static void
+report_progress(const struct restore *r, size_t n_left)
+{
+	store_set_progress(r->a->txn,
+	    (struct store_progress){ .job = STORE_JOB_BACKUP,
+		.done_bytes = r->backup.rows.len - n_left,
+		.total_bytes = r->backup.rows.len });
+}
+
 /* Restores all rows, resetting the arena after each because there may be tens
  * of thousands. */
 static enum err
@@ -489,6 +499,7 @@ put_rows(struct restore *r)
 		}
 		memset(&r->a->changes, 0, sizeof(r->a->changes));
 		arena_reset(arena);
+		report_progress(r, rest.len);
 	}
 	r->a->arena = results;
 	arena_free(arena);
@@ -733,6 +744,7 @@ apply_restore_backup(struct apply *a, const struct state_command *c, struct valu
 		e = check_revoked(&r, args.restore_roles);
 	if (e != OK)
 		goto out;
+	report_progress(&r, r.backup.rows.len);
 	advance_counters(&r);
 	e = replace(&r);
 	if (e != OK) { /* a partial restore cannot be undone */

@@ -83,6 +83,12 @@ state_quota(struct state *state)
 	return map_quota(store_map_bytes(state->store));
 }
 
+struct store_progress
+state_progress(struct state *state)
+{
+	return store_progress(state->store);
+}
+
 uint64_t
 state_map_bytes(struct state *state)
 {

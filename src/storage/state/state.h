@@ -268,6 +268,8 @@ uint64_t state_quota(struct state *state);
 /* Returns the size of the map. It exceeds the configured one if the state has grown
  * under a larger limit. Any thread may call it. */
 uint64_t state_map_bytes(struct state *state);
+/* Returns the progress of the restore of a backup or a snapshot. Any thread may call it. */
+struct store_progress state_progress(struct state *state);
 
 struct state_result { /* result of one command */
 	enum err code;

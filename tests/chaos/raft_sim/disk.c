@@ -8,8 +8,7 @@
  * An injected error makes system calls fail during one job. The store must end
  * the process after such an error, and at no other time.
  *
- * A hung disk runs no job, and blocks the member as soon as it writes its term
- * or vote. */
+ * A hung disk runs no job, while its member keeps running. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
@@ -19,7 +18,6 @@
 #include "sim.h"
 
 enum {
-	VOTE = LOG_WORKER__COUNT, /* index in disk.has_failed */
 	/* A commit writes and syncs its pages, and writes a meta page. A snapshot file
 	 * and its directory are synced. */
 	COMMIT_CALLS = 3,
@@ -43,34 +41,25 @@ injection_begin(struct sim *sim, bool is_due, unsigned n_calls)
 	system_calls_fail(sim_rand_below(sim, n_calls), persists, error);
 }
 
-/* Ends the injection for `source`, a worker or VOTE, and records whether a call
- * has failed. */
+/* Ends the injection for a worker's job, and records whether a call has failed. */
 static void
-injection_end(struct node *node, unsigned source)
+injection_end(struct node *node, enum log_worker worker)
 {
 	struct disk *disk = &node->disk;
 
-	disk->has_failed[source] = system_calls_restore();
-	if (!disk->has_failed[source])
+	disk->has_failed[worker] = system_calls_restore();
+	if (!disk->has_failed[worker])
 		return;
-	if (source == VOTE) {
-		disk->fail_vote = false;
-		sim_count(node->sim, SIM_VOTE_ERRORS);
-	} else if (source == LOG_WORKER_WRITER) {
-		disk->fail_log = false;
-		sim_count(node->sim, SIM_LOG_ERRORS);
-	} else {
+	if (worker == LOG_WORKER_SNAPSHOTS) {
 		disk->fail_snapshot = false;
 		sim_count(node->sim, SIM_SNAPSHOT_ERRORS);
+	} else if (disk->fail_vote && disk->job_has_vote) {
+		disk->fail_vote = false;
+		sim_count(node->sim, SIM_VOTE_ERRORS);
+	} else {
+		disk->fail_log = false;
+		sim_count(node->sim, SIM_LOG_ERRORS);
 	}
-}
-
-/* Checks a write that the store has survived. */
-static void
-check_survived(struct node *node, unsigned source)
-{
-	if (node->disk.has_failed[source])
-		sim_fail(node->sim, "the log store of member %llu ignored a write error", node->id);
 }
 
 static void
@@ -79,11 +68,7 @@ on_die(const char *reason, void *data)
 	struct node *node = data;
 	struct disk *disk = &node->disk;
 
-	if (disk->is_voting)
-		injection_end(node, VOTE);
-	/* After a failed commit, the store also refuses to write the vote. */
-	if (!disk->has_failed[LOG_WORKER_WRITER] && !disk->has_failed[LOG_WORKER_SNAPSHOTS] &&
-	    !disk->has_failed[VOTE])
+	if (!disk->has_failed[LOG_WORKER_WRITER] && !disk->has_failed[LOG_WORKER_SNAPSHOTS])
 		sim_fail(node->sim, "the log store of member %llu failed on a sound disk: %s",
 		    node->id, reason);
 	node_exit(reason, node);
@@ -111,9 +96,14 @@ schedule_worker(struct node *node, enum log_worker worker)
 static void
 start_worker(enum log_worker worker, void *data)
 {
-	schedule_worker(data, worker);
-	if (worker == LOG_WORKER_WRITER)
-		fault_on_write(data);
+	struct node *node = data;
+
+	schedule_worker(node, worker);
+	if (worker != LOG_WORKER_WRITER)
+		return;
+	node->disk.job_has_vote = node->disk.vote_is_queued;
+	node->disk.vote_is_queued = false;
+	fault_on_write(node);
 }
 
 void
@@ -124,11 +114,14 @@ disk_on_worker(struct node *node, enum log_worker worker)
 	disk->has_worked[worker] = !disk->has_worked[worker];
 	if (!disk->has_worked[worker]) {
 		log_store_complete(disk->store, worker);
-		check_survived(node, worker);
+		if (disk->has_failed[worker])
+			sim_fail(node->sim, "the log store of member %llu ignored a write error",
+			    node->id);
 		return;
 	}
 	if (worker == LOG_WORKER_WRITER)
-		injection_begin(node->sim, disk->fail_log, COMMIT_CALLS);
+		injection_begin(node->sim,
+		    disk->fail_log || (disk->fail_vote && disk->job_has_vote), COMMIT_CALLS);
 	else
 		injection_begin(node->sim, disk->fail_snapshot, SNAPSHOT_CALLS);
 	log_store_work(disk->store, worker);
@@ -181,46 +174,14 @@ io_load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot
 	return 0;
 }
 
-static void
-vote_begin(struct node *node, raft_term term, raft_id vote)
+void
+disk_store_vote(struct raft_io *io, raft_term term, raft_id vote, libraft_vote_cb *cb, void *data)
 {
-	struct disk *disk = &node->disk;
+	struct disk *disk = &node_from_io(io)->disk;
 
-	node->paused_until = MAX(node->paused_until, disk->hung_until);
 	model_vote(&disk->model, term, vote);
-	injection_begin(node->sim, disk->fail_vote, COMMIT_CALLS);
-	disk->is_voting = true;
-}
-
-static int
-vote_end(struct node *node, int status)
-{
-	struct disk *disk = &node->disk;
-
-	injection_end(node, VOTE);
-	check_survived(node, VOTE);
-	disk->is_voting = false;
-	return status;
-}
-
-static int
-io_set_term(struct raft_io *io, raft_term term)
-{
-	struct node *node = node_from_io(io);
-	struct raft_io *store_io = &node->disk.store_io;
-
-	vote_begin(node, term, 0);
-	return vote_end(node, store_io->set_term(store_io, term));
-}
-
-static int
-io_set_vote(struct raft_io *io, raft_id vote)
-{
-	struct node *node = node_from_io(io);
-	struct raft_io *store_io = &node->disk.store_io;
-
-	vote_begin(node, node->disk.model.latest.term, vote);
-	return vote_end(node, store_io->set_vote(store_io, vote));
+	disk->vote_is_queued = true;
+	log_store_vote(&disk->store_io, term, vote, cb, data);
 }
 
 static int
@@ -288,8 +249,6 @@ disk_start(struct node *node)
 	if (log_store_open(&options, &disk->store_io, &disk->store, &diag) != OK)
 		sim_fail(node->sim, "member %llu cannot open its log: %s", node->id, diag.text);
 	node->io.load = io_load;
-	node->io.set_term = io_set_term;
-	node->io.set_vote = io_set_vote;
 	node->io.append = io_append;
 	node->io.truncate = io_truncate;
 	node->io.snapshot_put = io_snapshot_put;
@@ -306,7 +265,7 @@ disk_crash(struct node *node)
 	disk->store = NULL;
 	memset(disk->has_worked, 0, sizeof(disk->has_worked));
 	memset(disk->has_failed, 0, sizeof(disk->has_failed));
-	disk->snapshot_is_due = disk->is_voting = false;
+	disk->snapshot_is_due = disk->vote_is_queued = false;
 }
 
 void

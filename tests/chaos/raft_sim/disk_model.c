@@ -1,8 +1,8 @@
 /* Reference model of the log store. It follows the writes that libraft submits
  * and that the store reports as durable, and keeps a hash in place of the data.
  *
- * Appends and truncations become durable in order. The vote and the snapshot
- * each take another path through the store, and can overtake them. */
+ * Votes, appends and truncations become durable in order. A snapshot takes another
+ * path through the store, and they can overtake it. */
 #include <string.h>
 
 #include "storage/raft/config_codec.h"
@@ -160,7 +160,7 @@ model_snapshot(struct disk_model *model, const struct raft_snapshot *snapshot, u
 static bool
 is_ordered(enum log_write_kind kind)
 {
-	return kind == LOG_WRITE_APPEND || kind == LOG_WRITE_TRUNCATE;
+	return kind != LOG_WRITE_SNAPSHOT;
 }
 
 /* Makes the oldest pending write on the path of `kind` durable. Returns false if
@@ -223,7 +223,7 @@ log_equals(const struct model_log *log, const struct log_state *state,
 }
 
 /* Sets `latest` to the durable log after the ordered writes among the first `n`
- * pending ones, and after the vote and the snapshot if `state` has them. */
+ * pending ones, and after the snapshot if `state` has it. */
 static void
 replay_pending(struct disk_model *model, size_t n, const struct log_state *state)
 {
@@ -233,9 +233,7 @@ replay_pending(struct disk_model *model, size_t n, const struct log_state *state
 		const struct model_write *write = &model->pending.items[i];
 		bool survived = i < n;
 
-		if (write->kind == LOG_WRITE_VOTE)
-			survived = write->term == state->term && write->vote == state->voted_for;
-		else if (write->kind == LOG_WRITE_SNAPSHOT)
+		if (write->kind == LOG_WRITE_SNAPSHOT)
 			survived = write->index == state->snapshot_index;
 		if (survived)
 			log_apply(&model->latest, write);

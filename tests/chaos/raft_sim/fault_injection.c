@@ -184,8 +184,7 @@ fault_slow_disk(struct sim *sim)
 	sim_count(sim, SIM_SLOW_DISKS);
 }
 
-/* Hangs a disk. After STALL_MS the node crashes, as a real leader would
- * terminate itself. */
+/* Hangs a disk. After STALL_MS the node crashes, as if an operator had restarted it. */
 static void
 fault_hung_disk(struct sim *sim)
 {

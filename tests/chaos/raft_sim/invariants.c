@@ -1,7 +1,7 @@
 /* Raft safety invariants, checked after every simulated event.
  *
- * 1. Election safety: a term has one leader, and a member's term never
- *    decreases.
+ * 1. Election safety: a term has one leader, and a member's durable term never
+ *    decreases. A member sends no message before its term and vote are durable.
  * 2. Log matching: an index and a term identify the same entry on every disk.
  * 3. A committed entry is durable on a majority of its leader's voters, and
  *    never changes.
@@ -132,6 +132,17 @@ commit_conf(struct sim *sim, struct sim_conf conf)
 }
 
 /* Leaders */
+
+void
+check_send(struct node *node)
+{
+	const struct model_log *durable = &node->disk.model.durable;
+
+	if (durable->term != node->raft.current_term || durable->vote != node->raft.voted_for)
+		sim_fail(node->sim,
+		    "member %llu sent a message in term %llu before its term and vote were durable",
+		    node->id, node->raft.current_term);
+}
 
 static void
 check_leader(struct node *node)
@@ -279,8 +290,9 @@ check_node(struct node *node)
 	if (raft->current_term < node->seen_term)
 		sim_fail(sim, "the term of member %llu decreased from %llu to %llu", node->id,
 		    node->seen_term, raft->current_term);
-	node->seen_term = raft->current_term;
-	if (raft_state((struct raft *)raft) == RAFT_LEADER)
+	node->seen_term = node->disk.model.durable.term;
+	/* A sole voter leads before its term is durable, but can neither send nor store anything. */
+	if (raft_state((struct raft *)raft) == RAFT_LEADER && node->seen_term == raft->current_term)
 		check_leader(node);
 	for (raft_index i = node->seen_commit + 1; i <= raft->commit_index; i++)
 		check_commit(node, i);

@@ -25,6 +25,8 @@ static const bool unreachable[GUARD__COUNT] = {
 	[GUARD_SKIP_SNAPSHOT] = true,
 	[GUARD_OWN_TERM] = true,
 	[GUARD_APPLIED] = true,
+	[GUARD_SLOW_VOTERS] = true,
+	[GUARD_PRE_VOTE] = true,
 #if LIBRAFT_MINOR == 15
 	[GUARD_INSTALLING] = true,
 	[GUARD_LOST_LOG] = true,
@@ -35,7 +37,6 @@ static const bool unreachable[GUARD__COUNT] = {
 	[GUARD_CLAMP] = true,
 	[GUARD_ONE_IN_FLIGHT] = true,
 	[GUARD_PENDING] = true,
-	[GUARD_KEPT_VOTE] = true,
 	[GUARD_LATE_VOTE] = true,
 	[GUARD_CONTACT] = true,
 	[GUARD_ONE_TRANSFER] = true,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "storage/raft/config_codec.h"
 #include "sim.h"
 
 struct async_work { /* a thread pool job */
@@ -35,6 +36,7 @@ static int
 io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
     raft_io_send_cb cb)
 {
+	check_send(node_from_io(io));
 	return net_send(node_from_io(io), req, message, cb);
 }
 
@@ -307,7 +309,7 @@ collect_peer_status(struct node *node)
 		*peer = (struct rejoin_peer){ .id = other->id,
 			.received = true,
 			.healthy = !other->rejoining,
-			.term = other->raft.current_term,
+			.term = shim_durable_term(other->guard),
 			.last_index = raft_last_index((struct raft *)&other->raft) };
 	}
 }
@@ -322,9 +324,9 @@ rejoin(struct node *node)
 	for (unsigned i = 0; i < node->sim->n_nodes; i++)
 		if (node->peers.known >> i & 1)
 			others[n++] = node->peer_status[i];
-	if (!rejoin_step(&node->rejoin, &node->raft, others, n))
+	if (!shim_vote_is_durable(node->guard) ||
+	    !rejoin_step(&node->rejoin, &node->raft, others, n))
 		return;
-	shim_vote_for_leader(node->guard);
 	node->rejoining = node->is_new = false;
 	node->peers.synced_index = 0;
 	node->lost_snapshot_index = 0;
@@ -341,6 +343,7 @@ start(struct node *node, void *data)
 		.applied = get_applied_index,
 		.on_noop = on_noop,
 		.async_work = io_async_work,
+		.store_vote = disk_store_vote,
 		.rejoin = &node->rejoin,
 		.data = node,
 	};
@@ -425,6 +428,24 @@ node_is_damaged(const struct node *node)
 		node->image.in_use);
 }
 
+/* Makes a leader whose disk hangs hand over to a random member, whether or not that one is ahead. The
+ * real leader is more careful, but safety must not depend on that. */
+static void
+give_way_if_hung(struct node *node)
+{
+	struct sim *sim = node->sim;
+	raft_id to;
+
+	if (node->raft.state != RAFT_LEADER || node->disk.hung_until <= sim->now ||
+	    !sim_chance(sim, 100))
+		return;
+	to = 1 + sim_rand_below(sim, sim->n_nodes);
+	if (to == node->id || conf_find(&node->raft.configuration, to) == NULL)
+		return;
+	sim_count(sim, SIM_HUNG_TRANSFERS);
+	shim_send_timeout_now(node->guard, to);
+}
+
 static void
 dispatch(struct node *node, void *data)
 {
@@ -437,6 +458,7 @@ dispatch(struct node *node, void *data)
 		sim_peers_tick(node);
 		sim_membership_tick(node);
 		node->tick(&node->io);
+		give_way_if_hung(node);
 		break;
 	case EVENT_LOG_WRITER:
 		disk_on_worker(node, LOG_WORKER_WRITER);

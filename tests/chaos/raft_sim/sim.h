@@ -264,9 +264,9 @@ struct disk {
 	struct raft_io store_io;
 	bool has_worked[LOG_WORKER__COUNT]; /* the job only awaits its completion */
 	bool snapshot_is_due; /* the snapshot worker has a file to write */
-	/* For each worker and for the write of a vote: it has met an injected error. */
-	bool has_failed[LOG_WORKER__COUNT + 1];
-	bool is_voting; /* the store is writing the term or the vote */
+	bool has_failed[LOG_WORKER__COUNT]; /* the job has met an injected error */
+	bool vote_is_queued,
+	    job_has_vote; /* the writer's next job, or its current one, has a vote */
 	/* Injected faults. */
 	bool fail_log, fail_vote, fail_snapshot; /* the next such write meets an error */
 	uint64_t slow_until, hung_until;
@@ -282,6 +282,8 @@ void disk_restore_image(struct node *node);
 
 /* Opens the log store, and sets the storage methods of `node->io`. */
 void disk_start(struct node *node);
+/* Implements shim_options.store_vote. */
+libraft_vote_fn disk_store_vote;
 /* Closes the log store, which drops the jobs that its workers have not done. */
 void disk_crash(struct node *node);
 /* Handles the event of a worker: does its job, or completes the job that is done. */
@@ -661,6 +663,8 @@ void check_node(struct node *node);
 
 /* Checks that a restarted node has kept its applied index and the log up to it. */
 void check_started(struct node *node);
+/* Checks that the member may send a message now. */
+void check_send(struct node *node);
 /* Checks log matching for an entry that is about to be written. */
 void check_written(struct node *node, raft_index index, const struct model_entry *written);
 /* Checks the configuration of a snapshot that is about to be written. */

@@ -65,6 +65,9 @@ static struct member {
 	uint64_t leader; /* 0 if unknown */
 	int64_t contact_ms; /* since the last contact with the leader */
 	bool partitioned; /* the leader has lost its quorum without noticing */
+	uint64_t unapplied_index; /* committed on the leader; 0 if all is applied */
+	bool is_behind;
+	struct store_progress progress;
 	struct submitted log[WAITING_MAX];
 	size_t n_log, n_done; /* commands proposed, and completed */
 	struct job jobs[4];
@@ -122,7 +125,7 @@ cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data)
 	UNUSED(cluster);
 	if (!m.is_leader)
 		return ERR_NOTLEADER;
-	done(m.partitioned ? ERR_NOTLEADER : OK, data);
+	done(m.partitioned ? ERR_NOTLEADER : OK, m.unapplied_index, data);
 	return OK;
 }
 
@@ -206,6 +209,20 @@ replica_is_healthy(const struct replica *replica)
 {
 	UNUSED(replica);
 	return m.is_leader;
+}
+
+bool
+replica_is_behind(const struct replica *replica)
+{
+	UNUSED(replica);
+	return m.is_behind;
+}
+
+struct store_progress
+replica_progress(const struct replica *replica)
+{
+	UNUSED(replica);
+	return m.progress;
 }
 
 void

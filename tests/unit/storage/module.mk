@@ -59,7 +59,8 @@ shim_node = tests/unit/storage/raft/shim_node.c tests/unit/storage/raft/shim_nod
 tests_unit_storage_raft_test_io_shim_SOURCES = tests/unit/storage/raft/test_io_shim.c $(shim_node)
 tests_unit_storage_raft_test_io_shim_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_io_shim_rules_SOURCES = $(shim_node) \
-	tests/unit/storage/raft/rule_test.h tests/unit/storage/raft/test_io_shim_rules.c
+	tests/unit/storage/raft/rule_test.h tests/unit/storage/raft/test_io_shim_rules.c \
+	tests/unit/storage/raft/test_io_shim_vote.c
 if LIBRAFT_0_15
 tests_unit_storage_raft_test_io_shim_rules_SOURCES += tests/unit/storage/raft/test_io_shim_0_15.c
 else

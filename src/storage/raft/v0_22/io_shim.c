@@ -27,8 +27,6 @@ struct snapshot_transfer {
 };
 
 struct shim_version {
-	raft_term term; /* term and vote on disk */
-	raft_id vote;
 	bool conf_in_doubt; /* the current message may change the configuration */
 	struct early_acks acks; /* at most one per follower */
 	struct { /* the leader's last two quorum checks */
@@ -373,8 +371,6 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_sna
 
 	if (status != 0)
 		return status;
-	shim->version->term = *term;
-	shim->version->vote = *voted_for;
 	/* The core would call snapshot_async on the loop. */
 	shim->version->serializes = raft->fsm->version >= 3;
 	raft->fsm->version = MIN(raft->fsm->version, 2);
@@ -392,39 +388,12 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_
 	return shim->common.start(io, msecs, tick, recv);
 }
 
-/* The core writes the term, which erases the vote, before every vote. After a
- * crash in between, it could vote for a second candidate. */
-static int
-io_set_term(struct raft_io *io, raft_term term)
-{
-	struct raft_shim *shim = io->impl;
-
-	if (term == shim->version->term && shim_rule_fires(shim, GUARD_KEPT_VOTE))
-		return 0;
-	shim->version->term = term;
-	shim->version->vote = 0;
-	return shim->common.set_term(io, term);
-}
-
-static int
-io_set_vote(struct raft_io *io, raft_id vote)
-{
-	struct raft_shim *shim = io->impl;
-
-	if (vote == shim->version->vote)
-		return 0;
-	shim->version->vote = vote;
-	return shim->common.set_vote(io, vote);
-}
-
 void
 shim_version_init(struct raft_shim *shim)
 {
 	shim->version = mem_zalloc(sizeof(*shim->version));
 	shim->io.load = io_load;
 	shim->io.start = io_start;
-	shim->io.set_term = io_set_term;
-	shim->io.set_vote = io_set_vote;
 	shim->io.send = io_send;
 	shim->io.snapshot_put = io_snapshot_put;
 	shim->io.snapshot_get = io_snapshot_get;

@@ -149,3 +149,81 @@ TEST(loss_that_follows_the_leader_is_rate_limited)
 	}
 	assert_int_equal(m.n_transfers, N * 3);
 }
+
+/* A leader that has fallen behind */
+
+enum { ELECTION_MS = 1000, STUCK_MS = HANDOVER_STUCK_TIMEOUTS * ELECTION_MS };
+
+/* Returns the status of leader 1, whose followers have stored more than it for so long. */
+static struct cluster_status
+lagging(int64_t second_ms, int64_t third_ms)
+{
+	return (struct cluster_status){ .id = 1,
+		.log_wait_ms = MAX(second_ms, third_ms),
+		.n_members = N,
+		.members = {
+		    { .id = 1, .connected = true },
+		    { .id = 2, .connected = true, .stored_ahead_ms = second_ms },
+		    { .id = 3, .connected = true, .stored_ahead_ms = third_ms },
+		} };
+}
+
+/* Returns the successor, if member 2 gave up the leadership `transferred_s` ago (-1 = never). */
+static uint64_t
+successor(struct cluster_status status, int64_t transferred_s)
+{
+	const struct handover_member members[N] = {
+		{ 1, VALUE_UNDEF, -1 },
+		{ 2, VALUE_UNDEF, transferred_s },
+		{ 3, VALUE_UNDEF, -1 },
+	};
+
+	return handover_check_lag(&m.handovers[0], &status, members, ELECTION_MS,
+	    m.now_s * NS_PER_S);
+}
+
+TEST(leader_gives_way_only_to_a_majority_that_is_clearly_ahead)
+{
+	struct cluster_status status = lagging(0, 0);
+
+	status.log_wait_ms = 60 * ELECTION_MS; /* All disks are stalled. */
+	assert_int_equal(successor(status, -1), 0);
+	assert_int_equal(successor(lagging(ELECTION_MS - 1, ELECTION_MS - 1), -1), 0);
+	assert_int_equal(successor(lagging(10 * STUCK_MS, 0), -1), 0);
+	assert_int_equal(successor(lagging(ELECTION_MS, ELECTION_MS), -1), 2);
+	status = lagging(ELECTION_MS, ELECTION_MS);
+	status.members[2].suffrage = CLUSTER_LEARNER;
+	assert_int_equal(successor(status, -1), 0);
+}
+
+TEST(successor_has_applied_the_most)
+{
+	struct cluster_status status = lagging(ELECTION_MS, ELECTION_MS);
+
+	status.members[2].applied_index = 7;
+	assert_int_equal(successor(status, -1), 3);
+}
+
+TEST(slow_leader_obeys_the_limits_and_a_stuck_one_does_not)
+{
+	assert_int_equal(successor(lagging(ELECTION_MS, ELECTION_MS), HANDOVER_HOLD_S - 1), 3);
+	for (int i = 0; i < HANDOVER_BURST; i++)
+		handover_record(&m.handovers[0], m.now_s * NS_PER_S);
+	assert_int_equal(successor(lagging(STUCK_MS - 1, STUCK_MS - 1), -1), 0);
+	assert_int_equal(successor(lagging(STUCK_MS, STUCK_MS), 1), 2);
+	m.now_s += HANDOVER_HOLD_S;
+	assert_int_equal(successor(lagging(ELECTION_MS, ELECTION_MS), -1), 2);
+}
+
+TEST(leader_with_a_stuck_applier_needs_only_one_successor)
+{
+	struct cluster_status status = lagging(0, 0);
+
+	status.members[1].connected = false;
+	status.members[2].applied_ahead_ms = STUCK_MS - 1;
+	assert_int_equal(successor(status, -1), 0);
+	status.members[2].applied_ahead_ms = STUCK_MS;
+	assert_int_equal(successor(status, -1), 3);
+	status.log_wait_ms = ELECTION_MS; /* It could not store its vote for the successor. */
+	assert_int_equal(successor(status, -1), 0);
+}

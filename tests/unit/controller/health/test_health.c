@@ -9,7 +9,7 @@
 #define PAY "eu/shop/circuit/pay"
 
 static int64_t now_s;
-static uint64_t queued_index, applied_index;
+static int64_t log_wait_ms, apply_wait_ms;
 static struct tick_result target, circuit; /* the results of every tick */
 static struct metric_sums circuit_sums[STATUS_INTERVALS];
 static uint32_t observed_replicas;
@@ -30,8 +30,9 @@ get_status(struct cluster_status *ret)
 		.leader_id = m.leader,
 		.n_members = 1,
 		.commit_index = 100,
-		.queued_index = queued_index,
-		.applied_index = applied_index,
+		.is_elected = m.is_leader,
+		.log_wait_ms = log_wait_ms,
+		.apply_wait_ms = apply_wait_ms,
 		.members = { { .id = 1, .connected = true } } };
 }
 
@@ -47,7 +48,7 @@ open_all(void **state)
 	now_s += 1000; /* The limits that an earlier test reached have expired. */
 	member_open_with_commands(state);
 	m.get_status = get_status;
-	queued_index = applied_index = 0;
+	log_wait_ms = apply_wait_ms = 0;
 	observed_replicas = 4;
 	ticking = true;
 	target = (struct tick_result){ .proposed = 4,
@@ -848,14 +849,38 @@ TEST(ticks_stall_only_on_the_leader)
 	assert_null(strstr(after(60), "decisions_stalled"));
 }
 
-TEST(slow_applier_is_not_stalled)
+TEST(stalled_disk_is_a_warning_and_then_stalls_the_leader)
 {
-	queued_index = 50;
-	while (++applied_index < 5)
-		assert_string_equal(after(10), "");
-	assert_string_equal(after(20), "decisions_stalled");
-	applied_index = queued_index; /* Later entries only changed the membership. */
-	assert_string_equal(after(60), "");
+	log_wait_ms = 4000; /* A commit takes this long if each sync takes 2 s. */
+	assert_string_equal(after(1), "");
+	log_wait_ms = 7000;
+	assert_string_equal(after(1), "member_behind");
+	assert_true(report_has("has been waiting for 7 s"));
+	assert_null(health_unready_reason(m.health));
+	log_wait_ms = 15000;
+	ticking = false;
+	assert_string_equal(after(60), "decisions_stalled");
+	assert_non_null(health_unready_reason(m.health));
+	log_wait_ms = 0;
+	ticking = true;
+	assert_string_equal(after(1), "");
+}
+
+TEST(restore_shows_its_progress)
+{
+	apply_wait_ms = 6000;
+	m.progress = (struct store_progress){ STORE_JOB_BACKUP, 10 << 20, 40 << 20 };
+	assert_string_equal(after(1), "member_behind");
+	assert_true(report_has("restoring a backup") && report_has("loaded 25 %"));
+	m.progress = (struct store_progress){ STORE_JOB_SNAPSHOT, 40 << 20, 40 << 20 };
+	assert_string_equal(after(1), "member_behind");
+	assert_true(report_has("from a snapshot") && report_has("writing it to its disk"));
+}
+
+TEST(member_that_is_behind_is_not_ready)
+{
+	m.is_behind = true;
+	assert_non_null(health_unready_reason(m.health));
 }
 
 TEST(new_leader_is_not_healthy_while_a_problem_lasts)

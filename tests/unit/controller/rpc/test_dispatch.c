@@ -108,6 +108,16 @@ TEST(follower_read_waits_for_the_read_index)
 	assert_int_equal(m.response.text.len, 0);
 }
 
+TEST(leader_read_waits_for_committed_entries)
+{
+	m.unapplied_index = 1000;
+	send_command("{\"cmd\":\"look\"}", STR(""));
+	assert_int_equal(m.response.n, 0);
+	assert_int_equal(m.waits_for.index, 1000);
+	catch_up();
+	expect_outcome(OK, NULL);
+}
+
 /* Entries that only add to the history keep the revision. */
 TEST(follower_read_waits_for_history_entries)
 {
@@ -223,6 +233,15 @@ TEST(follower_responds_after_applying_the_write)
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.revision, 88);
 	assert_true(value_eq(m.response.result, value_int(6)));
+}
+
+TEST(write_succeeds_although_the_follower_cannot_apply_it)
+{
+	become_follower();
+	send_command(CHANGE, STR(""));
+	leader_responds("OK", NULL, 88);
+	m.waits_fn(m.waits_data); /* The wait has timed out. */
+	expect_outcome(OK, NULL);
 }
 
 TEST(malformed_leader_response_is_an_error)

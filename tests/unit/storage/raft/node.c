@@ -328,8 +328,9 @@ on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 }
 
 static void
-on_read(enum err e, void *data)
+on_read(enum err e, uint64_t index, void *data)
 {
+	UNUSED(index);
 	UNUSED(data);
 	node.n_reads += e == OK;
 }
@@ -362,6 +363,26 @@ issue(void)
 }
 
 static void
+on_transferred(enum err e, void *data)
+{
+	UNUSED(e);
+	UNUSED(data);
+}
+
+/* Hands over to a member that has been ahead for a second, as the controller would. */
+static void
+give_way_if_behind(void)
+{
+	struct cluster_status status;
+
+	cluster_status(node.cluster, &status);
+	for (size_t i = 1; i < status.n_members; i++)
+		if (status.members[i].applied_ahead_ms >= 1000)
+			IGNORE_RESULT(cluster_transfer(node.cluster, status.members[i].id,
+			    on_transferred, NULL, NULL));
+}
+
+static void
 on_load(void *data)
 {
 	char path[256];
@@ -385,6 +406,7 @@ on_load(void *data)
 		if (cluster_is_leader(node.cluster))
 			IGNORE_RESULT(cluster_read(node.cluster, on_read, NULL));
 	}
+	give_way_if_behind();
 	publish_status();
 }
 

@@ -67,22 +67,33 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb on_tick, raft_io_re
 	return 0;
 }
 
-static int
-io_set_term(struct raft_io *io, raft_term term)
+static void
+store_vote(struct raft_io *io, raft_term term, raft_id voted_for, libraft_vote_cb *cb, void *data)
 {
 	UNUSED(io);
-	node.n_erased_votes += term == node.disk_term && node.disk_vote != 0;
-	node.disk_term = term;
-	node.disk_vote = 0;
-	return 0;
+	assert_true(node.n_votes < VOTES_MAX);
+	node.votes[node.n_votes++] = (struct pending_vote){ term, voted_for, cb, data };
 }
 
-static int
-io_set_vote(struct raft_io *io, raft_id id)
+static void
+store_votes(void)
 {
-	UNUSED(io);
-	node.disk_vote = id;
-	return 0;
+	for (unsigned i = 0; i < node.n_votes; i++) {
+		const struct pending_vote *vote = &node.votes[i];
+
+		node.disk_term = vote->term;
+		node.disk_vote = vote->voted_for;
+		node.n_stored_votes++;
+		vote->cb(vote->term, vote->voted_for, vote->data);
+	}
+	node.n_votes = 0;
+}
+
+void
+votes_done(void)
+{
+	store_votes();
+	end_sends();
 }
 
 static int
@@ -103,6 +114,8 @@ io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message 
 void
 end_sends(void)
 {
+	if (!node.delays_votes)
+		store_votes();
 	for (unsigned i = 0; i < node.n_sends; i++)
 		if (node.send_cbs[i] != NULL)
 			node.send_cbs[i](node.sends[i], 0);
@@ -115,6 +128,7 @@ io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entr
 {
 	UNUSED(io);
 	node.last_appended = raft_last_index(&node.raft);
+	node.n_votes_before_append = node.n_votes;
 	assert_true(node.n_appends < APPENDS_MAX);
 	node.appends[node.n_appends++] = (struct pending_append){ req, cb, entries, n };
 	return 0;
@@ -219,8 +233,6 @@ start(void)
 		.version = 2,
 		.load = io_load,
 		.start = io_start,
-		.set_term = io_set_term,
-		.set_vote = io_set_vote,
 		.send = io_send,
 		.append = io_append,
 		.truncate = io_truncate,
@@ -237,11 +249,13 @@ start(void)
 	if (node.options.lost == NULL)
 		node.options.lost = on_lost;
 	node.options.on_noop = on_noop;
+	node.options.store_vote = store_vote;
 	if (node.disk_term == 0)
 		node.disk_term = 1;
 	node.guard = shim_new(&node.io, &node.options);
 	assert_int_equal(raft_init(&node.raft, shim_io(node.guard), &node.fsm, 1, "a"), 0);
 	assert_int_equal(shim_start(node.guard), 0);
+	end_sends();
 }
 
 void

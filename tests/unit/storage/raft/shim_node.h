@@ -7,7 +7,7 @@
 #include "storage/raft/io_shim.h"
 #include "unit/harness.h"
 
-enum { SENT_MAX = 64, APPENDS_MAX = 8, LOG_MAX = 8 };
+enum { SENT_MAX = 64, APPENDS_MAX = 8, VOTES_MAX = 8, LOG_MAX = 8 };
 
 /* An entry of the initial log or of a message. */
 struct test_entry {
@@ -21,6 +21,14 @@ struct pending_append {
 	raft_io_append_cb cb;
 	const struct raft_entry *entries;
 	unsigned n_entries;
+};
+
+/* A term and a vote that are not yet durable. */
+struct pending_vote {
+	raft_term term;
+	raft_id voted_for;
+	libraft_vote_cb *cb;
+	void *data;
 };
 
 extern struct node {
@@ -37,6 +45,7 @@ extern struct node {
 	struct test_entry log[LOG_MAX]; /* the entries after the first */
 	unsigned n_log;
 	bool is_learner; /* in every configuration */
+	bool delays_votes; /* until votes_done(); otherwise they are durable after each event */
 	/* recorded events */
 	struct raft_message sent[SENT_MAX];
 	unsigned n_sent;
@@ -50,7 +59,9 @@ extern struct node {
 	raft_io_snapshot_put_cb put_cb;
 	unsigned put_n_voters; /* in the configuration of the last snapshot */
 	raft_id disk_vote;
-	unsigned n_erased_votes; /* writes that erased a vote without raising the term */
+	struct pending_vote votes[VOTES_MAX];
+	unsigned n_votes, n_stored_votes;
+	unsigned n_votes_before_append; /* `n_votes` when the last append was submitted */
 	int send_status;
 	unsigned n_applied, n_noops, n_truncations, n_snapshot_reads;
 } node;
@@ -72,6 +83,8 @@ void tick(void);
 void append_done(void);
 /* Completes all appends. */
 void all_appends_done(void);
+/* Completes all writes of the term and the vote. */
+void votes_done(void);
 /* Completes the write of a snapshot. */
 void snapshot_done(void);
 /* Completes sends later, because libraft uses a request after send() returns. */

@@ -437,11 +437,10 @@ TEST(member_shuts_down_gracefully)
 	check_all();
 }
 
-TEST(stalled_leader_is_replaced)
+TEST(stalled_leader_is_replaced_and_catches_up)
 {
 	char hang[256];
 	unsigned old;
-	int status;
 
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
@@ -450,14 +449,9 @@ TEST(stalled_leader_is_replaced)
 	old = (unsigned)leader();
 	node_path(old + 1, "hang", hang);
 	close(open(hang, O_CREAT | O_WRONLY, 0600));
-	WAIT_FOR(waitpid(pids[old], &status, WNOHANG) == pids[old]);
-	pids[old] = 0;
-	assert_true(WIFEXITED(status));
-	assert_int_equal(WEXITSTATUS(status), CLUSTER_EXIT_STATUS);
-	assert_true(has_log_line(old + 1, "the disk has stalled"));
+	WAIT_FOR(leader() >= 0 && (unsigned)leader() != old);
 	wait_for_progress(20);
 	assert_int_equal(unlink(hang), 0);
-	start_node(old);
 	wait_for_progress(20);
 	check_all();
 }

@@ -59,17 +59,6 @@ RULE_TEST(FOLLOWER_STORED, delayed_probe_lowers_the_commit_index)
 	return node.raft.commit_index != 3;
 }
 
-/* After a crash at that moment, the member could vote for a second candidate. */
-RULE_TEST(KEPT_VOTE, repeated_request_erases_the_stored_vote)
-{
-	start();
-	request_vote(2, 2);
-	request_vote(2, 2);
-	assert_int_equal(count_sent(RAFT_REQUEST_VOTE_RESULT), 2);
-	assert_int_equal(node.disk_vote, 2);
-	return node.n_erased_votes != 0;
-}
-
 /* The result carries the term that the member would have campaigned in. A member that adopts it
  * deposes the leader. */
 RULE_TEST(LATE_VOTE, late_pre_vote_result_raises_the_term)

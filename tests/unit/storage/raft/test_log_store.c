@@ -18,7 +18,8 @@ static struct {
 	struct raft_io io;
 	bool is_started[LOG_WORKER__COUNT];
 	jmp_buf exit_point;
-	char callbacks[32]; /* in order: `a` for an append, `p` for a put, and `g` for a get */
+	char callbacks
+	    [32]; /* in order: `v` for a vote, `a` for an append, `p` and `g` for a put and a get */
 	struct pending_append {
 		struct raft_io_append req;
 		struct raft_entry *entries;
@@ -251,17 +252,37 @@ TEST(truncation_at_the_end_of_the_log_writes_nothing)
 	assert_false(member.is_started[LOG_WORKER_WRITER]);
 }
 
-TEST(term_and_vote_are_durable_while_an_append_waits)
+static void
+on_vote(raft_term term, raft_id voted_for, void *data)
+{
+	UNUSED(term);
+	UNUSED(voted_for);
+	UNUSED(data);
+	strcat(member.callbacks, "v");
+}
+
+TEST(vote_is_written_in_order_with_the_entries)
 {
 	append(2, 2, 1);
-	assert_int_equal(member.io.set_term(&member.io, 3), 0);
-	assert_int_equal(member.io.set_vote(&member.io, 2), 0);
+	log_store_vote(&member.io, 3, 2, on_vote, NULL);
+	append(3, 3, 1);
+	assert_int_equal(log_store_commits_queued(member.store), 3);
+	run_job(LOG_WORKER_WRITER);
+	assert_string_equal(member.callbacks, "a");
+	assert_int_equal(log_store_commits_done(member.store), 1);
+	run_job(LOG_WORKER_WRITER);
+	assert_string_equal(member.callbacks, "ava");
 	assert_int_equal(restart(), OK);
 	assert_int_equal(loaded.term, 3);
 	assert_int_equal(loaded.voted_for, 2);
-	assert_int_equal(member.io.set_term(&member.io, 4), 0);
+}
+
+TEST(vote_without_its_callback_may_be_lost)
+{
+	log_store_vote(&member.io, 3, 2, on_vote, NULL);
+	assert_string_equal(member.callbacks, "");
 	assert_int_equal(restart(), OK);
-	assert_int_equal(loaded.voted_for, 0);
+	assert_int_equal(loaded.term, 1);
 }
 
 /* libraft's own storage dropped this truncation, and so shifted the log by one. */
@@ -374,7 +395,7 @@ TEST(snapshot_that_is_damaged_later_is_not_sent)
 static void
 write_vote(void)
 {
-	assert_int_equal(member.io.set_vote(&member.io, 2), 0);
+	log_store_vote(&member.io, 1, 2, on_vote, NULL);
 }
 
 static void

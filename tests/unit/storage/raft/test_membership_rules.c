@@ -106,6 +106,13 @@ TEST(successor_has_longest_log)
 	assert_int_equal(membership_check_leader(&group, 5, &diag), ERR_NOTFOUND);
 }
 
+TEST(successor_among_equal_logs_has_applied_the_most)
+{
+	group.members[2].last_index = group.members[1].last_index;
+	group.members[2].applied_index = group.members[1].applied_index + 1;
+	assert_int_equal(membership_best_successor(&group), 3);
+}
+
 TEST(new_member_becomes_learner_then_voter)
 {
 	enum cluster_suffrage part;
