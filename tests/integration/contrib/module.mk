@@ -9,6 +9,7 @@ contrib_tests = \
 	tests/integration/contrib/test_other_systems.py \
 	tests/integration/contrib/test_release.py \
 	tests/integration/contrib/test_release_script.py \
-	tests/integration/contrib/test_repository.py
+	tests/integration/contrib/test_repository.py \
+	tests/integration/contrib/test_setup_locks.py
 TESTS += $(contrib_tests)
 EXTRA_DIST += $(contrib_tests) tests/integration/conftest.py tests/integration/contrib/empty_host.py
