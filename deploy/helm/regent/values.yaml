@@ -55,6 +55,8 @@ controller:
   resources:
     requests: {cpu: 250m, memory: 256Mi}
   # agent, nodeAgents and certificates accept the remaining keys too.
+  # A controller's node can read the CA's key. In production, select trusted nodes by a label
+  # that a node cannot give itself, such as {node-restriction.kubernetes.io/regent: "true"}.
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -114,7 +116,8 @@ rbac:
   scalableResources:
   - {apiGroup: argoproj.io, resources: [rollouts]}
   # Let the agent patch pods. A target that scrapes its pods' running jobs needs this to remove
-  # idle pods first. Kubernetes cannot limit the right to annotations.
+  # idle pods first. Kubernetes cannot limit the right to annotations. Unless `namespaces` leaves
+  # out the release's namespace, the agents then run only beside a controller.
   patchPods: false
   # Add ScalingTargets and Circuits to the built-in roles view, edit and admin.
   aggregateToUserRoles: true
@@ -131,6 +134,8 @@ certificates:
   extraHosts: []
   # Users who get a client certificate, in the Secret regent-operator-NAME.
   operators: []
+  # The Job and the CronJob run only beside a controller. A nodeSelector or an affinity here
+  # narrows that choice, and must leave at least one controller's node.
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 

@@ -19,7 +19,7 @@
 enum { ITEMS_MAX = 1 + PKI_HOSTS_MAX };
 
 struct sync_options {
-	const char *ca, *ca_certificate, *cluster, *front_proxy, *api_service;
+	const char *ca, *ca_certificate, *cluster, *front_proxy, *api_service, *finished_pods;
 	struct option_list certificates, issuers, tokens;
 	int64_t valid_ns;
 };
@@ -337,6 +337,23 @@ sync_api_service(struct sync *sync)
 		{ "spec", OBJECT(sync->arena, { "caBundle", value_string_c(bundle) }) }));
 }
 
+/* -- Earlier runs ---------------------------------------------------------- */
+
+/* A kubelet may request a token for every pod that is bound to its node, even a finished one.
+ * The pod of an earlier run would therefore let its node read the CA's key indefinitely. */
+static enum err
+delete_finished_pods(struct sync *sync)
+{
+	return call_api(sync,
+	    (struct k8s_request){ .verb = K8S_DELETE_COLLECTION,
+		.api_version = "v1",
+		.namespace = sync->namespace,
+		.resource = "pods",
+		.label_selector = sync->options->finished_pods,
+		.field_selector = "status.phase!=Pending,status.phase!=Running" },
+	    VALUE_UNDEF);
+}
+
 /* -- Command --------------------------------------------------------------- */
 
 static enum err
@@ -426,10 +443,15 @@ run_pki_sync(const struct call *call)
 
 	if (code != EXIT_OK)
 		return code;
+	if (sync.options->finished_pods != NULL && sync.options->finished_pods[0] == '\0')
+		return command_usage(call->command, "--delete-finished-pods requires a selector");
 	if (getenv("KUBERNETES_SERVICE_HOST") == NULL)
 		return command_usage(call->command, "this command runs only in a Kubernetes pod");
 	MUST(uv_loop_init(&sync.loop) == 0);
 	e = k8s_client_new(&sync.loop, &config, &sync.client, &sync.diag);
+	/* A failure to delete must not keep the certificates from being renewed. */
+	if (e == OK && sync.options->finished_pods != NULL && delete_finished_pods(&sync) != OK)
+		code = client_error_diag(EXIT_FAILED, &sync.diag);
 	if (e == OK && mkdtemp(sync.dir) == NULL)
 		e = err_errno(&sync.diag, sync.dir);
 	if (e == OK) {
@@ -439,7 +461,7 @@ run_pki_sync(const struct call *call)
 	k8s_client_free(sync.client);
 	IGNORE_RESULT(uv_run(&sync.loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&sync.loop) == 0);
-	return e == OK ? EXIT_OK : client_error_diag(EXIT_FAILED, &sync.diag);
+	return e == OK ? code : client_error_diag(EXIT_FAILED, &sync.diag);
 }
 
 /* clang-format off */
@@ -465,6 +487,8 @@ static const struct option sync_table[] = {
 	    "Copy the CA and name of the API server's front proxy to this Secret"),
 	SYNC_OPTION("api-service", TEXT, api_service, "NAME",
 	    "Set the caBundle of this APIService to the CA"),
+	SYNC_OPTION("delete-finished-pods", TEXT, finished_pods, "SELECTOR",
+	    "Delete the finished pods with these labels, whose nodes can still get their tokens"),
 	{ 0 },
 };
 

@@ -69,6 +69,7 @@ enum k8s_verb {
 	K8S_CREATE,
 	K8S_UPDATE,
 	K8S_DELETE,
+	K8S_DELETE_COLLECTION, /* deletes all objects that match the selectors */
 	K8S_JSON_PATCH, /* RFC 6902 */
 	K8S_MERGE_PATCH, /* RFC 7386 */
 	K8S_APPLY, /* server-side apply with force=true; the body is JSON */

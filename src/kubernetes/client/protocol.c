@@ -10,6 +10,7 @@ const struct k8s_verb_info k8s_verbs[] = {
 	[K8S_CREATE] = { "create", "POST", "Content-Type: application/json" },
 	[K8S_UPDATE] = { "update", "PUT", "Content-Type: application/json" },
 	[K8S_DELETE] = { "delete", "DELETE", NULL },
+	[K8S_DELETE_COLLECTION] = { "deletecollection", "DELETE", NULL },
 	[K8S_JSON_PATCH] = { "patch", "PATCH", "Content-Type: application/json-patch+json" },
 	[K8S_MERGE_PATCH] = { "patch", "PATCH", "Content-Type: application/merge-patch+json" },
 	[K8S_APPLY] = { "patch", "PATCH", "Content-Type: application/apply-patch+yaml" },

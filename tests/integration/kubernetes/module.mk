@@ -1,6 +1,7 @@
 # tests/integration/kubernetes: tests against a real control plane (control_plane.py).
 kubernetes_tests = \
 	tests/integration/kubernetes/test_chart.py \
+	tests/integration/kubernetes/test_chart_placement.py \
 	tests/integration/kubernetes/test_client.py \
 	tests/integration/kubernetes/test_custom_resources.py \
 	tests/integration/kubernetes/test_end_to_end.py \

@@ -493,6 +493,40 @@ def test_certificates_are_renewed_only_when_due(installed):
     assert installed.secret("regent-ca", "tls.key") == ca
 
 
+def test_renewal_deletes_only_the_finished_pods_of_earlier_runs(installed, plane):
+    """The Job of the installation stays, so that a GitOps tool sees no difference."""
+    pods, jobs = "/api/v1/namespaces/regent/pods", "/apis/batch/v1/namespaces/regent/jobs"
+    (job,) = (j for j in plane.get(jobs)["items"] if "regent-pki" in j["metadata"]["name"])
+    spec = job["spec"]["template"]["spec"] | {"schedulerName": "none"}
+    for name, instance, phase in [
+        ("failed", "regent", "Failed"),
+        ("running", "regent", "Running"),
+        ("foreign", "other", "Succeeded"),
+    ]:
+        labels = {
+            "app.kubernetes.io/name": "regent",
+            "app.kubernetes.io/instance": instance,
+            "app.kubernetes.io/component": "pki",
+        }
+        plane.call("POST", pods, {"metadata": {"name": name, "labels": labels}, "spec": spec})
+        plane.patch(f"{pods}/{name}/status", {"status": {"phase": phase}})
+    assert installed.renew()[0] == 0
+
+    def remaining():
+        listed = plane.get(f"{pods}?labelSelector=app.kubernetes.io/component=pki")["items"]
+        return sorted(pod["metadata"]["name"].split("-")[0] for pod in listed)
+
+    installed.wait(lambda: remaining() == ["foreign", "renew", "running"], "the deletion")
+    assert plane.get(f"{jobs}/{job['metadata']['name']}")["status"]["succeeded"] == 1
+    for name in "foreign", "running":
+        plane.delete(f"{pods}/{name}")
+
+
+def test_certificates_are_renewed_even_if_the_deletion_fails(installed):
+    status, output = installed.renew("--delete-finished-pods=not a selector")
+    assert status == 1 and "deletecollection" in output and "regent-controller-1" in output
+
+
 def test_lost_ca_is_not_replaced(installed, plane):
     ca = plane.get(f"{SECRETS}/regent-ca")
     plane.delete(f"{SECRETS}/regent-ca")

@@ -13,8 +13,9 @@ def timestamp(seconds_ago=0):
 class ApiClient:
     """Keeps one connection per thread to a server on loopback."""
 
-    def __init__(self, port, ca_file, token):
+    def __init__(self, port, ca_file, token, headers=None):
         self.port, self.ca_file, self.token = port, ca_file, token
+        self.headers = {"Authorization": f"Bearer {token}", **(headers or {})}
         self.url = f"https://127.0.0.1:{port}"
         self.local = threading.local()
 
@@ -28,7 +29,7 @@ class ApiClient:
 
     def request(self, method, path, body=None, content_type="application/json"):
         """Returns (status, body), with JSON decoded. The status is 0 without a response."""
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": content_type}
+        headers = {**self.headers, "Content-Type": content_type}
         for _ in range(2):  # The server may have closed an idle connection.
             try:
                 connection = self.local.__dict__.pop("connection", None) or self.connect(90)
@@ -72,10 +73,7 @@ class ApiClient:
         """Yields (event type, object), after `version` or starting with the existing objects."""
         connection = self.connect(None)
         connection.request(
-            "GET",
-            f"{path}?watch=true&resourceVersion={version}",
-            None,
-            {"Authorization": f"Bearer {self.token}"},
+            "GET", f"{path}?watch=true&resourceVersion={version}", None, self.headers
         )
         response = connection.getresponse()
         for line in response if response.status == 200 else ():

@@ -6,6 +6,24 @@
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.agent.config $labels | toYaml }}
 {{- end }}
 
+{{- /*
+The values of the agents' pods. Agents that may patch the pods of this namespace could replace the image of the pod that
+reads the CA's key, so they run only beside a controller.
+*/}}
+{{- define "regent.agentValues" -}}
+{{- $values := .Values.agent -}}
+{{- $namespaces := .Values.rbac.namespaces | default (list .Release.Namespace) -}}
+{{- if and .Values.controller.enabled .Values.rbac.patchPods (has .Release.Namespace $namespaces) -}}
+  {{- $values = include "regent.besideController" (list . "agent") | fromYaml -}}
+  {{- if lt (int .Values.controller.replicas) (int $values.replicas) -}}
+    {{- /* The agents must share the node of the only controller. */ -}}
+    {{- $shared := dict "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" -}}
+    {{- $_ := set $values "topologySpreadConstraints" (prepend ($values.topologySpreadConstraints | default list) $shared) -}}
+  {{- end -}}
+{{- end -}}
+{{ toYaml $values }}
+{{- end }}
+
 {{- define "regent.agentPod" -}}
 {{- $name := print (include "regent.name" .) "-agent" }}
 files:
@@ -16,7 +34,7 @@ secrets:
 {{- end }}
 spec:
   serviceAccountName: {{ $name }}
-  topologySpreadConstraints: {{- include "regent.spread" (list . "agent" .Values.agent) | nindent 2 }}
+  topologySpreadConstraints: {{- include "regent.spread" (list . "agent" (include "regent.agentValues" . | fromYaml)) | nindent 2 }}
   volumes:
   - {name: state, emptyDir: {}}
   - {name: tmp, emptyDir: {}}
@@ -43,7 +61,7 @@ kind: ServiceAccount
 {{ $metadata }}
 ---
 {{ include "regent.statefulSet" (list $ "agent" $name .Values.agent.replicas) }}
-  template: {{- include "regent.pod" (list $ "agent" .Values.agent (include "regent.agentPod" .)) | nindent 4 }}
+  template: {{- include "regent.pod" (list $ "agent" (include "regent.agentValues" . | fromYaml) (include "regent.agentPod" .)) | nindent 4 }}
 {{- if .Values.agent.podDisruptionBudget.enabled }}
 ---
 {{ include "regent.disruptionBudget" (list $ "agent" $name) }}

@@ -39,6 +39,7 @@ container:
   args:
   - --cluster={{ .Values.clusterName }}
   - --valid={{ .Values.certificates.validityDays }}d
+  - --delete-finished-pods={{ include "regent.selector" (list . "pki") | replace "\"" "" | replace ": " "=" | replace "\n" "," }}
   {{- include "regent.pkiSecrets" . | nindent 2 }}
   {{- if and .Values.externalMetrics.enabled (eq .Values.certificates.provider "job") }}
   - --api-service=v1beta1.external.metrics.k8s.io
@@ -57,17 +58,22 @@ container:
   {{- range include "regent.pkiSecrets" . | fromYamlArray }}
   - {{ index (splitList "=" .) 1 }}
   {{- end }}
+# The finished pods of earlier runs, whose names are random.
+- {apiGroups: [""], resources: [pods], verbs: [deletecollection]}
 {{- end }}
 
 {{- if include "regent.pkiSecrets" . }}
 {{- $name := print (include "regent.name" .) "-pki" }}
-{{- $pod := include "regent.pod" (list $ "pki" .Values.certificates (include "regent.pkiPod" .)) }}
+{{- /* With cert-manager, the Job cannot read the CA's key, but can still add an administrator's token. */}}
+{{- $values := include "regent.besideController" (list $ "certificates") | fromYaml }}
+{{- $pod := include "regent.pod" (list $ "pki" $values (include "regent.pkiPod" .)) }}
 apiVersion: v1
 kind: ServiceAccount
 {{ include "regent.metadata" (list $ "pki" $name) }}
 ---
 # A Job's template is immutable, so its name changes with the template. The other pods
-# start when their Secrets exist.
+# start when their Secrets exist. This Job does not expire, because Argo CD and Flux would
+# create it again and again. The CronJob's next run deletes its pod instead.
 apiVersion: batch/v1
 kind: Job
 {{ include "regent.metadata" (list $ "pki" (print $name "-" (sha256sum $pod | trunc 8))) }}
@@ -86,6 +92,9 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
+      # A node can get the token of a finished pod until the pod is deleted. An hour is long
+      # enough to read its log, and for the usual alert on a Job that has failed for 15 minutes.
+      ttlSecondsAfterFinished: 3600
       template: {{- $pod | nindent 8 }}
 {{- if .Values.rbac.create }}
 {{- include "regent.grant" (list $ "pki" .Release.Namespace "pki" (include "regent.pkiRules" .)) }}

@@ -33,6 +33,9 @@ container:
 
 {{- define "regent.uninstallObjects" }}
 {{- $name := include "regent.name" . }}
+{{- /* This Job reads no Secret, and runs when the controllers are gone. It may use their nodes, or any other. */}}
+{{- $values := deepCopy .Values.certificates }}
+{{- $_ := set $values "tolerations" (include "regent.withControllerTolerations" (list $ $values) | fromYamlArray) }}
 apiVersion: v1
 kind: ServiceAccount
 {{ include "regent.metadata" (list $ "uninstall" (print $name "-uninstall")) }}
@@ -49,7 +52,7 @@ spec:
   activeDeadlineSeconds: 240
   # A Job's template is immutable, so one that kubectl apply has created must not stay.
   ttlSecondsAfterFinished: 10
-  template: {{- include "regent.pod" (list $ "uninstall" .Values.certificates (include "regent.uninstallPod" .)) | nindent 4 }}
+  template: {{- include "regent.pod" (list $ "uninstall" $values (include "regent.uninstallPod" .)) | nindent 4 }}
 {{- end }}
 
 {{- if and .Values.rbac.create .Values.agent.enabled }}
