@@ -38,6 +38,8 @@ series_query_set_dialect(struct series_query *query, struct arena *arena, struct
 
 		if (!term->negated && term->values.n == 1)
 			dialect_select(&query->dialect, term->key);
+		if (!exporter_is_phase_label(query->dialect.exporter, term->key))
+			avec_push(arena, &query->counter_selector.requirements, *term);
 	}
 }
 
@@ -127,7 +129,8 @@ reader_add(struct reader *r, const struct exposition_sample *s)
 	    !(s->value >= 0 && s->value <= 0x1p64))
 		return true;
 	labels = exposition_labels(&s->sample, pairs);
-	if (!kube_selector_matches(&r->query->selector, labels))
+	if (!kube_selector_matches(is_counter ? &r->query->counter_selector : &r->query->selector,
+		labels))
 		return true;
 	kind = dialect_classify(&r->query->dialect, labels);
 	if (kind == SERIES_OUTGOING)

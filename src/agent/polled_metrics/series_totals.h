@@ -23,6 +23,7 @@ struct series_query {
 	struct dialect dialect;
 	bool has_stated_unit;
 	struct str counter; /* If the pod has it, it gives the calls and their statuses. */
+	struct kube_selector counter_selector;
 };
 
 /* Makes a query classify its series as calls. `stated` is the target's `dialect`, or undefined.

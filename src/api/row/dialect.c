@@ -102,6 +102,12 @@ exporter_uses_label(const struct exporter *exporter, struct str label)
 	return false;
 }
 
+bool
+exporter_is_phase_label(const struct exporter *exporter, struct str label)
+{
+	return exporter->phase_label != NULL && str_eq_c(label, exporter->phase_label);
+}
+
 double
 dialect_unit_ms(struct str unit)
 {

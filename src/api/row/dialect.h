@@ -23,7 +23,7 @@ enum series_class {
 };
 
 /* Where only a counter shows that a service has streams, longer calls are taken for those. It is a
- * boundary of both Envoy's and Kong's histogram, and twice Envoy's default timeout. */
+ * boundary of the histograms of Envoy, Kong and APISIX, and twice Envoy's default timeout. */
 enum { UNLABELED_STREAM_MS = 30000 };
 /* If more of the calls than this are that long, and the counter does not explain them, the service
  * is slow instead. Envoy counts a stream when it begins, but times it when it ends. */
@@ -48,6 +48,9 @@ struct exporter {
 	const char *const *route_labels;
 	const char *histogram; /* The metric that `counter` completes, and that `init` proposes. */
 	const char *counter; /* Has the outcomes that the histogram lacks; may be NULL. */
+	/* A label by which `histogram` times each call again in parts. `counter` does not have it. The
+	 * parts are listed as outgoing calls, but do not count for a circuit either. */
+	const char *phase_label;
 	/* A counter of the calls that have begun, and a gauge of those that wait at the proxy. Both
 	 * name a service as `counter` does, and may be NULL. */
 	const char *arrivals, *queue;
@@ -70,6 +73,9 @@ const struct exporter *exporter_find(struct str metric);
 
 /* Returns true if one of the row's own conditions reads `label`. */
 bool exporter_uses_label(const struct exporter *exporter, struct str label);
+
+/* Returns true if `label` is the row's `phase_label`. */
+bool exporter_is_phase_label(const struct exporter *exporter, struct str label);
 
 /* The facts about one metric: those of its exporter, except for those that the user has stated. */
 struct dialect {

@@ -145,6 +145,23 @@ request_histogram_format(struct arena *arena, const struct request_histogram *h,
 	return arena_printf(arena, "%s[" STR_FMT "]", series, STR_ARG(h->range));
 }
 
+struct str
+request_histogram_counter_matchers(struct arena *arena, const struct request_histogram *h)
+{
+	const struct exporter *exporter = exporter_find(h->name);
+	struct buf kept = { 0 };
+
+	for (struct str rest = h->matchers; rest.len != 0;) {
+		const char *start = rest.p;
+		bool is_phase = exporter_is_phase_label(exporter, take_name(&rest));
+
+		skip_matcher(&rest);
+		if (!is_phase)
+			buf_add_str(&kept, str_from(start, (size_t)(rest.p - start)));
+	}
+	return buf_move(arena, &kept);
+}
+
 struct dialect
 request_histogram_dialect(struct arena *arena, const struct request_histogram *h,
     struct value stated)

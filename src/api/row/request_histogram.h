@@ -36,6 +36,10 @@ const char *request_histogram_series(struct arena *arena, const struct request_h
 const char *request_histogram_format(struct arena *arena, const struct request_histogram *h,
     const char *more);
 
+/* Returns the matchers that also apply to the histogram's counter of statuses, in `arena`. */
+struct str request_histogram_counter_matchers(struct arena *arena,
+    const struct request_histogram *h);
+
 /* Returns true if the name has dots, so that the names of its labels may have them too. */
 bool request_histogram_is_dotted(const struct request_histogram *h);
 

@@ -551,6 +551,18 @@ join_gateway_rules(struct arena *arena, const struct exporter *proxy, struct ups
 		    space, name) };
 }
 
+/* Returns true if the label `service` names the proxy itself. The Prometheus Operator gives it the
+ * value of `job`, and it stays in place where the proxy's own label is empty. */
+static bool
+is_scrape_label(struct value labels, const char *name)
+{
+	struct str job = wire_str_or(labels, "job", STR(""));
+
+	return strcmp(name, "service") == 0 &&
+	    !value_defined(wire_get(labels, "exported_service")) &&
+	    str_eq(wire_str_or(labels, name, STR("")), job);
+}
+
 static struct upstream
 read_upstream(struct arena *arena, const struct exporter *proxy, struct value labels)
 {
@@ -559,7 +571,9 @@ read_upstream(struct arena *arena, const struct exporter *proxy, struct value la
 
 	upstream.space = match_label(arena, labels, proxy->namespace_label, &text);
 	for (const char *const *l = proxy->service_labels; upstream.name == NULL && *l != NULL; l++)
-		upstream.name = match_label(arena, labels, *l, &text);
+		if (l[1] == NULL || !is_scrape_label(labels, *l) ||
+		    !value_defined(wire_get(labels, l[1])))
+			upstream.name = match_label(arena, labels, *l, &text);
 	IGNORE_RESULT(match_label(arena, labels, proxy->hop_label, &text));
 	upstream.matchers = buf_move(arena, &text).p;
 	if (upstream.name != NULL)
@@ -617,6 +631,7 @@ upstreams_query(struct arena *arena, const struct exporter *proxy)
 		add_proxy_label(&labels, *l);
 	add_proxy_label(&labels, proxy->namespace_label);
 	add_proxy_label(&labels, proxy->hop_label);
+	buf_add_c(&labels, "job");
 	by = buf_move(arena, &labels).p;
 	if (proxy->histogram == NULL)
 		return arena_printf(arena, "sort_desc(sum by (%s) (%s > 0))", by, bare);

@@ -30,9 +30,9 @@ static const struct convention {
 
 /* These also match after a prefix, as in "monitoring_grafana" or "node-exporter". */
 static const char *const infrastructure[] = { "traefik", "haproxy", "envoy", "caddy", "kong",
-	"ingress-nginx", "istiod", "coredns", "kube-dns", "kubelet", "prometheus", "alertmanager",
-	"pushgateway", "grafana", "loki", "promtail", "jaeger", "otel-collector", "cadvisor",
-	"kube-state-metrics", "portainer", "exporter", "regentd", "regent-agent" };
+	"apisix", "ingress-nginx", "istiod", "coredns", "kube-dns", "kubelet", "prometheus",
+	"alertmanager", "pushgateway", "grafana", "loki", "promtail", "jaeger", "otel-collector",
+	"cadvisor", "kube-state-metrics", "portainer", "exporter", "regentd", "regent-agent" };
 
 #define SEPARATORS "-_./ "
 

@@ -28,7 +28,7 @@ get_dialect(struct arena *arena, struct mapping_rule *rule, struct str metric)
 	for (size_t i = 0; i < rule->n_tags; i++)
 		if (!contains(rule->tags[i].value, '*'))
 			dialect_select(&dialect, rule->tags[i].name);
-	if (rule->object == ROW_CIRCUIT)
+	if (rule->object == ROW_CIRCUIT && exporter->phase_label == NULL)
 		dialect.conditions[SERIES_OUTGOING].n = 0;
 	avec_push(arena, &rule->dialects, dialect);
 	return &rule->dialects.items[rule->dialects.n - 1];

@@ -666,6 +666,12 @@ mapping_rules_add_counters(struct mapping_rules *rules)
 		added->match = counter;
 		added->signal = MAPPING_SIGNAL_REQUESTS;
 		added->kind = METRIC_KIND_COUNT;
+		added->tags = arena_array(rules->arena, rule->n_tags, sizeof(*rule->tags));
+		added->n_tags = 0;
+		for (size_t k = 0; k < rule->n_tags; k++)
+			if (!exporter_is_phase_label(exporter_find(rule->match),
+				rule->tags[k].name))
+				added->tags[added->n_tags++] = rule->tags[k];
 	}
 }
 

@@ -14,8 +14,9 @@ call_source_new(struct arena *arena, const struct request_histogram *histogram, 
 	if (request_histogram_parse(dialect_counter(histogram->name, stated), &named, NULL) != OK)
 		return source;
 	counter.name = named.whole_name;
-	if (named.matchers.len != 0)
-		counter.matchers = named.matchers;
+	counter.matchers = named.matchers.len != 0 ?
+	    named.matchers :
+	    request_histogram_counter_matchers(arena, histogram);
 	source->needs_counter = value_defined(wire_get(stated, "counter"));
 	source->counter = (struct call_metric){ counter,
 		request_histogram_dialect(arena, &counter, stated), true };

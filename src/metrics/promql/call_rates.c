@@ -218,7 +218,7 @@ rate_above(const struct call_rates *rates, double limit_ms)
 	return rate;
 }
 
-/* The histograms of Envoy and Kong have no status, so only their counters show that a service has
+/* The histograms of some proxies have no status, so only their counters show that a service has
  * WebSockets. The longest buckets are then taken to hold those. The sum cannot be split, so the
  * middles of the other buckets give the mean. */
 static void

@@ -82,6 +82,11 @@ OTHERS = {
     + timer("envoy_cluster_upstream_rq_time", CLUSTER + ',n="2"', 1, 500000, ENVOY_BOUNDS)
     + f'envoy_cluster_upstream_rq_xx{{{CLUSTER},envoy_response_code_class="2"}} 100\n'
     + f'envoy_cluster_upstream_rq_xx{{{CLUSTER},envoy_response_code_class="1"}} 1\n',
+    # The routes have no service, so the Prometheus Operator's label takes its place.
+    "gateway": '# Target labels: service="gateway"\n'
+    + re.sub('service=".*?",', "", SAMPLES["apisix"])
+    .replace("checkout", "routed")
+    .replace("search", "besiderouted"),
     "unknown": timer("gate_time", 'result="ok"', 80, 200)
     + timer("gate_time", 'result="timeout"', 20, 5000)
     + timer("gate_time", 'result="ok",kind="socket"', 1, 600000)
@@ -235,7 +240,7 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
 def test_init_proposes_no_service_twice(proposed):
     names = {name.removeprefix("beside") for name in proposed}
     others = "native idle probed unvisited polled routeless sockets twoports monitored bypassed"
-    assert names == {*map(service_name, SAMPLES), *others.split(), "ingest"}
+    assert names == {*map(service_name, SAMPLES), *others.split(), "ingest", "routed"}
 
 
 def test_init_chooses_the_histogram_that_has_the_calls(targets):
@@ -340,6 +345,12 @@ def test_stated_dialect_describes_an_unknown_exporter(targets, tmp_path):
 def test_selector_can_choose_what_the_table_excludes(targets):
     targets.put("checks", histogram=HTTP + '{job="idle", path = "/healthz"}')
     targets.await_metrics("checks", request_rate=3)
+
+
+def test_apisix_has_an_slo_in_milliseconds_and_a_counter_without_its_type(targets, proposed):
+    assert proposed["myapisix"]["slo"] == {"p99_latency": "500ms"}
+    targets.put("typed", histogram='apisix_http_latency{type="request",route="routed"}')
+    targets.await_metrics("typed", request_rate=10, error_rate=0.2, mean_latency_ms=200)
 
 
 def test_counter_is_not_taken_for_an_idle_histogram(targets, tmp_path):

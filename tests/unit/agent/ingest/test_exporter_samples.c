@@ -54,6 +54,10 @@ select_series(struct sample *sample, const struct exposition_sample *s)
 	sample->selector = (struct kube_selector){ 0 };
 	if (row->hop_label != NULL && row->conditions[SERIES_OUTGOING] == NULL)
 		select_label(sample, labels, row->hop_label, STR(""));
+	/* The counter must be read although it lacks this label. */
+	if (row->phase_label != NULL &&
+	    !select_label(sample, labels, row->phase_label, STR("request")))
+		return false;
 	return row->service_labels == NULL ||
 	    select_label(sample, labels, row->service_labels[0], STR("checkout"));
 }
