@@ -245,8 +245,12 @@ trigger_read(struct translation *t, struct source_field trigger, struct source_f
 		unused_reject(source_get(trigger, "metadata"), false, harmless);
 	} else {
 		source_reject(source_get(trigger, "type"),
-		    "Regent knows no exporter for this %s trigger; export its value to Prometheus",
-		    translation_slug(t->arena, type));
+		    "Regent knows no exporter for this %s trigger; %s",
+		    translation_slug(t->arena, type),
+		    strcmp(type, "datadog") == 0 ?
+			"read its query with the Datadog plugin or Datadog's Cluster Agent: see "
+			"regent help datadog" :
+			"export its value to Prometheus");
 		thresholds_guess(metadata, TARGET_KEYS, &draft);
 	}
 	return draft;

@@ -328,6 +328,11 @@ def test_untranslated_metric_blocks_scale_in_only(source):
     assert [recommendation(spec, 4, cpu_avg=cpu) for cpu in (0.1, 1)] == [4, 8]
 
 
+def test_datadog_trigger_points_to_the_plugin():
+    _, notes = run_import(scaled_object(CPU, trigger("datadog", query="a", queryValue="1")))
+    assert "regent help datadog" in " ".join(notes.split())
+
+
 @pytest.mark.parametrize(
     "start, end, rows",
     [
