@@ -6,6 +6,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/problem.c \
 	src/api/problem.def \
 	src/api/problem.h \
+	src/api/mixed_counters.h \
 	src/api/node_status.c \
 	src/api/node_status.h \
 	src/api/notify_formats.def \

@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "api/mixed_counters.h"
+
 enum {
 	DISK_LOW_MIB = 512,
 	DISK_LOW_PERCENT = 10, /* Both must apply, or a small volume would always be low. */
@@ -292,7 +294,8 @@ check_sources(const struct node *node, struct node_problems *out)
 			    node_name(node, out->arena)),
 			.cause = arena_printf(out->arena, STR_FMT ": " STR_FMT,
 			    STR_ARG(source.name), STR_ARG(source.error)),
-			.remedy =
+			.remedy = mentions_mixed_counters(source.error) ?
+			    MIXED_COUNTERS_REMEDY :
 			    "Restart or repair the exporter or process, or correct `sources` in "
 			    "the agent's configuration.",
 			.command = "regent help metric-sources" });

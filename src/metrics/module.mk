@@ -8,7 +8,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/native_histogram.c \
 	src/metrics/collect/native_histogram.h \
 	src/metrics/collect/collect.h \
-	src/metrics/collect/counter_reset.h \
+	src/metrics/collect/counter_trend.c \
+	src/metrics/collect/counter_trend.h \
 	src/metrics/collect/decompress.c \
 	src/metrics/collect/decompress.h \
 	src/metrics/collect/endpoint_id.c \
@@ -40,6 +41,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/promql/call_query.h \
 	src/metrics/promql/call_rates.c \
 	src/metrics/promql/call_rates.h \
+	src/metrics/promql/counter_check.c \
+	src/metrics/promql/counter_check.h \
 	src/metrics/promql/diagnosis.c \
 	src/metrics/promql/diagnosis.h \
 	src/metrics/promql/promql.c \

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "metrics/promql/call_rates.h"
+#include "metrics/promql/counter_check.h"
 #include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 #include "net/http/http.h"
@@ -26,6 +26,7 @@ read_calls(struct arena *arena, struct str selector, struct str body)
 	struct request_histogram histogram;
 	const struct call_source *source;
 	const struct call_rates *rates;
+	struct counter_check *check;
 	struct long_route route;
 	struct str name;
 
@@ -39,6 +40,9 @@ read_calls(struct arena *arena, struct str selector, struct str body)
 	must(call_rates_boundaries(arena, rates).len <= rates->buckets.n);
 	must(!call_rates_find_long_route(source, series, &route) || route.name.len != 0);
 	must(call_rates_find_busy_health_check(source, series, &name) == 0 || name.len != 0);
+	check = counter_check_new(arena, source, series);
+	while (counter_check_query(check) != NULL)
+		counter_check_read(check, series);
 }
 
 int

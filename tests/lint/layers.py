@@ -117,6 +117,7 @@ PUBLIC_HEADERS = {
         "metrics/collect/signal_types.def",
         "metrics/promql/promql.h",
         "metrics/promql/call_rates.h",
+        "metrics/promql/counter_check.h",
         "metrics/promql/diagnosis.h",
     ],
     "decision": [

@@ -6,6 +6,7 @@
 
 #include "agent/polled_metrics/internal.h"
 #include "agent/polled_metrics/series_totals.h"
+#include "api/mixed_counters.h"
 #include "api/row/scaling_spec.h"
 #include "decision/pipeline/pipeline.h"
 #include "net/http/client.h"
@@ -38,6 +39,7 @@ struct scrape_round {
 	unsigned running, n_baselines;
 	unsigned n_failed; /* Ready pods without a reading. */
 	struct call_rates rates;
+	struct counter_tally tally;
 	const char *error; /* That of the first pod by name, so that it is stable. */
 };
 
@@ -141,8 +143,14 @@ pod_rates(struct scraped_pod *pod, const struct series_totals *totals, struct ca
 
 	if (pod->last_ns == 0 || elapsed_s > METRIC_STALE_S)
 		return false;
-	pod->trend.was_reset |= increase < 0;
-	if (increase < 0 || !counter_trend_accept(&pod->trend, increase, elapsed_s, false))
+	/* An exporter may expire its series. That fall says nothing about its process. */
+	if (increase < 0 && totals->n_series < pod->last.n_series &&
+	    totals->value > pod->last.value / 2)
+		return false;
+	if (!counter_trend_accept(&pod->trend,
+		(struct counter_step){ pod->last.value, totals->value, elapsed_s, increase < 0,
+		    pod->scraper->query.dialect.is_proxy }) ||
+	    increase < 0 || pod->trend.is_mixed)
 		return false;
 	*ret = (struct call_rates){ increase / elapsed_s,
 		MIN(MAX(totals->errors - pod->last.errors, 0), increase) / elapsed_s };
@@ -188,6 +196,7 @@ pod_record(struct scraped_pod *pod, struct series_totals *totals)
 			update_emit(scraper, &builder.update);
 		}
 	}
+	counter_tally_add(&scraper->round.tally, &pod->trend);
 	series_totals_fini(&pod->last);
 	pod->last = *totals;
 	pod->last_ns = clock_mono_ns();
@@ -306,7 +315,9 @@ round_finish(struct pod_scraper *scraper, enum err e, struct diag *diag)
 	struct wire_sample sample = { 0 };
 	struct pod_list pods;
 
-	if (e == OK && poll->readings.n == 0 && round->n_baselines != 0)
+	if (e == OK && counter_tally_is_mixed(&round->tally))
+		e = err_set(diag, ERR_IO, MIXED_COUNTERS_ERROR);
+	else if (e == OK && poll->readings.n == 0 && round->n_baselines != 0)
 		e = ERR_BUSY;
 	else if (e == OK && poll->readings.n == 0 && round->error != NULL)
 		e = err_set(diag, ERR_IO, "%s", round->error);

@@ -13,6 +13,7 @@
 
 struct call_sums {
 	double calls, errors, streams;
+	size_t n_series;
 	bool is_present;
 };
 
@@ -48,6 +49,7 @@ static void
 calls_add(struct call_sums *sums, enum series_class kind, bool is_failure, double n)
 {
 	sums->is_present = true;
+	sums->n_series++;
 	sums->calls += kind != SERIES_HEALTH_CHECK ? n : 0;
 	sums->errors += is_failure ? n : 0;
 	sums->streams += kind == SERIES_STREAM ? n : 0;
@@ -149,6 +151,7 @@ reader_finish(struct reader *r)
 
 	r->totals.cumulative |= r->counter.is_present;
 	r->totals.value = sums->calls;
+	r->totals.n_series = sums->n_series;
 	r->totals.errors = sums->errors;
 	r->totals.has_unlabeled_streams = r->counter.streams != 0 && !r->shows_streams;
 	if (r->has_sum && r->totals.buckets.n == 0)

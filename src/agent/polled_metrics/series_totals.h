@@ -10,6 +10,7 @@ enum { TOTALS_BUCKETS_MAX = 128 };
 struct series_totals { /* Zero-initialize it. */
 	bool cumulative; /* It is a counter, or the count of a histogram or summary. */
 	double value;
+	size_t n_series; /* The terms of `value`. */
 	double errors; /* The part of `value` whose labels show a failure. */
 	bool has_unlabeled_streams; /* Only the counter of statuses shows them. */
 	double sum, unit_factor; /* A histogram's sum, and its unit in seconds. */

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <math.h>
 
+#include "api/mixed_counters.h"
 #include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 #include "base/region_key.h"
@@ -84,8 +85,10 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 	}
 	if (result.tag == VALUE_STRING)
 		doctor_add(doctor, SECTION_METRIC, CHECK_FAIL,
-		    "Correct the query, or check that Prometheus runs at the controllers' "
-		    "prometheus-url.",
+		    mentions_mixed_counters(value_str(result)) ?
+			MIXED_COUNTERS_REMEDY :
+			"Correct the query, or check that Prometheus runs at the controllers' "
+			"prometheus-url.",
 		    STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name),
 		    STR_ARG(value_str(result)));
 	else if (why.len != 0)
@@ -135,7 +138,9 @@ add_unusable(struct doctor *doctor, struct str key, struct str name,
     const struct metric_status *status)
 {
 	doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
-	    "Check its source; see regent help metric-sources.",
+	    mentions_mixed_counters(status->error) ?
+		MIXED_COUNTERS_REMEDY :
+		"Check its source; see regent help metric-sources.",
 	    STR_FMT " " STR_FMT " is " STR_FMT "%s" STR_FMT, STR_ARG(key), STR_ARG(name),
 	    STR_ARG(status->state), status->error.len == 0 ? "" : ": ", STR_ARG(status->error));
 }

@@ -12,7 +12,7 @@
 #include "base/redact.h"
 #include "cli/client/client.h"
 #include "cli/setup/service_names.h"
-#include "metrics/promql/call_rates.h"
+#include "metrics/promql/counter_check.h"
 #include "metrics/promql/promql.h"
 #include "net/http/client.h"
 
@@ -45,6 +45,15 @@ static const struct pool {
 	const char *aggregation; /* Over the series of one replica. */
 } pools[] = {
 #include "cli/setup/pool_metrics.def"
+};
+
+/* The client libraries that count in each process, and whose servers often run several. Python's
+ * multiprocess mode does not export python_info. */
+static const struct per_process_library {
+	const char *metric, *title;
+} per_process_libraries[] = {
+	{ "python_info", "Python's prometheus_client" },
+	{ "nodejs_version_info", "Node.js's prom-client" },
 };
 
 struct histogram {
@@ -512,6 +521,24 @@ find_pools(struct session *s, const struct pool *pool, struct diag *diag)
 	return e;
 }
 
+static enum err
+find_library_users(struct session *s, const struct per_process_library *library, struct diag *diag)
+{
+	struct value series = VALUE_UNDEF;
+	enum err e = query_series(s,
+	    arena_printf(s->arena, "count by (%s) (%s)", service_label_list(s->arena),
+		library->metric),
+	    &series, diag);
+
+	for (uint32_t i = 0; i < series.len; i++) {
+		struct candidate *c = match_series(s, show_value_at(series.items[i], "metric"));
+
+		if (c != NULL)
+			c->service.per_process_library = library->title;
+	}
+	return e;
+}
+
 /* Finding each service's proxy */
 
 /* Adds a matcher for a label of the proxy, and returns its value or NULL. Prometheus prepends
@@ -859,6 +886,28 @@ count_instances(struct session *s, const struct request_histogram *h, double *re
 	    ret, diag);
 }
 
+/* Reads the present calls of a service, and checks its counters. */
+static enum err
+read_present(struct session *s, const struct call_source *source, struct service *service,
+    struct diag *diag)
+{
+	struct value series = VALUE_UNDEF;
+	enum err e = query_series(s, call_query(s->arena, source, CALL_QUERY_ALL), &series, diag);
+	const struct call_rates *rates = call_rates_read(s->arena, source, series);
+	struct counter_check *check = counter_check_new(s->arena, source, series);
+
+	while (e == OK && counter_check_query(check) != NULL) {
+		e = query_series(s, counter_check_query(check), &series, diag);
+		if (e == OK)
+			counter_check_read(check, series);
+	}
+	service->rate = fmax(rates->rate, 0);
+	service->lacks_status = rates->lacks_status;
+	service->lacks_buckets = rates->lacks_buckets;
+	service->has_mixed_counters = check->is_mixed;
+	return e;
+}
+
 /* Completes `c->service`, with the same query as the controller will use. */
 static enum err
 measure(struct session *s, struct candidate *c, struct diag *diag)
@@ -884,15 +933,15 @@ measure(struct session *s, struct candidate *c, struct diag *diag)
 		e = widen_range(s, &call_source_new(arena, &h, dialect)->counter.selector, &minutes,
 		    diag);
 	h.range = str_from_c(arena_printf(arena, "%dm", minutes));
+	h.range_s = 60 * minutes;
 	service->histogram = request_histogram_format(arena, &h, "");
 	service->slo_ms = chosen.slo_ms;
 	service->has_long_calls = call_rates_long_time_share(chosen.rates) > 0;
 	service->proxy = c->proxy != NULL ? c->proxy->title : NULL;
+	if (has_proxy_histogram(c))
+		service->per_process_library = NULL; /* The target does not read its counters. */
 	if (e == OK)
-		e = read_calls(s, call_source_new(arena, &h, dialect), 0, &chosen.rates, diag);
-	service->rate = fmax(chosen.rates->rate, 0);
-	service->lacks_status = chosen.rates->lacks_status;
-	service->lacks_buckets = chosen.rates->lacks_buckets;
+		e = read_present(s, call_source_new(arena, &h, dialect), service, diag);
 	if (e == OK || !s->is_refused)
 		return e;
 	/* One service with an unusual name must not keep the others from getting targets. */
@@ -961,6 +1010,8 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 			e = find_upstreams(s, x, diag);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(pools); i++)
 		e = find_pools(s, &pools[i], diag);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(per_process_libraries); i++)
+		e = find_library_users(s, &per_process_libraries[i], diag);
 	for (size_t i = 0; e == OK && i < s->candidates.n; i++) {
 		struct candidate *c = &s->candidates.items[i];
 		bool fits = ret->n < DISCOVERY_SERVICES_MAX &&

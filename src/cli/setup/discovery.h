@@ -22,6 +22,8 @@ struct service {
 	const char *error; /* Why Prometheus cannot measure the service, or NULL. */
 	const char *proxy; /* The kind of proxy that measures the calls, or NULL. */
 	bool lacks_status, lacks_buckets; /* As in struct call_rates. */
+	bool has_mixed_counters; /* They fall without a restart, so `rate` is false. */
+	const char *per_process_library; /* Its client library, if that counts in each process. */
 	bool has_long_calls; /* Calls above LONG_CALL_MS take most of the time. */
 	double instances, rate; /* 0 if unknown. */
 	double call_ms; /* The usual time of a call, if possible without queues; 0 if unknown. */

@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "api/mixed_counters.h"
 #include "api/row/dialect.h"
 #include "base/name_validation.h"
 #include "base/redact.h"
@@ -178,6 +179,22 @@ format_target(struct project *p, const struct service *service, const char *pref
 }
 
 static void
+report_counters(struct buf *out, const struct service *service)
+{
+	if (service->has_mixed_counters)
+		buf_add_c(out,
+		    "  That rate is false, and Regent will not use it: its counters fall without a restart.\n"
+		    "  Let its worker processes share them, and scrape each replica at its own address:\n"
+		    "  see " MIXED_COUNTERS_HELP ".\n");
+	else if (service->per_process_library != NULL)
+		buf_printf(out,
+		    "  It uses %s, which counts in each process. If a replica has several\n"
+		    "  worker processes, they must share their counters, or that rate is too low: see\n"
+		    "  " MIXED_COUNTERS_HELP ".\n",
+		    service->per_process_library);
+}
+
+static void
 report_service(struct buf *out, const struct service *service, const char *name)
 {
 	if (service->histogram == NULL) {
@@ -193,6 +210,7 @@ report_service(struct buf *out, const struct service *service, const char *name)
 	buf_printf(out, "Found %s\n  %.1f requests/s, measured by %s\n",
 	    service->resource != NULL ? service->resource->summary : name, service->rate,
 	    service->proxy != NULL ? service->proxy : "the service");
+	report_counters(out, service);
 	if (service->rate == 0)
 		buf_add_c(out,
 		    "  It gets no calls now. For other work, set a goal in `metrics`.\n");

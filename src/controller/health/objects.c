@@ -1,6 +1,7 @@
 /* Health checks of targets and circuits, from the facts of their latest tick. */
 #include <math.h>
 
+#include "api/mixed_counters.h"
 #include "api/row/scaling_spec.h"
 #include "api/row/stop.h"
 #include "controller/health/object_check.h"
@@ -157,6 +158,22 @@ check_metric_quality(const struct object_check *s)
 	object_problem_add(s, problem);
 }
 
+/* Reports counters that come from several processes, if `error` is about those, and returns true. */
+static bool
+check_mixed_counters(const struct object_check *s, const char *error)
+{
+	if (error == NULL || !mentions_mixed_counters(str_from_c(error)))
+		return false;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_METRICS_LOST,
+		.hold_s = s->tick_s,
+		.summary = arena_printf(s->arena, "The counters of %s measure nothing", s->name),
+		.cause = "Its size cannot follow them: " MIXED_COUNTERS_ERROR ".",
+		.remedy = MIXED_COUNTERS_REMEDY,
+		.command = MIXED_COUNTERS_HELP });
+	return true;
+}
+
 /* Returns true if the policy lacks some of its input. */
 static bool
 check_metrics(const struct object_check *s)
@@ -173,6 +190,10 @@ check_metrics(const struct object_check *s)
 		.remedy = "Check that the source is up, and that its names or labels match. "
 			  "If its samples are always this old, set `metric_delay`." };
 
+	if (check_mixed_counters(s, texts[FACT_QUERY_ERROR]) ||
+	    (texts[FACT_QUERY_ERROR] == NULL &&
+		check_mixed_counters(s, texts[FACT_MISSING_METRICS])))
+		return true;
 	if (texts[FACT_QUERY_ERROR] != NULL)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_QUERY_FAILING,

@@ -3,6 +3,7 @@
 
 #include <math.h>
 
+#include "api/mixed_counters.h"
 #include "api/wire/wire.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -13,30 +14,35 @@ number_value(struct arena *arena, double number)
 }
 
 struct value
-histogram_result(struct arena *arena, const struct call_rates *rates, struct str name,
-    double slo_ms)
+histogram_result(struct arena *arena, const struct call_rates *rates, bool is_mixed,
+    struct str name, double slo_ms)
 {
 	const struct {
 		const char *name;
 		double number;
+		bool counts_instances; /* It does not depend on the counters. */
 	} results[] = {
 		{ TICK_QUERY_RATE, rates->rate },
 		{ "error_rate", rates->error_share },
 		{ "mean_latency_ms", rates->mean_ms },
 		{ "p99_latency_ms", call_rates_p99_ms(rates) },
 		{ "slow_rate", call_rates_slow_share(rates, slo_ms) },
-		{ "scrapes_answered", rates->answered },
-		{ "scrapes_timed_out", rates->timed_out },
-		{ TICK_QUERY_COVERED, rates->covered },
+		{ "scrapes_answered", rates->answered, true },
+		{ "scrapes_timed_out", rates->timed_out, true },
+		{ TICK_QUERY_COVERED, rates->covered, true },
 	};
 
 	if (rates->is_other_metric)
 		return value_string_c("`histogram` names a counter or a gauge, not a histogram");
 	if (rates->lacks_buckets && str_eq_c(name, "slow_rate"))
 		return value_string_c("the histogram has no buckets: export some, or remove `slo`");
-	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		if (str_eq_c(name, results[i].name))
-			return number_value(arena, results[i].number);
+	for (size_t i = 0; i < ARRAY_LEN(results); i++) {
+		if (!str_eq_c(name, results[i].name))
+			continue;
+		if (is_mixed && !results[i].counts_instances)
+			return value_string_c(MIXED_COUNTERS_ERROR);
+		return number_value(arena, results[i].number);
+	}
 	return VALUE_UNDEF;
 }
 

@@ -153,11 +153,14 @@ read_calls(struct query *query, const struct http_reply *reply, char error[PROMQ
 	struct arena *scratch = arena_new(), *arena = query->round->arena;
 	struct value series = promql_read_vector(scratch, reply->status, reply->body, error);
 
-	if (value_defined(series) && query->kind == CALL_QUERY_ROUTES) {
+	if (value_defined(series) && query->check != NULL) {
+		counter_check_read(query->check, series);
+	} else if (value_defined(series) && query->kind == CALL_QUERY_ROUTES) {
 		query->long_route = histogram_long_route(arena, query->source, series);
 		query->health_check = histogram_health_check(arena, query->source, series);
 	} else if (value_defined(series)) {
 		query->rates = call_rates_read(arena, query->source, series);
+		query->check = counter_check_new(arena, query->source, series);
 	}
 	arena_free(scratch);
 	if (error[0] != '\0')
@@ -249,6 +252,21 @@ query_close(struct query *query)
 	}
 }
 
+/* Asks for the samples of counters that have fallen. Returns true if the query is then still open.
+ * Its rates are not used until that check has ended. */
+static bool
+continue_check(struct query *query)
+{
+	const char *next;
+
+	if (query->check == NULL || query->outcome != PROMQL_NUMBER ||
+	    (next = counter_check_query(query->check)) == NULL)
+		return false;
+	query->outcome = PROMQL_FAILED;
+	query->error = "no response in time";
+	return !query->round->prometheus->rt->stopping && send_text(query, str_from_c(next));
+}
+
 static void
 on_response(void *owner, const struct http_reply *reply)
 {
@@ -263,7 +281,8 @@ on_response(void *owner, const struct http_reply *reply)
 		read_result(query, reply);
 	else
 		promql_diagnosis_read(query->diagnosis, reply->e == OK ? reply->body : STR(""));
-	query_close(query);
+	if (!continue_check(query))
+		query_close(query);
 	if (query->diagnosis != NULL && !round->prometheus->rt->stopping &&
 	    clock_wall_ns() - round->tick_ns < DIAGNOSIS_MS * NS_PER_MS &&
 	    (next = promql_diagnosis_query(query->diagnosis)) != NULL)
@@ -511,7 +530,8 @@ result_value(const struct binding *binding, const struct query *query, struct ar
 	if (query->error != NULL)
 		return value_string_c(query->error);
 	if (query->rates != NULL)
-		result = histogram_result(arena, query->rates, binding->name, binding->slo_ms);
+		result = histogram_result(arena, query->rates, query->check->is_mixed,
+		    binding->name, binding->slo_ms);
 	else if (query->outcome == PROMQL_NUMBER)
 		result = value_number_from_double(arena, query->number);
 	if (value_defined(result))
@@ -737,7 +757,7 @@ trial_end(struct round *round)
 	if (routes != NULL)
 		long_route = routes->error != NULL ? value_string_c(routes->error) :
 						     routes->long_route;
-	if (round->calls != NULL && round->calls->rates != NULL)
+	if (round->calls != NULL && round->calls->rates != NULL && !round->calls->check->is_mixed)
 		results = value_object_with(arena, results, value_string_c(HISTOGRAM_DETAILS),
 		    histogram_details(arena, round->calls->rates, long_route,
 			routes != NULL ? routes->health_check : VALUE_UNDEF));

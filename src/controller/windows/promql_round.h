@@ -5,7 +5,7 @@
 #include "base/fair_queue.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/windows/promql_queries.h"
-#include "metrics/promql/call_rates.h"
+#include "metrics/promql/counter_check.h"
 #include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 
@@ -53,6 +53,7 @@ struct query {
 	enum promql_result outcome;
 	double number;
 	const struct call_rates *rates; /* the result of a histogram's query, or NULL */
+	struct counter_check *check; /* of the counters behind `rates`, or NULL */
 	struct value long_route, health_check; /* the results of a CALL_QUERY_ROUTES */
 	struct promql_times times; /* the result of a time probe */
 	struct http_call *call; /* NULL unless in flight */

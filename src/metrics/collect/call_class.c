@@ -91,6 +91,7 @@ call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
 	labels = exposition_labels(sample, pairs);
 	dialect = get_dialect(rules->arena, rule, sample->name);
 	calls.kind = dialect_classify(dialect, labels);
+	calls.is_proxy = dialect->is_proxy;
 	calls.is_failure = dialect_is_failure(dialect, labels) &&
 	    (rule->signal == MAPPING_SIGNAL_ARRIVALS || !has_error_rule(rules, rule->object, to));
 	calls.may_be_work = rule->object == ROW_TARGET && !dialect->has_stated_streams &&

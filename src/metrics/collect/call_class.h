@@ -11,6 +11,7 @@ struct call_class {
 	bool may_be_work; /* As a stream, it keeps its durations while none reaches LONG_CALL_MS. */
 	bool is_answer; /* Its errors are answers, such as status 500. Set only for a circuit. */
 	bool shows_streams; /* A label would tell a stream. Set only with `status_counters`. */
+	bool is_proxy; /* The exporter measures in front of the service. */
 	uint64_t replica; /* The metric_replica_hash() of the replica that serves them, or 0. */
 };
 

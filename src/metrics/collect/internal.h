@@ -21,6 +21,7 @@ collector_count(const struct collector_sink *owner, const char *source, enum sam
 
 /* -- Rate smoothing (rate_smoothing.c) -- */
 
+struct counter_trend;
 struct mapping_match;
 struct smoother;
 
@@ -44,6 +45,13 @@ bool smoother_put_lost(struct smoother *smoother, const struct mapping_match *ma
 /* Reports the replica of a series, if that is known, as heard for a little over `seconds`. */
 void smoother_put_replica(struct smoother *smoother, const struct mapping_match *match,
     unsigned seconds);
+/* Adds a series to this second's tally of the objects whose calls it describes. An object whose
+ * counters are mixed gets no calls from this source. Call it before each smoother_poll(). */
+void smoother_put_trend(struct smoother *smoother, const struct mapping_match *matches, size_t n,
+    const struct counter_trend *trend);
+/* Returns the error about an object whose counters are mixed, or NULL. It is valid until the next
+ * smoother_poll(). */
+const char *smoother_error(struct smoother *smoother);
 /* Multiplies the counts by `factor`, which is from 0 to 1. */
 void counts_scale(struct metric_sums *sums, double factor);
 /* Adds the counts of `from` to `to`, and clears them in `from`. */

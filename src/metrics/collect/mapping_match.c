@@ -105,6 +105,15 @@ mapping_matches_fini(struct mapping_match *matches, size_t n)
 	}
 }
 
+bool
+mapping_matches_accept(const struct mapping_match *matches, size_t n, struct counter_trend *trend,
+    struct counter_step step)
+{
+	for (size_t i = 0; i < n; i++)
+		step.is_proxy |= matches[i].calls.is_proxy;
+	return counter_trend_accept(trend, step);
+}
+
 double
 mapping_match_slo_ms(const struct mapping_match *match, const struct collector_sink *sink)
 {
@@ -122,15 +131,13 @@ buckets_were_reset(const struct bucket *buckets, size_t n)
 	return false;
 }
 
-bool
-buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
-    struct counter_trend *trend)
+struct counter_step
+buckets_step(const struct bucket *buckets, size_t n, double elapsed_s)
 {
-	bool reset = buckets_were_reset(buckets, n);
-
-	return n == 0 ||
-	    counter_trend_accept(trend, buckets[n - 1].now - (reset ? 0 : buckets[n - 1].last),
-		elapsed_s, reset);
+	if (n == 0)
+		return (struct counter_step){ .elapsed_s = elapsed_s };
+	return (struct counter_step){ buckets[n - 1].last, buckets[n - 1].now, elapsed_s,
+		buckets_were_reset(buckets, n) };
 }
 
 double

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "metrics/collect/call_class.h"
-#include "metrics/collect/counter_reset.h"
+#include "metrics/collect/counter_trend.h"
 #include "metrics/collect/exposition_parser.h"
 
 enum { MAPPING_MATCHES_MAX = 8 }; /* Matching rules per series. */
@@ -40,6 +40,10 @@ void mapping_match_classify(const struct mapping_match *match, struct metric_upd
 /* Unregisters `n` matches, and frees their names. */
 void mapping_matches_fini(struct mapping_match *matches, size_t n);
 
+/* Applies counter_trend_accept() to a series with these `n` matches, which tell if it is a proxy's. */
+bool mapping_matches_accept(const struct mapping_match *matches, size_t n,
+    struct counter_trend *trend, struct counter_step step);
+
 /* Returns the latency SLO of the match's target, or 0 if there is none. */
 double mapping_match_slo_ms(const struct mapping_match *match, const struct collector_sink *sink);
 
@@ -67,9 +71,8 @@ struct bucket_increase buckets_increase(const struct bucket *buckets, size_t n, 
  * A timer without buckets has the one bucket +Inf. Its calls all get their mean duration. */
 bool buckets_to_update(const struct bucket_increase *increase, const struct mapping_match *match,
     double slo_ms, struct update_builder *builder);
-/* Applies counter_trend_accept() to the histogram's total count. */
-bool buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
-    struct counter_trend *trend);
+/* Returns the step of the histogram's total count, for counter_trend_accept(). */
+struct counter_step buckets_step(const struct bucket *buckets, size_t n, double elapsed_s);
 /* Returns the increase of a histogram's sum, or NAN if either value is NAN. */
 double buckets_sum_increase(const struct bucket *buckets, size_t n, double last, double now);
 /* Makes the current counts the baseline for the next update. */

@@ -45,6 +45,7 @@ struct push {
 	int64_t started_ms; /* Series that start later count from zero. */
 	int64_t now_ms; /* Arrival time of the current request. */
 	int64_t delay_ms; /* Of the most outdated sample of a backlog; 0 if there is none. */
+	bool is_failing; /* The last report of the source had an error. */
 	int64_t outdated_ms; /* Arrival time of the last outdated sample. */
 	struct str namespace; /* Of the current request's sender; empty for all. */
 	size_t n; /* Samples in the current request. */
@@ -261,6 +262,8 @@ apply_match(struct push *push, struct series *series, struct mapping_match *matc
 	} else if (match->rule->kind == METRIC_KIND_GAUGE) {
 		if (!counts)
 			match->gauge = s->value * match->unit_factor;
+		else if (series->trend.is_mixed)
+			match->gauge = -1; /* It is unknown. */
 		else if (elapsed_ms != 0)
 			match->gauge = increase * match->unit_factor * 1000 / (double)elapsed_ms;
 		collector_count(push->owner, push->source, SAMPLE_USED);
@@ -320,7 +323,8 @@ is_plausible(struct push *push, struct series *series, const struct exposition_s
 	for (size_t i = 0; i < series->n_matches; i++)
 		counts |= rule_uses_increase(series->matches[i].rule, s);
 	if (!counts || elapsed_ms == 0 || !is_valid_count(increase) ||
-	    counter_trend_accept(&series->trend, increase, (double)elapsed_ms / 1000, reset))
+	    mapping_matches_accept(series->matches, series->n_matches, &series->trend,
+		(struct counter_step){ series->last, s->value, (double)elapsed_ms / 1000, reset }))
 		return true;
 	collector_count(push->owner, push->source, SAMPLE_RESET);
 	return false;
@@ -414,8 +418,9 @@ histogram_end(struct push *push, struct series *series, double sum)
 
 	known = known && !is_late(push, series->time_ms);
 	if (known &&
-	    !buckets_accept(series->buckets.items, series->buckets.n,
-		(double)(series->time_ms - series->complete_ms) / 1000, &series->trend)) {
+	    !mapping_matches_accept(series->matches, series->n_matches, &series->trend,
+		buckets_step(series->buckets.items, series->buckets.n,
+		    (double)(series->time_ms - series->complete_ms) / 1000))) {
 		collector_count(push->owner, push->source, SAMPLE_RESET);
 		known = false;
 	}
@@ -587,20 +592,25 @@ has_spare_series(const struct push *push, struct str namespace)
 	    namespace_share_used(&push->series_share, namespace) + 1);
 }
 
-/* Reports the source as failing until no outdated sample has arrived for a sample interval. */
+/* Reports the source as failing while it has mixed counters, and until no outdated sample has
+ * arrived for a sample interval. */
 static void
-report_delay(struct push *push, int64_t now_ms)
+report_health(struct push *push, int64_t now_ms)
 {
+	const char *error = smoother_error(push->smoother);
 	char text[96];
 
-	if (push->delay_ms == 0 || push->owner->polled == NULL)
-		return;
-	IGNORE_RESULT(snprintf(text, sizeof(text),
-	    "samples arrive up to %lld s late, according to their timestamps",
-	    (long long)(push->delay_ms / 1000)));
 	if (now_ms - push->outdated_ms > PUSH_INTERVAL_MS)
 		push->delay_ms = 0;
-	push->owner->polled(push->owner->arg, push->source, push->delay_ms == 0 ? NULL : text);
+	if (push->delay_ms != 0) {
+		IGNORE_RESULT(snprintf(text, sizeof(text),
+		    "samples arrive up to %lld s late, according to their timestamps",
+		    (long long)(push->delay_ms / 1000)));
+		error = text;
+	}
+	if ((error != NULL || push->is_failing) && push->owner->polled != NULL)
+		push->owner->polled(push->owner->arg, push->source, error);
+	push->is_failing = error != NULL;
 }
 
 void
@@ -618,6 +628,9 @@ push_poll(struct push *push, int64_t now_ms)
 			smoother_play(push->smoother, &series->matches[k]);
 		if (now_ms < series->until_ms)
 			gauges_repeat(push, series);
+		if (now_ms - series->received_ms <= PUSH_GAP_MS)
+			smoother_put_trend(push->smoother, series->matches, series->n_matches,
+			    &series->trend);
 		/* Lost series may stay as long as they leave room for new ones. */
 		if ((report_if_lost(push, series, now_ms) &&
 			has_spare_series(push, series_namespace(series))) ||
@@ -627,7 +640,7 @@ push_poll(struct push *push, int64_t now_ms)
 		series_free(push, series);
 	}
 	smoother_poll(push->smoother);
-	report_delay(push, now_ms);
+	report_health(push, now_ms);
 }
 
 /* -- Requests -- */

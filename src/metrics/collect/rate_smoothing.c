@@ -2,6 +2,7 @@
  * until the next. */
 #include <math.h>
 
+#include "api/mixed_counters.h"
 #include "base/limit_events.h"
 #include "base/scoped_name.h"
 #include "metrics/collect/internal.h"
@@ -42,6 +43,9 @@ struct stream { /* Pending data for one target or circuit. */
 	/* The arrivals of the scrape that is being read, and those of the last complete one. */
 	struct arrival_counts next_arrivals, arrivals;
 	unsigned arrivals_left; /* Seconds until the latter expire. */
+	struct counter_tally tally; /* The series that were added since the last poll. */
+	bool has_mixed_gauge; /* One of them is mixed, and gives a gauge such as a rate of bytes. */
+	bool is_mixed; /* The result of the previous tally. */
 };
 
 struct smoother {
@@ -52,6 +56,7 @@ struct smoother {
 	struct map streams;
 	struct namespace_share share; /* Of the streams. */
 	struct buf id;
+	struct buf error; /* Empty unless a stream is mixed. */
 };
 
 static uint64_t *
@@ -143,6 +148,27 @@ arrivals_add(struct arrival_counts *to, const struct arrival_counts *counts, uns
 		to->v[ARRIVAL_INTERVAL_S] = seconds;
 }
 
+/* Delivers an update, but nothing that comes from mixed counters. Returns false if its object is
+ * unknown. */
+static bool
+stream_emit(const struct smoother *smoother, const struct stream *stream,
+    const struct metric_update *update)
+{
+	const struct collector_sink *owner = smoother->owner;
+	const struct metric_sums *sums = &update->sums;
+	struct metric_update gauges = *update;
+
+	if (!stream->is_mixed)
+		return owner->update(owner->arg, update);
+	/* An empty update would make the source look like one that reports no calls. */
+	if (update->n_gauges + sums->cpu_n + sums->memory_n == 0 && !update->has_replicas)
+		return true;
+	counts_scale(&gauges.sums, 0);
+	gauges.arrivals = (struct arrival_counts){ 0 };
+	gauges.counts_calls = gauges.is_sampled = false;
+	return owner->update(owner->arg, &gauges);
+}
+
 bool
 smoother_put(struct smoother *smoother, const struct metric_update *update, unsigned seconds)
 {
@@ -179,7 +205,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 		now.source = smoother->owner->source;
 		now.counts_calls = false;
 		now.endpoint = stream_endpoint(smoother, stream);
-		IGNORE_RESULT(!smoother->owner->update(smoother->owner->arg, &now));
+		IGNORE_RESULT(!stream_emit(smoother, stream, &now));
 	}
 	return true;
 }
@@ -224,11 +250,39 @@ smoother_put_replica(struct smoother *smoother, const struct mapping_match *matc
 		return;
 	stream = get_stream(smoother,
 	    &(struct metric_update){ .object = ROW_TARGET, .name = match->to });
-	if (stream == NULL)
+	if (stream == NULL || stream->is_mixed)
 		return;
 	endpoint = stream_endpoint(smoother, stream);
 	owner->replica(owner->arg, match->to, endpoint,
 	    hash != 0 ? hash : metric_replica_hash(endpoint, false), seconds + SLACK_S);
+}
+
+void
+smoother_put_trend(struct smoother *smoother, const struct mapping_match *matches, size_t n,
+    const struct counter_trend *trend)
+{
+	for (size_t i = 0; i < n && trend->weight > 0; i++) {
+		const struct mapping_rule *rule = matches[i].rule;
+		const struct metric_update update = { .object = rule->object,
+			.name = matches[i].to };
+		struct stream *stream;
+
+		if (!call_class_is_call(matches[i].calls))
+			continue;
+		stream = get_stream(smoother, &update);
+		if (stream == NULL)
+			continue;
+		if (rule->kind == METRIC_KIND_GAUGE && rule->signal != MAPPING_SIGNAL_ARRIVALS)
+			stream->has_mixed_gauge |= trend->is_mixed;
+		else
+			counter_tally_add(&stream->tally, trend);
+	}
+}
+
+const char *
+smoother_error(struct smoother *smoother)
+{
+	return smoother->error.len == 0 ? NULL : buf_cstr(&smoother->error);
 }
 
 void
@@ -355,8 +409,19 @@ smoother_end_scrape(struct smoother *smoother)
 			continue;
 		update = empty_update(smoother, stream);
 		update.arrivals = stream->arrivals;
-		IGNORE_RESULT(!smoother->owner->update(smoother->owner->arg, &update));
+		IGNORE_RESULT(!stream_emit(smoother, stream, &update));
 	}
+}
+
+static void
+stream_end_tally(struct smoother *smoother, struct stream *stream, struct str name)
+{
+	stream->is_mixed = counter_tally_is_mixed(&stream->tally);
+	if ((stream->is_mixed || stream->has_mixed_gauge) && smoother->error.len == 0)
+		buf_printf(&smoother->error, "for " STR_FMT ", " MIXED_COUNTERS_ERROR,
+		    STR_ARG(name));
+	stream->tally = (struct counter_tally){ 0 };
+	stream->has_mixed_gauge = false;
 }
 
 void
@@ -365,16 +430,20 @@ smoother_poll(struct smoother *smoother)
 	struct map_entry *e;
 	size_t i = 0;
 
+	buf_clear(&smoother->error);
 	while ((e = map_next(&smoother->streams, &i)) != NULL) {
 		struct stream *stream = e->data;
 		struct metric_update update = empty_update(smoother, stream);
 
+		stream_end_tally(smoother, stream, update.name);
 		if (stream->left != 0) {
 			stream_share(stream, &update);
-			if (!smoother->owner->update(smoother->owner->arg, &update))
+			if (!stream_emit(smoother, stream, &update))
 				collector_count(smoother->owner, smoother->source, SAMPLE_UNKNOWN);
 			continue;
 		}
+		if (stream->is_mixed)
+			continue;
 		namespace_share_release(&smoother->share, scoped_name_namespace(update.name), 1);
 		IGNORE_RESULT(map_delete(&smoother->streams, e->key));
 		stream_free(stream);
@@ -413,5 +482,6 @@ smoother_free(struct smoother *smoother)
 	map_fini(&smoother->streams);
 	namespace_share_clear(&smoother->share);
 	buf_fini(&smoother->id);
+	buf_fini(&smoother->error);
 	mem_free(smoother);
 }

@@ -2,7 +2,8 @@
  *
  * A counter's first value is only a baseline. A decrease means a counter reset,
  * and the whole new value counts. A histogram was reset if any bucket
- * decreased. A series that was absent for a while starts with a new baseline.
+ * decreased. counter_trend.h finds the decreases that are no resets. A series that
+ * was absent for a while starts with a new baseline.
  *
  * Most exporters create a series at its first call, such as the first one with status 503. A series
  * of calls that no earlier response had therefore counts from zero.
@@ -150,9 +151,10 @@ is_missed(const struct counter_trend *trend, unsigned lost_s)
 	return trend->rate > 0 && lost_s < WINDOW_EXPECTED_S;
 }
 
-/* Reports the series that the last response lacked. Call it every second. */
+/* Reports the series that the last response lacked, and the trends of the recent ones. A worker may
+ * lack a series that the others have. Call it every second. */
 static void
-scrape_report_lost(struct scrape *scrape)
+scrape_report_series(struct scrape *scrape)
 {
 	struct map_entry *e;
 	size_t i;
@@ -162,12 +164,16 @@ scrape_report_lost(struct scrape *scrape)
 
 		if (c->round != scrape->round && is_missed(&c->trend, c->lost_s))
 			smoother_put_lost(scrape->smoother, c->matches, c->n_matches, ++c->lost_s);
+		if (c->has_baseline)
+			smoother_put_trend(scrape->smoother, c->matches, c->n_matches, &c->trend);
 	}
 	for (i = 0; (e = map_next(&scrape->histograms, &i)) != NULL;) {
 		struct histogram *h = e->data;
 
 		if (h->round != scrape->round && is_missed(&h->trend, h->lost_s))
 			smoother_put_lost(scrape->smoother, h->matches, h->n_matches, ++h->lost_s);
+		if (h->n_last != 0)
+			smoother_put_trend(scrape->smoother, h->matches, h->n_matches, &h->trend);
 	}
 }
 
@@ -324,7 +330,9 @@ counter_increase(struct scrape *scrape, struct counter *counter, const struct ex
 	reset = s->value < counter->last;
 	*ret = reset ? s->value : s->value - counter->last;
 	known &= get_period(scrape, counter->round, counter->time_ms, s->time_ms, ret_period);
-	if (known && !counter_trend_accept(&counter->trend, *ret, ret_period->elapsed_s, reset)) {
+	if (known &&
+	    !mapping_matches_accept(counter->matches, counter->n_matches, &counter->trend,
+		(struct counter_step){ counter->last, s->value, ret_period->elapsed_s, reset })) {
 		scrape_count(scrape, SAMPLE_RESET);
 		known = false;
 	}
@@ -475,7 +483,9 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	    h->n_last == h->n;
 	size_t i;
 
-	if (known && !buckets_accept(h->buckets, h->n, period.elapsed_s, &h->trend)) {
+	if (known &&
+	    !mapping_matches_accept(h->matches, h->n_matches, &h->trend,
+		buckets_step(h->buckets, h->n, period.elapsed_s))) {
 		scrape_count(scrape, SAMPLE_RESET);
 		known = false;
 	}
@@ -530,7 +540,10 @@ ingest_counter(struct scrape *scrape, const struct exposition_sample *s)
 		return;
 	for (size_t i = 0; i < counter->n_matches; i++) {
 		const struct mapping_match *match = &counter->matches[i];
-		double rate = increase * match->unit_factor / period.elapsed_s;
+		/* A negative gauge is unknown. */
+		double rate = counter->trend.is_mixed ?
+		    -1 :
+		    increase * match->unit_factor / period.elapsed_s;
 
 		if (!rule_uses_increase(match->rule, s))
 			continue;
@@ -668,6 +681,7 @@ static void
 scrape_done(void *owner, const struct http_reply *reply)
 {
 	struct scrape *scrape = owner;
+	const char *error;
 	char text[64];
 	bool open = str_find(reply->content_type, STR("openmetrics"), 0) >= 0;
 
@@ -687,7 +701,8 @@ scrape_done(void *owner, const struct http_reply *reply)
 	}
 	scrape_time(scrape);
 	ingest_text(scrape, reply->body);
-	scrape_up(scrape, true, "");
+	error = smoother_error(scrape->smoother);
+	scrape_up(scrape, error == NULL, error);
 }
 
 static void
@@ -721,7 +736,7 @@ scrapes_poll(struct scrapes *scrapes)
 	for (i = 0; i < scrapes->n; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
-		scrape_report_lost(scrape);
+		scrape_report_series(scrape);
 		smoother_poll(scrape->smoother);
 		if (scrape->wait_s != 0 && --scrape->wait_s != 0)
 			continue;

@@ -3,6 +3,10 @@
 
 #include "api/wire/wire.h"
 
+/* A fall is noticed for this many ranges. They have the 20 scrapes after which a counter_trend
+ * forgets it. */
+enum { FALL_RANGES = 5 };
+
 struct call_source *
 call_source_new(struct arena *arena, const struct request_histogram *histogram, struct value stated)
 {
@@ -21,6 +25,12 @@ call_source_new(struct arena *arena, const struct request_histogram *histogram, 
 	source->counter = (struct call_metric){ counter,
 		request_histogram_dialect(arena, &counter, stated), true };
 	return source;
+}
+
+const struct call_metric *
+call_source_metric(const struct call_source *source, enum call_counter kind)
+{
+	return kind == CALL_COUNTER_OUTCOMES ? &source->counter : &source->histogram;
 }
 
 bool
@@ -258,6 +268,36 @@ add_instances(struct builder *b, const struct call_metric *h)
 		in_both_forms(arena, h, "count_over_time(", "[1h])")));
 }
 
+static void
+add_counter_part(struct builder *b, enum call_part part, enum call_counter kind,
+    const char *expression)
+{
+	add_part(b, part,
+	    arena_printf(b->arena, "label_replace(%s,'" CALL_COUNTER_LABEL "','%d','','')",
+		expression, (int)kind));
+}
+
+static void
+add_fallen(struct builder *b, const struct call_source *source, enum call_counter kind)
+{
+	const struct call_metric *metric = call_source_metric(source, kind);
+	const char *suffix = kind == CALL_COUNTER_CLASSIC ? "_count" : "", *falls, *rates;
+	struct arena *arena = b->arena;
+
+	if (metric->selector.name.len == 0)
+		return;
+	falls = arena_printf(arena, "resets(%s[%llds]) > 0",
+	    call_series(arena, metric, suffix, SERIES_OUTGOING),
+	    (long long)(FALL_RANGES * metric->selector.range_s));
+	rates = arena_printf(arena, "%s and %s", rate(arena, metric, suffix, SERIES_HEALTH_CHECK),
+	    falls);
+	add_counter_part(b, CALL_PART_FALLEN_RATE, kind, arena_printf(arena, "sum(%s)", rates));
+	/* topk() cannot rank native histograms. */
+	add_counter_part(b, CALL_PART_FALLEN, kind,
+	    arena_printf(arena, "topk(%d,%s)", CALL_FALLEN_MAX,
+		kind == CALL_COUNTER_NATIVE ? falls : rates));
+}
+
 /* Long calls end rarely, so their share needs a longer range than a tick's. */
 static void
 add_routes(struct builder *b, struct call_metric h)
@@ -282,6 +322,8 @@ call_query(struct arena *arena, const struct call_source *source, enum call_quer
 	/* The scrapes of a proxy say nothing about the replicas behind it. */
 	if (kind == CALL_QUERY_ALL && !source->histogram.dialect.is_proxy)
 		add_instances(&b, &source->histogram);
+	for (enum call_counter i = 0; kind == CALL_QUERY_ALL && i < CALL_COUNTER__COUNT; i++)
+		add_fallen(&b, source, i);
 	arena_free(b.arena);
 	return buf_move(arena, &b.text).p;
 }

@@ -13,8 +13,8 @@
 
 #define CALL_PART_LABEL "regent_part"
 
-/* The value of CALL_PART_LABEL. A native histogram has no such label. It counts as CALL_PART_COUNT,
- * and brings its own sum and buckets. */
+/* The value of CALL_PART_LABEL. A native histogram without that label counts as CALL_PART_COUNT, and
+ * brings its own sum and buckets. */
 enum call_part {
 	CALL_PART_COUNT, /* Calls per second, by the labels of failures and streams. */
 	CALL_PART_SUM, /* Their time per second, by the same labels. */
@@ -26,8 +26,23 @@ enum call_part {
 	CALL_PART_COVERED, /* The instances whose calls the rate includes in full. */
 	CALL_PART_TIMED_OUT, /* The instances whose last scrape timed out. */
 	CALL_PART_NOT_NATIVE, /* Numbers in the place of native histograms; it has no label. */
+	CALL_PART_FALLEN, /* Up to CALL_FALLEN_MAX series that have fallen, with all their labels. */
+	CALL_PART_FALLEN_RATE, /* The calls per second of all that have fallen. */
 	CALL_PART__COUNT,
 };
+
+#define CALL_COUNTER_LABEL "regent_counter"
+
+/* The value of CALL_COUNTER_LABEL, which says what has fallen. */
+enum call_counter {
+	CALL_COUNTER_CLASSIC, /* The count of a classic histogram or a timer. */
+	CALL_COUNTER_NATIVE,
+	CALL_COUNTER_OUTCOMES, /* The `counter` of the source. */
+	CALL_COUNTER__COUNT,
+};
+
+/* Some of the busiest series may have truly restarted, or show no sign yet. */
+enum { CALL_FALLEN_MAX = 4 };
 
 struct call_metric {
 	struct request_histogram selector;
@@ -47,6 +62,10 @@ struct call_source {
 struct call_source *call_source_new(struct arena *arena, const struct request_histogram *histogram,
     struct value stated);
 
+/* Returns the metric of `source` that has this counter. */
+const struct call_metric *call_source_metric(const struct call_source *source,
+    enum call_counter kind);
+
 /* Returns true if the request rate is a sum over the replicas' own series. */
 bool call_source_sums_replicas(const struct call_source *source);
 
@@ -60,7 +79,7 @@ const char *call_outcome_labels(struct arena *arena, const struct call_metric *m
 enum call_query_kind {
 	CALL_QUERY_COUNTS, /* The parts that give the rate and the errors. */
 	CALL_QUERY_LATENCIES, /* Also the sum and the buckets. */
-	CALL_QUERY_ALL, /* Also the numbers of instances. */
+	CALL_QUERY_ALL, /* Also the numbers of instances, and the series that have fallen. */
 	CALL_QUERY_ROUTES, /* The count and the sum by route, with health checks but no streams. */
 };
 

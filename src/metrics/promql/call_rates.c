@@ -16,16 +16,8 @@ enum {
 
 /* One series of a response */
 
-struct part_series {
-	enum call_part part;
-	struct value labels;
-	struct value native; /* Its histogram, or undefined if it is a number. */
-	double number; /* Of a native histogram, the count. */
-};
-
-/* Returns false unless the series belongs to a part, and has a valid number. */
-static bool
-series_read(struct value series, struct part_series *ret)
+bool
+call_part_series_read(struct value series, struct call_part_series *ret)
 {
 	struct value labels = wire_get(series, "metric");
 	struct value native = promql_sample_value(wire_get(series, "histogram"));
@@ -33,25 +25,25 @@ series_read(struct value series, struct part_series *ret)
 	double number = promql_number(promql_sample_value(wire_get(series, "value")));
 
 	if (value_defined(native)) {
-		part = CALL_PART_COUNT;
+		part = part == CALL_PART_FALLEN_RATE ? part : CALL_PART_COUNT;
 		number = promql_number(wire_get(native, "count"));
 	} else if (isnan(part)) {
 		part = CALL_PART_NOT_NATIVE;
 	}
 	if (!(part >= 0 && part < CALL_PART__COUNT && number >= 0 && isfinite(number)))
 		return false;
-	*ret = (struct part_series){ (enum call_part)part, labels, native, number };
+	*ret = (struct call_part_series){ (enum call_part)part, labels, native, number };
 	return true;
 }
 
 static double
-native_sum(const struct part_series *s)
+native_sum(const struct call_part_series *s)
 {
 	return fmax(promql_number(wire_get(s->native, "sum")), 0);
 }
 
 static double
-series_time_ms(const struct dialect *dialect, const struct part_series *s)
+series_time_ms(const struct dialect *dialect, const struct call_part_series *s)
 {
 	return dialect->unit_ms * (s->part == CALL_PART_SUM ? s->number : native_sum(s));
 }
@@ -107,7 +99,7 @@ add_native_buckets(struct reader *r, struct value buckets)
 
 /* Adds the count or the sum of a stream's series to those of its other part. */
 static void
-add_stream(struct reader *r, const struct part_series *s)
+add_stream(struct reader *r, const struct call_part_series *s)
 {
 	struct stream_sum *stream;
 	struct buf text = { 0 };
@@ -131,7 +123,7 @@ add_stream(struct reader *r, const struct part_series *s)
 }
 
 static void
-add_series(struct reader *r, const struct part_series *s)
+add_series(struct reader *r, const struct call_part_series *s)
 {
 	const struct dialect *dialect = s->part == CALL_PART_COUNTER ?
 	    &r->source->counter.dialect :
@@ -325,10 +317,10 @@ struct call_rates *
 call_rates_read(struct arena *arena, const struct call_source *source, struct value series)
 {
 	struct reader r = { arena, source, .rates = arena_zalloc(arena, sizeof(*r.rates)) };
-	struct part_series s;
+	struct call_part_series s;
 
 	for (uint32_t i = 0; i < series.len; i++)
-		if (series_read(series.items[i], &s))
+		if (call_part_series_read(series.items[i], &s))
 			add_series(&r, &s);
 	compute_counts(&r, r.rates);
 	compute_latencies(&r, r.rates);
@@ -407,7 +399,7 @@ struct route_sum {
 /* Adds a series to its route in `routes`, which is keyed by their names. */
 static void
 route_add(struct arena *arena, struct map *routes, const struct dialect *dialect,
-    const struct part_series *s)
+    const struct call_part_series *s)
 {
 	const struct value_pair *label = NULL;
 	struct route_sum *route;
@@ -459,11 +451,11 @@ static double
 routes_read(struct arena *arena, struct map *routes, const struct dialect *dialect,
     struct value series, bool wants_health_checks)
 {
-	struct part_series s;
+	struct call_part_series s;
 	double time_ms = 0;
 
 	for (uint32_t i = 0; i < series.len; i++) {
-		if (!series_read(series.items[i], &s))
+		if (!call_part_series_read(series.items[i], &s))
 			continue;
 		time_ms += series_time_ms(dialect, &s);
 		if ((dialect_classify(dialect, s.labels) == SERIES_HEALTH_CHECK) ==

@@ -4,6 +4,17 @@
 
 #include "metrics/promql/call_query.h"
 
+struct call_part_series {
+	enum call_part part;
+	struct value labels;
+	struct value native; /* Its histogram, or undefined if it is a number. */
+	double number; /* Of a native histogram, the count. */
+};
+
+/* Reads one series of a response, and borrows from it. Returns false unless it belongs to a part,
+ * and has a valid number. */
+bool call_part_series_read(struct value series, struct call_part_series *ret);
+
 /* The calls per second that took longer than `low_ms`, and at most `high_ms`. */
 struct latency_bucket {
 	double low_ms, high_ms, rate;

@@ -353,6 +353,21 @@ def test_unscraped_pods_make_the_calls_partial(web, exporter):
     web.wait("request_rate: partial", "covers 50% of the replicas")
 
 
+def test_pods_whose_workers_count_separately_have_no_metric(web):
+    class Workers(Exporter):
+        @Exporter.body.getter
+        def body(self):
+            # Each round scrapes two pods, so that each of them reaches the three workers in turn.
+            count = 100000 + 1000 * (self.n_requests % 3) + self.n_requests
+            return f"calls_total {count}\n".encode()
+
+    with contextlib.closing(Workers("text/plain")) as exporter:
+        scrape = {"port": exporter.port, "metric": "calls_total"}
+        web.put({"name": "request_rate", "scrape": scrape}, concurrency=4)
+        web.wait("the counters fall without a restart")
+        wait_until(lambda: "request_rate" not in web.metrics(), 60, web.explain)
+
+
 def test_agent_that_may_have_lost_its_lease_counts_no_calls(plane, fleet, web, exporter):
     """They would be added to those that the next holder counts."""
     agent = fleet.agent(

@@ -8,6 +8,7 @@ peers_tests = \
 	tests/integration/peers/test_workers.py \
 	tests/integration/peers/test_proxies.py \
 	tests/integration/peers/test_exporters.py \
+	tests/integration/peers/test_mixed_counters.py \
 	tests/integration/peers/test_partial_metrics.py \
 	tests/integration/peers/test_haproxy_queue.py \
 	tests/integration/peers/test_haproxy_tutorial.py \

@@ -1,5 +1,6 @@
 metrics_tests = \
 	tests/unit/metrics/collect/test_resource_usage \
+	tests/unit/metrics/collect/test_counter_trend \
 	tests/unit/metrics/collect/test_exposition_parser \
 	tests/unit/metrics/collect/test_mapping \
 	tests/unit/metrics/collect/test_otlp \
@@ -31,6 +32,7 @@ EXTRA_DIST += \
 tests_unit_metrics_collect_test_resource_usage_SOURCES = tests/unit/metrics/collect/test_resource_usage.c \
 	tests/unit/metrics/collect/fixture.c
 tests_unit_metrics_collect_test_resource_usage_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_metrics_collect_test_counter_trend_LDADD = $(METRICS_LIBS) $(TEST_LIBS)
 tests_unit_metrics_collect_test_exposition_parser_SOURCES = \
 	tests/unit/metrics/collect/test_exposition_parser.c \
 	tests/unit/metrics/collect/fixture.c

@@ -401,6 +401,23 @@ TEST(misleading_samples_are_not_counted)
 	fixture_free(f);
 }
 
+TEST(mixed_counters_stop_the_calls_of_their_own_target)
+{
+	struct fixture *f = fixture_new(counting);
+	size_t n_counted = 0;
+
+	for (int i = 0; i < 12; i++) {
+		send_sample(f, "__name__=r_total,job=a", (i % 2 == 0 ? 9000 : 8000) + i);
+		send_sample(f, "__name__=r_total,job=b", 30 * i);
+		advance(f, 15);
+		if (i == 5)
+			n_counted = recorder_get(&f->recorder, "a")->n_counted;
+	}
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_counted, n_counted);
+	assert_int_equal(recorder_get(&f->recorder, "b")->sums.requests, 330);
+	fixture_free(f);
+}
+
 /* The delay ends at once, or while the sender catches up at twice the speed. */
 TEST(backlog_never_exceeds_the_rate_of_its_samples)
 {

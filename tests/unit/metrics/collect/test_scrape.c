@@ -455,13 +455,42 @@ TEST(only_answers_with_counters_count_calls)
 
 TEST(implausible_reset_is_only_a_baseline)
 {
-	static const int values[] = { 900000, 900010, 0, 900030, 900040, 800000, 800010, 7, 17 };
-	struct fixture *f = fixture_new(counting);
+	static const int values[][6] = {
+		{ 900000, 900010, 0, 900030, 900040, 900047 },
+		{ 900030, 900040, 800000, 800010, 7, 7 },
+	};
 
-	for (size_t i = 0; i < ARRAY_LEN(values); i++)
-		feed(f, arena_printf(f->arena, "r_total %d\n", values[i]));
-	assert_int_equal(sums(f, "a")->requests, 47);
-	assert_int_equal(f->recorder.outcomes[SAMPLE_RESET], 2);
+	for (size_t i = 0; i < ARRAY_LEN(values); i++) {
+		struct fixture *f = fixture_new(counting);
+
+		for (size_t k = 0; k < ARRAY_LEN(values[i]); k++)
+			feed(f, arena_printf(f->arena, "r_total %d\n", values[i][k]));
+		assert_int_equal(sums(f, "a")->requests, 27);
+		assert_int_equal(f->recorder.outcomes[SAMPLE_RESET], 1);
+		fixture_free(f);
+	}
+}
+
+/* A series that does not fall, such as one of health checks, must not make the target look idle. */
+TEST(mixed_counters_count_no_calls_until_they_are_shared)
+{
+	struct fixture *f = fixture_new(counting);
+	const struct recorded_totals *a;
+	struct recorded_totals before;
+
+	for (int i = 0; i < 12; i++) {
+		if (i == 6)
+			before = *recorder_get(&f->recorder, "a");
+		feed(f,
+		    arena_printf(f->arena, "r_total %d\nr_total{path=\"/healthz\"} 1\n",
+			(i % 2 == 0 ? 9000 : 8000) + i));
+	}
+	a = recorder_get(&f->recorder, "a");
+	assert_int_equal(a->n_updates, before.n_updates);
+	for (int i = 0; i < 25; i++)
+		feed(f, arena_printf(f->arena, "r_total %d\n", 10 * i));
+	assert_true(a->n_counted > before.n_counted);
+	assert_in_range(a->sums.requests - before.sums.requests, 30, 60);
 	fixture_free(f);
 }
 

@@ -1,0 +1,166 @@
+/* Looks for three signs that a counter has fallen without a restart. Each suits other processes:
+ *
+ *   keeps_height()    those of about the same age and load, from their first fall on
+ *   is_creeping()     those with any values, once one of them gives two samples in a row
+ *   record_update()   those with any values that take turns, as behind a round-robin balancer
+ *
+ * Durations are counted in steps, so that they suit any scrape interval. */
+#include "metrics/collect/counter_trend.h"
+
+enum {
+	/* Around a fall, the rate may be this multiple of the recent one, plus this many per second. */
+	GROWTH_MAX = 10,
+	RATE_SLACK = 100,
+	HEIGHT_MIN = 20, /* A lower count is as likely to be a burst after a restart. */
+	HEIGHT_GROWTH_MAX =
+	    4, /* Less than GROWTH_MAX, because jumps between workers raise the peak. */
+	/* Later than this after a fall, a slow pace more likely means that the load has dropped. */
+	CREEP_STEPS = 4,
+	CREEP_FACTOR = 8,
+	/* The calls of a burst can also stand still, so a creeping counter must look this old. */
+	CREEP_AGE_S = 120,
+	PROXY_CREEP_AGE_S = 900,
+	/* A leap is this multiple of the amount by which it beats the record. */
+	RETURN_FACTOR = 20,
+	RETURNS_MIN = 6, /* A restarting counter can set a few records by chance. */
+	RECORD_STEPS = 16, /* The most processes that can take turns. */
+	/* Of the last 64 steps. If a proxy reloads between most scrapes, about one step in a hundred
+	 * creeps by chance. Among four processes, one in four does. */
+	SIGNS_MIN = 2,
+	PROXY_SIGNS_MIN = 4,
+	SUSPECT_STEPS = 4, /* The usual range of a rate. */
+	/* Two processes, which give the fewest falls, cause one at every fourth step. They go this
+	 * long without one in fewer than one in 10,000 cases. */
+	QUIET_STEPS = 20,
+};
+/* A peak still permits its own rate 20 steps later, as after a replica has hung and was killed. */
+#define PEAK_DECAY 0.9
+
+/* Returns true if a fall, or the step after it, leaves the counter at about its old height, which
+ * its recent pace does not explain. */
+static bool
+keeps_height(const struct counter_trend *trend, struct counter_step step, double rate)
+{
+	return !step.is_proxy && step.now >= HEIGHT_MIN && step.now > trend->fall.from / 2 &&
+	    step.now < trend->fall.from * 2 && rate * step.elapsed_s > step.now / 2 &&
+	    rate > (step.is_fall ? HEIGHT_GROWTH_MAX : GROWTH_MAX) * trend->peak_rate;
+}
+
+/* Returns true if the counter has just fallen, but now grows so slowly that it must be far older.
+ * One call is added, because a count is rounded down. */
+static bool
+is_creeping(const struct counter_trend *trend, struct counter_step step)
+{
+	double age_s = step.now / (step.now - step.last + 1) * step.elapsed_s;
+
+	return !step.is_fall && trend->fall.steps != 0 && trend->fall.steps <= CREEP_STEPS &&
+	    age_s > CREEP_FACTOR * trend->fall.elapsed_s &&
+	    age_s > (step.is_proxy ? PROXY_CREEP_AGE_S : CREEP_AGE_S);
+}
+
+/* Returns true if the counter keeps leaping back to just above its highest value. So does that of a
+ * proxy which reloads at every other scrape while its load rises. */
+static bool
+record_update(struct counter_trend *trend, struct counter_step step)
+{
+	double excess = step.now - trend->record.value;
+	bool is_return = trend->record.has_fallen && excess > 0 &&
+	    RETURN_FACTOR * excess < step.now - step.last;
+
+	trend->record.has_fallen = excess <= 0 && (trend->record.has_fallen || step.is_fall);
+	trend->record.value = MAX(trend->record.value, step.now);
+	trend->record.n_returns += is_return;
+	trend->record.steps = is_return ? 0 : trend->record.steps + 1;
+	if (trend->record.steps > RECORD_STEPS) {
+		memset(&trend->record, 0, sizeof(trend->record));
+		trend->record.value = step.now;
+	}
+	return is_return && trend->record.n_returns >= RETURNS_MIN && !step.is_proxy;
+}
+
+static void
+fall_update(struct counter_trend *trend, struct counter_step step)
+{
+	if (step.is_fall || trend->fall.steps == QUIET_STEPS)
+		memset(&trend->fall, 0, sizeof(trend->fall));
+	if (step.is_fall)
+		trend->fall.from = step.last;
+	if (step.is_fall || trend->fall.steps != 0) {
+		trend->fall.steps++;
+		trend->fall.elapsed_s += step.elapsed_s;
+	}
+}
+
+/* One fall gives at most one sign, so an exporter that once returns 0 does not make a mixed series. */
+static void
+signs_update(struct counter_trend *trend, bool is_sign, bool is_proxy)
+{
+	trend->signs = trend->signs << 1 | (is_sign && !trend->fall.has_sign);
+	trend->fall.has_sign |= is_sign;
+	if (trend->fall.steps == 0)
+		trend->signs = 0;
+	trend->is_mixed = __builtin_popcountll(trend->signs) >=
+	    (is_proxy ? PROXY_SIGNS_MIN : SIGNS_MIN);
+}
+
+static void
+rates_update(struct counter_trend *trend, struct counter_step step, double rate, bool is_plausible)
+{
+	/* An implausible rate only doubles the peak. A true one is thus accepted in the end, even
+	 * if every step is next to a restart. */
+	double believed = is_plausible ? rate : MIN(rate, 2 * trend->peak_rate + 1);
+
+	/* While workers are young, their falls are plausible, and would raise the peak as they age. */
+	if (step.is_fall && !step.is_proxy)
+		believed = 0;
+	trend->peak_rate = MAX(PEAK_DECAY * trend->peak_rate, believed);
+	trend->weight = MAX(PEAK_DECAY * trend->weight, rate);
+	if (is_plausible)
+		trend->rate = rate;
+}
+
+bool
+counter_trend_accept(struct counter_trend *trend, struct counter_step step)
+{
+	bool is_at_fall, is_high, is_plausible, keeps_returning;
+	double rate;
+
+	step.elapsed_s = MAX(step.elapsed_s, 1.0);
+	rate = (step.is_fall ? step.now : step.now - step.last) / step.elapsed_s;
+	fall_update(trend, step);
+	is_at_fall = trend->fall.steps == 1 || trend->fall.steps == 2;
+	is_high = is_at_fall && keeps_height(trend, step, rate);
+	is_plausible = !is_at_fall ||
+	    (!is_high && rate <= GROWTH_MAX * trend->peak_rate + RATE_SLACK);
+	keeps_returning = record_update(trend, step);
+	signs_update(trend, is_high || is_creeping(trend, step) || keeps_returning, step.is_proxy);
+	rates_update(trend, step, rate, is_plausible);
+	return is_plausible;
+}
+
+void
+counter_tally_add(struct counter_tally *tally, const struct counter_trend *trend)
+{
+	tally->weight += trend->weight;
+	if (!trend->is_mixed && trend->signs % (1u << SUSPECT_STEPS) == 0)
+		return;
+	tally->suspect_weight += trend->weight;
+	tally->n_suspects++;
+	tally->has_mixed |= trend->is_mixed;
+}
+
+/* Several series with one sign each give the answer sooner than one series with several. */
+bool
+counter_tally_is_mixed(const struct counter_tally *tally)
+{
+	return (tally->has_mixed || tally->n_suspects >= PROXY_SIGNS_MIN) &&
+	    counter_share_matters(tally->suspect_weight, tally->weight);
+}
+
+/* One of three replicas has at most a third of the calls. If such a share is false after all, the
+ * rate is at most one and a half times too high. */
+bool
+counter_share_matters(double part, double whole)
+{
+	return 3 * part > whole;
+}

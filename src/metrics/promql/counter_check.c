@@ -1,0 +1,183 @@
+/* Selects the series that have fallen, and replays their samples through a counter_trend. */
+#include "metrics/promql/counter_check.h"
+
+#include <assert.h>
+#include <math.h>
+
+#include "api/wire/wire.h"
+#include "metrics/collect/counter_trend.h"
+#include "metrics/promql/promql.h"
+
+enum {
+	/* At the usual four scrapes in a range, this gives the 64 steps that a trend remembers. */
+	HISTORY_RANGES = 16,
+	/* A range has at least three scrapes, so a subquery with this many steps repeats no sample. */
+	STEPS_PER_RANGE = 3,
+};
+
+/* Building the queries */
+
+/* The series of one kind of counter that a response names. */
+struct fallen {
+	struct value labels[CALL_FALLEN_MAX];
+	size_t n;
+	double rate; /* Of all that have fallen, including the unnamed ones. */
+};
+
+static void
+add_escaped(struct buf *regex, struct str text)
+{
+	for (size_t i = 0; i < text.len; i++) {
+		if (text.p[i] != '\0' && strchr("\\.+*?()|[]{}^$", text.p[i]) != NULL)
+			buf_add_byte(regex, '\\');
+		buf_add_byte(regex, text.p[i]);
+	}
+}
+
+/* Returns matchers for the labels of the first series, which allow the values of all. They may also
+ * select a few other combinations. */
+static const char *
+fallen_matchers(struct arena *arena, const struct fallen *fallen)
+{
+	struct buf text = { 0 };
+
+	for (uint32_t i = 0; i < fallen->labels[0].len; i++) {
+		struct value name = fallen->labels[0].pairs[i].key;
+		struct buf regex = { 0 };
+
+		if (str_eq_c(value_str(name), CALL_PART_LABEL) ||
+		    str_eq_c(value_str(name), CALL_COUNTER_LABEL))
+			continue;
+		for (size_t k = 0; k < fallen->n; k++) {
+			struct value value = value_get(fallen->labels[k], name);
+
+			buf_add_c(&regex, k == 0 ? "" : "|");
+			add_escaped(&regex, value.tag == VALUE_STRING ? value_str(value) : STR(""));
+		}
+		if (str_is_identifier(value_str(name)))
+			buf_add_str(&text, value_str(name));
+		else
+			value_to_json(name, JSON_COMPACT, &text);
+		buf_add_c(&text, "=~");
+		value_to_json(value_string(buf_move(arena, &regex)), JSON_COMPACT, &text);
+		buf_add_byte(&text, ',');
+	}
+	return buf_move(arena, &text).p;
+}
+
+/* The samples of a native histogram are large, so a subquery takes only their counts. */
+static const char *
+samples_query(struct arena *arena, const struct call_source *source, enum call_counter kind,
+    const struct fallen *fallen)
+{
+	const struct request_histogram *h = &call_source_metric(source, kind)->selector;
+	const char *series = request_histogram_series(arena, h,
+	    kind == CALL_COUNTER_CLASSIC ? "_count" : "", fallen_matchers(arena, fallen));
+	long long history_s = HISTORY_RANGES * h->range_s;
+
+	if (kind != CALL_COUNTER_NATIVE)
+		return arena_printf(arena, "%s[%llds]", series, history_s);
+	return arena_printf(arena, "histogram_count(%s)[%llds:%llds]", series, history_s,
+	    (long long)MAX(h->range_s / STEPS_PER_RANGE, 1));
+}
+
+struct counter_check *
+counter_check_new(struct arena *arena, const struct call_source *source, struct value series)
+{
+	struct counter_check *check = arena_zalloc(arena, sizeof(*check));
+	struct fallen all[CALL_COUNTER__COUNT] = { 0 };
+	double rates[CALL_PART__COUNT] = { 0 };
+	struct call_part_series s;
+
+	for (uint32_t i = 0; i < series.len; i++) {
+		double kind;
+		struct fallen *fallen;
+
+		if (!call_part_series_read(series.items[i], &s))
+			continue;
+		rates[s.part] += s.number;
+		kind = promql_number(wire_get(s.labels, CALL_COUNTER_LABEL));
+		if (!(kind >= 0 && kind < CALL_COUNTER__COUNT))
+			continue;
+		fallen = &all[(size_t)kind];
+		if (s.part == CALL_PART_FALLEN_RATE)
+			fallen->rate = s.number;
+		else if (s.part == CALL_PART_FALLEN && fallen->n < CALL_FALLEN_MAX)
+			fallen->labels[fallen->n++] = s.labels;
+	}
+	check->source = source;
+	for (enum call_counter kind = 0; kind < CALL_COUNTER__COUNT; kind++)
+		if (all[kind].n != 0 &&
+		    counter_share_matters(all[kind].rate,
+			rates[kind == CALL_COUNTER_OUTCOMES ? CALL_PART_COUNTER : CALL_PART_COUNT]))
+			check->queries[kind] = samples_query(arena, source, kind, &all[kind]);
+	return check;
+}
+
+/* Reading the samples */
+
+static enum call_counter
+next_kind(const struct counter_check *check)
+{
+	enum call_counter kind = 0;
+
+	while (kind < CALL_COUNTER__COUNT && check->queries[kind] == NULL)
+		kind++;
+	return kind;
+}
+
+const char *
+counter_check_query(const struct counter_check *check)
+{
+	enum call_counter kind = next_kind(check);
+
+	return check->is_mixed || kind == CALL_COUNTER__COUNT ? NULL : check->queries[kind];
+}
+
+static double
+sample_time_s(struct value sample)
+{
+	return value_defined(promql_sample_value(sample)) && value_is_number(sample.items[0]) ?
+	    value_to_double(sample.items[0]) :
+	    (double)NAN;
+}
+
+/* Returns true if the rate of the last range is false. The agent can leave out a single implausible
+ * increase, but rate() includes it. */
+static bool
+has_false_rate(const struct call_metric *metric, struct value samples)
+{
+	double range_s = (double)metric->selector.range_s;
+	double last = NAN, last_s = NAN, false_s = -INFINITY;
+	struct counter_trend trend = { 0 };
+
+	for (uint32_t i = 0; samples.tag == VALUE_ARRAY && i < samples.len; i++) {
+		double now = promql_number(promql_sample_value(samples.items[i]));
+		double now_s = sample_time_s(samples.items[i]);
+		struct counter_step step = { last, now, now_s - last_s, now < last,
+			metric->dialect.is_proxy };
+
+		if (!isfinite(now) || !isfinite(now_s))
+			continue;
+		/* No rate spans a longer gap, after which a new replica may have the old address. */
+		if (!(step.elapsed_s <= range_s))
+			trend = (struct counter_trend){ 0 };
+		else if (!counter_trend_accept(&trend, step) || trend.is_mixed)
+			false_s = now_s;
+		last = now;
+		last_s = now_s;
+	}
+	return last_s - false_s < range_s;
+}
+
+void
+counter_check_read(struct counter_check *check, struct value series)
+{
+	enum call_counter kind = next_kind(check);
+
+	assert(kind < CALL_COUNTER__COUNT);
+	check->queries[kind] = NULL;
+	for (uint32_t i = 0; i < series.len; i++)
+		check->is_mixed |= has_false_rate(call_source_metric(check->source, kind),
+		    wire_get(series.items[i], "values"));
+}

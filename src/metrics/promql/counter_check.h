@@ -1,0 +1,25 @@
+/* Checks that the counters behind a target's rates fall only when their process restarts. Otherwise
+ * rate() measures nothing; see metrics/collect/counter_trend.h.
+ *
+ * The query of call_query.h names the busiest series that have fallen. If those matter, further
+ * queries fetch their samples, so healthy counters cost no request. The caller sends the queries.
+ * The functions do no I/O. */
+#pragma once
+
+#include "metrics/promql/call_rates.h"
+
+struct counter_check {
+	const struct call_source *source;
+	const char *queries[CALL_COUNTER__COUNT]; /* NULL if not needed, or answered. */
+	bool is_mixed; /* The result, once there is no further query. */
+};
+
+/* Starts a check in `arena` for the vector of a CALL_QUERY_ALL, which it does not borrow. */
+struct counter_check *counter_check_new(struct arena *arena, const struct call_source *source,
+    struct value series);
+
+/* Returns the next query, or NULL at the end. Evaluate it at the same time as the first one. */
+const char *counter_check_query(const struct counter_check *check);
+
+/* Takes the series in the response to that query. */
+void counter_check_read(struct counter_check *check, struct value series);
