@@ -170,6 +170,8 @@ regent_SOURCES = \
 	src/cli/setup/queue_exporters.h \
 	src/cli/setup/scaffold.c \
 	src/cli/setup/scaffold.h \
+	src/cli/setup/series_labels.c \
+	src/cli/setup/series_labels.h \
 	src/cli/setup/service_names.c \
 	src/cli/setup/service_names.h
 

@@ -11,6 +11,7 @@
 #include "api/row/scaling_spec.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
+#include "cli/setup/series_labels.h"
 #include "cli/setup/service_names.h"
 #include "metrics/promql/counter_check.h"
 #include "metrics/promql/promql.h"
@@ -200,33 +201,15 @@ list_native(struct session *s, struct value *ret, struct diag *diag)
 /* Labels */
 
 static const char *
-get_label(struct arena *arena, struct value labels, const char *name)
-{
-	struct value value = show_value_at(labels, name);
-
-	return value.tag != VALUE_STRING || value.len == 0 ?
-	    NULL :
-	    arena_strndup(arena, value.text, value.len);
-}
-
-static void
-add_matcher(struct buf *text, const char *name, const char *value)
-{
-	buf_printf(text, "%s%s=", text->len == 0 || text->data[text->len - 1] == ',' ? "" : ",",
-	    name);
-	value_to_json(value_string_c(value), JSON_COMPACT, text);
-}
-
-static const char *
 service_matchers(struct arena *arena, struct value labels)
 {
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++) {
-		const char *value = get_label(arena, labels, service_labels[i]);
+		const char *value = label_get(arena, labels, service_labels[i]);
 
 		if (value != NULL)
-			add_matcher(&text, service_labels[i], value);
+			label_add_matcher(&text, service_labels[i], value);
 	}
 	return buf_move(arena, &text).p;
 }
@@ -260,7 +243,7 @@ rank_name(const struct session *s, const struct candidate *c, enum match_by by, 
 		own.is_scope_assumed = c->job != NULL;
 	}
 	if (by == BY_JOB_LABEL)
-		own.name = c->job != NULL ? get_label(s->arena, c->job->labels, "job") : NULL;
+		own.name = c->job != NULL ? label_get(s->arena, c->job->labels, "job") : NULL;
 	if (own.name == NULL || !fits_space)
 		return 0;
 	rank = service_name_match(own, name);
@@ -303,11 +286,11 @@ match_series(struct session *s, struct value labels)
 	}
 	/* The first label is the namespace. */
 	for (size_t i = ARRAY_LEN(service_labels) - 1; i > 0 && match.rank == 0; i--) {
-		const char *name = get_label(s->arena, labels, service_labels[i]);
+		const char *name = label_get(s->arena, labels, service_labels[i]);
 
 		if (name != NULL)
 			match = match_name(s, BY_NAME, name,
-			    get_label(s->arena, labels, "namespace"));
+			    label_get(s->arena, labels, "namespace"));
 	}
 	return match.candidate;
 }
@@ -402,11 +385,11 @@ job_labels(struct arena *arena, const char *name, struct value labels)
 	struct value kept = value_object_from(NULL, 0);
 
 	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++) {
-		const char *label = service_labels[i], *value = get_label(arena, labels, label);
+		const char *label = service_labels[i], *value = label_get(arena, labels, label);
 
 		if (value != NULL &&
 		    (!exporter_uses_label(exporter, str_from_c(label)) ||
-			get_label(arena, labels, arena_printf(arena, "exported_%s", label)) !=
+			label_get(arena, labels, arena_printf(arena, "exported_%s", label)) !=
 			    NULL))
 			kept = value_object_with(arena, kept, value_string_c(label),
 			    value_string_c(value));
@@ -444,9 +427,9 @@ assign_job(struct session *s, const struct job *job)
 	const char *name = NULL;
 
 	for (size_t i = ARRAY_LEN(service_labels); name == NULL && i-- > 0;)
-		name = get_label(s->arena, job->labels, service_labels[i]);
+		name = label_get(s->arena, job->labels, service_labels[i]);
 	if (c == NULL || c->job != NULL)
-		c = add_candidate(s, name, get_label(s->arena, job->labels, "namespace"));
+		c = add_candidate(s, name, label_get(s->arena, job->labels, "namespace"));
 	c->job = job;
 }
 
@@ -470,7 +453,7 @@ find_jobs(struct session *s, struct diag *diag)
 		struct value series = i < classic.len ? classic.items[i] :
 							native.items[i - classic.len];
 		struct value labels = show_value_at(series, "metric");
-		const char *name = get_label(s->arena, labels, "__name__"), *matchers;
+		const char *name = label_get(s->arena, labels, "__name__"), *matchers;
 		struct job *job;
 
 		if (name == NULL)
@@ -541,73 +524,6 @@ find_library_users(struct session *s, const struct per_process_library *library,
 
 /* Finding each service's proxy */
 
-/* Adds a matcher for a label of the proxy, and returns its value or NULL. Prometheus prepends
- * "exported_" to a label that the scrape target also has. */
-static const char *
-match_label(struct arena *arena, struct value labels, const char *name, struct buf *matchers)
-{
-	const char *exported, *value;
-
-	if (name == NULL)
-		return NULL;
-	exported = arena_printf(arena, "exported_%s", name);
-	if (get_label(arena, labels, exported) != NULL)
-		name = exported;
-	value = get_label(arena, labels, name);
-	if (value != NULL)
-		add_matcher(matchers, name, value);
-	return value;
-}
-
-struct upstream {
-	const char *name, *space; /* Either may be NULL. */
-	const char *matchers;
-};
-
-/* Envoy Gateway names the cluster of each rule of a route KIND/NAMESPACE/NAME/rule/NUMBER. */
-static void
-join_gateway_rules(struct arena *arena, const struct exporter *proxy, struct upstream *upstream)
-{
-	char kind[5], space[64], name[254], digit;
-
-	if (sscanf(upstream->name, "%4[a-z]route/%63[a-z0-9-]/%253[a-z0-9.-]/rule/%c", kind, space,
-		name, &digit) != 4)
-		return;
-	*upstream = (struct upstream){ arena_strdup(arena, name), arena_strdup(arena, space),
-		arena_printf(arena, "%s=~\"%sroute/%s/%s/rule/.+\"", proxy->service_labels[0], kind,
-		    space, name) };
-}
-
-/* Returns true if the label `service` names the proxy itself. The Prometheus Operator gives it the
- * value of `job`, and it stays in place where the proxy's own label is empty. */
-static bool
-is_scrape_label(struct value labels, const char *name)
-{
-	struct str job = wire_str_or(labels, "job", STR(""));
-
-	return strcmp(name, "service") == 0 &&
-	    !value_defined(wire_get(labels, "exported_service")) &&
-	    str_eq(wire_str_or(labels, name, STR("")), job);
-}
-
-static struct upstream
-read_upstream(struct arena *arena, const struct exporter *proxy, struct value labels)
-{
-	struct upstream upstream = { 0 };
-	struct buf text = { 0 };
-
-	upstream.space = match_label(arena, labels, proxy->namespace_label, &text);
-	for (const char *const *l = proxy->service_labels; upstream.name == NULL && *l != NULL; l++)
-		if (l[1] == NULL || !is_scrape_label(labels, *l) ||
-		    !value_defined(wire_get(labels, l[1])))
-			upstream.name = match_label(arena, labels, *l, &text);
-	IGNORE_RESULT(match_label(arena, labels, proxy->hop_label, &text));
-	upstream.matchers = buf_move(arena, &text).p;
-	if (upstream.name != NULL)
-		join_gateway_rules(arena, proxy, &upstream);
-	return upstream;
-}
-
 /* Assigns an upstream to its service, or adds a service that only the proxy knows. */
 static void
 assign_upstream(struct session *s, const struct exporter *proxy, struct upstream upstream)
@@ -674,7 +590,7 @@ find_upstreams(struct session *s, const struct exporter *proxy, struct diag *dia
 	enum err e = query_series(s, upstreams_query(s->arena, proxy), &series, diag);
 
 	for (uint32_t i = 0; i < series.len; i++) {
-		struct upstream u = read_upstream(s->arena, proxy,
+		struct upstream u = upstream_read(s->arena, proxy,
 		    wire_get(series.items[i], "metric"));
 		const char *key;
 
@@ -964,17 +880,17 @@ add_queue(struct arena *arena, const struct queue_exporter *exporter, struct val
     struct services *ret)
 {
 	struct job_queue queue = { .exporter = exporter,
-		.name = get_label(arena, labels, exporter->name_label),
-		.space = get_label(arena, labels, "namespace") };
+		.name = label_get(arena, labels, exporter->name_label),
+		.space = label_get(arena, labels, "namespace") };
 	struct buf text = { 0 };
 
 	if (queue.name == NULL)
 		return; /* RabbitMQ sums over all queues by default. */
-	IGNORE_RESULT(match_label(arena, labels, "namespace", &text));
-	IGNORE_RESULT(match_label(arena, labels, "job", &text));
-	IGNORE_RESULT(match_label(arena, labels, exporter->scope_label, &text));
+	IGNORE_RESULT(label_match(arena, labels, "namespace", &text));
+	IGNORE_RESULT(label_match(arena, labels, "job", &text));
+	IGNORE_RESULT(label_match(arena, labels, exporter->scope_label, &text));
 	queue.broker_matchers = arena_strdup(arena, buf_cstr(&text));
-	add_matcher(&text, exporter->name_label, queue.name);
+	label_add_matcher(&text, exporter->name_label, queue.name);
 	queue.matchers = arena_strdup(arena, buf_cstr(&text));
 	if (ret->n_queues == DISCOVERY_SERVICES_MAX || text.len > QUEUE_MATCHERS_MAX)
 		ret->omitted++;

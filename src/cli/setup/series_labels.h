@@ -1,0 +1,24 @@
+/* Reads the labels of a series that Prometheus has returned. All results are in `arena`. */
+#pragma once
+
+#include "api/row/dialect.h"
+
+/* Returns the value of a label, or NULL if it is absent or empty. */
+const char *label_get(struct arena *arena, struct value labels, const char *name);
+
+/* Appends name="value" to a list of matchers. */
+void label_add_matcher(struct buf *text, const char *name, const char *value);
+
+/* Adds a matcher for an exporter's label, and returns its value or NULL. `name` may be NULL.
+ * Prometheus prepends "exported_" to a label that the scrape target also has. */
+const char *label_match(struct arena *arena, struct value labels, const char *name,
+    struct buf *matchers);
+
+struct upstream {
+	const char *name, *space; /* Either may be NULL. */
+	const char *matchers;
+};
+
+/* Returns the service behind a proxy that a series describes. */
+struct upstream upstream_read(struct arena *arena, const struct exporter *proxy,
+    struct value labels);
