@@ -407,9 +407,10 @@ haproxy_setup(const struct project *p)
 	struct buf out = { 0 };
 
 	buf_printf(&out,
-	    "\n# For sudden load, let calls wait in HAProxy, and count them when they arrive. "
-	    "Generate\n"
-	    "# its configuration, and uncomment the lines below: regent help %s\n"
+	    "\n# If the server has a fixed number of workers or threads, HAProxy can hold the\n"
+	    "# calls of a sudden load, and count them when they arrive. Do not use this queue\n"
+	    "# for an asynchronous server, where one hung route would block all others.\n"
+	    "# Generate its configuration, and uncomment the lines below: regent help %s\n"
 	    "#   regent integrate haproxy --target %s --replicas ",
 	    p->compose_name != NULL ? "docker" : "proxies", p->first);
 	if (p->compose_name != NULL)
@@ -493,8 +494,8 @@ write_project(struct project *p)
 	    only_queues ? "queue-workers" : "first-service");
 	if (!only_queues)
 		buf_printf(&p->report,
-		    "To react to sudden load within seconds, set up HAProxy as "
-		    "%s/regent-agent.yaml shows.\n",
+		    "If your server has a fixed number of workers, %s/regent-agent.yaml shows how "
+		    "HAProxy\nlets Regent react to sudden load within seconds.\n",
 		    dir);
 	command_print(&p->report);
 	return EXIT_OK;
