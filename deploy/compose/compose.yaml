@@ -47,8 +47,8 @@ services:
     scale: 2
     init: true
     labels:
-      # Regent runs this command before it removes a container. The shop's /health then fails, the
-      # proxy stops using the container, and no call is lost.
+      # Regent runs this command before it removes a container. The shop then reports its drain,
+      # the proxy stops using the container, and no call is lost.
       regent.example/pre-stop: touch /dev/shm/draining
     healthcheck:
       test: >-

@@ -42,6 +42,8 @@ static_resources:
           - name: router
             typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
           route_config:
+            request_headers_to_add: # Unlike use_remote_address, this changes no other header.
+            - header: {key: x-forwarded-for, value: "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%"}
             virtual_hosts:
             - name: shop
               domains: ["*"]

@@ -118,6 +118,8 @@ static_resources:
                 typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec}
           route_config:
             response_headers_to_remove: [x-regent-retry]
+            request_headers_to_add: # Unlike use_remote_address, this changes no other header.
+            - header: {key: x-forwarded-for, value: "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%"}
             virtual_hosts:
             - name: all
               domains: ["*"]
@@ -137,9 +139,7 @@ static_resources:
   - name: "payments"
     type: STATIC
     dns_lookup_family: V4_PREFERRED
-    # A new replica gets the calls that would otherwise wait in the full ones.
-    lb_policy: LEAST_REQUEST
-    least_request_lb_config: {choice_count: 10}
+    lb_policy: ROUND_ROBIN # A replica that fails at once would always be the least busy one.
     # Each stream holds a connection, and Envoy's default is 1,024.
     circuit_breakers: {thresholds: [{max_connections: 65536, max_requests: 65536}]}
     load_assignment:

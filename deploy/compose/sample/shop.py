@@ -38,8 +38,11 @@ def pay():
 
 class Shop(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        if self.path == "/health":  # The pre-stop hook in compose.yaml creates this file.
-            self.respond(503 if os.path.exists("/dev/shm/draining") else 200, "")
+        if self.path == "/regent-drain":  # HAProxy asks whether this container is about to stop.
+            self.send_response(200)
+            if os.path.exists("/dev/shm/draining"):  # The pre-stop hook in compose.yaml creates it.
+                self.send_header("X-Regent-Draining", "1")
+            self.end_headers()
             return
         with WORKERS:
             done = time.monotonic() + CALL_TIME_S

@@ -281,15 +281,19 @@ static enum err
 generate(struct arena *arena, const struct proxy *proxy, const struct integrate_options *o,
     struct buf *text, struct diag *diag)
 {
+	struct str forwarded = topic_file_text("haproxy_forwarded.cfg.in");
 	enum err e = OK;
 
 	if (o->circuit != NULL) {
 		e = check_key("--circuit", o->circuit, diag);
 		buf_add_str(text, topic_file_text(proxy->template));
 		substitute(text, "CIRCUIT", o->circuit);
+		template_substitute(text, "FORWARDED", "", forwarded);
 	}
 	if (e == OK && o->replicas != NULL)
 		e = add_queue(arena, proxy, o, text, diag);
+	/* Behind a circuit, the target's part does not see the client's address. */
+	template_substitute(text, "FORWARDED", "", o->circuit == NULL ? forwarded : STR(""));
 	if (e == OK && o->target != NULL) {
 		e = check_key("--target", o->target, diag);
 		substitute(text, "TARGET", o->target);

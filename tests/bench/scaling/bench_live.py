@@ -53,7 +53,7 @@ frontend metrics
     bind 127.0.0.1:{metrics_port}
     http-request use-service prometheus-exporter
 backend replicas
-    balance leastconn
+    balance roundrobin
     option httpchk GET /health
     default-server check inter 1s rise 1 fall 1
 """

@@ -70,7 +70,7 @@ HAPROXY = """global
     stats socket {home}/haproxy.sock level admin
 defaults
     mode http
-    balance leastconn
+    balance roundrobin
     timeout connect 5s
     timeout client 2m
 frontend metrics

@@ -122,7 +122,8 @@ def test_calls_above_the_concurrency_wait_and_streams_do_not(fleet):
 
 def test_pool_sets_no_limit_without_a_backend_for_streams(fleet):
     site = QueuedSite(fleet)
-    site.config = site.config.replace(site.streams, "other").replace(" check", " check maxconn 7")
+    site.config = re.sub("server first .*", r"\g<0> maxconn 7", site.config)
+    site.config = site.config.replace(site.streams, "other")
     with site.running():
         site.scale(2, concurrency=3)
         site.wait_metric("server_limit_sessions", site.name, [7, 0])

@@ -18,8 +18,8 @@ def query(work_s):
 
 
 def respond(request):
-    if not request["QUERY_STRING"]:  # a health check
-        return "503 Draining" if os.path.exists("/dev/shm/draining") else "200 OK"
+    if not request["QUERY_STRING"]:  # a check
+        return "200 OK"
     try:
         (query if DATABASE[0] else time.sleep)(int(request["QUERY_STRING"][3:]) / 1000)
     except OSError:
@@ -28,5 +28,8 @@ def respond(request):
 
 
 def application(request, start_response):
-    start_response(respond(request), HEADERS + [("Connection", "close")])
+    headers = HEADERS + [("Connection", "close")]
+    if request["PATH_INFO"] == "/regent-drain" and os.path.exists("/dev/shm/draining"):
+        headers.append(("X-Regent-Draining", "1"))
+    start_response(respond(request), headers)
     return []
