@@ -230,3 +230,15 @@ group_integrations() {
 	integrations_data
 	integrations_scale
 }
+
+# The rows have no floors, because tests/integration/peers/test_balancing.py asserts the bound.
+group_balancing() {
+	local fields
+	"$top/contrib/peers" envoy proxies >&2 || fail "cannot install the proxies"
+	prepare regent regentd regent-agent
+	builddir=$build python3 "$top/tests/bench/integrations/bench_balancing.py" \
+		--seed "${SEED:-1}" >balancing.out || fail "bench_balancing.py failed"
+	while read -r -a fields; do
+		row balancing "${fields[@]}"
+	done <balancing.out
+}

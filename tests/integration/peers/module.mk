@@ -7,6 +7,9 @@ peers_tests = \
 	tests/integration/peers/test_opa_go_client.py \
 	tests/integration/peers/test_workers.py \
 	tests/integration/peers/test_proxies.py \
+	tests/integration/peers/test_balancing.py \
+	tests/integration/peers/test_ejection.py \
+	tests/integration/peers/test_forwarded_headers.py \
 	tests/integration/peers/test_exporters.py \
 	tests/integration/peers/test_mixed_counters.py \
 	tests/integration/peers/test_partial_metrics.py \
