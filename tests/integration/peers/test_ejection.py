@@ -8,7 +8,7 @@ from harness.fleet import wait_until
 
 DRAIN_PATH = "/regent-drain"
 STREAM = "Accept: text/event-stream"  # Such a request bypasses HAProxy's limit for each replica.
-FLOOD_S = 8  # HAProxy's default check ejects a server after three failures, 2 s apart.
+FLOOD_S = 15  # HAProxy's default check ejects a server after three timeouts, which take 12 s.
 
 
 @pytest.fixture(scope="module")
@@ -28,12 +28,14 @@ def wait_for_checks(balancer, count):
 
 
 async def flood(port):
-    """Fills the workers and the backlog of every replica, and goes on calling."""
-    slow = [call(port, FLOOD_S, headers=[STREAM]) for _ in range(2 * REPLICAS)]
-    calls = [asyncio.create_task(each) for each in slow]
-    for _ in range(10 * BACKLOG):
-        await asyncio.sleep(FLOOD_S / 10 / BACKLOG)
-        calls += [asyncio.create_task(call(port, headers=each)) for each in ([STREAM], [])]
+    """Fills the worker and the backlog of every replica with long calls, and goes on calling."""
+    calls = []
+    for _ in range(REPLICAS * (BACKLOG + 10)):
+        calls.append(asyncio.create_task(call(port, 3600, headers=[STREAM])))
+        await asyncio.sleep(0.001)
+    for _ in range(FLOOD_S):
+        calls.append(asyncio.create_task(call(port)))
+        await asyncio.sleep(1)
     await asyncio.gather(*calls)
 
 
