@@ -13,6 +13,7 @@ import socket
 import struct
 import threading
 import time
+import warnings
 
 from harness.fleet import free_port
 
@@ -20,6 +21,7 @@ REPLICAS, BACKLOG = 5, 128
 CALL_S, CLIENT_TIMEOUT_S = 0.5, 5
 COLD_S, COLD_FACTOR = 10, 8  # A cold replica's calls take this many times as long.
 CATCH_UP_MAX_S = 0.05  # After a stall of the machine, the clients do not send a burst.
+STALLED_SHARE_MAX = 0.02  # Longer stalls lower the load noticeably.
 
 
 @functools.cache
@@ -165,12 +167,15 @@ async def call(port, seconds=0, answer="200", headers=()):
 
 async def send_load(ports, rate, duration_s, seed):
     """Sends the same Poisson calls to each port, and returns the percentages that fail."""
-    rng, at, calls = random.Random(seed), time.monotonic(), {port: [] for port in ports}
-    for _ in range(round(rate * duration_s)):
-        at = max(at + rng.expovariate(rate), time.monotonic() - CATCH_UP_MAX_S)
-        await asyncio.sleep(at - time.monotonic())
+    rng, calls = random.Random(seed), {port: [] for port in ports}
+    begin, stalled_s = time.monotonic(), 0
+    for at in sorted(rng.uniform(0, duration_s) for _ in range(round(rate * duration_s))):
+        stalled_s = max(stalled_s, time.monotonic() - begin - at - CATCH_UP_MAX_S)
+        await asyncio.sleep(begin + at + stalled_s - time.monotonic())
         seconds = CALL_S * rng.uniform(0.5, 1.5)
         for port in ports:
             calls[port].append(asyncio.create_task(call(port, seconds)))
+    if stalled_s > STALLED_SHARE_MAX * duration_s:
+        warnings.warn(f"a busy machine stretched {duration_s} s of load by {stalled_s:.1f} s")
     results = [await asyncio.gather(*calls[port]) for port in ports]
     return [100 * each.count(False) / len(each) for each in results]
