@@ -53,6 +53,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/config/pools.h \
 	src/agent/envoy/access_log.c \
 	src/agent/envoy/access_log.h \
+	src/agent/envoy/client_pace.c \
+	src/agent/envoy/client_pace.h \
 	src/agent/envoy/envoy.c \
 	src/agent/envoy/envoy.h \
 	src/agent/envoy/ext_authz.c \

@@ -28,6 +28,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	must(outcome->error + outcome->rejected + outcome->neutral <= 1);
 	must(outcome->duration_ms == -1 ||
 	    (outcome->duration_ms >= 0 && outcome->duration_ms <= OUTCOME_DURATION_MAX_MS));
+	must(outcome->service_ms >= 0 && outcome->service_ms <= OUTCOME_DURATION_MAX_MS);
 	must(outcome->attempts <= OUTCOME_ATTEMPTS_MAX && (outcome->error || !outcome->overload));
 	must(entry.checked_circuit.len <= size && entry.tag.len <= size);
 	return 0;

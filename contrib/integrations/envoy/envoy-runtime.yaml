@@ -36,6 +36,7 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig
               common_config: {log_name: regent, transport_api_version: V3, grpc_service: {envoy_grpc: {cluster_name: regent}}}
+              additional_request_headers_to_log: [content-length]
               additional_response_headers_to_log: [content-type, grpc-status]
               additional_response_trailers_to_log: [grpc-status]
           http_filters:

@@ -45,6 +45,7 @@ static_resources:
                 transport_api_version: V3
                 buffer_flush_interval: 0.025s
                 grpc_service: {envoy_grpc: {cluster_name: regent+agent}}
+              additional_request_headers_to_log: [content-length]
               additional_response_headers_to_log: [content-type, grpc-status, retry-after]
               additional_response_trailers_to_log: [grpc-status]
           local_reply_config:

@@ -4,17 +4,18 @@
  *   StreamAccessLogsMessage { HTTPAccessLogEntries http_logs = 2; }
  *   HTTPAccessLogEntries { repeated HTTPAccessLogEntry log_entry = 1; }
  *   HTTPAccessLogEntry { AccessLogCommon common_properties = 1;
- *       HTTPRequestProperties request = 3;
+ *       HTTPVersion protocol_version = 2; HTTPRequestProperties request = 3;
  *       HTTPResponseProperties response = 4; }
  *   AccessLogCommon { Address downstream_remote_address = 2; Timestamp start_time = 5;
- *       Duration time_to_first_upstream_tx_byte = 7, time_to_last_upstream_tx_byte = 8,
- *       time_to_first_upstream_rx_byte = 9,
+ *       Duration time_to_last_rx_byte = 6, time_to_first_upstream_tx_byte = 7,
+ *       time_to_last_upstream_tx_byte = 8, time_to_first_upstream_rx_byte = 9,
  *       time_to_last_upstream_rx_byte = 10; string upstream_cluster = 15;
  *       ResponseFlags response_flags = 16; Metadata metadata = 17;
  *       map custom_tags = 22; Duration duration = 23;
  *       uint32 upstream_request_attempt_count = 24; string stream_id = 26;
  *       bool intermediate_log_entry = 27; }
- *   HTTPRequestProperties { string authority = 3; string path = 5; }
+ *   HTTPRequestProperties { string authority = 3; string path = 5;
+ *       uint64 request_body_bytes = 12; map request_headers = 13; }
  *   HTTPResponseProperties { UInt32Value response_code = 1; uint64 response_body_bytes = 3;
  *       map response_headers = 4, response_trailers = 5; string response_code_details = 6; }
  *
@@ -32,15 +33,18 @@ enum {
 	UPSTREAM_OVERFLOW = 8,
 	RATE_LIMITED = 12,
 	UNAUTHORIZED = 13,
-	STREAM_IDLE = 17
+	STREAM_IDLE = 17,
+	MAX_STREAM_DURATION = 20
 };
+
+enum { HTTP_VERSION_2 = 3 }; /* In the enum HTTPVersion, which HTTP/3 follows. */
 
 /* The flags for an upstream that was unreachable or did not finish its response. "Retry limit
  * exceeded" is not among them, because the last attempt may have been answered. */
 static const uint64_t failures = FLAG(2) /* No healthy upstream. */ | FLAG(REQUEST_TIMEOUT) |
     FLAG(4) /* Local reset. */ | FLAG(5) /* Upstream remote reset. */ |
     FLAG(6) /* Upstream connection failure. */ | FLAG(7) /* Upstream connection termination. */ |
-    FLAG(20) /* Maximum stream duration reached. */ | FLAG(24) /* Upstream protocol error. */ |
+    FLAG(MAX_STREAM_DURATION) | FLAG(24) /* Upstream protocol error. */ |
     FLAG(27) /* DNS resolution failure. */;
 
 /* The gRPC statuses that are failed answers: UNKNOWN, UNIMPLEMENTED, INTERNAL and DATA_LOSS. */
@@ -55,8 +59,11 @@ struct response_info {
 	uint64_t grpc_status;
 	uint32_t attempts;
 	uint64_t body_bytes;
+	bool announces_body; /* The request has a Content-Length above 0. */
+	bool is_multiplexed; /* The client uses HTTP/2 or later. */
 	bool has_retry_after, has_stream_type;
 	bool is_retry_refused; /* The script in envoy.yaml.in did not send the last attempt. */
+	double received_ms; /* The time until the client had sent its whole request, or -1. */
 	double first_tx_ms, last_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* -1 if absent. */
 };
 
@@ -161,6 +168,8 @@ read_common(struct str message, struct access_log_entry *ret, struct response_in
 			ret->id ^= hash_bytes(f.bytes.p, f.bytes.len);
 		if (f.tag == PROTO_BYTES(5))
 			valid = read_time(f.bytes, &ret->started_ms);
+		else if (f.tag == PROTO_BYTES(6))
+			valid = read_duration(f.bytes, &info->received_ms);
 		else if (f.tag == PROTO_BYTES(7))
 			valid = read_duration(f.bytes, &info->first_tx_ms);
 		else if (f.tag == PROTO_BYTES(8))
@@ -191,9 +200,10 @@ read_common(struct str message, struct access_log_entry *ret, struct response_in
 }
 
 static bool
-read_request(struct str message, struct access_log_entry *ret)
+read_request(struct str message, struct access_log_entry *ret, struct response_info *info)
 {
 	struct proto in = proto_from(message);
+	struct str name, value;
 	struct proto_field f;
 
 	while (proto_next(&in, &f))
@@ -201,6 +211,11 @@ read_request(struct str message, struct access_log_entry *ret)
 			ret->host = f.bytes;
 		else if (f.tag == PROTO_BYTES(5))
 			ret->path = f.bytes;
+		else if (f.tag == PROTO_NUMBER(12))
+			ret->request_bytes = f.n;
+		else if (f.tag == PROTO_BYTES(13) && proto_pair(f.bytes, &name, &value))
+			info->announces_body |= str_eq_c(name, "content-length") &&
+			    !str_eq_c(value, "0");
 	return !in.malformed;
 }
 
@@ -275,36 +290,46 @@ read_response(struct str message, struct response_info *info)
 	return valid && !in.malformed;
 }
 
-/* Returns the time from which the service could answer. An upload's pace is the client's. */
+/* Returns the time from the end of the request to the headers of the response, or else to the end
+ * of the call. It includes all attempts. Returns -1 if it cannot be told from the client's time. */
 static double
-request_sent_ms(const struct response_info *info)
+latency_ms(const struct response_info *info)
 {
-	bool answered_early = info->last_tx_ms < 0 || info->last_tx_ms > info->first_rx_ms;
+	double end_ms = info->first_rx_ms >= 0 ? info->first_rx_ms : info->total_ms;
+	double start_ms = info->first_rx_ms >= 0 && info->attempts <= 1 ? info->first_tx_ms : 0;
 
-	return MAX(answered_early ? info->first_tx_ms : info->last_tx_ms, 0.0);
+	/* The request of a WebSocket lasts as long as the socket. */
+	if (info->code == HTTP_SWITCHING_PROTOCOLS || info->first_tx_ms < 0)
+		return end_ms < 0 ? -1 : MAX(end_ms - MAX(start_ms, 0.0), 0.0);
+	if (info->received_ms < 0 || info->received_ms > end_ms)
+		return -1;
+	return MAX(end_ms - MAX(start_ms, info->received_ms), 0.0);
 }
 
-/* Returns the upstream's latency, or the total duration if the upstream did not
- * finish or the request was retried. */
-static double
-upstream_duration_ms(const struct response_info *info)
+/* Returns true if the client can have caused the call's failure, if it is one. */
+static bool
+may_be_clients_failure(const struct access_log_entry *entry, const struct response_info *info)
 {
-	if (info->last_rx_ms < 0 || info->attempts > 1)
-		return info->total_ms;
-	return MAX(info->last_rx_ms - request_sent_ms(info), 0.0);
-}
+	double upload_ms = info->received_ms >= 0 ? info->received_ms : info->total_ms;
+	bool is_broken = (info->flags & failures) != 0;
 
-/* Keeps a stream's lifetime out of its duration. */
-static void
-split_duration(const struct response_info *info, struct access_log_entry *entry)
-{
-	entry->headers_ms = entry->outcome.duration_ms;
-	if (info->first_rx_ms < 0)
-		return;
-	entry->sent_ms = info->attempts > 1 ? 0 : request_sent_ms(info);
-	entry->headers_ms = MAX(info->first_rx_ms - entry->sent_ms, 0.0);
-	if (entry->is_stream || !entry->complete)
-		entry->outcome.duration_ms = entry->headers_ms;
+	/* The timeout starts when the request is complete, except for a WebSocket's handshake. */
+	if ((info->flags & FLAG(REQUEST_TIMEOUT)) != 0)
+		return info->received_ms < 0 && info->announces_body;
+	/* Any client can set these deadlines, with the headers
+	 * x-envoy-upstream-stream-duration-ms and grpc-timeout. */
+	if ((info->flags & FLAG(MAX_STREAM_DURATION)) != 0 ||
+	    (info->grpc_status == GRPC_DEADLINE_EXCEEDED && !is_broken))
+		return true;
+	/* The service may have given up on the upload, or spent its own deadline on it. */
+	if (entry->awaits_read || (info->first_tx_ms >= 0 && upload_ms >= SERVICE_PATIENCE_MIN_MS))
+		return true;
+	/* Envoy stops reading a body if other responses have filled the client's connection. */
+	if (!is_broken)
+		return entry->awaits_body && info->is_multiplexed;
+	return info->first_rx_ms >= 0 &&
+	    client_pace_may_break_body(info->total_ms - info->first_rx_ms,
+		(double)info->body_bytes);
 }
 
 /* An outcome that has already failed, as by a broken body, is no answer whatever its status. */
@@ -322,7 +347,7 @@ static struct outcome
 classify(const struct access_log_entry *entry, const struct response_info *info)
 {
 	struct outcome outcome = {
-		.count = 1, .attempts = info->attempts, .duration_ms = upstream_duration_ms(info)
+		.count = 1, .attempts = info->attempts, .duration_ms = latency_ms(info)
 	};
 	uint64_t flags = info->flags, grpc_status = FLAG(info->grpc_status % 64);
 
@@ -339,7 +364,7 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 		outcome.rejected = true;
 	else if ((flags & failures) != 0)
 		outcome.error = true;
-	else if (entry->cluster.len == 0 || info->code == 0 ||
+	else if (entry->cluster.len == 0 || info->code < HTTP_SWITCHING_PROTOCOLS ||
 	    ((flags & FLAG(STREAM_IDLE)) != 0 && info->code == HTTP_REQUEST_TIMEOUT))
 		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else
@@ -359,7 +384,8 @@ bool
 access_log_decode_entry(struct str message, struct access_log_entry *ret)
 {
 	struct access_log_entry entry = { .complete = true };
-	struct response_info info = { .first_tx_ms = -1,
+	struct response_info info = { .received_ms = -1,
+		.first_tx_ms = -1,
 		.last_tx_ms = -1,
 		.first_rx_ms = -1,
 		.last_rx_ms = -1,
@@ -371,8 +397,10 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	while (valid && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))
 			valid = read_common(f.bytes, &entry, &info);
+		else if (f.tag == PROTO_NUMBER(2))
+			info.is_multiplexed = f.n >= HTTP_VERSION_2;
 		else if (f.tag == PROTO_BYTES(3))
-			valid = read_request(f.bytes, &entry);
+			valid = read_request(f.bytes, &entry, &info);
 		else if (f.tag == PROTO_BYTES(4))
 			valid = read_response(f.bytes, &info);
 	if (!valid || in.malformed)
@@ -386,7 +414,9 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	if (info.is_retry_refused && info.attempts > 1)
 		info.attempts--;
 	entry.outcome = classify(&entry, &info);
-	split_duration(&info, &entry);
+	entry.awaits_read = entry.is_uploading && entry.outcome.neutral &&
+	    entry.request_bytes >= ENVOY_READ_AHEAD_BYTES;
+	entry.pace.may_cause_failure = may_be_clients_failure(&entry, &info);
 	*ret = entry;
 	return true;
 }
@@ -434,15 +464,6 @@ request_age_ms(const struct access_log_entry *entry)
 	return entry->started_ms == 0 ? 0 : MIN(MAX(ms, 0.0), OUTCOME_DURATION_MAX_MS);
 }
 
-/* Returns the part of the request's age that is no latency: its upload, and a stream's lifetime. */
-static double
-transfer_ms(const struct access_log_entry *entry)
-{
-	if (entry->complete && !entry->is_stream)
-		return entry->sent_ms;
-	return MAX(request_age_ms(entry) - entry->headers_ms, 0.0);
-}
-
 /* Converts an entry to an outcome. Returns false if the entry must not be counted. */
 static bool
 entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
@@ -459,14 +480,15 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = name,
 		.outcome = entry->outcome,
-		.body_ms = transfer_ms(entry),
+		.body_ms = MAX(request_age_ms(entry) - MAX(entry->outcome.duration_ms, 0.0), 0.0),
 		.has_generation = entry->checked_circuit.len != 0,
 		.generation = entry->generation };
 	if (!streams_add_envoy_entry(envoy, key, entry, ret))
 		return false;
 	if (!ret->is_late_break)
 		account_settings(envoy, key, entry);
-	return true;
+	client_pace_filter_circuit(envoy, key, &entry->pace, ret);
+	return !ret->is_late_break || ret->outcome.error;
 }
 
 /* Decodes all entries before counting any of them. */

@@ -2,6 +2,7 @@
  * callers that do not report any themselves. */
 #pragma once
 
+#include "agent/envoy/client_pace.h"
 #include "agent/envoy/envoy.h"
 #include "net/grpc/grpc.h"
 
@@ -23,9 +24,10 @@ struct access_log_entry {
 	uint64_t body_bytes; /* Of the response so far. */
 	bool awaits_body; /* It is no stream, and only the service can be holding up its body. */
 	bool is_uploading; /* The service has only a part of the request. */
-	double sent_ms; /* The time until the service could answer; 0 without a response. */
-	double headers_ms; /* The further time until the response began; negative if unknown. */
+	uint64_t request_bytes; /* Of the request's body so far. */
+	bool awaits_read; /* That upload has no response, and may have filled Envoy's buffer. */
 	double started_ms; /* Since the epoch; 0 if unknown. */
+	struct client_pace pace;
 	struct outcome outcome;
 };
 

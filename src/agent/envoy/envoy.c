@@ -43,6 +43,8 @@ envoy_free(struct envoy *envoy)
 	map_fini(&envoy->unknown_circuits);
 	proxy_circuits_prune(envoy, true);
 	map_fini(&envoy->circuits);
+	client_pace_prune_targets(envoy, true);
+	map_fini(&envoy->targets);
 	mem_free(envoy);
 }
 
@@ -58,6 +60,7 @@ envoy_poll(struct envoy *envoy)
 	struct map_entry *e;
 
 	proxy_circuits_prune(envoy, false);
+	client_pace_prune_targets(envoy, false);
 	for (size_t i = 0; (e = map_next(&envoy->circuits, &i)) != NULL;)
 		streams_poll(envoy, e->key, &((struct proxy_circuit *)e->data)->streams);
 	rtds_poll(envoy);

@@ -4,20 +4,22 @@
  * other status as a failure of the agent. A log line follows the syslog tag "regent: ":
  *
  *   nginx|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|UPSTREAM_STATUSES|UPSTREAM_SECONDS|
- *       HEADER_SECONDS|IS_STREAM|CONNECTION
- *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TERMINATION_STATE|RESPONSE_MS|
- *       TOTAL_MS|RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR|RECEIVED_BYTES|REQUEST_BYTES
- *   target|TARGET|STATUS|DURATION[/QUEUE_MS][|CONTENT_TYPE]
+ *       HEADER_SECONDS|IS_STREAM|CONNECTION|BODY_BYTES
+ *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TIMES|TERMINATION_STATE|IS_UPLOAD|
+ *       RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR|RESPONSE_BYTES
+ *   nginx-target|TARGET|STATUS|UPSTREAM_SECONDS|HEADER_SECONDS|CONTENT_TYPE
+ *   target|TARGET|STATUS|TIMES|TERMINATION_STATE|IS_UPLOAD|CONTENT_TYPE
+ *
+ * The last one is HAProxy's. Its TIMES are TOTAL_MS/QUEUE_MS/REQUEST_MS/BODY_MS.
  *
  * No field contains text from a client, and only CONTENT_TYPE comes from the service. nginx also
  * sends its error log, with the tag "regent_error: ". Of such a line, only the part before the
- * client's text is read. */
+ * client's text is read. A client can still affect times and results: see client_pace.c. */
 #include "agent/envoy/http_proxies.h"
 
 #include "agent/envoy/internal.h"
 #include "base/name_validation.h"
 #include "base/str_split.h"
-#include "decision/breaker/answers.h"
 
 enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499, NGINX_INVALID_RESPONSE = 9 };
 
@@ -186,6 +188,12 @@ next_number(struct str *rest, const char *separator)
 	return str_to_u64(str_take_until(rest, separator), &n) ? (double)n : -1;
 }
 
+static bool
+next_flag(struct str *rest)
+{
+	return str_eq_c(str_take_until(rest, "|"), "1");
+}
+
 /* Parses the next of nginx's times, such as "1.250". Returns -1 for other text. */
 static double
 next_nginx_ms(struct str *times)
@@ -196,21 +204,14 @@ next_nginx_ms(struct str *times)
 	return seconds >= 0 && ms >= 0 ? seconds * 1000 + ms : -1;
 }
 
-/* nginx lists one status and two times per attempt, or "-" if it made none. */
+/* Parses nginx's two lists of times, which have an entry per attempt, or "-" if it made none.
+ * nginx reads the whole request before the first attempt. */
 static void
-parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
+parse_nginx_times(struct str *rest, struct reported_outcome *report)
 {
-	struct outcome *outcome = &line->report.outcome;
-	struct str statuses = str_take_until(&rest, "|"), totals = str_take_until(&rest, "|");
-	struct str headers = str_take_until(&rest, "|");
+	struct str totals = str_take_until(rest, "|"), headers = str_take_until(rest, "|");
+	struct outcome *outcome = &report->outcome;
 
-	line->kind = LINE_NGINX;
-	line->is_stream = str_eq_c(str_take_until(&rest, "|"), "1") && status < 400;
-	IGNORE_RESULT(str_to_u64(rest, &line->connection));
-	line->is_abandoned = status == NGINX_CLIENT_CLOSED;
-	outcome->neutral = line->is_abandoned || next_number(&statuses, ", ") < 0;
-	/* nginx passes on a response without a valid status line, and logs it as HTTP/0.9. */
-	outcome->error = status == NGINX_INVALID_RESPONSE && !outcome->neutral;
 	while (totals.len != 0 && outcome->attempts < OUTCOME_ATTEMPTS_MAX) {
 		double total_ms = next_nginx_ms(&totals), headers_ms = next_nginx_ms(&headers);
 		double ms = headers_ms >= 0 ? headers_ms : total_ms;
@@ -218,8 +219,26 @@ parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
 		outcome->attempts++;
 		if (ms >= 0)
 			outcome->duration_ms = MAX(outcome->duration_ms, 0.0) + ms;
-		line->report.body_ms = MAX(total_ms - ms, 0.0);
+		report->body_ms = MAX(total_ms - ms, 0.0);
 	}
+}
+
+static void
+parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
+{
+	struct outcome *outcome = &line->report.outcome;
+	struct str statuses = str_take_until(&rest, "|");
+
+	line->kind = LINE_NGINX;
+	parse_nginx_times(&rest, &line->report);
+	line->is_stream = next_flag(&rest) && status < 400;
+	IGNORE_RESULT(str_to_u64(str_take_until(&rest, "|"), &line->connection));
+	line->pace.may_cause_failure = client_pace_may_break_body(line->report.body_ms,
+	    next_number(&rest, "|"));
+	line->is_abandoned = status == NGINX_CLIENT_CLOSED;
+	outcome->neutral = line->is_abandoned || next_number(&statuses, ", ") < 0;
+	/* nginx passes on a response without a valid status line, and logs it as HTTP/0.9. */
+	outcome->error = status == NGINX_INVALID_RESPONSE && !outcome->neutral;
 }
 
 /* Parses a line such as "... [error] 7#7: *12 upstream timed out (110: Connection timed out) while
@@ -230,6 +249,9 @@ parse_nginx_error(struct str rest)
 	struct str message = str_take_until(&rest, ", client: ");
 	struct nginx_error error = { 0 };
 
+	/* Other errors quote the client's text, such as a path, within the message. */
+	if (str_find(message, STR("\""), 0) >= 0)
+		return error;
 	str_take_until(&message, ": *");
 	if (str_ends_with(message, STR(" while reading upstream")) ||
 	    str_ends_with(message, STR(" while sending to client")))
@@ -238,27 +260,55 @@ parse_nginx_error(struct str rest)
 	return error;
 }
 
-/* Returns true if HAProxy is known to have received the whole request. */
-static bool
-is_request_complete(struct str sizes)
-{
-	double received_bytes = next_number(&sizes, "|");
+/* The fields that HAProxy's lines for circuits and for targets share. */
+struct haproxy_call {
+	/* The first letter of the termination state is C or c if the client left or timed out, S or
+	 * s if the server did, and P or L if HAProxy responded itself. */
+	char cause;
+	/* The second is R for the request, Q for the queue, C for connecting, H for the response's
+	 * headers, D for data, and L for data that only the client has yet to take. Both letters
+	 * are '-' for a complete exchange. */
+	char phase;
+	double queue_ms; /* -1 if the call has not reached the queue. */
+	bool has_response;
+};
 
-	return !str_eq_c(sizes, "chunked") && received_bytes >= next_number(&sizes, "|");
+/* Parses those fields, and sets the line's times and pace. */
+static struct haproxy_call
+parse_haproxy_call(struct str *rest, struct proxy_log_line *line)
+{
+	struct str times = str_take_until(rest, "|"), state = str_take_until(rest, "|");
+	double total_ms = next_number(&times, "/"), queue_ms = next_number(&times, "/");
+	double request_ms = next_number(&times, "/");
+	struct haproxy_call call = { '-', '-', queue_ms, !str_eq_c(times, "-1") };
+	double body_ms = next_number(&times, "|");
+	struct reported_outcome *report = &line->report;
+
+	if (state.len == 2) {
+		call.cause = state.p[0];
+		call.phase = state.p[1];
+	}
+	report->body_ms = MAX(body_ms, 0.0);
+	if (call.phase != 'R' && total_ms >= 0)
+		report->outcome.duration_ms = MAX(total_ms - MAX(request_ms, 0.0) - report->body_ms,
+		    0.0);
+	/* An upload matters only once the service has the call. */
+	if (next_flag(rest) && call.phase != 'Q' && call.phase != 'C') {
+		line->pace.is_in_duration = true;
+		line->pace.may_cause_failure = call.cause == 's' ||
+		    report->outcome.duration_ms + report->body_ms >= SERVICE_PATIENCE_MIN_MS;
+	}
+	return call;
 }
 
-/* The termination state starts with S or s if the server failed or timed out, is PH with
- * 502 for an invalid response, and is "--" for a complete exchange. */
 static void
 parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 {
 	struct outcome *outcome = &line->report.outcome;
-	struct str state = str_take_until(&rest, "|");
-	double response_ms = next_number(&rest, "|"), total_ms = next_number(&rest, "|");
+	struct haproxy_call call = parse_haproxy_call(&rest, line);
 	struct str retries = str_take_until(&rest, "|"), verdict = str_take_until(&rest, "|");
-	bool is_stream = str_eq_c(str_take_until(&rest, "|"), "1");
-	bool blames_client = str_eq_c(str_take_until(&rest, "|"), "1");
-	double client_error = next_number(&rest, "|");
+	bool is_stream = next_flag(&rest), blames_client = next_flag(&rest);
+	double client_error = next_number(&rest, "|"), bytes = next_number(&rest, "|");
 	uint64_t n;
 
 	line->kind = LINE_HAPROXY;
@@ -267,55 +317,104 @@ parse_haproxy(struct str rest, uint64_t status, struct proxy_log_line *line)
 		str_take_until(&retries, "+");
 	if (str_to_u64(retries, &n))
 		outcome->attempts = (uint32_t)MIN(n, (uint64_t)OUTCOME_ATTEMPTS_MAX - 1) + 1;
-	outcome->duration_ms = response_ms >= 0 ? response_ms : total_ms;
-	line->report.body_ms = MAX(total_ms - outcome->duration_ms, 0.0);
 	/* HAProxy 3.0 logs a body that stalls, or that breaks at once, as the client's abort. */
-	if (str_eq_c(state, "CD") && blames_client && client_error == 0)
-		state = line->report.body_ms < STREAM_CONFIRM_MS ? STR("SD") : STR("sD");
-	/* HAProxy logs the same timeout if it was the client that stopped sending. */
-	line->may_blame_client = str_eq_c(state, "sH") && !is_request_complete(rest);
+	if (call.cause == 'C' && call.phase == 'D' && blames_client && client_error == 0)
+		call.cause = line->report.body_ms < STREAM_CONFIRM_MS ? 'S' : 's';
+	/* The server's timeout does not run while HAProxy waits for the client to read. */
+	if (call.cause == 'S' && client_pace_may_break_body(line->report.body_ms, bytes))
+		line->pace.may_cause_failure = true;
 	/* A WebSocket's call ends with its handshake, and a stream may fall silent. */
-	if (status == HTTP_SWITCHING_PROTOCOLS || (line->is_stream && str_eq_c(state, "sD")))
+	if (status == HTTP_SWITCHING_PROTOCOLS ||
+	    (is_stream && call.cause == 's' && call.phase == 'D'))
 		return;
 	if (str_eq_c(verdict, "open") || str_eq_c(verdict, "limit"))
 		*outcome = (struct outcome){ .rejected = true, .count = 1, .duration_ms = -1 };
-	else if (str_starts_with(state, STR("S")) || str_starts_with(state, STR("s")) ||
-	    (str_eq_c(state, "PH") && status == 502))
-		outcome->error = true;
+	else if (call.cause == 'S' || call.cause == 's')
+		outcome->error = call.phase != 'L';
+	else if (call.cause == 'P' && call.phase == 'H' && status == 502)
+		outcome->error = true; /* The response was invalid. */
 	else
-		outcome->neutral = response_ms < 0 && !str_eq_c(state, "--");
+		outcome->neutral = !call.has_response;
 }
 
-/* Parses a request to a target. nginx logs seconds with three decimals, and HAProxy
- * milliseconds. A request that its client abandoned is still load, and with status 499
- * also a failure. A stream's lifetime is no latency. */
-static bool
-parse_target(struct str rest, struct str name, struct reported_outcome *ret)
+/* Parses nginx's request to a target. Returns the time for which it held a replica, or -1. */
+static double
+parse_nginx_target(struct str *rest, double status, struct proxy_log_line *line)
 {
+	struct outcome *outcome = &line->report.outcome;
+
+	parse_nginx_times(rest, &line->report);
+	outcome->attempts = 0;
+	if (outcome->duration_ms < 0) /* nginx responded itself, as to a malformed request. */
+		return -1;
+	line->pace.may_cause_failure = status == NGINX_CLIENT_CLOSED;
+	outcome->error = status >= 500 || status == NGINX_CLIENT_CLOSED;
+	return outcome->duration_ms + line->report.body_ms;
+}
+
+/* Parses HAProxy's request to a target, like parse_nginx_target(). */
+static double
+parse_haproxy_target(struct str *rest, double status, struct proxy_log_line *line)
+{
+	struct outcome *outcome = &line->report.outcome;
+	struct haproxy_call call = parse_haproxy_call(rest, line);
+
+	/* HAProxy can log 503 for a client that has left. */
+	if (!call.has_response && (call.cause == 'C' || call.cause == 'c'))
+		line->pace.may_cause_failure = true;
+	outcome->error = status >= 500 && call.phase != 'R';
+	/* Such an upload may never have ended, so its time says nothing about the service. */
+	if (!call.has_response && line->pace.is_in_duration)
+		outcome->duration_ms = -1;
+	if (!call.has_response || call.queue_ms < 0 || call.queue_ms > outcome->duration_ms)
+		return -1;
+	return outcome->duration_ms - call.queue_ms + line->report.body_ms;
+}
+
+/* Parses a request to a target. Each request is load. Its latency ends with the response's headers,
+ * but it occupies a replica until the end of the body. A stream has neither time. */
+static void
+parse_target(struct str rest, bool is_nginx, struct proxy_log_line *line)
+{
+	struct outcome *outcome = &line->report.outcome;
 	double status = next_number(&rest, "|");
-	struct str times = str_take_until(&rest, "|"), time = str_take_until(&times, "/");
-	double ms = next_number(&time, "."), queue_ms = next_number(&times, "|");
-	bool is_stream = status == HTTP_SWITCHING_PROTOCOLS || proxy_is_stream_type(rest);
+	double service_ms = is_nginx ? parse_nginx_target(&rest, status, line) :
+				       parse_haproxy_target(&rest, status, line);
 
-	if (ms < 0 || !name_is_valid(NAME_TEXT, name))
+	line->report.object = ROW_TARGET;
+	line->pace.is_answered = service_ms >= 0 && !outcome->error;
+	if (status == HTTP_SWITCHING_PROTOCOLS || proxy_is_stream_type(rest)) {
+		outcome->duration_ms = -1;
+	} else if (line->pace.is_answered) {
+		outcome->has_service_time = true;
+		outcome->service_ms = MIN(service_ms, OUTCOME_DURATION_MAX_MS);
+	}
+}
+
+/* Parses a request through a circuit. Returns false if the line is malformed. */
+static bool
+parse_circuit(struct str rest, struct str proxy, struct proxy_log_line *line)
+{
+	struct reported_outcome *report = &line->report;
+	struct outcome *outcome = &report->outcome;
+	struct str generation = str_take_until(&rest, "|");
+	uint64_t status = 0;
+	bool has_retry_after;
+
+	IGNORE_RESULT(str_to_u64(str_take_until(&rest, "|"), &status));
+	has_retry_after = next_flag(&rest);
+	if (rest.len == 0)
 		return false;
-	if (time.len != 0) {
-		double fraction_ms = next_number(&time, "|");
-
-		if (fraction_ms < 0)
-			return false;
-		ms = ms * 1000 + fraction_ms;
-	}
-	*ret = (struct reported_outcome){ .object = ROW_TARGET,
-		.name = name,
-		.outcome = { .count = 1,
-		    .error = status >= 500 || status == NGINX_CLIENT_CLOSED,
-		    .duration_ms = is_stream ? -1 : MIN(ms, OUTCOME_DURATION_MAX_MS) } };
-	/* HAProxy logs -1 for a call that has not reached the queue. */
-	if (queue_ms >= 0 && queue_ms <= ret->outcome.duration_ms) {
-		ret->outcome.has_queue_time = true;
-		ret->outcome.queue_ms = queue_ms;
-	}
+	if (str_eq_c(proxy, "nginx"))
+		parse_nginx(rest, status, line);
+	else if (str_eq_c(proxy, "haproxy"))
+		parse_haproxy(rest, status, line);
+	else
+		return false;
+	if (!outcome->rejected && !outcome->neutral)
+		proxy_classify_status(status, has_retry_after, outcome);
+	/* A generation on a rejection would mean that the agent has already counted it. */
+	report->has_generation = !outcome->rejected && str_to_u64(generation, &report->generation);
 	return true;
 }
 
@@ -323,10 +422,7 @@ bool
 proxy_log_parse(struct str packet, struct proxy_log_line *ret)
 {
 	struct reported_outcome *report = &ret->report;
-	struct outcome *outcome = &report->outcome;
-	struct str proxy, generation;
-	uint64_t status = 0;
-	bool has_retry_after;
+	struct str proxy;
 
 	*ret = (struct proxy_log_line){ .kind = LINE_TARGET,
 		.report = { .object = ROW_CIRCUIT, .outcome = { .count = 1, .duration_ms = -1 } } };
@@ -334,33 +430,22 @@ proxy_log_parse(struct str packet, struct proxy_log_line *ret)
 	if (!str_starts_with(packet, STR("<")) && !str_starts_with(packet, STR("regent: ")))
 		return false;
 	packet.len -= str_ends_with(packet, STR("\n"));
-	if (str_find(packet, STR("regent_error: "), 0) >= 0) {
+	/* Only the first tag counts, because a service may echo its client's content type. */
+	if (str_ends_with(str_take_until(&packet, ": "), STR("regent_error"))) {
 		ret->kind = LINE_NGINX_ERROR;
 		ret->error = parse_nginx_error(packet);
 		return true;
 	}
-	str_take_until(&packet, "regent: ");
 	proxy = str_take_until(&packet, "|");
 	report->name = str_take_until(&packet, "|");
-	if (str_eq_c(proxy, "target"))
-		return parse_target(packet, report->name, report);
-	generation = str_take_until(&packet, "|");
-	IGNORE_RESULT(str_to_u64(str_take_until(&packet, "|"), &status));
-	has_retry_after = str_eq_c(str_take_until(&packet, "|"), "1");
 	if (packet.len == 0 || !name_is_valid(NAME_TEXT, report->name))
 		return false;
-	if (str_eq_c(proxy, "nginx"))
-		parse_nginx(packet, status, ret);
-	else if (str_eq_c(proxy, "haproxy"))
-		parse_haproxy(packet, status, ret);
-	else
+	if (str_eq_c(proxy, "target") || str_eq_c(proxy, "nginx-target"))
+		parse_target(packet, !str_eq_c(proxy, "target"), ret);
+	else if (!parse_circuit(packet, proxy, ret))
 		return false;
-	if (!outcome->rejected && !outcome->neutral)
-		proxy_classify_status(status, has_retry_after, outcome);
-	outcome->duration_ms = MIN(outcome->duration_ms, OUTCOME_DURATION_MAX_MS);
+	report->outcome.duration_ms = MIN(report->outcome.duration_ms, OUTCOME_DURATION_MAX_MS);
 	report->body_ms = MIN(report->body_ms, OUTCOME_DURATION_MAX_MS);
-	/* A generation on a rejection would mean that the agent has already counted it. */
-	report->has_generation = !outcome->rejected && str_to_u64(generation, &report->generation);
 	return true;
 }
 
@@ -393,30 +478,7 @@ apply_nginx_timeout(struct envoy *envoy, struct str key, struct proxy_log_line *
 	if (outcome->duration_ms >=
 	    (settings.timeout_ms != 0 ? settings.timeout_ms : PROXY_DEFAULT_TIMEOUT_MS)) {
 		outcome->neutral = false;
-		outcome->error = line->may_blame_client = true;
-	}
-}
-
-/* One client can cause any number of timeouts that are not the service's fault, just as it can
- * cause 500s. Such timeouts therefore count only after the same period without an answer. */
-static void
-excuse_client_timeout(struct proxy_circuit *circuit, struct proxy_log_line *line)
-{
-	struct outcome *outcome = &line->report.outcome;
-	bool has_result = !outcome->neutral && !outcome->rejected;
-	bool is_answer = has_result && (!outcome->error || outcome->answered);
-	int64_t now_ns = clock_mono_ns();
-
-	if (!line->may_blame_client) {
-		if (is_answer)
-			circuit->unanswered_since_ns = 0;
-		return;
-	}
-	if (circuit->unanswered_since_ns == 0)
-		circuit->unanswered_since_ns = now_ns;
-	if (now_ns - circuit->unanswered_since_ns < ANSWERS_ONLY_S * NS_PER_S) {
-		outcome->neutral = true;
-		outcome->error = false;
+		outcome->error = line->pace.may_cause_failure = true;
 	}
 }
 
@@ -437,7 +499,7 @@ end_request(struct envoy *envoy, struct proxy_log_line *line)
 		apply_nginx_error(envoy, line);
 		apply_nginx_timeout(envoy, key, line);
 	}
-	excuse_client_timeout(circuit, line);
+	client_pace_filter_circuit(envoy, key, &line->pace, &line->report);
 	if (line->kind == LINE_HAPROXY)
 		return !line->is_stream ||
 		    streams_add_haproxy_end(&circuit->streams, &line->report);
@@ -456,7 +518,10 @@ proxy_log_handle(void *owner, struct str packet)
 	} else if (line.kind == LINE_NGINX_ERROR) {
 		if (line.error.connection != 0)
 			envoy->nginx_errors[line.error.connection % NGINX_ERRORS_MAX] = line.error;
-	} else if (line.kind == LINE_TARGET || end_request(envoy, &line)) {
+	} else if (line.kind == LINE_TARGET) {
+		client_pace_filter_target(envoy, &line.pace, &line.report);
+		proxy_count_outcome(envoy, &line.report);
+	} else if (end_request(envoy, &line)) {
 		proxy_count_outcome(envoy, &line.report);
 	}
 }

@@ -3,6 +3,7 @@
  * src/cli/integrate has their configurations. Call on the event loop thread. */
 #pragma once
 
+#include "agent/envoy/client_pace.h"
 #include "agent/envoy/envoy.h"
 #include "agent/ingest/push_api.h"
 
@@ -25,7 +26,7 @@ struct proxy_log_line {
 	enum { LINE_TARGET, LINE_HAPROXY, LINE_NGINX, LINE_NGINX_ERROR } kind;
 	struct reported_outcome report; /* Except for LINE_NGINX_ERROR. */
 	bool is_stream;
-	bool may_blame_client; /* It is a timeout that a slow or impatient client can cause. */
+	struct client_pace pace;
 	bool is_abandoned; /* The client left before the response began. Only for LINE_NGINX. */
 	uint64_t connection; /* Only for LINE_NGINX. */
 	struct nginx_error error; /* Only for LINE_NGINX_ERROR. */

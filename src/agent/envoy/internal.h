@@ -3,6 +3,7 @@
 
 #include "agent/api/response.h"
 #include "agent/envoy/access_log.h"
+#include "agent/envoy/client_pace.h"
 #include "agent/envoy/ext_authz.h"
 #include "agent/envoy/http_proxies.h"
 #include "agent/envoy/retry_budget.h"
@@ -24,6 +25,7 @@ struct envoy {
 	struct agent_api *api;
 
 	struct map circuits; /* Key to struct proxy_circuit; owns them. */
+	struct map targets; /* Key to struct proxy_target; owns them. */
 	struct map unknown_circuits; /* Names already logged; owns them. */
 	struct net_pool *authz_pool; /* NULL until a worker is first needed. */
 	struct arena *spare_arena; /* Kept for the next request; may be NULL. */
@@ -102,7 +104,7 @@ enum proxy_kind {
 struct proxy_circuit {
 	struct retry_budget budget;
 	struct proxy_streams streams;
-	/* The monotonic time at which a run of timeouts began that may be a client's fault. Any
+	/* The monotonic time at which a run of failures began that may be a client's fault. Any
 	 * answer ends the run, and sets this to 0. */
 	int64_t unanswered_since_ns;
 	unsigned warned[PROXY__COUNT]; /* Bits of the settings that were logged. */

@@ -5,8 +5,8 @@
  * stream that keeps running is therefore *confirmed*: it counts as a success at once, and its end
  * counts only if it is a failure. Each proxy offers different evidence:
  *
- * - Envoy logs every running request once per second. That also shows the bodies that stall, for
- *   which Envoy has no timeout that would spare streams.
+ * - Envoy logs every running request once per second. That also shows the bodies that stall, and
+ *   the uploads that the service does not read. Envoy has no timeout for them that spares streams.
  * - HAProxy's health check says how many streams have begun.
  * - nginx says nothing. Its streams count at their end, except that a probe is confirmed once
  *   nginx would have logged its failure. */
@@ -22,12 +22,12 @@ enum {
 	NGINX_ANSWERED_S = 5 + 15 + 1,
 };
 
-/* A response that Envoy has begun to forward. */
+/* A response that Envoy has begun to forward, or one that waits for a long upload. */
 struct running_response {
 	uint64_t id; /* The key in the map. */
-	uint64_t body_bytes;
+	uint64_t request_bytes, body_bytes;
 	int64_t seen_ns;
-	int64_t silence_ms; /* Since the first entry with these `body_bytes`. */
+	int64_t silence_ms; /* Since the first entry with these sizes. */
 	bool is_confirmed;
 	bool is_stalled; /* It has counted as a failure, so its end does not count. */
 };
@@ -55,6 +55,7 @@ proxy_count_outcome(struct envoy *envoy, const struct reported_outcome *report)
 static void
 count_successes(struct envoy *envoy, struct str key, uint64_t generation, uint32_t n)
 {
+	proxy_circuit_get(envoy, key)->unanswered_since_ns = 0;
 	proxy_count_outcome(envoy,
 	    &(struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = key,
@@ -91,13 +92,14 @@ add_response(struct envoy *envoy, struct str key, struct proxy_streams *streams,
 		return NULL;
 	response = mem_zalloc(sizeof(*response));
 	response->id = entry->id;
+	response->request_bytes = entry->request_bytes;
 	response->body_bytes = entry->body_bytes;
 	response->seen_ns = clock_mono_ns();
 	IGNORE_RESULT(map_put(&streams->responses, id_key(&response->id), response));
 	return response;
 }
 
-/* Returns true if the service has sent nothing of a body for the circuit's timeout. */
+/* Returns true if the service has sent or read nothing of a body for the circuit's timeout. */
 static bool
 has_stalled(struct envoy *envoy, struct str key, const struct running_response *response,
     const struct access_log_entry *entry)
@@ -124,21 +126,22 @@ update_response(struct envoy *envoy, struct str key, struct running_response *re
     const struct access_log_entry *entry, struct reported_outcome *report)
 {
 	bool has_grown = entry->body_bytes != response->body_bytes;
+	bool is_silent = (entry->awaits_body && !has_grown) ||
+	    (entry->awaits_read && entry->request_bytes == response->request_bytes);
 	/* An intermediate entry has no time, and a delay in its delivery is no silence. */
 	int64_t passed_ms = MIN((clock_mono_ns() - response->seen_ns) / NS_PER_MS,
 	    (int64_t)ENVOY_LOG_INTERVAL_MS);
 
+	response->request_bytes = entry->request_bytes;
 	response->body_bytes = entry->body_bytes;
-	response->silence_ms = entry->awaits_body && !has_grown ? response->silence_ms + passed_ms :
-								  0;
+	response->silence_ms = is_silent ? response->silence_ms + passed_ms : 0;
 	if (has_stalled(envoy, key, response, entry)) {
 		response->is_stalled = report->outcome.error = true;
-		report->outcome.answered = false;
+		report->outcome.answered = report->outcome.neutral = false;
 	}
 	if (entry->complete || response->is_stalled) {
 		if (!response->is_confirmed)
 			return true;
-		report->outcome.duration_ms = entry->headers_ms;
 		return end_confirmed(report);
 	}
 	/* A body of another type is a download if it grows, or if it is already long. */
@@ -158,7 +161,8 @@ streams_add_envoy_entry(struct envoy *envoy, struct str key, const struct access
 	struct running_response *response = map_get(&streams->responses, id_key(&entry->id));
 	bool must_count;
 
-	if (!entry->complete && (entry->outcome.neutral || entry->outcome.rejected))
+	if (!entry->complete && !entry->awaits_read &&
+	    (entry->outcome.neutral || entry->outcome.rejected))
 		return false;
 	if (response == NULL && !entry->complete)
 		response = add_response(envoy, key, streams, entry);

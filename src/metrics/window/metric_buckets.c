@@ -381,10 +381,10 @@ buckets_add_outcome(struct buckets *set, struct str key, const struct outcome *o
 	if (outcome->duration_ms >= 0)
 		hist_add(bucket_latency(slot), hist_index(outcome->duration_ms * 1000),
 		    outcome->count);
-	if (outcome->has_queue_time && !outcome->error) {
+	if (outcome->has_service_time && !outcome->error) {
 		slot->arrivals.v[ARRIVAL_SERVED] += outcome->count;
 		slot->arrivals.v[ARRIVAL_SERVICE_MS] += outcome->count *
-		    (uint64_t)(outcome->duration_ms - outcome->queue_ms);
+		    (uint64_t)outcome->service_ms;
 	}
 	return true;
 }

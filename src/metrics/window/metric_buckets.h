@@ -37,8 +37,8 @@ struct outcome {
 	bool error, slow, rejected, health;
 	bool neutral; /* The call was abandoned or never made, and is not counted. */
 	double duration_ms; /* Negative if unknown. */
-	bool has_queue_time; /* A target's proxy has reported `queue_ms`. */
-	double queue_ms; /* The part of the duration for which the call waited at that proxy. */
+	bool has_service_time; /* A target's proxy has reported `service_ms`. */
+	double service_ms; /* The time for which the call occupied a replica. */
 	uint32_t count; /* Number of calls. */
 	bool retry; /* The attempt was not the first of its request. */
 	bool overload; /* The service asked for less load, as with 429. Implies `error`. */

@@ -14,6 +14,8 @@ clients_tests = \
 	tests/integration/clients/test_packages.py \
 	tests/integration/clients/test_protocol.py \
 	tests/integration/clients/test_replica_coverage.py \
+	tests/integration/clients/test_slow_clients.py \
+	tests/integration/clients/test_slow_clients_of_targets.py \
 	tests/integration/clients/test_streams.py \
 	tests/integration/clients/test_streams_in_proxies.py \
 	tests/integration/clients/test_streams_that_stall.py

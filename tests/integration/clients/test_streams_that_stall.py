@@ -71,45 +71,12 @@ def test_clients_that_pause_their_uploads_cause_no_failures(caller, size):
     assert [caller.get(200) for _ in range(n)] == [200] * n
     paused = [begin_upload(caller, 200, size, b"x" * (size - 1)) for _ in range(2 * TRIP_FAILURES)]
     assert_always(lambda: caller.state()["state"] == "closed", 3 * TIMEOUT_S, "it stays closed")
-    if caller.kind != "haproxy":  # It has ended them at the timeout.
+    if caller.kind != "haproxy" or size == 2:  # HAProxy 2.6 ends a long upload at the timeout.
         for connection in paused:
             connection.send(b"x")
             assert connection.getresponse().status == 200
         n += len(paused)
     caller.assert_healthy(n)
-
-
-def time_out_ambiguously(caller):
-    """Makes a run of calls whose timeouts could be the fault of either side."""
-    if caller.kind == "haproxy":
-        calls = [begin_upload(caller, "hang", None, b"0\r\n\r\n") for _ in range(TRIP_FAILURES)]
-    else:
-        url, accept = caller.service.url("hang"), {"Accept": "text/event-stream"}
-        calls = [caller.send(url, accept) for _ in range(TRIP_FAILURES)]
-    select.select([calls[-1].sock], [], [], TIMEOUT_S + 1)  # The clients' own timeout.
-    for connection in calls:
-        connection.close()
-
-
-@callers("nginx", "haproxy")
-def test_ambiguous_timeouts_trip_only_while_nothing_is_answered(caller):
-    caller.start(TIMEOUT_S, STAYS_OPEN)
-    time_out_ambiguously(caller)
-    caller.assert_healthy(0)
-    wait_until(
-        lambda: time_out_ambiguously(caller) or caller.state()["state"] != "closed",
-        60,
-        "the breaker trips",
-    )
-
-
-@callers(*PROXIES)
-@pytest.mark.parametrize("size", [2, 100000])
-def test_complete_uploads_that_hang_trip(caller, size):
-    caller.start(TIMEOUT_S, STAYS_OPEN)
-    hung = [begin_upload(caller, "hang", size, b"x" * size) for _ in range(TRIP_FAILURES)]
-    assert [connection.getresponse().status for connection in hung] == [504] * TRIP_FAILURES
-    wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
 
 
 @callers(*PROXIES)

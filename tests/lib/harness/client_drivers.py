@@ -193,8 +193,8 @@ class Dependency(http.server.ThreadingHTTPServer):
     request_queue_size = 128
     override = None  # If set, the response to every request.
 
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), DependencyHandler)
+    def __init__(self, port=0):
+        super().__init__(("127.0.0.1", port), DependencyHandler)
         self.arrivals = {}  # URL to the monotonic times of its requests.
         self.release, self.cue = threading.Event(), threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()

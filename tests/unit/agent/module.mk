@@ -11,6 +11,7 @@ agent_tests = \
 	tests/unit/agent/breaker/test_local_breaker \
 	tests/unit/agent/breaker/test_local_policy \
 	tests/unit/agent/envoy/test_access_log \
+	tests/unit/agent/envoy/test_client_pace \
 	tests/unit/agent/envoy/test_ext_authz \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
@@ -70,6 +71,9 @@ tests_unit_agent_breaker_test_local_policy_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_envoy_test_access_log_SOURCES = tests/unit/agent/envoy/test_access_log.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_envoy_test_access_log_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_envoy_test_client_pace_SOURCES = tests/unit/agent/envoy/test_client_pace.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_envoy_test_client_pace_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_envoy_test_ext_authz_SOURCES = tests/unit/agent/envoy/test_ext_authz.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_envoy_test_ext_authz_LDADD = $(AGENT_LIBS) $(TEST_LIBS)

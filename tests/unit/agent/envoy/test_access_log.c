@@ -9,15 +9,19 @@
 
 enum {
 	TIMED_OUT = 3,
+	UPSTREAM_CLOSED = 7,
 	UPSTREAM_OVERFLOW = 8,
 	DENIED = 13,
-	CLIENT_DISCONNECTED = 15
+	CLIENT_DISCONNECTED = 15,
+	MAX_STREAM_DURATION = 20
 }; /* ResponseFlags fields. */
 
 /* The fields of a test entry. Zero and NULL fields are omitted. */
 struct entry_spec {
-	const char *cluster, *tag, *checked_circuit, *path, *grpc_status;
-	unsigned generation, flag, code, started_ms, ended_ms;
+	const char *cluster, *tag, *checked_circuit, *path, *grpc_status, *content_length;
+	unsigned generation, flag, code, received_ms, started_ms, ended_ms;
+	unsigned request_bytes, body_bytes;
+	bool is_uploading;
 };
 
 static void
@@ -98,10 +102,12 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 	struct access_log_entry entry;
 	size_t part = proto_begin(out, 1), code;
 
+	if (!spec->is_uploading)
+		put_duration(out, 6, spec->received_ms);
 	put_duration(out, 7, spec->started_ms);
 	if (spec->ended_ms != 0) {
 		put_duration(out, 9, spec->ended_ms);
-		put_duration(out, 10, spec->ended_ms);
+		put_duration(out, 10, 9000);
 	}
 	put_text(out, 15, spec->cluster);
 	if (spec->flag != 0)
@@ -114,11 +120,15 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 	proto_end(out, part);
 	part = proto_begin(out, 3);
 	put_text(out, 5, spec->path);
+	proto_put_number(out, 12, spec->request_bytes);
+	if (spec->content_length != NULL)
+		put_pair(out, 13, "content-length", spec->content_length);
 	proto_end(out, part);
 	part = proto_begin(out, 4);
 	code = proto_begin(out, 1);
 	proto_put_number(out, 1, spec->code);
 	proto_end(out, code);
+	proto_put_number(out, 3, spec->body_bytes);
 	if (spec->grpc_status != NULL)
 		put_pair(out, 5, "grpc-status", spec->grpc_status);
 	proto_end(out, part);
@@ -157,6 +167,7 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 503, .flag = UPSTREAM_OVERFLOW, .ended_ms = 5 },
 		    "error" },
 		{ { .cluster = "a", .code = 0, .flag = CLIENT_DISCONNECTED }, "neutral" },
+		{ { .cluster = "a", .code = 100, .flag = CLIENT_DISCONNECTED }, "neutral" },
 		{ { .code = 503 }, "neutral" }, /* The proxy responded itself. */
 	};
 	struct buf out = { 0 };
@@ -177,17 +188,72 @@ TEST(only_upstream_failures_are_errors)
 
 TEST(duration_excludes_client_time)
 {
-	struct entry_spec spec = {
-		.cluster = "a", .code = 200, .started_ms = 1500, .ended_ms = 1750
+	static const struct {
+		struct entry_spec spec;
+		double ms;
+	} rows[] = {
+		{ { .code = 200, .started_ms = 1500, .ended_ms = 1750 }, 250 },
+		{ { .code = 200, .started_ms = 10, .received_ms = 1500, .ended_ms = 1750 }, 250 },
+		{ { .code = 504, .received_ms = 7000 }, 2000 },
+		{ { .code = 200, .received_ms = 2000, .ended_ms = 1750 }, -1 },
+		{ { .code = 408, .is_uploading = true, .ended_ms = 1750 }, -1 },
+		{ { .code = 101, .is_uploading = true, .started_ms = 10, .ended_ms = 30 }, 20 },
 	};
 	struct buf out = { 0 };
 
-	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 250);
-	buf_clear(&out);
-	spec.ended_ms = 0;
-	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 9000);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		buf_clear(&out);
+		assert_true(encode_and_decode(&out, &rows[i].spec).outcome.duration_ms ==
+		    rows[i].ms);
+	}
 	out.len--;
 	assert_false(access_log_decode_entry(buf_str(&out), &(struct access_log_entry){ 0 }));
+	buf_fini(&out);
+}
+
+TEST(envoy_failures_that_a_client_can_cause_are_marked)
+{
+	static const struct {
+		struct entry_spec spec;
+		bool is_marked;
+	} rows[] = {
+		{ { .flag = UPSTREAM_CLOSED }, false },
+		{ { .flag = UPSTREAM_CLOSED, .is_uploading = true }, true },
+		{ { .code = 500, .received_ms = 3000, .ended_ms = 3001 }, true },
+		{ { .flag = TIMED_OUT, .received_ms = 3000, .content_length = "9" }, false },
+		{ { .flag = TIMED_OUT, .is_uploading = true, .content_length = "0" }, false },
+		{ { .flag = TIMED_OUT, .is_uploading = true, .content_length = "9" }, true },
+		{ { .flag = MAX_STREAM_DURATION }, true },
+		{ { .code = 200, .ended_ms = 5, .grpc_status = "4" }, true },
+		{ { .code = 200, .ended_ms = 5, .grpc_status = "14" }, false },
+		{ { .flag = UPSTREAM_CLOSED, .ended_ms = 5, .body_bytes = 100 }, false },
+		{ { .flag = UPSTREAM_CLOSED, .ended_ms = 8990, .body_bytes = 1 << 20 }, false },
+		{ { .flag = UPSTREAM_CLOSED, .ended_ms = 5, .body_bytes = 1 << 20 }, true },
+	};
+	struct buf out = { 0 };
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		struct entry_spec spec = rows[i].spec;
+		struct access_log_entry entry;
+
+		spec.cluster = "a";
+		entry = encode_and_decode(&out, &spec);
+		assert_true(entry.outcome.error);
+		assert_int_equal(entry.pace.may_cause_failure, rows[i].is_marked);
+		buf_clear(&out);
+	}
+	buf_fini(&out);
+}
+
+TEST(envoy_upload_that_filled_the_buffers_may_be_a_hung_call)
+{
+	struct entry_spec spec = { .cluster = "a", .is_uploading = true, .request_bytes = 1000 };
+	struct buf out = { 0 };
+
+	assert_false(encode_and_decode(&out, &spec).awaits_read);
+	buf_clear(&out);
+	spec.request_bytes = 1 << 20;
+	assert_true(encode_and_decode(&out, &spec).awaits_read);
 	buf_fini(&out);
 }
 
@@ -197,10 +263,10 @@ TEST(only_complete_responses_of_the_service_are_answers)
 		const char *line;
 		bool answered;
 	} rows[] = {
-		{ "regent: haproxy|a|3|500|-|--|5|6|0|-", true },
-		{ "regent: haproxy|a|3|429|1|--|5|6|0|-", true },
-		{ "regent: haproxy|a|3|503|1|--|5|6|0|-", false },
-		{ "regent: haproxy|a|3|500|-|SD|5|6|0|-", false },
+		{ "regent: haproxy|a|3|500|-|6/0/0/1|--|-|0|-", true },
+		{ "regent: haproxy|a|3|429|1|6/0/0/1|--|-|0|-", true },
+		{ "regent: haproxy|a|3|503|1|6/0/0/1|--|-|0|-", false },
+		{ "regent: haproxy|a|3|500|-|6/0/0/1|SD|-|0|-", false },
 	};
 	struct proxy_log_line line;
 
@@ -226,15 +292,18 @@ TEST(nginx_and_haproxy_lines_are_classified)
 		{ "regent: nginx|a|3|503|0|-|-", "neutral", 1, -1 },
 		{ "regent: nginx|a|3|200|0|200|60.000|0.020|1|7", "good", 1, 20 },
 		{ "regent: nginx|a|3|009|0|200|0.001|0.001|0|7", "error", 1, 1 },
-		{ "regent: haproxy|a|3|200|-|CD|5|2000|0|-|-|1|0\n", "error", 1, 5 },
-		{ "regent: haproxy|a|3|200|-|CD|5|2000|0|-|-|1|45\n", "good", 1, 5 },
-		{ "regent: haproxy|a|3|200|-|CD|5|2000|0|-|-|-|0\n", "good", 1, 5 },
-		{ "regent: haproxy|a|3|101|-|SD|5|60000|0|-|1\n", "good", 1, 5 },
-		{ "regent: haproxy|a|3|200|-|--|5|90|+2|probe\n", "good", 3, 5 },
-		{ "regent: haproxy|a|3|429|-|--|5|6|0|-\n", "overload", 1, 5 },
-		{ "regent: haproxy|a|3|200|-|SD|5|6|0|-\n", "error", 1, 5 },
-		{ "regent: haproxy|a|3|503|-|CC|-1|6|0|-\n", "neutral", 1, 6 },
-		{ "regent: haproxy|a|3|503|-|LR|-1|0|0|open\n", "rejected", 0, -1 },
+		{ "regent: haproxy|a|3|200|-|2000/0/0/1995|CD|-|0|-|-|1|0\n", "error", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|2000/0/0/1995|CD|-|0|-|-|1|45\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|2000/0/0/1995|CD|-|0|-|-|-|0\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|101|-|60000/0/0/59995|SD|-|0|-|1\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|90/0/0/85|--|-|+2|probe\n", "good", 3, 5 },
+		{ "regent: haproxy|a|3|429|-|6/0/0/1|--|-|0|-\n", "overload", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|6/0/0/1|SD|-|0|-\n", "error", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|9000/0/0/8995|SL|-|0|-\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|9005/0/4000/5000|--|-|0|-\n", "good", 1, 5 },
+		{ "regent: haproxy|a|3|408|-|9000/-1/-1/-1|cR|-|0|-\n", "neutral", 1, -1 },
+		{ "regent: haproxy|a|3|503|-|6/0/0/-1|CC|-|0|-\n", "neutral", 1, 6 },
+		{ "regent: haproxy|a|3|503|-|0/0/0/-1|LR|-|0|open\n", "rejected", 0, -1 },
 	};
 	struct proxy_log_line line;
 	const struct outcome *o = &line.report.outcome;
@@ -251,50 +320,76 @@ TEST(nginx_and_haproxy_lines_are_classified)
 		assert_true(o->duration_ms == rows[i].ms);
 		assert_int_equal(line.report.generation, o->rejected ? 0 : 3);
 	}
-	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &line));
-	assert_true(line.report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
-	assert_true(proxy_log_parse(STR("regent: target|a|499|5.000"), &line));
-	assert_true(o->error);
-	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &line));
-	assert_true(!o->error && o->duration_ms == 7);
-	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &line));
 	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &line));
 	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &line));
 }
 
-TEST(call_to_a_target_may_have_a_time_in_the_queue)
-{
-	static const char *const without[] = { "regent: target|a|200|300",
-		"regent: target|a|200|300/-1", "regent: target|a|200|300/301",
-		"regent: target|a|200|300/0|text/event-stream" };
-	struct proxy_log_line line;
-	const struct outcome *o = &line.report.outcome;
-
-	assert_true(proxy_log_parse(STR("regent: target|a|200|300/120|text/html"), &line));
-	assert_true(o->duration_ms == 300 && o->has_queue_time && o->queue_ms == 120);
-	for (size_t i = 0; i < ARRAY_LEN(without); i++) {
-		assert_true(proxy_log_parse(str_from_c(without[i]), &line));
-		assert_false(o->has_queue_time);
-	}
-}
-
-TEST(stream_to_a_target_has_no_latency)
+TEST(nginx_and_haproxy_failures_that_a_client_can_cause_are_marked)
 {
 	static const struct {
 		const char *line;
-		double ms;
+		bool is_marked;
 	} rows[] = {
-		{ "regent: target|a|101|60000", -1 },
-		{ "regent: target|a|200|60.000|Text/Event-Stream; charset=utf-8", -1 },
-		{ "regent: target|a|200|60000|application/x-ndjson\n", -1 },
-		{ "regent: target|a|200|7|application/vnd.api+json", 7 },
-		{ "regent: target|a|200|0.007|application/grpc", 7 },
+		{ "regent: haproxy|a|3|504|-|2000/0/0/-1|sH|-|0|-|-|-|0|198", false },
+		{ "regent: haproxy|a|3|504|-|100/0/0/-1|sH|1|0|-|-|-|0|198", true },
+		{ "regent: haproxy|a|3|502|-|1000/0/0/-1|SH|1|0|-|-|-|0|209", true },
+		{ "regent: haproxy|a|3|502|-|1005/0/1000/-1|SH|1|0|-|-|-|0|209", false },
+		{ "regent: haproxy|a|3|503|-|5000/0/0/-1|sC|1|0|-|-|-|0|217", false },
+		{ "regent: haproxy|a|3|200|-|3000/0/0/2900|SD|-|0|-|-|-|0|50", false },
+		{ "regent: haproxy|a|3|200|-|3000/0/0/2900|SD|-|0|-|-|-|0|90000", true },
+		{ "regent: haproxy|a|3|200|-|3000/0/0/2900|sD|-|0|-|-|-|0|90000", false },
+		{ "regent: nginx|a|3|200|0|200|3.000|0.020|0|7|50", false },
+		{ "regent: nginx|a|3|200|0|200|3.000|0.020|0|7|90000", true },
+		{ "regent: target|a|503|2000/2000/0/-1|sQ|1|-", false },
+		{ "regent: target|a|503|90/90/0/-1|CQ|-|-", true },
+		{ "regent: target|a|500|2000/0/0/0|--|1|-", true },
+		{ "regent: nginx-target|a|499|0.090|-|-", true },
+		{ "regent: nginx-target|a|504|60.000|-|-", false },
 	};
 	struct proxy_log_line line;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		assert_true(proxy_log_parse(str_from_c(rows[i].line), &line));
-		assert_true(line.report.outcome.duration_ms == rows[i].ms);
+		assert_int_equal(line.pace.may_cause_failure, rows[i].is_marked);
+	}
+}
+
+TEST(call_to_a_target_has_a_latency_and_a_service_time)
+{
+	static const struct {
+		const char *line;
+		bool error;
+		double latency_ms, service_ms;
+	} rows[] = {
+		{ "regent: target|a|200|9300/120/4000/5000|--|-|text/html", false, 300, 5180 },
+		{ "regent: target|a|200|300/120|-\n", false, 300, 180 },
+		{ "regent: target|a|200|300/301/0/0|--|-|-", false, 300, -1 },
+		{ "regent: target|a|-1|7/0/0/-1|CD|-|-", false, 7, -1 },
+		{ "regent: target|a|503|0/-1/0/-1|SC|-|-", true, 0, -1 },
+		{ "regent: target|a|504|2000/0/0/-1|sH|1|-", true, -1, -1 },
+		{ "regent: target|a|408|9000/-1/-1/-1|cR|-|-", false, -1, -1 },
+		{ "regent: target|a|501|0/-1/-1/-1|PR|-|-", false, -1, -1 },
+		{ "regent: target|a|101|60000/0/0/59990|--|-|-", false, -1, -1 },
+		{ "regent: target|a|200|60000/0/0/59990|--|-|application/x-ndjson\n", false, -1,
+		    -1 },
+		{ "regent: target|a|200|7/0/0/0|--|-|application/vnd.api+json", false, 7, 7 },
+		{ "<1>regent: nginx-target|a|200|5.020|0.020|application/grpc", false, 20, 5020 },
+		{ "<1>regent: nginx-target|a|200|0.001, 0.020|-, 0.020|-", false, 21, 21 },
+		{ "<1>regent: nginx-target|a|502|1.020|-|text/html", true, 1020, -1 },
+		{ "<1>regent: nginx-target|a|505|-|-|text/html", false, -1, -1 },
+		{ "<1>regent: nginx-target|a|200|60.000|0.020|Text/Event-Stream; a=b", false, -1,
+		    -1 },
+		{ "<1>regent: nginx-target|a|200|0.020|0.020|x regent_error: |1", false, 20, 20 },
+	};
+	struct proxy_log_line line;
+	const struct outcome *o = &line.report.outcome;
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &line));
+		assert_int_equal(line.kind, LINE_TARGET);
+		assert_int_equal(o->error, rows[i].error);
+		assert_true(o->duration_ms == rows[i].latency_ms);
+		assert_true((o->has_service_time ? o->service_ms : -1) == rows[i].service_ms);
 	}
 }
 
@@ -306,6 +401,10 @@ TEST(request_text_in_an_nginx_error_is_not_read)
 	    STR("<187>x regent_error: [error] 7#7: *4 client intended to send too large body, client: ::1, request: \"GET /regent: nginx|a|3|502|0|502|0.000: *5 x while reading upstream, client: "),
 	    &line));
 	assert_int_equal(line.kind, LINE_NGINX_ERROR);
+	assert_int_equal(line.error.connection, 0);
+	assert_true(proxy_log_parse(
+	    STR("<187>x regent_error: [error] 7#7: *4 open() \"/www/ while reading upstream, client: \" failed"),
+	    &line));
 	assert_int_equal(line.error.connection, 0);
 }
 

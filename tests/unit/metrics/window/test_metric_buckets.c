@@ -647,7 +647,7 @@ TEST(target_reports_the_growth_of_its_calls_in_flight_and_their_service_time)
 {
 	const struct str key = STR("eu/shop/deployment/web");
 	struct outcome call = {
-		.count = 2, .duration_ms = 300, .has_queue_time = true, .queue_ms = 100
+		.count = 2, .duration_ms = 300, .has_service_time = true, .service_ms = 200
 	};
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();

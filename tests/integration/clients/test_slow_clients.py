@@ -1,0 +1,99 @@
+"""A client's pace is no failure and no latency of a circuit, but a silent service opens it."""
+import pytest
+from harness import slow_clients
+from harness.callers import AMPLE_BUDGET, PROXIES, STAYS_OPEN, TIMEOUT_S, TRIP_FAILURES, callers
+from harness.fleet import SLOW, wait_until
+from harness.slow_clients import CHUNKED, HUGE, LONG, chunk, head, post
+
+# Each hung call with the proxies that know it to be the service's fault, and with the others.
+HUNG_CALLS = {
+    "short": ([post(1, path="/hang"), b"x"], PROXIES, ()),
+    "short-chunked": ([head("POST /hang", CHUNKED), chunk(1), chunk(0)], PROXIES, ()),
+    "long": ([post(LONG, path="/hang"), bytes(LONG)], ("envoy", "nginx"), ()),
+    "long-chunked": (
+        [head("POST /hang", CHUNKED), chunk(LONG), chunk(0)],
+        ("envoy", "nginx"),
+        ("haproxy",),
+    ),
+    "unread": ([post(HUGE, path="/deaf"), bytes(HUGE)], ("nginx",), ("envoy", "haproxy")),
+    "stream": ([head("GET /hang", "Accept: text/event-stream")], ("envoy",), ("nginx",)),
+}
+
+
+def hung_calls(column):
+    cases = [
+        pytest.param(proxy, row[0], id=f"{proxy}-{name}")
+        for name, row in HUNG_CALLS.items()
+        for proxy in row[column]
+    ]
+    return pytest.mark.parametrize("caller,steps", cases, indirect=["caller"])
+
+
+def start(caller, **spec):
+    caller.service.RequestHandlerClass = slow_clients.Handler
+    caller.start(TIMEOUT_S, STAYS_OPEN | {"slow_call_duration": f"{TIMEOUT_S}s"}, **spec)
+
+
+def time_out(caller, steps):
+    """Makes a run of calls, whose clients leave some time after the circuit's timeout."""
+    slow_clients.run(caller.proxy.http, [steps] * TRIP_FAILURES, TIMEOUT_S + SLOW)
+
+
+def assert_no_bad_call(caller):
+    """Like assert_healthy(), for clients of which an unknown number get a response."""
+    assert caller.get(500) == 500  # Earlier reports arrive before this one.
+    metrics = wait_until(lambda: (m := caller.wait_metrics(1))["error_rate"] and m, 60, "the 500")
+    assert round(metrics["error_rate"] * metrics["samples"]) == 1, metrics
+    assert metrics["slow_rate"] == 0, metrics
+    assert caller.state()["state"] == "closed"
+
+
+@callers(*PROXIES)
+@pytest.mark.parametrize("kind", ["senders", "readers", "quitters"])
+def test_clients_cause_no_failed_or_slow_calls(caller, kind):
+    if caller.kind != "nginx":  # The proxy then gives up on the clients before they leave.
+        caller.changes = {"300s": f"{slow_clients.PAUSE_S + SLOW:.0f}s"}
+    start(caller)
+    slow_clients.run(caller.proxy.http, getattr(slow_clients, kind)().values())
+    assert_no_bad_call(caller)
+
+
+@callers("envoy")
+def test_retries_of_a_paused_upload_are_no_failures(caller):
+    start(caller, retries=1, retry_budget=AMPLE_BUDGET)
+    steps = [head("PUT /impatient-0", "Content-Length: 1"), 1.5 * slow_clients.SERVICE_PATIENCE_S]
+    time_out(caller, [*steps, b"x"])
+    assert_no_bad_call(caller)
+
+
+@callers("haproxy")
+def test_slow_clients_of_short_calls_take_no_place_in_the_concurrency_limit(caller):
+    start(caller, max_concurrency=1)
+    statuses = []
+
+    def call(_):
+        statuses.append(caller.get(200))
+
+    slow_clients.run(caller.proxy.http, [[post(2), b"x", slow_clients.SHORT_PAUSE_S, call]], 1)
+    unread = [slow_clients.h2_preface(0), slow_clients.h2_head("GET", "/sized")]
+    slow_clients.run(caller.proxy.http, [[*unread, slow_clients.SHORT_PAUSE_S, call]], 1)
+    assert statuses == [200, 200]
+
+
+@hung_calls(1)
+def test_hung_calls_trip_at_once(caller, steps):
+    start(caller)
+    time_out(caller, steps)
+    wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
+
+
+@hung_calls(2)
+def test_hung_calls_that_look_like_slow_clients_trip_once_nothing_is_answered(caller, steps):
+    start(caller)
+    time_out(caller, steps)
+    assert_no_bad_call(caller)
+    wait_until(
+        lambda: time_out(caller, steps) or caller.state()["state"] != "closed",
+        60,
+        "the breaker trips",
+    )
