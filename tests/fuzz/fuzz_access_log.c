@@ -30,6 +30,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	    (outcome->duration_ms >= 0 && outcome->duration_ms <= OUTCOME_DURATION_MAX_MS));
 	must(outcome->service_ms >= 0 && outcome->service_ms <= OUTCOME_DURATION_MAX_MS);
 	must(outcome->attempts <= OUTCOME_ATTEMPTS_MAX && (outcome->error || !outcome->overload));
+	must(entry.target_outcome.service_ms <= OUTCOME_DURATION_MAX_MS);
 	must(entry.checked_circuit.len <= size && entry.tag.len <= size);
 	return 0;
 }

@@ -24,6 +24,7 @@
  * proxy shed counts as rejected and not as failed; otherwise an open circuit
  * would keep itself open. */
 #include "agent/envoy/internal.h"
+#include "base/name_validation.h"
 #include "base/protobuf.h"
 
 /* ResponseFlags is stored as a bit set, indexed by field number. */
@@ -195,6 +196,8 @@ read_common(struct str message, struct access_log_entry *ret, struct response_in
 		valid = proto_pair(f.bytes, &name, &value);
 		if (str_eq_c(name, "circuit"))
 			ret->tag = value;
+		else if (str_eq_c(name, "target"))
+			ret->target = value;
 	}
 	return valid && !in.malformed;
 }
@@ -380,6 +383,29 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	return outcome;
 }
 
+/* Returns the same call as a target counts it, by the rules for the logs of nginx and HAProxy. The
+ * target never counts a call that the circuit rejects. */
+static struct outcome
+classify_for_target(const struct access_log_entry *entry, const struct response_info *info)
+{
+	struct outcome outcome = { .count = 1,
+		.error = entry->outcome.error && info->code >= 500,
+		.duration_ms = entry->outcome.duration_ms };
+
+	if (entry->target.len == 0 || !entry->complete || entry->outcome.rejected ||
+	    (entry->outcome.neutral && info->first_tx_ms < 0))
+		return (struct outcome){ 0 };
+	if (info->code == HTTP_SWITCHING_PROTOCOLS) {
+		outcome.duration_ms = -1;
+	} else if (outcome.duration_ms >= 0 && info->last_rx_ms >= 0) {
+		outcome.has_service_time = true;
+		outcome.service_ms = MIN(outcome.duration_ms +
+			MAX(info->last_rx_ms - info->first_rx_ms, 0.0),
+		    OUTCOME_DURATION_MAX_MS);
+	}
+	return outcome;
+}
+
 bool
 access_log_decode_entry(struct str message, struct access_log_entry *ret)
 {
@@ -417,6 +443,8 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	entry.awaits_read = entry.is_uploading && entry.outcome.neutral &&
 	    entry.request_bytes >= ENVOY_READ_AHEAD_BYTES;
 	entry.pace.may_cause_failure = may_be_clients_failure(&entry, &info);
+	entry.target_outcome = classify_for_target(&entry, &info);
+	entry.pace.is_answered = info.first_rx_ms >= 0 && !entry.outcome.error;
 	*ret = entry;
 	return true;
 }
@@ -491,6 +519,20 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	return !ret->is_late_break || ret->outcome.error;
 }
 
+/* Converts an entry to an outcome of its target. Returns false if it has none. */
+static bool
+entry_to_target_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
+    const struct access_log_entry *entry, struct reported_outcome *ret)
+{
+	*ret = (struct reported_outcome){ .object = ROW_TARGET,
+		.name = scoped_name(arena, namespace, entry->target),
+		.outcome = entry->target_outcome };
+	if (ret->outcome.count == 0 || !name_is_valid(NAME_TEXT, ret->name))
+		return false;
+	client_pace_filter_target(envoy, &entry->pace, ret);
+	return true;
+}
+
 /* Decodes all entries before counting any of them. */
 static enum err
 ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, struct arena *arena,
@@ -512,6 +554,8 @@ ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, st
 			    ACCESS_LOG_ENTRIES_MAX);
 		if (!access_log_decode_entry(f.bytes, &entry))
 			return err_set(diag, ERR_SYNTAX, "invalid access log entry");
+		if (entry_to_target_outcome(envoy, arena, namespace, &entry, &outcome))
+			avec_push(arena, &outcomes, outcome);
 		if (!entry_to_outcome(envoy, arena, namespace, &entry, &outcome))
 			continue;
 		avec_push(arena, &outcomes, outcome);

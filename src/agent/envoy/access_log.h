@@ -15,6 +15,7 @@ struct access_log_entry {
 	uint64_t generation;
 	uint32_t granted_retries;
 	struct str tag; /* The custom tag "circuit". */
+	struct str target; /* The custom tag "target". */
 	struct str host, path; /* As the client sent them. */
 	struct str cluster; /* The upstream cluster, or "". */
 	bool complete; /* False for an intermediate entry of a running request. */
@@ -29,6 +30,8 @@ struct access_log_entry {
 	double started_ms; /* Since the epoch; 0 if unknown. */
 	struct client_pace pace;
 	struct outcome outcome;
+	struct outcome
+	    target_outcome; /* Its count is 0 unless the entry ends a call to `target`. */
 };
 
 /* Decodes and classifies an HTTPAccessLogEntry. `*ret` borrows from `message`. Returns

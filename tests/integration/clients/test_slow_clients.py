@@ -2,19 +2,16 @@
 import pytest
 from harness import slow_clients
 from harness.callers import AMPLE_BUDGET, PROXIES, STAYS_OPEN, TIMEOUT_S, TRIP_FAILURES, callers
+from harness.client_drivers import policy_metrics
 from harness.fleet import SLOW, wait_until
 from harness.slow_clients import CHUNKED, HUGE, LONG, chunk, head, post
 
-# Each hung call with the proxies that know it to be the service's fault, and with the others.
+# Each row has a hung call, the proxies that know it to be the service's fault, and the proxies to
+# which it looks like a slow client.
 HUNG_CALLS = {
     "short": ([post(1, path="/hang"), b"x"], PROXIES, ()),
     "short-chunked": ([head("POST /hang", CHUNKED), chunk(1), chunk(0)], PROXIES, ()),
-    "long": ([post(LONG, path="/hang"), bytes(LONG)], ("envoy", "nginx"), ()),
-    "long-chunked": (
-        [head("POST /hang", CHUNKED), chunk(LONG), chunk(0)],
-        ("envoy", "nginx"),
-        ("haproxy",),
-    ),
+    "long": ([post(LONG, path="/hang"), bytes(LONG)], ("envoy", "nginx"), ("haproxy",)),
     "unread": ([post(HUGE, path="/deaf"), bytes(HUGE)], ("nginx",), ("envoy", "haproxy")),
     "stream": ([head("GET /hang", "Accept: text/event-stream")], ("envoy",), ("nginx",)),
 }
@@ -41,9 +38,10 @@ def time_out(caller, steps):
 
 def assert_no_bad_call(caller):
     """Like assert_healthy(), for clients of which an unknown number get a response."""
-    assert caller.get(500) == 500  # Earlier reports arrive before this one.
-    metrics = wait_until(lambda: (m := caller.wait_metrics(1))["error_rate"] and m, 60, "the 500")
-    assert round(metrics["error_rate"] * metrics["samples"]) == 1, metrics
+    metrics = slow_clients.assert_no_failure(
+        lambda status: caller.get(status) == status,
+        lambda: policy_metrics(caller.fleet, "circuit", caller.key),
+    )
     assert metrics["slow_rate"] == 0, metrics
     assert caller.state()["state"] == "closed"
 

@@ -152,10 +152,12 @@ def test_envoy_counts_arrivals(fleet, tmp_path):
     key = "eu/shop/pool/web"
     spec = "{min: 1, max: 2, concurrency: 4, slo: {p99_latency: 1s}, actuator: {agent: node-1}}"
     fleet.regent_json("target", "put", key, "-", stdin=spec)
-    with contextlib.closing(Proxy("envoy", tmp_path, "a.b", free_port(), target=key)) as proxy:
+    port = free_port()
+    with contextlib.closing(Proxy("envoy", tmp_path, "a.b", port, target=key)) as proxy:
         proxy.start()
         config = (tmp_path / "envoy.yaml").read_text()
-        fleet.agent("node-1", "eu", "--sources", sources(config)).observe(1)
+        options = "--sources", sources(config), "--grpc-address", f"127.0.0.1:{port}"
+        fleet.agent("node-1", "eu", *options).observe(1)
         wait_for_arrivals(fleet, key, proxy.request)
 
 

@@ -11,6 +11,7 @@ import struct
 import time
 
 from harness.callers import TIMEOUT_S
+from harness.fleet import wait_until
 
 PAUSE_S = 1.5 * TIMEOUT_S  # It outlasts a circuit's timeout.
 SHORT_PAUSE_S = PAUSE_S / 3  # It does not.
@@ -260,3 +261,13 @@ def run(port, clients, seconds=PAUSE_S + TIMEOUT_S):
     until, clients = time.monotonic() + seconds, list(clients)
     with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
         list(pool.map(follow, clients))
+
+
+def assert_no_failure(call, get_metrics):
+    """Asserts that the policy sees no failure but one that this function makes, and returns the
+    metrics. `call(status)` must return true if it gets that status."""
+    assert not get_metrics().get("error_rate"), get_metrics()
+    assert call(500)  # The reports of clients that have only just left arrive before this one.
+    metrics = wait_until(lambda: (m := get_metrics()).get("error_rate") and m, 60, get_metrics)
+    assert round(metrics["error_rate"] * metrics["samples"]) == 1, metrics
+    return metrics

@@ -18,7 +18,7 @@ enum {
 
 /* The fields of a test entry. Zero and NULL fields are omitted. */
 struct entry_spec {
-	const char *cluster, *tag, *checked_circuit, *path, *grpc_status, *content_length;
+	const char *cluster, *tag, *target, *checked_circuit, *path, *grpc_status, *content_length;
 	unsigned generation, flag, code, received_ms, started_ms, ended_ms;
 	unsigned request_bytes, body_bytes;
 	bool is_uploading;
@@ -116,6 +116,8 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 		put_check_metadata(out, spec);
 	if (spec->tag != NULL)
 		put_pair(out, 22, "circuit", spec->tag);
+	if (spec->target != NULL)
+		put_pair(out, 22, "target", spec->target);
 	put_duration(out, 23, 9000);
 	proto_end(out, part);
 	part = proto_begin(out, 3);
@@ -254,6 +256,29 @@ TEST(envoy_upload_that_filled_the_buffers_may_be_a_hung_call)
 	buf_clear(&out);
 	spec.request_bytes = 1 << 20;
 	assert_true(encode_and_decode(&out, &spec).awaits_read);
+	buf_fini(&out);
+}
+
+TEST(envoy_entry_with_the_tag_target_is_also_a_call_to_that_target)
+{
+	struct entry_spec spec = {
+		.cluster = "a", .code = 429, .received_ms = 1000, .ended_ms = 1200
+	};
+	struct buf out = { 0 };
+	struct outcome outcome;
+
+	assert_int_equal(encode_and_decode(&out, &spec).target_outcome.count, 0);
+	buf_clear(&out);
+	spec.target = "web";
+	outcome = encode_and_decode(&out, &spec).target_outcome;
+	assert_true(outcome.count == 1 && !outcome.error);
+	assert_true(outcome.duration_ms == 200 && outcome.service_ms == 8000);
+	buf_clear(&out);
+	spec.code = 503;
+	assert_true(encode_and_decode(&out, &spec).target_outcome.error);
+	buf_clear(&out);
+	spec.flag = DENIED;
+	assert_int_equal(encode_and_decode(&out, &spec).target_outcome.count, 0);
 	buf_fini(&out);
 }
 
