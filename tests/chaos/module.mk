@@ -8,6 +8,7 @@ TESTS += $(chaos_tests)
 ci_tests = tests/chaos/test_end_to_end.py tests/chaos/test_quiet_restarts.py \
 	tests/chaos/test_rolling_upgrade.py \
 	tests/chaos/test_rolling_upgrade_agents_first.py tests/chaos/test_slow_disks.py \
+	tests/chaos/test_slow_restores.py \
 	tests/chaos/test_storage_faults.py \
 	tests/chaos/test_storage_faults_append.py \
 	tests/chaos/test_storage_faults_election.py \
@@ -34,6 +35,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/power_loss.py \
 	tests/chaos/raft_log.py \
 	tests/chaos/scale_hook \
+	tests/chaos/slow_cluster.py \
 	tests/chaos/soak.py \
 	tests/chaos/storage_cluster.py \
 	tests/chaos/storage_operations.py \

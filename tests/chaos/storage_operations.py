@@ -114,12 +114,16 @@ class Vote(Operation):
     def __init__(self, cluster):
         super().__init__(cluster)
         self.lead(self.peer)
-        self.third.proxies[self.peer.id].blackhole()
+        self.candidate = self.prepare_candidate()
         self.old_term = max(cluster.roles(member)[-1].term for member in cluster.members)
         self.term, self.deadline = 0, time.monotonic() + TRANSFER_S
 
+    def prepare_candidate(self):
+        self.third.proxies[self.peer.id].blackhole()
+        return self.third
+
     def advance(self, calls):
-        if self.cluster.try_transfer(self.third):
+        if self.cluster.try_transfer(self.candidate):
             return True
         self.is_abandoned = time.monotonic() > self.deadline
         return self.is_abandoned
@@ -127,12 +131,21 @@ class Vote(Operation):
     def record_promises(self):
         self.member.wait_log_written()
         roles = self.cluster.roles(self.member) + self.cluster.roles(self.third)
-        terms = [r.term for r in roles if r.leader_id == self.third.id and r.term > self.old_term]
-        self.term = min(terms, default=0)
+        terms = [role.term for role in roles if role.leader_id == self.candidate.id]
+        self.term = min((term for term in terms if term > self.old_term), default=0)
 
     def check(self, log):
-        has_vote = (log.term, log.voted_for) == (self.term, self.third.id)
+        has_vote = (log.term, log.voted_for) == (self.term, self.candidate.id)
         assert has_vote or log.term > self.term, f"the vote of term {self.term} is lost"
+
+
+class Campaign(Vote):
+    """This member succeeds the leader. It stores its own vote, and then its first entry."""
+
+    required = *COMMIT, Call("sync", LOG, 2)
+
+    def prepare_candidate(self):
+        return self.member
 
 
 class Snapshot(Operation):
