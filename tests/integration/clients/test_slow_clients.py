@@ -1,4 +1,6 @@
 """A client's pace is no failure and no latency of a circuit, but a silent service opens it."""
+import itertools
+
 import pytest
 from harness import slow_clients
 from harness.callers import AMPLE_BUDGET, PROXIES, STAYS_OPEN, TIMEOUT_S, TRIP_FAILURES, callers
@@ -46,8 +48,14 @@ def assert_no_bad_call(caller):
     assert caller.state()["state"] == "closed"
 
 
-@callers(*PROXIES)
-@pytest.mark.parametrize("kind", ["senders", "readers", "quitters"])
+@pytest.mark.parametrize(
+    "caller,kind",
+    [
+        pytest.param(*case, marks=[pytest.mark.main_path] if case == ("haproxy", "senders") else [])
+        for case in itertools.product(PROXIES, ["senders", "readers", "quitters"])
+    ],
+    indirect=["caller"],
+)
 def test_clients_cause_no_failed_or_slow_calls(caller, kind):
     if caller.kind != "nginx":  # The proxy then gives up on the clients before they leave.
         caller.changes = {"300s": f"{slow_clients.PAUSE_S + SLOW:.0f}s"}
@@ -81,7 +89,8 @@ def test_slow_clients_of_short_calls_take_no_place_in_the_concurrency_limit(call
 @hung_calls(1)
 def test_hung_calls_trip_at_once(caller, steps):
     start(caller)
-    time_out(caller, steps)
+    patient = [lambda sock: sock.settimeout(60 * SLOW), *steps, lambda sock: sock.recv(1)]
+    time_out(caller, patient)
     wait_until(lambda: caller.state()["state"] != "closed", 20, "the breaker trips")
 
 
