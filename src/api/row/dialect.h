@@ -48,7 +48,7 @@ struct exporter {
 	const char *const *route_labels;
 	const char *histogram; /* The metric that `counter` completes, and that `init` proposes. */
 	const char *counter; /* Has the outcomes that the histogram lacks; may be NULL. */
-	/* A label by which `histogram` times each call again in parts. `counter` does not have it. The
+	/* A label by which `histogram` times each call again in parts. `counter` lacks it. The
 	 * parts are listed as outgoing calls, but do not count for a circuit either. */
 	const char *phase_label;
 	/* A counter of the calls that have begun, and a gauge of those that wait at the proxy. Both

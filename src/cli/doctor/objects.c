@@ -83,6 +83,10 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 		    STR_ARG(key), STR_ARG(name));
 		return;
 	}
+	/* All metrics of a histogram have this error, so one line is enough. */
+	if (result.tag == VALUE_STRING && mentions_mixed_counters(value_str(result)) &&
+	    !str_eq_c(name, "request_rate"))
+		return;
 	if (result.tag == VALUE_STRING)
 		doctor_add(doctor, SECTION_METRIC, CHECK_FAIL,
 		    mentions_mixed_counters(value_str(result)) ?

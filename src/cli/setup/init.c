@@ -183,14 +183,17 @@ report_counters(struct buf *out, const struct service *service)
 {
 	if (service->has_mixed_counters)
 		buf_add_c(out,
-		    "  That rate is false, and Regent will not use it: its counters fall without a restart.\n"
-		    "  Let its worker processes share them, and scrape each replica at its own address:\n"
+		    "  That rate is false, and Regent will not use it: its counters fall without a "
+		    "restart.\n"
+		    "  Let its worker processes share them, and scrape each replica at its own "
+		    "address:\n"
 		    "  see " MIXED_COUNTERS_HELP ".\n");
 	else if (service->per_process_library != NULL)
 		buf_printf(out,
-		    "  It uses %s, which counts in each process. If a replica has several\n"
-		    "  worker processes, they must share their counters, or that rate is too low: see\n"
-		    "  " MIXED_COUNTERS_HELP ".\n",
+		    "  It uses %s, which counts in each process. If a replica has\n"
+		    "  several worker processes, they must share their counters, or that rate is "
+		    "too low:\n"
+		    "  see " MIXED_COUNTERS_HELP ".\n",
 		    service->per_process_library);
 }
 

@@ -158,7 +158,7 @@ check_metric_quality(const struct object_check *s)
 	object_problem_add(s, problem);
 }
 
-/* Reports counters that come from several processes, if `error` is about those, and returns true. */
+/* Reports `error` and returns true, if it is about counters that come from several processes. */
 static bool
 check_mixed_counters(const struct object_check *s, const char *error)
 {

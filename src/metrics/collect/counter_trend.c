@@ -1,6 +1,7 @@
-/* Looks for three signs that a counter has fallen without a restart. Each suits other processes:
+/* Looks for four signs that a counter has fallen without a restart. Each suits other processes:
  *
  *   keeps_height()    those of about the same age and load, from their first fall on
+ *   is_doubted_leap() those that were already running at the first sample
  *   is_creeping()     those with any values, once one of them gives two samples in a row
  *   record_update()   those with any values that take turns, as behind a round-robin balancer
  *
@@ -8,12 +9,15 @@
 #include "metrics/collect/counter_trend.h"
 
 enum {
-	/* Around a fall, the rate may be this multiple of the recent one, plus this many per second. */
+	/* Around a fall, the rate may be this multiple of the recent one, plus the slack. */
 	GROWTH_MAX = 10,
 	RATE_SLACK = 100,
 	HEIGHT_MIN = 20, /* A lower count is as likely to be a burst after a restart. */
-	HEIGHT_GROWTH_MAX =
-	    4, /* Less than GROWTH_MAX, because jumps between workers raise the peak. */
+	/* It replaces GROWTH_MAX and the slack where something else already suggests a mixed series. */
+	DOUBTED_GROWTH_MAX = 4,
+	DOUBT_STEPS = 8, /* Two processes cause a fall within this time in 96% of the cases. */
+	LEAP_PERCENT =
+	    2, /* Of the value. Workers differ by more, and an old process grows by less. */
 	/* Later than this after a fall, a slow pace more likely means that the load has dropped. */
 	CREEP_STEPS = 4,
 	CREEP_FACTOR = 8,
@@ -24,13 +28,14 @@ enum {
 	RETURN_FACTOR = 20,
 	RETURNS_MIN = 6, /* A restarting counter can set a few records by chance. */
 	RECORD_STEPS = 16, /* The most processes that can take turns. */
-	/* Of the last 64 steps. If a proxy reloads between most scrapes, about one step in a hundred
+	/* Of the last 64 steps. If a proxy reloads between most scrapes, one step in a hundred
 	 * creeps by chance. Among four processes, one in four does. */
 	SIGNS_MIN = 2,
 	PROXY_SIGNS_MIN = 4,
+	SUSPECTS_MIN = 4, /* Fewer series can have a sign at the same time by chance. */
 	SUSPECT_STEPS = 4, /* The usual range of a rate. */
 	/* Two processes, which give the fewest falls, cause one at every fourth step. They go this
-	 * long without one in fewer than one in 10,000 cases. */
+	 * long without one in fewer than one of 10,000 cases. */
 	QUIET_STEPS = 20,
 };
 /* A peak still permits its own rate 20 steps later, as after a replica has hung and was killed. */
@@ -43,17 +48,30 @@ keeps_height(const struct counter_trend *trend, struct counter_step step, double
 {
 	return !step.is_proxy && step.now >= HEIGHT_MIN && step.now > trend->fall.from / 2 &&
 	    step.now < trend->fall.from * 2 && rate * step.elapsed_s > step.now / 2 &&
-	    rate > (step.is_fall ? HEIGHT_GROWTH_MAX : GROWTH_MAX) * trend->peak_rate;
+	    rate > (step.is_fall ? DOUBTED_GROWTH_MAX : GROWTH_MAX) * trend->peak_rate;
+}
+
+/* Returns true if a step that would be believed in a proven series may be a leap to another process.
+ * That holds at the start of an old counter, whose first leaps come before any fall, and after a
+ * sign. A true rise in load is confirmed by its next steps. */
+static bool
+is_doubted_leap(const struct counter_trend *trend, struct counter_step step, double rate)
+{
+	return trend->doubt_steps != 0 && !step.is_proxy && !trend->has_confirmed &&
+	    step.now >= HEIGHT_MIN && 100 * rate * step.elapsed_s > LEAP_PERCENT * step.now &&
+	    rate > DOUBTED_GROWTH_MAX * trend->peak_rate;
 }
 
 /* Returns true if the counter has just fallen, but now grows so slowly that it must be far older.
- * One call is added, because a count is rounded down. */
+ * One call is added, because a count is rounded down. The calls that warm up a restarted process
+ * also stand still, but are a small part of its old count. */
 static bool
 is_creeping(const struct counter_trend *trend, struct counter_step step)
 {
 	double age_s = step.now / (step.now - step.last + 1) * step.elapsed_s;
 
 	return !step.is_fall && trend->fall.steps != 0 && trend->fall.steps <= CREEP_STEPS &&
+	    step.now > trend->fall.from / GROWTH_MAX &&
 	    age_s > CREEP_FACTOR * trend->fall.elapsed_s &&
 	    age_s > (step.is_proxy ? PROXY_CREEP_AGE_S : CREEP_AGE_S);
 }
@@ -79,6 +97,22 @@ record_update(struct counter_trend *trend, struct counter_step step)
 }
 
 static void
+doubt_update(struct counter_trend *trend, struct counter_step step, double rate)
+{
+	bool is_similar = !step.is_fall && rate < 2 * trend->last_rise &&
+	    trend->last_rise < 2 * rate;
+
+	/* A new replica is believed at once, because it may be part of a scale-out. */
+	if (!trend->is_started && step.last > RATE_SLACK * step.elapsed_s)
+		trend->doubt_steps = DOUBT_STEPS;
+	trend->is_started = true;
+	trend->last_rise = step.is_fall ? 0 : rate;
+	trend->n_similar = is_similar ? trend->n_similar + 1 : 0;
+	/* Two leaps in a row are often similar, but three rarely are. */
+	trend->has_confirmed = trend->n_similar >= (trend->doubt_steps != 0 ? 2 : 1);
+}
+
+static void
 fall_update(struct counter_trend *trend, struct counter_step step)
 {
 	if (step.is_fall || trend->fall.steps == QUIET_STEPS)
@@ -91,7 +125,7 @@ fall_update(struct counter_trend *trend, struct counter_step step)
 	}
 }
 
-/* One fall gives at most one sign, so an exporter that once returns 0 does not make a mixed series. */
+/* One fall gives at most one sign, so an exporter that once returns 0 is not mixed. */
 static void
 signs_update(struct counter_trend *trend, bool is_sign, bool is_proxy)
 {
@@ -106,11 +140,12 @@ signs_update(struct counter_trend *trend, bool is_sign, bool is_proxy)
 static void
 rates_update(struct counter_trend *trend, struct counter_step step, double rate, bool is_plausible)
 {
-	/* An implausible rate only doubles the peak. A true one is thus accepted in the end, even
-	 * if every step is next to a restart. */
-	double believed = is_plausible ? rate : MIN(rate, 2 * trend->peak_rate + 1);
+	/* A single step may be a leap to another process, so it at most doubles the peak. A true rate
+	 * is still accepted in the end, even if every other step is a restart. */
+	bool is_believed = is_plausible && (trend->has_confirmed || step.is_proxy);
+	double believed = is_believed ? rate : MIN(rate, 2 * trend->peak_rate + 1);
 
-	/* While workers are young, their falls are plausible, and would raise the peak as they age. */
+	/* The falls of young workers are plausible, and would raise the peak as they age. */
 	if (step.is_fall && !step.is_proxy)
 		believed = 0;
 	trend->peak_rate = MAX(PEAK_DECAY * trend->peak_rate, believed);
@@ -122,19 +157,28 @@ rates_update(struct counter_trend *trend, struct counter_step step, double rate,
 bool
 counter_trend_accept(struct counter_trend *trend, struct counter_step step)
 {
-	bool is_at_fall, is_high, is_plausible, keeps_returning;
+	bool is_at_fall, is_high, is_leap, is_plausible, is_sign;
 	double rate;
 
 	step.elapsed_s = MAX(step.elapsed_s, 1.0);
 	rate = (step.is_fall ? step.now : step.now - step.last) / step.elapsed_s;
+	doubt_update(trend, step, rate);
 	fall_update(trend, step);
+
 	is_at_fall = trend->fall.steps == 1 || trend->fall.steps == 2;
 	is_high = is_at_fall && keeps_height(trend, step, rate);
-	is_plausible = !is_at_fall ||
-	    (!is_high && rate <= GROWTH_MAX * trend->peak_rate + RATE_SLACK);
-	keeps_returning = record_update(trend, step);
-	signs_update(trend, is_high || is_creeping(trend, step) || keeps_returning, step.is_proxy);
+	is_leap = is_doubted_leap(trend, step, rate);
+	is_plausible = !is_high && !is_leap &&
+	    (!is_at_fall || rate <= GROWTH_MAX * MAX(trend->peak_rate, trend->rate) + RATE_SLACK);
+	is_sign = record_update(trend, step) || is_high || (is_leap && step.is_fall) ||
+	    is_creeping(trend, step);
+
+	signs_update(trend, is_sign, step.is_proxy);
 	rates_update(trend, step, rate, is_plausible);
+	if (is_sign)
+		trend->doubt_steps = DOUBT_STEPS;
+	else if (trend->doubt_steps != 0)
+		trend->doubt_steps--;
 	return is_plausible;
 }
 
@@ -153,7 +197,7 @@ counter_tally_add(struct counter_tally *tally, const struct counter_trend *trend
 bool
 counter_tally_is_mixed(const struct counter_tally *tally)
 {
-	return (tally->has_mixed || tally->n_suspects >= PROXY_SIGNS_MIN) &&
+	return (tally->has_mixed || tally->n_suspects >= SUSPECTS_MIN) &&
 	    counter_share_matters(tally->suspect_weight, tally->weight);
 }
 

@@ -28,6 +28,11 @@ struct counter_trend { /* Zero-initialize it. */
 	double rate; /* The last plausible increase per second. */
 	double peak_rate; /* The highest recent one. It fades with each step. */
 	double weight; /* Like `peak_rate`, but with the implausible increases. */
+	double last_rise; /* The previous increase per second, or 0 if that step was a fall. */
+	bool is_started;
+	unsigned doubt_steps; /* For this many more steps, a leap is not believed at once. */
+	unsigned n_similar; /* The latest steps that each rose about as much as the one before. */
+	bool has_confirmed; /* There are enough of those to show the pace of one process. */
 	uint64_t signs; /* A bit for each step that was a sign, with the newest in bit 0. */
 
 	struct { /* The latest fall. */

@@ -40,7 +40,7 @@ void mapping_match_classify(const struct mapping_match *match, struct metric_upd
 /* Unregisters `n` matches, and frees their names. */
 void mapping_matches_fini(struct mapping_match *matches, size_t n);
 
-/* Applies counter_trend_accept() to a series with these `n` matches, which tell if it is a proxy's. */
+/* Applies counter_trend_accept() to a series, whose `n` matches tell if it is a proxy's. */
 bool mapping_matches_accept(const struct mapping_match *matches, size_t n,
     struct counter_trend *trend, struct counter_step step);
 

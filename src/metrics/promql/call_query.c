@@ -281,7 +281,7 @@ static void
 add_fallen(struct builder *b, const struct call_source *source, enum call_counter kind)
 {
 	const struct call_metric *metric = call_source_metric(source, kind);
-	const char *suffix = kind == CALL_COUNTER_CLASSIC ? "_count" : "", *falls, *rates;
+	const char *suffix = kind == CALL_COUNTER_CLASSIC ? "_count" : "", *falls, *all, *busiest;
 	struct arena *arena = b->arena;
 
 	if (metric->selector.name.len == 0)
@@ -289,13 +289,15 @@ add_fallen(struct builder *b, const struct call_source *source, enum call_counte
 	falls = arena_printf(arena, "resets(%s[%llds]) > 0",
 	    call_series(arena, metric, suffix, SERIES_OUTGOING),
 	    (long long)(FALL_RANGES * metric->selector.range_s));
-	rates = arena_printf(arena, "%s and %s", rate(arena, metric, suffix, SERIES_HEALTH_CHECK),
-	    falls);
-	add_counter_part(b, CALL_PART_FALLEN_RATE, kind, arena_printf(arena, "sum(%s)", rates));
-	/* topk() cannot rank native histograms. */
-	add_counter_part(b, CALL_PART_FALLEN, kind,
-	    arena_printf(arena, "topk(%d,%s)", CALL_FALLEN_MAX,
-		kind == CALL_COUNTER_NATIVE ? falls : rates));
+	all = rate(arena, metric, suffix, SERIES_HEALTH_CHECK);
+	if (kind == CALL_COUNTER_NATIVE) /* topk() cannot rank native histograms. */
+		busiest = arena_printf(arena, "topk(%d,%s)", CALL_BUSIEST_MAX, falls);
+	else
+		busiest = arena_printf(arena, "topk(%d,%s and %s) or topk(%d,%s)", CALL_BUSIEST_MAX,
+		    all, falls, CALL_BUSIEST_MAX, all);
+	add_counter_part(b, CALL_PART_BUSIEST, kind, busiest);
+	add_counter_part(b, CALL_PART_FALLEN_RATE, kind,
+	    arena_printf(arena, "sum(%s and %s)", all, falls));
 }
 
 /* Long calls end rarely, so their share needs a longer range than a tick's. */

@@ -13,8 +13,8 @@
 
 #define CALL_PART_LABEL "regent_part"
 
-/* The value of CALL_PART_LABEL. A native histogram without that label counts as CALL_PART_COUNT, and
- * brings its own sum and buckets. */
+/* The value of CALL_PART_LABEL. A native histogram without that label counts as CALL_PART_COUNT,
+ * and brings its own sum and buckets. */
 enum call_part {
 	CALL_PART_COUNT, /* Calls per second, by the labels of failures and streams. */
 	CALL_PART_SUM, /* Their time per second, by the same labels. */
@@ -26,7 +26,7 @@ enum call_part {
 	CALL_PART_COVERED, /* The instances whose calls the rate includes in full. */
 	CALL_PART_TIMED_OUT, /* The instances whose last scrape timed out. */
 	CALL_PART_NOT_NATIVE, /* Numbers in the place of native histograms; it has no label. */
-	CALL_PART_FALLEN, /* Up to CALL_FALLEN_MAX series that have fallen, with all their labels. */
+	CALL_PART_BUSIEST, /* The busiest series of all, and of those that have fallen. */
 	CALL_PART_FALLEN_RATE, /* The calls per second of all that have fallen. */
 	CALL_PART__COUNT,
 };
@@ -42,7 +42,7 @@ enum call_counter {
 };
 
 /* Some of the busiest series may have truly restarted, or show no sign yet. */
-enum { CALL_FALLEN_MAX = 4 };
+enum { CALL_BUSIEST_MAX = 4 }; /* Of each of the two kinds. */
 
 struct call_metric {
 	struct request_histogram selector;

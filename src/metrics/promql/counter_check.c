@@ -1,4 +1,4 @@
-/* Selects the series that have fallen, and replays their samples through a counter_trend. */
+/* Selects the busiest series, and replays their samples through a counter_trend. */
 #include "metrics/promql/counter_check.h"
 
 #include <assert.h>
@@ -11,17 +11,17 @@
 enum {
 	/* At the usual four scrapes in a range, this gives the 64 steps that a trend remembers. */
 	HISTORY_RANGES = 16,
-	/* A range has at least three scrapes, so a subquery with this many steps repeats no sample. */
+	/* A range has at least three scrapes, so a subquery with these steps repeats no sample. */
 	STEPS_PER_RANGE = 3,
 };
 
 /* Building the queries */
 
 /* The series of one kind of counter that a response names. */
-struct fallen {
-	struct value labels[CALL_FALLEN_MAX];
+struct busiest {
+	struct value labels[2 * CALL_BUSIEST_MAX];
 	size_t n;
-	double rate; /* Of all that have fallen, including the unnamed ones. */
+	double fallen_rate; /* Of all series that have fallen, including the unnamed ones. */
 };
 
 static void
@@ -37,19 +37,19 @@ add_escaped(struct buf *regex, struct str text)
 /* Returns matchers for the labels of the first series, which allow the values of all. They may also
  * select a few other combinations. */
 static const char *
-fallen_matchers(struct arena *arena, const struct fallen *fallen)
+busiest_matchers(struct arena *arena, const struct busiest *busiest)
 {
 	struct buf text = { 0 };
 
-	for (uint32_t i = 0; i < fallen->labels[0].len; i++) {
-		struct value name = fallen->labels[0].pairs[i].key;
+	for (uint32_t i = 0; i < busiest->labels[0].len; i++) {
+		struct value name = busiest->labels[0].pairs[i].key;
 		struct buf regex = { 0 };
 
 		if (str_eq_c(value_str(name), CALL_PART_LABEL) ||
 		    str_eq_c(value_str(name), CALL_COUNTER_LABEL))
 			continue;
-		for (size_t k = 0; k < fallen->n; k++) {
-			struct value value = value_get(fallen->labels[k], name);
+		for (size_t k = 0; k < busiest->n; k++) {
+			struct value value = value_get(busiest->labels[k], name);
 
 			buf_add_c(&regex, k == 0 ? "" : "|");
 			add_escaped(&regex, value.tag == VALUE_STRING ? value_str(value) : STR(""));
@@ -68,11 +68,11 @@ fallen_matchers(struct arena *arena, const struct fallen *fallen)
 /* The samples of a native histogram are large, so a subquery takes only their counts. */
 static const char *
 samples_query(struct arena *arena, const struct call_source *source, enum call_counter kind,
-    const struct fallen *fallen)
+    const struct busiest *busiest)
 {
 	const struct request_histogram *h = &call_source_metric(source, kind)->selector;
 	const char *series = request_histogram_series(arena, h,
-	    kind == CALL_COUNTER_CLASSIC ? "_count" : "", fallen_matchers(arena, fallen));
+	    kind == CALL_COUNTER_CLASSIC ? "_count" : "", busiest_matchers(arena, busiest));
 	long long history_s = HISTORY_RANGES * h->range_s;
 
 	if (kind != CALL_COUNTER_NATIVE)
@@ -85,13 +85,14 @@ struct counter_check *
 counter_check_new(struct arena *arena, const struct call_source *source, struct value series)
 {
 	struct counter_check *check = arena_zalloc(arena, sizeof(*check));
-	struct fallen all[CALL_COUNTER__COUNT] = { 0 };
+	struct busiest all[CALL_COUNTER__COUNT] = { 0 };
 	double rates[CALL_PART__COUNT] = { 0 };
+	bool has_just_begun;
 	struct call_part_series s;
 
 	for (uint32_t i = 0; i < series.len; i++) {
 		double kind;
-		struct fallen *fallen;
+		struct busiest *busiest;
 
 		if (!call_part_series_read(series.items[i], &s))
 			continue;
@@ -99,18 +100,23 @@ counter_check_new(struct arena *arena, const struct call_source *source, struct 
 		kind = promql_number(wire_get(s.labels, CALL_COUNTER_LABEL));
 		if (!(kind >= 0 && kind < CALL_COUNTER__COUNT))
 			continue;
-		fallen = &all[(size_t)kind];
+		busiest = &all[(size_t)kind];
 		if (s.part == CALL_PART_FALLEN_RATE)
-			fallen->rate = s.number;
-		else if (s.part == CALL_PART_FALLEN && fallen->n < CALL_FALLEN_MAX)
-			fallen->labels[fallen->n++] = s.labels;
+			busiest->fallen_rate = s.number;
+		else if (s.part == CALL_PART_BUSIEST && busiest->n < 2 * CALL_BUSIEST_MAX)
+			busiest->labels[busiest->n++] = s.labels;
 	}
 	check->source = source;
-	for (enum call_counter kind = 0; kind < CALL_COUNTER__COUNT; kind++)
+	/* In the first range of all instances, counters can have leapt before any has fallen. */
+	has_just_begun = rates[CALL_PART_ANSWERED] != 0 && rates[CALL_PART_COVERED] == 0;
+	for (enum call_counter kind = 0; kind < CALL_COUNTER__COUNT; kind++) {
+		double rate =
+		    rates[kind == CALL_COUNTER_OUTCOMES ? CALL_PART_COUNTER : CALL_PART_COUNT];
+
 		if (all[kind].n != 0 &&
-		    counter_share_matters(all[kind].rate,
-			rates[kind == CALL_COUNTER_OUTCOMES ? CALL_PART_COUNTER : CALL_PART_COUNT]))
+		    (has_just_begun || counter_share_matters(all[kind].fallen_rate, rate)))
 			check->queries[kind] = samples_query(arena, source, kind, &all[kind]);
+	}
 	return check;
 }
 
@@ -159,11 +165,13 @@ has_false_rate(const struct call_metric *metric, struct value samples)
 
 		if (!isfinite(now) || !isfinite(now_s))
 			continue;
-		/* No rate spans a longer gap, after which a new replica may have the old address. */
+		/* No rate spans a longer gap, after which the address may be a new replica's. */
 		if (!(step.elapsed_s <= range_s))
 			trend = (struct counter_trend){ 0 };
 		else if (!counter_trend_accept(&trend, step) || trend.is_mixed)
 			false_s = now_s;
+		else if (trend.has_confirmed && false_s == last_s && trend.fall.steps == 0)
+			false_s = -INFINITY; /* The previous steps were no leaps after all. */
 		last = now;
 		last_s = now_s;
 	}

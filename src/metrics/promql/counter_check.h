@@ -1,8 +1,8 @@
 /* Checks that the counters behind a target's rates fall only when their process restarts. Otherwise
  * rate() measures nothing; see metrics/collect/counter_trend.h.
  *
- * The query of call_query.h names the busiest series that have fallen. If those matter, further
- * queries fetch their samples, so healthy counters cost no request. The caller sends the queries.
+ * The query of call_query.h names the busiest series. If many have fallen, or all are new, further
+ * queries fetch their samples. Healthy counters thus cost no request. The caller sends the queries.
  * The functions do no I/O. */
 #pragma once
 

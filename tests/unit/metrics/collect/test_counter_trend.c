@@ -99,6 +99,29 @@ TEST(first_fall_among_even_workers_is_refused)
 	assert_int_equal(run.n_refused, 1);
 }
 
+/* The agent counts the increases that are accepted until the series is mixed. Each replica has 13.8
+ * calls per second. */
+TEST(old_workers_hardly_ever_count_too_many_calls)
+{
+	static const double shares[][4] = { { 3.8, 3.1, 3.6, 3.3 }, { 8.6, 3.4, 1.4, 0.4 } };
+
+	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
+		unsigned n_too_high = 0;
+
+		for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+			struct run run = { seed, .interval_s = 5 };
+			bool is_too_high = false;
+
+			for (int k = 0; k < 64; k++) {
+				sample(&run, shares[i][(int)(uniform(&run) * 4)] * (3600 + 5 * k));
+				is_too_high |= !run.trend.is_mixed && run.trend.rate > 2 * 13.8;
+			}
+			n_too_high += is_too_high;
+		}
+		assert_in_range(n_too_high, 0, SEEDS / 50);
+	}
+}
+
 TEST(series_recovers_20_steps_after_its_last_fall)
 {
 	static const double values[] = { 9000, 8000, 9100, 8100 };
