@@ -12,12 +12,12 @@ enum {
 	/* Around a fall, the rate may be this multiple of the recent one, plus the slack. */
 	GROWTH_MAX = 10,
 	RATE_SLACK = 100,
-	HEIGHT_MIN = 20, /* A lower count is as likely to be a burst after a restart. */
-	/* It replaces GROWTH_MAX and the slack where something else already suggests a mixed series. */
+	/* It replaces both where something else already suggests a mixed series. */
 	DOUBTED_GROWTH_MAX = 4,
+	HEIGHT_MIN = 20, /* A lower count is as likely to be a burst after a restart. */
 	DOUBT_STEPS = 8, /* Two processes cause a fall within this time in 96% of the cases. */
-	LEAP_PERCENT =
-	    2, /* Of the value. Workers differ by more, and an old process grows by less. */
+	/* Workers differ by more than this part of their counts, and an old one grows by less. */
+	LEAP_PERCENT = 2,
 	/* Later than this after a fall, a slow pace more likely means that the load has dropped. */
 	CREEP_STEPS = 4,
 	CREEP_FACTOR = 8,
@@ -38,7 +38,7 @@ enum {
 	 * long without one in fewer than one of 10,000 cases. */
 	QUIET_STEPS = 20,
 };
-/* A peak still permits its own rate 20 steps later, as after a replica has hung and was killed. */
+/* With GROWTH_MAX, a peak permits its own rate for 20 steps, such as those of a hung replica. */
 #define PEAK_DECAY 0.9
 
 /* Returns true if a fall, or the step after it, leaves the counter at about its old height, which
@@ -51,9 +51,9 @@ keeps_height(const struct counter_trend *trend, struct counter_step step, double
 	    rate > (step.is_fall ? DOUBTED_GROWTH_MAX : GROWTH_MAX) * trend->peak_rate;
 }
 
-/* Returns true if a step that would be believed in a proven series may be a leap to another process.
- * That holds at the start of an old counter, whose first leaps come before any fall, and after a
- * sign. A true rise in load is confirmed by its next steps. */
+/* Returns true if a large step may be a leap to another process. Steps are doubted after a sign,
+ * and at the start of an old counter, whose first leaps can come before any fall. A
+ * true rise in load is confirmed by its next steps. */
 static bool
 is_doubted_leap(const struct counter_trend *trend, struct counter_step step, double rate)
 {
@@ -140,8 +140,8 @@ signs_update(struct counter_trend *trend, bool is_sign, bool is_proxy)
 static void
 rates_update(struct counter_trend *trend, struct counter_step step, double rate, bool is_plausible)
 {
-	/* A single step may be a leap to another process, so it at most doubles the peak. A true rate
-	 * is still accepted in the end, even if every other step is a restart. */
+	/* A single step may be a leap to another process, so it at most doubles the peak. A true
+	 * rate is still accepted in the end, even if every other step is a restart. */
 	bool is_believed = is_plausible && (trend->has_confirmed || step.is_proxy);
 	double believed = is_believed ? rate : MIN(rate, 2 * trend->peak_rate + 1);
 

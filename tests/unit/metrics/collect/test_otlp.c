@@ -114,6 +114,18 @@ sums(const struct fixture *f)
 	return &recorder_get(&f->recorder, "web")->sums;
 }
 
+TEST(workers_with_the_same_attributes_count_no_calls)
+{
+	struct fixture *f = fixture_new(counting);
+
+	for (int i = 0; i < 12; i++) {
+		count(f, 3600, 2, 500, (i % 2 == 0 ? 9000 : 8000) + i);
+		advance(f, 30);
+	}
+	assert_int_equal(recorder_get(&f->recorder, "web")->sums.errors, 0);
+	fixture_free(f);
+}
+
 TEST(new_cumulative_sum_counts_from_zero)
 {
 	struct fixture *f = fixture_new(counting);
