@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import getpass
+import itertools
 import pathlib
 import re
 import runpy
@@ -213,6 +214,13 @@ class Balancer(Process):
             return []
         return [i for i, count in enumerate(self.service.counts()) if count > before[i]]
 
+    def next_replica(self):
+        """Makes a call, and returns the replica that gets it."""
+        before = self.service.counts()
+        run(call(self.http))
+        growth = [new - old for old, new in zip(before, self.service.counts())]
+        return self.service.replicas[growth.index(1)]
+
     def reaches_all(self):
         return len(self.reached_replicas()) == REPLICAS
 
@@ -247,8 +255,7 @@ class Balancer(Process):
         self.stack.close()
 
 
-async def inject(balancer, fault, duration_s):
-    replica = balancer.service.replicas[2]
+async def inject(balancer, replica, fault, duration_s):
     if fault == "cold":
         replica.make_cold()
     elif fault == "restart":
@@ -273,15 +280,15 @@ def compare(configuration, fleet, agent, faults=FAULTS, workers=4, load=0.6, dur
     """
     names = configuration, configuration.split("-")[0] + "-plain"
     with contextlib.ExitStack() as stack:
-        cases = [
-            (stack.enter_context(Balancer(name, fleet, agent, workers)), fault)
-            for fault in faults
-            for name in names
-        ]
+        cases = []
+        for fault, name in itertools.product(faults, names):
+            balancer = stack.enter_context(Balancer(name, fleet, agent, workers))
+            # The faulty replica has the same turn in each proxy, so that it gets the same calls.
+            cases.append((balancer, balancer.next_replica(), fault))
 
         async def play():
             rate = load * REPLICAS * workers / CALL_S
-            calls = send_load([balancer.http for balancer, _ in cases], rate, duration_s, seed)
+            calls = send_load([balancer.http for balancer, *_ in cases], rate, duration_s, seed)
             return (await asyncio.gather(calls, *(inject(*case, duration_s) for case in cases)))[0]
 
         failed = run(play())
