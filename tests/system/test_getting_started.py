@@ -981,8 +981,9 @@ def test_bootstrap_writes_members_from_an_existing_ca(project, tmp_path):
 def test_init_shows_a_haproxy_and_the_scrape_that_fits_it(project, is_compose):
     found = json.dumps({"id": 2, "results": [{"resource": "compose/shop/web", "name": "web"}]})
     flags = ["--plugin", plugin(project.parent, "docker", found + "\n")] if is_compose else []
-    regent("init", project, *flags)
+    report = regent("init", project, *flags).out
     text = (project / "regent-agent.yaml").read_text().replace("\\\n#", "")
+    assert "fixed number of workers" in report and "fixed number of workers" in text
     command, lines = re.search(r"regent (integrate .*?)\n(.*)", text, re.S).groups()
     config = regent(*command.replace("PORT", "80").replace("NUMBER", "4").split()).out
     assert ("web:80 maxconn 4" if is_compose else "socket /run/haproxy/admin.sock") in config
