@@ -59,6 +59,16 @@ HTTP2 = {
         }
     }
 }
+# The service is an Envoy too. It echoes x-envoy-* headers only from a request that it takes for
+# internal, and one with X-Forwarded-For never is.
+REMOVE_FORWARDED_FOR = {
+    "name": "internal",
+    "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.http.early_header_mutation."
+        "header_mutation.v3.HeaderMutation",
+        "mutations": [{"remove": "x-forwarded-for"}],
+    },
+}
 
 
 def address(port):
@@ -232,6 +242,7 @@ class Envoy(peers.Envoy):
                         )
                     ],
                 },
+                early_header_mutation_extensions=[REMOVE_FORWARDED_FOR],
                 use_remote_address=True,
                 internal_address_config={
                     "cidr_ranges": [{"address_prefix": "127.0.0.1", "prefix_len": 32}]
