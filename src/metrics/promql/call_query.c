@@ -289,7 +289,8 @@ add_fallen(struct builder *b, const struct call_source *source, enum call_counte
 	falls = arena_printf(arena, "resets(%s[%llds]) > 0",
 	    call_series(arena, metric, suffix, SERIES_OUTGOING),
 	    (long long)(FALL_RANGES * metric->selector.range_s));
-	all = rate(arena, metric, suffix, SERIES_HEALTH_CHECK);
+	/* Health checks show the fault as well, and their matchers are costly to compile. */
+	all = rate(arena, metric, suffix, SERIES_OUTGOING);
 	if (kind == CALL_COUNTER_NATIVE) /* topk() cannot rank native histograms. */
 		busiest = arena_printf(arena, "topk(%d,%s)", CALL_BUSIEST_MAX, falls);
 	else
@@ -297,7 +298,8 @@ add_fallen(struct builder *b, const struct call_source *source, enum call_counte
 		    all, falls, CALL_BUSIEST_MAX, all);
 	add_counter_part(b, CALL_PART_BUSIEST, kind, busiest);
 	add_counter_part(b, CALL_PART_FALLEN_RATE, kind,
-	    arena_printf(arena, "sum(%s and %s)", all, falls));
+	    arena_printf(arena, "sum(%s and %s)", rate(arena, metric, suffix, SERIES_HEALTH_CHECK),
+		falls));
 }
 
 /* Long calls end rarely, so their share needs a longer range than a tick's. */
