@@ -76,6 +76,9 @@ def test_leader_with_a_stalled_disk_hands_over_and_returns(start_cluster, mode, 
     write(old)
 
     assert wait_for_problem(other, old, symptom)["type"] == "member_behind"
+    result = other.regent("cluster", "status")
+    assert result.code != OK and f"member {old.id} has been waiting" in result.out, result
+    assert "firewall" not in old.regent("doctor", timeout="2s").out
     wait_until(lambda: http_get(old.http, "/health")[0] == 503, TIMEOUT_S, "it is not ready")
     assert http_get(old.http, "/health?live")[0] == 200
     servers = [f"--server=127.0.0.1:{member.admin_port}" for member in (old, other)]

@@ -67,6 +67,7 @@ def test_sole_controller_finishes_a_slow_restore_and_shows_its_progress(start_cl
         command = pool.submit(restore, member, backup)
         wait_for_problem(member, member, r"restoring a backup.*so far.*MiB")
         assert command.result().code == OK, command.result()
+    assert "% of the backup" in command.result().err
     assert has_documents(member)
 
 

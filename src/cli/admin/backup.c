@@ -2,6 +2,7 @@
  * file, and restore it for disaster recovery. */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -254,14 +255,32 @@ confirm_restore(const struct call *call, const struct wire_backup *header)
 	    time));
 }
 
-/* Uploads the backup in chunks. The upload alone does not change the state. */
+static void
+print_upload_progress(uint64_t done_bytes, uint64_t total_bytes)
+{
+	struct buf out = { 0 };
+
+	buf_printf(&out, "regent: uploaded %" PRIu64 " %% of the backup\n",
+	    100 * done_bytes / total_bytes);
+	command_print_error(&out);
+	buf_fini(&out);
+}
+
+/* Uploads the backup in chunks, and reports the progress of a long upload. The upload alone does
+ * not change the state. */
 static enum exit_code
 upload_chunks(struct client *client, struct arena *arena, struct str file)
 {
+	enum { PROGRESS_S = 10 };
+	int64_t reported_ns = clock_mono_ns();
 	struct client_response response;
 	enum exit_code code = EXIT_OK;
 
 	for (size_t at = 0; code == EXIT_OK && at < file.len; at += RESTORE_CHUNK_BYTES) {
+		if (clock_mono_ns() - reported_ns >= PROGRESS_S * NS_PER_S) {
+			print_upload_progress(at, file.len);
+			reported_ns = clock_mono_ns();
+		}
 		arena_reset(arena);
 		code = request(client, "restore put",
 		    OBJECT(arena, { "offset", wire_u64(arena, at) }),
@@ -379,7 +398,8 @@ const struct command command_cluster_restore = {
 	    "lost. Objects that still exist keep their runtime state: a target keeps its replica "
 	    "count, within the restored bounds and unless it has an override, and an open circuit "
 	    "stays open. The audit log is kept and records the restore. Roles and certificates "
-	    "that this cluster revoked after the backup stay revoked, with a warning.",
+	    "that this cluster revoked after the backup stay revoked, with a warning. The default "
+	    "timeout is 1m, for each chunk of the upload and for the final step.",
 	.options = restore_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct backup_options),

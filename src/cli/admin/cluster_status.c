@@ -20,6 +20,7 @@ WIRE_STRUCT(status_response, STATUS_RESPONSE)
 	FIELD(rejoining, BOOL, OPTIONAL, "the member is new or lost its data, and is catching up") \
 	FIELD(membership, STR, OPTIONAL, "learner or spare; absent for a voter") \
 	FIELD(lag, U64, OPTIONAL, "replication lag in entries") \
+	FIELD(write_wait_s, U64, OPTIONAL, "time for which a slow write has kept it waiting") \
 	FIELD(mismatch_index, U64, OPTIONAL, "index of the first hash mismatch; 0 if none")
 WIRE_STRUCT(member, MEMBER)
 
@@ -43,6 +44,10 @@ describe_problem(struct value members, uint32_t i, struct buf *out)
 		    STR_ARG(value_str(member.refused)));
 	else if (str_eq_c(member.role, "unreachable"))
 		buf_printf(out, "member %" PRIu64 " is unreachable\n", member.id);
+	else if (member.write_wait_s != 0)
+		buf_printf(out,
+		    "member %" PRIu64 " has been waiting for a write for %" PRIu64 " s\n",
+		    member.id, member.write_wait_s);
 	else if (str_eq_c(member.role, "candidate"))
 		buf_printf(out, "member %" PRIu64 " follows no leader\n", member.id);
 	else if (member.rejoining)

@@ -31,6 +31,8 @@ add_client_error(struct doctor *doctor, enum exit_code code)
 		text += strlen("regent: ");
 	if (code == EXIT_USAGE)
 		remedy = "Correct the flags or the context; see regent auth context list.";
+	else if (strstr(text, "--stale") != NULL)
+		remedy = "This controller is behind the leader. Connect to another one.";
 	else if (strstr(text, "--socket") != NULL)
 		remedy = "Start regentd, or select a running one. If it exits, read its log.";
 	else if (strstr(text, "permission denied") != NULL ||

@@ -46,8 +46,10 @@ member_status(struct request *request)
 	struct cluster_status cluster;
 	struct state_view *view;
 	struct diag diag = { 0 };
+	int64_t write_wait_s;
 
 	cluster_status(replica_cluster(request->replica), &cluster);
+	write_wait_s = health_slow_write_s(&cluster);
 	if (request->leader_unconfirmed)
 		cluster.leader_id = 0;
 	if (replica_open_view(request->replica, &view, &diag) == OK) {
@@ -68,6 +70,7 @@ member_status(struct request *request)
 		!global ? VALUE_UNDEF : history_status(replica_history(request->replica), arena) },
 	    { "version", value_string_c(program_version()) },
 	    { "format", value_int(program_format()) },
+	    { "write_wait_s", write_wait_s == 0 ? VALUE_UNDEF : value_int(write_wait_s) },
 	    { "certificate_until", credentials_expiry(get_handlers(request)->rt, arena) },
 	    { "uptime_s",
 		value_int((clock_wall_ns() - get_handlers(request)->rt->started_ns) / NS_PER_S) });
@@ -220,6 +223,7 @@ run_status(struct request *request)
 	FIELD(applied, ANY, OPTIONAL, "index of the last applied entry") \
 	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
 	FIELD(hash, ANY, OPTIONAL, "hash of the state") \
+	FIELD(write_wait_s, ANY, OPTIONAL, "time for which a slow write has kept it waiting") \
 	FIELD(subjects, LIST, OPTIONAL, "deny list subjects of its certificate chain") \
 	FIELD(node, MAP, OPTIONAL, "its NODE_STATUS") \
 	FIELD(certificate_until, ANY, OPTIONAL, \
@@ -279,6 +283,7 @@ respond_cluster_status(struct survey *survey)
 				m->last_index >= survey->cluster.last_index ?
 			    VALUE_UNDEF :
 			    wire_u64(arena, survey->cluster.last_index - m->last_index) },
+		    { "write_wait_s", report.write_wait_s },
 		    { "refused", row_text(str_from_c(m->refused)) },
 		    { "rejoining", m->rejoining ? value_bool(true) : VALUE_UNDEF },
 		    { "mismatch_index",

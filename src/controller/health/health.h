@@ -78,6 +78,10 @@ struct problem_list health_problems(struct health *health);
  * behind, or its decisions have stalled. Returns NULL if it is ready. Does not scan. */
 const char *health_unready_reason(const struct health *health);
 
+/* Returns the seconds for which a write has kept this member waiting, or 0 if that is too short to
+ * be a problem. */
+int64_t health_slow_write_s(const struct cluster_status *cluster);
+
 /* Returns true if the problem with this ID has been found, even if its delay has
  * not passed. A new leader must not take such a problem for resolved. Does not
  * invalidate the list. */

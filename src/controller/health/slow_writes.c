@@ -52,24 +52,26 @@ static void
 describe_log(struct health_scan *scan, struct problem *problem)
 {
 	problem->summary = arena_printf(scan->arena,
-	    "The disk of controller %" PRIu64 " is stalled", problem->member);
+	    "The disk of controller %" PRIu64 " is slow or stalled", problem->member);
 	problem->cause = arena_printf(scan->arena,
 	    "A write of its Raft log has been waiting for %" PRId64 " s.",
 	    scan->cluster.log_wait_ms / 1000);
-	problem->remedy = "Repair its disk, or replace the controller. It continues by itself once "
-			  "the disk responds.";
+	problem->remedy = "Wait if large writes, such as those of a restore, have just been made. "
+			  "Otherwise repair its disk. It catches up by itself.";
 }
 
-static int64_t
-wait_ms(const struct cluster_status *cluster)
+int64_t
+health_slow_write_s(const struct cluster_status *cluster)
 {
-	return MAX(cluster->log_wait_ms, cluster->apply_wait_ms);
+	int64_t wait_ms = MAX(cluster->log_wait_ms, cluster->apply_wait_ms);
+
+	return wait_ms < SLOW_MS ? 0 : wait_ms / 1000;
 }
 
 bool
 health_writes_stop_decisions(const struct cluster_status *cluster)
 {
-	return cluster->is_elected && wait_ms(cluster) >= HEALTH_STALL_S * 1000;
+	return cluster->is_elected && health_slow_write_s(cluster) >= HEALTH_STALL_S;
 }
 
 void
@@ -84,7 +86,7 @@ health_check_writes(struct health_scan *scan)
 		.command = "regent cluster status",
 	};
 
-	if (wait_ms(cluster) < SLOW_MS)
+	if (health_slow_write_s(cluster) == 0)
 		return;
 	/* A restore can keep the disk so busy that the log waits too, and then explains both. */
 	if (progress.job != STORE_JOB_NONE && cluster->apply_wait_ms >= cluster->log_wait_ms)
