@@ -2,6 +2,8 @@
 
 bench_slow_disks.py measures how long the recoveries take.
 """
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from harness.disk_faults import needs_preload, set_disk
 from harness.fleet import OK, http_get, run_regent, wait_until
@@ -96,6 +98,39 @@ def test_leader_with_a_stuck_state_hands_over_while_a_member_is_down(start_clust
     set_disk(old, "hang /state/")
     write(other)
     assert fleet.leader() is other
+
+
+def test_stuck_leader_hands_over_although_it_cannot_reach_one_follower(start_cluster):
+    fleet = start_cluster(3, proxied=True)
+    old, (other, unreachable) = fleet.leader(), fleet.followers()
+    old.proxies[unreachable.id].cut()
+    unreachable.proxies[old.id].cut()
+    set_disk(old, "hang")
+    write(other)
+
+
+def test_stuck_leader_passes_over_a_successor_that_stalls_too(start_cluster):
+    fleet = start_cluster(5)
+    fleet.wait_converged(TIMEOUT_S)
+    old, (first, healthy, *_) = fleet.leader(), fleet.followers()
+    set_disk(old, "hang /state/")
+    with ThreadPoolExecutor() as pool:
+        before = first.raft_status()["applied"]
+        pool.submit(try_write, old)
+        wait_until(lambda: first.raft_status()["applied"] > before, TIMEOUT_S, "it is ahead")
+        set_disk(first, "hang")
+    write(healthy)
+
+
+def test_healthy_member_is_not_removed_while_the_quorum_depends_on_it(start_cluster):
+    fleet = start_cluster(3)
+    leader, (stalled, healthy) = fleet.leader(), fleet.followers()
+    set_disk(stalled, "hang")
+    write(leader)
+    wait_for_problem(leader, stalled, r"waiting for ([7-9]|\d\d) s")
+    result = leader.regent("cluster", "member", "remove", str(healthy.id))
+    assert result.code != OK and f"restore or remove member {stalled.id}" in result.err, result
+    write(leader)
 
 
 def test_leader_stays_while_all_disks_are_stalled(start_cluster):

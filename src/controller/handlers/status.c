@@ -3,6 +3,7 @@
  * parallel (scatter-gather). */
 #include "controller/bundles/poller.h"
 #include "controller/handlers/internal.h"
+#include "controller/health/health.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rpc/rbac.h"
 #include "controller/runtime/credentials.h"

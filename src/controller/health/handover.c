@@ -136,16 +136,26 @@ is_majority_ahead(const struct cluster_status *status, int64_t ms)
 }
 
 static bool
-is_stuck(const struct cluster_status *status, int64_t stuck_ms)
+is_stuck(const struct cluster_status *status, int64_t election_ms)
 {
-	if (is_majority_ahead(status, stuck_ms))
-		return true;
-	/* If only its applier is stuck, the leader can still vote and store entries. One successor
-	 * is then enough, which matters while another member is down. */
-	for (size_t i = 1; status->log_wait_ms == 0 && i < status->n_members; i++)
-		if (status->members[i].applied_ahead_ms >= stuck_ms)
+	for (size_t i = 1; i < status->n_members; i++)
+		if (is_ahead(&status->members[i], CLUSTER_STUCK_TIMEOUTS * election_ms))
 			return true;
 	return false;
+}
+
+/* Returns true if `a` should be asked to take over before `b`. */
+static bool
+is_preferred(const struct handover *handover, const struct cluster_member *a,
+    const struct cluster_member *b)
+{
+	uint64_t next_id = handover->failed_id + 1;
+
+	if (handover->failed_id == 0)
+		return a->applied_index > b->applied_index;
+	/* The member that did not take over may have stalled too, so the turn passes to the next
+	 * higher id. The subtraction wraps around, which puts that member last. */
+	return a->id - next_id < b->id - next_id;
 }
 
 uint64_t
@@ -155,7 +165,7 @@ handover_check_lag(const struct handover *handover, const struct cluster_status 
 	const struct handover_member *last = NULL;
 	const struct cluster_member *best = NULL;
 
-	if (!is_stuck(status, HANDOVER_STUCK_TIMEOUTS * election_ms)) {
+	if (!is_stuck(status, election_ms)) {
 		if (!is_majority_ahead(status, election_ms) || is_rate_limited(handover, now_ns))
 			return 0;
 		last = find_last_transfer(members, status->n_members);
@@ -164,7 +174,7 @@ handover_check_lag(const struct handover *handover, const struct cluster_status 
 		const struct cluster_member *member = &status->members[i];
 
 		if (is_ahead(member, election_ms) && !is_held(&members[i], last) &&
-		    (best == NULL || member->applied_index > best->applied_index))
+		    (best == NULL || is_preferred(handover, member, best)))
 			best = member;
 	}
 	return best == NULL ? 0 : best->id;
@@ -174,4 +184,11 @@ void
 handover_record(struct handover *handover, int64_t now_ns)
 {
 	handover->due_ns = MAX(handover->due_ns, now_ns) + HANDOVER_HOLD_S * NS_PER_S;
+	handover->failed_id = 0;
+}
+
+void
+handover_record_failure(struct handover *handover, uint64_t id)
+{
+	handover->failed_id = id;
 }

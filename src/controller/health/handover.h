@@ -16,8 +16,12 @@
  *
  * A leader has fallen behind if a majority of the voters has had an entry for an election timeout
  * that the leader has yet to store or to apply. Rules 3 and 4 apply then too, because a job or a
- * disk may be slow on whichever member leads. They do not apply to a leader that is stuck: it has
- * been behind for HANDOVER_STUCK_TIMEOUTS election timeouts. */
+ * disk may be slow on whichever member leads.
+ *
+ * A leader is stuck if even one voter has been ahead of it for CLUSTER_STUCK_TIMEOUTS election
+ * timeouts. It then hands over regardless of those rules and of the other voters, which it may be
+ * unable to reach or to serve. The election may then wait for its vote, but writes already
+ * wait for its disk. */
 #pragma once
 
 #include "storage/raft/cluster.h"
@@ -28,8 +32,6 @@ enum {
 	HANDOVER_HOLD_S = 600,
 	HANDOVER_MINORITY_HOLD_S = 3600,
 	HANDOVER_BURST = 2,
-	/* By default, this is the 5 s after which agents stop scaling (invariant 18). */
-	HANDOVER_STUCK_TIMEOUTS = 5,
 };
 
 struct handover_member {
@@ -43,6 +45,7 @@ struct handover_member {
 struct handover { /* all zeros at first */
 	unsigned n_polls; /* consecutive polls that found a successor */
 	int64_t due_ns; /* theoretical arrival time of rule 4 */
+	uint64_t failed_id; /* the successor of the last transfer, if that failed; otherwise 0 */
 };
 
 /* Returns the member that should take over now, or 0. `members` starts with this one, whose
@@ -50,10 +53,14 @@ struct handover { /* all zeros at first */
 uint64_t handover_poll(struct handover *handover, const struct handover_member members[],
     size_t n_members, int64_t now_ns);
 
-/* Returns the member that should take over from a leader that has fallen behind, or 0. `members`
- * has the order of `status->members`, and its field `agents` is not used. */
+/* Returns the member that should take over from a leader that has fallen behind, or 0. After a
+ * failed transfer, the members that are ahead take turns. `members` has the order of
+ * `status->members`, and its field `agents` is not used. */
 uint64_t handover_check_lag(const struct handover *handover, const struct cluster_status *status,
     const struct handover_member members[], int64_t election_ms, int64_t now_ns);
 
 /* Records that this member has handed over. */
 void handover_record(struct handover *handover, int64_t now_ns);
+
+/* Records that member `id` did not take over. */
+void handover_record_failure(struct handover *handover, uint64_t id);

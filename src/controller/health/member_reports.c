@@ -48,7 +48,7 @@ struct member_reports {
 	uint64_t due_index, next_due_index;
 	struct ratelimited_warning limit_warning, transfer_warning;
 	struct handover handover;
-	bool is_handing_over;
+	uint64_t successor; /* of the transfer that is under way, or 0 */
 };
 
 /* Responding */
@@ -187,13 +187,15 @@ on_handed_over(enum err e, void *data)
 	struct member_reports *reports = data;
 	struct cluster_status status;
 
-	reports->is_handing_over = false;
 	cluster_status(replica_cluster(reports->sources->replica), &status);
 	/* On slow disks, the successor's election can outlast the transfer's timeout. */
-	if (e == OK || !status.is_elected)
+	if (e == OK || !status.is_elected) {
 		handover_record(&reports->handover, clock_mono_ns());
-	else
+	} else {
+		handover_record_failure(&reports->handover, reports->successor);
 		log_warn("cannot transfer leadership: error=%s", err_text(e));
+	}
+	reports->successor = 0;
 }
 
 static void
@@ -202,14 +204,14 @@ hand_over(struct member_reports *reports, uint64_t successor, const char *reason
 	struct cluster *cluster = replica_cluster(reports->sources->replica);
 	struct diag diag = { 0 };
 
-	if (successor == 0 || reports->is_handing_over)
+	if (successor == 0 || reports->successor != 0)
 		return;
 	if (cluster_transfer(cluster, successor, on_handed_over, reports, &diag) != OK) {
 		log_warn_ratelimited(&reports->transfer_warning,
 		    "cannot transfer leadership: error=%s", diag.text);
 		return;
 	}
-	reports->is_handing_over = true;
+	reports->successor = successor;
 	log_warn("transferring leadership to a member that %s: member=%llu", reason,
 	    (unsigned long long)successor);
 }

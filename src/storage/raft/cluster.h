@@ -31,7 +31,10 @@ enum {
 	CLUSTER_ID_SIZE = 16,
 	CLUSTER_ERROR_MAX = 200, /* bytes of a connection error */
 	CLUSTER_NAME_MAX = 64, /* bytes of a cluster's name */
-	CLUSTER_FORMAT_MAX = 63, /* highest cluster format that pings can carry */
+	CLUSTER_FORMAT_MAX = 31, /* highest cluster format that pings can carry */
+	/* A wait of this many election timeouts means that a member is stuck rather than slow. By
+	 * default, this is the 5 s after which agents stop scaling (invariant 18). */
+	CLUSTER_STUCK_TIMEOUTS = 5,
 	CLUSTER_EXIT_STATUS = 75, /* EX_TEMPFAIL, for implementations of `die` */
 };
 
@@ -256,6 +259,7 @@ struct cluster_member {
 	uint64_t term, applied_index, last_index;
 	int64_t contact_ms; /* time since the last contact; -1 = never */
 	bool rejoining; /* resynchronizing, and not voting */
+	bool is_log_stuck; /* a write of its log has waited for CLUSTER_STUCK_TIMEOUTS */
 	/* Newest cluster format that it supports; 0 = unknown. */
 	unsigned format;
 	uint64_t differs_at; /* index at which its state diverged, or 0 */

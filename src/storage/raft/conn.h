@@ -40,9 +40,9 @@ enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8, FLAG_REMOV
 /* Accompanies FLAG_LOST if the reason is a state hash mismatch. */
 enum { FLAG_DIVERGED = 32 };
 /* Flags in the second byte of a status message. */
-enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2 };
+enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2, PEER_STATUS_LOG_STUCK = 4 };
 /* The bits above the flags hold the supported cluster format. */
-enum { PEER_STATUS_FORMAT_SHIFT = 2 };
+enum { PEER_STATUS_FORMAT_SHIFT = 3 };
 
 enum frame_kind {
 	KIND_HELLO = 1, /* the dialer's hello */

@@ -396,6 +396,7 @@ status_send(struct conn *conn, enum frame_kind kind)
 	bytes[0] = (unsigned char)status.role;
 	bytes[1] = (unsigned char)((status.rejoining ? PEER_STATUS_REJOINING : 0) |
 	    (status.sole_survivor ? PEER_STATUS_SOLE_SURVIVOR : 0) |
+	    (status.is_log_stuck ? PEER_STATUS_LOG_STUCK : 0) |
 	    status.format << PEER_STATUS_FORMAT_SHIFT);
 	bytes_put_u64(bytes + 2, status.term);
 	bytes_put_u64(bytes + 10, status.applied_index);
@@ -448,6 +449,7 @@ handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *byte
 	status->role = (enum cluster_role)bytes[0];
 	status->rejoining = (bytes[1] & PEER_STATUS_REJOINING) != 0;
 	status->sole_survivor = (bytes[1] & PEER_STATUS_SOLE_SURVIVOR) != 0;
+	status->is_log_stuck = (bytes[1] & PEER_STATUS_LOG_STUCK) != 0;
 	status->format = bytes[1] >> PEER_STATUS_FORMAT_SHIFT;
 	status->term = bytes_get_u64(bytes + 2);
 	status->applied_index = bytes_get_u64(bytes + 10);
@@ -936,6 +938,7 @@ peers_status(const struct peers *peers, struct cluster_member members[], size_t 
 			.applied_index = peer->status.applied_index,
 			.last_index = peer->status.last_index,
 			.rejoining = peer->status.rejoining,
+			.is_log_stuck = peer->status.is_log_stuck,
 			.format = peer->status.format,
 			.contact_ms = peer->contact_ms == 0 ? -1 :
 							      (int64_t)(now - peer->contact_ms),

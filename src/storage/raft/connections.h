@@ -28,6 +28,7 @@ struct peer_status {
 	int64_t clock_ns;
 	bool has_clock;
 	bool rejoining, sole_survivor; /* see struct member */
+	bool is_log_stuck; /* see struct cluster_member */
 	unsigned format; /* supported cluster format; 0 = unknown */
 };
 

@@ -186,6 +186,8 @@ void lag_record_stored(struct cluster *cluster, uint64_t id, uint64_t index);
 void lag_tick(struct cluster *cluster);
 /* Returns true if the log or the applier has kept this member waiting for an election timeout. */
 bool lag_is_stalled(const struct cluster *cluster);
+/* Returns true if a write of the log has waited for CLUSTER_STUCK_TIMEOUTS. */
+bool lag_is_log_stuck(const struct cluster *cluster);
 /* Returns the last index that member `id` has acknowledged to this leader, or 0. Unlike libraft's
  * own record, it may be beyond the leader's durable log. */
 uint64_t lag_stored_index(const struct cluster *cluster, uint64_t id);

@@ -97,6 +97,13 @@ lag_is_stalled(const struct cluster *cluster)
 	return MAX(lag->log.ms, lag->applier.ms) >= cluster->options.election_timeout_ms;
 }
 
+bool
+lag_is_log_stuck(const struct cluster *cluster)
+{
+	return cluster->lag.log.ms >=
+	    CLUSTER_STUCK_TIMEOUTS * (int64_t)cluster->options.election_timeout_ms;
+}
+
 uint64_t
 lag_stored_index(const struct cluster *cluster, uint64_t id)
 {
@@ -110,6 +117,7 @@ lag_status(const struct cluster *cluster, struct cluster_status *status)
 {
 	status->log_wait_ms = cluster->lag.log.ms;
 	status->apply_wait_ms = cluster->lag.applier.ms;
+	status->members[0].is_log_stuck = lag_is_log_stuck(cluster);
 	for (size_t i = 1; i < status->n_members; i++) {
 		struct cluster_member *member = &status->members[i];
 		const struct lag_peer *peer = find_peer(cluster, member->id);

@@ -19,7 +19,7 @@ bool
 membership_is_available(const struct cluster_member *member)
 {
 	return member->connected && !member->rejoining && member->refused[0] == 0 &&
-	    member->differs_at == 0;
+	    member->differs_at == 0 && !member->is_log_stuck;
 }
 
 void

@@ -138,6 +138,7 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 		.clock_ns = clock_system_ns(),
 		.rejoining = cluster->member.phase != MEMBER_HEALTHY,
 		.sole_survivor = cluster->member.sole_survivor,
+		.is_log_stuck = lag_is_log_stuck(cluster),
 		.format = MIN(cluster->options.format, (unsigned)CLUSTER_FORMAT_MAX),
 	};
 }

@@ -152,7 +152,7 @@ TEST(loss_that_follows_the_leader_is_rate_limited)
 
 /* A leader that has fallen behind */
 
-enum { ELECTION_MS = 1000, STUCK_MS = HANDOVER_STUCK_TIMEOUTS * ELECTION_MS };
+enum { ELECTION_MS = 1000, STUCK_MS = CLUSTER_STUCK_TIMEOUTS * ELECTION_MS };
 
 /* Returns the status of leader 1, whose followers have stored more than it for so long. */
 static struct cluster_status
@@ -189,7 +189,7 @@ TEST(leader_gives_way_only_to_a_majority_that_is_clearly_ahead)
 	status.log_wait_ms = 60 * ELECTION_MS; /* All disks are stalled. */
 	assert_int_equal(successor(status, -1), 0);
 	assert_int_equal(successor(lagging(ELECTION_MS - 1, ELECTION_MS - 1), -1), 0);
-	assert_int_equal(successor(lagging(10 * STUCK_MS, 0), -1), 0);
+	assert_int_equal(successor(lagging(STUCK_MS - 1, 0), -1), 0);
 	assert_int_equal(successor(lagging(ELECTION_MS, ELECTION_MS), -1), 2);
 	status = lagging(ELECTION_MS, ELECTION_MS);
 	status.members[2].suffrage = CLUSTER_LEARNER;
@@ -215,7 +215,7 @@ TEST(slow_leader_obeys_the_limits_and_a_stuck_one_does_not)
 	assert_int_equal(successor(lagging(ELECTION_MS, ELECTION_MS), -1), 2);
 }
 
-TEST(leader_with_a_stuck_applier_needs_only_one_successor)
+TEST(stuck_leader_needs_only_one_successor)
 {
 	struct cluster_status status = lagging(0, 0);
 
@@ -224,6 +224,17 @@ TEST(leader_with_a_stuck_applier_needs_only_one_successor)
 	assert_int_equal(successor(status, -1), 0);
 	status.members[2].applied_ahead_ms = STUCK_MS;
 	assert_int_equal(successor(status, -1), 3);
-	status.log_wait_ms = ELECTION_MS; /* It could not store its vote for the successor. */
-	assert_int_equal(successor(status, -1), 0);
+	assert_int_equal(successor(lagging(0, STUCK_MS), -1), 3);
+}
+
+TEST(successors_take_turns_after_a_failed_transfer)
+{
+	struct cluster_status status = lagging(STUCK_MS, STUCK_MS);
+
+	status.members[1].applied_index = 7;
+	handover_record_failure(&m.handovers[0], 2);
+	assert_int_equal(successor(status, -1), 3);
+	assert_int_equal(successor(lagging(STUCK_MS, 0), -1), 2);
+	handover_record_failure(&m.handovers[0], 3);
+	assert_int_equal(successor(status, -1), 2);
 }

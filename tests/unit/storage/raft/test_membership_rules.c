@@ -92,6 +92,14 @@ TEST(diverged_or_rejoining_member_is_unavailable)
 	assert_int_equal(membership_best_successor(&group), 3);
 }
 
+TEST(member_with_a_stuck_log_is_unavailable)
+{
+	group.members[1].is_log_stuck = true;
+	assert_int_equal(membership_check_remove(&group, 3, &diag), ERR_REFUSED);
+	assert_int_equal(membership_check_leader(&group, 2, &diag), ERR_REFUSED);
+	assert_int_equal(membership_check_remove(&group, 2, &diag), OK);
+}
+
 TEST(successor_has_longest_log)
 {
 	group.members[1].last_index = 8000;
