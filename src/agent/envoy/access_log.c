@@ -327,6 +327,9 @@ may_be_clients_failure(const struct access_log_entry *entry, const struct respon
 	/* The service may have given up on the upload, or spent its own deadline on it. */
 	if (entry->awaits_read || (info->first_tx_ms >= 0 && upload_ms >= SERVICE_PATIENCE_MIN_MS))
 		return true;
+	if (is_broken && info->first_tx_ms >= 0 &&
+	    client_pace_may_reset_upload((double)entry->request_bytes))
+		return true;
 	/* Envoy stops reading a body if other responses have filled the client's connection. */
 	if (!is_broken)
 		return entry->awaits_body && info->is_multiplexed;
@@ -344,6 +347,14 @@ proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *out
 	outcome->overload |= status == 429 || (status >= 500 && has_retry_after);
 	outcome->error |= outcome->overload || status >= 500;
 	outcome->answered = outcome->error && is_answer;
+}
+
+/* Returns true if Envoy refused a gRPC request itself, as for a malformed body. Such a response has
+ * the status 200. After a retry, it may stand for the service's earlier failure. */
+static bool
+is_local_grpc_reply(const struct response_info *info)
+{
+	return info->grpc_status != 0 && info->first_rx_ms < 0 && info->attempts <= 1;
 }
 
 static struct outcome
@@ -368,6 +379,7 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	else if ((flags & failures) != 0)
 		outcome.error = true;
 	else if (entry->cluster.len == 0 || info->code < HTTP_SWITCHING_PROTOCOLS ||
+	    is_local_grpc_reply(info) ||
 	    ((flags & FLAG(STREAM_IDLE)) != 0 && info->code == HTTP_REQUEST_TIMEOUT))
 		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else

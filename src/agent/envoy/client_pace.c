@@ -30,6 +30,12 @@ client_pace_may_break_body(double body_ms, double body_bytes)
 	return body_ms >= SERVICE_PATIENCE_MIN_MS && body_bytes >= UNREAD_BYTES_MIN;
 }
 
+bool
+client_pace_may_reset_upload(double request_bytes)
+{
+	return request_bytes >= UNREAD_BYTES_MIN;
+}
+
 /* Starts or continues a run, and returns true if it is long enough to count. */
 static bool
 extend_run(int64_t *since_ns)

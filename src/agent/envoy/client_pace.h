@@ -20,6 +20,10 @@ struct client_pace {
  * The arguments describe the body so far. Thread-safe. */
 bool client_pace_may_break_body(double body_ms, double body_bytes);
 
+/* Returns true if a service may have reset the connection by closing it without reading a request
+ * of this size, which can destroy its response. Thread-safe. */
+bool client_pace_may_reset_upload(double request_bytes);
+
 /* Adjusts the report of a call through the known circuit `key`. It may become neutral. */
 void client_pace_filter_circuit(struct envoy *envoy, struct str key, const struct client_pace *pace,
     struct reported_outcome *report);

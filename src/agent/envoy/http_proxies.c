@@ -4,7 +4,7 @@
  * other status as a failure of the agent. A log line follows the syslog tag "regent: ":
  *
  *   nginx|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|UPSTREAM_STATUSES|UPSTREAM_SECONDS|
- *       HEADER_SECONDS|IS_STREAM|CONNECTION|BODY_BYTES
+ *       HEADER_SECONDS|IS_STREAM|CONNECTION|BODY_BYTES|UPSTREAM_BYTES_SENT
  *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TIMES|TERMINATION_STATE|IS_UPLOAD|
  *       RETRIES|VERDICT|IS_STREAM|BLAMES_CLIENT|CLIENT_ERROR|RESPONSE_BYTES
  *   nginx-target|TARGET|STATUS|UPSTREAM_SECONDS|HEADER_SECONDS|CONTENT_TYPE
@@ -21,7 +21,8 @@
 #include "base/name_validation.h"
 #include "base/str_split.h"
 
-enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499, NGINX_INVALID_RESPONSE = 9 };
+enum { PERMILLE = 1000 };
+enum { NGINX_CLIENT_CLOSED = 499, NGINX_BAD_GATEWAY = 502, NGINX_INVALID_RESPONSE = 9 };
 
 /* -- Checks ----------------------------------------------------------------- */
 
@@ -235,6 +236,9 @@ parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
 	IGNORE_RESULT(str_to_u64(str_take_until(&rest, "|"), &line->connection));
 	line->pace.may_cause_failure = client_pace_may_break_body(line->report.body_ms,
 	    next_number(&rest, "|"));
+	while (status == NGINX_BAD_GATEWAY && rest.len != 0) /* Each attempt has an entry. */
+		if (client_pace_may_reset_upload(next_number(&rest, ", ")))
+			line->pace.may_cause_failure = true;
 	line->is_abandoned = status == NGINX_CLIENT_CLOSED;
 	outcome->neutral = line->is_abandoned || next_number(&statuses, ", ") < 0;
 	/* nginx passes on a response without a valid status line, and logs it as HTTP/0.9. */
@@ -292,10 +296,11 @@ parse_haproxy_call(struct str *rest, struct proxy_log_line *line)
 	if (call.phase != 'R' && total_ms >= 0)
 		report->outcome.duration_ms = MAX(total_ms - MAX(request_ms, 0.0) - report->body_ms,
 		    0.0);
-	/* An upload matters only once the service has the call. */
+	/* An upload matters only once the service has the call. A service that responds without
+	 * reading it resets the connection at once. */
 	if (next_flag(rest) && call.phase != 'Q' && call.phase != 'C') {
 		line->pace.is_in_duration = true;
-		line->pace.may_cause_failure = call.cause == 's' ||
+		line->pace.may_cause_failure = call.cause == 's' || call.cause == 'S' ||
 		    report->outcome.duration_ms + report->body_ms >= SERVICE_PATIENCE_MIN_MS;
 	}
 	return call;

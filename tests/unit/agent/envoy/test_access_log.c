@@ -152,9 +152,9 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 500, .ended_ms = 5 }, "answered" },
 		{ { .cluster = "a", .code = 500, .flag = 16 }, "answered" }, /* The last retry. */
 		{ { .cluster = "a", .code = 500, .flag = TIMED_OUT }, "error" },
-		{ { .cluster = "a", .code = 200, .grpc_status = "13" }, "answered" },
-		{ { .cluster = "a", .code = 200, .grpc_status = "8" }, "answered" },
-		{ { .cluster = "a", .code = 200, .grpc_status = "4" }, "error" },
+		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "13" }, "answered" },
+		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "8" }, "answered" },
+		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "4" }, "error" },
 		{ { .code = 503, .flag = 2 }, "error" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "14" }, "error" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "5" }, "good" },
@@ -171,6 +171,10 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 0, .flag = CLIENT_DISCONNECTED }, "neutral" },
 		{ { .cluster = "a", .code = 100, .flag = CLIENT_DISCONNECTED }, "neutral" },
 		{ { .code = 503 }, "neutral" }, /* The proxy responded itself. */
+		/* It refused a malformed gRPC request, or could not reach the service. */
+		{ { .cluster = "a", .code = 200, .grpc_status = "13" }, "neutral" },
+		{ { .cluster = "a", .code = 200, .flag = UPSTREAM_CLOSED, .grpc_status = "14" },
+		    "error" },
 	};
 	struct buf out = { 0 };
 
@@ -225,6 +229,8 @@ TEST(envoy_failures_that_a_client_can_cause_are_marked)
 		{ { .flag = TIMED_OUT, .received_ms = 3000, .content_length = "9" }, false },
 		{ { .flag = TIMED_OUT, .is_uploading = true, .content_length = "0" }, false },
 		{ { .flag = TIMED_OUT, .is_uploading = true, .content_length = "9" }, true },
+		{ { .flag = UPSTREAM_CLOSED, .request_bytes = 100 }, false },
+		{ { .flag = UPSTREAM_CLOSED, .request_bytes = 1 << 20 }, true },
 		{ { .flag = MAX_STREAM_DURATION }, true },
 		{ { .code = 200, .ended_ms = 5, .grpc_status = "4" }, true },
 		{ { .code = 200, .ended_ms = 5, .grpc_status = "14" }, false },
@@ -358,7 +364,13 @@ TEST(nginx_and_haproxy_failures_that_a_client_can_cause_are_marked)
 		{ "regent: haproxy|a|3|504|-|2000/0/0/-1|sH|-|0|-|-|-|0|198", false },
 		{ "regent: haproxy|a|3|504|-|100/0/0/-1|sH|1|0|-|-|-|0|198", true },
 		{ "regent: haproxy|a|3|502|-|1000/0/0/-1|SH|1|0|-|-|-|0|209", true },
-		{ "regent: haproxy|a|3|502|-|1005/0/1000/-1|SH|1|0|-|-|-|0|209", false },
+		{ "regent: haproxy|a|3|502|-|1005/0/1000/-1|SH|1|0|-|-|-|0|209", true },
+		{ "regent: haproxy|a|3|502|-|5/0/0/-1|SH|-|0|-|-|-|0|209", false },
+		{ "regent: haproxy|a|3|500|-|1005/0/1000/0|--|1|0|-|-|-|0|209", false },
+		{ "regent: nginx|a|3|502|0|502|0.002|-|0|7|150|90000", true },
+		{ "regent: nginx|a|3|502|0|502, 502|0.000, 0.002|-, -|0|7|150|0, 90000", true },
+		{ "regent: nginx|a|3|502|0|502|0.002|-|0|7|150|200", false },
+		{ "regent: nginx|a|3|504|0|504|2.000|-|0|7|150|90000", false },
 		{ "regent: haproxy|a|3|503|-|5000/0/0/-1|sC|1|0|-|-|-|0|217", false },
 		{ "regent: haproxy|a|3|200|-|3000/0/0/2900|SD|-|0|-|-|-|0|50", false },
 		{ "regent: haproxy|a|3|200|-|3000/0/0/2900|SD|-|0|-|-|-|0|90000", true },
