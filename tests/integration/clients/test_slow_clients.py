@@ -1,5 +1,6 @@
 """A client's pace is no failure and no latency of a circuit, but a silent service opens it."""
 import itertools
+import socket
 
 import pytest
 from harness import slow_clients
@@ -84,6 +85,14 @@ def test_slow_clients_of_short_calls_take_no_place_in_the_concurrency_limit(call
     unread = [slow_clients.h2_preface(0), slow_clients.h2_head("GET", "/sized")]
     slow_clients.run(caller.proxy.http, [[*unread, slow_clients.SHORT_PAUSE_S, call]], 1)
     assert statuses == [200, 200]
+
+
+@callers("haproxy")
+def test_service_can_respond_before_a_chunked_request_ends(caller):
+    start(caller)
+    with socket.create_connection(("127.0.0.1", caller.proxy.http), 10 * SLOW) as sock:
+        sock.sendall(head("POST /early", CHUNKED) + chunk(1))
+        assert sock.recv(4096).startswith(b"HTTP/1.1 200")
 
 
 @hung_calls(1)

@@ -25,6 +25,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     """Reads the whole request, and responds as the last segment of the path says:
 
     200, 500      at once
+    early         at once, without reading the request's body
     late          after a moment, in which the client can leave
     short, long   with a chunked body of a few or of LONG bytes
     huge          with a chunked body of HUGE bytes
@@ -41,7 +42,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             name = "huge" if self.command == "GET" else "200"
         with contextlib.suppress(OSError, ValueError):
             try:
-                if name != "deaf":
+                if name not in ("deaf", "early"):
                     self.read_body()
             except TimeoutError:
                 if int(status):
