@@ -149,7 +149,8 @@ rates_update(struct counter_trend *trend, struct counter_step step, double rate,
 	if (step.is_fall && !step.is_proxy)
 		believed = 0;
 	trend->peak_rate = MAX(PEAK_DECAY * trend->peak_rate, believed);
-	trend->weight = MAX(PEAK_DECAY * trend->weight, rate);
+	/* A peak would give one burst, such as a warm-up, the weight of a lasting rate. */
+	trend->weight = PEAK_DECAY * trend->weight + (1 - PEAK_DECAY) * rate;
 	if (is_plausible)
 		trend->rate = rate;
 }

@@ -27,7 +27,7 @@ struct counter_step {
 struct counter_trend { /* Zero-initialize it. */
 	double rate; /* The last plausible increase per second. */
 	double peak_rate; /* The highest recent one. It fades with each step. */
-	double weight; /* Like `peak_rate`, but with the implausible increases. */
+	double weight; /* The mean rate of about ten steps, with the implausible increases. */
 	double last_rise; /* The previous increase per second, or 0 if that step was a fall. */
 	bool is_started;
 	unsigned doubt_steps; /* For this many more steps, a leap is not believed at once. */

@@ -49,6 +49,10 @@ void smoother_put_replica(struct smoother *smoother, const struct mapping_match 
  * counters are mixed gets no calls from this source. Call it before each smoother_poll(). */
 void smoother_put_trend(struct smoother *smoother, const struct mapping_match *matches, size_t n,
     const struct counter_trend *trend);
+/* Returns true if a series must give an unknown rate to a gauge. That makes the whole sum of a
+ * custom gauge unknown, so a mixed series does it only if much of that sum is mixed. */
+bool smoother_rate_is_unknown(struct smoother *smoother, const struct mapping_match *match,
+    const struct counter_trend *trend);
 /* Returns the error about an object whose counters are mixed, or NULL. It is valid until the next
  * smoother_poll(). */
 const char *smoother_error(struct smoother *smoother);

@@ -262,7 +262,7 @@ apply_match(struct push *push, struct series *series, struct mapping_match *matc
 	} else if (match->rule->kind == METRIC_KIND_GAUGE) {
 		if (!counts)
 			match->gauge = s->value * match->unit_factor;
-		else if (series->trend.is_mixed)
+		else if (smoother_rate_is_unknown(push->smoother, match, &series->trend))
 			match->gauge = -1; /* It is unknown. */
 		else if (elapsed_ms != 0)
 			match->gauge = increase * match->unit_factor * 1000 / (double)elapsed_ms;

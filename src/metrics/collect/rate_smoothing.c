@@ -22,6 +22,13 @@ static const size_t counters[] = {
 	offsetof(struct metric_sums, health),
 };
 
+/* The counters whose rates one rule turns into a gauge. Each rule has a unit of its own. */
+struct gauge_tally {
+	const struct mapping_rule *rule;
+	struct counter_tally tally;
+	bool is_mixed; /* The result of the previous tally. */
+};
+
 struct stream { /* Pending data for one target or circuit. */
 	char *id; /* "c NAME" or "t NAME". */
 	size_t id_len;
@@ -44,8 +51,8 @@ struct stream { /* Pending data for one target or circuit. */
 	struct arrival_counts next_arrivals, arrivals;
 	unsigned arrivals_left; /* Seconds until the latter expire. */
 	struct counter_tally tally; /* The series that were added since the last poll. */
-	bool has_mixed_gauge; /* One of them is mixed, and gives a gauge such as a rate of bytes. */
 	bool is_mixed; /* The result of the previous tally. */
+	VEC(struct gauge_tally) gauge_tallies;
 };
 
 struct smoother {
@@ -257,6 +264,30 @@ smoother_put_replica(struct smoother *smoother, const struct mapping_match *matc
 	    hash != 0 ? hash : metric_replica_hash(endpoint, false), seconds + SLACK_S);
 }
 
+static struct gauge_tally *
+get_gauge_tally(struct stream *stream, const struct mapping_rule *rule)
+{
+	for (size_t i = 0; i < stream->gauge_tallies.n; i++)
+		if (stream->gauge_tallies.items[i].rule == rule)
+			return &stream->gauge_tallies.items[i];
+	vec_push(&stream->gauge_tallies, (struct gauge_tally){ .rule = rule });
+	return &stream->gauge_tallies.items[stream->gauge_tallies.n - 1];
+}
+
+bool
+smoother_rate_is_unknown(struct smoother *smoother, const struct mapping_match *match,
+    const struct counter_trend *trend)
+{
+	struct stream *stream;
+
+	/* The other signals leave out an unknown series, and keep the rest. */
+	if (!trend->is_mixed || match->rule->signal != MAPPING_SIGNAL_GAUGE)
+		return trend->is_mixed;
+	stream = get_stream(smoother,
+	    &(struct metric_update){ .object = match->rule->object, .name = match->to });
+	return stream == NULL || get_gauge_tally(stream, match->rule)->is_mixed;
+}
+
 void
 smoother_put_trend(struct smoother *smoother, const struct mapping_match *matches, size_t n,
     const struct counter_trend *trend)
@@ -273,7 +304,7 @@ smoother_put_trend(struct smoother *smoother, const struct mapping_match *matche
 		if (stream == NULL)
 			continue;
 		if (rule->kind == METRIC_KIND_GAUGE && rule->signal != MAPPING_SIGNAL_ARRIVALS)
-			stream->has_mixed_gauge |= trend->is_mixed;
+			counter_tally_add(&get_gauge_tally(stream, rule)->tally, trend);
 		else
 			counter_tally_add(&stream->tally, trend);
 	}
@@ -379,6 +410,7 @@ stream_free(struct stream *stream)
 {
 	mem_free(stream->id);
 	buf_fini(&stream->endpoint);
+	vec_fini(&stream->gauge_tallies);
 	mem_free(stream);
 }
 
@@ -413,15 +445,29 @@ smoother_end_scrape(struct smoother *smoother)
 	}
 }
 
+static bool
+stream_has_mixed(const struct stream *stream)
+{
+	for (size_t i = 0; i < stream->gauge_tallies.n; i++)
+		if (stream->gauge_tallies.items[i].is_mixed)
+			return true;
+	return stream->is_mixed;
+}
+
 static void
 stream_end_tally(struct smoother *smoother, struct stream *stream, struct str name)
 {
 	stream->is_mixed = counter_tally_is_mixed(&stream->tally);
-	if ((stream->is_mixed || stream->has_mixed_gauge) && smoother->error.len == 0)
+	stream->tally = (struct counter_tally){ 0 };
+	for (size_t i = 0; i < stream->gauge_tallies.n; i++) {
+		struct gauge_tally *gauge = &stream->gauge_tallies.items[i];
+
+		gauge->is_mixed = counter_tally_is_mixed(&gauge->tally);
+		gauge->tally = (struct counter_tally){ 0 };
+	}
+	if (stream_has_mixed(stream) && smoother->error.len == 0)
 		buf_printf(&smoother->error, "for " STR_FMT ", " MIXED_COUNTERS_ERROR,
 		    STR_ARG(name));
-	stream->tally = (struct counter_tally){ 0 };
-	stream->has_mixed_gauge = false;
 }
 
 void
@@ -442,7 +488,7 @@ smoother_poll(struct smoother *smoother)
 				collector_count(smoother->owner, smoother->source, SAMPLE_UNKNOWN);
 			continue;
 		}
-		if (stream->is_mixed)
+		if (stream_has_mixed(stream))
 			continue;
 		namespace_share_release(&smoother->share, scoped_name_namespace(update.name), 1);
 		IGNORE_RESULT(map_delete(&smoother->streams, e->key));

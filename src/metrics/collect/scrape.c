@@ -541,7 +541,7 @@ ingest_counter(struct scrape *scrape, const struct exposition_sample *s)
 	for (size_t i = 0; i < counter->n_matches; i++) {
 		const struct mapping_match *match = &counter->matches[i];
 		/* A negative gauge is unknown. */
-		double rate = counter->trend.is_mixed ?
+		double rate = smoother_rate_is_unknown(scrape->smoother, match, &counter->trend) ?
 		    -1 :
 		    increase * match->unit_factor / period.elapsed_s;
 

@@ -3,10 +3,6 @@
 
 #include "api/wire/wire.h"
 
-/* A fall is noticed for this many ranges. They have the 20 scrapes after which a counter_trend
- * forgets it. */
-enum { FALL_RANGES = 5 };
-
 struct call_source *
 call_source_new(struct arena *arena, const struct request_histogram *histogram, struct value stated)
 {
@@ -288,7 +284,7 @@ add_fallen(struct builder *b, const struct call_source *source, enum call_counte
 		return;
 	falls = arena_printf(arena, "resets(%s[%llds]) > 0",
 	    call_series(arena, metric, suffix, SERIES_OUTGOING),
-	    (long long)(FALL_RANGES * metric->selector.range_s));
+	    (long long)(CALL_FALL_RANGES * metric->selector.range_s));
 	/* Health checks show the fault as well, and their matchers are costly to compile. */
 	all = rate(arena, metric, suffix, SERIES_OUTGOING);
 	if (kind == CALL_COUNTER_NATIVE) /* topk() cannot rank native histograms. */

@@ -44,6 +44,10 @@ enum call_counter {
 /* Some of the busiest series may have truly restarted, or show no sign yet. */
 enum { CALL_BUSIEST_MAX = 4 }; /* Of each of the two kinds. */
 
+/* A fall is noticed for this many ranges. They have the 20 scrapes after which a counter_trend
+ * forgets it. */
+enum { CALL_FALL_RANGES = 5 };
+
 struct call_metric {
 	struct request_histogram selector;
 	struct dialect dialect;

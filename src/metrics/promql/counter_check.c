@@ -65,14 +65,32 @@ busiest_matchers(struct arena *arena, const struct busiest *busiest)
 	return buf_move(arena, &text).p;
 }
 
+/* Returns matchers for the replica of a series. To PromQL, an absent label is empty. */
+static const char *
+replica_matchers(struct arena *arena, struct value labels)
+{
+	static const char *const names[] = { "job", "instance" };
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		struct value value = wire_get(labels, names[i]);
+
+		buf_printf(&text, "%s=", names[i]);
+		value_to_json(value.tag == VALUE_STRING ? value : value_string_c(""), JSON_COMPACT,
+		    &text);
+		buf_add_byte(&text, ',');
+	}
+	return buf_move(arena, &text).p;
+}
+
 /* The samples of a native histogram are large, so a subquery takes only their counts. */
 static const char *
 samples_query(struct arena *arena, const struct call_source *source, enum call_counter kind,
-    const struct busiest *busiest)
+    const char *matchers)
 {
 	const struct request_histogram *h = &call_source_metric(source, kind)->selector;
 	const char *series = request_histogram_series(arena, h,
-	    kind == CALL_COUNTER_CLASSIC ? "_count" : "", busiest_matchers(arena, busiest));
+	    kind == CALL_COUNTER_CLASSIC ? "_count" : "", matchers);
 	long long history_s = HISTORY_RANGES * h->range_s;
 
 	if (kind != CALL_COUNTER_NATIVE)
@@ -87,7 +105,6 @@ counter_check_new(struct arena *arena, const struct call_source *source, struct 
 	struct counter_check *check = arena_zalloc(arena, sizeof(*check));
 	struct busiest all[CALL_COUNTER__COUNT] = { 0 };
 	double rates[CALL_PART__COUNT] = { 0 };
-	bool has_just_begun;
 	struct call_part_series s;
 
 	for (uint32_t i = 0; i < series.len; i++) {
@@ -106,16 +123,21 @@ counter_check_new(struct arena *arena, const struct call_source *source, struct 
 		else if (s.part == CALL_PART_BUSIEST && busiest->n < 2 * CALL_BUSIEST_MAX)
 			busiest->labels[busiest->n++] = s.labels;
 	}
+	check->arena = arena;
 	check->source = source;
-	/* In the first range of all instances, counters can have leapt before any has fallen. */
-	has_just_begun = rates[CALL_PART_ANSWERED] != 0 && rates[CALL_PART_COVERED] == 0;
+	/* This is the first range of all instances. */
+	check->has_just_begun = rates[CALL_PART_ANSWERED] != 0 && rates[CALL_PART_COVERED] == 0;
 	for (enum call_counter kind = 0; kind < CALL_COUNTER__COUNT; kind++) {
 		double rate =
 		    rates[kind == CALL_COUNTER_OUTCOMES ? CALL_PART_COUNTER : CALL_PART_COUNT];
+		double fallen_rate = check->has_just_begun ? rate : all[kind].fallen_rate;
 
-		if (all[kind].n != 0 &&
-		    (has_just_begun || counter_share_matters(all[kind].fallen_rate, rate)))
-			check->queries[kind] = samples_query(arena, source, kind, &all[kind]);
+		if (all[kind].n != 0 && counter_share_matters(fallen_rate, rate))
+			check->kinds[kind] = (struct counter_sampling){
+				samples_query(arena, source, kind,
+				    busiest_matchers(arena, &all[kind])),
+				rate, fallen_rate / MAX(rate, fallen_rate)
+			};
 	}
 	return check;
 }
@@ -127,7 +149,7 @@ next_kind(const struct counter_check *check)
 {
 	enum call_counter kind = 0;
 
-	while (kind < CALL_COUNTER__COUNT && check->queries[kind] == NULL)
+	while (kind < CALL_COUNTER__COUNT && check->kinds[kind].query == NULL)
 		kind++;
 	return kind;
 }
@@ -137,7 +159,7 @@ counter_check_query(const struct counter_check *check)
 {
 	enum call_counter kind = next_kind(check);
 
-	return check->is_mixed || kind == CALL_COUNTER__COUNT ? NULL : check->queries[kind];
+	return check->is_mixed || kind == CALL_COUNTER__COUNT ? NULL : check->kinds[kind].query;
 }
 
 static double
@@ -148,14 +170,36 @@ sample_time_s(struct value sample)
 	    (double)NAN;
 }
 
-/* Returns true if the rate of the last range is false. The agent can leave out a single implausible
- * increase, but rate() includes it. */
-static bool
-has_false_rate(const struct call_metric *metric, struct value samples)
+/* Returns the time of the newest sample of any series. */
+static double
+end_time_s(struct value series)
+{
+	double end_s = -INFINITY;
+
+	for (uint32_t i = 0; i < series.len; i++) {
+		struct value samples = wire_get(series.items[i], "values");
+
+		if (samples.tag == VALUE_ARRAY && samples.len != 0)
+			end_s = fmax(end_s, sample_time_s(samples.items[samples.len - 1]));
+	}
+	return end_s;
+}
+
+/* What one series adds to the rate of the last range. */
+struct replay {
+	double rate; /* As rate() computes it, which takes each fall for a restart. */
+	bool has_fallen; /* It is part of CALL_PART_FALLEN_RATE. */
+	/* The agent can leave out a single implausible increase, but rate() includes it. */
+	bool is_false;
+};
+
+static struct replay
+replay_samples(const struct call_metric *metric, struct value samples, double end_s)
 {
 	double range_s = (double)metric->selector.range_s;
 	double last = NAN, last_s = NAN, false_s = -INFINITY;
 	struct counter_trend trend = { 0 };
+	struct replay replay = { 0 };
 
 	for (uint32_t i = 0; samples.tag == VALUE_ARRAY && i < samples.len; i++) {
 		double now = promql_number(promql_sample_value(samples.items[i]));
@@ -172,20 +216,49 @@ has_false_rate(const struct call_metric *metric, struct value samples)
 			false_s = now_s;
 		else if (trend.has_confirmed && false_s == last_s && trend.fall.steps == 0)
 			false_s = -INFINITY; /* The previous steps were no leaps after all. */
+		if (step.elapsed_s <= range_s && end_s - now_s < range_s)
+			replay.rate += (step.is_fall ? now : now - last) / range_s;
+		replay.has_fallen |= step.is_fall && end_s - now_s < CALL_FALL_RANGES * range_s;
 		last = now;
 		last_s = now_s;
 	}
-	return last_s - false_s < range_s;
+	replay.is_false = end_s - false_s < range_s;
+	return replay;
 }
 
 void
 counter_check_read(struct counter_check *check, struct value series)
 {
 	enum call_counter kind = next_kind(check);
+	double end_s = end_time_s(series), fallen_rate = 0, false_rate = 0, highest_rate = 0;
+	struct value suspect = VALUE_UNDEF; /* The labels of the busiest false series. */
+	struct counter_sampling *sampling;
 
 	assert(kind < CALL_COUNTER__COUNT);
-	check->queries[kind] = NULL;
-	for (uint32_t i = 0; i < series.len; i++)
-		check->is_mixed |= has_false_rate(call_source_metric(check->source, kind),
-		    wire_get(series.items[i], "values"));
+	sampling = &check->kinds[kind];
+	sampling->query = NULL;
+	for (uint32_t i = 0; i < series.len; i++) {
+		struct replay replay = replay_samples(call_source_metric(check->source, kind),
+		    wire_get(series.items[i], "values"), end_s);
+
+		if (replay.has_fallen || replay.is_false || check->has_just_begun)
+			fallen_rate += replay.rate;
+		if (replay.is_false)
+			false_rate += replay.rate;
+		if (replay.is_false && replay.rate > highest_rate) {
+			highest_rate = replay.rate;
+			suspect = wire_get(series.items[i], "metric");
+		}
+	}
+	/* The fetched series that have fallen stand for all that have. */
+	if (!counter_share_matters(sampling->fallen_share * false_rate, fallen_rate))
+		return;
+	check->is_mixed = sampling->is_of_replica ||
+	    counter_share_matters(false_rate, sampling->rate);
+	if (check->is_mixed)
+		return;
+	/* Among many routes, a warm-up can be the busiest. Workers mix all series of a replica. */
+	sampling->is_of_replica = true;
+	sampling->query = samples_query(check->arena, check->source, kind,
+	    replica_matchers(check->arena, suspect));
 }

@@ -3,14 +3,26 @@
  *
  * The query of call_query.h names the busiest series. If many have fallen, or all are new, further
  * queries fetch their samples. Healthy counters thus cost no request. The caller sends the queries.
+ *
+ * A restart can make a small series look false, such as that of the calls which warm up a process.
+ * The result therefore depends on the share of the rate that is false. If the fetched series are
+ * too small a part of the rate to prove that, all series of one suspect replica decide.
+ *
  * The functions do no I/O. */
 #pragma once
 
 #include "metrics/promql/call_rates.h"
 
 struct counter_check {
+	struct arena *arena;
 	const struct call_source *source;
-	const char *queries[CALL_COUNTER__COUNT]; /* NULL if not needed, or answered. */
+	struct counter_sampling {
+		const char *query; /* NULL if not needed, or answered. */
+		double rate; /* Of all series. */
+		double fallen_share; /* Of that rate. */
+		bool is_of_replica; /* The query selects all series of one replica. */
+	} kinds[CALL_COUNTER__COUNT];
+	bool has_just_begun; /* Counters can then have leapt before any has fallen. */
 	bool is_mixed; /* The result, once there is no further query. */
 };
 

@@ -190,6 +190,11 @@ def workers():
     return (start + 10 * i for i, start in enumerate(starts))
 
 
+def warm_up(scrapes):
+    """Yields the calls that a process gets only at its start, beside restarting(scrapes)."""
+    return (n for n in itertools.cycle(range(30, 20, -1)) for _ in range(scrapes))
+
+
 PROXY_COUNTER = 'haproxy_backend_http_responses_total{proxy="web",code="2xx"} %d\n'
 ODD_LABELS = f'{HTTP}_count{{code="200",route="/a.b/(c|\\\\d+)/{{id}}\\""}} %d\n'
 
@@ -203,6 +208,7 @@ def modeled(tmp_path_factory):
         "restarts": [Exporter(restarting(4)), Exporter(restarting(7))],
         # Its replica crashes just before each scrape, which looks like several workers.
         "crashing": [Exporter(itertools.cycle((48, 45, 46))), Exporter(steady())],
+        "warmed": [Exporter(restarting(4)), Exporter(warm_up(4))],
         "reloads": [Exporter(steady()), Exporter(restarting(2), PROXY_COUNTER)],
         "python": [Exporter(steady()), Exporter(steady(), "python_info 1\n")],
     }
@@ -227,7 +233,7 @@ def test_counters_of_several_processes_are_missing(modeled, name):
     assert_always(lambda: modeled.rate(name) is None, 3, "no rate")
 
 
-@pytest.mark.parametrize("name", ["restarts", "crashing", "reloads"])
+@pytest.mark.parametrize("name", ["restarts", "crashing", "warmed", "reloads"])
 def test_restarts_keep_the_rate(modeled, name):
     wait_until(lambda: modeled.rate(name), 60, lambda: modeled.input(name))
     assert_always(lambda: CAUSE not in modeled.error(name), 5, "no error")

@@ -9,6 +9,7 @@ metrics_tests = \
 	tests/unit/metrics/collect/test_collectors \
 	tests/unit/metrics/collect/test_statsd \
 	tests/unit/metrics/promql/test_call_rates \
+	tests/unit/metrics/promql/test_counter_check \
 	tests/unit/metrics/promql/test_promql \
 	tests/unit/metrics/window/test_block \
 	tests/unit/metrics/window/test_call_outcomes \
@@ -58,6 +59,7 @@ tests_unit_metrics_collect_test_statsd_SOURCES = tests/unit/metrics/collect/test
 	tests/unit/metrics/collect/fixture.c
 tests_unit_metrics_collect_test_statsd_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_promql_test_call_rates_LDADD = $(METRICS_LIBS) $(TEST_LIBS)
+tests_unit_metrics_promql_test_counter_check_LDADD = $(METRICS_LIBS) $(TEST_LIBS)
 tests_unit_metrics_promql_test_promql_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_block_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_call_outcomes_LDADD = $(METRICS_LIBS) $(REGO_LIBS) \

@@ -418,6 +418,39 @@ TEST(mixed_counters_stop_the_calls_of_their_own_target)
 	fixture_free(f);
 }
 
+/* The process restarts every 10 s. In that one second, its warm-up outweighs the other calls. */
+TEST(calls_that_warm_up_a_restarted_process_do_not_stop_the_others)
+{
+	struct fixture *f = fixture_new(counting);
+
+	for (int s = 0; s < 150; s++) {
+		send_sample(f, "__name__=r_total,job=a", 40 * (s % 10 + 1));
+		send_sample(f, "__name__=r_total,job=a,path=/warm", 50 - s / 10);
+		advance(f, 1);
+	}
+	assert_in_range(recorder_get(&f->recorder, "a")->sums.requests, 40 * 148, 45 * 150);
+	fixture_free(f);
+}
+
+TEST(gauge_is_unknown_only_if_much_of_it_is_mixed)
+{
+	struct fixture *f = fixture_new(
+	    "- {match: r_total, target: a, signal: gauge, name: depth, counter: true}\n");
+
+	for (int i = 0; i < 24; i++) {
+		send_sample(f, "__name__=r_total", 600 * (i % 4 + 1));
+		send_sample(f, "__name__=r_total,path=/warm", 50 - i / 4);
+		advance(f, 15);
+		assert_true(i == 0 || recorder_get(&f->recorder, "a")->gauge >= 40);
+	}
+	for (int i = 0; i < 40; i++) {
+		send_sample(f, "__name__=r_total", (i % 2 == 0 ? 90000 : 80000) + i);
+		advance(f, 15);
+	}
+	assert_true(recorder_get(&f->recorder, "a")->gauge < 0);
+	fixture_free(f);
+}
+
 /* The delay ends at once, or while the sender catches up at twice the speed. */
 TEST(backlog_never_exceeds_the_rate_of_its_samples)
 {
