@@ -197,12 +197,15 @@ def warm_up(scrapes):
 
 PROXY_COUNTER = 'haproxy_backend_http_responses_total{proxy="web",code="2xx"} %d\n'
 ODD_LABELS = f'{HTTP}_count{{code="200",route="/a.b/(c|\\\\d+)/{{id}}\\""}} %d\n'
+# The busiest few are too small a part of the rate, so the check needs the whole replica.
+MANY_ROUTES = "".join(f'{HTTP}_count{{code="200",route="/{i}"}} %d\n' for i in range(60))
 
 
 @pytest.fixture(scope="module")
 def modeled(tmp_path_factory):
     jobs = {
         "workers": [Exporter(workers(), ODD_LABELS), Exporter(workers())],
+        "routes": [Exporter(workers(), MANY_ROUTES)],
         "native": [NativeExporter(workers())],
         "outcomes": [Exporter(steady()), Exporter(workers(), 'calls_total{code="200"} %d\n')],
         "restarts": [Exporter(restarting(4)), Exporter(restarting(7))],
@@ -225,7 +228,7 @@ def modeled(tmp_path_factory):
         yield site
 
 
-@pytest.mark.parametrize("name", ["workers", "outcomes", "native"])
+@pytest.mark.parametrize("name", ["workers", "routes", "outcomes", "native"])
 def test_counters_of_several_processes_are_missing(modeled, name):
     if name == "native" and "version 2.42" in modeled.version:
         pytest.skip("resets() of Prometheus 2.42 ignores native histograms")
