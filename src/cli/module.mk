@@ -221,6 +221,7 @@ manual_files = src/docs/README.md src/docs/tutorial/tutorial.md src/docs/tutoria
 	$(manual_images:%=src/docs/images/%.svg) \
 	src/cli/manual/manual.css src/cli/manual/manual.js
 cli_templates = src/cli/integrate/envoy.yaml.in src/cli/integrate/haproxy.cfg.in \
+	src/cli/integrate/haproxy_body.cfg.in \
 	src/cli/integrate/haproxy_forwarded.cfg.in src/cli/integrate/haproxy_target.cfg.in \
 	src/cli/integrate/nginx.conf.in \
 	src/cli/setup/member.in src/cli/setup/member_install.in src/cli/setup/project.in

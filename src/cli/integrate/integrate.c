@@ -300,6 +300,7 @@ generate(struct arena *arena, const struct proxy *proxy, const struct integrate_
 	}
 	select_lines(text, STR("@IF_TARGET@"), o->target != NULL);
 	select_lines(text, STR("@IF_REMOTE@"), is_remote(o->agent));
+	template_substitute(text, "READ_BODY", "", topic_file_text("haproxy_body.cfg.in"));
 	substitute(text, "STREAM_TYPES", STREAM_TYPES);
 	if (e == OK)
 		e = substitute_address(text, "LISTEN", "--listen", o->listen, HOST_IP, diag);
