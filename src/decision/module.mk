@@ -1,8 +1,11 @@
-EXTRA_DIST += src/decision/forecast/README.md
+EXTRA_DIST += src/decision/capacity/README.md
 # Fused multiply-add would make results depend on the processor.
 noinst_LTLIBRARIES += src/decision/libdecision.la
 src_decision_libdecision_la_CFLAGS = $(AM_CFLAGS) -ffp-contract=off
 src_decision_libdecision_la_SOURCES = \
+	src/decision/ablation.c \
+	src/decision/ablation.def \
+	src/decision/ablation.h \
 	src/decision/backtest/backtest.c \
 	src/decision/backtest/backtest.h \
 	src/decision/backtest/change_log.c \
@@ -19,6 +22,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/client_breaker.h \
 	src/decision/breaker/effective_state.c \
 	src/decision/breaker/half_open.c \
+	src/decision/breaker/internal.h \
+	src/decision/breaker/limiter.c \
+	src/decision/breaker/limiter.h \
+	src/decision/breaker/load_shedding.c \
 	src/decision/breaker/outage.c \
 	src/decision/breaker/probe_assignment.c \
 	src/decision/breaker/probe_tally.c \
@@ -26,31 +33,21 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/sampling.c \
 	src/decision/breaker/sampling.h \
 	src/decision/breaker/state_machine.c \
-	src/decision/breaker/limiter.c \
-	src/decision/breaker/limiter.h \
 	src/decision/breaker/trip.c \
 	src/decision/breaker/trip.h \
-	src/decision/breaker/load_shedding.c \
-	src/decision/driver/driver.c \
-	src/decision/driver/driver.h \
-	src/decision/driver/service.c \
-	src/decision/driver/service.h \
-	src/decision/evidence.h \
-	src/decision/forecast/capacity.c \
-	src/decision/forecast/observation.c \
-	src/decision/forecast/steps.c \
-	src/decision/forecast/symptom.c \
-	src/decision/forecast/checkpoint.c \
-	src/decision/forecast/forecast.h \
-	src/decision/forecast/forecaster.c \
-	src/decision/forecast/incident.c \
-	src/decision/forecast/incident.h \
-	src/decision/forecast/internal.h \
-	src/decision/forecast/load_model.c \
-	src/decision/forecast/mitigation.c \
-	src/decision/forecast/mitigation.h \
-	src/decision/internal.h \
-	src/decision/memory/state_codec.c \
+	src/decision/capacity/capacity.c \
+	src/decision/capacity/capacity.h \
+	src/decision/capacity/episode.c \
+	src/decision/capacity/episode.h \
+	src/decision/capacity/internal.h \
+	src/decision/capacity/mitigation.c \
+	src/decision/capacity/mitigation.h \
+	src/decision/capacity/observation.c \
+	src/decision/capacity/steps.c \
+	src/decision/capacity/symptom.c \
+	src/decision/capacity/symptom.def \
+	src/decision/capacity/trial.c \
+	src/decision/capacity/trial.h \
 	src/decision/circuit/breaker_input.c \
 	src/decision/circuit/breaker_rules.c \
 	src/decision/circuit/breaker_rules.h \
@@ -63,6 +60,52 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/circuit/local_breaker.c \
 	src/decision/circuit/outlier.c \
 	src/decision/circuit/preview.c \
+	src/decision/decision_evidence.h \
+	src/decision/driver/driver.c \
+	src/decision/driver/driver.h \
+	src/decision/driver/service.c \
+	src/decision/driver/service.h \
+	src/decision/evidence/evidence.h \
+	src/decision/evidence/metric_delay.c \
+	src/decision/evidence/metric_status.c \
+	src/decision/evidence/replica_coverage.c \
+	src/decision/evidence/samples.c \
+	src/decision/evidence/windows.c \
+	src/decision/forecast/checkpoint.c \
+	src/decision/forecast/forecast.h \
+	src/decision/forecast/forecast_input.c \
+	src/decision/forecast/forecast_input.h \
+	src/decision/forecast/forecaster.c \
+	src/decision/forecast/internal.h \
+	src/decision/forecast/load_model.c \
+	src/decision/guards/burst.c \
+	src/decision/guards/burst.h \
+	src/decision/guards/capacity_guards.c \
+	src/decision/guards/delay_guard.c \
+	src/decision/guards/evidence_guards.c \
+	src/decision/guards/guard.def \
+	src/decision/guards/guard_chain.c \
+	src/decision/guards/guards.h \
+	src/decision/guards/timing_guards.c \
+	src/decision/guards/warmup_guard.c \
+	src/decision/limits/bounds.c \
+	src/decision/limits/group_budget.c \
+	src/decision/limits/group_budget.h \
+	src/decision/limits/limit.def \
+	src/decision/limits/limits.c \
+	src/decision/limits/limits.h \
+	src/decision/limits/rule_limits.c \
+	src/decision/limits/scale_in_freeze.c \
+	src/decision/memory/state_codec.c \
+	src/decision/need/hpa_emulation.c \
+	src/decision/need/hpa_formula.c \
+	src/decision/need/hpa_formula.h \
+	src/decision/need/hpa_input.c \
+	src/decision/need/need.c \
+	src/decision/need/need.h \
+	src/decision/need/signals.c \
+	src/decision/need/surge.c \
+	src/decision/need/variants.c \
 	src/decision/pipeline/metric_subscriptions.c \
 	src/decision/pipeline/pipeline.h \
 	src/decision/pipeline/record_replay.c \
@@ -96,47 +139,24 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/settings_rules.c \
 	src/decision/policy/tick.c \
 	src/decision/policy/tick.h \
-	src/decision/target/anomaly.c \
-	src/decision/target/bounds.c \
-	src/decision/target/forecast_input.c \
-	src/decision/target/group_budget.c \
-	src/decision/target/group_budget.h \
-	src/decision/target/hpa_emulation.c \
-	src/decision/target/internal.h \
-	src/decision/target/metric_delay.c \
-	src/decision/target/metric_status.c \
-	src/decision/target/need.c \
-	src/decision/target/observe_sample.c \
-	src/decision/target/reaction.c \
-	src/decision/target/reason.c \
-	src/decision/target/replica_coverage.c \
-	src/decision/target/rule_limits.c \
-	src/decision/target/samples.c \
-	src/decision/target/scale_in_freeze.c \
-	src/decision/target/shadow.c \
-	src/decision/target/signals.c \
-	src/decision/target/surge.c \
-	src/decision/target/target.c \
-	src/decision/target/target.h \
-	src/decision/target/target_size.c \
 	src/decision/report/comparison.c \
 	src/decision/report/report.h \
 	src/decision/report/rollup.c \
 	src/decision/report/summary.c \
-	src/decision/rollout/comparison.c \
-	src/decision/rollout/comparison.h \
-	src/decision/rollout/difference.c \
-	src/decision/rollout/difference.h \
-	src/decision/rollout/outcomes.c \
-	src/decision/rollout/outcomes.h \
-	src/decision/rollout/outcomes_internal.h \
-	src/decision/rollout/outcomes_report.c \
 	src/decision/rollout/analysis.c \
 	src/decision/rollout/analysis.h \
 	src/decision/rollout/canary.c \
 	src/decision/rollout/canary.h \
+	src/decision/rollout/comparison.c \
+	src/decision/rollout/comparison.h \
+	src/decision/rollout/difference.c \
+	src/decision/rollout/difference.h \
 	src/decision/rollout/outage_risk.c \
 	src/decision/rollout/outage_risk.h \
+	src/decision/rollout/outcomes.c \
+	src/decision/rollout/outcomes.h \
+	src/decision/rollout/outcomes_internal.h \
+	src/decision/rollout/outcomes_report.c \
 	src/decision/rollout/setting_changes.c \
 	src/decision/rollout/setting_changes.h \
 	src/decision/rollout/stress.c \
@@ -146,38 +166,22 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/rollout/stress_target.c \
 	src/decision/rollout/timeline.c \
 	src/decision/rollout/timeline.h \
-	src/decision/scaling/hourly_baseline.c \
-	src/decision/scaling/burst.c \
-	src/decision/scaling/burst.h \
-	src/decision/scaling/delay_guard.c \
-	src/decision/scaling/evidence_guards.c \
-	src/decision/scaling/guard.def \
-	src/decision/scaling/hpa_formula.c \
-	src/decision/scaling/hpa_formula.h \
-	src/decision/scaling/limit.def \
-	src/decision/scaling/limits.c \
-	src/decision/scaling/capacity_guards.c \
-	src/decision/scaling/symptom.def \
-	src/decision/scaling/timing_guards.c \
-	src/decision/scaling/trial.c \
-	src/decision/scaling/trial.h \
-	src/decision/scaling/scaling.h \
-	src/decision/scaling/warmup_guard.c \
-	src/decision/scaling/guard_chain.c \
+	src/decision/scaling.h \
+	src/decision/settings/internal.h \
 	src/decision/settings/layers.c \
 	src/decision/settings/list_settings.c \
 	src/decision/settings/schedule.c \
 	src/decision/settings/schema.c \
 	src/decision/settings/settings.c \
-	src/decision/settings/settings.h \
 	src/decision/settings/settings.def \
+	src/decision/settings/settings.h \
+	src/decision/sim/agent_reports.c \
 	src/decision/sim/breaker.c \
+	src/decision/sim/event_loop.c \
 	src/decision/sim/hpa.c \
 	src/decision/sim/internal.h \
 	src/decision/sim/object_state.c \
-	src/decision/sim/agent_reports.c \
 	src/decision/sim/result.c \
-	src/decision/sim/event_loop.c \
 	src/decision/sim/scaler.c \
 	src/decision/sim/scenario.c \
 	src/decision/sim/scenario.def \
@@ -189,7 +193,18 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/trace_run.c \
 	src/decision/sim/worker_metrics.c \
 	src/decision/sim/worker_model.c \
-	src/decision/sim/worker_run.c
+	src/decision/sim/worker_run.c \
+	src/decision/target/anomaly.c \
+	src/decision/target/hourly_baseline.c \
+	src/decision/target/internal.h \
+	src/decision/target/observe_sample.c \
+	src/decision/target/reaction.c \
+	src/decision/target/reason.c \
+	src/decision/target/shadow.c \
+	src/decision/target/target.c \
+	src/decision/target/target.h \
+	src/decision/target/target_size.c \
+	src/decision/target_context.h
 
 policy_schemadir = $(pkgdatadir)/schema
 dist_policy_schema_DATA = \

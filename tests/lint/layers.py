@@ -47,8 +47,8 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
-    "decision": "settings scaling breaker memory forecast policy circuit target pipeline "
-    "driver rollout report backtest sim",
+    "decision": ". settings breaker memory policy evidence capacity forecast need limits guards "
+    "circuit target pipeline driver rollout report backtest sim",
     "storage": "kv raft state history",
     "controller": "config runtime replica rpc windows agents bundles rollout "
     "evaluator health notify handlers dashboard server .",
@@ -129,10 +129,10 @@ PUBLIC_HEADERS = {
         "decision/sim/sim.h",
         "decision/sim/scenario.def",
         "decision/report/report.h",
-        "decision/scaling/guard.def",
-        "decision/scaling/limit.def",
-        "decision/scaling/symptom.def",
-        "decision/target/group_budget.h",
+        "decision/guards/guard.def",
+        "decision/limits/limit.def",
+        "decision/capacity/symptom.def",
+        "decision/limits/group_budget.h",
         "decision/breaker/answers.h",
         "decision/breaker/call_clock.h",
         "decision/breaker/limiter.h",

@@ -67,7 +67,7 @@ def shell_blocks(markdown):
         ),
         ("settings", "decision/settings/settings.def", r'^(?:TARGET|CIRCUIT)\w*\(\w+, "([\w.]+)"'),
         ("settings", "api/row/rollout_rules.def", r"^RULE\w*\((\w+),"),
-        ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
+        ("settings", "decision/guards/guard.def", r"^GUARD\((\w+),"),
         ("sources", "metrics/collect/config_keys.h", r"^\tFIELD\((\w+),"),
         ("sources", "metrics/collect/signal_types.def", r'^X\(\w+, "(\w+)"'),
         ("input", "decision/policy/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
@@ -303,7 +303,7 @@ def test_every_alert_and_problem_type_has_a_runbook():
 def test_metrics_and_settings_named_in_the_manual_exist():
     generated = re.findall(r"<li><code>(.*?)</code> \(", run_regent("help", "--html").out)
     known = {name.removesuffix("_bucket").rpartition(".")[2] for name in generated}
-    known |= set(re.findall(r"\w+", read("src/decision/scaling/guard.def")))
+    known |= set(re.findall(r"\w+", read("src/decision/guards/guard.def")))
     known |= set(re.findall(r'"(\w+)"', read("src/api/row/builtin_metrics.def")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
     known |= {
@@ -315,7 +315,7 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     for path in (
         "src/cli/backtest/simulate_trace.c",
         "src/api/row/dialects.def",
-        "src/decision/target/forecast_input.c",
+        "src/decision/forecast/forecast_input.c",
     ):
         known |= set(re.findall(r'"(\w+)"', read(path)))
     for topic, path in PAGES.items():

@@ -248,12 +248,12 @@ static const struct entry errors[] = {
 
 static const struct entry guards[] = {
 #define GUARD(name, description) { #name, "", "", description },
-#include "decision/scaling/guard.def"
+#include "decision/guards/guard.def"
 };
 
 static const struct entry size_limits[] = {
 #define LIMIT(id, name, description) { name, "", "", description },
-#include "decision/scaling/limit.def"
+#include "decision/limits/limit.def"
 };
 
 static const struct entry exits[] = {

@@ -15,7 +15,7 @@
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/rpc/rbac.h"
-#include "decision/target/group_budget.h"
+#include "decision/limits/group_budget.h"
 #include "storage/state/object.h"
 
 struct edit {

@@ -10,7 +10,7 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/driver.h"
-#include "decision/target/group_budget.h"
+#include "decision/limits/group_budget.h"
 #include "storage/state/args.h"
 
 /* With LIMIT_REGION_CPU_MS, this is twice what the maximum of 20,000 targets typically takes. */

@@ -510,7 +510,7 @@ check_size(const struct object_check *s)
 {
 	static const char *const symptoms[] = {
 #define SYMPTOM(id, name, text) [SYMPTOM_##id] = text,
-#include "decision/scaling/symptom.def"
+#include "decision/capacity/symptom.def"
 	};
 	char *const *texts = s->facts->texts;
 

@@ -32,7 +32,7 @@
  *    never exceed the step's share of the traffic before the circuit opened. */
 #pragma once
 
-#include "decision/evidence.h"
+#include "decision/decision_evidence.h"
 #include "decision/settings/settings.h"
 #include "metrics/window/window.h"
 

@@ -11,7 +11,7 @@
  * circuit also stays half-open for steps of that duration. Each step is a generation of
  * permits for a share of the earlier traffic. Its calls are evaluated like
  * probes, and a step without calls succeeds. */
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 /* Without agents the circuit stays open, because no probe could close it. */
 void

@@ -20,7 +20,7 @@
 #include <math.h>
 
 #include "decision/breaker/answers.h"
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 enum {
 	MIN_CALLS = 20, /* Calls needed for a significant sample. */

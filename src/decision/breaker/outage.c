@@ -4,7 +4,7 @@
  * The circuit then stays open for the whole outage, and publishes a round-robin schedule:
  * one permit for each of a few agents, which repeats every `over_ms`. Probes therefore do
  * not wait for the controllers. The first answer closes the circuit. */
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 enum {
 	CONFIRM_S = 5, /* How long trips and calls from before an opening still arrive. */

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 /* FNV-1a, with a final mix so that every bit depends on every byte. */
 uint64_t

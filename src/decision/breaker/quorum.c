@@ -3,7 +3,7 @@
  * others. */
 #include <stdlib.h>
 
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 struct voter {
 	const struct window_share *share;

@@ -22,7 +22,7 @@
  *
  * A verdict counts only if there is evidence. Missing evidence never changes the state. In the
  * half-open state only calls of the current generation count. */
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 enum row_state
 breaker_effective(enum breaker_mode mode, enum row_state state)

@@ -1,7 +1,7 @@
 /* Tracks the state of each calling process, and runs the agent's breaker (trip.h). */
 #include "decision/breaker/trip.h"
 
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 
 enum {
 	RATE_PERMITS = 3, /* `permits` is for a whole fleet; one agent needs fewer. */

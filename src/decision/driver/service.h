@@ -1,7 +1,7 @@
 /* Models of a service, with which the users of a driver close the loop. */
 #pragma once
 
-#include "decision/scaling/scaling.h"
+#include "decision/scaling.h"
 
 struct past_size {
 	int64_t end;

@@ -4,7 +4,8 @@
  * adds, and the numbers that it appends to a tuple. */
 #include <assert.h>
 
-#include "decision/internal.h"
+#include "decision/breaker/breaker.h"
+#include "decision/scaling.h"
 #include "regent/version.h"
 
 /* Collects the pairs of an object. */

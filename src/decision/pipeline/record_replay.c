@@ -6,7 +6,8 @@
 #include <stdlib.h>
 
 #include "decision/pipeline/pipeline.h"
-#include "decision/target/internal.h"
+#include "decision/evidence/evidence.h"
+#include "decision/limits/limits.h"
 #include "regent/version.h"
 
 /* Recording */

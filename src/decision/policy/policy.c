@@ -1,6 +1,5 @@
 /* Compiles a region's bundle into a policy, validates its settings,
  * and computes the layered settings of each object. */
-#include "decision/forecast/forecast.h"
 #include "decision/policy/internal.h"
 
 #include <stdio.h>

@@ -32,7 +32,7 @@
 #include "opa/bundle/bundle.h"
 #include "decision/breaker/breaker.h"
 #include "decision/policy/rules.h"
-#include "decision/scaling/scaling.h"
+#include "decision/scaling.h"
 
 enum {
 	POLICY_REASON_MAX = 480, /* Bytes of a reason. */

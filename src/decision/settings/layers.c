@@ -1,6 +1,6 @@
 /* Locates the layers of an object's settings: the keys in the bundle's
  * data.regent, and the spec's `settings`, which takes precedence. */
-#include "decision/internal.h"
+#include "decision/settings/internal.h"
 
 enum err
 setting_check_misplaced(enum row_object kind, struct value spec, struct diag *diag)

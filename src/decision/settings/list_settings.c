@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "base/ascii.h"
-#include "decision/internal.h"
+#include "decision/settings/internal.h"
 
 static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu", "fri", "sat" };
 enum { ALL_DAYS = (1 << ARRAY_LEN(day_names)) - 1, DAY_MIN = 24 * 60 };

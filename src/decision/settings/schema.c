@@ -1,6 +1,6 @@
 /* Generates the JSON Schema of settings and rollout rules from their tables. Constraints between
  * settings, and the range of a duration, cannot be expressed and are left out. */
-#include "decision/internal.h"
+#include "decision/settings/internal.h"
 #include "value/duration.h"
 
 #define CLOSED_MAP "\"type\": \"object\", \"additionalProperties\": false"

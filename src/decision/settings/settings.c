@@ -1,7 +1,7 @@
 /* Parses and validates the settings of guards and breakers into layers, and applies the layers
  * over the defaults. settings.def lists them. Rollout rules are validated in the same way. */
 #include "api/row/spec.h"
-#include "decision/internal.h"
+#include "decision/settings/internal.h"
 #include "value/duration.h"
 
 /* Tables */

@@ -2,6 +2,8 @@
  *
  * The time is the sum of the delays on the path of its fastest metric: the source's interval, the
  * range of an average, and the tick. The advice names the change that removes the largest one. */
+#include "decision/evidence/evidence.h"
+#include "decision/need/need.h"
 #include "decision/target/internal.h"
 
 enum {

@@ -2,6 +2,8 @@
  *
  * Both versions get the same metrics and start from the actual size. The shadow
  * has its own settings, and its own history of recommendations for stabilization. */
+#include "decision/limits/limits.h"
+#include "decision/need/need.h"
 #include "decision/target/internal.h"
 
 #include <math.h>

@@ -1,238 +1,17 @@
 /* Evaluates one scaling target at one tick: windows to input, input to
  * proposal, proposal to decision, and decision to a row if anything changed. */
 #include "api/wire/wire.h"
+#include "decision/evidence/evidence.h"
+#include "decision/forecast/forecast_input.h"
+#include "decision/limits/limits.h"
+#include "decision/need/need.h"
 #include "decision/target/internal.h"
 
 #include <math.h>
 
 enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size. */
 
-/* Reading metrics */
-
-/* Returns the results of the target's Prometheus queries, with null for a
- * missing or stale result. Returns undefined if it has no queries. */
-static struct value
-get_query_results(const struct target_ctx *d)
-{
-	const struct object *object = &d->object;
-	struct value queries = object->queries;
-	struct value all = value_get(object->tick->queried, value_string(object->key));
-	struct value_pair *pairs;
-
-	if (queries.tag != VALUE_OBJECT)
-		return VALUE_UNDEF;
-	pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
-	for (uint32_t i = 0; i < queries.len; i++) {
-		struct value name = queries.pairs[i].key;
-		struct value v = value_get(all, name);
-		bool is_usable = value_is_number(v) &&
-		    !target_is_stale(d, target_query_age(d, queries.pairs[i]));
-
-		pairs[i] = (struct value_pair){ name, is_usable ? v : VALUE_NIL };
-	}
-	return value_object_from(pairs, queries.len);
-}
-
-/* Counts query results as evidence. They are the only evidence for a target
- * without agent reports. A missing result blocks scale-in, as in the Kubernetes
- * HPA. */
-static void
-add_query_evidence(struct target_ctx *d)
-{
-	struct value queried = d->queried;
-	struct decision_evidence *evidence = &d->in.evidence;
-	uint32_t n = 0;
-
-	if (!value_defined(queried) || queried.len == 0)
-		return;
-	for (uint32_t i = 0; i < queried.len; i++)
-		n += value_is_number(queried.pairs[i].val);
-	if (!d->windows->long_window.known)
-		*evidence = (struct decision_evidence){
-			.warm = true, .samples = UINT32_MAX, .coverage = 1, .agents_now = 1
-		};
-	evidence->failed_queries = queried.len - n;
-	evidence->queried = n != 0;
-}
-
-/* Takes the request rates from Prometheus if the target queries them, and
- * returns true. Without the rate of a minute earlier a drop cannot be detected,
- * which counts as a missing result. */
-static bool
-rates_are_queried(struct target_ctx *d)
-{
-	struct decision_evidence *evidence = &d->in.evidence;
-	struct value all = value_get(d->object.tick->queried, value_string(d->object.key));
-	struct value now = value_get(all, value_string_c(TICK_QUERY_RATE));
-	struct value before = value_get(all, value_string_c(TICK_QUERY_RATE_BEFORE));
-
-	if (value_is_number(now) && value_is_number(before)) {
-		evidence->rate = value_to_double(now);
-		evidence->rate_before = value_to_double(before);
-	} else if (value_is_number(now)) {
-		evidence->failed_queries++;
-	}
-	return value_defined(now);
-}
-
-/* Reads the current and the earlier request rate for the cooldown guard.
- * They have one-second resolution regardless of the settings. A restarted
- * controller uses the data that it has. */
-static void
-rates_read(struct target_ctx *d, struct str key)
-{
-	struct decision_evidence *evidence = &d->in.evidence;
-	struct window_rates rates;
-
-	evidence->rate = evidence->rate_before = 0;
-	if (rates_are_queried(d) || !d->windows->long_window.known || d->settings.drop_s == 0 ||
-	    !window_store_rates(d->object.tick->windows, key, object_tick_s(&d->object), &rates))
-		return;
-	evidence->rate = rates.now;
-	evidence->rate_before = rates.before;
-}
-
-static void
-windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
-{
-	struct object *object = &d->object;
-	const struct tick *tick = object->tick;
-	struct str key = tick_metric_key(object->arena, object->key, object->service);
-	const struct window_stats *long_window = &d->windows->long_window;
-	struct decision_evidence *evidence = &d->in.evidence;
-
-	window_store_read(tick->windows, key, (unsigned)d->settings.window_s, object_tick_s(object),
-	    &d->windows->long_window);
-	window_store_read(tick->windows, key, (unsigned)d->settings.short_window_s,
-	    object_tick_s(object), &d->windows->short_window);
-	/* Latency histograms span ten seconds and may predate the short window.
-	 * Discard them if it has no calls. */
-	if (d->windows->short_window.sums.requests == 0 && long_window->sums.requests != 0)
-		d->windows->short_window.latency.total = 0;
-	target_select_sources(d, observed);
-	evidence->warm = window_is_complete(long_window);
-	evidence->samples = long_window->sums.requests != 0 ?
-	    long_window->sums.requests :
-	    long_window->sums.cpu_n + long_window->sums.memory_n + long_window->gauge_samples;
-	evidence->coverage = long_window->coverage;
-	evidence->agents_now = long_window->agents_active;
-	d->queried = get_query_results(d);
-	add_query_evidence(d);
-	evidence->p99_overflows = long_window->p99_overflows;
-	rates_read(d, key);
-	d->arrivals = window_store_arrivals(tick->windows, key, object_tick_s(object));
-	d->in.arrivals.recent = d->arrivals.recent_rate;
-}
-
-/* Callbacks of the guards */
-
-/* Returns the metrics scaled to `load` times the load per replica. */
-static struct value
-scale_by_load(struct target_ctx *d, struct value metrics, double load)
-{
-	for (uint32_t i = 0; i < d->inverse.len; i++) {
-		struct value name = d->inverse.items[i];
-		const struct value *v = value_object_get(metrics, name);
-		double value;
-
-		if (v == NULL || !value_is_number(*v))
-			continue;
-		value = value_to_double(*v) * load;
-		if (isfinite(value))
-			metrics = value_object_with(d->object.arena, metrics, name,
-			    metric_round(d->object.arena, value));
-	}
-	return metrics;
-}
-
-/* Rescales the metrics to a backtest's replica count. */
-static struct value
-with_load(struct target_ctx *d, struct value metrics)
-{
-	return d->load == 0 || metrics.tag != VALUE_OBJECT ? metrics :
-							     scale_by_load(d, metrics, d->load);
-}
-
-/* Returns the metrics as if the worst `calls` calls had succeeded. A test's
- * input has only ratios, so its p99 is removed if those calls could have
- * determined it. */
-static struct value
-without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
-{
-	static const char *const shares[] = { "error_rate", "slow_rate" };
-	struct arena *arena = d->object.arena;
-	double samples = (double)MAX(d->in.evidence.samples, 1);
-
-	if (d->windows != NULL) {
-		struct window_stats *stats = arena_memdup(arena, &d->windows->long_window,
-		    sizeof(*stats));
-
-		window_discount_worst(stats, calls);
-		return metrics_with(arena, window_stats_to_value(arena, stats), d->queried);
-	}
-	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
-		struct value name = value_string_c(shares[i]);
-		struct value share = value_get(metrics, name);
-
-		if (value_is_number(share))
-			metrics = value_object_with(arena, metrics, name,
-			    metric_round(arena,
-				MAX(value_to_double(share) - (double)calls / samples, 0)));
-	}
-	return (double)calls < samples / 100 || metrics.tag != VALUE_OBJECT ?
-	    metrics :
-	    metrics_with(arena, metrics, OBJECT(arena, { "p99_latency_ms", VALUE_NIL }));
-}
-
-/* Returns the metrics without CPU and memory utilization. */
-static struct value
-without_utilization(struct arena *arena, struct value metrics)
-{
-	return metrics_with(arena, metrics,
-	    OBJECT(arena, { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
-}
-
-/* Returns the metrics without those from Prometheus and plugins, which may be late. */
-static struct value
-without_queries(const struct target_ctx *d, struct value metrics)
-{
-	const struct object *object = &d->object;
-	struct value queries = object->queries;
-	struct value_pair *pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
-
-	for (uint32_t i = 0; i < queries.len; i++)
-		pairs[i] = (struct value_pair){ queries.pairs[i].key, VALUE_NIL };
-	for (size_t i = 0; i < d->samples.n; i++)
-		if (metric_traits[d->samples.items[i].source].reader == METRIC_READER_ACTUATOR)
-			metrics = value_object_without(object->arena, metrics,
-			    value_string(d->samples.items[i].name));
-	return metrics_with(object->arena, metrics, value_object_from(pairs, queries.len));
-}
-
-const struct row_input *
-target_parsed_input(struct target_ctx *d)
-{
-	if (!d->parsed.known)
-		row_input_read(d->input, &d->parsed);
-	return &d->parsed;
-}
-
-/* Returns the metrics with imputed values for missing agents. Query results
- * stay unchanged. */
-static struct value
-with_imputed(struct target_ctx *d, struct value metrics)
-{
-	const struct row_window *window = &target_parsed_input(d)->window;
-	struct arena *arena = d->object.arena;
-	struct row_metrics known;
-
-	row_metrics_read(metrics, &known);
-	if (value_defined(known.request_rate))
-		metrics = metrics_with(arena, metrics,
-		    OBJECT(arena, { "request_rate", window->imputed }));
-	metrics = metrics_with(arena, metrics, window->gauges);
-	return d->windows == NULL ? metrics : metrics_with(arena, metrics, d->queried);
-}
+/* The guards' view of the input */
 
 void
 target_note_missing_agents(struct target_ctx *d)
@@ -257,50 +36,6 @@ target_note_missing_agents(struct target_ctx *d)
 	}
 	d->in.evidence.missing_agents = one_line(d->object.arena, buf_str(&text));
 	buf_fini(&text);
-}
-
-static struct scale_proposal
-propose(void *ctx, const struct scale_variant *variant)
-{
-	struct target_ctx *d = ctx;
-	struct arena *arena = d->object.arena;
-	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
-	struct row_input short_input;
-
-	if (variant->short_window) {
-		/* If a test omits the short window, it equals the long one. */
-		row_input_read(d->parsed.window.recent, &short_input);
-		if (short_input.known)
-			metrics = short_input.metrics;
-		if (metrics.tag != VALUE_OBJECT)
-			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
-	}
-	if (d->in.observed_known || !variant->short_window)
-		input = value_object_with(arena, input, value_string_c("current_replicas"),
-		    value_int(variant->observed));
-	if (variant->fewer_ready != 0 || variant->all_ready)
-		input = value_object_with(arena, input, value_string_c("ready_replicas"),
-		    value_int(variant->all_ready ? variant->observed :
-						   d->in.ready - variant->fewer_ready));
-	if (variant->ignored_bad_calls != 0)
-		metrics = with_load(d, without_bad_calls(d, metrics, variant->ignored_bad_calls));
-	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
-		metrics = scale_by_load(d, metrics, variant->load);
-	if (variant->impute && metrics.tag == VALUE_OBJECT)
-		metrics = with_imputed(d, metrics);
-	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
-		metrics = without_utilization(arena, metrics);
-	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
-		metrics = without_queries(d, metrics);
-	if (value_defined(metrics))
-		input = value_object_with(arena, input, value_string_c("metrics"), metrics);
-	if (variant->fewer_ready != 0 || variant->all_ready || variant->n_zeroed != 0)
-		input = target_with_hpa_replicas(d, input, true);
-	if (variant->n_zeroed != 0)
-		input = target_zero_signals(d, input, variant->n_zeroed);
-	if (variant->omit_step)
-		input = target_without_step(arena, input);
-	return target_need_for(d, input);
 }
 
 static bool
@@ -374,7 +109,7 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	/* A shadow version starts from a copy of the active version's context. */
 	in->emulate = target_emulation(d);
 	in->hpa_abstains = false;
-	in->propose = propose;
+	in->propose = target_propose;
 	in->signal = target_signal;
 	d->rules = object_evaluate_rules(object, ~0u, d->input);
 	in->proposal = target_find_need(d);
@@ -416,8 +151,9 @@ rescale_input(struct target_ctx *d, uint32_t measured)
 	row_input_read(d->input, &parsed);
 	row_input_read(parsed.window.recent, &short_input);
 	short_input.raw = ROW_REWRITE(arena, short_input.raw, input,
-	    .metrics = with_load(d, short_input.metrics));
-	d->input = ROW_REWRITE(arena, d->input, input, .metrics = with_load(d, parsed.metrics),
+	    .metrics = target_with_load(d, short_input.metrics));
+	d->input = ROW_REWRITE(arena, d->input, input,
+	    .metrics = target_with_load(d, parsed.metrics),
 	    .window = ROW_REWRITE(arena, parsed.window.raw, window, .recent = short_input.raw));
 }
 
@@ -692,7 +428,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 		return;
 	}
 	memcpy(&previous, &memory, sizeof(previous));
-	windows_read(&d, observed);
+	target_read_windows(&d, observed);
 	if (tick->is_event && !target_apply_surge(&d)) {
 		object_fini(&d.object);
 		return;

@@ -7,6 +7,7 @@
  *
  * Admission cannot compare a new target's `max` with its workload, which no agent observes yet.
  * That check is made here instead, at the first observation. */
+#include "decision/limits/limits.h"
 #include "decision/target/internal.h"
 
 #include "api/wire/wire.h"

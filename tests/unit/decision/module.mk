@@ -16,7 +16,7 @@ decision_tests = \
 	tests/unit/decision/circuit/test_circuit_incident \
 	tests/unit/decision/circuit/test_breaker_rules \
 	tests/unit/decision/circuit/test_rule_properties \
-	tests/unit/decision/target/test_group_budget \
+	tests/unit/decision/limits/test_group_budget \
 	tests/unit/decision/pipeline/test_events \
 	tests/unit/decision/target/test_guards \
 	tests/unit/decision/pipeline/test_bad_inputs \
@@ -26,27 +26,27 @@ decision_tests = \
 	tests/unit/decision/policy/test_rollout_rules \
 	tests/unit/decision/policy/test_check \
 	tests/unit/decision/policy/test_schema \
-	tests/unit/decision/target/test_metric_status \
-	tests/unit/decision/target/test_replica_coverage \
+	tests/unit/decision/evidence/test_metric_status \
+	tests/unit/decision/evidence/test_replica_coverage \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
 	tests/unit/decision/target/test_target \
 	tests/unit/decision/target/test_target_size \
-	tests/unit/decision/target/test_rule_limits \
+	tests/unit/decision/limits/test_rule_limits \
 	tests/unit/decision/policy/test_rules \
 	tests/unit/decision/circuit/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
-	tests/unit/decision/forecast/test_capacity \
-	tests/unit/decision/forecast/test_incident \
-	tests/unit/decision/forecast/test_mitigation \
-	tests/unit/decision/scaling/test_hourly_baseline \
+	tests/unit/decision/capacity/test_capacity \
+	tests/unit/decision/capacity/test_episode \
+	tests/unit/decision/capacity/test_mitigation \
+	tests/unit/decision/target/test_hourly_baseline \
 	tests/unit/decision/rollout/test_comparison \
 	tests/unit/decision/rollout/test_analysis \
 	tests/unit/decision/rollout/test_canary \
 	tests/unit/decision/rollout/test_outcomes \
 	tests/unit/decision/rollout/test_stress \
-	tests/unit/decision/scaling/test_guard_chain \
-	tests/unit/decision/scaling/test_timing_guards \
-	tests/unit/decision/scaling/test_trial \
+	tests/unit/decision/guards/test_guard_chain \
+	tests/unit/decision/guards/test_timing_guards \
+	tests/unit/decision/capacity/test_trial \
 	tests/unit/decision/settings/test_schedule \
 	tests/unit/decision/settings/test_settings \
 	tests/unit/decision/sim/test_baseline_breakers \
@@ -57,15 +57,15 @@ decision_tests = \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
 	tests/unit/decision/sim/test_trace \
-	tests/unit/decision/scaling/test_guard_invariants \
-	tests/unit/decision/scaling/test_evidence_guards \
+	tests/unit/decision/guards/test_guard_invariants \
+	tests/unit/decision/guards/test_evidence_guards \
 	tests/unit/decision/breaker/test_half_open
 sim_baselines = tests/unit/decision/sim/baselines.h tests/unit/decision/sim/baseline_breakers.c \
 	tests/unit/decision/sim/baseline_hpa.c
 check_PROGRAMS += $(decision_tests)
 TESTS += $(decision_tests)
 EXTRA_DIST += \
-	tests/unit/decision/scaling/fixture.h \
+	tests/unit/decision/guards/fixture.h \
 	tests/unit/decision/breaker/fixture.h \
 	tests/unit/decision/circuit/rules_fixture.h \
 	tests/unit/decision/circuit/circuit_fixture.h \
@@ -94,10 +94,10 @@ tests_unit_decision_circuit_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_breaker_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_target_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_limits_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_events_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_target_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_target_test_replica_coverage_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_evidence_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_evidence_test_replica_coverage_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_bad_inputs_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_leader_changes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -109,22 +109,22 @@ tests_unit_decision_policy_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_subscriptions_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_target_test_rule_limits_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_limits_test_rule_limits_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_forecast_test_capacity_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_forecast_test_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_forecast_test_mitigation_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_capacity_test_capacity_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_capacity_test_episode_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_capacity_test_mitigation_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_comparison_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_analysis_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_canary_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_outcomes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_stress_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_guard_chain_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_timing_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_trial_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_guards_test_guard_chain_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_guards_test_timing_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_capacity_test_trial_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_schedule_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_settings_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_baseline_breakers_SOURCES = \
@@ -141,8 +141,8 @@ tests_unit_decision_sim_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_trace_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_scaling_test_evidence_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_guards_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_guards_test_evidence_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 
 # These run simulations, and fixed samples of the benchmarks `harm` and `rollouts`.

@@ -6,7 +6,7 @@
 #include "api/row/scaling_spec.h"
 #include "base/rng.h"
 #include "decision/pipeline/pipeline.h"
-#include "decision/target/group_budget.h"
+#include "decision/limits/group_budget.h"
 
 TEST_FIXTURE(member_open_with_commands, member_close);
 

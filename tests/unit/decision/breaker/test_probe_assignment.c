@@ -1,7 +1,7 @@
 /* Tests of probe permit assignment by rendezvous hashing. */
 #include <stdio.h>
 
-#include "decision/internal.h"
+#include "decision/breaker/internal.h"
 #include "unit/harness.h"
 
 enum { AGENTS = 1000, ROUNDS = 300 };

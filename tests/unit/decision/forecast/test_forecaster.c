@@ -4,6 +4,7 @@
 
 #include "decision/forecast/forecast.h"
 #include "decision/forecast/internal.h"
+#include "decision/scaling.h"
 #include "unit/harness.h"
 
 enum {

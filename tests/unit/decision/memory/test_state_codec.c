@@ -1,6 +1,6 @@
 /* Tests of the encoding of guard and breaker state. */
 #include "decision/breaker/breaker.h"
-#include "decision/scaling/scaling.h"
+#include "decision/scaling.h"
 #include "unit/harness.h"
 
 static struct scale_memory

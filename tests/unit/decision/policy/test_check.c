@@ -255,7 +255,7 @@ TEST(schema_has_every_symptom)
 {
 #define SYMPTOM(id, name, text) \
 	assert_true(gives(FLOOR_IF "input.capacity.symptom == \"@\"", name, OK, NULL));
-#include "decision/scaling/symptom.def"
+#include "decision/capacity/symptom.def"
 }
 
 TEST(warn_runs_for_the_objects_whose_input_it_reads)

@@ -1,0 +1,427 @@
+/* Learns what a healthy replica serves, and measures its limit when an episode refutes the spec.
+ *
+ * The problem. The policy sizes a target from the time of a call, and from the limit of calls that
+ * a replica serves at once. The spec states that limit, but may overlook an inner pool. Healthy
+ * metrics cannot correct it, because replicas with 4 workers and with 400 look the same until they
+ * hold 4 calls. Only a symptom reveals the limit, and most symptoms have some other cause.
+ *
+ * An example. 20 replicas get 200 calls/s of 0.2 s, so each holds 2 calls: this load is proven.
+ * The spec states a limit of 16, for which 40 / (0.7 x 16) = 3.6 replicas would do. The first
+ * scale-in leaves 18 replicas with 2.2 calls each, and calls begin to miss the SLO. The scale-in
+ * is undone, and the symptom ends. The load of 2 now becomes the plan, so the measured limit is
+ * 2 / 0.7 = 2.9, and the formula gives 20 replicas. After a healthy hour, the limit rises to 3.1.
+ *
+ * The rules, and why they are right:
+ *
+ * 1. The baseline is learned between episodes, and stands still during an overload. The time of
+ *    a call then includes its wait in a queue, which would count as work, and would multiply the
+ *    size.
+ * 2. A limit is measured only after more replicas have ended a symptom, and only if a scale-in into
+ *    untried load or a higher load explains that symptom. Either fact alone may be a coincidence:
+ *    a fault can end by itself during a step, or begin just after a scale-in. Together they show
+ *    that the symptom has followed the load of a replica in both directions.
+ * 3. A load above the plan measures nothing. The policy adds replicas for that load anyway, so the
+ *    symptom shows only that they came late. Otherwise each burst would lower the limit.
+ * 4. A measured limit never exceeds the statement, and rises again while it works. A coincidence
+ *    that passes these rules therefore costs replicas only for a while.
+ * 5. A size that a ceiling has forced is no experiment. A queue may grow there for hours, and no
+ *    step can show that it is one. Such a size therefore proves no load, the cut to it measures no
+ *    limit, and what has come to count as normal there is judged again when the ceiling ends.
+ *
+ * At each step, capacity_learn() finds the symptom (symptom.c), records it, and advances the state
+ * machines of the mitigation (mitigation.h) and of the episode (episode.h). */
+#include "decision/capacity/internal.h"
+
+enum {
+	CALL_STEPS = 2 * STEPS_PER_MINUTE, /* A sudden slowdown is a symptom before this ends. */
+	RATE_STEPS = 5 * STEPS_PER_MINUTE, /* Outlasts a few steps of a scale-in. */
+	NORMAL_STEPS = 30 * STEPS_PER_MINUTE, /* Outlasts a whole descent. */
+	SUSPECT_STEPS = 3 * STEPS_PER_MINUTE, /* For a queue to build up after a scale-in. */
+	PAUSE_STEPS = TRIAL_PAUSE_S / FORECAST_STEP_S,
+	/* A first measurement may be a coincidence. After a second, a rise is likely to fail, which
+	 * costs about three bad minutes. Four of those a day fit a budget of 1%. */
+	FIRST_RISE_STEPS = STEPS_PER_HOUR,
+	LATER_RISE_STEPS = 6 * STEPS_PER_HOUR,
+};
+#define SAME_LOAD 1.25 /* Up to this change, the load is not what has caused a symptom. */
+/* A measured limit rises by this factor at a time. That removes 1 - 1 / 1.1 = 9% of the replicas,
+ * so a rise risks no more than one step into untried load, which removes 10%. */
+#define LIMIT_RISE 1.1
+
+/* Ceilings */
+
+/* Returns true if a ceiling has just ended. A target that shrinks below it has merely left it. */
+static bool
+is_released(const struct capacity *c, const struct forecast_sample *s)
+{
+	return c->ceiling.is_reached && !s->is_capped && s->desired >= c->ceiling.desired;
+}
+
+static void
+track_ceiling(struct capacity *c, const struct forecast_sample *s)
+{
+	struct ceiling *ceiling = &c->ceiling;
+
+	if (is_released(c, s)) {
+		c->baseline.normal_s = MIN(c->baseline.normal_s, ceiling->normal_s);
+		c->tolerated = (struct tolerated){ 0 };
+		mitigation_release(&c->mitigation);
+	}
+	if (!ceiling->is_reached || ceiling->normal_s == 0)
+		ceiling->normal_s = c->baseline.normal_s;
+	if (s->is_capped && s->desired < ceiling->desired)
+		ceiling->cut_from = MAX(ceiling->cut_from, ceiling->desired);
+	else if (s->desired != ceiling->desired)
+		ceiling->cut_from = 0;
+	ceiling->is_reached = s->is_capped;
+	ceiling->desired = s->desired;
+}
+
+/* The baseline */
+
+/* Moves a mean toward `value`. One that is unknown adopts it. */
+static void
+follow(double *mean, double value, double steps)
+{
+	blend(mean, value, *mean > 0 ? steps : 1);
+}
+
+/* A limit rises only while the replicas work near its plan, so that each rise is tested. */
+static void
+raise_limit(struct baseline *b, double in_service, uint32_t size)
+{
+	double needed = in_service / (FORECAST_UTILIZATION * b->measured_limit);
+
+	if (ceil(SAME_LOAD * needed) < size || ++b->limit_steps < b->rise_steps)
+		return;
+	b->limit_steps = 0;
+	b->measured_limit *= LIMIT_RISE;
+	if (b->concurrency > 0 && b->measured_limit >= b->concurrency)
+		b->measured_limit = 0;
+}
+
+static void
+learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
+{
+	const struct reading *r = &o->load;
+	double call_s = o->recent.call_s > 0 ? o->recent.call_s : r->call_s;
+	/* The first readings have few calls, and must not linger in the means. */
+	double age = b->proven > 0 ? INFINITY : o->known_steps;
+
+	follow(&b->rate, o->demand, MIN(age, RATE_STEPS));
+	if (call_s == 0)
+		return;
+	follow(&b->call_s, call_s, MIN(age, CALL_STEPS));
+	follow(&b->normal_s, b->call_s,
+	    b->proven == 0		? 1 :
+		b->call_s < b->normal_s ? CALL_STEPS :
+					  NORMAL_STEPS);
+	if (!observation_is_settled(o) || o->steady_steps < STEPS_PER_MINUTE)
+		return;
+	/* A peak that is shorter than the mean rate may have been served from a queue. */
+	if (!is_capped || b->proven == 0)
+		b->proven = MAX(b->proven,
+		    MIN(r->good, b->rate) * MIN(r->call_s, b->normal_s) / MAX(r->size, o->size));
+	if (b->measured_limit > 0)
+		raise_limit(b, r->good * b->call_s, o->size);
+}
+
+/* Returns the size that undoes a scale-in to `size`, or 0 if the load there is proven. Replicas
+ * that a falling load has freed stay removed, except for room to work off a queue. */
+static uint32_t
+undo_size(uint32_t from, uint32_t size, double proven_size)
+{
+	return size < proven_size ? (uint32_t)MIN(from, ceil(SMALL_STEP * proven_size)) : 0;
+}
+
+static void
+track_scale_in(struct capacity *c, const struct observation *o)
+{
+	const struct baseline *b = &c->baseline;
+
+	if (o->size < c->size) {
+		/* A platform may take several steps to remove the replicas of one decision. */
+		bool continues = o->recent.size > c->size + 1e-6;
+		bool is_forced = c->ceiling.cut_from != 0;
+		/* A deep cut lowers the completed calls at once, which is no fall of the load. */
+		double rate = is_forced ? MAX(o->demand, c->demand) : o->demand;
+		double proven_size = rate * b->normal_s / capacity_proven(c);
+		uint32_t from = continues ? MAX(c->scale_in.from, c->size) : c->size;
+
+		c->scale_in = (struct scale_in){
+			.from = from,
+			.undo_size = is_forced ? from : undo_size(from, o->size, proven_size),
+			.rate = rate,
+			.call_s = b->call_s,
+			.is_untried = o->size < proven_size && rate > SHORTFALL * b->rate,
+			.is_forced = is_forced,
+		};
+	} else if (o->size >= c->scale_in.from ||
+	    o->steady_steps > observation_delay(o) + SUSPECT_STEPS) {
+		c->scale_in = (struct scale_in){ 0 };
+	}
+}
+
+/* Measuring the limit */
+
+struct measurement { /* 0 means that the episode does not show it. */
+	double failed_load; /* A load that was too much for a replica. */
+	double limit;
+};
+
+/* Returns what the episode shows now that it has ended. */
+static struct measurement
+measure_limit(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, const struct episode_summary *summary)
+{
+	const struct episode_record *record = &c->record;
+	const struct baseline *b = &c->baseline;
+	/* Saturated replicas hide a rise, and a burst may be over by now. */
+	double rate = MAX(o->demand, record->peak_rate);
+	double call_s = MAX(o->recent.call_s, b->normal_s);
+	double size = MAX(record->size, 1), failed_load = rate * call_s / size;
+	double plan = FORECAST_UTILIZATION * capacity_limit(c);
+	bool follows_scale_in = record->undo_size != 0 && !record->cause.is_forced &&
+	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s;
+	/* A queue that the time of a call omits is noticed late. Its symptom is therefore short,
+	 * and the size before the last scale-in may have been too small as well. */
+	bool was_hidden = follows_scale_in &&
+	    (record->worst == SYMPTOM_STALLED_SCRAPES || !record->has_waited);
+	uint32_t healthy_size = was_hidden ? o->size : record->undo_size;
+	bool is_single_stall = !was_hidden && summary->symptom_steps <= observation_span(o);
+	bool was_cured = o->size > record->size && c->symptom < record->worst;
+	/* The policy asks for more replicas at that load anyway, and they only came late. */
+	bool was_above_plan = (plan > 0 && failed_load > POLICY_TOLERANCE * plan) ||
+	    s->goal_replicas * rate > POLICY_TOLERANCE * size * o->demand;
+	/* Saturated replicas make calls wait, or else serve as many as they ever did. */
+	bool looks_saturated = record->has_waited ||
+	    record->throughput * call_s > SATURATED * b->proven;
+	/* Without a healthy time to compare with, a statement is the better knowledge. */
+	bool is_premature = b->proven == 0 && (plan > 0 || s->goal_replicas > 0);
+	double limit = 0;
+
+	if (is_single_stall || !was_cured || was_above_plan || !looks_saturated || is_premature)
+		return (struct measurement){ 0 };
+	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
+	 * limit lies below the load after it. */
+	if (follows_scale_in)
+		limit = MAX(rate * call_s / healthy_size / FORECAST_UTILIZATION,
+		    MIN(failed_load, b->proven));
+	else if (failed_load > PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
+		limit = bounded(record->throughput * call_s,
+		    MAX(b->proven, rate * call_s / o->size), failed_load);
+	return (struct measurement){ .failed_load = failed_load, .limit = limit };
+}
+
+static void
+learn_from_episode(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
+    const struct episode_summary *summary)
+{
+	struct baseline *b = &c->baseline;
+	struct measurement m = measure_limit(c, o, s, summary);
+
+	/* A return to the load that has failed must count as untried, so that it is undone. */
+	if (m.failed_load > 0)
+		b->proven = MIN(b->proven, m.failed_load / SMALL_STEP);
+	if (m.limit > 0 && (capacity_limit(c) == 0 || m.limit < capacity_limit(c))) {
+		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
+		b->measured_limit = m.limit;
+		b->limit_steps = 0;
+		b->proven = MIN(b->proven, FORECAST_UTILIZATION * m.limit);
+	}
+	if (c->mitigation.trial_size == s->desired) {
+		c->resting = MIN(c->record.desired, s->desired);
+		c->surplus = s->desired;
+	}
+	if (summary->was_confirmed && o->recent.call_s > 0) {
+		b->rate = o->demand;
+		b->call_s = b->normal_s = o->recent.call_s;
+	}
+}
+
+/* Recording an episode */
+
+static void
+begin_episode(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	c->record = (struct episode_record){ .size = o->recent.smallest_size,
+		.desired = c->resting != 0 ? c->resting : MAX(s->desired, c->ceiling.cut_from),
+		.cause = c->scale_in,
+		.peak_rate = o->recent.offered,
+		.undo_size = c->scale_in.undo_size };
+	mitigation_init(&c->mitigation, o->recent.smallest_size);
+}
+
+static void
+record_symptom(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	struct episode_record *record = &c->record;
+	const struct reading *r = &o->recent;
+
+	record->worst = MAX(record->worst, c->symptom);
+	if (r->call_s >= WAITING_FACTOR * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
+	    o->is_stalled)
+		record->has_waited = true;
+	if (o->size <= record->size ||
+	    (observation_is_settled(o) && c->symptom == SYMPTOM_AT_LIMIT))
+		record->throughput = r->good / r->size;
+	/* An average shows the whole rise only when the new replicas already run. Calls that fail
+	 * after the first reading may be retries. */
+	if (r->smallest_size <= record->size)
+		record->peak_rate = MAX(record->peak_rate, r->good);
+	/* Replicas that keep up have no backlog, so the time of their calls is real. */
+	if (capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0)
+		c->baseline.call_s = r->call_s;
+	if (!symptom_is_overload(c->symptom))
+		return;
+	if (trial_has_failed(&s->trial)) {
+		/* More replicas have not helped, so the scale-in was not the cause. */
+		record->cause = (struct scale_in){ 0 };
+		record->undo_size = 0;
+	} else if (record->cause.is_untried && !record->cause.is_forced &&
+	    r->failed_share > BAD_FEW) {
+		/* If one small step fails many calls, the size before it has no room for their
+		 * queue. */
+		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.undo_size);
+	}
+}
+
+/* Advancing the mitigation */
+
+/* Returns true if a symptom that seemed cured is back, although the step's replicas still run. */
+static bool
+has_symptom_returned(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	const struct episode *i = &c->episode;
+
+	if (c->symptom == SYMPTOM_NONE)
+		return false;
+	if (i->phase == EPISODE_FADING || i->phase == EPISODE_RECOVERING)
+		return c->mitigation.phase == MITIGATION_IN_PLACE && observation_is_settled(o);
+	return i->phase == EPISODE_NONE && i->healthy_steps < RECURRENCE_STEPS && c->resting != 0 &&
+	    s->desired == c->surplus;
+}
+
+/* Returns the goodput of a saturated replica, or 0 if it is unknown. After a rise of the load, the
+ * old replicas' readings understate it, because they also covered the time before the rise. */
+static double
+saturated_throughput(const struct capacity *c, const struct observation *o)
+{
+	const struct baseline *b = &c->baseline;
+
+	if (b->call_s > 0 && o->recent.good > SMALL_STEP * b->rate)
+		return MAX(c->record.throughput, capacity_limit(c) / b->call_s);
+	return c->record.throughput;
+}
+
+/* Returns true if half of the range already shows that the new replicas are saturated too: each
+ * serves as much as it can. */
+static bool
+has_saturated_new_replicas(const struct capacity *c, const struct observation *o)
+{
+	const struct episode_record *record = &c->record;
+	const struct reading *r = &o->recent;
+
+	return c->symptom == SYMPTOM_AT_LIMIT && record->worst == SYMPTOM_AT_LIMIT &&
+	    2 * o->steady_steps >= observation_delay(o) && record->throughput > 0 &&
+	    RATE_NOISE * r->good > saturated_throughput(c, o) * r->size &&
+	    r->good > RATE_NOISE * record->throughput * c->mitigation.measured_size;
+}
+
+static void
+advance_mitigation(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	const struct mitigation_input in = {
+		.trial = &s->trial,
+		.desired = s->desired,
+		.size = o->size,
+		.smallest_size = o->recent.smallest_size,
+		.span_steps = observation_span(o),
+		.has_reported = observation_is_settled(o) || has_saturated_new_replicas(c, o),
+		.has_returned = has_symptom_returned(c, o, s),
+	};
+
+	mitigation_advance(&c->mitigation, &in);
+	/* This trial is a new verdict, after which is_incurable() may tolerate a symptom again. */
+	if (s->trial.phase == TRIAL_UNDOING)
+		c->tolerated.steps = 0;
+}
+
+/* Advancing the episode */
+
+/* Returns true if replicas do not cure the symptom, or cannot be tried against it. */
+static bool
+is_incurable(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	bool has_failed = s->trial.phase == TRIAL_PAUSED && c->tolerated.steps == 0;
+
+	return observation_is_settled(o) && (has_failed || c->mitigation.idle_steps >= PAUSE_STEPS);
+}
+
+static void
+advance_episode(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
+    double startup_s)
+{
+	const struct episode_input in = {
+		.symptom = c->symptom,
+		.is_measured = o->recent.steps != 0,
+		.is_only_slowness = symptom_is_only_slowness(c, o),
+		.is_incurable = is_incurable(c, o, s),
+		.span_steps = observation_span(o),
+		.startup_steps = startup_s / FORECAST_STEP_S,
+	};
+	struct episode_summary summary;
+
+	if (!episode_advance(&c->episode, &in, &summary))
+		return;
+	learn_from_episode(c, o, s, &summary);
+	/* A symptom that outlasts its episode is incurable. */
+	if (c->symptom != SYMPTOM_NONE)
+		c->tolerated = (struct tolerated){ .failed_share = o->recent.failed_share,
+			.slow_share = o->recent.slow_share,
+			.steps = PAUSE_STEPS };
+	c->record = (struct episode_record){ 0 };
+	c->symptom = SYMPTOM_NONE;
+}
+
+void
+capacity_learn(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
+    double startup_s)
+{
+	struct baseline *b = &c->baseline;
+	bool has_episode = episode_is_open(&c->episode);
+
+	/* An edit of the statement is newer knowledge than any measurement. */
+	if (b->concurrency != s->concurrency) {
+		b->concurrency = s->concurrency;
+		b->measured_limit = 0;
+	}
+	if (s->desired > c->surplus || s->desired <= c->resting)
+		c->resting = 0;
+	track_ceiling(c, s);
+	if (has_episode)
+		c->scale_in = (struct scale_in){ 0 };
+	else
+		track_scale_in(c, o);
+	c->size = o->size;
+	c->demand = o->demand;
+	c->symptom = symptom_find(c, o, s);
+	if (c->symptom != SYMPTOM_NONE) {
+		if (!has_episode)
+			begin_episode(c, o, s);
+		record_symptom(c, o, s);
+	}
+	if (has_episode || c->symptom != SYMPTOM_NONE) {
+		advance_mitigation(c, o, s);
+	} else if (o->recent.steps != 0) {
+		learn_baseline(b, o, s->is_capped);
+		/* The tolerated symptom is about to return, and no scale-in has caused it. */
+		if (c->tolerated.steps != 0 && --c->tolerated.steps == 0) {
+			c->tolerated = (struct tolerated){ 0 };
+			c->scale_in = (struct scale_in){ 0 };
+		}
+	}
+	/* This comes last, because the functions above need the phase from before this step. */
+	advance_episode(c, o, s, startup_s);
+}

@@ -1,0 +1,262 @@
+/* The state of the check of a replica's capacity. Each struct is written only by the file that its
+ * heading names. `struct baseline` is checkpointed, and so has only numbers of one width. */
+#pragma once
+
+#include <math.h>
+
+#include "api/row/row.h"
+#include "decision/capacity/capacity.h"
+#include "decision/capacity/episode.h"
+#include "decision/capacity/mitigation.h"
+
+enum {
+	STEPS_PER_MINUTE = 60 / FORECAST_STEP_S,
+	STEPS_PER_HOUR = 60 * STEPS_PER_MINUTE,
+	MINUTES_PER_DAY = 1440,
+	STEPS_PER_DAY = MINUTES_PER_DAY * STEPS_PER_MINUTE,
+};
+#define SLO_SLOW_SHARE 0.01 /* An SLO limits the p99. */
+
+/* Moves an exponentially weighted mean over about `samples` toward `value`. */
+static inline void
+blend(double *mean, double value, double samples)
+{
+	*mean += (value - *mean) / samples;
+}
+
+static inline double
+bounded(double x, double low, double high)
+{
+	return MIN(MAX(x, low), high);
+}
+
+/* Observing the calls (observation.c) */
+
+enum { HISTORY_STEPS = 10 * STEPS_PER_MINUTE }; /* Beyond this, load changes more than noise. */
+/* Two call rates within this factor count as equal. A count of 1,000 calls has a standard error
+ * of 1 / sqrt(1000) = 3.2%, and three of those are 9.5%. */
+#define RATE_NOISE 1.1
+
+struct step_record { /* Rates are totals per second. */
+	float offered, good, slow;
+	float in_service; /* The goodput times the time of a call (Little's law). */
+	uint32_t size; /* Replicas that have become ready, and have not been removed since. */
+};
+
+struct reading { /* The means of the newest steps. */
+	unsigned steps; /* 0 = the calls are unknown. */
+	double offered, good; /* Calls per second. */
+	double failed_share, slow_share; /* Of the offered calls. Rejected calls have failed. */
+	double call_s; /* The mean time of a successful call; 0 = unknown. */
+	double calls; /* The number behind the means. */
+	double size; /* The mean of the replicas that served them. */
+	uint32_t smallest_size;
+};
+
+struct observation {
+	struct step_record history[HISTORY_STEPS]; /* A ring buffer. */
+	unsigned n_steps; /* All that were added. */
+	unsigned known_steps; /* Consecutive ones with a call rate. */
+	struct reading recent; /* As short as possible, to find symptoms. */
+	struct reading load; /* Precise enough to size for. */
+	double demand; /* Offered calls per second. It rises at once, and falls with a delay. */
+	unsigned lower_steps; /* For which the offered calls have been clearly below it. */
+	double backlog, backlog_growth; /* Calls, and calls per second. */
+
+	uint32_t size, ready, existing; /* Of the last step. */
+	int64_t changed_s;
+	int64_t removed_s; /* When a replica was last removed or replaced. */
+	unsigned lag_steps; /* From a change until a sample describes only the time after it. */
+	unsigned steady_steps; /* Since the replicas last changed. */
+
+	uint32_t exporters; /* Replicas known to export the histogram themselves; 0 = none. */
+	uint32_t answered; /* Scrapes in the last step. */
+	unsigned answered_steps; /* Since that number last changed. */
+	bool may_scrape_removed; /* The discovery may not have seen the latest removal. */
+	uint32_t stalled; /* Running replicas whose scrape timed out. */
+	bool were_all_stalled; /* In the previous step, that was nearly all of them. */
+	bool is_stalled; /* The timeouts count as a sign of overload. */
+};
+
+/* Adds the sample of the next step. `call_s` is the normal time of a call, or 0. With
+ * `discounts_failures`, failed calls raise the demand only up to `least_demand`. */
+void observation_add(struct observation *o, const struct forecast_sample *sample, double call_s,
+    bool discounts_failures);
+
+/* Returns the steps for which an event stays in `recent`. */
+static inline unsigned
+observation_span(const struct observation *o)
+{
+	return o->lag_steps + o->recent.steps;
+}
+
+/* Returns true while `recent` may include calls that were sent to a removed replica. They end only
+ * when their client gives up, usually within half a minute. */
+static inline bool
+observation_has_removal(const struct observation *o, const struct forecast_sample *s)
+{
+	return s->time_s - o->removed_s <= MAX(observation_span(o) * FORECAST_STEP_S, 30u);
+}
+
+/* Returns the steps from the last change of the replicas until `recent` describes only them. */
+unsigned observation_delay(const struct observation *o);
+
+/* Returns true if the last step has a clearly higher goodput than the step before `recent`. */
+bool observation_is_recovering(const struct observation *o);
+
+/* Returns true if `recent` describes the current replicas, and all of them. */
+static inline bool
+observation_is_settled(const struct observation *o)
+{
+	return o->steady_steps >= observation_delay(o);
+}
+
+/* Returns the relative standard error of the rate and the latency, as for a Poisson count. */
+static inline double
+reading_error(const struct reading *r)
+{
+	return 1 / sqrt(MAX(r->calls, 1));
+}
+
+/* The capacity of a replica (capacity.c). A load is the calls in service of one replica. */
+
+/* At this share of their limit, replicas are saturated. A worker also accepts, parses and writes,
+ * which the application's timer does not cover. */
+#define SATURATED 0.93
+/* The default policy, like the HPA, ignores a need within 10% of the current size (`tolerance` in
+ * scaling.rego). A load up to this multiple of the plan therefore gets no further replica. */
+#define POLICY_TOLERANCE 1.1
+/* A load is higher than the proven one only above this multiple. One step into untried load
+ * removes at least 10% of the replicas, so it raises the load by 1 / 0.9 = 1.11, and counts. */
+#define PROVEN_MARGIN 1.1
+/* Calls that take this multiple of their normal time have waited. The mean time of 1,000 calls
+ * stays within 9.5%, which is three standard errors. The threshold can be that low because it
+ * starts no episode: it only pauses a descent, or classifies a symptom that already exists. */
+#define WAITING_FACTOR 1.1
+#define SLOWER 1.5 /* Calls then wait half as long as they are served. */
+#define SHORTFALL 0.85 /* Of the usual rate. The rest is three times its usual fluctuation. */
+/* The least growth whose effect stands out from the noise. In front of a saturated dependency,
+ * a larger step fails more calls while it lasts. */
+#define SMALL_STEP 1.25
+#define BAD_FEW 0.1 /* A small step has room for this share of the calls, twice over. */
+
+struct baseline { /* What the service shows while it is healthy. 0 means unknown. */
+	double rate; /* Offered calls per second, over some minutes. */
+	double call_s; /* The time of a call, over about two minutes. */
+	double normal_s; /* It follows `call_s` up only slowly, so that it omits a growing wait. */
+	double proven; /* The highest load that a replica has served without a symptom. */
+	double measured_limit; /* It overrules the statement. */
+	double limit_steps; /* For which the replicas have worked well at that limit's plan. */
+	double rise_steps; /* After this many, the limit rises. */
+	double concurrency; /* The statement that it overrules. */
+};
+
+struct scale_in { /* The latest one, while it could be the cause of a symptom. */
+	uint32_t from; /* 0 = none. */
+	uint32_t undo_size; /* The size to return to at a symptom; 0 = it has risked nothing. */
+	double rate, call_s; /* Before it. */
+	bool is_untried; /* It led beyond the proven load, while the calls did not fall. */
+	bool is_forced; /* A ceiling has caused it. */
+};
+
+struct ceiling { /* What the limits of the size have done to the target. */
+	bool is_reached; /* In the last step, they allowed no further replica. */
+	double normal_s; /* The baseline's, from before that began. */
+	uint32_t desired; /* The decision of the last step. */
+	uint32_t cut_from; /* The decision that a ceiling has lowered to `desired`; 0 = none. */
+};
+
+/* The observations of the open episode, from which its end measures a limit. It is all zeros
+ * without an episode. */
+struct episode_record {
+	/* From the first symptom */
+	uint32_t size; /* The replicas that had it. */
+	uint32_t desired; /* The decision before an earlier episode or a ceiling changed it. */
+	struct scale_in cause; /* It is cleared if a trial shows that replicas do not help. */
+
+	/* From every symptom */
+	enum symptom worst;
+	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
+	double peak_rate; /* The most calls per second that `size` has seen. */
+	double throughput; /* The goodput of one replica under the symptom. */
+	uint32_t undo_size; /* The size that corrects `cause`; 0 = none. */
+};
+
+struct tolerated { /* Shares of bad calls that more replicas did not lower. */
+	double failed_share, slow_share;
+	unsigned steps; /* Until they count as a symptom again; 0 = nothing is tolerated. */
+};
+
+struct capacity {
+	struct baseline baseline;
+	/* The rest is not checkpointed. */
+	enum symptom symptom; /* Of the last step. */
+	struct ceiling ceiling;
+	struct scale_in scale_in;
+	struct episode episode;
+	struct episode_record record;
+	struct mitigation mitigation; /* It means something only while the episode is open. */
+	struct tolerated tolerated;
+	uint32_t size; /* Of the last step. */
+	double demand; /* Of the last step. */
+	uint32_t resting; /* The size before an episode that the load did not cause; 0 = none. */
+	uint32_t surplus; /* The size that the steps of that episode left. */
+};
+
+/* Learns from the step that `o` has just added. `startup_s` is the time that a new replica takes
+ * to become ready, or 0 if that is unknown. */
+void capacity_learn(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample, double startup_s);
+
+/* Returns the calls that a replica can serve at once, or 0 if that is unknown. */
+static inline double
+capacity_limit(const struct capacity *c)
+{
+	return c->baseline.measured_limit > 0 ? c->baseline.measured_limit :
+						c->baseline.concurrency;
+}
+
+/* Returns the load that needs no proof. Every replica can serve one call at a time. */
+static inline double
+capacity_proven(const struct capacity *c)
+{
+	return MAX(c->baseline.proven, FORECAST_UTILIZATION);
+}
+
+/* Returns true if the calls of the last step show no wait inside the replicas. */
+static inline bool
+capacity_has_normal_time(const struct capacity *c, const struct forecast_sample *s)
+{
+	return s->latency_s > 0 && s->latency_s < SLOWER * c->baseline.normal_s;
+}
+
+/* Returns true if calls fail so fast that the replicas hold fewer of them than usual. Only the
+ * agents' reports show that, because a histogram gives the time of the successful calls alone. */
+static inline bool
+capacity_fails_fast(const struct capacity *c, const struct forecast_sample *s)
+{
+	const struct baseline *b = &c->baseline;
+
+	return s->has_arrivals && s->range_s == 0 && s->error_share > BAD_FEW && s->latency_s > 0 &&
+	    s->completed * s->latency_s < SHORTFALL * b->rate * b->normal_s;
+}
+
+/* Returns true for a mild symptom that has outlasted the readings. */
+static inline bool
+capacity_has_lasting_symptom(const struct capacity *c, const struct observation *o)
+{
+	return episode_has_lasting_symptom(&c->episode, c->symptom, observation_span(o));
+}
+
+/* Symptoms (symptom.c) and sizes (steps.c), which have no state of their own */
+
+/* Returns the worst symptom of the last step. */
+enum symptom symptom_find(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample);
+
+/* Returns true if the calls take longer, and the load does not explain the symptom. */
+bool symptom_is_only_slowness(const struct capacity *c, const struct observation *o);
+
+/* Returns the measurements and the next steps in each direction. */
+struct capacity_report steps_report(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample);

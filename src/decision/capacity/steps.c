@@ -1,0 +1,149 @@
+/* Computes input.capacity: the load to size for, and the next step in each direction. */
+#include "decision/capacity/internal.h"
+
+#define SCALE_IN_STEP 0.9
+#define LARGE_STEP 2.0
+
+static uint32_t
+to_replicas(double n)
+{
+	/* The epsilon keeps rounding errors from adding a replica. */
+	return (uint32_t)bounded(ceil(n - 1e-6), 0, SCALE_REPLICAS_MAX);
+}
+
+/* Returns the time of a call to size for. A target that has never been healthy has only a time
+ * that includes its queue, which counts up to the replicas' limit. */
+static double
+call_time_s(const struct capacity *c, const struct observation *o)
+{
+	const struct reading *r = &o->recent;
+
+	if (c->baseline.call_s > 0 || r->offered == 0)
+		return c->baseline.call_s;
+	return MIN(r->call_s, capacity_limit(c) * c->record.size / r->offered);
+}
+
+/* Returns true if the current size has been measured, and shows no sign of being near the limit. */
+static bool
+may_try_more_load(const struct capacity *c, const struct observation *o)
+{
+	double noise = reading_error(&o->load);
+	bool has_wait = o->load.call_s > (WAITING_FACTOR + noise) * c->baseline.normal_s;
+
+	return observation_is_settled(o) && o->steady_steps >= STEPS_PER_MINUTE && !has_wait &&
+	    c->tolerated.failed_share < BAD_FEW;
+}
+
+/* Returns the fewest replicas that the next scale-in may leave. */
+static uint32_t
+scale_in_floor(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	double in_service = o->demand * c->baseline.call_s;
+	double plan = FORECAST_UTILIZATION * capacity_limit(c);
+	/* Few calls can make the load look low. It is at most this multiple of what they show. */
+	double upper_bound = 1 + 2 * reading_error(&o->load);
+	uint32_t least = to_replicas(in_service / capacity_proven(c));
+
+	/* The size before a burst has served the present load, unless calls have become slower. */
+	if (s->size_before_burst != 0 && !capacity_has_normal_time(c, s))
+		return SCALE_REPLICAS_MAX;
+	if (s->size_before_burst != 0 && s->size_before_burst < s->desired)
+		return s->size_before_burst;
+	if (episode_is_open(&c->episode))
+		return SCALE_REPLICAS_MAX;
+	if (may_try_more_load(c, o))
+		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
+	if (plan > 0 && upper_bound > POLICY_TOLERANCE)
+		least = MAX(least,
+		    (uint32_t)MIN(in_service * upper_bound / POLICY_TOLERANCE / plan, o->size));
+	return least;
+}
+
+/* Returns true if more replicas would have nothing to do. The symptom then has another cause, or
+ * has just ended.
+ *
+ * A proxy without a limit also has an empty queue. Calls then wait inside the replicas, and take
+ * longer. Or the replicas refuse their excess at once, which only a step can tell from a faulty
+ * dependency. An empty queue therefore withholds the step only for a while, and again when the
+ * symptom is ending by itself. */
+static bool
+has_free_workers(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	enum { PATIENCE_STEPS = 3 * STEPS_PER_MINUTE }; /* Outlasts a surge and most failovers. */
+
+	/* An overload can take replicas out of service, and a proxy then fails calls at once. */
+	if (s->ready < FORECAST_UTILIZATION * o->size)
+		return false;
+	if (capacity_fails_fast(c, s))
+		return true;
+	if (c->symptom != SYMPTOM_NONE && c->episode.steps >= PATIENCE_STEPS &&
+	    !observation_is_recovering(o))
+		return false;
+	return s->is_queue_empty && (s->has_queued || capacity_has_normal_time(c, s));
+}
+
+static bool
+is_step_due(const struct capacity *c, const struct observation *o)
+{
+	const struct episode_record *record = &c->record;
+	const struct mitigation *m = &c->mitigation;
+	/* The undo of a scale-in is the first step, unless the load has grown as well. */
+	bool awaits_undo = m->measured_size < record->undo_size &&
+	    o->demand < SMALL_STEP * record->cause.rate;
+
+	/* A fault that comes and goes seems to yield to every step, and would multiply the size. */
+	if (m->recurrence_steps > 0 && o->recent.good < SMALL_STEP * c->baseline.rate)
+		return false;
+	/* Calls that fail at once leave no queue, which could hide the effect of a step. */
+	if (symptom_is_collapse(c->symptom))
+		return record->has_waited ||
+		    m->measured_size < LARGE_STEP * LARGE_STEP * MAX(record->size, 1);
+	return !awaits_undo &&
+	    (symptom_is_overload(c->symptom) ? episode_is_confirmed(&c->episode) :
+					       capacity_has_lasting_symptom(c, o));
+}
+
+/* Returns the size to try against the symptom. It is a multiple of the size that the readings
+ * describe, so it stays the same until the replicas of the last step have reported. */
+static uint32_t
+next_step(const struct capacity *c, const struct observation *o)
+{
+	const struct reading *r = &o->recent;
+	bool is_first = c->mitigation.phase != MITIGATION_IN_PLACE, is_small;
+	bool keeps_up = r->failed_share < BAD_FEW && RATE_NOISE * r->good > c->baseline.rate;
+
+	if (symptom_is_only_slowness(c, o))
+		is_small = is_first || keeps_up;
+	else if (symptom_is_overload(c->symptom))
+		is_small = false;
+	else
+		is_small = r->failed_share < BAD_FEW && (is_first || r->slow_share < BAD_FEW);
+	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
+}
+
+struct capacity_report
+steps_report(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	double bad_share = MAX(o->recent.failed_share, o->recent.slow_share);
+	struct capacity_report report = { .rate = o->demand,
+		.call_s = call_time_s(c, o),
+		.proven = c->baseline.proven,
+		.measured_limit = c->baseline.measured_limit,
+		.symptom = c->symptom,
+		.goodput = o->recent.good,
+		.has_free_workers = has_free_workers(c, o, s),
+		.severity = 100 * (bad_share + reading_error(&o->recent)),
+		.delay_s = observation_delay(o) * FORECAST_STEP_S,
+		.min_replicas = MIN(scale_in_floor(c, o, s), s->desired),
+		.resting_replicas = c->resting };
+
+	if (c->symptom == SYMPTOM_NONE)
+		return report;
+	if (episode_is_confirmed(&c->episode) || symptom_is_overload(c->symptom))
+		report.undo_replicas = c->record.undo_size;
+	if (is_step_due(c, o) && !report.has_free_workers)
+		report.step_replicas = next_step(c, o);
+	return report;
+}

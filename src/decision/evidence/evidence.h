@@ -1,0 +1,58 @@
+/* The first stage of a target's decision: one reading for each metric, with its value, its age, its
+ * coverage and the replicas that it describes. */
+#pragma once
+
+#include "decision/target_context.h"
+
+/* The windows and the queries (windows.c) */
+
+/* Reads both windows, the query results and the arrivals, and describes them in the guards'
+ * evidence. */
+void target_read_windows(struct target_ctx *target, const struct pipeline_observed *observed);
+
+/* Replicas that report their own calls (replica_coverage.c) */
+
+/* Sets `heard` and `were_unheard`. If the replicas are heard, it removes the lost agents from the
+ * windows and the evidence (replica_coverage.c). */
+void target_count_replicas(struct target_ctx *target);
+
+/* Samples from Kubernetes (samples.c) */
+
+/* Decodes pipeline_observed.samples into `arena`. Returns undefined if there are none. */
+struct value samples_decode(struct arena *arena, struct str bytes);
+/* Decodes the samples, and removes from the windows each metric that has another source. */
+void target_select_sources(struct target_ctx *target, const struct pipeline_observed *observed);
+/* Reads the samples, and adds them to the query results and the evidence. */
+void target_read_samples(struct target_ctx *target, const struct pipeline_observed *observed);
+
+/* Missing and late metrics (metric_status.c, metric_delay.c) */
+
+/* Returns the age of the samples behind one of the target's queries. */
+struct metric_age target_query_age(const struct target_ctx *target, struct value_pair query);
+/* Returns true if the coverage is enough for a scale-in. */
+bool metric_coverage_is_complete(struct metric_coverage coverage);
+/* Returns true if a value is too old to be used. */
+bool target_is_stale(const struct target_ctx *target, struct metric_age age);
+/* Adds `metric_status` to the input, and describes the expected metrics that are
+ * late, partial, stale or missing in the guards' evidence. */
+void target_add_metric_status(struct target_ctx *target, const struct pipeline_observed *observed);
+/* Returns why a rule cannot rely on a metric of the input, such as "jobs is stale", or NULL. The
+ * name may be RULE_ANY_METRIC. */
+const char *target_metric_gap(const struct target_ctx *target, struct str name);
+/* Returns why a match must not remove replicas, such as a gap in one of its metrics, or NULL. */
+const char *target_rule_gap(const struct target_ctx *target, const struct rule_match *match);
+/* Records the target's size, and converts late CPU utilization to that size: in
+ * the windows, or in the returned copy of the query results `queried`. Call it
+ * before the input is built. */
+struct value target_compensate_delay(struct target_ctx *target, struct value queried);
+
+struct query_timing {
+	int64_t offset_s; /* The query looks back by this time. */
+	int64_t range_s; /* It is a rate over this time; 0 = not a rate. */
+	int64_t lookback_s; /* Any other range, within which the query accepts old samples. */
+	int64_t delay_s; /* A change shows fully in its result within this time. */
+};
+/* Estimates the timing of a PromQL query from its text. */
+struct query_timing query_timing(struct value query);
+/* From this length on, an offset compares the present with an earlier hour or day. */
+enum { QUERY_COMPARISON_S = 3600 };

@@ -1,0 +1,266 @@
+/* The limits of a decision: one list of floors and ceilings, from the spec and from the rules.
+ *
+ * The guards judge the need. The limits then clamp the result one after another, so a later one
+ * overrules an earlier one, and nothing delays any of them:
+ *
+ *   after the guards                    2
+ *   schedule   at least 25             25
+ *   at_most    the platform's limit    10
+ *   bounds     2 to 40                 10
+ *
+ * A ceiling removes only Regent's own replicas. Regent never exceeds a ceiling by its own choice,
+ * so a count that has risen above one between two ticks is a person's. The ceiling then only
+ * keeps that count from growing, and the need decides when it falls. */
+#include <assert.h>
+
+#include "decision/limits/limits.h"
+
+const char *
+scale_limit_name(enum scale_limit_source source)
+{
+	static const char *const names[] = {
+#define LIMIT(id, name, description) name,
+#include "decision/limits/limit.def"
+	};
+
+	return names[source];
+}
+
+static void
+add(struct scale_limits *limits, struct scale_limit limit)
+{
+	assert(limits->n < ARRAY_LEN(limits->items));
+	limits->items[limits->n++] = limit;
+}
+
+static void
+add_floor(struct scale_limits *limits, enum scale_limit_source source, uint32_t replicas,
+    const char *reason)
+{
+	add(limits, (struct scale_limit){ source, { replicas, SCALE_REPLICAS_MAX }, reason });
+}
+
+static void
+add_ceiling(struct scale_limits *limits, enum scale_limit_source source, uint32_t replicas,
+    const char *reason)
+{
+	add(limits, (struct scale_limit){ source, { 0, replicas }, reason });
+}
+
+/* Regent's own replicas */
+
+static uint32_t
+own_max(const struct scale_input *in, const struct scale_memory *m)
+{
+	/* An edit that raises `min` also raises the stored count. */
+	uint32_t min = MIN(in->min, in->scheduled.usual_max);
+
+	return m->has_own_max ? MAX(m->own_max, min) : in->scheduled.usual_max;
+}
+
+bool
+limits_is_own_count(const struct scale_input *in, const struct scale_memory *m)
+{
+	return in->desired <= own_max(in, m);
+}
+
+void
+limits_record_own_count(const struct scale_input *in, struct scale_memory *m, uint32_t decided)
+{
+	uint32_t most = in->scheduled.max, live = wanted_replicas(in);
+	bool may_lack_ceiling = in->evidence.missing_metrics != NULL;
+
+	for (size_t i = 0; i < in->n_rules; i++) {
+		if (in->rules[i].source == SCALE_LIMIT_AT_MOST)
+			most = MIN(most, in->rules[i].replicas);
+		may_lack_ceiling |= in->rules[i].source == SCALE_LIMIT_FAILED_RULE;
+	}
+	/* A ceiling that returns with its data must spare what a person has added meanwhile. */
+	if (may_lack_ceiling)
+		most = MIN(most, own_max(in, m));
+	if (limits_is_own_count(in, m)) {
+		/* Only an override or the platform can take the count beyond the spec. */
+		decided = MIN(decided, MAX(in->scheduled.max, in->scheduled.usual_max));
+		most = MAX(most, MAX(in->desired, decided));
+		/* Until the platform has removed them, a takeover could find the replicas again. */
+		if (!in->observe && live <= own_max(in, m))
+			most = MAX(most, live);
+	}
+	m->has_own_max = most != in->scheduled.usual_max;
+	m->own_max = m->has_own_max ? most : 0;
+}
+
+/* Limits from the spec */
+
+static void
+add_fallback(const struct guard_ctx *g, struct scale_limits *limits)
+{
+	const struct scale_settings *s = g->input->settings;
+	int64_t since_ns = g->memory->no_evidence_ns, age_ns = g->input->tick_ns - since_ns;
+
+	if (s->fallback_replicas != 0 && since_ns != 0 && age_ns >= S_TO_NS(s->fallback_s))
+		add_floor(limits, SCALE_LIMIT_FALLBACK, (uint32_t)s->fallback_replicas,
+		    arena_printf(g->arena, "no metrics for %lld s",
+			(long long)(age_ns / NS_PER_S)));
+}
+
+/* Gives back the replicas of a period that has ended, if no metric ever could.
+ * A target whose metrics are merely missing keeps them. */
+static void
+add_end_of_period(const struct guard_ctx *g, struct scale_limits *limits)
+{
+	const struct scale_input *in = g->input;
+	struct scale_memory *m = g->memory;
+	uint32_t floor = in->scheduled.min, n = MAX(floor, in->min);
+
+	m->measured |= in->evidence.samples != 0;
+	if (m->measured || in->has_metric_source) {
+		m->floor = 0;
+		return;
+	}
+	if (in->proposal.outcome == POLICY_DEFINED)
+		n = MAX(n, in->proposal.replicas);
+	if (n == 0 && g->why_not_zero != NULL)
+		n = 1;
+	if (floor >= m->floor || (in->desired <= n && !g->awaits_zero_delay))
+		m->floor = floor;
+	else
+		add_ceiling(limits, SCALE_LIMIT_SCHEDULE, n, "the scheduled period has ended");
+}
+
+static const char *
+period_text(struct arena *arena, const char *limit, uint32_t n,
+    const struct schedule_period *period)
+{
+	return arena_printf(arena, "%s %u %s%s%s", limit, n, period->when,
+	    period->version == NULL ? "" : ", tz ", period->version == NULL ? "" : period->version);
+}
+
+static void
+add_schedule(const struct guard_ctx *g, struct scale_limits *limits)
+{
+	const struct schedule_bounds *now = &g->input->scheduled;
+	bool is_own = limits_is_own_count(g->input, g->memory);
+
+	add_end_of_period(g, limits);
+	if (is_own && now->ceiling != NULL)
+		add_ceiling(limits, SCALE_LIMIT_SCHEDULE, now->max,
+		    period_text(g->arena, "at most", now->ceiling->max, now->ceiling));
+	else if (is_own && g->input->desired > now->max)
+		add_ceiling(limits, SCALE_LIMIT_SCHEDULE, now->max,
+		    "the scheduled period has ended");
+	if (now->min != 0)
+		add_floor(limits, SCALE_LIMIT_SCHEDULE, now->min,
+		    period_text(g->arena, "at least", now->floor->min, now->floor));
+}
+
+/* Returns the size that a rollback restores, or 0. */
+static uint32_t
+restored_replicas(const struct scale_input *in)
+{
+	return in->activation > in->restore.revision ? 0 : in->restore.replicas;
+}
+
+/* An override usually stays within the bounds. */
+static void
+add_override(const struct scale_input *in, struct scale_limits *limits)
+{
+	uint32_t n = in->override_replicas;
+
+	if (!in->override_unbounded)
+		n = MAX(MIN(n, in->max), in->min);
+	add(limits, (struct scale_limit){ SCALE_LIMIT_OVERRIDE, { n, n }, in->override });
+}
+
+/* Limits from rules */
+
+/* Returns the sizes that a rule allows, if all replicas are Regent's own. */
+static struct size_range
+rule_range(const struct scale_input *in, const struct scale_rule *rule)
+{
+	uint32_t last_replica = in->settings->scale_to_zero ? 0 : 1;
+
+	switch (rule->source) {
+	case SCALE_LIMIT_AT_LEAST:
+		return (struct size_range){ rule->replicas, SCALE_REPLICAS_MAX };
+	case SCALE_LIMIT_AT_MOST:
+		return (struct size_range){ 0,
+			MAX(MAX(rule->replicas, last_replica),
+			    rule->lacks_metric ? in->desired : 0) };
+	case SCALE_LIMIT_NO_SCALE_OUT:
+		return (struct size_range){ 0, in->desired };
+	default:
+		return (struct size_range){ in->desired, SCALE_REPLICAS_MAX };
+	}
+}
+
+static void
+add_rules(const struct guard_ctx *g, struct scale_limits *limits)
+{
+	const struct scale_input *in = g->input;
+
+	for (const struct scale_rule *rule = in->rules; rule < in->rules + in->n_rules; rule++) {
+		struct scale_limit limit = { rule->source, rule_range(in, rule), rule->reason,
+			rule };
+
+		if (!limits_is_own_count(in, g->memory))
+			limit.range.high = MAX(limit.range.high, in->desired);
+		if (rule->source == SCALE_LIMIT_AT_MOST && limit.range.high > rule->replicas)
+			limit.reason = arena_printf(g->arena,
+			    "%s allows %u, so no replica is added", rule->reason, rule->replicas);
+		add(limits, limit);
+	}
+}
+
+uint32_t
+scale_within_rules(const struct scale_input *in, uint32_t n)
+{
+	for (size_t i = 0; i < in->n_rules; i++)
+		n = size_range_clamp(rule_range(in, &in->rules[i]), n);
+	return n;
+}
+
+uint32_t
+limits_highest_count(const struct scale_input *in)
+{
+	return MIN(MAX(scale_within_rules(in, in->max), in->min), in->max);
+}
+
+uint32_t
+limits_stated_floor(const struct scale_input *in)
+{
+	uint32_t floor = restored_replicas(in);
+
+	for (size_t i = 0; i < in->n_rules; i++)
+		if (in->rules[i].source == SCALE_LIMIT_AT_LEAST)
+			floor = MAX(floor, in->rules[i].replicas);
+	return MIN(floor, limits_highest_count(in));
+}
+
+/* The list */
+
+void
+limits_collect(const struct guard_ctx *g, struct scale_limits *limits)
+{
+	const struct scale_input *in = g->input;
+
+	limits->n = 0;
+	add_fallback(g, limits);
+	add_schedule(g, limits);
+	if (restored_replicas(in) != 0)
+		add_floor(limits, SCALE_LIMIT_RESTORE, restored_replicas(in),
+		    arena_printf(g->arena, STR_FMT, STR_ARG(in->restore.reason)));
+	if (in->freeze_in != NULL)
+		add_floor(limits, SCALE_LIMIT_FREEZE, MIN(in->desired, in->max), in->freeze_in);
+	add_rules(g, limits);
+	add_floor(limits, SCALE_LIMIT_BOUNDS, in->min,
+	    in->min_reason != NULL ? in->min_reason : "the minimum");
+	add_ceiling(limits, SCALE_LIMIT_BOUNDS, in->max,
+	    in->max_reason != NULL ? in->max_reason : "the maximum");
+	/* The group overrules floors and holds, because a target of higher priority may be waiting
+	 * for the capacity. */
+	if (in->group != NULL)
+		add_ceiling(limits, SCALE_LIMIT_GROUP, MAX(in->allowance, in->min), in->group);
+	if (in->override != NULL)
+		add_override(in, limits);
+}

@@ -1,0 +1,156 @@
+/* Computes the need of a target: the replicas that its load asks for, before guards and limits.
+ *
+ *   the bundle's desired_replicas, or where that is undefined,
+ *   the default policy's size for the load times the `headroom`     7
+ *   needs["one for every two of the upstream"]                      9
+ *   the need                                                        9
+ *
+ * The guards ask for the need again with other inputs. Only the sources that apply to the real
+ * input answer them, so a policy or a package that does not match cannot change a decision. */
+#include <assert.h>
+
+#include "decision/evidence/evidence.h"
+#include "decision/need/need.h"
+
+/* Returns `input` with input.rules, for the scaling policy. Both matches may be NULL. */
+static struct value
+with_rules(const struct target_ctx *d, struct value input, const struct rule_match *headroom,
+    const struct rule_match *needs)
+{
+	struct arena *arena = d->object.arena;
+	struct value factor = VALUE_UNDEF, replicas = VALUE_UNDEF;
+
+	if (headroom != NULL) {
+		factor = metric_round(arena, headroom->value);
+		input = target_hpa_with_headroom(d, input, headroom->value);
+	}
+	/* This field lets a target without a goal shrink, so the rule must have its metrics. */
+	if (needs != NULL && target_rule_gap(d, needs) == NULL)
+		replicas = value_int((int64_t)needs->value);
+	if (!value_defined(factor) && !value_defined(replicas))
+		return input;
+	return value_object_with(arena, input, value_string_c("rules"),
+	    OBJECT(arena, { "headroom", factor }, { "needs", replicas }));
+}
+
+/* Returns true if `needs`, which may be NULL, takes the place of the policy's `size`. While that
+ * size is unknown, it might be higher, so a rule can only add replicas. */
+static bool
+is_need_of_rule(const struct target_ctx *d, struct scale_proposal size,
+    const struct rule_match *needs)
+{
+	return needs != NULL &&
+	    needs->value >= (size.outcome == POLICY_DEFINED ? size.replicas : d->in.desired);
+}
+
+static struct scale_proposal
+rule_proposal(const struct rule_match *needs)
+{
+	assert(needs != NULL);
+	return (struct scale_proposal){ POLICY_DEFINED, (uint32_t)needs->value };
+}
+
+/* Evaluates a policy without recording its failure in the target. */
+static struct scale_proposal
+try_size(const struct target_ctx *d, const struct policy *policy, struct value input)
+{
+	struct object what_if = d->object;
+
+	what_if.failure = TICK_OK;
+	return evaluate_size(&what_if, policy, input);
+}
+
+/* Returns true if desired_replicas reads input.capacity, as an import or a copy of the default
+ * does. Any other policy can agree with the default's size only by chance. */
+static bool
+builds_on_default(const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->size_rules.n; i++)
+		if (policy->size_rules.items[i].metrics.reads_capacity)
+			return true;
+	return false;
+}
+
+/* Returns true if the bundle's policy has merely passed on the default's size. */
+static bool
+is_default_size(const struct target_ctx *d, struct scale_proposal size)
+{
+	struct scale_proposal built_in;
+
+	if (d->need.policy == policy_default())
+		return true;
+	if (size.outcome != POLICY_DEFINED || !builds_on_default(d->need.policy))
+		return false;
+	built_in = try_size(d, policy_default(), d->need.input);
+	return built_in.outcome == POLICY_DEFINED && built_in.replicas == size.replicas;
+}
+
+/* Selects the policy that has a size for the target, and returns that size. */
+static struct scale_proposal
+select_policy(struct target_ctx *d)
+{
+	struct target_need *need = &d->need;
+	struct scale_proposal size;
+
+	need->policy = policy_for_scaling(&d->object.tick->active);
+	size = evaluate_size(&d->object, need->policy, need->input);
+	if (size.outcome == POLICY_UNDEFINED && need->policy != policy_default()) {
+		need->policy = policy_default();
+		size = evaluate_size(&d->object, need->policy, need->input);
+	}
+	d->object.has_own_need = !is_default_size(d, size);
+	return size;
+}
+
+struct scale_proposal
+target_find_need(struct target_ctx *d)
+{
+	struct rule_match *headroom = rule_results_highest(&d->rules, RULE_HEADROOM);
+	struct rule_match *needs = rule_results_highest(&d->rules, RULE_NEEDS);
+	struct target_need *need = &d->need;
+	struct scale_proposal size;
+
+	*need = (struct target_need){ .headroom = headroom,
+		.input = with_rules(d, d->input, headroom, needs),
+		.of_load.outcome = POLICY_UNDEFINED };
+	if (d->object.failure != TICK_OK)
+		return (struct scale_proposal){ .outcome = POLICY_FAILED,
+			.reason = d->object.text };
+	size = select_policy(d);
+	need->of_load = size;
+	if (headroom != NULL)
+		need->of_load = try_size(d, need->policy, with_rules(d, d->input, NULL, needs));
+	if (is_need_of_rule(d, size, needs)) {
+		need->rule = needs;
+		return rule_proposal(needs);
+	}
+	if (size.outcome == POLICY_UNDEFINED)
+		object_fail(&d->object, TICK_UNDEFINED, "the policy returned no result");
+	else if (size.replicas > need->of_load.replicas)
+		need->rule = headroom;
+	return size;
+}
+
+struct scale_proposal
+target_need_for(const struct target_ctx *d, struct value input)
+{
+	const struct rule_match *needs = NULL;
+	const char *package = "";
+	struct scale_proposal size;
+
+	/* The matches of a package are adjacent. */
+	for (size_t i = 0; i < d->rules.matches.n; i++) {
+		const struct rule_match *match = &d->rules.matches.items[i];
+		struct rule_results results;
+
+		if (match->kind != RULE_NEEDS || strcmp(match->origin.package, package) == 0)
+			continue;
+		package = match->origin.package;
+		results = object_evaluate_package(&d->object, package, RULE_BIT(RULE_NEEDS), input);
+		match = rule_results_highest(&results, RULE_NEEDS);
+		if (match != NULL && (needs == NULL || match->value > needs->value))
+			needs = match;
+	}
+	size = try_size(d, d->need.policy, with_rules(d, input, d->need.headroom, needs));
+	return is_need_of_rule(d, size, needs) ? rule_proposal(needs) : size;
+}

@@ -1,0 +1,60 @@
+/* The need of a target: the replicas that its load asks for, before guards and limits. */
+#pragma once
+
+#include "decision/target_context.h"
+
+/* The need (need.c) */
+
+/* Returns the need, and stores its sources. Records a failure if there is none. */
+struct scale_proposal target_find_need(struct target_ctx *target);
+/* Returns the need that the same sources give for another input. */
+struct scale_proposal target_need_for(const struct target_ctx *target, struct value input);
+
+/* Surges (surge.c) */
+
+/* Returns the change of the spec or the settings without which a surge of the calls, or of a gauge,
+ * must wait for the tick. Returns NULL if none is needed. */
+const char *target_surge_obstacle(const struct target_ctx *target, bool is_gauge);
+/* Prepares the windows and the guards' input for an event. Returns false if there is no surge, or
+ * if the target must wait for its tick. */
+bool target_apply_surge(struct target_ctx *target);
+/* Returns `input` with input.arrivals, where that applies. A `rate` of 0 is left out. */
+struct value target_with_arrivals(const struct target_ctx *target, struct value input, double rate);
+/* Forgets a rise of the arrivals unless it raises the need. Call it after target_find_need(). */
+void target_confirm_surge(struct target_ctx *target);
+/* Returns true if a surge has added replicas to a size that Regent controls. */
+bool target_surge_scales_out(const struct target_ctx *target,
+    const struct scale_decision *decision);
+
+/* The HPA's formula as an input of the policy (hpa_input.c) */
+
+/* Returns `input` with `hpa_replicas`. `means_only` keeps only the counts that would be
+ * the same at any size of the target. */
+struct value target_with_hpa_replicas(const struct target_ctx *target, struct value input,
+    bool means_only);
+/* Returns `input` with the members of `hpa_replicas` computed for `headroom` times the load. */
+struct value target_hpa_with_headroom(const struct target_ctx *target, struct value input,
+    double headroom);
+
+/* Emulation of the HPA (hpa_emulation.c) */
+
+/* Returns the setting `emulate`, or SCALE_EMULATE_OFF unless the spec has only goals for the
+ * HPA's formula. */
+enum scale_emulation target_emulation(const struct target_ctx *target);
+/* Returns `replicas` with the HPA's result for each query among the spec's `metrics`, at
+ * `headroom` times its value. */
+struct value target_with_query_replicas(const struct target_ctx *target, struct value replicas,
+    double headroom);
+/* Restricts the guards' input to what the HPA would use. */
+void target_emulate_hpa(struct target_ctx *target);
+
+/* The need for hypothetical inputs (variants.c, signals.c) */
+
+/* Implements scale_input.propose; `ctx` is a struct target_ctx. */
+struct scale_proposal target_propose(void *ctx, const struct scale_variant *variant);
+/* Returns `metrics` rescaled to a backtest's replica count. */
+struct value target_with_load(struct target_ctx *target, struct value metrics);
+/* Implements scale_input.signal; `ctx` is a struct target_ctx. */
+bool target_signal(void *ctx, size_t i, struct str *ret_name);
+/* Returns `input` with the target's first `n` signals at zero in both windows. */
+struct value target_zero_signals(struct target_ctx *target, struct value input, size_t n);

@@ -1,0 +1,144 @@
+/* Evaluates a target between two ticks, because its load has jumped.
+ *
+ * The policy gets the arriving calls as input.arrivals.rate, and compares them with the capacity.
+ * It sees a gauge that has surged at its level of the last two seconds. Such an evaluation is
+ * committed only if it adds replicas. */
+#include "decision/forecast/forecast_input.h"
+#include "decision/need/need.h"
+
+/* A gauge's burst looks like a surge, and is undone after the default stabilization of five
+ * minutes. With this pause after each scale-in, repeated bursts hold extra replicas a seventh of
+ * the time. */
+enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
+
+const char *
+target_surge_obstacle(const struct target_ctx *d, bool is_gauge)
+{
+	const struct scale_settings *s = &d->settings;
+
+	if (s->scale_up_stabilization_s != 0)
+		return "Remove the setting scale_up.stabilization";
+	if (s->emulate != SCALE_EMULATE_OFF)
+		return "Remove the setting emulate";
+	if (s->windows != SCALE_WINDOWS_BOTH && s->windows != SCALE_WINDOWS_PANIC)
+		return "Remove the setting short_window_mode";
+	if (d->object.target->spec.group.known)
+		return "Replace its `group` with a `max` of its own";
+	/* The following ticks do not see all of a gauge's surge yet, so stabilization must keep the
+	 * count for a window. */
+	if (is_gauge && s->scale_down_stabilization_s < s->window_s)
+		return "Make the setting scale_down.stabilization at least as long as window";
+	if (is_gauge && d->object.queries.len != 0)
+		return "Let agents report all of its metrics, in place of the Prometheus queries";
+	return NULL;
+}
+
+static bool
+allows_surge(const struct target_ctx *d)
+{
+	const struct row_target *target = d->object.target;
+
+	return target->spec.mode != ROW_OBSERVE && !target->override.known && !target->stop.known &&
+	    row_size_is_usable(row_target_size(target)) && target_surge_obstacle(d, false) == NULL;
+}
+
+static bool
+allows_gauge_surge(const struct target_ctx *d)
+{
+	int64_t unchanged_ns = d->object.tick->tick_ns - d->memory->scaled_ns;
+
+	return target_surge_obstacle(d, true) == NULL &&
+	    (d->memory->direction >= 0 || unchanged_ns >= PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
+}
+
+/* Returns true if the window has one of the surge's gauges. */
+static bool
+raise_gauges(struct window_stats *stats, const struct window_surge *surge)
+{
+	bool raised = false;
+
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		for (const struct metric_gauge *gauge = surge->gauges;
+		     gauge < surge->gauges + surge->n_gauges; gauge++)
+			if (str_eq_c(gauge->name, stats->gauges[i].name)) {
+				stats->gauges[i].value = stats->gauges[i].filled = gauge->value;
+				raised = true;
+			}
+	return raised;
+}
+
+bool
+target_apply_surge(struct target_ctx *d)
+{
+	const struct object *object = &d->object;
+	struct window_surge surge;
+
+	if (!allows_surge(d) ||
+	    !window_store_surge(object->tick->windows,
+		tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
+		&surge))
+		return false;
+	if (allows_gauge_surge(d)) {
+		IGNORE_RESULT(raise_gauges(&d->windows->short_window, &surge));
+		d->has_gauge_surge = raise_gauges(&d->windows->long_window, &surge);
+	}
+	/* The end of a burst is a dip too. The released replicas must come back at once,
+	 * and a mistake costs no more than if stabilization had kept them. */
+	if (surge.may_be_backlog && d->memory->burst.phase != BURST_ENDED)
+		surge.arrival_rate = 0;
+	d->in.arrivals.surge = surge.arrival_rate;
+	d->in.arrivals.usual = surge.usual_rate;
+	d->in.is_surge = d->has_gauge_surge || surge.arrival_rate > 0;
+	return d->in.is_surge;
+}
+
+struct value
+target_with_arrivals(const struct target_ctx *d, struct value input, double rate)
+{
+	static const char *const sources[] = {
+		[ARRIVALS_FROM_ENDED_CALLS] = "ended_calls",
+		[ARRIVALS_FROM_IN_FLIGHT] = "in_flight",
+		[ARRIVALS_FROM_COUNTER] = "counter",
+	};
+	const struct window_arrivals *a = &d->arrivals;
+	struct arena *arena = d->object.arena;
+
+	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge)
+		return input;
+	return value_object_with(arena, input, value_string_c("arrivals"),
+	    OBJECT(arena, { "interval_s", value_int(a->interval_s) },
+		{ "least_demand",
+		    a->least_demand > 0 ? metric_round(arena, a->least_demand) : VALUE_UNDEF },
+		{ "queued", a->has_queue ? value_int((int64_t)a->queued) : VALUE_UNDEF },
+		{ "rate", rate > 0 ? metric_round(arena, rate) : VALUE_UNDEF },
+		{ "source", value_string_c(sources[a->source]) }));
+}
+
+/* Returns the need at an arrival `rate`, apart from a step against a symptom, or 0. */
+static uint32_t
+need_at(const struct target_ctx *d, double rate)
+{
+	struct value input = target_without_step(d->object.arena, d->input);
+	struct scale_proposal need = target_need_for(d, target_with_arrivals(d, input, rate));
+
+	return need.outcome == POLICY_DEFINED ? need.replicas : 0;
+}
+
+void
+target_confirm_surge(struct target_ctx *d)
+{
+	double *rate = &d->in.arrivals.surge;
+
+	if (*rate > 0 && need_at(d, *rate) <= need_at(d, 0))
+		*rate = 0;
+}
+
+bool
+target_surge_scales_out(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	/* Any other reason for more replicas waits for the tick. */
+	if (!d->has_gauge_surge && d->in.arrivals.surge == 0)
+		return false;
+	return !d->adopted && !d->in.observe && d->takeover == d->before.takeover &&
+	    decision->raw > d->in.desired && decision->desired > d->in.desired;
+}

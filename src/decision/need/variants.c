@@ -1,0 +1,150 @@
+/* Computes the need for a hypothetical input (struct scale_variant), for the guards. */
+#include "decision/forecast/forecast_input.h"
+#include "decision/need/need.h"
+
+#include <math.h>
+
+/* Returns the metrics scaled to `load` times the load per replica. */
+static struct value
+scale_by_load(struct target_ctx *d, struct value metrics, double load)
+{
+	for (uint32_t i = 0; i < d->inverse.len; i++) {
+		struct value name = d->inverse.items[i];
+		const struct value *v = value_object_get(metrics, name);
+		double value;
+
+		if (v == NULL || !value_is_number(*v))
+			continue;
+		value = value_to_double(*v) * load;
+		if (isfinite(value))
+			metrics = value_object_with(d->object.arena, metrics, name,
+			    metric_round(d->object.arena, value));
+	}
+	return metrics;
+}
+
+/* Rescales the metrics to a backtest's replica count. */
+struct value
+target_with_load(struct target_ctx *d, struct value metrics)
+{
+	return d->load == 0 || metrics.tag != VALUE_OBJECT ? metrics :
+							     scale_by_load(d, metrics, d->load);
+}
+
+/* Returns the metrics as if the worst `calls` calls had succeeded. A test's
+ * input has only ratios, so its p99 is removed if those calls could have
+ * determined it. */
+static struct value
+without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
+{
+	static const char *const shares[] = { "error_rate", "slow_rate" };
+	struct arena *arena = d->object.arena;
+	double samples = (double)MAX(d->in.evidence.samples, 1);
+
+	if (d->windows != NULL) {
+		struct window_stats *stats = arena_memdup(arena, &d->windows->long_window,
+		    sizeof(*stats));
+
+		window_discount_worst(stats, calls);
+		return metrics_with(arena, window_stats_to_value(arena, stats), d->queried);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
+		struct value name = value_string_c(shares[i]);
+		struct value share = value_get(metrics, name);
+
+		if (value_is_number(share))
+			metrics = value_object_with(arena, metrics, name,
+			    metric_round(arena,
+				MAX(value_to_double(share) - (double)calls / samples, 0)));
+	}
+	return (double)calls < samples / 100 || metrics.tag != VALUE_OBJECT ?
+	    metrics :
+	    metrics_with(arena, metrics, OBJECT(arena, { "p99_latency_ms", VALUE_NIL }));
+}
+
+/* Returns the metrics without CPU and memory utilization. */
+static struct value
+without_utilization(struct arena *arena, struct value metrics)
+{
+	return metrics_with(arena, metrics,
+	    OBJECT(arena, { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
+}
+
+/* Returns the metrics without those from Prometheus and plugins, which may be late. */
+static struct value
+without_queries(const struct target_ctx *d, struct value metrics)
+{
+	const struct object *object = &d->object;
+	struct value queries = object->queries;
+	struct value_pair *pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
+
+	for (uint32_t i = 0; i < queries.len; i++)
+		pairs[i] = (struct value_pair){ queries.pairs[i].key, VALUE_NIL };
+	for (size_t i = 0; i < d->samples.n; i++)
+		if (metric_traits[d->samples.items[i].source].reader == METRIC_READER_ACTUATOR)
+			metrics = value_object_without(object->arena, metrics,
+			    value_string(d->samples.items[i].name));
+	return metrics_with(object->arena, metrics, value_object_from(pairs, queries.len));
+}
+
+/* Returns the metrics with imputed values for missing agents. Query results
+ * stay unchanged. */
+static struct value
+with_imputed(struct target_ctx *d, struct value metrics)
+{
+	const struct row_window *window = &target_parsed_input(d)->window;
+	struct arena *arena = d->object.arena;
+	struct row_metrics known;
+
+	row_metrics_read(metrics, &known);
+	if (value_defined(known.request_rate))
+		metrics = metrics_with(arena, metrics,
+		    OBJECT(arena, { "request_rate", window->imputed }));
+	metrics = metrics_with(arena, metrics, window->gauges);
+	return d->windows == NULL ? metrics : metrics_with(arena, metrics, d->queried);
+}
+
+struct scale_proposal
+target_propose(void *ctx, const struct scale_variant *variant)
+{
+	struct target_ctx *d = ctx;
+	struct arena *arena = d->object.arena;
+	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
+	struct row_input short_input;
+
+	if (variant->short_window) {
+		/* If a test omits the short window, it equals the long one. */
+		row_input_read(d->parsed.window.recent, &short_input);
+		if (short_input.known)
+			metrics = short_input.metrics;
+		if (metrics.tag != VALUE_OBJECT)
+			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
+	}
+	if (d->in.observed_known || !variant->short_window)
+		input = value_object_with(arena, input, value_string_c("current_replicas"),
+		    value_int(variant->observed));
+	if (variant->fewer_ready != 0 || variant->all_ready)
+		input = value_object_with(arena, input, value_string_c("ready_replicas"),
+		    value_int(variant->all_ready ? variant->observed :
+						   d->in.ready - variant->fewer_ready));
+	if (variant->ignored_bad_calls != 0)
+		metrics = target_with_load(d,
+		    without_bad_calls(d, metrics, variant->ignored_bad_calls));
+	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
+		metrics = scale_by_load(d, metrics, variant->load);
+	if (variant->impute && metrics.tag == VALUE_OBJECT)
+		metrics = with_imputed(d, metrics);
+	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
+		metrics = without_utilization(arena, metrics);
+	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
+		metrics = without_queries(d, metrics);
+	if (value_defined(metrics))
+		input = value_object_with(arena, input, value_string_c("metrics"), metrics);
+	if (variant->fewer_ready != 0 || variant->all_ready || variant->n_zeroed != 0)
+		input = target_with_hpa_replicas(d, input, true);
+	if (variant->n_zeroed != 0)
+		input = target_zero_signals(d, input, variant->n_zeroed);
+	if (variant->omit_step)
+		input = target_without_step(arena, input);
+	return target_need_for(d, input);
+}

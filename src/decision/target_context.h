@@ -1,0 +1,97 @@
+/* The context in which the stages of a target's decision (README.md) pass on their results. Unless
+ * stated otherwise, a function that takes it allocates its results in the object's arena. */
+#pragma once
+
+#include "api/wire/sample.h"
+#include "decision/policy/internal.h"
+#include "decision/target/target.h"
+
+struct metric_age {
+	int64_t age_s; /* Negative if unknown. */
+	int64_t delay_s; /* The age that is normal for the source. */
+};
+struct metric_coverage { /* Both are 0 unless the metric is measured at the replicas. */
+	uint64_t measured, expected;
+};
+struct target_sample { /* A metric from Kubernetes. */
+	struct str name;
+	enum metric_from source;
+	bool expected; /* The spec names it. */
+	bool is_mean; /* It is an average over pods. */
+	struct value value; /* Null if it is missing. */
+	const char *error; /* Why it is missing, or NULL. */
+	struct metric_age age;
+	struct metric_coverage coverage;
+	bool has_pods; /* The HPA's formula can use the next two fields. */
+	struct metric_entry entry;
+	struct wire_sample pods;
+};
+struct target_need { /* The sources of the need (need/need.c). */
+	const struct policy *policy; /* The bundle's where it has a size, or else the default. */
+	struct value input; /* Its input, which also has input.rules. */
+	const struct rule_match *headroom; /* The highest, or NULL. */
+	struct scale_proposal of_load; /* The policy's size without that headroom. */
+	struct rule_match *rule; /* The `needs` or `headroom` that sets the need, or NULL. */
+};
+/* The sources whose samples usually come several seconds apart, as a bit mask. */
+#define PERIODIC_SOURCES \
+	(1u << METRIC_SOURCE_SCRAPE | 1u << METRIC_SOURCE_REMOTE_WRITE | 1u << METRIC_SOURCE_OTLP)
+
+struct target_ctx { /* The context of one target at one tick. */
+	struct object object;
+	struct scale_settings settings;
+	/* These are large, so they are not embedded and not zeroed. */
+	struct scale_memory *memory;
+	struct target_windows *windows;
+	struct value input; /* The policy's input. */
+	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
+	struct rule_results rules;
+	struct target_need need;
+	struct scale_input in; /* The guards' input. */
+	enum row_size size; /* The basis of the desired count. */
+	bool adopted; /* The observed size replaced the stored count. */
+	bool is_first_observation; /* A new target starts from its observed size at this tick. */
+	uint32_t min,
+	    max; /* From the spec and the schedule. Those of `in` apply to the decision. */
+	struct platform_bounds platform;
+	bool found_out_of_bounds; /* The guards start from min or max instead of that size. */
+	uint64_t takeover; /* These are from the last valid pipeline_observed. */
+	bool yielded, rolling, busy;
+	struct drift_correction correction; /* Its time is 0 unless it has not been logged yet. */
+	struct row_status before; /* Status at the previous tick. */
+	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
+	 * a divergent candidate, or NULL; and the baseline if it changed. */
+	const char *anomaly, *candidate_divergence;
+	struct value baseline;
+	bool has_query_error;
+	bool is_idle; /* No call has completed recently. */
+	bool has_sparse_latencies; /* Agents report them only every few seconds, as from scrapes. */
+	struct window_arrivals arrivals;
+	bool has_gauge_surge; /* The windows have a gauge at its level of the last two seconds. */
+	struct value queried; /* Query results and samples by name, or undefined. */
+	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
+	VEC(struct target_sample) samples;
+	struct metric_coverage scraped_calls; /* Of the pods that the actuator scrapes. */
+	struct metric_coverage heard; /* Of the replicas that report their own calls. */
+	bool were_unheard; /* Too few of them have reported throughout the window. */
+	struct value sampled; /* Their values by name, or undefined. */
+	struct value measured_cpu; /* cpu_avg before its correction, if any. */
+	struct value inverse; /* The result of scaling_spec_inverse(). */
+	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
+};
+
+/* Returns the parsed input. It is parsed on first use, since few ticks need it. */
+static inline const struct row_input *
+target_parsed_input(struct target_ctx *target)
+{
+	if (!target->parsed.known)
+		row_input_read(target->input, &target->parsed);
+	return &target->parsed;
+}
+
+/* Returns the metrics that the rule of a match may read. */
+static inline const struct rule_metrics *
+target_rule_metrics(const struct target_ctx *d, const struct rule_match *match)
+{
+	return &policy_rule_set(d->object.tick->active.policy)->rules.items[match->rule].metrics;
+}

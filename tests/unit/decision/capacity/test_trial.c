@@ -1,0 +1,181 @@
+/* Tests the state machine of a scale-out trial directly. */
+#include "base/clock.h"
+#include "decision/capacity/trial.h"
+#include "unit/harness.h"
+
+enum { DELAY_S = 60, MAX_REPLICAS = 200 };
+
+struct run {
+	struct trial trial;
+	struct trial_input in;
+};
+
+/* Runs ticks at which the policy asks for `step`. The target follows the trial at once. */
+static void
+run_for(struct run *r, int seconds, uint32_t step)
+{
+	for (int s = 0; s < seconds; s += 10) {
+		r->in.now_ns += 10 * NS_PER_S;
+		r->in.step = step;
+		trial_advance(&r->trial, &r->in);
+		if (r->trial.phase != TRIAL_IDLE)
+			r->in.desired = trial_is_running(&r->trial) ? r->trial.to : r->trial.from;
+		r->in.now.replicas = MIN(r->in.desired, (uint32_t)MAX_REPLICAS);
+	}
+}
+
+/* Starts with 8 replicas, and returns when the replicas of the first step are ready. */
+static struct run
+step_to(uint32_t step, enum symptom symptom)
+{
+	struct run r = {
+		.in = { .delay_s = DELAY_S,
+		    .is_measured = true,
+		    .metric = STR(""),
+		    .desired = 8,
+		    .now = { .replicas = 8, .symptom = symptom, .goodput = 1000, .signal = 100 } }
+	};
+
+	run_for(&r, 20, step);
+	return r;
+}
+
+TEST(step_without_effect_is_undone_and_retried_after_ten_minutes)
+{
+	struct run r = step_to(10, SYMPTOM_AT_LIMIT);
+
+	run_for(&r, DELAY_S - 10, 20);
+	assert_int_equal(r.in.desired, 10);
+	run_for(&r, 10, 20);
+	assert_int_equal(r.in.desired, 8);
+	run_for(&r, TRIAL_PAUSE_S, 10);
+	assert_int_equal(r.trial.phase, TRIAL_PAUSED);
+	run_for(&r, 10, 10);
+	assert_int_equal(r.in.desired, 10);
+}
+
+TEST(step_that_helps_is_kept)
+{
+	static const struct trial_reading effects[] = {
+		{ 10, SYMPTOM_NONE, .goodput = 1000, .signal = 100 },
+		{ 10, SYMPTOM_MISSED_SLO, .goodput = 1000, .signal = 100 },
+		{ 10, SYMPTOM_AT_LIMIT, .goodput = 1200, .signal = 100 },
+		{ 10, SYMPTOM_AT_LIMIT, .goodput = 1050, .signal = 2 },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(effects); i++) {
+		struct run r = step_to(10, SYMPTOM_AT_LIMIT);
+
+		r.in.now = effects[i];
+		run_for(&r, DELAY_S, 10);
+		assert_int_equal(r.trial.phase, TRIAL_IDLE);
+		assert_int_equal(r.in.desired, 10);
+	}
+}
+
+TEST(halved_signal_counts_only_for_a_mild_symptom)
+{
+	struct run mild = step_to(10, SYMPTOM_MISSED_SLO), overload = step_to(10, SYMPTOM_AT_LIMIT);
+
+	mild.in.now.signal = overload.in.now.signal = 50;
+	run_for(&mild, DELAY_S, 10);
+	run_for(&overload, DELAY_S, 10);
+	assert_int_equal(mild.in.desired, 10);
+	assert_int_equal(overload.in.desired, 8);
+}
+
+TEST(doubling_that_causes_an_overload_is_undone)
+{
+	struct run r = step_to(16, SYMPTOM_FAILED_CALLS);
+
+	r.in.now.symptom = SYMPTOM_COLLAPSE;
+	run_for(&r, DELAY_S, 32);
+	assert_int_equal(r.in.desired, 8);
+}
+
+TEST(undo_keeps_the_size_that_the_load_needs)
+{
+	struct run r = step_to(16, SYMPTOM_AT_LIMIT);
+
+	r.in.needed = 12;
+	run_for(&r, DELAY_S, 16);
+	assert_int_equal(r.in.desired, 12);
+}
+
+TEST(undo_that_lowers_the_goodput_ends_the_pause)
+{
+	struct run r = step_to(10, SYMPTOM_AT_LIMIT);
+
+	run_for(&r, DELAY_S + 10, 10);
+	assert_int_equal(r.in.desired, 8);
+	r.in.now.goodput = 800;
+	run_for(&r, DELAY_S, 10);
+	assert_int_equal(r.in.desired, 10);
+}
+
+TEST(overload_ends_the_pause_of_a_mild_symptom)
+{
+	struct run r = step_to(10, SYMPTOM_MISSED_SLO);
+
+	run_for(&r, 3 * DELAY_S, 10);
+	r.in.now.symptom = SYMPTOM_AT_LIMIT;
+	run_for(&r, 10, 16);
+	assert_int_equal(r.in.desired, 16);
+}
+
+/* Doubles for as long as the trial allows it, and returns the largest size. */
+static uint32_t
+double_until_undone(struct run *r)
+{
+	uint32_t peak = 0;
+
+	for (int i = 0; i < 200 && (peak <= 8 || r->in.desired > 8); i++) {
+		run_for(r, 10, 2 * r->in.desired);
+		peak = MAX(peak, r->in.desired);
+	}
+	assert_int_equal(r->in.desired, 8);
+	return peak;
+}
+
+TEST(collapse_gets_four_times_the_size_and_is_undone_as_a_whole)
+{
+	struct run r = step_to(16, SYMPTOM_COLLAPSE);
+
+	assert_int_equal(double_until_undone(&r), 32);
+}
+
+TEST(each_attempt_against_a_collapse_goes_further_than_the_last)
+{
+	struct run r = step_to(16, SYMPTOM_STALLED_SCRAPES);
+
+	assert_int_equal(double_until_undone(&r), 32);
+	assert_int_equal(double_until_undone(&r), 64);
+}
+
+TEST(collapse_is_blamed_on_a_doubling_but_not_on_a_small_step)
+{
+	struct run large = step_to(16, SYMPTOM_AT_LIMIT), small = step_to(10, SYMPTOM_AT_LIMIT);
+
+	large.in.now.symptom = small.in.now.symptom = SYMPTOM_COLLAPSE;
+	assert_int_equal(double_until_undone(&large), 16);
+	assert_int_equal(double_until_undone(&small), 32);
+}
+
+TEST(missing_metrics_undo_nothing)
+{
+	struct run r = step_to(10, SYMPTOM_AT_LIMIT);
+
+	r.in.is_measured = false;
+	run_for(&r, 3600, 20);
+	assert_int_equal(r.trial.phase, TRIAL_IDLE);
+	assert_int_equal(r.in.desired, 10);
+}
+
+TEST(trial_ends_if_its_replicas_never_start)
+{
+	struct run r = step_to(2 * MAX_REPLICAS, SYMPTOM_AT_LIMIT);
+
+	assert_int_equal(r.trial.phase, TRIAL_STARTING);
+	run_for(&r, 3600, 2 * MAX_REPLICAS);
+	assert_int_equal(r.trial.phase, TRIAL_IDLE);
+}
