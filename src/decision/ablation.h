@@ -12,7 +12,7 @@
 #include "base/base.h"
 
 enum control_rule {
-#define RULE(id, area, sentence) CONTROL_RULE_##id,
+#define RULE(id, ...) CONTROL_RULE_##id,
 #include "decision/ablation.def"
 	CONTROL_RULE__COUNT
 };
