@@ -99,7 +99,8 @@ tests_bench_closed_loop_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/harm/bench_harm
 tests_bench_harm_bench_harm_SOURCES = tests/bench/harm/bench_harm.c tests/bench/harm/generator.c \
-	tests/bench/harm/harm.h tests/bench/harm/properties.c
+	tests/bench/harm/generator.h tests/bench/harm/dimensions.c tests/bench/harm/harm.h \
+	tests/bench/harm/properties.c tests/bench/harm/cost.c
 tests_bench_harm_bench_harm_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/harm/bench_circuit_harm

@@ -93,6 +93,34 @@ reporter_load(struct reporter *r, double cpu, int64_t start_s)
 		    cpu, -1, start_s));
 }
 
+static void
+send_from_replica(struct reporter *r, uint64_t id, struct metric_report report, int64_t start_s)
+{
+	char name[SIM_NAME_SIZE];
+
+	report.agent = str_from_c(instance_name(name, id));
+	report.epoch = 1;
+	report.seq = (uint64_t)start_s;
+	IGNORE_RESULT(window_store_add(r->windows, &report, start_s + 1));
+}
+
+void
+reporter_replica_load(struct reporter *r, uint64_t id, double cpu, int64_t start_s)
+{
+	const struct metric_bucket bucket = { .key = r->keys[r->n_instances],
+		.start_s = start_s,
+		.sums = { .cpu_sum = cpu, .cpu_n = 1 } };
+
+	send_from_replica(r, id, (struct metric_report){ .buckets = &bucket, .n_buckets = 1 },
+	    start_s);
+}
+
+void
+reporter_replica_end(struct reporter *r, uint64_t id, int64_t start_s)
+{
+	send_from_replica(r, id, (struct metric_report){ .bye = true }, start_s);
+}
+
 void
 reporter_send(struct reporter *r, int64_t start_s)
 {

@@ -13,6 +13,7 @@ enum {
 	CALL_MODEL_LOAD_MAX = 100000,
 	CALL_MODEL_TIME_MAX_S = 60,
 	WORKER_MODEL_TRIES_MAX = 4,
+	SIM_DELAY_MAX_S = 600, /* Of actuation_delay and cpu_query_delay. */
 };
 
 struct reporter;
@@ -45,6 +46,10 @@ struct sim_ctx {
 	bool is_silent; /* The target's agents sent no report for the last second. */
 	struct value queried; /* Results of the target's queries by name, or undefined. */
 	struct value circuit; /* The circuit's latest row, or undefined. */
+	/* As in struct pipeline_observed. */
+	struct str samples;
+	int64_t samples_ns;
+	bool is_rolling;
 };
 
 /* The simulated service (service_model.c) */
@@ -78,7 +83,49 @@ double service_capacity(const struct service *service);
 /* Returns the scenario's offered load at `at_s`, in calls per second. */
 double scenario_load_at(const struct sim_scenario *scenario, double at_s);
 
-/* The worker model (worker_model.c), its metrics (worker_metrics.c) and its loop
+/* Returns true if `at_s` is within the event. */
+static inline bool
+event_is_active(const struct sim_event *event, double at_s)
+{
+	return at_s >= event->from_s && at_s < event->to_s;
+}
+
+/* The replicas of the worker model (worker_fleet.c) */
+
+struct replica_group { /* Replicas that were created in the same second. */
+	uint64_t id;
+	unsigned n;
+	int64_t created_s, ready_s;
+	int64_t end_s; /* Of the drain, once they are removed. */
+	/* The model sets each one's utilization in the last second, and its sum over all seconds. */
+	double cpu, cpu_s;
+};
+
+struct fleet {
+	const struct sim_scenario *scenario;
+	int64_t now_s;
+	VEC(struct replica_group) groups; /* Those that start or serve, oldest first. */
+	VEC(struct replica_group) removed; /* Those that drain. */
+	unsigned existing, ready, draining; /* `existing` includes the other two. */
+	bool is_rolling;
+	uint64_t last_id;
+	unsigned
+	    requests[SIM_DELAY_MAX_S + 1]; /* Ring buffer of the sizes that are on their way. */
+	size_t n_requests;
+};
+
+/* Initializes the scenario's initial instances, which are warm. It borrows `scenario`. */
+void fleet_init(struct fleet *fleet, const struct sim_scenario *scenario);
+/* Frees the groups. */
+void fleet_fini(struct fleet *fleet);
+/* Asks for `desired` replicas, and begins the next second, which is the scenario's `now_s`. */
+void fleet_advance(struct fleet *fleet, unsigned desired, int64_t now_s);
+/* Returns 1 until the group is ready, and then a share that falls to 0 as it warms up. */
+double fleet_coldness(const struct fleet *fleet, const struct replica_group *group);
+/* Returns the speed of a ready group, as a share of that of warm replicas. */
+double fleet_speed(const struct fleet *fleet, const struct replica_group *group);
+
+/* The worker model (worker_model.c), its metrics (worker_metrics.c, worker_cpu.c) and its loop
  * (worker_run.c) */
 
 struct measured_calls { /* Calls that end together, as the metrics count them. */
@@ -95,8 +142,10 @@ struct worker_second {
 	double queued; /* The calls in that queue. */
 	double service_s; /* The mean time of a call without its wait. */
 	double no_metrics, scrape_delay_s; /* As in the scenario's events. */
+	double busy_replicas, cpu_replicas; /* As in struct sim_second. */
 	unsigned replicas, ready;
-	const struct measured_calls *measured; /* Valid until the next step. */
+	const struct fleet *fleet; /* Valid until the next step, like `measured`. */
+	const struct measured_calls *measured;
 	size_t n_measured;
 };
 
@@ -122,6 +171,18 @@ void worker_metrics_add(struct worker_metrics *metrics, int64_t at_s,
     const struct worker_second *second, struct reporter *reporter);
 /* Returns the signals after the last recorded second. */
 struct sim_signals worker_metrics_signals(const struct worker_metrics *metrics);
+
+struct cpu_source;
+
+/* Creates the source from which Regent reads the CPU in the scenario of `sim`, which it borrows. */
+struct cpu_source *cpu_source_new(struct sim_ctx *sim);
+/* Frees a source. */
+void cpu_source_free(struct cpu_source *source);
+/* Records the second that began at `at_s`, and passes it on through `reporter` or the context. */
+void cpu_source_add(struct cpu_source *source, int64_t at_s, const struct worker_second *second,
+    struct reporter *reporter);
+/* Returns the result of the query cpu_avg, or undefined if the scenario has no such source. */
+struct value cpu_source_query(const struct cpu_source *source, struct arena *arena);
 
 /* Implements sim_run_scenario() for a scenario with workers. */
 MUST_CHECK enum err worker_run(const struct sim_scenario *scenario,
@@ -272,6 +333,10 @@ struct report_series reporter_series(const struct reporter *reporter, size_t age
     size_t instance);
 /* Records the CPU utilization of the second that began at `start_s`. */
 void reporter_load(struct reporter *reporter, double cpu, int64_t start_s);
+/* Sends that utilization at once, from a further agent `id`, which reports nothing else. */
+void reporter_replica_load(struct reporter *reporter, uint64_t id, double cpu, int64_t start_s);
+/* Shuts that agent down cleanly. */
+void reporter_replica_end(struct reporter *reporter, uint64_t id, int64_t start_s);
 /* Sends every agent's report for the second that began at `start_s`. */
 void reporter_send(struct reporter *reporter, int64_t start_s);
 /* Sends one bucket of an agent at once. */

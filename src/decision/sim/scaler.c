@@ -106,6 +106,9 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, uns
 		.requested_known = true,
 		.requested = t->decided,
 		.forecaster = t->forecaster,
+		.samples = t->loop->samples,
+		.samples_ns = t->loop->samples_ns,
+		.rolling = t->loop->is_rolling,
 		.at_ns = (SIM_BEGIN_S + at_s - TICK_LATE_S) * NS_PER_S };
 	struct tick_result result;
 	unsigned previous = t->decided;

@@ -117,6 +117,9 @@ struct sim_second { /* Counters of one second. */
 	unsigned slowest_ms; /* The longest attempt of the calls from this second. */
 	unsigned ready, replicas, desired; /* Instances. */
 	double load, capacity; /* Calls per second; capacity of the ready instances. */
+	/* In the worker model, the replicas whose workers, and whose CPU, the work of this second's
+	 * load would fill. Retries, and waits that no replica can shorten, are no work. */
+	double busy_replicas, cpu_replicas;
 };
 
 /* One admission decision or call outcome. */

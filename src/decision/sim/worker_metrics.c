@@ -40,9 +40,11 @@ struct worker_metrics {
 	uint32_t unscraped; /* Discovered instances that cannot be scraped, unless all are. */
 	struct tick_reading readings[READINGS_MAX]; /* Ring buffer. */
 	int64_t n_readings, arrived; /* The latter is the newest one that Prometheus has. */
+	uint64_t n_reported; /* Calls, by all agents. */
 	double slo_s;
 	double cpu[SIM_HPA_RATE_S]; /* Ring buffer of the utilization, summed over replicas. */
 	bool has_cpu;
+	struct cpu_source *cpu_source;
 };
 
 static double
@@ -71,15 +73,25 @@ count_calls(struct worker_metrics *m, const struct measured_calls *calls)
 	return (uint64_t)n;
 }
 
+/* The agents get equal parts of the calls, and take turns at the remainder. */
 static void
-report_calls(struct reporter *reporter, const struct measured_calls *calls, uint64_t n)
+report_calls(struct worker_metrics *m, struct reporter *reporter,
+    const struct measured_calls *calls, uint64_t all)
 {
-	struct report_series to = reporter_series(reporter, 0, 0);
-	const struct hist_pair pair = { (uint16_t)hist_index(calls->latency_s * 1e6), (uint32_t)n };
+	size_t n_agents = (size_t)m->sim->scenario->agents;
 
-	IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
-	    &(struct metric_sums){ .requests = n, .errors = calls->failed ? n : 0 }, &pair, 1,
-	    to.now_s));
+	for (size_t i = 0; i < MIN(n_agents, all); i++) {
+		struct report_series to = reporter_series(reporter, (m->n_reported + i) % n_agents,
+		    0);
+		uint64_t n = all / n_agents + (i < all % n_agents);
+		const struct hist_pair pair = { (uint16_t)hist_index(calls->latency_s * 1e6),
+			(uint32_t)n };
+
+		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
+		    &(struct metric_sums){ .requests = n, .errors = calls->failed ? n : 0 }, &pair,
+		    1, to.now_s));
+	}
+	m->n_reported += all;
 }
 
 /* Reports a scrape of the proxy, and the time of `n_served` calls from its log. */
@@ -222,7 +234,6 @@ query(struct worker_metrics *m, double delay_s)
 	bool has_calls = c.calls > 0;
 	struct value rate, results;
 
-	arena_reset(arena);
 	rate = result_value(arena, r->is_known, c.calls / (double)c.at_s);
 	results = OBJECT(arena, { TICK_QUERY_RATE, rate }, { TICK_QUERY_RATE_BEFORE, rate },
 	    { TICK_QUERY_COVERED,
@@ -237,6 +248,22 @@ query(struct worker_metrics *m, double delay_s)
 	    { "scrapes_timed_out", value_int(r->timed_out) },
 	    { "slow_rate", result_value(arena, has_calls, slow_calls(m, &c) / MAX(c.calls, 1)) });
 	return with_lags(arena, results, (m->n_readings - 1 - m->arrived) * TICK_SCALE_S);
+}
+
+static void
+answer_queries(struct worker_metrics *m, const struct worker_second *second)
+{
+	struct value results = VALUE_UNDEF, cpu;
+
+	arena_reset(m->arena);
+	if (m->sim->scenario->scrape_s != 0)
+		results = query(m, second->scrape_delay_s);
+	cpu = cpu_source_query(m->cpu_source, m->arena);
+	if (value_defined(cpu))
+		results = value_object_with(m->arena,
+		    value_defined(results) ? results : value_object_from(NULL, 0),
+		    value_string_c("cpu_avg"), cpu);
+	m->sim->queried = results;
 }
 
 /* Recording and reading */
@@ -255,15 +282,15 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 	for (size_t i = 0; i < second->n_measured; i++) {
 		uint64_t n = count_calls(m, &second->measured[i]);
 
-		if (has_agent && n != 0)
-			report_calls(reporter, &second->measured[i], n);
+		if (has_agent)
+			report_calls(m, reporter, &second->measured[i], n);
 		if (has_agent && !second->measured[i].failed)
 			n_served += n;
 	}
 	if (reporter != NULL && m->sim->scenario->arrivals != 0 && !is_lost)
 		report_arrivals(reporter, m->sim->scenario, second, n_served);
-	if (has_agent) {
-		struct report_series to = reporter_series(reporter, 0, 0);
+	for (size_t i = 0; has_agent && i < (size_t)m->sim->scenario->agents; i++) {
+		struct report_series to = reporter_series(reporter, i, 0);
 
 		buckets_mark_counted(to.buckets, to.key, false, to.now_s);
 	}
@@ -272,10 +299,12 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 		scrape(m, second);
 	m->has_cpu = second->cpu >= 0 && !is_lost;
 	m->cpu[at_s % SIM_HPA_RATE_S] = second->cpu * second->ready;
-	m->sim->cpu = second->cpu;
 	m->sim->is_silent = is_lost;
-	if (reporter != NULL && m->sim->scenario->scrape_s != 0 && m->now.at_s % TICK_SCALE_S == 0)
-		m->sim->queried = query(m, second->scrape_delay_s);
+	if (reporter == NULL)
+		return;
+	cpu_source_add(m->cpu_source, at_s, second, reporter);
+	if (m->now.at_s % TICK_SCALE_S == 0)
+		answer_queries(m, second);
 }
 
 struct sim_signals
@@ -318,6 +347,7 @@ worker_metrics_new(struct sim_ctx *sim)
 	m->discovered.size = m->discovered.ready = (uint32_t)s->instances;
 	m->sim = sim;
 	m->arena = arena_new();
+	m->cpu_source = cpu_source_new(sim);
 	m->interval_s = MAX((int64_t)s->scrape_s, (int64_t)1);
 	m->range_s = s->scrape_s == 0 ? SIM_HPA_RATE_S : histogram_range_s(&spec);
 	rng_seed(&m->rng, rng_mix(sim->options->seed + 1));
@@ -328,6 +358,7 @@ void
 worker_metrics_free(struct worker_metrics *m)
 {
 	replica_set_fini(&m->discovered);
+	cpu_source_free(m->cpu_source);
 	arena_free(m->arena);
 	mem_free(m);
 }

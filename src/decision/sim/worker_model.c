@@ -14,7 +14,7 @@ enum {
 	TRIES_MAX = WORKER_MODEL_TRIES_MAX,
 	QUEUE_SLOTS = 4096, /* Exceeds the longest timeout. */
 	WHEEL_SLOTS = 8192, /* Longer calls are cut to this many seconds. */
-	REPLICAS_MAX = 10000,
+	KINDS_MAX = 2, /* On warm and on cold replicas. */
 	/* Calls that are at most this long end in the second in which they start. Their queue
 	 * also changes within a second, so a formula replaces the simulation of that part. */
 	SHORT_CALL_S = 2,
@@ -48,10 +48,20 @@ struct ending { /* What happens to a group of calls at a later second. */
 	double latency_s;
 };
 
+struct call_kind { /* The calls that have one mean duration. */
+	double share, hold_s;
+};
+
 struct conditions { /* The effects of the current events. */
+	struct call_kind kinds[KINDS_MAX];
+	size_t n_kinds;
 	double work_s; /* The part of `hold_s` that uses CPU. */
 	double hold_s; /* Mean time for which a call holds a worker. */
+	double slowdown; /* The factor by which cold replicas lengthen `work_s`. */
+	double blocks_s, hangs_s; /* The parts of `hold_s` that wait for a dependency. */
+	double bottleneck; /* Calls per second. */
 	double latency_s, fails;
+	double broken; /* The share of one replica's calls that it fails at once. */
 	double no_metrics, scrape_delay_s;
 };
 
@@ -64,13 +74,14 @@ struct worker_model {
 	struct {
 		double share, mean_s; /* The calls that wait, and their mean wait. */
 	} formula;
-	struct replica_set replicas;
+	struct fleet fleet;
 	struct replica_set routed; /* The ready replicas of the last removal_delay. */
 	struct cohort queue[QUEUE_SLOTS]; /* By the second of arrival. */
 	int64_t oldest_s; /* Earlier cohorts are empty. */
 	double waiting; /* Calls in the cohorts. */
 	double abandoned; /* Calls in front of them, whose clients have timed out. */
 	double busy; /* Workers that hold long calls. */
+	double draining_busy; /* The part of those that belongs to draining replicas. */
 	double retrying[TRIES_MAX]; /* Attempts of the next second. */
 	double throughput; /* Calls that started in the last second. */
 	VEC(struct ending) wheel[WHEEL_SLOTS];
@@ -172,10 +183,19 @@ drop(struct worker_model *m, const struct calls *calls, double waited_s)
 }
 
 static void
+free_workers(struct worker_model *m, double n)
+{
+	double left = MAX(m->busy - n, 0);
+
+	m->draining_busy *= left / MAX(m->busy, NEGLIGIBLE);
+	m->busy = left;
+}
+
+static void
 apply_ending(struct worker_model *m, const struct ending *e)
 {
 	if (e->kind == FREES_WORKERS)
-		m->busy = MAX(m->busy - e->calls.n, 0);
+		free_workers(m, e->calls.n);
 	else if (e->kind == CLIENT_ENDS)
 		end_at_client(m, &e->calls, e->latency_s, e->failed);
 	else
@@ -215,10 +235,25 @@ schedule_results(struct worker_model *m, struct calls calls, double wait_s, doub
 
 /* Serving */
 
+/* Returns the ready replicas without a broken one. If that is the only one, no call gets as far
+ * as a worker, and the result merely must not be zero. */
+static double
+serving_replicas(const struct worker_model *m)
+{
+	return MAX(m->fleet.ready - m->conditions.broken, 1);
+}
+
 static double
 total_workers(const struct worker_model *m)
 {
-	return m->replicas.ready * m->scenario->workers;
+	return serving_replicas(m) * m->scenario->workers;
+}
+
+/* Returns the share of the calls that the load balancer gives to a broken replica in turn. */
+static double
+broken_share(const struct worker_model *m)
+{
+	return m->conditions.broken / m->fleet.ready;
 }
 
 /* Computes the wait that the seconds of the simulation do not resolve. It uses Sakasegawa's
@@ -228,7 +263,8 @@ compute_formula(struct worker_model *m)
 {
 	const struct sim_scenario *s = m->scenario;
 	double servers = s->round_robin != 0 ? s->workers : total_workers(m);
-	double busy = MIN(m->second.load / m->second.capacity, FORMULA_UTILIZATION_MAX);
+	double load = m->second.load * (1 - broken_share(m));
+	double busy = MIN(load / m->second.capacity, FORMULA_UTILIZATION_MAX);
 
 	m->formula.share = s->round_robin == 0 && m->conditions.hold_s > SHORT_CALL_S ?
 	    0 :
@@ -243,14 +279,15 @@ formula_wait_s(const struct worker_model *m, double q)
 	return 1 - q >= m->formula.share ? 0 : m->formula.mean_s * log(m->formula.share / (1 - q));
 }
 
-/* Starts calls whose duration is the quantile `q`. */
+/* Starts calls whose duration is the quantile `q` of those with the mean `mean_s`. */
 static void
-start_group(struct worker_model *m, struct calls calls, double q, double wait_s, bool has_client)
+start_group(struct worker_model *m, struct calls calls, double mean_s, double q, double wait_s,
+    bool has_client)
 {
 	const struct conditions *c = &m->conditions;
-	double hold_s = c->hold_s * (0.5 + q), failing = calls.n * c->fails;
+	double hold_s = mean_s * (0.5 + q), failing = calls.n * c->fails;
 
-	if (c->hold_s > SHORT_CALL_S) {
+	if (mean_s > SHORT_CALL_S) {
 		m->busy += calls.n;
 		schedule(m, (int64_t)(hold_s + rng_double(&m->service_rng)),
 		    (struct ending){ .calls = calls, .kind = FREES_WORKERS });
@@ -265,17 +302,44 @@ start_group(struct worker_model *m, struct calls calls, double q, double wait_s,
 
 /* Few calls each get a random duration, and many get the whole distribution. */
 static void
-start_calls(struct worker_model *m, struct calls calls, double wait_s, bool has_client)
+start_kind(struct worker_model *m, struct calls calls, double mean_s, double wait_s,
+    bool has_client)
 {
 	if (calls.n > STRATA) {
 		for (size_t i = 0; i < STRATA; i++)
 			start_group(m, part_of(calls, calls.n * (strata[i + 1] - strata[i])),
-			    (strata[i] + strata[i + 1]) / 2, wait_s, has_client);
+			    mean_s, (strata[i] + strata[i + 1]) / 2, wait_s, has_client);
 		return;
 	}
 	for (double left = calls.n; left > NEGLIGIBLE; left--)
-		start_group(m, part_of(calls, MIN(left, 1)), rng_double(&m->service_rng), wait_s,
-		    has_client);
+		start_group(m, part_of(calls, MIN(left, 1)), mean_s, rng_double(&m->service_rng),
+		    wait_s, has_client);
+}
+
+static void
+start_calls(struct worker_model *m, struct calls calls, double wait_s, bool has_client)
+{
+	const struct conditions *c = &m->conditions;
+
+	for (const struct call_kind *k = c->kinds; k < c->kinds + c->n_kinds; k++)
+		start_kind(m, part_of(calls, calls.n * k->share), k->hold_s, wait_s, has_client);
+}
+
+struct occupancy { /* The workers that a call takes in the second of its start, on average. */
+	double by_short_calls, by_long_calls;
+};
+
+static struct occupancy
+get_occupancy(const struct conditions *c)
+{
+	struct occupancy o = { 0 };
+
+	for (const struct call_kind *k = c->kinds; k < c->kinds + c->n_kinds; k++)
+		if (k->hold_s > SHORT_CALL_S)
+			o.by_long_calls += k->share;
+		else
+			o.by_short_calls += k->share * k->hold_s;
+	return o;
 }
 
 static double
@@ -288,8 +352,10 @@ queue_wait_s(const struct worker_model *m)
 static void
 serve(struct worker_model *m)
 {
-	double free = MAX(total_workers(m) - m->busy, 0), hold_s = m->conditions.hold_s;
-	double room = hold_s > SHORT_CALL_S ? free : free / hold_s;
+	struct occupancy occupancy = get_occupancy(&m->conditions);
+	double free = MAX(total_workers(m) - (m->busy - m->draining_busy), 0);
+	double room = free / (occupancy.by_short_calls + occupancy.by_long_calls);
+	double hold_s = m->conditions.hold_s;
 	double started = MIN(m->abandoned, room);
 
 	start_calls(m, (struct calls){ .n = started }, MAX(queue_wait_s(m), m->scenario->timeout_s),
@@ -355,51 +421,220 @@ misroute(struct worker_model *m, struct calls *calls)
 	int64_t delay_s = (int64_t)m->scenario->removal_s;
 	struct calls lost = *calls;
 
-	replica_set_resize(&m->routed, m->replicas.ready, m->now_s, delay_s);
+	replica_set_resize(&m->routed, m->fleet.ready, m->now_s, delay_s);
 	lost.n *= 1 -
-	    (double)m->replicas.ready / replica_set_range(&m->routed, m->now_s - delay_s).high;
+	    (double)m->fleet.ready / replica_set_range(&m->routed, m->now_s - delay_s).high;
 	if (lost.n > NEGLIGIBLE)
 		end_at_client(m, &lost, m->scenario->timeout_s, true);
 	calls->n -= lost.n;
 }
 
-/* Advancing time */
+/* A broken replica */
+
+static void
+fail_at_once(struct worker_model *m, const struct calls *calls)
+{
+	if (calls->n <= NEGLIGIBLE)
+		return;
+	end_at_client(m, calls, m->conditions.latency_s, true);
+	if (m->scenario->server_metrics != 0)
+		measure(m, calls->n, 0, true);
+}
+
+static void
+fail_in_turn(struct worker_model *m, struct calls *calls)
+{
+	struct calls failed = part_of(*calls, calls->n * broken_share(m));
+
+	fail_at_once(m, &failed);
+	calls->n -= failed.n;
+}
+
+/* A replica that fails every call is never busy, so a shared queue gives it each call that the
+ * others have no worker for. */
+static void
+fail_waiting_calls(struct worker_model *m)
+{
+	if (m->conditions.broken < 1 || m->scenario->round_robin != 0)
+		return;
+	for (; m->oldest_s <= m->now_s; m->oldest_s++) {
+		struct calls *calls = &m->queue[m->oldest_s % QUEUE_SLOTS].calls;
+
+		fail_at_once(m, calls);
+		calls->n = 0;
+	}
+	m->waiting = m->abandoned = 0;
+}
+
+/* The conditions of a second */
 
 static struct conditions
 apply_events(const struct worker_model *m)
 {
 	const struct sim_scenario *s = m->scenario;
-	struct conditions c = { .work_s = s->call_s, .latency_s = s->latency_s };
-	double blocks_s = 0, bottleneck = INFINITY, demand = m->second.load;
+	struct conditions c = {
+		.work_s = s->call_s, .latency_s = s->latency_s, .bottleneck = INFINITY
+	};
 
 	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++) {
-		if (scenario_time_s(m) < e->from_s || scenario_time_s(m) >= e->to_s)
+		if (!event_is_active(e, scenario_time_s(m)))
 			continue;
 		c.work_s /= MAX(e->capacity, 0.001);
 		c.latency_s += e->slower_s;
-		c.fails = MAX(c.fails, MAX(e->fails, MAX(e->hangs, e->refuses)));
+		c.fails = MAX(c.fails, MAX(e->hangs, e->refuses));
+		if (e->instance == 0)
+			c.fails = MAX(c.fails, e->fails);
+		else if (e->instance <= m->fleet.ready)
+			c.broken = MAX(c.broken, e->fails);
 		c.no_metrics = MAX(c.no_metrics, e->no_metrics);
 		c.scrape_delay_s = MAX(c.scrape_delay_s, e->scrape_delay_s);
-		blocks_s += e->hangs != 0 ? s->timeout_s : e->blocks_s;
-		bottleneck = e->bottleneck != 0 ? MIN(bottleneck, e->bottleneck) : bottleneck;
+		if (e->hangs != 0)
+			c.hangs_s += s->timeout_s;
+		else
+			c.blocks_s += e->blocks_s;
+		if (e->bottleneck != 0)
+			c.bottleneck = MIN(c.bottleneck, e->bottleneck);
 	}
-	c.hold_s = c.work_s + blocks_s;
-	/* The workers queue at the dependency, so more of them only wait longer. */
-	if (demand > bottleneck)
-		c.hold_s = MAX(c.hold_s, MIN(total_workers(m) / bottleneck, WHEEL_SLOTS / 2));
 	return c;
 }
 
-static double
-cpu_utilization(struct worker_model *m)
-{
-	const struct conditions *c = &m->conditions;
-	double busy = m->busy + (c->hold_s > SHORT_CALL_S ? 0 : m->throughput * c->hold_s);
-	double share = MIN(busy / total_workers(m), 1) * c->work_s / c->hold_s;
+struct cold_calls { /* The calls that replicas serve while they warm up. */
+	double share, slowdown;
+};
 
-	return m->scenario->cpu == 0 ?
-	    -1 :
-	    MIN(CPU_IDLE + MAX(m->scenario->cpu - CPU_IDLE, 0) * share, 1);
+/* Round robin gives each replica the same number of calls. A shared queue keeps them equally
+ * busy, so each gets calls in proportion to its speed. */
+static struct cold_calls
+find_cold_calls(const struct worker_model *m)
+{
+	const struct fleet *f = &m->fleet;
+	double all = 0, cold = 0, cold_time = 0;
+
+	for (const struct replica_group *g = f->groups.items; g < f->groups.items + f->groups.n;
+	     g++) {
+		double speed = fleet_speed(f, g);
+		double calls = g->n * (m->scenario->round_robin != 0 ? 1 : speed);
+
+		if (g->ready_s > f->now_s)
+			break;
+		all += calls;
+		cold += speed < 1 ? calls : 0;
+		cold_time += speed < 1 ? calls / speed : 0;
+	}
+	return (struct cold_calls){ cold / all, cold == 0 ? 1 : cold_time / cold };
+}
+
+static void
+add_kind(struct conditions *c, double share, double work_s)
+{
+	double hold_s = work_s + (c->blocks_s + c->hangs_s);
+
+	if (share == 0)
+		return;
+	c->kinds[c->n_kinds++] = (struct call_kind){ share, hold_s };
+	c->hold_s += share * hold_s;
+}
+
+static void
+set_durations(struct worker_model *m)
+{
+	struct conditions *c = &m->conditions;
+	struct cold_calls cold = find_cold_calls(m);
+	double queued_s = MIN(total_workers(m) / c->bottleneck, WHEEL_SLOTS / 2);
+
+	add_kind(c, 1 - cold.share, c->work_s);
+	add_kind(c, cold.share, c->work_s * cold.slowdown);
+	c->slowdown = 1 + cold.share * (cold.slowdown - 1);
+	c->work_s *= c->slowdown;
+	if (m->second.load <= c->bottleneck || queued_s <= c->hold_s)
+		return;
+	/* The workers queue at the dependency, so more of them only wait longer. */
+	for (struct call_kind *k = c->kinds; k < c->kinds + c->n_kinds; k++)
+		k->hold_s = k->hold_s / c->hold_s * queued_s;
+	c->hold_s = queued_s;
+}
+
+/* CPU */
+
+/* Returns the utilization of a replica with that share of its workers busy. One that starts may
+ * use more than its request. */
+static double
+replica_cpu(const struct worker_model *m, double busy, double coldness)
+{
+	const struct sim_scenario *s = m->scenario;
+	double working = MIN(busy, 1) * m->conditions.work_s / m->conditions.hold_s;
+	double for_calls = MIN(CPU_IDLE + MAX(s->cpu - CPU_IDLE, 0) * working, 1);
+
+	return MIN(for_calls + s->startup_cpu * coldness, MAX(s->startup_cpu, 1));
+}
+
+/* Returns the share of a group's workers that are busy, given the share in all ready replicas. */
+static double
+group_busy(const struct worker_model *m, const struct replica_group *g, double busy)
+{
+	if (g->ready_s > m->fleet.now_s)
+		return 0;
+	if (m->scenario->round_robin == 0)
+		return busy;
+	return busy / (fleet_speed(&m->fleet, g) * m->conditions.slowdown);
+}
+
+/* Sets the CPU of each group, and returns the mean of the ready replicas. */
+static double
+use_cpu(struct worker_model *m)
+{
+	struct fleet *f = &m->fleet;
+	double workers = m->scenario->workers;
+	double in_use = m->busy - m->draining_busy +
+	    m->throughput * get_occupancy(&m->conditions).by_short_calls;
+	double busy = MIN(in_use, total_workers(m)) / (f->ready * workers);
+	double usual = replica_cpu(m, busy, 0), excess = 0;
+
+	for (struct replica_group *g = f->groups.items; g < f->groups.items + f->groups.n; g++) {
+		g->cpu = replica_cpu(m, group_busy(m, g, busy), fleet_coldness(f, g));
+		g->cpu_s += g->cpu;
+		excess += g->ready_s <= f->now_s ? g->n * (g->cpu - usual) : 0;
+	}
+	for (size_t i = 0; i < f->removed.n; i++)
+		f->removed.items[i].cpu = replica_cpu(m, m->draining_busy / (f->draining * workers),
+		    0);
+	return usual + excess / f->ready;
+}
+
+/* Advancing time */
+
+/* Draining replicas take their share of the long calls with them. Otherwise, and after the drain,
+ * those calls hold workers of the remaining replicas, as if they had moved there. */
+static void
+resize(struct worker_model *m, unsigned desired)
+{
+	struct fleet *f = &m->fleet;
+	double ready = f->ready, draining = f->draining;
+
+	fleet_advance(f, desired, m->now_s - m->begin_s);
+	if (f->draining > draining)
+		m->draining_busy += (m->busy - m->draining_busy) *
+		    MIN((f->draining - draining) / ready, 1);
+	m->draining_busy = MIN(m->draining_busy, f->draining * m->scenario->workers);
+}
+
+static void
+describe_second(struct worker_model *m)
+{
+	const struct sim_scenario *s = m->scenario;
+	const struct conditions *c = &m->conditions;
+	struct worker_second *second = &m->second;
+
+	second->cpu = s->cpu == 0 ? -1 : use_cpu(m);
+	second->wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
+	second->queued = m->waiting;
+	second->service_s = c->hold_s + c->latency_s;
+	second->no_metrics = c->no_metrics;
+	second->scrape_delay_s = c->scrape_delay_s;
+	second->busy_replicas = second->load * (c->work_s + c->blocks_s) / s->workers;
+	second->cpu_replicas = second->load * c->work_s / s->workers * s->cpu;
+	second->measured = m->measured.items;
+	second->n_measured = m->measured.n;
 }
 
 struct worker_second
@@ -408,31 +643,27 @@ worker_model_step(struct worker_model *m, unsigned desired)
 	struct cohort *cohort = &m->queue[m->now_s % QUEUE_SLOTS];
 	size_t slot = (size_t)(m->now_s % WHEEL_SLOTS);
 
-	replica_set_resize(&m->replicas, MIN(MAX(desired, 1), (unsigned)REPLICAS_MAX), m->now_s,
-	    (int64_t)m->scenario->start_s);
-	m->second = (struct worker_second){ .replicas = m->replicas.size,
-		.ready = m->replicas.ready };
+	resize(m, desired);
+	m->second = (struct worker_second){
+		.replicas = m->fleet.existing, .ready = m->fleet.ready, .fleet = &m->fleet
+	};
 	m->measured.n = 0;
 	cohort->calls = arrive(m);
 	misroute(m, &cohort->calls);
+	m->conditions = apply_events(m);
+	set_durations(m);
+	fail_in_turn(m, &cohort->calls);
 	cohort->arrived = cohort->calls.n;
 	m->waiting += cohort->arrived;
-	m->conditions = apply_events(m);
 	m->second.capacity = total_workers(m) / m->conditions.hold_s;
 	compute_formula(m);
 	for (size_t i = 0; i < m->wheel[slot].n; i++)
 		apply_ending(m, &m->wheel[slot].items[i]);
 	vec_fini(&m->wheel[slot]);
 	serve(m);
+	fail_waiting_calls(m);
 	trim_queue(m);
-	m->second.cpu = cpu_utilization(m);
-	m->second.wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
-	m->second.queued = m->waiting;
-	m->second.service_s = m->conditions.hold_s + m->conditions.latency_s;
-	m->second.no_metrics = m->conditions.no_metrics;
-	m->second.scrape_delay_s = m->conditions.scrape_delay_s;
-	m->second.measured = m->measured.items;
-	m->second.n_measured = m->measured.n;
+	describe_second(m);
 	m->now_s++;
 	return m->second;
 }
@@ -443,13 +674,13 @@ worker_model_new(const struct sim_scenario *scenario, uint64_t seed)
 	struct worker_model *m = mem_zalloc(sizeof(*m));
 
 	m->scenario = scenario;
-	m->replicas.size = m->replicas.ready = (unsigned)scenario->instances;
+	fleet_init(&m->fleet, scenario);
 	rng_seed(&m->arrival_rng, seed);
 	rng_seed(&m->service_rng, rng_mix(seed));
 	/* The service has been running, so its first calls do not find it empty. */
 	m->begin_s = (int64_t)(2 * scenario->call_s);
 	while (m->now_s < m->begin_s)
-		worker_model_step(m, m->replicas.size);
+		worker_model_step(m, (unsigned)scenario->instances);
 	return m;
 }
 
@@ -459,7 +690,7 @@ worker_model_free(struct worker_model *m)
 	for (size_t i = 0; i < WHEEL_SLOTS; i++)
 		vec_fini(&m->wheel[i]);
 	vec_fini(&m->measured);
-	replica_set_fini(&m->replicas);
+	fleet_fini(&m->fleet);
 	replica_set_fini(&m->routed);
 	mem_free(m);
 }

@@ -9,7 +9,7 @@ struct run {
 	struct worker_metrics *metrics;
 	void *scaler; /* NULL unless it is Regent. */
 	struct worker_second last;
-	unsigned desired;
+	unsigned desired, observed;
 	double retries, good, failed, lost; /* Fractions that are not yet counted. */
 	struct { /* Sums over the measured period. */
 		double calls, attempts, good, ended;
@@ -40,7 +40,9 @@ count_second(struct run *r, const struct worker_second *s)
 		.replicas = s->replicas,
 		.desired = r->desired,
 		.load = s->load,
-		.capacity = s->capacity };
+		.capacity = s->capacity,
+		.busy_replicas = s->busy_replicas,
+		.cpu_replicas = s->cpu_replicas };
 
 	second.sent = second.calls + second.retries;
 	for (size_t i = 0; i < s->n_measured; i++)
@@ -76,8 +78,8 @@ decide(struct run *r, int64_t at_s, struct diag *diag)
 	enum err e = OK;
 
 	if (r->scaler != NULL) {
-		e = scaler_regent.second(r->scaler, at_s, r->last.replicas, r->last.ready,
-		    &r->desired, diag);
+		e = scaler_regent.second(r->scaler, at_s, r->observed, r->last.ready, &r->desired,
+		    diag);
 	} else if (o->baseline != NULL) {
 		struct sim_signals signals = worker_metrics_signals(r->metrics);
 
@@ -85,6 +87,15 @@ decide(struct run *r, int64_t at_s, struct diag *diag)
 	}
 	sim_count_change(&r->result, before, r->desired);
 	return e;
+}
+
+/* Reports the replicas as an actuator does. Only Kubernetes reports a rolling update, and it does
+ * not count terminating pods. */
+static void
+observe(struct run *r, const struct fleet *fleet)
+{
+	r->observed = fleet->existing - (r->sim.scenario->pod_metrics_s != 0 ? fleet->draining : 0);
+	r->sim.is_rolling = fleet->is_rolling && r->sim.scenario->pod_metrics_s != 0;
 }
 
 static enum err
@@ -99,6 +110,7 @@ run_second(struct run *r, int64_t at_s, struct diag *diag)
 	if (e != OK)
 		return e;
 	r->last = worker_model_step(r->model, r->desired);
+	observe(r, r->last.fleet);
 	worker_metrics_add(r->metrics, at_s, &r->last,
 	    r->scaler == NULL ? NULL : scaler_regent_reporter(r->scaler));
 	add_totals(r, at_s, &r->last);
@@ -113,16 +125,17 @@ worker_run(const struct sim_scenario *scenario, const struct sim_run_options *op
     struct sim_run_result *ret, struct diag *diag)
 {
 	struct run *r = mem_zalloc(sizeof(*r));
-	struct sim_scenario one_agent = *scenario;
+	struct sim_scenario with_agents = *scenario;
 	enum err e = OK;
 
-	one_agent.agents = 1;
-	r->sim = (struct sim_ctx){ .scenario = &one_agent,
+	/* Once four agents report, the windows count at most half of the calls from one of them. */
+	with_agents.agents = scenario->instance_agents != 0 ? 3 : 1;
+	r->sim = (struct sim_ctx){ .scenario = &with_agents,
 		.options = options,
 		.arena = arena_new(),
 		.circuit = VALUE_UNDEF,
 		.queried = VALUE_UNDEF };
-	r->desired = r->last.replicas = r->last.ready = (unsigned)scenario->instances;
+	r->desired = r->observed = r->last.ready = (unsigned)scenario->instances;
 	r->model = worker_model_new(scenario, options->seed);
 	r->metrics = worker_metrics_new(&r->sim);
 	if (options->scaler == &scaler_regent)

@@ -5,11 +5,12 @@
  * Runs the services FIRST to FIRST + COUNT - 1 of SEED, as a row of `populations` changes them,
  * under Regent, a fixed size and the HPA's algorithm, and prints one line of JSON for each.
  * A service that violates a property is also written to DIRECTORY, as a file for
- * `regent policy simulate`. With a COUNT of 0, it prints the minutes and decisions of
+ * `regent policy simulate`. One with the step rule needs that directory as its bundle. With a COUNT of 0, it prints the minutes and decisions of
  * service FIRST. */
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "api/wire/wire.h"
 #include "harm.h"
 
 enum { HPA_STABILIZATION_S = 300 };
@@ -17,7 +18,8 @@ enum { HPA_STABILIZATION_S = 300 };
 
 enum signal { SIGNAL_CPU, SIGNAL_IN_SERVICE, SIGNAL_RATE, SIGNALS };
 static const char *const signal_names[] = { "cpu", "in_service", "rate" };
-static const char *const property_names[] = { "harm", "recovery", "trap" };
+static const char *const property_names[] = { "harm", "recovery", "trap", "overshoot", "leftover",
+	"outage" };
 
 static const struct population populations[] = {
 	{ "stated", .statement = 1 },
@@ -28,6 +30,10 @@ static const struct population populations[] = {
 	{ "containers", .statement = 1, .runs_in_containers = true },
 	{ "faulty_scrapes", .statement = 1, .has_faulty_scrapes = true },
 	{ "arrivals", .statement = 1, .has_arrivals = true },
+	{ "cpu_pods", .goal = GOAL_CPU_PODS, .dimensions = VARIED_REPLICAS },
+	{ "cpu_agents", .goal = GOAL_CPU_AGENTS, .dimensions = VARIED_REPLICAS },
+	{ "cpu_late", .goal = GOAL_CPU_LATE, .dimensions = VARIED_REPLICAS },
+	{ "step_rule", .goal = GOAL_STEP_RULE, .dimensions = VARIED_REPLICAS },
 };
 
 struct run {
@@ -47,6 +53,9 @@ on_second(void *ctx, int64_t at_s, const struct sim_second *second, const char *
 	t->good[at_s / BIN_S] += second->good;
 	t->lost[at_s / BIN_S] += second->lost;
 	t->replicas[at_s / BIN_S] += second->replicas;
+	t->desired[at_s / BIN_S] = MAX(t->desired[at_s / BIN_S], second->desired);
+	t->busy_replicas[at_s / BIN_S] += second->busy_replicas / BIN_S;
+	t->cpu_replicas[at_s / BIN_S] += second->cpu_replicas / BIN_S;
 }
 
 static void
@@ -68,11 +77,39 @@ decide_hpa(void *ctx, int64_t at_s, const struct sim_signals *signals, unsigned 
 	return sim_hpa_decide(run->hpa, at_s, desired, values[run->signal], run->target);
 }
 
+static bool
+has_step_rule(const struct sim_scenario *scenario)
+{
+	return value_defined(wire_get(wire_get(scenario->target, "labels"), "scaling"));
+}
+
+static const struct policy *
+step_rule(void)
+{
+	static struct policy *policy;
+	const struct rego_source source = { "scaling.rego", str_from_c(step_rule_source),
+		rego_default_policy.version };
+	const struct bundle bundle = { .sources = &source,
+		.n_sources = 1,
+		.n_policies = 1,
+		.data = value_object_from(NULL, 0),
+		.scaling = "data.scaling",
+		.circuit = "data.circuit_breaker" };
+
+	if (policy == NULL) {
+		struct rego_errors errors = { .arena = arena_new() };
+
+		MUST(policy_new(&bundle, &policy, &errors, NULL) == OK);
+		arena_free(errors.arena);
+	}
+	return policy;
+}
+
 static void
 play(const struct sim_scenario *scenario, bool is_regent, struct run *run)
 {
 	const struct sim_run_options options = { .seed = 1,
-		.policy = policy_default(),
+		.policy = has_step_rule(scenario) ? step_rule() : policy_default(),
 		.scaler = is_regent ? &scaler_regent : NULL,
 		.baseline = run->hpa != NULL ? decide_hpa : NULL,
 		.circuit = VALUE_UNDEF,
@@ -147,6 +184,10 @@ print_verdict(const char *name, const char *json, const struct runs *r, const st
 	for (size_t p = 0; p < PROPERTIES; p++)
 		printf("\"%s\": \"%s\", ", property_names[p], v->violations[p]);
 	printf("\"excess\": %.5f, ", v->excess);
+	printf("\"replica_hours\": %.3f, \"peak\": %.3f, \"peak_at_s\": %.0f, ",
+	    replica_hours(&r->regent), v->peak.ratio, v->peak.at_s);
+	printf("\"after_fault\": %.3f, \"fault_at_s\": %.0f, ", v->after_fault.ratio,
+	    v->after_fault.at_s);
 	printf("\"smallest\": %.3f, \"largest\": %.3f, ", v->smallest, v->largest);
 	printf("\"served\": %d, \"cost\": %.3f, \"fixed_cost\": %.3f, \"rise\": %d, \"pause\": %d, "
 	       "\"slow_dependency\": %d, \"failed\": [%.5f, %.5f, %.5f], \"scenario\": %s}\n",
@@ -155,23 +196,26 @@ print_verdict(const char *name, const char *json, const struct runs *r, const st
 }
 
 static void
-write_scenario(struct arena *arena, const char *directory, const char *name, const char *json,
-    const struct verdict *v)
+write_file(const char *path, const char *text)
 {
 	struct diag diag = { 0 };
 
-	for (size_t p = 0; p < PROPERTIES; p++) {
-		const char *text = arena_printf(arena, "# %s: %s\nscenarios:\n  %s: %s\n",
-		    property_names[p], v->violations[p], name, json);
-
-		if (v->violations[p][0] != '\0' &&
-		    file_write(arena_printf(arena, "%s/%s-%s.yaml", directory, property_names[p],
-				   name),
-			text, strlen(text), &diag) != OK) {
-			fprintf(stderr, "bench_harm: %s\n", diag.text);
-			exit(EXIT_FAILURE);
-		}
+	if (file_write(path, text, strlen(text), &diag) != OK) {
+		fprintf(stderr, "bench_harm: %s\n", diag.text);
+		exit(EXIT_FAILURE);
 	}
+}
+
+static void
+write_scenario(struct arena *arena, const char *directory, const char *name, const char *json,
+    const struct verdict *v)
+{
+	for (size_t p = 0; p < PROPERTIES; p++)
+		if (v->violations[p][0] != '\0')
+			write_file(arena_printf(arena, "%s/%s-%s.yaml", directory,
+				       property_names[p], name),
+			    arena_printf(arena, "# %s: %s\nscenarios:\n  %s: %s\n",
+				property_names[p], v->violations[p], name, json));
 }
 
 static void
@@ -218,6 +262,8 @@ try_service(struct population population, uint64_t seed, uint64_t index, const c
 	print_verdict(name, json, &runs, &verdict);
 	if (directory != NULL)
 		write_scenario(arena, directory, name, json, &verdict);
+	if (directory != NULL && has_step_rule(&scenario))
+		write_file(arena_printf(arena, "%s/scaling.rego", directory), step_rule_source);
 	arena_free(arena);
 }
 

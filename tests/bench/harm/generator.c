@@ -2,7 +2,7 @@
 #include <math.h>
 
 #include "decision/forecast/forecast.h"
-#include "harm.h"
+#include "generator.h"
 
 enum {
 	FIRST_EVENT_S = 900,
@@ -11,47 +11,28 @@ enum {
 	REPLICAS_MAX = 10000,
 };
 
-struct service {
-	struct population population;
-	struct rng rng;
-	struct buf json;
-	double call_s, timeout_s, load;
-	double level; /* The load's current multiple of `load`. */
+struct ranges { /* The upper ends. */
+	double call_s, workers, instances, startup_s;
 };
 
-static double
-uniform(struct service *s, double low, double high)
-{
-	return low + (high - low) * rng_double(&s->rng);
-}
+static const struct ranges any_service = { 300, 200, 500, 420 };
+static const struct ranges interactive = { 5, 64, 40, 180 };
 
-static double
-log_uniform(struct service *s, double low, double high)
+/* Half of the services state their concurrency, as the manual recommends. */
+static enum goal
+draw_goal(struct service *s)
 {
-	return exp(uniform(s, log(low), log(high)));
-}
-
-static bool
-chance(struct service *s, double probability)
-{
-	return rng_double(&s->rng) < probability;
-}
-
-static void
-add_key(struct service *s, const char *name, double value)
-{
-	buf_printf(&s->json, "\"%s\": %.4g, ", name, value);
-}
-
-static void
-add_duration(struct service *s, const char *name, double seconds)
-{
-	buf_printf(&s->json, "\"%s\": \"%s\", ", name, DURATION_TEXT(rounded_ns(seconds, 4)));
+	return chance(s, 0.5) ?
+	    GOAL_CONCURRENCY :
+	    (enum goal)(GOAL_CPU_PODS + rng_below(&s->rng, GOAL_ANY - GOAL_CPU_PODS));
 }
 
 static double
 draw_cpu(struct service *s)
 {
+	/* A goal for CPU suits a service whose CPU is about full when its workers are. */
+	if (s->population.goal != GOAL_CONCURRENCY)
+		return uniform(s, 0.9, 1.3);
 	switch (rng_below(&s->rng, 6)) {
 	case 0:
 	case 1:
@@ -184,6 +165,8 @@ add_event(struct service *s, double from_s)
 		add_key(s, kind == 8 ? "no_metrics" : "leaderless", 1);
 		length_s = kind == 8 ? log_uniform(s, 30, 1500) : log_uniform(s, 10, 120);
 	}
+	if (s->population.dimensions != 0)
+		length_s = fmin(length_s, PASSING_MAX_S);
 	if (length_s != 0)
 		add_duration(s, "to", round(from_s + length_s));
 	buf_printf(&s->json, "\"from\": \"%.0fs\"}, ", from_s);
@@ -197,7 +180,9 @@ add_events(struct service *s)
 	for (int i = 0; i < EVENTS_MAX; i++) {
 		double from_s = round(FIRST_EVENT_S + i * EVENT_SPACING_S + uniform(s, 0, 900));
 
-		if (chance(s, 0.7))
+		if (s->population.dimensions != 0 && chance(s, 0.5))
+			add_dimension_events(s, from_s);
+		else if (chance(s, 0.7))
 			add_event(s, from_s);
 		if (chance(s, 0.05)) {
 			from_s += round(uniform(s, 0, 300));
@@ -226,13 +211,16 @@ const char *
 generate_service(struct arena *arena, struct population population, uint64_t seed, uint64_t index)
 {
 	struct service s = { .population = population, .level = 1 };
+	const struct ranges *most = population.dimensions != 0 ? &interactive : &any_service;
 	double workers, instances, latency_s;
-	const char *histogram, *slo, *json;
+	const char *histogram, *goal, *slo = "", *json;
 
 	rng_seed(&s.rng, rng_mix(rng_mix(seed) + index));
-	s.call_s = log_uniform(&s, 0.005, 300);
-	workers = floor(log_uniform(&s, 1, 201));
-	instances = floor(log_uniform(&s, 1, 501));
+	if (population.goal == GOAL_ANY)
+		s.population.goal = draw_goal(&s);
+	s.call_s = log_uniform(&s, 0.005, most->call_s);
+	workers = floor(log_uniform(&s, 1, most->workers + 1));
+	instances = floor(log_uniform(&s, 1, most->instances + 1));
 	s.load = draw_utilization(&s) * instances * workers / s.call_s;
 	s.timeout_s = fmin(fmax(s.call_s * log_uniform(&s, 4, 40), log_uniform(&s, 1, 10)), 3600);
 	latency_s = chance(&s, 0.5) ? 0 : fmin(s.call_s * uniform(&s, 0, 0.5), 0.1);
@@ -249,22 +237,25 @@ generate_service(struct arena *arena, struct population population, uint64_t see
 	add_duration(&s, "max_queue_time", s.timeout_s * log_uniform(&s, 0.1, 10));
 	add_key(&s, "cancels", chance(&s, 0.5));
 	add_key(&s, "tries", chance(&s, 0.6) ? 1 : chance(&s, 0.5) ? 2 : 3);
-	add_duration(&s, "startup", round(log_uniform(&s, 5, 420)));
+	s.startup_s = round(log_uniform(&s, 5, most->startup_s));
+	add_duration(&s, "startup", s.startup_s);
 	if (population.has_arrivals)
 		add_key(&s, "arrivals", 1);
 	if (population.runs_in_containers)
 		add_container_faults(&s, index);
 	histogram = add_monitoring(&s, arena);
-	/* A tight SLO changes the size at a constant load too. */
-	slo = population.has_faulty_scrapes ? "" : draw_slo(&s, arena, s.call_s + latency_s);
+	goal = add_dimensions(&s, arena);
+	/* A tight SLO changes the size at a constant load too, and any SLO adds steps to a goal. */
+	if (!population.has_faulty_scrapes && s.population.goal == GOAL_CONCURRENCY)
+		slo = draw_slo(&s, arena, s.call_s + latency_s);
 	add_events(&s);
-	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s",
-	    fmin(ceil(instances * log_uniform(&s, 4, 40)), REPLICAS_MAX), histogram, slo);
+	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s%s",
+	    fmin(ceil(instances * log_uniform(&s, 4, 40)), REPLICAS_MAX), histogram, slo, goal);
 	if (population.has_faulty_scrapes && index % 2 == 0)
 		buf_printf(&s.json,
 		    ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": %.4g}]",
 		    s.load / instances);
-	else if (s.population.statement != 0)
+	else if (s.population.statement != 0 && s.population.goal == GOAL_CONCURRENCY)
 		buf_printf(&s.json, ", \"concurrency\": %.0f", s.population.statement * workers);
 	buf_add_c(&s.json, "}}");
 	json = arena_strdup(arena, buf_cstr(&s.json));

@@ -25,7 +25,21 @@ rounded_ns(double seconds, int digits)
 	return llround(strtod(text, NULL) * NS_PER_S);
 }
 
-/* The services of a seed are the same in each population, apart from these differences. */
+enum goal { /* What sizes the target. */
+	GOAL_CONCURRENCY, /* As far as the population's `statement` gives one. */
+	GOAL_CPU_PODS,
+	GOAL_CPU_AGENTS,
+	GOAL_CPU_LATE,
+	GOAL_STEP_RULE, /* On any of the three sources of CPU. */
+	GOAL_ANY,
+};
+
+enum dimension { /* The ways in which production differs from identical calls and replicas. */
+	VARIED_REPLICAS = 1 << 0,
+};
+
+/* The services of a seed are the same in each population, apart from these differences. Those
+ * with dimensions are a second set of services, which serve interactive calls. */
 struct population {
 	const char *name;
 	double statement; /* `concurrency` over the true limit; 0 = the target states none. */
@@ -38,7 +52,12 @@ struct population {
 	bool has_faulty_scrapes;
 	bool has_arrivals; /* An agent also counts the calls when they reach the proxy. */
 	const char *required_key; /* Services without this key are skipped; may be NULL. */
+	enum goal goal;
+	unsigned dimensions; /* A set of enum dimension. Each service has a random part of them. */
 };
+
+/* The policy of the services whose target has the label `scaling`. */
+extern const char step_rule_source[];
 
 /* Returns service `index` of `seed` as the JSON of one scenario, in `arena`. */
 const char *generate_service(struct arena *arena, struct population population, uint64_t seed,
@@ -46,6 +65,8 @@ const char *generate_service(struct arena *arena, struct population population, 
 
 struct timeline { /* One run of a service, in bins of BIN_S. */
 	double good[BINS], lost[BINS], replicas[BINS];
+	double desired[BINS]; /* The highest size that was asked for. */
+	double busy_replicas[BINS], cpu_replicas[BINS]; /* The means of struct sim_second's. */
 };
 
 struct runs {
@@ -55,7 +76,7 @@ struct runs {
 	const char *hpa_signal;
 };
 
-enum property { NO_HARM, RECOVERY, NO_TRAP, PROPERTIES };
+enum property { NO_HARM, RECOVERY, NO_TRAP, NO_OVERSHOOT, NO_LEFTOVER, NO_OUTAGE, PROPERTIES };
 
 struct verdict {
 	/* The extreme sizes with faults of the scrapes, as multiples of those without. */
@@ -66,10 +87,18 @@ struct verdict {
 	double cost, fixed_cost; /* Replica-hours over the HPA's. */
 	/* The rules that applied to some part of the run. */
 	bool has_rise, has_pause, has_slow_dependency;
+	/* The highest ratio of a size to the need, at a peak and after a passing fault. Each is 0 if
+	 * the run has no such moment. */
+	struct excess_size {
+		double ratio, at_s; /* The time is that of the peak, or of the fault's start. */
+	} peak, after_fault;
 };
 
 /* Returns the share of the calls that failed. */
 double failed_share(const struct timeline *timeline);
+
+/* Returns that share in the bins from `from` up to, and without, `to`. */
+double share_between(const struct timeline *timeline, int from, int to);
 
 /* Returns true if at most 1% of the calls failed. */
 bool serves_load(const struct timeline *timeline);
@@ -77,5 +106,9 @@ bool serves_load(const struct timeline *timeline);
 /* Returns the replica-hours. */
 double replica_hours(const struct timeline *timeline);
 
-/* Checks the properties. */
+/* Adds the properties of cost.c to a verdict. */
+void check_costs(const struct sim_scenario *scenario, const struct runs *runs,
+    struct verdict *verdict);
+
+/* Checks all properties. */
 struct verdict check_properties(const struct sim_scenario *scenario, const struct runs *runs);

@@ -30,7 +30,7 @@ sum(const double *bins, int from, int to)
 	return total;
 }
 
-static double
+double
 share_between(const struct timeline *t, int from, int to)
 {
 	double lost = sum(t->lost, from, to);
@@ -64,14 +64,28 @@ is_slow_dependency(const struct sim_event *e)
 	return e->slower_s != 0 || e->blocks_s != 0 || e->bottleneck != 0 || e->hangs != 0;
 }
 
+/* More replicas hide such a fault, or dilute the errors of a broken one, but are not its cure. */
+static bool
+is_incurable(const struct sim_event *e)
+{
+	return is_slow_dependency(e) || e->instance != 0;
+}
+
+/* Returns true if the event makes calls take more of a worker for as long as it lasts. */
+static bool
+is_passing_cost(const struct sim_event *e)
+{
+	return is_incurable(e) || e->surge != 0;
+}
+
 static bool
 is_rise(const struct sim_event *e)
 {
-	return e->load > 1 || e->capacity < 1 || is_slow_dependency(e);
+	return e->load > 1 || e->capacity < 1 || is_passing_cost(e);
 }
 
 /* Returns the time that the clocks allow beyond their limit: until a call has ended, and
- * a scrape has seen it. */
+ * a scrape has seen it, and until the platform has acted and a new replica is warm. */
 static double
 allowance_s(const struct sim_scenario *s, double at_s)
 {
@@ -79,7 +93,8 @@ allowance_s(const struct sim_scenario *s, double at_s)
 
 	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++)
 		call_s /= e->from_s <= at_s ? e->capacity : 1;
-	return call_s + s->scrape_s;
+	return call_s + s->scrape_s + s->pod_metrics_s + s->cpu_query_s + s->actuation_s +
+	    s->warm_s;
 }
 
 static double
@@ -92,7 +107,7 @@ recovery_s(const struct sim_scenario *s, double at_s)
 static double
 recovered_s(const struct sim_scenario *s, const struct sim_event *e)
 {
-	return (is_slow_dependency(e) ? e->to_s : e->from_s + e->over_s) + recovery_s(s, e->from_s);
+	return (is_passing_cost(e) ? e->to_s : e->from_s + e->over_s) + recovery_s(s, e->from_s);
 }
 
 /* Returns true if the clocks pause in a bin. */
@@ -114,7 +129,7 @@ is_exempt(const struct sim_scenario *s, int bin)
 	double at_s = bin * BIN_S;
 
 	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++)
-		if (is_slow_dependency(e) && at_s >= e->from_s && at_s < e->to_s)
+		if (is_incurable(e) && at_s >= e->from_s && at_s < e->to_s)
 			return true;
 	return false;
 }
@@ -240,6 +255,7 @@ check_properties(const struct sim_scenario *s, const struct runs *r)
 
 	check_harm(s, r, &v);
 	check_overloads(s, r, &v);
+	check_costs(s, r, &v);
 	v.smallest = extreme_size(&r->regent, fmin) / extreme_size(&r->faultless, fmin);
 	v.largest = extreme_size(&r->regent, fmax) / extreme_size(&r->faultless, fmax);
 	return v;

@@ -10,6 +10,7 @@ import subprocess
 import sys
 
 PROPERTIES = ("harm", "recovery", "trap")
+COSTS = ("overshoot", "leftover", "outage")
 BATCH = 20
 LOSS = 0.005  # A service has a loss if this share of its calls fails beyond the baseline.
 # Multiples of the extreme sizes without faults of the scrapes: the default tolerance, and the
@@ -68,7 +69,14 @@ def summarize(verdicts):
     figures["surged"] = percent(lambda verdict: verdict["largest"] > SURGED)
     for name in PROPERTIES:
         figures[f"{name}.holds"] = percent(lambda verdict, name=name: not verdict[name])
+    figures["overshoot"] = percent(lambda verdict: verdict["overshoot"])
+    figures["outage"] = percent(lambda verdict: verdict["outage"])
+    judged = [verdict for verdict in verdicts if verdict["after_fault"]]
+    figures["leftover"] = 100 * sum(bool(v["leftover"]) for v in judged) / max(len(judged), 1)
+    figures["leftover.services"] = len(judged)
+    figures["replica_hours"] = sum(verdict["replica_hours"] for verdict in verdicts)
     for name, values in (
+        ("peak", [verdict["peak"] for verdict in verdicts if verdict["peak"]]),
         ("cost", costs("cost")),
         ("fixed_cost", costs("fixed_cost")),
         ("cost.too_small", costs("cost", low=1)),
@@ -99,7 +107,7 @@ def main():
         [options.program, options.population], options.seed, options.services, options.directory
     )
     for verdict in verdicts:
-        for name in filter(verdict.get, PROPERTIES):
+        for name in filter(verdict.get, PROPERTIES + COSTS):
             print(
                 f"{options.directory}/{name}-{verdict['name']}.yaml: {verdict[name]}",
                 file=sys.stderr,

@@ -1,0 +1,171 @@
+/* The replicas of the worker model, from their creation to their end.
+ *
+ * A replica starts, becomes ready, warms up, and drains when it is removed. Replicas that were
+ * created in the same second form a group, so the cost does not depend on their number. A
+ * scale-in removes the newest. A rolling update works like that of a Deployment without
+ * unavailable pods: it adds its surge, and removes an old replica for each new one that is ready. */
+#include <math.h>
+
+#include "decision/sim/internal.h"
+
+enum {
+	REPLICAS_MAX = 10000,
+	LONG_AGO_S = -86400, /* Before any start-up and warm-up that could still last. */
+};
+
+void
+fleet_init(struct fleet *f, const struct sim_scenario *scenario)
+{
+	unsigned n = (unsigned)scenario->instances;
+
+	*f = (struct fleet){ .scenario = scenario, .ready = n };
+	vec_push(&f->groups,
+	    ((struct replica_group){ .n = n, .created_s = LONG_AGO_S, .ready_s = LONG_AGO_S }));
+	for (size_t i = 0; i < ARRAY_LEN(f->requests); i++)
+		f->requests[i] = n;
+}
+
+void
+fleet_fini(struct fleet *f)
+{
+	vec_fini(&f->groups);
+	vec_fini(&f->removed);
+}
+
+/* Returns the size that the actuator applies now. */
+static unsigned
+delay_request(struct fleet *f, unsigned desired)
+{
+	size_t now = f->n_requests++, slots = ARRAY_LEN(f->requests);
+
+	f->requests[(now + (size_t)f->scenario->actuation_s) % slots] = desired;
+	return MIN(MAX(f->requests[now % slots], 1), (unsigned)REPLICAS_MAX);
+}
+
+struct replica_count {
+	unsigned all, ready;
+};
+
+/* Counts the groups from `first` up to, and without, `end`. */
+static struct replica_count
+count_groups(const struct fleet *f, size_t first, size_t end, int64_t now_s)
+{
+	struct replica_count count = { 0 };
+
+	for (const struct replica_group *g = f->groups.items + first; g < f->groups.items + end;
+	     g++) {
+		count.all += g->n;
+		count.ready += g->ready_s <= now_s ? g->n : 0;
+	}
+	return count;
+}
+
+/* Removes the `n` newest replicas of the groups before `end`. Only ready ones have to drain. */
+static void
+remove_newest(struct fleet *f, size_t end, unsigned n, int64_t now_s)
+{
+	while (n > 0) {
+		struct replica_group *g = &f->groups.items[--end], removed = *g;
+
+		removed.n = MIN(n, g->n);
+		removed.end_s = now_s + (g->ready_s <= now_s ? (int64_t)f->scenario->drain_s : 0);
+		vec_push(&f->removed, removed);
+		n -= removed.n;
+		g->n -= removed.n;
+		if (g->n == 0)
+			memmove(g, g + 1, (--f->groups.n - end) * sizeof(*g));
+	}
+}
+
+static void
+add_group(struct fleet *f, unsigned n, int64_t now_s)
+{
+	vec_push(&f->groups,
+	    ((struct replica_group){ .id = ++f->last_id,
+		.n = n,
+		.created_s = now_s,
+		.ready_s = now_s + (int64_t)f->scenario->start_s }));
+}
+
+static const struct sim_event *
+find_update(const struct sim_scenario *s, int64_t now_s)
+{
+	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++)
+		if (e->surge != 0 && event_is_active(e, (double)now_s))
+			return e;
+	return NULL;
+}
+
+/* Removes the old replicas that the update has replaced. Returns the number that the fleet may
+ * have for now. */
+static unsigned
+roll(struct fleet *f, const struct sim_event *update, unsigned size, int64_t now_s)
+{
+	struct replica_count old, updated;
+	size_t n_old = 0;
+	unsigned kept;
+
+	while (n_old < f->groups.n && (double)f->groups.items[n_old].created_s < update->from_s)
+		n_old++;
+	old = count_groups(f, 0, n_old, now_s);
+	updated = count_groups(f, n_old, f->groups.n, now_s);
+	kept = MIN(old.all, size - MIN(updated.ready, size));
+	remove_newest(f, n_old, old.all - kept, now_s);
+	f->is_rolling = kept != 0;
+	return size + MIN(kept, (unsigned)ceil(size * update->surge));
+}
+
+static void
+end_drains(struct fleet *f, int64_t now_s)
+{
+	size_t kept = 0;
+
+	f->draining = 0;
+	for (size_t i = 0; i < f->removed.n; i++) {
+		struct replica_group group = f->removed.items[i];
+
+		if (group.end_s > now_s) {
+			f->draining += group.n;
+			f->removed.items[kept++] = group;
+		}
+	}
+	f->removed.n = kept;
+}
+
+void
+fleet_advance(struct fleet *f, unsigned desired, int64_t now_s)
+{
+	const struct sim_event *update = find_update(f->scenario, now_s);
+	unsigned size = delay_request(f, desired), existing;
+
+	f->is_rolling = false;
+	if (update != NULL)
+		size = roll(f, update, size, now_s);
+	existing = count_groups(f, 0, f->groups.n, now_s).all;
+	if (size > existing)
+		add_group(f, size - existing, now_s);
+	else
+		remove_newest(f, f->groups.n, existing - size, now_s);
+	end_drains(f, now_s);
+	f->now_s = now_s;
+	f->ready = count_groups(f, 0, f->groups.n, now_s).ready;
+	f->existing = size + f->draining;
+}
+
+/* Warming up */
+
+double
+fleet_coldness(const struct fleet *f, const struct replica_group *g)
+{
+	double ready_for_s = (double)(f->now_s - g->ready_s);
+
+	if (ready_for_s >= f->scenario->warm_s)
+		return 0;
+	return ready_for_s < 0 ? 1 : 1 - ready_for_s / f->scenario->warm_s;
+}
+
+double
+fleet_speed(const struct fleet *f, const struct replica_group *g)
+{
+	return 1 - (1 - f->scenario->cold_capacity) * fleet_coldness(f, g);
+}

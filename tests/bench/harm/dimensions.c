@@ -1,0 +1,132 @@
+/* Draws what sets production apart from identical calls on identical, healthy replicas. */
+#include "generator.h"
+
+/* Goals */
+
+const char step_rule_source[] =
+    "package scaling\n"
+    "\n"
+    "is_overloaded if input.metrics.cpu_avg > 0.8\n"
+    "\n"
+    "is_overloaded if input.metrics.error_rate > 0.05\n"
+    "\n"
+    "stepped := ceil(input.current_replicas * 1.25) if is_overloaded\n"
+    "\n"
+    "else := floor(input.current_replicas * 0.9) if input.metrics.cpu_avg < 0.6\n"
+    "\n"
+    "else := input.current_replicas\n"
+    "\n"
+    "desired_replicas := stepped if input.labels.scaling == \"steps\"\n";
+
+#define CPU_QUERY "\"name\": \"cpu_avg\", \"query\": \"avg(aws_ec2_cpuutilization_average) / 100\""
+
+/* Adds a source of CPU, and the fields of the spec for a goal of 70% or for the step rule. Each
+ * goal takes the same random numbers, so that its population has the same services. */
+static void
+add_goal(struct service *s, struct buf *spec)
+{
+	enum goal source = (enum goal)(GOAL_CPU_PODS + rng_below(&s->rng, 3));
+	bool has_rule = s->population.goal == GOAL_STEP_RULE, states_delay = chance(s, 0.5);
+	double interval_s = chance(s, 0.5) ? 15 : 60, delay_s = round(uniform(s, 60, 300));
+	const char *entry = "\"resource\": \"cpu\", \"utilization\": 70";
+
+	if (!has_rule)
+		source = s->population.goal;
+	if (source == GOAL_CPU_PODS) {
+		add_duration(s, "pod_metrics_interval", interval_s);
+		entry = has_rule ? NULL : entry;
+	} else if (source == GOAL_CPU_AGENTS) {
+		add_key(s, "instance_agents", 1);
+		entry = has_rule ? NULL : entry;
+	} else {
+		add_duration(s, "cpu_query_delay", delay_s);
+		entry = has_rule ? CPU_QUERY : CPU_QUERY ", \"value\": 0.7";
+		/* A result is served for a minute, until the next one arrives. */
+		if (states_delay)
+			buf_printf(spec, ", \"settings\": {\"metric_delay\": \"%.0fs\"}",
+			    delay_s + 60);
+	}
+	if (entry != NULL)
+		buf_printf(spec, ", \"metrics\": [{%s}]", entry);
+	if (has_rule)
+		buf_add_c(spec, ", \"labels\": {\"scaling\": \"steps\"}");
+}
+
+/* Replicas */
+
+static void
+add_replica_traits(struct service *s)
+{
+	if (chance(s, 0.5)) {
+		add_duration(s, "warm_up", round(log_uniform(s, 20, 180)));
+		add_key(s, "cold_capacity", uniform(s, 0.25, 0.8));
+		add_key(s, "startup_cpu", uniform(s, 0.3, 2));
+	}
+	if (chance(s, 0.3))
+		add_duration(s, "actuation_delay", round(log_uniform(s, 10, 120)));
+	if (chance(s, 0.3))
+		add_duration(s, "drain_time", round(log_uniform(s, 10, 300)));
+}
+
+static void
+end_event(struct service *s, double from_s, double length_s)
+{
+	buf_printf(&s->json, "\"from\": \"%.0fs\", \"to\": \"%.0fs\"}, ", from_s,
+	    from_s + length_s);
+}
+
+/* The event leaves time for one more batch than its surge needs. */
+static void
+add_rolling_update(struct service *s, double from_s)
+{
+	static const double surges[] = { 0.25, 0.25, 0.5, 1 };
+	double surge = surges[rng_below(&s->rng, ARRAY_LEN(surges))];
+
+	buf_add_c(&s->json, "{");
+	add_key(s, "surge", surge);
+	end_event(s, from_s, (1 / surge + 1) * s->startup_s);
+}
+
+static void
+add_broken_replica(struct service *s, double from_s)
+{
+	/* The only replica of a service cannot be the odd one out. */
+	buf_add_c(&s->json, "{\"instance\": 2, \"fails\": 1, ");
+	end_event(s, from_s, log_uniform(s, 60, PASSING_MAX_S));
+}
+
+/* Choosing */
+
+static const struct {
+	enum dimension dimension;
+	void (*add)(struct service *s, double from_s);
+} events[] = {
+	{ VARIED_REPLICAS, add_rolling_update },
+	{ VARIED_REPLICAS, add_broken_replica },
+};
+
+void
+add_dimension_events(struct service *s, double from_s)
+{
+	size_t i;
+
+	do
+		i = rng_below(&s->rng, ARRAY_LEN(events));
+	while ((events[i].dimension & s->population.dimensions) == 0);
+	events[i].add(s, from_s);
+}
+
+const char *
+add_dimensions(struct service *s, struct arena *arena)
+{
+	struct buf spec = { 0 };
+	const char *fields;
+
+	if (s->population.goal != GOAL_CONCURRENCY)
+		add_goal(s, &spec);
+	if (s->population.dimensions & VARIED_REPLICAS)
+		add_replica_traits(s);
+	fields = arena_strdup(arena, buf_cstr(&spec));
+	buf_fini(&spec);
+	return fields;
+}
