@@ -238,7 +238,7 @@ schedule_results(struct worker_model *m, struct calls calls, double wait_s, doub
 /* Returns the ready replicas without a broken one. If that is the only one, no call gets as far
  * as a worker, and the result merely must not be zero. */
 static double
-serving_replicas(const struct worker_model *m)
+working_replicas(const struct worker_model *m)
 {
 	return MAX(m->fleet.ready - m->conditions.broken, 1);
 }
@@ -246,7 +246,7 @@ serving_replicas(const struct worker_model *m)
 static double
 total_workers(const struct worker_model *m)
 {
-	return serving_replicas(m) * m->scenario->workers;
+	return working_replicas(m) * m->scenario->workers;
 }
 
 /* Returns the share of the calls that the load balancer gives to a broken replica in turn. */
