@@ -70,6 +70,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/evidence/metric_status.c \
 	src/decision/evidence/replica_coverage.c \
 	src/decision/evidence/samples.c \
+	src/decision/evidence/unreported_load.c \
+	src/decision/evidence/unreported_load.h \
 	src/decision/evidence/windows.c \
 	src/decision/forecast/checkpoint.c \
 	src/decision/forecast/forecast.h \

@@ -4,6 +4,7 @@
  * A step of a busy service has thousands of calls. One of a job queue has none or one, and its
  * rate is noise. A reading is therefore a moving average over as many steps as it needs. */
 #include "decision/capacity/internal.h"
+#include "decision/evidence/unreported_load.h"
 
 enum {
 	RECENT_CALLS = 200, /* An error of 7%, which is small beside a symptom. */
@@ -134,7 +135,7 @@ record_step(struct observation *o, const struct forecast_sample *s)
 	    observation_has_removal(o, s);
 
 	if (o->answered != 0 && o->answered < o->exporters && !is_rate_partial(o))
-		completed *= (double)o->exporters / o->answered;
+		completed = unreported_load_of_all(completed, o->answered, o->exporters);
 	good = completed * (1 - MAX(s->error_share, 0));
 	o->history[o->n_steps++ % HISTORY_STEPS] = (struct step_record){
 		.offered = (float)(completed + s->rejected),

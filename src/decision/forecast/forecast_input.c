@@ -2,6 +2,7 @@
  * input.capacity. policy/schema/scaling-input.json describes their fields. */
 #include "api/wire/wire.h"
 #include "decision/evidence/evidence.h"
+#include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
 
 static const char *const symptom_names[] = {
@@ -40,23 +41,6 @@ get_load(const struct target_ctx *d, struct value metrics, struct str name)
 	return is_partial && !value_defined(value_get(d->queried, value_string(name))) ?
 	    -1 :
 	    get_named(metrics, name);
-}
-
-/* Returns the metrics of `window` with a request rate that allows for late agents. Their calls
- * either are missing from it or have moved to other agents, so the true rate lies between the
- * reported and the imputed one. The value closest to `last_rate` invents no change. */
-static struct value
-with_late_calls(const struct target_ctx *d, const struct window_stats *window, struct value metrics,
-    double last_rate)
-{
-	double rate = get_metric(metrics, TICK_QUERY_RATE);
-
-	if (window->imputed_calls == 0 || rate < 0 || rate >= last_rate ||
-	    value_defined(wire_get(d->queried, TICK_QUERY_RATE)))
-		return metrics;
-	rate = MIN(rate + window->imputed_calls / window_rate_seconds(window), last_rate);
-	return value_object_with(d->object.arena, metrics, value_string_c(TICK_QUERY_RATE),
-	    metric_round(d->object.arena, rate));
 }
 
 /* Returns the name of the metric to forecast, or "" for the calls. It is that of the entry with
@@ -142,7 +126,7 @@ sample_calls(const struct target_ctx *d, struct value recent, double last_rate,
 	const struct window_stats *window = is_sparse ? &d->windows->long_window :
 							&d->windows->short_window;
 	struct value metrics = is_sparse ?
-	    with_late_calls(d, window, wire_get(d->input, "metrics"), last_rate) :
+	    unreported_with_late_calls(d, window, wire_get(d->input, "metrics"), last_rate) :
 	    recent;
 	double rejected_share = get_metric(metrics, "rejected_rate"), slo_ms;
 
@@ -203,7 +187,7 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		s.external = in->requested_known ? in->requested : in->observed;
 	if (last_rate == 0) /* A new leader has only its windows. */
 		last_rate = in->evidence.rate_before;
-	metrics = with_late_calls(d, &d->windows->short_window, metrics, last_rate);
+	metrics = unreported_with_late_calls(d, &d->windows->short_window, metrics, last_rate);
 	sample_calls(d, metrics, last_rate, &s);
 	sample_entries(d, metrics, forecast, &s);
 	return s;

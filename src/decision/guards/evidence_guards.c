@@ -4,9 +4,8 @@
  * "Desired" is the current decision and "observed" the actual size. A proposal
  * below the desired count is a scale-in, and one above it a scale-out. */
 #include "api/wire/sample.h"
+#include "decision/evidence/unreported_load.h"
 #include "decision/guards/guards.h"
-
-#include <math.h>
 
 void
 guard_keep(struct guard_ctx *g, const char *reason)
@@ -63,57 +62,6 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	return NULL;
 }
 
-/* Limits a scale-in to the proposal with imputed metrics for the agents that did
- * not report. It never scales out, because those agents' callers may be gone. */
-static void
-impute_missing_agents(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	struct scale_proposal imputed = in->propose(in->ctx,
-	    &(struct scale_variant){ .observed = current_replicas(in), .load = 1, .impute = true });
-
-	g->n = imputed.outcome != POLICY_DEFINED ? in->desired :
-						   MIN(MAX(g->n, imputed.replicas), in->desired);
-	g->reason = in->evidence.missing_agents;
-	g->always_trace = true;
-}
-
-/* Limits a scale-in while a few replicas are unheard, as if they were as busy as the others. If
- * the calls of 19 of 20 replicas need 10, then those of all need 10 * 20 / 19, or 11. */
-static void
-allow_for_unheard_replicas(struct guard_ctx *g, uint32_t proposed)
-{
-	const struct scale_input *in = g->input;
-	/* The subtraction removes the excess of binary fractions. */
-	double needed = ceil(proposed / in->evidence.heard_share - 1e-6);
-
-	if (needed <= g->n)
-		return;
-	g->n = (uint32_t)MIN(needed, (double)in->desired);
-	g->reason = in->evidence.unheard_replicas;
-}
-
-/* An unready replica may still report, and take the place of an unheard one in the count. If 10 of
- * 12 replicas are ready and 10 report, only 8 of the ready ones are certainly heard. A scale-in
- * assumes that worst case. It may always remove the unready replicas, which ends the doubt. */
-static void
-allow_for_hidden_replicas(struct guard_ctx *g, uint32_t proposed)
-{
-	const struct scale_input *in = g->input;
-	uint32_t size = MIN(current_replicas(in), in->desired), ready = serving_replicas(in);
-	uint32_t heard = in->evidence.heard_replicas, certain, needed;
-
-	if (heard == 0 || heard >= size || ready >= size)
-		return;
-	certain = heard - MIN(heard, size - ready);
-	needed = proposed >= certain ? ready : (uint32_t)ceil((double)proposed * ready / certain);
-	if (needed <= g->n)
-		return;
-	g->n = needed;
-	g->reason = arena_printf(g->arena,
-	    "%u of %u replicas report, but maybe not the %u that are ready", heard, size, ready);
-}
-
 /* Returns true if so many replicas are lost that the rest may be overloaded. They then complete
  * fewer calls than arrive, which looks like a falling load. Losing a quarter raises the planned
  * utilization of 70% to over 90%.
@@ -154,7 +102,6 @@ void
 guard_freshness(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	uint32_t proposed = g->n;
 	bool no_data;
 	const char *missing = find_missing_evidence(g, &no_data);
 	const char *partial = find_partial_evidence(g);
@@ -170,11 +117,8 @@ guard_freshness(struct guard_ctx *g)
 		guard_keep(g, missing);
 	else if (partial != NULL)
 		guard_keep(g, partial);
-	else if (in->evidence.missing_agents != NULL && in->propose != NULL)
-		impute_missing_agents(g);
-	if (g->n < in->desired && in->evidence.unheard_replicas != NULL)
-		allow_for_unheard_replicas(g, proposed);
-	allow_for_hidden_replicas(g, proposed);
+	else
+		unreported_limit_scale_in(g);
 }
 
 /* Returns true if there are so few calls that a handful of bad ones determines

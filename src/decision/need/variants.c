@@ -1,4 +1,5 @@
 /* Computes the need for a hypothetical input (struct scale_variant), for the guards. */
+#include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
 #include "decision/need/need.h"
 
@@ -87,23 +88,6 @@ without_queries(const struct target_ctx *d, struct value metrics)
 	return metrics_with(object->arena, metrics, value_object_from(pairs, queries.len));
 }
 
-/* Returns the metrics with imputed values for missing agents. Query results
- * stay unchanged. */
-static struct value
-with_imputed(struct target_ctx *d, struct value metrics)
-{
-	const struct row_window *window = &target_parsed_input(d)->window;
-	struct arena *arena = d->object.arena;
-	struct row_metrics known;
-
-	row_metrics_read(metrics, &known);
-	if (value_defined(known.request_rate))
-		metrics = metrics_with(arena, metrics,
-		    OBJECT(arena, { "request_rate", window->imputed }));
-	metrics = metrics_with(arena, metrics, window->gauges);
-	return d->windows == NULL ? metrics : metrics_with(arena, metrics, d->queried);
-}
-
 struct scale_proposal
 target_propose(void *ctx, const struct scale_variant *variant)
 {
@@ -133,7 +117,7 @@ target_propose(void *ctx, const struct scale_variant *variant)
 	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
 		metrics = scale_by_load(d, metrics, variant->load);
 	if (variant->impute && metrics.tag == VALUE_OBJECT)
-		metrics = with_imputed(d, metrics);
+		metrics = unreported_imputed_metrics(d, metrics);
 	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
 		metrics = without_utilization(arena, metrics);
 	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)

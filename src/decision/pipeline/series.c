@@ -3,6 +3,7 @@
 #include "decision/pipeline/series.h"
 
 #include "base/typo_suggest.h"
+#include "decision/evidence/unreported_load.h"
 
 /* Parsing one tick's input */
 
@@ -154,7 +155,7 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 		{ "metrics", value_object_from(NULL, 0) },
 		{ "spec", spec_value(s->arena, &s->target.spec, in) },
 		{ "current_replicas", value_int(s->desired) }));
-	target_note_missing_agents(d);
+	unreported_note_missing_agents(d);
 	in->observed_known = value_defined(d->parsed.current_replicas);
 	in->observed = replicas_read(d->parsed.current_replicas);
 	if (in->observed_known && in->observed >= SCALE_REPLICAS_MAX)

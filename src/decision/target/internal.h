@@ -9,8 +9,6 @@
 void target_begin(struct target_ctx *target, uint32_t desired);
 /* Evaluates the rules and the policy on `input`, and applies the guards and the limits. */
 void target_decide(struct target_ctx *target, struct scale_decision *ret);
-/* Describes the input's missing agents in the guards' evidence. */
-void target_note_missing_agents(struct target_ctx *target);
 /* Evaluates the shadow version on the same input. `previous` is the guard state
  * before the decision. */
 void target_evaluate_shadow(const struct target_ctx *target, const struct scale_memory *previous,

@@ -2,6 +2,7 @@
  * proposal, proposal to decision, and decision to a row if anything changed. */
 #include "api/wire/wire.h"
 #include "decision/evidence/evidence.h"
+#include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
 #include "decision/limits/limits.h"
 #include "decision/need/need.h"
@@ -12,31 +13,6 @@
 enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size. */
 
 /* The guards' view of the input */
-
-void
-target_note_missing_agents(struct target_ctx *d)
-{
-	const struct row_window *window = &target_parsed_input(d)->window;
-	struct value known = window->reported, all = window->imputed;
-	struct value gauges = window->gauges;
-	bool fewer = value_is_number(known) && value_is_number(all) &&
-	    value_to_double(known) < value_to_double(all);
-	struct buf text = { 0 };
-
-	if (!fewer && !value_defined(gauges))
-		return;
-	if (fewer)
-		buf_printf(&text, "%.6g calls/s reported, %.6g including missing agents",
-		    value_to_double(known), value_to_double(all));
-	if (value_defined(gauges)) {
-		buf_add_c(&text,
-		    fewer ? "; with their last gauges " :
-			    "with the last gauges of missing agents ");
-		value_to_json(gauges, JSON_COMPACT, &text);
-	}
-	d->in.evidence.missing_agents = one_line(d->object.arena, buf_str(&text));
-	buf_fini(&text);
-}
 
 static bool
 metric(void *ctx, struct str name, double *ret)
@@ -157,16 +133,6 @@ rescale_input(struct target_ctx *d, uint32_t measured)
 	    .window = ROW_REWRITE(arena, parsed.window.raw, window, .recent = short_input.raw));
 }
 
-/* Returns true if calls or gauges of a missing agent were imputed. */
-static bool
-has_imputed(const struct window_stats *stats)
-{
-	for (size_t i = 0; i < stats->n_gauges; i++)
-		if (stats->gauges[i].filled != stats->gauges[i].value)
-			return true;
-	return window_request_rate(stats, true) != window_request_rate(stats, false);
-}
-
 /* An emergency stop keeps the count. Any other override yields to the platform's bounds. */
 static void
 read_override(struct target_ctx *d)
@@ -219,8 +185,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	rescale_input(d, observed->measured);
 	/* All calls on the placeholder's replicas would look like an overload. */
 	target_add_forecast(d, awaits_first_report(d) ? NULL : observed->forecaster);
-	if (has_imputed(&d->windows->long_window))
-		target_note_missing_agents(d);
+	if (unreported_is_imputed(&d->windows->long_window))
+		unreported_note_missing_agents(d);
 }
 
 /* Building the result */
