@@ -70,7 +70,8 @@ recommendations["first_replica"] := 1 if {
 	has_backlog
 }
 
-# A hold blocks scale-in, but not scale-out.
+# A hold blocks scale-in, but not scale-out. The guard `freshness` does that for every metric
+# that is missing or stale, so this one matters where a formula cannot use a metric's value.
 holds["missing_metrics"] := current if count(missing) > 0
 
 holds["symptom"] := current if {

@@ -66,6 +66,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/driver/service.c \
 	src/decision/driver/service.h \
 	src/decision/evidence/evidence.h \
+	src/decision/evidence/gaps.c \
 	src/decision/evidence/metric_delay.c \
 	src/decision/evidence/metric_status.c \
 	src/decision/evidence/replica_coverage.c \
@@ -85,6 +86,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/guards/capacity_guards.c \
 	src/decision/guards/delay_guard.c \
 	src/decision/guards/evidence_guards.c \
+	src/decision/guards/freshness.c \
 	src/decision/guards/guard.def \
 	src/decision/guards/guard_chain.c \
 	src/decision/guards/guards.h \

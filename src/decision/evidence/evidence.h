@@ -16,6 +16,20 @@ void target_read_windows(struct target_ctx *target, const struct pipeline_observ
  * windows and the evidence (replica_coverage.c). */
 void target_count_replicas(struct target_ctx *target);
 
+/* Gaps that block a scale-in (gaps.c) */
+
+/* Returns true if the target counts as without metrics, which starts the delay of its fallback. */
+bool evidence_is_absent(const struct decision_evidence *evidence);
+/* Returns which missing or stale data keeps the need from removing replicas, or NULL. */
+const char *evidence_gap(struct arena *arena, const struct decision_evidence *evidence);
+/* Returns why a metric that is present may show only a part of the load, or NULL. */
+const char *evidence_partial_gap(const struct decision_evidence *evidence);
+/* Returns why a rule cannot rely on a metric of the input, such as "jobs is stale", or NULL. The
+ * name may be RULE_ANY_METRIC. */
+const char *target_metric_gap(const struct target_ctx *target, struct str name);
+/* Returns why a match must not remove replicas, such as a gap in one of its metrics, or NULL. */
+const char *target_rule_gap(const struct target_ctx *target, const struct rule_match *match);
+
 /* Samples from Kubernetes (samples.c) */
 
 /* Decodes pipeline_observed.samples into `arena`. Returns undefined if there are none. */
@@ -36,11 +50,9 @@ bool target_is_stale(const struct target_ctx *target, struct metric_age age);
 /* Adds `metric_status` to the input, and describes the expected metrics that are
  * late, partial, stale or missing in the guards' evidence. */
 void target_add_metric_status(struct target_ctx *target, const struct pipeline_observed *observed);
-/* Returns why a rule cannot rely on a metric of the input, such as "jobs is stale", or NULL. The
- * name may be RULE_ANY_METRIC. */
-const char *target_metric_gap(const struct target_ctx *target, struct str name);
-/* Returns why a match must not remove replicas, such as a gap in one of its metrics, or NULL. */
-const char *target_rule_gap(const struct target_ctx *target, const struct rule_match *match);
+/* Returns true if a built-in metric has no value only because there is nothing to measure, as an
+ * idle target has no error rate. */
+bool target_has_nothing_to_measure(const struct target_ctx *target, struct str name);
 /* Records the target's size, and converts late CPU utilization to that size: in
  * the windows, or in the returned copy of the query results `queried`. Call it
  * before the input is built. */

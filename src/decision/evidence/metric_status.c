@@ -1,6 +1,6 @@
 /* Determines the age, source and state of each metric of a target, and which of
  * the expected metrics are partial, stale or missing. Sources only report an age and a coverage.
- * They are compared with the limits of api/wire/sample.h here, for the guard `freshness`.
+ * They are compared with the limits of api/wire/sample.h here, and gaps.c draws the conclusion.
  *
  * A metric is expected if the spec names it, or if agents reported it within
  * missing_metric_timeout. The guard state records which built-in metrics were
@@ -545,19 +545,8 @@ target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *o
 	    value_object_from(s.pairs, s.n));
 }
 
-/* The metrics of rules */
-
-static bool
-lacks_reports(const struct decision_evidence *e)
-{
-	return !e->warm || e->coverage * 100 < SCALE_IN_COVERAGE_PERCENT ||
-	    e->missing_agents != NULL;
-}
-
-/* Returns true if a built-in metric has no value only because there is nothing to measure, as an
- * idle target has no error rate. */
-static bool
-has_nothing_to_measure(const struct target_ctx *d, struct str name)
+bool
+target_has_nothing_to_measure(const struct target_ctx *d, struct str name)
 {
 	const struct builtin *builtin = find_builtin(name);
 	bool counts_calls = has_member(wire_get(d->input, "metrics"), STR(TICK_QUERY_RATE));
@@ -567,42 +556,4 @@ has_nothing_to_measure(const struct target_ctx *d, struct str name)
 	if (d->in.observed_known && d->in.observed == 0)
 		return true;
 	return builtin->needs_calls && counts_calls && d->is_idle;
-}
-
-const char *
-target_metric_gap(const struct target_ctx *d, struct str name)
-{
-	const struct decision_evidence *e = &d->in.evidence;
-	struct value status = value_get(wire_get(d->input, "metric_status"), value_string(name));
-	struct str state = wire_str_or(status, "state", STR("fresh"));
-
-	if (str_eq_c(name, RULE_ANY_METRIC)) {
-		if (e->missing_metrics != NULL)
-			return e->missing_metrics;
-		if (lacks_reports(e) || e->agents_now == 0 || e->has_unmeasured_replicas)
-			return "the metrics are partial";
-		return e->partial_metric;
-	}
-	if (str_eq_c(state, "fresh")) {
-		if (!has_member(wire_get(d->input, "metrics"), name) &&
-		    !has_nothing_to_measure(d, name))
-			state = STR("missing");
-		else if (!has_member(d->queried, name) && lacks_reports(e))
-			state = STR("partial");
-		else
-			return NULL;
-	}
-	return arena_printf(d->object.arena, STR_FMT " is " STR_FMT, STR_ARG(name), STR_ARG(state));
-}
-
-const char *
-target_rule_gap(const struct target_ctx *d, const struct rule_match *match)
-{
-	const struct rule_metrics *metrics = target_rule_metrics(d, match);
-	/* Many exporters use -1 for "unknown", and a budget that is overdrawn is negative too. */
-	const char *gap = match->is_negative ? "the result is negative" : NULL;
-
-	for (size_t i = 0; gap == NULL && i < metrics->names.n; i++)
-		gap = target_metric_gap(d, metrics->names.items[i]);
-	return gap;
 }

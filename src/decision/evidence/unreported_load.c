@@ -9,7 +9,7 @@
  *   an agent              at most the previous rate       the forecast
  *
  * replica_coverage.c counts the replicas that report, and metrics/window keeps the last values of
- * each agent. If too many are silent for an estimate, the guard `freshness` allows no scale-in. */
+ * each agent. If too many are silent for an estimate, gaps.c allows no scale-in. */
 #include "decision/evidence/unreported_load.h"
 
 #include <math.h>

@@ -3,8 +3,6 @@
  *
  * "Desired" is the current decision and "observed" the actual size. A proposal
  * below the desired count is a scale-in, and one above it a scale-out. */
-#include "api/wire/sample.h"
-#include "decision/evidence/unreported_load.h"
 #include "decision/guards/guards.h"
 
 void
@@ -32,94 +30,7 @@ is_already_running(const struct scale_input *in, uint32_t n)
 	    !is_scale_in_deferred(in);
 }
 
-/* Freshness and significance */
-
-/* Describes the missing evidence, or returns NULL. Sets *ret_no_data unless
- * enough agents report. */
-static const char *
-find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
-{
-	const struct decision_evidence *e = &g->input->evidence;
-
-	*ret_no_data = true;
-	if (!e->warm)
-		return "the metric windows are not full yet";
-	if (e->failed_queries != 0 && e->missing_metrics != NULL)
-		return e->missing_metrics;
-	if (e->failed_queries != 0)
-		return "the request rate of a minute ago is missing";
-	if (e->agents_now == 0)
-		return "no agent reports metrics";
-	*ret_no_data = e->coverage * 100 < COVERAGE_MIN_PERCENT;
-	if (e->coverage * 100 < SCALE_IN_COVERAGE_PERCENT)
-		return arena_printf(g->arena, "%.0f%% of the agents report, %d%% required",
-		    e->coverage * 100, SCALE_IN_COVERAGE_PERCENT);
-	if (e->missing_metrics != NULL)
-		return e->missing_metrics;
-	if (e->p99_overflows)
-		return "the p99 latency is above the highest bucket of its histogram; add a higher "
-		       "bucket";
-	return NULL;
-}
-
-/* Returns true if so many replicas are lost that the rest may be overloaded. They then complete
- * fewer calls than arrive, which looks like a falling load. Losing a quarter raises the planned
- * utilization of 70% to over 90%.
- *
- * Replicas that never start must not keep a target large for good. After ready_timeout, it may
- * therefore shrink if the policy does not even need the ready ones. */
-static bool
-lacks_ready_replicas(const struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	uint64_t ready = serving_replicas(in), wanted = wanted_replicas(in);
-	int64_t *since_ns = &g->memory->lacks_ready_ns;
-
-	if (in->emulate != SCALE_EMULATE_OFF || wanted == 0 || 4 * ready > 3 * wanted) {
-		*since_ns = 0;
-		return false;
-	}
-	if (*since_ns == 0)
-		*since_ns = in->tick_ns;
-	return in->tick_ns - *since_ns < S_TO_NS(in->settings->ready_s) || g->n >= MAX(ready, 1);
-}
-
-/* Describes why the metrics may show only a part of the load, or returns NULL. */
-static const char *
-find_partial_evidence(const struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-
-	if (lacks_ready_replicas(g))
-		return arena_printf(g->arena, "only %u of %u replicas are ready",
-		    serving_replicas(in), wanted_replicas(in));
-	if (in->evidence.partial_metric == NULL && in->evidence.has_unmeasured_replicas)
-		return "the metrics do not describe the current replicas yet";
-	return in->evidence.partial_metric;
-}
-
-void
-guard_freshness(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	bool no_data;
-	const char *missing = find_missing_evidence(g, &no_data);
-	const char *partial = find_partial_evidence(g);
-
-	if (!no_data && in->proposal.outcome != POLICY_FAILED)
-		g->memory->no_evidence_ns = 0;
-	else if (g->memory->no_evidence_ns == 0)
-		g->memory->no_evidence_ns = in->tick_ns;
-	if (g->n >= in->desired)
-		return;
-	g->is_partial_hold = missing == NULL && partial != NULL;
-	if (missing != NULL)
-		guard_keep(g, missing);
-	else if (partial != NULL)
-		guard_keep(g, partial);
-	else
-		unreported_limit_scale_in(g);
-}
+/* Significance */
 
 /* Returns true if there are so few calls that a handful of bad ones determines
  * percentiles and error rates. */
