@@ -191,50 +191,6 @@ run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 	}
 }
 
-/* Returns true if a limit is the cause of the count `n`, although it need not change it. A guard
- * may keep 6 replicas for a few more minutes, but a floor of 6 is why they will stay. */
-static bool
-explains_count(const struct scale_input *in, const struct scale_limit *limit, uint32_t n)
-{
-	const struct scale_rule *rule = limit->rule;
-
-	if (limit->source == SCALE_LIMIT_OVERRIDE)
-		return true;
-	if (rule == NULL || rule->match == NULL)
-		return false;
-	if (in->proposal.outcome != POLICY_DEFINED)
-		return n != 0 && rule->replicas == n;
-	return in->proposal.replicas != n &&
-	    size_range_clamp(limit->range, in->proposal.replicas) == n;
-}
-
-static void
-apply_limits(struct guard_ctx *g, struct scale_decision *d, const char **trace)
-{
-	uint32_t highest = SCALE_REPLICAS_MAX;
-	struct scale_limits limits;
-
-	limits_collect(g, &limits);
-	for (size_t i = 0; i < limits.n; i++) {
-		const struct scale_limit *limit = &limits.items[i];
-		uint32_t before = g->n;
-
-		highest = size_range_clamp(limit->range, highest);
-		g->n = size_range_clamp(limit->range, g->n);
-		if (g->n == before && !explains_count(g->input, limit, g->n))
-			continue;
-		d->cause = scale_limit_name(limit->source);
-		d->until_ns = 0;
-		d->rule = limit->rule;
-		d->limit_reason = limit->reason;
-		trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", d->cause, g->n,
-		    limit->reason);
-	}
-	g->memory->is_capped = g->n == highest && highest < g->input->max;
-	d->is_own_count = limits_is_own_count(g->input, g->memory);
-	limits_record_own_count(g->input, g->memory, g->n);
-}
-
 void
 scale_decide(struct arena *arena, const struct scale_input *in, struct scale_memory *memory,
     struct scale_decision *ret)
@@ -251,7 +207,7 @@ scale_decide(struct arena *arena, const struct scale_input *in, struct scale_mem
 	memory_begin(memory, in);
 	trace[d.n_trace++] = first_line(arena, in);
 	run_guards(&g, &d, trace);
-	apply_limits(&g, &d, trace);
+	limits_apply(&g, &d, trace);
 	trace[d.n_trace++] = number_line(arena, "final", g.n);
 	assert(d.n_trace <= TRACE_MAX);
 	d.desired = g.n;
@@ -280,15 +236,6 @@ block_direction(struct guard_ctx *g)
 		g->n = g->input->desired;
 }
 
-/* Returns true for a limit that comes from the circumstances, and not from a policy or a spec. */
-static bool
-is_temporary(enum scale_limit_source source)
-{
-	return source == SCALE_LIMIT_RESTORE || source == SCALE_LIMIT_FREEZE ||
-	    source == SCALE_LIMIT_MISSING_METRIC || source == SCALE_LIMIT_ENDED_FLOOR ||
-	    source == SCALE_LIMIT_GROUP || source == SCALE_LIMIT_OVERRIDE;
-}
-
 uint32_t
 scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
 {
@@ -299,13 +246,8 @@ scale_settle(struct arena *arena, const struct scale_input *in, const struct sca
 		.input = in,
 		.memory = &copy,
 		.n = in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas : in->desired };
-	struct scale_limits limits;
 
 	for (size_t i = 0; i < ARRAY_LEN(lasting); i++)
 		lasting[i](&g);
-	limits_collect(&g, &limits);
-	for (size_t i = 0; i < limits.n; i++)
-		if (!is_temporary(limits.items[i].source))
-			g.n = size_range_clamp(limits.items[i].range, g.n);
-	return g.n;
+	return limits_apply_lasting(&g);
 }

@@ -73,3 +73,20 @@ target_raise_scheduled_max(struct target_ctx *d, uint32_t floor)
 	d->max = floor;
 	target_set_bounds(d, d->in.desired);
 }
+
+/* An emergency stop keeps the count. Any other override yields to the platform's bounds. */
+void
+target_read_override(struct target_ctx *d)
+{
+	struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+	uint32_t wanted = clamp_replicas(object->override->replicas);
+
+	in->override = object_override_text(object);
+	in->override_unbounded = object->override->unbounded || object->stop->known;
+	in->override_replicas = object->stop->known ? in->desired :
+						      target_within_platform(d, wanted);
+	if (!object->stop->known && in->override_replicas != wanted)
+		in->override = arena_printf(object->arena, "%s; the platform does not allow %u",
+		    in->override, wanted);
+}

@@ -8,12 +8,33 @@
  *   at_most    the platform's limit    10
  *   bounds     2 to 40                 10
  *
+ * Only this file applies a limit. The other files of the folder find their values, and store them
+ * in the guards' input: bounds.c, rule_limits.c, scale_in_freeze.c and group_budget.c.
+ *
  * A ceiling removes only Regent's own replicas. Regent never exceeds a ceiling by its own choice,
  * so a count that has risen above one between two ticks is a person's. The ceiling then only
  * keeps that count from growing, and the need decides when it falls. */
 #include <assert.h>
 
 #include "decision/limits/limits.h"
+
+struct scale_limit {
+	enum scale_limit_source source;
+	struct size_range range; /* The counts that it allows. */
+	const char *reason;
+	const struct scale_rule *rule; /* NULL unless it comes from the input's `rules`. */
+};
+struct scale_limits {
+	struct scale_limit items[SCALE_LIMITS_MAX];
+	size_t n;
+};
+
+/* Returns the count in `range` that is nearest to `n`. */
+static uint32_t
+size_range_clamp(struct size_range range, uint32_t n)
+{
+	return MIN(MAX(n, range.low), range.high);
+}
 
 const char *
 scale_limit_name(enum scale_limit_source source)
@@ -58,13 +79,15 @@ own_max(const struct scale_input *in, const struct scale_memory *m)
 	return m->has_own_max ? MAX(m->own_max, min) : in->scheduled.usual_max;
 }
 
-bool
+/* Returns false if someone else has raised the current count above a ceiling. */
+static bool
 limits_is_own_count(const struct scale_input *in, const struct scale_memory *m)
 {
 	return in->desired <= own_max(in, m);
 }
 
-void
+/* Records up to which count the replicas are Regent's own, after it has `decided` a count. */
+static void
 limits_record_own_count(const struct scale_input *in, struct scale_memory *m, uint32_t decided)
 {
 	uint32_t most = in->scheduled.max, live = wanted_replicas(in);
@@ -239,7 +262,8 @@ limits_stated_floor(const struct scale_input *in)
 
 /* The list */
 
-void
+/* Lists the limits in the order of limit.def. */
+static void
 limits_collect(const struct guard_ctx *g, struct scale_limits *limits)
 {
 	const struct scale_input *in = g->input;
@@ -263,4 +287,80 @@ limits_collect(const struct guard_ctx *g, struct scale_limits *limits)
 		add_ceiling(limits, SCALE_LIMIT_GROUP, MAX(in->allowance, in->min), in->group);
 	if (in->override != NULL)
 		add_override(in, limits);
+}
+
+/* Applying the list */
+
+/* Returns true if a limit is the cause of the count `n`, although it need not change it. A guard
+ * may keep 6 replicas for a few more minutes, but a floor of 6 is why they will stay. */
+static bool
+explains_count(const struct scale_input *in, const struct scale_limit *limit, uint32_t n)
+{
+	const struct scale_rule *rule = limit->rule;
+
+	if (limit->source == SCALE_LIMIT_OVERRIDE)
+		return true;
+	if (rule == NULL || rule->match == NULL)
+		return false;
+	if (in->proposal.outcome != POLICY_DEFINED)
+		return n != 0 && rule->replicas == n;
+	return in->proposal.replicas != n &&
+	    size_range_clamp(limit->range, in->proposal.replicas) == n;
+}
+
+void
+limits_apply(struct guard_ctx *g, struct scale_decision *d, const char **trace)
+{
+	uint32_t highest = SCALE_REPLICAS_MAX;
+	struct scale_limits limits;
+
+	limits_collect(g, &limits);
+	for (size_t i = 0; i < limits.n; i++) {
+		const struct scale_limit *limit = &limits.items[i];
+		uint32_t before = g->n;
+
+		highest = size_range_clamp(limit->range, highest);
+		g->n = size_range_clamp(limit->range, g->n);
+		if (g->n == before && !explains_count(g->input, limit, g->n))
+			continue;
+		d->cause = scale_limit_name(limit->source);
+		d->until_ns = 0;
+		d->rule = limit->rule;
+		d->limit_reason = limit->reason;
+		trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", d->cause, g->n,
+		    limit->reason);
+	}
+	g->memory->is_capped = g->n == highest && highest < g->input->max;
+	d->is_own_count = limits_is_own_count(g->input, g->memory);
+	limits_record_own_count(g->input, g->memory, g->n);
+}
+
+/* Returns true for a limit that comes from the circumstances, and not from a policy or a spec. */
+static bool
+is_temporary(enum scale_limit_source source)
+{
+	switch (source) {
+	case SCALE_LIMIT_RESTORE:
+	case SCALE_LIMIT_FREEZE:
+	case SCALE_LIMIT_MISSING_METRIC:
+	case SCALE_LIMIT_ENDED_FLOOR:
+	case SCALE_LIMIT_GROUP:
+	case SCALE_LIMIT_OVERRIDE:
+		return true;
+	default:
+		return false;
+	}
+}
+
+uint32_t
+limits_apply_lasting(const struct guard_ctx *g)
+{
+	struct scale_limits limits;
+	uint32_t n = g->n;
+
+	limits_collect(g, &limits);
+	for (size_t i = 0; i < limits.n; i++)
+		if (!is_temporary(limits.items[i].source))
+			n = size_range_clamp(limits.items[i].range, n);
+	return n;
 }

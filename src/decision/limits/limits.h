@@ -5,37 +5,18 @@
 
 /* The list of limits (limits.c) */
 
-struct scale_limit {
-	enum scale_limit_source source;
-	struct size_range range; /* The counts that it allows. */
-	const char *reason;
-	const struct scale_rule *rule; /* NULL unless it comes from the input's `rules`. */
-};
 /* Beside the rules, a schedule gives up to three limits, the bounds two, and five sources one. */
 enum { SCALE_LIMITS_MAX = SCALE_RULES_MAX + 3 + 2 + 5 };
-struct scale_limits {
-	struct scale_limit items[SCALE_LIMITS_MAX];
-	size_t n;
-};
 
-/* Returns the count in `range` that is nearest to `n`. */
-static inline uint32_t
-size_range_clamp(struct size_range range, uint32_t n)
-{
-	return MIN(MAX(n, range.low), range.high);
-}
-
-/* Lists the limits in the order of limit.def. Call it once, after the guards. */
-void limits_collect(const struct guard_ctx *g, struct scale_limits *limits);
+/* Clamps the count in `g` by each limit, and records their effect in `decision` and its `trace`.
+ * Call it once, after the guards. */
+void limits_apply(struct guard_ctx *g, struct scale_decision *decision, const char **trace);
+/* Returns the count in `g` after the limits that a policy or a spec states. */
+uint32_t limits_apply_lasting(const struct guard_ctx *g);
 /* Returns the highest count that the rules and the bounds allow. */
 uint32_t limits_highest_count(const struct scale_input *in);
 /* Returns the floor of the rules or of a rollback, as far as no ceiling overrules it, or 0. */
 uint32_t limits_stated_floor(const struct scale_input *in);
-/* Returns false if someone else has raised the current count above a ceiling. */
-bool limits_is_own_count(const struct scale_input *in, const struct scale_memory *m);
-/* Records up to which count the replicas are Regent's own, after it has `decided` a count. */
-void limits_record_own_count(const struct scale_input *in, struct scale_memory *m,
-    uint32_t decided);
 
 /* The bounds (bounds.c) */
 
@@ -47,6 +28,8 @@ void target_set_bounds(struct target_ctx *target, uint32_t size);
 uint32_t target_within_platform(const struct target_ctx *target, uint32_t n);
 /* Raises a scheduled maximum to `floor`, but not beyond the spec's own. */
 void target_raise_scheduled_max(struct target_ctx *target, uint32_t floor);
+/* Passes the target's override to the guards. Call it only if there is one. */
+void target_read_override(struct target_ctx *target);
 
 /* Rules as limits (rule_limits.c) */
 

@@ -133,23 +133,6 @@ rescale_input(struct target_ctx *d, uint32_t measured)
 	    .window = ROW_REWRITE(arena, parsed.window.raw, window, .recent = short_input.raw));
 }
 
-/* An emergency stop keeps the count. Any other override yields to the platform's bounds. */
-static void
-read_override(struct target_ctx *d)
-{
-	struct object *object = &d->object;
-	struct scale_input *in = &d->in;
-	uint32_t wanted = clamp_replicas(object->override->replicas);
-
-	in->override = object_override_text(object);
-	in->override_unbounded = object->override->unbounded || object->stop->known;
-	in->override_replicas = object->stop->known ? in->desired :
-						      target_within_platform(d, wanted);
-	if (!object->stop->known && in->override_replicas != wanted)
-		in->override = arena_printf(object->arena, "%s; the platform does not allow %u",
-		    in->override, wanted);
-}
-
 /* Returns true while a new target without a size waits for its actuator's first
  * report. That usually comes soon, and keeps the placeholder out of the history. */
 static bool
@@ -171,7 +154,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_size_begin(d, observed->at_ns);
 	target_count_replicas(d);
 	if (object->override != NULL)
-		read_override(d);
+		target_read_override(d);
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
 	target_apply_allowance(d);
 	/* The input contains the observed count, never the desired one.
