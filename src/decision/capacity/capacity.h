@@ -29,7 +29,8 @@ struct forecast_sample {
 	bool has_arrivals; /* Calls are also counted when they begin. */
 	bool is_queue_empty; /* The proxy reports a queue, which was empty in the last seconds. */
 	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */
-	double least_demand; /* Calls per second that are no retries, although they may fail. */
+	/* Calls per second that are no retries, although they may fail (metrics/window/arrivals.c). */
+	double least_demand;
 	bool is_service_time; /* `latency_s` omits that wait, and all failed calls. */
 
 	/* The spec */

@@ -14,7 +14,13 @@
  * 2. One second may be a batch or a late scrape, so both of two seconds must be high, and their
  *    mean counts only up to a little above the lower one.
  * 3. A failed call comes back as a retry, so failures are subtracted.
- * 4. Calls that follow a dip may be the backlog of a stall. */
+ * 4. Calls that follow a dip may be the backlog of a stall.
+ *
+ * Only this file estimates how many calls are retries: demand_at() for a surge, and least_demand()
+ * for a tick. The demand at a tick is the higher of that estimate and the successful calls. Its two
+ * readers only decide whether it replaces the call rate: discounts_failures() in
+ * decision/forecast/forecaster.c for a forecast, and `without_retries` in the default policy for a
+ * plain goal. They differ because only the first has steps against a symptom to fall back on. */
 #include <math.h>
 
 #include "metrics/window/internal.h"
