@@ -131,6 +131,7 @@ PUBLIC_HEADERS = {
         "decision/report/report.h",
         "decision/guards/guard.def",
         "decision/limits/limit.def",
+        "decision/capacity/capacity.h",
         "decision/capacity/symptom.def",
         "decision/limits/group_budget.h",
         "decision/breaker/answers.h",

@@ -12,6 +12,7 @@
 #include "cli/setup/discovery.h"
 #include "cli/setup/scaffold.h"
 #include "cli/setup/service_names.h"
+#include "decision/capacity/capacity.h"
 #include "net/http/service.h"
 
 enum {
@@ -21,7 +22,6 @@ enum {
 
 #define DEFAULT_REGION "local"
 #define DOCKER_AGENT "172.17.0.1:7420" /* the host, on Docker's default bridge */
-#define WORKER_UTILIZATION 0.7 /* as the default policy plans for `concurrency` */
 
 struct init_options {
 	const char *region, *space, *agent;
@@ -121,7 +121,7 @@ rate_per_worker(const struct service *service)
 {
 	if (service->call_ms <= 0 || service->has_long_calls)
 		return 0;
-	return round(100 * WORKER_UTILIZATION * 1000 / service->call_ms) / 100;
+	return round(100 * FORECAST_UTILIZATION * 1000 / service->call_ms) / 100;
 }
 
 /* Calls often wait for a single worker, and the formula of `concurrency` counts that as work. */

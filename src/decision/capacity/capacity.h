@@ -8,7 +8,8 @@
 #include "decision/capacity/trial.h"
 
 enum { FORECAST_STEP_S = 10 };
-/* The share of a replica's limit that the default policy plans to use, as Knative does. */
+/* The plan: the share of a replica's limit that Regent intends to use, as Knative does. The default
+ * policy must also run without C, so it has a copy, `utilization`, which test_policy.c compares. */
 #define FORECAST_UTILIZATION 0.7
 
 /* The facts of the last step. A negative measurement is unknown. */

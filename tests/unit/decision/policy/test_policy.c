@@ -240,6 +240,30 @@ TEST(built_in_policy_is_the_default_and_can_be_imported)
 	}
 }
 
+/* Returns a constant of the default policy, in thousandths. */
+static uint32_t
+default_policy_constant(const char *name)
+{
+	char source[160];
+	struct fixture w;
+	uint32_t thousandths;
+
+	snprintf(source, sizeof(source), IMPORT "desired_replicas := round(1000 * base.%s)", name);
+	fixture_init(&w, source, "{}", ROW);
+	fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
+	fixture_target(&w);
+	assert_int_equal(w.result.failure, TICK_OK);
+	thousandths = w.result.proposed;
+	fixture_fini(&w);
+	return thousandths;
+}
+
+TEST(default_policy_has_the_plan_of_the_capacity_check)
+{
+	assert_float_equal(default_policy_constant("utilization"), 1000 * FORECAST_UTILIZATION,
+	    0.5);
+}
+
 TEST(service_selects_the_metric_key)
 {
 	struct fixture w;
