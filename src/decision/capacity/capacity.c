@@ -191,8 +191,8 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	bool is_single_stall = !was_hidden && summary->symptom_steps <= observation_span(o);
 	bool was_cured = o->size > record->size && c->symptom < record->worst;
 	/* The policy asks for more replicas at that load anyway, and they only came late. */
-	bool was_above_plan = (plan > 0 && failed_load > POLICY_TOLERANCE * plan) ||
-	    s->goal_replicas * rate > POLICY_TOLERANCE * size * o->demand;
+	bool was_above_plan = (plan > 0 && failed_load > s->tolerance * plan) ||
+	    s->goal_replicas * rate > s->tolerance * size * o->demand;
 	/* Saturated replicas make calls wait, or else serve as many as they ever did. */
 	bool looks_saturated = record->has_waited ||
 	    record->throughput * call_s > SATURATED * b->proven;

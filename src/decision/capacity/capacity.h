@@ -41,6 +41,9 @@ struct forecast_sample {
 	double metric_load; /* That metric, summed over the replicas. */
 	double backlog, drain_s; /* Waiting calls, and the time to work them off; 0 s = none. */
 	double budget; /* Of the SLO; 0 = no SLO. */
+	/* A load up to this multiple of the plan gets no further replica from the default policy. It
+	 * is 1.1 for the default of the setting scale_up.tolerance. */
+	double tolerance;
 
 	/* The replicas */
 	uint32_t ready, existing;

@@ -123,9 +123,6 @@ reading_error(const struct reading *r)
 /* At this share of their limit, replicas are saturated. A worker also accepts, parses and writes,
  * which the application's timer does not cover. */
 #define SATURATED 0.93
-/* The default policy, like the HPA, ignores a need within 10% of the current size (`tolerance` in
- * scaling.rego). A load up to this multiple of the plan therefore gets no further replica. */
-#define POLICY_TOLERANCE 1.1
 /* A load is higher than the proven one only above this multiple. One step into untried load
  * removes at least 10% of the replicas, so it raises the load by 1 / 0.9 = 1.11, and counts. */
 #define PROVEN_MARGIN 1.1

@@ -54,9 +54,9 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 		return SCALE_REPLICAS_MAX;
 	if (may_try_more_load(c, o))
 		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
-	if (plan > 0 && upper_bound > POLICY_TOLERANCE)
+	if (plan > 0 && upper_bound > s->tolerance)
 		least = MAX(least,
-		    (uint32_t)MIN(in_service * upper_bound / POLICY_TOLERANCE / plan, o->size));
+		    (uint32_t)MIN(in_service * upper_bound / s->tolerance / plan, o->size));
 	return least;
 }
 

@@ -81,28 +81,27 @@ has_collapsed(const struct capacity *c, const struct reading *r)
 
 /* Returns true if the load is above the policy's plan and its tolerance by more than chance. */
 static bool
-exceeds_plan(const struct capacity *c, const struct reading *r)
+exceeds_plan(const struct capacity *c, const struct reading *r, const struct forecast_sample *s)
 {
 	double plan = FORECAST_UTILIZATION * capacity_limit(c);
 
-	return plan > 0 &&
-	    load_per_replica(r) > POLICY_TOLERANCE * plan * (1 + 3 * reading_error(r));
+	return plan > 0 && load_per_replica(r) > s->tolerance * plan * (1 + 3 * reading_error(r));
 }
 
 static bool
-fills_limit(const struct capacity *c, const struct reading *r)
+fills_limit(const struct capacity *c, const struct reading *r, const struct forecast_sample *s)
 {
-	return exceeds_plan(c, r) && load_per_replica(r) > SATURATED * capacity_limit(c);
+	return exceeds_plan(c, r, s) && load_per_replica(r) > SATURATED * capacity_limit(c);
 }
 
 /* Slower calls are harmless while a replica holds no more of them than it has served well. */
 static bool
-has_slower_calls(const struct capacity *c, const struct reading *r)
+has_slower_calls(const struct capacity *c, const struct reading *r, const struct forecast_sample *s)
 {
 	double normal_s = c->baseline.normal_s;
 
 	return normal_s > 0 && r->call_s > (SLOWER + 3 * reading_error(r)) * normal_s &&
-	    (load_per_replica(r) > PROVEN_MARGIN * capacity_proven(c) || exceeds_plan(c, r));
+	    (load_per_replica(r) > PROVEN_MARGIN * capacity_proven(c) || exceeds_plan(c, r, s));
 }
 
 /* Behind a hidden queue, a scale-in beyond the true limit shows only in that the remaining
@@ -126,7 +125,7 @@ is_saturated(const struct capacity *c, const struct observation *o, const struct
 	if (s->drain_s > 0 && s->backlog >= 0)
 		return capacity_limit(c) == 0 && s->goal_replicas == 0 && o->recent.good > 0 &&
 		    s->backlog > s->drain_s * o->recent.good;
-	return fills_limit(c, &o->recent) || has_lost_calls_to_scale_in(c, o);
+	return fills_limit(c, &o->recent, s) || has_lost_calls_to_scale_in(c, o);
 }
 
 enum symptom
@@ -140,7 +139,7 @@ symptom_find(const struct capacity *c, const struct observation *o, const struct
 	if (r->steps == 0 || o->size == 0)
 		return SYMPTOM_NONE;
 	fails = has_too_many(o, s, r->failed_share, c->tolerated.failed_share);
-	is_slower = has_slower_calls(c, r);
+	is_slower = has_slower_calls(c, r, s);
 	falls_behind = fails || has_shortfall(c, r);
 	if (has_collapsed(c, r) && has_too_many(o, s, r->failed_share, 0))
 		return SYMPTOM_COLLAPSE;

@@ -169,6 +169,7 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 	bool is_capped = d->memory->is_capped || in->override != NULL || in->desired >= in->max;
 	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
 		.concurrency = (double)d->object.target->spec.concurrency,
+		.tolerance = (double)(100 + d->settings.up_tolerance) / 100,
 		.ready = in->ready_known ? in->ready : existing,
 		.existing = existing,
 		.changed_s = in->observed_since_ns / NS_PER_S,

@@ -40,6 +40,7 @@ healthy(double concurrency)
 				.range_s = 60,
 				.concurrency = concurrency,
 				.budget = 0.01,
+				.tolerance = 1.1,
 				.backlog = -1 } };
 
 	resize(&t, 20);
@@ -58,6 +59,24 @@ TEST(untried_load_is_entered_one_measured_step_at_a_time)
 	assert_int_equal(t.report.min_replicas, 18);
 	run(&t, MINUTE);
 	assert_int_equal(t.report.min_replicas, 16);
+}
+
+/* Returns the symptom of replicas that hold 3.9 calls each, where the plan is 2.8. */
+static enum symptom
+symptom_near_limit(double tolerance)
+{
+	struct target t = healthy(4);
+
+	t.sample.tolerance = tolerance;
+	t.sample.completed = 390;
+	run(&t, 1);
+	return t.report.symptom;
+}
+
+TEST(load_within_the_stated_tolerance_is_no_symptom)
+{
+	assert_int_equal(symptom_near_limit(1.1), SYMPTOM_AT_LIMIT);
+	assert_int_equal(symptom_near_limit(1.5), SYMPTOM_NONE);
 }
 
 TEST(proven_load_needs_no_steps)

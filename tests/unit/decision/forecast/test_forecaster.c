@@ -67,6 +67,7 @@ serve(struct service *s, double rate)
 		.existing = s->desired,
 		.desired = s->desired,
 		.budget = 0.01,
+		.tolerance = 1.1,
 		.backlog = -1,
 		.constrained = s->constrained };
 }
@@ -280,6 +281,7 @@ TEST(retries_that_a_circuit_rejects_are_no_load_although_its_probes_hang)
 		.has_arrivals = true,
 		.is_queue_empty = true,
 		.concurrency = 4,
+		.tolerance = 1.1,
 		.backlog = -1,
 		.ready = 3,
 		.existing = 3,

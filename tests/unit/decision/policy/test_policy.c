@@ -264,6 +264,16 @@ TEST(default_policy_has_the_plan_of_the_capacity_check)
 	    0.5);
 }
 
+/* The input omits the tolerances while they have their defaults. */
+TEST(default_policy_has_the_default_tolerances)
+{
+	struct scale_settings settings;
+
+	scale_settings_init(&settings);
+	assert_int_equal(default_policy_constant("up_tolerance"), 10 * settings.up_tolerance);
+	assert_int_equal(default_policy_constant("down_tolerance"), 10 * settings.down_tolerance);
+}
+
 TEST(service_selects_the_metric_key)
 {
 	struct fixture w;
