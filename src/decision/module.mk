@@ -71,6 +71,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/evidence/metric_status.c \
 	src/decision/evidence/replica_coverage.c \
 	src/decision/evidence/samples.c \
+	src/decision/evidence/size_history.c \
+	src/decision/evidence/size_history.h \
+	src/decision/evidence/totals.c \
 	src/decision/evidence/unreported_load.c \
 	src/decision/evidence/unreported_load.h \
 	src/decision/evidence/windows.c \
@@ -84,14 +87,13 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/guards/burst.c \
 	src/decision/guards/burst.h \
 	src/decision/guards/capacity_guards.c \
-	src/decision/guards/delay_guard.c \
 	src/decision/guards/evidence_guards.c \
 	src/decision/guards/freshness.c \
 	src/decision/guards/guard.def \
 	src/decision/guards/guard_chain.c \
 	src/decision/guards/guards.h \
+	src/decision/guards/settle.c \
 	src/decision/guards/timing_guards.c \
-	src/decision/guards/warmup_guard.c \
 	src/decision/limits/bounds.c \
 	src/decision/limits/group_budget.c \
 	src/decision/limits/group_budget.h \

@@ -67,16 +67,15 @@ struct scale_rule { /* A limit that comes from the rules of a policy. */
 /* Describes a hypothetical input with which a guard evaluates the policy again. */
 struct scale_variant {
 	uint32_t observed; /* Replica count in the input. */
-	bool all_ready; /* All `observed` replicas are ready. */
-	uint32_t fewer_ready; /* Subtracted from the ready replicas. */
+	/* The ready replicas, as which the metrics are read: a total is spread over that many. With
+	 * 0, they are those of today, up to `observed`. */
+	uint32_t described;
 	double load; /* Factor for metrics that are inverse to the size. */
 	bool short_window; /* Use the short window's metrics. */
 	/* Count this many of the worst calls as successful. */
 	uint64_t ignored_bad_calls;
-	bool omit_utilization; /* Omit cpu_avg and memory_avg. */
 	bool impute; /* Impute the calls and gauges of missing agents. */
 	size_t n_zeroed; /* Set this many signals to zero, in both windows. */
-	bool omit_queries; /* Omit the results of Prometheus queries. */
 	bool omit_step; /* Omit input.capacity.step_replicas. */
 };
 
@@ -102,6 +101,7 @@ struct scale_input {
 	bool is_surge; /* The metrics are those of two seconds between ticks. */
 	struct burst_rates arrivals;
 	bool has_metric_source; /* The spec names a source of metrics. */
+	bool has_default_need; /* Neither a desired_replicas nor a `needs` rule has a result. */
 	bool lacks_inverse_metric; /* Not even cpu_avg is inverse to the size. */
 	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
 	bool ready_known;
@@ -174,7 +174,7 @@ struct scale_slot { /* The range of recommendations until `end_ns`. */
 	int64_t end_ns;
 	uint32_t low, high;
 };
-struct scale_event { /* Replicas added or removed until `end_ns`. */
+struct scale_event { /* Replicas that were added, removed or ready until `end_ns`. */
 	int64_t end_ns;
 	uint32_t n;
 };
@@ -183,24 +183,23 @@ struct scale_history_entry { /* A past decision. */
 	uint32_t desired, proposed;
 };
 
-/* The sizes that late metrics may describe. It is kept only for targets whose
- * metrics can be late. */
-struct scale_delay {
-	uint32_t size; /* Current ready replicas; 0 = not tracked. */
-	struct scale_event past[SCALE_SLOTS_MAX]; /* Earlier sizes, oldest first. */
+/* The sizes that the metrics may describe (evidence/size_history.h). */
+struct size_history {
+	uint32_t ready; /* The ready replicas of the last tick that knew them. */
+	struct scale_event past[SCALE_SLOTS_MAX]; /* Earlier numbers of them, oldest first. */
 	unsigned n_past;
-	int64_t load; /* At the last change, in thousandths of a replica's CPU. */
-	int64_t measured_s; /* The delay of the response; 0 = none was seen. */
 };
-/* A metric that moves by this much has responded to a change of size. */
-enum { SCALE_RESPONSE_PERCENT = 20 };
+
 struct size_range {
 	uint32_t low, high;
 };
-/* Returns the range of the current and the earlier sizes. */
-struct size_range scale_delay_sizes(const struct scale_delay *delay);
-/* Records that the metrics have responded to the oldest change, at this tick. */
-void scale_delay_measure(struct scale_delay *delay, const struct scale_input *in);
+
+/* Returns the count in `range` that is nearest to `n`. */
+static inline uint32_t
+size_range_clamp(struct size_range range, uint32_t n)
+{
+	return MIN(MAX(n, range.low), range.high);
+}
 
 enum { SCALE_REPORTED_NOW = 1 }; /* See scale_memory.reported_s. */
 
@@ -234,13 +233,8 @@ struct scale_memory {
 	bool is_capped; /* A limit below the input's `max` allowed no higher count. */
 	struct watched_metrics watched;
 	struct overruled_ceiling overruled;
-	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
-	uint32_t ready; /* Highest ready count since then. */
+	struct size_history sizes;
 	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */
-	/* The previous tick's ready replicas, and their recent increases. */
-	uint32_t last_ready;
-	struct scale_event readied[SCALE_SLOTS_MAX];
-	unsigned n_readied;
 	struct trial trial;
 	struct burst burst;
 	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
@@ -255,7 +249,6 @@ struct scale_memory {
 	/* Per built-in measure: 0 if it is not expected, SCALE_REPORTED_NOW while
 	 * it is present, and otherwise the time of its last sample. */
 	int64_t reported_s[MEASURE_GAUGE];
-	struct scale_delay delay;
 	int64_t lacks_ready_ns; /* Since when a quarter of the replicas is not ready, or 0. */
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	int direction; /* Last change: 1 up, -1 down, 0 none yet. */

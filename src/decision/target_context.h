@@ -75,7 +75,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct metric_coverage heard; /* Of the replicas that report their own calls. */
 	bool were_unheard; /* Too few of them have reported throughout the window. */
 	struct value sampled; /* Their values by name, or undefined. */
-	struct value measured_cpu; /* cpu_avg before its correction, if any. */
+	struct value measured_cpu; /* cpu_avg before it became a total, if that changed it. */
 	struct value inverse; /* The result of scaling_spec_inverse(). */
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
@@ -87,6 +87,16 @@ target_parsed_input(struct target_ctx *target)
 	if (!target->parsed.known)
 		row_input_read(target->input, &target->parsed);
 	return &target->parsed;
+}
+
+/* Returns true if a metric falls as replicas are added. */
+static inline bool
+target_is_inverse(const struct target_ctx *d, struct str name)
+{
+	for (uint32_t i = 0; i < d->inverse.len; i++)
+		if (str_eq(value_str(d->inverse.items[i]), name))
+			return true;
+	return false;
 }
 
 /* Returns the metrics that the rule of a match may read. */

@@ -39,6 +39,17 @@ void target_select_sources(struct target_ctx *target, const struct pipeline_obse
 /* Reads the samples, and adds them to the query results and the evidence. */
 void target_read_samples(struct target_ctx *target, const struct pipeline_observed *observed);
 
+/* CPU as a total (totals.c) */
+
+/* Returns true if cpu_avg, times the ready replicas, is the CPU of the whole target. Otherwise it
+ * is an average over an unknown size. */
+bool target_has_cpu_total(const struct target_ctx *target);
+/* Returns `cpu`, which is the average of a sample's `pods`, for the replicas that are ready now. */
+double target_spread_pod_cpu(struct target_ctx *target, double cpu, uint64_t pods);
+/* Converts the CPU in both windows to the replicas that are ready now. Call it after
+ * size_history_record(), and before the input is built. */
+void target_spread_reported_cpu(struct target_ctx *target);
+
 /* Missing and late metrics (metric_status.c, metric_delay.c) */
 
 /* Returns the age of the samples behind one of the target's queries. */
@@ -53,16 +64,13 @@ void target_add_metric_status(struct target_ctx *target, const struct pipeline_o
 /* Returns true if a built-in metric has no value only because there is nothing to measure, as an
  * idle target has no error rate. */
 bool target_has_nothing_to_measure(const struct target_ctx *target, struct str name);
-/* Records the target's size, and converts late CPU utilization to that size: in
- * the windows, or in the returned copy of the query results `queried`. Call it
- * before the input is built. */
-struct value target_compensate_delay(struct target_ctx *target, struct value queried);
+/* Returns decision_evidence.reach_s. Call it after target_read_samples(). */
+int64_t target_reach_s(const struct target_ctx *target);
 
 struct query_timing {
 	int64_t offset_s; /* The query looks back by this time. */
 	int64_t range_s; /* It is a rate over this time; 0 = not a rate. */
 	int64_t lookback_s; /* Any other range, within which the query accepts old samples. */
-	int64_t delay_s; /* A change shows fully in its result within this time. */
 };
 /* Estimates the timing of a PromQL query from its text. */
 struct query_timing query_timing(struct value query);

@@ -9,9 +9,6 @@
 
 #include <math.h>
 
-/* The time within which metrics-server reports a new pod, at its default resolution. */
-enum { SETTLE_S = 120 };
-
 static bool
 has_plugin(const struct target_ctx *d)
 {
@@ -148,22 +145,6 @@ is_also_reported(const struct metric_entry *entry, struct str name)
 	    metric_name_is_builtin(name);
 }
 
-/* Policies and the forecaster multiply cpu_avg by the ready replicas, so after a change
- * of size the measured load is spread over those. */
-static void
-convert_cpu(struct target_ctx *d, const struct wire_sample *sample, double *value)
-{
-	const struct scale_input *in = &d->in;
-
-	if (in->ready == 0 || in->ready == sample->pods || in->observed_since_ns == 0 ||
-	    in->tick_ns - in->observed_since_ns > SETTLE_S * NS_PER_S)
-		return;
-	d->measured_cpu = metric_round(d->object.arena, *value);
-	*value *= (double)sample->pods / in->ready;
-	d->in.evidence.has_unmeasured_replicas = in->ready > sample->pods &&
-	    in->emulate == SCALE_EMULATE_OFF;
-}
-
 static void
 sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value raw,
     int64_t received_ns, struct target_sample *ret)
@@ -188,7 +169,7 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 		return;
 	value = (double)sample.sum / divisor;
 	if (str_eq_c(ret->name, "cpu_avg") && metric_entry_is_mean(entry))
-		convert_cpu(d, &sample, &value);
+		value = target_spread_pod_cpu(d, value, sample.pods);
 	ret->value = metric_round(d->object.arena, value);
 	/* A sample without pods is treated like a query result. A plugin may never reach some
 	 * replicas, which the HPA's formula would take for idle, and so never scale out. */

@@ -2,6 +2,7 @@
  * input.capacity. policy/schema/scaling-input.json describes their fields. */
 #include "api/wire/wire.h"
 #include "decision/evidence/evidence.h"
+#include "decision/evidence/size_history.h"
 #include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
 
@@ -63,6 +64,17 @@ forecast_metric(const struct target_ctx *d)
 	return name;
 }
 
+/* Returns false while an average may describe another size than today's. Its product with the
+ * ready replicas would then teach a false load. */
+static bool
+is_total_known(const struct target_ctx *d, const struct metric_entry *entry, struct str name)
+{
+	struct size_range sizes = size_history_range(&d->memory->sizes, &d->in);
+
+	return value_defined(entry->per_replica) || sizes.low == sizes.high ||
+	    (str_eq_c(name, "cpu_avg") && target_has_cpu_total(d));
+}
+
 /* Reads the goals and the backlog. A gauge that is reported rarely may be absent from the short
  * window. */
 static void
@@ -88,7 +100,7 @@ sample_entries(struct target_ctx *d, struct value recent, struct str forecast,
 		if (goal <= 0 || total < 0)
 			continue;
 		s->goal_replicas = MAX(s->goal_replicas, total / goal);
-		if (str_eq(name, forecast))
+		if (str_eq(name, forecast) && is_total_known(d, &entry, name))
 			s->metric_load = total;
 	}
 }

@@ -30,14 +30,12 @@ to_milli(double value)
 
 /* The parts of a proposal */
 
-/* Returns the proposal for `variant`, with at most its `observed` replicas ready, or 0. */
+/* Returns the proposal for `variant`, or 0. */
 static uint32_t
 count_or_zero(const struct scale_input *in, struct scale_variant variant)
 {
-	struct scale_proposal p;
+	struct scale_proposal p = in->propose(in->ctx, &variant);
 
-	variant.fewer_ready = in->ready - MIN(in->ready, variant.observed);
-	p = in->propose(in->ctx, &variant);
 	return p.outcome == POLICY_DEFINED ? p.replicas : 0;
 }
 

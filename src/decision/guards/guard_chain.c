@@ -156,6 +156,38 @@ compare(struct scale_memory *m, const struct scale_input *in, struct scale_decis
 	    (double)agreement_ns / (double)(agreement_ns + disagreement_ns);
 }
 
+/* Stuck targets */
+
+/* Returns true if the HPA that applies the decisions ignores the remaining difference. */
+static bool
+is_within_hpa_tolerance(const struct scale_input *in)
+{
+	enum { TOLERANCE_PERCENT = 10 };
+	uint64_t distance = MAX(in->observed, in->desired) - MIN(in->observed, in->desired);
+
+	return in->delegated && in->observed == in->requested &&
+	    distance * 100 <= (uint64_t)in->observed * TOLERANCE_PERCENT;
+}
+
+/* Records the progress of the observed count toward the desired one. Returns true if there has been
+ * none for progress_deadline. */
+static bool
+track_progress(struct scale_memory *m, const struct scale_input *in)
+{
+	if (!in->observed_known)
+		return false;
+	if (in->observe || in->observed == in->desired || is_within_hpa_tolerance(in)) {
+		m->progress_ns = 0;
+		m->progress = 0;
+		return false;
+	}
+	if (m->progress_ns == 0 || m->progress != in->observed) {
+		m->progress_ns = in->tick_ns;
+		m->progress = in->observed;
+	}
+	return in->tick_ns - m->progress_ns >= S_TO_NS(in->settings->progress_s);
+}
+
 /* Deciding */
 
 /* Returns a stable one-word name for what limited the count. `last` is the last guard or limit
@@ -212,8 +244,7 @@ scale_decide(struct arena *arena, const struct scale_input *in, struct scale_mem
 	assert(d.n_trace <= TRACE_MAX);
 	d.desired = g.n;
 	d.cause = get_cause(in, &d, d.cause);
-	d.stuck = in->observed_known && memory->progress_ns != 0 &&
-	    in->tick_ns - memory->progress_ns >= in->settings->progress_s * NS_PER_S;
+	d.stuck = track_progress(memory, in);
 	compare(memory, in, &d);
 	if (d.compared && !d.agrees)
 		trace[d.n_trace++] = arena_printf(arena,

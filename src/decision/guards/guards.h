@@ -8,10 +8,9 @@ typedef void guard_function(struct guard_ctx *g);
 void guard_keep(struct guard_ctx *g, const char *reason);
 /* Keeps the stabilization window from holding more than `most` replicas. */
 void lower_recommendations(struct scale_memory *memory, uint32_t most);
-/* Returns true if the policy's result `proposed` for the given window depends
- * on `current_replicas`. Such a step compounds if it is repeated before the
- * previous one has had its effect; an absolute proposal does not. */
-bool is_relative_step(const struct scale_input *in, bool short_window, uint32_t proposed);
+/* Returns how much of the change to `n` the need of one window justifies for the size that the
+ * metrics describe, and sets the reason for a smaller change. Call it in or after `settle`. */
+uint32_t settled_count(struct guard_ctx *g, uint32_t n, bool short_window);
 
 #define GUARD(name, description) guard_function guard_##name;
 #include "decision/guards/guard.def"

@@ -29,13 +29,6 @@ struct scale_limits {
 	size_t n;
 };
 
-/* Returns the count in `range` that is nearest to `n`. */
-static uint32_t
-size_range_clamp(struct size_range range, uint32_t n)
-{
-	return MIN(MAX(n, range.low), range.high);
-}
-
 const char *
 scale_limit_name(enum scale_limit_source source)
 {

@@ -278,15 +278,6 @@ watched_read(struct value list, struct watched_metrics *watched)
 }
 
 static void
-add_delay(struct builder *builder, const struct scale_delay *delay)
-{
-	add_u64(builder, "delay", (uint64_t)delay->measured_s);
-	add_u64(builder, "delay_load", (uint64_t)delay->load);
-	add_events(builder, "delay_past", delay->past, delay->n_past);
-	add_u64(builder, "delay_size", delay->size);
-}
-
-static void
 metric_state_read(struct value map, struct scale_memory *m)
 {
 	struct value list = get_list(map, "reported");
@@ -294,14 +285,10 @@ metric_state_read(struct value map, struct scale_memory *m)
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < MIN(list.len, (uint32_t)MEASURE_GAUGE);
 	     i++)
 		m->reported_s[i] = number(&list.items[i], INT64_MAX);
-	m->delay.size = (uint32_t)get_int(map, "delay_size", SCALE_REPLICAS_MAX);
-	if (m->delay.size == 0)
-		return;
-	m->delay.measured_s = get_int(map, "delay", UINT32_MAX);
-	m->delay.load = get_int(map, "delay_load", INT64_MAX);
-	m->delay.n_past = events_read(get_list(map, "delay_past"), m->delay.past);
-	for (unsigned i = 0; i < m->delay.n_past; i++)
-		m->delay.past[i].n = MIN(m->delay.past[i].n, (uint32_t)SCALE_REPLICAS_MAX);
+	m->sizes.ready = (uint32_t)get_int(map, "ready", SCALE_REPLICAS_MAX);
+	m->sizes.n_past = events_read(get_list(map, "ready_past"), m->sizes.past);
+	for (unsigned i = 0; i < m->sizes.n_past; i++)
+		m->sizes.past[i].n = MIN(m->sizes.past[i].n, (uint32_t)SCALE_REPLICAS_MAX);
 }
 
 /* Scaling state */
@@ -319,7 +306,6 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	if (m->cause[0] != '\0')
 		add(&builder, "cause", value_string_c(arena_strdup(arena, m->cause)));
 	add_compared(&builder, m);
-	add_delay(&builder, &m->delay);
 	if (m->direction != 0)
 		add(&builder, "direction", value_int(m->direction));
 	add_events(&builder, "downs", m->downs, m->n_downs);
@@ -331,7 +317,6 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "lacks_ready", (uint64_t)m->lacks_ready_ns);
 	if (m->has_last)
 		add(&builder, "last", value_int(m->last));
-	add_u64(&builder, "last_ready", m->last_ready);
 	add_u64(&builder, "measured", m->measured);
 	add_u64(&builder, "no_evidence", (uint64_t)m->no_evidence_ns);
 	add_u64(&builder, "overruled", m->overruled.is_active);
@@ -340,12 +325,11 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 		add(&builder, "own_max", value_int(m->own_max));
 	add_u64(&builder, "progress", m->progress);
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
-	add_events(&builder, "readied", m->readied, m->n_readied);
-	add_u64(&builder, "ready", m->ready);
+	add_u64(&builder, "ready", m->sizes.ready);
+	add_events(&builder, "ready_past", m->sizes.past, m->sizes.n_past);
 	add_reported(&builder, m);
 	add_u64(&builder, "scaled", (uint64_t)m->scaled_ns);
 	add_slots(&builder, m);
-	add_u64(&builder, "start", (uint64_t)m->start_ns);
 	add_trial(&builder, &m->trial);
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_watched(&builder, &m->watched);
@@ -405,12 +389,8 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->scaled_ns = get_int(map, "scaled", INT64_MAX);
 	ret->progress_ns = get_int(map, "progress_at", INT64_MAX);
 	ret->progress = (uint32_t)get_int(map, "progress", UINT32_MAX);
-	ret->start_ns = get_int(map, "start", INT64_MAX);
-	ret->ready = (uint32_t)get_int(map, "ready", UINT32_MAX);
-	ret->last_ready = (uint32_t)get_int(map, "last_ready", SCALE_REPLICAS_MAX);
-	ret->n_readied = events_read(get_list(map, "readied"), ret->readied);
 	trial_read(get_list(map, "trial"), &ret->trial);
-	ret->n_abandoned = (uint32_t)get_int(map, "abandoned", UINT32_MAX);
+	ret->n_abandoned = (uint32_t)get_int(map, "abandoned", SCALE_REPLICAS_MAX);
 	ret->idle_ns = get_int(map, "idle", INT64_MAX);
 	watched_read(get_list(map, "watched"), &ret->watched);
 	ret->is_capped = get_int(map, "capped", 1) != 0;

@@ -1,4 +1,5 @@
 /* Computes the need for a hypothetical input (struct scale_variant), for the guards. */
+#include "decision/evidence/evidence.h"
 #include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
 #include "decision/need/need.h"
@@ -63,29 +64,17 @@ without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
 	    metrics_with(arena, metrics, OBJECT(arena, { "p99_latency_ms", VALUE_NIL }));
 }
 
-/* Returns the metrics without CPU and memory utilization. */
+/* Returns the metrics with the total of the CPU spread over `replicas`. */
 static struct value
-without_utilization(struct arena *arena, struct value metrics)
+with_cpu_spread(const struct target_ctx *d, struct value metrics, uint32_t replicas)
 {
-	return metrics_with(arena, metrics,
-	    OBJECT(arena, { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
-}
+	struct value cpu = wire_get(metrics, "cpu_avg");
+	double total = value_to_double(cpu) * serving_replicas(&d->in);
 
-/* Returns the metrics without those from Prometheus and plugins, which may be late. */
-static struct value
-without_queries(const struct target_ctx *d, struct value metrics)
-{
-	const struct object *object = &d->object;
-	struct value queries = object->queries;
-	struct value_pair *pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
-
-	for (uint32_t i = 0; i < queries.len; i++)
-		pairs[i] = (struct value_pair){ queries.pairs[i].key, VALUE_NIL };
-	for (size_t i = 0; i < d->samples.n; i++)
-		if (metric_traits[d->samples.items[i].source].reader == METRIC_READER_ACTUATOR)
-			metrics = value_object_without(object->arena, metrics,
-			    value_string(d->samples.items[i].name));
-	return metrics_with(object->arena, metrics, value_object_from(pairs, queries.len));
+	if (!value_is_number(cpu) || !isfinite(total) || !target_has_cpu_total(d))
+		return metrics;
+	return value_object_with(d->object.arena, metrics, value_string_c("cpu_avg"),
+	    metric_round(d->object.arena, total / replicas));
 }
 
 struct scale_proposal
@@ -94,6 +83,9 @@ target_propose(void *ctx, const struct scale_variant *variant)
 	struct target_ctx *d = ctx;
 	struct arena *arena = d->object.arena;
 	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
+	uint32_t ready = variant->described != 0 ? variant->described :
+						   MIN(d->in.ready, variant->observed);
+	bool has_other_ready = d->in.ready_known && ready != d->in.ready;
 	struct row_input short_input;
 
 	if (variant->short_window) {
@@ -107,10 +99,9 @@ target_propose(void *ctx, const struct scale_variant *variant)
 	if (d->in.observed_known || !variant->short_window)
 		input = value_object_with(arena, input, value_string_c("current_replicas"),
 		    value_int(variant->observed));
-	if (variant->fewer_ready != 0 || variant->all_ready)
+	if (has_other_ready)
 		input = value_object_with(arena, input, value_string_c("ready_replicas"),
-		    value_int(variant->all_ready ? variant->observed :
-						   d->in.ready - variant->fewer_ready));
+		    value_int(ready));
 	if (variant->ignored_bad_calls != 0)
 		metrics = target_with_load(d,
 		    without_bad_calls(d, metrics, variant->ignored_bad_calls));
@@ -118,13 +109,11 @@ target_propose(void *ctx, const struct scale_variant *variant)
 		metrics = scale_by_load(d, metrics, variant->load);
 	if (variant->impute && metrics.tag == VALUE_OBJECT)
 		metrics = unreported_imputed_metrics(d, metrics);
-	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
-		metrics = without_utilization(arena, metrics);
-	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
-		metrics = without_queries(d, metrics);
+	if (variant->described != 0)
+		metrics = with_cpu_spread(d, metrics, variant->described);
 	if (value_defined(metrics))
 		input = value_object_with(arena, input, value_string_c("metrics"), metrics);
-	if (variant->fewer_ready != 0 || variant->all_ready || variant->n_zeroed != 0)
+	if (has_other_ready || variant->described != 0 || variant->n_zeroed != 0)
 		input = target_with_hpa_replicas(d, input, true);
 	if (variant->n_zeroed != 0)
 		input = target_zero_signals(d, input, variant->n_zeroed);

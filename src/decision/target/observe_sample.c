@@ -136,7 +136,6 @@ advance_own_size(struct target_ctx *d, double exact, uint32_t desired, struct ow
 		in.propose = NULL;
 		in.signal = NULL;
 	}
-	own->memory.delay = d->memory->delay;
 	scale_decide(d->object.arena, &in, &own->memory, &decision);
 	own->tick_ns = in.tick_ns;
 	own->desired = decision.desired;

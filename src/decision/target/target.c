@@ -2,6 +2,7 @@
  * proposal, proposal to decision, and decision to a row if anything changed. */
 #include "api/wire/wire.h"
 #include "decision/evidence/evidence.h"
+#include "decision/evidence/size_history.h"
 #include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
 #include "decision/limits/limits.h"
@@ -94,6 +95,8 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	/* The default stabilization depends on the source of the need. */
 	if (object->has_own_need)
 		object_scale_settings(object, &d->settings);
+	in->has_default_need = !object->has_own_need &&
+	    rule_results_highest(&d->rules, RULE_NEEDS) == NULL;
 	target_set_rule_limits(d);
 	in->capacity = target_read_capacity(d);
 	/* Only the HPA's own formula can do without the guards' corrections. */
@@ -157,10 +160,14 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 		target_read_override(d);
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
 	target_apply_allowance(d);
+	target_read_samples(d, observed);
+	in->evidence.reach_s = target_reach_s(d);
+	size_history_record(&d->memory->sizes, in);
+	/* A backtest's metrics describe the recorded size, which rescale_input() allows for. */
+	if (observed->measured == 0)
+		target_spread_reported_cpu(d);
 	/* The input contains the observed count, never the desired one.
 	 * Otherwise a policy that adds one replica would add one at every tick. */
-	d->queried = target_compensate_delay(d, d->queried);
-	target_read_samples(d, observed);
 	d->input = input_target(object, d->windows, d->queried, d->memory, in);
 	d->input = target_with_hpa_replicas(d, d->input, false);
 	d->input = target_with_arrivals(d, d->input, d->in.arrivals.surge);

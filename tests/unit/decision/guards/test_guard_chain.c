@@ -301,31 +301,7 @@ TEST(cool_down_stops_scale_in_only)
 	bench_fini(&b);
 }
 
-/* Observed replicas */
-
-TEST(steps_are_not_added_to_steps)
-{
-	struct bench b;
-
-	bench_init(&b, 3);
-	b.relative = true;
-	b.step = 2;
-	b.input.observed_known = true;
-	b.input.observed = 3;
-	assert_int_equal(decide(&b, step(&b, 3)), 5);
-	/* One of two replicas has started, so 4 + 2 would be one too many. */
-	b.input.observed = 4;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	assert_string_equal(b.decision.cause, "in_progress");
-	/* Proposals to keep or reduce the observed count also wait. */
-	b.step = 0;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	b.step = -1;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	b.input.observed = 5;
-	assert_int_equal(decide(&b, step(&b, 5)), 4);
-	bench_fini(&b);
-}
+/* Observed replicas. test_settle.c has the closed loops. */
 
 TEST(scale_in_that_was_not_requested_yet_can_be_withdrawn)
 {
@@ -337,7 +313,7 @@ TEST(scale_in_that_was_not_requested_yet_can_be_withdrawn)
 	b.input.observed = 7;
 	b.input.requested = 5;
 	assert_int_equal(decide(&b, step(&b, 7)), 5);
-	assert_string_equal(b.decision.cause, "in_progress");
+	assert_string_equal(b.decision.cause, "settle");
 	b.input.requested = 7;
 	b.narrow = 7;
 	b.settings.windows = SCALE_WINDOWS_BOTH;
@@ -345,20 +321,21 @@ TEST(scale_in_that_was_not_requested_yet_can_be_withdrawn)
 	bench_fini(&b);
 }
 
-/* The last replicas appeared three seconds ago, so the short window predates them. */
-TEST(next_step_waits_for_measurements)
+TEST(next_step_waits_for_one_window)
 {
 	struct bench b;
 
-	bench_init(&b, 5);
+	bench_init(&b, 3);
 	b.relative = true;
 	b.step = 2;
 	b.input.observed_known = true;
+	b.input.observed = 3;
+	assert_int_equal(decide(&b, step(&b, 3)), 5);
 	b.input.observed = 5;
-	b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S - 3);
-	assert_int_equal(decide(&b, step(&b, 5)), 5);
-	assert_trace(&b,
-	    "raw 7 → in_progress 5 (5 are running; their effect is not measured yet) → final 5");
+	b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S);
+	for (int s = 0; s < b.settings.window_s; s += PERIOD_S)
+		assert_int_equal(decide(&b, step(&b, 5)), 5);
+	assert_trace(&b, "raw 7 → settle 5 (the metrics may still describe 3 replicas) → final 5");
 	assert_int_equal(decide(&b, step(&b, 5)), 7);
 	bench_fini(&b);
 }
@@ -396,78 +373,6 @@ TEST(a_target_without_progress_is_stuck)
 		assert_false(b.decision.stuck);
 	}
 	assert_int_equal(decide(&b, step(&b, 4)), 6);
-	bench_fini(&b);
-}
-
-/* Starting replicas inflate utilization until they are ready. */
-TEST(replicas_that_start_are_waited_for)
-{
-	struct bench b;
-
-	bench_init(&b, 4);
-	b.relative = true;
-	b.step = 2;
-	b.input.observed_known = b.input.ready_known = true;
-	b.input.observed = b.input.ready = 4;
-	assert_int_equal(decide(&b, step(&b, 4)), 6);
-	/* The replicas appear, then become ready one by one. */
-	for (unsigned i = 0; i < 50; i++) {
-		b.input.observed = i < 20 ? 4 : 6;
-		b.input.ready = i < 25 ? 4 : 5;
-		assert_int_equal(decide(&b, step(&b, b.input.observed)), 6);
-	}
-	assert_string_equal(b.decision.cause, "warmup");
-	b.input.ready = 6;
-	assert_int_equal(decide(&b, step(&b, 6)), 8);
-	bench_fini(&b);
-}
-
-/* One of five never becomes ready. It delays one step, and is then ignored. */
-TEST(a_replica_that_never_gets_ready_is_given_up)
-{
-	struct bench b;
-	unsigned waited = 0;
-
-	bench_init(&b, 4);
-	b.relative = true;
-	b.step = 1;
-	b.input.observed_known = b.input.ready_known = true;
-	b.input.observed = b.input.ready = 4;
-	assert_int_equal(decide(&b, step(&b, 4)), 5);
-	b.input.observed = 5;
-	while (decide(&b, step(&b, 5)) == 5)
-		waited++;
-	assert_int_equal(waited, b.settings.ready_s / PERIOD_S);
-	for (uint32_t n = 6; n < 10; n++) {
-		b.input.observed = n;
-		b.input.ready = n - 2;
-		assert_int_equal(decide(&b, step(&b, n)), n);
-		/* A missing readiness report does not restart the timer. */
-		b.input.observed_known = b.input.ready_known = false;
-		assert_int_equal(decide(&b, number(n)), n);
-		b.input.observed_known = b.input.ready_known = true;
-		b.input.ready = n - 1;
-		assert_int_equal(decide(&b, step(&b, n)), n + 1);
-	}
-	bench_fini(&b);
-}
-
-/* Overload can make ready replicas fail, and then more are needed. */
-TEST(replicas_that_fail_are_not_waited_for)
-{
-	struct bench b;
-
-	bench_init(&b, 5);
-	b.relative = true;
-	b.step = 1;
-	b.input.observed_known = b.input.ready_known = true;
-	b.input.observed = 5;
-	b.input.ready = 3;
-	assert_int_equal(decide(&b, step(&b, 5)), 6);
-	b.input.observed = 6; /* The new replica is awaited. */
-	assert_int_equal(decide(&b, step(&b, 6)), 6);
-	b.input.ready = 4;
-	assert_int_equal(decide(&b, step(&b, 6)), 7);
 	bench_fini(&b);
 }
 

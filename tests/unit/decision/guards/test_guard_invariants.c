@@ -19,8 +19,7 @@ struct fixture {
 	struct bench b;
 	enum kind kind;
 	struct policy wide, narrow;
-	/* Variants: with missing agents imputed, without the worst calls, and
-	 * without utilization. */
+	/* Variants: with missing agents imputed, and without the worst calls. */
 	struct policy otherwise;
 	double values[2]; /* Negative means that the metric is missing. */
 };
@@ -50,8 +49,7 @@ static struct scale_proposal
 evaluate_policy(void *ctx, const struct scale_variant *variant)
 {
 	const struct fixture *f = ctx;
-	const struct policy *policy = variant->impute || variant->omit_utilization ||
-		variant->omit_queries || variant->ignored_bad_calls != 0 ?
+	const struct policy *policy = variant->impute || variant->ignored_bad_calls != 0 ?
 	    &f->otherwise :
 	    variant->short_window ? &f->narrow :
 				    &f->wide;
@@ -152,7 +150,7 @@ evidence_any(struct fixture *f, struct rng *rng)
 		.coverage = good ? 1 : rng_double(rng),
 		.agents_now = good ? 3 : (unsigned)rng_below(rng, 4),
 		.failed_queries = !good && rng_below(rng, 9) == 0,
-		.queried = rng_below(rng, 3) == 0,
+		.reach_s = (int64_t)rng_below(rng, 3) * 100,
 		.missing_agents = good ? NULL : "silent",
 		.rate = (double)rng_below(rng, 100),
 		.rate_before = (double)rng_below(rng, 100) };
@@ -290,7 +288,7 @@ TEST(step_below_observed_does_not_scale_out)
 		f.b.input.observed = 23;
 		for (int i = 0; i < 100; i++)
 			assert_int_equal(tick(&f), kind == 0 ? 22 : 20);
-		assert_string_equal(f.b.decision.cause, kind == 0 ? "" : "in_progress");
+		assert_string_equal(f.b.decision.cause, kind == 0 ? "" : "settle");
 		bench_fini(&f.b);
 	}
 }

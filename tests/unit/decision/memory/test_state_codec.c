@@ -28,12 +28,10 @@ random_memory(struct rng *rng)
 	m.no_evidence_ns = (int64_t)rng_below(rng, 3);
 	m.lacks_ready_ns = (int64_t)rng_below(rng, 3);
 	m.dropped_ns = (int64_t)rng_below(rng, 3);
-	m.start_ns = (int64_t)rng_below(rng, 3);
-	m.ready = (uint32_t)rng_below(rng, 3);
 	m.n_abandoned = (uint32_t)rng_below(rng, 3);
-	m.last_ready = (uint32_t)rng_below(rng, 3);
-	m.n_readied = 1;
-	m.readied[0] = (struct scale_event){ 5, 2 };
+	m.sizes.ready = (uint32_t)rng_below(rng, 3);
+	m.sizes.n_past = 1;
+	m.sizes.past[0] = (struct scale_event){ 5, 2 };
 	if (rng_below(rng, 2) == 0)
 		m.trial = (struct trial){ TRIAL_MEASURING, 1, 2, 3, 4, 5, "error_rate",
 			{ 6, SYMPTOM_AT_LIMIT, 7, 8 } };
@@ -63,8 +61,8 @@ TEST(state_round_trips)
 		value_to_msgpack(scale_memory_value(arena, &m), &bytes);
 		assert_int_equal(value_from_msgpack(arena, buf_str(&bytes), NULL, &v, NULL), OK);
 		assert_int_equal(scale_memory_read(v, &back, NULL), OK);
-		assert_int_equal(back.last_ready, m.last_ready);
-		assert_int_equal(back.readied[0].n, 2);
+		assert_int_equal(back.sizes.ready, m.sizes.ready);
+		assert_int_equal(back.sizes.past[0].n, 2);
 		assert_memory_equal(&back.trial, &m.trial, sizeof(m.trial));
 		assert_int_equal(back.direction, m.direction);
 		assert_int_equal(back.compared, m.compared);

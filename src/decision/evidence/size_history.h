@@ -1,0 +1,20 @@
+/* The recent numbers of ready replicas, which tell the size that a metric describes.
+ *
+ * Four replicas became eight at 0:20. At 0:50, a window of a minute describes from 4 to 8
+ * replicas, and one of ten seconds describes only 8.
+ *
+ * The functions are pure. The history is part of the guards' state (decision/scaling.h). */
+#pragma once
+
+#include "decision/scaling.h"
+
+/* Records the ready replicas of this tick. A second call at the same tick changes nothing. */
+void size_history_record(struct size_history *history, const struct scale_input *in);
+
+/* Returns the fewest and the most ready replicas that any of the target's metrics may describe. */
+struct size_range size_history_range(const struct size_history *history,
+    const struct scale_input *in);
+
+/* Returns the replicas that an average over the last `window_s` describes. */
+double size_history_mean(const struct size_history *history, const struct scale_input *in,
+    int64_t window_s);
