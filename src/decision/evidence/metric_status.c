@@ -262,8 +262,9 @@ find_builtin(struct str name)
 static bool
 is_excused(const struct survey *s, const struct builtin *builtin)
 {
-	return builtin != NULL &&
-	    (builtin->optional || s->at_zero || (builtin->needs_calls && s->d->is_idle));
+	if (builtin == NULL)
+		return false;
+	return builtin->optional || s->at_zero || (builtin->needs_calls && s->d->is_idle);
 }
 
 static bool

@@ -44,6 +44,16 @@ platform_measures(const struct target_ctx *d, const char *name)
 	return has_plugin(d) ? value_defined(wire_get(d->raw_samples, name)) : is_on_kubernetes(d);
 }
 
+/* Returns true if the entry for the metric `name` leaves it to the agents' reports. */
+static bool
+is_left_to_agents(const struct target_ctx *d, const struct metric_entry *entry, const char *name)
+{
+	/* Only agents know the CPU and the memory of a workload whose platform has no metrics. */
+	if (entry->from == METRIC_FROM_RESOURCE && !platform_measures(d, name))
+		return true;
+	return entry->from == METRIC_FROM_AGENTS || metric_entry_only_counts_calls(entry);
+}
+
 /* Returns true if the spec takes the metric from anywhere but the agents' reports. */
 static bool
 spec_names_source(const struct target_ctx *d, const char *name)
@@ -54,8 +64,7 @@ spec_names_source(const struct target_ctx *d, const char *name)
 	if (value_defined(value_get(d->object.queries, value_string_c(name))))
 		return true;
 	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
-		if (entry.from != METRIC_FROM_AGENTS && !metric_entry_only_counts_calls(&entry) &&
-		    (entry.from != METRIC_FROM_RESOURCE || platform_measures(d, name)) &&
+		if (!is_left_to_agents(d, &entry, name) &&
 		    str_eq_c(metric_entry_name(d->object.arena, &entry), name))
 			return true;
 	return false;
@@ -76,11 +85,13 @@ utilization_is_measured(const struct target_ctx *d, const char *name)
 {
 	struct value raw = value_get(d->raw_samples, value_string_c(name));
 	struct wire_sample sample;
+	bool has_kubernetes_value;
 
 	wire_sample_read(raw, &sample);
+	/* A backtest has only the value. A live sample has one if the pods state their requests. */
+	has_kubernetes_value = !has_plugin(d) && (value_is_number(raw) || sample.requests != 0);
 	return spec_names_source(d, name) ||
-	    (!has_plugin(d) && (value_is_number(raw) || sample.requests != 0) &&
-		!spec_names_reports(d, str_from_c(name)));
+	    (has_kubernetes_value && !spec_names_reports(d, str_from_c(name)));
 }
 
 /* Returns true if the window has none of the metrics that are left to reports. */
@@ -88,10 +99,12 @@ static bool
 has_no_reports(const struct target_ctx *d, const struct window_stats *window)
 {
 	const struct metric_sums *sums = &window->sums;
+	bool is_empty = sums->requests + sums->cpu_n + sums->memory_n + window->latency.total == 0;
+	/* An idle target has no calls, but its rate of zero is a report. */
+	bool counts_calls = d->memory->reported_s[MEASURE_CALLS] != 0 ||
+	    (window_request_rate(window, false) >= 0 && !spec_names_source(d, TICK_QUERY_RATE));
 
-	return sums->requests + sums->cpu_n + sums->memory_n + window->latency.total == 0 &&
-	    d->memory->reported_s[MEASURE_CALLS] == 0 &&
-	    (window_request_rate(window, false) < 0 || spec_names_source(d, TICK_QUERY_RATE)) &&
+	return is_empty && !counts_calls &&
 	    scaling_spec_gauges(d->object.arena, &d->object.target->spec).len == 0;
 }
 
@@ -131,10 +144,12 @@ static bool
 has_other_source(const struct target_ctx *d, struct str name)
 {
 	const struct metric_sums *sums = &d->windows->long_window.sums;
-
-	return value_defined(value_get(d->object.queries, value_string(name))) ||
-	    spec_names_reports(d, name) || (sums->cpu_n != 0 && str_eq_c(name, "cpu_avg")) ||
+	bool is_queried = value_defined(value_get(d->object.queries, value_string(name)));
+	/* target_select_sources() has left these in the window only if reports are their source. */
+	bool is_reported = (sums->cpu_n != 0 && str_eq_c(name, "cpu_avg")) ||
 	    (sums->memory_n != 0 && str_eq_c(name, "memory_avg"));
+
+	return is_queried || is_reported || spec_names_reports(d, name);
 }
 
 /* Returns true if agents may report the entry's metric outside Kubernetes as well. */

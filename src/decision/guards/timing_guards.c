@@ -63,6 +63,21 @@ track_burst(const struct scale_input *in, struct scale_memory *m)
 	return S_TO_NS(s->scale_down_stabilization_s);
 }
 
+/* Returns true if the count in `g` is no recommendation, but only keeps the size for lack of data.
+ * If such a hold counted, one failed scrape would restart the whole period. */
+static bool
+is_abstention(const struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+	/* The guard `freshness` has refused a scale-in. An emulated HPA has its own rule for that. */
+	bool is_held = g->is_partial_hold && g->n == in->desired &&
+	    in->emulate == SCALE_EMULATE_OFF;
+	/* With a metric missing, the HPA recommends only a scale-out. */
+	bool is_held_by_hpa = in->hpa_abstains && g->n <= in->desired;
+
+	return in->proposal.outcome != POLICY_DEFINED || is_held || is_held_by_hpa;
+}
+
 /* A floor counts as a recommendation, so its end is an ordinary scale-in. */
 void
 guard_stabilization(struct guard_ctx *g)
@@ -74,10 +89,7 @@ guard_stabilization(struct guard_ctx *g)
 	uint32_t floor = limits_stated_floor(in), recommended = MAX(g->n, floor);
 	uint32_t low = g->n, high = g->n, before = g->n;
 	struct scale_memory *m = g->memory;
-	/* If a hold counted as a proposal, one failed scrape would restart the whole period. */
-	bool abstains = in->proposal.outcome != POLICY_DEFINED ||
-	    (g->is_partial_hold && g->n == in->desired && in->emulate == SCALE_EMULATE_OFF) ||
-	    (in->hpa_abstains && g->n <= in->desired);
+	bool abstains = is_abstention(g);
 
 	/* Regent extends the last recommendation through a gap. The HPA records none. */
 	if (abstains && in->emulate == SCALE_EMULATE_OFF) {
@@ -256,9 +268,12 @@ record_drop(const struct scale_input *in, struct scale_memory *m)
 	const struct decision_evidence *e = &in->evidence;
 	int64_t drop_ns = S_TO_NS(in->settings->drop_s);
 	double lost_rate = e->rate_before - e->rate;
+	bool is_repeated = m->dropped_ns != 0 && in->tick_ns - m->dropped_ns < 2 * drop_ns;
+	/* A quiet target loses a large share of its calls by chance, so their number counts too. */
+	bool is_drop = lost_rate * DROP_S >= DROP_CALLS &&
+	    lost_rate * 100 >= e->rate_before * DROP_PERCENT;
 
-	if (drop_ns != 0 && (m->dropped_ns == 0 || in->tick_ns - m->dropped_ns >= 2 * drop_ns) &&
-	    lost_rate * DROP_S >= DROP_CALLS && lost_rate * 100 >= e->rate_before * DROP_PERCENT)
+	if (drop_ns != 0 && is_drop && !is_repeated)
 		m->dropped_ns = in->tick_ns;
 }
 

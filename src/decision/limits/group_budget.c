@@ -105,9 +105,12 @@ group_budgets_add_steady(struct group_budgets *budgets, struct arena *arena,
 bool
 group_member_eq(const struct group_member *a, const struct group_member *b)
 {
-	return str_eq(a->name, b->name) && a->max == b->max && a->weight == b->weight &&
-	    a->priority == b->priority && a->claim.floor == b->claim.floor &&
+	bool has_same_spec = str_eq(a->name, b->name) && a->max == b->max &&
+	    a->weight == b->weight && a->priority == b->priority;
+	bool has_same_claim = a->claim.floor == b->claim.floor &&
 	    a->claim.wanted == b->claim.wanted && a->claim.held == b->claim.held;
+
+	return has_same_spec && has_same_claim;
 }
 
 /* Progressive filling */

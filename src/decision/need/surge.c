@@ -37,9 +37,12 @@ static bool
 allows_surge(const struct target_ctx *d)
 {
 	const struct row_target *target = d->object.target;
+	/* Another autoscaler or an operator sets the size. */
+	bool is_set_by_others = target->spec.mode == ROW_OBSERVE || target->override.known ||
+	    target->stop.known;
 
-	return target->spec.mode != ROW_OBSERVE && !target->override.known && !target->stop.known &&
-	    row_size_is_usable(row_target_size(target)) && target_surge_obstacle(d, false) == NULL;
+	return !is_set_by_others && row_size_is_usable(row_target_size(target)) &&
+	    target_surge_obstacle(d, false) == NULL;
 }
 
 static bool
@@ -136,9 +139,12 @@ target_confirm_surge(struct target_ctx *d)
 bool
 target_surge_scales_out(const struct target_ctx *d, const struct scale_decision *decision)
 {
+	/* A size that Regent has only just found or taken over needs a tick first. */
+	bool is_new_size = d->adopted || d->takeover != d->before.takeover;
+
 	/* Any other reason for more replicas waits for the tick. */
 	if (!d->has_gauge_surge && d->in.arrivals.surge == 0)
 		return false;
-	return !d->adopted && !d->in.observe && d->takeover == d->before.takeover &&
-	    decision->raw > d->in.desired && decision->desired > d->in.desired;
+	return !is_new_size && !d->in.observe && decision->raw > d->in.desired &&
+	    decision->desired > d->in.desired;
 }

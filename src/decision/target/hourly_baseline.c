@@ -137,12 +137,13 @@ baseline_add(struct arena *arena, struct str baseline, int64_t hour, uint32_t re
 	int64_t elapsed = hour - old.newest;
 	const char *pair = elapsed == 0 ? hour_at(&old, 0) : NULL;
 	int64_t known = (int64_t)old.pairs.len / 2;
+	/* After the clock was set back, do not overwrite recorded hours. */
+	bool is_past_hour = elapsed < 0 && elapsed > -HOURS;
+	bool is_in_range_of_hour = pair != NULL && pair[0] <= low && pair[1] >= high;
 	struct buf text = { 0 };
 	char band[BAND_LEN];
 
-	/* After the clock was set back, do not overwrite recorded hours. */
-	if ((elapsed < 0 && elapsed > -HOURS) ||
-	    (pair != NULL && pair[0] <= low && pair[1] >= high))
+	if (is_past_hour || is_in_range_of_hour)
 		return baseline;
 	if (pair != NULL) {
 		low = MIN(low, pair[0]);
@@ -185,8 +186,8 @@ baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas, int64
 	/* Hysteresis: an anomaly lasts until half of the margin is regained. */
 	uint64_t threshold = 100 + (uint64_t)(was_anomalous ? percent / 2 : percent);
 	uint64_t n = replicas, low = band->low, high = band->high;
+	bool is_far_above = n >= high + BASELINE_MIN_DIFFERENCE && n * 100 > high * threshold;
+	bool is_far_below = n + BASELINE_MIN_DIFFERENCE <= low && n * threshold < low * 100;
 
-	return percent != 0 &&
-	    ((n >= high + BASELINE_MIN_DIFFERENCE && n * 100 > high * threshold) ||
-		(n + BASELINE_MIN_DIFFERENCE <= low && n * threshold < low * 100));
+	return percent != 0 && (is_far_above || is_far_below);
 }

@@ -121,16 +121,19 @@ advance_own_size(struct target_ctx *d, double exact, uint32_t desired, struct ow
 	struct scale_input in = d->in;
 	struct scale_decision decision;
 	double percent = (exact / MAX(own->desired, 1) - 1) * 100;
+	bool is_within_tolerance = percent <= (double)d->settings.up_tolerance &&
+	    -percent <= (double)d->settings.down_tolerance;
+	/* At the size that runs, the policy has already applied the tolerance. */
+	bool is_at_other_size = in.proposal.replicas != in.observed && own->desired != in.observed;
+	/* No tolerance keeps the last replica, or delays the first. */
+	bool involves_zero = in.proposal.replicas == 0 || own->desired == 0;
 
 	if (own->tick_ns != in.tick_ns - in.period_ns) {
 		*own = (struct own_size){ in.tick_ns, desired, *d->memory };
 		return;
 	}
 	in.desired = own->desired;
-	if (in.proposal.replicas != in.observed && in.desired != in.observed &&
-	    in.proposal.replicas != 0 && in.desired != 0 &&
-	    percent <= (double)d->settings.up_tolerance &&
-	    -percent <= (double)d->settings.down_tolerance) {
+	if (is_within_tolerance && is_at_other_size && !involves_zero) {
 		in.proposal.replicas = in.desired;
 		/* Variants of the input would describe the size that runs. */
 		in.propose = NULL;

@@ -72,9 +72,12 @@ target_begin(struct target_ctx *d, uint32_t desired)
 static bool
 is_delay_intended(const struct target_ctx *d)
 {
-	return (d->rolling && d->in.requested == d->in.desired) || d->busy ||
-	    platform_is_switched_off(&d->platform) || d->size == ROW_SIZE_HELD ||
+	bool is_unapplied = d->size == ROW_SIZE_HELD ||
 	    scaling_spec_is_suspended(&d->object.target->spec);
+	/* The platform has accepted the count, and a rolling update keeps it from reaching it. */
+	bool is_updating = d->rolling && d->in.requested == d->in.desired;
+
+	return is_unapplied || is_updating || d->busy || platform_is_switched_off(&d->platform);
 }
 
 void
@@ -244,20 +247,52 @@ static bool
 size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 {
 	const struct object *object = &d->object;
-
-	return decision->desired != clamp_replicas(object->target->desired) || d->adopted ||
-	    d->size != row_target_size(object->target) ||
+	bool has_new_count = decision->desired != clamp_replicas(object->target->desired) ||
+	    d->adopted;
+	/* The count has become usable or unusable, or Regent has taken it over from someone. */
+	bool has_new_basis = d->size != row_target_size(object->target) ||
 	    (object->decided->known && d->size != d->before.size) ||
-	    d->takeover != d->before.takeover ||
-	    object->decided->revision < object->target->fence ||
+	    d->takeover != d->before.takeover;
+	/* Since the last decision, the actuator, the override or the spec has changed. */
+	bool follows_change = object->decided->revision < object->target->fence ||
 	    d->before.override_time != (object->override == NULL ? 0 : object->override->time) ||
 	    target_was_resized_by_command(object);
+
+	return has_new_count || has_new_basis || follows_change;
 }
 
-/* Builds the row. A decision is recorded if the count, the guard or rule that set it, the
- * override or the version changed, or if the target became stuck or anomalous.
- * So are a correction of drift and the start or end of a query error, which the reason names.
- * Otherwise the row is quiet and only updates state, or is omitted. */
+/* Returns true if the history must get a new reason, although the count may be the same. */
+static bool
+reason_changed(const struct target_ctx *d, const struct scale_decision *decision,
+    const struct scale_memory *previous)
+{
+	const struct object *object = &d->object;
+	/* An override has begun or ended, or drift has been corrected. */
+	bool has_event = object_has_new_override(object) || object->override_ended != NULL ||
+	    d->correction.time_ns != 0;
+	/* Another guard, limit, rule or version sets the count. */
+	bool has_new_cause = strcmp(previous->cause, decision->cause) != 0 ||
+	    previous->winner != d->memory->winner ||
+	    object->version != object->tick->active.version;
+	/* A problem that the reason names has begun or ended. */
+	bool has_problem_changed = decision->stuck != d->before.stuck ||
+	    d->has_query_error != d->before.query_error ||
+	    !value_eq(failure_value(object), d->before.failure);
+	bool has_new_anomaly = d->anomaly != NULL && d->before.anomaly.len == 0;
+
+	return has_event || has_new_cause || has_problem_changed || has_new_anomaly;
+}
+
+/* Returns true for an evaluation between ticks that has added no replica. The tick decides then. */
+static bool
+is_event_without_effect(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	return (d->in.woken && decision->desired == 0) ||
+	    (d->in.is_surge && !target_surge_scales_out(d, decision));
+}
+
+/* Builds the row. A decision is recorded if the size or its reason has changed. Otherwise the row
+ * is quiet and only updates state, or is omitted. */
 static struct value
 build_row(struct target_ctx *d, const struct scale_decision *decision,
     const struct scale_memory *previous, bool *ret_memory_only)
@@ -266,18 +301,10 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 	struct value status = status_value(d, decision), memory;
 	bool same = value_eq(status, d->object.status) && !value_defined(d->baseline);
 
-	*ret_memory_only = awaits_first_report(d) || (d->in.woken && decision->desired == 0) ||
-	    (d->in.is_surge && !target_surge_scales_out(d, decision));
+	*ret_memory_only = awaits_first_report(d) || is_event_without_effect(d, decision);
 	if (*ret_memory_only)
 		return VALUE_UNDEF;
-	*ret_memory_only = !size_changed(d, decision) && object->override_ended == NULL &&
-	    d->correction.time_ns == 0 && !object_has_new_override(object) &&
-	    strcmp(previous->cause, decision->cause) == 0 &&
-	    previous->winner == d->memory->winner && decision->stuck == d->before.stuck &&
-	    d->has_query_error == d->before.query_error &&
-	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
-	    value_eq(failure_value(object), d->before.failure) &&
-	    object->version == object->tick->active.version;
+	*ret_memory_only = !size_changed(d, decision) && !reason_changed(d, decision, previous);
 	if (*ret_memory_only && same && memcmp(previous, d->memory, sizeof(*previous)) == 0)
 		return VALUE_UNDEF;
 	memory = scale_memory_value(object->arena, d->memory);

@@ -232,8 +232,12 @@ rate_activation(const struct row_target_spec *spec)
 bool
 pipeline_can_wake(const struct row_target *target)
 {
-	return target->known && target->desired == 0 && target->spec.max != 0 &&
-	    !target->override.known && !target->stop.known && rate_activation(&target->spec) == 0;
+	bool is_kept_at_zero = target->spec.max == 0 || target->override.known ||
+	    target->stop.known;
+
+	/* With an activation threshold, only the rate shows whether a replica is needed. */
+	return target->known && target->desired == 0 && !is_kept_at_zero &&
+	    rate_activation(&target->spec) == 0;
 }
 
 const char *
