@@ -12,6 +12,10 @@ FOLDER_SOURCES_MAX = 30
 # This folder has one file per family of OPA's built-in functions.
 LARGE_FOLDERS = ["src/rego/builtin"]
 
+CONDITION_TERMS_MAX = 4
+# The stages of the scaling decision, in which each term of a condition is there for another case.
+DECISION_STAGES = "evidence capacity forecast need guards limits target".split()
+
 CODE_FOLDERS = ("src", "include", "tests", "contrib")
 C_KEYWORDS = """auto break case char const continue default do double else enum extern float for
     goto if inline int long register restrict return short signed sizeof static struct switch
@@ -43,6 +47,39 @@ def lines_are_short():
         for number, line in lines(path):
             if len(line.expandtabs(8)) > LINE_COLUMNS_MAX:
                 yield f"{path}:{number}: wider than {LINE_COLUMNS_MAX} columns"
+
+
+def count_terms(path):
+    """Yields (line number, operands of && and ||) for each expression of a C file.
+
+    `a && (b || c)` has three terms. Each argument of a call, and each of the three parts of
+    `a ? b : c`, is an expression of its own."""
+    token = re.compile(r"&&|\|\||\breturn\b|\w+\s*\(|[(),;?:{}]")
+    # For each open parenthesis: whether it only groups, and the operators before it.
+    enclosing, operators = [], []
+    for number, line in code_lines(path):
+        for text in token.findall(line):
+            if text in ("&&", "||"):
+                operators.append(number)
+            elif text.endswith("("):
+                enclosing.append((text == "(", operators))
+                operators = []
+            elif text == ")" and enclosing[-1][0]:
+                operators = enclosing.pop()[1] + operators
+            else:
+                if operators:
+                    yield operators[0], len(operators) + 1
+                operators = enclosing.pop()[1] if text == ")" else []
+
+
+def conditions_are_short():
+    for path in files(*(f"src/decision/{stage}" for stage in DECISION_STAGES)):
+        for number, terms in count_terms(path):
+            if terms > CONDITION_TERMS_MAX:
+                yield (
+                    f"{path}:{number}: condition has {terms} terms (limit {CONDITION_TERMS_MAX}); "
+                    "name its parts, and say which case each one is for"
+                )
 
 
 def markdown_is_wrapped():
@@ -117,6 +154,7 @@ RULES = [
     functions_are_short,
     files_are_short,
     lines_are_short,
+    conditions_are_short,
     markdown_is_wrapped,
     folders_are_small,
     c_files_open_with_a_comment,
