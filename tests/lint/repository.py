@@ -19,6 +19,7 @@ SOURCE_PATH = re.compile(
 
 COUNTED_REPORTS = ("AT_ONCE", "AGENT", "SUSTAINED", "NOTICE")
 
+DECISION_README = "src/decision/README.md"
 FAILURE_MODES = "src/docs/guides/failure-modes.md"
 TEST_REFERENCE = re.compile(r"^(?:  )?<!-- test: (tests/\S+)::(\w+) -->$", re.M)
 
@@ -126,10 +127,49 @@ def each_limit_is_enforced_and_reported():
                 yield f"{path}: call limit_reached(LIMIT_ID_{name}) if and only if its " f"report is one of {', '.join(COUNTED_REPORTS)}"
 
 
+def decision_readme_table(heading):
+    """Returns the first and the last code span of each row of the table with that first heading."""
+    table = re.search(rf"^\| {heading} \|.*\n.*\n((\|.*\n)+)", read(DECISION_README), re.M)[1]
+    return [(s[0], s[-1]) for s in (re.findall("`(.*?)`", row) for row in table.splitlines())]
+
+
+def decision_readme_covers_explain():
+    """A reader must find the file behind each line of `regent explain target` from that page."""
+    # The labels that only a circuit has are those of summarize_circuit().
+    summary = re.sub(r"(?ms)^summarize_circuit\(.*?^}", "", read("src/cli/explain/summary.c"))
+    labels = re.findall(r'"([A-Z][a-z ]*:)"', summary + read("src/cli/explain/rule_results.c"))
+    for label in sorted(set(labels) ^ {label for label, _ in decision_readme_table("Line")}):
+        yield f'{DECISION_README}: the line "{label}" must be in both explain and the table'
+    for heading, path, pattern in (
+        ("Guard", "src/decision/guards/guard.def", r"^GUARD\((\w+)"),
+        ("Limit", "src/decision/limits/limit.def", r'^LIMIT\(\w+, "(\w+)"'),
+    ):
+        names = re.findall(pattern, read(path), re.M)
+        if names != [name for name, _ in decision_readme_table(heading)]:
+            yield f"{DECISION_README}: the rows of {path} are {', '.join(names)}"
+    for name, file in decision_readme_table("Guard"):
+        if exists(f"src/decision/{file}") and f"\nguard_{name}(" not in read(
+            f"src/decision/{file}"
+        ):
+            yield f"{DECISION_README}: {file} does not define guard_{name}()"
+
+
+def decision_readme_names_existing_paths():
+    text = read(DECISION_README)
+    for path in re.findall(r"`(\w+/[\w/.]*|\w+\.(?:c|h|def))`", text):
+        if not any(exists(folder + path) for folder in ("src/decision/", "src/", "")):
+            yield f"{DECISION_README}: {path} does not exist"
+    for folder in sorted({os.path.dirname(path) for path in files("src/decision")}):
+        if folder != "src/decision" and f"{os.path.basename(folder)}/" not in text:
+            yield f"{DECISION_README}: describe {folder}"
+
+
 RULES = [
     no_generated_file_is_committed,
     make_dist_ships_every_committed_file,
     scripts_name_existing_paths,
     each_failure_mode_names_existing_tests,
     each_limit_is_enforced_and_reported,
+    decision_readme_covers_explain,
+    decision_readme_names_existing_paths,
 ]
