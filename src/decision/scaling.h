@@ -4,13 +4,13 @@
  * nothing does I/O. The functions are thread-safe as long as their arguments
  * are not shared.
  *
- * A policy proposes a replica count, the need. A chain of guards (guard.def) judges it, and a
- * list of limits (limit.def) then clamps the result. Each receives the count that the previous one
- * left, and adds a trace line if it changes or explains the count. The state that they keep
- * between ticks is one value of a few hundred bytes. It is replicated with the decision, so a new
- * leader continues where the old one stopped.
+ * A policy proposes a replica count, the need. A chain of guards (guards/guard.def) judges it, and
+ * a list of limits (limits/limit.def) then clamps the result. Each receives the count that the
+ * previous one left, and adds a trace line if it changes or explains the count. The state that they
+ * keep between ticks is one value of a few hundred bytes. It is replicated with the decision, so a
+ * new leader continues where the old one stopped.
  *
- * Invariants (tested in tests/unit/decision/scaling):
+ * Invariants (tested in tests/unit/decision/guards):
  * 1. A decision is within the input's `min` and `max`.
  * 2. Without evidence, only a limit removes a replica.
  * 3. The guards' count differs from the count at the start of the period by no more than the
@@ -23,9 +23,9 @@
  * 5. No guard delays or changes a limit. */
 #pragma once
 
+#include "decision/capacity/trial.h"
 #include "decision/decision_evidence.h"
 #include "decision/guards/burst.h"
-#include "decision/capacity/trial.h"
 #include "decision/settings/settings.h"
 #include "metrics/window/window.h"
 
@@ -321,7 +321,7 @@ uint32_t scale_settle(struct arena *arena, const struct scale_input *in,
  *
  * A target is anomalous while its size is far from its size at the same hour of
  * recent days. The baseline is a compact string stored with the target
- * (hourly_baseline.c). An anomaly is reported, and never changes a decision. */
+ * (target/hourly_baseline.c). An anomaly is reported, and never changes a decision. */
 
 enum {
 	BASELINE_DAYS = 7, /* Days that the baseline covers. */

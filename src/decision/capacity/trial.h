@@ -13,7 +13,7 @@
  *        after ten minutes
  *
  * Every phase has a deadline, after which the trial returns to IDLE. The guard scale_out_check
- * (capacity_guards.c) runs the trial for the built-in policy and for users' policies alike.
+ * (guards/capacity_guards.c) runs the trial for the built-in policy and for users' policies alike.
  * The functions are pure, and only trial_advance() changes a trial. */
 #pragma once
 

@@ -13,7 +13,7 @@ void target_read_windows(struct target_ctx *target, const struct pipeline_observ
 /* Replicas that report their own calls (replica_coverage.c) */
 
 /* Sets `heard` and `were_unheard`. If the replicas are heard, it removes the lost agents from the
- * windows and the evidence (replica_coverage.c). */
+ * windows and the evidence. */
 void target_count_replicas(struct target_ctx *target);
 
 /* Gaps that block a scale-in (gaps.c) */

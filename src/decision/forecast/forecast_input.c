@@ -1,10 +1,11 @@
 /* Feeds a target's short window to its forecaster, and builds input.forecast and
  * input.capacity. policy/schema/scaling-input.json describes their fields. */
+#include "decision/forecast/forecast_input.h"
+
 #include "api/wire/wire.h"
 #include "decision/evidence/evidence.h"
 #include "decision/evidence/size_history.h"
 #include "decision/evidence/unreported_load.h"
-#include "decision/forecast/forecast_input.h"
 
 static const char *const symptom_names[] = {
 	[SYMPTOM_NONE] = "",

@@ -4,8 +4,8 @@
  * has no such corrections, so here the guards get no way to evaluate it. That leaves
  * stabilization, rate limits, the limits, and whatever an operator has turned on.
  * tests/integration/peers/test_hpa_trajectories.py compares the result with the real controller. */
-#include "decision/need/need.h"
 #include "decision/need/hpa_formula.h"
+#include "decision/need/need.h"
 
 /* An SLO or a concurrency gives proposals that do need the corrections. */
 enum scale_emulation

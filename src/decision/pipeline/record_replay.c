@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "decision/pipeline/pipeline.h"
+
 #include "decision/evidence/evidence.h"
 #include "decision/limits/limits.h"
 #include "regent/version.h"

@@ -29,10 +29,10 @@
 #pragma once
 
 #include "api/row/scaling_spec.h"
-#include "opa/bundle/bundle.h"
 #include "decision/breaker/breaker.h"
 #include "decision/policy/rules.h"
 #include "decision/scaling.h"
+#include "opa/bundle/bundle.h"
 
 enum {
 	POLICY_REASON_MAX = 480, /* Bytes of a reason. */

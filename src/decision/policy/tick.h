@@ -96,7 +96,7 @@ enum tick_failure {
 /* Returns the static label value for `failure`. */
 const char *tick_failure_name(enum tick_failure failure);
 
-/* A target's claim on the budget of its group (group_budget.h), in replicas. */
+/* A target's claim on the budget of its group (limits/group_budget.h), in replicas. */
 struct group_claim {
 	bool known;
 	uint32_t floor; /* The group cannot reduce the target below this. */

@@ -1,6 +1,6 @@
 /* The comparison of Regent with another autoscaler, for targets in observe mode.
  *
- *   sample, at each tick        pipeline/observe_sample.c
+ *   sample, at each tick        target/observe_sample.c
  *   model of both workloads     comparison.c
  *   rollup of an interval       rollup.c
  *   summary of a period         summary.c

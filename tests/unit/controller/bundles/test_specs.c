@@ -5,8 +5,8 @@
 
 #include "api/row/scaling_spec.h"
 #include "base/rng.h"
-#include "decision/pipeline/pipeline.h"
 #include "decision/limits/group_budget.h"
+#include "decision/pipeline/pipeline.h"
 
 TEST_FIXTURE(member_open_with_commands, member_close);
 

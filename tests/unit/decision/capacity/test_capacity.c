@@ -1,5 +1,5 @@
 /* Tests the symptoms, the steps and the measured limit on written samples, without a model. */
-#include "decision/forecast/internal.h"
+#include "decision/capacity/internal.h"
 #include "unit/harness.h"
 
 enum { MINUTE = STEPS_PER_MINUTE };
