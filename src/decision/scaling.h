@@ -38,7 +38,7 @@ enum {
 	 * a deployment causes a few at any size. */
 	SCALE_IGNORED_BAD_CALLS = 3,
 	SCALE_RULES_MAX = 12, /* Only the strictest rule of each kind and layer is a limit. */
-	/* The default stabilization of a target that is sized by a forecast, which is tuned for it. */
+	/* The default stabilization of a target that is sized by a forecast, tuned for it. */
 	FORECAST_STABILIZATION_S = 120,
 	SCALE_WATCHED_MAX = 64, /* More than the metrics that a target can have. */
 };

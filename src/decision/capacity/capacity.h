@@ -30,7 +30,7 @@ struct forecast_sample {
 	bool has_arrivals; /* Calls are also counted when they begin. */
 	bool is_queue_empty; /* The proxy reports a queue, which was empty in the last seconds. */
 	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */
-	/* Calls per second that are no retries, although they may fail (metrics/window/arrivals.c). */
+	/* Calls per second that may fail, but are no retries (metrics/window/arrivals.c). */
 	double least_demand;
 	bool is_service_time; /* `latency_s` omits that wait, and all failed calls. */
 
@@ -41,8 +41,8 @@ struct forecast_sample {
 	double metric_load; /* That metric, summed over the replicas. */
 	double backlog, drain_s; /* Waiting calls, and the time to work them off; 0 s = none. */
 	double budget; /* Of the SLO; 0 = no SLO. */
-	/* A load up to this multiple of the plan gets no further replica from the default policy. It
-	 * is 1.1 for the default of the setting scale_up.tolerance. */
+	/* A load up to this multiple of the plan gets no further replica from the default policy.
+	 * It is 1.1 for the default of the setting scale_up.tolerance. */
 	double tolerance;
 
 	/* The replicas */

@@ -8,7 +8,7 @@
  *   a ceiling       target_rule_gap()      the ceiling only keeps the target from growing
  *
  * The default policy also has `holds`. They cover a formula that has no result although its metrics
- * are there, as with a negative value, and they apply where a policy is evaluated without guards. */
+ * are there, as with a negative value, and they apply where a policy is evaluated on its own. */
 #include "decision/evidence/evidence.h"
 
 /* The need */

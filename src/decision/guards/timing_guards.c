@@ -69,7 +69,7 @@ static bool
 is_abstention(const struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	/* The guard `freshness` has refused a scale-in. An emulated HPA has its own rule for that. */
+	/* The guard `freshness` has refused a scale-in. An emulated HPA has its own rule. */
 	bool is_held = g->is_partial_hold && g->n == in->desired &&
 	    in->emulate == SCALE_EMULATE_OFF;
 	/* With a metric missing, the HPA recommends only a scale-out. */
