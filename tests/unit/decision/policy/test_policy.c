@@ -1,6 +1,7 @@
 /* Tests of policy compilation, setting layers and the tick schedule. */
 #include "unit/decision/pipeline/fixture.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define SCALING "package scaling\n"
