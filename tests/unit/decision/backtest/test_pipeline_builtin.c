@@ -67,13 +67,14 @@ static const struct {
 	    "}]" },
 	{ "regent.pipeline({\"desired\": 3}, [])", "[]" },
 	/* Decisions apply immediately, and guard state carries over. */
-	{ DESIRED("{\"desired\": 3}", "[20, 20, 5, 5, 5]"), "[4,5,5,4,4]" },
+	{ DESIRED("{\"desired\": 3}", "[20, 20, 20, 20, 20, 20, 20]"), "[4,4,4,4,4,4,5]" },
+	{ DESIRED("{\"desired\": 3}", "[20, 20, 5, 5, 5]"), "[4,4,4,3,3]" },
 	{ DESIRED("{\"desired\": 3, \"max\": 4}", "[20, 20, 20]"), "[4,4,4]" },
 	/* Settings come from the bundle by key, and from the spec. */
 	{ DESIRED("{\"desired\": 4, \"key\": \"eu/a/b/c\"}", "[20, 20]"), "[4,4]" },
 	{ DESIRED("{\"desired\": 4, \"settings\": {\"scale_down\": {\"stabilization\": 0}}}",
 	      "[5, 5]"),
-	    "[3,2]" },
+	    "[3,3]" },
 	/* An undefined result, and no observed replicas. */
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
 	    "[{\"desired\":3,\"proposed\":null,\"reason\":\"the policy returned no result\","
@@ -84,7 +85,7 @@ static const struct {
 	    "[null]" },
 	{ "[a.desired | some a in regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": "
 	  "{\"current_replicas\": 7, \"metrics\": {\"load\": 20}}}])]",
-	    "[3]" },
+	    "[4]" },
 	/* The target selects another package. */
 	{ "[a.desired | some a in regent.pipeline({\"desired\": 3, \"entry\": "
 	  "\"scaling.hand\"}, " SERIES("[5, 5]") ")]",

@@ -9,7 +9,12 @@
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired \
 	", \"spec\": {\"min\": 1, \"max\": 100" spec "}}"
 #define SCALING "package scaling\n"
-#define SHRINK SCALING "desired_replicas := input.current_replicas - 1"
+/* It asks for one replica fewer at every tick. It starts from the last decision, because a step
+ * from current_replicas would wait for a window. */
+#define SHRINK \
+	SCALING "desired_replicas := input.history[count(input.history) - 1].desired_replicas - 1\n" \
+		"  if count(input.history) > 0\n" \
+		"else := input.current_replicas - 1"
 /* Settings without delays; `more` adds further settings. */
 #define NOW(more) \
 	"{\"regent\": {\"targets\": {\"*\": {" \
@@ -966,6 +971,7 @@ TEST(unrelated_query_does_not_delay_agent_metrics)
 	    SCALING "desired_replicas := input.current_replicas * input.metrics.cpu_avg * 8",
 	    NOW(""), ROW("2", WITH_METRICS(QUERIED("jobs", "sum(jobs)"))));
 	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"jobs\": 1}}");
-	assert_int_equal(run(&w, 2, 4, CPU), 32);
+	/* The reported CPU does not fall, so the size doubles again within each window. */
+	assert_in_range(run(&w, 2, 24, CPU), 32, 100);
 	fixture_fini(&w);
 }

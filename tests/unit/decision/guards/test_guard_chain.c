@@ -392,7 +392,8 @@ TEST(target_is_stuck_until_it_converges)
 	b.step = 1;
 	assert_int_equal(decide(&b, step(&b, 3)), 5);
 	b.step = -1;
-	assert_int_equal(decide(&b, step(&b, 3)), 2);
+	for (uint32_t n = 4; n >= 2; n--)
+		assert_int_equal(decide(&b, step(&b, 3)), n);
 	b.input.observed = 2;
 	b.step = 0;
 	decide(&b, step(&b, 2));

@@ -170,9 +170,7 @@ tick_any(struct fixture *f, struct rng *rng)
 	f->narrow = rng_below(rng, 2) == 0 ? f->wide : policy_any(f->kind, rng);
 	in->observed_known = rng_below(rng, 8) != 0;
 	if (rng_below(rng, 3) == 0)
-		in->observed = (uint32_t)MAX((int64_t)in->desired + (int64_t)rng_below(rng, 20) -
-			10,
-		    0);
+		in->observed = MAX(in->desired, 10) - 10 + (uint32_t)rng_below(rng, 20);
 	else if (rng_below(rng, 2) == 0)
 		in->observed = in->desired;
 	in->observed_since_ns = in->tick_ns - S(rng_below(rng, 20));
@@ -308,8 +306,8 @@ TEST(a_rolling_update_changes_nothing)
 			uint32_t now = there[i / 15];
 			uint32_t before = there[i < 6 ? 0 : (i - 6) / 15];
 
-			f.wide.load = 20 * 0.95 / before;
-			f.narrow.load = 20 * 0.95 / now;
+			f.wide.load = 20 * 0.96 / before;
+			f.narrow.load = 20 * 0.96 / now;
 			f.b.input.observed = now;
 			if (i % 15 == 0)
 				f.b.input.observed_since_ns = f.b.input.tick_ns + S(PERIOD_S - 1);

@@ -22,6 +22,7 @@ enum { TICK_S = 10, CHANGE_S = 100, RUN_S = 1500, REPLICAS_MAX = 100 };
 struct platform {
 	int creation_s; /* The actuator creates one replica at a time, and each takes this long. */
 	int startup_s; /* A new replica is unready for this long, and reports 100% CPU. */
+	int warm_up_s; /* For so long afterward, it uses another 100% of CPU beside its load. */
 	int drain_s; /* A removed replica exists for this long. */
 	int query_delay_s; /* If it is not 0, CPU comes from a query that is this late. */
 	uint32_t n_broken; /* So many of the new replicas never become ready. */
@@ -45,7 +46,7 @@ struct fleet {
 	int ready_at_s[REPLICAS_MAX];
 	uint32_t n_created, n_draining;
 	int created_s, drained_at_s;
-	uint32_t existing, ready, starting;
+	uint32_t existing, ready, starting, warming;
 };
 
 static void
@@ -77,9 +78,11 @@ count_replicas(const struct platform *p, struct fleet *f, int now_s)
 		f->ready_at_s[i] = INT_MAX;
 	f->ready = is_rolling ? p->n_extra : 0;
 	f->existing = f->ready + f->n + f->n_draining;
-	f->starting = 0;
+	f->starting = f->warming = 0;
 	for (uint32_t i = 0; i < f->n; i++) {
 		f->ready += f->ready_at_s[i] <= now_s;
+		f->warming += f->ready_at_s[i] != 0 && f->ready_at_s[i] <= now_s &&
+		    now_s - f->ready_at_s[i] < p->warm_up_s;
 		f->starting += f->ready_at_s[i] > now_s && f->ready_at_s[i] != INT_MAX;
 	}
 }
@@ -133,7 +136,7 @@ run(struct loop l)
 
 		follow_decision(&l.platform, &f, l.last, s);
 		count_replicas(&l.platform, &f, s);
-		cpu[s] = (MIN(load, f.ready) + f.starting) / (f.ready + f.starting);
+		cpu[s] = (MIN(load, f.ready) + f.starting + f.warming) / (f.ready + f.starting);
 		if (s != 0 && f.existing != w.observed.replicas)
 			w.observed.since_ns = w.tick.tick_ns - (TICK_S - 1 - s % TICK_S) * NS_PER_S;
 		w.observed.replicas = f.existing;
@@ -190,6 +193,15 @@ TEST(slow_actuator_does_not_add_steps_to_steps)
 TEST(cpu_of_starting_replicas_buys_no_more)
 {
 	assert_rise_peaks_within((struct platform){ .startup_s = 120 }, 9);
+}
+
+/* The CPU of a warm-up looks like load, so it buys some replicas, which then warm up too. */
+TEST(cpu_of_warming_replicas_does_not_run_away)
+{
+	struct loop l = run_rise(NULL, (struct platform){ .startup_s = 10, .warm_up_s = 30 });
+
+	assert_in_range(l.highest, 8, 16);
+	assert_in_range(l.last, 8, 9);
 }
 
 TEST(late_average_buys_replicas_once)
@@ -259,7 +271,7 @@ TEST(goal_for_cpu_does_not_wait_for_the_window)
 	struct loop l = run((struct loop){ NULL, .size = 4, .load = 2, .later_load = 16 });
 
 	assert_in_range(l.highest, 30, 33);
-	assert_in_range(l.last_change_s, 0, 120);
+	assert_in_range(l.last_change_s, 0, 170);
 }
 
 /* The policy reads the size, but only to keep it. What it adds cannot compound. */

@@ -359,7 +359,7 @@ TEST(ceiling_that_returns_with_its_metric_spares_what_a_person_has_added)
 	assert_stays(&w, 8, 2 * WINDOW_TICKS);
 	take_over(&w, 20);
 	w.rate = 200;
-	assert_stays(&w, 20, 2);
+	assert_stays(&w, 20, WINDOW_TICKS);
 	w.cpu = 0.75;
 	assert_stays(&w, 20, 2 * WINDOW_TICKS);
 	fixture_fini(&w.f);

@@ -272,7 +272,9 @@ TEST(latency_and_gauges_respond_to_the_load)
 {
 	const struct setup steps = { ROW_TARGET, "scaling",
 		{ BUNDLE "scaling/scaling", BUNDLE "lib/thresholds" },
-		.data = "{\"thresholds\": {\"max_replicas\": 100}}", .input = LIVE };
+		.data = "{\"thresholds\": {\"max_replicas\": 100}}", .input = LIVE,
+		/* A step of one replica in a minute is too slow to make these differences. */
+		.spec = ", \"settings\": {\"window\": \"10s\"}" };
 	const struct setup queue = { ROW_TARGET, "queue_depth",
 		{ "policies/queue_depth/queue_depth" },
 		.input = "\"metrics\": {\"queue_depth\": 0, \"queue_in_rate\": 5.5}" };

@@ -56,7 +56,7 @@ static const char *const false_conditions[] = {
 	"input.capacity.rate > 1e9",
 	"not input.metrics.absent; input.namespace == \"other\"",
 	/* Only the hypothetical inputs of the guards satisfy this one. */
-	"input.metrics.cpu_avg > 1.5",
+	"input.current_replicas < input.spec.min",
 };
 /* The holds, floors and ceilings are in the order in which they apply. */
 static const enum rule_kind kinds[] = { RULE_HEADROOM, RULE_NEEDS, RULE_WARN, RULE_NO_SCALE_IN,

@@ -116,9 +116,9 @@ TEST(gradual_fall_within_a_minute_is_a_drop)
 	fixture_fini(&w);
 }
 
-/* A Prometheus result covers a minute in both windows, so one rise would cause
- * a step at every tick. Agent metrics are more recent. */
-TEST(stale_query_result_does_not_scale_out)
+/* One rise stays in a query result or a window for a minute, and would cause a step at every
+ * tick. */
+TEST(step_is_taken_once_in_a_window)
 {
 	static const char *const policies[] = {
 		SCALING "desired_replicas := input.current_replicas + 1 if "
@@ -138,8 +138,7 @@ TEST(stale_query_result_does_not_scale_out)
 			report(&w, t == 0 ? 60 : 10, 0, 10, 0);
 			n = decide(&w, n);
 		}
-		/* One step per minute. */
-		assert_int_equal(n, i == 0 ? 7 : 18);
+		assert_int_equal(n, 7);
 		fixture_fini(&w);
 	}
 }
@@ -393,6 +392,9 @@ TEST(an_observed_scaler_is_compared_and_written_once)
 #define ON_ERRORS "input.current_replicas + 1 if input.metrics.error_rate > 0.05"
 #define HOLD " else := input.current_replicas"
 
+/* ON_ERRORS takes its first step within two ticks, and then three more, one in each window. */
+enum { DOUBLING_TICKS = 2 + 3 * 6 };
+
 struct traffic { /* Per second. A negative CPU utilization is not reported. */
 	uint64_t requests, errors;
 	double cpu;
@@ -431,19 +433,19 @@ TEST(scale_out_that_does_not_help_is_undone)
 	struct fixture w;
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
-	assert_int_equal(trial_run(&w, 5, failing), 8);
+	assert_int_equal(trial_run(&w, DOUBLING_TICKS, failing), 8);
 	assert_int_equal(trial_run(&w, 4, failing), 8);
 	assert_int_equal(trial_run(&w, 4, failing), 4);
 	assert_true(w.result.has_failed_trial);
 	/* The next attempt follows after ten minutes. */
 	assert_int_equal(trial_run(&w, 55, failing), 4);
 	assert_string_equal(w.result.guard, "scale_out_check");
-	assert_int_equal(trial_run(&w, 10, failing), 8);
+	assert_int_equal(trial_run(&w, DOUBLING_TICKS + 5, failing), 8);
 	fixture_fini(&w);
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
 	    NOW(", \"scale_out_check\": false"));
-	assert_int_equal(trial_run(&w, 10, failing), 14);
+	assert_int_equal(trial_run(&w, 60, failing), 14);
 	fixture_fini(&w);
 }
 
@@ -459,7 +461,7 @@ TEST(scale_out_that_helps_continues)
 		struct fixture w;
 
 		trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
-		assert_int_equal(trial_run(&w, 6, failing), 8);
+		assert_int_equal(trial_run(&w, DOUBLING_TICKS + 1, failing), 8);
 		assert_in_range(trial_run(&w, 7, changes[i]), 9, 15);
 		fixture_fini(&w);
 	}
@@ -470,10 +472,10 @@ TEST(next_incident_gets_a_new_trial)
 	struct fixture w;
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
-	assert_int_equal(trial_run(&w, 15, failing), 4);
+	assert_int_equal(trial_run(&w, DOUBLING_TICKS + 10, failing), 4);
 	assert_int_equal(trial_run(&w, 30, (struct traffic){ 100, 0, 0.2 }), 4);
 	assert_string_equal(w.result.guard, "");
-	assert_int_equal(trial_run(&w, 8, failing), 8);
+	assert_int_equal(trial_run(&w, DOUBLING_TICKS + 3, failing), 8);
 	fixture_fini(&w);
 }
 
@@ -495,7 +497,7 @@ TEST(growth_for_load_is_not_stopped)
 		struct fixture w;
 
 		trial_init(&w, policies[i], "{}");
-		assert_int_equal(trial_run(&w, 6, failing), 8);
+		assert_int_equal(trial_run(&w, DOUBLING_TICKS + 1, failing), 8);
 		for (int k = 0; k < 12 && w.result.desired < 12; k++)
 			trial_run(&w, 1, (struct traffic){ 100, 40, 0.4 });
 		assert_int_equal(w.result.desired, 12);

@@ -366,7 +366,7 @@ TEST(a_step_is_not_taken_twice_while_it_is_made)
 	fixture_fini(&w);
 }
 
-TEST(a_step_is_taken_again_when_it_was_made)
+TEST(a_step_is_taken_again_when_it_was_measured)
 {
 	struct fixture w;
 
@@ -376,8 +376,13 @@ TEST(a_step_is_taken_again_when_it_was_made)
 	    "{}", ROW("3"));
 	busy(&w);
 	for (uint32_t n = 3; n < 9; n++) {
-		w.observed = (struct pipeline_observed){ true, n, w.tick.tick_ns };
-		decide_for(&w, 10);
+		for (int s = 0; s < 60; s += 10) {
+			assert_int_equal(fixture_int(w.row, "desired"), n);
+			w.observed = (struct pipeline_observed){ true, n, w.tick.tick_ns };
+			decide_for(&w, 10);
+			if (n == 3)
+				break; /* The first step has nothing to wait for. */
+		}
 		assert_int_equal(fixture_int(w.row, "desired"), n + 1);
 	}
 	fixture_fini(&w);
