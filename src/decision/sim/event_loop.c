@@ -253,19 +253,20 @@ draw_exponential(struct rng *rng)
 }
 
 double
+event_load_factor(const struct sim_event *e, double at_s)
+{
+	return at_s < e->from_s + e->over_s ? 1 + (e->load - 1) * (at_s - e->from_s) / e->over_s :
+					      e->load;
+}
+
+double
 scenario_load_at(const struct sim_scenario *s, double at_s)
 {
 	double load = s->load;
 
-	for (size_t i = 0; i < s->n_events; i++) {
-		const struct sim_event *e = &s->events[i];
-
-		if (at_s < e->from_s || at_s >= e->to_s)
-			continue;
-		load *= at_s < e->from_s + e->over_s ?
-		    1 + (e->load - 1) * (at_s - e->from_s) / e->over_s :
-		    e->load;
-	}
+	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++)
+		if (event_is_active(e, at_s))
+			load *= event_load_factor(e, at_s);
 	return load;
 }
 

@@ -80,6 +80,8 @@ double service_take_utilization(struct service *service);
 /* Returns the capacity of the ready instances in calls per second. */
 double service_capacity(const struct service *service);
 
+/* Returns the factor that an active event applies to the load at `at_s`. */
+double event_load_factor(const struct sim_event *event, double at_s);
 /* Returns the scenario's offered load at `at_s`, in calls per second. */
 double scenario_load_at(const struct sim_scenario *scenario, double at_s);
 
@@ -131,11 +133,15 @@ double fleet_speed(const struct fleet *fleet, const struct replica_group *group)
 struct measured_calls { /* Calls that end together, as the metrics count them. */
 	double n, latency_s;
 	bool failed;
+	bool is_untimed; /* The proxy has ended them itself, and logs no duration. */
 };
 
 struct worker_second {
 	double calls, retries; /* Arrivals. */
 	double good, failed, lost; /* Attempts, and the failed ones that were the last. */
+	/* What a proxy's backend counts of an anonymous client's requests. They are in `measured`
+	 * and `queued` too, but in none of the counts above. */
+	double flood_arrived, flood_failed;
 	double load, capacity; /* Calls per second. */
 	double cpu; /* Mean utilization of the ready replicas; negative if it is not reported. */
 	double wait_s; /* For a call that joins the queue now. */

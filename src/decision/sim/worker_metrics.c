@@ -89,7 +89,7 @@ report_calls(struct worker_metrics *m, struct reporter *reporter,
 
 		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
 		    &(struct metric_sums){ .requests = n, .errors = calls->failed ? n : 0 }, &pair,
-		    1, to.now_s));
+		    calls->is_untimed ? 0 : 1, to.now_s));
 	}
 	m->n_reported += all;
 }
@@ -104,8 +104,9 @@ report_arrivals(struct reporter *reporter, const struct sim_scenario *s,
 
 	counts.v[ARRIVAL_COUNTERS] = counts.v[ARRIVAL_FAILURE_COUNTERS] = 1;
 	counts.v[ARRIVAL_INTERVAL_S] = 1;
-	counts.v[ARRIVAL_ARRIVED] = (uint64_t)round(second->calls + second->retries);
-	counts.v[ARRIVAL_FAILED] = (uint64_t)round(second->failed);
+	counts.v[ARRIVAL_ARRIVED] = (uint64_t)round(second->calls + second->retries +
+	    second->flood_arrived);
+	counts.v[ARRIVAL_FAILED] = (uint64_t)round(second->failed + second->flood_failed);
 	if (s->cancels != 0 && s->round_robin == 0) {
 		counts.v[ARRIVAL_QUEUES] = 1;
 		counts.v[ARRIVAL_QUEUED] = (uint64_t)round(second->queued);
@@ -284,7 +285,7 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 
 		if (has_agent)
 			report_calls(m, reporter, &second->measured[i], n);
-		if (has_agent && !second->measured[i].failed)
+		if (has_agent && !second->measured[i].failed && !second->measured[i].is_untimed)
 			n_served += n;
 	}
 	if (reporter != NULL && m->sim->scenario->arrivals != 0 && !is_lost)

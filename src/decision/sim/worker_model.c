@@ -14,7 +14,8 @@ enum {
 	TRIES_MAX = WORKER_MODEL_TRIES_MAX,
 	QUEUE_SLOTS = 4096, /* Exceeds the longest timeout. */
 	WHEEL_SLOTS = 8192, /* Longer calls are cut to this many seconds. */
-	KINDS_MAX = 2, /* On warm and on cold replicas. */
+	ROUTES_MAX = 1 + SIM_SCENARIO_EVENTS_MAX,
+	KINDS_MAX = 2 * ROUTES_MAX, /* Each route's calls, on warm and on cold replicas. */
 	/* Calls that are at most this long end in the second in which they start. Their queue
 	 * also changes within a second, so a formula replaces the simulation of that part. */
 	SHORT_CALL_S = 2,
@@ -52,9 +53,16 @@ struct call_kind { /* The calls that have one mean duration. */
 	double share, hold_s;
 };
 
+struct flood { /* An anonymous client's requests per second. */
+	double cheap, refused, abandoned;
+	double cheap_s; /* The mean time for which a cheap one holds a worker. */
+};
+
 struct conditions { /* The effects of the current events. */
 	struct call_kind kinds[KINDS_MAX];
 	size_t n_kinds;
+	struct flood flood;
+	double call_s; /* The scenario's call_duration, as the events change it. */
 	double work_s; /* The part of `hold_s` that uses CPU. */
 	double hold_s; /* Mean time for which a call holds a worker. */
 	double slowdown; /* The factor by which cold replicas lengthen `work_s`. */
@@ -67,7 +75,7 @@ struct conditions { /* The effects of the current events. */
 
 struct worker_model {
 	const struct sim_scenario *scenario;
-	struct rng arrival_rng, service_rng;
+	struct rng arrival_rng, service_rng, flood_rng;
 	int64_t now_s, begin_s; /* The scenario begins at `begin_s`. */
 	double wander; /* Autocorrelated noise with variance 1. */
 	struct conditions conditions;
@@ -83,6 +91,7 @@ struct worker_model {
 	double busy; /* Workers that hold long calls. */
 	double draining_busy; /* The part of those that belongs to draining replicas. */
 	double retrying[TRIES_MAX]; /* Attempts of the next second. */
+	double turned_away; /* Calls that the queue has rejected or timed out in this second. */
 	double throughput; /* Calls that started in the last second. */
 	VEC(struct ending) wheel[WHEEL_SLOTS];
 	VEC(struct measured_calls) measured;
@@ -151,7 +160,7 @@ part_of(struct calls calls, double n)
 static void
 measure(struct worker_model *m, double n, double latency_s, bool failed)
 {
-	vec_push(&m->measured, ((struct measured_calls){ n, latency_s, failed }));
+	vec_push(&m->measured, ((struct measured_calls){ n, latency_s, failed, false }));
 }
 
 static void
@@ -256,6 +265,24 @@ broken_share(const struct worker_model *m)
 	return m->conditions.broken / m->fleet.ready;
 }
 
+/* Returns the factor by which calls of different kinds raise the mean square of the durations. */
+static double
+mix_variability(const struct conditions *c)
+{
+	double mean_square = 0;
+
+	for (const struct call_kind *k = c->kinds; k < c->kinds + c->n_kinds; k++)
+		mean_square += k->share * k->hold_s * k->hold_s;
+	return mean_square / (c->hold_s * c->hold_s);
+}
+
+/* Returns the workers that a flood keeps busy. */
+static double
+flood_workers(const struct conditions *c)
+{
+	return c->flood.cheap * c->flood.cheap_s;
+}
+
 /* Computes the wait that the seconds of the simulation do not resolve. It uses Sakasegawa's
  * approximation of Erlang's C formula. */
 static void
@@ -263,13 +290,15 @@ compute_formula(struct worker_model *m)
 {
 	const struct sim_scenario *s = m->scenario;
 	double servers = s->round_robin != 0 ? s->workers : total_workers(m);
-	double load = m->second.load * (1 - broken_share(m));
+	double load = m->second.load * (1 - broken_share(m)) +
+	    flood_workers(&m->conditions) / m->conditions.hold_s;
 	double busy = MIN(load / m->second.capacity, FORMULA_UTILIZATION_MAX);
 
 	m->formula.share = s->round_robin == 0 && m->conditions.hold_s > SHORT_CALL_S ?
 	    0 :
 	    pow(busy, sqrt(2 * (servers + 1)) - 1);
-	m->formula.mean_s = VARIABILITY * m->conditions.hold_s / (servers * (1 - busy));
+	m->formula.mean_s = VARIABILITY * mix_variability(&m->conditions) * m->conditions.hold_s /
+	    (servers * (1 - busy));
 }
 
 /* Returns the quantile `q` of that wait. */
@@ -353,7 +382,9 @@ static void
 serve(struct worker_model *m)
 {
 	struct occupancy occupancy = get_occupancy(&m->conditions);
-	double free = MAX(total_workers(m) - (m->busy - m->draining_busy), 0);
+	double free = MAX(total_workers(m) - (m->busy - m->draining_busy) -
+		flood_workers(&m->conditions),
+	    0);
 	double room = free / (occupancy.by_short_calls + occupancy.by_long_calls);
 	double hold_s = m->conditions.hold_s;
 	double started = MIN(m->abandoned, room);
@@ -395,6 +426,7 @@ trim_queue(struct worker_model *m)
 
 	if (excess.n > NEGLIGIBLE) {
 		drop(m, &excess, 0);
+		m->turned_away += excess.n;
 		newest->calls.n -= excess.n;
 		newest->arrived -= excess.n;
 		m->waiting -= excess.n;
@@ -405,6 +437,7 @@ trim_queue(struct worker_model *m)
 		if (calls->n <= NEGLIGIBLE)
 			continue;
 		m->waiting = MAX(m->waiting - calls->n, 0);
+		m->turned_away += calls->n;
 		if (s->cancels != 0) {
 			drop(m, calls, s->timeout_s);
 		} else {
@@ -461,31 +494,102 @@ fail_waiting_calls(struct worker_model *m)
 		struct calls *calls = &m->queue[m->oldest_s % QUEUE_SLOTS].calls;
 
 		fail_at_once(m, calls);
+		m->turned_away += calls->n;
 		calls->n = 0;
 	}
 	m->waiting = m->abandoned = 0;
 }
 
+/* An anonymous client
+ *
+ * Its requests do next to no work, so they take that work from the workers directly, and have no
+ * place in the queue. They wait as long as other calls, fail as often, and are never retried. */
+
+static void
+measure_cheap_requests(struct worker_model *m, double n, double wait_s, double failed_share)
+{
+	const struct sim_scenario *s = m->scenario;
+	double answer_s = m->conditions.flood.cheap_s + m->conditions.latency_s;
+	bool hides_queue = s->server_metrics != 0 && s->hidden_queue != 0;
+	bool hides_drops = s->server_metrics != 0 && s->hidden_drops != 0;
+
+	for (size_t i = 0; i < STRATA; i++) {
+		double waited_s = wait_s + formula_wait_s(m, (strata[i] + strata[i + 1]) / 2);
+
+		measure(m, n * (1 - failed_share) * (strata[i + 1] - strata[i]),
+		    answer_s + (hides_queue ? 0 : waited_s), false);
+	}
+	if (failed_share > 0 && !hides_drops)
+		measure(m, n * failed_share, hides_queue ? 0 : wait_s, true);
+}
+
+static double
+draw_requests(struct worker_model *m, double rate)
+{
+	return rate == 0 ? 0 : draw_poisson(&m->flood_rng, MIN(rate, (double)METRIC_COUNT_MAX / 8));
+}
+
+/* HAProxy logs each of these requests. Its backend counts an abandoned upload too, but not a
+ * malformed request. The service sees only the cheap ones. */
+static void
+add_flood(struct worker_model *m)
+{
+	const struct flood *flood = &m->conditions.flood;
+	struct worker_second *second = &m->second;
+	double cheap = draw_requests(m, flood->cheap);
+	double abandoned = draw_requests(m, flood->abandoned);
+	double ended_by_proxy = abandoned + draw_requests(m, flood->refused);
+
+	second->flood_arrived = cheap + abandoned;
+	if (ended_by_proxy != 0 && m->scenario->server_metrics == 0)
+		vec_push(&m->measured,
+		    ((struct measured_calls){ .n = ended_by_proxy, .is_untimed = true }));
+	if (cheap != 0) {
+		double wait_s = MIN(queue_wait_s(m), m->scenario->timeout_s);
+		double failed_share = MIN(broken_share(m) +
+			m->turned_away / MAX(second->calls + second->retries, 1),
+		    1);
+
+		measure_cheap_requests(m, cheap, wait_s, failed_share);
+		second->flood_failed = cheap * failed_share;
+		second->queued += cheap * (1 - failed_share) * wait_s;
+		second->service_s += (flood->cheap_s - m->conditions.hold_s) * flood->cheap /
+		    (flood->cheap + second->load);
+	}
+}
+
 /* The conditions of a second */
+
+static void
+add_flood_event(struct flood *flood, const struct sim_event *e)
+{
+	if (e->cheap_requests != 0) {
+		flood->cheap += e->cheap_requests;
+		flood->cheap_s += (e->call_s - flood->cheap_s) * e->cheap_requests / flood->cheap;
+	}
+	flood->refused += e->refused_requests;
+	flood->abandoned += e->abandoned_requests;
+}
 
 static struct conditions
 apply_events(const struct worker_model *m)
 {
 	const struct sim_scenario *s = m->scenario;
 	struct conditions c = {
-		.work_s = s->call_s, .latency_s = s->latency_s, .bottleneck = INFINITY
+		.call_s = s->call_s, .latency_s = s->latency_s, .bottleneck = INFINITY
 	};
 
 	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++) {
 		if (!event_is_active(e, scenario_time_s(m)))
 			continue;
-		c.work_s /= MAX(e->capacity, 0.001);
+		c.call_s /= MAX(e->capacity, 0.001);
 		c.latency_s += e->slower_s;
 		c.fails = MAX(c.fails, MAX(e->hangs, e->refuses));
 		if (e->instance == 0)
 			c.fails = MAX(c.fails, e->fails);
 		else if (e->instance <= m->fleet.ready)
 			c.broken = MAX(c.broken, e->fails);
+		add_flood_event(&c.flood, e);
 		c.no_metrics = MAX(c.no_metrics, e->no_metrics);
 		c.scrape_delay_s = MAX(c.scrape_delay_s, e->scrape_delay_s);
 		if (e->hangs != 0)
@@ -524,6 +628,32 @@ find_cold_calls(const struct worker_model *m)
 	return (struct cold_calls){ cold / all, cold == 0 ? 1 : cold_time / cold };
 }
 
+struct route { /* Calls of one cost. */
+	double share, cost; /* The cost is a multiple of the scenario's call_duration. */
+};
+
+/* An event with its own call_duration adds a route. A factor of 4 for the load gives it three
+ * quarters of the calls. Returns the number of routes. */
+static size_t
+find_routes(const struct worker_model *m, struct route routes[ROUTES_MAX])
+{
+	const struct sim_scenario *s = m->scenario;
+	size_t n = 0;
+
+	routes[n++] = (struct route){ 1, 1 };
+	for (const struct sim_event *e = s->events; e < s->events + s->n_events; e++) {
+		double factor;
+
+		if (e->call_s == 0 || !event_is_active(e, scenario_time_s(m)))
+			continue;
+		factor = event_load_factor(e, scenario_time_s(m));
+		for (size_t i = 0; i < n; i++)
+			routes[i].share /= factor;
+		routes[n++] = (struct route){ 1 - 1 / factor, e->call_s / s->call_s };
+	}
+	return n;
+}
+
 static void
 add_kind(struct conditions *c, double share, double work_s)
 {
@@ -532,20 +662,25 @@ add_kind(struct conditions *c, double share, double work_s)
 	if (share == 0)
 		return;
 	c->kinds[c->n_kinds++] = (struct call_kind){ share, hold_s };
+	c->work_s += share * work_s;
 	c->hold_s += share * hold_s;
 }
 
+/* Calls get their kind when they start, so those in the queue follow a change of the mix. */
 static void
 set_durations(struct worker_model *m)
 {
 	struct conditions *c = &m->conditions;
 	struct cold_calls cold = find_cold_calls(m);
+	struct route routes[ROUTES_MAX];
+	size_t n_routes = find_routes(m, routes);
 	double queued_s = MIN(total_workers(m) / c->bottleneck, WHEEL_SLOTS / 2);
 
-	add_kind(c, 1 - cold.share, c->work_s);
-	add_kind(c, cold.share, c->work_s * cold.slowdown);
+	for (const struct route *r = routes; r < routes + n_routes; r++) {
+		add_kind(c, r->share * (1 - cold.share), r->cost * c->call_s);
+		add_kind(c, r->share * cold.share, r->cost * c->call_s * cold.slowdown);
+	}
 	c->slowdown = 1 + cold.share * (cold.slowdown - 1);
-	c->work_s *= c->slowdown;
 	if (m->second.load <= c->bottleneck || queued_s <= c->hold_s)
 		return;
 	/* The workers queue at the dependency, so more of them only wait longer. */
@@ -585,7 +720,7 @@ use_cpu(struct worker_model *m)
 {
 	struct fleet *f = &m->fleet;
 	double workers = m->scenario->workers;
-	double in_use = m->busy - m->draining_busy +
+	double in_use = m->busy - m->draining_busy + flood_workers(&m->conditions) +
 	    m->throughput * get_occupancy(&m->conditions).by_short_calls;
 	double busy = MIN(in_use, total_workers(m)) / (f->ready * workers);
 	double usual = replica_cpu(m, busy, 0), excess = 0;
@@ -624,6 +759,7 @@ describe_second(struct worker_model *m)
 	const struct sim_scenario *s = m->scenario;
 	const struct conditions *c = &m->conditions;
 	struct worker_second *second = &m->second;
+	double working = second->load * c->work_s + flood_workers(c);
 
 	second->cpu = s->cpu == 0 ? -1 : use_cpu(m);
 	second->wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
@@ -631,10 +767,8 @@ describe_second(struct worker_model *m)
 	second->service_s = c->hold_s + c->latency_s;
 	second->no_metrics = c->no_metrics;
 	second->scrape_delay_s = c->scrape_delay_s;
-	second->busy_replicas = second->load * (c->work_s + c->blocks_s) / s->workers;
-	second->cpu_replicas = second->load * c->work_s / s->workers * s->cpu;
-	second->measured = m->measured.items;
-	second->n_measured = m->measured.n;
+	second->busy_replicas = (working + second->load * c->blocks_s) / s->workers;
+	second->cpu_replicas = working / s->workers * s->cpu;
 }
 
 struct worker_second
@@ -648,6 +782,7 @@ worker_model_step(struct worker_model *m, unsigned desired)
 		.replicas = m->fleet.existing, .ready = m->fleet.ready, .fleet = &m->fleet
 	};
 	m->measured.n = 0;
+	m->turned_away = 0;
 	cohort->calls = arrive(m);
 	misroute(m, &cohort->calls);
 	m->conditions = apply_events(m);
@@ -664,6 +799,9 @@ worker_model_step(struct worker_model *m, unsigned desired)
 	fail_waiting_calls(m);
 	trim_queue(m);
 	describe_second(m);
+	add_flood(m);
+	m->second.measured = m->measured.items;
+	m->second.n_measured = m->measured.n;
 	m->now_s++;
 	return m->second;
 }
@@ -677,6 +815,7 @@ worker_model_new(const struct sim_scenario *scenario, uint64_t seed)
 	fleet_init(&m->fleet, scenario);
 	rng_seed(&m->arrival_rng, seed);
 	rng_seed(&m->service_rng, rng_mix(seed));
+	rng_seed(&m->flood_rng, rng_mix(rng_mix(seed)));
 	/* The service has been running, so its first calls do not find it empty. */
 	m->begin_s = (int64_t)(2 * scenario->call_s);
 	while (m->now_s < m->begin_s)

@@ -95,6 +95,130 @@ add_broken_replica(struct service *s, double from_s)
 	end_event(s, from_s, log_uniform(s, 60, PASSING_MAX_S));
 }
 
+/* Calls */
+
+#define CHEAP_WORK_MAX 0.05 /* Cheap calls add at most this share to the work. */
+
+/* Adds the keys for further calls that each take `duration_s`, and add the share `work`. Returns
+ * the factor for the number of calls. */
+static double
+add_route(struct service *s, double duration_s, double work)
+{
+	double factor = 1 + work * s->call_s / duration_s / s->mix;
+
+	add_key(s, "load", factor);
+	add_duration(s, "call_duration", duration_s);
+	return factor;
+}
+
+/* Such a call takes up to 1.5 times its mean, and must still end well before the timeout. */
+static double
+draw_expensive_s(struct service *s)
+{
+	return fmin(s->call_s * log_uniform(s, 3, 20), s->timeout_s / 3);
+}
+
+/* Draws the duration of a cached answer, and the work that up to 30 times as many of them add. */
+static double
+draw_cheap_s(struct service *s, double *ret_work)
+{
+	double duration_s = log_uniform(s, 0.0003, 0.003);
+
+	*ret_work = fmin(log_uniform(s, 2, 30) * s->mix * duration_s / s->call_s, CHEAP_WORK_MAX);
+	return duration_s;
+}
+
+void
+add_routes(struct service *s)
+{
+	double expensive_s, light_s, light_calls;
+
+	if ((s->population.dimensions & VARIED_CALLS) == 0 || chance(s, 0.5))
+		return;
+	expensive_s = draw_expensive_s(s);
+	buf_add_c(&s->json, "{");
+	s->mix *= add_route(s, expensive_s, uniform(s, 0.05, 0.2));
+	buf_add_c(&s->json, "\"from\": 0}, {");
+	light_s = s->call_s * log_uniform(s, 0.01, 0.1);
+	light_calls = uniform(s, 0.3, 2);
+	s->mix *= add_route(s, light_s, light_calls * light_s / s->call_s);
+	buf_add_c(&s->json, "\"from\": 0}, ");
+}
+
+/* The mix changes at once, or within a part of the event. */
+static void
+add_mix_change(struct service *s, double from_s, double duration_s, double work)
+{
+	double length_s = uniform(s, 120, PASSING_MAX_S);
+
+	buf_add_c(&s->json, "{");
+	add_route(s, duration_s, work);
+	if (chance(s, 0.5))
+		add_duration(s, "ramp", round(length_s * uniform(s, 0.1, 0.5)));
+	end_event(s, from_s, length_s);
+}
+
+static void
+add_cheap_calls(struct service *s, double from_s)
+{
+	double work, duration_s = draw_cheap_s(s, &work);
+
+	add_mix_change(s, from_s, duration_s, work);
+}
+
+static void
+add_expensive_calls(struct service *s, double from_s)
+{
+	double duration_s = draw_expensive_s(s);
+
+	add_mix_change(s, from_s, duration_s, log_uniform(s, 0.3, 2));
+}
+
+static void
+add_flood(struct service *s, double from_s)
+{
+	double rate = s->load * s->level, work, duration_s;
+
+	buf_add_c(&s->json, "{");
+	switch (rng_below(&s->rng, 3)) {
+	case 0:
+		duration_s = draw_cheap_s(s, &work);
+		add_key(s, "cheap_requests", rate * work * s->call_s / duration_s);
+		add_duration(s, "call_duration", duration_s);
+		break;
+	case 1:
+		add_key(s, "refused_requests", rate * s->mix * log_uniform(s, 2, 30));
+		break;
+	default:
+		add_key(s, "abandoned_requests", rate * s->mix * log_uniform(s, 2, 30));
+	}
+	end_event(s, from_s, log_uniform(s, 30, PASSING_MAX_S));
+}
+
+/* Load. Whether clients retry is drawn for every service. */
+
+static void
+add_bursts(struct service *s, double from_s)
+{
+	for (uint64_t n = 1 + rng_below(&s->rng, 4); n > 0; n--) {
+		double length_s = round(log_uniform(s, 2, 30));
+
+		buf_add_c(&s->json, "{");
+		add_key(s, "load", log_uniform(s, 1.5, 6));
+		end_event(s, from_s, length_s);
+		from_s += length_s + round(uniform(s, 20, 200));
+	}
+}
+
+static void
+add_steep_ramp(struct service *s, double from_s)
+{
+	buf_add_c(&s->json, "{");
+	add_key(s, "load", log_uniform(s, 2, 5));
+	add_duration(s, "ramp", round(log_uniform(s, 10, 60)));
+	end_event(s, from_s, uniform(s, 300, PASSING_MAX_S));
+}
+
 /* Choosing */
 
 static const struct {
@@ -103,10 +227,16 @@ static const struct {
 } events[] = {
 	{ VARIED_REPLICAS, add_rolling_update },
 	{ VARIED_REPLICAS, add_broken_replica },
+	{ VARIED_CALLS, add_cheap_calls },
+	{ VARIED_CALLS, add_expensive_calls },
+	{ VARIED_CALLS, add_flood },
+	{ VARIED_CALLS, add_flood }, /* It has three forms, so it is drawn twice as often. */
+	{ VARIED_LOAD, add_bursts },
+	{ VARIED_LOAD, add_steep_ramp },
 };
 
-void
-add_dimension_events(struct service *s, double from_s)
+static void
+add_one_kind(struct service *s, double from_s)
 {
 	size_t i;
 
@@ -114,6 +244,15 @@ add_dimension_events(struct service *s, double from_s)
 		i = rng_below(&s->rng, ARRAY_LEN(events));
 	while ((events[i].dimension & s->population.dimensions) == 0);
 	events[i].add(s, from_s);
+}
+
+/* With several dimensions, a second kind of event may begin during the first. */
+void
+add_dimension_events(struct service *s, double from_s)
+{
+	add_one_kind(s, from_s);
+	if (s->population.dimensions != VARIED_REPLICAS && chance(s, 0.25))
+		add_one_kind(s, from_s + round(uniform(s, 0, 120)));
 }
 
 const char *
@@ -124,6 +263,8 @@ add_dimensions(struct service *s, struct arena *arena)
 
 	if (s->population.goal != GOAL_CONCURRENCY)
 		add_goal(s, &spec);
+	else if (s->population.dimensions != 0 && chance(s, 0.5))
+		add_key(s, "arrivals", 1);
 	if (s->population.dimensions & VARIED_REPLICAS)
 		add_replica_traits(s);
 	fields = arena_strdup(arena, buf_cstr(&spec));

@@ -114,7 +114,7 @@ add_dependency_fault(struct service *s)
 		add_duration(s, "blocked_time", fmin(s->call_s * log_uniform(s, 0.5, 5), 3600));
 		break;
 	case 2:
-		add_key(s, "bottleneck", s->load * s->level * uniform(s, 0.3, 0.9));
+		add_key(s, "bottleneck", s->load * s->level * s->mix * uniform(s, 0.3, 0.9));
 		break;
 	case 3:
 		add_key(s, "fails", chance(s, 0.5) ? 1 : log_uniform(s, 0.02, 0.5));
@@ -172,15 +172,23 @@ add_event(struct service *s, double from_s)
 	buf_printf(&s->json, "\"from\": \"%.0fs\"}, ", from_s);
 }
 
+/* The more kinds of events the dimensions have, the more of a service's events are theirs. */
+static double
+dimension_event_share(const struct service *s)
+{
+	return s->population.dimensions == VARIED_REPLICAS ? 0.5 : 0.75;
+}
+
 /* A leader change may also fall into the response to another event. */
 static void
 add_events(struct service *s)
 {
 	buf_add_c(&s->json, "\"events\": [");
+	add_routes(s);
 	for (int i = 0; i < EVENTS_MAX; i++) {
 		double from_s = round(FIRST_EVENT_S + i * EVENT_SPACING_S + uniform(s, 0, 900));
 
-		if (s->population.dimensions != 0 && chance(s, 0.5))
+		if (s->population.dimensions != 0 && chance(s, dimension_event_share(s)))
 			add_dimension_events(s, from_s);
 		else if (chance(s, 0.7))
 			add_event(s, from_s);
@@ -210,7 +218,7 @@ add_container_faults(struct service *s, uint64_t index)
 const char *
 generate_service(struct arena *arena, struct population population, uint64_t seed, uint64_t index)
 {
-	struct service s = { .population = population, .level = 1 };
+	struct service s = { .population = population, .level = 1, .mix = 1 };
 	const struct ranges *most = population.dimensions != 0 ? &interactive : &any_service;
 	double workers, instances, latency_s;
 	const char *histogram, *goal, *slo = "", *json;

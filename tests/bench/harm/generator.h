@@ -9,6 +9,7 @@ struct service {
 	struct buf json;
 	double call_s, timeout_s, load;
 	double level; /* The load's current multiple of `load`. */
+	double mix; /* The calls of all routes, as a multiple of those that take `call_s`. */
 	double startup_s;
 };
 
@@ -42,13 +43,16 @@ add_duration(struct service *s, const char *name, double seconds)
 	buf_printf(&s->json, "\"%s\": \"%s\", ", name, DURATION_TEXT(rounded_ns(seconds, 4)));
 }
 
-/* A passing event of a service with dimensions lasts at most this long. The next event then leaves
+/* A passing event of a service with dimensions lasts at most this long. The next event then nearly always leaves
  * the 20 minutes after which cost.c judges the size. */
 enum { PASSING_MAX_S = 900 };
 
 /* Adds the scenario's keys for the population's dimensions and goal. Returns the fields of the
  * target's spec for that goal, in `arena`. */
 const char *add_dimensions(struct service *service, struct arena *arena);
+
+/* Adds the events that describe the service's routes for the whole run, if it has several. */
+void add_routes(struct service *service);
 
 /* Adds the events of one of the population's dimensions, starting at `from_s`. */
 void add_dimension_events(struct service *service, double from_s);

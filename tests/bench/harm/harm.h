@@ -36,6 +36,8 @@ enum goal { /* What sizes the target. */
 
 enum dimension { /* The ways in which production differs from identical calls and replicas. */
 	VARIED_REPLICAS = 1 << 0,
+	VARIED_CALLS = 1 << 1,
+	VARIED_LOAD = 1 << 2,
 };
 
 /* The services of a seed are the same in each population, apart from these differences. Those

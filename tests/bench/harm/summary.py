@@ -2,6 +2,7 @@
 """Runs bench_harm on all cores, and prints `NAME VALUE` lines. Each violation is written as a
 scenario file for `regent policy simulate`, and listed on standard error."""
 import argparse
+import collections
 import concurrent.futures
 import json
 import os
@@ -16,7 +17,20 @@ LOSS = 0.005  # A service has a loss if this share of its calls fails beyond the
 # Multiples of the extreme sizes without faults of the scrapes: the default tolerance, and the
 # manual's threshold of a surge.
 SHRUNK, SURGED = 0.9, 1.5
-UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60}
+UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+BIN_S = 10
+DELAY_S = 300  # A late metric may cause a peak this long after its event.
+EVENT_KINDS = {
+    "instance": "broken_replica",
+    "cheap_requests": "cheap_flood",
+    "refused_requests": "refused_flood",
+    "abandoned_requests": "abandoned_flood",
+}
+CPU_SOURCES = {
+    "pod_metrics_interval": "cpu_pods",
+    "instance_agents": "cpu_agents",
+    "cpu_query_delay": "cpu_late",
+}
 
 
 def run(command, seed, count, *arguments):
@@ -48,11 +62,64 @@ def quantile(values, share):
     return sorted(values)[min(int(share * len(values)), len(values) - 1)] if values else 0
 
 
+def seconds(duration):
+    number, unit = re.fullmatch(r"(\d+)(\w+)", duration).groups()
+    return int(number) * UNITS_S[unit]
+
+
 def initial_utilization(verdict):
     service = verdict["scenario"]
-    number, unit = re.fullmatch(r"(\d+)(\w+)", service["call_duration"]).groups()
-    call_s = int(number) * UNITS_S[unit]
+    call_s = seconds(service["call_duration"])
     return service["load"] * call_s / service["workers"] / service["instances"]
+
+
+def event_kind(event, service):
+    """Names an event of generator.c or dimensions.c."""
+    if "surge" in event:
+        return "cold_update" if "warm_up" in service else "warm_update"
+    for key, kind in EVENT_KINDS.items():
+        if key in event:
+            return kind
+    if "call_duration" in event:
+        is_cheap = seconds(event["call_duration"]) < seconds(service["call_duration"])
+        return "cheap_calls" if is_cheap else "expensive_calls"
+    if "load" in event and "to" in event:
+        return "steep_ramp" if "ramp" in event else "burst"
+    return "other"
+
+
+def goal_kind(service):
+    if "labels" in service["target"]:
+        return "step_rule"
+    return next((kind for key, kind in CPU_SOURCES.items() if key in service), "concurrency")
+
+
+def attribute(verdicts):
+    """Returns the cost figures for each goal, and for each kind of passing event. An overshoot
+    belongs to the events that began before its peak, and ended at most DELAY_S earlier."""
+    groups = collections.defaultdict(list)
+    for verdict in verdicts:
+        service = verdict["scenario"]
+        groups[f"goal.{goal_kind(service)}"].append((verdict["overshoot"], verdict["leftover"]))
+        spans = collections.defaultdict(list)
+        for event in service["events"]:
+            if "to" in event:
+                spans[event_kind(event, service)].append(
+                    (seconds(event["from"]), seconds(event["to"]))
+                )
+        for kind, times in spans.items():
+            # The peak's time is the start of its bin.
+            has_peak = any(a - BIN_S < verdict["peak_at_s"] <= b + DELAY_S for a, b in times)
+            has_fault = any(0 <= a - verdict["fault_at_s"] <= DELAY_S for a, _ in times)
+            groups[f"event.{kind}"].append(
+                (verdict["overshoot"] and has_peak, verdict["leftover"] and has_fault)
+            )
+    figures = {}
+    for name, rows in sorted(groups.items()):
+        figures[f"{name}.services"] = len(rows)
+        for i, cost in enumerate(("overshoot", "leftover")):
+            figures[f"{name}.{cost}"] = 100 * sum(bool(row[i]) for row in rows) / len(rows)
+    return figures
 
 
 def summarize(verdicts):
@@ -91,7 +158,7 @@ def summarize(verdicts):
     figures["excluded.from_cost"] = percent(lambda verdict: not verdict["served"])
     for rule in "rise", "pause", "slow_dependency":
         figures[f"rule.{rule}"] = percent(lambda verdict, rule=rule: verdict[rule])
-    return figures
+    return figures | attribute(verdicts)
 
 
 def main():
