@@ -238,12 +238,12 @@ static const struct {
 static void
 add_one_kind(struct service *s, double from_s)
 {
-	size_t i;
+	size_t eligible[ARRAY_LEN(events)], n = 0;
 
-	do
-		i = rng_below(&s->rng, ARRAY_LEN(events));
-	while ((events[i].dimension & s->population.dimensions) == 0);
-	events[i].add(s, from_s);
+	for (size_t i = 0; i < ARRAY_LEN(events); i++)
+		if (events[i].dimension & s->population.dimensions)
+			eligible[n++] = i;
+	events[eligible[rng_below(&s->rng, n)]].add(s, from_s);
 }
 
 /* With several dimensions, a second kind of event may begin during the first. */
