@@ -131,9 +131,10 @@ remove_from_folded(struct hist *hist, unsigned i, uint64_t n_remove)
 		uint64_t upto, here;
 
 		cumulative += counts[k];
-		upto = cumulative == all ?
-		    n_remove :
-		    MIN(n_remove, (uint64_t)((double)cumulative / (double)all * (double)n_remove));
+		upto = MIN(n_remove,
+		    (uint64_t)((double)cumulative / (double)all * (double)n_remove));
+		/* Rounding must not leave more to remove than the later buckets have. */
+		upto = MAX(upto, n_remove - MIN(n_remove, all - cumulative));
 		here = MIN(upto - removed, counts[k]);
 		counts[k] -= here;
 		removed += here;

@@ -85,6 +85,19 @@ TEST(thinning_preserves_the_distribution)
 	}
 }
 
+/* In floating point, 1 / 49 x 49 is less than 1. */
+TEST(thinning_can_remove_every_sample)
+{
+	static struct hist hist, own;
+
+	hist_add(&hist, HIST_FOLD, 1);
+	hist_add(&hist, HIST_FOLD + 1, 48);
+	own.total = own.counts[1] = 49;
+	hist_thin(&hist, &own, 0);
+	assert_int_equal(hist.total, 0);
+	assert_int_equal(hist.counts[HIST_FOLD] + hist.counts[HIST_FOLD + 1], 0);
+}
+
 TEST(out_of_range_latencies_are_clamped)
 {
 	assert_int_equal(hist_index(0), 0);
