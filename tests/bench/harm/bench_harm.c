@@ -34,6 +34,8 @@ static const struct population populations[] = {
 	{ "cpu_agents", .goal = GOAL_CPU_AGENTS, .dimensions = VARIED_REPLICAS },
 	{ "cpu_late", .goal = GOAL_CPU_LATE, .dimensions = VARIED_REPLICAS },
 	{ "step_rule", .goal = GOAL_STEP_RULE, .dimensions = VARIED_REPLICAS },
+	{ "cold_updates", .statement = 1, .dimensions = VARIED_REPLICAS,
+	    .has_only_cold_updates = true },
 	{ "production", .statement = 1, .goal = GOAL_ANY,
 	    .dimensions = VARIED_REPLICAS | VARIED_CALLS | VARIED_LOAD },
 };

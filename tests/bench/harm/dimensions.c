@@ -57,9 +57,9 @@ add_goal(struct service *s, struct buf *spec)
 static void
 add_replica_traits(struct service *s)
 {
-	if (chance(s, 0.5)) {
+	if (chance(s, 0.5) || s->population.has_only_cold_updates) {
 		add_duration(s, "warm_up", round(log_uniform(s, 20, 180)));
-		add_key(s, "cold_capacity", uniform(s, 0.25, 0.8));
+		add_key(s, "cold_capacity", log_uniform(s, 0.1, 0.8));
 		add_key(s, "startup_cpu", uniform(s, 0.3, 2));
 	}
 	if (chance(s, 0.3))
@@ -246,13 +246,23 @@ add_one_kind(struct service *s, double from_s)
 	events[eligible[rng_below(&s->rng, n)]].add(s, from_s);
 }
 
-/* With several dimensions, a second kind of event may begin during the first. */
-void
+/* Dimensions with many kinds of events get more of a service's events, and a second one may begin
+ * during the first. */
+bool
 add_dimension_events(struct service *s, double from_s)
 {
+	bool has_many_kinds = (s->population.dimensions & ~(unsigned)VARIED_REPLICAS) != 0;
+
+	if (s->population.has_only_cold_updates) {
+		add_rolling_update(s, from_s);
+		return true;
+	}
+	if (s->population.dimensions == 0 || !chance(s, has_many_kinds ? 0.75 : 0.5))
+		return false;
 	add_one_kind(s, from_s);
-	if (s->population.dimensions != VARIED_REPLICAS && chance(s, 0.25))
+	if (has_many_kinds && chance(s, 0.25))
 		add_one_kind(s, from_s + round(uniform(s, 0, 120)));
+	return true;
 }
 
 const char *

@@ -172,13 +172,6 @@ add_event(struct service *s, double from_s)
 	buf_printf(&s->json, "\"from\": \"%.0fs\"}, ", from_s);
 }
 
-/* The more kinds of events the dimensions have, the more of a service's events are theirs. */
-static double
-dimension_event_share(const struct service *s)
-{
-	return s->population.dimensions == VARIED_REPLICAS ? 0.5 : 0.75;
-}
-
 /* A leader change may also fall into the response to another event. */
 static void
 add_events(struct service *s)
@@ -188,9 +181,7 @@ add_events(struct service *s)
 	for (int i = 0; i < EVENTS_MAX; i++) {
 		double from_s = round(FIRST_EVENT_S + i * EVENT_SPACING_S + uniform(s, 0, 900));
 
-		if (s->population.dimensions != 0 && chance(s, dimension_event_share(s)))
-			add_dimension_events(s, from_s);
-		else if (chance(s, 0.7))
+		if (!add_dimension_events(s, from_s) && chance(s, 0.7))
 			add_event(s, from_s);
 		if (chance(s, 0.05)) {
 			from_s += round(uniform(s, 0, 300));

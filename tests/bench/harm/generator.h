@@ -54,5 +54,5 @@ const char *add_dimensions(struct service *service, struct arena *arena);
 /* Adds the events that describe the service's routes for the whole run, if it has several. */
 void add_routes(struct service *service);
 
-/* Adds the events of one of the population's dimensions, starting at `from_s`. */
-void add_dimension_events(struct service *service, double from_s);
+/* May add events of the population's dimensions, starting at `from_s`. Returns true if it did. */
+bool add_dimension_events(struct service *service, double from_s);

@@ -56,6 +56,7 @@ struct population {
 	const char *required_key; /* Services without this key are skipped; may be NULL. */
 	enum goal goal;
 	unsigned dimensions; /* A set of enum dimension. Each service has a random part of them. */
+	bool has_only_cold_updates; /* Each event is a rolling update, and each replica warms up. */
 };
 
 /* The policy of the services whose target has the label `scaling`. */

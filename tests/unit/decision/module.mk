@@ -58,6 +58,8 @@ decision_tests = \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
 	tests/unit/decision/sim/test_trace \
+	tests/unit/decision/sim/test_worker_cpu \
+	tests/unit/decision/sim/test_worker_model \
 	tests/unit/decision/guards/test_guard_invariants \
 	tests/unit/decision/guards/test_evidence_guards \
 	tests/unit/decision/breaker/test_half_open
@@ -143,6 +145,8 @@ tests_unit_decision_sim_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_trace_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_worker_cpu_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_worker_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_guards_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_guards_test_evidence_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
