@@ -78,6 +78,18 @@ settled_need(const struct sim_scenario *s, const struct runs *r, int bin)
 	return MAX(ceil(sum / SETTLED), 1);
 }
 
+/* Returns the smallest size of the 10 minutes up to `bin`. A size that was right in between, and
+ * then rose for another reason, is not left over. */
+static double
+lasting_size(const struct timeline *t, int bin)
+{
+	double size = t->desired[bin];
+
+	for (int i = bin - AFTERMATH / 2; i < bin; i++)
+		size = MIN(size, t->desired[i]);
+	return size;
+}
+
 /* One spare replica is never too much, although it is over 30% for a need of up to three. */
 static bool
 is_too_large(double size, double need)
@@ -123,7 +135,7 @@ check_leftovers(const struct sim_scenario *s, const struct runs *r, struct verdi
 		if (bin >= BINS || is_disturbed(s, e, bin * BIN_S) ||
 		    is_too_large(r->regent.desired[before], settled_need(s, r, before)))
 			continue;
-		size = r->regent.desired[bin];
+		size = lasting_size(&r->regent, bin);
 		need = settled_need(s, r, bin);
 		if (is_too_large(size, need)) {
 			v->after_fault = (struct excess_size){ size / need, start_s };
