@@ -1,11 +1,13 @@
 /* The worker model: a fluid queueing model of replicas that each serve a fixed number of
- * concurrent calls. It has one queue, a client timeout, retries and a start-up time.
+ * concurrent calls. It has one queue, a client timeout and retries. worker_fleet.c has the
+ * replicas.
  *
  * The model shares no assumption with the autoscaler. In particular, CPU need not show the
  * limit, and the metrics need not show the queue or the calls that are dropped.
  *
  * Time advances in seconds, and calls move in groups, so the cost of a run does not depend
- * on the load. A call's duration is uniform from 0.5 to 1.5 times the mean. */
+ * on the load. A call's duration is uniform from 0.5 to 1.5 times the mean of its kind, which
+ * depends on its route and on whether its replica is warm. */
 #include <math.h>
 
 #include "decision/sim/internal.h"

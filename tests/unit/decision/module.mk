@@ -58,6 +58,7 @@ decision_tests = \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
 	tests/unit/decision/sim/test_trace \
+	tests/unit/decision/sim/test_harm_cost \
 	tests/unit/decision/sim/test_worker_cpu \
 	tests/unit/decision/sim/test_worker_model \
 	tests/unit/decision/guards/test_guard_invariants \
@@ -145,6 +146,9 @@ tests_unit_decision_sim_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_trace_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_harm_cost_SOURCES = tests/unit/decision/sim/test_harm_cost.c \
+	tests/bench/harm/cost.c tests/bench/harm/properties.c
+tests_unit_decision_sim_test_harm_cost_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_worker_cpu_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_worker_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_guards_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

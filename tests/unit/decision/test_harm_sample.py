@@ -170,6 +170,12 @@ def test_sample_recovers_and_rarely_loses_calls():
     assert figures["failed.regent"] < figures["failed.fixed"] / 5, figures
 
 
+def test_sample_of_production_is_served_better_than_at_a_fixed_size():
+    verdicts = summary.run([f"{BUILD}/tests/bench/harm/bench_harm", "production"], 1, 4)
+    figures = summary.summarize(verdicts)
+    assert figures["outage"] == 0 and figures["failed.regent"] < figures["failed.fixed"], figures
+
+
 def test_sample_of_circuits_loses_no_calls():
     breakers = ["regent", "client"]
     results = circuit_summary.run(f"{BUILD}/tests/bench/harm/bench_circuit_harm", 1, 24, breakers)
