@@ -99,7 +99,7 @@ struct replica_group { /* Replicas that were created in the same second. */
 	unsigned n;
 	int64_t created_s, ready_s;
 	int64_t end_s; /* Of the drain, once they are removed. */
-	/* The model sets each one's utilization in the last second, and its sum over all seconds. */
+	/* The model sets each one's utilization in the last second, and its sum over time. */
 	double cpu, cpu_s;
 };
 

@@ -3,7 +3,7 @@
  * A replica starts, becomes ready, warms up, and drains when it is removed. Replicas that were
  * created in the same second form a group, so the cost does not depend on their number. A
  * scale-in removes the newest. A rolling update works like that of a Deployment without
- * unavailable pods: it adds its surge, and removes an old replica for each new one that is ready. */
+ * unavailable pods: it adds its surge, and removes an old replica as each new one is ready. */
 #include <math.h>
 
 #include "decision/sim/internal.h"

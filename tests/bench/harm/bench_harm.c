@@ -5,8 +5,8 @@
  * Runs the services FIRST to FIRST + COUNT - 1 of SEED, as a row of `populations` changes them,
  * under Regent, a fixed size and the HPA's algorithm, and prints one line of JSON for each.
  * A service that violates a property is also written to DIRECTORY, as a file for
- * `regent policy simulate`. One with the step rule needs that directory as its bundle. With a COUNT of 0, it prints the minutes and decisions of
- * service FIRST. */
+ * `regent policy simulate`. One with the step rule needs that directory as its bundle.
+ * With a COUNT of 0, it prints the minutes and decisions of service FIRST. */
 #include <stdio.h>
 #include <stdlib.h>
 

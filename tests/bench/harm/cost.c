@@ -140,7 +140,8 @@ check_leftovers(const struct sim_scenario *s, const struct runs *r, struct verdi
 		if (is_too_large(size, need)) {
 			v->after_fault = (struct excess_size){ size / need, start_s };
 			snprintf(v->violations[NO_LEFTOVER], sizeof(v->violations[0]),
-			    "%.0f replicas for a need of %.0f, 20 minutes after the fault from %.0f s",
+			    "%.0f replicas for a need of %.0f, 20 minutes after the fault "
+			    "from %.0f s",
 			    size, need, start_s);
 			return;
 		}

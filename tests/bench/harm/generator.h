@@ -43,8 +43,8 @@ add_duration(struct service *s, const char *name, double seconds)
 	buf_printf(&s->json, "\"%s\": \"%s\", ", name, DURATION_TEXT(rounded_ns(seconds, 4)));
 }
 
-/* A passing event of a service with dimensions lasts at most this long. The next event then nearly always leaves
- * the 20 minutes after which cost.c judges the size. */
+/* A passing event of a service with dimensions lasts at most this long. The next event then nearly
+ * always leaves the 20 minutes after which cost.c judges the size. */
 enum { PASSING_MAX_S = 900 };
 
 /* Adds the scenario's keys for the population's dimensions and goal. Returns the fields of the

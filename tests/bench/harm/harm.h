@@ -90,8 +90,8 @@ struct verdict {
 	double cost, fixed_cost; /* Replica-hours over the HPA's. */
 	/* The rules that applied to some part of the run. */
 	bool has_rise, has_pause, has_slow_dependency;
-	/* The highest ratio of a size to the need, at a peak and after a passing fault. Each is 0 if
-	 * the run has no such moment. */
+	/* The highest ratio of a size to the need, at a peak and after a passing fault. Each is 0
+	 * if the run has no such moment. */
 	struct excess_size {
 		double ratio, at_s; /* The time is that of the peak, or of the fault's start. */
 	} peak, after_fault;
