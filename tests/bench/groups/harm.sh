@@ -6,6 +6,7 @@
 
 group_harm() {
 	harm_services
+	harm_dimensions
 	harm_week
 	harm_circuits
 }
@@ -40,14 +41,19 @@ harm_circuits() {
 
 # harm_population NAME SIZE: runs SIZE services of a population of bench_harm.c. Each line of the
 # input names a figure and its unit, and optionally an operator, today's result, a margin and a goal.
+# The figures of cost are reported even if the input does not name them.
 harm_population() {
-	local name unit operator reached margin goal
+	local name unit operator reached margin goal named=
 	python3 "$top/tests/bench/harm/summary.py" tests/bench/harm/bench_harm "$1" \
 		"$build/harm/$1" --seed "${SEED:-59}" --services "$2" >harm.out </dev/null ||
 		fail "the simulation failed"
 	while read -r name unit operator reached margin goal; do
 		row harm "$1.$name" "$(median harm.out "$name")" "$unit" \
 			${operator:+"$operator" "$(sample_floor "$reached" "$margin" "$2")" ${goal:+"$goal"}}
+		named+=" $name "
+	done
+	for name in overshoot leftover outage; do
+		[[ $named == *" $name "* ]] || row harm "$1.$name" "$(median harm.out "$name")" %
 	done
 }
 
@@ -103,6 +109,60 @@ harm_services() {
 		recovery.holds %
 		cost.median x
 		cost.p90 x
+	END
+}
+
+# These services have the dimensions of tests/bench/harm/dimensions.c.
+harm_dimensions() {
+	local size=${SERVICES:-2000}
+	harm_population production "$((size / 5))" <<-END
+		loss % <= 5.0 1.9
+		overshoot % <= 38.0 4.3
+		leftover % <= 15.4 3.2 5
+		outage % <= 0.0 1.0 0
+		failed.regent %
+		cost.median x
+		goal.concurrency.overshoot %
+	END
+	harm_population cold_updates "$((3 * size / 40))" <<-END
+		loss % <= 0.0 1.0
+		overshoot % <= 18.0 3.4
+		leftover % <= 14.1 3.1 5
+		outage % <= 0.0 1.0 0
+		failed.regent %
+		cost.median x
+	END
+	harm_population cpu_pods "$((size / 20))" <<-END
+		loss % <= 7.0 2.3
+		overshoot % <= 3.0 1.5
+		leftover % <= 0.0 1.0
+		outage % <= 0.0 1.0 0
+		failed.regent %
+		cost.median x
+	END
+	harm_population cpu_agents "$((size / 20))" <<-END
+		loss % <= 7.0 2.3
+		overshoot % <= 12.0 2.9
+		leftover % <= 0.0 1.0
+		outage % <= 0.0 1.0 0
+		failed.regent %
+		cost.median x
+	END
+	harm_population cpu_late "$((size / 20))" <<-END
+		loss % <= 9.0 2.6
+		overshoot % <= 4.0 1.8
+		leftover % <= 2.1 1.3
+		outage % <= 0.0 1.0 0
+		failed.regent %
+		cost.median x
+	END
+	harm_population step_rule "$((size / 20))" <<-END
+		loss % <= 5.0 1.9
+		overshoot % <= 19.0 3.5
+		leftover % <= 20.0 3.6 5
+		outage % <= 1.0 1.0 0
+		failed.regent %
+		cost.median x
 	END
 }
 
