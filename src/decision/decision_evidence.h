@@ -39,8 +39,7 @@ struct decision_evidence {
 	uint32_t heard_replicas; /* Those that report for themselves, ready or not; 0 if unknown. */
 	int64_t late_s; /* The greatest age of a queried rate, if it exceeds METRIC_LATE_S. */
 	bool has_unmeasured_replicas; /* The metrics do not cover new replicas yet. */
-	/* The metrics may describe a time this long ago. They always reach back one `window`. */
-	int64_t reach_s;
+	int64_t delay_s; /* The slowest source shows a change this much later than a window does. */
 	bool queried; /* Some query has a result, which both windows share. */
 	/* Compares reported and imputed metrics if agents are missing;
 	 * otherwise NULL. */

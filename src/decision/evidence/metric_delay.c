@@ -1,22 +1,24 @@
-/* Estimates how far back a target's metrics reach, which is how long the guard `settle` waits.
+/* Estimates how much later than a window of reports a target's metrics show a change of its size.
+ * The guard `settle` adds that delay to its wait.
  *
- *   metric                                     reach
- *   any that agents report                     `window`
- *   a total or a share from a query            `window`, plus the age of its samples
- *   avg(rate(cpu[2m]))                         2 minutes, plus that age
- *   avg(cpu), or an average from a plugin      6 minutes, plus that age
- *   any, with the setting metric_delay: 3m     3 minutes, plus `window`
+ *   metric                                   delay, with a `window` of a minute
+ *   any that agents report                   none
+ *   a total or a share from a query          the age of its samples, and its `offset`
+ *   avg(rate(cpu[3m]))                       2 minutes more
+ *   avg(cpu), or an average from a plugin    5 minutes more
+ *   any, with the setting metric_delay       that setting
  *
  * An exporter may repeat an old average as a new sample, so only an upper bound of its delay is
  * known. */
 #include <ctype.h>
 
 #include "decision/evidence/evidence.h"
+#include "decision/evidence/size_history.h"
 
 enum {
-	/* Assumed for an average from a plugin, or from a query without a rate: CloudWatch's five
-	 * minutes, plus one scrape interval. */
-	UNKNOWN_DELAY_S = 360,
+	/* An average from a plugin, or from a query without a rate, is assumed to reach back this
+	 * far: CloudWatch's five minutes, plus one scrape interval. */
+	UNKNOWN_RANGE_S = 360,
 	DURATION_MAX_S = 3600,
 };
 
@@ -67,7 +69,7 @@ query_timing(struct value query)
 		.lookback_s = is_rate ? 0 : range_s };
 }
 
-/* The reach of a target's metrics */
+/* The delay of a target's metrics */
 
 /* Returns true if a metric is divided among the replicas, unlike the length of a queue. Only such
  * a metric is worth a longer wait than one `window`. `query` may be undefined. */
@@ -82,41 +84,52 @@ is_average(const struct target_ctx *d, struct str name, struct value query)
 	return has_ratio_goal || takes_mean || target_is_inverse(d, name);
 }
 
+/* Returns by how much an average over `range_s` outlasts the shortest wait. */
 static int64_t
-query_reach_s(const struct target_ctx *d, struct value_pair query)
+excess_range_s(const struct target_ctx *d, int64_t range_s)
 {
-	struct query_timing timing = query_timing(query.val);
-	int64_t lag_s = MAX(target_query_age(d, query).age_s - timing.offset_s, 0);
-
-	/* A comparison with an earlier hour or day does not respond to the size at all. */
-	if (timing.offset_s < QUERY_COMPARISON_S)
-		lag_s += timing.offset_s;
-	if (!is_average(d, value_str(query.key), query.val))
-		return lag_s + d->settings.window_s;
-	return lag_s + (timing.range_s != 0 ? timing.range_s : timing.lookback_s + UNKNOWN_DELAY_S);
+	return MAX(range_s - size_history_settle_s(&d->settings), 0);
 }
 
 static int64_t
-sample_reach_s(const struct target_ctx *d, const struct target_sample *sample)
+query_delay_s(const struct target_ctx *d, struct value_pair query)
+{
+	struct query_timing timing = query_timing(query.val);
+	int64_t range_s = timing.range_s != 0 ? timing.range_s :
+						timing.lookback_s + UNKNOWN_RANGE_S;
+	/* A comparison with an earlier hour or day does not respond to the size at all. */
+	int64_t offset_s = timing.offset_s < QUERY_COMPARISON_S ? timing.offset_s : 0;
+	int64_t age_s = MAX(target_query_age(d, query).age_s, offset_s);
+
+	if (!is_average(d, value_str(query.key), query.val))
+		return age_s;
+	return age_s + excess_range_s(d, range_s);
+}
+
+static int64_t
+sample_delay_s(const struct target_ctx *d, const struct target_sample *sample)
 {
 	bool is_from_plugin = metric_traits[sample->source].reader == METRIC_READER_ACTUATOR;
 
 	if (is_from_plugin && is_average(d, sample->name, VALUE_UNDEF))
-		return UNKNOWN_DELAY_S;
-	return MAX(sample->age.age_s, 0) + d->settings.window_s;
+		return excess_range_s(d, UNKNOWN_RANGE_S);
+	return MAX(sample->age.age_s, 0);
 }
 
+/* The age of a metric that has stopped grows without end, and must not prolong the wait. */
 int64_t
-target_reach_s(const struct target_ctx *d)
+target_metric_delay_s(const struct target_ctx *d)
 {
 	struct value queries = d->object.queries;
 	int64_t longest = 0;
 
 	if (d->settings.metric_delay_s >= 0)
-		return d->settings.metric_delay_s + d->settings.window_s;
+		return d->settings.metric_delay_s;
 	for (uint32_t i = 0; queries.tag == VALUE_OBJECT && i < queries.len; i++)
-		longest = MAX(longest, query_reach_s(d, queries.pairs[i]));
+		if (!target_is_stale(d, target_query_age(d, queries.pairs[i])))
+			longest = MAX(longest, query_delay_s(d, queries.pairs[i]));
 	for (size_t i = 0; i < d->samples.n; i++)
-		longest = MAX(longest, sample_reach_s(d, &d->samples.items[i]));
+		if (!target_is_stale(d, d->samples.items[i].age))
+			longest = MAX(longest, sample_delay_s(d, &d->samples.items[i]));
 	return longest;
 }

@@ -1,11 +1,19 @@
 /* The history of a target's ready replicas. size_history.h has an example. */
 #include "decision/evidence/size_history.h"
 
-/* Returns the earliest time that the target's metrics may describe. */
-static int64_t
-oldest_described_ns(const struct scale_input *in)
+int64_t
+size_history_settle_s(const struct scale_settings *settings)
 {
-	return in->tick_ns - S_TO_NS(MAX(in->settings->window_s, in->evidence.reach_s));
+	return MIN(settings->window_s, (int64_t)SIZE_SETTLE_S);
+}
+
+/* Returns the earliest time that the metrics of a window may describe. */
+static int64_t
+oldest_described_ns(const struct scale_input *in, int64_t window_s)
+{
+	int64_t settle_s = size_history_settle_s(in->settings);
+
+	return in->tick_ns - S_TO_NS(MAX(window_s, settle_s) + in->evidence.delay_s);
 }
 
 /* Returns when the ready replicas reached their present number, which is some time since the last
@@ -25,10 +33,12 @@ static void
 append_size(struct size_history *h, const struct scale_input *in)
 {
 	struct scale_event ended = { change_time_ns(h, in), h->ready };
+	int64_t oldest_ns = oldest_described_ns(in,
+	    MAX(in->settings->window_s, in->settings->short_window_s));
 	unsigned kept = 0;
 
 	for (unsigned i = 0; i < h->n_past; i++)
-		if (h->past[i].end_ns > oldest_described_ns(in))
+		if (h->past[i].end_ns > oldest_ns)
 			h->past[kept++] = h->past[i];
 	if (kept == SCALE_SLOTS_MAX) {
 		kept--;
@@ -50,12 +60,12 @@ size_history_record(struct size_history *h, const struct scale_input *in)
 }
 
 struct size_range
-size_history_range(const struct size_history *h, const struct scale_input *in)
+size_history_range(const struct size_history *h, const struct scale_input *in, int64_t window_s)
 {
 	struct size_range range = { h->ready, h->ready };
 
 	for (unsigned i = 0; i < h->n_past; i++)
-		if (h->past[i].end_ns > oldest_described_ns(in)) {
+		if (h->past[i].end_ns > oldest_described_ns(in, window_s)) {
 			range.low = MIN(range.low, h->past[i].n);
 			range.high = MAX(range.high, h->past[i].n);
 		}

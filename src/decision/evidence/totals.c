@@ -40,19 +40,24 @@ target_spread_pod_cpu(struct target_ctx *d, double cpu, uint64_t pods)
 
 /* New replicas may use much CPU while they warm up. If that counted in full as soon as the short
  * window shows it, each step would buy the next within seconds: a simulated service that needed 30
- * replicas got 900. They therefore count in both windows only as they fill the long one. */
+ * replicas got 900. They therefore count gradually, over their first minute. */
 static void
 spread_window(struct target_ctx *d, struct window_stats *window)
 {
 	struct metric_sums *sums = &window->sums;
-	double described = MIN(size_history_mean(&d->memory->sizes, &d->in, window->window_s),
-	    size_history_mean(&d->memory->sizes, &d->in, d->settings.window_s));
-	bool has_other_size = sums->cpu_n != 0 && described != serving_replicas(&d->in);
+	const struct size_history *sizes = &d->memory->sizes;
+	double described = size_history_mean(sizes, &d->in, window->window_s);
+	double warm = size_history_mean(sizes, &d->in, size_history_settle_s(&d->settings));
 
-	if (!rule_acts(CONTROL_RULE_CPU_TOTAL, has_other_size))
+	if (sums->cpu_n == 0)
+		return;
+	if (rule_acts(CONTROL_RULE_WARM_UP_CPU, warm < described))
+		described = warm;
+	if (!rule_acts(CONTROL_RULE_CPU_TOTAL, described != serving_replicas(&d->in)))
 		return;
 	if (window == &d->windows->long_window)
-		d->measured_cpu = metric_round(d->object.arena, sums->cpu_sum / (double)sums->cpu_n);
+		d->measured_cpu = metric_round(d->object.arena,
+		    sums->cpu_sum / (double)sums->cpu_n);
 	sums->cpu_sum = spread_over_ready(d, sums->cpu_sum, described);
 }
 

@@ -70,7 +70,8 @@ forecast_metric(const struct target_ctx *d)
 static bool
 is_total_known(const struct target_ctx *d, const struct metric_entry *entry, struct str name)
 {
-	struct size_range sizes = size_history_range(&d->memory->sizes, &d->in);
+	struct size_range sizes = size_history_range(&d->memory->sizes, &d->in,
+	    d->settings.short_window_s);
 
 	return value_defined(entry->per_replica) || sizes.low == sizes.high ||
 	    (str_eq_c(name, "cpu_avg") && target_has_cpu_total(d));

@@ -3,6 +3,7 @@
  *
  * "Desired" is the current decision and "observed" the actual size. A proposal
  * below the desired count is a scale-in, and one above it a scale-out. */
+#include "decision/ablation.h"
 #include "decision/guards/guards.h"
 
 void
@@ -31,7 +32,7 @@ guard_significance(struct guard_ctx *g)
 	const struct scale_input *in = g->input;
 	uint64_t n_ignored = SCALE_IGNORED_BAD_CALLS;
 	struct scale_proposal retry;
-	uint32_t before = g->n;
+	uint32_t justified;
 
 	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL || g->n <= in->desired ||
 	    !has_few_calls(in))
@@ -41,12 +42,14 @@ guard_significance(struct guard_ctx *g)
 		.observed = current_replicas(in), .load = 1, .ignored_bad_calls = n_ignored });
 	if (retry.outcome == POLICY_FAILED)
 		return;
-	g->n = retry.outcome == POLICY_UNDEFINED ? in->desired :
-						   MAX(MIN(g->n, retry.replicas), in->desired);
-	if (g->n != before)
-		g->reason = arena_printf(g->arena,
-		    "without the %llu worst calls the policy does not propose %u",
-		    (unsigned long long)n_ignored, before);
+	justified = retry.outcome == POLICY_UNDEFINED ? in->desired :
+							MAX(retry.replicas, in->desired);
+	if (!rule_acts(CONTROL_RULE_SIGNIFICANCE, justified < g->n))
+		return;
+	g->reason = arena_printf(g->arena,
+	    "without the %llu worst calls the policy does not propose %u",
+	    (unsigned long long)n_ignored, g->n);
+	g->n = justified;
 }
 
 /* Long and short window */
@@ -92,7 +95,7 @@ limit_surge(struct guard_ctx *g)
 	    S_TO_NS(SURGE_S));
 	uint64_t limit = MAX((desired - MIN(added, desired)) * SURGE_FACTOR_MAX, desired);
 
-	if (g->n <= limit)
+	if (!rule_acts(CONTROL_RULE_SURGE_CAP, g->n > limit))
 		return;
 	g->n = (uint32_t)limit;
 	g->reason = "a surge at most triples the count";
@@ -121,7 +124,7 @@ void
 guard_windows(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	uint32_t limit = short_window_limit(g), short_window;
+	uint32_t limit = short_window_limit(g), short_window, raised;
 
 	if (in->is_surge) {
 		limit_surge(g);
@@ -130,9 +133,12 @@ guard_windows(struct guard_ctx *g)
 	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL || g->n >= limit)
 		return;
 	short_window = short_window_count(g);
-	if (short_window <= g->n)
+	raised = MIN(short_window, limit);
+	if (!rule_acts(raised > in->desired ? CONTROL_RULE_SHORT_WINDOW_GROWS :
+					      CONTROL_RULE_SHORT_WINDOW_HOLDS,
+		raised > g->n))
 		return;
-	g->n = MIN(short_window, limit);
+	g->n = raised;
 	g->reason = arena_printf(g->arena, "the short window proposes %u", short_window);
 }
 
@@ -145,8 +151,8 @@ would_bounce(const struct guard_ctx *g, uint32_t n, uint32_t *ret_proposed)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal retry = in->propose(in->ctx,
-	    &(struct scale_variant){ .observed = n,
-		.load = MAX((double)serving_replicas(in) / n, 1) });
+	    &(struct scale_variant){
+		.observed = n, .load = MAX((double)serving_replicas(in) / n, 1) });
 
 	*ret_proposed = retry.outcome == POLICY_DEFINED ? retry.replicas : n + 1;
 	if (retry.outcome == POLICY_UNDEFINED)
@@ -168,7 +174,8 @@ guard_scale_in_check(struct guard_ctx *g)
 	bool is_plain_scale_in = low != 0 && low < MIN(high, current_replicas(in)) &&
 	    g->memory->trial.phase != TRIAL_UNDOING;
 
-	if (!can_project || !is_plain_scale_in || !would_bounce(g, low, &first))
+	if (!can_project || !is_plain_scale_in ||
+	    !rule_acts(CONTROL_RULE_SCALE_IN_CHECK, would_bounce(g, low, &first)))
 		return;
 	g->reason = arena_printf(g->arena, "with %u the policy would propose %u", low, first);
 	for (unsigned i = 1; i < SCALE_WHAT_IF_MAX && high - low > 1; i++) {

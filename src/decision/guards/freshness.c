@@ -2,6 +2,7 @@
  *
  * A gap in the metrics (evidence/gaps.c) or a loss of replicas keeps the count. If only a few
  * replicas or agents are silent, their load is estimated (evidence/unreported_load.c). */
+#include "decision/ablation.h"
 #include "decision/evidence/evidence.h"
 #include "decision/evidence/unreported_load.h"
 #include "decision/guards/guards.h"
@@ -51,7 +52,7 @@ guard_freshness(struct guard_ctx *g)
 		g->memory->no_evidence_ns = 0;
 	else if (g->memory->no_evidence_ns == 0)
 		g->memory->no_evidence_ns = in->tick_ns;
-	if (g->n >= in->desired)
+	if (!rule_acts(CONTROL_RULE_FRESHNESS, g->n < in->desired))
 		return;
 	g->is_partial_hold = missing == NULL && partial != NULL;
 	if (missing != NULL)

@@ -5,11 +5,14 @@
  * need for the 8 replicas that the metrics describe. That is 10, so the count stays.
  *
  * The wait ends when the new replicas are ready or ready_timeout has passed, and the old size has
- * then left the metrics: after one `window`, plus the delay of their source.
+ * then left the metrics: after one `window`, plus the delay of their source. With a `window`
+ * of more than a minute, the guard `windows` takes a further step out once the short window has
+ * settled.
  *
  * A need that does not depend on the size is the same for any size, and so never waits. That
  * includes the goals that are sized from a total (evidence/totals.c). Whether a rule reads the size
  * would be a worse test, because many rules read it only to keep it. */
+#include "decision/ablation.h"
 #include "decision/evidence/size_history.h"
 #include "decision/guards/guards.h"
 
@@ -38,10 +41,10 @@ is_scale_in_deferred(const struct scale_input *in)
 /* A scale-out starts from the smallest size that the metrics may describe. Replicas beyond the
  * desired count are draining or belong to a rolling update, and are no base for it either. */
 static struct scale_variant
-smallest_size(const struct guard_ctx *g)
+smallest_size(const struct guard_ctx *g, int64_t window_s)
 {
 	const struct scale_input *in = g->input;
-	uint32_t ready = size_history_range(&g->memory->sizes, in).low;
+	uint32_t ready = size_history_range(&g->memory->sizes, in, window_s).low;
 	uint32_t size = MIN(ready + g->memory->n_abandoned, in->observed);
 
 	if (!is_scale_in_deferred(in))
@@ -52,10 +55,10 @@ smallest_size(const struct guard_ctx *g)
 /* A scale-in starts from the largest size that the metrics may describe. Replicas that are desired
  * but do not exist yet count too, so that "keep the size" does not cancel them. */
 static struct scale_variant
-largest_size(const struct guard_ctx *g)
+largest_size(const struct guard_ctx *g, int64_t window_s)
 {
 	const struct scale_input *in = g->input;
-	uint32_t ready = size_history_range(&g->memory->sizes, in).high;
+	uint32_t ready = size_history_range(&g->memory->sizes, in, window_s).high;
 	uint32_t size = MAX(ready + g->memory->n_abandoned, MAX(in->observed, in->desired));
 
 	return (struct scale_variant){ .observed = MIN(size, (uint32_t)SCALE_REPLICAS_MAX),
@@ -66,11 +69,14 @@ uint32_t
 settled_count(struct guard_ctx *g, uint32_t n, bool short_window)
 {
 	const struct scale_input *in = g->input;
-	struct scale_variant variant = n > in->desired ? smallest_size(g) : largest_size(g);
+	int64_t window_s = short_window ? in->settings->short_window_s : in->settings->window_s;
+	struct scale_variant variant = n > in->desired ? smallest_size(g, window_s) :
+							 largest_size(g, window_s);
 	struct size_range allowed = { MIN(n, in->desired), MAX(n, in->desired) };
 	bool is_settled = variant.observed == in->observed &&
 	    variant.described == serving_replicas(in);
 	struct scale_proposal need;
+	uint32_t settled;
 
 	if (n == in->desired || is_settled || !in->observed_known || in->observe)
 		return n;
@@ -81,8 +87,9 @@ settled_count(struct guard_ctx *g, uint32_t n, bool short_window)
 	    arena_printf(g->arena, "%u replicas exist, and %u are desired", in->observed,
 		in->desired) :
 	    arena_printf(g->arena, "the metrics may still describe %u replicas", variant.observed);
-	return need.outcome == POLICY_DEFINED ? size_range_clamp(allowed, need.replicas) :
-						in->desired;
+	settled = need.outcome == POLICY_DEFINED ? size_range_clamp(allowed, need.replicas) :
+						   in->desired;
+	return rule_acts(CONTROL_RULE_SETTLE, settled != n) ? settled : n;
 }
 
 void

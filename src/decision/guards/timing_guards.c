@@ -2,6 +2,7 @@
  * stabilization window, rate limits, cooldown and scale to zero. */
 #include <math.h>
 
+#include "decision/ablation.h"
 #include "decision/guards/guards.h"
 #include "decision/limits/limits.h"
 
@@ -56,7 +57,8 @@ track_burst(const struct scale_input *in, struct scale_memory *m)
 	/* A window that the user has stated also applies to the replicas of a burst. */
 	burst_advance(&m->burst, &in->arrivals, s->has_stated_stabilization ? 0 : in->desired,
 	    in->tick_ns);
-	lower_recommendations(m, burst_kept_replicas(&m->burst));
+	if (rule_acts(CONTROL_RULE_BURST_RELEASE, burst_kept_replicas(&m->burst) != UINT32_MAX))
+		lower_recommendations(m, burst_kept_replicas(&m->burst));
 	/* The metrics of a tick do not show all of a surge yet, and would undo its order. */
 	if (m->burst.phase == BURST_HIGH)
 		return S_TO_NS(MAX(s->scale_down_stabilization_s, s->window_s));
@@ -87,7 +89,7 @@ guard_stabilization(struct guard_ctx *g)
 	int64_t down_ns = track_burst(in, g->memory);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t floor = limits_stated_floor(in), recommended = MAX(g->n, floor);
-	uint32_t low = g->n, high = g->n, before = g->n;
+	uint32_t low = g->n, high = g->n, before = g->n, stable;
 	struct scale_memory *m = g->memory;
 	bool abstains = is_abstention(g);
 
@@ -112,8 +114,11 @@ guard_stabilization(struct guard_ctx *g)
 			high = MAX(high, m->slots[i].high);
 	}
 	/* The older algorithm also continues a scale-out after the load has fallen. */
-	g->n = in->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR ? high :
-								   MIN(MAX(in->desired, low), high);
+	stable = in->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR ?
+	    high :
+	    MIN(MAX(in->desired, low), high);
+	if (rule_acts(CONTROL_RULE_STABILIZATION, stable != before))
+		g->n = stable;
 	for (unsigned i = 0; g->n > before && i < m->n_slots; i++)
 		if (m->slots[i].high >= g->n)
 			g->until_ns = MAX(g->until_ns, m->slots[i].end_ns + down_ns);
@@ -208,12 +213,13 @@ limit_up(struct guard_ctx *g)
 	int64_t share = MAX(percent_step(g->input, start, s->up_percent), 1);
 	int64_t limit = start +
 	    rate_select(s->up_select, s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
+	bool has_limit = s->up_select == SCALE_SELECT_DISABLED || s->up_replicas != 0 ||
+	    s->up_percent != 0;
 
 	if (g->input->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR)
 		limit = MAX(limit, HPA_SCALE_UP_LIMIT_MIN);
 	limit = s->up_select == SCALE_SELECT_DISABLED ? desired : MAX(limit, desired);
-	if (g->n <= limit ||
-	    (s->up_select != SCALE_SELECT_DISABLED && s->up_replicas == 0 && s->up_percent == 0))
+	if (!rule_acts(CONTROL_RULE_RATE_LIMITS, has_limit && g->n > limit))
 		return;
 	g->n = (uint32_t)limit;
 	g->reason = s->up_select == SCALE_SELECT_DISABLED ?
@@ -234,7 +240,7 @@ limit_down(struct guard_ctx *g)
 		share);
 
 	limit = s->down_select == SCALE_SELECT_DISABLED ? desired : MAX(MIN(limit, desired), 0);
-	if (g->n >= limit)
+	if (!rule_acts(CONTROL_RULE_RATE_LIMITS, g->n < limit))
 		return;
 	g->n = (uint32_t)limit;
 	g->reason = s->down_select == SCALE_SELECT_DISABLED ?
@@ -283,8 +289,9 @@ static void
 cool_down(struct guard_ctx *g, const char *event, int64_t event_ns, int64_t cooldown_s)
 {
 	int64_t age_ns = g->input->tick_ns - event_ns;
+	bool is_recent = event_ns != 0 && age_ns < S_TO_NS(cooldown_s);
 
-	if (event_ns == 0 || age_ns >= S_TO_NS(cooldown_s) ||
+	if (!rule_acts(CONTROL_RULE_COOLDOWN, is_recent) ||
 	    event_ns + S_TO_NS(cooldown_s) <= g->until_ns)
 		return;
 	g->until_ns = event_ns + S_TO_NS(cooldown_s);
@@ -372,7 +379,7 @@ guard_zero(struct guard_ctx *g)
 		g->memory->idle_ns = g->input->tick_ns;
 	g->awaits_zero_delay = awaits_zero_delay(g);
 	g->why_not_zero = why_not_zero(g);
-	if (g->n != 0 || g->why_not_zero == NULL)
+	if (!rule_acts(CONTROL_RULE_LAST_REPLICA, g->n == 0 && g->why_not_zero != NULL))
 		return;
 	g->n = 1;
 	g->reason = g->why_not_zero;

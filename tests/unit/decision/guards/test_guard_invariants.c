@@ -150,7 +150,7 @@ evidence_any(struct fixture *f, struct rng *rng)
 		.coverage = good ? 1 : rng_double(rng),
 		.agents_now = good ? 3 : (unsigned)rng_below(rng, 4),
 		.failed_queries = !good && rng_below(rng, 9) == 0,
-		.reach_s = (int64_t)rng_below(rng, 3) * 100,
+		.delay_s = (int64_t)rng_below(rng, 3) * 100,
 		.missing_agents = good ? NULL : "silent",
 		.rate = (double)rng_below(rng, 100),
 		.rate_before = (double)rng_below(rng, 100) };

@@ -35,6 +35,7 @@ struct loop {
 	struct platform platform;
 	uint32_t size; /* The initial replicas. */
 	double load, later_load; /* In replicas' worth of CPU, before and from CHANGE_S. */
+	const char *settings; /* As JSON; NULL = the defaults. */
 
 	/* The results, of the decisions */
 	uint32_t lowest, highest, last;
@@ -97,7 +98,8 @@ deliver_cpu(struct fixture *w, const struct loop *l, const double *cpu, int now_
 			fixture_report(w, "a",
 			    &(struct metric_bucket){ .key = STR(KEY),
 				.start_s = fixture_now(w) - s,
-				.sums = { .cpu_sum = cpu[now_s - s], .cpu_n = 1 } });
+				.sums = {
+				    .requests = 10, .cpu_sum = cpu[now_s - s], .cpu_n = 1 } });
 		return;
 	}
 	for (int s = 1; s <= 60; s++)
@@ -116,11 +118,11 @@ target_row(struct arena *arena, const struct loop *l)
 					      QUERIED("cpu_avg", "avg(x)");
 	return arena_printf(arena,
 	    "{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": %u, "
-	    "\"spec\": {\"min\": 1, \"max\": %d" WITH_METRICS("%s") "}}",
-	    l->size, REPLICAS_MAX, metrics);
+	    "\"spec\": {\"min\": 1, \"max\": %d" WITH_METRICS("%s") ", \"settings\": %s}}",
+	    l->size, REPLICAS_MAX, metrics, l->settings == NULL ? "{}" : l->settings);
 }
 
-/* Runs the loop with the default settings, and returns it with its results. */
+/* Runs the loop, and returns it with its results. */
 static struct loop
 run(struct loop l)
 {
@@ -272,6 +274,18 @@ TEST(goal_for_cpu_does_not_wait_for_the_window)
 
 	assert_in_range(l.highest, 30, 33);
 	assert_in_range(l.last_change_s, 0, 170);
+}
+
+/* The old size stays in a window of an hour for that long, but the short window shows the new one. */
+TEST(long_window_does_not_delay_the_next_step)
+{
+	for (size_t i = 0; i < ARRAY_LEN(needs); i++) {
+		struct loop l = run((struct loop){ needs[i], .size = 4, .load = 2, .later_load = 7,
+		    .settings = "{\"window\": \"1h\"}" });
+
+		assert_in_range(l.highest, 12, 15);
+		assert_in_range(l.last_change_s, 0, 400);
+	}
 }
 
 /* The policy reads the size, but only to keep it. What it adds cannot compound. */

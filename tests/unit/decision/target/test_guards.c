@@ -497,8 +497,10 @@ TEST(growth_for_load_is_not_stopped)
 		struct fixture w;
 
 		trial_init(&w, policies[i], "{}");
-		assert_int_equal(trial_run(&w, DOUBLING_TICKS + 1, failing), 8);
-		for (int k = 0; k < 12 && w.result.desired < 12; k++)
+		for (int k = 0; k < DOUBLING_TICKS && w.result.desired < 8; k++)
+			trial_run(&w, 1, failing);
+		assert_int_equal(w.result.desired, 8);
+		for (int k = 0; k < 24 && w.result.desired < 12; k++)
 			trial_run(&w, 1, (struct traffic){ 100, 40, 0.4 });
 		assert_int_equal(w.result.desired, 12);
 		fixture_fini(&w);
