@@ -16,6 +16,8 @@
 
 #include <math.h>
 
+#include "decision/ablation.h"
+
 enum {
 	BASE_CALLS = 5, /* Their mean has an error below half, even for exponential durations. */
 	BASE_MEMORY_CALLS = 32, /* The base averages at least this many (error 18%), and... */
@@ -125,12 +127,13 @@ slowest_ms(const struct limiter *l, int64_t now_ns)
 static bool
 was_dropped(const struct limiter *l, double duration_ms, int64_t now_ns)
 {
-	if ((l->phase != LIMITER_QUEUED && l->phase != LIMITER_DRAINING) ||
-	    !is_delayed(l, duration_ms) || duration_ms <= l->latency_ms / 3)
-		return false;
-	if (l->deadline_ms == 0)
-		return LATE_TIMER * duration_ms < slowest_ms(l, now_ns);
-	return duration_ms < MIN(slowest_ms(l, now_ns), l->deadline_ms / 2);
+	bool has_queue = l->phase == LIMITER_QUEUED || l->phase == LIMITER_DRAINING;
+	bool has_waited = is_delayed(l, duration_ms) && duration_ms > l->latency_ms / 3;
+	bool is_before_timeout = l->deadline_ms == 0 ?
+	    LATE_TIMER * duration_ms < slowest_ms(l, now_ns) :
+	    duration_ms < MIN(slowest_ms(l, now_ns), l->deadline_ms / 2);
+
+	return rule_acts(CONTROL_RULE_DROPPED_CALLS, has_queue && has_waited && is_before_timeout);
 }
 
 static bool
@@ -151,7 +154,9 @@ limiter_add_started(struct limiter *l, uint64_t n)
 void
 limiter_add_timeout(struct limiter *l, double timeout_ms, int64_t now_ns)
 {
-	if (timeout_ms < l->deadline_ms && 1000 * seconds(l->stated_ns, now_ns) < l->deadline_ms)
+	bool is_recent = 1000 * seconds(l->stated_ns, now_ns) < l->deadline_ms;
+
+	if (rule_acts(CONTROL_RULE_LONGEST_TIMEOUT, timeout_ms < l->deadline_ms && is_recent))
 		return;
 	l->deadline_ms = timeout_ms;
 	l->stated_ns = now_ns;
@@ -215,10 +220,10 @@ void
 limiter_add_answered(struct limiter *l, uint64_t n, double duration_ms, int64_t now_ns)
 {
 	/* Under a limit they take up places. Before one, they count as if they had never begun. */
-	if (l->limit != 0)
-		limiter_add_ended(l, n, false, duration_ms, now_ns);
-	else
+	if (rule_acts(CONTROL_RULE_FAILED_ANSWERS, l->limit == 0))
 		forget_started(l, n);
+	else
+		limiter_add_ended(l, n, false, duration_ms, now_ns);
 }
 
 /* Without a limit */
@@ -248,7 +253,11 @@ is_batch_delayed(const struct limiter *l)
 static bool
 has_fast_calls(const struct limiter *l)
 {
-	return l->calls.ok - l->calls.delayed > FEW_FAST * (l->calls.ok + l->calls.failed);
+	double fast = l->calls.ok - l->calls.delayed;
+
+	return fast > 0 &&
+	    !rule_acts(CONTROL_RULE_FEW_FAST_CALLS,
+		fast <= FEW_FAST * (l->calls.ok + l->calls.failed));
 }
 
 static bool
@@ -277,8 +286,9 @@ queued_goodput(const struct limiter *l)
 static bool
 has_delay_lasted(const struct limiter *l)
 {
-	return l->batch.ok != 0 && l->calls.ok >= CHANCE_CALLS &&
-	    age_s(l, l->learned_ns) >= QUEUE_MAX_S;
+	return rule_acts(CONTROL_RULE_HARMLESS_DELAY,
+	    l->batch.ok != 0 && l->calls.ok >= CHANCE_CALLS &&
+		age_s(l, l->learned_ns) >= QUEUE_MAX_S);
 }
 
 /* Returns true if the latest successes were slow enough for their queue to cause timeouts after
@@ -289,15 +299,20 @@ is_queue_long(const struct limiter *l, double timeout_ms)
 {
 	double usual_ms = l->base_ms + 3 * sqrt(MAX(l->base_squares - l->base_ms * l->base_ms, 0));
 
-	return l->latency_ms >= MIN(MAX(usual_ms, timeout_ms / 3), NEARLY * timeout_ms);
+	if (l->latency_ms >= NEARLY * timeout_ms)
+		return true;
+	return !rule_acts(CONTROL_RULE_SHORT_QUEUE, l->latency_ms < timeout_ms / 3) &&
+	    !rule_acts(CONTROL_RULE_USUAL_SLOW_CALLS, l->latency_ms < usual_ms);
 }
 
 static bool
 queue_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
 {
-	return l->phase != LIMITER_NORMAL && (l->limit != 0 || is_queue_long(l, duration_ms)) &&
-	    is_timeout(l, duration_ms) &&
-	    1000 * seconds(l->succeeded_ns, now_ns) < SILENT_TIMEOUTS * duration_ms;
+	bool is_alive = 1000 * seconds(l->succeeded_ns, now_ns) < SILENT_TIMEOUTS * duration_ms;
+
+	if (l->phase == LIMITER_NORMAL || !is_timeout(l, duration_ms) || !is_alive)
+		return false;
+	return l->limit != 0 || is_queue_long(l, duration_ms);
 }
 
 /* Returns true if the demand is significantly above twice `goodput`. The square root is the
@@ -326,10 +341,21 @@ will_time_out(const struct limiter *l)
 	double growth = l->calls.started - l->calls.ok - l->calls.failed;
 
 	/* A queue that drops calls is shorter than their number suggests. */
-	if (is_queue_bounded(l))
+	if (rule_acts(CONTROL_RULE_BOUNDED_QUEUE, is_queue_bounded(l)))
 		return false;
 	return l->deadline_ms != 0 && l->latency_ms > l->deadline_ms / 3 &&
 	    l->onset.ok_ms / l->onset.ok + 1000 * growth / queued_goodput(l) > l->deadline_ms;
+}
+
+/* Returns true if many calls fail, and the demand has stayed high since the queue was seen. The
+ * start of a job doubles the demand too, but only before that. */
+static bool
+is_surge_failing(const struct limiter *l)
+{
+	bool has_lasted = l->calls.started >= 1.5 * l->calls.ok &&
+	    seconds(l->learned_ns, l->succeeded_ns) >= 1;
+
+	return l->failing >= MANY_FAIL && !rule_acts(CONTROL_RULE_JOB_START, !has_lasted);
 }
 
 /* Returns true if the dependency serves more than usual, yet at most half of the demand, and
@@ -339,13 +365,12 @@ is_surge(const struct limiter *l)
 {
 	double goodput = queued_goodput(l);
 
-	if (queued_ok(l) < ROUND_CALLS || goodput < 1.1 * normal_goodput(l) ||
-	    !has_doubled(l, goodput))
+	if (queued_ok(l) < ROUND_CALLS || !has_doubled(l, goodput))
 		return false;
-	/* The start of a job doubles the demand too, but only before its queue is seen. */
-	return will_time_out(l) ||
-	    (l->failing >= MANY_FAIL && l->calls.started >= 1.5 * l->calls.ok &&
-		seconds(l->learned_ns, l->succeeded_ns) >= 1);
+	if (!rule_acts(CONTROL_RULE_EARLY_LIMIT, will_time_out(l)) &&
+	    !rule_acts(CONTROL_RULE_FAILING_SURGE, is_surge_failing(l)))
+		return false;
+	return !rule_acts(CONTROL_RULE_USUAL_GOODPUT, goodput < 1.1 * normal_goodput(l));
 }
 
 /* Returns true if a call has succeeded that began well after those that time out now. A queue
@@ -368,23 +393,27 @@ do_calls_hang(const struct limiter *l)
 static bool
 is_collapse(const struct limiter *l)
 {
-	if (l->timing_out < 2.0 / 3 || was_overtaken(l))
+	bool is_queue_evident = queued_ok(l) >= CHANCE_CALLS &&
+	    l->latency_ms >= NEARLY * l->timeout_ms;
+
+	if (l->timing_out < 2.0 / 3 || rule_acts(CONTROL_RULE_OVERTAKEN_CALLS, was_overtaken(l)))
 		return false;
 	/* While an endpoint hangs, it takes a run of delayed successes, and a nearly late one. */
-	if (do_calls_hang(l) &&
-	    (queued_ok(l) < CHANCE_CALLS || l->latency_ms < NEARLY * l->timeout_ms))
+	if (rule_acts(CONTROL_RULE_RECENT_HANG, do_calls_hang(l) && !is_queue_evident))
 		return false;
+	if (queue_explains(l, l->timeout_ms, l->now_ns) &&
+	    !rule_acts(CONTROL_RULE_DRAINING_QUEUE, has_subsided(l, queued_goodput(l))))
+		return rule_acts(CONTROL_RULE_COLLAPSE, true);
 	/* An agent with few calls may get only an early answer before the others time out. */
-	if (has_doubled(l, normal_goodput(l)))
-		return true;
-	return queue_explains(l, l->timeout_ms, l->now_ns) && !has_subsided(l, queued_goodput(l));
+	return rule_acts(CONTROL_RULE_DOUBLED_DEMAND, has_doubled(l, normal_goodput(l)));
 }
 
 /* Some slow calls succeed, but none behind a queue that outlasts the timeout. */
 static bool
 is_total_collapse(const struct limiter *l)
 {
-	return l->silent.failed >= SLOW_FAILURES && is_collapse(l);
+	return rule_acts(CONTROL_RULE_TOTAL_COLLAPSE,
+	    l->silent.failed >= SLOW_FAILURES && is_collapse(l));
 }
 
 static void
@@ -398,8 +427,9 @@ begin_queue(struct limiter *l)
 static void
 end_queue(struct limiter *l)
 {
-	if (l->onset.ok + l->calls.delayed < CHANCE_CALLS ||
-	    l->calls.delayed < MOST * l->calls.ok) {
+	if (rule_acts(CONTROL_RULE_ORDINARY_VARIATION,
+		l->onset.ok + l->calls.delayed < CHANCE_CALLS ||
+		    l->calls.delayed < MOST * l->calls.ok)) {
 		learn(l, &l->onset);
 		learn(l, &l->calls);
 	}
@@ -469,7 +499,8 @@ begin_limit(struct limiter *l)
 static void
 end_limit(struct limiter *l)
 {
-	l->base_ms = MIN(l->base_ms, l->normal_ms);
+	if (rule_acts(CONTROL_RULE_BASE_AFTER_LIMIT, l->base_ms > l->normal_ms))
+		l->base_ms = l->normal_ms;
 	l->limit = l->demand = l->failing = l->timing_out = 0;
 	l->learned_ns = l->now_ns;
 }
@@ -518,14 +549,56 @@ static void
 follow_latency(struct limiter *l, double goal_ms, double elapsed_s)
 {
 	double in_flight = MIN((l->round.ok_ms + l->round.failed_ms) / 1000 / elapsed_s, l->limit);
+	bool is_unused = l->round.rejected == 0 && l->limit >= 4 * in_flight + FITTING_CALLS;
 
 	if (l->latency_ms > 0.95 * goal_ms) {
 		l->increases = 0;
 		l->limit += ((in_flight + 1) * goal_ms / l->latency_ms - in_flight) / 2;
-	} else if (l->round.rejected != 0 || l->limit < 4 * in_flight + FITTING_CALLS) {
-		l->increases = MIN(l->increases + 1, 5U);
+	} else if (!rule_acts(CONTROL_RULE_UNUSED_LIMIT, is_unused)) {
+		if (l->increases == 0 || rule_acts(CONTROL_RULE_GROWING_STEPS, l->increases < 5))
+			l->increases++;
 		l->limit += MAX(0.1 * l->increases * l->limit, 1);
 	}
+}
+
+/* Returns the timeouts of this round that a queue caused. A queue delays the successes too. Other
+ * timeouts do not depend on the limit. */
+static double
+queue_timeouts(const struct limiter *l)
+{
+	const struct limiter_calls *r = &l->round;
+	double ok_ms = r->ok_ms / r->ok;
+	bool has_queue = is_delayed(l, ok_ms) || is_near_timeout(l, ok_ms);
+
+	if (r->timeouts == 0 || rule_acts(CONTROL_RULE_UNRELATED_TIMEOUTS, !has_queue))
+		return 0;
+	return r->timeouts;
+}
+
+/* Updates the latency from this round, in which `timeouts` calls waited for their whole timeout. */
+static void
+measure_latency(struct limiter *l, double timeouts)
+{
+	const struct limiter_calls *r = &l->round;
+	double late = rule_acts(CONTROL_RULE_TIMEOUTS_AS_LATENCY, timeouts != 0) ? timeouts : 0;
+	double mean_ms = (r->ok_ms + late * l->timeout_ms) / (r->ok + late);
+	/* A round with few calls says little. */
+	double weight = rule_acts(CONTROL_RULE_SMOOTHED_LATENCY, l->steady_ms != 0) ?
+	    r->ok / (r->ok + ROUND_CALLS / 4.0) :
+	    1;
+
+	l->latency_ms += weight * (mean_ms - l->latency_ms);
+}
+
+/* Returns the latency to aim at. While nearly all calls fit, a queue may take half of the timeout. */
+static double
+latency_goal_ms(const struct limiter *l, bool fits)
+{
+	double allowed_ms = (l->timeout_ms != 0 ? l->timeout_ms : l->deadline_ms) / 2;
+
+	return rule_acts(CONTROL_RULE_HARMLESS_QUEUE, fits && allowed_ms > target_ms(l)) ?
+	    allowed_ms :
+	    target_ms(l);
 }
 
 static void
@@ -533,29 +606,25 @@ end_round(struct limiter *l)
 {
 	const struct limiter_calls *r = &l->round;
 	double elapsed_s = age_s(l, r->since_ns), ended = r->ok + r->failed;
+	double timeouts = queue_timeouts(l);
 	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
-	double weight = l->steady_ms == 0 ? 1 : r->ok / (r->ok + ROUND_CALLS / 4.0);
-	double ok_ms = r->ok_ms / r->ok;
-	/* A queue delays the successes too. Other timeouts do not depend on the limit. */
-	double timeouts = is_delayed(l, ok_ms) || is_near_timeout(l, ok_ms) ? r->timeouts : 0;
+	bool costs_goodput, may_rebase;
 
-	l->latency_ms += weight *
-	    ((r->ok_ms + timeouts * l->timeout_ms) / (r->ok + timeouts) - l->latency_ms);
+	measure_latency(l, timeouts);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
 	 * the same base. */
-	if (timeouts != 0)
-		l->base_ms = MIN(l->base_ms, l->normal_ms);
+	if (rule_acts(CONTROL_RULE_BASE_AFTER_TIMEOUTS, timeouts != 0 && l->base_ms > l->normal_ms))
+		l->base_ms = l->normal_ms;
 	l->delayed_s = is_delayed(l, l->latency_ms) ? l->delayed_s + elapsed_s : 0;
-	if ((only_costs_goodput(l, elapsed_s) || l->delayed_s >= QUEUE_MAX_S) && !fits &&
-	    l->latency_ms > l->base_ms)
+	costs_goodput = only_costs_goodput(l, elapsed_s);
+	may_rebase = !fits && l->latency_ms > l->base_ms;
+	if (rule_acts(CONTROL_RULE_LOST_GOODPUT, may_rebase && costs_goodput) ||
+	    rule_acts(CONTROL_RULE_UNYIELDING_DELAY, may_rebase && l->delayed_s >= QUEUE_MAX_S))
 		rebase(l);
 	else
-		follow_latency(l,
-		    MAX(target_ms(l),
-			fits ? (l->timeout_ms != 0 ? l->timeout_ms : l->deadline_ms) / 2 : 0),
-		    elapsed_s);
+		follow_latency(l, latency_goal_ms(l, fits), elapsed_s);
 	/* The base was measured with a queue, or while the dependency was slower. */
-	if (l->latency_ms < l->base_ms / DELAY_FACTOR)
+	if (rule_acts(CONTROL_RULE_FALLING_BASE, l->latency_ms < l->base_ms / DELAY_FACTOR))
 		l->base_ms += (l->latency_ms - l->base_ms) * r->ok / (r->ok + BASE_MEMORY_CALLS);
 	l->limit = MIN(MAX(l->limit, 1), LIMIT_MAX);
 	l->fitting.ok += r->ok;
@@ -573,10 +642,12 @@ was_false_alarm(const struct limiter *l)
 	/* Access logs deliver a second of outcomes at once. */
 	double possible = l->queued_goodput * MAX(age_s(l, l->since_ns), 1);
 
-	if (l->calls.timeouts == 0 && has_subsided(l, l->queued_goodput))
+	if (rule_acts(CONTROL_RULE_BRIEF_SURGE,
+		l->calls.timeouts == 0 && has_subsided(l, l->queued_goodput)))
 		return true;
 	/* A surge has twice the demand, so the threshold lies between the two cases. */
-	return l->calls.ok > 1.5 * possible + 3 * sqrt(possible);
+	return rule_acts(CONTROL_RULE_SLOW_BATCH,
+	    l->calls.ok > 1.5 * possible + 3 * sqrt(possible));
 }
 
 /* Returns true if the queue turns out to drop calls. The first drops look like timeouts, until
@@ -584,7 +655,8 @@ was_false_alarm(const struct limiter *l)
 static bool
 were_only_drops(const struct limiter *l)
 {
-	return is_queue_bounded(l) && l->timeout_ms < slowest_ms(l, l->now_ns);
+	return rule_acts(CONTROL_RULE_LATE_DROPS,
+	    is_queue_bounded(l) && l->timeout_ms < slowest_ms(l, l->now_ns));
 }
 
 /* Returns true if the limit rejects nothing, or gets no outcomes to follow. At LIMIT_MAX, the
@@ -592,8 +664,11 @@ were_only_drops(const struct limiter *l)
 static bool
 is_idle(const struct limiter *l)
 {
-	return age_s(l, l->rejected_ns) >= IDLE_S || l->limit >= LIMIT_MAX ||
-	    age_s(l, l->ended_ns) >= IDLE_S + MAX(l->timeout_ms, l->latency_ms) / 1000;
+	double call_s = MAX(l->timeout_ms, l->latency_ms) / 1000;
+
+	return rule_acts(CONTROL_RULE_NO_REJECTIONS, age_s(l, l->rejected_ns) >= IDLE_S) ||
+	    rule_acts(CONTROL_RULE_OTHER_REJECTIONS, l->limit >= LIMIT_MAX) ||
+	    rule_acts(CONTROL_RULE_NO_OUTCOMES, age_s(l, l->ended_ns) >= IDLE_S + call_s);
 }
 
 /* Returns true if calls at the usual demand still time out when a queue would have
@@ -602,12 +677,18 @@ static bool
 is_only_slow(const struct limiter *l)
 {
 	double normal = normal_goodput(l);
+	bool are_calls_late = l->slow.timeouts > l->slow.ok / 4 &&
+	    is_near_timeout(l, l->latency_ms);
+	bool had_time_to_drain = 1000 * age_s(l, l->slow.since_ns) >= SLOW_TIMEOUTS * l->timeout_ms;
+	bool is_demand_usual = l->demand < normal + 3 * sqrt(normal);
+	bool is_limit_cheap = normal * l->timeout_ms / 1000 < SLOW_COST * limiter_get(l);
 
-	return !l->was_slow && l->slow.timeouts > l->slow.ok / 4 &&
-	    is_near_timeout(l, l->latency_ms) &&
-	    1000 * age_s(l, l->slow.since_ns) >= SLOW_TIMEOUTS * l->timeout_ms &&
-	    normal * l->timeout_ms / 1000 >= SLOW_COST * limiter_get(l) &&
-	    l->demand < normal + 3 * sqrt(normal);
+	if (!are_calls_late || !had_time_to_drain || !is_demand_usual)
+		return false;
+	if (rule_acts(CONTROL_RULE_SECOND_LIMIT, l->was_slow) ||
+	    rule_acts(CONTROL_RULE_CHEAP_LIMIT, is_limit_cheap))
+		return false;
+	return rule_acts(CONTROL_RULE_SLOW_DEPENDENCY, true);
 }
 
 static void
@@ -615,20 +696,21 @@ adjust_limit(struct limiter *l, bool is_open)
 {
 	struct limiter_calls *r = &l->round;
 	double round_ms = 1000 * age_s(l, r->since_ns);
+	bool only_times_out = r->ok == 0 && r->timeouts != 0;
 
 	if (l->batch.rejected != 0)
 		l->rejected_ns = l->now_ns;
 	if (l->batch.ok + l->batch.failed != 0)
 		l->ended_ns = l->now_ns;
 	r->rejected += l->batch.rejected;
-	if (is_open) {
+	if (rule_acts(CONTROL_RULE_OPEN_CIRCUIT, is_open)) {
 		/* The rejections are the circuit's, and its few calls meet no queue. */
 		*r = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
 	} else if (r->ok != 0 &&
 	    round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS, r->ok_ms / r->ok)) {
 		end_round(l);
-	} else if (r->ok == 0 && r->timeouts != 0 &&
-	    2 * round_ms >= DRAIN_TIMEOUTS * l->timeout_ms) {
+	} else if (rule_acts(CONTROL_RULE_HALVED_LIMIT,
+		       only_times_out && 2 * round_ms >= DRAIN_TIMEOUTS * l->timeout_ms)) {
 		l->limit = MAX(l->limit / 2, 1);
 		*r = (struct limiter_calls){ .since_ns = l->now_ns };
 	}
@@ -659,8 +741,8 @@ has_drained(const struct limiter *l)
 static bool
 do_calls_fit(const struct limiter *l)
 {
-	return l->fitting.ok >= FITTING_CALLS &&
-	    seconds(l->fitting.since_ns, l->round.since_ns) >= 1;
+	return rule_acts(CONTROL_RULE_FITTING_CALLS,
+	    l->fitting.ok >= FITTING_CALLS && seconds(l->fitting.since_ns, l->round.since_ns) >= 1);
 }
 
 static bool
@@ -786,10 +868,13 @@ awaits_answers(const struct limiter *l, int64_t now_ns)
 bool
 limiter_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
 {
+	bool is_fast;
+
 	/* A full queue also refuses calls at once. */
-	if (l->limit != 0)
-		duration_ms = MAX(duration_ms, l->timeout_ms);
-	return queue_explains(l, duration_ms, now_ns) || was_dropped(l, duration_ms, now_ns) ||
-	    (l->base_ms > 0 && duration_ms >= 0 && !is_delayed(l, duration_ms) &&
-		awaits_answers(l, now_ns));
+	if (rule_acts(CONTROL_RULE_FULL_QUEUE, l->limit != 0 && duration_ms < l->timeout_ms))
+		duration_ms = l->timeout_ms;
+	is_fast = l->base_ms > 0 && duration_ms >= 0 && !is_delayed(l, duration_ms);
+	return rule_acts(CONTROL_RULE_QUEUE_IS_NO_OUTAGE, queue_explains(l, duration_ms, now_ns)) ||
+	    was_dropped(l, duration_ms, now_ns) ||
+	    rule_acts(CONTROL_RULE_AWAITED_ANSWERS, is_fast && awaits_answers(l, now_ns));
 }
