@@ -101,12 +101,6 @@ normal_goodput(const struct limiter *l)
 	return l->normal_ok / MAX(l->normal_s, 1);
 }
 
-static double
-target_ms(const struct limiter *l)
-{
-	return TARGET_FACTOR * l->base_ms + DELAY_MIN_MS;
-}
-
 /* Returns true if a success after `duration_ms` used more than half of the known timeout. */
 static bool
 is_near_timeout(const struct limiter *l, double duration_ms)
@@ -543,18 +537,18 @@ rebase(struct limiter *l)
 	l->steady_ms = l->delayed_s = 0;
 }
 
-/* Moves the limit half of the way to the one at which calls take `goal_ms`. Without a queue
- * that point is unknown, so the steps grow from a tenth to a half. */
+/* Moves the limit half of the way to the one at which calls meet a short queue. Without a
+ * queue that point is unknown, so the steps grow from a tenth to a half. */
 static void
-follow_latency(struct limiter *l, double goal_ms, double elapsed_s)
+follow_latency(struct limiter *l, double elapsed_s)
 {
 	double in_flight = MIN((l->round.ok_ms + l->round.failed_ms) / 1000 / elapsed_s, l->limit);
-	bool is_unused = l->round.rejected == 0 && l->limit >= 4 * in_flight + FITTING_CALLS;
+	double goal_ms = TARGET_FACTOR * l->base_ms + DELAY_MIN_MS;
 
 	if (l->latency_ms > 0.95 * goal_ms) {
 		l->increases = 0;
 		l->limit += ((in_flight + 1) * goal_ms / l->latency_ms - in_flight) / 2;
-	} else if (!rule_acts(CONTROL_RULE_UNUSED_LIMIT, is_unused)) {
+	} else {
 		if (l->increases == 0 || rule_acts(CONTROL_RULE_GROWING_STEPS, l->increases < 5))
 			l->increases++;
 		l->limit += MAX(0.1 * l->increases * l->limit, 1);
@@ -590,17 +584,6 @@ measure_latency(struct limiter *l, double timeouts)
 	l->latency_ms += weight * (mean_ms - l->latency_ms);
 }
 
-/* Returns the latency to aim at. While nearly all calls fit, a queue may take half of the timeout. */
-static double
-latency_goal_ms(const struct limiter *l, bool fits)
-{
-	double allowed_ms = (l->timeout_ms != 0 ? l->timeout_ms : l->deadline_ms) / 2;
-
-	return rule_acts(CONTROL_RULE_HARMLESS_QUEUE, fits && allowed_ms > target_ms(l)) ?
-	    allowed_ms :
-	    target_ms(l);
-}
-
 static void
 end_round(struct limiter *l)
 {
@@ -622,7 +605,7 @@ end_round(struct limiter *l)
 	    rule_acts(CONTROL_RULE_UNYIELDING_DELAY, may_rebase && l->delayed_s >= QUEUE_MAX_S))
 		rebase(l);
 	else
-		follow_latency(l, latency_goal_ms(l, fits), elapsed_s);
+		follow_latency(l, elapsed_s);
 	/* The base was measured with a queue, or while the dependency was slower. */
 	if (rule_acts(CONTROL_RULE_FALLING_BASE, l->latency_ms < l->base_ms / DELAY_FACTOR))
 		l->base_ms += (l->latency_ms - l->base_ms) * r->ok / (r->ok + BASE_MEMORY_CALLS);
