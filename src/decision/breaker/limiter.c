@@ -555,33 +555,28 @@ follow_latency(struct limiter *l, double elapsed_s)
 	}
 }
 
-/* Returns the timeouts of this round that a queue caused. A queue delays the successes too. Other
- * timeouts do not depend on the limit. */
-static double
-queue_timeouts(const struct limiter *l)
+/* Returns true if a queue has caused timeouts in this round. A queue delays the successes too.
+ * Other timeouts do not depend on the limit. */
+static bool
+has_queue_timeouts(const struct limiter *l)
 {
 	const struct limiter_calls *r = &l->round;
 	double ok_ms = r->ok_ms / r->ok;
 	bool has_queue = is_delayed(l, ok_ms) || is_near_timeout(l, ok_ms);
 
-	if (r->timeouts == 0 || rule_acts(CONTROL_RULE_UNRELATED_TIMEOUTS, !has_queue))
-		return 0;
-	return r->timeouts;
+	return r->timeouts != 0 && !rule_acts(CONTROL_RULE_UNRELATED_TIMEOUTS, !has_queue);
 }
 
-/* Updates the latency from this round, in which `timeouts` calls waited for their whole timeout. */
+/* Moves the latency toward that of this round's successes. A round with few calls says little. */
 static void
-measure_latency(struct limiter *l, double timeouts)
+measure_latency(struct limiter *l)
 {
 	const struct limiter_calls *r = &l->round;
-	double late = rule_acts(CONTROL_RULE_TIMEOUTS_AS_LATENCY, timeouts != 0) ? timeouts : 0;
-	double mean_ms = (r->ok_ms + late * l->timeout_ms) / (r->ok + late);
-	/* A round with few calls says little. */
-	double weight = rule_acts(CONTROL_RULE_SMOOTHED_LATENCY, l->steady_ms != 0) ?
-	    r->ok / (r->ok + ROUND_CALLS / 4.0) :
-	    1;
+	double weight = 1;
 
-	l->latency_ms += weight * (mean_ms - l->latency_ms);
+	if (rule_acts(CONTROL_RULE_SMOOTHED_LATENCY, l->steady_ms != 0))
+		weight = r->ok / (r->ok + ROUND_CALLS / 4.0);
+	l->latency_ms += weight * (r->ok_ms / r->ok - l->latency_ms);
 }
 
 static void
@@ -589,14 +584,14 @@ end_round(struct limiter *l)
 {
 	const struct limiter_calls *r = &l->round;
 	double elapsed_s = age_s(l, r->since_ns), ended = r->ok + r->failed;
-	double timeouts = queue_timeouts(l);
 	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
 	bool costs_goodput, may_rebase;
 
-	measure_latency(l, timeouts);
+	measure_latency(l);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
 	 * the same base. */
-	if (rule_acts(CONTROL_RULE_BASE_AFTER_TIMEOUTS, timeouts != 0 && l->base_ms > l->normal_ms))
+	if (rule_acts(CONTROL_RULE_BASE_AFTER_TIMEOUTS,
+		l->base_ms > l->normal_ms && has_queue_timeouts(l)))
 		l->base_ms = l->normal_ms;
 	l->delayed_s = is_delayed(l, l->latency_ms) ? l->delayed_s + elapsed_s : 0;
 	costs_goodput = only_costs_goodput(l, elapsed_s);
