@@ -8,6 +8,7 @@ decision_tests = \
 	tests/unit/decision/breaker/test_trip \
 	tests/unit/decision/breaker/test_state_machine \
 	tests/unit/decision/breaker/test_limiter \
+	tests/unit/decision/breaker/test_limiter_rules \
 	tests/unit/decision/breaker/test_load_shedding \
 	tests/unit/decision/driver/test_service \
 	tests/unit/decision/memory/test_state_codec \
@@ -90,6 +91,9 @@ tests_unit_decision_breaker_test_answers_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_limiter_SOURCES = \
 	tests/unit/decision/breaker/test_limiter.c $(sim_baselines)
 tests_unit_decision_breaker_test_limiter_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_limiter_rules_SOURCES = \
+	tests/unit/decision/breaker/test_limiter_rules.c $(sim_baselines)
+tests_unit_decision_breaker_test_limiter_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_load_shedding_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_driver_test_service_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_memory_test_state_codec_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
