@@ -234,6 +234,9 @@ struct scale_memory {
 	struct watched_metrics watched;
 	struct overruled_ceiling overruled;
 	struct size_history sizes;
+	/* The most of the desired replicas that have arrived, and when that number last rose. */
+	uint32_t arrived;
+	int64_t arrived_ns;
 	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */
 	struct trial trial;
 	struct burst burst;
@@ -281,6 +284,7 @@ struct guard_ctx {
 	uint32_t n;
 	const char *reason;
 	int64_t until_ns; /* End of the delay that the guard imposes; 0 if unknown. */
+	bool is_settling; /* `settle` has held back a scale-out. */
 	bool is_partial_hold; /* `freshness` has kept the count because of partial data. */
 	/* The guard `zero` sets these two for the limits. */
 	const char *why_not_zero; /* Why the target needs a replica, or NULL. */

@@ -13,7 +13,6 @@
 #include <ctype.h>
 
 #include "decision/evidence/evidence.h"
-#include "decision/evidence/size_history.h"
 
 enum {
 	/* An average from a plugin, or from a query without a rate, is assumed to reach back this
@@ -84,11 +83,11 @@ is_average(const struct target_ctx *d, struct str name, struct value query)
 	return has_ratio_goal || takes_mean || target_is_inverse(d, name);
 }
 
-/* Returns by how much an average over `range_s` outlasts the shortest wait. */
+/* Returns by how much an average over `range_s` outlasts a window of reports. */
 static int64_t
 excess_range_s(const struct target_ctx *d, int64_t range_s)
 {
-	return MAX(range_s - size_history_settle_s(&d->settings), 0);
+	return MAX(range_s - MIN(d->settings.window_s, (int64_t)WINDOW_EXACT_S), 0);
 }
 
 static int64_t

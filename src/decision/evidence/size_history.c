@@ -1,17 +1,15 @@
 /* The history of a target's ready replicas. size_history.h has an example. */
 #include "decision/evidence/size_history.h"
 
-int64_t
-size_history_settle_s(const struct scale_settings *settings)
-{
-	return MIN(settings->window_s, (int64_t)SIZE_SETTLE_S);
-}
+/* New replicas need this long to warm up and to work off a queue, so even the short window may show
+ * the old size until then. In the harm search, a minute lost half a point more calls under a policy
+ * of steps, and 20 s let the CPU of a warm-up buy 22 times the need. */
+enum { SETTLE_S = 30 };
 
-/* Returns the earliest time that the metrics of a window may describe. */
-static int64_t
-oldest_described_ns(const struct scale_input *in, int64_t window_s)
+int64_t
+size_history_oldest_ns(const struct scale_input *in, int64_t window_s)
 {
-	int64_t settle_s = size_history_settle_s(in->settings);
+	int64_t settle_s = MIN(in->settings->window_s, (int64_t)SETTLE_S);
 
 	return in->tick_ns - S_TO_NS(MAX(window_s, settle_s) + in->evidence.delay_s);
 }
@@ -33,7 +31,7 @@ static void
 append_size(struct size_history *h, const struct scale_input *in)
 {
 	struct scale_event ended = { change_time_ns(h, in), h->ready };
-	int64_t oldest_ns = oldest_described_ns(in,
+	int64_t oldest_ns = size_history_oldest_ns(in,
 	    MAX(in->settings->window_s, in->settings->short_window_s));
 	unsigned kept = 0;
 
@@ -65,7 +63,7 @@ size_history_range(const struct size_history *h, const struct scale_input *in, i
 	struct size_range range = { h->ready, h->ready };
 
 	for (unsigned i = 0; i < h->n_past; i++)
-		if (h->past[i].end_ns > oldest_described_ns(in, window_s)) {
+		if (h->past[i].end_ns > size_history_oldest_ns(in, window_s)) {
 			range.low = MIN(range.low, h->past[i].n);
 			range.high = MAX(range.high, h->past[i].n);
 		}

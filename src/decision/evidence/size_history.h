@@ -8,13 +8,8 @@
 
 #include "decision/scaling.h"
 
-/* New replicas need this long to warm up and to work off a queue, so even the short window may show
- * the old size until then. It is the default `window`. With a wait of only 10 s, a policy of steps
- * used 17% more replica-hours in the harm search. */
-enum { SIZE_SETTLE_S = 60 };
-
-/* Returns SIZE_SETTLE_S, or the `window` of a target that has chosen a shorter one. */
-int64_t size_history_settle_s(const struct scale_settings *settings);
+/* Returns the earliest time that the metrics of a window may describe. */
+int64_t size_history_oldest_ns(const struct scale_input *in, int64_t window_s);
 
 /* Records the ready replicas of this tick. A second call at the same tick changes nothing. */
 void size_history_record(struct size_history *history, const struct scale_input *in);

@@ -38,26 +38,22 @@ target_spread_pod_cpu(struct target_ctx *d, double cpu, uint64_t pods)
 	return spread_over_ready(d, cpu, (double)pods);
 }
 
-/* New replicas may use much CPU while they warm up. If that counted in full as soon as the short
- * window shows it, each step would buy the next within seconds: a simulated service that needed 30
- * replicas got 900. They therefore count gradually, over their first minute. */
 static void
 spread_window(struct target_ctx *d, struct window_stats *window)
 {
 	struct metric_sums *sums = &window->sums;
-	const struct size_history *sizes = &d->memory->sizes;
-	double described = size_history_mean(sizes, &d->in, window->window_s);
-	double warm = size_history_mean(sizes, &d->in, size_history_settle_s(&d->settings));
+	double described = size_history_mean(&d->memory->sizes, &d->in, window->window_s);
+	bool has_other_size = sums->cpu_n != 0 && described != serving_replicas(&d->in);
 
-	if (sums->cpu_n == 0)
-		return;
-	if (rule_acts(CONTROL_RULE_WARM_UP_CPU, warm < described))
-		described = warm;
-	if (!rule_acts(CONTROL_RULE_CPU_TOTAL, described != serving_replicas(&d->in)))
+	if (!rule_acts(CONTROL_RULE_CPU_TOTAL, has_other_size))
 		return;
 	if (window == &d->windows->long_window)
 		d->measured_cpu = metric_round(d->object.arena,
 		    sums->cpu_sum / (double)sums->cpu_n);
+	/* Saturated replicas show only a lower bound of the total. No replica may therefore go until
+	 * the short window has shown how busy the new ones are. */
+	if (window == &d->windows->short_window && described < serving_replicas(&d->in))
+		d->in.evidence.has_unmeasured_replicas = true;
 	sums->cpu_sum = spread_over_ready(d, sums->cpu_sum, described);
 }
 
@@ -67,8 +63,7 @@ target_spread_reported_cpu(struct target_ctx *d)
 	const struct scale_input *in = &d->in;
 	bool has_replicas = in->observed_known && serving_replicas(in) != 0;
 
-	/* An HPA takes each average as it is. */
-	if (!has_replicas || !target_has_cpu_total(d) || in->emulate != SCALE_EMULATE_OFF)
+	if (!has_replicas || !target_has_cpu_total(d))
 		return;
 	spread_window(d, &d->windows->long_window);
 	spread_window(d, &d->windows->short_window);
@@ -82,5 +77,8 @@ target_has_cpu_total(const struct target_ctx *d)
 	bool is_late = d->settings.metric_delay_s > 0 ||
 	    metric_traits[entry.from].reader == METRIC_READER_ACTUATOR;
 
+	/* An HPA takes each average as it is. */
+	if (d->in.emulate != SCALE_EMULATE_OFF)
+		return false;
 	return !is_queried && !is_late && target_is_inverse(d, STR("cpu_avg"));
 }

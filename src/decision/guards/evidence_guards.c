@@ -81,7 +81,8 @@ is_growing(const struct guard_ctx *g)
 	const struct scale_memory *m = g->memory;
 
 	return !has_few_calls(g->input) && m->direction > 0 &&
-	    g->input->tick_ns - m->scaled_ns < S_TO_NS(g->input->settings->window_s);
+	    g->input->tick_ns - MAX(m->scaled_ns, m->arrived_ns) <
+	    S_TO_NS(g->input->settings->window_s);
 }
 
 /* Two seconds may be a burst, so the tick decides about anything above this multiple. It covers
@@ -105,7 +106,7 @@ limit_surge(struct guard_ctx *g)
 static uint32_t
 short_window_limit(const struct guard_ctx *g)
 {
-	bool is_scaling_out = g->n > g->input->desired || is_growing(g);
+	bool is_scaling_out = g->n > g->input->desired || g->is_settling || is_growing(g);
 
 	switch (g->input->settings->windows) {
 	case SCALE_WINDOWS_PANIC:

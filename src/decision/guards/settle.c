@@ -5,9 +5,8 @@
  * need for the 8 replicas that the metrics describe. That is 10, so the count stays.
  *
  * The wait ends when the new replicas are ready or ready_timeout has passed, and the old size has
- * then left the metrics: after one `window`, plus the delay of their source. With a `window`
- * of more than a minute, the guard `windows` takes a further step out once the short window has
- * settled.
+ * then left the metrics: after one `window`, plus the delay of their source. The guard `windows`
+ * takes a further step out sooner if the short window has settled, and still asks for one.
  *
  * A need that does not depend on the size is the same for any size, and so never waits. That
  * includes the goals that are sized from a total (evidence/totals.c). Whether a rule reads the size
@@ -29,6 +28,18 @@ count_abandoned(const struct scale_input *in, struct scale_memory *m)
 	m->n_abandoned = may_be_starting ? MIN(m->n_abandoned, unready) : unready;
 }
 
+/* A replica that is lost or replaced later has still arrived. Otherwise steady churn would keep a
+ * step waiting for good. */
+static void
+record_arrivals(const struct scale_input *in, struct scale_memory *m)
+{
+	uint32_t present = MIN(serving_replicas(in) + m->n_abandoned, in->desired);
+
+	if (m->arrived != 0 && present > m->arrived)
+		m->arrived_ns = in->tick_ns;
+	m->arrived = MIN(MAX(m->arrived, present), in->desired);
+}
+
 /* Returns true if the actuator has not yet asked the platform for the decided scale-in, as while
  * it waits for busy pods. A larger proposal then replaces that step, and is not added to it. */
 static bool
@@ -45,8 +56,14 @@ smallest_size(const struct guard_ctx *g, int64_t window_s)
 {
 	const struct scale_input *in = g->input;
 	uint32_t ready = size_history_range(&g->memory->sizes, in, window_s).low;
-	uint32_t size = MIN(ready + g->memory->n_abandoned, in->observed);
+	uint32_t size = ready + g->memory->n_abandoned;
 
+	if (g->memory->arrived_ns <= size_history_oldest_ns(in, window_s))
+		size = MAX(size, g->memory->arrived);
+	/* The default policy multiplies only the ready replicas, and takes the others for starting. */
+	if (in->has_default_need && in->ready_known)
+		size = in->observed;
+	size = MIN(size, in->observed);
 	if (!is_scale_in_deferred(in))
 		size = MIN(size, in->desired);
 	return (struct scale_variant){ .observed = size, .described = MIN(ready, size) };
@@ -86,7 +103,7 @@ settled_count(struct guard_ctx *g, uint32_t n, bool short_window)
 	g->reason = variant.observed == in->desired && in->observed != in->desired ?
 	    arena_printf(g->arena, "%u replicas exist, and %u are desired", in->observed,
 		in->desired) :
-	    arena_printf(g->arena, "the metrics may still describe %u replicas", variant.observed);
+	    arena_printf(g->arena, "the metrics may still describe %u replicas", variant.described);
 	settled = need.outcome == POLICY_DEFINED ? size_range_clamp(allowed, need.replicas) :
 						   in->desired;
 	return rule_acts(CONTROL_RULE_SETTLE, settled != n) ? settled : n;
@@ -96,11 +113,14 @@ void
 guard_settle(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
+	uint32_t wanted = g->n;
 
 	if (!in->observed_known)
 		return;
 	size_history_record(&g->memory->sizes, in);
 	count_abandoned(in, g->memory);
+	record_arrivals(in, g->memory);
 	if (in->proposal.outcome == POLICY_DEFINED && in->propose != NULL)
-		g->n = settled_count(g, g->n, false);
+		g->n = settled_count(g, wanted, false);
+	g->is_settling = g->n < wanted;
 }

@@ -301,6 +301,8 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	/* Keys are added in sorted order, which makes the final sort cheap. */
 	add_u64(&builder, "abandoned", m->n_abandoned);
 	add_u64(&builder, "activation", m->activation);
+	add_u64(&builder, "arrived", m->arrived);
+	add_u64(&builder, "arrived_at", (uint64_t)m->arrived_ns);
 	add_burst(&builder, &m->burst);
 	add_u64(&builder, "capped", m->is_capped);
 	if (m->cause[0] != '\0')
@@ -390,6 +392,8 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->progress_ns = get_int(map, "progress_at", INT64_MAX);
 	ret->progress = (uint32_t)get_int(map, "progress", UINT32_MAX);
 	trial_read(get_list(map, "trial"), &ret->trial);
+	ret->arrived = (uint32_t)get_int(map, "arrived", SCALE_REPLICAS_MAX);
+	ret->arrived_ns = get_int(map, "arrived_at", INT64_MAX);
 	ret->n_abandoned = (uint32_t)get_int(map, "abandoned", SCALE_REPLICAS_MAX);
 	ret->idle_ns = get_int(map, "idle", INT64_MAX);
 	watched_read(get_list(map, "watched"), &ret->watched);

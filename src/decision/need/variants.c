@@ -1,4 +1,5 @@
 /* Computes the need for a hypothetical input (struct scale_variant), for the guards. */
+#include "decision/ablation.h"
 #include "decision/evidence/evidence.h"
 #include "decision/evidence/unreported_load.h"
 #include "decision/forecast/forecast_input.h"
@@ -109,7 +110,10 @@ target_propose(void *ctx, const struct scale_variant *variant)
 		metrics = scale_by_load(d, metrics, variant->load);
 	if (variant->impute && metrics.tag == VALUE_OBJECT)
 		metrics = unreported_imputed_metrics(d, metrics);
-	if (variant->described != 0)
+	/* New replicas may use much CPU while they warm up. If the short window counted that in
+	 * full, each step would buy the next within seconds: a simulated service that needed 30
+	 * replicas got 900. Its average therefore applies only to the `described` replicas. */
+	if (variant->described != 0 && !rule_acts(CONTROL_RULE_WARM_UP_CPU, variant->short_window))
 		metrics = with_cpu_spread(d, metrics, variant->described);
 	if (value_defined(metrics))
 		input = value_object_with(arena, input, value_string_c("metrics"), metrics);

@@ -27,6 +27,7 @@ struct platform {
 	int query_delay_s; /* If it is not 0, CPU comes from a query that is this late. */
 	uint32_t n_broken; /* So many of the new replicas never become ready. */
 	uint32_t n_failing; /* So many stop being ready when the load changes. */
+	int churn_s; /* At this interval, one replica is unready for a tick. */
 	uint32_t n_extra; /* A rolling update runs so many more from CHANGE_S to 5 * CHANGE_S. */
 };
 
@@ -35,10 +36,12 @@ struct loop {
 	struct platform platform;
 	uint32_t size; /* The initial replicas. */
 	double load, later_load; /* In replicas' worth of CPU, before and from CHANGE_S. */
+	bool has_goal; /* The goal applies beside `policy`. */
 	const char *settings; /* As JSON; NULL = the defaults. */
 
 	/* The results, of the decisions */
 	uint32_t lowest, highest, last;
+	unsigned n_scale_ins;
 	int last_change_s; /* From CHANGE_S. */
 };
 
@@ -86,6 +89,8 @@ count_replicas(const struct platform *p, struct fleet *f, int now_s)
 		    now_s - f->ready_at_s[i] < p->warm_up_s;
 		f->starting += f->ready_at_s[i] > now_s && f->ready_at_s[i] != INT_MAX;
 	}
+	if (p->churn_s != 0 && now_s % p->churn_s >= p->churn_s - TICK_S)
+		f->ready--;
 }
 
 static void
@@ -111,7 +116,7 @@ deliver_cpu(struct fixture *w, const struct loop *l, const double *cpu, int now_
 static const char *
 target_row(struct arena *arena, const struct loop *l)
 {
-	const char *metrics = l->policy == NULL ? CPU_GOAL : "";
+	const char *metrics = l->policy == NULL || l->has_goal ? CPU_GOAL : "";
 
 	if (l->platform.query_delay_s != 0)
 		metrics = l->policy == NULL ? CPU_GOAL ", " QUERIED("cpu_avg", "avg(x)") :
@@ -151,6 +156,7 @@ run(struct loop l)
 		fixture_target(&w);
 		if (w.result.desired != l.last)
 			l.last_change_s = s + 1 - CHANGE_S;
+		l.n_scale_ins += w.result.desired < l.last;
 		l.last = w.result.desired;
 		l.lowest = MIN(l.lowest, l.last);
 		l.highest = MAX(l.highest, l.last);
@@ -232,6 +238,27 @@ TEST(replicas_that_fail_are_not_waited_for)
 	assert_in_range(l.last_change_s, 0, 60);
 }
 
+TEST(steady_churn_does_not_keep_steps_waiting)
+{
+	struct loop l = run((struct loop){ "package rules.a\n"
+					   "needs.a := input.current_replicas + 1 if "
+					   "input.metrics.cpu_avg > 0.6",
+	    { .churn_s = 30 }, .size = 6, .load = 2, .later_load = 6 });
+
+	assert_in_range(l.highest, 10, 12);
+}
+
+/* Until the new replicas have reported, the total of the saturated ones is only a lower bound. */
+TEST(saturated_total_removes_no_new_replica)
+{
+	struct loop l = run((struct loop){ "package rules.a\n"
+					   "needs.a := 20 if count(input.history) == 0",
+	    { .startup_s = 30 }, .size = 4, .load = 20, .later_load = 20,
+	    .settings = "{\"scale_down\": {\"stabilization\": 0}}", .has_goal = true });
+
+	assert_int_equal(l.n_scale_ins, 0);
+}
+
 /* "One fewer than exist" is more than are desired while replicas drain. */
 TEST(draining_replicas_turn_no_scale_in_into_a_scale_out)
 {
@@ -273,7 +300,7 @@ TEST(goal_for_cpu_does_not_wait_for_the_window)
 	struct loop l = run((struct loop){ NULL, .size = 4, .load = 2, .later_load = 16 });
 
 	assert_in_range(l.highest, 30, 33);
-	assert_in_range(l.last_change_s, 0, 170);
+	assert_in_range(l.last_change_s, 0, 120);
 }
 
 /* The old size stays in a window of an hour for that long, but the short window shows the new one. */

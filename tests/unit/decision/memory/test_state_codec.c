@@ -30,6 +30,8 @@ random_memory(struct rng *rng)
 	m.dropped_ns = (int64_t)rng_below(rng, 3);
 	m.n_abandoned = (uint32_t)rng_below(rng, 3);
 	m.sizes.ready = (uint32_t)rng_below(rng, 3);
+	m.arrived = (uint32_t)rng_below(rng, 3);
+	m.arrived_ns = (int64_t)rng_below(rng, 3);
 	m.sizes.n_past = 1;
 	m.sizes.past[0] = (struct scale_event){ 5, 2 };
 	if (rng_below(rng, 2) == 0)
@@ -73,6 +75,8 @@ TEST(state_round_trips)
 		assert_memory_equal(back.slots, m.slots, sizeof(m.slots));
 		assert_memory_equal(back.downs, m.downs, sizeof(m.downs));
 		assert_string_equal(back.cause, m.cause);
+		assert_int_equal(back.arrived, m.arrived);
+		assert_int_equal(back.arrived_ns, m.arrived_ns);
 		assert_int_equal(back.n_abandoned, m.n_abandoned);
 		assert_int_equal(back.n_history, m.n_history);
 		buf_fini(&bytes);
