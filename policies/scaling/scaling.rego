@@ -366,6 +366,8 @@ without_retries(name, replicas) := min([replicas, max([current, for_demand])]) i
 } else := replicas
 
 # Reasons
+#
+# `reasons` lists all the evidence, for `regent explain`.
 
 rounded(x) := round(x) if x >= 100
 
@@ -467,3 +469,72 @@ reasons contains sprintf("no scale-in without %s", [concat(", ", missing)]) if h
 reasons contains "no scale-in while no replica is ready" if holds.not_ready
 
 reasons contains "no scale-in while a gauge shows waiting work" if holds.backlog
+
+# The cause
+#
+# `cause` describes only the proposal that has won, as the first clause of a decision's reason.
+# In a tie, the load comes before a symptom or a hold, because it alone would give the same size.
+
+winners contains name if {
+	some name, replicas in proposals
+	replicas >= desired_replicas
+}
+
+size_text := "1 replica" if desired_replicas == 1
+
+else := sprintf("%v replicas", [desired_replicas])
+
+# Says why a metric takes another size than its value and its goal suggest.
+adjustment_text(name) := " without the retries" if proposals[concat("/", ["metrics", name])] < tracked[name]
+
+else := sprintf(" at a forecast of %v%% of its current total", [round((100 * input.forecast.provisioned) / input.forecast.load)]) if {
+	is_forecast(name, entries[name])
+	input.forecast.provisioned > 1.05 * input.forecast.load
+	input.forecast.load > 0
+}
+
+else := sprintf(" with the %v%% of calls that are rejected", [percent(rejected)]) if admitted(name) < 0.99
+
+else := ""
+
+cause := sprintf("%v calls/s arrive and the ready replicas can serve %v, so the load needs %s", [short(input.arrivals.rate), short(ready_capacity), size_text]) if "surge" in winners
+
+else := sprintf("the load needs %s (%s x %v s at %v%% of %s)", [size_text, rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text]) if {
+	"concurrency" in winners
+	call_rate > 0
+}
+
+else := sprintf("%s, which takes %s%s", [describe(name, entries[name]), size_text, adjustment_text(name)]) if {
+	name := min({name | some name, _ in tracked; concat("/", ["metrics", name]) in winners})
+}
+
+else := "no metric is above its activation threshold" if "activation" in winners
+
+else := "the target receives no calls" if {
+	desired_replicas == 0
+	call_rate == 0
+}
+
+else := "the fault has ended, so the replicas that were added against it can go" if {
+	"unknown_limit" in winners
+	desired_replicas < current
+}
+
+else := "the size does not follow the load, because the target states neither concurrency nor a goal in metrics" if "unknown_limit" in winners
+
+else := sprintf("%s, so the last scale-in is undone", [symptom_texts[input.capacity.symptom]]) if "undo" in winners
+
+else := sprintf("%s, so the next step is %s", [symptom_texts[input.capacity.symptom], size_text]) if {
+	"step" in winners
+	desired_replicas > current
+}
+
+else := "work is waiting, and no replica runs" if "first_replica" in winners
+
+else := sprintf("the policy keeps %s while it lacks %s", [size_text, concat(", ", missing)]) if holds.missing_metrics
+
+else := sprintf("the policy keeps %s while none is ready", [size_text]) if holds.not_ready
+
+else := sprintf("the policy keeps %s while a gauge shows waiting work", [size_text]) if holds.backlog
+
+else := sprintf("the policy keeps %s while %s", [size_text, symptom_texts[input.capacity.symptom]]) if holds.symptom

@@ -209,6 +209,25 @@ test_size_is_kept_without_a_statement if {
 	desired({"slo": slo}, calls, with_capacity({"resting_replicas": 8})) == 8
 }
 
+test_cause_names_only_the_metric_that_wins if {
+	spec := {"metrics": [cpu, queue, {"name": "age", "value": 1}]}
+	busy := target(spec, {"cpu_avg": 0.84, "queue_depth": 1450}, {})
+	scaling.cause == "queue_depth is 1450 with a target of 100 per replica, which takes 15 replicas" with input as busy
+	idle := target(spec, {"cpu_avg": 0.07, "queue_depth": 0}, {})
+	scaling.cause == "the policy keeps 10 replicas while it lacks age" with input as idle
+}
+
+test_cause_names_a_symptom_only_if_the_load_needs_less if {
+	failing := {
+		"current_replicas": 10,
+		"spec": {"concurrency": 4},
+		"capacity": {"symptom": "failed_calls", "step_replicas": 20, "rate": 100, "call_time_s": 0.1},
+	}
+	scaling.cause == "calls fail, so the next step is 20 replicas" with input as failing
+	scaling.cause == "the policy keeps 10 replicas while calls fail" with input as failing with input.capacity.step_replicas as 0
+	scaling.cause == "the load needs 20 replicas (560 calls/s x 0.1 s at 70% of concurrency 4)" with input as failing with input.capacity.rate as 560
+}
+
 test_reasons_name_each_metric if {
 	spec := {"metrics": [cpu, queue, {"name": "lag", "value": 0.5}, {"name": "age", "value": 1}]}
 	reasons(spec, {"cpu_avg": 0.84321, "queue_depth": 1234.5678, "lag": 1 / 3, "rejected_rate": 0.2}, {}) == {

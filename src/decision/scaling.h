@@ -292,6 +292,15 @@ struct guard_ctx {
 	bool always_trace; /* Trace this guard even if it changed nothing. */
 };
 
+struct scale_step { /* What a guard or a limit has made of the count. */
+	const char *name; /* NULL if there is no such step. */
+	/* Explains the count in the trace and in the reason. It is a clause, such as "no agent
+	 * reports metrics", unless target/reason.c has a wording that completes it. */
+	const char *text;
+	const struct scale_rule *rule; /* NULL unless it is one of the input's `rules`. */
+	uint32_t count;
+};
+
 struct scale_decision {
 	uint32_t desired;
 	uint32_t raw; /* The policy's proposal, or `desired` if there was none. */
@@ -299,7 +308,7 @@ struct scale_decision {
 	/* Comparison with another autoscaler, in observe mode. */
 	bool compared, agrees;
 	double agreement; /* Fraction of the time in agreement, 0 to 1. */
-	/* Trace lines such as "raw 7", "rates 5 (at most ...)" and "final 5",
+	/* Trace lines such as "raw 7", "bounds 5 (the maximum)" and "final 5",
 	 * allocated in the arena. They are displayed joined by " → ". */
 	const char *const *trace;
 	size_t n_trace;
@@ -310,7 +319,19 @@ struct scale_decision {
 	const char *limit_reason; /* Of the limit that set the count, or "". */
 	const struct scale_rule *rule; /* That limit, if it is one of the input's `rules`. */
 	bool is_own_count; /* Nobody else had raised the count above a ceiling. */
+	struct scale_step raise, cut; /* The last steps that have raised and lowered the count. */
+	bool ends_with_raise; /* `raise` is the later one. */
 };
+
+/* Records the step of a guard or a limit that was given the count `before`. */
+static inline void
+scale_record_step(struct scale_decision *d, struct scale_step step, uint32_t before)
+{
+	/* A limit that only explains the count has bounded the proposal. */
+	d->ends_with_raise = step.count == before ? step.count > d->raw : step.count > before;
+	*(d->ends_with_raise ? &d->raise : &d->cut) = step;
+}
+
 /* Runs the proposal through all guards and limits, and updates `memory`. The texts in `ret`
  * are allocated in `arena`. */
 void scale_decide(struct arena *arena, const struct scale_input *input, struct scale_memory *memory,

@@ -729,13 +729,13 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     assert all(call(first, False) for _ in range(5))
     assert first.peek("pay")["state"] != "closed"
     wait_until(
-        lambda: "closed -> open: consecutive failures 5 >= 5" in first.log_text(),
+        lambda: "closed -> open: 5 calls in a row failed" in first.log_text(),
         30,
         "the agent logs the evidence",
     )
     # No call has been rejected yet, so the controllers have no reason to act.
     wait_until(
-        lambda: "trip_failures: consecutive failures 5 >= 5"
+        lambda: "trip_failures: 5 calls in a row failed"
         in fleet.leader().regent("explain", "circuit", key).out,
         60,
         "explain shows the local breaker",

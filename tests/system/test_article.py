@@ -133,7 +133,7 @@ def break_circuit(fleet, agent):
     put(strategy="adaptive")
     call_until(3, "but the adaptive strategy admits the calls", "explain", "circuit")
     put()
-    call_until(3, "closed -> open: error rate", *history)
+    call_until(3, "closed -> open: the error rate", *history)
     assert "as_written, because the policy" in fleet.regent("explain", "circuit", CIRCUIT).out
     call_until(2, "as probes", *history)
     wait_until(
@@ -141,7 +141,7 @@ def break_circuit(fleet, agent):
         30,
         "only administrators pass",
     )
-    call_until(0, "-> closed: probe failure rate", *history)
+    call_until(0, "probes succeeded, and the outage lasted", *history)
 
 
 def test_article_from_start_to_end(make_fleet, tmp_path):

@@ -481,7 +481,7 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
             "trip_failures": 0,
         },
     )
-    cause = r"closed -> open: error rate [\d.]+% > 20% \(\d+ calls in \d+ s, \d of \d agents\)"
+    cause = r"closed -> open: the error rate of [\d.]+% is above 20% \(\d+ calls in \d+ s, \d of \d"
     with Traffic(circuit.agents, [BAD]):
         wait_until(
             lambda: circuit.row().get("status", {}).get("incident", {}).get("failed_rounds", 0)
@@ -539,7 +539,7 @@ def test_trips_and_surges_are_decided_without_ticks(make_fleet):
         for _ in range(4):
             time.sleep(0.1)
             agent.circuit("pay")
-        return [row for row in reasons("consecutive failures") if row["tick"] % 10**9]
+        return [row for row in reasons("calls in a row failed") if row["tick"] % 10**9]
 
     wait_until(surges, 110, "a surge scales the target out")
     wait_until(trips, 60, "a trip opens the circuit")
@@ -563,7 +563,8 @@ def test_threshold_with_agent_scope_needs_no_policy(fleet):
     with Traffic(circuit.agents, [BAD, dict(GOOD, count=30)]):
         wait_until(
             lambda: re.search(
-                r"closed -> open: error rate [\d.]+% > 10%", circuit.agents[0].log_text()
+                r"closed -> open: the error rate of [\d.]+% is above 10%",
+                circuit.agents[0].log_text(),
             ),
             60,
             "the local breaker opens",

@@ -107,7 +107,7 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         socket.create_connection(("127.0.0.2", port))
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
     # The formula or a step against the overload explains the size.
-    assert re.search("70% of concurrency 1|the next step is", scaled[2]), demo.output
+    assert re.search("the load needs|the next step is", scaled[2]), demo.output
     for pattern in (
         "replicas keep up",
         "payments +is repaired",
@@ -154,7 +154,10 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         lambda: output_of([*commands[0][:3], "decisions", "--limit=1000"]), 60, "the decisions"
     )
     assert f"{scaled[1]}  {scaled[2]}" in decisions
-    assert "9 replicas: database connections (database.rego:3)" in decisions
+    assert (
+        '-> 9  the rule "the sale" (sale.rego:3) asks for at least 12, '
+        'but the rule "database connections" (database.rego:3) allows at most 9\n'
+    ) in decisions
     os.killpg(demo.process.pid, signal.SIGINT)
     demo.assert_ends_cleanly(0)
 

@@ -145,7 +145,7 @@ def test_resize_to_a_new_minimum_is_reported_after_the_stop(fleet):
     assert "-> 6" not in fleet.regent("explain", "target", key).out
     fleet.regent_json("target", "release", "--region", "minimum")
     wait_until(
-        lambda: "4 -> 6  found 4 running" in fleet.regent("decisions", "--target", key).out,
+        lambda: "4 -> 6  Regent found 4 running" in fleet.regent("decisions", "--target", key).out,
         30,
         "the resize is listed",
     )

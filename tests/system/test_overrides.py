@@ -65,7 +65,7 @@ def test_pause_is_displayed_and_expires(fleet):
             row["reason"] for row in fleet.regent("decisions", "--target", key, "--json").lines()
         ]
 
-    wait_until(lambda: "override expired: paused by" in str(reasons()), 30, reasons)
+    wait_until(lambda: "override expired (paused by" in str(reasons()), 30, reasons)
 
 
 def test_set_fixes_size_and_refuses_less_than_min(fleet):

@@ -346,13 +346,13 @@ def test_dry_run_rollout_log_and_replay_agree(region, decision_log):
     pushed = ok(region.push(*steps, "--json", limit=CEILING % 20, team=FLOOR % 30)).json()
     assert pushed["dry_run"]["differences"][0]["candidate"] == "20"
     wait_until(
-        lambda: "20 replicas: the limit (limit.rego:3)"
+        lambda: '"the limit" (limit.rego:3) allows at most 20'
         in region.run("decisions", "--target", region.key).out,
         90,
         rollout,
     )
     assert "12 -> 20 replicas" in rollout()
-    wait_until(lambda: "20 replicas: the limit" in decision_log.read_text(), 60, "it is logged")
+    wait_until(lambda: "allows at most 20" in decision_log.read_text(), 60, "it is logged")
     replayed = ok(
         region.run("policy", "replay", "--exact", "--region", region.name, "--json")
     ).json()

@@ -9,6 +9,7 @@ from harness.fleet import FAST_ELECTION, HttpServer, http_get, wait_until, write
 SHOP = "eu/shop/deployment/"
 PAY = "eu/shop/circuit/pay"
 HEADLINE = "6 replicas: a critical service (critical.rego:3); the load needs 2"
+REASON = 'the rule "a critical service" (critical.rego:3) asks for at least 6'
 PACKAGES = {
     "rules.load": 'needs["the plan"] := input.spec.parameters.need',
     "rules.critical": 'at_least["a critical service"] := 6 if input.labels.tier == "critical"',
@@ -70,13 +71,13 @@ def test_explain_and_decisions_lead_with_the_winner(shop):
     assert text.splitlines()[0] == f"{SHOP}web: {HEADLINE}"
     assert "recommends 2" in text and "needs 2: the plan (load.rego:3)" in text
     assert "input.labels.teir" in explain(shop, "web", "--verbose")
-    assert f"2 -> 6  {HEADLINE}" in shop.regent("decisions", "--target", SHOP + "web").out
+    assert f"2 -> 6  {REASON}" in shop.regent("decisions", "--target", SHOP + "web").out
 
     result = json.loads(explain(shop, "web", "--json"))
     winner = result["now"]["rule_results"]["matches"][0]
     assert (winner["package"], winner["effect"]) == ("rules.critical", "decided")
     past = api(shop, f"explain/{SHOP}web?at={result['decision']['time'] // 10**9}")
-    assert past["decision"]["reason"].startswith(HEADLINE)
+    assert past["decision"]["reason"].endswith(REASON)
     assert "a critical service" in [match["reason"] for match in past["rule_results"]["matches"]]
 
 

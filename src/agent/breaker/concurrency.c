@@ -268,7 +268,7 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 			    { "limit", value_int(c->limit) },
 			    { "reason",
 				value_string_c(arena_printf(arena,
-				    "calls queued up at the service; latency %.0f ms, normally "
+				    "calls queued up at the service, and took %.0f ms instead of "
 				    "%.0f ms",
 				    c->limiter.latency_ms, c->limiter.normal_ms)) });
 	}

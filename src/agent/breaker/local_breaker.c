@@ -156,7 +156,8 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	if (query->requests < BREAKER_QUORUM_VOLUME || !exceeds_failure_threshold(query) ||
 	    blames_bad_requests(breakers, local, now_ns))
 		return;
-	IGNORE_RESULT(snprintf(text, sizeof(text), "error rate %.3g%% >= %d%% (%llu calls)",
+	IGNORE_RESULT(snprintf(text, sizeof(text),
+	    "the error rate of %.3g%% is at least %d%% (%llu calls)",
 	    100 * (double)query->errors / (double)query->requests, FALLBACK_PERCENT,
 	    (unsigned long long)query->requests));
 	local_open_by_rate(breakers, local, query, text, now_ns);

@@ -253,7 +253,7 @@ local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
 	struct local_breaker *local = get_local(breakers, key, now_ns);
 	struct trip *trip = &local->trip;
 	const struct breaker before = trip->breaker;
-	char reason[LOCAL_REASON_MAX] = "answered calls >= 1";
+	char reason[LOCAL_REASON_MAX] = "the service answers again";
 
 	/* Failures that have waited for a stalled agent may belong to an outage that is over. */
 	if (calls->ok == 0 && buckets_are_outdated(breakers->buckets, clock_wall_ns() / NS_PER_S))
@@ -269,8 +269,8 @@ local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
 	    policy_agrees(breakers, local, calls->failed, now_ns);
 	trip_record(trip, process, calls, now_ns);
 	if (before.state == ROW_CLOSED && trip->cause == TRIP_RUN)
-		IGNORE_RESULT(snprintf(reason, sizeof(reason), "consecutive failures %llu >= %u",
-		    (unsigned long long)trip->backoff.run, trip->settings.failures));
+		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%llu calls in a row failed",
+		    (unsigned long long)trip->backoff.run));
 	on_transition(breakers, local, &before, reason);
 	if (trip->has_news && !breakers->is_news_due) {
 		breakers->is_news_due = true;

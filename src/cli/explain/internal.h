@@ -32,7 +32,7 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(queried_at, I64, OPTIONAL, "time of its Prometheus results") \
 	FIELD(proposed, ANY, OPTIONAL, "the policy's result") \
 	FIELD(reason, ANY, OPTIONAL, "the policy's reasons") \
-	FIELD(headline, STR, OPTIONAL, "the start of `reason`, if a rule decides") \
+	FIELD(headline, STR, OPTIONAL, "the size and its rule, if a rule decides") \
 	FIELD(rule_results, ANY, OPTIONAL, "matching rules and failed packages") \
 	FIELD(scheduled_min, ANY, OPTIONAL, "minimum of the current period") \
 	FIELD(scheduled_max, ANY, OPTIONAL, "maximum of the current period") \

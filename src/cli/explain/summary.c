@@ -200,15 +200,9 @@ leads_with_rule(const struct summary *s, const struct row_target *target)
 static void
 add_reason(struct summary *s, const struct row_target *target)
 {
-	struct value reason = s->now.reason;
-
-	if (leads_with_rule(s, target) && reason.tag == VALUE_STRING &&
-	    str_starts_with(value_str(reason), s->now.headline)) {
-		size_t stated = MIN(s->now.headline.len + strlen("; "), (size_t)reason.len);
-
-		reason = value_string(str_from(reason.text + stated, reason.len - stated));
-	}
-	add_field(&s->line, "", reason, "");
+	if (s->now.headline.len != 0 && !leads_with_rule(s, target))
+		add_field(&s->line, "", value_string(s->now.headline), "\n");
+	add_field(&s->line, "", s->now.reason, "");
 	add_field(&s->line, "unavailable: ", s->result->now_error, "");
 	end_topic(s, "Policy:");
 }
@@ -335,12 +329,14 @@ summarize_circuit(struct summary *s)
 	struct value reasons = s->now.explanation;
 	struct row_circuit circuit;
 	struct row_status status;
+	bool is_in_incident;
 
 	row_circuit_read(s->result->object, &circuit);
 	row_status_read(circuit.status, &status);
+	is_in_incident = status.incident.known && status.incident.end == 0;
 	buf_printf(s->out, STR_FMT ": ", STR_ARG(circuit.key));
 	show_text(show_value_at(s->result->object, "state"), s->out);
-	if (status.incident.known && status.incident.end == 0)
+	if (is_in_incident)
 		add_duration(s->out, "; the incident began ", s->now_ns - status.incident.start,
 		    " ago");
 	buf_add_c(s->out,
@@ -352,6 +348,9 @@ summarize_circuit(struct summary *s)
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");
+	if (is_in_incident && status.incident.cause.len != 0)
+		show_text(value_string(status.incident.cause), &s->line);
+	end_topic(s, "Cause:");
 	add_field(&s->line, "", s->now.strategy, "");
 	end_topic(s, "Strategy:");
 	if (circuit.stop.known)

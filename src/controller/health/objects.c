@@ -551,6 +551,7 @@ add_open_circuit(const struct object_check *s)
 	struct value row = VALUE_UNDEF;
 	struct row_circuit circuit;
 	struct row_status status;
+	struct str cause;
 	bool committed;
 
 	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
@@ -560,7 +561,9 @@ add_open_circuit(const struct object_check *s)
 		return; /* It was forced after the latest tick. */
 	row_status_read(circuit.status, &status);
 	committed = status.incident.known && status.incident.end == 0;
-	/* The start and the summary stay the same across probes and leaders. */
+	cause = committed && status.incident.cause.len != 0 ? status.incident.cause :
+							      circuit.reason;
+	/* The start, the summary and the cause stay the same across probes and leaders. */
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_CIRCUIT_OPEN,
 		.since_s = committed ? status.incident.start / NS_PER_S : 0,
@@ -568,9 +571,8 @@ add_open_circuit(const struct object_check *s)
 		.summary = arena_printf(s->arena, "Calls to %s are %s in " STR_FMT, s->name,
 		    s->step->state == ROW_OPEN || status.probing ? "blocked" : "partly blocked",
 		    STR_ARG(s->object->group->region)),
-		.cause = circuit.reason.len == 0 ?
-		    "The policy opened the circuit." :
-		    arena_strndup(s->arena, circuit.reason.p, circuit.reason.len),
+		.cause = cause.len == 0 ? "The policy opened the circuit." :
+					  arena_strndup(s->arena, cause.p, cause.len),
 		.remedy = s->facts->rules.texts[RULE_FACT_WINNER] != NULL ?
 		    "Remove the cause. The circuit closes when the rule no longer matches." :
 		    "Fix the service. The circuit closes when calls succeed again." });

@@ -36,25 +36,28 @@ probe_begin(struct breaker_ctx *m, const char *reason)
 	b->open_until_ns = in->tick_ns + in->settings->probe_ms * NS_PER_MS;
 	b->demand_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; %u probes assigned to %zu agents", reason, n,
-	    m->ret->n_permits);
-	TRACE(m, "half_open (generation %llu)", (unsigned long long)b->generation);
+	m->ret->reason = arena_printf(m->arena, "%s, so %u %s admitted", reason, n,
+	    n == 1 ? "probe is" : "probes are");
+	TRACE(m, "half_open (%zu agents probe, generation %llu)", m->ret->n_permits,
+	    (unsigned long long)b->generation);
 }
 
-/* Compares the outcomes of this generation, and `carried` earlier successes, with
+/* Describes the outcomes of this generation and `carried` earlier successes, which are judged by
  * `probe_failures`. */
 static const char *
 describe_outcomes(const struct breaker_ctx *m, uint64_t carried)
 {
 	const struct breaker_input *in = m->input;
-	uint64_t total = in->probes_ok + carried + in->probes_failed;
-	double percent = 100 * (double)in->probes_failed / (double)MAX(total, 1);
-	int limit = (int)in->settings->probe_failures;
-	bool ramp = m->breaker->step != 0;
+	unsigned long long good = in->probes_ok + carried, bad = in->probes_failed;
+	const char *calls = m->breaker->step != 0 ? "calls during the ramp" : "probes";
 
-	return arena_printf(m->arena, "%sfailure rate %.3g%% %s %d%% (%llu %s)",
-	    ramp ? "" : "probe ", percent, percent > limit ? ">" : "<=", limit,
-	    (unsigned long long)total, ramp ? "calls during the ramp" : "probes");
+	if (bad * 100 > (uint64_t)in->settings->probe_failures * (good + bad))
+		return arena_printf(m->arena,
+		    "%llu of %llu %s failed or were slow (the limit is %d%%)", bad, good + bad,
+		    calls, (int)in->settings->probe_failures);
+	if (good + bad == 0)
+		return arena_printf(m->arena, "there were no %s", calls);
+	return arena_printf(m->arena, "%llu of %llu %s succeeded", good, good + bad, calls);
 }
 
 /* Opens the circuit again if a verdict that applies as written still holds for the calls of
@@ -119,8 +122,8 @@ start_ramp_step(struct breaker_ctx *m, unsigned step, const char *reason)
 	b->carried = 0;
 	b->demand_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; admitting %u%% of calls for %lld s", reason,
-	    share, (long long)in->settings->ramp_s);
+	m->ret->reason = arena_printf(m->arena, "%s, so %u%% of the calls are admitted for %lld s",
+	    reason, share, (long long)in->settings->ramp_s);
 	TRACE(m, "half_open (%u%%, generation %llu)", share, (unsigned long long)b->generation);
 }
 
@@ -158,7 +161,7 @@ probes_failed(struct breaker_ctx *m)
 	const struct breaker_input *in = m->input;
 
 	if (load_shedding_accepts_answers(m)) {
-		static const char reason[] = "the probes failed, but the service answered them";
+		static const char reason[] = "the service answered the failed probes";
 
 		if (in->settings->ramp_s > 0)
 			start_ramp_step(m, 1, reason);
@@ -190,7 +193,7 @@ on_probe_deadline(struct breaker_ctx *m, bool failing)
 		probes_failed(m);
 	} else {
 		b->carried += in->probes_ok;
-		probe_begin(m, "too few probes yet");
+		probe_begin(m, "too few probes have ended yet");
 	}
 }
 

@@ -101,14 +101,11 @@ failure_ratio(struct metric_flow f)
 	return count(f) > 0 ? (double)(f.failed + f.late) / count(f) : 0;
 }
 
-/* Compares the success rate of `f` with a threshold in percent. */
 static const char *
-describe_successes(const struct breaker_ctx *m, struct metric_flow f, double threshold)
+describe_successes(const struct breaker_ctx *m, struct metric_flow f)
 {
-	double percent = MIN(100 * (double)f.succeeded / MAX(count(f), 1), 100);
-
-	return arena_printf(m->arena, "success rate %.3g%% %s %.3g%% (%.0f calls)", percent,
-	    percent > threshold ? ">" : "<=", threshold, count(f));
+	return arena_printf(m->arena, "%.3g%% of the last %.0f calls succeeded",
+	    MIN(100 * (double)f.succeeded / MAX(count(f), 1), 100), count(f));
 }
 
 /* Returns true if at most half of the calls got a response, by a margin of
@@ -333,10 +330,7 @@ load_shedding_close_if_only_slow(struct breaker_ctx *m)
 		late = MAX(late, sum(m, flows(m)->all, s - 4, s).late);
 	if (3 * f.succeeded < late)
 		return false;
-	breaker_close(m,
-	    arena_printf(m->arena,
-		"calls are slow, but succeed: answers %llu >= a third of %llu late calls",
-		(unsigned long long)f.succeeded, (unsigned long long)late));
+	breaker_close(m, "the calls are slow, but they succeed");
 	return true;
 }
 
@@ -472,9 +466,8 @@ void
 load_shedding_start_trial(struct breaker_ctx *m, const char *reason)
 {
 	start_generation(m, BREAKER_TRIAL, 100,
-	    arena_printf(m->arena,
-		"%s; %.3g%% of calls fail: agents limit the calls in flight if they queue up",
-		reason, 100 * m->breaker->failures_before));
+	    arena_printf(m->arena, "%s, so the agents limit the calls in flight if they queue up",
+		reason));
 }
 
 bool
@@ -517,7 +510,7 @@ load_shedding_open_if_down(struct breaker_ctx *m)
 	if (!is_down(m, f))
 		return false;
 	m->breaker->failures_before = rounded(failure_ratio(f));
-	breaker_open(m, describe_successes(m, f, 5));
+	breaker_open(m, describe_successes(m, f));
 	return true;
 }
 
@@ -538,9 +531,9 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 	b->failure_floor = rounded(MAX(b->failures_before, failure_ratio(f)));
 	b->next_trial_ns = m->input->tick_ns + duration_s * NS_PER_S;
 	reason = arena_printf(m->arena,
-	    "rejecting calls does not help: %.3g%% fail, %.3g%% before the trial; next trial in "
-	    "%lld min",
-	    100 * failure_ratio(f), 100 * b->failures_before, (long long)(duration_s / 60));
+	    "rejecting calls does not help (%.3g%% failed or were slow before the trial, and %.3g%% "
+	    "during it), so the next trial waits for %lld min",
+	    100 * b->failures_before, 100 * failure_ratio(f), (long long)(duration_s / 60));
 	if (majority_fails(f, 0) && !blames_bad_requests(m, f))
 		start_generation(m, BREAKER_INEFFECTIVE, 100, reason);
 	else
@@ -566,12 +559,14 @@ trial_tick(struct breaker_ctx *m)
 		result = all;
 	if (count(all) < MIN_CALLS)
 		breaker_close(m,
-		    arena_printf(m->arena, "too few calls for a conclusion: %.0f < %d", count(all),
-			MIN_CALLS));
+		    arena_printf(m->arena,
+			"the trial had only %.0f of the %d calls that a conclusion needs",
+			count(all), MIN_CALLS));
 	else if (failure_ratio(result) < b->failures_before / 2)
 		breaker_close(m,
-		    arena_printf(m->arena, "the failure rate fell to %.3g%% from %.3g%%",
-			100 * failure_ratio(result), 100 * b->failures_before));
+		    arena_printf(m->arena,
+			"the share of failed or slow calls fell from %.3g%% to %.3g%%",
+			100 * b->failures_before, 100 * failure_ratio(result)));
 	else
 		mark_ineffective(m, all);
 }
@@ -588,7 +583,7 @@ ineffective_tick(struct breaker_ctx *m)
 		return;
 	m->ret->limited_by = "no_help";
 	if (count(now) >= MIN_CALLS && !majority_fails(now, -2))
-		breaker_close(m, describe_successes(m, now, 50));
+		breaker_close(m, describe_successes(m, now));
 }
 
 /* Share set by the policy */
@@ -604,7 +599,8 @@ void
 load_shedding_apply_policy_share(struct breaker_ctx *m, double share, const char *reason)
 {
 	start_generation(m, BREAKER_POLICY_SHARE, observable_percent(m, share),
-	    arena_printf(m->arena, "%s; the policy admits %.3g%%", reason, 100 * share));
+	    arena_printf(m->arena, "%s, so the policy admits %.3g%% of the calls", reason,
+		100 * share));
 }
 
 static void
@@ -630,7 +626,7 @@ policy_share_tick(struct breaker_ctx *m)
 		return;
 	}
 	if (fabs(observable_percent(m, verdict.admit) - m->breaker->share) >= 1)
-		load_shedding_apply_policy_share(m, verdict.admit, "the policy's share changed");
+		load_shedding_apply_policy_share(m, verdict.admit, "the verdict has changed");
 }
 
 void

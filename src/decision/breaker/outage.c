@@ -70,7 +70,7 @@ confirm_trips(struct breaker_ctx *m, enum verdict_source *ret_source)
 	    !find_source(in, &failures, ret_source))
 		return NULL;
 	return arena_printf(m->arena,
-	    "consecutive failures >= %lld in %llu of %llu processes (error rate 100%%)",
+	    "at least %lld calls in a row failed in %llu of %llu calling processes",
 	    (long long)in->settings->trip_failures, (unsigned long long)processes->tripped,
 	    (unsigned long long)processes->calling);
 }
@@ -95,7 +95,7 @@ assign_turns(struct breaker_ctx *m, const char *reason)
 	b->scheduled_ns = in->tick_ns;
 	b->open_until_ns = in->tick_ns + turn_ms * NS_PER_MS;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; one probe every %.3g s", reason,
+	m->ret->reason = arena_printf(m->arena, "%s, so one probe is admitted every %.3g s", reason,
 	    (double)turn_ms / 1000);
 	TRACE(m, "open (%zu agents probe in turn, generation %llu)", n,
 	    (unsigned long long)b->generation);
@@ -152,13 +152,11 @@ outage_tick(struct breaker_ctx *m)
 	answers = MAX(answers, m->input->processes.all.succeeding);
 	if (answers != 0) {
 		b->level -= b->level != 0;
-		breaker_close(m,
-		    arena_printf(m->arena, "answered calls %llu >= 1",
-			(unsigned long long)answers));
+		breaker_close(m, "the service answers again");
 	} else if (!m->input->is_event && calls.rejected != 0 && age_s >= overdue_s &&
 	    (calls.admitted == 0 || (age_s >= REASSIGN_S && m->input->expected_agents > 1))) {
 		assign_turns(m,
-		    arena_printf(m->arena, "answered calls 0 < 1 (in %lld s)",
+		    arena_printf(m->arena, "no call has been answered for %lld s",
 			(long long)seconds_since(m, b->since_ns)));
 	}
 }

@@ -145,10 +145,11 @@ breaker_open(struct breaker_ctx *m, const char *reason)
 	b->demand_ns = 0;
 	m->ret->changed = true;
 	if (allows_no_probes(m))
-		m->ret->reason = arena_printf(m->arena, "%s; open while the rule matches", reason);
+		m->ret->reason = arena_printf(m->arena,
+		    "%s, so the circuit is open while the rule matches", reason);
 	else
-		m->ret->reason = arena_printf(m->arena, "%s; open for %.1f s", reason,
-		    (double)ns / (double)NS_PER_S);
+		m->ret->reason = arena_printf(m->arena, "%s, so the circuit is open for %.1f s",
+		    reason, (double)ns / (double)NS_PER_S);
 	TRACE(m, "open (for %.1f s, opening %llu)", (double)ns / (double)NS_PER_S,
 	    (unsigned long long)b->opens);
 }
@@ -350,7 +351,7 @@ end_rule(struct breaker_ctx *m)
 static void
 stay_open(struct breaker_ctx *m)
 {
-	static const char reason[] = "no probes, because the rule reads no metric";
+	static const char reason[] = "the rule reads no metric that a probe could change";
 	struct breaker *b = m->breaker;
 
 	if (b->state != ROW_OPEN || b->scheduled_ns != 0) {

@@ -330,7 +330,7 @@ override_note(const struct object *object)
 	if (object_has_new_override(object))
 		return object_override_text(object);
 	if (override_was_removed(object))
-		return arena_printf(object->arena, "override removed by " STR_FMT,
+		return arena_printf(object->arena, "the override was removed by " STR_FMT,
 		    STR_ARG(object->changed->user));
 	return NULL;
 }
@@ -351,7 +351,7 @@ build_note(const struct circuit_ctx *primary)
 		    "the policy would open the circuit, but too few agents agree");
 	if (strcmp(primary->decision.limited_by, "max_open") == 0)
 		return circuit_scoped_text(primary,
-		    "outlier not ejected: max_ejection_percent is reached");
+		    "the outlier is not ejected, because max_ejection_percent is reached");
 	if (object->error_percent != 0 && object->version == UINT64_MAX)
 		return arena_printf(object->arena, "the circuit trips above an error rate of %d%%",
 		    (int)object->error_percent);

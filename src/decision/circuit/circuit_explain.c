@@ -266,8 +266,9 @@ circuit_explain(const struct circuit_ctx *d)
 		buf_add_c(&text, "outlier not ejected while the service's circuit limits calls");
 	else if (d->in.per_instance && !d->ejected)
 		buf_add_c(&text,
-		    d->ejection_limited ? "outlier not ejected: max_ejection_percent is reached" :
-					  "not an outlier");
+		    d->ejection_limited ?
+			"the outlier is not ejected, because max_ejection_percent is reached" :
+			"not an outlier");
 	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
 	else if (breaker_is_held_by_rule(&d->previous) && d->in.rule.ignores_calls &&

@@ -71,7 +71,7 @@ add_change(const struct circuit_ctx *d, bool with_duration, struct buf *out)
 		buf_printf(out, "%s -> %s: ", state_name(from), state_name(to));
 	buf_add_c(out, d->decision.reason);
 	if (with_duration && from != ROW_CLOSED && to == ROW_CLOSED)
-		buf_printf(out, "; the outage lasted %s",
+		buf_printf(out, ", and the outage lasted %s",
 		    elapsed_text(&d->object, outage_start_ns(d)));
 }
 
@@ -83,12 +83,12 @@ is_ongoing(const struct row_incident *incident)
 	return incident->known && incident->end == 0;
 }
 
-/* Returns the first clause of the reason; the others describe the reaction. */
+/* Returns the reason without its last clause, if that begins with "so" and names the reaction. */
 static struct str
 incident_cause(const struct circuit_ctx *primary)
 {
 	const struct object *object = &primary->object;
-	const char *reason;
+	const char *reason, *reaction = NULL;
 
 	if (object->override != NULL)
 		return str_from_c(object_override_text(object));
@@ -96,7 +96,10 @@ incident_cause(const struct circuit_ctx *primary)
 		return object->circuit->reason;
 	reason = one_line(object->arena,
 	    str_from_c(circuit_scoped_text(primary, primary->decision.reason)));
-	return str_from(reason, strcspn(reason, ";"));
+	for (const char *p = reason; (p = strstr(p, ", so ")) != NULL; p++)
+		reaction = p;
+	return reaction == NULL ? str_from_c(reason) :
+				  str_from(reason, (size_t)(reaction - reason));
 }
 
 void
@@ -131,27 +134,6 @@ incident_update(struct breaker_set *set, const struct circuit_ctx *primary,
 	    .failed_rounds = value_number_from_u64(arena, incident->failed_rounds));
 }
 
-/* Adds the incident's cause, without the name of a rule that the decision already has. */
-static void
-add_cause(const struct breaker_set *set, struct buf *out)
-{
-	struct str cause = set->incident.cause;
-
-	for (const struct circuit_ctx *d = set->items; d < set->items + set->n; d++) {
-		const struct rule_match *winner = rule_results_winner(&d->rules.results);
-		struct arena *arena = d->object.arena;
-		struct str name;
-
-		if (winner == NULL || !d->decision.changed)
-			continue;
-		name = str_from_c(arena_printf(arena,
-		    "%s: ", circuit_scoped_text(d, rule_match_text(arena, winner))));
-		if (str_starts_with(cause, name))
-			cause = str_from(cause.p + name.len, cause.len - name.len);
-	}
-	buf_printf(out, "; cause: " STR_FMT, STR_ARG(cause));
-}
-
 static void
 add_summary(const struct breaker_set *set, struct buf *out)
 {
@@ -161,14 +143,12 @@ add_summary(const struct breaker_set *set, struct buf *out)
 
 	if (!ends && (!is_ongoing(incident) || incident->start == object->tick->tick_ns))
 		return;
-	buf_printf(out, "; the outage %s %s", ends ? "lasted" : "has lasted",
+	buf_printf(out, ", and the outage %s %s", ends ? "lasted" : "has lasted",
 	    elapsed_text(object, incident->start));
 	if (incident->failed_rounds != 0)
 		buf_printf(out, " (%llu failed probe round%s)",
 		    (unsigned long long)incident->failed_rounds,
 		    incident->failed_rounds == 1 ? "" : "s");
-	if (!ends && incident->cause.len != 0)
-		add_cause(set, out);
 }
 
 /* Decisions */

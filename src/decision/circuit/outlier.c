@@ -266,7 +266,7 @@ outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 	b->next_trial_ns = d->in.tick_ns + EJECTION_COOLDOWN_S * NS_PER_S;
 	d->decision.changed = true;
 	d->decision.reason =
-	    "the whole service is failing, possibly because of this ejection; the instance is "
+	    "the whole service is failing, possibly because of this ejection, so the instance is "
 	    "restored for 10 min";
 	return false;
 }

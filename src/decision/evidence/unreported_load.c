@@ -43,13 +43,12 @@ unreported_note_missing_agents(struct target_ctx *d)
 
 	if (!fewer && !value_defined(gauges))
 		return;
+	buf_add_c(&text, "missing agents count with ");
 	if (fewer)
-		buf_printf(&text, "%.6g calls/s reported, %.6g including missing agents",
+		buf_printf(&text, "their last calls (%.6g calls/s are reported, of %.6g)",
 		    value_to_double(known), value_to_double(all));
 	if (value_defined(gauges)) {
-		buf_add_c(&text,
-		    fewer ? "; with their last gauges " :
-			    "with the last gauges of missing agents ");
+		buf_printf(&text, "%stheir last gauges ", fewer ? " and " : "");
 		value_to_json(gauges, JSON_COMPACT, &text);
 	}
 	d->in.evidence.missing_agents = one_line(d->object.arena, buf_str(&text));

@@ -177,6 +177,27 @@ is_voided_by_ceiling(const struct trial *t, uint32_t highest)
 	return t->phase == TRIAL_PAUSED && t->is_cut_short && t->to < highest;
 }
 
+/* Says why the trial allows no more than the guard's count. */
+static const char *
+describe_trial(const struct guard_ctx *g)
+{
+	const struct trial *t = &g->memory->trial;
+	bool grows = g->n > g->input->desired;
+	const char *verdict = "is not judged yet";
+
+	if (trial_is_running(t) && grows && g->n == t->to)
+		return arena_printf(g->arena, "the trial allows only a step to %u", t->to);
+	if (!trial_is_running(t))
+		verdict = arena_printf(g->arena, "did not %s%s",
+		    t->metric[0] == '\0' ? "help" : "improve ", t->metric);
+	if (grows)
+		return arena_printf(g->arena,
+		    "the size follows only the load, because the step to %u replicas %s", t->to,
+		    verdict);
+	return arena_printf(g->arena, "the step to %u replicas %s%s", t->to, verdict,
+	    g->n < g->input->desired ? ", so it is undone" : "");
+}
+
 void
 guard_scale_out_check(struct guard_ctx *g)
 {
@@ -203,8 +224,7 @@ guard_scale_out_check(struct guard_ctx *g)
 		/* A step beyond a limit is left for that limit to report. */
 		if (t->to < limits_highest_count(in))
 			g->n = MIN(g->n, MAX(most, t->to));
-		g->reason = arena_printf(g->arena, "the step to %u replicas is not judged yet",
-		    t->to);
+		g->reason = describe_trial(g);
 		return;
 	}
 	if (t->phase == TRIAL_UNDOING) {
@@ -212,8 +232,7 @@ guard_scale_out_check(struct guard_ctx *g)
 		lower_recommendations(g->memory, most);
 	}
 	g->n = MIN(g->n, most);
-	g->reason = arena_printf(g->arena, "%u replicas did not %s%s, and are tried again later",
-	    t->to, t->metric[0] == '\0' ? "help" : "improve ", t->metric);
+	g->reason = describe_trial(g);
 }
 
 void
@@ -226,5 +245,5 @@ guard_untried_load(struct guard_ctx *g)
 	    g->memory->trial.phase == TRIAL_UNDOING)
 		return;
 	g->n = least;
-	g->reason = "beyond the proven load, replicas are removed one step at a time";
+	g->reason = "a smaller size is untried at this load, so replicas are removed in steps";
 }

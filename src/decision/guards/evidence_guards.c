@@ -140,7 +140,8 @@ guard_windows(struct guard_ctx *g)
 		raised > g->n))
 		return;
 	g->n = raised;
-	g->reason = arena_printf(g->arena, "the short window proposes %u", short_window);
+	g->reason = arena_printf(g->arena, "the metrics of the last %lld s ask for %u",
+	    (long long)in->settings->short_window_s, short_window);
 }
 
 /* Scale-in check */

@@ -216,6 +216,8 @@ run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 		if (g->n != before) {
 			d->cause = guards[i].name;
 			d->until_ns = g->until_ns;
+			scale_record_step(d, (struct scale_step){ d->cause, g->reason, NULL, g->n },
+			    before);
 		}
 		if (g->n != before || g->always_trace)
 			trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", guards[i].name,

@@ -203,6 +203,22 @@ percent_step(const struct scale_input *in, int64_t start, int64_t percent)
 	return percent > 0 ? (int64_t)ceil(size) - start : start - (int64_t)size;
 }
 
+/* Describes a rate limit, of whose two parts one may be 0. `change` is "more" or "fewer". */
+static const char *
+describe_rate(struct arena *arena, int64_t replicas, int64_t percent, const char *change,
+    int64_t period_s)
+{
+	struct buf text = { 0 };
+
+	buf_add_c(&text, "the rate limit is ");
+	if (replicas != 0 || percent == 0)
+		buf_printf(&text, "%lld%s", (long long)replicas, percent == 0 ? "" : " or ");
+	if (percent != 0)
+		buf_printf(&text, "%lld%%", (long long)percent);
+	buf_printf(&text, " %s in %lld s", change, (long long)period_s);
+	return buf_move(arena, &text).p;
+}
+
 static void
 limit_up(struct guard_ctx *g)
 {
@@ -224,8 +240,7 @@ limit_up(struct guard_ctx *g)
 	g->n = (uint32_t)limit;
 	g->reason = s->up_select == SCALE_SELECT_DISABLED ?
 	    "scale-out is disabled" :
-	    arena_printf(g->arena, "at most %lld or %lld%% more in %lld s",
-		(long long)s->up_replicas, (long long)s->up_percent, (long long)s->up_period_s);
+	    describe_rate(g->arena, s->up_replicas, s->up_percent, "more", s->up_period_s);
 }
 
 static void
@@ -245,9 +260,7 @@ limit_down(struct guard_ctx *g)
 	g->n = (uint32_t)limit;
 	g->reason = s->down_select == SCALE_SELECT_DISABLED ?
 	    "scale-in is disabled" :
-	    arena_printf(g->arena, "at most %lld or %lld%% fewer in %lld s",
-		(long long)s->down_replicas, (long long)s->down_percent,
-		(long long)s->down_period_s);
+	    describe_rate(g->arena, s->down_replicas, s->down_percent, "fewer", s->down_period_s);
 }
 
 void
@@ -296,7 +309,7 @@ cool_down(struct guard_ctx *g, const char *event, int64_t event_ns, int64_t cool
 		return;
 	g->until_ns = event_ns + S_TO_NS(cooldown_s);
 	guard_keep(g,
-	    arena_printf(g->arena, "%s %lld s ago, cooldown is %lld s", event,
+	    arena_printf(g->arena, "%s %lld s ago and the cooldown is %lld s", event,
 		(long long)(age_ns / NS_PER_S), (long long)cooldown_s));
 }
 
@@ -309,7 +322,7 @@ guard_cooldown(struct guard_ctx *g)
 	record_drop(g->input, m);
 	if (g->n >= g->input->desired || m->trial.phase == TRIAL_UNDOING)
 		return;
-	cool_down(g, "last change", m->scaled_ns, s->cooldown_s);
+	cool_down(g, "the last change was", m->scaled_ns, s->cooldown_s);
 	cool_down(g, "traffic dropped", m->dropped_ns, s->drop_s);
 }
 
@@ -365,7 +378,8 @@ why_not_zero(const struct guard_ctx *g)
 		return "a request arrived at zero replicas";
 	if (receives_requests(in))
 		return "the target receives requests";
-	return awaits_zero_delay(g) ? "idle for less than scale_to_zero_delay" : NULL;
+	return awaits_zero_delay(g) ? "the target has been idle for less than scale_to_zero_delay" :
+				      NULL;
 }
 
 void

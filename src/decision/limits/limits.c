@@ -320,6 +320,8 @@ limits_apply(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 		d->until_ns = 0;
 		d->rule = limit->rule;
 		d->limit_reason = limit->reason;
+		scale_record_step(d,
+		    (struct scale_step){ d->cause, limit->reason, limit->rule, g->n }, before);
 		trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", d->cause, g->n,
 		    limit->reason);
 	}

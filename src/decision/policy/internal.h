@@ -9,6 +9,7 @@
 #define POLICY_QUERIES(X) \
 	BUNDLE_DECIDING_RULES(X) \
 	X(REASONS, scaling, "reasons") \
+	X(CAUSE, scaling, "cause") \
 	X(SETTINGS, circuit, "settings") \
 	X(ROLLOUT, POLICY_ROLLOUT, "deny")
 #define POLICY_ROLLOUT "data.regent.rollout"
@@ -213,8 +214,8 @@ struct rule_results object_evaluate_package(const struct object *object, const c
  * `policy` is NULL because the active bundle does not compile. */
 struct scale_proposal evaluate_size(struct object *object, const struct policy *policy,
     struct value input);
-/* Returns the `reasons` of `policy` joined into one line, or "". */
-const char *evaluate_reasons(struct object *object, const struct policy *policy,
+/* Returns the string or the strings of a rule, such as `reasons`, joined into one line, or "". */
+const char *evaluate_text(struct object *object, const struct policy *policy, enum query query,
     struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. Where it
  * has no verdict, the default one applies. `trip` is not part of this. */
@@ -223,7 +224,7 @@ enum policy_outcome evaluate_circuit_policy(struct object *object, struct value 
 /* Returns {error_rate, slow_rate}: the thresholds at which the policy trips the
  * circuit, as far as it has any. */
 struct value evaluate_circuit_thresholds(const struct object *object, struct value input);
-/* Describes what decides the verdict for `input`, such as "error rate 97% > 10%
+/* Describes what decides the verdict for `input`, such as "the error rate of 97% is above 10%
  * (120 calls in 30 s)". `detail` is added inside the parentheses. */
 const char *evaluate_circuit_cause(const struct object *object, struct value input,
     const char *detail);

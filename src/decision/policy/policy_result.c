@@ -158,14 +158,15 @@ evaluate_size(struct object *object, const struct policy *policy, struct value i
 /* Reasons */
 
 const char *
-evaluate_reasons(struct object *object, const struct policy *policy, struct value input)
+evaluate_text(struct object *object, const struct policy *policy, enum query query,
+    struct value input)
 {
 	struct buf text = { 0 };
 	const char *line;
 	struct value v;
 	uint32_t i, n = 0;
 
-	if (!run_policy_query(object, policy, QUERY_REASONS, input, &v))
+	if (!run_policy_query(object, policy, query, input, &v))
 		return "";
 	if (v.tag == VALUE_STRING)
 		return one_line(object->arena, value_str(v));
@@ -357,13 +358,15 @@ add_comparison(const struct rego_comparison *c, struct buf *out)
 		digits = 7;
 	else if (digits == 7)
 		value = round(value);
+	buf_add_c(out, is_field ? "the " : "");
 	for (size_t i = 0; i < c->name.len - (is_ms ? 3 : 0); i++)
 		buf_add_byte(out, is_field && c->name.p[i] == '_' ? ' ' : c->name.p[i]);
-	buf_printf(out, " %.*g%s %s %.7g%s", digits, value, unit,
-	    c->value > c->threshold	? ">" :
-		c->value < c->threshold ? "<" :
-					  "=",
-	    threshold, unit);
+	if (c->value == c->threshold)
+		buf_printf(out, " is %.7g%s", threshold, unit);
+	else
+		buf_printf(out, " %s%.*g%s%s is %s %.7g%s", is_field ? "of " : "(", digits, value,
+		    unit, is_field ? "" : ")", c->value > c->threshold ? "above" : "below",
+		    threshold, unit);
 }
 
 enum { COMPARISONS_MAX = 3 };
@@ -428,8 +431,9 @@ evaluate_circuit_cause(const struct object *object, struct value input, const ch
 	const char *line;
 
 	if (n == 0)
-		buf_printf(&text, "policy verdict at %s rate %.3g%%",
-		    str_eq_c(found[0].name, "slow_rate") ? "slow" : "error", 100 * found[0].value);
+		buf_printf(&text, "the policy gives its verdict at %s rate of %.3g%%",
+		    str_eq_c(found[0].name, "slow_rate") ? "a slow" : "an error",
+		    100 * found[0].value);
 	for (size_t i = 0; i < n; i++) {
 		buf_add_c(&text, i == 0 ? "" : " and ");
 		add_comparison(&found[i], &text);

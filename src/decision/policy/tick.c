@@ -278,7 +278,7 @@ object_begin(struct object *object, int64_t decided_ns)
 	if (!object->override->known) {
 		object->override = NULL;
 	} else if (object->override->until <= tick->tick_ns) {
-		object->override_ended = arena_printf(object->arena, "override expired: %s",
+		object->override_ended = arena_printf(object->arena, "the override expired (%s)",
 		    override_text(object, object->override, false));
 		object->override = NULL;
 	}

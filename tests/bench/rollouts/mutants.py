@@ -13,6 +13,7 @@ SECTIONS = {"deployment": "targets", "circuit": "circuits"}
 NUMBER = r"(?<![\w.])\d+(\.\d+)?\b"
 # A rule ends before the next paragraph that is not an `else`.
 RULE = r"(?ms)^(?!package|import|else)[a-z].*?(?=\n\n(?!else|\t)|\Z)"
+EXPLAINING_RULES = "reasons?|describe|percent|rounded|cause|winners|size_text|adjustment_text"
 
 
 @dataclasses.dataclass
@@ -35,7 +36,7 @@ def _text_edits(text):
     """Yields (category, label, start, end, replacement). Rules that only explain are left alone."""
     code = _blank(r'"[^"\n]*"|#.*', text)
     for rule in re.finditer(RULE, code):
-        if re.match(r"(default )?(reasons?|describe|percent|rounded|allow)\b", rule[0]):
+        if re.match(rf"(default )?({EXPLAINING_RULES}|allow)\b", rule[0]):
             continue
 
         def find(pattern, span=rule.span()):

@@ -343,7 +343,7 @@ at_most["the database"] := 4 if input.spec.parameters.plan
     web = k8s.target(namespace, parameters={"plan": 2})
     orders = k8s.target(namespace, "orders", "orders", parameters={"plan": 9})
     floor = "3 replicas: a critical service (size.rego:3)"
-    assert floor in k8s.wait_event(namespace, "ScaledUp")["message"]
+    assert "(size.rego:3) asks for at least 3" in k8s.wait_event(namespace, "ScaledUp")["message"]
     assert k8s.wait_event(namespace, "CappedByRule")["type"] == "Warning"
     statuses = {
         web: k8s.wait(web, "SetByRule", "Limited", text=floor),

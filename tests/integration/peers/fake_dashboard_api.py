@@ -222,7 +222,7 @@ def object_row(key, alert=""):
         "observed": last[3],
         "min": 1,
         "max": 12,
-        "reason": LONG_REASON if key == CHECKOUT else "jobs is 9; scale_in_check 4 (3 are too few)",
+        "reason": LONG_REASON if key == CHECKOUT else "jobs is 9, but the maximum is 4",
         "decided": [FROM + last[0], last[2] - 1, last[2]],
         **series,
         **WITHOUT_CALLS.get(key, CALLS),

@@ -74,7 +74,7 @@ class Run:
 @pytest.mark.parametrize("goal", GOALS)
 def test_headroom_applies_once_to_each_kind_of_goal(tmp_path, goal):
     run = Run(tmp_path, 'headroom["a sale"] := 2', 30, GOALS[goal])
-    assert "a sale (timed.rego:3)" in run.decisions[0]["reason"]
+    assert 'headroom of the rule "a sale" (timed.rego:3)' in run.decisions[0]["reason"]
     assert all(23 <= run.size_at(minute) <= 26 for minute in (10.1, *range(13, 31)))
     assert max(run.sizes_from(0)) <= 30
     assert set(run.sizes_from(36)) <= {12, 13}

@@ -5,6 +5,7 @@ simulation is deterministic."""
 import json
 import os
 import random
+import re
 import subprocess
 
 import circuit_summary
@@ -174,6 +175,22 @@ def test_sample_of_production_is_served_better_than_at_a_fixed_size():
     verdicts = summary.run([f"{BUILD}/tests/bench/harm/bench_harm", "production"], 1, 4)
     figures = summary.summarize(verdicts)
     assert figures["outage"] == 0 and figures["failed.regent"] < figures["failed.fixed"], figures
+
+
+@pytest.mark.parametrize("population", ["overstated_hidden", "arrivals"])
+def test_each_reason_has_one_cause_and_at_most_one_bound(population):
+    """Without a bound, the reason must name the new size, and no symptom if the size falls."""
+    command = [f"{BUILD}/tests/bench/harm/bench_harm", population, "1", "5", "0"]
+    output = subprocess.check_output(command, text=True)
+    changes = re.findall(r"(?m)^ *\d+ s: (\d+) -> (\d+): (.*)", output)
+    assert changes
+    for before, after, reason in changes:
+        cause, *bounds = reason.split(", but ")
+        sizes = re.findall(r"(\d+) replicas?\b", cause)
+        assert len(bounds) <= 1 and len(sizes) <= 1 and not re.search("[;=_]", reason), reason
+        assert bounds or "is undone" in cause or sizes == [after], reason
+        if int(after) < int(before):
+            assert cause.startswith("the load needs") or "did not help" in cause, reason
 
 
 def test_sample_of_circuits_loses_no_calls():

@@ -172,7 +172,6 @@ function renderTrace(trace, reason, stated) {
 <span class="dim">${text !== stated && text}</span></li>`)}</ol>`;
 }
 
-const RULE_HEADLINE = /^\d+ replicas?: .*?\.rego:\d+\)(; the load needs \d+)?/;
 const EFFECT_CLASSES = { decided: 'policy', overruled: 'warn', failed: 'critical' };
 
 /* Lists the rules that match the object, and the packages that fail for it. */
@@ -187,12 +186,11 @@ function explainTarget(c, row, shown, data) {
 	const trace = shown.trace ?? [], proposed = row[1] ?? shown.proposed, desired = row.length ? row[2] : shown.desired;
 	const hasMetrics = Object.keys(shown.input?.metrics ?? data.series.current ?? {}).length > 0;
 	const lacksMetrics = shown.failure === 'undefined' && (shown.missing_metrics ?? (!hasMetrics && 'none are reported'));
-	/* A stored reason repeats the line of the limiting guard. */
-	const policyReason = trace.reduce((text, line) => text?.replace('; ' + line, ''), shown.reason);
-	/* If a rule has decided, the reason begins with it. */
-	const headline = data.at ? RULE_HEADLINE.exec(shown.reason)?.[0] : shown.headline;
-	if (headline) return [`At ${c}, ${headline}`, '', renderTrace(trace, policyReason?.replace(RULE_HEADLINE, '').replace(/^; /, ''))];
-	const reason = lacksMetrics || (trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? policyReason);
+	/* The current evaluation has the policy's reasons and maybe a headline, whereas a stored decision has one sentence for the whole. */
+	const isStored = data.at || !data.explanation.now, policyReason = !isStored && shown.reason;
+	if (shown.headline) return [`At ${c}, ${shown.headline}`, '', renderTrace(trace, policyReason)];
+	const guardText = trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2];
+	const reason = lacksMetrics || (isStored ? shown.reason : guardText ?? policyReason);
 	const lead = desired == null ? `No data for ${c}` : lacksMetrics ? `At ${c} metrics were missing, and the count stayed at ${desired}` :
 		proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :
 		proposed === desired ? `At ${c} the policy chose ${pluralize(desired, 'replica')}` : `At ${c} the policy proposed ${proposed}, and the decision was ${desired}`;

@@ -141,8 +141,7 @@ function rowStatus({ key, circuit, state, alert }) {
 /* Describes the last change of the size or state with its cause, and the rule or guard that holds a target now. */
 function describeChange({ circuit, decided: [t, before, after] = [], reason, guard, rule }) {
 	const change = t && (circuit ? `${{ open: 'Opened', closed: 'Closed' }[after] ?? 'Half-opened'}` : `Scaled ${before} → ${after}`);
-	/* A target's reason quotes the trace line of a guard, such as "cooldown 4 (the last change was 20 s ago)". */
-	const cause = withoutTransition(reason)?.replace(/; [a-z_]+ (\d+) \(/, '; limited to $1 (');
+	const cause = withoutTransition(reason);
 	if (rule && !circuit) return html`<b>Now: ${rule}.</b> ${change && `${change} at ${formatTime(t)}.`}`;
 	return html`${change ? html`<b>${change} at ${formatTime(t)}${cause ? ':' : '.'}</b> ` : cause && html`<b>Latest decision:</b> `}${sentence(cause)}
 ${guard && guard !== 'override' && html`<b>Now: ${describeGuard(guard)}.</b>`}`;

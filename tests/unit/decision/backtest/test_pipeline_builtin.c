@@ -217,7 +217,8 @@ static const struct {
 	{ "regent.pipeline({\"kind\": \"circuit\"}, [])", "[]" },
 	{ MACHINE("", "a", RATES("[0, 0.95]", "")),
 	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\",\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\",\"opens\":1,\"proposed\":true,\"reason\":\""
-	    "error rate 95% > 10% (1000 calls in 30 s, 1 of 1 agents); open for 2.0 "
+	    "the error rate of 95% is above 10% (1000 calls in 30 s, 1 of 1 agents), so the "
+	    "circuit is open for 2.0 "
 	    "s\",\"settings\":{\"retries\":1},\"state\":\"open\",\"trace\":[\"policy open (1000 "
 	    "calls)\",\"quorum 1 of 1 (a single agent is its own quorum)\",\"open (for 2.0 s, "
 	    "opening 1)\"]}]" },
@@ -264,10 +265,10 @@ static const struct {
 	    "[[\"closed\",\"failed\",\"open has the unsupported value \\\"wide\\\"\"]]" },
 	/* Ineffective shedding, and a share set by the policy. */
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, 20)]", "")),
-	    "[\"error rate 20% > 10% (1000 calls in 30 s, 1 of 1 agents)"
-	    "; 20.2% of calls fail: agents limit the calls in flight if they queue "
-	    "up\",\"rejecting calls does not help: 20.6% fail, 20.2% before the trial; next trial "
-	    "in 10 min\"]" },
+	    "[\"the error rate of 20% is above 10% (1000 calls in 30 s, 1 of 1 agents)"
+	    ", so the agents limit the calls in flight if they queue "
+	    "up\",\"rejecting calls does not help (20.2% failed or were slow before the trial, "
+	    "and 20.6% during it), so the next trial waits for 10 min\"]" },
 	{ "[[a.state, a.share] | some a in regent.pipeline({\"kind\": \"circuit\", \"entry\": "
 	  "\"circuit_breaker.part\"}, " RATES("[0.6, 0.6]", "") ")]",
 	    "[[\"half_open\",30],[\"half_open\",30]]" },

@@ -43,7 +43,7 @@ TEST(calls_come_back_in_steps)
 			tick(b);
 	}
 	assert_int_equal(b->breaker.state, ROW_CLOSED);
-	assert_non_null(strstr(b->decision.reason, "<= 30%"));
+	assert_non_null(strstr(b->decision.reason, "calls during the ramp succeeded"));
 	bench_free(b);
 }
 

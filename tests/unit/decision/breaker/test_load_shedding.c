@@ -154,7 +154,7 @@ TEST(ineffective_shedding_admits_all_calls)
 	pass_until(&loop, ROW_HALF_OPEN);
 	assert_int_equal(b->breaker.stage, BREAKER_TRIAL);
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 8, 22);
-	assert_non_null(strstr(b->decision.reason, "rejecting calls does not help: 15% fail, "));
+	assert_non_null(strstr(b->decision.reason, "rejecting calls does not help (15% failed "));
 	assert_string_equal(b->decision.limited_by, "no_help");
 	/* The next trial is after ten minutes, and the one after that after twenty. */
 	pass_all(&loop, 595);

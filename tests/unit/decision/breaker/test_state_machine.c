@@ -233,7 +233,7 @@ TEST(good_probes_close_it)
 	b->input.probes_ok = 5;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->breaker.since_ns, b->input.tick_ns);
-	assert_non_null(strstr(b->decision.reason, "<= 30% ("));
+	assert_string_equal(b->decision.reason, "5 of 6 probes succeeded");
 	bench_free(b);
 }
 

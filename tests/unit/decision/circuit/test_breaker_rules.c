@@ -226,12 +226,12 @@ TEST(reason_names_the_rule_once_and_promises_no_false_end)
 
 	begin(&w, "{}", FILES(MAINTENANCE));
 	open_it(&w, 1);
-	assert_true(reason_has(&w, "; open while the rule matches"));
+	assert_true(reason_has(&w, ", so the circuit is open while the rule matches"));
 	fixture_fini(&w);
 	begin(&w, "{}", FILES(ERRORS_ABOVE(0.1)));
 	half_open_it(&w, 1);
 	assert_true(reason_has(&w, "open -> half_open: errors (0.rego:2): "));
-	assert_true(reason_has(&w, "; cause: error_rate is 1 ("));
+	assert_null(strstr(strstr(fixture_text(&w, w.row, "reason"), "0.rego") + 1, "0.rego"));
 	fixture_fini(&w);
 }
 

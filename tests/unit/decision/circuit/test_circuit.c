@@ -692,7 +692,7 @@ TEST(explanation_describes_each_state)
 	probing_second(&w, 3, 0, 0);
 	expect_why(&w, "0% slow, and 30 more rejected");
 	open_it(&w, 3);
-	expect_why(&w, "agents); open for ");
+	expect_why(&w, "agents), so the circuit is open for ");
 	second(&w, 3, 10, 10);
 	expect_why(&w, "next probes at 2023-");
 	fixture_fini(&w);
@@ -716,7 +716,7 @@ TEST(ineffective_trial_is_recorded_once)
 	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
 	    "no_help");
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "rejecting calls does not help: 15% fail, "));
+	    "rejecting calls does not help (15% failed "));
 	w.tick.explain = true;
 	second(&w, 3, 20, 3);
 	expect_why(&w,
@@ -841,7 +841,7 @@ TEST(removed_override_is_recorded)
 	    "\"decided\": {\"revision\": 4}, \"status\": {\"state\": \"open\"}, \"spec\": {}}");
 	second(&w, 3, 10, 0);
 	assert_string_equal(fixture_text(&w, w.result.row, "reason"),
-	    "open -> closed: override removed by ann");
+	    "open -> closed: the override was removed by ann");
 	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"), "state"),
 	    "closed");
 	assert_false(w.result.memory_only);

@@ -64,12 +64,12 @@ TEST(reason_names_the_deciding_comparison)
 		{ "limit := 0.1 if input.window.seconds > 1\nopen if " RATE " > limit", NULL },
 		{ "open if input.metrics.slow_rate > 0.5\nopen if " RATE " > 0.1", NULL },
 		{ "admit := 0.2 if " RATE " > 0.1", NULL },
-		{ "open if " RATE " >= 0.97", "error rate 97% = 97%" },
-		{ "open if " RATE " * 100 > 10", RATE " * 100 97 > 10" },
+		{ "open if " RATE " >= 0.97", "the error rate is 97%" },
+		{ "open if " RATE " * 100 > 10", RATE " * 100 (97) is above 10" },
 		{ "open if { " RATE " > 0.1; input.metrics.request_rate > 5 }",
-		    "error rate 97% > 10% and request rate 20 > 5" },
+		    "the error rate of 97% is above 10% and the request rate of 20 is above 5" },
 		{ "open if input.name == \"payments\"\nopen if " RATE " > 0.99",
-		    "policy verdict at error rate 97%" },
+		    "the policy gives its verdict at an error rate of 97%" },
 	};
 	struct arena *arena = arena_new();
 	struct fixture w;
@@ -80,7 +80,8 @@ TEST(reason_names_the_deciding_comparison)
 		fail_until_tripped(&w, 97);
 		assert_reason(&w,
 		    arena_printf(arena, "closed -> open: %s (",
-			cases[i].cause == NULL ? "error rate 97% > 10%" : cases[i].cause));
+			cases[i].cause == NULL ? "the error rate of 97% is above 10%" :
+						 cases[i].cause));
 		assert_reason(&w, " calls in 30 s, 3 of 3 agents)");
 		fixture_fini(&w);
 	}
@@ -236,7 +237,7 @@ TEST(threshold_opens_on_a_hang_unless_error_percent_is_set)
 		}
 		assert_string_equal(state_of(&w), set ? "closed" : "open");
 		if (!set)
-			assert_reason(&w, "closed -> open: slow rate 100% > 50%");
+			assert_reason(&w, "closed -> open: the slow rate of 100% is above 50%");
 		fixture_fini(&w);
 	}
 }
@@ -257,7 +258,8 @@ TEST(threshold_outage_is_one_incident_and_never_sheds)
 		probing_second(&w, 3, is_in(&w, "half_open"), is_in(&w, "half_open"));
 		assert_false(value_defined(fixture_get(fixture_get(w.row, "permits"), "share")));
 		assert_int_equal(w.result.incident_ns, (i + 1) * NS_PER_S);
-		assert_reason(&w, "error rate 40% > 10%");
+		assert_true(str_eq_c(incident_of(&w).cause,
+		    "the error rate of 40% is above 10% (300 calls in 30 s, 3 of 3 agents)"));
 		logged += w.result.transition > TRANSITION_REPEATED;
 	}
 	assert_in_range(logged, 4, 7);
@@ -299,7 +301,7 @@ TEST(override_ends_an_incident_and_observe_mode_has_none)
 	set_field(&w, "override", "{\"user\": \"ann\"}");
 	set_field(&w, "changed", "{\"revision\": 9}");
 	second(&w, 3, 100, 40);
-	assert_reason(&w, "open -> closed: forced closed by ann; the outage lasted 1 s");
+	assert_reason(&w, "open -> closed: forced closed by ann, and the outage lasted 1 s");
 	assert_int_equal(w.result.transition, TRANSITION_PROGRESS);
 	fixture_fini(&w);
 
@@ -308,7 +310,7 @@ TEST(override_ends_an_incident_and_observe_mode_has_none)
 	assert_false(incident_of(&w).known);
 	for (int i = 0; i < 60 && !is_in(&w, "closed"); i++)
 		second(&w, 3, 100, 0);
-	assert_reason(&w, "observe mode: open -> closed: error rate ");
+	assert_reason(&w, "observe mode: open -> closed: the error rate ");
 	assert_reason(&w, "the outage lasted ");
 	fixture_fini(&w);
 }

@@ -17,7 +17,7 @@ TEST(the_trace_names_the_guards_that_changed_the_number)
 	b.input.tick_ns += S(60);
 	assert_int_equal(propose_count(&b, 50), 6);
 	assert_trace(&b,
-	    "raw 50 → rates 10 (at most 4 or 100% more in 10 s) → bounds 6 (the maximum) → final "
+	    "raw 50 → rates 10 (the rate limit is 4 or 100% more in 10 s) → bounds 6 (the maximum) → final "
 	    "6");
 	assert_string_equal(b.decision.cause, "bounds");
 	/* If two guards cancel out, nothing is reported as limiting. */

@@ -172,7 +172,7 @@ TEST(traffic_drop_blocks_scale_in)
 	rates(&b, 100, 5);
 	assert_int_equal(propose_count(&b, 2), 8);
 	assert_trace(&b,
-	    "raw 2 → cooldown 8 (traffic dropped 0 s ago, cooldown is 420 s) → final 8");
+	    "raw 2 → cooldown 8 (traffic dropped 0 s ago and the cooldown is 420 s) → final 8");
 	rates(&b, 0, 0);
 	for (int i = 1; i < 42; i++)
 		assert_int_equal(propose_count(&b, 2), 8);

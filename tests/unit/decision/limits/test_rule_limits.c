@@ -15,6 +15,7 @@
 #define FORGETFUL SETTINGS(NO_DELAY ", \"missing_metric_timeout\": 0")
 #define FAILS "at_most.bad := input.deployment"
 #define WHILE_LABELED " if input.labels.on"
+#define RATE_GOAL " with a target of 10 per replica, which takes "
 
 enum { STABILIZATION_TICKS = 30, WINDOW_TICKS = 6 }; /* The default settings. */
 
@@ -180,6 +181,51 @@ TEST(limits_act_at_the_first_tick_in_their_order)
 	}
 }
 
+/* Reasons */
+
+TEST(reason_names_the_cause_and_the_bound)
+{
+#define SALE "needs[\"the sale\"] := 12\n"
+#define FLOOR "at_least[\"sales\"] := 12\n"
+#define DATABASE "at_most[\"connections\"] := 9\n"
+#define ONLY_9 ", but the rule \"connections\" (policy.rego:3) allows at most 9"
+	static const struct {
+		const char *rules;
+		uint32_t size;
+		int rate;
+		const char *reason;
+	} cases[] = {
+		{ REGION SALE DATABASE, 6, 50,
+		    "the rule \"the sale\" (policy.rego:2) asks for 12" ONLY_9 },
+		{ REGION FLOOR DATABASE, 6, 50,
+		    "the rule \"sales\" (policy.rego:2) asks for at least 12" ONLY_9 },
+		{ REGION FLOOR DATABASE, 6, 140,
+		    "request_rate is 140" RATE_GOAL "14 replicas" ONLY_9 },
+		{ REGION FLOOR, 6, 50, "the rule \"sales\" (policy.rego:2) asks for at least 12" },
+		{ REGION DATABASE, 12, 120,
+		    "the rule \"connections\" (policy.rego:2) allows at most 9" },
+		{ REGION DATABASE, 6, 80, "request_rate is 80" RATE_GOAL "8 replicas" },
+		{ REGION DATABASE, 6, 10,
+		    "request_rate is 10" RATE_GOAL
+		    "1 replica, but the highest proposal of the last "
+		    "300 s keeps 6" },
+		{ REGION SALE, 36, 500,
+		    "request_rate is 500" RATE_GOAL "50 replicas, but the maximum is 40" },
+		{ SCALING "desired_replicas := 7\nreasons contains \"one for each shard\"", 6, 50,
+		    "the policy proposes 7 (one for each shard)" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct world w;
+
+		start(&w, cases[i].rules, SPEC, cases[i].size, cases[i].rate);
+		run(&w, 1);
+		assert_string_equal(fixture_text(&w.f, w.f.row, "reason"), cases[i].reason);
+		fixture_fini(&w.f);
+	}
+#undef FLOOR
+}
+
 /* Floors */
 
 TEST(steady_floor_leads_the_reason_and_writes_nothing)
@@ -189,7 +235,7 @@ TEST(steady_floor_leads_the_reason_and_writes_nothing)
 	start(&w, REGION "at_least[\"a critical service\"] := 6", SPEC, 2, 20);
 	assert_stays(&w, 6, STABILIZATION_TICKS + 1);
 	assert_reason_begins(&w,
-	    "6 replicas: a critical service (policy.rego:2); the load needs 2");
+	    "the rule \"a critical service\" (policy.rego:2) asks for at least 6");
 	run(&w, 1);
 	assert_false(value_defined(w.f.result.row));
 	fixture_fini(&w.f);
@@ -228,7 +274,7 @@ TEST(needs_size_a_target_without_a_goal_in_both_directions)
 
 	start(&w, REGION "needs.half := input.metrics.request_rate / 20", "\"min\": 1", 3, 200);
 	assert_int_equal(run(&w, 1), 10);
-	assert_reason_begins(&w, "10 replicas: half (policy.rego:2)");
+	assert_reason_begins(&w, "the rule \"half\" (policy.rego:2) asks for 10");
 	w.rate = 80;
 	assert_stays(&w, 10, WINDOW_TICKS);
 	assert_int_equal(run(&w, STABILIZATION_TICKS), 4);
@@ -244,7 +290,9 @@ TEST(headroom_multiplies_the_load_once)
 
 		start(&w, REGION "headroom.x := 1.4\nheadroom.y := 1.2", specs[i], 10, 100);
 		assert_stays(&w, 14, 2 * STABILIZATION_TICKS);
-		assert_reason_begins(&w, "14 replicas: x (policy.rego:2); the load needs 10");
+		assert_reason_begins(&w,
+		    "request_rate is 100" RATE_GOAL
+		    "14 replicas with the headroom of the rule \"x\" (policy.rego:2)");
 		fixture_fini(&w.f);
 	}
 }
@@ -256,7 +304,8 @@ TEST(capped_headroom_does_not_read_as_an_overload)
 	start(&w, REGION "headroom.sale := 4\nat_most.db := 4", SPEC, 2, 20);
 	run(&w, 1);
 	assert_reason_begins(&w,
-	    "4 replicas: db (policy.rego:3); the load needs 2; sale (policy.rego:2) asks for 8");
+	    "request_rate is 20" RATE_GOAL
+	    "8 replicas with the headroom of the rule \"sale\" (policy.rego:2), but the rule \"db\" (policy.rego:3) allows at most 4");
 	fixture_fini(&w.f);
 }
 

@@ -75,7 +75,7 @@ TEST(deviation_is_flagged_when_it_begins)
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "anomaly"), "about 12 at this hour of the last 7 days");
 	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
-	    "; anomaly: the baseline is about 12 at this hour"));
+	    "(an anomaly: the baseline is about 12 at this hour"));
 	/* The flag stays in the status without further decisions. */
 	hours(&w, 1);
 	assert_non_null(w.result.anomaly);

@@ -55,7 +55,8 @@ TEST(short_window_blocks_scale_in)
 	report(&w, 60, 10, 0, 0);
 	report(&w, 10, 0, 9, 0);
 	assert_int_equal(decide(&w, 6), 6);
-	assert_string_equal(line_of(&w, "windows"), "windows 6 (the short window proposes 9)");
+	assert_string_equal(line_of(&w, "windows"),
+	    "windows 6 (the metrics of the last 10 s ask for 9)");
 	fixture_fini(&w);
 }
 

@@ -50,7 +50,7 @@ TEST(a_number_is_decided_with_reasons_trace_and_input)
 	assert_int_equal(fixture_int(row, "version"), 1);
 	assert_int_equal(fixture_int(row, "activation"), 101);
 	assert_int_equal(fixture_int(row, "tick"), T0 * NS_PER_S);
-	assert_string_equal(fixture_text(&w, row, "reason"), "because");
+	assert_string_equal(fixture_text(&w, row, "reason"), "the policy proposes 5 (because)");
 	assert_string_equal(fixture_text(&w, row, "kind"), "target");
 	assert_int_equal(fixture_get(row, "trace").len, 2);
 	input = fixture_get(row, "input");
@@ -199,7 +199,7 @@ TEST(missing_metrics_block_scale_in)
 		fixture_target(&w);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_string_equal(fixture_text(&w, w.row, "reason"),
-	    "the policy proposes 2; freshness 6 (no agent reports metrics)");
+	    "the policy proposes 2, but no agent reports metrics");
 	fixture_fini(&w);
 }
 
@@ -418,7 +418,7 @@ TEST(new_target_adopts_observed_size)
 	w.observed = (struct pipeline_observed){ true, 7, w.tick.tick_ns };
 	assert_int_equal(fixture_int(fixture_target(&w), "desired"), 7);
 	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
-	    "found 7 running, starting from 7"));
+	    "Regent found 7 running, and "));
 	/* After the first decision, observations are not adopted. */
 	w.observed = (struct pipeline_observed){ true, 9, w.tick.tick_ns };
 	fixture_target(&w);
@@ -561,8 +561,7 @@ TEST(override_keeps_size_until_it_expires)
 	assert_int_equal(fixture_int(row, "desired"), 4);
 	assert_int_equal(fixture_int(row, "proposed"), 9);
 	assert_string_equal(fixture_text(&w, row, "reason"),
-	    "the policy proposes 9; override 4 (paused by 0@1 until 2023-11-14T22:13:35Z: "
-	    "incident)");
+	    "scaling is paused by 0@1 until 2023-11-14T22:13:35Z: incident");
 	assert_false(value_defined(fixture_get(row, "override_expired")));
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 8}"));
@@ -574,7 +573,7 @@ TEST(override_keeps_size_until_it_expires)
 	assert_int_equal(fixture_get(row, "override_expired").tag, VALUE_TRUE);
 	assert_int_equal(fixture_int(row, "desired"), 9);
 	assert_non_null(strstr(fixture_text(&w, row, "reason"),
-	    "override expired: paused by 0@1: incident"));
+	    "the override expired (paused by 0@1: incident), and the policy proposes 9"));
 	fixture_fini(&w);
 }
 

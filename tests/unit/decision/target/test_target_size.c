@@ -505,7 +505,7 @@ TEST(resize_by_a_command_is_recorded_once)
 	assert_true(w.result.memory_only || !value_defined(w.result.row));
 	w.row = value_object_without(w.arena, w.row, value_string_c("reason"));
 	assert_non_null(strstr(fixture_text(&w, fixture_target(&w), "reason"),
-	    "the target was changed by ann; "));
+	    "the target was changed by ann, and "));
 	fixture_target(&w);
 	assert_true(w.result.memory_only || !value_defined(w.result.row));
 	fixture_fini(&w);
