@@ -18,8 +18,8 @@ enum control_rule {
 };
 
 struct ablation {
-	bool is_off[CONTROL_RULE__COUNT + 1];
-	bool has_acted[CONTROL_RULE__COUNT + 1]; /* Its condition has held, even if it is off. */
+	bool is_off[CONTROL_RULE__COUNT];
+	bool has_acted[CONTROL_RULE__COUNT]; /* Its condition has held, even if it is off. */
 };
 
 /* The switches of this process, or NULL. Set it only while no decision is being made. */

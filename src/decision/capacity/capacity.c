@@ -62,14 +62,14 @@ track_ceiling(struct capacity *c, const struct forecast_sample *s)
 {
 	struct ceiling *ceiling = &c->ceiling;
 
-	if (is_released(c, s)) {
+	if (rule_acts(CONTROL_RULE_CEILING_RELEASE, is_released(c, s))) {
 		c->baseline.normal_s = MIN(c->baseline.normal_s, ceiling->normal_s);
 		c->tolerated = (struct tolerated){ 0 };
 		mitigation_release(&c->mitigation);
 	}
 	if (!ceiling->is_reached || ceiling->normal_s == 0)
 		ceiling->normal_s = c->baseline.normal_s;
-	if (s->is_capped && s->desired < ceiling->desired)
+	if (rule_acts(CONTROL_RULE_FORCED_CUT, s->is_capped && s->desired < ceiling->desired))
 		ceiling->cut_from = MAX(ceiling->cut_from, ceiling->desired);
 	else if (s->desired != ceiling->desired)
 		ceiling->cut_from = 0;
@@ -92,7 +92,9 @@ raise_limit(struct baseline *b, double in_service, uint32_t size)
 {
 	double needed = in_service / (FORECAST_UTILIZATION * b->measured_limit);
 
-	if (ceil(SAME_LOAD * needed) < size || ++b->limit_steps < b->rise_steps)
+	if (ceil(SAME_LOAD * needed) < size)
+		return;
+	if (!rule_acts(CONTROL_RULE_RISING_LIMIT, ++b->limit_steps >= b->rise_steps))
 		return;
 	b->limit_steps = 0;
 	b->measured_limit *= LIMIT_RISE;
@@ -119,7 +121,7 @@ learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
 	if (!observation_is_settled(o) || o->steady_steps < STEPS_PER_MINUTE)
 		return;
 	/* A peak that is shorter than the mean rate may have been served from a queue. */
-	if (!is_capped || b->proven == 0)
+	if (!rule_acts(CONTROL_RULE_CEILING_PROVES_NOTHING, is_capped && b->proven != 0))
 		b->proven = MAX(b->proven,
 		    MIN(r->good, b->rate) * MIN(r->call_s, b->normal_s) / MAX(r->size, o->size));
 	if (b->measured_limit > 0)
@@ -131,7 +133,9 @@ learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
 static uint32_t
 undo_size(uint32_t from, uint32_t size, double proven_size)
 {
-	return size < proven_size ? (uint32_t)MIN(from, ceil(SMALL_STEP * proven_size)) : 0;
+	double enough = size < proven_size ? ceil(SMALL_STEP * proven_size) : 0;
+
+	return rule_acts(CONTROL_RULE_PARTIAL_UNDO, enough < from) ? (uint32_t)enough : from;
 }
 
 static void
@@ -185,8 +189,8 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s;
 	/* A queue that the time of a call omits is noticed late. Its symptom is therefore short,
 	 * and the size before the last scale-in may have been too small as well. */
-	bool was_hidden = follows_scale_in &&
-	    (record->worst == SYMPTOM_STALLED_SCRAPES || !record->has_waited);
+	bool was_hidden = rule_acts(CONTROL_RULE_HIDDEN_QUEUE_LIMIT,
+	    follows_scale_in && (record->worst == SYMPTOM_STALLED_SCRAPES || !record->has_waited));
 	uint32_t healthy_size = was_hidden ? o->size : record->undo_size;
 	bool is_single_stall = !was_hidden && summary->symptom_steps <= observation_span(o);
 	bool was_cured = o->size > record->size && c->symptom < record->worst;
@@ -200,11 +204,20 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	bool is_premature = b->proven == 0 && (plan > 0 || s->goal_replicas > 0);
 	double limit = 0;
 
-	if (is_single_stall || !was_cured || was_above_plan || !looks_saturated || is_premature)
+	/* The symptom has not followed the size, so it may have any cause. */
+	if (rule_acts(CONTROL_RULE_LIMIT_NEEDS_CURE, !was_cured))
+		return (struct measurement){ 0 };
+	/* The statement explains the symptom, or nothing refutes it yet. */
+	if (rule_acts(CONTROL_RULE_LIMIT_WITHIN_PLAN, was_above_plan) ||
+	    rule_acts(CONTROL_RULE_LIMIT_NEEDS_BASELINE, is_premature))
+		return (struct measurement){ 0 };
+	/* The symptom was no overload. */
+	if (rule_acts(CONTROL_RULE_LIMIT_NEEDS_DURATION, is_single_stall) ||
+	    rule_acts(CONTROL_RULE_LIMIT_NEEDS_SATURATION, !looks_saturated))
 		return (struct measurement){ 0 };
 	/* The load from before a scale-in becomes the plan. A large scale-in shows only that the
 	 * limit lies below the load after it. */
-	if (follows_scale_in)
+	if (rule_acts(CONTROL_RULE_LIMIT_FROM_SCALE_IN, follows_scale_in))
 		limit = MAX(rate * call_s / healthy_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
 	else if (failed_load > PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
@@ -219,21 +232,24 @@ learn_from_episode(struct capacity *c, const struct observation *o, const struct
 {
 	struct baseline *b = &c->baseline;
 	struct measurement m = measure_limit(c, o, s, summary);
+	bool is_lower_limit = m.limit > 0 &&
+	    (capacity_limit(c) == 0 || m.limit < capacity_limit(c));
 
 	/* A return to the load that has failed must count as untried, so that it is undone. */
-	if (m.failed_load > 0)
-		b->proven = MIN(b->proven, m.failed_load / SMALL_STEP);
-	if (m.limit > 0 && (capacity_limit(c) == 0 || m.limit < capacity_limit(c))) {
+	if (rule_acts(CONTROL_RULE_FAILED_LOAD_UNTRIED,
+		m.failed_load > 0 && m.failed_load / SMALL_STEP < b->proven))
+		b->proven = m.failed_load / SMALL_STEP;
+	if (rule_acts(CONTROL_RULE_MEASURED_LIMIT, is_lower_limit)) {
 		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
 		b->measured_limit = m.limit;
 		b->limit_steps = 0;
 		b->proven = MIN(b->proven, FORECAST_UTILIZATION * m.limit);
 	}
-	if (c->mitigation.trial_size == s->desired) {
+	if (rule_acts(CONTROL_RULE_RESTING_SIZE, c->mitigation.trial_size == s->desired)) {
 		c->resting = MIN(c->record.desired, s->desired);
 		c->surplus = s->desired;
 	}
-	if (summary->was_confirmed && o->recent.call_s > 0) {
+	if (rule_acts(CONTROL_RULE_NEW_NORMAL, summary->was_confirmed && o->recent.call_s > 0)) {
 		b->rate = o->demand;
 		b->call_s = b->normal_s = o->recent.call_s;
 	}
@@ -270,16 +286,20 @@ record_symptom(struct capacity *c, const struct observation *o, const struct for
 	if (r->smallest_size <= record->size)
 		record->peak_rate = MAX(record->peak_rate, r->good);
 	/* Replicas that keep up have no backlog, so the time of their calls is real. */
-	if (capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0)
+	if (rule_acts(CONTROL_RULE_MILD_CALL_TIME,
+		capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0))
 		c->baseline.call_s = r->call_s;
 	if (!symptom_is_overload(c->symptom))
 		return;
 	if (trial_has_failed(&s->trial)) {
+		if (!rule_acts(CONTROL_RULE_ACQUITTED_SCALE_IN, record->cause.from != 0))
+			return;
 		/* More replicas have not helped, so the scale-in was not the cause. */
 		record->cause = (struct scale_in){ 0 };
 		record->undo_size = 0;
-	} else if (record->cause.is_untried && !record->cause.is_forced &&
-	    r->failed_share > BAD_FEW) {
+	} else if (rule_acts(CONTROL_RULE_ENLARGED_UNDO,
+		       record->cause.is_untried && !record->cause.is_forced &&
+			   r->failed_share > BAD_FEW)) {
 		/* If one small step fails many calls, the size before it has no room for their
 		 * queue. */
 		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.undo_size);
@@ -310,7 +330,8 @@ saturated_throughput(const struct capacity *c, const struct observation *o)
 {
 	const struct baseline *b = &c->baseline;
 
-	if (b->call_s > 0 && o->recent.good > SMALL_STEP * b->rate)
+	if (rule_acts(CONTROL_RULE_SATURATED_THROUGHPUT,
+		b->call_s > 0 && o->recent.good > SMALL_STEP * b->rate))
 		return MAX(c->record.throughput, capacity_limit(c) / b->call_s);
 	return c->record.throughput;
 }
@@ -322,11 +343,15 @@ has_saturated_new_replicas(const struct capacity *c, const struct observation *o
 {
 	const struct episode_record *record = &c->record;
 	const struct reading *r = &o->recent;
-
-	return c->symptom == SYMPTOM_AT_LIMIT && record->worst == SYMPTOM_AT_LIMIT &&
-	    2 * o->steady_steps >= observation_delay(o) && record->throughput > 0 &&
-	    RATE_NOISE * r->good > saturated_throughput(c, o) * r->size &&
+	/* After a collapse, the goodput would say nothing about the capacity. */
+	bool is_plain_overload = c->symptom == SYMPTOM_AT_LIMIT &&
+	    record->worst == SYMPTOM_AT_LIMIT;
+	bool covers_half = 2 * o->steady_steps >= observation_delay(o);
+	bool serves_more = record->throughput > 0 &&
 	    r->good > RATE_NOISE * record->throughput * c->mitigation.measured_size;
+
+	return is_plain_overload && covers_half && serves_more &&
+	    RATE_NOISE * r->good > saturated_throughput(c, o) * r->size;
 }
 
 static void
@@ -338,8 +363,10 @@ advance_mitigation(struct capacity *c, const struct observation *o, const struct
 		.size = o->size,
 		.smallest_size = o->recent.smallest_size,
 		.span_steps = observation_span(o),
-		.has_reported = observation_is_settled(o) || has_saturated_new_replicas(c, o),
-		.has_returned = has_symptom_returned(c, o, s),
+		.has_reported = observation_is_settled(o) ||
+		    rule_acts(CONTROL_RULE_EARLY_VERDICT, has_saturated_new_replicas(c, o)),
+		.has_returned = rule_acts(CONTROL_RULE_RETURNED_SYMPTOM,
+		    has_symptom_returned(c, o, s)),
 	};
 
 	mitigation_advance(&c->mitigation, &in);
@@ -390,7 +417,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
     double startup_s)
 {
 	struct baseline *b = &c->baseline;
-	bool has_episode = episode_is_open(&c->episode);
+	bool has_episode = episode_is_open(&c->episode), is_in_trouble;
 
 	/* An edit of the statement is newer knowledge than any measurement. */
 	if (b->concurrency != s->concurrency) {
@@ -412,9 +439,10 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 			begin_episode(c, o, s);
 		record_symptom(c, o, s);
 	}
-	if (has_episode || c->symptom != SYMPTOM_NONE) {
+	is_in_trouble = has_episode || c->symptom != SYMPTOM_NONE;
+	if (is_in_trouble)
 		advance_mitigation(c, o, s);
-	} else if (o->recent.steps != 0) {
+	if (o->recent.steps != 0 && !rule_acts(CONTROL_RULE_FROZEN_BASELINE, is_in_trouble)) {
 		learn_baseline(b, o, s->is_capped);
 		/* The tolerated symptom is about to return, and no scale-in has caused it. */
 		if (c->tolerated.steps != 0 && --c->tolerated.steps == 0) {

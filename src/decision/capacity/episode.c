@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "decision/ablation.h"
+
 enum { HEALTHY_STEPS_MIN = 3 }; /* They span two scrapes. Fewer do not show health. */
 
 /* The phases that may follow each phase. */
@@ -40,16 +42,19 @@ has_lasting_symptom(const struct episode *i, const struct episode_input *in)
 static bool
 calls_for_action(const struct episode *i, const struct episode_input *in)
 {
+	bool is_too_early = i->steps + in->startup_steps < in->span_steps - 1.0;
+
 	if (!symptom_is_overload(in->symptom))
 		return has_lasting_symptom(i, in);
-	return !in->is_only_slowness || i->steps + in->startup_steps >= in->span_steps - 1.0;
+	return !rule_acts(CONTROL_RULE_TIMED_SMALL_STEP, in->is_only_slowness && is_too_early);
 }
 
 static bool
 is_over(const struct episode *i, const struct episode_input *in)
 {
 	if (in->symptom != SYMPTOM_NONE)
-		return in->is_incurable && has_lasting_symptom(i, in);
+		return rule_acts(CONTROL_RULE_TOLERATED_SYMPTOM,
+		    in->is_incurable && has_lasting_symptom(i, in));
 	/* The metrics must first lose the wait, or it would become the normal time of a call. */
 	return in->is_measured && i->healthy_steps >= HEALTHY_STEPS_MIN &&
 	    i->healthy_steps >= in->span_steps;

@@ -5,6 +5,7 @@
 #include <math.h>
 
 #include "api/row/row.h"
+#include "decision/ablation.h"
 #include "decision/capacity/capacity.h"
 #include "decision/capacity/episode.h"
 #include "decision/capacity/mitigation.h"
@@ -233,9 +234,11 @@ static inline bool
 capacity_fails_fast(const struct capacity *c, const struct forecast_sample *s)
 {
 	const struct baseline *b = &c->baseline;
+	bool times_failed_calls = s->has_arrivals && s->range_s == 0 && s->latency_s > 0;
+	bool holds_fewer_calls = s->completed * s->latency_s < SHORTFALL * b->rate * b->normal_s;
 
-	return s->has_arrivals && s->range_s == 0 && s->error_share > BAD_FEW && s->latency_s > 0 &&
-	    s->completed * s->latency_s < SHORTFALL * b->rate * b->normal_s;
+	return rule_acts(CONTROL_RULE_FAST_FAILURES,
+	    times_failed_calls && s->error_share > BAD_FEW && holds_fewer_calls);
 }
 
 /* Returns true for a mild symptom that has outlasted the readings. */

@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "decision/ablation.h"
+
 /* The phases that may follow each phase. */
 #define TO(phase) (1u << MITIGATION_##phase)
 static const unsigned next_phases[] = {
@@ -39,7 +41,8 @@ follow_size(struct mitigation *m, const struct mitigation_input *in)
 
 	if (!in->has_reported && size >= m->measured_size) {
 		/* A size that keeps changing, as on a ramp, must not block the next step. */
-		if (++m->unmeasured_steps <= 2 * in->span_steps)
+		if (!rule_acts(CONTROL_RULE_STEP_ON_RAMP,
+			++m->unmeasured_steps > 2 * in->span_steps))
 			return;
 		size = MAX(in->smallest_size, m->measured_size);
 	}

@@ -31,8 +31,9 @@ track_replicas(struct observation *o, const struct forecast_sample *s)
 {
 	uint32_t size = MAX(s->ready, MIN(o->size, s->existing));
 	bool has_changed = o->n_steps != 0 && s->changed_s != o->changed_s;
-	bool has_removal = s->is_rolling || s->existing < o->existing ||
-	    (has_changed && s->existing == o->existing && s->ready == o->ready);
+	/* A change that leaves both counts as they were has exchanged one replica for another. */
+	bool has_replacement = has_changed && s->existing == o->existing && s->ready == o->ready;
+	bool has_removal = s->is_rolling || s->existing < o->existing || has_replacement;
 
 	if (has_removal) {
 		o->removed_s = s->time_s;
@@ -59,7 +60,9 @@ track_scrapes(struct observation *o, const struct forecast_sample *s)
 
 	if (is_complete || since_removal_s >= DISCOVERY_S)
 		o->may_scrape_removed = false;
-	o->stalled = o->may_scrape_removed ? 0 : MIN(s->scrapes_timed_out, silent);
+	o->stalled = MIN(s->scrapes_timed_out, silent);
+	if (rule_acts(CONTROL_RULE_REMOVED_SCRAPES, o->may_scrape_removed && o->stalled != 0))
+		o->stalled = 0;
 	o->answered_steps = o->n_steps == 0    ? HISTORY_STEPS :
 	    s->scrapes_answered == o->answered ? o->answered_steps + 1 :
 						 0;
@@ -80,6 +83,7 @@ track_stall(struct observation *o, const struct forecast_sample *s)
 		o->is_stalled = o->stalled != 0 && o->stalled >= o->answered;
 	else
 		o->is_stalled = are_all_stalled && o->were_all_stalled;
+	o->is_stalled = rule_acts(CONTROL_RULE_STALLED_SCRAPES, o->is_stalled);
 	o->were_all_stalled = are_all_stalled;
 }
 
@@ -131,10 +135,12 @@ record_step(struct observation *o, const struct forecast_sample *s)
 {
 	double completed = MAX(s->completed, 0), good;
 	/* The mean of an agent's reports includes the calls that timed out at a removal. */
-	bool has_lost_calls = s->range_s == 0 && !s->is_service_time && s->error_share > 0 &&
-	    observation_has_removal(o, s);
+	bool times_failed_calls = s->range_s == 0 && !s->is_service_time;
+	bool has_lost_calls = rule_acts(CONTROL_RULE_REMOVED_CALL_TIME,
+	    times_failed_calls && s->error_share > 0 && observation_has_removal(o, s));
+	bool are_some_silent = o->answered != 0 && o->answered < o->exporters;
 
-	if (o->answered != 0 && o->answered < o->exporters && !is_rate_partial(o))
+	if (rule_acts(CONTROL_RULE_SILENT_REPLICAS, are_some_silent && !is_rate_partial(o)))
 		completed = unreported_load_of_all(completed, o->answered, o->exporters);
 	good = completed * (1 - MAX(s->error_share, 0));
 	o->history[o->n_steps++ % HISTORY_STEPS] = (struct step_record){
@@ -218,9 +224,10 @@ track_demand(struct observation *o, double call_s, double most)
 	double durations = o->recent.offered < o->demand / 10 ? HUNG_CALLS : SLOWER_CALLS;
 
 	o->lower_steps = o->load.offered * RATE_NOISE < o->demand ? o->lower_steps + 1 : 0;
-	if (o->load.offered < o->demand && is_rate_partial(o))
+	if (rule_acts(CONTROL_RULE_PARTIAL_RATE, o->load.offered < o->demand && is_rate_partial(o)))
 		return;
-	if (o->lower_steps == 0 || o->lower_steps * FORECAST_STEP_S > durations * call_s)
+	if (!rule_acts(CONTROL_RULE_LATE_CALLS,
+		o->lower_steps != 0 && o->lower_steps * FORECAST_STEP_S <= durations * call_s))
 		o->demand = MIN(o->load.offered, most);
 }
 
@@ -242,6 +249,7 @@ observation_add(struct observation *o, const struct forecast_sample *s, double c
 {
 	double lag_s = s->range_s + s->late_s +
 	    LONGEST_CALL * (call_s > 0 ? call_s : MIN(o->recent.call_s, FIRST_CALL_S_MAX));
+	double most; /* Of the demand. */
 
 	o->lag_steps = (unsigned)bounded(round(lag_s / FORECAST_STEP_S), 1, HISTORY_STEPS);
 	track_replicas(o, s);
@@ -254,7 +262,10 @@ observation_add(struct observation *o, const struct forecast_sample *s, double c
 		return;
 	if (has_load_changed(o, s))
 		o->load = o->recent;
-	track_demand(o, call_s,
-	    discounts_failures ? fmax(MAX(o->demand, o->load.good), s->least_demand) : INFINITY);
+	most = fmax(MAX(o->demand, o->load.good), s->least_demand);
+	if (!rule_acts(CONTROL_RULE_RETRIES_ARE_NO_LOAD,
+		discounts_failures && o->load.offered > most))
+		most = INFINITY;
+	track_demand(o, call_s, most);
 	track_backlog(o, s);
 }

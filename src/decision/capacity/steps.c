@@ -18,6 +18,9 @@ call_time_s(const struct capacity *c, const struct observation *o)
 {
 	const struct reading *r = &o->recent;
 
+	/* The policy has no formula without this time. */
+	if (!rule_acts(CONTROL_RULE_FORMULA, true))
+		return 0;
 	if (c->baseline.call_s > 0 || r->offered == 0)
 		return c->baseline.call_s;
 	return MIN(r->call_s, capacity_limit(c) * c->record.size / r->offered);
@@ -29,9 +32,10 @@ may_try_more_load(const struct capacity *c, const struct observation *o)
 {
 	double noise = reading_error(&o->load);
 	bool has_wait = o->load.call_s > (WAITING_FACTOR + noise) * c->baseline.normal_s;
+	bool is_measured = observation_is_settled(o) && o->steady_steps >= STEPS_PER_MINUTE;
 
-	return observation_is_settled(o) && o->steady_steps >= STEPS_PER_MINUTE && !has_wait &&
-	    c->tolerated.failed_share < BAD_FEW;
+	return is_measured && c->tolerated.failed_share < BAD_FEW &&
+	    !rule_acts(CONTROL_RULE_WAIT_PAUSES_DESCENT, has_wait);
 }
 
 /* Returns the fewest replicas that the next scale-in may leave. */
@@ -54,7 +58,9 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 		return SCALE_REPLICAS_MAX;
 	if (may_try_more_load(c, o))
 		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
-	if (plan > 0 && upper_bound > s->tolerance)
+	if (!rule_acts(CONTROL_RULE_GRADUAL_DESCENT, least > 1))
+		least = MIN(least, 1u);
+	if (rule_acts(CONTROL_RULE_FEW_CALLS, plan > 0 && upper_bound > s->tolerance))
 		least = MAX(least,
 		    (uint32_t)MIN(in_service * upper_bound / s->tolerance / plan, o->size));
 	return least;
@@ -90,16 +96,17 @@ is_step_due(const struct capacity *c, const struct observation *o)
 	const struct episode_record *record = &c->record;
 	const struct mitigation *m = &c->mitigation;
 	/* The undo of a scale-in is the first step, unless the load has grown as well. */
-	bool awaits_undo = m->measured_size < record->undo_size &&
-	    o->demand < SMALL_STEP * record->cause.rate;
+	bool awaits_undo = rule_acts(CONTROL_RULE_UNDO,
+	    m->measured_size < record->undo_size && o->demand < SMALL_STEP * record->cause.rate);
+	bool has_doubled_twice = m->measured_size >= LARGE_STEP * LARGE_STEP * MAX(record->size, 1);
 
 	/* A fault that comes and goes seems to yield to every step, and would multiply the size. */
 	if (m->recurrence_steps > 0 && o->recent.good < SMALL_STEP * c->baseline.rate)
 		return false;
 	/* Calls that fail at once leave no queue, which could hide the effect of a step. */
 	if (symptom_is_collapse(c->symptom))
-		return record->has_waited ||
-		    m->measured_size < LARGE_STEP * LARGE_STEP * MAX(record->size, 1);
+		return !rule_acts(CONTROL_RULE_COLLAPSE_WITHOUT_WAIT,
+		    !record->has_waited && has_doubled_twice);
 	return !awaits_undo &&
 	    (symptom_is_overload(c->symptom) ? episode_is_confirmed(&c->episode) :
 					       capacity_has_lasting_symptom(c, o));
@@ -120,6 +127,7 @@ next_step(const struct capacity *c, const struct observation *o)
 		is_small = false;
 	else
 		is_small = r->failed_share < BAD_FEW && (is_first || r->slow_share < BAD_FEW);
+	is_small = rule_acts(CONTROL_RULE_SMALL_STEP, is_small);
 	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
 }
 
@@ -133,17 +141,22 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		.measured_limit = c->baseline.measured_limit,
 		.symptom = c->symptom,
 		.goodput = o->recent.good,
-		.has_free_workers = has_free_workers(c, o, s),
+		.has_free_workers = rule_acts(CONTROL_RULE_FREE_WORKERS, has_free_workers(c, o, s)),
 		.severity = 100 * (bad_share + reading_error(&o->recent)),
 		.delay_s = observation_delay(o) * FORECAST_STEP_S,
 		.min_replicas = MIN(scale_in_floor(c, o, s), s->desired),
 		.resting_replicas = c->resting };
+	bool is_unstated = capacity_limit(c) == 0 && s->goal_replicas == 0;
+	bool is_serious = episode_is_confirmed(&c->episode) || symptom_is_overload(c->symptom);
 
+	/* The alternative to keeping the size is to descend until a symptom shows the limit. */
+	if (is_unstated && !rule_acts(CONTROL_RULE_KEPT_SIZE, true))
+		report.resting_replicas = report.min_replicas;
 	if (c->symptom == SYMPTOM_NONE)
 		return report;
-	if (episode_is_confirmed(&c->episode) || symptom_is_overload(c->symptom))
+	if (rule_acts(CONTROL_RULE_UNDO, is_serious && c->record.undo_size != 0))
 		report.undo_replicas = c->record.undo_size;
-	if (is_step_due(c, o) && !report.has_free_workers)
+	if (rule_acts(CONTROL_RULE_STEPS, is_step_due(c, o) && !report.has_free_workers))
 		report.step_replicas = next_step(c, o);
 	return report;
 }

@@ -42,7 +42,7 @@ has_too_many(const struct observation *o, const struct forecast_sample *s, doubl
 {
 	double calls = o->recent.calls, allowed = SLO_SLOW_SHARE + WORSE * tolerated;
 
-	if (observation_has_removal(o, s))
+	if (rule_acts(CONTROL_RULE_REMOVED_CALLS, share > allowed && observation_has_removal(o, s)))
 		allowed += LOST_AT_REMOVAL;
 	return (share - allowed) * calls >= 3 * sqrt(MAX(allowed * calls, 1));
 }
@@ -52,8 +52,9 @@ has_too_many(const struct observation *o, const struct forecast_sample *s, doubl
 static bool
 persists(const struct capacity *c, enum symptom symptom, double share, double tolerated)
 {
-	return episode_is_confirmed(&c->episode) && c->record.worst == symptom &&
-	    share > SLO_SLOW_SHARE / 2 + WORSE * tolerated;
+	return rule_acts(CONTROL_RULE_PERSISTING_SYMPTOM,
+	    episode_is_confirmed(&c->episode) && c->record.worst == symptom &&
+		share > SLO_SLOW_SHARE / 2 + WORSE * tolerated);
 }
 
 /* Returns the calls that one replica holds. Failed calls count, because under overload they are
@@ -111,10 +112,12 @@ has_lost_calls_to_scale_in(const struct capacity *c, const struct observation *o
 {
 	const struct scale_in *last = episode_is_open(&c->episode) ? &c->record.cause :
 								     &c->scale_in;
+	bool shows_scale_in = last->is_untried && o->size < last->from && observation_is_settled(o);
+	/* If the load had merely fallen, each replica would hold fewer calls. */
+	bool stay_full = load_per_replica(&o->recent) > SATURATED * c->baseline.proven;
 
-	return last->is_untried && o->size < last->from && observation_is_settled(o) &&
-	    has_shortfall(c, &o->recent) &&
-	    load_per_replica(&o->recent) > SATURATED * c->baseline.proven;
+	return rule_acts(CONTROL_RULE_LOST_CALLS,
+	    shows_scale_in && has_shortfall(c, &o->recent) && stay_full);
 }
 
 /* Workers that drain a backlog are meant to be busy, and the policy sizes for the backlog if it

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/clock.h"
+#include "decision/ablation.h"
 
 enum {
 	DEADLINE_S = 3600, /* The maximum of the settings ready_timeout and window. */
@@ -100,8 +101,9 @@ has_helped(const struct trial *t, const struct trial_input *in)
 	    !symptom_is_overload(in->now.symptom) :
 	    in->now.symptom == SYMPTOM_NONE;
 
-	return has_ended || in->is_busy || is_better(&in->now, &t->before) ||
-	    has_signal_vanished(t, in);
+	return has_ended || is_better(&in->now, &t->before) ||
+	    rule_acts(CONTROL_RULE_BUSY_CPU, in->is_busy) ||
+	    rule_acts(CONTROL_RULE_VANISHED_SIGNAL, has_signal_vanished(t, in));
 }
 
 /* Returns true if an overload has begun since the baseline, which then describes another fault.
@@ -113,8 +115,9 @@ has_new_overload(const struct trial *t, const struct trial_input *in)
 						     t->phase != TRIAL_STARTING;
 	bool is_doubling = t->to >= MAX(2 * t->from, t->from + 2);
 
-	return symptom_is_overload(in->now.symptom) && !symptom_is_overload(t->before.symptom) &&
-	    !(shows_step && is_doubling);
+	return rule_acts(CONTROL_RULE_NEW_OVERLOAD,
+	    symptom_is_overload(in->now.symptom) && !symptom_is_overload(t->before.symptom) &&
+		!(shows_step && is_doubling));
 }
 
 /* Returns true if the goodput has collapsed after a step that was too small to cause that. The
@@ -122,8 +125,9 @@ has_new_overload(const struct trial *t, const struct trial_input *in)
 static bool
 has_collapsed_anyway(const struct trial *t, const struct trial_input *in)
 {
-	return symptom_is_collapse(in->now.symptom) && !symptom_is_collapse(t->before.symptom) &&
-	    t->to < 2 * t->before.replicas;
+	return rule_acts(CONTROL_RULE_LATE_COLLAPSE,
+	    symptom_is_collapse(in->now.symptom) && !symptom_is_collapse(t->before.symptom) &&
+		t->to < 2 * t->before.replicas);
 }
 
 /* A service that needs more than one attempt allows would stay down for good. Each attempt against
@@ -131,6 +135,8 @@ has_collapsed_anyway(const struct trial *t, const struct trial_input *in)
 static uint32_t
 attempt_factor(const struct trial *t)
 {
+	if (!rule_acts(CONTROL_RULE_GROWING_ATTEMPTS, t->n_blind != 0))
+		return 1;
 	return 1u << MIN(t->n_blind, (uint32_t)BLIND_TRIALS_MAX);
 }
 
@@ -177,8 +183,9 @@ begin(struct trial *t, const struct trial_input *in)
 static void
 await_replicas(struct trial *t, const struct trial_input *in)
 {
-	if (in->is_measured && in->now.symptom >= t->before.symptom &&
-	    in->now.replicas <= t->before.replicas) {
+	if (rule_acts(CONTROL_RULE_MOVING_BASELINE,
+		in->is_measured && in->now.symptom >= t->before.symptom &&
+		    in->now.replicas <= t->before.replicas)) {
 		t->before = in->now;
 		if (MIN(in->step, collapse_limit(t)) >= t->to)
 			order_step(t, in, collapse_limit(t));
@@ -195,13 +202,15 @@ judge(struct trial *t, const struct trial_input *in)
 	int64_t drain_s = symptom_is_collapse(symptom) ? DRAIN_S * attempt_factor(t) : 0;
 	bool judges_nothing = (has_reported && symptom_is_collapse(symptom)) ||
 	    has_collapsed_anyway(t, in);
+	bool may_go_further = asks_for_step(in) && in->desired < collapse_limit(t);
 
 	/* A success that already shows need not delay the next step. */
 	if (!in->is_measured || (!has_reported && !asks_for_step(in)))
 		return;
 	if (has_helped(t, in)) {
 		enter(t, TRIAL_IDLE, in);
-	} else if (judges_nothing && asks_for_step(in) && in->desired < collapse_limit(t)) {
+	} else if (rule_acts(CONTROL_RULE_COLLAPSE_JUDGES_NOTHING,
+		       judges_nothing && may_go_further)) {
 		t->before = in->now;
 		order_step(t, in, collapse_limit(t));
 		enter(t, TRIAL_STARTING, in);
@@ -212,7 +221,8 @@ judge(struct trial *t, const struct trial_input *in)
 		/* The undo should bring back the old symptom, and lose none of this goodput. */
 		t->before.replicas = in->now.replicas;
 		t->before.goodput = in->now.goodput;
-		enter(t, TRIAL_UNDOING, in);
+		enter(t, rule_acts(CONTROL_RULE_STEP_MUST_HELP, true) ? TRIAL_UNDOING : TRIAL_IDLE,
+		    in);
 	}
 }
 
@@ -232,10 +242,13 @@ continue_trial(struct trial *t, const struct trial_input *in)
 		t->healthy_ns = in->now_ns;
 	t->from = MAX(t->from, in->needed);
 	/* An average keeps rising after the fault has begun, so the worst value is the baseline. */
-	if (trial_is_running(t))
-		t->before.signal = MAX(t->before.signal, in->now.signal);
+	if (rule_acts(CONTROL_RULE_WORST_SIGNAL,
+		trial_is_running(t) && in->now.signal > t->before.signal))
+		t->before.signal = in->now.signal;
 
-	if (is_over(t, in) || (t->phase == TRIAL_PAUSED && is_verdict_refuted(t, in)))
+	if (is_over(t, in) ||
+	    rule_acts(CONTROL_RULE_REFUTED_VERDICT,
+		t->phase == TRIAL_PAUSED && is_verdict_refuted(t, in)))
 		enter(t, TRIAL_IDLE, in);
 	else if (t->phase == TRIAL_STARTING)
 		await_replicas(t, in);

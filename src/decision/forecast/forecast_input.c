@@ -3,6 +3,7 @@
 #include "decision/forecast/forecast_input.h"
 
 #include "api/wire/wire.h"
+#include "decision/ablation.h"
 #include "decision/evidence/evidence.h"
 #include "decision/evidence/size_history.h"
 #include "decision/evidence/unreported_load.h"
@@ -116,7 +117,8 @@ slow_share(const struct target_ctx *d, const struct hist *hist, struct value met
 	const double share_at_slo = 0.05;
 	double p99_ms = get_metric(metrics, "p99_latency_ms");
 
-	if (value_defined(wire_get(d->object.queries, "slow_rate")))
+	if (rule_acts(CONTROL_RULE_BUCKET_BOUNDARY,
+		value_defined(wire_get(d->object.queries, "slow_rate"))))
 		return MIN(get_metric(metrics, "slow_rate"), 1);
 	if (hist->total != 0)
 		return hist_share_above(hist, slo_ms * 1000);
@@ -195,7 +197,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.size_before_burst = d->memory->burst.from,
 		.desired = in->desired,
 		.is_capped = is_capped && !in->observe,
-		.constrained = is_capped || in->observe || in->freeze_out != NULL,
+		.constrained = in->observe || in->freeze_out != NULL ||
+		    rule_acts(CONTROL_RULE_CEILING_ADDS_NO_HEADROOM, is_capped),
 		.trial = d->memory->trial };
 
 	if (in->observe && in->ready_known)

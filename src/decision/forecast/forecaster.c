@@ -118,12 +118,15 @@ adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step
 {
 	double *price = &f->control.price;
 	double bad = s->completed * MAX(s->slow_share, 0) + s->rejected;
+	/* More replicas have been tried against these calls, and have not helped. */
+	bool is_incurable = f->capacity.tolerated.steps != 0 || trial_has_failed(&s->trial);
 	bool violated, preventable;
 
 	f->calls += s->completed + s->rejected;
 	f->bad_calls += bad;
-	if (!s->constrained && f->capacity.tolerated.steps == 0 && !trial_has_failed(&s->trial) &&
-	    !observation_has_removal(&f->observation, s))
+	if (!s->constrained &&
+	    !rule_acts(CONTROL_RULE_UNPREVENTABLE_VIOLATIONS,
+		bad > 0 && (is_incurable || observation_has_removal(&f->observation, s))))
 		f->preventable_calls += bad;
 	if (step % STEPS_PER_MINUTE != STEPS_PER_MINUTE - 1)
 		return;
@@ -224,9 +227,12 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	if (!f->running || get_signal(s) != f->control.signal || get_load(f, s) < 0 ||
 	    !is_recent(f->control.step, s))
 		return false;
+	if (!rule_acts(CONTROL_RULE_BUDGET_HEADROOM, price > 0))
+		price = 0;
 	load_model_provision(&f->model, get_load(f, s), price, &out);
 	/* Retries and a draining queue are no trend. */
-	if (f->capacity.record.worst >= SYMPTOM_FAILED_CALLS)
+	if (rule_acts(CONTROL_RULE_NO_TREND_IN_OVERLOAD,
+		f->capacity.record.worst >= SYMPTOM_FAILED_CALLS && out.provide != out.load))
 		out.provide = out.load;
 	/* Under overload, only a step can show whether replicas would shorten the backlog. */
 	if (!symptom_is_overload(f->capacity.symptom))

@@ -7,6 +7,7 @@
  *
  * untried_load paces a scale-in. It follows the stabilization window, so that a target waits for
  * that window once, and not again after every step. */
+#include "decision/ablation.h"
 #include "decision/guards/guards.h"
 #include "decision/limits/limits.h"
 
@@ -212,7 +213,7 @@ guard_scale_out_check(struct guard_ctx *g)
 		memset(t, 0, sizeof(*t));
 		return;
 	}
-	if (is_voided_by_ceiling(t, limits_highest_count(in)))
+	if (rule_acts(CONTROL_RULE_VOIDED_TRIAL, is_voided_by_ceiling(t, limits_highest_count(in))))
 		memset(t, 0, sizeof(*t));
 	if (!collect_facts(g, &facts))
 		return;
