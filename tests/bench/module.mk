@@ -97,14 +97,18 @@ tests_bench_closed_loop_bench_closed_loop_SOURCES = tests/bench/closed_loop/benc
 	$(sim_baselines)
 tests_bench_closed_loop_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
+bench_switches = tests/bench/harm/switches.c tests/bench/harm/switches.h
+
 check_PROGRAMS += tests/bench/harm/bench_harm
 tests_bench_harm_bench_harm_SOURCES = tests/bench/harm/bench_harm.c tests/bench/harm/generator.c \
 	tests/bench/harm/generator.h tests/bench/harm/dimensions.c tests/bench/harm/harm.h \
-	tests/bench/harm/properties.c tests/bench/harm/cost.c
+	tests/bench/harm/properties.c tests/bench/harm/cost.c tests/bench/harm/long_run.c \
+	$(bench_switches)
 tests_bench_harm_bench_harm_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/harm/bench_circuit_harm
-tests_bench_harm_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c $(sim_baselines)
+tests_bench_harm_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c \
+	$(sim_baselines) $(bench_switches)
 tests_bench_harm_bench_circuit_harm_LDADD = $(DECISION_LIBS) -lm
 
 # The accelerated clock for soak_test.py. It is preloaded, so it omits DEV_CFLAGS.

@@ -20,6 +20,7 @@ SOURCE_PATH = re.compile(
 COUNTED_REPORTS = ("AT_ONCE", "AGENT", "SUSTAINED", "NOTICE")
 
 DECISION_README = "src/decision/README.md"
+ABLATION = "src/decision/ablation"
 FAILURE_MODES = "src/docs/guides/failure-modes.md"
 TEST_REFERENCE = re.compile(r"^(?:  )?<!-- test: (tests/\S+)::(\w+) -->$", re.M)
 
@@ -164,6 +165,28 @@ def decision_readme_names_existing_paths():
             yield f"{DECISION_README}: describe {folder}"
 
 
+def only_tests_switch_rules_off():
+    """Code that cannot name the pointer `ablation` cannot set it."""
+    for path in files("src"):
+        for number, line in code_lines(path):
+            is_definition = path == f"{ABLATION}.c" and line == "struct ablation *ablation;"
+            if re.search(r"\bablation\b", line) and path != f"{ABLATION}.h" and not is_definition:
+                yield f"{path}:{number}: only tests may use `ablation`; call rule_acts()"
+
+
+def each_rule_has_a_switch_and_a_row():
+    code = "".join(line + "\n" for path in files("src/decision") for _, line in code_lines(path))
+    switches = set(re.findall(r"\bCONTROL_RULE_(\w+)", code))
+    rules = set(re.findall(r"^RULE\((\w+),", read(f"{ABLATION}.def"), re.M))
+    _, _, table = read(DECISION_README).partition("## What fails without each rule")
+    rows = {name.upper() for name in re.findall(r"^\| `(\w+)`: ", table, re.M)}
+    for name in sorted(rules - switches):
+        yield f"{ABLATION}.def: no code passes CONTROL_RULE_{name} to rule_acts()"
+    for name in sorted(rules ^ rows):
+        fault = "lacks the rule" if name in rules else "has the deleted rule"
+        yield f"{DECISION_README}: the table {fault} {name.lower()}; run `contrib/bench harm --without each`"
+
+
 RULES = [
     no_generated_file_is_committed,
     make_dist_ships_every_committed_file,
@@ -172,4 +195,6 @@ RULES = [
     each_limit_is_enforced_and_reported,
     decision_readme_covers_explain,
     decision_readme_names_existing_paths,
+    only_tests_switch_rules_off,
+    each_rule_has_a_switch_and_a_row,
 ]

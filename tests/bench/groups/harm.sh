@@ -5,10 +5,27 @@
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_harm() {
+	if [ -n "$without" ]; then
+		harm_without
+		return
+	fi
 	harm_services
 	harm_dimensions
 	harm_week
 	harm_circuits
+}
+
+# Compares each service with itself, with and without rules. ablation.py has the default sizes.
+harm_without() {
+	local name value unit
+	prepare tests/bench/harm/bench_harm tests/bench/harm/bench_circuit_harm
+	python3 "$top/tests/bench/harm/ablation.py" "$build" --without "$without" \
+		--seed "${SEED:-59}" ${SERVICES:+--services "$SERVICES"} \
+		${DEPENDENCIES:+--dependencies "$DEPENDENCIES"} >harm.out ||
+		fail "the simulation failed"
+	while read -r name value unit; do
+		row harm "without.$name" "$value" "$unit"
+	done <harm.out
 }
 
 # sample_floor REACHED MARGIN SIZE: prints the floor for a random sample of SIZE. REACHED is

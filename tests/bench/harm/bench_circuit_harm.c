@@ -1,16 +1,18 @@
 /* Searches random dependencies for one whose callers Regent's default circuit harms.
  *
- * Usage: bench_circuit_harm SEED FIRST COUNT BREAKER...
+ * Usage: bench_circuit_harm [--without RULE[,RULE]] SEED FIRST COUNT BREAKER...
  *
  * Runs the dependencies FIRST to FIRST + COUNT - 1 of SEED under each breaker, and prints one
  * line of JSON for each. With a COUNT of 0, it also prints the seconds of dependency FIRST.
- * Calls count from the start of the fault until RECOVERY_S after its end. */
+ * Calls count from the start of the fault until RECOVERY_S after its end.
+ * --without switches off rules of src/decision/ablation.def. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "unit/decision/sim/baselines.h"
 #include "bench/harm/harm.h"
+#include "bench/harm/switches.h"
 
 enum {
 	AGENTS_MAX = 20,
@@ -310,6 +312,7 @@ try_dependency(struct arena *arena, const char *json, char **breakers, bool is_v
 		print_processes(&run);
 		printf("]}, ");
 	}
+	switches_print_acted();
 	printf("\"scenario\": %s}\n", json);
 	return e;
 }
@@ -321,9 +324,11 @@ main(int argc, char **argv)
 	struct diag diag = { 0 };
 	enum err e = OK;
 
+	switches_init(&argc, &argv);
 	if (argc < 5 || !str_to_u64(str_from_c(argv[1]), &seed) ||
 	    !str_to_u64(str_from_c(argv[2]), &first) || !str_to_u64(str_from_c(argv[3]), &count)) {
-		fprintf(stderr, "Usage: bench_circuit_harm SEED FIRST COUNT BREAKER...\n");
+		fprintf(stderr,
+		    "Usage: bench_circuit_harm [--without RULE[,RULE]] SEED FIRST COUNT BREAKER...\n");
 		return 2;
 	}
 	for (uint64_t i = 0; e == OK && i < MAX(count, (uint64_t)1); i++) {

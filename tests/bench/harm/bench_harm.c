@@ -1,17 +1,22 @@
 /* Searches random services for one that Regent's default autoscaling harms.
  *
- * Usage: bench_harm POPULATION SEED FIRST COUNT [DIRECTORY]
+ * Usage: bench_harm [--without RULE[,RULE]] [--alone HOURS] POPULATION SEED FIRST COUNT [DIRECTORY]
  *
  * Runs the services FIRST to FIRST + COUNT - 1 of SEED, as a row of `populations` changes them,
  * under Regent, a fixed size and the HPA's algorithm, and prints one line of JSON for each.
  * A service that violates a property is also written to DIRECTORY, as a file for
- * `regent policy simulate`. One with the step rule needs that directory as its bundle.
- * With a COUNT of 0, it prints the minutes and decisions of service FIRST. */
+ * `regent policy simulate`. One with the step rule needs that directory as its bundle. With a
+ * COUNT of 0, it prints the minutes and decisions of service FIRST.
+ *
+ * --without switches off rules of src/decision/ablation.def. --alone is for ablation.py: it omits
+ * the HPA, and prints Regent's own figures and the rules that have acted. HOURS is the length of
+ * a run, which is otherwise 3. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "api/wire/wire.h"
 #include "harm.h"
+#include "switches.h"
 
 enum { HPA_STABILIZATION_S = 300 };
 #define HPA_TARGET 0.7 /* Of the signal's value at saturation. */
@@ -52,14 +57,15 @@ static void
 on_second(void *ctx, int64_t at_s, const struct sim_second *second, const char *note)
 {
 	struct timeline *t = ((struct run *)ctx)->timeline;
+	int64_t bin = at_s / BIN_S % BINS;
 
 	UNUSED(note);
-	t->good[at_s / BIN_S] += second->good;
-	t->lost[at_s / BIN_S] += second->lost;
-	t->replicas[at_s / BIN_S] += second->replicas;
-	t->desired[at_s / BIN_S] = MAX(t->desired[at_s / BIN_S], second->desired);
-	t->busy_replicas[at_s / BIN_S] += second->busy_replicas / BIN_S;
-	t->cpu_replicas[at_s / BIN_S] += second->cpu_replicas / BIN_S;
+	t->good[bin] += second->good;
+	t->lost[bin] += second->lost;
+	t->replicas[bin] += second->replicas;
+	t->desired[bin] = MAX(t->desired[bin], second->desired);
+	t->busy_replicas[bin] += second->busy_replicas / BIN_S;
+	t->cpu_replicas[bin] += second->cpu_replicas / BIN_S;
 }
 
 static void
@@ -222,9 +228,36 @@ write_scenario(struct arena *arena, const char *directory, const char *name, con
 				property_names[p], v->violations[p], name, json));
 }
 
+/* The properties of cost.c need the run at a fixed size, and a timeline that has not wrapped. */
+static void
+try_alone(struct sim_scenario *scenario, uint64_t index, uint64_t hours, bool is_verbose)
+{
+	static struct runs runs;
+	bool is_long = hours * 3600 > RUN_S;
+	struct verdict verdict = { 0 };
+	double largest = 0;
+
+	if (is_long)
+		prolong_scenario(scenario, hours);
+	play(scenario, true, &(struct run){ .timeline = &runs.regent, .is_verbose = is_verbose });
+	if (!is_long) {
+		play(scenario, false, &(struct run){ .timeline = &runs.fixed });
+		runs.largest = runs.fixed;
+		check_costs(scenario, &runs, &verdict);
+	}
+	for (int bin = 0; bin < BINS; bin++)
+		largest = MAX(largest, runs.regent.desired[bin]);
+	printf("{\"index\": %llu, ", (unsigned long long)index);
+	switches_print_acted();
+	for (size_t p = NO_OVERSHOOT; p < PROPERTIES; p++)
+		printf("\"%s\": %d, ", property_names[p], verdict.violations[p][0] != '\0');
+	printf("\"failed\": %.6f, \"replica_hours\": %.3f, \"peak_size\": %.0f}\n",
+	    failed_share(&runs.regent), replica_hours(&runs.regent), largest);
+}
+
 static void
 try_service(struct population population, uint64_t seed, uint64_t index, const char *directory,
-    bool is_verbose)
+    uint64_t alone_hours, bool is_verbose)
 {
 	static struct runs runs;
 	struct arena *arena = arena_new();
@@ -245,6 +278,11 @@ try_service(struct population population, uint64_t seed, uint64_t index, const c
 	    sim_scenario_read(arena, value, &scenario, &diag) != OK) {
 		fprintf(stderr, "bench_harm: %s: %s\n", name, diag.text);
 		exit(EXIT_FAILURE);
+	}
+	if (alone_hours != 0) {
+		try_alone(&scenario, index, alone_hours, is_verbose);
+		arena_free(arena);
+		return;
 	}
 	row_target_spec_read(scenario.target, &spec);
 	largest = scenario;
@@ -271,21 +309,35 @@ try_service(struct population population, uint64_t seed, uint64_t index, const c
 	arena_free(arena);
 }
 
+static int
+usage(void)
+{
+	fprintf(stderr,
+	    "Usage: bench_harm [--without RULE[,RULE]] [--alone HOURS] POPULATION SEED FIRST COUNT "
+	    "[DIRECTORY]\n");
+	return 2;
+}
+
 int
 main(int argc, char **argv)
 {
 	const struct population *population = NULL;
-	uint64_t seed, first, count;
+	uint64_t seed, first, count, alone_hours = 0;
 
+	switches_init(&argc, &argv);
+	if (argc > 2 && strcmp(argv[1], "--alone") == 0) {
+		if (!str_to_u64(str_from_c(argv[2]), &alone_hours) || alone_hours * 3600 < RUN_S)
+			return usage();
+		argc -= 2;
+		argv += 2;
+	}
 	for (size_t i = 0; argc > 1 && i < ARRAY_LEN(populations); i++)
 		if (strcmp(argv[1], populations[i].name) == 0)
 			population = &populations[i];
 	if (population == NULL || argc < 5 || argc > 6 || !str_to_u64(str_from_c(argv[2]), &seed) ||
-	    !str_to_u64(str_from_c(argv[3]), &first) || !str_to_u64(str_from_c(argv[4]), &count)) {
-		fprintf(stderr, "Usage: bench_harm POPULATION SEED FIRST COUNT [DIRECTORY]\n");
-		return 2;
-	}
+	    !str_to_u64(str_from_c(argv[3]), &first) || !str_to_u64(str_from_c(argv[4]), &count))
+		return usage();
 	for (uint64_t i = 0; i < MAX(count, (uint64_t)1); i++)
-		try_service(*population, seed, first + i, argv[5], count == 0);
+		try_service(*population, seed, first + i, argv[5], alone_hours, count == 0);
 	return EXIT_SUCCESS;
 }

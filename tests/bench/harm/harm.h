@@ -66,7 +66,12 @@ extern const char step_rule_source[];
 const char *generate_service(struct arena *arena, struct population population, uint64_t seed,
     uint64_t index);
 
-struct timeline { /* One run of a service, in bins of BIN_S. */
+/* Makes a generated service last `hours`, in which its events recur about twice a day. */
+void prolong_scenario(struct sim_scenario *scenario, uint64_t hours);
+
+/* One run of a service, in bins of BIN_S. A run that is longer than RUN_S wraps around, so only
+ * its sums and its highest size mean something. */
+struct timeline {
 	double good[BINS], lost[BINS], replicas[BINS];
 	double desired[BINS]; /* The highest size that was asked for. */
 	double busy_replicas[BINS], cpu_replicas[BINS]; /* The means of struct sim_second's. */

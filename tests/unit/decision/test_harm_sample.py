@@ -8,6 +8,7 @@ import random
 import re
 import subprocess
 
+import ablation
 import circuit_summary
 import pytest
 import summary
@@ -191,6 +192,14 @@ def test_each_reason_has_one_cause_and_at_most_one_bound(population):
         assert bounds or "is undone" in cause or sizes == [after], reason
         if int(after) < int(before):
             assert cause.startswith("the load needs") or "did not help" in cause, reason
+
+
+def test_ablation_repeats_a_service_only_without_a_rule_that_acts():
+    """This service starts far too large, and has no ceiling."""
+    case = ("--alone", 3, "stated", 701, 19, 1)
+    sample = ablation.Services(f"{BUILD}/tests/bench/harm/bench_harm", [case], 1)
+    assert sample.compare(["formula"])["replica_hours"] > 50
+    assert sample.compare(["ceiling_release"]) == {"acts": 0, "repeated": 0}
 
 
 def test_sample_of_circuits_loses_no_calls():
