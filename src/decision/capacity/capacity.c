@@ -185,13 +185,13 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	double call_s = MAX(o->recent.call_s, b->normal_s);
 	double size = MAX(record->size, 1), failed_load = rate * call_s / size;
 	double plan = FORECAST_UTILIZATION * capacity_limit(c);
-	bool follows_scale_in = record->undo_size != 0 && !record->cause.is_forced &&
+	bool follows_scale_in = record->cause.undo_size != 0 && !record->cause.is_forced &&
 	    rate * call_s < SAME_LOAD * record->cause.rate * record->cause.call_s;
 	/* A queue that the time of a call omits is noticed late. Its symptom is therefore short,
 	 * and the size before the last scale-in may have been too small as well. */
 	bool was_hidden = rule_acts(CONTROL_RULE_HIDDEN_QUEUE_LIMIT,
 	    follows_scale_in && (record->worst == SYMPTOM_STALLED_SCRAPES || !record->has_waited));
-	uint32_t healthy_size = was_hidden ? o->size : record->undo_size;
+	uint32_t healthy_size = was_hidden ? o->size : record->cause.undo_size;
 	bool is_single_stall = !was_hidden && summary->symptom_steps <= observation_span(o);
 	bool was_cured = o->size > record->size && c->symptom < record->worst;
 	/* The policy asks for more replicas at that load anyway, and they only came late. */
@@ -263,13 +263,12 @@ begin_episode(struct capacity *c, const struct observation *o, const struct fore
 	c->record = (struct episode_record){ .size = o->recent.smallest_size,
 		.desired = c->resting != 0 ? c->resting : MAX(s->desired, c->ceiling.cut_from),
 		.cause = c->scale_in,
-		.peak_rate = o->recent.offered,
-		.undo_size = c->scale_in.undo_size };
+		.peak_rate = o->recent.offered };
 	mitigation_init(&c->mitigation, o->recent.smallest_size);
 }
 
 static void
-record_symptom(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+record_symptom(struct capacity *c, const struct observation *o)
 {
 	struct episode_record *record = &c->record;
 	const struct reading *r = &o->recent;
@@ -289,21 +288,6 @@ record_symptom(struct capacity *c, const struct observation *o, const struct for
 	if (rule_acts(CONTROL_RULE_MILD_CALL_TIME,
 		capacity_has_lasting_symptom(c, o) && observation_is_settled(o) && r->call_s > 0))
 		c->baseline.call_s = r->call_s;
-	if (!symptom_is_overload(c->symptom))
-		return;
-	if (trial_has_failed(&s->trial)) {
-		if (!rule_acts(CONTROL_RULE_ACQUITTED_SCALE_IN, record->cause.from != 0))
-			return;
-		/* More replicas have not helped, so the scale-in was not the cause. */
-		record->cause = (struct scale_in){ 0 };
-		record->undo_size = 0;
-	} else if (rule_acts(CONTROL_RULE_ENLARGED_UNDO,
-		       record->cause.is_untried && !record->cause.is_forced &&
-			   r->failed_share > BAD_FEW)) {
-		/* If one small step fails many calls, the size before it has no room for their
-		 * queue. */
-		record->undo_size = (uint32_t)ceil(SMALL_STEP * record->cause.undo_size);
-	}
 }
 
 /* Advancing the mitigation */
@@ -437,7 +421,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	if (c->symptom != SYMPTOM_NONE) {
 		if (!has_episode)
 			begin_episode(c, o, s);
-		record_symptom(c, o, s);
+		record_symptom(c, o);
 	}
 	is_in_trouble = has_episode || c->symptom != SYMPTOM_NONE;
 	if (is_in_trouble)

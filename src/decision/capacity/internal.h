@@ -170,14 +170,13 @@ struct episode_record {
 	/* From the first symptom */
 	uint32_t size; /* The replicas that had it. */
 	uint32_t desired; /* The decision before an earlier episode or a ceiling changed it. */
-	struct scale_in cause; /* It is cleared if a trial shows that replicas do not help. */
+	struct scale_in cause; /* The scale-in that may have caused it. */
 
 	/* From every symptom */
 	enum symptom worst;
 	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
 	double peak_rate; /* The most calls per second that `size` has seen. */
 	double throughput; /* The goodput of one replica under the symptom. */
-	uint32_t undo_size; /* The size that corrects `cause`; 0 = none. */
 };
 
 struct tolerated { /* Shares of bad calls that more replicas did not lower. */

@@ -44,9 +44,6 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *s)
 {
 	double in_service = o->demand * c->baseline.call_s;
-	double plan = FORECAST_UTILIZATION * capacity_limit(c);
-	/* Few calls can make the load look low. It is at most this multiple of what they show. */
-	double upper_bound = 1 + 2 * reading_error(&o->load);
 	uint32_t least = to_replicas(in_service / capacity_proven(c));
 
 	/* The size before a burst has served the present load, unless calls have become slower. */
@@ -60,9 +57,6 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
 	if (!rule_acts(CONTROL_RULE_GRADUAL_DESCENT, least > 1))
 		least = MIN(least, 1u);
-	if (rule_acts(CONTROL_RULE_FEW_CALLS, plan > 0 && upper_bound > s->tolerance))
-		least = MAX(least,
-		    (uint32_t)MIN(in_service * upper_bound / s->tolerance / plan, o->size));
 	return least;
 }
 
@@ -97,7 +91,8 @@ is_step_due(const struct capacity *c, const struct observation *o)
 	const struct mitigation *m = &c->mitigation;
 	/* The undo of a scale-in is the first step, unless the load has grown as well. */
 	bool awaits_undo = rule_acts(CONTROL_RULE_UNDO,
-	    m->measured_size < record->undo_size && o->demand < SMALL_STEP * record->cause.rate);
+	    m->measured_size < record->cause.undo_size &&
+		o->demand < SMALL_STEP * record->cause.rate);
 	bool has_doubled_twice = m->measured_size >= LARGE_STEP * LARGE_STEP * MAX(record->size, 1);
 
 	/* A fault that comes and goes seems to yield to every step, and would multiply the size. */
@@ -154,8 +149,8 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		report.resting_replicas = report.min_replicas;
 	if (c->symptom == SYMPTOM_NONE)
 		return report;
-	if (rule_acts(CONTROL_RULE_UNDO, is_serious && c->record.undo_size != 0))
-		report.undo_replicas = c->record.undo_size;
+	if (rule_acts(CONTROL_RULE_UNDO, is_serious && c->record.cause.undo_size != 0))
+		report.undo_replicas = c->record.cause.undo_size;
 	if (rule_acts(CONTROL_RULE_STEPS, is_step_due(c, o) && !report.has_free_workers))
 		report.step_replicas = next_step(c, o);
 	return report;

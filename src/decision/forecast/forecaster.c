@@ -230,10 +230,6 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	if (!rule_acts(CONTROL_RULE_BUDGET_HEADROOM, price > 0))
 		price = 0;
 	load_model_provision(&f->model, get_load(f, s), price, &out);
-	/* Retries and a draining queue are no trend. */
-	if (rule_acts(CONTROL_RULE_NO_TREND_IN_OVERLOAD,
-		f->capacity.record.worst >= SYMPTOM_FAILED_CALLS && out.provide != out.load))
-		out.provide = out.load;
 	/* Under overload, only a step can show whether replicas would shorten the backlog. */
 	if (!symptom_is_overload(f->capacity.symptom))
 		out.provide += drain_load(f, s);
