@@ -158,7 +158,9 @@ def draw_samples(options, areas, repeated_share):
         samples["long"] = Services(program, long, 3 * repeated_share)
     if "limiter" in areas:
         cases = [(seed, i, 1, "regent") for i in range(options.dependencies)]
-        samples["dependencies"] = Dependencies(f"{folder}/bench_circuit_harm", cases, repeated_share)
+        samples["dependencies"] = Dependencies(
+            f"{folder}/bench_circuit_harm", cases, repeated_share
+        )
     return samples
 
 

@@ -374,6 +374,20 @@ def test_saturated_database_gets_only_small_steps(tmp_path):
     assert sizes[19] < max(sizes) < 2 * sizes[19], sizes
 
 
+def test_long_outage_of_a_dependency_gets_at_most_four_times_the_size(tmp_path):
+    service = {**WEB, "round_robin": 0, "target": AT_PROXY}
+    sizes = simulate_sizes(tmp_path, 1, service, {"from": "10m", "fails": 1})
+    assert max(sizes) <= 4 * sizes[9], sizes
+
+
+def test_long_rolling_update_does_not_block_the_second_step(tmp_path):
+    """The release needs 26 replicas at their limit. Kubernetes replaces one at a time."""
+    service = {**WEB, "startup": "2m", "cpu": 1, "pod_metrics_interval": "15s", "target": AT_PROXY}
+    release = {"from": "10m", "to": "50m", "surge": 0.05}, {"from": "10m", "capacity": 0.25}
+    sizes = simulate_sizes(tmp_path, 1, service, *release)
+    assert sizes[22] >= 26, sizes
+
+
 BUSY = {
     **WEB,
     "workers": 8,
