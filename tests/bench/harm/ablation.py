@@ -213,7 +213,7 @@ def write_table(rules, samples, seed):
         own_rows = [row for rule, row in zip(rules, rows) if rule.area == area]
         headings = [heading for name in samples_of(area) for heading in COLUMNS[name]]
         text += f"\n### {title}\n\n" + table_row(["Rule", *headings, "Also needed by"])
-        text += table_row(["--", *["--:"] * len(headings), "--"]) + "".join(own_rows)
+        text += table_row(["--", *["-:"] * len(headings), "--"]) + "".join(own_rows)
     readme = DECISION / "README.md"
     before, rest = readme.read_text().split(BEGIN)
     readme.write_text(before + BEGIN + text + "\n" + END + rest.split(END)[1])
