@@ -39,7 +39,9 @@ struct decision_evidence {
 	uint32_t heard_replicas; /* Those that report for themselves, ready or not; 0 if unknown. */
 	int64_t late_s; /* The greatest age of a queried rate, if it exceeds METRIC_LATE_S. */
 	bool has_unmeasured_replicas; /* The metrics do not cover new replicas yet. */
-	int64_t delay_s; /* The slowest source shows a change this much later than a window does. */
+	/* The longest range of the averages that both windows share, and the longest time since the
+	 * end of any metric's range. */
+	int64_t range_s, delay_s;
 	bool queried; /* Some query has a result, which both windows share. */
 	/* Compares reported and imputed metrics if agents are missing;
 	 * otherwise NULL. */

@@ -64,8 +64,8 @@ void target_add_metric_status(struct target_ctx *target, const struct pipeline_o
 /* Returns true if a built-in metric has no value only because there is nothing to measure, as an
  * idle target has no error rate. */
 bool target_has_nothing_to_measure(const struct target_ctx *target, struct str name);
-/* Returns decision_evidence.delay_s. Call it after target_read_samples(). */
-int64_t target_metric_delay_s(const struct target_ctx *target);
+/* Sets `range_s` and `delay_s` of the evidence. Call it after target_read_samples(). */
+void target_find_delay(struct target_ctx *target);
 
 struct query_timing {
 	int64_t offset_s; /* The query looks back by this time. */

@@ -1,12 +1,11 @@
-/* Estimates how much later than a window of reports a target's metrics show a change of its size.
- * The guard `settle` adds that delay to its wait.
+/* Estimates how far back a target's metrics reach, which is how long the guard `settle` waits.
  *
- *   metric                                   delay, with a `window` of a minute
- *   any that agents report                   none
- *   a total or a share from a query          the age of its samples, and its `offset`
- *   avg(rate(cpu[3m]))                       2 minutes more
- *   avg(cpu), or an average from a plugin    5 minutes more
- *   any, with the setting metric_delay       that setting
+ *   metric                                   range         delay
+ *   any that agents report                   the window    none
+ *   a total or a share from a query          the window    its age, with the `offset`
+ *   avg(rate(cpu[3m]))                       3 minutes     its age, with the `offset`
+ *   avg(cpu), or an average from a plugin    6 minutes     its age, if it is a query
+ *   an average, with metric_delay            `window`      that setting
  *
  * An exporter may repeat an old average as a new sample, so only an upper bound of its delay is
  * known. */
@@ -83,52 +82,54 @@ is_average(const struct target_ctx *d, struct str name, struct value query)
 	return has_ratio_goal || takes_mean || target_is_inverse(d, name);
 }
 
-/* Returns by how much an average over `range_s` outlasts a window of reports. */
-static int64_t
-excess_range_s(const struct target_ctx *d, int64_t range_s)
+static void
+note_timing(struct decision_evidence *e, int64_t range_s, int64_t delay_s)
 {
-	return MAX(range_s - MIN(d->settings.window_s, (int64_t)WINDOW_EXACT_S), 0);
+	e->range_s = MAX(e->range_s, range_s);
+	e->delay_s = MAX(e->delay_s, delay_s);
 }
 
-static int64_t
-query_delay_s(const struct target_ctx *d, struct value_pair query)
+static void
+note_query(struct target_ctx *d, struct value_pair query)
 {
 	struct query_timing timing = query_timing(query.val);
+	struct metric_age age = target_query_age(d, query);
 	int64_t range_s = timing.range_s != 0 ? timing.range_s :
 						timing.lookback_s + UNKNOWN_RANGE_S;
 	/* A comparison with an earlier hour or day does not respond to the size at all. */
 	int64_t offset_s = timing.offset_s < QUERY_COMPARISON_S ? timing.offset_s : 0;
-	int64_t age_s = MAX(target_query_age(d, query).age_s, offset_s);
 
-	if (!is_average(d, value_str(query.key), query.val))
-		return age_s;
-	return age_s + excess_range_s(d, range_s);
+	/* The age of a metric that has stopped grows without end, and must not prolong the wait. */
+	if (!target_is_stale(d, age))
+		note_timing(&d->in.evidence,
+		    is_average(d, value_str(query.key), query.val) ? range_s : 0,
+		    MAX(age.age_s, offset_s));
 }
 
-static int64_t
-sample_delay_s(const struct target_ctx *d, const struct target_sample *sample)
+static void
+note_sample(struct target_ctx *d, const struct target_sample *sample)
 {
 	bool is_from_plugin = metric_traits[sample->source].reader == METRIC_READER_ACTUATOR;
 
 	if (is_from_plugin && is_average(d, sample->name, VALUE_UNDEF))
-		return excess_range_s(d, UNKNOWN_RANGE_S);
-	return MAX(sample->age.age_s, 0);
+		note_timing(&d->in.evidence, UNKNOWN_RANGE_S, 0);
+	else if (!target_is_stale(d, sample->age))
+		note_timing(&d->in.evidence, 0, sample->age.age_s);
 }
 
-/* The age of a metric that has stopped grows without end, and must not prolong the wait. */
-int64_t
-target_metric_delay_s(const struct target_ctx *d)
+void
+target_find_delay(struct target_ctx *d)
 {
+	struct decision_evidence *e = &d->in.evidence;
 	struct value queries = d->object.queries;
-	int64_t longest = 0;
 
-	if (d->settings.metric_delay_s >= 0)
-		return d->settings.metric_delay_s;
 	for (uint32_t i = 0; queries.tag == VALUE_OBJECT && i < queries.len; i++)
-		if (!target_is_stale(d, target_query_age(d, queries.pairs[i])))
-			longest = MAX(longest, query_delay_s(d, queries.pairs[i]));
+		note_query(d, queries.pairs[i]);
 	for (size_t i = 0; i < d->samples.n; i++)
-		if (!target_is_stale(d, d->samples.items[i].age))
-			longest = MAX(longest, sample_delay_s(d, &d->samples.items[i]));
-	return longest;
+		note_sample(d, &d->samples.items[i]);
+	if (d->settings.metric_delay_s < 0)
+		return;
+	/* The statement replaces both estimates. An average then covers at most one `window`. */
+	e->range_s = MIN(e->range_s, d->settings.window_s);
+	e->delay_s = d->settings.metric_delay_s;
 }

@@ -10,8 +10,9 @@ int64_t
 size_history_oldest_ns(const struct scale_input *in, int64_t window_s)
 {
 	int64_t settle_s = MIN(in->settings->window_s, (int64_t)SETTLE_S);
+	int64_t range_s = MAX(MAX(window_s, settle_s), in->evidence.range_s);
 
-	return in->tick_ns - S_TO_NS(MAX(window_s, settle_s) + in->evidence.delay_s);
+	return in->tick_ns - S_TO_NS(range_s + in->evidence.delay_s);
 }
 
 /* Returns when the ready replicas reached their present number, which is some time since the last

@@ -103,7 +103,7 @@ struct replica_group { /* Replicas that were created in the same second. */
 	double cpu, cpu_s;
 };
 
-struct fleet {
+struct worker_fleet {
 	const struct sim_scenario *scenario;
 	int64_t now_s;
 	VEC(struct replica_group) groups; /* Those that start or serve, oldest first. */
@@ -117,15 +117,15 @@ struct fleet {
 };
 
 /* Initializes the scenario's initial instances, which are warm. It borrows `scenario`. */
-void fleet_init(struct fleet *fleet, const struct sim_scenario *scenario);
+void worker_fleet_init(struct worker_fleet *fleet, const struct sim_scenario *scenario);
 /* Frees the groups. */
-void fleet_fini(struct fleet *fleet);
+void worker_fleet_fini(struct worker_fleet *fleet);
 /* Asks for `desired` replicas, and begins the next second, which is the scenario's `now_s`. */
-void fleet_advance(struct fleet *fleet, unsigned desired, int64_t now_s);
+void worker_fleet_advance(struct worker_fleet *fleet, unsigned desired, int64_t now_s);
 /* Returns 1 until the group is ready, and then a share that falls to 0 as it warms up. */
-double fleet_coldness(const struct fleet *fleet, const struct replica_group *group);
+double worker_fleet_coldness(const struct worker_fleet *fleet, const struct replica_group *group);
 /* Returns the speed of a ready group, as a share of that of warm replicas. */
-double fleet_speed(const struct fleet *fleet, const struct replica_group *group);
+double worker_fleet_speed(const struct worker_fleet *fleet, const struct replica_group *group);
 
 /* The worker model (worker_model.c), its metrics (worker_metrics.c, worker_cpu.c) and its loop
  * (worker_run.c) */
@@ -150,7 +150,7 @@ struct worker_second {
 	double no_metrics, scrape_delay_s; /* As in the scenario's events. */
 	double busy_replicas, cpu_replicas; /* As in struct sim_second. */
 	unsigned replicas, ready;
-	const struct fleet *fleet; /* Valid until the next step, like `measured`. */
+	const struct worker_fleet *fleet; /* Valid until the next step, like `measured`. */
 	const struct measured_calls *measured;
 	size_t n_measured;
 };

@@ -66,7 +66,7 @@ static void
 report_replicas(struct cpu_source *c, int64_t at_s, const struct worker_second *second,
     struct reporter *reporter)
 {
-	const struct fleet *f = second->fleet;
+	const struct worker_fleet *f = second->fleet;
 	size_t n_shared = (size_t)c->sim->scenario->agents, i = 0;
 	size_t n_heard = f->existing - (size_t)round(f->existing * second->no_metrics);
 
@@ -85,7 +85,7 @@ report_replicas(struct cpu_source *c, int64_t at_s, const struct worker_second *
 /* Kubernetes */
 
 static void
-take_snapshot(struct snapshot *snapshot, const struct fleet *fleet, int64_t at_s)
+take_snapshot(struct snapshot *snapshot, const struct worker_fleet *fleet, int64_t at_s)
 {
 	snapshot->at_s = at_s;
 	snapshot->groups.n = 0;
@@ -194,7 +194,7 @@ add_to_period(struct period *period, const struct replica_group *groups, size_t 
 static void
 average_fleet(struct cpu_source *c, int64_t at_s, const struct worker_second *second)
 {
-	const struct fleet *f = second->fleet;
+	const struct worker_fleet *f = second->fleet;
 	struct period *period = &c->periods[at_s / PERIOD_S % PERIODS_MAX];
 	int64_t n_published = (at_s + 1 - (int64_t)c->sim->scenario->cpu_query_s) / PERIOD_S;
 

@@ -14,11 +14,11 @@ enum {
 };
 
 void
-fleet_init(struct fleet *f, const struct sim_scenario *scenario)
+worker_fleet_init(struct worker_fleet *f, const struct sim_scenario *scenario)
 {
 	unsigned n = (unsigned)scenario->instances;
 
-	*f = (struct fleet){ .scenario = scenario, .ready = n };
+	*f = (struct worker_fleet){ .scenario = scenario, .ready = n };
 	vec_push(&f->groups,
 	    ((struct replica_group){ .n = n, .created_s = LONG_AGO_S, .ready_s = LONG_AGO_S }));
 	for (size_t i = 0; i < ARRAY_LEN(f->requests); i++)
@@ -26,7 +26,7 @@ fleet_init(struct fleet *f, const struct sim_scenario *scenario)
 }
 
 void
-fleet_fini(struct fleet *f)
+worker_fleet_fini(struct worker_fleet *f)
 {
 	vec_fini(&f->groups);
 	vec_fini(&f->removed);
@@ -34,7 +34,7 @@ fleet_fini(struct fleet *f)
 
 /* Returns the size that the actuator applies now. */
 static unsigned
-delay_request(struct fleet *f, unsigned desired)
+delay_request(struct worker_fleet *f, unsigned desired)
 {
 	size_t now = f->n_requests++, slots = ARRAY_LEN(f->requests);
 
@@ -48,7 +48,7 @@ struct replica_count {
 
 /* Counts the groups from `first` up to, and without, `end`. */
 static struct replica_count
-count_groups(const struct fleet *f, size_t first, size_t end, int64_t now_s)
+count_groups(const struct worker_fleet *f, size_t first, size_t end, int64_t now_s)
 {
 	struct replica_count count = { 0 };
 
@@ -62,7 +62,7 @@ count_groups(const struct fleet *f, size_t first, size_t end, int64_t now_s)
 
 /* Removes the `n` newest replicas of the groups before `end`. Only ready ones have to drain. */
 static void
-remove_newest(struct fleet *f, size_t end, unsigned n, int64_t now_s)
+remove_newest(struct worker_fleet *f, size_t end, unsigned n, int64_t now_s)
 {
 	while (n > 0) {
 		struct replica_group *g = &f->groups.items[--end], removed = *g;
@@ -78,7 +78,7 @@ remove_newest(struct fleet *f, size_t end, unsigned n, int64_t now_s)
 }
 
 static void
-add_group(struct fleet *f, unsigned n, int64_t now_s)
+add_group(struct worker_fleet *f, unsigned n, int64_t now_s)
 {
 	vec_push(&f->groups,
 	    ((struct replica_group){ .id = ++f->last_id,
@@ -99,7 +99,7 @@ find_update(const struct sim_scenario *s, int64_t now_s)
 /* Removes the old replicas that the update has replaced. Returns the number that the fleet may
  * have for now. */
 static unsigned
-roll(struct fleet *f, const struct sim_event *update, unsigned size, int64_t now_s)
+roll(struct worker_fleet *f, const struct sim_event *update, unsigned size, int64_t now_s)
 {
 	struct replica_count old, updated;
 	size_t n_old = 0;
@@ -116,7 +116,7 @@ roll(struct fleet *f, const struct sim_event *update, unsigned size, int64_t now
 }
 
 static void
-end_drains(struct fleet *f, int64_t now_s)
+end_drains(struct worker_fleet *f, int64_t now_s)
 {
 	size_t kept = 0;
 
@@ -133,7 +133,7 @@ end_drains(struct fleet *f, int64_t now_s)
 }
 
 void
-fleet_advance(struct fleet *f, unsigned desired, int64_t now_s)
+worker_fleet_advance(struct worker_fleet *f, unsigned desired, int64_t now_s)
 {
 	const struct sim_event *update = find_update(f->scenario, now_s);
 	unsigned size = delay_request(f, desired), existing;
@@ -155,7 +155,7 @@ fleet_advance(struct fleet *f, unsigned desired, int64_t now_s)
 /* Warming up */
 
 double
-fleet_coldness(const struct fleet *f, const struct replica_group *g)
+worker_fleet_coldness(const struct worker_fleet *f, const struct replica_group *g)
 {
 	double ready_for_s = (double)(f->now_s - g->ready_s);
 
@@ -165,7 +165,7 @@ fleet_coldness(const struct fleet *f, const struct replica_group *g)
 }
 
 double
-fleet_speed(const struct fleet *f, const struct replica_group *g)
+worker_fleet_speed(const struct worker_fleet *f, const struct replica_group *g)
 {
-	return 1 - (1 - f->scenario->cold_capacity) * fleet_coldness(f, g);
+	return 1 - (1 - f->scenario->cold_capacity) * worker_fleet_coldness(f, g);
 }

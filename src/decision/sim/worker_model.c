@@ -84,7 +84,7 @@ struct worker_model {
 	struct {
 		double share, mean_s; /* The calls that wait, and their mean wait. */
 	} formula;
-	struct fleet fleet;
+	struct worker_fleet fleet;
 	struct replica_set routed; /* The ready replicas of the last removal_delay. */
 	struct cohort queue[QUEUE_SLOTS]; /* By the second of arrival. */
 	int64_t oldest_s; /* Earlier cohorts are empty. */
@@ -613,12 +613,12 @@ struct cold_calls { /* The calls that replicas serve while they warm up. */
 static struct cold_calls
 find_cold_calls(const struct worker_model *m)
 {
-	const struct fleet *f = &m->fleet;
+	const struct worker_fleet *f = &m->fleet;
 	double all = 0, cold = 0, cold_time = 0;
 
 	for (const struct replica_group *g = f->groups.items; g < f->groups.items + f->groups.n;
 	     g++) {
-		double speed = fleet_speed(f, g);
+		double speed = worker_fleet_speed(f, g);
 		double calls = g->n * (m->scenario->round_robin != 0 ? 1 : speed);
 
 		if (g->ready_s > f->now_s)
@@ -713,14 +713,14 @@ group_busy(const struct worker_model *m, const struct replica_group *g, double b
 		return 0;
 	if (m->scenario->round_robin == 0)
 		return busy;
-	return busy / (fleet_speed(&m->fleet, g) * m->conditions.slowdown);
+	return busy / (worker_fleet_speed(&m->fleet, g) * m->conditions.slowdown);
 }
 
 /* Sets the CPU of each group, and returns the mean of the ready replicas. */
 static double
 use_cpu(struct worker_model *m)
 {
-	struct fleet *f = &m->fleet;
+	struct worker_fleet *f = &m->fleet;
 	double workers = m->scenario->workers;
 	double in_use = m->busy - m->draining_busy + flood_workers(&m->conditions) +
 	    m->throughput * get_occupancy(&m->conditions).by_short_calls;
@@ -728,7 +728,7 @@ use_cpu(struct worker_model *m)
 	double usual = replica_cpu(m, busy, 0), excess = 0;
 
 	for (struct replica_group *g = f->groups.items; g < f->groups.items + f->groups.n; g++) {
-		g->cpu = replica_cpu(m, group_busy(m, g, busy), fleet_coldness(f, g));
+		g->cpu = replica_cpu(m, group_busy(m, g, busy), worker_fleet_coldness(f, g));
 		g->cpu_s += g->cpu;
 		excess += g->ready_s <= f->now_s ? g->n * (g->cpu - usual) : 0;
 	}
@@ -745,10 +745,10 @@ use_cpu(struct worker_model *m)
 static void
 resize(struct worker_model *m, unsigned desired)
 {
-	struct fleet *f = &m->fleet;
+	struct worker_fleet *f = &m->fleet;
 	double ready = f->ready, draining = f->draining;
 
-	fleet_advance(f, desired, m->now_s - m->begin_s);
+	worker_fleet_advance(f, desired, m->now_s - m->begin_s);
 	if (f->draining > draining)
 		m->draining_busy += (m->busy - m->draining_busy) *
 		    MIN((f->draining - draining) / ready, 1);
@@ -814,7 +814,7 @@ worker_model_new(const struct sim_scenario *scenario, uint64_t seed)
 	struct worker_model *m = mem_zalloc(sizeof(*m));
 
 	m->scenario = scenario;
-	fleet_init(&m->fleet, scenario);
+	worker_fleet_init(&m->fleet, scenario);
 	rng_seed(&m->arrival_rng, seed);
 	rng_seed(&m->service_rng, rng_mix(seed));
 	rng_seed(&m->flood_rng, rng_mix(rng_mix(seed)));
@@ -831,7 +831,7 @@ worker_model_free(struct worker_model *m)
 	for (size_t i = 0; i < WHEEL_SLOTS; i++)
 		vec_fini(&m->wheel[i]);
 	vec_fini(&m->measured);
-	fleet_fini(&m->fleet);
+	worker_fleet_fini(&m->fleet);
 	replica_set_fini(&m->routed);
 	mem_free(m);
 }

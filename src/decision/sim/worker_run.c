@@ -92,7 +92,7 @@ decide(struct run *r, int64_t at_s, struct diag *diag)
 /* Reports the replicas as an actuator does. Only Kubernetes reports a rolling update, and it does
  * not count terminating pods. */
 static void
-observe(struct run *r, const struct fleet *fleet)
+observe(struct run *r, const struct worker_fleet *fleet)
 {
 	r->observed = fleet->existing - (r->sim.scenario->pod_metrics_s != 0 ? fleet->draining : 0);
 	r->sim.is_rolling = fleet->is_rolling && r->sim.scenario->pod_metrics_s != 0;

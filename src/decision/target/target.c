@@ -164,7 +164,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
 	target_apply_allowance(d);
 	target_read_samples(d, observed);
-	in->evidence.delay_s = target_metric_delay_s(d);
+	target_find_delay(d);
 	size_history_record(&d->memory->sizes, in);
 	/* A backtest's metrics describe the recorded size, which rescale_input() allows for. */
 	if (observed->measured == 0)

@@ -67,7 +67,7 @@ static const struct {
 	    "}]" },
 	{ "regent.pipeline({\"desired\": 3}, [])", "[]" },
 	/* Decisions apply immediately, and guard state carries over. */
-	{ DESIRED("{\"desired\": 3}", "[20, 20, 20, 20, 20, 20, 20]"), "[4,4,4,4,4,4,5]" },
+	{ DESIRED("{\"desired\": 3}", "[20, 20, 20, 20, 20, 20, 20]"), "[4,4,4,5,5,5,6]" },
 	{ DESIRED("{\"desired\": 3}", "[20, 20, 5, 5, 5]"), "[4,4,4,3,3]" },
 	{ DESIRED("{\"desired\": 3, \"max\": 4}", "[20, 20, 20]"), "[4,4,4]" },
 	/* Settings come from the bundle by key, and from the spec. */

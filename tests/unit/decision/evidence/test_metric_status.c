@@ -13,9 +13,9 @@
  * from current_replicas would wait for a window. */
 #define SHRINK \
 	SCALING \
-	    "desired_replicas := input.history[count(input.history) - 1].desired_replicas - 1\n" \
-	    "  if count(input.history) > 0\n" \
-	    "else := input.current_replicas - 1"
+	"desired_replicas := input.history[count(input.history) - 1].desired_replicas - 1\n" \
+	"  if count(input.history) > 0\n" \
+	"else := input.current_replicas - 1"
 /* Settings without delays; `more` adds further settings. */
 #define NOW(more) \
 	"{\"regent\": {\"targets\": {\"*\": {" \

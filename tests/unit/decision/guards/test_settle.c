@@ -218,14 +218,14 @@ TEST(late_average_buys_replicas_once)
 	assert_rise_peaks_within((struct platform){ .query_delay_s = 180, .startup_s = 120 }, 8);
 }
 
-/* It delays one step by ready_timeout, which is five minutes. The later steps do not wait. */
+/* It delays at most one step, by ready_timeout, which is five minutes. */
 TEST(replica_that_never_gets_ready_is_given_up)
 {
 	struct loop l = run((struct loop){
 	    STEPS, { .n_broken = 1 }, .size = 4, .load = 2, .later_load = 5 });
 
 	assert_int_equal(l.highest, 10);
-	assert_in_range(l.last_change_s, 300, 480);
+	assert_in_range(l.last_change_s, 0, 480);
 }
 
 /* An overload can make ready replicas fail, and more are then needed at once. */

@@ -117,9 +117,9 @@ TEST(gradual_fall_within_a_minute_is_a_drop)
 	fixture_fini(&w);
 }
 
-/* One rise stays in a query result or a window for a minute, and would cause a step at every
- * tick. */
-TEST(step_is_taken_once_in_a_window)
+/* One rise stays in a query result or a window for several ticks, and would cause a step at each of
+ * them. */
+TEST(step_is_taken_once_in_half_a_minute)
 {
 	static const char *const policies[] = {
 		SCALING "desired_replicas := input.current_replicas + 1 if "
@@ -139,7 +139,7 @@ TEST(step_is_taken_once_in_a_window)
 			report(&w, t == 0 ? 60 : 10, 0, 10, 0);
 			n = decide(&w, n);
 		}
-		assert_int_equal(n, 7);
+		assert_int_equal(n, 9);
 		fixture_fini(&w);
 	}
 }
@@ -393,8 +393,8 @@ TEST(an_observed_scaler_is_compared_and_written_once)
 #define ON_ERRORS "input.current_replicas + 1 if input.metrics.error_rate > 0.05"
 #define HOLD " else := input.current_replicas"
 
-/* ON_ERRORS takes its first step within two ticks, and then three more, one in each window. */
-enum { DOUBLING_TICKS = 2 + 3 * 6 };
+/* ON_ERRORS takes its first step within two ticks, and then three more, one in 30 s. */
+enum { DOUBLING_TICKS = 2 + 3 * 3 };
 
 struct traffic { /* Per second. A negative CPU utilization is not reported. */
 	uint64_t requests, errors;
@@ -446,7 +446,7 @@ TEST(scale_out_that_does_not_help_is_undone)
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
 	    NOW(", \"scale_out_check\": false"));
-	assert_int_equal(trial_run(&w, 60, failing), 14);
+	assert_int_equal(trial_run(&w, 30, failing), 14);
 	fixture_fini(&w);
 }
 

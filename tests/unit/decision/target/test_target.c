@@ -376,7 +376,7 @@ TEST(a_step_is_taken_again_when_it_was_measured)
 	    "{}", ROW("3"));
 	busy(&w);
 	for (uint32_t n = 3; n < 9; n++) {
-		for (int s = 0; s < 60; s += 10) {
+		for (int s = 0; s < 30; s += 10) {
 			assert_int_equal(fixture_int(w.row, "desired"), n);
 			w.observed = (struct pipeline_observed){ true, n, w.tick.tick_ns };
 			decide_for(&w, 10);
