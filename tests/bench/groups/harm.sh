@@ -2,6 +2,8 @@
 # (tests/bench/harm). SERVICES is their number (default: 2000). Seeds below 59 served for tuning.
 # It then does the same for the default circuit, with DEPENDENCIES (default: 2000).
 #
+# Benchmark group `worker-model`: compares the model of those services with real servers.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_harm() {
@@ -26,6 +28,23 @@ harm_without() {
 	while read -r name value unit; do
 		row harm "without.$name" "$value" "$unit"
 	done <harm.out
+}
+
+# Each figure gives two rows. They have no floor, because the real one comes from one short run.
+group_worker_model() {
+	local batch name real model
+	prepare regent regentd regent-agent pool-hook
+	"$top/contrib/peers" docker docker_engine kubernetes kubelet proxies gunicorn java_client ||
+		fail "cannot install the peers"
+	for batch in calls sizes kubernetes warm-up; do
+		builddir=$build python3 "$top/tests/bench/harm/bench_real_servers.py" "$batch" \
+			>worker-model.out 2>worker-model.log ||
+			fail "bench_real_servers.py failed: $(tail -n 5 worker-model.log)"
+		while read -r name real model _; do
+			row worker-model "$name.real" "$real" -
+			row worker-model "$name.model" "$model" -
+		done < <(tail -n +2 worker-model.out)
+	done
 }
 
 # sample_floor REACHED MARGIN SIZE: prints the floor for a random sample of SIZE. REACHED is
