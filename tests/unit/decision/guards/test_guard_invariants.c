@@ -295,7 +295,7 @@ TEST(step_below_observed_does_not_scale_out)
  * The windows lag by a minute. */
 TEST(a_rolling_update_changes_nothing)
 {
-	static const uint32_t there[] = { 20, 25, 25, 23, 25, 18, 20, 24, 20 };
+	static const uint32_t there[] = { 20, 25, 25, 23, 25, 20, 24, 20, 18 };
 
 	for (int kind = STEP; kind < KINDS; kind++) {
 		struct fixture f;
