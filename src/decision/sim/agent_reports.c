@@ -86,8 +86,7 @@ reporter_series(const struct reporter *r, size_t agent, size_t instance)
 void
 reporter_load(struct reporter *r, double cpu, int64_t start_s)
 {
-	/* Every agent reports the value, because a single one would be capped
-	 * as an outlier. */
+	/* Every agent reports the mean of all replicas. */
 	for (size_t i = 0; i < r->n_agents; i++)
 		IGNORE_RESULT(buckets_set_utilization(r->agents[i].buckets, r->keys[r->n_instances],
 		    cpu, -1, start_s));

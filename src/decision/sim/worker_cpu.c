@@ -45,7 +45,7 @@ struct cpu_source {
 /* Agents */
 
 /* Reports the CPU of the replica at position `i` of the fleet. The first replicas share the agents
- * that report the calls, because the windows discount an agent that alone has a metric. */
+ * that report the calls, as on hosts that run both callers and replicas. */
 static void
 report_replica(struct cpu_source *c, size_t i, double cpu, int64_t at_s, struct reporter *reporter)
 {

@@ -226,6 +226,11 @@ weigh(const struct series *series, struct share_span span)
 
 	while ((e = map_next(&series->parts, &i)) != NULL)
 		weigh_part(&weights, e->data);
+	/* The agents of a target may measure different things, as when a proxy counts the calls and
+	 * the replicas report their CPU. A cap on the only source of a metric would make it 0. */
+	for (size_t share = 0; !series->is_circuit && share < SHARE__COUNT; share++)
+		if (weights.max[share] == weights.all[share])
+			weights.max[share] = 0;
 	return weights;
 }
 

@@ -225,6 +225,40 @@ TEST(latencies_without_requests_are_capped)
 	window_store_free(store);
 }
 
+/* A proxy has the calls, and three other agents have only the CPU, or the other way round. */
+TEST(only_source_of_a_metric_is_not_capped)
+{
+	static const struct hist_pair latency = { 100, 10 };
+
+	for (int has_lone_proxy = 0; has_lone_proxy < 2; has_lone_proxy++) {
+		struct window_store *store = window_store_new();
+		struct window_stats *stats;
+
+		for (int a = 0; a < 4; a++) {
+			bool has_calls = (a == 0) == has_lone_proxy;
+			struct report_spec spec = {
+				.agent = (const char *[]){ "a", "b", "c", "d" }[a],
+				.epoch = 1,
+				.bucket = { .key = TARGET,
+				    .start_s = NOW - 1,
+				    .latency = &latency,
+				    .n_latency = has_calls,
+				    .sums = { .requests = has_calls ? 10 : 0,
+					.cpu_sum = has_calls ? 0 : 0.75,
+					.cpu_n = !has_calls } }
+			};
+
+			assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
+		}
+		stats = read_window(store, TARGET, 60, NOW);
+		assert_null(stats->capped);
+		assert_int_equal(stats->sums.requests, has_lone_proxy ? 10 : 30);
+		assert_int_equal(stats->latency.total, stats->sums.requests);
+		assert_true(stats->sums.cpu_sum == 0.75 * (double)stats->sums.cpu_n);
+		window_store_free(store);
+	}
+}
+
 TEST(fair_share_or_small_fleet_is_not_capped)
 {
 	struct window_store *store = store_with_outlier(4, TARGET, 60, 30, 0.5);
