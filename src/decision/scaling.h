@@ -339,7 +339,7 @@ void scale_decide(struct arena *arena, const struct scale_input *input, struct s
 /* Returns the count that the input's `rules` make of `n`, if all replicas are Regent's own. */
 uint32_t scale_within_rules(const struct scale_input *in, uint32_t n);
 /* Returns the count after the permanent guards and limits, ignoring delays and rate limits. */
-uint32_t scale_settle(struct arena *arena, const struct scale_input *in,
+uint32_t scale_lasting_count(struct arena *arena, const struct scale_input *in,
     const struct scale_memory *memory);
 
 /* Anomaly detection

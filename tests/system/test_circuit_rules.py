@@ -102,6 +102,8 @@ def test_callers_get_the_reason_the_exemption_and_the_settings(dev, tmp_path, sc
 
     wait_until(lambda: "(errors.rego:3)" in explained(), 60, explained)
     assert 'settings: {"timeout":"2s"} (errors.rego:8)' in explained()
+    if scope != "agent":  # Only the controllers record the first cause of an incident.
+        assert re.search(r"(?m)^Cause: .*2% errors", explained()), explained()
     pushed = push(dev, region, tmp_path, FILES)
     assert re.search(r"settings .*shop.rego:5 +2 ", pushed.out + pushed.err), pushed
 

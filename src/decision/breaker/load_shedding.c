@@ -531,8 +531,8 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 	b->failure_floor = rounded(MAX(b->failures_before, failure_ratio(f)));
 	b->next_trial_ns = m->input->tick_ns + duration_s * NS_PER_S;
 	reason = arena_printf(m->arena,
-	    "rejecting calls does not help (%.3g%% failed or were slow before the trial, and %.3g%% "
-	    "during it), so the next trial waits for %lld min",
+	    "rejecting calls does not help (%.3g%% failed or were slow before the trial, and "
+	    "%.3g%% during it), so the next trial waits for %lld min",
 	    100 * b->failures_before, 100 * failure_ratio(f), (long long)(duration_s / 60));
 	if (majority_fails(f, 0) && !blames_bad_requests(m, f))
 		start_generation(m, BREAKER_INEFFECTIVE, 100, reason);

@@ -50,8 +50,8 @@ spread_window(struct target_ctx *d, struct window_stats *window)
 	if (window == &d->windows->long_window)
 		d->measured_cpu = metric_round(d->object.arena,
 		    sums->cpu_sum / (double)sums->cpu_n);
-	/* Saturated replicas show only a lower bound of the total. No replica may therefore go until
-	 * the short window has shown how busy the new ones are. */
+	/* Saturated replicas show only a lower bound of the total. No replica may therefore go
+	 * until the short window has shown how busy the new ones are. */
 	if (window == &d->windows->short_window && described < serving_replicas(&d->in))
 		d->in.evidence.has_unmeasured_replicas = true;
 	sums->cpu_sum = spread_over_ready(d, sums->cpu_sum, described);

@@ -120,7 +120,7 @@ short_window_limit(const struct guard_ctx *g)
 	}
 }
 
-/* The short window only ever raises the count: it holds back a scale-in, or enlarges a scale-out. */
+/* The short window only raises the count: it holds back a scale-in, or enlarges a scale-out. */
 void
 guard_windows(struct guard_ctx *g)
 {

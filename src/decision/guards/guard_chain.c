@@ -270,7 +270,8 @@ block_direction(struct guard_ctx *g)
 }
 
 uint32_t
-scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
+scale_lasting_count(struct arena *arena, const struct scale_input *in,
+    const struct scale_memory *memory)
 {
 	static guard_function *const lasting[] = { guard_significance, guard_scale_in_check,
 		block_direction, guard_zero };

@@ -60,7 +60,7 @@ smallest_size(const struct guard_ctx *g, int64_t window_s)
 
 	if (g->memory->arrived_ns <= size_history_oldest_ns(in, window_s))
 		size = MAX(size, g->memory->arrived);
-	/* The default policy multiplies only the ready replicas, and takes the others for starting. */
+	/* The default policy multiplies only the ready replicas, and the others are starting. */
 	if (in->has_default_need && in->ready_known)
 		size = in->observed;
 	size = MIN(size, in->observed);

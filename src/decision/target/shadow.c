@@ -56,7 +56,7 @@ next_step(const struct target_ctx *d, uint32_t size, uint32_t n)
 	next.in.ctx = &next;
 	next.in.desired = next.in.observed = next.in.ready = n;
 	next.in.proposal = target_need_for(&next, next.input);
-	return scale_settle(arena, &next.in, d->memory);
+	return scale_lasting_count(arena, &next.in, d->memory);
 }
 
 /* Follows a policy that moves in steps, such as one replica fewer at each tick, from its
@@ -99,7 +99,7 @@ settle_with(const struct target_ctx *d, unsigned kinds, bool follows_steps)
 		if ((kinds & RULE_BIT(match != NULL ? match->kind : RULE_NO_SCALE_IN)) != 0)
 			limited.in.rules[limited.in.n_rules++] = d->in.rules[i];
 	}
-	n = scale_settle(d->object.arena, &limited.in, d->memory);
+	n = scale_lasting_count(d->object.arena, &limited.in, d->memory);
 	return follows_steps ? follow_steps(&limited, n) : n;
 }
 

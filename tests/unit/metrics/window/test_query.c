@@ -236,8 +236,8 @@ TEST(only_source_of_a_metric_is_not_capped)
 
 		for (int a = 0; a < 4; a++) {
 			bool has_calls = (a == 0) == has_lone_proxy;
-			struct report_spec spec = {
-				.agent = (const char *[]){ "a", "b", "c", "d" }[a],
+			struct report_spec spec = { .agent = (const char *[]){ "a", "b", "c",
+							"d" }[a],
 				.epoch = 1,
 				.bucket = { .key = TARGET,
 				    .start_s = NOW - 1,
@@ -245,8 +245,7 @@ TEST(only_source_of_a_metric_is_not_capped)
 				    .n_latency = has_calls,
 				    .sums = { .requests = has_calls ? 10 : 0,
 					.cpu_sum = has_calls ? 0 : 0.75,
-					.cpu_n = !has_calls } }
-			};
+					.cpu_n = !has_calls } } };
 
 			assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
 		}
