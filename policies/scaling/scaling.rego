@@ -484,7 +484,7 @@ size_text := "1 replica" if desired_replicas == 1
 
 else := sprintf("%v replicas", [desired_replicas])
 
-# Says why a metric takes another size than its value and its goal suggest.
+# Explains why a metric takes another size than its value and its goal suggest.
 adjustment_text(name) := " without the retries" if proposals[concat("/", ["metrics", name])] < tracked[name]
 
 else := sprintf(" at a forecast of %v%% of its current total", [round((100 * input.forecast.provisioned) / input.forecast.load)]) if {

@@ -178,7 +178,15 @@ is_voided_by_ceiling(const struct trial *t, uint32_t highest)
 	return t->phase == TRIAL_PAUSED && t->is_cut_short && t->to < highest;
 }
 
-/* Says why the trial allows no more than the guard's count. */
+/* A short stabilization can remove the replicas of a step that has helped, before its verdict is
+ * due. The symptom then returns, and would count against the step. */
+static bool
+is_voided_by_scale_in(const struct trial *t, uint32_t desired)
+{
+	return t->phase == TRIAL_MEASURING && desired <= t->before.replicas;
+}
+
+/* Explains why the trial allows no more than the guard's count. */
 static const char *
 describe_trial(const struct guard_ctx *g)
 {
@@ -213,7 +221,9 @@ guard_scale_out_check(struct guard_ctx *g)
 		memset(t, 0, sizeof(*t));
 		return;
 	}
-	if (rule_acts(CONTROL_RULE_VOIDED_TRIAL, is_voided_by_ceiling(t, limits_highest_count(in))))
+	if (rule_acts(CONTROL_RULE_VOIDED_TRIAL,
+		is_voided_by_ceiling(t, limits_highest_count(in)) ||
+		    is_voided_by_scale_in(t, in->desired)))
 		memset(t, 0, sizeof(*t));
 	if (!collect_facts(g, &facts))
 		return;

@@ -219,6 +219,9 @@ run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 			scale_record_step(d, (struct scale_step){ d->cause, g->reason, NULL, g->n },
 			    before);
 		}
+		/* Guards that cancel each other leave the proposal as the only reason. */
+		if (g->n == d->raw)
+			d->raise = d->cut = (struct scale_step){ 0 };
 		if (g->n != before || g->always_trace)
 			trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", guards[i].name,
 			    g->n, g->reason);

@@ -468,6 +468,36 @@ TEST(scale_out_that_helps_continues)
 	}
 }
 
+/* The step cures the errors, a short stabilization removes its replicas before the verdict is due,
+ * and the errors return. That says nothing against the step. */
+TEST(step_that_was_scaled_in_is_not_judged)
+{
+	struct fixture w;
+
+	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS " else := 4",
+	    NOW(", \"window\": \"30s\""));
+	while (w.result.desired < 8)
+		trial_run(&w, 1, (struct traffic){ 100, 6, 0.2 });
+	assert_int_equal(trial_run(&w, 1, (struct traffic){ 100, 6, 0.2 }), 8);
+	assert_int_equal(trial_run(&w, 1, (struct traffic){ 100, 0, 0.2 }), 4);
+	assert_in_range(trial_run(&w, 8, failing), 6, 8);
+	assert_false(w.result.has_failed_trial);
+	fixture_fini(&w);
+}
+
+/* The long window has not settled, but the short one lets the step pass. */
+TEST(step_that_the_short_window_allows_names_its_rule)
+{
+	struct fixture w;
+
+	trial_init(&w, "package rules.a\nneeds.errors := " ON_ERRORS, "{}");
+	while (w.result.desired < 6)
+		trial_run(&w, 1, failing);
+	assert_string_equal(fixture_text(&w, w.row, "reason"),
+	    "the rule \"errors\" (policy.rego:2) asks for 6");
+	fixture_fini(&w);
+}
+
 TEST(next_incident_gets_a_new_trial)
 {
 	struct fixture w;
