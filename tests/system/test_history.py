@@ -310,7 +310,7 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
         for line in fleet.regent("decisions", "--all").out.splitlines()
         if baseline_text in line
     ]
-    assert len(lines) == 1 and "; anomaly: " in lines[0], lines
+    assert len(lines) == 1 and "(an anomaly: " in lines[0], lines
     shown = fleet.regent("target", "show", WEB).out
     assert "desired" in shown and not re.search(r"^(baseline|memory)\b", shown, re.M), shown
     assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out

@@ -20,7 +20,7 @@ POLICY = f"""package scaling
 
 desired_replicas := data.regent.scaling.desired_replicas
 
-reasons contains "{MARKUP}"
+cause := "{MARKUP}"
 """
 BELOW = "estimated_minutes_below_needed"
 

@@ -166,8 +166,9 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_read_samples(d, observed);
 	target_find_delay(d);
 	size_history_record(&d->memory->sizes, in);
-	/* A backtest's metrics describe the recorded size, which rescale_input() allows for. */
-	if (observed->measured == 0)
+	/* A backtest's metrics describe the recorded sizes. The history has those only while the
+	 * backtest follows the record, and otherwise rescale_input() converts the metrics. */
+	if (observed->measured == 0 || observed->measured == in->observed)
 		target_spread_reported_cpu(d);
 	/* The input contains the observed count, never the desired one.
 	 * Otherwise a policy that adds one replica would add one at every tick. */

@@ -441,7 +441,7 @@ spec:
                     pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
                   readyTimeout:
-                    description: 'how long to wait for the next starting replica to become ready (0s to 1h); default "5m"'
+                    description: 'how long to wait for new replicas to become ready (0s to 1h); default "5m"'
                     pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
                     x-kubernetes-int-or-string: true
                   scaleDown:
@@ -557,7 +557,7 @@ spec:
                     x-kubernetes-int-or-string: true
                   shortWindowMode:
                     type: string
-                    description: 'the directions for which the short window must agree; panic scales out on either window; default "both"'
+                    description: 'the short window can hold back a scale-in, with both also enlarge a scale-out, and with panic start one; default "both"'
                     enum: [none, scale_down, both, panic]
                   trafficDropCooldown:
                     description: 'time after 60% of the traffic disappears within a minute during which scale-in is blocked (0s to 1h); default "0s"'
