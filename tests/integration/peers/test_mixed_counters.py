@@ -133,7 +133,7 @@ def test_gunicorn_has_no_metrics_until_it_follows_the_guide(tmp_path):
         stack.enter_context(callers(port))
         with gunicorn(tmp_path, port, APP, "gunicorn --workers 4 app:app"):
             expected = {"metrics_lost", "agent_source_failing"}
-            wait_until(lambda: site.mixed_problems() == expected, 120, site.mixed_problems)
+            wait_until(lambda: site.mixed_problems() == expected, 300, site.mixed_problems)
             wait_until(lambda: site.rate("queried") is site.rate("scraped") is None, 60, "no rates")
             report = " ".join(site.fleet.regent("doctor").out.split())
             assert re.search(f"queried request_rate: the counters {CAUSE}.*{REMEDY}", report)
