@@ -129,7 +129,7 @@ reading_error(const struct reading *r)
 #define PROVEN_MARGIN 1.1
 /* Calls that take this multiple of their normal time have waited. The mean time of 1,000 calls
  * stays within 9.5%, which is three standard errors. The threshold can be that low because it
- * starts no episode: it only classifies a symptom that already exists. */
+ * starts no episode: it only pauses a descent, or classifies a symptom that already exists. */
 #define WAITING_FACTOR 1.1
 #define SLOWER 1.5 /* Calls then wait half as long as they are served. */
 #define SHORTFALL 0.85 /* Of the usual rate. The rest is three times its usual fluctuation. */

@@ -26,13 +26,16 @@ call_time_s(const struct capacity *c, const struct observation *o)
 	return MIN(r->call_s, capacity_limit(c) * c->record.size / r->offered);
 }
 
-/* Returns true if the current size has been measured, and few of its calls fail. */
+/* Returns true if the current size has been measured, and shows no sign of being near the limit. */
 static bool
 may_try_more_load(const struct capacity *c, const struct observation *o)
 {
+	double noise = reading_error(&o->load);
+	bool has_wait = o->load.call_s > (WAITING_FACTOR + noise) * c->baseline.normal_s;
 	bool is_measured = observation_is_settled(o) && o->steady_steps >= STEPS_PER_MINUTE;
 
-	return is_measured && c->tolerated.failed_share < BAD_FEW;
+	return is_measured && c->tolerated.failed_share < BAD_FEW &&
+	    !rule_acts(CONTROL_RULE_WAIT_PAUSES_DESCENT, has_wait);
 }
 
 /* Returns the fewest replicas that the next scale-in may leave. */

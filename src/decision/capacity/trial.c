@@ -22,6 +22,7 @@ enum {
 #define GAIN_PER_GROWTH 0.4
 #define GAIN_ENOUGH 0.15 /* Three times the usual fluctuation of a load. */
 #define SIGNAL_IMPROVED 0.7 /* Between no change, and the half that a doubling should give. */
+#define SIGNAL_VANISHED 0.2 /* Below the usual swings of a queue. */
 
 #define TO(phase) (1u << TRIAL_##phase)
 static const struct {
@@ -84,6 +85,15 @@ is_better(const struct trial_reading *larger, const struct trial_reading *smalle
 	    (has_signal && (double)larger->signal < SIGNAL_IMPROVED * (double)smaller->signal);
 }
 
+/* Returns true if hardly any call fails or misses the SLO any more, even if the replicas are still
+ * at their limit. The goodput does not show that if most calls had only been waiting. */
+static bool
+has_signal_vanished(const struct trial *t, const struct trial_input *in)
+{
+	return !symptom_is_collapse(in->now.symptom) &&
+	    (double)in->now.signal < SIGNAL_VANISHED * (double)t->before.signal;
+}
+
 static bool
 has_helped(const struct trial *t, const struct trial_input *in)
 {
@@ -92,7 +102,8 @@ has_helped(const struct trial *t, const struct trial_input *in)
 	    in->now.symptom == SYMPTOM_NONE;
 
 	return has_ended || is_better(&in->now, &t->before) ||
-	    rule_acts(CONTROL_RULE_BUSY_CPU, in->is_busy);
+	    rule_acts(CONTROL_RULE_BUSY_CPU, in->is_busy) ||
+	    rule_acts(CONTROL_RULE_VANISHED_SIGNAL, has_signal_vanished(t, in));
 }
 
 /* Returns true if an overload has begun since the baseline, which then describes another fault.
@@ -107,6 +118,16 @@ has_new_overload(const struct trial *t, const struct trial_input *in)
 	return rule_acts(CONTROL_RULE_NEW_OVERLOAD,
 	    symptom_is_overload(in->now.symptom) && !symptom_is_overload(t->before.symptom) &&
 		!(shows_step && is_doubling));
+}
+
+/* Returns true if the goodput has collapsed after a step that was too small to cause that. The
+ * queue has then only taken its time to reach the clients' timeout. */
+static bool
+has_collapsed_anyway(const struct trial *t, const struct trial_input *in)
+{
+	return rule_acts(CONTROL_RULE_LATE_COLLAPSE,
+	    symptom_is_collapse(in->now.symptom) && !symptom_is_collapse(t->before.symptom) &&
+		t->to < 2 * t->before.replicas);
 }
 
 /* A service that needs more than one attempt allows would stay down for good. Each attempt against
@@ -179,7 +200,8 @@ judge(struct trial *t, const struct trial_input *in)
 	bool has_reported = has_lasted(t, in, in->delay_s);
 	enum symptom symptom = t->before.symptom;
 	int64_t drain_s = symptom_is_collapse(symptom) ? DRAIN_S * attempt_factor(t) : 0;
-	bool judges_nothing = has_reported && symptom_is_collapse(symptom);
+	bool judges_nothing = (has_reported && symptom_is_collapse(symptom)) ||
+	    has_collapsed_anyway(t, in);
 	bool may_go_further = asks_for_step(in) && in->desired < collapse_limit(t);
 
 	/* A success that already shows need not delay the next step. */

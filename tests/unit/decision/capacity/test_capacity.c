@@ -88,6 +88,16 @@ TEST(proven_load_needs_no_steps)
 	assert_int_equal(t.report.min_replicas, 4);
 }
 
+TEST(beginning_wait_pauses_the_descent)
+{
+	struct target t = healthy(16);
+
+	t.sample.latency_s = 0.25;
+	run(&t, 2 * MINUTE);
+	assert_int_equal(t.report.symptom, SYMPTOM_NONE);
+	assert_int_equal(t.report.min_replicas, 20);
+}
+
 /* Scales in, misses the SLO at `rate`, and recovers at the old size and rate. */
 static void
 miss_slo_after_scale_in(struct target *t, double rate)

@@ -60,6 +60,7 @@ TEST(step_that_helps_is_kept)
 		{ 10, SYMPTOM_NONE, .goodput = 1000, .signal = 100 },
 		{ 10, SYMPTOM_MISSED_SLO, .goodput = 1000, .signal = 100 },
 		{ 10, SYMPTOM_AT_LIMIT, .goodput = 1200, .signal = 100 },
+		{ 10, SYMPTOM_AT_LIMIT, .goodput = 1050, .signal = 2 },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(effects); i++) {
@@ -151,12 +152,13 @@ TEST(each_attempt_against_a_collapse_goes_further_than_the_last)
 	assert_int_equal(double_until_undone(&r), 64);
 }
 
-TEST(collapse_that_a_step_has_caused_gets_no_further_step)
+TEST(collapse_is_blamed_on_a_doubling_but_not_on_a_small_step)
 {
-	struct run r = step_to(16, SYMPTOM_AT_LIMIT);
+	struct run large = step_to(16, SYMPTOM_AT_LIMIT), small = step_to(10, SYMPTOM_AT_LIMIT);
 
-	r.in.now.symptom = SYMPTOM_COLLAPSE;
-	assert_int_equal(double_until_undone(&r), 16);
+	large.in.now.symptom = small.in.now.symptom = SYMPTOM_COLLAPSE;
+	assert_int_equal(double_until_undone(&large), 16);
+	assert_int_equal(double_until_undone(&small), 32);
 }
 
 TEST(missing_metrics_undo_nothing)
