@@ -49,7 +49,8 @@ def histogram(name, labels, count, bound, higher=None):
 class Exporter(HttpServer):
     """Exports the metrics of several instrumentation libraries."""
 
-    start = time.monotonic()
+    # The first steps of a younger counter can look like leaps between workers if a scrape is late.
+    start = time.monotonic() - 3600
     resizer_is_up = True
 
     @property
@@ -667,8 +668,8 @@ def test_doctor_names_the_bucket_boundaries_around_an_slo(project, platform):
         client("apply", "-f", project)
         for args in (), ("-f", str(project)):
             out = run_regent("doctor", "-v", "--json", "-s", socket, *args).out
-            assert re.search(r"php: its SLO of 500 ms\D+300 ms and 1200 ms", out)
-            assert re.search(r"api: its SLO of 3000 ms is above\D+2000 ms", out)
+            assert re.search(r"php: its SLO of 500 ms\D+300 ms and 1200 ms", out), out
+            assert re.search(r"api: its SLO of 3000 ms is above\D+2000 ms", out), out
 
 
 def test_missing_concurrency_is_named_only_under_the_built_in_policy(project):

@@ -193,11 +193,19 @@ struct replay {
 	bool is_false;
 };
 
+/* Returns true if the counter has kept the pace that it had `age` steps ago. */
+static bool
+has_confirmed_step(const struct counter_trend *trend, uint32_t age)
+{
+	return trend->has_confirmed && age <= trend->n_similar && trend->fall.steps == 0;
+}
+
 static struct replay
 replay_samples(const struct call_metric *metric, struct value samples, double end_s)
 {
 	double range_s = (double)metric->selector.range_s;
 	double last = NAN, last_s = NAN, false_s = -INFINITY;
+	uint32_t false_index = 0;
 	struct counter_trend trend = { 0 };
 	struct replay replay = { 0 };
 
@@ -210,12 +218,14 @@ replay_samples(const struct call_metric *metric, struct value samples, double en
 		if (!isfinite(now) || !isfinite(now_s))
 			continue;
 		/* No rate spans a longer gap, after which the address may be a new replica's. */
-		if (!(step.elapsed_s <= range_s))
+		if (!(step.elapsed_s <= range_s)) {
 			trend = (struct counter_trend){ 0 };
-		else if (!counter_trend_accept(&trend, step) || trend.is_mixed)
+		} else if (!counter_trend_accept(&trend, step) || trend.is_mixed) {
 			false_s = now_s;
-		else if (trend.has_confirmed && false_s == last_s && trend.fall.steps == 0)
-			false_s = -INFINITY; /* The previous steps were no leaps after all. */
+			false_index = i;
+		} else if (has_confirmed_step(&trend, i - false_index)) {
+			false_s = -INFINITY; /* The doubted steps were no leaps after all. */
+		}
 		if (step.elapsed_s <= range_s && end_s - now_s < range_s)
 			replay.rate += (step.is_fall ? now : now - last) / range_s;
 		replay.has_fallen |= step.is_fall && end_s - now_s < CALL_FALL_RANGES * range_s;

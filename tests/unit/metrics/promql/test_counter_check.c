@@ -173,3 +173,25 @@ TEST(workers_of_a_large_service_are_confirmed_by_one_replica)
 	respond(check);
 	assert_result(check, true);
 }
+
+static int first_count;
+
+static int
+steady_route(int scrape)
+{
+	return first_count + 100 * SCRAPE_S * scrape;
+}
+
+/* The first step of an old counter is doubted if it adds over 2%. At an age of about 50 scrapes,
+ * the second step adds less, so the confirmation does not follow a doubted step at once. */
+TEST(steady_counter_of_any_age_keeps_the_rate)
+{
+	for (int age = 0; age < 100; age++) {
+		struct counter_check *check = start(100);
+
+		first_count = 100 * SCRAPE_S * age;
+		add_series(1, steady_route, 4);
+		respond(check);
+		assert_result(check, false);
+	}
+}
