@@ -133,7 +133,6 @@ double worker_fleet_speed(const struct worker_fleet *fleet, const struct replica
 struct measured_calls { /* Calls that end together, as the metrics count them. */
 	double n, latency_s;
 	bool failed;
-	bool is_untimed; /* The proxy has ended them itself, and logs no duration. */
 };
 
 struct worker_second {

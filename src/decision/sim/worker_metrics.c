@@ -89,7 +89,7 @@ report_calls(struct worker_metrics *m, struct reporter *reporter,
 
 		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
 		    &(struct metric_sums){ .requests = n, .errors = calls->failed ? n : 0 }, &pair,
-		    calls->is_untimed ? 0 : 1, to.now_s));
+		    1, to.now_s));
 	}
 	m->n_reported += all;
 }
@@ -285,7 +285,7 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 
 		if (has_agent)
 			report_calls(m, reporter, &second->measured[i], n);
-		if (has_agent && !second->measured[i].failed && !second->measured[i].is_untimed)
+		if (has_agent && !second->measured[i].failed)
 			n_served += n;
 	}
 	if (reporter != NULL && m->sim->scenario->arrivals != 0 && !is_lost)

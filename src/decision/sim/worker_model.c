@@ -56,7 +56,7 @@ struct call_kind { /* The calls that have one mean duration. */
 };
 
 struct flood { /* An anonymous client's requests per second. */
-	double cheap, refused, abandoned;
+	double cheap;
 	double cheap_s; /* The mean time for which a cheap one holds a worker. */
 };
 
@@ -162,7 +162,7 @@ part_of(struct calls calls, double n)
 static void
 measure(struct worker_model *m, double n, double latency_s, bool failed)
 {
-	vec_push(&m->measured, ((struct measured_calls){ n, latency_s, failed, false }));
+	vec_push(&m->measured, ((struct measured_calls){ n, latency_s, failed }));
 }
 
 static void
@@ -531,21 +531,16 @@ draw_requests(struct worker_model *m, double rate)
 	return rate == 0 ? 0 : draw_poisson(&m->flood_rng, MIN(rate, (double)METRIC_COUNT_MAX / 8));
 }
 
-/* HAProxy logs each of these requests. Its backend counts an abandoned upload too, but not a
- * malformed request. The service sees only the cheap ones. */
+/* Only the cheap requests reach the service. The agent leaves the refused and the abandoned ones out
+ * of HAProxy's log and of its arrivals, so no source counts those. */
 static void
 add_flood(struct worker_model *m)
 {
 	const struct flood *flood = &m->conditions.flood;
 	struct worker_second *second = &m->second;
 	double cheap = draw_requests(m, flood->cheap);
-	double abandoned = draw_requests(m, flood->abandoned);
-	double ended_by_proxy = abandoned + draw_requests(m, flood->refused);
 
-	second->flood_arrived = cheap + abandoned;
-	if (ended_by_proxy != 0 && m->scenario->server_metrics == 0)
-		vec_push(&m->measured,
-		    ((struct measured_calls){ .n = ended_by_proxy, .is_untimed = true }));
+	second->flood_arrived = cheap;
 	if (cheap != 0) {
 		double wait_s = MIN(queue_wait_s(m), m->scenario->timeout_s);
 		double failed_share = MIN(broken_share(m) +
@@ -569,8 +564,6 @@ add_flood_event(struct flood *flood, const struct sim_event *e)
 		flood->cheap += e->cheap_requests;
 		flood->cheap_s += (e->call_s - flood->cheap_s) * e->cheap_requests / flood->cheap;
 	}
-	flood->refused += e->refused_requests;
-	flood->abandoned += e->abandoned_requests;
 }
 
 static struct conditions

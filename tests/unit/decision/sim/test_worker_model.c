@@ -14,7 +14,7 @@ static struct worker_second last;
 
 struct sums { /* Means per second. */
 	double calls, retries, good, lost, flood_arrived;
-	double measured, untimed, latency_s; /* The latency is the mean of the measured calls. */
+	double measured, latency_s; /* The latency is the mean of the measured calls. */
 	double cpu;
 	unsigned most_replicas, fewest_ready;
 };
@@ -59,7 +59,6 @@ run(unsigned seconds, unsigned desired)
 		for (const struct measured_calls *c = last.measured;
 		     c < last.measured + last.n_measured; c++) {
 			s.measured += c->n / seconds;
-			s.untimed += c->is_untimed ? c->n / seconds : 0;
 			s.latency_s += c->n * c->latency_s / seconds;
 		}
 	}
@@ -210,14 +209,12 @@ TEST(each_source_counts_its_part_of_a_flood)
 {
 	static const struct {
 		const char *keys;
-		double arrived, measured, untimed;
+		double arrived, measured;
 	} cases[] = {
-		{ "events: [{cheap_requests: 1000, call_duration: 1ms}]", 1000, 1200, 0 },
-		{ "events: [{refused_requests: 1000}]", 0, 1200, 1000 },
-		{ "events: [{abandoned_requests: 1000}]", 1000, 1200, 1000 },
-		{ "server_metrics: 1, events: [{cheap_requests: 1000}]", 1000, 1200, 0 },
-		{ "server_metrics: 1, events: [{refused_requests: 1000}]", 0, 200, 0 },
-		{ "server_metrics: 1, events: [{abandoned_requests: 1000}]", 1000, 200, 0 },
+		{ "events: [{cheap_requests: 1000, call_duration: 1ms}]", 1000, 1200 },
+		{ "events: [{refused_requests: 1000}]", 0, 200 },
+		{ "events: [{abandoned_requests: 1000}]", 0, 200 },
+		{ "server_metrics: 1, events: [{cheap_requests: 1000}]", 1000, 1200 },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -229,7 +226,6 @@ TEST(each_source_counts_its_part_of_a_flood)
 		s = run(30, 4);
 		assert_near(s.flood_arrived, cases[i].arrived);
 		assert_near(s.measured, cases[i].measured);
-		assert_near(s.untimed, cases[i].untimed);
 		assert_near(s.good, 200);
 		assert_near(last.busy_replicas, 2);
 	}
