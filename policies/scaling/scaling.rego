@@ -49,7 +49,7 @@ recommendations["activation"] := 0 if inactive
 
 recommendations["concurrency"] := for_total(with_headroom(calls_in_service) / (utilization * limit)) if self_tuning
 
-recommendations["surge"] := round_up(with_headroom(input.arrivals.rate) / planned_rate) if has_surge
+recommendations["surge"] := round_up(with_headroom(arrival_rate) / planned_rate) if has_surge
 
 recommendations["unknown_limit"] := without_statement if {
 	lacks_statement
@@ -318,12 +318,21 @@ without_statement := 0 if {
 
 # Surges and retries
 
-# The calls per second that one replica should get, by each statement of the spec.
-planned_rates contains (utilization * limit) / input.capacity.call_time_s if self_tuning
+# For each statement of the spec: the calls per second that arrive, and those that one replica
+# should get. A limit is about work, whereas a `per_replica` asks for a count.
+arrival_plans contains {
+	"arriving": input.arrivals.weighted_rate,
+	"planned": (utilization * limit) / input.capacity.call_time_s,
+} if self_tuning
 
-planned_rates contains entries.request_rate.per_replica
+arrival_plans contains {"arriving": input.arrivals.rate, "planned": entries.request_rate.per_replica}
 
-planned_rate := min(planned_rates)
+# The statement that takes the most replicas applies.
+arrival_plan := max([[plan.arriving / plan.planned, plan] | some plan in arrival_plans])[1]
+
+arrival_rate := arrival_plan.arriving
+
+planned_rate := arrival_plan.planned
 
 # An actuator need not report the size.
 serving := ready if ready
@@ -339,12 +348,12 @@ ready_capacity := (serving * planned_rate) / utilization
 # of n calls has a standard error of sqrt(n), and the excess must be three of those. Small
 # counts stray further than that, so the first four calls of the excess do not count.
 has_surge if {
-	arrived := 2 * input.arrivals.rate
+	arrived := 2 * arrival_rate
 	servable := 2 * ready_capacity
 	excess := (arrived - servable) - 4
 	excess > 0
 	excess * excess > 9 * servable
-	not within_tolerance(input.arrivals.rate / (serving * planned_rate))
+	not within_tolerance(arrival_rate / (serving * planned_rate))
 }
 
 # Failed calls come back as retries, and input.capacity.rate leaves them out. A plain goal
@@ -413,15 +422,19 @@ rate_text := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rat
 
 else := sprintf("%v calls/s", [short(call_rate)])
 
+arrival_text := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == input.arrivals.rate
+
+else := sprintf("%v calls/s arrive with the work of %v", [short(input.arrivals.rate), short(arrival_rate)])
+
 reasons contains sprintf("%s x %v s / (%v%% of %s) = %v replicas", [rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text, short(needed)]) if {
 	recommendations.concurrency > 0
 	not has_surge
 	needed := calls_in_service / (utilization * limit)
 }
 
-reasons contains sprintf("%v calls/s arrive and the ready replicas can serve %v; at %v calls/s each, that takes %v replicas", [short(input.arrivals.rate), short(ready_capacity), short(planned_rate), short(needed)]) if {
+reasons contains sprintf("%s and the ready replicas can serve %v; at %v calls/s each, that takes %v replicas", [arrival_text, short(ready_capacity), short(planned_rate), short(needed)]) if {
 	has_surge
-	needed := input.arrivals.rate / planned_rate
+	needed := arrival_rate / planned_rate
 }
 
 reasons contains "the target receives no calls" if {
@@ -497,7 +510,7 @@ else := sprintf(" with the %v%% of calls that are rejected", [percent(rejected)]
 
 else := ""
 
-cause := sprintf("%v calls/s arrive and the ready replicas can serve %v, so the load needs %s", [short(input.arrivals.rate), short(ready_capacity), size_text]) if "surge" in winners
+cause := sprintf("%s and the ready replicas can serve %v, so the load needs %s", [arrival_text, short(ready_capacity), size_text]) if "surge" in winners
 
 else := sprintf("the load needs %s (%s x %v s at %v%% of %s)", [size_text, rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text]) if {
 	"concurrency" in winners

@@ -256,7 +256,7 @@ test_missing_metric_neither_activates_nor_deactivates if {
 	desired(spec, {"queue_depth": 5, "cpu_avg": 1.4}, {}) == 20
 }
 
-arriving(rate, more) := object.union(object.union(forecast, {"arrivals": {"rate": rate}}), more)
+arriving(rate, more) := object.union(object.union(forecast, {"arrivals": {"rate": rate, "weighted_rate": rate}}), more)
 
 # Ten replicas can serve 200 calls/s, and chance explains 32 more.
 test_arrivals_beyond_the_capacity_get_the_formula if {
@@ -265,6 +265,16 @@ test_arrivals_beyond_the_capacity_get_the_formula if {
 		desired(spec, calls, arriving(280, {})) == 20
 		desired(spec, calls, arriving(280, {"rules": {"headroom": 1.5}})) == 30
 	}
+}
+
+test_only_a_goal_for_the_rate_counts_calls_without_work if {
+	goal := {"metrics": [{"name": "request_rate", "per_replica": 14}]}
+	flood := object.union(forecast, {"arrivals": {"rate": 560}})
+	desired(stated, calls, flood) == 7
+	desired(goal, calls, flood) == 40
+	cheaper := arriving(560, {"arrivals": {"weighted_rate": 280}})
+	desired(stated, calls, cheaper) == 20
+	desired(object.union(stated, goal), calls, cheaper) == 40
 }
 
 test_arrivals_are_compared_with_the_ready_replicas if {

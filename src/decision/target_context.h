@@ -67,6 +67,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	bool is_idle; /* No call has completed recently. */
 	bool has_sparse_latencies; /* Agents report them only every few seconds, as from scrapes. */
 	struct window_arrivals arrivals;
+	struct window_work work; /* In a surge of calls. */
 	bool has_gauge_surge; /* The windows have a gauge at its level of the last two seconds. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */

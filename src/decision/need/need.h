@@ -18,7 +18,8 @@ const char *target_surge_obstacle(const struct target_ctx *target, bool is_gauge
 /* Prepares the windows and the guards' input for an event. Returns false if there is no surge, or
  * if the target must wait for its tick. */
 bool target_apply_surge(struct target_ctx *target);
-/* Returns `input` with input.arrivals, where that applies. A `rate` of 0 is left out. */
+/* Returns `input` with input.arrivals, where that applies. A `rate` of 0 is left out. Call it once
+ * `input` has its capacity. */
 struct value target_with_arrivals(const struct target_ctx *target, struct value input, double rate);
 /* Forgets a rise of the arrivals unless it raises the need. Call it after target_find_need(). */
 void target_confirm_surge(struct target_ctx *target);

@@ -2,7 +2,15 @@
  *
  * The policy gets the arriving calls as input.arrivals.rate, and compares them with the capacity.
  * It sees a gauge that has surged at its level of the last two seconds. Such an evaluation is
- * committed only if it adds replicas. */
+ * committed only if it adds replicas.
+ *
+ * A surge needs work. Suppose that a service gets 10 calls/s of 0.4 s, and that a stranger adds 100
+ * requests a second which take no time. At the time of the earlier calls, those would need eleven
+ * times the replicas. input.arrivals.weighted_rate therefore has only the calls that show work. */
+#include <math.h>
+
+#include "api/wire/wire.h"
+#include "decision/ablation.h"
 #include "decision/forecast/forecast_input.h"
 #include "decision/need/need.h"
 
@@ -10,6 +18,12 @@
  * minutes. With this pause after each scale-in, repeated bursts hold extra replicas a seventh of
  * the time. */
 enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
+/* Calls with this share of the expected work count in full. The mean time of two seconds is about
+ * that uncertain, and the replicas that a wrong guess adds are within the plan's reserve. */
+#define FULL_WORK_SHARE 0.8
+/* If replicas at 70% get twice their load, 57% of the additional calls pile up, and more at a higher
+ * load. A queue that forms by chance grows far more slowly. */
+#define PILE_UP_SHARE 0.4
 
 const char *
 target_surge_obstacle(const struct target_ctx *d, bool is_gauge)
@@ -91,8 +105,32 @@ target_apply_surge(struct target_ctx *d)
 		surge.arrival_rate = 0;
 	d->in.arrivals.surge = surge.arrival_rate;
 	d->in.arrivals.usual = surge.usual_rate;
+	d->work = surge.work;
 	d->in.is_surge = d->has_gauge_surge || surge.arrival_rate > 0;
 	return d->in.is_surge;
+}
+
+/* Returns the calls per second of the time `call_s` that bring as much work as the arriving `rate`,
+ * but at most that rate. */
+static double
+weighted_rate(const struct target_ctx *d, double rate, double call_s)
+{
+	const struct window_work *work = &d->work;
+	double weight = work->call_s / call_s;
+	bool piles_up = work->pile_up_rate >= PILE_UP_SHARE * (rate - d->in.arrivals.usual);
+
+	/* The ended calls show all of the work if the replicas keep up, or once their latency has
+	 * the wait. */
+	if (work->ended_rate * weight >= FULL_WORK_SHARE * rate)
+		return rate;
+	/* Otherwise, the rest must be waiting. An abandoned upload is counted, but never waits. */
+	if (rule_acts(CONTROL_RULE_SURGE_NEEDS_WORK, !piles_up))
+		return 0;
+	if (!rule_acts(CONTROL_RULE_CHEAP_SURGE, weight > 0 && weight < FULL_WORK_SHARE))
+		return rate;
+	/* The workers are full, so the calls that end have the mix of those that wait. A cheap
+	 * call's latency is mostly its wait for other calls, and says nothing about its work. */
+	return work->includes_wait ? 0 : rate * weight;
 }
 
 struct value
@@ -105,6 +143,10 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 	};
 	const struct window_arrivals *a = &d->arrivals;
 	struct arena *arena = d->object.arena;
+	struct value call_s = wire_get(wire_get(input, "capacity"), "call_time_s");
+	double weighted = rate > 0 && value_is_number(call_s) ?
+	    weighted_rate(d, rate, value_to_double(call_s)) :
+	    0;
 
 	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge)
 		return input;
@@ -114,7 +156,8 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 		    a->least_demand > 0 ? metric_round(arena, a->least_demand) : VALUE_UNDEF },
 		{ "queued", a->has_queue ? value_int((int64_t)a->queued) : VALUE_UNDEF },
 		{ "rate", rate > 0 ? metric_round(arena, rate) : VALUE_UNDEF },
-		{ "source", value_string_c(sources[a->source]) }));
+		{ "source", value_string_c(sources[a->source]) },
+		{ "weighted_rate", weighted > 0 ? metric_round(arena, weighted) : VALUE_UNDEF }));
 }
 
 /* Returns the need at an arrival `rate`, apart from a step against a symptom, or 0. */

@@ -145,6 +145,7 @@ struct worker_second {
 	double cpu; /* Mean utilization of the ready replicas; negative if it is not reported. */
 	double wait_s; /* For a call that joins the queue now. */
 	double queued; /* The calls in that queue. */
+	double in_service; /* The calls that workers hold. */
 	double service_s; /* The mean time of a call without its wait. */
 	double no_metrics, scrape_delay_s; /* As in the scenario's events. */
 	double busy_replicas, cpu_replicas; /* As in struct sim_second. */

@@ -113,6 +113,8 @@ report_arrivals(struct reporter *reporter, const struct sim_scenario *s,
 		counts.v[ARRIVAL_SERVED] = n_served;
 		counts.v[ARRIVAL_SERVICE_MS] = (uint64_t)((double)n_served * second->service_s *
 		    1000);
+	} else {
+		counts.v[ARRIVAL_ACTIVE] = (uint64_t)round(second->queued + second->in_service);
 	}
 	buckets_add_arrivals(to.buckets, to.key, &counts, to.now_s);
 }

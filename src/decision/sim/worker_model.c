@@ -759,6 +759,7 @@ describe_second(struct worker_model *m)
 	second->cpu = s->cpu == 0 ? -1 : use_cpu(m);
 	second->wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
 	second->queued = m->waiting;
+	second->in_service = m->busy + m->throughput * get_occupancy(c).by_short_calls;
 	second->service_s = c->hold_s + c->latency_s;
 	second->no_metrics = c->no_metrics;
 	second->scrape_delay_s = c->scrape_delay_s;

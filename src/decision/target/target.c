@@ -174,11 +174,11 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	 * Otherwise a policy that adds one replica would add one at every tick. */
 	d->input = input_target(object, d->windows, d->queried, d->memory, in);
 	d->input = target_with_hpa_replicas(d, d->input, false);
-	d->input = target_with_arrivals(d, d->input, d->in.arrivals.surge);
 	target_add_metric_status(d, observed);
 	rescale_input(d, observed->measured);
 	/* All calls on the placeholder's replicas would look like an overload. */
 	target_add_forecast(d, awaits_first_report(d) ? NULL : observed->forecaster);
+	d->input = target_with_arrivals(d, d->input, d->in.arrivals.surge);
 	if (unreported_is_imputed(&d->windows->long_window))
 		unreported_note_missing_agents(d);
 }

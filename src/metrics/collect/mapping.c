@@ -14,7 +14,8 @@
 
 enum {
 	CAPTURES_MAX = 9,
-	ADDED_RULES_MAX = 4, /* For each stated rule: statuses, arrivals, failures and the queue. */
+	/* For each stated rule: statuses, arrivals, failures, the queue and the active calls. */
+	ADDED_RULES_MAX = 5,
 };
 #define COUNT_MAX 1e9 /* Maximum count in one sample. */
 #define US_MAX 86400e6
@@ -374,7 +375,8 @@ set_arrival_count(struct arrival_counts *counts, enum arrival_count which, doubl
 	};
 
 	counts->v[which] = (uint64_t)llround(value);
-	counts->v[presence[which]] = 1;
+	if (which != ARRIVAL_ACTIVE) /* Nothing tells its absence from 0. */
+		counts->v[presence[which]] = 1;
 }
 
 bool
@@ -714,7 +716,7 @@ add_arrival_rule(struct mapping_rules *rules, const struct mapping_rule *rule, c
 		.signal = MAPPING_SIGNAL_ARRIVALS,
 		.kind = METRIC_KIND_GAUGE,
 		.scale = 1,
-		.counter = which != ARRIVAL_QUEUED,
+		.counter = which == ARRIVAL_ARRIVED || which == ARRIVAL_FAILED,
 		.arrival_count = which,
 		.dialect = rule->dialect };
 }
@@ -740,6 +742,7 @@ mapping_rules_add_arrivals(struct mapping_rules *rules)
 		if (is_implied || is_stated) {
 			add_arrival_rule(rules, rule, proxy->counter, ARRIVAL_FAILED);
 			add_arrival_rule(rules, rule, proxy->queue, ARRIVAL_QUEUED);
+			add_arrival_rule(rules, rule, proxy->active, ARRIVAL_ACTIVE);
 		}
 	}
 }

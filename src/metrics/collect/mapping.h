@@ -43,8 +43,8 @@ struct mapping_rule {
 	bool has_scale; /* `unit` or `scale` is set, and overrides declared units. */
 	double slow_us; /* Slow-call threshold; 0 if none. */
 	bool counter; /* The gauge is a counter's rate. */
-	/* What the signal `arrivals` reads: ARRIVAL_ARRIVED, or in an added rule, ARRIVAL_FAILED or
-	 * ARRIVAL_QUEUED. */
+	/* What the signal `arrivals` reads: ARRIVAL_ARRIVED, or in an added rule, ARRIVAL_FAILED,
+	 * ARRIVAL_QUEUED or ARRIVAL_ACTIVE. */
 	enum arrival_count arrival_count;
 	double remainder; /* Fractional count carried over. */
 	struct value dialect; /* As stated; may be undefined. */
@@ -68,8 +68,8 @@ MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list, 
 /* Appends a `requests` rule for each `calls` rule whose histogram has its statuses in a counter. */
 void mapping_rules_add_counters(struct mapping_rules *rules);
 
-/* Appends the rules for the arrivals, failures and queue of each proxy in dialects.def whose calls
- * or arrivals a target's rule reads. Only scrapes are timely enough for those. */
+/* Appends the rules for the arrivals, failures and unanswered calls of each proxy in dialects.def
+ * whose calls or arrivals a target's rule reads. Only scrapes are timely enough for those. */
 void mapping_rules_add_arrivals(struct mapping_rules *rules);
 
 /* Returns ERR_INVAL if a rule has the signal `arrivals`. Call it for every source but a scrape. */

@@ -7,8 +7,9 @@
  * proxy's counter grows by 66. Middleware reports 32 ended calls and 34 more calls in flight, which
  * also gives 66. With neither source, the 32 ended calls stand in.
  *
- * The default policy compares that rate with the capacity. This file only recognizes a rate that is
- * not new demand:
+ * The default policy compares that rate with the capacity, after decision/need/surge.c has weighted
+ * it by the work that read_work() measures. This file only recognizes a rate that is not new
+ * demand:
  *
  * 1. A rate near the mean of the last minute is no news, because the ticks have sized for it.
  * 2. One second may be a batch or a late scrape, so both of two seconds must be high, and their
@@ -56,6 +57,20 @@ latest_add(struct latest_calls *latest, uint64_t n, int64_t at)
 	*slot = (uint32_t)MIN(*slot + n, (uint64_t)UINT32_MAX);
 }
 
+static void
+durations_put(struct series *series, const struct metric_bucket *bucket, int64_t at)
+{
+	uint64_t sums[DURATION__COUNT] = { 0 };
+
+	for (size_t i = 0; i < bucket->n_latency; i++) {
+		const struct hist_pair *pair = &bucket->latency[i];
+
+		sums[DURATION_CALLS] += pair->count;
+		sums[DURATION_US] += pair->count * (uint64_t)ceil(hist_middle(pair->index));
+	}
+	prefix_add(&series->durations, at, sums);
+}
+
 void
 arrivals_put(struct series *series, struct part *part, const struct metric_bucket *bucket,
     int64_t at)
@@ -67,6 +82,7 @@ arrivals_put(struct series *series, struct part *part, const struct metric_bucke
 	if (counts.v[ARRIVAL_SERVED] > bucket->sums.requests)
 		counts.v[ARRIVAL_SERVED] = counts.v[ARRIVAL_SERVICE_MS] = 0;
 	prefix_add(&series->arrivals, at, counts.v);
+	durations_put(series, bucket, at);
 	if (part != NULL)
 		latest_add(&part->latest, MAX(begun, counts.v[ARRIVAL_ARRIVED]), at);
 }
@@ -147,6 +163,72 @@ demand_at(const struct arrival_view *view, int64_t s)
 	for (int64_t earlier = s - RETRY_S; earlier <= s; earlier++)
 		retries = fmax(retries, failed_at(view, earlier));
 	return arrived_between(view, s, s + 1) - retries;
+}
+
+/* -- The work of the calls -- */
+
+static double
+successes_between(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	struct sums sums = series_sums(&series->seconds, from_s, to_s);
+
+	return (double)sums.v[SUM_REQUESTS] - (double)sums.v[SUM_ERRORS];
+}
+
+/* Returns the mean time of the successful calls without their wait at a proxy, or 0. A few calls
+ * from one proxy must not speak for the calls that bypass it. */
+static double
+service_time_s(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	struct arrival_counts counts = counts_between(series, from_s, to_s);
+	double served = (double)counts.v[ARRIVAL_SERVED];
+
+	if (served == 0 || 2 * served <= successes_between(series, from_s, to_s))
+		return 0;
+	return (double)counts.v[ARRIVAL_SERVICE_MS] / 1000 / served;
+}
+
+static double
+mean_latency_s(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	uint64_t sums[DURATION__COUNT] = { 0 };
+
+	prefix_sums(&series->durations, from_s, to_s, sums);
+	if (sums[DURATION_CALLS] == 0)
+		return 0;
+	return (double)sums[DURATION_US] / 1e6 / (double)sums[DURATION_CALLS];
+}
+
+/* Returns the growth of the calls that proxies hold, or of those that middleware has in flight.
+ * Both may be the same calls, so they are not added. */
+static double
+piled_up_between(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	struct arrival_counts all = counts_between(series, from_s, to_s);
+	struct arrival_counts before = counts_between(series, from_s - 1, from_s);
+	struct arrival_counts last = counts_between(series, to_s - 1, to_s);
+	double in_flight = (double)all.v[ARRIVAL_GAINED] - (double)all.v[ARRIVAL_LOST];
+
+	/* The calls of a proxy whose earlier scrape is missing need not be new. */
+	if (before.v[ARRIVAL_COUNTERS] < last.v[ARRIVAL_COUNTERS])
+		return in_flight;
+	return fmax(in_flight,
+	    (double)(last.v[ARRIVAL_QUEUED] + last.v[ARRIVAL_ACTIVE]) -
+		(double)(before.v[ARRIVAL_QUEUED] + before.v[ARRIVAL_ACTIVE]));
+}
+
+static struct window_work
+read_work(const struct series *series, int64_t at_s)
+{
+	int64_t from_s = at_s - TESTED_S;
+	double service_s = service_time_s(series, from_s, at_s);
+
+	return (struct window_work){
+		.ended_rate = successes_between(series, from_s, at_s) / TESTED_S,
+		.call_s = service_s > 0 ? service_s : mean_latency_s(series, from_s, at_s),
+		.includes_wait = service_s == 0,
+		.pile_up_rate = piled_up_between(series, from_s, at_s) / TESTED_S,
+	};
 }
 
 /* -- Surges -- */
@@ -264,6 +346,7 @@ arrivals_find_surge(const struct series *series, int64_t at_s, struct window_sur
 	    has_dipped(&view) || may_be_batch(&view, lower);
 	ret->arrival_rate = fmin(rate, highest_credible_rate(series, at_s));
 	ret->usual_rate = usual;
+	ret->work = read_work(series, at_s);
 }
 
 /* -- The state at a tick -- */
@@ -327,18 +410,6 @@ recent_rate(const struct arrival_view *view)
 	return (arrived_between(view, from_s, view->at_s) + (double)rejected) / SPAN_S;
 }
 
-/* A few calls from one proxy must not speak for the calls that bypass it. */
-static double
-service_time_s(const struct arrival_view *view)
-{
-	struct sums sums = series_sums(&view->series->seconds, view->at_s - SPAN_S, view->at_s);
-	uint64_t served = view->recent.v[ARRIVAL_SERVED];
-
-	if (2 * served <= sums.v[SUM_REQUESTS] - sums.v[SUM_ERRORS])
-		return 0;
-	return (double)view->recent.v[ARRIVAL_SERVICE_MS] / 1000 / (double)served;
-}
-
 static bool
 are_scrapes_prompt(const struct series *series, int64_t at_s)
 {
@@ -370,7 +441,7 @@ window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
 	if (arrivals.queued != 0)
 		arrivals.least_demand = least_demand(&view);
 	arrivals.recent_rate = recent_rate(&view);
-	arrivals.service_s = service_time_s(&view);
+	arrivals.service_s = service_time_s(series, at_s - SPAN_S, at_s);
 	arrivals.are_scrapes_prompt = are_scrapes_prompt(series, at_s);
 	return arrivals;
 }

@@ -21,12 +21,10 @@ hist_index(double us)
 	return (unsigned)position;
 }
 
-/* Returns a bucket's representative value in microseconds: the harmonic mean of its bounds.
- *
- * For a bucket (a, b], the harmonic mean 2ab / (a + b) has the smallest
+/* For a bucket (a, b], the harmonic mean 2ab / (a + b) has the smallest
  * possible relative error, (b - a) / (b + a). The arithmetic mean errs by up to
  * (b - a) / 2a. */
-static double
+double
 hist_middle(unsigned index)
 {
 	double a, b;

@@ -39,6 +39,8 @@ struct hist_cells {
 /* Returns the bucket of a latency in microseconds. Negative values and NaN go
  * to bucket 0. */
 unsigned hist_index(double us);
+/* Returns a bucket's representative value in microseconds: the harmonic mean of its bounds. */
+double hist_middle(unsigned index);
 
 /* Adds `count` samples to a bucket. */
 void hist_add(struct hist *hist, unsigned index, uint64_t count);

@@ -245,6 +245,9 @@ struct call_coverage {
 	struct call_gap *gaps; /* NULL until a source is lost. */
 };
 
+/* The ended calls that have a latency, and the sum of those latencies. */
+enum duration_sum { DURATION_CALLS, DURATION_US, DURATION__COUNT };
+
 struct series {
 	struct call_coverage calls;
 	int64_t overflow_s; /* The newest bucket with an overflow_index; 0 if none. */
@@ -255,6 +258,7 @@ struct series {
 	struct agent *creator; /* The creator, while the key is unwatched. */
 	struct prefix seconds, intervals; /* Of struct sums. */
 	struct prefix arrivals; /* Of struct arrival_counts, per second. */
+	struct prefix durations; /* Of enum duration_sum, per second. */
 	struct interval_latency *latency; /* One entry per interval. */
 	struct flow_slot *flows; /* RING_SECONDS entries, or NULL. */
 	struct sample_log *samples; /* Indexed like window_freshness, or NULL. */

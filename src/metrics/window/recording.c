@@ -427,6 +427,10 @@ window_store_surge(const struct window_store *store, struct str key, int64_t now
 		codec_double(&t, &ret->arrival_rate);
 		codec_double(&t, &ret->usual_rate);
 		ret->may_be_backlog = codec_length(&t, ret->may_be_backlog, 1) != 0;
+		codec_double(&t, &ret->work.ended_rate);
+		codec_double(&t, &ret->work.call_s);
+		ret->work.includes_wait = codec_length(&t, ret->work.includes_wait, 1) != 0;
+		codec_double(&t, &ret->work.pile_up_rate);
 		ret->n_gauges = codec_length(&t, ret->n_gauges, METRIC_GAUGES_MAX);
 		for (size_t i = 0; i < ret->n_gauges; i++) {
 			codec_name(&t, &ret->gauges[i].name);

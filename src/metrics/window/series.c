@@ -193,6 +193,7 @@ series_new(struct str key)
 	prefix_init(&series->intervals, RING_INTERVALS_MIN, n_sums(series));
 	prefix_init(&series->unattributed, RING_SECONDS, 1);
 	prefix_init(&series->arrivals, RING_SECONDS, ARRIVAL__COUNT);
+	prefix_init(&series->durations, RING_SECONDS, DURATION__COUNT);
 	series->latency = mem_calloc(RING_INTERVALS_MIN, sizeof(*series->latency));
 	return series;
 }
@@ -248,8 +249,10 @@ series_clear_data(struct series *series)
 	prefix_init(&series->intervals, cap, n_sums(series));
 	prefix_fini(&series->unattributed);
 	prefix_fini(&series->arrivals);
+	prefix_fini(&series->durations);
 	prefix_init(&series->unattributed, RING_SECONDS, 1);
 	prefix_init(&series->arrivals, RING_SECONDS, ARRIVAL__COUNT);
+	prefix_init(&series->durations, RING_SECONDS, DURATION__COUNT);
 	mem_free(series->flows);
 	series->flows = NULL;
 	mem_free(series->samples);
@@ -285,6 +288,7 @@ series_free(struct series *series)
 	prefix_fini(&series->intervals);
 	prefix_fini(&series->unattributed);
 	prefix_fini(&series->arrivals);
+	prefix_fini(&series->durations);
 	mem_free(series->gauges);
 	mem_free(series->requested_gauges);
 	mem_free(series->key);

@@ -559,6 +559,14 @@ typedef void window_event_fn(void *arg, struct str key, bool is_circuit);
 /* Registers the one callback that window_store_add() runs for events; NULL removes it. */
 void window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg);
 
+/* The signs of work in the two seconds of a surge of calls. */
+struct window_work {
+	double ended_rate; /* Successful calls per second. */
+	double call_s; /* The mean time of the calls that ended; 0 if none of them has a time. */
+	bool includes_wait; /* That time is their latency, because no proxy reports the wait. */
+	double pile_up_rate; /* The growth per second of the calls that are queued or in flight. */
+};
+
 /* The metrics of a target that were well above the preceding minute in each of the last two
  * reported seconds. A gauge has the lower of its two values. */
 struct window_surge {
@@ -567,6 +575,7 @@ struct window_surge {
 	double arrival_rate;
 	double usual_rate; /* Their mean in the preceding minute. */
 	bool may_be_backlog; /* The calls have dipped, or have come in such batches before. */
+	struct window_work work;
 	struct metric_gauge gauges[METRIC_GAUGES_MAX]; /* The names are borrowed from the store. */
 	size_t n_gauges;
 };

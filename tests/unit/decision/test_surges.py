@@ -61,6 +61,9 @@ class Run:
     def sizes(self, first_s, last_s):
         return {self.size_at(seconds) for seconds in range(first_s, last_s)}
 
+    def surges(self):
+        return [d for d in self.decisions if "in a surge" in d["reason"]]
+
 
 @pytest.mark.parametrize("startup", ["5s", "30s"])
 @pytest.mark.parametrize("tries", [1, 3])
@@ -185,9 +188,67 @@ def test_time_in_the_queue_is_no_work(tmp_path):
     assert Run(tmp_path, {"concurrency": 1}, **keys).sizes(0, 590) == {2}
 
 
+# The keys that select each source of the calls, and its target.
+SOURCES = {
+    "haproxy": ({}, CONCURRENCY),
+    "envoy": ({"cancels": 0}, CONCURRENCY),
+    "haproxy_and_prometheus": ({}, HISTOGRAM),
+    "envoy_and_prometheus": ({"cancels": 0}, HISTOGRAM),
+    "ended_calls": ({"arrivals": 0}, CONCURRENCY),
+}
+COUNTERS = [source for source in SOURCES if source != "ended_calls"]
+LONG_CALLS = {"instances": 40, "call_duration": "5s", "load": 21, "timeout": "30s"}
+
+
+def flood(length_s=None, after_s=0):
+    return event(length_s, after_s, cheap_requests=400, call_duration="1ms")
+
+
+@pytest.mark.parametrize("pulses", [0, 6])
+@pytest.mark.parametrize("source", SOURCES)
+def test_flood_is_no_surge(tmp_path, source, pulses):
+    keys, target = SOURCES[source]
+    events = [flood(4, after_s=67 * i) for i in range(pulses)] or [flood()]
+    assert not Run(tmp_path, target, *events, **keys).surges()
+
+
+@pytest.mark.parametrize("source", ["haproxy", "envoy"])
+def test_flood_that_waits_behind_long_calls_is_no_surge(tmp_path, source):
+    """The workers are full for a few seconds, so the flood piles up as a surge would."""
+    keys, target = SOURCES[source]
+    events = event(6, load=1.7), flood(after_s=4)
+    size = {"min": 4, "max": 99}
+    service = {**LONG_CALLS, "instances": 4, "load": 2.4}
+    assert not Run(tmp_path, {**target, **size}, *events, **keys, **service).surges()
+
+
+def test_goal_for_the_rate_counts_a_flood(tmp_path):
+    assert Run(tmp_path, PER_REPLICA, flood()).size_at(5) == 3 * SIZE
+
+
+def test_step_that_begins_with_a_flood_gets_only_its_own_replicas(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(load=2.5), flood())
+    assert 0.8 * 2.5 * 3.75 <= run.size_at(6) <= 1.25 * 2.5 * 3.75
+
+
+@pytest.mark.parametrize("source", COUNTERS)
+def test_step_of_long_calls_is_seen_before_they_end(tmp_path, source):
+    keys, target = SOURCES[source]
+    run = Run(tmp_path, target, event(load=3), **keys, **LONG_CALLS)
+    assert run.size_at(5) >= 2 * run.size_at(0)
+
+
+def test_step_of_mostly_short_calls_is_seen_once_the_long_ones_fill_the_workers(tmp_path):
+    """Nine of ten calls take 50 ms, and the others 20 s. The short ones end first."""
+    mix = {"from": "0s", "load": 10, "call_duration": "50ms"}
+    keys = {"instances": 30, "call_duration": "20s", "load": 4, "timeout": "60s"}
+    run = Run(tmp_path, {"concurrency": 4}, mix, event(load=3), **keys)
+    assert run.size_at(10) >= 2 * run.size_at(0)
+
+
 @pytest.mark.parametrize("rate", [0.5, 3, 22, 500])
 def test_steady_poisson_load_is_no_surge(tmp_path, rate):
     call_ms = round(1000 * 0.75 * 4 * SIZE / rate)  # The replicas are 75% busy.
     keys = {"load": rate, "call_duration": f"{call_ms}ms", "timeout": "60s", "duration": "6h"}
     run = Run(tmp_path, {"concurrency": 4}, **keys)
-    assert not [d for d in run.decisions if "surge" in d["reason"]]
+    assert not run.surges()

@@ -196,6 +196,8 @@ enum source { ENDED_CALLS, IN_FLIGHT, COUNTER };
 
 struct traffic { /* The calls of one second. */
 	uint64_t arrived, ended, failed;
+	double call_ms; /* The latency of the ended calls; 0 if it is not reported. */
+	uint64_t queued; /* At the proxy. */
 };
 
 /* Runs seconds without ticks, in which each agent reports `t`. Returns the desired count. */
@@ -205,8 +207,12 @@ serve(struct fixture *w, enum source source, size_t n_agents, int seconds, struc
 	struct metric_bucket bucket = { .key = STR(WEB),
 		.sums = { .requests = t.ended, .errors = t.failed } };
 	uint64_t *counts = bucket.arrivals.v;
+	struct hist_pair latency = { (uint16_t)hist_index(1000 * t.call_ms), (uint32_t)t.ended };
 
+	bucket.latency = &latency;
+	bucket.n_latency = t.call_ms > 0;
 	if (source == COUNTER) {
+		counts[ARRIVAL_QUEUED] = t.queued;
 		counts[ARRIVAL_COUNTERS] = counts[ARRIVAL_FAILURE_COUNTERS] = 1;
 		counts[ARRIVAL_ARRIVED] = t.arrived;
 		counts[ARRIVAL_FAILED] = t.failed;
@@ -243,6 +249,43 @@ TEST(arrivals_show_a_surge_that_full_replicas_hide)
 			    source == ENDED_CALLS ? 4 : 12);
 			fixture_fini(&w);
 		}
+}
+
+/* The four replicas can serve 600 calls/s of 100 ms, and get 400. */
+TEST(surge_needs_work)
+{
+	static const struct {
+		enum source source;
+		struct traffic each_second; /* `queued` is its growth. */
+		int64_t desired;
+	} cases[] = {
+		{ ENDED_CALLS, { 1200, 1200, 0, 100 }, 12 }, /* The replicas keep up. */
+		{ ENDED_CALLS, { 1200, 1200, 0, 34 }, 4 }, /* The new calls are instant. */
+		{ ENDED_CALLS, { 1200, 1200 }, 4 }, /* Nothing has a time. */
+		{ IN_FLIGHT, { 1200, 600, 0, 100 }, 12 }, { IN_FLIGHT, { 1200, 1200, 0, 34 }, 4 },
+		{ IN_FLIGHT, { 1200, 600, 0, 50 }, 4 }, /* Instant calls wait behind others. */
+		{ COUNTER, { 1200, 600, 0, 100, 600 }, 12 },
+		{ COUNTER, { 1200, 600, 0, 500 }, 12 }, /* They wait inside the replicas. */
+		{ COUNTER, { 1200, 400, 0, 100 }, 4 }, /* Uploads are abandoned. */
+		{ COUNTER, { 1200, 600, 0, 100, 50 }, 4 }, /* A queue forms by chance meanwhile. */
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct traffic t = cases[i].each_second;
+		struct fixture w;
+
+		target_init(&w,
+		    "{\"key\": \"" WEB "\", \"revision\": 7, \"desired\": 4, \"decided\": "
+		    "{\"revision\": 7}, \"spec\": {\"min\": 1, \"max\": 500, \"concurrency\": 15}}");
+		w.tick.recorded_capacity = fixture_json(&w,
+		    "{\"call_time_s\": 0.1, \"rate\": 400}");
+		serve(&w, cases[i].source, 1, 70, (struct traffic){ 400, 400, 0, 100 });
+		serve(&w, cases[i].source, 1, 1, t);
+		t.queued *= 2;
+		if (serve(&w, cases[i].source, 1, 1, t) != cases[i].desired)
+			fail_msg("case %zu: %d", i, (int)fixture_int(w.row, "desired"));
+		fixture_fini(&w);
+	}
 }
 
 TEST(rise_becomes_a_surge_when_it_exceeds_the_capacity)

@@ -760,6 +760,23 @@ haproxy_page(struct fixture *f, int64_t time_ms, int n)
 	    132 * n, at, 1000 * n, at, 60 * n, at, 10 * n, at);
 }
 
+TEST(rule_for_envoys_arrivals_reads_its_active_calls)
+{
+	struct fixture *f = fixture_new("  - {match: envoy_cluster_upstream_rq_total, "
+					"tags: {envoy_cluster_name: web}, target: a, "
+					"signal: arrivals}\n");
+	const uint64_t *counts;
+
+	for (int i = 0; i < 2; i++)
+		scrape(f,
+		    "envoy_cluster_upstream_rq_total{envoy_cluster_name=\"web\"} 50\n"
+		    "envoy_cluster_upstream_rq_active{envoy_cluster_name=\"web\"} 7\n");
+	counts = recorder_get(&f->recorder, "a")->arrivals.v;
+	assert_int_equal(counts[ARRIVAL_ACTIVE], 7);
+	assert_int_equal(counts[ARRIVAL_QUEUES], 0);
+	fixture_free(f);
+}
+
 TEST(one_rule_for_a_proxy_reads_its_arrivals_failures_and_queue)
 {
 #define RULE(metric, signal) \
