@@ -39,6 +39,11 @@ enum {
  * 1.3 to exceed that capacity. */
 #define RISE_FACTOR 1.25
 #define DIP_SHARE 0.1 /* Of the calls: the tolerance, within which the load counts as steady. */
+/* In 19 of 20 simulated minutes, a load that wanders at random falls by less than this multiple of
+ * its common_change(), both as rates. */
+#define WANDER_FACTOR 18
+/* Repeated stalls look like a wandering load, so a fall by this share is always a dip. */
+#define WANDER_SHARE_MAX 0.5
 
 _Static_assert((int)ARRIVAL__COUNT <= (int)PREFIX_COLUMNS_MAX, "columns of a ring");
 
@@ -266,14 +271,46 @@ arrivals_may_surge(const struct series *series, int64_t at_s)
 	    is_rise(arrived_between(&view, at_s - 2, at_s - 1), base);
 }
 
+/* Returns the change of the calls from one half of a span to the other that three quarters of the
+ * minute's spans reach. A load that wanders changes in all spans, but a stall only in those at its
+ * two ends. */
+static double
+common_change(const struct arrival_view *view)
+{
+	double changes[WINDOW_EXACT_S - TESTED_S - SPAN_S + 1];
+
+	for (size_t i = 0; i < ARRAY_LEN(changes); i++) {
+		int64_t s = view->at_s - WINDOW_EXACT_S + (int64_t)i, middle_s = s + SPAN_S / 2;
+
+		changes[i] = fabs(counted_between(view, s, middle_s) -
+		    counted_between(view, middle_s, s + SPAN_S));
+	}
+	doubles_sort(changes, ARRAY_LEN(changes));
+	return changes[ARRAY_LEN(changes) / 4];
+}
+
+/* Returns how far the calls of a span can fall from `top` without a stall.
+ *
+ * Poisson counts rarely fall by five standard deviations. The load itself may wander further, which
+ * shows in a common `change` beyond that of Poisson counts. The square of theirs is a tenth of
+ * `top`. Only a sixteenth is subtracted, because a minute gives just a rough estimate. */
+static double
+ordinary_fall(double top, double change)
+{
+	double wander = 2 * sqrt(fmax(change * change - top / 16, 0)); /* For both halves. */
+
+	return fmax(fmax(DIP_SHARE * top, 5 * sqrt(top)),
+	    fmin(WANDER_FACTOR * wander, WANDER_SHARE_MAX * top));
+}
+
 /* Returns true if the calls stopped or fell within the minute, so that a rise may be their
- * backlog. Poisson counts rarely fall by five standard deviations. A hiccup that has been made up
- * changes only the spans that begin or end within it, so each span is read at two offsets. */
+ * backlog. A hiccup that has been made up changes only the spans that begin or end within it, so
+ * each span is read at two offsets. */
 static bool
 has_dipped(const struct arrival_view *view)
 {
 	int64_t last_s = view->at_s - TESTED_S - SPAN_S;
-	double top = 0;
+	double top = 0, change = common_change(view);
 
 	for (int64_t s = view->at_s - WINDOW_EXACT_S; s <= last_s; s++) {
 		int64_t later_s = MIN(s + HICCUP_S, last_s);
@@ -281,7 +318,7 @@ has_dipped(const struct arrival_view *view)
 		double later = counted_between(view, later_s, later_s + SPAN_S);
 
 		top = MAX(top, MIN(calls, later));
-		if (calls == 0 || top - MAX(calls, later) > MAX(DIP_SHARE * top, 5 * sqrt(top)))
+		if (calls == 0 || top - MAX(calls, later) > ordinary_fall(top, change))
 			return true;
 	}
 	return false;

@@ -145,6 +145,12 @@ compare_doubles(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
+void
+doubles_sort(double *numbers, size_t n)
+{
+	qsort(numbers, n, sizeof(*numbers), compare_doubles);
+}
+
 /* Sorts and sums `n` means. With enough agents, caps the largest at the sum of
  * all others. */
 static double
@@ -152,7 +158,7 @@ capped_sum(double *means, size_t n, bool *ret_capped)
 {
 	double others = 0, top;
 
-	qsort(means, n, sizeof(*means), compare_doubles);
+	doubles_sort(means, n);
 	for (size_t i = 0; i + 1 < n; i++)
 		others += means[i];
 	top = means[n - 1];

@@ -414,6 +414,9 @@ void gauges_request(struct series *series, const struct window_watch *watch);
 void gauges_put(struct series *series, struct part *part, const struct metric_bucket *bucket,
     int64_t at);
 
+/* Sorts numbers in ascending order. */
+void doubles_sort(double *numbers, size_t n);
+
 /* Aggregates the custom gauges of a window into `ret`. */
 void gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
     struct window_stats *ret);

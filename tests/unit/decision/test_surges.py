@@ -40,14 +40,14 @@ def event(length_s=None, after_s=0, **keys):
 class Run:
     """One simulation. Its methods take the seconds since BEGIN_S."""
 
-    def __init__(self, folder, target, *events, rule="", **keys):
+    def __init__(self, folder, target, *events, rule="", seed=1, **keys):
         scenario = {**SERVICE, **keys, "events": events, "target": {"min": 1, "max": 99, **target}}
         if "histogram" in target:
             scenario["scrape_interval"] = "15s"
         (folder / "bundle").mkdir(exist_ok=True)
         (folder / "bundle" / "rule.rego").write_text("package rules.one\n\n" + rule)
         (folder / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
-        command = [f"{BUILD}/regent", "policy", "simulate", "s.yaml", "--json"]
+        command = [f"{BUILD}/regent", "policy", "simulate", "s.yaml", "--json", f"--seed={seed}"]
         output = subprocess.check_output(command + (["bundle"] if rule else []), cwd=folder)
         self.initial = scenario["instances"]
         self.decisions = json.loads(output)["policies"][0]["decisions"]
@@ -62,7 +62,7 @@ class Run:
         return {self.size_at(seconds) for seconds in range(first_s, last_s)}
 
     def surges(self):
-        return [d for d in self.decisions if "in a surge" in d["reason"]]
+        return [d["at_s"] - BEGIN_S for d in self.decisions if "in a surge" in d["reason"]]
 
 
 @pytest.mark.parametrize("startup", ["5s", "30s"])
@@ -72,6 +72,15 @@ def test_threefold_step_gets_its_replicas_at_once(tmp_path, target, tries, start
     run = Run(tmp_path, TARGETS[target], event(load=3), tries=tries, startup=startup)
     sizes = run.sizes(5, 590)
     assert 0.8 * NEED <= min(sizes) and max(sizes) <= 1.5 * NEED
+
+
+@pytest.mark.parametrize("rate", [30, 300, 3000])
+def test_nine_of_ten_steps_are_seen_under_a_load_that_varies(tmp_path, rate):
+    workers = rate // 10
+    keys = {"load": rate, "workers": workers, "noise": 0.15, "duration": "11m"}
+    target = {"concurrency": workers}
+    runs = [Run(tmp_path, target, event(load=3), seed=seed, **keys) for seed in range(1, 11)]
+    assert sum(any(0 < at_s <= 10 for at_s in run.surges()) for run in runs) >= 9
 
 
 def test_step_soon_after_a_scale_in_gets_its_replicas_at_once(tmp_path):
