@@ -24,7 +24,10 @@
  *    symptom shows only that they came late. Otherwise each burst would lower the limit.
  * 4. A measured limit never exceeds the statement, and rises again while it works. A coincidence
  *    that passes these rules therefore costs replicas only for a while.
- * 5. A size that a ceiling has forced is no experiment. A queue may grow there for hours, and no
+ * 5. A limit that only slower calls have shown ends when calls are fast again. Replicas that warm
+ *    up, or wait for a slow dependency, recover by themselves, and a step only seems to have cured
+ *    them. A limit that was real is measured again when the load next reaches it.
+ * 6. A size that a ceiling has forced is no experiment. A queue may grow there for hours, and no
  *    step can show that it is one. Such a size therefore proves no load, the cut to it measures no
  *    limit, and what has come to count as normal there is judged again when the ceiling ends.
  *
@@ -102,6 +105,18 @@ raise_limit(struct baseline *b, double in_service, uint32_t size)
 		b->measured_limit = 0;
 }
 
+/* Returns to the limit from before the slower calls, unless the present one has risen beyond it. */
+static void
+end_passing_limit(struct baseline *b)
+{
+	bool has_risen = b->measured_limit == 0 ||
+	    (b->limit_before > 0 && b->measured_limit > b->limit_before);
+
+	if (!has_risen)
+		b->measured_limit = b->limit_before;
+	b->fast_call_s = 0;
+}
+
 static void
 learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
 {
@@ -118,6 +133,8 @@ learn_baseline(struct baseline *b, const struct observation *o, bool is_capped)
 	    b->proven == 0		? 1 :
 		b->call_s < b->normal_s ? CALL_STEPS :
 					  NORMAL_STEPS);
+	if (rule_acts(CONTROL_RULE_PASSING_LIMIT, b->call_s < b->fast_call_s))
+		end_passing_limit(b);
 	if (!observation_is_settled(o) || o->steady_steps < STEPS_PER_MINUTE)
 		return;
 	/* A peak that is shorter than the mean rate may have been served from a queue. */
@@ -171,7 +188,25 @@ track_scale_in(struct capacity *c, const struct observation *o)
 struct measurement { /* 0 means that the episode does not show it. */
 	double failed_load; /* A load that was too much for a replica. */
 	double limit;
+	double fast_call_s; /* Calls that are faster than this end that limit. */
 };
+
+/* Returns the time below which calls are fast again, if only slower calls explain the episode.
+ * Returns 0 if the rate or a scale-in may explain it. The time is halfway back to normal, so that
+ * noise neither reaches it nor keeps calls from it. */
+static double
+fast_call_s(const struct capacity *c, const struct observation *o)
+{
+	const struct baseline *b = &c->baseline;
+	bool is_slower = o->recent.call_s > WAITING_FACTOR * b->normal_s;
+	bool is_same_rate = o->demand <= SAME_LOAD * b->rate;
+	/* A proven rate explains nothing, however little slower the calls are. */
+	bool is_proven_rate = o->demand * b->normal_s <= PROVEN_MARGIN * b->proven * c->record.size;
+
+	if (c->record.cause.undo_size != 0 || !(is_proven_rate || (is_slower && is_same_rate)))
+		return 0;
+	return (o->recent.call_s + b->normal_s) / 2;
+}
 
 /* Returns what the episode shows now that it has ended. */
 static struct measurement
@@ -202,6 +237,10 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	    record->throughput * call_s > SATURATED * b->proven;
 	/* Without a healthy time to compare with, a statement is the better knowledge. */
 	bool is_premature = b->proven == 0 && (plan > 0 || s->goal_replicas > 0);
+	bool has_grown = failed_load > PROVEN_MARGIN * b->rate * b->normal_s / size;
+	/* The peak does not count here, because replicas also reach one when they catch up after a
+	 * passing fault. */
+	bool is_untried = o->demand * call_s / size > PROVEN_MARGIN * b->proven;
 	double limit = 0;
 
 	/* The symptom has not followed the size, so it may have any cause. */
@@ -220,10 +259,10 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	if (rule_acts(CONTROL_RULE_LIMIT_FROM_SCALE_IN, follows_scale_in))
 		limit = MAX(rate * call_s / healthy_size / FORECAST_UTILIZATION,
 		    MIN(failed_load, b->proven));
-	else if (failed_load > PROVEN_MARGIN * MAX(b->proven, b->rate * b->normal_s / size))
+	else if (has_grown && is_untried)
 		limit = bounded(record->throughput * call_s,
 		    MAX(b->proven, rate * call_s / o->size), failed_load);
-	return (struct measurement){ .failed_load = failed_load, .limit = limit };
+	return (struct measurement){ failed_load, limit, fast_call_s(c, o) };
 }
 
 static void
@@ -241,6 +280,8 @@ learn_from_episode(struct capacity *c, const struct observation *o, const struct
 		b->proven = m.failed_load / SMALL_STEP;
 	if (rule_acts(CONTROL_RULE_MEASURED_LIMIT, is_lower_limit)) {
 		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
+		b->fast_call_s = m.fast_call_s;
+		b->limit_before = b->measured_limit;
 		b->measured_limit = m.limit;
 		b->limit_steps = 0;
 		b->proven = MIN(b->proven, FORECAST_UTILIZATION * m.limit);
@@ -406,7 +447,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	/* An edit of the statement is newer knowledge than any measurement. */
 	if (b->concurrency != s->concurrency) {
 		b->concurrency = s->concurrency;
-		b->measured_limit = 0;
+		b->measured_limit = b->fast_call_s = 0;
 	}
 	if (s->desired > c->surplus || s->desired <= c->resting)
 		c->resting = 0;

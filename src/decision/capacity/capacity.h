@@ -33,6 +33,7 @@ struct forecast_sample {
 	/* Calls per second that may fail, but are no retries (metrics/window/arrivals.c). */
 	double least_demand;
 	bool is_service_time; /* `latency_s` omits that wait, and all failed calls. */
+	double weight; /* By which call_mix_weigh() has multiplied the rates; 0 = it has not. */
 
 	/* The spec */
 	double concurrency; /* 0 = not stated. */

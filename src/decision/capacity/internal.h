@@ -34,6 +34,9 @@ bounded(double x, double low, double high)
 /* Observing the calls (observation.c) */
 
 enum { HISTORY_STEPS = 10 * STEPS_PER_MINUTE }; /* Beyond this, load changes more than noise. */
+/* A release may make calls five times slower, and the first of them then end after this many of the
+ * old durations. */
+enum { SLOWER_CALLS = 4 };
 /* Two call rates within this factor count as equal. A count of 1,000 calls has a standard error
  * of 1 / sqrt(1000) = 3.2%, and three of those are 9.5%. */
 #define RATE_NOISE 1.1
@@ -146,7 +149,11 @@ struct baseline { /* What the service shows while it is healthy. 0 means unknown
 	double measured_limit; /* It overrules the statement. */
 	double limit_steps; /* For which the replicas have worked well at that limit's plan. */
 	double rise_steps; /* After this many, the limit rises. */
+	/* If only slower calls have shown that limit, calls that are faster than this end it. */
+	double fast_call_s;
+	double limit_before; /* The measured limit that then returns. */
 	double concurrency; /* The statement that it overrules. */
+	double weight; /* Of a call, in the rates and times here (call_mix.c). */
 };
 
 struct scale_in { /* The latest one, while it could be the cause of a symptom. */
@@ -194,6 +201,8 @@ struct capacity {
 	struct episode_record record;
 	struct mitigation mitigation; /* It means something only while the episode is open. */
 	struct tolerated tolerated;
+	int64_t
+	    flood_filled_s; /* When the latest cheap calls will fill the range of the metrics. */
 	uint32_t size; /* Of the last step. */
 	double demand; /* Of the last step. */
 	uint32_t resting; /* The size before an episode that the load did not cause; 0 = none. */
@@ -247,6 +256,23 @@ capacity_has_lasting_symptom(const struct capacity *c, const struct observation 
 	return episode_has_lasting_symptom(&c->episode, c->symptom, observation_span(o));
 }
 
+/* The mix of the calls (call_mix.c). All other files here count weighed calls. */
+
+/* Learns the weight from the sample of the next step, before `o` adds that step. */
+void call_mix_learn(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample);
+
+/* Returns `sample` with weighed calls. The backlog stays as it is. */
+struct forecast_sample call_mix_weigh(const struct capacity *c,
+    const struct forecast_sample *sample);
+
+/* Returns the weighed calls for one real call, which is above 0 and at most 1. */
+static inline double
+call_mix_weight(const struct capacity *c)
+{
+	return c->baseline.weight > 0 ? c->baseline.weight : 1;
+}
+
 /* Symptoms (symptom.c) and sizes (steps.c), which have no state of their own */
 
 /* Returns the worst symptom of the last step. */
@@ -255,6 +281,10 @@ enum symptom symptom_find(const struct capacity *c, const struct observation *o,
 
 /* Returns true if the calls take longer, and the load does not explain the symptom. */
 bool symptom_is_only_slowness(const struct capacity *c, const struct observation *o);
+
+/* Returns true if the replicas seem full, but no call suffers and the goodput has not risen. */
+bool symptom_is_only_computed(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample);
 
 /* Returns the measurements and the next steps in each direction. */
 struct capacity_report steps_report(const struct capacity *c, const struct observation *o,

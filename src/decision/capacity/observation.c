@@ -11,9 +11,6 @@ enum {
 	RECENT_STEPS_MAX = 2 * STEPS_PER_MINUTE, /* Each step of a trial waits for this. */
 	TIMED_CALLS_MIN = 9, /* With fewer, three standard errors exceed the mean itself. */
 	LOAD_CALLS = 1000, /* Three standard errors then stay within RATE_NOISE. */
-	/* A release may make calls five times slower, and the first of them then end after
-	 * this many of the old durations. */
-	SLOWER_CALLS = 4,
 	FIRST_CALL_S_MAX = 60, /* Until calls have been healthy, a longer time is mostly a wait. */
 	HUNG_CALLS = 40, /* Durations after which even a generous timeout has ended a call. */
 	/* Prometheus refreshes its targets every 60 s for Docker and EC2, and a scrape interval
@@ -174,6 +171,13 @@ covered_s(const struct forecast_sample *s, unsigned steps)
 	return MAX(0.75 * s->range_s, FORECAST_STEP_S) + (steps - 1.0) * FORECAST_STEP_S;
 }
 
+/* Returns the number of calls behind a weighed `rate`, which decides its error. */
+static double
+real_calls(const struct forecast_sample *s, double rate, unsigned steps)
+{
+	return rate * covered_s(s, steps) / (s->weight > 0 ? s->weight : 1);
+}
+
 /* Averages the fewest steps that have `calls` calls, and at most `steps_max`. */
 static struct reading
 read_steps(const struct observation *o, const struct forecast_sample *s, double calls,
@@ -190,7 +194,7 @@ read_steps(const struct observation *o, const struct forecast_sample *s, double 
 		slow += record->slow;
 		in_service += record->in_service;
 		timed += record->in_service > 0 ? record->good : 0;
-		r.calls = offered / r.steps * covered_s(s, r.steps);
+		r.calls = real_calls(s, offered / r.steps, r.steps);
 	}
 	read_sizes(o, &r);
 	if (offered == 0)
@@ -209,7 +213,7 @@ read_steps(const struct observation *o, const struct forecast_sample *s, double 
 static bool
 has_load_changed(const struct observation *o, const struct forecast_sample *s)
 {
-	double expected = o->load.offered * covered_s(s, o->recent.steps);
+	double expected = real_calls(s, o->load.offered, o->recent.steps);
 
 	return fabs(sqrt(o->recent.calls + 0.375) - sqrt(expected + 0.375)) > 3 * 0.5;
 }

@@ -126,12 +126,33 @@ next_step(const struct capacity *c, const struct observation *o)
 	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
 }
 
+/* Returns next_step(), unless a measurement shows a better size. */
+static uint32_t
+choose_step(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	double plan = FORECAST_UTILIZATION * capacity_limit(c), size = c->mitigation.measured_size;
+	/* Fewer calls end while the queue fills, although no fewer arrive. */
+	double rate = MAX(o->demand, c->baseline.rate);
+	double need = plan > 0 ? rate * o->recent.call_s / plan : 0;
+
+	/* A time without the queue shows at once how many replicas the calls need. It includes the
+	 * wait for a saturated dependency, so the step is bounded, and a trial judges it. */
+	if (rule_acts(CONTROL_RULE_MEASURED_STEP, s->is_service_time && need > s->tolerance * size))
+		return to_replicas(bounded(need, SMALL_STEP * size, LARGE_STEP * size));
+	/* With few workers, an ordinary wait for one of them makes healthy replicas look full. */
+	if (rule_acts(CONTROL_RULE_COMPUTED_LOAD, symptom_is_only_computed(c, o, s)))
+		return MIN(next_step(c, o),
+		    to_replicas(o->recent.offered * o->recent.call_s / plan));
+	return next_step(c, o);
+}
+
 struct capacity_report
 steps_report(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	double bad_share = MAX(o->recent.failed_share, o->recent.slow_share);
-	struct capacity_report report = { .rate = o->demand,
-		.call_s = call_time_s(c, o),
+	double weight = call_mix_weight(c);
+	struct capacity_report report = { .rate = o->demand / weight,
+		.call_s = call_time_s(c, o) * weight,
 		.proven = c->baseline.proven,
 		.measured_limit = c->baseline.measured_limit,
 		.symptom = c->symptom,
@@ -152,6 +173,6 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 	if (rule_acts(CONTROL_RULE_UNDO, is_serious && c->record.cause.undo_size != 0))
 		report.undo_replicas = c->record.cause.undo_size;
 	if (rule_acts(CONTROL_RULE_STEPS, is_step_due(c, o) && !report.has_free_workers))
-		report.step_replicas = next_step(c, o);
+		report.step_replicas = choose_step(c, o, s);
 	return report;
 }

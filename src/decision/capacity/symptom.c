@@ -127,7 +127,7 @@ is_saturated(const struct capacity *c, const struct observation *o, const struct
 {
 	if (s->drain_s > 0 && s->backlog >= 0)
 		return capacity_limit(c) == 0 && s->goal_replicas == 0 && o->recent.good > 0 &&
-		    s->backlog > s->drain_s * o->recent.good;
+		    s->backlog * call_mix_weight(c) > s->drain_s * o->recent.good;
 	return fills_limit(c, &o->recent, s) || has_lost_calls_to_scale_in(c, o);
 }
 
@@ -165,4 +165,23 @@ symptom_is_only_slowness(const struct capacity *c, const struct observation *o)
 
 	return b->normal_s > 0 && !symptom_is_collapse(c->symptom) &&
 	    r->call_s > WAITING_FACTOR * b->normal_s && r->good < RATE_NOISE * b->rate;
+}
+
+bool
+symptom_is_only_computed(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	const struct reading *r = &o->recent;
+	bool has_bad_calls = has_too_many(o, s, r->failed_share, c->tolerated.failed_share) ||
+	    has_too_many(o, s, r->slow_share, c->tolerated.slow_share);
+	bool has_wait = has_slower_calls(c, r, s) || (s->has_queued && !s->is_queue_empty);
+	/* A target that has never been healthy has only the goodput of its first symptom. */
+	double first_rate = c->record.throughput * c->record.size;
+	double usual_rate = c->baseline.rate > 0 ? c->baseline.rate : first_rate;
+	/* Behind a hidden queue, a computed load is the only symptom of a real rise. */
+	bool serves_more = r->good >= RATE_NOISE * usual_rate;
+
+	if (c->symptom != SYMPTOM_AT_LIMIT || !fills_limit(c, r, s))
+		return false;
+	return !has_bad_calls && !has_wait && !serves_more;
 }

@@ -34,13 +34,14 @@ forecaster_new(void)
 
 /* The load */
 
-/* Returns the load of one call per second, in the forecaster's signal. */
+/* Returns the load of one real call per second, in the forecaster's signal. */
 static double
 load_per_call(const struct forecaster *f, const struct forecast_sample *s)
 {
-	double calls = f->observation.recent.offered;
+	double weight = call_mix_weight(&f->capacity);
+	double calls = f->observation.recent.offered / weight;
 
-	return s->forecasts_metric && calls > 0 ? s->metric_load / calls : 1;
+	return s->forecasts_metric && calls > 0 ? s->metric_load / calls : weight;
 }
 
 /* Returns the arriving load in the forecaster's signal, or -1 if it is unknown. Calls count when
@@ -172,10 +173,20 @@ learn_load(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 	}
 }
 
+/* Returns true if the successful calls are no slower and hardly more than usual. A surge would have
+ * filled the workers, so the other calls have not failed for lack of one. */
+static bool
+has_usual_successes(const struct capacity *c, const struct forecast_sample *s)
+{
+	double good = s->completed * (1 - MAX(s->error_share, 0));
+
+	return capacity_has_normal_time(c, s) && good < SMALL_STEP * c->baseline.rate;
+}
+
 /* Clients that make three tries triple the calls of a failing service, so failed calls are no load.
- * They must still count in three cases:
+ * Nor is a flood that a rate limit answers with errors. They must still count in three cases:
  *
- * - Without arrivals, nothing else shows the size of a surge.
+ * - Without arrivals, nothing else shows the size of a surge once the replicas are full.
  * - If calls wait inside the replicas, those also serve the abandoned ones. They then recover only
  *   at a size that can serve every try.
  * - A target that tolerates its failures may scale in, and those can take as much work as other
@@ -183,8 +194,10 @@ learn_load(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 static bool
 discounts_failures(const struct capacity *c, const struct forecast_sample *s)
 {
-	if (!s->has_arrivals || s->ready == 0)
+	if (s->ready == 0)
 		return false;
+	if (!s->has_arrivals)
+		return c->tolerated.steps == 0 && has_usual_successes(c, s);
 	if (c->tolerated.steps != 0)
 		return s->has_queued && !s->is_queue_empty;
 	/* The probes of an open circuit may be slow, but they are too few to wait for a worker. */
@@ -195,17 +208,22 @@ void
 forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 {
 	int64_t step = get_step(s), gap = step - f->seen_step;
+	struct forecast_sample weighed;
 
 	if (step <= 0 || gap == 0)
 		return;
 	if (get_signal(s) != f->control.signal)
 		forecaster_init(f, get_signal(s), f->control.startup_s);
 	f->seen_step = step;
+	call_mix_learn(&f->capacity, &f->observation, s);
+	weighed = call_mix_weigh(&f->capacity, s);
 	/* Ticks may be further apart than steps, and the capacity check counts time in steps. */
 	for (int64_t i = 0; i < (gap > 0 && gap <= GAP_STEPS_MAX ? gap : 1); i++) {
-		observation_add(&f->observation, s, f->capacity.baseline.call_s,
-		    discounts_failures(&f->capacity, s));
-		capacity_learn(&f->capacity, &f->observation, s, MAX(f->control.startup_s, 0));
+		observation_add(&f->observation, &weighed,
+		    f->capacity.baseline.call_s * weighed.weight,
+		    discounts_failures(&f->capacity, &weighed));
+		capacity_learn(&f->capacity, &f->observation, &weighed,
+		    MAX(f->control.startup_s, 0));
 	}
 	if (get_load(f, s) >= 0)
 		learn_load(f, s, step);
@@ -233,6 +251,14 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 	/* Under overload, only a step can show whether replicas would shorten the backlog. */
 	if (!symptom_is_overload(f->capacity.symptom))
 		out.provide += drain_load(f, s);
+	/* The model has learned weighed calls, and a policy sees real ones. */
+	if (!s->forecasts_metric) {
+		double weight = call_mix_weight(&f->capacity);
+
+		out.load /= weight;
+		out.expected /= weight;
+		out.provide /= weight;
+	}
 	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
 	    (f->control.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
 	*ret = out;
@@ -242,16 +268,18 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 double
 forecaster_call_rate(const struct forecaster *f)
 {
-	return f->observation.demand;
+	return f->observation.demand / call_mix_weight(&f->capacity);
 }
 
 bool
 forecaster_capacity(const struct forecaster *f, const struct forecast_sample *s,
     struct capacity_report *ret)
 {
+	struct forecast_sample weighed = call_mix_weigh(&f->capacity, s);
+
 	if (!is_recent((double)f->seen_step, s) ||
 	    (f->observation.recent.steps == 0 && f->capacity.symptom == SYMPTOM_NONE))
 		return false;
-	*ret = steps_report(&f->capacity, &f->observation, s);
+	*ret = steps_report(&f->capacity, &f->observation, &weighed);
 	return true;
 }

@@ -163,6 +163,7 @@ tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 sample_tests = \
 	tests/unit/decision/test_forced_sizes.py \
 	tests/unit/decision/test_surges.py \
+	tests/unit/decision/test_work.py \
 	tests/unit/decision/test_harm_sample.py \
 	tests/unit/decision/test_rollout_sample.py
 if DAEMONS

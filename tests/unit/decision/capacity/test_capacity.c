@@ -129,6 +129,34 @@ TEST(load_before_a_failed_scale_in_becomes_the_plan_and_rises_slowly)
 	assert_true(t.report.measured_limit == 0);
 }
 
+/* Calls become twice as slow at `rate`, and miss the SLO until the size has doubled. */
+static struct target
+cure_slower_calls(double rate)
+{
+	struct target t = healthy(16);
+
+	t.sample.completed = rate;
+	t.sample.latency_s = 0.4;
+	t.sample.slow_share = 0.2;
+	run(&t, 3 * MINUTE);
+	resize(&t, 40);
+	t.sample.slow_share = 0;
+	run(&t, 20 * MINUTE);
+	assert_true(t.report.measured_limit > 0);
+	return t;
+}
+
+TEST(limit_ends_with_the_slower_calls_unless_the_rate_has_shown_it)
+{
+	struct target same_rate = cure_slower_calls(200), higher_rate = cure_slower_calls(300);
+
+	same_rate.sample.latency_s = higher_rate.sample.latency_s = 0.2;
+	run(&same_rate, 3 * MINUTE);
+	run(&higher_rate, 3 * MINUTE);
+	assert_true(same_rate.report.measured_limit == 0);
+	assert_true(higher_rate.report.measured_limit > 0);
+}
+
 /* Returns the undo for a burst, after the load has fallen to `rate` and the size to 4. */
 static uint32_t
 undo_after_fall(double rate)

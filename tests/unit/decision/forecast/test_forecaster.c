@@ -302,3 +302,106 @@ TEST(retries_that_a_circuit_rejects_are_no_load_although_its_probes_hang)
 	assert_float_equal(report.rate, 20, 0.1);
 	mem_free(f);
 }
+
+/* The mix of the calls. Four replicas serve 20 calls/s of 0.45 s, which keep 9 workers busy. */
+
+#define WORK 9.0
+
+struct mix {
+	struct forecaster *forecaster;
+	struct forecast_sample sample;
+	double least,
+	    most; /* The extremes of the calls in service that the policy would size for. */
+};
+
+static struct mix
+mix_new(void)
+{
+	return (struct mix){ .forecaster = forecaster_new(),
+		.sample = { .time_s = BEGIN_S,
+		    .concurrency = 4,
+		    .budget = 0.01,
+		    .tolerance = 1.1,
+		    .backlog = -1,
+		    .ready = 4,
+		    .existing = 4,
+		    .desired = 4 },
+		.least = INFINITY };
+}
+
+/* Adds `cheap` calls per second that succeed at once, and `failing` ones. */
+static void
+run_mix(struct mix *m, double cheap, double failing, int steps)
+{
+	struct capacity_report report;
+	struct forecast forecast;
+
+	m->sample.completed = 20 + cheap + failing;
+	m->sample.error_share = failing / m->sample.completed;
+	m->sample.latency_s = WORK / (20 + cheap);
+	while (steps-- > 0) {
+		m->sample.time_s += FORECAST_STEP_S;
+		forecaster_observe(m->forecaster, &m->sample);
+		assert_true(forecaster_predict(m->forecaster, &m->sample, &forecast));
+		assert_true(forecaster_capacity(m->forecaster, &m->sample, &report));
+		m->least = MIN(m->least, forecast.provide * report.call_s);
+		m->most = MAX(m->most, forecast.provide * report.call_s);
+	}
+}
+
+static void
+expect_same_work(struct mix *m)
+{
+	assert_true(m->least > WORK / RATE_NOISE && m->most < WORK * RATE_NOISE);
+	mem_free(m->forecaster);
+}
+
+TEST(forecast_does_not_expect_a_flood_again)
+{
+	struct mix m = mix_new();
+
+	for (int hour = 0; hour < 6; hour++) {
+		run_mix(&m, 0, 0, 50 * MINUTE);
+		run_mix(&m, 100, 0, 10 * MINUTE);
+	}
+	assert_float_equal(forecaster_call_rate(m.forecaster), 120, 0.1);
+	expect_same_work(&m);
+}
+
+TEST(end_of_cheap_calls_that_were_always_there_leaves_the_work)
+{
+	struct mix m = mix_new();
+
+	run_mix(&m, 100, 0, HOUR);
+	run_mix(&m, 0, 0, 10 * MINUTE);
+	expect_same_work(&m);
+}
+
+TEST(flood_that_fails_beside_the_usual_calls_is_no_load)
+{
+	struct mix m = mix_new();
+
+	m.sample.range_s = 60;
+	run_mix(&m, 0, 0, HOUR);
+	run_mix(&m, 0, 100, 5 * MINUTE);
+	expect_same_work(&m);
+}
+
+/* The checkpoint may be from before or from within the flood, which may have ended since. */
+TEST(new_leader_sizes_for_the_work)
+{
+	static const double floods[][2] = { { 0, 100 }, { 100, 100 }, { 100, 0 } };
+
+	for (size_t i = 0; i < ARRAY_LEN(floods); i++) {
+		struct mix m = mix_new();
+		struct buf checkpoint = { 0 };
+
+		run_mix(&m, 0, 0, HOUR);
+		run_mix(&m, floods[i][0], 0, 5 * MINUTE);
+		forecaster_encode(m.forecaster, &checkpoint);
+		assert_int_equal(forecaster_decode(m.forecaster, buf_str(&checkpoint)), OK);
+		buf_fini(&checkpoint);
+		run_mix(&m, floods[i][1], 0, 5 * MINUTE);
+		expect_same_work(&m);
+	}
+}

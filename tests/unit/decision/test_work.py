@@ -1,0 +1,125 @@
+"""Simulates floods of cheap calls, slower calls and replicas that start cold, and checks that the
+size follows the work. The service needs 8 replicas. The simulation is deterministic."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+BUILD = os.path.abspath(os.environ.get("builddir", "."))
+SIZE, LOAD = 8, 105
+SERVICE = {
+    "workers": 4,
+    "instances": SIZE,
+    "call_duration": "200ms",
+    "load": LOAD,
+    "startup": "5s",
+    "timeout": "5s",
+    "max_queue_time": "60s",
+    "duration": "70m",
+    "to": "70m",
+    "from": "40m",
+}
+TARGET = {"min": 1, "max": 99, "concurrency": 4}
+HAPROXY = {"arrivals": 1, "cancels": 1}
+SCRAPED = {"round_robin": 1, "scrape_interval": "15s"}
+SOURCES = {
+    "haproxy": HAPROXY,
+    "envoy": {"arrivals": 1, "round_robin": 1},
+    "agents": {"round_robin": 1},
+    "gateway's histogram": {
+        **SCRAPED,
+        "target": {**TARGET, "histogram": "traefik_service_request_duration_seconds"},
+    },
+    "own histogram": {
+        **SCRAPED,
+        "server_metrics": 1,
+        "hidden_queue": 1,
+        "target": {**TARGET, "histogram": "http_request_duration_seconds"},
+    },
+}
+BEGIN_S = 2403  # The forecast has started by then.
+CHEAP = {"cheap_requests": 5 * LOAD, "call_duration": "1ms"}
+
+
+def event(from_s, to_s=None, **keys):
+    end = {} if to_s is None else {"to": f"{BEGIN_S + to_s}s"}
+    return {"from": f"{BEGIN_S + from_s}s", **end, **keys}
+
+
+class Run:
+    """One simulation. `sizes` has the size at BEGIN_S, and then each decision."""
+
+    def __init__(self, folder, *events, seed=1, **keys):
+        scenario = {**SERVICE, "target": TARGET, **keys, "events": events}
+        (folder / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
+        command = [f"{BUILD}/regent", "policy", "simulate", "s.yaml", "--json", f"--seed={seed}"]
+        result = json.loads(subprocess.check_output(command, cwd=folder))["policies"][0]
+        self.good, self.decisions = result["good"], result["decisions"]
+        earlier = [d["after"] for d in self.decisions if d["at_s"] < BEGIN_S]
+        self.sizes = [scenario["instances"], *earlier][-1:]
+        self.sizes += [d["after"] for d in self.decisions[len(earlier) :]]
+        for decision in self.decisions:
+            print(decision["at_s"] - BEGIN_S, decision["after"], decision["reason"])
+
+
+FLOODS = {
+    "abrupt": [event(0, 600, **CHEAP)],
+    "pulsed": [event(second, second + 25, **CHEAP) for second in range(0, 600, 57)],
+    "gradual": [event(0, 900, load=6, ramp="5m", call_duration="1ms")],
+    "with a new leader": [event(0, 900, **CHEAP), event(60, 70, leaderless=1)],
+}
+
+
+@pytest.mark.parametrize("flood", FLOODS)
+@pytest.mark.parametrize("source", SOURCES)
+def test_flood_buys_no_replicas_and_its_end_removes_none(tmp_path, source, flood):
+    run = Run(tmp_path, *FLOODS[flood], **SOURCES[source])
+    assert SIZE <= min(run.sizes) and max(run.sizes) <= 1.5 * run.sizes[0]
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_gradual_rise_during_a_flood_gets_its_replicas_in_time(tmp_path, source):
+    """Twice the load needs 15 replicas."""
+    run = Run(tmp_path, event(0, **CHEAP), event(300, load=2, ramp="15m"), **SOURCES[source])
+    assert run.good > 0.999 and 14 <= run.sizes[-1] < 2 * 15
+
+
+def test_saturated_database_gets_only_steps_during_a_flood(tmp_path):
+    """The wait at the database must not count as load. The manual allows steps of four times."""
+    run = Run(tmp_path, event(0, **CHEAP), event(300, bottleneck=0.6 * LOAD), **HAPROXY)
+    assert max(run.sizes) <= 4 * SIZE
+
+
+def test_goal_for_the_rate_counts_a_flood_beside_a_concurrency(tmp_path):
+    target = {**TARGET, "metrics": [{"name": "request_rate", "per_replica": 15}]}
+    assert Run(tmp_path, event(0, **CHEAP), target=target).sizes[-1] >= 0.9 * 6 * LOAD / 15
+
+
+def test_step_goes_to_the_measured_size(tmp_path):
+    """Calls that take 1.8 times as long need 13.5 replicas."""
+    run = Run(tmp_path, event(0, capacity=1 / 1.8), **HAPROXY)
+    assert 12 <= run.sizes[1] and max(run.sizes) <= 14
+
+
+def test_measured_step_at_most_doubles_the_size(tmp_path):
+    """Calls that take four times as long need 30 replicas."""
+    run = Run(tmp_path, event(0, capacity=0.25), **HAPROXY)
+    assert all(after <= 2 * before for before, after in zip(run.sizes, run.sizes[1:]))
+    assert max(run.sizes[:4]) >= 0.9 * 30
+
+
+def test_healthy_replicas_with_two_workers_are_not_doubled(tmp_path):
+    """The ordinary wait for one of two workers makes them look full."""
+    service = {"workers": 2, "instances": 18, "load": 122, "round_robin": 1}
+    run = Run(tmp_path, **service, target={**TARGET, "concurrency": 2})
+    assert max(d["after"] for d in run.decisions) <= 28
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_cold_replicas_leave_no_limit_behind(tmp_path, seed):
+    """All replicas are replaced at once. With the wait for a worker, the formula gives 9."""
+    cold = {"warm_up": "60s", "cold_capacity": 0.2, "startup": "20s", "round_robin": 1}
+    run = Run(tmp_path, event(-1800, -1740, surge=1), **cold, seed=seed)
+    assert max(d["after"] for d in run.decisions) > 1.5 * SIZE and run.sizes[-1] <= SIZE + 1
