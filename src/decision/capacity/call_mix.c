@@ -22,7 +22,8 @@
  * 4. When the calls of a flood become fewer, the cheap ones are taken to have left first, which
  *    keeps the capacity.
  * 5. Cheap calls may also have come too gradually to get a weight, or before the target did. When
- *    they end, the calls become fewer and slower at the same work, and the weight rises above 1. */
+ *    they end, the calls become fewer and slower within the proven load, and the weight rises
+ *    above 1. */
 #include "decision/capacity/internal.h"
 
 /* A smaller change of the rate or the time is common without a flood, because a few costly calls
@@ -99,12 +100,13 @@ follow_unknown_flood(const struct capacity *c, const struct observation *o,
 	const struct baseline *b = &c->baseline;
 	double factor = MIN(b->rate / s->completed, s->latency_s / b->call_s);
 	double error = noise(s, s->completed);
-	double work = MIN(b->rate * b->call_s, o->load.offered * o->load.call_s);
+	/* Once the readings have followed the change, a weight would count it a second time. */
+	bool has_changed = factor > MIX_CHANGE + error && (1 + error) * s->completed < o->demand;
 	/* Fewer calls also end if slower ones have filled the replicas, or are still running. */
-	bool is_same_work = s->completed * s->latency_s < (RATE_NOISE + error) * work &&
-	    !episode_is_open(&c->episode);
+	bool may_be_full = episode_is_open(&c->episode) ||
+	    s->completed * s->latency_s > PROVEN_MARGIN * b->proven * o->size;
 	bool may_be_late = SLOWER_CALLS * b->call_s * s->weight > FORECAST_STEP_S;
-	bool is_costlier = factor > MIX_CHANGE + error && is_same_work && !may_be_late;
+	bool is_costlier = has_changed && !may_be_full && !may_be_late;
 
 	return rule_acts(CONTROL_RULE_COSTLIER_MIX, is_costlier) ? factor : 1;
 }
