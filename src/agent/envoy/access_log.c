@@ -22,7 +22,8 @@
  * A circuit measures the upstream service. A response that the proxy generated
  * is therefore neutral, unless the service was unreachable. A request that the
  * proxy shed counts as rejected and not as failed; otherwise an open circuit
- * would keep itself open. */
+ * would keep itself open. One above the user's own rate limit is neutral, because a
+ * rejected call counts as demand on the service's targets. */
 #include "agent/envoy/internal.h"
 #include "base/name_validation.h"
 #include "base/protobuf.h"
@@ -357,6 +358,14 @@ is_local_grpc_reply(const struct response_info *info)
 	return info->grpc_status != 0 && info->first_rx_ms < 0 && info->attempts <= 1;
 }
 
+/* Returns true if Envoy ended a request because its client was too slow, or sent too many. */
+static bool
+blames_client(const struct response_info *info)
+{
+	return (info->flags & FLAG(RATE_LIMITED)) != 0 ||
+	    ((info->flags & FLAG(STREAM_IDLE)) != 0 && info->code == HTTP_REQUEST_TIMEOUT);
+}
+
 static struct outcome
 classify(const struct access_log_entry *entry, const struct response_info *info)
 {
@@ -372,15 +381,14 @@ classify(const struct access_log_entry *entry, const struct response_info *info)
 	if ((flags & FLAG(STREAM_IDLE)) != 0 && entry->awaits_body)
 		flags |= FLAG(REQUEST_TIMEOUT);
 	/* The overflow flag is also set when a retry is shed after a real failure. */
-	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
+	if ((flags & FLAG(UNAUTHORIZED)) != 0 ||
 	    ((flags & FLAG(UPSTREAM_OVERFLOW)) != 0 && (flags & failures) == 0 &&
 		info->first_rx_ms < 0 && info->attempts <= 1))
 		outcome.rejected = true;
 	else if ((flags & failures) != 0)
 		outcome.error = true;
 	else if (entry->cluster.len == 0 || info->code < HTTP_SWITCHING_PROTOCOLS ||
-	    is_local_grpc_reply(info) ||
-	    ((flags & FLAG(STREAM_IDLE)) != 0 && info->code == HTTP_REQUEST_TIMEOUT))
+	    is_local_grpc_reply(info) || blames_client(info))
 		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else
 		outcome.error = (unanswered_statuses & grpc_status) != 0;
@@ -404,9 +412,11 @@ classify_for_target(const struct access_log_entry *entry, const struct response_
 		.error = entry->outcome.error && info->code >= 500,
 		.duration_ms = entry->outcome.duration_ms };
 
-	if (entry->target.len == 0 || !entry->complete || entry->outcome.rejected ||
-	    (entry->outcome.neutral && info->first_tx_ms < 0))
+	if (entry->target.len == 0 || !entry->complete || entry->outcome.rejected)
 		return (struct outcome){ 0 };
+	/* Envoy has ended the request without trying to reach a replica. */
+	if (info->first_tx_ms < 0 && (info->flags & failures) == 0 && !info->is_retry_refused)
+		return (struct outcome){ .count = 1, .duration_ms = -1 };
 	if (info->code == HTTP_SWITCHING_PROTOCOLS) {
 		outcome.duration_ms = -1;
 	} else if (outcome.duration_ms >= 0 && info->last_rx_ms >= 0) {
@@ -414,6 +424,10 @@ classify_for_target(const struct access_log_entry *entry, const struct response_
 		outcome.service_ms = MIN(outcome.duration_ms +
 			MAX(info->last_rx_ms - info->first_rx_ms, 0.0),
 		    OUTCOME_DURATION_MAX_MS);
+	} else if (info->first_rx_ms >= 0 && !entry->is_stream) {
+		/* A call's time begins at the end of its request, and this one was answered
+		 * earlier. Without a time of zero, it would be priced like the other calls. */
+		outcome.has_service_time = outcome.duration_ms < 0;
 	}
 	return outcome;
 }

@@ -9,7 +9,12 @@
  *   answers nobody still opens its circuit.
  * - The duration of an upload through HAProxy, which does not log when a request ended. A circuit
  *   ignores it, and so allows calls. A target ignores it unless it has had no other latency for
- *   that period, because a service that receives only uploads must still be scaled. */
+ *   that period, because a service that receives only uploads must still be scaled.
+ *
+ * A client must not choose a target's load either. A request without a response, a time or a
+ * failure has done no known work: the proxy ended it, or its upload never finished. If it counted,
+ * it would be priced like the other calls. It is neutral instead of being dropped, because it still
+ * shows that the proxy reports, so that a target with nothing but junk is idle and not unknown. */
 #include "agent/envoy/internal.h"
 #include "decision/breaker/answers.h"
 
@@ -120,8 +125,11 @@ client_pace_filter_target(struct envoy *envoy, const struct client_pace *pace,
 		target->unanswered_since_ns = 0;
 	else if (outcome->error && pace->may_cause_failure)
 		outcome->error = extend_run(&target->unanswered_since_ns);
-	if (outcome->duration_ms < 0)
+	if (outcome->duration_ms < 0) {
+		outcome->neutral = !pace->is_answered && !outcome->has_service_time &&
+		    !outcome->error;
 		return;
+	}
 	if (!pace->is_in_duration)
 		target->unmeasured_since_ns = 0;
 	else if (!extend_run(&target->unmeasured_since_ns))

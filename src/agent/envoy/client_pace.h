@@ -28,7 +28,7 @@ bool client_pace_may_reset_upload(double request_bytes);
 void client_pace_filter_circuit(struct envoy *envoy, struct str key, const struct client_pace *pace,
     struct reported_outcome *report);
 
-/* Adjusts the report of a call to a target. The call still counts as load. */
+/* Adjusts the report of a call to a target. It becomes neutral if it is no load. */
 void client_pace_filter_target(struct envoy *envoy, const struct client_pace *pace,
     struct reported_outcome *report);
 

@@ -269,9 +269,9 @@ struct haproxy_call {
 	/* The first letter of the termination state is C or c if the client left or timed out, S or
 	 * s if the server did, and P or L if HAProxy responded itself. */
 	char cause;
-	/* The second is R for the request, Q for the queue, C for connecting, H for the response's
-	 * headers, D for data, and L for data that only the client has yet to take. Both letters
-	 * are '-' for a complete exchange. */
+	/* The second is R for the request, T for a tarpit, Q for the queue, C for connecting, H for
+	 * the response's headers, D for data, and L for data that only the client has yet to take.
+	 * Both letters are '-' for a complete exchange. */
 	char phase;
 	double queue_ms; /* -1 if the call has not reached the queue. */
 	bool has_response;
@@ -350,8 +350,12 @@ parse_nginx_target(struct str *rest, double status, struct proxy_log_line *line)
 
 	parse_nginx_times(rest, &line->report);
 	outcome->attempts = 0;
-	if (outcome->duration_ms < 0) /* nginx responded itself, as to a malformed request. */
+	/* nginx responded itself, as to a malformed request or above a rate limit. That is a
+	 * failure only if the upstream's name has no address, as at zero replicas. */
+	if (outcome->duration_ms < 0) {
+		outcome->error = status == NGINX_BAD_GATEWAY;
 		return -1;
+	}
 	line->pace.may_cause_failure = status == NGINX_CLIENT_CLOSED;
 	outcome->error = status >= 500 || status == NGINX_CLIENT_CLOSED;
 	return outcome->duration_ms + line->report.body_ms;
@@ -364,10 +368,16 @@ parse_haproxy_target(struct str *rest, double status, struct proxy_log_line *lin
 	struct outcome *outcome = &line->report.outcome;
 	struct haproxy_call call = parse_haproxy_call(rest, line);
 
+	/* The request ended before it asked for a replica: it was malformed, abandoned, denied or
+	 * redirected. The status does not tell, because a rule can choose any. */
+	if (call.phase == 'R' || call.phase == 'T') {
+		outcome->duration_ms = -1;
+		return -1;
+	}
 	/* HAProxy can log 503 for a client that has left. */
 	if (!call.has_response && (call.cause == 'C' || call.cause == 'c'))
 		line->pace.may_cause_failure = true;
-	outcome->error = status >= 500 && call.phase != 'R';
+	outcome->error = status >= 500;
 	/* Such an upload may never have ended, so its time says nothing about the service. */
 	if (!call.has_response && line->pace.is_in_duration)
 		outcome->duration_ms = -1;
@@ -376,8 +386,8 @@ parse_haproxy_target(struct str *rest, double status, struct proxy_log_line *lin
 	return outcome->duration_ms - call.queue_ms + line->report.body_ms;
 }
 
-/* Parses a request to a target. Each request is load. Its latency ends with the response's headers,
- * but it occupies a replica until the end of the body. A stream has neither time. */
+/* Parses a request to a target. Its latency ends with the response's headers, but it occupies a
+ * replica until the end of the body. A stream has neither time. */
 static void
 parse_target(struct str rest, bool is_nginx, struct proxy_log_line *line)
 {

@@ -531,8 +531,8 @@ draw_requests(struct worker_model *m, double rate)
 	return rate == 0 ? 0 : draw_poisson(&m->flood_rng, MIN(rate, (double)METRIC_COUNT_MAX / 8));
 }
 
-/* Only the cheap requests reach the service. The agent leaves the refused and the abandoned ones out
- * of HAProxy's log and of its arrivals, so no source counts those. */
+/* Only the cheap requests reach the service. The agent leaves the refused and the abandoned ones
+ * out of HAProxy's log and of its arrivals, so no source counts those. */
 static void
 add_flood(struct worker_model *m)
 {

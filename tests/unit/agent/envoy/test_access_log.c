@@ -8,9 +8,11 @@
 #include <stdlib.h>
 
 enum {
+	NO_HEALTHY_UPSTREAM = 2,
 	TIMED_OUT = 3,
 	UPSTREAM_CLOSED = 7,
 	UPSTREAM_OVERFLOW = 8,
+	RATE_LIMITED = 12,
 	DENIED = 13,
 	CLIENT_DISCONNECTED = 15,
 	MAX_STREAM_DURATION = 20
@@ -21,7 +23,7 @@ struct entry_spec {
 	const char *cluster, *tag, *target, *checked_circuit, *path, *grpc_status, *content_length;
 	unsigned generation, flag, code, received_ms, started_ms, ended_ms;
 	unsigned request_bytes, body_bytes;
-	bool is_uploading;
+	bool is_uploading, is_unsent;
 };
 
 static void
@@ -104,7 +106,8 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 
 	if (!spec->is_uploading)
 		put_duration(out, 6, spec->received_ms);
-	put_duration(out, 7, spec->started_ms);
+	if (!spec->is_unsent)
+		put_duration(out, 7, spec->started_ms);
 	if (spec->ended_ms != 0) {
 		put_duration(out, 9, spec->ended_ms);
 		put_duration(out, 10, 9000);
@@ -155,7 +158,7 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "13" }, "answered" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "8" }, "answered" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "4" }, "error" },
-		{ { .code = 503, .flag = 2 }, "error" },
+		{ { .code = 503, .flag = NO_HEALTHY_UPSTREAM }, "error" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "14" }, "error" },
 		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "5" }, "good" },
 		{ { .cluster = "a",
@@ -171,6 +174,7 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 0, .flag = CLIENT_DISCONNECTED }, "neutral" },
 		{ { .cluster = "a", .code = 100, .flag = CLIENT_DISCONNECTED }, "neutral" },
 		{ { .code = 503 }, "neutral" }, /* The proxy responded itself. */
+		{ { .cluster = "a", .code = 429, .flag = RATE_LIMITED }, "neutral" },
 		/* It refused a malformed gRPC request, or could not reach the service. */
 		{ { .cluster = "a", .code = 200, .grpc_status = "13" }, "neutral" },
 		{ { .cluster = "a", .code = 200, .flag = UPSTREAM_CLOSED, .grpc_status = "14" },
@@ -279,6 +283,11 @@ TEST(envoy_entry_with_the_tag_target_is_also_a_call_to_that_target)
 	outcome = encode_and_decode(&out, &spec).target_outcome;
 	assert_true(outcome.count == 1 && !outcome.error);
 	assert_true(outcome.duration_ms == 200 && outcome.service_ms == 8000);
+	buf_clear(&out);
+	spec.is_uploading = true; /* The service answers before the request has ended. */
+	outcome = encode_and_decode(&out, &spec).target_outcome;
+	assert_true(outcome.duration_ms == -1 && outcome.has_service_time);
+	assert_true(outcome.service_ms == 0);
 	buf_clear(&out);
 	spec.code = 503;
 	assert_true(encode_and_decode(&out, &spec).target_outcome.error);
@@ -500,30 +509,37 @@ TEST(recorded_envoy_entries_decode)
 	"{\"kind\":\"circuit\",\"key\":\"eu/shop/circuit/" name "\",\"value\":{" \
 	"\"mode\":\"auto\",\"generation\":3,\"state\":\"closed\"}}"
 
-/* Ingests an entry and returns the circuit's count in the bucket field `field`. */
+/* Ends the current second, and returns the field `field` of the buckets of `key`, summed. */
+static uint64_t
+flush(struct fixture *fixture, const char *key, const char *field)
+{
+	static int64_t second; /* Advances so that each call flushes a new second. */
+	struct value buckets = buckets_flush(fixture->buckets, fixture->arena,
+	    clock_wall_ns() / NS_PER_S + ++second);
+	uint64_t n = 0;
+
+	for (uint32_t i = 0; i < buckets.len; i++)
+		if (str_eq_c(value_str(wire_get(buckets.items[i], "key")), key))
+			n += wire_u64_or(buckets.items[i], field, 0);
+	return n;
+}
+
+/* Ingests an entry and returns the count of a circuit or target in the bucket field `field`. */
 static uint64_t
 count(struct fixture *fixture, const char *key, const char *field, const struct entry_spec *spec)
 {
 	struct buf entry = { 0 }, message = { 0 };
 	struct grpc_call call = { 0 };
-	struct value buckets;
-	static int64_t second; /* Advances so that each call flushes a new second. */
 	size_t logs;
-	uint64_t n = 0;
 
 	IGNORE_RESULT(encode_and_decode(&entry, spec).complete);
 	logs = proto_begin(&message, 2);
 	proto_add_bytes(&message, 1, buf_str(&entry));
 	proto_end(&message, logs);
 	access_log_handle_message(fixture->envoy, &call, buf_str(&message));
-	buckets = buckets_flush(fixture->buckets, fixture->arena,
-	    clock_wall_ns() / NS_PER_S + ++second);
-	for (uint32_t i = 0; i < buckets.len; i++)
-		if (str_eq_c(value_str(wire_get(buckets.items[i], "key")), key))
-			n += wire_u64_or(buckets.items[i], field, 0);
 	buf_fini(&entry);
 	buf_fini(&message);
-	return n;
+	return flush(fixture, key, field);
 }
 
 TEST(entry_is_attributed_to_its_circuit)
@@ -571,5 +587,96 @@ TEST(entry_is_attributed_to_its_circuit)
 	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "rejected",
 			     &(struct entry_spec){ .tag = "payments", .flag = DENIED }),
 	    0);
+	fixture_stop(&fixture);
+}
+
+/* -- The load of a target --------------------------------------------------- */
+
+#define WEB "eu/shop/deployment/web"
+
+static void
+start_with_target(struct fixture *fixture)
+{
+	fixture_start(fixture, 0);
+	fixture_open(fixture);
+	fixture_set_state(fixture, 1,
+	    "[{\"kind\":\"target\",\"key\":\"" WEB "\","
+	    "\"value\":{\"desired\":4,\"revision\":1,\"spec\":{}}}]");
+}
+
+TEST(request_that_haproxy_or_nginx_ended_is_no_load)
+{
+#define HAPROXY(fields) "regent: target|web|" fields "|-"
+#define NGINX(fields) "regent: nginx-target|web|" fields "|-"
+	static const struct {
+		const char *line;
+		unsigned requests;
+	} rows[] = {
+		{ HAPROXY("400|0/-1/-1/-1|PR|-"), 0 }, /* Junk. */
+		{ HAPROXY("501|0/-1/-1/-1|PR|-"), 0 },
+		{ HAPROXY("408|9000/-1/-1/-1|cR|-"), 0 },
+		{ HAPROXY("-1|200/-1/200/-1|CR|1"), 0 }, /* An abandoned upload. */
+		{ HAPROXY("-1|200/0/0/-1|CD|1"), 0 }, /* The same, after it reached a replica. */
+		{ HAPROXY("504|15000/0/0/-1|sH|1"), 0 }, /* A paused upload. */
+		{ HAPROXY("429|0/-1/0/-1|PR|-"), 0 }, /* A rate limit, with either status. */
+		{ HAPROXY("503|0/-1/0/-1|PR|-"), 0 },
+		{ HAPROXY("500|5000/-1/0/-1|PT|-"), 0 }, /* A tarpit. */
+		{ HAPROXY("302|0/-1/0/-1|LR|-"), 0 },
+		{ HAPROXY("503|0/-1/0/-1|SC|-"), 1 }, /* The target has no replica. */
+		{ HAPROXY("503|0/-1/0/-1|SC|1"), 1 },
+		{ HAPROXY("503|2000/2000/0/-1|sQ|-"), 1 }, /* The call waited in vain. */
+		{ HAPROXY("503|900/900/0/-1|CQ|1"), 1 },
+		{ HAPROXY("504|15000/0/0/-1|sH|-"), 1 },
+		{ HAPROXY("400|1/0/0/0|--|-"), 1 }, /* The service answered. */
+		{ HAPROXY("200|90/0/0/0|--|1"), 1 },
+		{ HAPROXY("101|60000/0/0/59990|--|-"), 1 },
+		{ NGINX("400|-|-"), 0 },
+		{ NGINX("503|-|-"), 0 }, /* The status of limit_req. */
+		{ NGINX("502|-|-"), 1 }, /* The upstream's name has no address. */
+		{ NGINX("502|0.000|-"), 1 }, /* All of its servers are down. */
+		{ NGINX("499|0.900|-"), 1 },
+		{ NGINX("400|0.001|0.001"), 1 },
+	};
+#undef HAPROXY
+#undef NGINX
+	struct fixture fixture;
+
+	start_with_target(&fixture);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		proxy_log_handle(fixture.envoy, str_from_c(rows[i].line));
+		if (flush(&fixture, WEB, "requests") != rows[i].requests)
+			fail_msg("%s", rows[i].line);
+	}
+	fixture_stop(&fixture);
+}
+
+TEST(request_that_envoy_ended_is_no_load)
+{
+	static const struct {
+		struct entry_spec spec;
+		unsigned requests;
+	} rows[] = {
+		{ { .code = 400, .is_unsent = true }, 0 },
+		{ { .cluster = "a", .code = 413, .is_unsent = true }, 0 }, /* From a filter. */
+		{ { .cluster = "a", .code = 429, .flag = RATE_LIMITED, .is_unsent = true }, 0 },
+		{ { .cluster = "a", .flag = CLIENT_DISCONNECTED, .is_uploading = true }, 0 },
+		{ { .cluster = "a", .code = 503, .flag = UPSTREAM_CLOSED, .is_uploading = true },
+		    0 },
+		{ { .cluster = "a", .code = 503, .flag = NO_HEALTHY_UPSTREAM, .is_unsent = true },
+		    1 },
+		{ { .cluster = "a", .flag = CLIENT_DISCONNECTED }, 1 }, /* It waited in vain. */
+		{ { .cluster = "a", .code = 404, .ended_ms = 1, .is_uploading = true }, 1 },
+		{ { .cluster = "a", .code = 429, .ended_ms = 1, .is_uploading = true }, 1 },
+	};
+	struct fixture fixture;
+
+	start_with_target(&fixture);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		struct entry_spec spec = rows[i].spec;
+
+		spec.target = "web";
+		if (count(&fixture, WEB, "requests", &spec) != rows[i].requests)
+			fail_msg("row %zu", i);
+	}
 	fixture_stop(&fixture);
 }
