@@ -268,6 +268,13 @@ dialect_is_socket(struct value labels)
 	return meets_any(labels, socket_labels, ARRAY_LEN(socket_labels));
 }
 
+bool
+dialect_is_abandoned(const struct dialect *dialect, struct value labels)
+{
+	return dialect->is_proxy &&
+	    meets_any(labels, abandoned_labels, ARRAY_LEN(abandoned_labels));
+}
+
 static bool
 has_label_of(struct value labels, const struct label_condition *conditions, size_t n)
 {

@@ -116,6 +116,9 @@ bool dialect_is_answer(struct value labels);
 /* Returns true if the labels show WebSockets, whose time is no work however short it is. */
 bool dialect_is_socket(struct value labels);
 
+/* Returns true if a proxy's labels show requests that their clients never finished. */
+bool dialect_is_abandoned(const struct dialect *dialect, struct value labels);
+
 /* Returns true if one of a series' labels could show a failure. A label of the conventions, such as
  * `status`, also needs a value that they know. */
 bool dialect_has_status(const struct dialect *dialect, struct value labels);

@@ -94,6 +94,7 @@ call_class_find(const struct mapping_rules *rules, struct mapping_rule *rule,
 	calls.is_proxy = dialect->is_proxy;
 	calls.is_failure = dialect_is_failure(dialect, labels) &&
 	    (rule->signal == MAPPING_SIGNAL_ARRIVALS || !has_error_rule(rules, rule->object, to));
+	calls.is_abandoned = rule->object == ROW_TARGET && dialect_is_abandoned(dialect, labels);
 	calls.may_be_work = rule->object == ROW_TARGET && !dialect->has_stated_streams &&
 	    !dialect_is_socket(labels);
 	calls.is_answer = rule->object == ROW_CIRCUIT &&
@@ -143,6 +144,10 @@ call_class_apply(struct call_class calls, struct metric_update *update)
 	case SERIES_FAILURE:
 	case SERIES_SUCCESS:
 		break;
+	}
+	if (calls.is_abandoned) {
+		update->sums.requests = 0;
+		update->abandoned = update->arrivals.v[ARRIVAL_FAILED];
 	}
 	if (calls.is_failure)
 		update->sums.errors = update->sums.requests;

@@ -8,6 +8,7 @@
 struct call_class {
 	enum series_class kind;
 	bool is_failure; /* Its calls are errors, and no other rule counts them as such. */
+	bool is_abandoned; /* Its requests were never finished. Set only for a target. */
 	bool may_be_work; /* As a stream, it keeps its durations while none reaches LONG_CALL_MS. */
 	bool is_answer; /* Its errors are answers, such as status 500. Set only for a circuit. */
 	bool shows_streams; /* A label would tell a stream. Set only with `status_counters`. */

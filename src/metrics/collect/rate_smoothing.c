@@ -50,6 +50,7 @@ struct stream { /* Pending data for one target or circuit. */
 	/* The arrivals of the scrape that is being read, and those of the last complete one. */
 	struct arrival_counts next_arrivals, arrivals;
 	unsigned arrivals_left; /* Seconds until the latter expire. */
+	uint64_t next_abandoned; /* The part of `next_arrivals` that is no load. */
 	struct counter_tally tally; /* The series that were added since the last poll. */
 	bool is_mixed; /* The result of the previous tally. */
 	VEC(struct gauge_tally) gauge_tallies;
@@ -203,6 +204,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 	stream->ready += update->ready;
 	gauges_add(stream, update, seconds);
 	arrivals_add(&stream->next_arrivals, &update->arrivals, seconds);
+	stream->next_abandoned += update->abandoned;
 	if (update->n_latency + update->neutral != 0) {
 		struct metric_update now = *update;
 
@@ -432,11 +434,15 @@ smoother_end_scrape(struct smoother *smoother)
 
 	for (size_t i = 0; (e = map_next(&smoother->streams, &i)) != NULL;) {
 		struct stream *stream = e->data;
+		uint64_t *arrived = &stream->arrivals.v[ARRIVAL_ARRIVED];
 		struct metric_update update;
 
 		stream->arrivals = stream->next_arrivals;
 		stream->arrivals_left = (unsigned)stream->arrivals.v[ARRIVAL_INTERVAL_S];
+		/* An upload that has reached a replica may have arrived in an earlier scrape. */
+		*arrived -= MIN(stream->next_abandoned, *arrived);
 		stream->next_arrivals = (struct arrival_counts){ 0 };
+		stream->next_abandoned = 0;
 		if (stream->arrivals_left == 0)
 			continue;
 		update = empty_update(smoother, stream);

@@ -745,7 +745,7 @@ TEST(counter_of_statuses_affects_only_the_targets_that_have_it)
 	fixture_free(f);
 }
 
-/* The timestamps make the rates exact. */
+/* The timestamps make the rates exact. Of 166 requests per second, 100 are abandoned uploads. */
 static const char *
 haproxy_page(struct fixture *f, int64_t time_ms, int n)
 {
@@ -756,8 +756,9 @@ haproxy_page(struct fixture *f, int64_t time_ms, int n)
 	    "haproxy_backend_sessions_total{proxy=\"other\"} %d %lld\n"
 	    "haproxy_backend_http_responses_total{proxy=\"web\",code=\"2xx\"} %d %lld\n"
 	    "haproxy_backend_http_responses_total{proxy=\"web\",code=\"5xx\"} %d %lld\n"
+	    "haproxy_backend_http_responses_total{proxy=\"web\",code=\"other\"} %d %lld\n"
 	    "haproxy_backend_current_queue{proxy=\"web\"} 7\n",
-	    132 * n, at, 1000 * n, at, 60 * n, at, 10 * n, at);
+	    332 * n, at, 1000 * n, at, 60 * n, at, 10 * n, at, 200 * n, at);
 }
 
 TEST(rule_for_envoys_arrivals_reads_its_active_calls)
@@ -801,6 +802,7 @@ TEST(one_rule_for_a_proxy_reads_its_arrivals_failures_and_queue)
 		assert_int_equal(counts[ARRIVAL_FAILED], 5);
 		assert_int_equal(counts[ARRIVAL_QUEUED], 7);
 		assert_int_equal(sums(f, "a")->requests == 0, i == 0);
+		assert_true(sums(f, "a")->requests <= 70);
 		assert_int_equal(counts[ARRIVAL_PROMPT], sums(f, "a")->requests);
 		fixture_free(f);
 	}
