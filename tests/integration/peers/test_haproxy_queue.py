@@ -13,7 +13,7 @@ import pytest
 import yaml
 from harness.callers import HANDSHAKE
 from harness.client_drivers import policy_metrics
-from harness.fleet import OK, free_port, http_get, run_regent, wait_until, write
+from harness.fleet import OK, code_blocks, free_port, http_get, run_regent, wait_until, write
 from harness.pool_helpers import Site
 from harness.proxy_helpers import Proxy
 
@@ -146,6 +146,38 @@ def test_circuit_and_target_both_count_a_timeout_in_the_queue(fleet):
 
         fleet.regent_json("circuit", "override", circuit, "open")
         wait_until(lambda: "front is open" in http_get(site.http, "/")[1], 60, "a rejection")
+
+
+def test_only_calls_keep_or_wake_the_last_replica(fleet):
+    site = QueuedSite(fleet)
+    (limit,) = code_blocks("src/docs/guides/proxies.md", "haproxy", "Public services")
+    site.config = site.config.replace("    http-request ", f"{limit}    http-request ", 1)
+
+    def send(request, source="127.0.0.1"):
+        with socket.create_connection(("127.0.0.1", site.http), 60, (source, 0)) as client:
+            client.sendall(request)
+            client.shutdown(socket.SHUT_WR)
+            return client.recv(12)[9:]
+
+    def exceed_limit():
+        return b"429" in [send(b"GET / HTTP/1.0\r\n\r\n", "127.0.0.2") for _ in range(50)]
+
+    def desired_after_junk():
+        send(b"x\r\n\r\n")
+        send(b"POST / HTTP/1.1\r\nHost: shop\r\nContent-Length: 9\r\n\r\n")
+        exceed_limit()
+        return fleet.regent_json("target", "show", site.key)["desired"]
+
+    with site.running():
+        site.scale(1)
+        wait_until(exceed_limit, 60, "HAProxy denies the client")
+        assert site.call() == 200
+        settings = {"scale_to_zero": True, "window": "10s", "scale_down": {"stabilization": "0s"}}
+        site.put(1, min=0, metrics=[{"name": "request_rate", "per_replica": 50}], settings=settings)
+        wait_until(lambda: desired_after_junk() == 0, 120, "the target has no replica")
+        site.wait_metric("server_status", site.name, [1], 'state="MAINT"')
+        assert site.call() == 503
+        site.wait_serving(0)
 
 
 def test_envoy_counts_arrivals(fleet, tmp_path):
