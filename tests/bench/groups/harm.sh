@@ -4,6 +4,8 @@
 #
 # Benchmark group `worker-model`: compares the model of those services with real servers.
 #
+# Benchmark group `floods`: sends an anonymous client's requests to such servers.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_harm() {
@@ -45,6 +47,17 @@ group_worker_model() {
 			row worker-model "$name.model" "$model" -
 		done < <(tail -n +2 worker-model.out)
 	done
+}
+
+group_floods() {
+	local fields
+	prepare regent regentd regent-agent pool-hook
+	"$top/contrib/peers" envoy proxies gunicorn || fail "cannot install the peers"
+	builddir=$build python3 "$top/tests/bench/harm/bench_floods.py" >floods.out 2>floods.log ||
+		fail "bench_floods.py failed: $(tail -n 5 floods.log)"
+	while read -r -a fields; do
+		row floods "${fields[@]}"
+	done <floods.out
 }
 
 # sample_floor REACHED MARGIN SIZE: prints the floor for a random sample of SIZE. REACHED is

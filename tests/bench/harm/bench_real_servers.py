@@ -53,6 +53,7 @@ POOL_CPU_SHARE, POD_CPU_SHARE = 0.01, 0.1
 POOL_PORTS = itertools.count(2000, 300)  # A pool uses up to 256. The network is private.
 
 MALFORMED = b"GET / HTTP/1.1\r\nno colon\r\n\r\n"
+HEADERS = "HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n"  # Envoy refuses HTTP/1.0.
 UPLOAD = b"POST /?0 HTTP/1.1\r\nHost: shop\r\nContent-Length: 100\r\n\r\n"
 ABANDON_S = 0.2  # The client of that upload leaves after this time, and never sends the body.
 
@@ -164,12 +165,15 @@ class Service:
         ]
 
     async def attempt(self, work_s):
-        request = f"GET /?{work_s * self.rng.uniform(0.5, 1.5):.4f} HTTP/1.0\r\n\r\n".encode()
+        request = f"GET /?{work_s * self.rng.uniform(0.5, 1.5):.4f} {HEADERS}".encode()
         begin = time.time()
         response = await exchange(self.address(), request, 3 * seconds(self.scenario, "timeout"))
         if begin >= self.start:
             self.latencies_s.append(time.time() - begin)
         return response[9:12] == b"200"
+
+    async def abandon(self, patience_s):
+        await exchange(self.address(), UPLOAD, patience_s)
 
     async def call(self, work_s):
         """Makes a call, and retries it at once. As in the model, it counts when it ends."""
@@ -188,10 +192,11 @@ class Service:
             progress = min((at_s - seconds(event, "from")) / ramp_s, 1) if ramp_s else 1
             growth = (event.get("load", 1) - 1) * progress
             routes += [(rate * growth, own_s or work_s) for rate, work_s in routes]
+            patience_s = seconds(event, "leaves_after", ABANDON_S)
             senders = {
                 "cheap_requests": functools.partial(self.attempt, own_s),
                 "refused_requests": lambda: exchange(self.address(), MALFORMED),
-                "abandoned_requests": lambda: exchange(self.address(), UPLOAD, ABANDON_S),
+                "abandoned_requests": functools.partial(self.abandon, patience_s),
             }
             floods += [(event[key], send) for key, send in senders.items() if key in event]
         return floods + [(rate, functools.partial(self.call, work_s)) for rate, work_s in routes]
@@ -202,11 +207,14 @@ class Service:
             await sleep_until(self.start + at_s + offset_s)
             tasks.create_task(send())
 
+    def check_delay(self, late_s):
+        assert late_s < LATE_MAX_S, "the machine is too busy"
+
     async def send_load(self):
         async with asyncio.TaskGroup() as tasks:
             for at_s in range(-LEAD_S, self.length_s):
                 await sleep_until(self.start + at_s)
-                assert time.time() < self.start + at_s + LATE_MAX_S, "the machine is too busy"
+                self.check_delay(time.time() - self.start - at_s)
                 for stream in self.streams(at_s):
                     tasks.create_task(self.send_for_a_second(tasks, at_s, *stream))
 
@@ -226,23 +234,27 @@ class Service:
         self.start = start
         await asyncio.gather(self.send_load(), self.watch_replicas(), self.watch_policy())
 
-    def result(self):
-        """Returns what happened, in the format of `regent policy simulate --json`."""
-        percentiles_s = statistics.quantiles(self.latencies_s, n=100)
+    def decisions(self):
+        """Returns the changes of the size, in their order."""
         decisions = [
-            {"at_s": at_s, "after": decision["desired"]}
+            {"at_s": at_s, "after": decision["desired"], "reason": decision["reason"]}
             for decision in self.controller.regent(
                 "decisions", "--target", self.key, "--json"
             ).lines()
             if decision["desired"] != decision["before"]
             and 0 < (at_s := decision["time"] / 1e9 - self.start) < self.length_s
         ]
+        return sorted(decisions, key=lambda decision: decision["at_s"])
+
+    def result(self):
+        """Returns what happened, in the format of `regent policy simulate --json`."""
+        percentiles_s = statistics.quantiles(self.latencies_s, n=100)
         return {
             "good": statistics.mean(self.successes),
             "p50_latency_ms": 1000 * percentiles_s[49],
             "p99_latency_ms": 1000 * percentiles_s[98],
             "replica_hours": sum(self.sizes[LEAD_S:]) / 3600,
-            "decisions": sorted(decisions, key=lambda decision: decision["at_s"]),
+            "decisions": self.decisions(),
         }
 
     def compare(self):
@@ -262,18 +274,22 @@ class Service:
 class Pool(Service):
     """gunicorn in a pool of its own agent, behind the HAProxy of `regent integrate`."""
 
+    application = "replica:wsgi"
+
     def __init__(self, *args):
         super().__init__(*args)
         self.agent, self.folder = self.name, pathlib.Path(tempfile.mkdtemp())
         self.proxy = Process("haproxy", [], self.folder / "haproxy.log")
-        self.ports = range(first := next(POOL_PORTS), first + REPLICAS_MAX)
+        self.ports = range(first := next(POOL_PORTS), first + self.scenario["target"]["max"])
         self.cores = self.scenario["workers"] * POOL_CPU_SHARE
+
+    def observe_interval(self):
+        """Each observation starts Python, so a fixed size is observed less often than by default."""
+        return "15s" if self.scenario["target"].get("labels") == {"scaling": "fixed"} else "5s"
 
     def start_agent(self, name, config, hook=()):
         path = write(self.folder, f"{name}.yaml", json.dumps(config))
-        # Each observation starts Python, so a fixed size is observed less often than by default.
-        is_fixed = self.scenario["target"].get("labels") == {"scaling": "fixed"}
-        flags = "--config", path, "--observe-interval", "15s" if is_fixed else "5s"
+        flags = "--config", path, "--observe-interval", self.observe_interval()
         return self.fleet.agent(name, "local", *flags, *hook, hook=())
 
     def slow_hook(self, pool):
@@ -291,19 +307,22 @@ class Pool(Service):
             *("--observe-command", hook, "observe", config),
         )
 
-    def launch(self):
-        metrics, socket = f"127.0.0.1:{free_port()}", f"{self.folder}/haproxy.sock"
-        pool = {
+    def pool(self):
+        """Returns the pool's keys, apart from those of its proxy."""
+        return {
             "target": self.name,
             "port": self.ports[0],
-            "haproxy": socket,
             "command": (
                 f"env FOLDER={self.folder} PORT={{port}} CORES={self.cores} "
                 f"CPU_SHARE={POOL_CPU_SHARE * self.scenario.get('cpu', 0)} "
                 f"{sys.executable} -m gunicorn --chdir={FILES} --bind=127.0.0.1:{{port}} "
-                f"--threads={self.scenario['workers']} replica:wsgi"
+                f"--threads={self.scenario['workers']} {self.application}"
             ).split(),
         }
+
+    def launch(self):
+        metrics, socket = f"127.0.0.1:{free_port()}", f"{self.folder}/haproxy.sock"
+        pool = self.pool() | {"haproxy": socket}
         rule = {"match": "haproxy_backend_sessions_total", "tags": {"proxy": self.name}}
         scrape = {
             "url": f"http://{metrics}/metrics?scope=backend",
@@ -319,11 +338,14 @@ class Pool(Service):
             source = {"pid_file": f"{self.folder}/{port}.pid", "cpus": self.cores}
             sources = {"process": [source | {"target": self.name}]}
             self.start_agent(f"{self.name}-{port}", {"sources": sources})
+        self.start_haproxy(socket, metrics, agent.http)
+
+    def start_haproxy(self, socket, metrics, log_port):
         # The generated configuration lets a call wait for two fifths of the client's timeout.
         generated = run_regent(
             *("integrate", "haproxy", "--target", self.name, "--replicas", socket),
             *("--upstream", f"127.0.0.1:{self.ports[0]}", "--metrics", metrics),
-            *("--listen", "%s:%d" % self.address(), "--agent", f"127.0.0.1:{agent.http}"),
+            *("--listen", "%s:%d" % self.address(), "--agent", f"127.0.0.1:{log_port}"),
             f"--client-timeout={seconds(self.scenario, 'timeout') * 5 / 2:g}s",
         )
         assert generated.code == OK, generated
@@ -386,13 +408,12 @@ class Deployment(Service):
 # -- Sources of CPU ------------------------------------------------------------
 
 
-def start_prometheus(port, services):
-    ports = [each for s in services if "cpu_query_delay" in s.scenario for each in s.ports]
-    job = {
-        "job_name": "replicas",
-        "static_configs": [{"targets": [f"127.0.0.1:{p}" for p in ports]}],
-    }
-    config = {"global": {"scrape_interval": "5s"}, "scrape_configs": [job]}
+def start_prometheus(port, pools, interval):
+    jobs = [
+        {"job_name": s.name, "static_configs": [{"targets": [f"127.0.0.1:{p}" for p in s.ports]}]}
+        for s in pools
+    ]
+    config = {"global": {"scrape_interval": interval}, "scrape_configs": jobs}
     folder = tempfile.mkdtemp()
     argv = [
         "prometheus",
@@ -577,7 +598,7 @@ def main():
     scenarios = {name: s for name, s in scenarios.items() if chosen in (name, s["batch"])}
     services = create_services(fleet, scenarios)
     cases = [ColdJvm()] if chosen == "warm-up" else services
-    start_prometheus(port, services)
+    start_prometheus(port, [s for s in services if "cpu_query_delay" in s.scenario], "5s")
     for case in cases:
         case.launch()
     for service in services:

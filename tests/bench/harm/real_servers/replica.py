@@ -29,6 +29,7 @@ def wsgi(environ, start_response):
     elif PATH.with_suffix(".broken").exists():
         status = "503 Service Unavailable"
     else:
+        environ["wsgi.input"].read()
         work(float(environ["QUERY_STRING"]))
     start_response(status, [("Content-Type", "text/plain"), ("Content-Length", str(len(body)))])
     return [body]
