@@ -7,8 +7,6 @@
  * A surge needs work. Suppose that a service gets 10 calls/s of 0.4 s, and that a stranger adds 100
  * requests a second which take no time. At the time of the earlier calls, those would need eleven
  * times the replicas. input.arrivals.weighted_rate therefore has only the calls that show work. */
-#include <math.h>
-
 #include "api/wire/wire.h"
 #include "decision/ablation.h"
 #include "decision/forecast/forecast_input.h"
@@ -21,8 +19,8 @@ enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
 /* Calls with this share of the expected work count in full. The mean time of two seconds is about
  * that uncertain, and the replicas that a wrong guess adds are within the plan's reserve. */
 #define FULL_WORK_SHARE 0.8
-/* If replicas at 70% get twice their load, 57% of the additional calls pile up, and more at a higher
- * load. A queue that forms by chance grows far more slowly. */
+/* If replicas at 70% get twice their load, 57% of the additional calls pile up, and more at a
+ * higher load. A queue that forms by chance grows far more slowly. */
 #define PILE_UP_SHARE 0.4
 
 const char *

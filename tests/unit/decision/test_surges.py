@@ -231,6 +231,21 @@ def test_flood_that_waits_behind_long_calls_is_no_surge(tmp_path, source):
     assert not Run(tmp_path, {**target, **size}, *events, **keys, **service).surges()
 
 
+def test_flood_does_not_restore_the_replicas_of_a_burst(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(5, load=3), flood(after_s=45))
+    assert run.size_at(5) >= 0.8 * NEED and max(run.sizes(40, 590)) <= SIZE + 1
+
+
+def test_flood_keeps_the_replicas_of_a_burst_only_for_the_stabilization(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, event(5, load=3), flood(after_s=5))
+    assert max(run.sizes(0, 590)) <= 1.25 * NEED and run.size_at(590) <= SIZE + 1
+
+
+def test_step_during_a_lasting_flood_gets_its_replicas_from_the_ticks(tmp_path):
+    run = Run(tmp_path, CONCURRENCY, flood(after_s=-200), event(load=3))
+    assert run.size_at(0) <= SIZE + 1 and min(run.sizes(60, 590)) >= 0.8 * NEED
+
+
 def test_goal_for_the_rate_counts_a_flood(tmp_path):
     assert Run(tmp_path, PER_REPLICA, flood()).size_at(5) == 3 * SIZE
 
@@ -247,11 +262,14 @@ def test_step_of_long_calls_is_seen_before_they_end(tmp_path, source):
     assert run.size_at(5) >= 2 * run.size_at(0)
 
 
-def test_step_of_mostly_short_calls_is_seen_once_the_long_ones_fill_the_workers(tmp_path):
+@pytest.mark.parametrize("source", COUNTERS)
+def test_step_of_mostly_short_calls_is_seen_once_the_long_ones_fill_the_workers(tmp_path, source):
     """Nine of ten calls take 50 ms, and the others 20 s. The short ones end first."""
     mix = {"from": "0s", "load": 10, "call_duration": "50ms"}
-    keys = {"instances": 30, "call_duration": "20s", "load": 4, "timeout": "60s"}
-    run = Run(tmp_path, {"concurrency": 4}, mix, event(load=3), **keys)
+    keys, target = SOURCES[source]
+    service = {"instances": 30, "call_duration": "20s", "load": 4, "timeout": "60s"}
+    target = {**target, "slo": {"p99_latency": "60s"}}
+    run = Run(tmp_path, target, mix, event(load=3), **keys, **service)
     assert run.size_at(10) >= 2 * run.size_at(0)
 
 
