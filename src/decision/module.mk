@@ -44,6 +44,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/capacity/mitigation.c \
 	src/decision/capacity/mitigation.h \
 	src/decision/capacity/observation.c \
+	src/decision/capacity/saturation.c \
+	src/decision/capacity/saturation.h \
 	src/decision/capacity/steps.c \
 	src/decision/capacity/symptom.c \
 	src/decision/capacity/symptom.def \

@@ -83,6 +83,20 @@ scaling_spec_is_derived(const struct row_target_spec *spec, struct str name)
 	    scaling_spec_entry(spec, name).from == METRIC_FROM_AGENTS;
 }
 
+struct str
+scaling_spec_call_metric(const struct row_target_spec *spec)
+{
+	struct request_histogram h;
+
+	if (scaling_spec_scrapes_calls(spec))
+		return wire_str_or(scaling_spec_entry(spec, STR("request_rate")).source, "metric",
+		    STR(""));
+	if (scaling_spec_is_derived(spec, STR("request_rate")) &&
+	    request_histogram_parse(spec->histogram, &h, NULL) == OK)
+		return h.name;
+	return STR("");
+}
+
 static struct value
 with_histogram(struct arena *arena, const struct row_target_spec *spec, struct value queries)
 {

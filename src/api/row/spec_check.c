@@ -174,9 +174,9 @@ check_metrics(struct arena *arena, const struct row_target_spec *spec, struct di
 		return err_set(diag, ERR_INVAL,
 		    "metrics: request_rate is scraped, but service takes it from the callers' "
 		    "reports: remove one of them");
-	/* `proxy: true` alone also applies to the calls that agents report. */
+	/* `proxy` alone also applies to the calls that agents report, or that a query gives. */
 	if (value_defined(spec->dialect) && spec->histogram.len == 0 &&
-	    !(spec->dialect.len == 1 && wire_bool_or(spec->dialect, "proxy", false)) &&
+	    !(spec->dialect.len == 1 && value_defined(wire_get(spec->dialect, "proxy"))) &&
 	    !scaling_spec_scrapes_calls(spec))
 		return err_set(diag, ERR_INVAL,
 		    "dialect: needs `histogram` or a scraped request_rate; for an agent's own "

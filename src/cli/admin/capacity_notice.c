@@ -2,7 +2,6 @@
 #include "cli/admin/capacity_notice.h"
 
 #include "api/row/dialect.h"
-#include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 
 bool
@@ -31,26 +30,11 @@ capacity_notice(struct arena *arena, struct str key, const struct row_target_spe
 		"");
 }
 
-/* Returns the exporter's metric from which the spec takes the calls, or "" if it names none. */
-static struct str
-call_metric(const struct row_target_spec *spec)
-{
-	struct request_histogram h;
-
-	if (scaling_spec_scrapes_calls(spec))
-		return wire_str_or(scaling_spec_entry(spec, STR("request_rate")).source, "metric",
-		    STR(""));
-	if (scaling_spec_is_derived(spec, STR("request_rate")) &&
-	    request_histogram_parse(spec->histogram, &h, NULL) == OK)
-		return h.name;
-	return STR("");
-}
-
 static bool
 may_need_trust(const struct row_target_spec *spec)
 {
 	return spec->min != spec->max && spec->concurrency != 0 &&
-	    !dialect_is_proxy(call_metric(spec), spec->dialect);
+	    !dialect_is_proxy(scaling_spec_call_metric(spec), spec->dialect);
 }
 
 const char *
@@ -60,7 +44,7 @@ capacity_trust_notice(struct arena *arena, struct str key, const struct row_targ
 	struct value arrivals = show_value_at(explained, "now.input.arrivals");
 	bool has_middleware = str_eq_c(wire_str_or(arrivals, "source", STR("")), "in_flight");
 
-	if (!may_need_trust(spec) || (call_metric(spec).len == 0 && !has_middleware) ||
+	if (!may_need_trust(spec) || (scaling_spec_call_metric(spec).len == 0 && !has_middleware) ||
 	    show_value_at(explained, "own_policy").tag == VALUE_TRUE)
 		return NULL;
 	return arena_printf(arena,

@@ -246,16 +246,26 @@ package_path(const struct tick_job *job, const struct tick_outcome *outcome)
 	return str_from_c(path);
 }
 
-/* Prepares the target's forecaster, and collects its checkpoint if one is due. */
 static void
 prepare_forecaster(struct walk *walk, struct str key, struct arena *arena)
 {
-	struct tick_job *job = walk->job;
+	struct windows *windows = walk->job->evaluator->windows;
+
+	windows_lock(windows);
+	forecasters_acquire(windows_forecasters(windows), walk->view, key, walk->job->number,
+	    arena);
+	windows_unlock(windows);
+}
+
+/* Collects the checkpoint of a target's forecaster if one is due. That follows the evaluation, so
+ * that a new limit is committed at the same tick as the decision that rests on it. */
+static void
+collect_forecaster(struct tick_job *job, struct str key)
+{
 	struct forecasters *set = windows_forecasters(job->evaluator->windows);
 	struct value checkpoint;
 
 	windows_lock(job->evaluator->windows);
-	forecasters_acquire(set, walk->view, key, job->number, arena);
 	checkpoint = forecasters_checkpoint(set, key, job->tick_ns / NS_PER_S, job->arena);
 	windows_unlock(job->evaluator->windows);
 	if (value_defined(checkpoint))
@@ -508,6 +518,8 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
 		avec_push(job->arena, &job->skipped, key);
 	else if (decide_within_budget(walk, region, row, key, arena))
 		result = &vec_last(&job->outcomes).result;
+	if (job->kind == TICK_TARGETS && walk->tick.learn)
+		collect_forecaster(job, key);
 	if (job->kind == TICK_TARGETS && !job->is_event)
 		group_budgets_add(&walk->groups, job->arena, row, result, job->outcomes.n - 1);
 	return result;

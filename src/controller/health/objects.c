@@ -380,7 +380,7 @@ check_capacity(const struct object_check *s)
 			.summary = arena_printf(s->arena, "%s is sized by a measured limit",
 			    s->name),
 			.cause = arena_printf(s->arena,
-			    "A symptom has put a replica's limit at %.1f calls at once.",
+			    "An overload has put a replica's limit at %.1f calls at once.",
 			    facts->measured_limit),
 			.remedy =
 			    "Set `concurrency` to the size of its smallest pool, such as that "

@@ -61,7 +61,8 @@ forecasters_checkpoint(struct forecasters *set, struct str key, int64_t tick_s, 
 
 	if (entry == NULL)
 		return VALUE_UNDEF;
-	if (entry->interval != 0 && entry->interval != interval)
+	if (forecaster_take_news(entry->forecaster) ||
+	    (entry->interval != 0 && entry->interval != interval))
 		forecaster_encode(entry->forecaster, &text);
 	entry->interval = interval;
 	if (text.len != 0)

@@ -20,7 +20,7 @@ void forecasters_acquire(struct forecasters *set, struct state_view *view, struc
     uint64_t job, struct arena *arena);
 
 /* Returns a checkpoint row in `arena` if one is due at `tick_s`, and otherwise
- * undefined. The targets' checkpoints are spread over the interval. */
+ * undefined. The targets' checkpoints are spread over the interval, but news is due at once. */
 struct value forecasters_checkpoint(struct forecasters *set, struct str key, int64_t tick_s,
     struct arena *arena);
 

@@ -32,7 +32,8 @@
  *    limit, and what has come to count as normal there is judged again when the ceiling ends.
  *
  * At each step, capacity_learn() finds the symptom (symptom.c), records it, and advances the state
- * machines of the mitigation (mitigation.h) and of the episode (episode.h). */
+ * machines of the mitigation (mitigation.h) and of the episode (episode.h). A third one finds a
+ * limit that causes no symptom, because the metrics omit the queue (saturation.h). */
 #include "decision/capacity/internal.h"
 
 enum {
@@ -296,6 +297,35 @@ learn_from_episode(struct capacity *c, const struct observation *o, const struct
 	}
 }
 
+/* Advancing the search for a hidden limit */
+
+static void
+advance_saturation(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	double load = o->recent.good * o->recent.call_s / MAX(o->size, 1);
+	double limit = capacity_limit(c);
+	/* Workers that drain a backlog are meant to be saturated, and their queue is known. */
+	bool may_hide_queue = s->may_hide_queue && s->drain_s == 0;
+	const struct saturation_input in = {
+		.size = o->size,
+		.load = load,
+		.goodput = o->recent.good,
+		.mean_load = o->load.good * o->load.call_s / o->load.size,
+		/* Saturated replicas show no symptom, so they have proven their load too. */
+		.safe_load = SATURATED * c->baseline.proven,
+		.may_watch = may_hide_queue && !s->constrained && !c->scale_in.is_forced,
+		.is_settled = observation_is_settled(o) && o->recent.steps != 0,
+		.has_episode = episode_is_open(&c->episode),
+		.has_lost_calls = symptom_has_lost_calls(c, o),
+		.is_at_known_limit = limit > 0 && load > SATURATED * limit,
+		.range_steps = s->range_s / FORECAST_STEP_S,
+	};
+
+	/* Once the limit has lapsed, the target must return to it in steps. */
+	if (saturation_advance(&c->saturation, &in))
+		c->baseline.proven = MIN(c->baseline.proven, FORECAST_UTILIZATION * limit);
+}
+
 /* Recording an episode */
 
 static void
@@ -448,6 +478,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	if (b->concurrency != s->concurrency) {
 		b->concurrency = s->concurrency;
 		b->measured_limit = b->fast_call_s = 0;
+		c->saturation = (struct saturation){ 0 };
 	}
 	if (s->desired > c->surplus || s->desired <= c->resting)
 		c->resting = 0;
@@ -456,6 +487,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 		c->scale_in = (struct scale_in){ 0 };
 	else
 		track_scale_in(c, o);
+	advance_saturation(c, o, s);
 	c->size = o->size;
 	c->demand = o->demand;
 	c->symptom = symptom_find(c, o, s);

@@ -27,6 +27,7 @@ struct forecast_sample {
 	/* The instances whose last scrape gave the histogram, and those whose scrape timed out.
 	 * Both are 0 unless Prometheus scrapes the service itself. */
 	uint32_t scrapes_answered, scrapes_timed_out;
+	bool may_hide_queue; /* The service times its own calls, and the policy uses a limit. */
 	bool has_arrivals; /* Calls are also counted when they begin. */
 	bool is_queue_empty; /* The proxy reports a queue, which was empty in the last seconds. */
 	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */

@@ -9,6 +9,7 @@
 #include "decision/capacity/capacity.h"
 #include "decision/capacity/episode.h"
 #include "decision/capacity/mitigation.h"
+#include "decision/capacity/saturation.h"
 
 enum {
 	STEPS_PER_MINUTE = 60 / FORECAST_STEP_S,
@@ -193,6 +194,7 @@ struct tolerated { /* Shares of bad calls that more replicas did not lower. */
 
 struct capacity {
 	struct baseline baseline;
+	struct saturation saturation;
 	/* The rest is not checkpointed. */
 	enum symptom symptom; /* Of the last step. */
 	struct ceiling ceiling;
@@ -214,12 +216,22 @@ struct capacity {
 void capacity_learn(struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample, double startup_s);
 
+/* Returns the lower of the limits that an episode and a saturation have shown, or 0. */
+static inline double
+capacity_measured_limit(const struct capacity *c)
+{
+	double a = c->baseline.measured_limit, b = saturation_limit(&c->saturation);
+
+	return a > 0 && b > 0 ? MIN(a, b) : MAX(a, b);
+}
+
 /* Returns the calls that a replica can serve at once, or 0 if that is unknown. */
 static inline double
 capacity_limit(const struct capacity *c)
 {
-	return c->baseline.measured_limit > 0 ? c->baseline.measured_limit :
-						c->baseline.concurrency;
+	double measured = capacity_measured_limit(c);
+
+	return measured > 0 ? measured : c->baseline.concurrency;
 }
 
 /* Returns the load that needs no proof. Every replica can serve one call at a time. */
@@ -278,6 +290,9 @@ call_mix_weight(const struct capacity *c)
 /* Returns the worst symptom of the last step. */
 enum symptom symptom_find(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
+
+/* Returns true if the replicas that a scale-in has left do not take over its calls. */
+bool symptom_has_lost_calls(const struct capacity *c, const struct observation *o);
 
 /* Returns true if the calls take longer, and the load does not explain the symptom. */
 bool symptom_is_only_slowness(const struct capacity *c, const struct observation *o);

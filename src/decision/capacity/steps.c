@@ -51,7 +51,7 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 		return SCALE_REPLICAS_MAX;
 	if (s->size_before_burst != 0 && s->size_before_burst < s->desired)
 		return s->size_before_burst;
-	if (episode_is_open(&c->episode))
+	if (episode_is_open(&c->episode) || saturation_is_suspected(&c->saturation))
 		return SCALE_REPLICAS_MAX;
 	if (may_try_more_load(c, o))
 		least = MIN(least, (uint32_t)(SCALE_IN_STEP * o->size));
@@ -154,7 +154,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 	struct capacity_report report = { .rate = o->demand / weight,
 		.call_s = call_time_s(c, o) * weight,
 		.proven = c->baseline.proven,
-		.measured_limit = c->baseline.measured_limit,
+		.measured_limit = capacity_measured_limit(c),
 		.symptom = c->symptom,
 		.goodput = o->recent.good,
 		.has_free_workers = rule_acts(CONTROL_RULE_FREE_WORKERS, has_free_workers(c, o, s)),

@@ -107,8 +107,8 @@ has_slower_calls(const struct capacity *c, const struct reading *r, const struct
 
 /* Behind a hidden queue, a scale-in beyond the true limit shows only in that the remaining
  * replicas stay at their highest load, and do not take over the calls. */
-static bool
-has_lost_calls_to_scale_in(const struct capacity *c, const struct observation *o)
+bool
+symptom_has_lost_calls(const struct capacity *c, const struct observation *o)
 {
 	const struct scale_in *last = episode_is_open(&c->episode) ? &c->record.cause :
 								     &c->scale_in;
@@ -128,7 +128,7 @@ is_saturated(const struct capacity *c, const struct observation *o, const struct
 	if (s->drain_s > 0 && s->backlog >= 0)
 		return capacity_limit(c) == 0 && s->goal_replicas == 0 && o->recent.good > 0 &&
 		    s->backlog * call_mix_weight(c) > s->drain_s * o->recent.good;
-	return fills_limit(c, &o->recent, s) || has_lost_calls_to_scale_in(c, o);
+	return fills_limit(c, &o->recent, s) || symptom_has_lost_calls(c, o);
 }
 
 enum symptom

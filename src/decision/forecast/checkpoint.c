@@ -29,6 +29,7 @@ static const struct {
 } parts[] = {
 	PART(control, double),
 	PART(capacity.baseline, double),
+	PART(capacity.saturation, double),
 	PART(model.stats, double),
 	PART(model.errors, float),
 };

@@ -49,6 +49,10 @@ bool forecaster_capacity(const struct forecaster *forecaster, const struct forec
 /* Returns the calls per second as of the last step that knew them, or 0. */
 double forecaster_call_rate(const struct forecaster *forecaster);
 
+/* Returns true, once, if the forecaster has learned something that a new leader could learn again
+ * only through failed calls. Its checkpoint must then not wait for FORECAST_CHECKPOINT_S. */
+bool forecaster_take_news(struct forecaster *forecaster);
+
 /* Appends a checkpoint of the learned state, as text. Appends nothing if the
  * forecaster has had no sample. */
 void forecaster_encode(const struct forecaster *forecaster, struct buf *out);

@@ -2,6 +2,7 @@
  * input.capacity. policy/schema/scaling-input.json describes their fields. */
 #include "decision/forecast/forecast_input.h"
 
+#include "api/row/dialect.h"
 #include "api/wire/wire.h"
 #include "decision/ablation.h"
 #include "decision/evidence/evidence.h"
@@ -173,6 +174,21 @@ sample_calls(const struct target_ctx *d, struct value recent, double last_rate,
 		s->rejected = s->completed * rejected_share / (1 - rejected_share);
 }
 
+/* Returns true if the service measures its own calls. The spec's exporter tells that. Of the calls
+ * that agents report, those are the service's own that name a replica, or come from middleware. */
+static bool
+is_measured_inside(const struct target_ctx *d)
+{
+	const struct row_target_spec *spec = &d->object.target->spec;
+	struct str metric = scaling_spec_call_metric(spec);
+	bool is_from_replicas = d->heard.expected != 0 ||
+	    d->arrivals.source == ARRIVALS_FROM_IN_FLIGHT;
+
+	if (metric.len != 0)
+		return !dialect_is_proxy(metric, spec->dialect);
+	return !wire_bool_or(spec->dialect, "proxy", !is_from_replicas);
+}
+
 /* The metrics come from the input rather than from the windows, so that they
  * include query results and a backtest's rescaling. */
 static struct forecast_sample
@@ -190,6 +206,7 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.existing = existing,
 		.changed_s = in->observed_since_ns / NS_PER_S,
 		.is_rolling = d->rolling,
+		.may_hide_queue = object_is_self_tuning(&d->object) && is_measured_inside(d),
 		.has_arrivals = d->arrivals.source != ARRIVALS_FROM_ENDED_CALLS,
 		.is_queue_empty = d->arrivals.has_queue && d->arrivals.queued == 0,
 		.has_queued = d->arrivals.has_queued,

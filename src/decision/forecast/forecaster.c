@@ -208,6 +208,7 @@ void
 forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 {
 	int64_t step = get_step(s), gap = step - f->seen_step;
+	double limit = capacity_measured_limit(&f->capacity), phase = f->capacity.saturation.phase;
 	struct forecast_sample weighed;
 
 	if (step <= 0 || gap == 0)
@@ -225,8 +226,19 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 		capacity_learn(&f->capacity, &f->observation, &weighed,
 		    MAX(f->control.startup_s, 0));
 	}
+	if (limit != capacity_measured_limit(&f->capacity) || phase != f->capacity.saturation.phase)
+		f->has_news = true;
 	if (get_load(f, s) >= 0)
 		learn_load(f, s, step);
+}
+
+bool
+forecaster_take_news(struct forecaster *f)
+{
+	bool has_news = f->has_news;
+
+	f->has_news = false;
+	return rule_acts(CONTROL_RULE_PROMPT_CHECKPOINT, has_news);
 }
 
 static bool

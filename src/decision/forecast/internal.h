@@ -79,6 +79,7 @@ struct forecaster {
 	/* The rest is not checkpointed. */
 	struct observation observation;
 	int64_t seen_step; /* The last step that had a sample. */
+	bool has_news; /* See forecaster_take_news(). */
 	bool running; /* The model's short-term state is valid. */
 	double calls, bad_calls, preventable_calls; /* Of the current minute. */
 	uint32_t last_desired, ordered; /* `ordered` replicas are starting; 0 = none. */

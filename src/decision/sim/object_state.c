@@ -12,10 +12,16 @@ struct value
 sim_object_spec(const struct sim_ctx *loop, enum row_object kind)
 {
 	bool circuit = kind == ROW_CIRCUIT;
-
-	return value_merge(loop->arena,
+	struct value spec = value_merge(loop->arena,
 	    object_or_empty(circuit ? loop->options->circuit : loop->options->target),
 	    object_or_empty(circuit ? loop->scenario->circuit : loop->scenario->target));
+
+	if (circuit || loop->scenario->server_metrics == 0)
+		return spec;
+	/* Real reports would show this by naming their replicas, of which a model has thousands. */
+	return value_merge(loop->arena,
+	    OBJECT(loop->arena, { "dialect", OBJECT(loop->arena, { "proxy", value_bool(false) }) }),
+	    spec);
 }
 
 static const char *

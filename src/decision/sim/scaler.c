@@ -83,15 +83,26 @@ begin_tick(struct target *t, int64_t at_s)
 		IGNORE_RESULT(forecaster_decode(t->forecaster, buf_str(&t->checkpoint)));
 		return false;
 	}
-	if ((at_s - TICK_LATE_S) % FORECAST_CHECKPOINT_S == 0) {
-		buf_clear(&t->checkpoint);
-		forecaster_encode(t->forecaster, &t->checkpoint);
-	}
 	if (value_defined(t->loop->queried))
 		t->object.tick.queried = OBJECT(arena, { t->object.key, t->loop->queried });
 	if (value_defined(t->loop->circuit))
 		pipeline_tick_circuits(&t->object.tick, arena, value_array(&t->loop->circuit, 1));
 	return true;
+}
+
+static enum err
+run_tick(struct target *t, int64_t at_s, const struct pipeline_observed *observed,
+    struct diag *diag)
+{
+	struct tick_result result;
+	enum err e = sim_object_tick(&t->object, observed, &result, diag);
+
+	if (forecaster_take_news(t->forecaster) ||
+	    (at_s - TICK_LATE_S) % FORECAST_CHECKPOINT_S == 0) {
+		buf_clear(&t->checkpoint);
+		forecaster_encode(t->forecaster, &t->checkpoint);
+	}
+	return e;
 }
 
 static enum err
@@ -124,7 +135,7 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, uns
 		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
 	}
 	if (at_s > TICK_LATE_S && (at_s - TICK_LATE_S) % TICK_SCALE_S == 0 && begin_tick(t, at_s) &&
-	    sim_object_tick(&t->object, &observed, &result, diag) != OK)
+	    run_tick(t, at_s, &observed, diag) != OK)
 		return ERR_EVAL;
 	IGNORE_RESULT(sim_object_event(&t->object, at_s * 1000, &observed, &result));
 	t->decided = t->object.driver.desired;

@@ -39,6 +39,7 @@ decision_tests = \
 	tests/unit/decision/capacity/test_capacity \
 	tests/unit/decision/capacity/test_episode \
 	tests/unit/decision/capacity/test_mitigation \
+	tests/unit/decision/capacity/test_saturation \
 	tests/unit/decision/target/test_hourly_baseline \
 	tests/unit/decision/rollout/test_comparison \
 	tests/unit/decision/rollout/test_analysis \
@@ -124,6 +125,7 @@ tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_capacity_test_capacity_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_capacity_test_episode_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_capacity_test_mitigation_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_capacity_test_saturation_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_comparison_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_analysis_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -162,6 +164,7 @@ tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 # These run simulations, and fixed samples of the benchmarks `harm` and `rollouts`.
 sample_tests = \
 	tests/unit/decision/test_forced_sizes.py \
+	tests/unit/decision/test_hidden_queue.py \
 	tests/unit/decision/test_surges.py \
 	tests/unit/decision/test_work.py \
 	tests/unit/decision/test_harm_sample.py \

@@ -77,6 +77,29 @@ TEST(new_leader_continues_from_the_checkpoint)
 	assert_true(value_eq(restored_state(f), wire_get(checkpoint, "state")));
 }
 
+TEST(step_that_may_reveal_a_hidden_limit_is_checkpointed_at_once)
+{
+	struct forecast_sample sample = {
+		.completed = 100, .latency_s = 0.2, .slow_share = -1, .may_hide_queue = true
+	};
+	struct fixture *f = *state;
+	struct forecasters set = { 0 };
+
+	put_target(f, CHECKOUT, 1, 10);
+	for (int i = 0; i <= 12; i++) {
+		struct value row;
+
+		sample.time_s = BEGIN_S + i * FORECAST_STEP_S;
+		sample.ready = sample.existing = sample.desired = i < 12 ? 6 : 5;
+		forecaster_observe(acquire(f, &set, 1), &sample);
+		/* The time stands still here, so that no periodic checkpoint is due. */
+		row = forecasters_checkpoint(&set, STR(CHECKOUT), BEGIN_S, f->arena);
+		assert_int_equal(value_defined(row), i == 12);
+	}
+	assert_false(value_defined(forecasters_checkpoint(&set, STR(CHECKOUT), BEGIN_S, f->arena)));
+	forecasters_sweep(&set, 0);
+}
+
 TEST(deleted_target_keeps_no_checkpoint)
 {
 	struct fixture *f = *state;
