@@ -6,6 +6,9 @@
 #
 # Benchmark group `floods`: sends an anonymous client's requests to such servers.
 #
+# Benchmark group `hidden-queue`: overstates the limit of services whose metrics omit their queue,
+# first in that model, and then on real servers.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_harm() {
@@ -58,6 +61,22 @@ group_floods() {
 	while read -r -a fields; do
 		row floods "${fields[@]}"
 	done <floods.out
+}
+
+group_hidden_queue() {
+	local PATH=$PATH:/usr/sbin
+	prepare regent regentd regent-agent tests/bench/harm/bench_harm
+	python3 "$top/tests/bench/harm/hidden_queue.py" tests/bench/harm/bench_harm ./regent \
+		--seed "${SEED:-59}" >harm.out || fail "the simulation failed"
+	row hidden-queue services "$(median harm.out services)" services
+	row hidden-queue outages "$(median harm.out outages)" % '<=' 15
+	row hidden-queue failed "$(median harm.out failed)" % '<=' 15
+	row hidden-queue failed_in_50_hours "$(median harm.out failed_in_50_hours)" % '<=' 0.5
+	row hidden-queue false_limits.noise_5 "$(median harm.out false_limits.noise_5)" % '<=' 2
+	row hidden-queue false_limits.noise_10 "$(median harm.out false_limits.noise_10)" %
+	"$top/contrib/setup" haproxy puma >&2 || fail "contrib/setup failed"
+	"$top/contrib/peers" gunicorn tomcat || fail "cannot install the peers"
+	live_rows scaling/bench_stock_servers --overstated --seed "${SEED:-1}" --lead 0 --duration 780
 }
 
 # sample_floor REACHED MARGIN SIZE: prints the floor for a random sample of SIZE. REACHED is

@@ -30,6 +30,9 @@ static const struct population populations[] = {
 	{ "stated", .statement = 1 },
 	{ "overstated", .statement = 4, .has_inner_pool = true },
 	{ "overstated_hidden", .statement = 4 },
+	{ "hidden_queue", .statement = 4, .required_key = "\"hidden_queue\": 1" },
+	{ "oversized_5", .statement = 1, .oversized_noise = 0.05 },
+	{ "oversized_10", .statement = 1, .oversized_noise = 0.1 },
 	{ "saturated_dependency", .statement = 1, .required_key = "bottleneck" },
 	{ "unstated", .statement = 0 },
 	{ "containers", .statement = 1, .runs_in_containers = true },
@@ -51,6 +54,7 @@ struct run {
 	enum signal signal;
 	double target; /* Per replica. */
 	bool is_verbose;
+	bool has_measured_limit; /* The last decision was based on one. */
 };
 
 static void
@@ -71,7 +75,10 @@ on_second(void *ctx, int64_t at_s, const struct sim_second *second, const char *
 static void
 on_decision(void *ctx, const struct sim_decision *d)
 {
-	if (((struct run *)ctx)->is_verbose)
+	struct run *run = ctx;
+
+	run->has_measured_limit = str_find(d->reason, STR("a measured limit"), 0) >= 0;
+	if (run->is_verbose)
 		printf("%5lld s: %.0f -> %.0f: " STR_FMT "\n", (long long)d->at_s,
 		    value_to_double(d->previous), value_to_double(d->current), STR_ARG(d->reason));
 }
@@ -234,12 +241,13 @@ try_alone(struct sim_scenario *scenario, uint64_t index, uint64_t hours, bool is
 {
 	static struct runs runs;
 	bool is_long = hours * 3600 > RUN_S;
+	struct run regent = { .timeline = &runs.regent, .is_verbose = is_verbose };
 	struct verdict verdict = { 0 };
 	double largest = 0;
 
 	if (is_long)
 		prolong_scenario(scenario, hours);
-	play(scenario, true, &(struct run){ .timeline = &runs.regent, .is_verbose = is_verbose });
+	play(scenario, true, &regent);
 	if (!is_long) {
 		play(scenario, false, &(struct run){ .timeline = &runs.fixed });
 		runs.largest = runs.fixed;
@@ -251,6 +259,8 @@ try_alone(struct sim_scenario *scenario, uint64_t index, uint64_t hours, bool is
 	switches_print_acted();
 	for (size_t p = NO_OVERSHOOT; p < PROPERTIES; p++)
 		printf("\"%s\": %d, ", property_names[p], verdict.violations[p][0] != '\0');
+	printf("\"failed_at_end\": %.4f, \"has_measured_limit\": %d, ",
+	    share_between(&runs.regent, BINS - 30 * 60 / BIN_S, BINS), regent.has_measured_limit);
 	printf("\"failed\": %.6f, \"replica_hours\": %.3f, \"peak_size\": %.0f}\n",
 	    failed_share(&runs.regent), replica_hours(&runs.regent), largest);
 }

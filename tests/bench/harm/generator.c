@@ -54,6 +54,8 @@ draw_utilization(struct service *s)
 {
 	if (s->population.has_faulty_scrapes)
 		return FORECAST_UTILIZATION;
+	if (s->population.oversized_noise != 0)
+		return log_uniform(s, 0.08, 0.35);
 	if (chance(s, 0.25))
 		return log_uniform(s, 1.1, 3);
 	return chance(s, 1.0 / 3) ? log_uniform(s, 0.08, 0.35) : uniform(s, 0.5, 0.8);
@@ -69,8 +71,10 @@ add_monitoring(struct service *s, struct arena *arena)
 
 	if (s->population.has_faulty_scrapes)
 		is_scraped = at_server = true;
+	if (s->population.oversized_noise != 0)
+		at_server = true;
 	if (at_server) {
-		bool is_hidden = chance(s, 0.5);
+		bool is_hidden = chance(s, 0.5) || s->population.oversized_noise != 0;
 
 		add_key(s, "server_metrics", 1);
 		add_key(s, "hidden_queue", is_hidden && !s->population.has_inner_pool);
@@ -178,7 +182,7 @@ add_events(struct service *s)
 {
 	buf_add_c(&s->json, "\"events\": [");
 	add_routes(s);
-	for (int i = 0; i < EVENTS_MAX; i++) {
+	for (int i = 0; i < EVENTS_MAX && s->population.oversized_noise == 0; i++) {
 		double from_s = round(FIRST_EVENT_S + i * EVENT_SPACING_S + uniform(s, 0, 900));
 
 		if (!add_dimension_events(s, from_s) && chance(s, 0.7))
@@ -229,7 +233,7 @@ generate_service(struct arena *arena, struct population population, uint64_t see
 	add_duration(&s, "call_duration", s.call_s);
 	add_key(&s, "load", s.load);
 	add_duration(&s, "network_latency", latency_s);
-	add_key(&s, "noise", uniform(&s, 0, 0.05));
+	add_key(&s, "noise", fmax(uniform(&s, 0, 0.05), population.oversized_noise));
 	add_key(&s, "cpu", draw_cpu(&s));
 	add_key(&s, "round_robin", chance(&s, 0.5));
 	add_duration(&s, "timeout", s.timeout_s);
@@ -245,7 +249,8 @@ generate_service(struct arena *arena, struct population population, uint64_t see
 	histogram = add_monitoring(&s, arena);
 	goal = add_dimensions(&s, arena);
 	/* A tight SLO changes the size at a constant load too, and any SLO adds steps to a goal. */
-	if (!population.has_faulty_scrapes && s.population.goal == GOAL_CONCURRENCY)
+	if (!population.has_faulty_scrapes && population.oversized_noise == 0 &&
+	    s.population.goal == GOAL_CONCURRENCY)
 		slo = draw_slo(&s, arena, s.call_s + latency_s);
 	add_events(&s);
 	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s%s",

@@ -52,6 +52,9 @@ struct population {
 	bool runs_in_containers;
 	/* The size is right, the load is constant, and each event loses or delays scrapes. */
 	bool has_faulty_scrapes;
+	/* Unless it is 0, the size is far too large, the service's own metrics omit its queue, and
+	 * the load has this noise and no events. Every measured limit is then a false one. */
+	double oversized_noise;
 	bool has_arrivals; /* An agent also counts the calls when they reach the proxy. */
 	const char *required_key; /* Services without this key are skipped; may be NULL. */
 	enum goal goal;

@@ -12,6 +12,9 @@ properties are those of harm/properties.c, with these differences:
 * A run is too short to show a trap, so its last minute must be served instead.
 * No HPA runs. Its cost is computed from the offered load, without noise or delay.
 * With so few cases, the limit on the 99th percentile of the cost applies to each one.
+
+With --overstated, the servers are those of HIDING_SERVERS instead, and `concurrency` is four times
+too high. Calls must then fail for a while, so only the outcome is judged, and no fixed pool runs.
 """
 import argparse
 import asyncio
@@ -32,6 +35,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 import yaml
+from harness import peers
 from harness.fleet import OK, Fleet, free_port, run_regent, save_requests, wait_until, write
 
 PYTHON = "/usr/bin/python3"  # Only this interpreter finds Debian's modules.
@@ -48,15 +52,34 @@ COST_FLOOR, COST_GOAL = 3, 2
 MEDIAN_COST_FLOOR, MEDIAN_COST_GOAL = 1.6, 1
 HPA_TARGET, HPA_STABILIZATION_S = 0.7, 300
 
-# `rate` is the base load in calls/s. It keeps about one replica busy.
-Server = collections.namedtuple("Server", "argv workers call_s timeout_s rate")
+# `rate` is the base load in calls/s. It keeps about one replica busy. `query` asks for a duration.
+Server = collections.namedtuple(
+    "Server",
+    "argv workers call_s timeout_s rate scrape_host query",
+    defaults=("127.0.0.1", "{s:.3f}"),
+)
 SERVERS = {
     "gunicorn": Server((*GUNICORN, "--workers=2"), 2, 0.25, 5, 7),
     "asyncio": Server((PYTHON, "stock_servers.py", "{port}", "3"), 3, 0.5, 5, 5),
     "slow": Server((*GUNICORN, "--threads=8"), 8, 8, 60, 1),
 }
-# The initial size, the load before and after the event, and the factor on a call's duration.
-Scenario = collections.namedtuple("Scenario", "replicas before after slower")
+# These respond to scrapes at once, so that nothing at all shows their queue.
+HIDING = {"workers": 4, "call_s": 0.8, "timeout_s": 5, "rate": 4.5, "scrape_host": "127.0.0.2"}
+HIDING_GUNICORN = (*GUNICORN, "--config=python:stock_servers")
+TOMCAT = (
+    *("env", "SLOWDOWN=1", "THREADS=4", "WORKERS=4", "java", "-Xmx64m", "-XX:+UseSerialGC"),
+    *("-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "TomcatApp"),
+)
+HIDING_SERVERS = {
+    "sync": Server((*HIDING_GUNICORN, "--workers=4"), **HIDING),
+    "gthread": Server((*HIDING_GUNICORN, "--threads=4"), **HIDING),
+    "puma": Server(("puma", "-t4:4", "-btcp://127.0.0.1:{port}", "stock_servers.ru"), **HIDING),
+    "tomcat": Server(TOMCAT, **HIDING, query="ms={ms}"),
+}
+# The initial size, the load before and after the event, the factor on a call's duration, and
+# `concurrency` as a multiple of the workers.
+Scenario = collections.namedtuple("Scenario", "replicas before after slower stated", defaults=(1,))
+OVERSTATED = Scenario(6, 5, 5, 1, 4)  # The load keeps 4.5 replicas busy, and seems to need 2.
 SCENARIOS = {
     "steady": Scenario(6, 1, 1, 1),
     "step": Scenario(2, 1, 5, 1),
@@ -155,6 +178,7 @@ class Pool:
         folder = os.path.join(self.host.home, "samples", str(len(self.host.processes)))
         os.makedirs(folder)
         env = {"PROMETHEUS_MULTIPROC_DIR": folder} if "gunicorn" in self.server.argv else {}
+        env |= {"PORT": str(port), "SCRAPE_HOST": self.server.scrape_host}
         argv = (word.format(port=port) for word in self.server.argv)
         self.replicas[port] = Replica(self.host.spawn(self.name, *argv, **env), time.monotonic())
 
@@ -184,7 +208,8 @@ class Pool:
         """Sends one call. HAProxy enforces the timeout."""
         begin = self.host.now()
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
-        writer.write(f"GET /?{work_s:.3f} HTTP/1.0\r\n\r\n".encode())
+        query = self.server.query.format(s=work_s, ms=round(1000 * work_s))
+        writer.write(f"GET /?{query} HTTP/1.0\r\n\r\n".encode())
         response = await reader.read()
         writer.close()
         self.calls.append(Call(begin, response[9:12] == b"200", self.host.now() - begin))
@@ -201,13 +226,12 @@ class Pool:
 class Case:
     """One server in one scenario."""
 
-    def __init__(self, host, name):
-        self.host, self.name = host, name
-        server, scenario = name.split("-")
-        self.server, self.scenario = SERVERS[server], SCENARIOS[scenario]
+    def __init__(self, host, name, server, scenario):
+        self.host, self.name, self.server, self.scenario = host, name, server, scenario
         size = self.scenario.replicas
         self.scaled = Pool(host, name, self.server, size, max(4 * size, 10) + 8)
         self.fixed = Pool(host, name + "-fixed", self.server, size, size)
+        self.pools = [self.scaled, self.fixed]
 
     def load(self, at):
         """Returns the calls per second and their mean duration."""
@@ -222,7 +246,7 @@ class Case:
                 await self.host.sleep_until(at)
                 rate, call_s = self.load(at)
                 work_s = call_s * rng.uniform(0.8, 1.2)
-                for pool in self.scaled, self.fixed:
+                for pool in self.pools:
                     calls.create_task(pool.call(work_s))
                 at += rng.expovariate(rate)
 
@@ -231,7 +255,7 @@ class Case:
         path = f"{self.host.home}/requested/{self.name}.json"
         with contextlib.suppress(FileNotFoundError), open(path, encoding="utf-8") as file:
             self.scaled.size = json.load(file)["desired"]
-        is_ready = self.scaled.reconcile() & self.fixed.reconcile()
+        is_ready = all([pool.reconcile() for pool in self.pools])
         os.replace(
             write(
                 self.host.home,
@@ -312,23 +336,61 @@ class Case:
         return cost if is_served else None
 
 
+class OverstatedCase(Case):
+    """A server that hides its queue, and that Regent scales in until it is saturated."""
+
+    SETTLED_S = 60 + 2 * SCRAPE_S  # The histogram's range then covers only one size.
+
+    def __init__(self, host, name):
+        super().__init__(host, name, HIDING_SERVERS[name], OVERSTATED)
+        self.pools = [self.scaled]
+        self.limit, self.saturated_loads = 0, []
+
+    def timeline_line(self, explained):
+        """Also records the measured limit, and the load of a replica while calls are lost."""
+        given = (explained.get("now") or {}).get("input", {})
+        self.limit = given.get("capacity", {}).get("measured_limit", 0)
+        since = self.host.now() - self.SETTLED_S
+        size, *other_sizes = {s.ready for s in self.scaled.samples if s.time >= since}
+        if not other_sizes and size * self.server.workers < math.prod(self.load(0)):
+            rate, time_ms = (given["metrics"][key] for key in ("request_rate", "mean_latency_ms"))
+            self.saturated_loads.append(rate * time_ms / 1000 / size)
+        return super().timeline_line(explained)
+
+    def print_rows(self, begin, end):
+        workers = self.server.workers
+        for name, value, rest in (
+            ("saturated_load.min", min(self.saturated_loads, default=0), "calls"),
+            ("saturated_load.max", max(self.saturated_loads, default=0), "calls"),
+            ("limit", self.limit, f"calls <= {workers * 1.1}"),
+            ("overload", self.overload_s(begin, end), "s"),
+            ("failed", 100 * self.scaled.failed(begin, end), "%"),
+            ("failed_at_end", 100 * self.scaled.failed(end - 60, end), f"% <= {100 * SERVED}"),
+            ("size_at_end", self.scaled.size, "replicas"),
+        ):
+            print(f"{self.name}.{name} {round(value, 3):g} {rest}")
+
+
+def compile_tomcat(folder):
+    os.environ["CLASSPATH"] = f"{folder}:{peers.peer('tomcat')}/*"
+    source = f"{HERE}/../containers/apps/TomcatApp.java"
+    subprocess.run(["javac", "-d", folder, source], check=True)
+
+
 def start_services(host, cases, prometheus_port, scrapes_proxy):
     metrics_port = free_port()
     config = HAPROXY.format(home=host.home, metrics_port=metrics_port) + "".join(
-        pool.haproxy_config() for case in cases for pool in (case.scaled, case.fixed)
+        pool.haproxy_config() for case in cases for pool in case.pools
     )
     host.spawn("haproxy", "haproxy", "-db", "-f", write(host.home, "haproxy.cfg", config))
-    jobs = {case.name: case.scaled.ports for case in cases}
+    jobs = {c.name: [f"{c.server.scrape_host}:{port}" for port in c.scaled.ports] for c in cases}
     if scrapes_proxy:
-        jobs["haproxy"] = [metrics_port]
+        jobs["haproxy"] = [f"127.0.0.1:{metrics_port}"]
     config = {
         "global": {"scrape_interval": f"{SCRAPE_S}s"},
         "scrape_configs": [
-            {
-                "job_name": job,
-                "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in ports]}],
-            }
-            for job, ports in jobs.items()
+            {"job_name": job, "static_configs": [{"targets": addresses}]}
+            for job, addresses in jobs.items()
         ],
     }
     host.spawn(
@@ -358,7 +420,7 @@ def start_regent(fleet, url, cases, folder):
         manifest = yaml.safe_load(file)
     for case in cases:
         spec = manifest["targets"][f"local/shop/deployment/{case.name}"]
-        spec.update(mode="enforce", concurrency=case.server.workers)
+        spec.update(mode="enforce", concurrency=case.scenario.stated * case.server.workers)
     targets = write(folder, "targets.yaml", yaml.dump(manifest))
     fleet.start()
     fleet.agent(
@@ -409,6 +471,8 @@ async def run(host, fleet, cases, options, url):
         *(case.send_load(options.seed, options.duration) for case in cases),
     )
     costs = [case.print_rows(-options.lead, options.duration) for case in cases]
+    if options.overstated:
+        return
     served = [cost for cost in costs if cost is not None]
     print(f"cost.excluded {len(costs) - len(served)} cases")
     if served:
@@ -419,7 +483,7 @@ async def run(host, fleet, cases, options, url):
 
 
 def main():
-    names = [f"{server}-{scenario}" for server in SERVERS for scenario in SCENARIOS]
+    names = {f"{a}-{b}": (SERVERS[a], SCENARIOS[b]) for a in SERVERS for b in SCENARIOS}
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n", 1)[0])
     parser.add_argument(
         "--only",
@@ -429,6 +493,7 @@ def main():
         metavar="CASE",
         help="run only these cases, such as gunicorn-step",
     )
+    parser.add_argument("--overstated", action="store_true", help="run those cases instead")
     parser.add_argument("--lead", type=int, default=180, help="seconds before the event")
     parser.add_argument("--duration", type=int, default=660, help="seconds after the event")
     parser.add_argument("--seed", type=int, default=1, help="the seed of the load")
@@ -449,7 +514,11 @@ def main():
     fleet = Fleet(1, "--prometheus-url", url)
     host = Host(fleet.home)
     try:
-        cases = [Case(host, name) for name in options.only]
+        if options.overstated:
+            compile_tomcat(host.home)
+            cases = [OverstatedCase(host, name) for name in HIDING_SERVERS]
+        else:
+            cases = [Case(host, name, *names[name]) for name in options.only]
         start_services(host, cases, port, options.scrape_proxy)
         asyncio.run(run(host, fleet, cases, options, url))
     finally:

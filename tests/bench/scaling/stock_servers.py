@@ -1,12 +1,14 @@
 """The applications of bench_stock_servers.py, instrumented as prometheus_client documents.
 
-    gunicorn stock_servers:wsgi
+    gunicorn [--config=python:stock_servers] stock_servers:wsgi
     python3 stock_servers.py PORT POOL_SIZE
 
 A call to /?SECONDS sleeps that long, so a replica's capacity does not depend on the machine.
 Under gunicorn, calls and scrapes wait for a worker in a queue that the histogram does not see.
+With --config, its master process also responds to scrapes, at SCRAPE_HOST:PORT.
 The asyncio server times the wait for its connection pool, and responds to scrapes at once.
 """
+import os
 import sys
 import time
 
@@ -19,11 +21,21 @@ DURATION = prometheus_client.Histogram(
 )
 
 
+def registry_of_all_workers():
+    registry = prometheus_client.CollectorRegistry()
+    multiprocess.MultiProcessCollector(registry)
+    return registry
+
+
+def when_ready(_):
+    """This is a hook of gunicorn."""
+    port, host = int(os.environ["PORT"]), os.environ["SCRAPE_HOST"]
+    prometheus_client.start_http_server(port, host, registry_of_all_workers())
+
+
 def wsgi(environ, start_response):
     if environ["PATH_INFO"] == "/metrics":
-        registry = prometheus_client.CollectorRegistry()
-        multiprocess.MultiProcessCollector(registry)
-        return prometheus_client.make_wsgi_app(registry)(environ, start_response)
+        return prometheus_client.make_wsgi_app(registry_of_all_workers())(environ, start_response)
     with DURATION.labels("200").time():
         time.sleep(float(environ["QUERY_STRING"]))
     start_response("200 OK", [("Content-Length", "0")])

@@ -8,11 +8,13 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.util.concurrent.Semaphore;
+import org.apache.catalina.connector.Connector;
 import org.apache.catalina.startup.Tomcat;
 
 /**
  * Tomcat with THREADS threads, and the metric names of Spring Boot. A semaphore stands for a pool
- * of WORKERS connections, which is the true limit, and which no metric shows.
+ * of WORKERS connections, which is the true limit, and which no metric shows. With SCRAPE_HOST,
+ * scrapes have their own connector and threads, like Spring Boot's management port.
  */
 public class TomcatApp extends HttpServlet {
     static final int SLOWDOWN = Integer.parseInt(System.getenv("SLOWDOWN"));
@@ -47,9 +49,17 @@ public class TomcatApp extends HttpServlet {
     public static void main(String[] args) throws Exception {
         var tomcat = new Tomcat();
         tomcat.setBaseDir("/tmp");
-        tomcat.setPort(8000);
+        int port = Integer.parseInt(System.getenv().getOrDefault("PORT", "8000"));
+        tomcat.setPort(port);
         tomcat.getConnector().setProperty("maxThreads", System.getenv("THREADS"));
         tomcat.getConnector().setProperty("bindOnInit", "false");
+        if (System.getenv("SCRAPE_HOST") != null) {
+            var scrapes = new Connector();
+            scrapes.setPort(port);
+            scrapes.setProperty("address", System.getenv("SCRAPE_HOST"));
+            tomcat.getConnector().setProperty("address", "127.0.0.1");
+            tomcat.getService().addConnector(scrapes);
+        }
         var context = tomcat.addContext("", null);
         Tomcat.addServlet(context, "app", new TomcatApp()).addMapping("/");
         tomcat.start();
