@@ -29,7 +29,6 @@
 /* A smaller change of the rate or the time is common without a flood, because a few costly calls
  * decide the mean time. It adds at most this factor to the size, until the baseline follows. */
 #define MIX_CHANGE 1.25
-#define WEIGHT_MAX 1e6 /* Calls of a second beside those of a microsecond. */
 
 /* Returns three relative standard errors of the calls of one step, at the weighed `rate`. */
 static double
@@ -102,9 +101,11 @@ follow_unknown_flood(const struct capacity *c, const struct observation *o,
 	double error = noise(s, s->completed);
 	/* Once the readings have followed the change, a weight would count it a second time. */
 	bool has_changed = factor > MIX_CHANGE + error && (1 + error) * s->completed < o->demand;
-	/* Fewer calls also end if slower ones have filled the replicas, or are still running. */
+	/* Fewer calls also end if slower ones have filled the replicas, or are still running.
+	 * Behind a hidden queue, nothing else may show that, so chance gets no allowance. */
+	double most_load = (PROVEN_MARGIN + (s->may_hide_queue ? 0 : error)) * b->proven;
 	bool may_be_full = episode_is_open(&c->episode) ||
-	    s->completed * s->latency_s > PROVEN_MARGIN * b->proven * o->size;
+	    s->completed * s->latency_s > most_load * o->size;
 	bool may_be_late = SLOWER_CALLS * b->call_s * s->weight > FORECAST_STEP_S;
 	bool is_costlier = has_changed && !may_be_full && !may_be_late;
 
@@ -131,7 +132,7 @@ call_mix_learn(struct capacity *c, const struct observation *o, const struct for
 			factor = discount(c, o, &s);
 	}
 	if (factor != 1)
-		c->baseline.weight = bounded(s.weight * factor, 1 / WEIGHT_MAX, WEIGHT_MAX);
+		c->baseline.weight = s.weight * factor;
 }
 
 struct forecast_sample

@@ -278,11 +278,15 @@ void call_mix_learn(struct capacity *c, const struct observation *o,
 struct forecast_sample call_mix_weigh(const struct capacity *c,
     const struct forecast_sample *sample);
 
-/* Returns the weighed calls for one real call, which is above 0 and at most 1. */
+#define CALL_WEIGHT_MAX 1e6 /* Calls of a second beside those of a microsecond. */
+
+/* Returns the weighed calls for one real call. It is 1 until the mix first changes. */
 static inline double
 call_mix_weight(const struct capacity *c)
 {
-	return c->baseline.weight > 0 ? c->baseline.weight : 1;
+	double weight = c->baseline.weight;
+
+	return weight > 0 ? bounded(weight, 1 / CALL_WEIGHT_MAX, CALL_WEIGHT_MAX) : 1;
 }
 
 /* Symptoms (symptom.c) and sizes (steps.c), which have no state of their own */
