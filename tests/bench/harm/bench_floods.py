@@ -6,9 +6,9 @@ Each case is a service whose ordinary calls need 4 replicas, with Regent's defau
 minutes, a client adds 100 requests a second that cause next to no work. In the case `costly`, the
 ordinary calls rise instead. A case is named SOURCE.FLOOD, after the source of its metrics.
 
-All cases run at the same time, for 11 minutes. Standard output has the rows for contrib/bench, and
-standard error has each change of a size with its reason. The script needs root, and runs the
-programs in $builddir.
+All cases run at the same time, for 11 minutes, and need two idle cores. On a busy machine, choose a
+few of them. Standard output has the rows for contrib/bench, and standard error has each change of a
+size with its reason. The script needs root, and runs the programs in $builddir.
 """
 import argparse
 import asyncio
@@ -62,7 +62,7 @@ class Flooded(real.Pool):
         return "15s"  # By default, the observations of all pools would take half a core.
 
     def check_delay(self, late_s):
-        """A late load comes as a burst, which can only add replicas, so the run goes on."""
+        """The run goes on, so that its decisions can be read. A late load fails its own row."""
         self.late_s = max(self.late_s, late_s)
 
     def follow(self, at_s):
@@ -175,7 +175,7 @@ def main():
         fleet.assert_no_crash()
     for case in cases:
         case.report()
-    print(f"longest_delay_of_load {max(case.late_s for case in cases):.1f} s")
+    print(f"longest_delay_of_load {max(c.late_s for c in cases):.1f} s <= {real.LATE_MAX_S}")
     print(f"The run took {namespaces.cpu_time_s():.0f} s of CPU time", file=sys.stderr)
 
 
