@@ -75,7 +75,7 @@ discount(const struct capacity *c, const struct observation *o, const struct for
 	double by_count = rate_before(c, o) / s->completed;
 	double by_work = s->latency_s / c->baseline.call_s;
 
-	return MIN(s->is_service_time || by_count == 0 ? MAX(by_count, by_work) : by_count, 1);
+	return MIN(sample_omits_wait(s) || by_count == 0 ? MAX(by_count, by_work) : by_count, 1);
 }
 
 /* The end of a flood. Each function returns the factor for the weight. */
@@ -122,6 +122,10 @@ call_mix_learn(struct capacity *c, const struct observation *o, const struct for
 		return;
 	if (s.weight < 1)
 		factor = follow_known_flood(c, &s);
+	/* A flood that has only become smaller may come in pulses, of which a step holds more or
+	 * fewer by chance. Its next rise is then too small to make the calls clearly faster. */
+	if (factor > 1 && MIX_CHANGE * s.weight * factor < 1)
+		c->flood_filled_s = s.time_s + s.range_s + 2 * FORECAST_STEP_S;
 	if (factor == 1 && is_timed(c, &s))
 		factor = follow_unknown_flood(c, o, &s);
 	if (factor == 1 && is_timed(c, &s)) {

@@ -33,7 +33,7 @@ struct forecast_sample {
 	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */
 	/* Calls per second that may fail, but are no retries (metrics/window/arrivals.c). */
 	double least_demand;
-	bool is_service_time; /* `latency_s` omits that wait, and all failed calls. */
+	bool is_service_time; /* `latency_s` omits any wait at the proxy, and all failed calls. */
 	double weight; /* By which call_mix_weigh() has multiplied the rates; 0 = it has not. */
 
 	/* The spec */

@@ -203,8 +203,7 @@ struct capacity {
 	struct episode_record record;
 	struct mitigation mitigation; /* It means something only while the episode is open. */
 	struct tolerated tolerated;
-	int64_t
-	    flood_filled_s; /* When the latest cheap calls will fill the range of the metrics. */
+	int64_t flood_filled_s; /* Until then, further calls belong to the latest flood. */
 	uint32_t size; /* Of the last step. */
 	double demand; /* Of the last step. */
 	uint32_t resting; /* The size before an episode that the load did not cause; 0 = none. */
@@ -277,6 +276,14 @@ void call_mix_learn(struct capacity *c, const struct observation *o,
 /* Returns `sample` with weighed calls. The backlog stays as it is. */
 struct forecast_sample call_mix_weigh(const struct capacity *c,
     const struct forecast_sample *sample);
+
+/* Returns true if the sample's time of a call has no wait for a worker. A proxy without a limit,
+ * such as Envoy, passes each call on at once, and the call then waits inside a replica. */
+static inline bool
+sample_omits_wait(const struct forecast_sample *s)
+{
+	return s->is_service_time && s->has_queued;
+}
 
 #define CALL_WEIGHT_MAX 1e6 /* Calls of a second beside those of a microsecond. */
 

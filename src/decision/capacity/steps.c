@@ -133,11 +133,11 @@ choose_step(const struct capacity *c, const struct observation *o, const struct 
 	double plan = FORECAST_UTILIZATION * capacity_limit(c), size = c->mitigation.measured_size;
 	/* Fewer calls end while the queue fills, although no fewer arrive. */
 	double rate = MAX(o->demand, c->baseline.rate);
-	double need = plan > 0 ? rate * o->recent.call_s / plan : 0;
+	double need = plan > 0 && sample_omits_wait(s) ? rate * o->recent.call_s / plan : 0;
 
 	/* A time without the queue shows at once how many replicas the calls need. It includes the
 	 * wait for a saturated dependency, so the step is bounded, and a trial judges it. */
-	if (rule_acts(CONTROL_RULE_MEASURED_STEP, s->is_service_time && need > s->tolerance * size))
+	if (rule_acts(CONTROL_RULE_MEASURED_STEP, need > s->tolerance * size))
 		return to_replicas(bounded(need, SMALL_STEP * size, LARGE_STEP * size));
 	/* With few workers, an ordinary wait for one of them makes healthy replicas look full. */
 	if (rule_acts(CONTROL_RULE_COMPUTED_LOAD, symptom_is_only_computed(c, o, s)))

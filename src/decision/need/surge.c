@@ -114,7 +114,9 @@ static double
 weighted_rate(const struct target_ctx *d, double rate, double call_s)
 {
 	const struct window_work *work = &d->work;
-	double weight = work->call_s / call_s;
+	/* A flood lowers `call_s` until the mere wait of its calls would match it. */
+	double full_s = work->includes_wait ? MAX(call_s, work->usual_latency_s) : call_s;
+	double weight = work->call_s / full_s;
 	bool piles_up = work->pile_up_rate >= PILE_UP_SHARE * (rate - d->in.arrivals.usual);
 
 	/* The ended calls show all of the work if the replicas keep up, or once their latency has

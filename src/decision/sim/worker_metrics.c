@@ -94,10 +94,11 @@ report_calls(struct worker_metrics *m, struct reporter *reporter,
 	m->n_reported += all;
 }
 
-/* Reports a scrape of the proxy, and the time of `n_served` calls from its log. */
+/* Reports a scrape of the proxy, and the time of `n_served` calls from its log. Their latencies sum
+ * to `latency_s`. A proxy without a queue cannot tell the wait from the rest of that time. */
 static void
 report_arrivals(struct reporter *reporter, const struct sim_scenario *s,
-    const struct worker_second *second, uint64_t n_served)
+    const struct worker_second *second, uint64_t n_served, double latency_s)
 {
 	struct report_series to = reporter_series(reporter, 0, 0);
 	struct arrival_counts counts = { 0 };
@@ -107,14 +108,15 @@ report_arrivals(struct reporter *reporter, const struct sim_scenario *s,
 	counts.v[ARRIVAL_ARRIVED] = (uint64_t)round(second->calls + second->retries +
 	    second->flood_arrived);
 	counts.v[ARRIVAL_FAILED] = (uint64_t)round(second->failed + second->flood_failed);
+	counts.v[ARRIVAL_SERVED] = n_served;
 	if (s->cancels != 0 && s->round_robin == 0) {
 		counts.v[ARRIVAL_QUEUES] = 1;
 		counts.v[ARRIVAL_QUEUED] = (uint64_t)round(second->queued);
-		counts.v[ARRIVAL_SERVED] = n_served;
 		counts.v[ARRIVAL_SERVICE_MS] = (uint64_t)((double)n_served * second->service_s *
 		    1000);
 	} else {
 		counts.v[ARRIVAL_ACTIVE] = (uint64_t)round(second->queued + second->in_service);
+		counts.v[ARRIVAL_SERVICE_MS] = (uint64_t)(latency_s * 1000);
 	}
 	buckets_add_arrivals(to.buckets, to.key, &counts, to.now_s);
 }
@@ -278,6 +280,7 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 	bool is_lost = second->no_metrics == 1;
 	bool has_agent = reporter != NULL && m->sim->scenario->scrape_s == 0 && !is_lost;
 	uint64_t n_served = 0;
+	double latency_s = 0;
 
 	replica_set_resize(&m->discovered, second->ready, at_s,
 	    (int64_t)m->sim->scenario->discovery_s);
@@ -287,11 +290,13 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 
 		if (has_agent)
 			report_calls(m, reporter, &second->measured[i], n);
-		if (has_agent && !second->measured[i].failed)
+		if (has_agent && !second->measured[i].failed) {
 			n_served += n;
+			latency_s += (double)n * second->measured[i].latency_s;
+		}
 	}
 	if (reporter != NULL && m->sim->scenario->arrivals != 0 && !is_lost)
-		report_arrivals(reporter, m->sim->scenario, second, n_served);
+		report_arrivals(reporter, m->sim->scenario, second, n_served, latency_s);
 	for (size_t i = 0; has_agent && i < (size_t)m->sim->scenario->agents; i++) {
 		struct report_series to = reporter_series(reporter, i, 0);
 

@@ -222,8 +222,34 @@ piled_up_between(const struct series *series, int64_t from_s, int64_t to_s)
 		(double)(before.v[ARRIVAL_QUEUED] + before.v[ARRIVAL_ACTIVE]));
 }
 
+/* Returns true if calls have recently waited at a proxy. Otherwise, that proxy may have no limit,
+ * so that calls wait inside the replicas. */
+static bool
+has_queued(const struct series *series, int64_t at_s)
+{
+	return counts_between(series, at_s - QUEUED_S, at_s).v[ARRIVAL_QUEUED] != 0;
+}
+
+/* Returns the mean latency in those seconds of the preceding minute that had at most about the
+ * `usual` calls, or 0. The other seconds may belong to the same flood as a surge. */
+static double
+usual_latency_s(const struct series *series, int64_t at_s, double usual)
+{
+	double calls = 0, total_s = 0;
+
+	for (int64_t s = at_s - WINDOW_EXACT_S; s < at_s - SURGE_RECENT_S; s++) {
+		double n = successes_between(series, s, s + 1);
+
+		if (n > RISE_FACTOR * usual)
+			continue;
+		calls += n;
+		total_s += n * mean_latency_s(series, s, s + 1);
+	}
+	return calls > 0 ? total_s / calls : 0;
+}
+
 static struct window_work
-read_work(const struct series *series, int64_t at_s)
+read_work(const struct series *series, int64_t at_s, double usual)
 {
 	int64_t from_s = at_s - TESTED_S;
 	double service_s = service_time_s(series, from_s, at_s);
@@ -231,7 +257,8 @@ read_work(const struct series *series, int64_t at_s)
 	return (struct window_work){
 		.ended_rate = successes_between(series, from_s, at_s) / TESTED_S,
 		.call_s = service_s > 0 ? service_s : mean_latency_s(series, from_s, at_s),
-		.includes_wait = service_s == 0,
+		.includes_wait = service_s == 0 || !has_queued(series, at_s),
+		.usual_latency_s = usual_latency_s(series, at_s, usual),
 		.pile_up_rate = piled_up_between(series, from_s, at_s) / TESTED_S,
 	};
 }
@@ -383,7 +410,7 @@ arrivals_find_surge(const struct series *series, int64_t at_s, struct window_sur
 	    has_dipped(&view) || may_be_batch(&view, lower);
 	ret->arrival_rate = fmin(rate, highest_credible_rate(series, at_s));
 	ret->usual_rate = usual;
-	ret->work = read_work(series, at_s);
+	ret->work = read_work(series, at_s, usual);
 }
 
 /* -- The state at a tick -- */
@@ -391,7 +418,7 @@ arrivals_find_surge(const struct series *series, int64_t at_s, struct window_sur
 static void
 read_queue(const struct series *series, int64_t at_s, struct window_arrivals *ret)
 {
-	ret->has_queued = counts_between(series, at_s - QUEUED_S, at_s).v[ARRIVAL_QUEUED] != 0;
+	ret->has_queued = has_queued(series, at_s);
 	for (int64_t s = at_s - QUEUE_S; s < at_s; s++) {
 		struct arrival_counts counts = counts_between(series, s, s + 1);
 

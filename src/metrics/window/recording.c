@@ -430,6 +430,7 @@ window_store_surge(const struct window_store *store, struct str key, int64_t now
 		codec_double(&t, &ret->work.ended_rate);
 		codec_double(&t, &ret->work.call_s);
 		ret->work.includes_wait = codec_length(&t, ret->work.includes_wait, 1) != 0;
+		codec_double(&t, &ret->work.usual_latency_s);
 		codec_double(&t, &ret->work.pile_up_rate);
 		ret->n_gauges = codec_length(&t, ret->n_gauges, METRIC_GAUGES_MAX);
 		for (size_t i = 0; i < ret->n_gauges; i++) {

@@ -79,6 +79,26 @@ def test_flood_buys_no_replicas_and_its_end_removes_none(tmp_path, source, flood
     assert SIZE <= min(run.sizes) and max(run.sizes) <= 1.5 * run.sizes[0]
 
 
+@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("length_s, period_s", [(300, 300), (3, 7)])
+def test_wait_of_cheap_calls_inside_the_replicas_is_no_surge(tmp_path, length_s, period_s, seed):
+    """Envoy has no queue, so its time of a cheap call is mostly the wait for a worker."""
+    flood = {**CHEAP, "cheap_requests": 16 * LOAD}
+    events = [event(at_s + 3, at_s + 3 + length_s, **flood) for at_s in range(0, 140, period_s)]
+    run = Run(tmp_path, *events, **SOURCES["envoy"], seed=seed)
+    assert not any("in a surge" in d["reason"] for d in run.decisions)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_pulses_that_are_out_of_step_with_the_ticks_do_not_double_the_size(tmp_path, seed):
+    """Ten seconds hold between a half and the whole of a pulse. Behind Envoy, the wait of the cheap
+    calls gets small steps. A larger share of a pulse must not look like more load as well."""
+    flood = {**CHEAP, "cheap_requests": 24 * LOAD}
+    events = [event(at_s, at_s + 5, **flood) for at_s in range(3 * (seed - 1), 300, 15)]
+    sizes = Run(tmp_path, *events, **SOURCES["envoy"], seed=seed).sizes
+    assert max(sizes) < 2 * sizes[0]
+
+
 @pytest.mark.parametrize("source", SOURCES)
 def test_gradual_rise_during_a_flood_gets_its_replicas_in_time(tmp_path, source):
     """Twice the load needs 15 replicas."""
