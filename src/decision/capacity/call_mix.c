@@ -23,7 +23,10 @@
  *    keeps the capacity.
  * 5. Cheap calls may also have come too gradually to get a weight, or before the target did. When
  *    they end, the calls become fewer and slower within the proven load, and the weight rises
- *    above 1. */
+ *    above 1.
+ * 6. Cheap calls wait for a worker as long as others. If the time includes that wait, a weight of
+ *    1/6 makes a harmless wait of 50 ms look like 300 ms. A symptom therefore sees only the real
+ *    wait. If the longer time is work after all, the formula follows it within two minutes. */
 #include "decision/capacity/internal.h"
 
 /* A smaller change of the rate or the time is common without a flood, because a few costly calls
@@ -52,6 +55,22 @@ rate_before(const struct capacity *c, const struct observation *o)
 	return o->demand > 0 ? o->demand : c->baseline.rate;
 }
 
+/* Returns true if the time of a call shows its work. Otherwise it may be mostly the wait for a
+ * worker, because cheap calls wait as long as others. */
+static bool
+shows_work(const struct forecast_sample *s)
+{
+	return sample_omits_wait(s) || s->may_hide_queue;
+}
+
+/* Returns true if the replicas hold more calls than they have proven, beyond a relative `error`. */
+static bool
+exceeds_proven(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, double error)
+{
+	return s->completed * s->latency_s > (PROVEN_MARGIN + error) * c->baseline.proven * o->size;
+}
+
 /* The start of a flood */
 
 /* Only successful calls count, because an overloaded service may reject its excess at once. */
@@ -67,25 +86,28 @@ are_more_and_faster(const struct capacity *c, const struct observation *o,
 }
 
 /* Returns the factor for the weight that leaves the new calls out of the rate, apart from their
- * work. Only a time without the wait for a worker shows that work, because cheap calls wait as long
- * as others. A target that had no calls has no rate to keep. */
+ * work if that is known. A target that had no calls has no rate to keep. */
 static double
 discount(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	double by_count = rate_before(c, o) / s->completed;
 	double by_work = s->latency_s / c->baseline.call_s;
 
-	return MIN(sample_omits_wait(s) || by_count == 0 ? MAX(by_count, by_work) : by_count, 1);
+	return MIN(shows_work(s) || by_count == 0 ? MAX(by_count, by_work) : by_count, 1);
 }
 
 /* The end of a flood. Each function returns the factor for the weight. */
 
 /* Rule 4. The weight rises at most to 1, which it reaches at once if no call is left. */
 static double
-follow_known_flood(const struct capacity *c, const struct forecast_sample *s)
+follow_known_flood(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
 {
 	double usual = c->baseline.rate;
 
+	/* Behind a hidden queue, fewer calls are also the only sign that the replicas are full. */
+	if (s->may_hide_queue && exceeds_proven(c, o, s, 0))
+		return 1;
 	if (usual == 0 || (MIX_CHANGE + noise(s, usual)) * s->completed >= usual)
 		return 1;
 	return usual * s->weight < s->completed ? usual / s->completed : 1 / s->weight;
@@ -103,9 +125,8 @@ follow_unknown_flood(const struct capacity *c, const struct observation *o,
 	bool has_changed = factor > MIX_CHANGE + error && (1 + error) * s->completed < o->demand;
 	/* Fewer calls also end if slower ones have filled the replicas, or are still running.
 	 * Behind a hidden queue, nothing else may show that, so chance gets no allowance. */
-	double most_load = (PROVEN_MARGIN + (s->may_hide_queue ? 0 : error)) * b->proven;
 	bool may_be_full = episode_is_open(&c->episode) ||
-	    s->completed * s->latency_s > most_load * o->size;
+	    exceeds_proven(c, o, s, s->may_hide_queue ? 0 : error);
 	bool may_be_late = SLOWER_CALLS * b->call_s * s->weight > FORECAST_STEP_S;
 	bool is_costlier = has_changed && !may_be_full && !may_be_late;
 
@@ -121,7 +142,7 @@ call_mix_learn(struct capacity *c, const struct observation *o, const struct for
 	if (s.completed < 0)
 		return;
 	if (s.weight < 1)
-		factor = follow_known_flood(c, &s);
+		factor = follow_known_flood(c, o, &s);
 	/* A flood that has only become smaller may come in pulses, of which a step holds more or
 	 * fewer by chance. Its next rise is then too small to make the calls clearly faster. */
 	if (factor > 1 && MIX_CHANGE * s.weight * factor < 1)
@@ -150,4 +171,17 @@ call_mix_weigh(const struct capacity *c, const struct forecast_sample *real)
 	s.least_demand *= s.weight;
 	s.latency_s /= s.weight;
 	return s;
+}
+
+/* Rule 6. */
+struct reading
+call_mix_discount_wait(const struct capacity *c, const struct reading *reading,
+    const struct forecast_sample *s)
+{
+	struct reading r = *reading;
+	double excess_s = r.call_s - c->baseline.normal_s, weight = call_mix_weight(c);
+
+	if (rule_acts(CONTROL_RULE_CHEAP_WAIT, weight < 1 && excess_s > 0 && !shows_work(s)))
+		r.call_s -= (1 - weight) * excess_s;
+	return r;
 }

@@ -26,7 +26,7 @@
  *    that passes these rules therefore costs replicas only for a while.
  * 5. A limit that only slower calls have shown ends when calls are fast again. Replicas that warm
  *    up, or wait for a slow dependency, recover by themselves, and a step only seems to have cured
- *    them. A limit that was real is measured again when the load next reaches it.
+ *    them. A limit that was real is measured again when the load next reaches it, and then stays.
  * 6. A size that a ceiling has forced is no experiment. A queue may grow there for hours, and no
  *    step can show that it is one. Such a size therefore proves no load, the cut to it measures no
  *    limit, and what has come to count as normal there is judged again when the ceiling ends.
@@ -113,6 +113,7 @@ end_passing_limit(struct baseline *b)
 	bool has_risen = b->measured_limit == 0 ||
 	    (b->limit_before > 0 && b->measured_limit > b->limit_before);
 
+	b->passed_limit = b->measured_limit;
 	if (!has_risen)
 		b->measured_limit = b->limit_before;
 	b->fast_call_s = 0;
@@ -266,6 +267,17 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	return (struct measurement){ failed_load, limit, fast_call_s(c, o) };
 }
 
+/* Returns true if slower calls have shown about the same `limit` before. Each rolling update of
+ * replicas that start cold does so, and proves nothing by that. */
+static bool
+has_returned(const struct capacity *c, double limit)
+{
+	double passed = c->baseline.passed_limit;
+
+	return rule_acts(CONTROL_RULE_RETURNED_LIMIT,
+	    SAME_LOAD * MIN(limit, passed) > MAX(limit, passed) && !c->record.follows_removal);
+}
+
 static void
 learn_from_episode(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
     const struct episode_summary *summary)
@@ -281,7 +293,7 @@ learn_from_episode(struct capacity *c, const struct observation *o, const struct
 		b->proven = m.failed_load / SMALL_STEP;
 	if (rule_acts(CONTROL_RULE_MEASURED_LIMIT, is_lower_limit)) {
 		b->rise_steps = b->measured_limit > 0 ? LATER_RISE_STEPS : FIRST_RISE_STEPS;
-		b->fast_call_s = m.fast_call_s;
+		b->fast_call_s = has_returned(c, m.limit) ? 0 : m.fast_call_s;
 		b->limit_before = b->measured_limit;
 		b->measured_limit = m.limit;
 		b->limit_steps = 0;
@@ -334,6 +346,7 @@ begin_episode(struct capacity *c, const struct observation *o, const struct fore
 	c->record = (struct episode_record){ .size = o->recent.smallest_size,
 		.desired = c->resting != 0 ? c->resting : MAX(s->desired, c->ceiling.cut_from),
 		.cause = c->scale_in,
+		.follows_removal = s->time_s - o->removed_s <= SUSPECT_STEPS * FORECAST_STEP_S,
 		.peak_rate = o->recent.offered };
 	mitigation_init(&c->mitigation, o->recent.smallest_size);
 }

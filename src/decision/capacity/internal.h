@@ -153,6 +153,7 @@ struct baseline { /* What the service shows while it is healthy. 0 means unknown
 	/* If only slower calls have shown that limit, calls that are faster than this end it. */
 	double fast_call_s;
 	double limit_before; /* The measured limit that then returns. */
+	double passed_limit; /* The latest one that has ended so. */
 	double concurrency; /* The statement that it overrules. */
 	double weight; /* Of a call, in the rates and times here (call_mix.c). */
 };
@@ -179,6 +180,7 @@ struct episode_record {
 	uint32_t size; /* The replicas that had it. */
 	uint32_t desired; /* The decision before an earlier episode or a ceiling changed it. */
 	struct scale_in cause; /* The scale-in that may have caused it. */
+	bool follows_removal; /* Replicas may just have been replaced by cold ones. */
 
 	/* From every symptom */
 	enum symptom worst;
@@ -275,6 +277,10 @@ void call_mix_learn(struct capacity *c, const struct observation *o,
 
 /* Returns `sample` with weighed calls. The backlog stays as it is. */
 struct forecast_sample call_mix_weigh(const struct capacity *c,
+    const struct forecast_sample *sample);
+
+/* Returns `reading` with the time that a symptom is judged by. */
+struct reading call_mix_discount_wait(const struct capacity *c, const struct reading *reading,
     const struct forecast_sample *sample);
 
 /* Returns true if the sample's time of a call has no wait for a worker. A proxy without a limit,

@@ -13,6 +13,9 @@ enum {
 	LOAD_STEPS = 30 / FORECAST_STEP_S,
 	/* Finding the limit again costs about three bad minutes, which is 0.2% of this time. */
 	LIMIT_STEPS = 24 * 3600 / FORECAST_STEP_S,
+	/* A dip of the load that begins at a step, and ends with the scale-out, looks the same as
+	 * saturation. A limit must therefore be found twice before it costs replicas for a day. */
+	FIRST_LIMIT_STEPS = 3600 / FORECAST_STEP_S,
 };
 /* Loads within this factor are the same. Over a minute, those of saturated replicas of gunicorn,
  * Puma and Tomcat stay within about 1% (`contrib/bench hidden-queue`). The rest is for a reading of
@@ -22,6 +25,8 @@ enum {
  * 0.9 x FLAT of the calls in service. */
 #define CALLS_ARE_LOST 0.93
 #define CALLS_ARE_BACK 1.05 /* Half of what such a step loses. */
+/* A limit that is found at once from lost calls has the error of a single reading. */
+#define SAME_LIMIT 1.25
 
 /* The phases that may follow each phase. */
 #define TO(phase) (1u << SATURATION_##phase)
@@ -51,6 +56,8 @@ forget_loads(struct saturation *s)
 static void
 enter(struct saturation *s, enum saturation_phase phase, const struct saturation_input *in)
 {
+	double earlier_limit = phase == SATURATION_LAPSED ? s->load : s->earlier_limit;
+
 	assert((next_phases[get_phase(s)] & 1u << phase) != 0);
 	if (phase == SATURATION_NONE)
 		*s = (struct saturation){ .size = in->size, .load = in->mean_load };
@@ -59,6 +66,7 @@ enter(struct saturation *s, enum saturation_phase phase, const struct saturation
 			.size = in->size, .load = in->load, .goodput = in->goodput
 		};
 	s->phase = phase;
+	s->earlier_limit = earlier_limit;
 	forget_loads(s);
 }
 
@@ -136,6 +144,17 @@ check_limit(struct saturation *s, const struct saturation_input *in)
 }
 
 static void
+age_limit(struct saturation *s, const struct saturation_input *in)
+{
+	bool is_found_again = SAME_LIMIT * MIN(s->load, s->earlier_limit) >
+	    MAX(s->load, s->earlier_limit);
+
+	if (rule_acts(CONTROL_RULE_LAPSING_LIMIT,
+		++s->steps >= (is_found_again ? LIMIT_STEPS : FIRST_LIMIT_STEPS)))
+		enter(s, SATURATION_LAPSED, in);
+}
+
+static void
 watch_lapsed_limit(struct saturation *s, const struct saturation_input *in)
 {
 	/* The limit was itself only one of the flat loads, so the band applies twice. */
@@ -165,8 +184,7 @@ saturation_advance(struct saturation *s, const struct saturation_input *in)
 		check_limit(s, in);
 		return s->phase == SATURATION_CONFIRMED;
 	case SATURATION_CONFIRMED:
-		if (rule_acts(CONTROL_RULE_LAPSING_LIMIT, ++s->steps >= LIMIT_STEPS))
-			enter(s, SATURATION_LAPSED, in);
+		age_limit(s, in);
 		break;
 	case SATURATION_LAPSED:
 		watch_lapsed_limit(s, in);

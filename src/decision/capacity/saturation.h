@@ -20,16 +20,17 @@
  *    symptom does not wait for that, because its undo ends the evidence. No other replica is
  *    removed until the step has been judged, because lost calls would seem to free it.
  * 3. The limit stays only if more replicas bring calls back. Otherwise the load had fallen.
- * 4. The limit does not rise, because a small rise would enter the queue unseen. It lapses after a
- *    day, and the target descends again. It returns as soon as the load of a replica stays flat at
- *    it, even without a step, because `min` may have ended the descent.
+ * 4. The limit does not rise, because a small rise would enter the queue unseen. It lapses after an
+ *    hour, and the target descends again. It returns as soon as the load of a replica stays flat at
+ *    it, even without a step, because `min` may have ended the descent. It is then no coincidence,
+ *    and lapses only after a day.
  *
  *            a step into                calls are lost,             more replicas
  *            untried load               and the load is flat        bring calls back
  *     NONE ---------------> WATCHING ----------------------> ASSUMED ---------------> CONFIRMED
  *      ^                       |                              |   ^                       |
- *      +-----------------------+                              |   | the load is           | a day
- *      |  any other result                                    |   | flat at the limit     |
+ *      +-----------------------+                              |   | the load is           | an hour,
+ *      |  any other result                                    |   | flat at the limit     | or a day
  *      +------------------------------------------------------+   |                       |
  *      |  more replicas bring no calls back                     LAPSED <------------------+
  *      +----------------------------------------------------------+
@@ -57,6 +58,7 @@ struct saturation {
 	 * other phases, the saturated replicas, whose load is the limit. */
 	double size, load;
 	double goodput; /* Of the saturated replicas. */
+	double earlier_limit; /* The latest one that has lapsed; 0 = none. */
 	double low, high; /* In WATCHING and LAPSED, the bounds of the loads that seem flat. */
 	double steps; /* For which they have seemed so. In CONFIRMED, the limit's age. */
 };

@@ -123,18 +123,19 @@ symptom_has_lost_calls(const struct capacity *c, const struct observation *o)
 /* Workers that drain a backlog are meant to be busy, and the policy sizes for the backlog if it
  * knows what a replica can serve. Otherwise a backlog that outlasts `drain` is the symptom. */
 static bool
-is_saturated(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+is_saturated(const struct capacity *c, const struct observation *o, const struct reading *r,
+    const struct forecast_sample *s)
 {
 	if (s->drain_s > 0 && s->backlog >= 0)
 		return capacity_limit(c) == 0 && s->goal_replicas == 0 && o->recent.good > 0 &&
 		    s->backlog * call_mix_weight(c) > s->drain_s * o->recent.good;
-	return fills_limit(c, &o->recent, s) || symptom_has_lost_calls(c, o);
+	return fills_limit(c, r, s) || symptom_has_lost_calls(c, o);
 }
 
 enum symptom
 symptom_find(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
-	const struct reading *r = &o->recent;
+	const struct reading recent = call_mix_discount_wait(c, &o->recent, s), *r = &recent;
 	bool fails, is_slower, falls_behind;
 
 	if (o->is_stalled)
@@ -146,7 +147,7 @@ symptom_find(const struct capacity *c, const struct observation *o, const struct
 	falls_behind = fails || has_shortfall(c, r);
 	if (has_collapsed(c, r) && has_too_many(o, s, r->failed_share, 0))
 		return SYMPTOM_COLLAPSE;
-	if (is_saturated(c, o, s) || (is_slower && falls_behind))
+	if (is_saturated(c, o, r, s) || (is_slower && falls_behind))
 		return SYMPTOM_AT_LIMIT;
 	if (fails || persists(c, SYMPTOM_FAILED_CALLS, r->failed_share, c->tolerated.failed_share))
 		return SYMPTOM_FAILED_CALLS;

@@ -158,8 +158,10 @@ sample_calls(const struct target_ctx *d, struct value recent, double last_rate,
 	s->latency_s = get_metric(metrics, "mean_latency_ms") / 1000;
 	if (s->latency_s <= 0 && window->latency.total != 0)
 		s->latency_s = hist_mean(&window->latency) / 1e6;
-	/* A call holds no worker while it waits at the proxy. */
-	s->is_service_time = d->arrivals.service_s > 0 && window->capped == NULL;
+	/* A call holds no worker while it waits at the proxy. The proxy's time omits failed calls,
+	 * though. Without its queue, only their time shows whether they have filled the workers. */
+	s->is_service_time = d->arrivals.service_s > 0 && window->capped == NULL &&
+	    (d->arrivals.has_queue || s->error_share <= 0);
 	if (s->is_service_time)
 		s->latency_s = d->arrivals.service_s;
 	/* Without any source for the time of a call, a goal is still checked, by the call rate. */

@@ -6,7 +6,7 @@ Each case is a service whose ordinary calls need 4 replicas, with Regent's defau
 minutes, a client adds 100 requests a second that cause next to no work. In the case `costly`, the
 ordinary calls rise instead. A case is named SOURCE.FLOOD, after the source of its metrics.
 
-All cases run at the same time, for 11 minutes, and need two idle cores. On a busy machine, choose a
+All cases run at the same time, for 13 minutes, and need two idle cores. On a busy machine, choose a
 few of them. Standard output has the rows for contrib/bench, and standard error has each change of a
 size with its reason. The script needs root, and runs the programs in $builddir.
 """
@@ -26,7 +26,7 @@ from harness.fleet import OK, Fleet, free_port, run_regent, write
 # 12.5 calls/s of 0.8 s keep 10 workers busy. At Regent's 70%, that takes 3.6 replicas of 4 workers.
 SERVICE = {"instances": 4, "workers": 4, "load": 12.5, "call_duration": "0.8s", "timeout": "4s"}
 TARGET = {"min": 1, "max": 16, "concurrency": 4, "slo": {"p99_latency": "2500ms"}}
-LENGTH_S, FLOOD_S = 600, 120
+LENGTH_S, FLOOD_S = 720, 120
 PULSE_S, PULSE_PERIOD_S = 5, 15
 
 FLOODS = {
@@ -44,11 +44,13 @@ class Flooded(real.Pool):
     """A pool whose calls are counted by HAProxy's log and its counter of arrivals."""
 
     floods = FLOODS
-    # The floods come in two waves, because all at once would overload two cores.
-    begin_s = 120
+    # The floods come in three waves, because all at once would overload two cores.
+    waves = dict.fromkeys(FLOODS, 1)
 
     def __init__(self, fleet, source, flood):
-        self.case, self.flood, self.end_s = f"{source}.{flood}", flood, self.begin_s + FLOOD_S
+        self.case, self.flood = f"{source}.{flood}", flood
+        self.begin_s = self.waves[flood] * FLOOD_S
+        self.end_s = self.begin_s + FLOOD_S
         self.calls_until_end, self.late_s = 0, 0
         length_s, period_s = (PULSE_S, PULSE_PERIOD_S) if flood == "pulsed" else (FLOOD_S, FLOOD_S)
         events = [
@@ -97,7 +99,7 @@ class BehindEnvoy(Flooded):
     # Envoy passes an upload on at once, so it occupies a worker until its client leaves. With 4 ms,
     # the flood adds 4% of work.
     floods = FLOODS | {"abandoned": FLOODS["abandoned"] | {"leaves_after": "0.004s"}}
-    begin_s = Flooded.begin_s + FLOOD_S
+    waves = {"junk": 2, "instant": 2, "costly": 2, "abandoned": 3, "pulsed": 3}
 
     def launch(self):
         grpc, metrics = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"

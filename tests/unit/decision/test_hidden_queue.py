@@ -68,6 +68,18 @@ def test_load_that_falls_at_a_step_leaves_no_limit(election_after_s, tmp_path):
     assert not has_measured_limit(decisions[-1]), decisions
 
 
+def test_dip_of_the_load_during_a_step_costs_replicas_for_an_hour(tmp_path):
+    """The dip ends with the scale-out, and so confirms a false limit. The load needs 4 replicas."""
+    keys = {"instances": 20, "load": 400, "workers": 16, "call_duration": "100ms", "noise": 0}
+    keys |= {"duration": "2h", "from": "0s", "to": "2h"}
+    step_s = run(tmp_path, OVERSTATED, **keys)[1][1]["at_s"]
+    dip = {"from": f"{step_s}s", "to": f"{step_s + 170}s", "load": 0.88}
+    _, decisions = run(tmp_path, OVERSTATED, dip, **keys)
+    limit_s = next(d["at_s"] for d in decisions if has_measured_limit(d))
+    assert all(d["after"] >= 20 for d in decisions if 0 <= d["at_s"] - limit_s < 3600), decisions
+    assert decisions[-1]["after"] <= 5, decisions
+
+
 def test_metrics_of_a_proxy_assume_no_limit(tmp_path):
     """This is the load of the test above. A proxy would have seen the calls wait."""
     keys = {"instances": 10, "load": 1100, "workers": 50, "noise": 0, "server_metrics": 0}

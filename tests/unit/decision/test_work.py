@@ -90,13 +90,13 @@ def test_wait_of_cheap_calls_inside_the_replicas_is_no_surge(tmp_path, length_s,
 
 
 @pytest.mark.parametrize("seed", range(1, 5))
-def test_pulses_that_are_out_of_step_with_the_ticks_do_not_double_the_size(tmp_path, seed):
-    """Ten seconds hold between a half and the whole of a pulse. Behind Envoy, the wait of the cheap
-    calls gets small steps. A larger share of a pulse must not look like more load as well."""
+def test_short_pulses_behind_envoy_add_at_most_half_of_the_size(tmp_path, seed):
+    """Ten seconds hold between a half and the whole of a pulse. Neither a larger share of it nor the
+    wait of its calls may get a step."""
     flood = {**CHEAP, "cheap_requests": 24 * LOAD}
     events = [event(at_s, at_s + 5, **flood) for at_s in range(3 * (seed - 1), 300, 15)]
     sizes = Run(tmp_path, *events, **SOURCES["envoy"], seed=seed).sizes
-    assert max(sizes) < 2 * sizes[0]
+    assert max(sizes) <= 1.5 * sizes[0]
 
 
 @pytest.mark.parametrize("source", SOURCES)
@@ -104,6 +104,29 @@ def test_gradual_rise_during_a_flood_gets_its_replicas_in_time(tmp_path, source)
     """Twice the load needs 15 replicas."""
     run = Run(tmp_path, event(0, **CHEAP), event(300, load=2, ramp="15m"), **SOURCES[source])
     assert run.good > 0.999 and 14 <= run.sizes[-1] < 2 * 15
+
+
+HIDDEN = {**SOURCES["own histogram"], "hidden_drops": 1, "startup": "20s"}
+
+
+def test_rise_that_comes_with_cheap_calls_counts_behind_a_hidden_queue(tmp_path):
+    cheap = event(0, load=3, call_duration="1ms")
+    assert Run(tmp_path, event(20, load=1.6), cheap, **HIDDEN, tries=3).good > 0.99
+
+
+def test_cache_that_goes_cold_behind_a_hidden_queue_is_no_end_of_a_flood(tmp_path):
+    """The calls have become three times as many and as fast. Fewer end once replicas are full."""
+    run = Run(tmp_path, event(-1200, 0, capacity=3), event(-1200, load=3), **HIDDEN)
+    assert not any("did not help" in d["reason"] for d in run.decisions)
+
+
+def test_recurring_slowdown_keeps_the_limit_that_it_shows(tmp_path):
+    """The stated limit is twice the true one, which only the slower calls reach."""
+    source = SOURCES["gateway's histogram"]
+    service = {**source, "target": {**source["target"], "min": SIZE, "concurrency": 8}}
+    events = [event(at_s, at_s + 400, capacity=0.5) for at_s in range(-1200, 4800, 1200)]
+    period = {"duration": "2h", "from": "1h", "to": "2h"}
+    assert Run(tmp_path, *events, **service, **period, startup="20s").good > 0.99
 
 
 def test_saturated_database_gets_only_steps_during_a_flood(tmp_path):

@@ -2,7 +2,7 @@
 #include "decision/capacity/saturation.h"
 #include "unit/harness.h"
 
-enum { MINUTE = 60 / FORECAST_STEP_S, DAY = 24 * 60 * MINUTE };
+enum { MINUTE = 60 / FORECAST_STEP_S, HOUR = 60 * MINUTE, DAY = 24 * HOUR };
 
 static void
 run(struct saturation *s, int steps, struct saturation_input in)
@@ -89,10 +89,17 @@ TEST(load_that_fluctuates_is_no_limit)
 	assert_true(saturation_limit(&s) == 0);
 }
 
-TEST(limit_lapses_after_a_day_and_ends_when_a_replica_holds_more)
+TEST(limit_lapses_after_an_hour_and_then_after_a_day)
 {
 	struct saturation s = { .phase = SATURATION_CONFIRMED, .size = 10, .load = 4 };
 
+	run(&s, HOUR - 1, settled(15, 2.8));
+	assert_true(saturation_limit(&s) == 4);
+	run(&s, 1, settled(15, 2.8));
+	assert_true(saturation_limit(&s) == 0 && s.phase == SATURATION_LAPSED);
+	/* The descent finds it again, and more replicas confirm it. */
+	run(&s, MINUTE + 1, settled(10, 4));
+	run(&s, 1, settled(16, 2.8));
 	run(&s, DAY - 1, settled(15, 2.8));
 	assert_true(saturation_limit(&s) == 4);
 	run(&s, 1, settled(15, 2.8));
