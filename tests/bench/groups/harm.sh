@@ -52,15 +52,19 @@ group_worker_model() {
 	done
 }
 
+# All cases together would overload two cores, so that an instant answer would be real work.
 group_floods() {
-	local fields
+	local batch fields
 	prepare regent regentd regent-agent pool-hook
 	"$top/contrib/peers" envoy proxies gunicorn || fail "cannot install the peers"
-	builddir=$build python3 "$top/tests/bench/harm/bench_floods.py" >floods.out 2>floods.log ||
-		fail "bench_floods.py failed: $(tail -n 5 floods.log)"
-	while read -r -a fields; do
-		row floods "${fields[@]}"
-	done <floods.out
+	for batch in "junk abandoned" "instant pulsed" costly; do
+		# shellcheck disable=SC2086 # A batch is a list of words.
+		builddir=$build python3 "$top/tests/bench/harm/bench_floods.py" $batch \
+			>floods.out 2>floods.log || fail "bench_floods.py failed: $(tail -n 5 floods.log)"
+		while read -r -a fields; do
+			row floods "${fields[@]}"
+		done <floods.out
+	done
 }
 
 group_hidden_queue() {

@@ -6,13 +6,12 @@ Each case is a service whose ordinary calls need 4 replicas, with Regent's defau
 minutes, a client adds 100 requests a second that cause next to no work. In the case `costly`, the
 ordinary calls rise instead. A case is named SOURCE.FLOOD, after the source of its metrics.
 
-All cases run at the same time, for 13 minutes, and need two idle cores. On a busy machine, choose a
-few of them. Standard output has the rows for contrib/bench, and standard error has each change of a
-size with its reason. The script needs root, and runs the programs in $builddir.
+The chosen cases run at the same time, for 13 minutes. Two idle cores have room for five of them.
+Standard output has the rows for contrib/bench, and standard error has each change of a size with
+its reason. The script needs root, and runs the programs in $builddir.
 """
 import argparse
 import asyncio
-import fnmatch
 import json
 import os
 import re
@@ -83,6 +82,7 @@ class Flooded(real.Pool):
 
         sizes = sizes_from(self.begin_s)
         floor = (">=", COSTLY_PEAK_MIN) if self.flood == "costly" else ("<=", PEAK_MAX)
+        print(f"{self.case}.longest_delay_of_load {self.late_s:.1f} s <= {real.LATE_MAX_S}")
         print(f"{self.case}.size_before {sizes[0]} replicas")
         print(f"{self.case}.peak {max(sizes) / sizes[0]:.2f} times", *floor)
         print(f"{self.case}.smallest_after {min(sizes_from(self.end_s))} replicas")
@@ -153,8 +153,8 @@ SOURCES = {"haproxy": Flooded, "envoy": BehindEnvoy, "prometheus": WithHistogram
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n", 1)[0])
-    parser.add_argument("cases", nargs="*", default=["*"], help="patterns, such as 'envoy.*'")
-    patterns = parser.parse_args().cases
+    parser.add_argument("cases", nargs="+", help="a source, a flood, or SOURCE.FLOOD")
+    chosen = parser.parse_args().cases
     namespaces.enter(real.CPU_WEIGHT)  # Every process ends with the script.
     port = free_port()
     fleet = Fleet(1, "--prometheus-url", f"http://127.0.0.1:{port}").start()
@@ -162,7 +162,7 @@ def main():
         kind(fleet, source, flood)
         for source, kind in SOURCES.items()
         for flood in kind.floods
-        if any(fnmatch.fnmatch(f"{source}.{flood}", pattern) for pattern in patterns)
+        if {source, flood, f"{source}.{flood}"} & set(chosen)
     ]
     real.start_prometheus(port, [c for c in cases if isinstance(c, WithHistogram)], "15s")
     for case in cases:
@@ -177,7 +177,6 @@ def main():
         fleet.assert_no_crash()
     for case in cases:
         case.report()
-    print(f"longest_delay_of_load {max(c.late_s for c in cases):.1f} s <= {real.LATE_MAX_S}")
     print(f"The run took {namespaces.cpu_time_s():.0f} s of CPU time", file=sys.stderr)
 
 

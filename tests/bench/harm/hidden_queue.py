@@ -10,7 +10,7 @@ import tempfile
 import summary
 
 OUTAGE = 0.5  # The share of failed calls in the last 30 minutes.
-# Its limit lapses twice, and must be found three times.
+# Its limit lapses after an hour and then each day, and must be found again.
 LONG_RUN = {
     **{"duration": "50h", "from": 0, "to": "50h", "instances": 10, "load": 110, "noise": 0.03},
     **{"workers": 4, "call_duration": "200ms", "round_robin": 1, "startup": "45s"},
