@@ -29,8 +29,8 @@
  *            untried load               and the load is flat        bring calls back
  *     NONE ---------------> WATCHING ----------------------> ASSUMED ---------------> CONFIRMED
  *      ^                       |                              |   ^                       |
- *      +-----------------------+                              |   | the load is           | an hour,
- *      |  any other result                                    |   | flat at the limit     | or a day
+ *      +-----------------------+                              |   | the load is           | it
+ *      |  any other result                                    |   | flat at the limit     | lapses
  *      +------------------------------------------------------+   |                       |
  *      |  more replicas bring no calls back                     LAPSED <------------------+
  *      +----------------------------------------------------------+
