@@ -563,8 +563,7 @@ void window_store_on_event(struct window_store *store, window_event_fn *fn, void
 struct window_work {
 	double ended_rate; /* Successful calls per second. */
 	double call_s; /* The mean time of the calls that ended; 0 if none of them has a time. */
-	bool
-	    includes_wait; /* No proxy holds the queue, so that time may include a wait. */
+	bool includes_wait; /* No proxy holds the queue, so that time may include a wait. */
 	double usual_latency_s; /* The mean latency at the usual rate; 0 if it is unknown. */
 	double pile_up_rate; /* The growth per second of the calls that are queued or in flight. */
 };
