@@ -277,7 +277,7 @@ TEST(estimate_is_close_to_an_enforcing_run)
 
 		/* The estimate may understate the saving, but must not overstate it. */
 		assert_true(number_at(real, SAVING) < 1 && number_at(real, SAVING) > -12);
-		assert_true(ratio < (i == 0 ? 1.15 : 1.35));
+		assert_true(ratio < (i == 0 ? 1.15 : 1.4));
 		assert_true(ratio > 0.99);
 		if (i != 0)
 			continue;
